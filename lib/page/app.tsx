@@ -11,6 +11,7 @@ import { useKeys } from "./parts/keys.ts";
 import { lazy, loadStyles } from "./parts/lazy.tsx";
 import { closeDialog, Overlays, showDialog, tell } from "./parts/overlays.tsx";
 import { ClusterScreen } from "./screens/cluster.tsx";
+import { FURTHER_SECTIONS, maySee } from "./parts/sections.ts";
 
 /** The first screen is small. The others come after it, and together, since they share most of their code. */
 const others = async () =>
@@ -23,6 +24,8 @@ const Hosts = lazy(async () => (await others()).HostsScreen);
 const Host = lazy(async () => (await others()).HostScreen);
 const Operations = lazy(async () => (await others()).OperationsScreen);
 const Problems = lazy(async () => (await others()).Problems);
+const Section = lazy(async () => (await others()).SectionScreen);
+const More = lazy(async () => (await others()).MoreScreen);
 const Console = lazy(async () => (await others()).ConsoleScreen);
 const Palette = lazy(async () => (await others()).Palette);
 const Shortcuts = lazy(async () => (await others()).Shortcuts);
@@ -57,6 +60,9 @@ export function App() {
 function screenAt(section: string, uuid: string, tab: string): ComponentChildren {
   if (cluster.hosts.size === 0 && !cluster.isLive) return <Heading title="No connection" />;
   if (section === "") return <ClusterScreen Problems={Problems} />;
+  const further = FURTHER_SECTIONS.find(({ path }) => path === section);
+  if (further) return <Section section={further} tab={uuid} />;
+  if (section === "more") return <More />;
   if (section === "operations") return <Operations />;
   if (section === "hosts") return uuid === "" ? <Hosts /> : <Host key={uuid} uuid={uuid} />;
   if (section === "vms" && uuid === "new") return <NewVm />;
@@ -131,12 +137,24 @@ function Shell({ section, children }: Parent & { readonly section: string }) {
         )}
       </header>
       <nav aria-label="Main navigation">
-        {SECTIONS.map(({ path, title, icon }) => (
-          <a key={path} href={`/ui/${path}`} aria-current={path === section ? "page" : undefined}>
+        {[...SECTIONS, ...FURTHER_SECTIONS.filter(maySee)].map(({ path, title, icon }, at) => (
+          <a
+            key={path}
+            class={at < SECTIONS.length ? "" : "minor"}
+            href={`/ui/${path}`}
+            aria-current={path === section ? "page" : undefined}
+          >
             <Icon name={icon} />
             {title}
           </a>
         ))}
+        <a
+          class="more"
+          href="/ui/more"
+          aria-current={SECTIONS.every(({ path }) => path !== section) || undefined}
+        >
+          <Icon name="more" />More
+        </a>
         <button type="button" class="minor" onClick={shortcuts}>
           <Icon name="keys" />Shortcuts
         </button>

@@ -7,7 +7,7 @@ import { DaemonProcess, daemonStorage } from "../support/daemon_process.ts";
 import { rawExchange } from "../support/raw_http.ts";
 
 /** The most that a browser loads before it shows the cluster. */
-const FIRST_SCREEN_MAX_BYTES = 25_000;
+const FIRST_SCREEN_MAX_BYTES = 35_000;
 
 Deno.test("the executable serves its page", async (t) => {
   await using root = await daemonStorage({ forExecutable: true });

@@ -1,5 +1,4 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import type { Directory } from "../../client/directory.ts";
 import type { BackupJob } from "../../model/api.gen.ts";
 import { enumName, Runstate } from "../../model/enums.ts";
 import { VirtxError } from "../../model/error.ts";
@@ -7,12 +6,20 @@ import { countOf } from "../output/units.ts";
 import { parseSelector } from "./selector.ts";
 
 /** A selector as the API stores it. */
-export async function selectorOf(directory: Directory, text: string): Promise<BackupJob["selector"]> {
-  const query = parseSelector(text, (ref) => ref),
-    { "custom.name": field, "custom.value": value = "" } = query;
+export async function selectorOf(
+  directory: { host(ref: string): Promise<{ readonly uuid: string }> },
+  text: string,
+): Promise<BackupJob["selector"]> {
+  const query = parseSelector(text, (ref) => ref);
+  return storedSelector({ ...query, ...query.host && { host: (await directory.host(query.host)).uuid } });
+}
+
+/** The same for a parsed selector, whose host is a UUID. */
+export function storedSelector(query: Readonly<Record<string, string>>): BackupJob["selector"] {
+  const { "custom.name": field, "custom.value": value = "" } = query;
   return {
     name: query.name,
-    host: query.host && (await directory.host(query.host)).uuid,
+    host: query.host,
     runstate: stateOf(query.runstate),
     lastrunstate: stateOf(query.lastrunstate),
     vlanid: countOf(query.vlanid, "vlanid in --selector"),

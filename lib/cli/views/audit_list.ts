@@ -2,6 +2,7 @@
 import type { AuditItem } from "../../client/audit.ts";
 import type { Directory } from "../../client/directory.ts";
 import { operationWord } from "../../client/words.ts";
+import { type AuditResult, auditResult } from "../../model/access/audit.ts";
 import type { Style } from "../output/colours.ts";
 import { instant } from "../output/human.ts";
 import type { View } from "../output/printer.ts";
@@ -21,7 +22,7 @@ export function auditListView(directory: Directory): View<AuditItem> {
       { heading: "FROM", text: ({ from }) => from || "socket", minWidth: 6, spare: 2 },
       { heading: "OPERATION", text: ({ operation }) => operationWord(operation) || "-", minWidth: 9 },
       { heading: "ON", text: (item) => target(item) || "-", minWidth: 6, spare: 1 },
-      { heading: "RESULT", text: resultOf, style: (item) => STYLES[resultOf(item)], minWidth: 7 },
+      { heading: "RESULT", text: auditResult, style: (item) => STYLES[auditResult(item)], minWidth: 7 },
       { heading: "WHY", text: ({ note }) => note || "-", minWidth: 12, wraps: true },
     ],
     record: (item) => ({
@@ -35,20 +36,15 @@ export function auditListView(directory: Directory): View<AuditItem> {
       target: item.target === "" ? null : item.target,
       targetname: names.get(item.target) ?? null,
       tracked: item.tracked === "" ? null : item.tracked,
-      result: resultOf(item),
+      result: auditResult(item),
       status: item.status ?? null,
       note: item.note === "" ? null : item.note,
     }),
   };
 }
 
-type Result = "begun" | "ended" | "done" | "refused" | "failed";
-
-const STYLES: Readonly<Partial<Record<Result, Style>>> = { done: "green", refused: "yellow", failed: "red" };
-
-/** "ended": a long operation, whose note says how. */
-function resultOf({ status, note }: AuditItem): Result {
-  if (status === undefined) return note === "" ? "begun" : "ended";
-  if (status < 400) return "done";
-  return status === 401 || status === 403 ? "refused" : "failed";
-}
+const STYLES: Readonly<Partial<Record<AuditResult, Style>>> = {
+  done: "green",
+  refused: "yellow",
+  failed: "red",
+};

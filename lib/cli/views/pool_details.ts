@@ -5,15 +5,8 @@ import type { PoolListPausedItem, PoolVolume, PoolWarning } from "../../model/ap
 import { type DetailSection, INDENT, renderDetails } from "../output/details.ts";
 import { age } from "../output/human.ts";
 import type { Printer } from "../output/printer.ts";
-import {
-  guardText,
-  healthText,
-  healthWord,
-  hostsByName,
-  poolStyle,
-  sizeText,
-  wipeText,
-} from "./pool_list.ts";
+import { healthText, healthWord, sizeText, wipeText } from "./pool_words.ts";
+import { guardText, hostsByName, poolStyle } from "./pool_list.ts";
 import { guardWord } from "./lease_list.ts";
 
 /** The details of a pool of files or a LUN, for people. */

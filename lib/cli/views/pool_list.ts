@@ -3,24 +3,10 @@ import type { PoolItem, PoolList, PoolOnHost } from "../../client/storage.ts";
 import type { Context } from "../core/command.ts";
 import type { Style } from "../output/colours.ts";
 import type { DetailLine } from "../output/details.ts";
-import { age, amount, instantOrNull } from "../output/human.ts";
+import { age, instantOrNull } from "../output/human.ts";
 import type { View } from "../output/printer.ts";
 import { sanitize } from "../output/sanitize.ts";
-
-const HEALTH_WORDS: ReadonlyMap<string, string> = new Map([
-  ["not_allowed", "not for VMs"],
-  ["read_only", "read-only"],
-  ["other_storage", "another storage"],
-  ["not_mounted", "not mounted"],
-  ["silent", "does not answer"],
-]);
-
-/** The warnings that lists show in place of "ok", the worst first. */
-const ALARMS: ReadonlyMap<string, string> = new Map([
-  ["same_client", "same NFS client id"],
-  ["full", "full"],
-  ["slow", "slow"],
-]);
+import { healthText, isAlarming, sizeText } from "./pool_words.ts";
 
 /** Names the hosts of which it is not known what they see, on standard error. */
 export function printMissing({ err }: Context, missing: PoolList["missing"]): void {
@@ -79,19 +65,6 @@ export function poolListView(
   };
 }
 
-/** The state of a pool in a few words, with the hosts that it concerns: "not mounted on virt2". */
-export function healthText({ health, hosts, wipe }: PoolItem, hostName: (uuid: string) => string): string {
-  const on = (some: readonly PoolOnHost[]) =>
-    `on ${some.map(({ host }) => hostName(host)).sort().join(", ")}`;
-  if (health !== "ok") return `${healthWord(health)} ${on(hosts.filter((each) => each.health === health))}`;
-  if (wipe) return wipeText(wipe, hostName);
-  for (const [code, words] of ALARMS) {
-    const warned = hosts.filter(({ warnings }) => warnings.some((warning) => warning.code === code));
-    if (warned.length > 0) return `${words} ${on(warned)}`;
-  }
-  return hosts.some(({ flaws }) => flaws.length > 0) ? "ok, but badly mounted" : "ok";
-}
-
 /** A line of details: "12GiB of 20GiB free, ok". */
 export function poolLine(pool: PoolItem, hostName: (uuid: string) => string): DetailLine {
   const room = pool.free === undefined ? "" : `${sizeText(pool.free)} of ${sizeText(pool.capacity)} free, `;
@@ -111,11 +84,6 @@ export function poolRecord(
   return { path: name, kind, health, capacity: capacity ?? null, free: free ?? null, warnings };
 }
 
-/** Whether a host warns of something that harms VMs. */
-export function isAlarming({ hosts }: Pick<PoolItem, "hosts">): boolean {
-  return hosts.some(({ warnings }) => warnings.some(({ code }) => ALARMS.has(code)));
-}
-
 /** What each host sees of a pool, by the hosts' names. */
 export function hostsByName({ hosts }: PoolItem, hostName: (uuid: string) => string): readonly PoolOnHost[] {
   return hosts.toSorted((a, b) => hostName(a.host) < hostName(b.host) ? -1 : 1);
@@ -127,27 +95,12 @@ export function guardText({ guard, assigned, fence }: PoolItem, hostName: (uuid:
   return (guard === "host" ? `only ${host}` : guard ?? "-") + (fence ? ", fenced" : "");
 }
 
-/** The state of a wipe that has not completed. */
-export function wipeText(wipe: NonNullable<PoolItem["wipe"]>, hostName: (uuid: string) => string): string {
-  return wipe.state === "running" ? `being wiped by ${hostName(wipe.host)}` : "not wiped completely";
-}
-
-/** "does not answer" for `silent`. */
-export function healthWord(health: string): string {
-  return HEALTH_WORDS.get(health) ?? health;
-}
-
 export function poolStyle(
   { health, hosts = [] }: Pick<PoolItem, "health"> & Partial<PoolItem>,
 ): Style | undefined {
   if (isAlarming({ hosts })) return "red";
   if (health === "not_allowed") return undefined;
   return health === "ok" ? "green" : "red";
-}
-
-/** A size in MiB that may be unknown. */
-export function sizeText(mib: number | undefined): string {
-  return mib === undefined ? "-" : amount(mib);
 }
 
 /** Whether the host can at least read it. */

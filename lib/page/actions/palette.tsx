@@ -3,12 +3,15 @@ import { useLayoutEffect, useState } from "preact/hooks";
 import { go, place } from "../live/location.ts";
 import type { VmRow } from "../live/messages.ts";
 import { cluster } from "../live/store.ts";
+import { tabsOf } from "../objects/tabs.tsx";
 import { commandText, vmWords } from "../parts/command_line.tsx";
 import { Dialog } from "../parts/dialog.tsx";
 import { Check } from "../parts/forms.tsx";
 import { Icon, type IconName } from "../parts/icon.tsx";
 import { areKeysOn, switchKeys } from "../parts/keys.ts";
+import { isOffered, take } from "../parts/list.tsx";
 import { closeDialog } from "../parts/overlays.tsx";
+import { FURTHER_SECTIONS, type Section } from "../parts/sections.ts";
 import { ALL_ACTIONS, commandOf, perform, targetsOf } from "./actions.tsx";
 
 const SHOWN_MAX = 9;
@@ -16,6 +19,8 @@ const SHOWN_MAX = 9;
 interface Entry {
   readonly icon: IconName;
   readonly title: string;
+  /** Other words that find it. */
+  readonly keywords?: string;
   /** The command that does the same. */
   readonly words: () => readonly string[];
   readonly run: () => void;
@@ -40,7 +45,29 @@ function* entries(): Generator<Entry> {
   for (const { name, uuid } of cluster.hostsByName) {
     yield link("host", name, `hosts/${uuid}`, "host", "get", name);
   }
+  yield link("alert", "Problems", "", "problem", "list");
+  for (const section of FURTHER_SECTIONS) yield* entriesOf(section);
   for (const vm of cluster.vmsByName) if (vm !== shown) yield* actionsOf(vm);
+}
+
+function* entriesOf(section: Section): Generator<Entry> {
+  for (const { path, title, command, keywords, forms = [] } of tabsOf(section)) {
+    const name = title === section.title ? title : `${section.title}: ${title}`;
+    const screen = link(section.icon, name, path, ...command.split(" "));
+    yield { ...screen, keywords };
+    for (const [offer, command] of forms.filter(([offer]) => isOffered(offer))) {
+      yield {
+        icon: "plus",
+        title: offer.label,
+        keywords: `new add create ${command} ${keywords}`,
+        words: () => command.split(" "),
+        run() {
+          screen.run();
+          take(offer);
+        },
+      };
+    }
+  }
 }
 
 function* actionsOf(vm: VmRow): Generator<Entry> {
@@ -58,7 +85,8 @@ function* actionsOf(vm: VmRow): Generator<Entry> {
 
 function find(text: string): readonly Entry[] {
   const words = text.toLowerCase().split(/\s+/);
-  const isWanted = ({ title }: Entry) => words.every((word) => title.toLowerCase().includes(word));
+  const isWanted = ({ title, keywords = "" }: Entry) =>
+    words.every((word) => `${title} ${keywords}`.toLowerCase().includes(word));
   return entries().filter(isWanted).take(SHOWN_MAX).toArray();
 }
 

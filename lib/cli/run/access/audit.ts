@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { type AuditItem, auditItems } from "../../../client/audit.ts";
 import { directoryOf } from "../../../client/directory.ts";
+import { withoutBegun } from "../../../model/access/audit.ts";
 import { HostState } from "../../../model/enums.ts";
 import { errorMessage, isAway } from "../../../model/error.ts";
 import { forEachConcurrently } from "../../../std/concurrently.ts";
@@ -51,14 +52,4 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
     context.err.line("No entries.");
   } else await context.printer.list(auditListView(directory), items);
   return problems.length === 0 ? ExitCode.ok : ExitCode.refused;
-}
-
-/** Leaves out what was recorded before a request was carried out, if the answer is known as well. */
-function withoutBegun(items: readonly AuditItem[]): readonly AuditItem[] {
-  const answered = new Set(items.filter(({ status }) => status !== undefined).map(keyOf));
-  return items.filter((item) => item.status !== undefined || item.note !== "" || !answered.has(keyOf(item)));
-}
-
-function keyOf({ host, request }: AuditItem): string {
-  return `${host} ${request}`;
 }

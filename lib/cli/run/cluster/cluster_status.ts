@@ -18,7 +18,8 @@ import { amount, counted, nameList } from "../../output/human.ts";
 import { sanitize } from "../../output/sanitize.ts";
 import { caLines, caRecord } from "../../views/ca_status.ts";
 import { redundancyLine } from "../../views/capacity.ts";
-import { isAlarming, poolLine, poolRecord } from "../../views/pool_list.ts";
+import { isAlarming } from "../../views/pool_words.ts";
+import { poolLine, poolRecord } from "../../views/pool_list.ts";
 import { problemLines, problemRecord } from "../../views/problem_list.ts";
 import { conditionsText, hostStateStyle, runstateStyle } from "../../views/states.ts";
 

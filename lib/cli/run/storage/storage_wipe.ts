@@ -8,7 +8,7 @@ import { ExitCode } from "../../core/exit_code.ts";
 import type { Input } from "../../core/input.ts";
 import { sanitize } from "../../output/sanitize.ts";
 import { sizeOf } from "../../output/units.ts";
-import { sizeText } from "../../views/pool_list.ts";
+import { sizeText } from "../../views/pool_words.ts";
 
 /** `storage wipe`. */
 export async function run(context: Context, input: Input): Promise<ExitCode> {

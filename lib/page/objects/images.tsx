@@ -1,0 +1,111 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import type { JSX } from "preact";
+import { amount } from "../../cli/output/human.ts";
+import { LABEL, LABEL_RULE } from "../../model/placement_rules.ts";
+import { ask } from "../live/api.ts";
+import { type Call, call, useListed } from "../live/calls.ts";
+import { cluster } from "../live/store.ts";
+import { Ago } from "../parts/basics.tsx";
+import { flags } from "../parts/flags.ts";
+import { showForm } from "../parts/form_dialog.tsx";
+import { imageName, withUpload } from "../parts/iso_upload.ts";
+import { List, type Offer } from "../parts/list.tsx";
+import { confirmed, twoLines, unlessTaken } from "./common.tsx";
+import { invalid, NAME } from "./values.ts";
+
+const CHECKSUM = { key: "checksum", label: "Checksum", hint: "The published SHA-256 or SHA-512" } as const;
+
+export const UPLOAD_IMAGE: Offer = {
+  label: "Upload image or ISO",
+  may: "operator",
+  run: () =>
+    showForm({
+      title: "Upload an image or ISO",
+      action: "Upload",
+      initial: { file: undefined as File | undefined, name: "", checksum: "" },
+      fields: ({ file }) => [
+        {
+          key: "file",
+          label: "File",
+          type: "file",
+          isRequired: true,
+          hint: "ISO, qcow2, raw, VMDK, VDI, VHD or VHDX, also compressed",
+        },
+        { key: "name", label: "Name", placeholder: file ? imageName(file) : "" },
+        { ...CHECKSUM, placeholder: "Optional" },
+      ],
+      plan(v) {
+        const file = v.file as File, name = v.name || imageName(file), checksum = v.checksum || undefined;
+        const upload: Call = {
+          send: (report) =>
+            withUpload(file, report, (from) =>
+              call("POST /images", { body: { name, from, checksum } }).send(report)),
+        };
+        // Before gigabytes are sent.
+        if (!LABEL.test(name)) {
+          throw invalid("name", LABEL_RULE);
+        }
+        return {
+          call: unlessTaken(upload, name, async () =>
+            (await ask("GET /images")).items),
+          words: ["image", "add", name, `./${file.name}`, ...flags({ checksum })],
+          effects: [
+            `${amount(file.size / 2 ** 20)} are uploaded and checked. Keep this tab open.`,
+            "To resume an interrupted upload, choose the same file again.",
+          ],
+          done: `Image ${name} was added.`,
+        };
+      },
+    }),
+};
+
+export const ADD_IMAGE: Offer = {
+  label: "Add image from URL",
+  may: "admin",
+  run: () =>
+    showForm({
+      title: "Add an image from a URL",
+      action: "Add image",
+      skipsDryRun: true,
+      initial: { name: "", from: "", checksum: "" },
+      fields: ({ from }) => [
+        { ...NAME, isHalf: false },
+        { key: "from", label: "URL", isRequired: true, hint: "Or the path of a file below /vms/ds" },
+        { ...CHECKSUM, isRequired: from.includes("://") },
+      ],
+      plan: ({ name, from, checksum }) => ({
+        call: call("POST /images", { body: { name, from, checksum: checksum || undefined } }),
+        words: ["image", "add", name, from, ...flags({ checksum })],
+        effects: ["A host copies the file to the shared storage, and checks it."],
+        done: `Image ${name} was added.`,
+      }),
+    }),
+};
+
+export function Images(): JSX.Element {
+  const { value, error } = useListed("GET /images", {});
+  return (
+    <List
+      title="Images, ISOs and templates"
+      rows={value?.items}
+      error={error}
+      name={({ name }) => name}
+      empty="No images yet. Add a cloud image or an installer ISO to create VMs from."
+      columns={[
+        ["Name", ({ name, origin }) => twoLines(name, origin)],
+        ["Type", ({ iso, vmdef }) => iso ? "ISO" : vmdef ? "Template" : "Disk image"],
+        ["Size", ({ size, physical }) => twoLines(amount(size), `${amount(physical)} stored`)],
+        ["Added", ({ added, owner }) => twoLines(<Ago time={added} />, owner && `by ${owner}`)],
+      ]}
+      actions={[UPLOAD_IMAGE, ADD_IMAGE]}
+      rowActions={({ name, owner }) => [confirmed("Delete", `image ${name}`, {
+        may: owner === cluster.link.user?.name ? "operator" : "admin",
+        confirmWith: name,
+        call: call("DELETE /images/{name}", { name }),
+        words: ["image", "delete", name],
+        effects: ["The image is deleted permanently. VMs keep their copies of it."],
+        done: `Image ${name} was deleted.`,
+      })]}
+    />
+  );
+}

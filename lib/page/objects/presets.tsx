@@ -1,0 +1,97 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import type { JSX } from "preact";
+import { checkPreset } from "../../cli/definition/preset.ts";
+import type { DefaultsPreset } from "../../model/api.gen.ts";
+import { ask } from "../live/api.ts";
+import { call, readTagged, useListed } from "../live/calls.ts";
+import { flags } from "../parts/flags.ts";
+import { showForm } from "../parts/form_dialog.tsx";
+import { List, type Offer } from "../parts/list.tsx";
+import { confirmed, unlessTaken } from "./common.tsx";
+import { linesOf, NAME } from "./values.ts";
+
+export const ADD_PRESET: Offer = { label: "Add preset", may: "admin", run: () => edit() };
+
+export function Presets(): JSX.Element {
+  const { value, error } = useListed("GET /defaults", {});
+  return (
+    <List
+      title="VM presets"
+      rows={value?.presets}
+      error={error}
+      name={({ name }) => name}
+      empty="No presets yet. A preset names a set of options for new VMs."
+      columns={[["Name", ({ name }) => name], [
+        "Options",
+        (preset) => <code>{wordsOf(preset.flags).join(" ")}</code>,
+      ]]}
+      actions={[ADD_PRESET]}
+      rowActions={({ name }) => [
+        {
+          label: "Edit",
+          may: "admin",
+          run: () => edit(name),
+        },
+        confirmed("Delete", `preset ${name}`, {
+          isDangerous: true,
+          call: call("DELETE /defaults/presets/{name}", { name }),
+          words: ["preset", "delete", name],
+          effects: ["VMs that were created with it do not change."],
+          done: `Preset ${name} was deleted.`,
+        }),
+      ]}
+    />
+  );
+}
+
+function wordsOf(all: DefaultsPreset["flags"]): readonly string[] {
+  return Object.entries(all).flatMap(([flag, values]) =>
+    flags({ [flag]: values.some(Boolean) ? values : true })
+  );
+}
+
+async function edit(old?: string): Promise<void> {
+  const { value, etag } = await readTagged("GET /defaults", {});
+  const { cpus = [], memory = [], disk = [], net = [], ...others } =
+    value.presets.find(({ name }) => name === old)?.flags ?? {};
+  showForm({
+    title: old ? `Edit preset ${old}` : "Add a preset",
+    action: old ? "Save" : "Add preset",
+    initial: {
+      name: old ?? "",
+      cpus: cpus.join(),
+      memory: memory.join(),
+      disk: disk.join("\n"),
+      net: net.join("\n"),
+    },
+    fields: () => [
+      !old && { ...NAME, isHalf: false },
+      { key: "cpus", label: "vCPUs", isHalf: true },
+      { key: "memory", label: "Memory", isHalf: true, hint: "Such as 4GiB" },
+      { key: "disk", label: "Disks", rows: 2, isHalf: true, hint: "One per line, such as size=20GiB" },
+      {
+        key: "net",
+        label: "Networks",
+        rows: 2,
+        isHalf: true,
+        hint: "One per line, such as lan or bridge=br0",
+      },
+    ],
+    plan({ name, ...v }) {
+      // Only the CLI resolves the names of pools and images.
+      const disk = linesOf(v.disk).filter((text) => !/\b(pool|image)\s*=/.test(text));
+      checkPreset({ cpus: v.cpus || undefined, memory: v.memory || undefined, disk, net: linesOf(v.net) });
+      const given = Object.entries(v).flatMap(([flag, text]) =>
+        text.trim() ? [[flag, linesOf(text)] as const] : []
+      );
+      const body = { flags: { ...Object.fromEntries(given), ...others } };
+      const change = call("PUT /defaults/presets/{name}", { name, body }, etag);
+      return {
+        call: old ? change : unlessTaken(change, name, async () => (await ask("GET /defaults")).presets),
+        words: ["preset", "set", name, ...wordsOf(body.flags)],
+        effects: ["New VMs can use the preset. Existing ones do not change."],
+        done: `Preset ${name} was saved.`,
+      };
+    },
+  });
+}

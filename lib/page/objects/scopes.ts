@@ -1,0 +1,82 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import { scopeText, type VmAmounts, type VmScope } from "../../model/access/vm_scope.ts";
+import { cluster } from "../live/store.ts";
+import { flags } from "../parts/flags.ts";
+import type { FieldSpec } from "../parts/form_field.tsx";
+import { countIn, itemsOf, parsed, sizeFlag, sizeIn, uuidOf } from "./values.ts";
+
+/** The scope and quotas of a token or an SSO group, by the names of their flags. */
+type Texts = Record<"vms" | "custom" | "host" | `max-${keyof VmAmounts}`, string>;
+
+export const ROLE_OPTIONS = [["viewer", "Viewer: reads"], ["operator", "Operator: manages VMs"], [
+  "admin",
+  "Admin: manages everything",
+]] as const;
+
+export function scopeValues({ name = "", custom, hosts = [], limits = {} }: VmScope = {}): Texts {
+  return {
+    "vms": name,
+    "custom": custom ? `${custom.name}=${custom.value}` : "",
+    "host": hosts.map((uuid) => cluster.hosts.get(uuid)?.name ?? uuid).join(", "),
+    "max-vms": `${limits.vms ?? ""}`,
+    "max-vcpus": `${limits.vcpus ?? ""}`,
+    "max-memory": sizeFlag(limits.memory),
+    "max-disk": sizeFlag(limits.disk),
+  };
+}
+
+export function scopeFields(role: string): readonly FieldSpec<Texts>[] {
+  const host = {
+    key: "host",
+    label: "Only on these hosts",
+    placeholder: "All",
+    isHalf: true,
+    hint: "Comma-separated",
+  } as const;
+  const quota = { placeholder: "Unlimited", isHalf: true };
+  return role === "admin" ? [] : role === "viewer" ? [host] : [
+    host,
+    {
+      key: "custom",
+      label: "Only VMs with this tag",
+      isHalf: true,
+      hint: "Such as team=blue. New VMs get it.",
+    },
+    { key: "vms", label: "Only VMs with this name", isHalf: true, hint: "Such as web*" },
+    { key: "max-vms", label: "VM quota", ...quota },
+    { key: "max-vcpus", label: "vCPU quota", ...quota },
+    { key: "max-memory", label: "Memory quota", ...quota },
+    { key: "max-disk", label: "Disk quota", ...quota },
+  ];
+}
+
+/** Reads the fields that the role has. */
+export function scopeOf(
+  values: Texts & { readonly role: string },
+): { readonly scope: VmScope | undefined; readonly words: readonly string[] } {
+  const v: Partial<Texts> = Object.fromEntries(
+    scopeFields(values.role).flatMap(({ key }) => values[key] ? [[key, values[key]]] : []),
+  );
+  const unlessEmpty = <T extends object>(all: T): T | undefined =>
+    Object.values(all).some((one) => one !== undefined) ? all : undefined;
+  const scope = unlessEmpty({
+    name: v.vms,
+    custom: parsed(v, "custom", (text) => {
+      const at = text.indexOf("=");
+      if (at < 1) throw new Error("Must be like team=blue");
+      return { name: text.slice(0, at), value: text.slice(at + 1) };
+    }),
+    hosts: parsed(v, "host", (text) => itemsOf(text).map((ref) => uuidOf(ref, "host"))),
+    limits: unlessEmpty({
+      vms: countIn(v, "max-vms"),
+      vcpus: countIn(v, "max-vcpus"),
+      memory: sizeIn(v, "max-memory"),
+      disk: sizeIn(v, "max-disk"),
+    }),
+  });
+  return { scope, words: flags({ role: values.role, ...v, host: parsed(v, "host", itemsOf) }) };
+}
+
+export function scopeWords(scope: VmScope = {}): string {
+  return scopeText(scope, (uuid) => cluster.hostName(uuid)) || "the whole cluster";
+}

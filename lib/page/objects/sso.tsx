@@ -1,0 +1,167 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import type { JSX } from "preact";
+import { ROLES } from "../../model/access/principal.ts";
+import type { Oidc, OidcGroup } from "../../model/api.gen.ts";
+import { useAnswer } from "../live/answers.ts";
+import { ApiError, ask } from "../live/api.ts";
+import { call, changesMade, REFRESH_MS } from "../live/calls.ts";
+import { useObserved } from "../live/observable.ts";
+import { flags } from "../parts/flags.ts";
+import { showForm } from "../parts/form_dialog.tsx";
+import { type Column, List, type Offer } from "../parts/list.tsx";
+import { capitalised } from "../parts/states.tsx";
+import { confirmed, twoLines, unlessTaken } from "./common.tsx";
+import { ROLE_OPTIONS, scopeFields, scopeOf, scopeValues, scopeWords } from "./scopes.ts";
+import { invalid, linesOf, NAME } from "./values.ts";
+
+export const SET_SSO: Offer = { label: "Set up single sign-on", may: "admin", run: editProvider };
+
+/** There is one, or none. */
+async function providers(): Promise<readonly Oidc[]> {
+  try {
+    return [await ask("GET /oidc")];
+  } catch (error) {
+    if (error instanceof ApiError && error.status === 404) return [];
+    throw error;
+  }
+}
+
+export function Sso(): JSX.Element {
+  const { value, error } = useAnswer(useObserved(changesMade), providers, { everyMs: REFRESH_MS });
+  return (
+    <>
+      <List
+        title="Identity provider"
+        rows={value}
+        error={error}
+        name={() => "provider"}
+        empty="Single sign-on is off. It works with any OpenID Connect provider."
+        columns={[
+          ["Issuer", ({ issuer, client, claim }) => twoLines(issuer, `Client ${client}, claim ${claim}`)],
+          ...ROLES.map((role): Column<Oidc> => [`${capitalised(role)}s`, ({ roles }) =>
+            roles[role].join(", ") || "None"]
+          ),
+        ]}
+        actions={value?.length === 0 ? [SET_SSO] : []}
+        rowActions={() => [
+          { ...SET_SSO, label: "Edit" },
+          confirmed("Remove", "the identity provider", {
+            isDangerous: true,
+            call: call("DELETE /oidc", {}),
+            words: ["oidc", "remove"],
+            effects: ["Within 5 seconds, all of its users are signed out. Only tokens remain valid."],
+            done: "Single sign-on is off.",
+          }),
+        ]}
+      />
+      {value?.[0] && (
+        <List
+          title="Scoped groups"
+          rows={value[0].groups ?? []}
+          name={({ name }) => name}
+          empty="None. A scoped group limits a team to its own VMs and quotas."
+          columns={[["Name", ({ name }) => name], ["Role", ({ role }) => capitalised(role)], [
+            "Scope",
+            ({ scope }) => scopeWords(scope),
+          ]]}
+          actions={[{ label: "Add scoped group", may: "admin", run: () => editGroup() }]}
+          rowActions={(group) => [
+            {
+              label: "Edit",
+              may: "admin",
+              run: () => editGroup(group),
+            },
+            confirmed("Remove", `group ${group.name}`, {
+              isDangerous: true,
+              call: call("DELETE /oidc/groups/{name}", { name: group.name }),
+              words: ["oidc", "group", "remove", group.name],
+              effects: ["Its members lose this access within 5 seconds."],
+              done: `Group ${group.name} was removed.`,
+            }),
+          ]}
+        />
+      )}
+    </>
+  );
+}
+
+async function editProvider(): Promise<void> {
+  const [old] = await providers(), { issuer = "", keys = "", client = "virtx", claim = "groups" } = old ?? {};
+  const [viewer = "", operator = "", admin = ""] = ROLES.map((role) => old?.roles[role].join("\n"));
+  showForm({
+    title: "Single sign-on",
+    action: "Save",
+    children: (
+      <p>
+        Register a public client at your provider, with the redirect URI <code>{location.origin}/ui/</code>
+        {" "}
+        and those of the other hosts.
+      </p>
+    ),
+    initial: { issuer, keys, client, claim, viewer, operator, admin },
+    fields: () => [
+      // The content security policy keeps the browser from reading the discovery document.
+      {
+        key: "issuer",
+        label: "Issuer URL",
+        isRequired: true,
+        isHalf: true,
+        hint: "Exactly as in the provider's .well-known/openid-configuration",
+      },
+      {
+        key: "keys",
+        label: "JWKS URL",
+        isRequired: true,
+        isHalf: true,
+        hint: "jwks_uri in the same document",
+      },
+      { key: "client", label: "Client ID", isRequired: true, isHalf: true },
+      { key: "claim", label: "Role claim", isRequired: true, isHalf: true },
+      ...ROLES.map((key) => ({
+        key,
+        label: `${capitalised(key)}s`,
+        rows: 2,
+        issue: `roles.${key}`,
+        placeholder: "Claim values, one per line",
+      })),
+    ],
+    plan({ viewer, operator, admin, ...v }) {
+      const roles = { viewer: linesOf(viewer), operator: linesOf(operator), admin: linesOf(admin) };
+      if (Object.values(roles).flat().length === 0) throw invalid("admin", "At least one role needs a value");
+      return {
+        call: call("PUT /oidc", { body: { ...v, roles } }),
+        words: ["oidc", "set", v.issuer, ...flags({ client: v.client, claim: v.claim, ...roles })],
+        effects: [
+          "Users with one of these values can sign in. Tokens stay valid.",
+          !!old?.groups?.length && (v.issuer !== issuer || v.claim !== claim) &&
+          "All scoped groups are removed.",
+        ],
+        done: "Single sign-on was saved.",
+      };
+    },
+  });
+}
+
+function editGroup(old?: OidcGroup): void {
+  showForm({
+    title: old ? `Edit group ${old.name}` : "Add a scoped group",
+    action: old ? "Save" : "Add group",
+    initial: { name: old?.name ?? "", role: old?.role ?? "operator", ...scopeValues(old?.scope) },
+    fields: ({ role }) => [
+      !old && { ...NAME, isHalf: false, hint: "A value of the role claim" },
+      { key: "role", label: "Role", isHalf: true, options: ROLE_OPTIONS.slice(0, 2) },
+      ...scopeFields(role),
+    ],
+    plan(v) {
+      const { name, role } = v, { scope, words } = scopeOf(v);
+      if (!scope) throw new Error("Limit the group to a tag, a name or some hosts.");
+      const change = call("PUT /oidc/groups/{name}", { name, body: { role, scope } });
+      return {
+        call: old ? change : unlessTaken(change, name, async () => (await ask("GET /oidc")).groups ?? []),
+        words: ["oidc", "group", "set", name, ...words],
+        effects: [`Its members have the role ${role}.`, `Scope: ${scopeWords(scope)}.`],
+        done: `Group ${name} was saved.`,
+      };
+    },
+  });
+}

@@ -1,0 +1,84 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import type { JSX } from "preact";
+import { parseDuration } from "../../cli/output/units.ts";
+import { call, useListed } from "../live/calls.ts";
+import { cluster } from "../live/store.ts";
+import { Ago } from "../parts/basics.tsx";
+import { flags } from "../parts/flags.ts";
+import { showForm } from "../parts/form_dialog.tsx";
+import { List, type Offer } from "../parts/list.tsx";
+import { capitalised } from "../parts/states.tsx";
+import { confirmed, dateText, showSecret, twoLines } from "./common.tsx";
+import { ROLE_OPTIONS, scopeFields, scopeOf, scopeValues, scopeWords } from "./scopes.ts";
+import { NAME, parsed } from "./values.ts";
+
+export const ADD_TOKEN: Offer = {
+  label: "Create token",
+  may: "admin",
+  run: () =>
+    showForm({
+      title: "Create a token",
+      action: "Create token",
+      initial: { name: "", role: "viewer", expires: "30d", ...scopeValues() },
+      fields: ({ role }) => [
+        NAME,
+        { key: "role", label: "Role", isHalf: true, options: ROLE_OPTIONS },
+        {
+          key: "expires",
+          label: "Expires in",
+          isRequired: true,
+          isHalf: true,
+          hint: "Such as 8h or 90d; at most 366d",
+        },
+        ...scopeFields(role),
+      ],
+      plan(v) {
+        const { name, role } = v, { scope, words } = scopeOf(v);
+        const expires = Math.floor(cluster.now) +
+          (parsed(v, "expires", (text) => parseDuration(text, "")) ?? 0);
+        return {
+          call: call("POST /tokens", { body: { name, role, expires, scope } }),
+          words: ["token", "create", name, ...words, ...flags({ expires: v.expires })],
+          effects: [
+            `Its holder has the role ${role} until ${dateText(expires)}.`,
+            `Scope: ${scopeWords(scope)}.`,
+          ],
+          done: "",
+        };
+      },
+      after: ({ result: { name, token = "" } }) =>
+        showSecret(`Token ${name}`, token, "Use it to sign in here, with virtx login, or as a bearer token."),
+    }),
+};
+
+export function Tokens(): JSX.Element {
+  const { value, error } = useListed("GET /tokens", {});
+  return (
+    <List
+      title="API tokens"
+      rows={value?.items}
+      error={error}
+      name={({ name }) => name}
+      id={({ id }) => id}
+      empty="No tokens yet."
+      columns={[
+        ["Name", ({ name, certificate }) => twoLines(name, certificate && "Client certificate")],
+        ["Role", ({ role }) => capitalised(role)],
+        ["Scope", ({ scope }) => scope ? scopeWords(scope) : "Unlimited"],
+        ["Created", ({ created, by }) => twoLines(<Ago time={created} />, `by ${by}`)],
+        ["Expires", ({ expires }) => dateText(expires)],
+      ]}
+      actions={[ADD_TOKEN]}
+      rowActions={({ name }) => [confirmed("Revoke", `token ${name}`, {
+        isDangerous: true,
+        call: call("DELETE /tokens/{name}", { name }),
+        words: ["token", "revoke", name],
+        effects: [
+          "Within 5 seconds, all hosts reject it and close its sessions and consoles.",
+          name === cluster.link.user?.name && "This signs you out.",
+        ],
+        done: `Token ${name} was revoked.`,
+      })]}
+    />
+  );
+}
