@@ -129,7 +129,7 @@ Deno.test("no directories of a layer import each other in a circle", async () =>
 Deno.test("commands and screens name a route instead of building a request", async () => {
   const byHand = /server\.request\(|method: "[A-Z]+",|\bfetch\(["`]/;
   const found: string[] = [];
-  for (const directory of ["cli", "page/actions", "page/consoles", "page/screens"]) {
+  for (const directory of ["cli", "page/actions", "page/consoles", "page/objects", "page/screens"]) {
     for await (const url of sources(new URL(`lib/${directory}/`, ROOT))) {
       if (byHand.test(await Deno.readTextFile(url))) found.push(pathOf(url));
     }
