@@ -8,7 +8,7 @@ type BasesOf = (
 ) => Promise<readonly { readonly path: string; readonly format?: string | undefined }[]>;
 
 /**
- * Completes the backing chains that a definition names only in part, as for a linked clone with snapshots.
+ * Completes the backing chains that a definition names only in part, as 0.2.0 does for linked clones.
  * libvirt would read the rest from the headers, but leave it out of the guest's AppArmor profile.
  */
 export async function withWholeChains(xml: string, basesOf: BasesOf): Promise<string> {

@@ -38,7 +38,12 @@ export class Layers {
 
   /** Checks and measures a chain, with the image that its last file is linked to. */
   async content(chain: readonly string[]): Promise<MeasuredContent> {
+    return (await this.#inspect(chain)).content;
+  }
+
+  async #inspect(chain: readonly string[]): Promise<{ content: MeasuredContent; image: string | undefined }> {
     const parts: MeasuredContent[] = [];
+    let image: string | undefined;
     for (const [index, path] of chain.entries()) {
       const [{ format }, file] = [locateImage(path), await this.#at(path)];
       // The last one must be complete, whatever its name: other tools may have cut the chain short.
@@ -46,19 +51,21 @@ export class Layers {
       const facts = await inspectImage(this.#files, file, format, isLayer ? () => true : isImageFile);
       parts.push({ file, format, bytes: facts.bytes, physicalMiB: facts.physicalMiB });
       if (!isLayer && facts.base) {
-        parts.push(await contentOf(this.#files, await this.#at(facts.base), "qcow2"));
+        image = facts.base;
+        parts.push(await contentOf(this.#files, await this.#at(image), "qcow2"));
       }
     }
     const [top, ...bases] = parts;
     if (top === undefined) throw new VirtxError("internal", "a chain has no file");
     const physicalMiB = Math.min(toMiB(top.bytes), parts.reduce((sum, part) => sum + part.physicalMiB, 0));
-    return bases.length === 0 ? top : { ...top, bases, physicalMiB };
+    return { content: bases.length === 0 ? top : { ...top, bases, physicalMiB }, image };
   }
 
-  /** Creates an empty layer over a chain, on stable storage. */
-  async create(path: string, chain: readonly string[], subclusters: boolean): Promise<void> {
-    const { bytes } = await this.content(chain);
+  /** Creates an empty layer over a chain, on stable storage. Returns the image of a linked clone. */
+  async create(path: string, chain: readonly string[], subclusters: boolean): Promise<string | undefined> {
+    const { content: { bytes }, image } = await this.#inspect(chain);
     await this.fill(path, (file) => this.#o.qemuImg.createOverlay(file, chain[0] ?? "", bytes, subclusters));
+    return image;
   }
 
   /** Creates a file of a snapshot, whose name must be free. It is on stable storage when this resolves. */

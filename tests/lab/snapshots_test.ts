@@ -64,6 +64,13 @@ Deno.test("a guest comes back from its snapshots and its backups", async (t) => 
     assert.equal(await linked.run(READ), "later");
     assert.match((await two.sh("virtx image delete web --yes")).stderr, /web3/);
     await two.must("virtx snapshot create web3 a && virtx vm migrate web3 --host virt2");
-    await two.must("virtx snapshot delete web3 a --yes");
+    // Without the image in the definition, virsh could not start it under AppArmor.
+    const definition = "virsh dumpxml --inactive $(virtx vm get web3 -o template={uuid})";
+    const image = /<source file='[^']*\/web\/disk\d*\.qcow2'/;
+    await two.must("virtx snapshot create web3 b && virtx snapshot delete web3 a --yes");
+    assert.match(await two.must(definition), image);
+    assert.match((await one.sh("virtx image delete web --yes")).stderr, /web3/);
+    await two.must("virtx snapshot delete web3 b --yes");
+    assert.doesNotMatch(await two.must(definition), image);
   });
 });

@@ -5,6 +5,7 @@
  */
 import * as z from "zod";
 import { VirtxError } from "../../model/error.ts";
+import { isImageFile } from "../../model/storage/image.ts";
 import { CONSISTENCIES } from "../../model/storage/snapshot.ts";
 import {
   chainOf,
@@ -93,13 +94,20 @@ export function knowsLayer(xml: string): (id: string) => boolean {
   return (id) => known.includes(id);
 }
 
-/** Returns the definition with the tree, and with the chain of each of its disks. */
-export function withTree(xml: string, tree: SnapshotTree): string {
+/**
+ * Returns the definition with the tree, and with the chain of each of its disks.
+ * @param images of linked clones, by the disk's path. Those that the definition names already are kept
+ */
+export function withTree(xml: string, tree: SnapshotTree, images?: ReadonlyMap<string, string>): string {
   const document = XmlDocument.parse(xml, "domain");
   const { root } = document;
   for (const disk of disksIn(root)) {
     const path = fileIn(rootElement(disk));
-    if (path in tree.disks) writeChain(disk, chainOf(tree, topOf(tree, path)));
+    if (!(path in tree.disks)) continue;
+    const chain = chainOf(tree, topOf(tree, path));
+    const image = images?.get(path) ?? fileIn(child(rootElement(disk), "backingStore"));
+    // Once a disk names any backing file, libvirt puts only the named ones into the AppArmor profile.
+    writeChain(disk, chain.length > 1 && isImageFile(image) ? [...chain, image] : chain);
   }
   const vm = trimmedText(child(root, "uuid"));
   const format = volumesOf(tree).length > 0 ? WITH_VOLUMES : FORMAT;
@@ -168,9 +176,6 @@ export function continuedXml(saved: string, definition: string): string {
   return document.print();
 }
 
-/**
- * libvirt reads the rest of the chain from the header of the disk's own file, as it does without snapshots.
- */
 function writeChain(disk: XmlNode, [top = "", ...bases]: readonly string[]): void {
   const formatOf = (file: string) => file.endsWith(".qcow2") ? "qcow2" : "raw";
   (disk.child("driver") ?? disk.append(element("driver", { name: "qemu" }))).set("type", formatOf(top));

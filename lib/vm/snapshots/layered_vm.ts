@@ -46,6 +46,8 @@ export interface LayeredVmOptions {
  * its guest holds its lease, or else this object does until it is disposed.
  */
 export class LayeredVm implements AsyncDisposable {
+  /** The images that disks were found to be linked to, by the disk's path. */
+  readonly images = new Map<string, string>();
   /** The last definition that needs no further write to the registry. */
   #recorded: string | undefined;
   /** The last definition that is known to name all layers. Finding that out lists the pool's directory. */
@@ -140,7 +142,7 @@ export class LayeredVm implements AsyncDisposable {
     const { hypervisor, fault } = this.o;
     const before = await hypervisor.definitionWithSecrets(this.uuid);
     // No user wrote this XML, and libvirt compiles its schema anew for each validation.
-    const xml = edit(withTree(before, tree));
+    const xml = edit(withTree(before, tree, this.images));
     const defined = await hypervisor.replaceDefinition(this.uuid, before, xml, { validates: false });
     if (defined === undefined) {
       throw new VirtxError("conflict", "other tools have changed its definition meanwhile; try again");

@@ -92,7 +92,8 @@ export async function withNewTops(
   const subclusters = await platform.readsSubclusters();
   await vm.save(tree, "listed");
   for (const top of tops) {
-    await layers.create(trees.fileOf(top), trees.chainOf(tree, top).slice(1), subclusters);
+    const image = await layers.create(trees.fileOf(top), trees.chainOf(tree, top).slice(1), subclusters);
+    if (image) vm.images.set(top.disk, image);
     await fault?.("snapshot.created");
   }
   return trees.withTops(tree, tops);
