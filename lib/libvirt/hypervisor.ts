@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
+import { forLibvirt } from "../domain_xml/host/older_libvirt.ts";
 import { awaitedLater, inBackground } from "../std/background.ts";
 import { type Clock, systemClock } from "../std/clock.ts";
 import type { HostObject } from "../domain_xml/host_objects.ts";
@@ -389,7 +390,7 @@ export class Hypervisor implements AsyncDisposable {
    */
   define(xml: string, present?: string): Promise<string> {
     return this.#scheduler.use("changes", "define the domain", async (connection) => {
-      using domain = await defineDomain(connection, xml, present);
+      using domain = await defineDomain(connection, forLibvirt(xml, this.libvirtVersion), present);
       return domain.uuid;
     });
   }
@@ -404,7 +405,7 @@ export class Hypervisor implements AsyncDisposable {
     return this.#scheduler.change(
       "define",
       uuid,
-      (domain) => domain.replaceDefinition(before, xml, validates),
+      (domain) => domain.replaceDefinition(before, forLibvirt(xml, this.libvirtVersion), validates),
     );
   }
 
@@ -439,7 +440,7 @@ export class Hypervisor implements AsyncDisposable {
     return this.#scheduler.use(
       "migrations",
       "start the guest",
-      (connection) => createDomain(connection, xml),
+      (connection) => createDomain(connection, forLibvirt(xml, this.libvirtVersion)),
     );
   }
 

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
+import { forLibvirt } from "../../../lib/domain_xml/host/older_libvirt.ts";
 import {
   DomainState,
   ErrorCode,
@@ -252,3 +253,31 @@ async function take(events: AsyncIterable<HypervisorEvent>, count: number): Prom
   }
   return taken;
 }
+
+Deno.test("a VM of libvirt 11 is defined with its firmware, as in a failover to an older host", async () => {
+  const uuid = numberedUuid(3);
+  const xml = `<domain type='test'><name>new</name><uuid>${uuid}</uuid><memory>65536</memory>
+    <os firmware='efi'>
+      <type>hvm</type>
+      <firmware><feature enabled='yes' name='enrolled-keys'/></firmware>
+      <loader readonly='yes' secure='yes' type='pflash' format='raw'>/OVMF_CODE_4M.ms.fd</loader>
+      <nvram template='/OVMF_VARS_4M.ms.fd' templateFormat='raw' format='raw'>/vms/ds/nvram/a.fd</nvram>
+    </os>
+    <cpu><topology sockets='1' dies='1' clusters='1' cores='1' threads='1'/></cpu>
+    <devices><watchdog model='itco' action='pause'/><watchdog model='i6300esb' action='pause'/></devices>
+  </domain>`;
+  await using driver = await TestDriverHost.create([]);
+  await using hypervisor = await Hypervisor.open({ uri: driver.uri, log });
+  await hypervisor.define(xml);
+  const defined = await hypervisor.definition(uuid);
+  assert.match(defined, /secure='yes'.*CODE_4M.ms.*VARS_4M.ms.*a\.fd.*'i6300esb' action='pause'/s);
+  assert.ok(await hypervisor.replaceDefinition(uuid, defined, xml));
+
+  assert.equal(forLibvirt(xml, 11_003_000), xml);
+  assert.equal(
+    forLibvirt(xml, 10_000_000).replaceAll('"', "'"),
+    xml.replaceAll(/ (templateFormat|clusters)='\w+'/g, ""),
+  );
+  const chosen = xml.replaceAll("'raw'", "'qcow2'").replace("clusters='1'", "clusters='2'");
+  assert.match(forLibvirt(chosen, 9_000_000), /(qcow2.*){3}clusters='2'/s);
+});
