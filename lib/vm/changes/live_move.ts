@@ -4,6 +4,7 @@ import { mirrorTo, mirrorXml } from "../../domain_xml/checks/disk_files.ts";
 import { guestTarget, planEdit } from "../../domain_xml/live/plan.ts";
 import type { DefinedDomain } from "../../host/monitor.ts";
 import { Runstate } from "../../model/enums.ts";
+import { patientPoll } from "../../libvirt/calls/job_poll.ts";
 import { VirtxError } from "../../model/error.ts";
 import { leaseKey } from "../../model/storage/lease_key.ts";
 import type { ApplyMode, EditStep } from "../../model/live_edit.ts";
@@ -120,10 +121,13 @@ export class LiveMove {
       const { done, total } = await hypervisor.mirrors.progress(uuid, this.#target);
       return { done: Math.floor(done / 2 ** 20), total: Math.ceil(total / 2 ** 20), rate: 0, timeleft: 0 };
     });
+    const poll = patientPoll(hypervisor, () => hypervisor.liveXml(uuid));
     for (;; await delay(LOOK_MS)) {
       unlessCancelled(control, this.#what);
       this.#o.work.requireOpen(`move disk "${this.#disk.source}"`);
-      const mirror = mirrorTo(await hypervisor.liveXml(uuid), path);
+      const live = await poll();
+      if (live === undefined) continue;
+      const mirror = mirrorTo(live, path);
       if (mirror?.isReady) return;
       if (mirror === undefined) {
         throw this.#failure("QEMU has stopped copying: the guest has ended, or a pool is full or fails");

@@ -4,6 +4,7 @@ import { guestTarget } from "../../domain_xml/live/plan.ts";
 import { chainsIn } from "../../domain_xml/copies/snapshots.ts";
 import { variablesFile } from "../../domain_xml/copies/variables.ts";
 import { DomainState, PausedReason } from "../../libvirt/bindings/constants.ts";
+import { patientPoll } from "../../libvirt/calls/job_poll.ts";
 import { VirtxError } from "../../model/error.ts";
 import { variablesPath } from "../../model/paths.ts";
 import * as trees from "../../model/storage/snapshot_tree.ts";
@@ -133,14 +134,20 @@ export class Tidying {
       await hypervisor.mirrors.commit(uuid, target, { file, parent, isTop }, children);
     }
     await fault?.("snapshot.merging");
-    for (let ms = FIRST_LOOK_MS;; ms = Math.min(2 * ms, LOOK_MS)) {
+    const poll = patientPoll(hypervisor, async (): Promise<"merged" | "ready" | undefined> => {
       const { exists, done, total } = await hypervisor.mirrors.progress(uuid, target);
       const progress = { done: Math.floor(done / 2 ** 20), total: Math.ceil(total / 2 ** 20) };
       this.control?.follow(() => ({ ...progress, rate: 0, timeleft: 0 }));
       const live = await hypervisor.liveXml(uuid);
-      if (!chainsIn(live).get(layer.disk)?.includes(file)) return;
+      // libvirt shortens the chain before it ends the job and takes QEMU's write access back.
+      if (!chainsIn(live).get(layer.disk)?.includes(file)) return exists ? undefined : "merged";
       if (!exists) throw new VirtxError("storage", "QEMU has stopped merging: a pool is full or fails");
-      if (isTop && mirrorTo(live, parent)?.isReady) return await this.#switchOver(tree, layer, target);
+      return isTop && mirrorTo(live, parent)?.isReady ? "ready" : undefined;
+    });
+    for (let ms = FIRST_LOOK_MS;; ms = Math.min(2 * ms, LOOK_MS)) {
+      const job = await poll();
+      if (job === "merged") return;
+      if (job === "ready") return await this.#switchOver(tree, layer, target);
       if (this.signal?.aborted) {
         await hypervisor.mirrors.cancel(uuid, target);
         throw new VirtxError("cancelled", "it was cancelled");

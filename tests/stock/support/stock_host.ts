@@ -41,7 +41,7 @@ export class StockHost extends Desk implements AsyncDisposable {
     const took = seconds(performance.now() - began);
     print(code === 0 ? `${this.host.name}: virtx ${line} (${took})\n` : said); // steps take minutes
     assert.equal(code, 0, said);
-    assert.doesNotMatch(stderr, /denied|(merged|removed) later/, said);
+    assert.doesNotMatch(stdout + stderr, /denied|(merged|removed) later/, said);
     return stdout.trim();
   }
 
