@@ -46,7 +46,15 @@ const SHORTHANDS: readonly (readonly [RegExp, (schema: Json) => Json])[] = [
     }),
   ],
   [/^firewall\..*ports(\[\])?$/, (ports) => ({ ...ports, type: ["array", "string", "integer"] })],
-  [/^pool$/, plus({ lun: text("The world-wide name of the LUN of an LVM pool") })],
+  [
+    /^pool$/,
+    plus({
+      lun: text("The world-wide name of the LUN of an LVM pool"),
+      monitors: { type: ["array", "string"], items: text("HOST[:PORT] of a Ceph monitor") },
+      user: text("The Ceph user of an RBD pool"),
+      key_file: text("A local file with that user's key or keyring. It is only read to add the pool"),
+    }),
+  ],
   [/^backup-job\.selector$/, () => text("all, or a selector such as custom.tier=db")],
   [/^backup-job\.exclude\[\]$/, () => text("The name of a VM")],
 ];

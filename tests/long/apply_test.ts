@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 /** What tests/unit/cli/apply cannot show: several hosts, running guests, leases and HA. */
 import assert from "node:assert/strict";
+import { Ceph, RBD } from "../../scripts/lab/ceph.ts";
+import { parsePoolUrl } from "../../lib/model/network_pool.ts";
 import { CliHost } from "../lab/support/cli_host.ts";
 import { LabCluster } from "../lab/support/lab_cluster.ts";
 import { untilJoined } from "../lab/support/leased_lab.ts";
@@ -55,4 +57,33 @@ Deno.test("apply converges in one run, as every host sees it", async (t) => {
     assert.deepEqual(JSON.parse(await one.must("virtx ha status -o json")).vms, []);
     await one.must("virtx trash restore a");
   });
+});
+
+Deno.test("apply adds pools and the VMs on them in one run, and exports no key", async () => {
+  await using lab = await TestLab.up({ hosts: 1 });
+  const { url, key } = (await Ceph.ofLab(lab.lab.record)).login, { servers, user } = parsePoolUrl(url);
+  await using cluster = await LabCluster.start(lab);
+  const cli = await CliHost.set(cluster, 1);
+  await cli.must(`echo '${key}' >key && mkdir /vms/p /vms/ds/fast && mount --bind /vms/p /vms/ds/fast`);
+  const apply = (more: object): string =>
+    `echo '${
+      JSON.stringify([
+        { kind: "pool", name: "fast" },
+        { kind: "pool", name: RBD, monitors: servers, user: `client.${user}`, ...more },
+        {
+          name: "web",
+          state: "running",
+          cpus: { model: "maximum" },
+          memory: "64MiB",
+          disks: [RBD, "/vms/ds/fast"].map((pool) => ({ size: "4MiB", pool })),
+        },
+      ])
+    }' | virtx apply - -o json`;
+  assert.match((await cli.sh(apply({}))).stderr, /key_file is needed/);
+  assert.match((await cli.sh(apply({ key_file: "none" }))).stderr, /Nothing was changed.*none/s);
+  assert.ok(!(await cli.must(apply({ key_file: "key" }))).includes(key));
+  assert.match(await cli.must("virtx vm get web"), RegExp(`${RBD}/web.disk0.*/vms/ds/fast/web`, "s"));
+  assert.equal(await cli.must(`rm key && ${apply({ key_file: "key" })}`), "[]\n");
+  const files = await cli.must("virtx export files && virtx apply files --dry-run && cat files/pool/*");
+  assert.ok(files.includes("monitors") && !files.includes(key), files);
 });

@@ -1,24 +1,51 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { isOfFiles, poolPath } from "../../client/pools.ts";
 import { requestFor } from "../../client/routes.ts";
+import { parsePoolUrl, poolUrl } from "../../model/network_pool.ts";
 import { IMAGES_ROOT, isBelow } from "../../model/paths.ts";
+import { inNetworkPool } from "../../model/storage/disk_ref.ts";
 import { lunId } from "../../model/storage/pool.ts";
 import { volumeAt } from "../../model/storage/volume.ts";
+import { given } from "../../std/given.ts";
 import { selectLun } from "../changes/select_lun.ts";
-import { requireNone } from "./kind.ts";
+import { readText } from "../changes/text_input.ts";
+import { type Fields, requireNone } from "./kind.ts";
 import type { ObjectApi } from "./objects.ts";
 
 export const POOL: ObjectApi = {
   list: async ({ cluster }) =>
-    (await cluster.storage()).items.flatMap((pool) => {
+    (await cluster.storage()).items.flatMap<Fields & { name: string }>((pool) => {
+      if (inNetworkPool(pool.name)) {
+        const { servers, user } = parsePoolUrl(pool.source);
+        return { name: pool.name, monitors: servers, user };
+      }
       if (pool.kind === "lvm") return { name: volumeAt(pool.name).pool, lun: pool.source };
       return isOfFiles(pool) && isBelow(pool.name, IMAGES_ROOT)
         ? { name: pool.name.slice(IMAGES_ROOT.length + 1) }
         : [];
     }),
-  complete: async ({ lun }, { cluster }) =>
-    lun === undefined ? {} : { lun: (await selectLun(cluster, String(lun))).source },
-  write(name, { lun }) {
+  complete: async ({ lun, monitors, user, key_file }, { cluster }, now) =>
+    given({
+      lun: lun && (await selectLun(cluster, String(lun))).source,
+      monitors: monitors && String(monitors).split(/\s*,\s*/),
+      user: user && String(user).replace(/^client\./, ""),
+      key_file: now ? undefined : key_file, // the cluster has the key by then
+    }),
+  async write(name, fields) {
+    const { lun, monitors, user, key_file } = fields, isRemote = inNetworkPool(name);
+    requireNone(
+      ["monitors", "user", "key_file"].filter((field) => Boolean(fields[field]) !== isRemote).map((
+        field,
+      ) => ({
+        field,
+        message: isRemote ? "is needed to add the pool" : "is only for a pool with a name like rbd://vms",
+      })),
+    );
+    if (isRemote) {
+      if (lun) requireNone([{ field: "lun", message: "is only for LVM pools" }]);
+      const url = poolUrl({ path: name, servers: [String(monitors)], user: String(user) });
+      return requestFor("POST /network-pools", { body: { url, key: await readText(String(key_file)) } });
+    }
     if (/^\/|\/$/.test(name)) {
       requireNone([{ field: "name", message: `must be like fast, for ${poolPath("fast")}` }]);
     }
