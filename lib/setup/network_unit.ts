@@ -2,7 +2,7 @@
 import { AGENT_SERVICE } from "../network/agent_paths.ts";
 import { readIfAny } from "../posix/read_if_any.ts";
 import { READABLE } from "./changed_files.ts";
-import { isOurUnit, PACKAGED_NAMES, UNIT_MARK } from "./service_unit.ts";
+import { hardening, isOurUnit, PACKAGED_NAMES, UNIT_MARK } from "./service_unit.ts";
 import type { SetupTools } from "./setup_tools.ts";
 
 export const NETWORK_UNIT_PATH = `/etc/systemd/system/${AGENT_SERVICE}.service`;
@@ -45,19 +45,7 @@ InaccessiblePaths=-/var/lib/virtxd -/etc/serf -/etc/pki
 ProtectHome=yes
 PrivateTmp=yes
 PrivateDevices=yes
-ProtectClock=yes
-ProtectHostname=yes
-ProtectKernelLogs=yes
-ProtectKernelModules=yes
-ProtectControlGroups=yes
-RestrictAddressFamilies=AF_UNIX AF_INET AF_INET6 AF_NETLINK AF_PACKET
-RestrictNamespaces=yes
-RestrictRealtime=yes
-RestrictSUIDSGID=yes
-LockPersonality=yes
-SystemCallArchitectures=native
-SystemCallFilter=~@clock @cpu-emulation @debug @module @mount @obsolete @raw-io @reboot @swap
-SystemCallErrorNumber=EPERM
+${hardening({ managesNetworks: true })}
 
 [Install]
 WantedBy=multi-user.target

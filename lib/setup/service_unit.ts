@@ -13,6 +13,24 @@ const UNIT_PATHS = [UNIT_PATH, "/usr/local/lib/systemd/system/virtxd.service", P
 /** How units begin that virtxd made, and may make again. */
 export const UNIT_MARK = "# Written by virtxd init, which replaces this file.";
 
+/** The sandbox that all our units share. Keep its order: {@link isOutdatedUnit} compares the text. */
+export function hardening({ managesNetworks = false }: { readonly managesNetworks?: boolean } = {}): string {
+  return `ProtectClock=yes
+ProtectHostname=yes
+ProtectKernelLogs=yes
+ProtectKernelModules=yes
+ProtectKernelTunables=${managesNetworks ? "no" : "yes"}
+ProtectControlGroups=yes
+RestrictAddressFamilies=AF_UNIX AF_INET AF_INET6 AF_NETLINK${managesNetworks ? " AF_PACKET" : ""}
+RestrictNamespaces=yes
+RestrictRealtime=yes
+RestrictSUIDSGID=yes
+LockPersonality=yes
+SystemCallArchitectures=native
+SystemCallFilter=~@clock @cpu-emulation @debug @module @mount @obsolete @raw-io @reboot @swap
+SystemCallErrorNumber=EPERM`;
+}
+
 /**
  * The systemd unit of virtxd. The sandbox leaves out what virtxd needs: code made at run time (V8), disks
  * anywhere, and mounts that come and go below /vms. virtxd sets the umask itself for what others read.
@@ -53,20 +71,7 @@ ProtectSystem=yes
 ProtectHome=read-only
 PrivateTmp=yes
 PrivateMounts=yes
-ProtectClock=yes
-ProtectHostname=yes
-ProtectKernelLogs=yes
-ProtectKernelModules=yes
-ProtectKernelTunables=yes
-ProtectControlGroups=yes
-RestrictAddressFamilies=AF_UNIX AF_INET AF_INET6 AF_NETLINK
-RestrictNamespaces=yes
-RestrictRealtime=yes
-RestrictSUIDSGID=yes
-LockPersonality=yes
-SystemCallArchitectures=native
-SystemCallFilter=~@clock @cpu-emulation @debug @module @mount @obsolete @raw-io @reboot @swap
-SystemCallErrorNumber=EPERM
+${hardening()}
 
 [Install]
 WantedBy=multi-user.target
