@@ -9,6 +9,7 @@
  */
 import { parseArgs } from "node:util";
 import { guestImage } from "./guest/image.ts";
+import { allowNetworkAgent } from "./lab/bare_host.ts";
 import { Ceph } from "./lab/ceph.ts";
 import type { LabHost } from "./lab/host.ts";
 import { Lab, type LabOptions } from "./lab/lab.ts";
@@ -67,6 +68,7 @@ async function up(options: Omit<LabOptions, "progress">, hasCeph: boolean): Prom
   const begin = performance.now();
   await ensurePackages(printedProgress, options.real ? FRESH_ROOT_PACKAGES : []);
   const lab = await Lab.up({ ...options, progress: printedProgress });
+  if (lab.record.bare && !lab.record.real) await Promise.all(lab.hosts.map(allowNetworkAgent));
   if (hasCeph) {
     const { url, key } = (await printedProgress.step("Ceph", () => Ceph.ofLab(lab.record))).login;
     if (options.secure) await lab.host("virt1").exec(["virtx", "storage", "add", url], { stdin: key });

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { networkUnit } from "../../../lib/setup/network_unit.ts";
-import { secureCluster, SYSTEMCTL } from "../../../scripts/lab/bare_host.ts";
+import { allowNetworkAgent, secureCluster } from "../../../scripts/lab/bare_host.ts";
 import type { LabHost } from "../../../scripts/lab/host.ts";
 import { HostProcess } from "../../../scripts/lab/host_process.ts";
 import { printedProgress } from "../../../scripts/progress.ts";
@@ -8,16 +8,9 @@ import type { TestLab } from "../../lab/support/test_lab.ts";
 import { Desk } from "./desk.ts";
 import { MANAGE, UNITS } from "./sandboxed_daemon.ts";
 
-/** Like systemd, this starts a service outside the caller's sandbox. The lab's systemctl alone would not. */
-const MANAGER = `mkfifo /run/manager
-  printf '#!/bin/sh\\necho "$@" >/run/manager\\n' >/var/tmp/systemctl
-  chmod +x /var/tmp/systemctl
-  mount --bind /var/tmp/systemctl /usr/bin/systemctl
-  setsid sh -c 'while read -r words; do ${SYSTEMCTL} $words; done <>/run/manager' >/var/log/manager.log 2>&1 &`;
-
 /** Makes bare hosts a secure cluster in which virtxd can start the network agent. */
 export async function setUpForNetworks({ lab: { hosts } }: TestLab): Promise<void> {
-  for (const host of hosts) await host.exec(["sh", "-ec", MANAGER]);
+  for (const host of hosts) await allowNetworkAgent(host);
   await secureCluster(hosts, printedProgress);
 }
 
