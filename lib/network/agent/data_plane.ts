@@ -7,6 +7,7 @@ import { EMPTY_PLAN, type NetworkProblems, type Plan, type Port, UPLINK_PREFIX }
 import { output, TOOLS } from "../tools.ts";
 import { deviceCommands, floodCommands, removals } from "./devices.ts";
 import { Dnsmasq, dnsmasqConfig } from "./dnsmasq.ts";
+import { enableForwarding } from "./forwarding.ts";
 import { ruleset, TABLES, type Tracking } from "./ruleset.ts";
 
 /** Makes the kernel and dnsmasq follow a plan. Calls must not overlap. Devices and rules outlive it. */
@@ -74,17 +75,13 @@ export class DataPlane implements AsyncDisposable {
       const entries = JSON.parse(await output(TOOLS.bridge, "-json", "fdb", "show", "dev", device));
       await this.#batch("bridge", floodCommands(device, plan, entries));
     }
-    // IPv6 forwarding is left to the administrator: it makes the host ignore router advertisements.
-    const [v4, v6] = nat
-      ? (await output(TOOLS.sysctl, "-ne", "net.ipv4.ip_forward", "net.ipv6.conf.all.forwarding")).split("\n")
-      : [];
-    if (v4 === "0") await output(TOOLS.sysctl, "-w", "net.ipv4.ip_forward=1");
+    const routesIpv6 = nat && await enableForwarding(network);
     const server = this.#servers.getOrInsertComputed(name, () => new Dnsmasq(`${this.directory}/${name}`));
     // Its sockets are bound to the bridge, which may have been replaced.
     if (!facts.links.some((link) => isOurs(link) && link.ifname === bridgeOf(name))) {
       await server[Symbol.asyncDispose]();
     }
-    await server.serve(dnsmasqConfig(network, plan.ports, v6 === "1"));
+    await server.serve(dnsmasqConfig(network, plan.ports, routesIpv6));
   }
 
   /** Returns whether there was anything to do. */

@@ -98,6 +98,41 @@ export async function dataPlaneSteps(t: Deno.TestContext, hosts: WiredHosts): Pr
     await hosts.in("sw", "ip route delete 10.77.0.0/24");
   });
 
+  await t.step("NAT covers IPv6 where a host has it, and the host keeps its advertised route", async () => {
+    const route = "ip -6 route show default | grep 'proto ra'";
+    const routed = (namespace: string): Promise<string> =>
+      until(`a route in ${namespace}`, () => hosts.in(namespace, route).catch(() => undefined), 300_000, 500);
+    const advertise = async (): Promise<void> => {
+      await hosts.in(
+        "sw",
+        "dnsmasq -C /dev/null -p 0 -9 -i br0 -x /run/ra --dhcp-range=2001:db8:1::,ra-only",
+      );
+      await routed("h1");
+      await hosts.sh("kill $(cat /run/ra)");
+    };
+    const settings = "cd /proc/sys/net/ipv6/conf; grep . br0/forwarding default/forwarding */accept_ra";
+    const old = await hosts.in("h1", settings);
+    await hosts.in("h2", "sysctl net.ipv6.conf.br0.accept_ra=0");
+    await hosts.in(
+      "sw",
+      `sysctl net.ipv6.conf.all.forwarding=1; ip address add 2001:db8:1::fe/64 dev br0 nodad
+      for address in 2001:db8:9::1 fd50::1; do ip address add $address dev lo; done`,
+    );
+    await advertise();
+    await apply();
+    await routed("g2");
+    await hosts.in("h1", `${route}; while ip address show br0 | grep -q tentative; do sleep 0.2; done`);
+    await paths(hosts, "g2 2001:db8:9::1 80", "h1 fd50::1 80", "!g2 fd50::1 80", "!g2 2001:db8:1::fe 80");
+    assert.equal(await hosts.in("h1", settings), old);
+    assert.equal(await hosts.in("h2", "sysctl -n net.ipv6.conf.all.forwarding"), "0");
+    await assert.rejects(hosts.in("g3", route));
+
+    await hosts.in("h1", "ip -6 route flush default");
+    await advertise();
+    await apply([], { networks: [lan, far, office, network("later")] });
+    assert.match(await hosts.in("h1", `${route}; sysctl net.ipv6.conf.vtx/later.forwarding`), /= 1$/);
+  });
+
   await t.step("groups allow only what they name, and replies", async () => {
     await apply([port(lan, 3, "web"), port(lan, 4, "drop"), port(office, 7, "web")]);
     await paths(
