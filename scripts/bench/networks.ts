@@ -49,7 +49,7 @@ function computation(): BenchRow {
     claimsOf: () => claims,
     nameOf: String,
   }))));
-  ruleset(plan, [], "bridge");
+  ruleset(plan, [], "bridge", true);
   floodCommands("vtu.lan", plan, []);
   for (const one of plan.networks) dnsmasqConfig(one, plan.ports, false);
   return atMost(

@@ -8,12 +8,13 @@ import { output, TOOLS } from "../tools.ts";
 import { deviceCommands, floodCommands, removals } from "./devices.ts";
 import { Dnsmasq, dnsmasqConfig } from "./dnsmasq.ts";
 import { enableForwarding } from "./forwarding.ts";
-import { ruleset, TABLES, type Tracking } from "./ruleset.ts";
+import { ruleset, strayRule, TABLES, type Tracking } from "./ruleset.ts";
 
 /** Makes the kernel and dnsmasq follow a plan. Calls must not overlap. Devices and rules outlive it. */
 export class DataPlane implements AsyncDisposable {
   readonly #servers = new Map<string, Dnsmasq>();
   #tracking: Tracking | undefined;
+  #closesStrays: boolean | undefined;
   #rules = { written: "", listed: "" };
 
   /** @param plan the one that was applied last */
@@ -54,7 +55,8 @@ export class DataPlane implements AsyncDisposable {
 
   async #filter(plan: Plan, { routes }: Facts): Promise<void> {
     if (plan.ports.some(({ groups }) => groups.length > 0)) this.#tracking ??= await findTracking();
-    const written = ruleset(plan, routes, this.#tracking ?? "bridge");
+    this.#closesStrays ??= await supports(strayRule("i"));
+    const written = ruleset(plan, routes, this.#tracking ?? "bridge", this.#closesStrays);
     const list = async (): Promise<string> =>
       (await Promise.all(TABLES.map((table) => output(TOOLS.nft, `list table ${table}`).catch(() => ""))))
         .join();
@@ -93,11 +95,20 @@ export class DataPlane implements AsyncDisposable {
   }
 }
 
-async function findTracking(): Promise<Tracking> {
+function works(run: Promise<string>): Promise<boolean> {
+  return run.then(() => true, () => false);
+}
+
+/** Whether the kernel has what a rule of the bridge family needs. */
+function supports(rule: string): Promise<boolean> {
   const table = "bridge virtxd-test";
-  const test = `add table ${table}; add chain ${table} c; add rule ${table} c ct state new`;
-  const works = (run: Promise<string>): Promise<boolean> => run.then(() => true, () => false);
-  if (await works(output(TOOLS.nft, "--check", test))) return "bridge";
+  return works(
+    output(TOOLS.nft, "--check", `add table ${table}; add chain ${table} c; add rule ${table} c ${rule}`),
+  );
+}
+
+async function findTracking(): Promise<Tracking> {
+  if (await supports("ct state new")) return "bridge";
   if (await works(output(TOOLS.sysctl, "net.bridge.bridge-nf-call-iptables"))) return "br_netfilter";
   throw new VirtxError("conflict", "firewall groups need the kernel module nf_conntrack_bridge");
 }

@@ -41,18 +41,32 @@ const PRIVATE = [
   "fc00::/7",
 ];
 
+/** Closes ports that other tools add to our bridges. Needs the kernel module nft_meta_bridge. */
+export function strayRule(way: "i" | "o"): string {
+  return `${way}ifname != ${TAPS} ${way}ifname != ${UPLINKS} meta ${way}brname ${BRIDGES} drop`;
+}
+
 /** The input for `nft -f` that replaces both tables in one transaction. @param routes the host's own */
-export function ruleset(plan: Plan, routes: readonly string[], tracking: Tracking): string {
+export function ruleset(
+  plan: Plan,
+  routes: readonly string[],
+  tracking: Tracking,
+  closesStrays: boolean,
+): string {
   const lines = TABLES.flatMap((table) => [`table ${table}`, `delete table ${table}`]);
   if (plan.networks.length > 0) {
-    lines.push(block(`table ${TABLES[0]}`, guestChains(plan, tracking)));
+    lines.push(block(`table ${TABLES[0]}`, guestChains(plan, tracking, closesStrays)));
     lines.push(block(`table ${TABLES[1]}`, hostChains(plan, routes, tracking)));
   }
   return lines.join("\n") + "\n";
 }
 
 /** Filters what guests send and receive. A tap without a port gets nothing through. */
-function guestChains({ networks, groups, ports }: Plan, tracking: Tracking): readonly string[] {
+function guestChains(
+  { networks, groups, ports }: Plan,
+  tracking: Tracking,
+  closesStrays: boolean,
+): readonly string[] {
   const byName = new Map(networks.map((network) => [network.name, { network, subnets: subnetsOf(network) }]));
   const taps = ports.flatMap((port) => {
     const on = byName.get(port.network);
@@ -85,7 +99,7 @@ function guestChains({ networks, groups, ports }: Plan, tracking: Tracking): rea
       ...groups.filter((name) => rules.has(name)).map((name) => `jump ${direction}-${name}`),
       "drop",
     ]);
-  // All bridges pass these hooks, so the host's own packets leave at the first rule.
+  // All bridges pass these hooks, so the host's own packets leave early.
   const dispatch = (key: string, verdict: (tap: typeof taps[number]) => string): readonly string[] => [
     `${key} != ${TAPS} accept`,
     `meta protocol ${PROBE_TYPE} drop`,
@@ -112,10 +126,16 @@ function guestChains({ networks, groups, ports }: Plan, tracking: Tracking): rea
     ({ port }) => port.groups.length === 0 ? "accept" : filter(port, "in", [DHCP_REPLIES]),
   );
   const hooks = [
-    hook("guard", "filter hook prerouting priority -300", guarded),
+    hook("guard", "filter hook prerouting priority -300", [
+      ...closesStrays ? [strayRule("i")] : [],
+      ...guarded,
+    ]),
     // Both kinds of tracking have seen the packet by priority 10.
     ...ports.some(isLimited) ? [hook("from-guest", "filter hook prerouting priority 10", outbound)] : [],
-    hook("to-guest", "filter hook postrouting priority 0", inbound),
+    hook("to-guest", "filter hook postrouting priority 0", [
+      ...closesStrays ? [strayRule("o")] : [],
+      ...inbound,
+    ]),
     // Every host is the gateway, with the same addresses, so each may only talk to its own guests.
     hook("to-host", "filter hook input priority 0", [
       `iifname ${UPLINKS} ether type != ${PROBE_TYPE} drop`,

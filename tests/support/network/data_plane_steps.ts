@@ -235,6 +235,22 @@ export async function dataPlaneSteps(t: Deno.TestContext, hosts: WiredHosts): Pr
     await paths(hosts, "!g8 10.77.0.2", "!g8 10.77.0.1", "g2 10.77.0.3");
   });
 
+  await t.step({
+    name: "a port that another tool adds is closed",
+    ignore: await hosts.sh("modinfo -n nft_meta_bridge || true") === "",
+    async fn() {
+      await apply();
+      await hosts.boot(1, lan, 9);
+      await hosts.in(
+        "h1",
+        `ip link set ${tap(9)} down; ip link set ${tap(9)} name vnet0; ip link set vnet0 up`,
+      );
+      await paths(hosts, "!g9 10.77.0.2", "!g9 10.77.0.3", "!g9 10.77.0.1", "!g2 10.77.0.9", "g2 10.77.0.3");
+      assert.doesNotMatch(await hosts.in("g9", "ip -4 neighbour"), /lladdr/);
+      await hosts.in("h1", "ip link delete vnet0");
+    },
+  });
+
   await t.step("a check names a small MTU, and a host that is no member is not heard", async () => {
     await apply();
     assert.deepEqual(await Promise.all([hosts.check(lan), hosts.check(office)]), [[], []]);
