@@ -37,5 +37,4 @@ Deno.test("managed networks on Debian's kernel, which has VLANs and tracks bridg
   });
 
   await dataPlaneSteps(t, hosts);
-  assert.doesNotMatch(await hosts.sh("cat /proc/modules"), /br_netfilter/);
 });

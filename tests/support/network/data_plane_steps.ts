@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
 import { parseRule } from "../../../lib/cli/changes/firewall_rules.ts";
+import { blockingTables } from "../../../lib/doctor/network_advice.ts";
 import { tapOf } from "../../../lib/domain_xml/managed_nics.ts";
 import type { Plan, Port } from "../../../lib/network/plan.ts";
 import { until } from "../../../scripts/lab/until.ts";
@@ -294,6 +295,37 @@ export async function dataPlaneSteps(t: Deno.TestContext, hosts: WiredHosts): Pr
     await paths(hosts, ...usual);
     assert.match(await lease("g3"), /^10.77.0.3 /);
   });
+
+  await t.step(
+    "doctor names a host firewall, and the manual's rules open it, also with br_netfilter",
+    async () => {
+      const blocking = async (): Promise<readonly string[]> =>
+        blockingTables(await hosts.in("h2", "nft --terse list ruleset"));
+      await apply([port(lan, 3, "web")]);
+      assert.doesNotMatch(
+        await hosts.sh("cat /proc/modules || true"),
+        /br_netfilter/,
+        "the agent never loads it",
+      );
+      await hosts.in(
+        "h2",
+        `test -d /proc/sys/net/bridge || modprobe br_netfilter
+      sysctl net.bridge.bridge-nf-call-iptables=1
+      iptables -P INPUT DROP; iptables -P FORWARD DROP
+      iptables -A INPUT -m conntrack --ctstate ESTABLISHED -j ACCEPT`,
+      );
+      await paths(hosts, "!g4 10.77.0.3 80");
+      assert.deepEqual(await blocking(), ["ip filter"]);
+      const manual = await Deno.readTextFile(
+        new URL("../../../lib/docs/cluster/managed-networks.md", import.meta.url),
+      );
+      await hosts.in("h2", manual.split("\n").filter((line) => line.startsWith("iptables -")).join("\n"));
+      assert.deepEqual(await blocking(), []);
+      await paths(hosts, "g2 10.77.0.3 80", "g3 10.77.0.4 80", "g3 203.0.113.1 80", "g6 10.79.0.7 80");
+      await paths(hosts, "!g4 10.77.0.3 22", "!g3 10.77.0.1 22", "!g3 198.18.0.2 22");
+      assert.match(await lease("g3"), /^10.77.0.3 /);
+    },
+  );
 
   await t.step("what does not fit a host is reported, and the host stays as it was", async () => {
     await hosts.in(
