@@ -87,6 +87,9 @@ export function withOwnSettings(
     dropped: [
       ...vm.dropped,
       ...withheld.length > 0 ? [`settings ${withheld.join(", ")}; --trust keeps them`] : [],
+      ...!isTrusted && own.nets.some(({ firewall }) => firewall?.length)
+        ? ["the firewall groups of its NICs; --trust keeps them, or name them in --net"]
+        : [],
       ...xml && !restoresDomain
         ? [`${tpm ? "TPM state, " : ""}device addresses and any virsh edits; an admin's --trust keeps them`]
         : [],

@@ -87,6 +87,34 @@ Deno.test("managed networks on one host, with the real agent", { ignore: Deno.ui
     assert.match(await virtx("vm get copy"), /firewall db/);
   });
 
+  await step("copies, renames, reverts and the trash keep groups, and share no address", async () => {
+    for (const line of ["vm backup db", "backup restore db --name twin", "vm start twin"]) await virtx(line);
+    assert.match(await virtx("network get lan"), /twin .*100.4\b/);
+    for (
+      const line of [
+        "vm kill twin --yes",
+        "snapshot create twin one",
+        "vm update twin --name other",
+        "snapshot revert other one --yes",
+        "vm delete other --storage --yes",
+        "trash restore other",
+        "vm start other",
+      ]
+    ) await virtx(line);
+    assert.match(await virtx("vm get other"), /firewall db/);
+    await shows(() => Deno.readTextFile(host.root.at("virtxd-network/lan.names")), /100.4 other.lan/);
+    for (const line of ["vm kill other --yes", "vm delete other --yes"]) await virtx(line);
+  });
+
+  await step("an import says that it leaves groups out", async () => {
+    await virtx(`vm export-ova db ${host.root.at("db.ova")}`);
+    assert.match(
+      await virtx(`vm import-ova ${host.root.at("db.ova")} --name new --net lan`),
+      /firewall\s+groups/,
+    );
+    await virtx("vm delete new --yes");
+  });
+
   await step("a scoped token uses only the networks given to it", async () => {
     const [token = ""] = /vx\w_\S+/.exec(await virtx("token create blue --role operator --vms blue*")) ?? [];
     const blue = { VIRTX_CONFIG: host.root.at("config.toml"), VIRTX_PROFILE: "blue" };

@@ -118,10 +118,11 @@ function portable(def: Vmdef, { vmdef }: Backup, input: Input, warn: (text: stri
   for (const { name } of all.filter(isKeptNet)) {
     warn(`the NIC on ${name} is left out; --net connects it elsewhere`);
   }
-  const taken = input.string("name") === undefined ? [] : vmdef.nets.map(({ mac }) => mac);
-  const nets = all.filter((net) => !isKeptNet(net)).map((net) =>
-    taken.includes(net.mac) ? { ...net, mac: "" } : net
-  );
+  const taken = input.string("name") === undefined ? [] : vmdef.nets;
+  const nets = all.filter((net) => !isKeptNet(net)).map((net) => {
+    const original = taken.find(({ mac }) => mac === net.mac), { ip, ...others } = net;
+    return original ? { ...ip === original.ip ? others : net, mac: "" } : net;
+  });
   return { ...rest, nets };
 }
 
