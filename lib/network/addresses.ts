@@ -37,14 +37,29 @@ export function rangeOf({ subnet, range }: Network): readonly [number, number] |
   return first > 0 && first <= last && last <= most && more.length === 0 ? [first, last] : undefined;
 }
 
+/** Whether a network may assign an address by itself. */
+export function isInRange(network: Network, address: string): boolean {
+  const [first, last] = network.subnet && rangeOf(network) || [1, 0];
+  return subnetsOf(network).map((subnet) => subnet.indexOf(address) ?? 0).some((at) =>
+    at >= first && at <= last
+  );
+}
+
 /** Gives each address to one NIC in the cluster, by compare-and-set on the shared storage. */
 export class Addresses {
   readonly #blocks: ClusterObjects<Block | undefined>;
   readonly #turns = new KeyedMutex();
   #known: ReadonlyMap<string, Block>;
 
-  /** @param isGone whether a VM surely does not exist any more */
-  constructor(store: ObjectStore, private readonly isGone: (vm: string) => Promise<boolean>) {
+  /**
+   * @param isGone whether a VM surely does not exist any more
+   * @param ofHosts the hosts' cluster addresses, which no guest gets
+   */
+  constructor(
+    store: ObjectStore,
+    private readonly isGone: (vm: string) => Promise<boolean>,
+    private readonly ofHosts: () => readonly string[],
+  ) {
     this.#blocks = new ClusterObjects(ADDRESSES, store);
     this.#known = this.#blocks.cached;
   }
@@ -74,8 +89,11 @@ export class Addresses {
     const claims = this.of(network), byIndex = new Map(claims.map((claim) => [claim.index, claim]));
     const v4 = new Subnet(network.subnet), of = `of network "${network.name}"`;
     const isFree = async ({ vm }: Claim): Promise<boolean> => vm === "" || await this.isGone(vm);
-    const reserved = network.driver === "overlay" ? [GATEWAY_INDEX] : [...network.gateways, ...network.dns]
-      .flatMap((address) => subnetsOf(network).map((subnet) => subnet.indexOf(address)));
+    const subnets = subnetsOf(network);
+    const reserved = network.driver === "overlay"
+      ? [GATEWAY_INDEX]
+      : [...network.gateways, ...network.dns, ...this.ofHosts()]
+        .flatMap((address) => subnets.map((subnet) => subnet.indexOf(address)));
     const own = claims.find((claim) => claim.mac === mac);
     if (own && own.vm !== vm && !await isFree(own)) {
       throw new VirtxError("conflict", `VM ${own.vm} ${of} has the MAC address ${mac}`);

@@ -12,7 +12,14 @@ import { FactsSchema, misfit } from "./facts.ts";
 import type { HostNetworksOptions } from "./host_networks.ts";
 import { managedNicsIn } from "./nics.ts";
 import { onHost, subnetsOf } from "./plan.ts";
-import { clash, contradiction, type NetworkRequest, newNetwork, type Site } from "./settings.ts";
+import {
+  clash,
+  contradiction,
+  type NetworkRequest,
+  newNetwork,
+  type Site,
+  takenAddress,
+} from "./settings.ts";
 
 const FINDINGS_MAX = 2_000;
 
@@ -60,7 +67,7 @@ export class Administration {
     }
     // A host that has lost its uplink must not prevent unrelated changes.
     const wiring = (network: Network | undefined, host: string): unknown =>
-      network && [onHost(network, host)?.uplink, network.mtu];
+      network && [onHost(network, host)?.uplink, network.mtu, network.range];
     const changed = old && { ...old, ...given(request) };
     const isRewired = !old || names.some((host) => !isSameData(wiring(old, host), wiring(changed, host)));
     const sites = isRewired ? await this.#sites() : [];
@@ -76,7 +83,7 @@ export class Administration {
       refuse("conflict", !now && clash(next, all.values()));
       const misfits = sites.flatMap(({ name: host, facts, address }) => {
         const there = !isSameData(wiring(now, host), wiring(next, host)) && onHost(next, host);
-        const why = there && misfit(there, facts, address);
+        const why = there && (misfit(there, facts, address) ?? takenAddress(there, facts));
         return why ? [`on ${host}, ${why}`] : [];
       });
       refuse("conflict", summary(misfits));

@@ -4,7 +4,7 @@ import { VirtxError } from "../model/error.ts";
 import { Subnet } from "../model/definition/subnet.ts";
 import { given } from "../std/given.ts";
 import type { Network, NetworkSettings } from "../wire/networks.ts";
-import { rangeOf } from "./addresses.ts";
+import { isInRange, rangeOf } from "./addresses.ts";
 import { clashingRoute, type Facts, hasIpv6, largestMtu } from "./facts.ts";
 import { onHost, subnetsOf } from "./plan.ts";
 
@@ -96,6 +96,15 @@ export function contradiction(network: Network, old?: Network): string | undefin
   if (outside) return `gateway ${outside} is not in its subnets`;
   const isTwice = new Set(gateways.map((gateway) => gateway.includes(":"))).size < gateways.length;
   return isTwice ? "it can have only one gateway per IP version" : undefined;
+}
+
+/** Why a network would give a guest an address of this host. */
+export function takenAddress(network: Network, { links }: Facts): string | undefined {
+  const { driver, gateways, dns } = network;
+  const taken = driver !== "overlay" &&
+    links.flatMap(({ addr_info }) => addr_info.flatMap(({ local }) => local ?? []))
+      .find((address) => isInRange(network, address) && ![...gateways, ...dns].includes(address));
+  return taken ? `a guest could get the host's address ${taken}; choose a range without it` : undefined;
 }
 
 /** Why a network cannot exist beside the others. */

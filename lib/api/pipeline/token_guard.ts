@@ -8,6 +8,7 @@ import { parseBackupId } from "../../model/storage/backup.ts";
 import { DiskDevice } from "../../model/enums.ts";
 import { VirtxError } from "../../model/error.ts";
 import { imagePart, ISO_ROOT, isoNameIn } from "../../model/storage/image.ts";
+import { withKeptSettings } from "../../model/definition/settings.ts";
 import { networkOf } from "../../model/network.ts";
 import { isBelow } from "../../model/paths.ts";
 import type { User } from "../../model/access/principal.ts";
@@ -21,6 +22,7 @@ import {
 } from "../../model/vm.ts";
 import { isInScope, matchesPattern, type Scoped, type VmScope } from "../../model/access/vm_scope.ts";
 import type { Networks } from "../../network/networks.ts";
+import { managedNic } from "../../network/nics.ts";
 import { ALWAYS_RESPONSIVE, type Responsive } from "../../posix/files.ts";
 import type { StoredData } from "../../vm/ownership/stored_data.ts";
 import { onStorage } from "./on_storage.ts";
@@ -162,7 +164,8 @@ export class TokenGuard {
   }
 
   /** A VM may keep the NICs that an administrator has given it, with their addresses. */
-  async #checkNetworks(user: User, { nets, cloud_init }: Vmdef, before?: Vmdef): Promise<void> {
+  async #checkNetworks(user: User, def: Vmdef, before?: Vmdef): Promise<void> {
+    const { nets, cloud_init } = def;
     const { networks, storage = ALWAYS_RESPONSIVE } = this.#o;
     const wish = (settings: Vmdef["cloud_init"]): string => staticAddresses(settings).join();
     const isReaddressed = wish(cloud_init ?? before?.cloud_init) !==
@@ -175,9 +178,19 @@ export class TokenGuard {
         await onStorage(storage, "check what your token may use", () => networks.objects.networks.of(name));
       // Users may choose their own names at an identity provider.
       const who = user.group === undefined ? user.name : `group:${user.group}`;
-      if (network?.users.some((pattern) => matchesPattern(who, pattern))) continue;
-      const why = "is not given to your token; an administrator can do that with virtx network update --user";
-      throw new VirtxError("denied", `This is not allowed: network "${name}" ${why}`);
+      if (!network?.users.some((pattern) => matchesPattern(who, pattern))) {
+        const why =
+          "is not given to your token; an administrator can do that with virtx network update --user";
+        throw new VirtxError("denied", `This is not allowed: network "${name}" ${why}`);
+      }
+      // The rest of the subnet belongs to other machines.
+      const ip = managedNic(withKeptSettings(def, before), at)?.ip;
+      if (ip && network.range && !(await import("../../network/addresses.ts")).isInRange(network, ip)) {
+        throw new VirtxError(
+          "denied",
+          `This is not allowed: ${ip} is outside the range of network "${name}"`,
+        );
+      }
     }
   }
 

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
 import { Addresses } from "../../../lib/network/addresses.ts";
+import { takenAddress } from "../../../lib/network/settings.ts";
 import type { ManagedNic } from "../../../lib/wire/networks.ts";
 import { localTree } from "../../support/local_tree.ts";
 import { network } from "../../support/network/wired_hosts.ts";
@@ -11,7 +12,7 @@ function nic(n: number, ip?: string): ManagedNic {
 }
 
 function host({ path }: TempDir, gone: ReadonlySet<string> = new Set()): Addresses {
-  return new Addresses({ tree: localTree(path) }, (vm) => Promise.resolve(gone.has(vm)));
+  return new Addresses({ tree: localTree(path) }, (vm) => Promise.resolve(gone.has(vm)), () => ["10.2.0.2"]);
 }
 
 Deno.test("hosts that claim at once never share an address", async () => {
@@ -53,4 +54,17 @@ Deno.test("a deleted VM's address waits for its restore until the network is ful
   await assert.rejects(claim("late", 6), /all addresses of network "lan" are taken/);
   gone.add("vm4");
   assert.equal(await claim("late", 6), "4");
+});
+
+Deno.test("no guest gets the address of a host", async () => {
+  await using dir = await TempDir.create();
+  const lan = network("lan", { driver: "bridge", subnet: "10.2.0.0/24", gateways: ["10.2.0.1"] });
+  assert.equal(await host(dir).choose(lan, "a", nic(1)), 3);
+  await assert.rejects(host(dir).choose(lan, "a", nic(1, "10.2.0.2")), /not an address for guests/);
+  const addr_info = ["fe80::1", "10.2.0.1", "10.2.0.7"].map((local) => ({ local }));
+  const facts = { links: [{ ifname: "br0", ifindex: 2, mtu: 1_500, flags: [], addr_info }], routes: [] };
+  assert.match(takenAddress(lan, facts) ?? "", /address 10.2.0.7;/);
+  for (const change of [{ range: "10.2.0.8-10.2.0.99" }, { subnet: "" }]) {
+    assert.equal(takenAddress({ ...lan, ...change }, facts), undefined);
+  }
 });

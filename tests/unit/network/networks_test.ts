@@ -125,8 +125,11 @@ Deno.test("managed networks on one host, with the real agent", { ignore: Deno.ui
     for (const net of ["lan", "bridge=vtx.lan"]) {
       await refused(`${CREATE} blue --net ${net}`, /not given to/, blue);
     }
-    await virtx("network update lan --user blue");
-    await virtx(`${CREATE} blue --net lan`, blue);
+    await virtx("network update lan --user blue --range 198.51.100.2-198.51.100.99");
+    for (const flags of ["lan,ip=198.51.100.200", "lan --address 198.51.100.200/24"]) {
+      await refused(`${CREATE} blue --net ${flags}`, /outside the range/, blue);
+    }
+    await virtx(`${CREATE} blue --net lan,ip=198.51.100.99`, blue);
     await virtx("network update lan --user none");
     await virtx("vm update blue --memory 96MiB", blue);
     await refused("vm update blue --net lan", /not given to/, blue);
