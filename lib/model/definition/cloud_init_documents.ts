@@ -39,6 +39,16 @@ export function instanceId(uuid: string, { cloud_init, nets }: Vmdef): string {
   return `${uuid}-${digest.slice(0, 8)}`;
 }
 
+/**
+ * Makes an {@link instanceId} follow the addresses that only cloud-init can tell the guest. It reads them once
+ * per instance, and a restored VM may get new ones. A user's own ID stays.
+ */
+export function addressedId(id: string, assigned: readonly Assignment[] = []): string {
+  const fixed = assigned.flatMap(({ hasDhcp, addresses }) => hasDhcp ? [] : addresses).sort().join();
+  const [, stem] = /^([\da-f-]{36}-[\da-f]{8})(-[\da-f]{8})?$/.exec(id) ?? [];
+  return stem && fixed ? `${stem}-${createHash("sha256").update(fixed).digest("hex").slice(0, 8)}` : id;
+}
+
 /** A VM that is restored with its name and MAC addresses is the same machine, despite its new UUID. */
 export function inheritedInstance(vm: string, def: Vmdef, old: Vmdef, last: CloudInstance): CloudInstance {
   const identity = ({ name, nets }: Vmdef): string => JSON.stringify([name, nets.map(({ mac }) => mac)]);

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { CloudInstance } from "../../model/definition/cloud_init.ts";
-import { cloudInitDocuments, instanceId } from "../../model/definition/cloud_init_documents.ts";
+import { addressedId, cloudInitDocuments, instanceId } from "../../model/definition/cloud_init_documents.ts";
 import type { Assignment } from "../../model/network.ts";
 import type { VmBootOptions, Vmdef } from "../../model/vm.ts";
 import { vendorDataFor } from "./vendor_data.ts";
@@ -28,7 +28,9 @@ export async function planSeed(
   const isSame = last?.vm === vm && (def.cloud_init === undefined || last.derived === derived);
   const isClone = last !== undefined && (last.vm !== vm || last.isClone);
   const metaData = given.get("ci-metadata");
-  const id = metaData !== undefined ? await idIn(metaData) : isSame ? last.id : derived;
+  const id = metaData !== undefined
+    ? await idIn(metaData)
+    : addressedId(isSame ? last.id : derived, assigned);
   // Even without settings, a clone needs its own hostname and DHCP lease.
   const cloud_init = def.cloud_init ?? (isClone ? {} : undefined);
   const documents = new Map([...cloudInitDocuments(vm, { ...def, cloud_init }, id, assigned), ...given]);

@@ -9,6 +9,7 @@ import { judge } from "../../../lib/network/check.ts";
 import { hostPlan } from "../../../lib/network/host_plan.ts";
 import { EMPTY_PLAN, PlanSchema } from "../../../lib/network/plan.ts";
 import { contradiction, type NetworkRequest } from "../../../lib/network/settings.ts";
+import { planSeed } from "../../../lib/vm/guest/seed_plan.ts";
 import { NetworkSchema, RuleSchema } from "../../../lib/wire/networks.ts";
 import { network } from "../../support/network/wired_hosts.ts";
 import { SMALL_VMDEF } from "../../support/vmdef_examples.ts";
@@ -139,4 +140,17 @@ Deno.test("cloud-init gets static addresses where there is no DHCP", () => {
     true,
     1_450,
   ]);
+});
+
+Deno.test("a guest is a new cloud-init instance only if it has no other way to learn a new address", async () => {
+  const vm = crypto.randomUUID(), def = { ...SMALL_VMDEF, cloud_init: { user: "me" } };
+  for (const hasDhcp of [false, true]) {
+    const on = (
+      address: string,
+    ) => [{ mac: MAC, addresses: [address], hasDhcp, gateways: [], dns: [], mtu: 1_500 }];
+    const { instance } = await planSeed(vm, def, undefined, [], undefined, on("10.1.0.5/24"));
+    const isSame = async (address: string): Promise<boolean> =>
+      (await planSeed(vm, def, instance, [], undefined, on(address))).instance?.id === instance?.id;
+    assert.deepEqual([await isSame("10.1.0.5/24"), await isSame("10.1.0.6/24")], [true, hasDhcp]);
+  }
 });
