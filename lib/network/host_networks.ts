@@ -82,7 +82,10 @@ export class HostNetworks implements AsyncDisposable {
     job(onStorage(() => this.addresses.read(true)), LOOK_MS);
     const members = new Map<string, string | undefined>();
     this.#held.use(inventory.watch({
-      vm: () => void claim.runIn(GATHER_MS),
+      vm(_, entry) {
+        claim.runIn(GATHER_MS);
+        if (entry?.host === options.monitor.uuid) push.runIn(GATHER_MS);
+      },
       host(uuid, entry) {
         const address = entry && options.cluster.member(uuid)?.peer.address;
         if (members.get(uuid) !== address) push.runIn(GATHER_MS);
@@ -207,6 +210,11 @@ export class HostNetworks implements AsyncDisposable {
         "invalid",
         `there is no managed network "${name}" (virtx network list); for a bridge, use bridge=${name}`,
       );
+    }
+    // Its tags may be this VM's.
+    const { gap } = this.#o.firewalls;
+    if (gap) {
+      throw new VirtxError("conflict", `a firewall group cannot be read: ${gap}; see virtx problem list`);
     }
     for (const group of firewall.length > 0 ? new Set(firewall).difference(this.#o.firewalls.cached) : []) {
       throw new VirtxError("invalid", `there is no firewall group "${group}"; see virtx firewall list`);

@@ -67,6 +67,8 @@ export class ClusterObjects<Spec> {
   readonly #files: Generations<Spec>;
   /** Keys are never swept, so the same generation always means the same value. */
   readonly #found = new Map<string, Found<Spec>>();
+  /** Why objects are damaged or rejected, by key. */
+  readonly #flaws = new Map<string, string>();
   /** Keeps a slow read from replacing the result of a later write. */
   readonly #locks = new KeyedMutex();
 
@@ -82,6 +84,11 @@ export class ClusterObjects<Spec> {
   /** The objects as this host last accepted them, by name. Needs no shared storage. */
   get cached(): ReadonlyMap<string, NonNullable<Spec>> {
     return this.#byName(this.#cachedKeys().map((key) => [key, this.#cachedSpec(key)]));
+  }
+
+  /** Why {@link cached} lacks an object that {@link all} has come across. */
+  get gap(): string | undefined {
+    return this.#flaws.entries().find(([key]) => this.#cachedSpec(key) === undefined)?.[1];
   }
 
   async of(name: string): Promise<Spec> {
@@ -102,11 +109,13 @@ export class ClusterObjects<Spec> {
     const specs = new Map(
       [...await this.#files.keys(), ...this.#cachedKeys()].map((key) => [key, this.kind.absent]),
     );
+    for (const key of this.#flaws.keys()) if (!specs.has(key)) this.#flaws.delete(key);
     await forEachConcurrently(READERS, [...specs.keys()], async (key) => {
       try {
         specs.set(key, (await this.#current(key)).spec);
       } catch (error) {
         if (!ifDamaged || !(error instanceof VirtxError) || error.kind !== "conflict") throw error;
+        this.#flaws.set(key, error.message);
         specs.set(key, ifDamaged(key, error));
       }
     });
@@ -200,6 +209,8 @@ export class ClusterObjects<Spec> {
       reason: `${flaw}; review it, and set it again`,
     });
     this.#found.delete(key);
+    if (stored?.value) this.#flaws.set(key, flaw);
+    else this.#flaws.delete(key);
     return { spec: this.#cachedSpec(key), stored, flaw };
   }
 
@@ -214,6 +225,7 @@ export class ClusterObjects<Spec> {
   #remember(key: string, stored: Omit<Generation<Spec>, "generation" | "ageMs"> | undefined): void {
     const path = this.#path(key);
     this.#store.health?.clear(path);
+    this.#flaws.delete(key);
     if (this.#cache.get(path)?.write === stored?.write) return;
     if (stored) {
       this.#cache.set(path, { write: stored.write, spec: stored.value, signature: stored.signature });

@@ -1,10 +1,13 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
+import { ClusterObjects } from "../../../lib/registry/cluster_objects.ts";
+import { FIREWALLS } from "../../../lib/registry/network_objects.ts";
 import { must } from "../../../scripts/command.ts";
 import { Realm } from "../../../scripts/lab/realm.ts";
 import { until } from "../../../scripts/lab/until.ts";
 import { runInProcess } from "../../support/cli_in_process.ts";
 import { dependentSteps } from "../../support/dependent_steps.ts";
+import { localTree } from "../../support/local_tree.ts";
 import { VIRTXD } from "../../support/program.ts";
 import { SecuredDaemon } from "../../support/secured_daemon.ts";
 
@@ -135,6 +138,13 @@ Deno.test("managed networks on one host, with the real agent", { ignore: Deno.ui
     await refused("vm update blue --net lan", /not given to/, blue);
     await refused("vm clone blue blue2", /not given to/, blue);
     await virtx("vm update blue --remove-net lan", blue);
+  });
+
+  await step("no guest starts while a group that may be its own is rejected", async () => {
+    const unsigned = new ClusterObjects(FIREWALLS, { tree: localTree(host.root.path) });
+    await unsigned.change("lost", () => ({ name: "lost", rules: [], tags: ["role=db"] }));
+    await refused("vm start db", /a firewall group cannot be read: firewalls\/lost/);
+    for (const line of ["firewall create lost", "vm start db", "vm kill db --yes"]) await virtx(line);
   });
 
   await step("deleting the last network leaves nothing on the host", async () => {
