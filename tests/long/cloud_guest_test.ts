@@ -10,6 +10,7 @@ import { LabCluster } from "../lab/support/lab_cluster.ts";
 import { IMAGE_CACHE } from "../lab/support/lab_daemon.ts";
 import { TestLab } from "../lab/support/test_lab.ts";
 import { dependentSteps } from "../support/dependent_steps.ts";
+import { setUpForNetworks } from "./support/network_lab.ts";
 
 const BOOT_MS = 30 * 60_000;
 /** ssh remembers each VM's first host key, and refuses another one. */
@@ -123,4 +124,37 @@ Deno.test("a copy of a cloud guest is a new machine, and the same VM stays the s
     }
     assert.deepEqual(await ask("copy", IDENTITY), copy.slice(0, 2));
   });
+});
+
+Deno.test("getting started leads from a new network to a login, from either host", async () => {
+  await ensurePackages(silentProgress, [...FRESH_ROOT_PACKAGES, "openssh-server"]);
+  const image = await cloudImage(IMAGE_CACHE);
+  await using lab = await TestLab.up({ hosts: 2, bare: true });
+  await setUpForNetworks(lab);
+  const cluster = LabCluster.running(lab),
+    desks = [await CliHost.set(cluster, 1), await CliHost.set(cluster, 2)] as const;
+  const [first] = desks;
+  await first.host.install(image, "/vms/ds/debian-13.qcow2");
+  await first.must("ssh-keygen -q -t ed25519 -N '' -f /vms/id_ed25519");
+  for (const desk of desks) {
+    // Only a configuration file also applies to the jump.
+    await desk.must(`set -e; mkdir -p .ssh /run/sshd; cp /vms/id_ed25519* .ssh; key=~/.ssh/id_ed25519
+      printf '%s\\n' "IdentityFile $key" "UserKnownHostsFile ${DESK}/known" 'BatchMode yes' \\
+        'StrictHostKeyChecking accept-new' 'KexAlgorithms curve25519-sha256' >config
+      printf '#!/bin/sh\\nexec /usr/bin/ssh -F ${DESK}/config "$@"\\n' >ssh; chmod +x ssh
+      echo sshd:x:199:65534::/run/sshd:/bin/false >>/etc/passwd
+      /usr/sbin/sshd -f /dev/null -h $key -oAuthorizedKeysFile=$key.pub -oStrictModes=no`);
+  }
+  const page = await Deno.readTextFile(new URL("../../lib/docs/getting-started.md", import.meta.url));
+  const [, setup = "", login] = /^(virtx network create[^]*?)^virtx vm console.*\n(.*)/m.exec(page) ?? [];
+  // The lab has no internet and no KVM.
+  await first.must(
+    `set -e\n${setup.replace(/--package \S+/, "--cpu-model qemu64").replace("2GiB", "512MiB")}`,
+  );
+  const { addresses: [{ addresses }] } = JSON.parse(await first.must("virtx network get lan -o json"));
+  const ssh = `PATH=${DESK}:$PATH ${login} -- 'whoami; hostname -I; ip link'`;
+  await until("a login", async () => (await first.sh(ssh)).code === 0 || undefined, BOOT_MS, 20_000);
+  for (const desk of desks) {
+    assert.match(await desk.must(ssh), RegExp(`^me\\n${addresses.join(" ")} [^]*mtu 1450`));
+  }
 });

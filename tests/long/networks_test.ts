@@ -10,6 +10,7 @@ import { TestLab } from "../lab/support/test_lab.ts";
 import { CREATE } from "./support/desk.ts";
 import { HaLab } from "./support/ha_lab.ts";
 import { confinedAgent, setUpForNetworks } from "./support/network_lab.ts";
+import { versionBefore } from "./support/version_before.ts";
 
 /** Configures a guest's NIC with nothing but what DHCP tells it. */
 async function lease(guest: ServingGuest, device: string = "eth0"): Promise<void> {
@@ -168,4 +169,53 @@ Deno.test("HA restarts a VM with its address and its rules, on a host with a con
   using _hung = ha.hang(1);
   await cli.must("nft flush ruleset");
   await cli.shows("nft list ruleset", /dport 5432/);
+});
+
+Deno.test("a host of 0.2.0 never runs a VM without its rules", async (t) => {
+  const before = { executable: await versionBefore("db10169b") };
+  await using lab = await TestLab.up({ hosts: 2 });
+  await using cluster = await LabCluster.start(lab, before);
+  await cluster.startDaemon(1);
+  await cluster.complete();
+  await using held = new AsyncDisposableStack();
+  held.use(await HostProcess.spawn(cluster.host(1), ["virtxd", "--network-agent"], { log: "agent" }));
+  const one = await CliHost.set(cluster, 1), old = await CliHost.set(cluster, 2);
+  const refused = async (cli: CliHost, line: string, why: RegExp): Promise<void> => {
+    const { code, stderr } = await cli.sh(line);
+    assert.match(code === 0 ? `${line} passes` : stderr, why);
+  };
+  const isFiltered = async (): Promise<void> => {
+    const tap = (await one.must("ls /sys/class/net/vtx.lan/brif | grep -v vtu")).trim();
+    assert.match(await one.must("nft list chain bridge virtxd to-guest"), RegExp(`"${tap}" : jump`));
+  };
+  await one.shows("ls /run/virtxd-network/private", /^socket$/m);
+  assert.match((await one.sh("virtx network create lan")).stderr, /not in force on virt2/);
+  await one.must(`virtx firewall create db --in tcp:5432 && ${CREATE} db --net lan,firewall=db --start`);
+  await cluster.agreed();
+
+  await t.step("the VM does not move there, whoever is asked", async () => {
+    for (const cli of [one, old]) await refused(cli, "virtx vm migrate db --host virt2", /lan"/);
+    await one.must("virtx vm kill db --yes");
+    await cluster.agreed();
+    for (const cli of [one, old]) await refused(cli, "virtx vm migrate db --host virt2", /lan"/);
+  });
+
+  await t.step("a VM that is created there does not start", async () => {
+    await refused(one, `${CREATE} lost --host virt2 --net lan,firewall=db`, /firewall/);
+    await refused(old, `${CREATE} stray --host virt2 --net bridge=vtx.lan --start`, /vtx.lan/);
+    assert.equal((await old.must("virsh list --name")).trim(), "");
+  });
+
+  await t.step("an update by its client keeps the groups", async () => {
+    await old.must("virtx vm update db --memory 96MiB && virtx vm start db");
+    await isFiltered();
+  });
+
+  await t.step("after a downgrade the last rules stay in force", async () => {
+    await held.disposeAsync();
+    await cluster.startDaemon(1, before);
+    await cluster.complete();
+    await one.must("virtx vm kill db --yes && virtx vm update db --memory 64MiB && virtx vm start db");
+    await isFiltered();
+  });
 });

@@ -40,8 +40,8 @@ export function instanceId(uuid: string, { cloud_init, nets }: Vmdef): string {
 }
 
 /**
- * Makes an {@link instanceId} follow the addresses that only cloud-init can tell the guest. It reads them once
- * per instance, and a restored VM may get new ones. A user's own ID stays.
+ * Makes an {@link instanceId} follow the addresses that only cloud-init can tell the guest. It reads them
+ * once per instance, and a restored VM may get new ones. A user's own ID stays.
  */
 export function addressedId(id: string, assigned: readonly Assignment[] = []): string {
   const fixed = assigned.flatMap(({ hasDhcp, addresses }) => hasDhcp ? [] : addresses).sort().join();

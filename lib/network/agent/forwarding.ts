@@ -19,7 +19,7 @@ export async function enableForwarding({ name, subnet6 }: Network): Promise<bool
 
 /**
  * Setting any of these keys deletes the routes from router advertisements, except where accept_ra is 2. "all"
- * also makes each device a router, which ignores further ones. Forwarding does not need that, so it is undone.
+ * also makes each device a router, which ignores further ones. NAT does not need that, so it is undone.
  */
 async function enableIpv6(keys: readonly string[]): Promise<void> {
   const now = await sysctl("--all", "--pattern", "^net.ipv6.conf.*[.](forwarding|accept_ra)$");

@@ -106,13 +106,13 @@ Deno.test("managed networks on one host, with the real agent", { ignore: Deno.ui
     ) await virtx(line);
     assert.match(await virtx("vm get other"), /firewall db/);
     await shows(() => Deno.readTextFile(host.root.at("virtxd-network/lan.names")), /100.4 other.lan/);
-    for (const line of ["vm kill other --yes", "vm delete other --yes"]) await virtx(line);
+    for (const line of ["vm kill other --yes", "vm delete other --storage --yes"]) await virtx(line);
   });
 
   await step("an import says that it leaves groups out", async () => {
-    await virtx(`vm export-ova db ${host.root.at("db.ova")}`);
+    await virtx("vm export-ova db /vms/ds/db.ova");
     assert.match(
-      await virtx(`vm import-ova ${host.root.at("db.ova")} --name new --net lan`),
+      await virtx("vm import-ova /vms/ds/db.ova --name new --net lan"),
       /firewall\s+groups/,
     );
     await virtx("vm delete new --yes");
