@@ -25,6 +25,7 @@ export type Tracking = "bridge" | "br_netfilter";
 export const TABLES = ["bridge virtxd", "inet virtxd"] as const;
 
 const STATES = { known: ["established,related", "0x00100000"], invalid: ["invalid", "0x00200000"] } as const;
+const UNMARK = "meta mark set meta mark & 0xffcfffff";
 const TAPS = `"${TAP_PREFIX}*"`, UPLINKS = `"${UPLINK_PREFIX}*"`, BRIDGES = `"${BRIDGE_PREFIX}*"`;
 const DISCOVERY = "nd-neighbor-solicit, nd-neighbor-advert, nd-router-solicit";
 const LISTENERS = "mld-listener-query, mld-listener-report, mld2-listener-report";
@@ -207,8 +208,8 @@ function hostChains(plan: Plan, routes: readonly string[], tracking: Tracking): 
   const from = ({ name }: Network): string => `iifname "${bridgeOf(name)}"`;
   const marks = (key: string): readonly string[] => [
     `${key} != ${BRIDGES} accept`,
-    "meta mark set meta mark & 0xffcfffff",
-    ...Object.values(STATES).map(([state, bit]) => `ct state ${state} meta mark set meta mark | ${bit}`),
+    ...Object.values(STATES).map(([state, bit]) => `ct state ${state} ${UNMARK} | ${bit} accept`),
+    UNMARK,
   ];
   const tunnelled = (key: string, verdict: string): readonly string[] =>
     anyOf(
