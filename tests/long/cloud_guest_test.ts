@@ -143,7 +143,9 @@ Deno.test("getting started leads from a new network to a login, from either host
         'StrictHostKeyChecking accept-new' 'KexAlgorithms curve25519-sha256' >config
       printf '#!/bin/sh\\nexec /usr/bin/ssh -F ${DESK}/config "$@"\\n' >ssh; chmod +x ssh
       echo sshd:x:199:65534::/run/sshd:/bin/false >>/etc/passwd
-      /usr/sbin/sshd -f /dev/null -h $key -oAuthorizedKeysFile=$key.pub -oStrictModes=no`);
+      echo 'root:*:::::::' >/etc/shadow
+      /usr/sbin/sshd -f /dev/null -h $key -oAuthorizedKeysFile=$key.pub -oStrictModes=no -E $PWD/log
+      ./ssh -oConnectionAttempts=30 127.0.0.1 true || { cat log; exit 1; }`);
   }
   const page = await Deno.readTextFile(new URL("../../lib/docs/getting-started.md", import.meta.url));
   const [, setup = "", login] = /^(virtx network create[^]*?)^virtx vm console.*\n(.*)/m.exec(page) ?? [];
