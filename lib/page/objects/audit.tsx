@@ -52,7 +52,9 @@ export function Audit(): JSX.Element {
         [
           "Result",
           (entry) =>
-            twoLines(<Badge tone={TONES[auditResult(entry)]} text={auditResult(entry)} />, entry.note),
+            entry.note === "a dry run"
+              ? <Badge tone="off" text="Dry run" />
+              : twoLines(<Badge tone={TONES[auditResult(entry)]} text={auditResult(entry)} />, entry.note),
         ],
         ["Host", ({ host }) => cluster.hostName(host)],
         ["Time", ({ time }) => dateText(time, "medium")],

@@ -38,9 +38,11 @@ export function BackupJobs(): JSX.Element {
             (filtersOf(selector) || "All") + (exclude.length > 0 ? ` except ${exclude.length}` : ""),
           )],
         ["Schedule", ({ schedule, timezone }) => twoLines(schedule, timezone)],
-        ["Next run", ({ next }) => next ? dateText(next) : <Badge tone="off" text="Disabled" />],
+        ["Next run", ({ next }) =>
+          next ? twoLines(dateText(next), "Your time") : <Badge tone="off" text="Disabled" />],
         ["Keeps", keepText],
-        ["Stored in", ({ pool, target }) => twoLines(pool, target && `and off-site in ${target}`)],
+        ["Stored in", ({ pool, target }) =>
+          twoLines(pool, target && `and off-site in ${target}`)],
       ]}
       actions={[ADD_JOB]}
       rowActions={({ name, vms, enabled }) => [

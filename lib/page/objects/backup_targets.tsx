@@ -13,7 +13,7 @@ import { type Plan, showForm } from "../parts/form_dialog.tsx";
 import type { FieldSpec } from "../parts/form_field.tsx";
 import { List, type Offer } from "../parts/list.tsx";
 import { Badge, capitalised } from "../parts/states.tsx";
-import { confirmed, dateText, twoLines, unlessTaken } from "./common.tsx";
+import { confirmed, dateText, reveal, twoLines, unlessTaken } from "./common.tsx";
 import { filePools } from "./pools.tsx";
 import { retentionChange, retentionEffect, retentionFields, retentionValues } from "./retention.ts";
 import { changed, invalid, NAME } from "./values.ts";
@@ -76,7 +76,11 @@ export function BackupTargets(): JSX.Element {
           }),
         ]}
       />
-      {opened && <OffsiteBackups key={opened.name} {...opened} />}
+      {opened && (
+        <div key={opened.name} ref={reveal}>
+          <OffsiteBackups {...opened} />
+        </div>
+      )}
     </>
   );
 }
@@ -126,7 +130,7 @@ async function fetchBackup(target: string, { vm, vmname, name }: OffsiteBackup):
       call: call("POST /vms/{uuid}/backups/fetch", { uuid: vm, body: { target, name, pool } }),
       words: ["backup", "target", "fetch", target, vm, ...flags({ backup: name, pool })],
       effects: ["The backup is downloaded and verified. Then you can restore it like any other."],
-      done: `The backup of ${vmname} can be restored from All backups.`,
+      done: `The backup of ${vmname} is now in the Backups tab.`,
     }),
   });
 }

@@ -52,6 +52,11 @@ export function showSecret(title: string, secret: string, advice: string): void 
   );
 }
 
+/** A ref for details that open below a long list. */
+export function reveal(element: HTMLElement | null): void {
+  element?.scrollIntoView({ block: "nearest" });
+}
+
 /** A cell with a second, fainter line. */
 export function twoLines(first: ComponentChildren, second: ComponentChildren): JSX.Element {
   return <>{first}{second ? <span class="hint">{second}</span> : null}</>;

@@ -50,7 +50,7 @@ export const UPLOAD_IMAGE: Offer = {
             (await ask("GET /images")).items),
           words: ["image", "add", name, `./${file.name}`, ...flags({ checksum })],
           effects: [
-            `${amount(file.size / 2 ** 20)} are uploaded and checked. Keep this tab open.`,
+            `The file (${amount(file.size / 2 ** 20)}) is uploaded and checked. Keep this tab open.`,
             "To resume an interrupted upload, choose the same file again.",
           ],
           done: `Image ${name} was added.`,

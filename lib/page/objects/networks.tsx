@@ -9,7 +9,7 @@ import { showForm, showReport } from "../parts/form_dialog.tsx";
 import { List, type Offer } from "../parts/list.tsx";
 import { tell } from "../parts/overlays.tsx";
 import { Badge, capitalised, VmLink } from "../parts/states.tsx";
-import { confirmed, twoLines } from "./common.tsx";
+import { confirmed, reveal, twoLines } from "./common.tsx";
 import { changed, countIn, itemsOf, NAME, orNone, parsed } from "./values.ts";
 
 const DRIVERS = { overlay: "Overlay", vlan: "VLAN", bridge: "Existing bridge" };
@@ -60,7 +60,11 @@ export function Networks(): JSX.Element {
           }),
         ]}
       />
-      {opened && <Addresses key={opened} name={opened} />}
+      {opened && (
+        <div key={opened} ref={reveal}>
+          <Addresses name={opened} />
+        </div>
+      )}
     </>
   );
 }

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
+import { formatSize } from "../../cli/output/units.ts";
 import { scopeText, type VmAmounts, type VmScope } from "../../model/access/vm_scope.ts";
 import { cluster } from "../live/store.ts";
 import { flags } from "../parts/flags.ts";
@@ -78,5 +79,8 @@ export function scopeOf(
 }
 
 export function scopeWords(scope: VmScope = {}): string {
-  return scopeText(scope, (uuid) => cluster.hostName(uuid)) || "the whole cluster";
+  return scopeText(scope, (uuid) => cluster.hostName(uuid)).replace(
+    /(\d+) MiB(?= of)/g,
+    (_, mib) => formatSize(Number(mib)),
+  ) || "the whole cluster";
 }

@@ -98,7 +98,9 @@ export function FormDialog<V extends Values, Result>(props: FormProps<V, Result>
   const verdict = dryRun.isOutdated ? undefined : dryRun.value;
   const error = failure ?? mistake ?? verdict?.refusal;
   const issues = error instanceof ApiError || error instanceof VirtxError ? error.issues : [];
-  const isAtFields = issues.length > 0 && issues.every((issue) => fields.some((one) => isAbout(issue, one)));
+  // A field shows only its first issue.
+  const faulty = fields.filter((field) => issues.some((issue) => isAbout(issue, field)));
+  const isAtFields = issues.length > 0 && faulty.length >= issues.length;
   const problemOf = (field: FieldSpec<V>): string | undefined => {
     if (wasSubmitted && missing.includes(field)) return "Required";
     const issue = issues.find((one) => isAbout(one, field));

@@ -24,7 +24,7 @@ let lastId = 0;
 /** Tells the user an outcome, whichever screen is shown by then. */
 export function tell(tone: Toast["tone"], text: string): void {
   const id = ++lastId;
-  const kept = toasts.value.filter(({ tone }) => !isBrief(tone));
+  const kept = toasts.value.filter((old) => !isBrief(old.tone) && old.text !== text);
   toasts.set([...kept, { id, tone, text }].slice(-TOASTS_MAX));
   if (isBrief(tone)) setTimeout(() => dismiss(id), TOAST_MS);
 }
