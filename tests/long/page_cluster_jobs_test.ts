@@ -3,6 +3,7 @@ import assert from "node:assert/strict";
 import { createHash } from "node:crypto";
 import { type AnswerOf, type Arguments, requestFor, type Route } from "../../lib/client/routes.ts";
 import { Ceph, RBD } from "../../scripts/lab/ceph.ts";
+import { HostProcess } from "../../scripts/lab/host_process.ts";
 import { until } from "../../scripts/lab/until.ts";
 import { signIn } from "../lab/support/browser.ts";
 import { CliHost } from "../lab/support/cli_host.ts";
@@ -40,6 +41,12 @@ Deno.test("an administrator does the cluster-wide jobs in the web UI", async (t)
   const replay = async (...commands: (readonly string[])[]): Promise<void> => {
     for (const words of commands) await cli.host.exec(["virtx", ...words], { timeoutMs: PATIENCE_MS });
   };
+  await using agents = new AsyncDisposableStack();
+  for (const host of [cluster.host(1), cluster.host(2)]) {
+    // These hosts have no systemd that would start the network agent.
+    await host.exec(["mkdir", "-p", "/run/virtxd-network", "/var/lib/virtxd-network"]);
+    agents.use(await HostProcess.spawn(host, ["/usr/local/bin/virtxd", "--network-agent"]));
+  }
   const address = await addressTowards(cluster.host(1).address), hooks: string[] = [];
   const disk = new Uint8Array(2 ** 20).fill(7);
   disk.set([0x55, 0xaa], 510);
@@ -234,7 +241,7 @@ Deno.test("an administrator does the cluster-wide jobs in the web UI", async (t)
     for (const { name } of made) await does(`Delete ${name}`);
     await replay(...commands);
     assert.deepEqual(await all(), made);
-    await cli.must("virtx vm update shop --net lan");
+    await cli.must("virtx network delete dmz && virtx vm update shop --net lan");
     await page.reload();
     await ui.press("Addresses lan");
     await sees(page.getByRole("row", { name: "shop" }), "10.77.0.");
