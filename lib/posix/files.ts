@@ -57,8 +57,9 @@ export interface Files {
   /**
    * For each file or directory, "<inode> <size> <mtime> <ctime>", or "-" if it is missing. Empty for anything
    * else, such as a symbolic link.
+   * @param blocks only for a thread that has no other work, see ThriftyWorker
    */
-  stamps(paths: readonly string[]): Promise<string[]>;
+  stamps(paths: readonly string[], blocks?: boolean): Promise<string[]>;
   /**
    * The whole content of a regular file. Fails with EFBIG if it has more than `limitBytes`. Undefined if
    * there is no file.

@@ -326,13 +326,15 @@ export class Libc implements Disposable {
    * Returns a function that tells a file's stamp (see Files.stamps), or undefined if statx(2) fails. Its
    * calls must not overlap: they share their buffers, which cost more to allocate than the system call.
    * @param revalidates as {@link revalidate} does
+   * @param blocks calls on this thread, which is far cheaper, and stops it if the storage hangs
    */
-  stamper(revalidates: boolean): (path: string) => Promise<string | undefined> {
+  stamper(revalidates: boolean, blocks = false): (path: string) => Promise<string | undefined> {
+    const statx = this.#library.symbols[blocks ? "statx" : "statxOnPool"];
     const name = Buffer.alloc(2 * PATH_MAX), buffer = new Uint8Array(STATX_SIZE), found = new Statx(buffer);
     const flags = AT_SYMLINK_NOFOLLOW | (revalidates ? AT_STATX_FORCE_SYNC : 0);
     return async (path) => {
       if (path.includes("\0") || name.write(`${path}\0`) > PATH_MAX) return undefined;
-      const failed = await this.#library.symbols.statxOnPool(AT_FDCWD, name, flags, STATX_BASIC, buffer);
+      const failed = await statx(AT_FDCWD, name, flags, STATX_BASIC, buffer);
       return failed ? undefined : found.stamp;
     };
   }

@@ -70,9 +70,9 @@ export class LocalFiles implements Files {
     return found;
   }
 
-  async stamps(paths: readonly string[]): Promise<string[]> {
+  async stamps(paths: readonly string[], blocks = false): Promise<string[]> {
     const stamps: string[] = [], isCached = this.#libc.hasNfsClient?.() ?? false;
-    const stampOf = this.#libc.stamper?.(isCached);
+    const stampOf = this.#libc.stamper?.(isCached, blocks);
     let directory: string | undefined;
     for (const path of paths) {
       if (isCached && parentOf(path) !== directory) {

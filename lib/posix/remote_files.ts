@@ -179,8 +179,8 @@ export class RemoteFiles implements Responsive, Disposable {
   async stamps(paths: readonly string[]): Promise<string[]> {
     const stamps: string[] = [];
     // A long request would look like storage that hangs.
-    for (let at = 0; at < paths.length; at += 50) {
-      stamps.push(...await this.#call("stamps", paths.slice(at, at + 50)));
+    for (let at = 0; at < paths.length; at += 100) {
+      stamps.push(...await this.#call("stamps", paths.slice(at, at + 100)));
     }
     return stamps;
   }

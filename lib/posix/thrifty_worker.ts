@@ -29,8 +29,12 @@ const PLACES = 2;
 const SLOW_MS = 500;
 /** A Worker ends when nobody has needed it for this long. Starting one takes a tenth of a second. */
 const IDLE_MS = 20_000;
+/** So many stamps without a pause are a scan. On the thread pool they cost as much as starting a Worker. */
+const SCAN_PATHS = 1_000;
+/** The Workers for scans, one for each of the {@link PLACES}. Periodic looks must not keep them alive. */
+const SCANNERS: readonly string[] = ["scanner 1", "scanner 2"], SCANNER_IDLE_MS = 1_000;
 
-/** The Worker of one file system. */
+/** The Worker of one file system, or a scanner. */
 interface Helper {
   readonly worker: Worker;
   /** Its open requests, by their ids. */
@@ -47,6 +51,9 @@ interface Helper {
  *
  * Each file system has its own Worker. One that hangs keeps the threads of its calls, and closing one of its
  * files stops the whole Worker.
+ *
+ * In a scan of many files, waking a thread costs far more than each stat. So scanners make blocking calls.
+ * Each stands in for one of this isolate's threads, so a file that hangs holds up no other request.
  */
 export class ThriftyWorker implements FilesPort {
   onmessage: FilesPort["onmessage"] = null;
@@ -59,6 +66,8 @@ export class ThriftyWorker implements FilesPort {
   #waiting: FileRequest[] = [];
   /** By file system. */
   readonly #helpers = new Map<string, Helper>();
+  /** How many stamps were requested since the last pause. */
+  #stamps = 0;
   #hurry: ReturnType<typeof setTimeout> | undefined;
 
   /**
@@ -75,6 +84,8 @@ export class ThriftyWorker implements FilesPort {
 
   postMessage(request: FileRequest): void {
     if (!LOOKS.has(request.call) || this.#isSlow) return this.#send(request);
+    if (this.#looks.size === 0) this.#stamps = 0;
+    if (request.call === "stamps") this.#stamps += (request.args[0] as readonly string[]).length;
     this.#waiting.push(request);
     this.#lookOn();
   }
@@ -106,6 +117,11 @@ export class ThriftyWorker implements FilesPort {
 
   async #look(request: FileRequest): Promise<void> {
     this.#looks.set(request.id, performance.now());
+    const scanner = request.call === "stamps" && SCANNERS.find((name) => {
+      const helper = this.#helpers.get(name);
+      return helper ? helper.open.size === 0 : this.#stamps >= SCAN_PATHS;
+    });
+    if (scanner) return this.#send({ ...request, args: [request.args[0], true], mount: scanner });
     const reply = await replyTo(this.#files, request);
     this.#looks.delete(request.id);
     if ("failure" in reply) this.#send(request); // the Worker knows the reason of each failure
@@ -132,6 +148,7 @@ export class ThriftyWorker implements FilesPort {
   #begin(mount: string): Helper {
     const worker = this.#start();
     const helper: Helper = { worker, open: new Map(), early: [], end: undefined };
+    const idleMs = SCANNERS.includes(mount) ? SCANNER_IDLE_MS : this.#idleMs;
     worker.onmessage = ({ data }: MessageEvent<FileReply | typeof LISTENING>) => {
       if (data === LISTENING) {
         for (const request of helper.early ?? []) worker.postMessage(request, consumed(request));
@@ -139,7 +156,8 @@ export class ThriftyWorker implements FilesPort {
         return;
       }
       helper.open.delete(data.id);
-      if (helper.open.size === 0) helper.end = setTimeout(() => this.#rest(mount), this.#idleMs);
+      if (helper.open.size === 0) helper.end = setTimeout(() => this.#rest(mount), idleMs);
+      if (this.#looks.delete(data.id)) this.#lookOn();
       this.#tell(data);
     };
     worker.onerror = (event) => {

@@ -233,7 +233,11 @@ export class HostPaths {
     const mounts = this.#mounts();
     const systems = near &&
       [this.tree.root, ...near.map((path) => this.#at(path))].map((path) => mountOf(path, mounts)?.device);
-    for (const [mount, files] of Map.groupBy(paths, (path) => mountOf(this.#at(path), mounts))) {
+    const { root } = this.tree, own = mountOf(root, mounts);
+    const pools = mounts.filter((mount) => mount === own || isBelow(mount.path, root));
+    const mountAt = (path: string): Mount | undefined =>
+      mountOf(this.#at(path), isBelow(path, IMAGES_ROOT) ? pools : mounts);
+    for (const [mount, files] of Map.groupBy(paths, mountAt)) {
       if (systems && mount && isForSeveralHosts(mount) && !systems.includes(mount.device)) continue;
       const found = await this.tree.files.stamps(files.map((path) => this.#at(path))).catch((error) =>
         isHung(error) ? undefined : []

@@ -33,6 +33,7 @@ export async function findLayers(
   const names = async () => await tree.files.names(dirname(at(disk)));
   const found: string[] = [];
   for (const name of await names().catch(unlessUnreadable) ?? []) {
+    if (layerId(name) === "") continue; // the directory may have the disks of all VMs
     const path = `${dirname(disk)}/${name}`;
     if (!isLayer(path) || isKnown(layerId(path))) continue;
     if (await hasData(path).catch(unlessUnreadable)) found.push(path);

@@ -209,8 +209,9 @@ export class DefinitionIndex {
       entries.filter(([vm, { files, run }]) =>
         !changed.has(vm) && files.every(({ path, stamp, kind }) => {
           const found = now.get(path) ?? stamp;
+          if (found === stamp) return true;
           const isFixed = kind === "raw" || kind === "open" && run === this.#runOf(vm, host);
-          return isFixed || !bases ? inodeOf(found) === inodeOf(stamp) : found === stamp;
+          return (isFixed || !bases) && inodeOf(found) === inodeOf(stamp);
         })
       ),
     );
@@ -269,5 +270,6 @@ async function listing(registry: Registry, known: Listing | undefined): Promise<
 }
 
 function inodeOf(stamp: string): string {
-  return stamp.split(" ", 1)[0] ?? "";
+  const end = stamp.indexOf(" ");
+  return end < 0 ? stamp : stamp.slice(0, end);
 }

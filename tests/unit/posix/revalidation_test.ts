@@ -59,8 +59,8 @@ Deno.test("stamps are those that earlier versions publish, and NFS revalidates e
   await Deno.symlink("é", directory.at("link"));
   const paths = ["a longer name", "missing", "é", "link"].map((name) => directory.at(name));
   const files = new LocalFiles(libc), stamper = libc.stamper.bind(libc), asked: string[] = [];
-  libc.stamper = (revalidates) => {
-    const stampOf = stamper(revalidates);
+  libc.stamper = (revalidates, blocks) => {
+    const stampOf = stamper(revalidates, blocks);
     return (path) => (revalidates && asked.push(path), stampOf(path));
   };
   for (const hasNfs of [false, true]) {
@@ -68,6 +68,9 @@ Deno.test("stamps are those that earlier versions publish, and NFS revalidates e
     assert.deepEqual(await files.stamps(paths), await new LocalFiles().stamps(paths));
     assert.deepEqual(asked, hasNfs ? [directory.at("."), ...paths] : []);
   }
+  const onPool = asked.splice(0);
+  assert.deepEqual(await files.stamps(paths, true), await new LocalFiles().stamps(paths));
+  assert.deepEqual(asked, onPool);
   await assert.rejects(files.stamps([directory.at("é/below")]), { code: "ENOTDIR" });
   for (const end of ["\0", "/.".repeat(5_000)]) await assert.rejects(files.stamps([directory.path + end]));
 });

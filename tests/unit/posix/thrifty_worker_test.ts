@@ -120,6 +120,25 @@ Deno.test("if looks do not return, the Worker takes over those that wait, and th
   for (const reply of await Promise.all(looks)) assert.ok("value" in reply);
 });
 
+Deno.test("a scan gets Workers for its duration, and finds what single looks find", async () => {
+  await using fixture = await Fixture.create();
+  const { dir, files, workers } = fixture;
+  await Deno.writeTextFile(dir.at("file"), "content");
+  await Deno.symlink("file", dir.at("link"));
+  const paths = Array(30).fill(["file", "link", "missing"].map((name) => dir.at(name))).flat();
+  const value = await files.stamps(paths);
+  const look = async (): Promise<void> => {
+    const { id: _, ...reply } = await fixture.ask("stamps", paths);
+    assert.deepEqual(reply, { value });
+  };
+  for (let n = 0; n < 15; n++) await look();
+  assert.equal(workers.size, 0, "a host that indexes its own VMs needs none");
+  await Promise.all(Array.from({ length: 15 }, look));
+  assert.notEqual(workers.size, 0);
+  assert.match(JSON.stringify(await fixture.ask("stamps", [dir.at("file/below")])), /ENOTDIR/);
+  await until("the Workers to end", () => Promise.resolve(workers.size === 0 || undefined), 60_000);
+});
+
 Deno.test("a program is stopped by the Worker of the file system on which it runs", async () => {
   await using fixture = await Fixture.create();
   const path = fixture.dir.at("image");
