@@ -67,6 +67,8 @@ const COMPARISON_REST = 10;
 const RESTART_MS = 10_000, RETRY_MS = 500;
 /** How long to wait for the name of a domain whose definition libvirt does not return. */
 const GLIMPSE_MS = 2_000;
+/** How long a caller of {@link HostMonitor.expectRefresh} may leave a definition unread. */
+const REFRESH_MS = 500;
 
 /** The state of all domains at one time. */
 interface Look {
@@ -105,6 +107,8 @@ export class HostMonitor implements AsyncDisposable {
   readonly #readings = new Coalescer<string>((uuid) => this.#read(uuid));
   /** Domains that could not be read, to be tried again. */
   readonly #unread = new Set<string>();
+  /** See {@link expectRefresh}. */
+  readonly #expected = new Map<string, ReturnType<typeof setTimeout>>();
   /** Makes an event wait while everything is read, so that it is applied on top of the result. */
   readonly #turns = new Mutex();
   readonly #sampling = new Mutex();
@@ -285,8 +289,19 @@ export class HostMonitor implements AsyncDisposable {
    * @throws {VirtxError} the error of libvirt
    */
   async refresh(uuid: string): Promise<LocalDomain | undefined> {
+    clearTimeout(this.#expected.get(uuid));
+    this.#expected.delete(uuid);
     await this.#readings.run(uuid);
     return this.domain(uuid);
+  }
+
+  /** Announces several new definitions and then a {@link refresh}, so that only the last one is read. */
+  expectRefresh(uuid: string): void {
+    const late = (): void => {
+      this.#expected.delete(uuid);
+      this.#readSoon(uuid);
+    };
+    if (!this.#expected.has(uuid)) this.#expected.set(uuid, setTimeout(late, REFRESH_MS));
   }
 
   /** This host with the memory that its VMs reserve now. The last sample lacks those that have come since. */
@@ -326,6 +341,7 @@ export class HostMonitor implements AsyncDisposable {
   /** Stops following. Call it before the hypervisor is disposed. */
   async [Symbol.asyncDispose](): Promise<void> {
     this.#stopped.abort();
+    for (const timer of this.#expected.values()) clearTimeout(timer);
     this.#sampler[Symbol.dispose]();
     await this.#sampler.idle;
     await this.#samples.idle();
@@ -407,7 +423,8 @@ export class HostMonitor implements AsyncDisposable {
     const isRead = domains.definition(event.uuid)?.xml !== undefined;
     const told = isRead && runstate !== undefined &&
       domains.hear(event.uuid, runstate, event.at, event.moment);
-    if (!told || REDEFINING.includes(event.event)) this.#readSoon(event.uuid);
+    const isExpected = event.event === LifecycleEvent.defined && this.#expected.has(event.uuid);
+    if (!isExpected && (!told || REDEFINING.includes(event.event))) this.#readSoon(event.uuid);
     const name = enumName(LifecycleEvent, event.event);
     this.#o.log.debug("libvirt event", { vm: event.uuid, event: name, detail: event.detail });
   }

@@ -18,7 +18,7 @@ const CASES: readonly (readonly [string, boolean, string])[] = [
     true,
     "deleted.defined forget.done merging merged.done merged.defined merged remove.done",
   ],
-  ["delete b --yes", true, "merging pausing paused switched resumed merged.defined merged resume.done"],
+  ["delete b --yes", true, "merging pausing paused switched resumed merged.defined merged remove.done"],
   ["delete a --yes", false, "merge.done merge.defined"],
   ["delete b --yes", false, "merge.done merge.defined"],
   ["revert a --yes", false, "created reverted.defined reverted variables.done remove.done"],

@@ -6,6 +6,9 @@ import { UnreadableXml } from "./unreadable_xml.ts";
 
 /** The limit of libvirt's own parser (libxml2). */
 const DEPTH_MAX = 256;
+/** One step of an operation asks many questions about the same text. Trees are immutable. */
+const recent: { xml: string; unknown: UnknownEntities; root: XmlElement }[] = [];
+const RECENT_MAX = 4, RECENT_LENGTH_MAX = 16_384;
 
 /**
  * Reads a document into a tree. All values stay text. A DTD is refused. The validator checks names and
@@ -16,6 +19,14 @@ const DEPTH_MAX = 256;
  * @throws VirtxError `internal` if the document is not well-formed or its root has another name
  */
 export function readXml(xml: string, rootName: string, unknown: UnknownEntities = "refused"): XmlElement {
+  const known = recent.find((one) => one.xml === xml && one.unknown === unknown);
+  if (known?.root.name === rootName) return known.root;
+  const root = parse(xml, rootName, unknown);
+  if (xml.length <= RECENT_LENGTH_MAX && recent.push({ xml, unknown, root }) > RECENT_MAX) recent.shift();
+  return root;
+}
+
+function parse(xml: string, rootName: string, unknown: UnknownEntities): XmlElement {
   const verdict = XMLValidator.validate(xml);
   if (verdict !== true) {
     const { line, msg } = verdict.err;

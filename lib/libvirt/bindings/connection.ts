@@ -22,6 +22,8 @@ const isNull = (result: Deno.PointerValue) => result === null;
  */
 export class Connection implements AsyncDisposable {
   readonly libvirt: Libvirt;
+  /** A handle that is kept for the next task, and released at the close. */
+  recent: Disposable | undefined;
   readonly #runtime: Runtime;
   readonly #pointer: Deno.PointerObject;
   readonly #lock: Mutex;
@@ -124,7 +126,11 @@ export class Connection implements AsyncDisposable {
    */
   async close(): Promise<number> {
     this.retire(libvirtAway("The connection to libvirt is closed"));
-    const references = await this.#lock.run(() => this.libvirt.virConnectClose(this.#pointer));
+    const references = await this.#lock.run(() => {
+      this.recent?.[Symbol.dispose]();
+      this.recent = undefined;
+      return this.libvirt.virConnectClose(this.#pointer);
+    });
     if (references > 0 && !this.#shared) this.#runtime.log.error("libvirt references leaked", { references });
     return references;
   }

@@ -163,7 +163,9 @@ export class Domain implements Disposable {
     const define = (): Promise<Domain> =>
       validates ? defineDomain(this.#connection, xml, before) : defineWith(this.#connection, xml, 0);
     using _domain = await define();
-    if (await this.definitionWithSecrets() === before && await this.#hasLeftoverXml()) {
+    const after = await this.definitionWithSecrets();
+    if (after !== before) return withholdSecrets(after) ?? await this.definition();
+    if (await this.#hasLeftoverXml()) {
       await this.#dropLeftoverXml();
       using _again = await define();
     }
@@ -239,7 +241,7 @@ export class Domain implements Disposable {
   async glimpse(): Promise<DomainGlimpse> {
     const title = await this.#title();
     const { memoryKiB, vcpus } = await domainInfo(this.#connection, this.#pointer);
-    const name = title ?? borrowString(this.#libvirt.virDomainGetName(this.#pointer));
+    const name = title ?? await withDomain(this.#connection, this.uuid, (now) => Promise.resolve(now.name));
     return { name, memoryKiB, vcpus };
   }
 
@@ -560,6 +562,19 @@ export async function withDomain<T>(
 ): Promise<T> {
   using domain = await lookupDomain(connection, uuid);
   return await task(domain);
+}
+
+/**
+ * The connection's handle of a domain, which saves a round trip when it is used again. libvirt finds the
+ * domain by its UUID at each call, so only the handle's `name` can be outdated. The caller must have the
+ * connection to itself.
+ */
+export async function recentDomain(connection: Connection, uuid: string): Promise<Domain> {
+  const { recent } = connection;
+  if (recent instanceof Domain && recent.uuid === uuid) return recent;
+  const domain = connection.recent = await lookupDomain(connection, uuid);
+  recent?.[Symbol.dispose]();
+  return domain;
 }
 
 /** virConnectListAllDomains: the domains that match the {@link ListFlag}s, or all with 0. */

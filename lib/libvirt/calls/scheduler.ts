@@ -4,7 +4,7 @@ import { KeyedMutex } from "../../std/mutex.ts";
 import { reportWait } from "../../std/notices.ts";
 import type { Connection } from "../bindings/connection.ts";
 import { Connections } from "./connections.ts";
-import { type Domain, withDomain } from "../bindings/domain.ts";
+import { type Domain, recentDomain, withDomain } from "../bindings/domain.ts";
 import type { CallKind, DomainCalls } from "./domain_calls.ts";
 import { RETRY_AFTER_S } from "../bindings/error.ts";
 import { Budget, Lane, type TaskOptions } from "./lane.ts";
@@ -339,7 +339,13 @@ export class Scheduler implements AsyncDisposable {
       return await task(domain);
     };
     const call = (connection: Connection) =>
-      calls.run(uuid, what, kind, () => withDomain(connection, uuid, work));
+      calls.run(
+        uuid,
+        what,
+        kind,
+        () =>
+          kind === "look" ? recentDomain(connection, uuid).then(work) : withDomain(connection, uuid, work),
+      );
     const use = () => this.use(LANE_OF[kind], whole, call, options);
     if (!needsJob || !this.printsUnderJob) return await use();
     const timeoutMs = options?.timeoutMs ?? timeoutsMs.operation;

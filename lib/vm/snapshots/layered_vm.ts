@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { Logger } from "../../diagnostics/log.ts";
 import { chainsIn, readTree, withTree } from "../../domain_xml/copies/snapshots.ts";
-import type { DefinedDomain } from "../../host/monitor.ts";
+import type { DefinedDomain, HostMonitor } from "../../host/monitor.ts";
+import type { KeptState } from "../../libvirt/bindings/domain.ts";
 import type { Hypervisor } from "../../libvirt/hypervisor.ts";
 import { OFF } from "../../model/cluster/desired_state.ts";
 import type { Mode } from "../../model/dry_run.ts";
@@ -26,6 +27,7 @@ const REPEATABLE_STEPS: readonly string[] = ["pausing", "resume", "forget", "rem
 /** Dependencies of {@link LayeredVm}. */
 export interface LayeredVmOptions {
   readonly hypervisor: Hypervisor;
+  readonly monitor: Pick<HostMonitor, "expectRefresh">;
   readonly storage: Pick<
     Storage,
     "disks" | "layers" | "leases" | "network" | "paths" | "reach" | "variables"
@@ -57,6 +59,7 @@ export class LayeredVm implements AsyncDisposable {
     private readonly o: LayeredVmOptions,
     /** As it was at the beginning. */
     readonly domain: DefinedDomain,
+    readonly kept: KeptState,
     private readonly lease: AsyncDisposable | undefined,
   ) {}
 
@@ -76,17 +79,18 @@ export class LayeredVm implements AsyncDisposable {
     if (!await hypervisor.isPersistent(uuid)) throw refuse("it has a guest, but no definition");
     await (isOff ? holders.requireIdle(uuid, verb, mode) : holders.require(uuid, verb, mode));
     await owners.requireOwn(domain, verb, { ...mode, running: true });
+    const kept = await hypervisor.kept(uuid);
     // That memory would go on with the files of then.
-    if ((await hypervisor.kept(uuid)).managedSave) {
+    if (kept.managedSave) {
       throw refuse("it has a managed save image; start it first");
     }
     if (mode.isDryRun) {
       if (isOff) await onStorage(cannot, () => storage.leases.requireFree([vmLeaseKey(uuid)]));
-      return new LayeredVm(o, domain, undefined);
+      return new LayeredVm(o, domain, kept, undefined);
     }
     await vms.endCrashed(domain);
     const hold = () => storage.leases.hold([vmLeaseKey(uuid)], uuid);
-    return new LayeredVm(o, domain, isOff ? await onStorage(cannot, hold) : undefined);
+    return new LayeredVm(o, domain, kept, isOff ? await onStorage(cannot, hold) : undefined);
   }
 
   get uuid(): string {
@@ -139,7 +143,8 @@ export class LayeredVm implements AsyncDisposable {
    * @param step the fault point that follows
    */
   async save(tree: SnapshotTree, step: string, edit = (xml: string) => xml): Promise<void> {
-    const { hypervisor, fault } = this.o;
+    const { hypervisor, monitor, fault } = this.o;
+    monitor.expectRefresh(this.uuid);
     const before = await hypervisor.definitionWithSecrets(this.uuid);
     // No user wrote this XML, and libvirt compiles its schema anew for each validation.
     const xml = edit(withTree(before, tree, this.images));

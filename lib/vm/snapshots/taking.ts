@@ -38,7 +38,7 @@ export async function takeSnapshot(
 ): Promise<void> {
   const { hypervisor, storage: { layers, variables }, clock } = o;
   const { uuid } = vm;
-  const chosen = await chosenDisks(o, uuid, state, options);
+  const chosen = await chosenDisks(o, vm, state, options);
   const disks = chosen.filter((path) => !inNetworkPool(path)), volumes = chosen.filter(inNetworkPool);
   const below = disks.map((disk) => trees.topOf(state.tree, disk));
   const snapshot: trees.SnapshotRecord = {
@@ -74,7 +74,7 @@ export async function takeSnapshot(
 /** The dry run of {@link takeSnapshot}. */
 export async function checkSnapshot(o: Options, vm: LayeredVm, options: SnapshotOptions): Promise<void> {
   const state = await vm.read();
-  const [disk = ""] = await chosenDisks(o, vm.uuid, state, options);
+  const [disk = ""] = await chosenDisks(o, vm, state, options);
   if (!options.memory) return;
   await o.storage.layers.requireRoom(disk, parseDomainXml(state.live ?? "").def.memory.total);
 }
@@ -128,7 +128,7 @@ async function switchGuest(
 /** The paths of the disks in the snapshot. @throws VirtxError why it cannot be taken */
 async function chosenDisks(
   { hypervisor }: Options,
-  uuid: string,
+  { uuid, kept }: LayeredVm,
   { xml, live, tree }: LayerState,
   { name, memory, exclude }: SnapshotOptions,
 ): Promise<readonly string[]> {
@@ -136,7 +136,7 @@ async function chosenDisks(
   if (trees.named(tree).some((one) => one.name === name)) {
     throw new VirtxError("duplicate", `it has a snapshot "${name}" already`);
   }
-  if ((await hypervisor.kept(uuid)).snapshots > 0) {
+  if (kept.snapshots > 0) {
     throw refuse("libvirt has snapshots of it; delete them first (virsh snapshot-delete)");
   }
   const [defined, used] = [writtenDisks(xml), writtenDisks(live ?? xml)];

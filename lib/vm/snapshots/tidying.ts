@@ -162,6 +162,7 @@ export class Tidying {
     // A guest that somebody else has paused stays so.
     const isRunning = (await hypervisor.state(uuid)).state !== DomainState.paused;
     if (isRunning) await this.vm.save({ ...tree, isPaused: true }, "pausing");
+    let isDone = false;
     try {
       if (isRunning) await hypervisor.suspend(uuid);
       await fault?.("snapshot.paused");
@@ -175,8 +176,10 @@ export class Tidying {
       await this.vm.record(xml);
       await this.#resume();
       await fault?.("snapshot.resumed");
+      await this.vm.save(trees.after(tree, { kind: "merged", layer }), "merged"); // it also clears isPaused
+      isDone = true;
     } finally {
-      await this.run(URGENT);
+      if (!isDone) await this.run(URGENT);
     }
   }
 }
