@@ -330,10 +330,11 @@ export class Libc implements Disposable {
    */
   stamper(revalidates: boolean, blocks = false): (path: string) => Promise<string | undefined> {
     const statx = this.#library.symbols[blocks ? "statx" : "statxOnPool"];
-    const name = Buffer.alloc(2 * PATH_MAX), buffer = new Uint8Array(STATX_SIZE), found = new Statx(buffer);
+    const name = new Uint8Array(2 * PATH_MAX), buffer = new Uint8Array(STATX_SIZE), found = new Statx(buffer);
+    const encoder = new TextEncoder();
     const flags = AT_SYMLINK_NOFOLLOW | (revalidates ? AT_STATX_FORCE_SYNC : 0);
     return async (path) => {
-      if (path.includes("\0") || name.write(`${path}\0`) > PATH_MAX) return undefined;
+      if (path.includes("\0") || encoder.encodeInto(`${path}\0`, name).written > PATH_MAX) return undefined;
       const failed = await statx(AT_FDCWD, name, flags, STATX_BASIC, buffer);
       return failed ? undefined : found.stamp;
     };

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { inBackground } from "../std/background.ts";
 import { PosixError } from "./errno.ts";
-import type { FileCall, Files } from "./files.ts";
+import type { FileCall } from "./files.ts";
 import { type FileReply, type FileRequest, type FilesPort, LISTENING } from "./files_port.ts";
 import { replyTo } from "./files_reply.ts";
 import type { Libc } from "./libc.ts";
@@ -31,7 +31,7 @@ const SLOW_MS = 500;
 const IDLE_MS = 20_000;
 /** So many stamps without a pause are a scan. On the thread pool they cost as much as starting a Worker. */
 const SCAN_PATHS = 1_000;
-/** The Workers for scans, one for each of the {@link PLACES}. Periodic looks must not keep them alive. */
+/** The Workers for scans. Periodic looks must not keep them alive. */
 const SCANNERS: readonly string[] = ["scanner 1", "scanner 2"], SCANNER_IDLE_MS = 1_000;
 
 /** The Worker of one file system, or a scanner. */
@@ -53,13 +53,13 @@ interface Helper {
  * files stops the whole Worker.
  *
  * In a scan of many files, waking a thread costs far more than each stat. So scanners make blocking calls.
- * Each stands in for one of this isolate's threads, so a file that hangs holds up no other request.
+ * Their requests take the places of this isolate's looks, so a file that hangs holds up at most two.
  */
 export class ThriftyWorker implements FilesPort {
   onmessage: FilesPort["onmessage"] = null;
   onerror: FilesPort["onerror"] = null;
   readonly #start: () => Worker;
-  readonly #files: Files;
+  readonly #files: LookingFiles;
   readonly #idleMs: number;
   /** When the looks of this isolate began, by their requests' ids. The first is the oldest. */
   readonly #looks = new Map<number, number>();
@@ -75,7 +75,7 @@ export class ThriftyWorker implements FilesPort {
    * @param files looks at the storage from this isolate
    * @param idleMs replaces {@link IDLE_MS}, for tests
    */
-  constructor(start: () => Worker, files: Files, idleMs = IDLE_MS) {
+  constructor(start: () => Worker, files: LookingFiles, idleMs = IDLE_MS) {
     this.#start = start;
     this.#files = files;
     this.#idleMs = idleMs;
@@ -117,16 +117,20 @@ export class ThriftyWorker implements FilesPort {
 
   async #look(request: FileRequest): Promise<void> {
     this.#looks.set(request.id, performance.now());
-    const scanner = request.call === "stamps" && SCANNERS.find((name) => {
-      const helper = this.#helpers.get(name);
-      return helper ? helper.open.size === 0 : this.#stamps >= SCAN_PATHS;
-    });
+    const scanner = request.call === "stamps" && this.#scanner();
     if (scanner) return this.#send({ ...request, args: [request.args[0], true], mount: scanner });
     const reply = await replyTo(this.#files, request);
     this.#looks.delete(request.id);
     if ("failure" in reply) this.#send(request); // the Worker knows the reason of each failure
     else this.#tell(reply);
     this.#lookOn();
+  }
+
+  /** Undefined outside a scan. A second one only pays off if each stat waits for a server. */
+  #scanner(): string | undefined {
+    const [first = "", second] = SCANNERS, helper = this.#helpers.get(first);
+    if (!helper && this.#stamps < SCAN_PATHS) return undefined;
+    return helper?.open.size && this.#files.asksServer ? second : first;
   }
 
   #send(request: FileRequest): void {
@@ -187,6 +191,10 @@ export class LookingFiles extends LocalFiles {
   constructor(libc: Libc) {
     super(libc);
     this.#libc = libc;
+  }
+
+  get asksServer(): boolean {
+    return this.#libc.hasNfsClient();
   }
 
   override async read(path: string, limitBytes: number): Promise<Uint8Array<ArrayBuffer> | undefined> {

@@ -58,6 +58,11 @@ export interface Wanted {
   readonly isDisk?: (path: string) => boolean;
   /** Whether backing files count. */
   readonly bases?: boolean | undefined;
+  /**
+   * Whether this operation has just searched for the same disks. Then only definitions that hosts have
+   * written since are of interest, and no other file is checked again.
+   */
+  readonly isRepeat?: boolean | undefined;
   /** Also yields all of Registry.live. */
   readonly live?: boolean;
 }
@@ -103,8 +108,8 @@ export class DefinitionIndex {
       // give a disk to a VM that only the registry has.
       const isUnchanged = (vm: string): boolean =>
         listed === index.defined &&
-        (!(wanted.disks ?? wanted.isDisk) || this.#stateOf(vm, host) !== Runstate.none);
-      const skipped = await this.#current(host, unrelated, wanted, isUnchanged);
+        (wanted.isRepeat || !(wanted.disks ?? wanted.isDisk) || this.#stateOf(vm, host) !== Runstate.none);
+      const skipped = await this.#current(host, unrelated, wanted.isRepeat ? {} : wanted, isUnchanged);
       defined.set(host, listed.vms.filter((vm) => !skipped.has(vm)));
       if (wanted.live) live.set(host, (await listing(theirs.live, index.live)).vms);
     });
@@ -196,19 +201,15 @@ export class DefinitionIndex {
     const doubted = entries.filter(([vm]) => !isUnchanged(vm));
     const stamps = await registry.of(host).stamps(doubted.map(([vm]) => vm));
     const changed = new Map(doubted.filter(([, { stamp }], at) => stamp !== stamps[at]));
-    const files = disks || bases ? entries.flatMap(([, { files }]) => files) : [];
-    const { headers = [], names = [] } = Object.groupBy(
-      files,
-      ({ kind }) => bases && kind !== "raw" ? "headers" : "names",
-    );
-    const now = new Map([
-      ...await paths.stamps([...new Set(headers.map(({ path }) => path))]),
-      ...await paths.stamps([...new Set(names.map(({ path }) => path))], disks),
-    ]);
+    const headers = new Set<string>(), names = new Set<string>();
+    for (const [, { files }] of disks || bases ? entries : []) {
+      for (const { path, kind } of files) (bases && kind !== "raw" ? headers : names).add(path);
+    }
+    const ofHeaders = await paths.stamps([...headers]), ofNames = await paths.stamps([...names], disks);
     return new Map(
       entries.filter(([vm, { files, run }]) =>
         !changed.has(vm) && files.every(({ path, stamp, kind }) => {
-          const found = now.get(path) ?? stamp;
+          const found = ofNames.get(path) ?? ofHeaders.get(path) ?? stamp;
           if (found === stamp) return true;
           const isFixed = kind === "raw" || kind === "open" && run === this.#runOf(vm, host);
           return (isFixed || !bases) && inodeOf(found) === inodeOf(stamp);
