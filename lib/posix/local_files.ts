@@ -164,9 +164,13 @@ export class LocalFiles implements Files {
   }
 
   async write(path: string, content: Uint8Array<ArrayBuffer>, mode: number): Promise<void> {
-    // An existing file is a leftover. It is not written through, as it may be a link.
-    if (await this.lstat(path)) await Deno.remove(path);
-    using file = await Deno.open(path, { write: true, createNew: true, mode });
+    const create = (): Promise<Deno.FsFile> => Deno.open(path, { write: true, createNew: true, mode });
+    using file = await create().catch(async (error) => {
+      // An existing file is a leftover. It is not written through, as it may be a link.
+      if (!["EEXIST", "ENOENT"].includes(errnoCode(error) ?? "")) throw error;
+      await this.unlink(path); // it also revalidates a directory that is cached as missing
+      return await create();
+    });
     await writeAll(file, content);
     // The daemon's umask does not change the mode. So it need not be set by path, where somebody could have
     // replaced the file by a link.

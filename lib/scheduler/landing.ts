@@ -108,11 +108,11 @@ export class Landing {
   /** Without the shared storage nothing is known. What needs the storage is then refused for that reason. */
   async #objection(vm: Newcomer | undefined): Promise<string | undefined> {
     const { storage, files } = this.#o;
-    if (files.refusal() || await storage.refusal()) return undefined;
+    if (files.refusal() || await storage.refusal({ atGlance: true })) return undefined;
     try {
       return await files.whileAnswering(this.#look(vm));
     } catch (error) {
-      if (error instanceof VirtxError && files.refusal()) return undefined;
+      if (error instanceof VirtxError && (files.refusal() || await storage.refusal())) return undefined;
       throw error;
     }
   }
