@@ -12,6 +12,7 @@ import { IMAGES_ROOT, variablesPath } from "../../model/paths.ts";
 import { type Consistency, type SnapshotOptions, SNAPSHOTS_MAX } from "../../model/storage/snapshot.ts";
 import * as trees from "../../model/storage/snapshot_tree.ts";
 import { nameBelowRoot } from "../../storage/location.ts";
+import { inBackground } from "../../std/background.ts";
 import type { Clock } from "../../std/clock.ts";
 import { whileFrozen, whileStill } from "../guest/freezes.ts";
 import type { OperationControl } from "../operations/operation_handle.ts";
@@ -56,6 +57,8 @@ export async function takeSnapshot(
   const listed = { ...state.tree, snapshots: [...state.tree.snapshots, snapshot] };
   const tree = await withNewTops(o, vm, listed, below);
   if (disks.length > 0) await vm.save(tree, "topped");
+  // Otherwise a sample would show that the guest has files beyond its definition.
+  if (state.live !== undefined) inBackground(o.vms.refresh(uuid));
   if (state.live === undefined) await takeNative(o, volumes, trees.nativeName(snapshot));
   const consistency = state.live === undefined
     ? "off"
