@@ -22,9 +22,11 @@ import { thaw } from "./guest/freezes.ts";
 import type { DiskUseCases } from "./interfaces/disk_use_cases.ts";
 import type { SnapshotsOptions } from "./snapshots/snapshots.ts";
 import type { DefinitionIndex } from "./ownership/definition_index.ts";
+import type { Storage } from "../storage/host/storage.ts";
 
 /** Dependencies of {@link DiskCare}. */
 export type DiskCareOptions = SnapshotsOptions & Omit<BackupsOptions & DrillsOptions, "store"> & {
+  readonly storage: Pick<Storage, "backupAlerts" | "backups" | "images">;
   readonly registry: Registry;
   readonly inventory: Inventory;
   readonly backupServices: BackupServices;

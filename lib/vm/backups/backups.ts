@@ -35,6 +35,7 @@ import type {
 } from "../../storage/backups/backup_store.ts";
 import type { GuestFiles } from "../../storage/guestfs/guest_files.ts";
 import { toMiB } from "../../storage/image.ts";
+import type { Storage } from "../../storage/host/storage.ts";
 import { Original, type OriginalOptions } from "../changes/clones.ts";
 import type { FreezeOptions } from "../guest/freezes.ts";
 import type { BackupUseCases } from "../interfaces/disk_use_cases.ts";
@@ -47,6 +48,7 @@ import { beginLiveBackup, endNativeBackup } from "./native_backup.ts";
 
 /** Dependencies of {@link Backups}. Fault points: `backup.` and `marked`, `begun`, `copied`, `finished`. */
 export type BackupsOptions = OriginalOptions & FreezeOptions & {
+  readonly storage: Pick<Storage, "backups" | "disks" | "tpm">;
   readonly store: BackupStore;
   readonly runs: BackupRuns;
   readonly backupServices: BackupObjects;

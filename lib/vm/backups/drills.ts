@@ -23,6 +23,7 @@ import type { StoredBackup } from "../../storage/backups/backup_store.ts";
 import { STORED_VARIABLES, storedVmdef } from "../../storage/stored_vmdef.ts";
 import type { DrillUseCases } from "../interfaces/disk_use_cases.ts";
 import type { OperationControl } from "../operations/operation_handle.ts";
+import type { Storage } from "../../storage/host/storage.ts";
 import type { BackupsOptions } from "./backups.ts";
 
 /** Dependencies of {@link Drills}. */
@@ -32,6 +33,7 @@ export type DrillsOptions =
     "hypervisor" | "monitor" | "storage" | "store" | "shared" | "vms" | "work" | "clock" | "log"
   >
   & {
+    readonly storage: Pick<Storage, "workshop">;
     readonly inventory: Pick<Inventory, "host">;
   };
 

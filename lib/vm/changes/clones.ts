@@ -28,7 +28,7 @@ import type { VmWork } from "./work.ts";
 export interface OriginalOptions {
   readonly hypervisor: Hypervisor;
   readonly monitor: HostMonitor;
-  readonly storage: Storage;
+  readonly storage: Pick<Storage, "contents" | "layers" | "variables">;
   readonly vms: LocalVms;
   readonly work: VmWork;
   readonly holders: VmHolders;

@@ -58,7 +58,10 @@ export interface CreationsOptions {
   readonly hypervisor: Hypervisor;
   readonly monitor: HostMonitor;
   readonly platform: ClusterPlatform;
-  readonly storage: Storage;
+  readonly storage: Pick<
+    Storage,
+    "appliances" | "backups" | "contents" | "layers" | "paths" | "tpm" | "trash" | "variables"
+  >;
   readonly registry: Registry;
   readonly vms: LocalVms;
   readonly work: VmWork;

@@ -16,11 +16,12 @@ import { allDisks } from "../../model/vm.ts";
 import { onStorage } from "../../posix/storage_error.ts";
 import type { Extras } from "../foreign/own_export.ts";
 import type { OperationControl } from "../operations/operation_handle.ts";
+import type { Storage } from "../../storage/host/storage.ts";
 import { Original, type OriginalOptions } from "./clones.ts";
 
 /** See VmUseCases.exportOva. */
 export async function exportOva(
-  o: OriginalOptions,
+  o: OriginalOptions & { readonly storage: Pick<Storage, "appliances" | "tpm"> },
   uuid: string,
   { path, tpm_state, ha }: OvaExport,
   control?: OperationControl,

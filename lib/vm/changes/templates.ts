@@ -11,11 +11,17 @@ import type { TemplateUseCases } from "../interfaces/disk_use_cases.ts";
 import type { OperationControl } from "../operations/operation_handle.ts";
 import { warnOfLocalVariables } from "../../domain_xml/copies/variables.ts";
 import { writtenDisks } from "../../domain_xml/checks/disk_files.ts";
+import type { Storage } from "../../storage/host/storage.ts";
 import { Original, type OriginalOptions } from "./clones.ts";
 
 /** A template is an image that has all disks of a VM, its definition and its UEFI variables. */
 export class Templates implements TemplateUseCases {
-  constructor(private readonly o: OriginalOptions & { readonly index: Pick<DefinitionIndex, "search"> }) {}
+  constructor(
+    private readonly o: OriginalOptions & {
+      readonly storage: Pick<Storage, "images" | "paths">;
+      readonly index: Pick<DefinitionIndex, "search">;
+    },
+  ) {}
 
   async make(uuid: string, name: string, control?: OperationControl): Promise<Image> {
     const { storage, vms } = this.o;
