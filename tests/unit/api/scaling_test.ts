@@ -1,12 +1,16 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 /** No change may open more files of a host with 10 n VMs than of one with n. Few may stat more. */
 import assert from "node:assert/strict";
+import { generateKeyPairSync } from "node:crypto";
 import { ApiClient } from "../../../lib/http/client.ts";
+import { newHostKeys } from "../../../lib/pki/credentials.ts";
+import { RENEWAL, requestCertificates } from "../../../lib/pki/proven_request.ts";
 import openapi from "../../fixtures/api/openapi.json" with { type: "json" };
 import { addAbsentHosts } from "../../support/absent_hosts.ts";
 import { BMC_PASSWORD, BMC_USER, emptyMachine, RedfishBmc } from "../../support/bmc.ts";
 import { DRIVER_CASES, fieldAt } from "../../support/cli_documents.ts";
 import { runInProcess } from "../../support/cli_in_process.ts";
+import { Mounted } from "../../support/mounted.ts";
 import { OidcIssuer } from "../../support/oidc_issuer.ts";
 import { run } from "../../support/run.ts";
 import { SecuredDaemon } from "../../support/secured_daemon.ts";
@@ -16,22 +20,12 @@ import { tracedDuring, tracingOpens } from "../../support/traced.ts";
 import { numberedUuid } from "../../support/vm_info.ts";
 import { securedHost } from "../pki/support/credentials.ts";
 
-/** The routes that cannot succeed here, or not quickly, by the reason. */
+/** The routes that cannot be called here, by the reason. */
 const UNCOUNTED = Object.values({
-  "need a real guest": "VmGuestPassword VmGuestKeys VmGuestTrim VmGuestTime VmDump BackupTest",
-  "need a migration between two libvirts": "VmMigrate VmMigrateAbort MigrationCopies OperationCancel",
-  "need a host device or a directory in /srv": "HostMappingSet HostMappingDelete",
-  "change the machine's bridges and nftables": `NetworkCreate NetworkSet NetworkDelete NetworkCheck
-    NetworkStep FirewallCreate FirewallSet FirewallDelete`,
+  "need an iSCSI portal, or change the machine's sessions":
+    "IscsiDiscover IscsiLogin IscsiRescan IscsiLogout",
   "needs Ceph": "StorageAddNetwork",
-  "only sign a browser in": "SessionLink SessionRedeem SessionAuthorize SessionCallback",
-  "need sanlock": "LeaseBreak HaEnable HaEvict HostConfirmDead",
-  "need a mount, a LUN or a portal": `StorageAdd StorageForget StorageAssign StorageUnassign StorageFence
-    StorageWipe StorageAddLun StorageDeleteVolume PoolStep IscsiDiscover IscsiLogin IscsiRescan IscsiLogout`,
-  "only exchange keys and certificates": `SecretKeyAdd HostInvite HostJoin HostSecure TpmKeyAdd
-    GossipKeyReplace HostCertificatesRenew HostCertificatesRenewExpired AuthoritiesAdopt CaKeyFetch`,
-  "need restic, whose key derivation is slow by design": `BackupTargetAdd BackupTargetSet
-    BackupTargetRemove BackupTargetCheck BackupUpload BackupFetch OffsiteBackupDelete`,
+  "exists only on hosts that run with --insecure": "HostSecure",
 }).flatMap((routes) => routes.split(/\s+/));
 /** These have a line below, but leave no entry in the audit log. */
 const UNAUDITED = [
@@ -39,6 +33,9 @@ const UNAUDITED = [
   "PlacementPlan",
   "PlacementRebalancing",
   "SessionEnd",
+  "SessionAuthorize",
+  "PoolStep",
+  "NetworkStep",
   "FenceDeviceTest",
   "ClusterSurvey",
   "ClusterStates",
@@ -62,11 +59,12 @@ const ARRIVAL = {
   disks: [{ path: "/vms/ds/late.raw", identity: "1", sizeMiB: 1 }],
 };
 
+/** `=> code` expects a refusal. The route is only counted up to there, for want of what the comment names. */
 const LINES = [
   ...DRIVER_CASES.filter(({ line, checks }) =>
-    /^(vm|snapshot|backup|trash|image|preset|token|ha|host|storage|operation wait|secret|oidc|placement|plan|cluster) /
+    /^(vm|snapshot|backup|trash|image|preset|token|ha|host|storage|operation wait|secret|oidc|placement|plan|cluster|network|firewall) /
       .test(line) &&
-    !/^backup (job|target) /.test(line) &&
+    !/^backup (job|target backups) /.test(line) &&
     !/--dry-run| (list|get|edit|download) |\$mirror/.test(`${line} `) && !checks.startsWith("exit=")
   ).map(({ line }) => line),
   "vm delete late --yes",
@@ -82,12 +80,47 @@ const LINES = [
   `POST /cluster/migration-check ${JSON.stringify(ARRIVAL)}`,
   `POST /cluster/survey {"vms":true,"nets":[],"disks":["/vms/ds/late.raw"]}`,
   `POST /cluster/states [{"uuid":"$host"}]`,
+  // A real guest.
+  "POST /vms/$lost/dump => refused",
+  `POST /vms/$lost/guest/password {"user":"root","password":"secret"} => refused`,
+  `POST /vms/$lost/guest/sshkeys {"user":"root","keys":["key"]} => refused`,
+  "POST /vms/$lost/guest/trim => refused",
+  "POST /vms/$lost/guest/time => refused",
+  "vm backup mac",
+  `POST /vms/$uuid/backups/test?name=$backup {"deadline":1} => conflict`,
+  // A second libvirt.
+  `POST /vms/$lost/runstate/migrate {"host":"","migration_type":1} => unimplemented`,
+  "DELETE /vms/$lost/runstate/migrate => not_migrating",
+  "DELETE /operations/$operation => operation_ended",
+  `POST /cluster/migrations/${numberedUuid(1)}/disks {"step":"remove"} => conflict`,
   "vm kill $lost --yes",
+  // sanlock.
+  "POST /leases/$lost/break => leases_unavailable",
+  `PUT /vms/$lost/ha {"nowatchdog":true} => ha_unfit`,
+  "POST /hosts/$gone/ha/evict => conflict",
+  "POST /hosts/$gone/confirm-dead => no_such_host",
   "ha disable $lost",
   "image add sent $dir/sent.raw",
   "DELETE /uploads/a",
   "DELETE /trash",
   "storage check /vms",
+  "storage add fast",
+  "umount",
+  "storage forget fast",
+  `POST /cluster/pool-step {"step":"end","path":"/vms","check":"$lost"}`,
+  `PUT /storage/$lost/host {"host":"$host"}`,
+  "DELETE /storage/$lost/host",
+  // A LUN.
+  `PUT /storage/$lost/fence {"fence":false} => no_such_pool`,
+  `POST /storage/$lost/wipe {"mode":"zero"} => no_such_pool`,
+  `POST /storage/$lost/pool {"name":"san"} => no_such_pool`,
+  "DELETE /storage/$lost/volumes?name=a => no_such_pool",
+  "host mapping set $host data directory $share",
+  "host mapping delete $host data",
+  "network create lan --no-nat",
+  "POST /networks/lan/check",
+  `POST /cluster/networks {"step":"facts"}`,
+  "network delete lan",
   "cluster verify",
   "vm kill test --yes",
   "host drain $host",
@@ -110,12 +143,33 @@ const LINES = [
   "DELETE /hosts/$gone?force=true",
   "POST /session",
   "DELETE /session",
+  "POST /session/link",
+  `POST /session/redeem {"code":"$code"}`,
+  "oidc set $issuer --viewer staff",
+  "POST /session/authorize",
+  `POST /session/callback {"query":"code=c&state=s","state":"s","nonce":"n","verifier":"${"v".repeat(43)}"}`,
+  `PUT /cluster/secret-key {"key":"$key"}`,
+  "PUT /cluster/tpm-key",
+  "POST /cluster/certificates $request",
+  `POST /cluster/authorities {"authorities":$authority}`,
+  // Serf, and a second member.
+  `POST /cluster/ca/key {"certificate":$authority} => denied`,
+  "POST /cluster/invitations => unavailable",
+  `POST /cluster/hosts {"secret":"${"0".repeat(32)}","name":"new","certificate":$request} => denied`,
+  `POST /cluster/certificates/expired {"request":$request,"earlier":"","proof":""} => denied`,
+  "POST /cluster/gossip-key => unavailable",
   "cluster recertify",
 ];
 
 /** These take or delete existing disks. Only a stat shows that no tool has linked or rebased another VM's. */
 const MAY_STAT =
   /^(vm (delete|move-disk|import|register)|backup restore|trash restore|image (dependents|delete)) |--disk path=/;
+
+/** These are rare, and the indexes do not tell which VMs use a network or a security group. */
+const MAY_SCAN = /^(network|firewall) delete /;
+
+const BETWEEN_HOSTS =
+  /^\/cluster\/(migration|survey|states|pool-step|networks|(secret|tpm)-key|certificates$|authorities|ca\/key)/;
 
 Deno.test("changing routes do not scan the VMs of other hosts", async () => {
   await using dir = await TempDir.create();
@@ -129,7 +183,8 @@ Deno.test("changing routes do not scan the VMs of other hosts", async () => {
   const host = String((await daemon.daemon.line("monitoring")).host);
   using api = new ApiClient({ address: env.VIRTX_API_SERVER });
   const { authority } = daemon, authorities = authority.certificate;
-  const { credentials } = await securedHost({ authority });
+  const { credentials, keys } = await securedHost({ authority });
+  const names = { host: credentials.host, names: ["peer"], addresses: ["127.0.0.2"] };
   using peer = new ApiClient({
     address: `https://127.0.0.1:${daemon.hostPort}`,
     authorities,
@@ -143,11 +198,18 @@ Deno.test("changing routes do not scan the VMs of other hosts", async () => {
   await Deno.writeFile(dir.at("sent.raw"), new Uint8Array(1 << 20));
   await Deno.writeTextFile(dir.at("old.xml"), testDomainXml({ uuid: crypto.randomUUID(), name: "old" }));
   await run("qemu-img", "create", "-q", "-f", "qcow2", daemon.root.at("ds/old.qcow2"), "1M");
+  await using share = await TempDir.create("/srv");
+  await using pool = new AsyncDisposableStack();
+  await Deno.mkdir(daemon.root.at("ds/fast"));
+  pool.use(await Mounted.tmpfs(daemon.root.at("ds/fast")));
   const [lost] = Deno.readDirSync(daemon.root.at(`xml/${hosts[2]}`));
   const values: Record<string, unknown> = {
     dir: dir.path,
     host,
     lost: lost?.name.replace(".xml", ""),
+    share: share.path,
+    key: generateKeyPairSync("x25519").publicKey.export({ format: "jwk" }).x,
+    request: JSON.stringify(requestCertificates(names, { ...keys, qemu: newHostKeys().tls }, RENEWAL)),
     gone: hosts[2],
     authority: JSON.stringify(authorities),
     hook: `http://127.0.0.1:${hook.addr.port}`,
@@ -155,17 +217,26 @@ Deno.test("changing routes do not scan the VMs of other hosts", async () => {
     bmc: `${bmc.address} --user ${BMC_USER} --fingerprint ${bmc.fingerprint}`,
   };
   const virtx = async (line: string): Promise<Record<string, string>[]> => {
-    const filled = line.replace(/\$(\w+)/g, (_, key) => String(values[key]));
+    if (line === "umount") return await pool.disposeAsync().then(() => []);
+    const [filled = "", refusal] = line.replace(/\$(\w+)/g, (_, key) => String(values[key])).split(" => ");
     const [, method, path, body] = /^([A-Z]+) (\S+) ?(.+)?/.exec(filled) ?? [];
     if (method && path) {
-      const client = /^\/cluster\/(migration|survey|states)/.test(path) ? peer : api;
-      await client.request(method, path, body && JSON.parse(body), path === "/session" ? { headers } : {});
+      if (path === "/session/callback") {
+        const id_token = await issuer.token({ nonce: "n", groups: ["staff"] });
+        issuer.answers.push({ access_token: "a", token_type: "Bearer", id_token });
+      }
+      const answer = (BETWEEN_HOSTS.test(path) ? peer : api)
+        .request(method, path, body && JSON.parse(body), path.startsWith("/session") ? { headers } : {});
+      if (refusal) await assert.rejects(answer, { code: refusal });
+      else values.code = fieldAt((await answer).body, "code");
       return [];
     }
     const { code, stdout, stderr } = await runInProcess(`${filled} -o json`, { env });
     assert.equal(code, 0, `${line}: ${stderr}`);
     const document = JSON.parse(stdout);
-    for (const key of ["operation", "backup"]) values[key] = fieldAt(document, `0.${key}`) ?? values[key];
+    for (const key of ["operation", "backup", "uuid"]) {
+      values[key] = fieldAt(document, `0.${key}`) ?? values[key];
+    }
     return document;
   };
   const faults: string[] = [];
@@ -179,14 +250,13 @@ Deno.test("changing routes do not scan the VMs of other hosts", async () => {
       calls.filter((call) => call.includes(host) && counted.test(call)).length
     );
     // A background look-up of one VM can straddle two lines. A scan differs by 18 or more.
-    if (many > few + 2) faults.push(`${line}: ${few} and ${many} calls`);
+    if (many > few + 2 && !MAY_SCAN.test(line)) faults.push(`${line}: ${few} and ${many} calls`);
   }
-  assert.deepEqual(faults, []);
   assert.ok((await Deno.readTextFile(log)).includes(`/index/${hosts[1]}"`), "no search was traced");
 
   const counted = (await virtx("audit --limit 1000")).map(({ operation }) => operation);
   const changing = Object.values(openapi.paths).flatMap((path) => Object.entries(path))
     .filter(([method]) => method !== "get").map(([, { operationId }]) => operationId);
   const lacking = changing.filter((id) => ![...counted, ...UNAUDITED, ...UNCOUNTED].includes(id));
-  assert.equal(lacking.join(" "), "", `routes without a case: ${lacking.join(" ")}`);
+  assert.deepEqual([...faults, ...lacking.map((id) => `${id} has no line`)], []);
 });
