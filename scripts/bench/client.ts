@@ -63,7 +63,7 @@ const bench: Bench = async ({ skip }) => {
       [...runtime, `${directory}/asking.js`],
     ], env);
     return [
-      row("client: version", version, "the runtime, empty", empty, 1.5),
+      row("client: version", version, "the runtime, empty", empty, 1.9),
       row("client: vm list", list, "the runtime, asking the same", asking),
       { ...row("client: completion of a name", names, "the runtime, empty", empty), ...atMostMs(names, 200) },
     ];

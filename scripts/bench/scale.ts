@@ -6,6 +6,7 @@ import { addAbsentHosts } from "../../tests/support/absent_hosts.ts";
 import { runInProcess } from "../../tests/support/cli_in_process.ts";
 import { SecuredDaemon } from "../../tests/support/secured_daemon.ts";
 import { countCalls, cpuSeconds } from "../../tests/support/traced.ts";
+import { until } from "../lab/until.ts";
 import { atMost, type Bench, type BenchRow } from "./row.ts";
 
 const CREATE = "vm create --memory 64MiB --cpu-model maximum --name";
@@ -43,9 +44,12 @@ const bench: Bench = async () => {
       if (code !== 0) throw new Error(`${line}: ${stderr}`);
     }
   };
+  // The daemon reads the definitions of offline hosts after its start, which is no part of an operation.
+  const isIdle = async () => await cpuSeconds(daemon.pid, () => delay(3_000)) < 0.1 || undefined;
+  await until("the daemon to be idle", isIdle, 600_000);
   const rows: BenchRow[] = [];
   // Tracing costs CPU time, so each has its own pass.
-  for (const isTraced of [true, false]) {
+  for (const isTraced of [false, true]) {
     const [file] = Deno.readDirSync(root.at(`xml/${hosts[Number(isTraced)]}`)),
       lost = file?.name.replace(".xml", "");
     // Restarts.restart calls these two. The test driver has no leases, so HA itself cannot run.
