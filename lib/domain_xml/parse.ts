@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { Firmware } from "../model/enums.ts";
-import { VirtxError } from "../model/error.ts";
 import type { Operation } from "../model/operation.ts";
 import { type Cpudef, type Disk, vcpus, type Vmdef } from "../model/vm.ts";
 import { given } from "../std/given.ts";
@@ -109,12 +108,7 @@ export function parseAllDisks(xml: string): readonly Disk[] {
 
 /** Only the operations. Empty if the definition cannot be read. */
 export function operationsOf(xml: string): readonly Operation[] {
-  try {
-    return parseDomainXml(xml).operations;
-  } catch (error) {
-    if (error instanceof VirtxError) return [];
-    throw error;
-  }
+  return ifReadable(() => parseDomainXml(xml).operations) ?? [];
 }
 
 /** Only the block devices that the VM is known to have had. Throws as {@link parseDomainXml}. */

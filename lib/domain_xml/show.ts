@@ -1,23 +1,18 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { Firmware } from "../model/enums.ts";
-import { VirtxError } from "../model/error.ts";
 import { unescapeXml } from "./xml/element.ts";
 import { type ParsedDomain, parseDomainXml } from "./parse.ts";
 import { NO_DISK } from "./parse_devices.ts";
 import { outlinedSummary } from "./summary.ts";
 import { markupOf } from "./xml/scan.ts";
+import { ifReadable } from "./xml/if_readable.ts";
 
 /**
  * Describes a definition as well as possible, even if it cannot be read. Never fails. The result is only for
  * displaying the VM, not for operations that need the definition.
  */
 export function showDomain(uuid: string, xml: string): ParsedDomain {
-  try {
-    return parseDomainXml(xml);
-  } catch (error) {
-    if (error instanceof VirtxError) return glimpse(uuid, xml);
-    throw error;
-  }
+  return ifReadable(() => parseDomainXml(xml)) ?? glimpse(uuid, xml);
 }
 
 /** Finds what it can by relying on the indentation that libvirt prints. */

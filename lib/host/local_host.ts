@@ -1,18 +1,16 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import {
   type Capabilities,
-  type DomainCapabilities,
   type DomainContext,
   type DomainType,
   machineType,
   parseCapabilities,
   parseDomainCapabilities,
   parseSysinfo,
-  type Sysinfo,
 } from "../domain_xml/mod.ts";
 import type { Hypervisor } from "../libvirt/hypervisor.ts";
 import { Firmware } from "../model/enums.ts";
-import { VirtxError } from "../model/error.ts";
+import { ignoring } from "../model/error.ts";
 import type { Hostdef } from "../model/cluster/host.ts";
 import type { Libc } from "../posix/libc.ts";
 import { v5 as namedUuid } from "uuid";
@@ -48,7 +46,7 @@ export async function learnLocalHost(
     hypervisor.hostname(),
     hypervisor.capabilities(),
     hypervisor.nodeInfo(),
-    unlessRefused<Sysinfo>(hypervisor.sysinfo().then(parseSysinfo)),
+    hypervisor.sysinfo().then(parseSysinfo).catch(ignoring("refused")),
   ]);
   const capabilities = parseCapabilities(capabilitiesXml);
   const osRelease = OS_RELEASE_FILES.map((path) => libc.findKernelFile(path)).find((text) =>
@@ -91,23 +89,9 @@ async function learnContexts(
   const machines = capabilities.guests.find((guest) => guest.arch === arch)?.machines;
   const contexts = Object.values(Firmware).map(async (firmware): Promise<[Firmware, DomainContext]> => {
     const guest = { arch, machine: machineType(arch, firmware), virttype: domainType };
-    const offered = await unlessRefused<DomainCapabilities>(
-      hypervisor.domainCapabilities(guest).then(parseDomainCapabilities),
-    );
+    const offered = await hypervisor.domainCapabilities(guest).then(parseDomainCapabilities)
+      .catch(ignoring("refused"));
     return [firmware, { arch, domainType, libvirtVersion, capabilities: offered, machines }];
   });
   return new Map(await Promise.all(contexts));
-}
-
-/**
- * Returns the answer, or undefined if libvirt has none for this host (the driver lacks the call, or QEMU the
- * machine type).
- */
-async function unlessRefused<T>(answer: Promise<T>): Promise<T | undefined> {
-  try {
-    return await answer;
-  } catch (error) {
-    if (error instanceof VirtxError && error.kind === "refused") return undefined;
-    throw error;
-  }
 }

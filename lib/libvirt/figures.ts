@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { Health } from "../diagnostics/health.ts";
 import type { Logger } from "../diagnostics/log.ts";
-import { VirtxError } from "../model/error.ts";
+import { ignoring, VirtxError } from "../model/error.ts";
 import { settlesWithin } from "../std/timeout.ts";
 import type { Connection } from "./bindings/connection.ts";
 import { withDomain } from "./bindings/domain.ts";
@@ -109,21 +109,10 @@ export class Figures {
     if (link.peer.driver !== "QEMU") return; // the test driver never provides those figures
     const silences = new Map<string, number>();
     for (const uuid of figureless(all)) {
-      const ms = await unlessUntold(withDomain(connection, uuid, (domain) => domain.silence()));
+      const ms = await withDomain(connection, uuid, (domain) => domain.silence())
+        .catch(ignoring("refused", "not_found"));
       if (ms !== undefined) silences.set(uuid, ms);
     }
     calls.suspect(silences);
-  }
-}
-
-/** Returns undefined if the domain has ended or the driver does not support the call. */
-async function unlessUntold<T>(told: Promise<T>): Promise<T | undefined> {
-  try {
-    return await told;
-  } catch (error) {
-    if (error instanceof VirtxError && (error.kind === "refused" || error.kind === "not_found")) {
-      return undefined;
-    }
-    throw error;
   }
 }

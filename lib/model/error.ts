@@ -97,6 +97,13 @@ export function errorMessage(error: unknown): string {
   return error instanceof Error ? error.message : String(error);
 }
 
+/** For a `catch`: turns errors of these kinds into undefined, and throws all others. */
+export function ignoring(...kinds: readonly ErrorKind[]): (error: unknown) => undefined {
+  return (error) => {
+    if (!(error instanceof VirtxError) || !kinds.includes(error.kind)) throw error;
+  };
+}
+
 /** Returns the answer, or the error with which it was refused. Throws if the service is away. */
 export async function orRefusal<T>(answer: Promise<T>): Promise<T | VirtxError> {
   try {

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { DEFAULT_CONFIG_PATH, DEFAULT_SOCKET_GROUP } from "../daemon/settings.ts";
 import { STATE_DIRECTORY } from "../daemon/start_context.ts";
-import { VirtxError } from "../model/error.ts";
+import { ignoring, VirtxError } from "../model/error.ts";
 import { readIfAny } from "../posix/read_if_any.ts";
 import { type Credentials, CredentialStore } from "../pki/credentials.ts";
 import { newSerfKey } from "../serf/keyring.ts";
@@ -101,12 +101,7 @@ export async function linkClient({ files }: SetupTools, program: string): Promis
 
 /** Reads this host's credentials. Returns undefined if there are none, or if they cannot be used. */
 export async function readCredentials(): Promise<Credentials | undefined> {
-  try {
-    return await new CredentialStore(PKI_DIRECTORY).read();
-  } catch (error) {
-    if (error instanceof VirtxError && error.kind === "invalid") return undefined; // they are replaced
-    throw error;
-  }
+  return await new CredentialStore(PKI_DIRECTORY).read().catch(ignoring("invalid")); // they are replaced
 }
 
 /** Has the services restarted, whatever else is written. */

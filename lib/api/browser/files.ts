@@ -2,6 +2,7 @@
 import { HttpError } from "../../http/problem.ts";
 import { respond, respondEmpty } from "../../http/respond.ts";
 import { VirtxError } from "../../model/error.ts";
+import { unlessMissing } from "../../posix/unless_missing.ts";
 
 /**
  * Where the build puts the files for browsers, each packed by gzip (scripts/build/browser.ts). A daemon that
@@ -59,12 +60,7 @@ export async function respondFile(request: Request, name: string, policy = STRIC
 }
 
 async function read(name: string): Promise<Uint8Array<ArrayBuffer> | undefined> {
-  try {
-    return await Deno.readFile(new URL(`browser-${name}.gz`, DIRECTORY));
-  } catch (error) {
-    if (error instanceof Deno.errors.NotFound) return undefined;
-    throw error;
-  }
+  return await unlessMissing(Deno.readFile(new URL(`browser-${name}.gz`, DIRECTORY)));
 }
 
 async function unpack(packed: Uint8Array<ArrayBuffer>): Promise<Uint8Array<ArrayBuffer>> {

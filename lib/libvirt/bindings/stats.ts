@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { delay } from "../../std/delay.ts";
-import { VirtxError } from "../../model/error.ts";
+import { ignoring } from "../../model/error.ts";
 import type { Connection } from "./connection.ts";
 import { DomainState, STATS_ACTIVE, STATS_BACKING, STATS_NOWAIT, StatsGroup } from "./constants.ts";
 import { domainUuid } from "./domain.ts";
@@ -126,7 +126,10 @@ export async function allDomainStats(
       const stats = readRecord(libvirt, record, figures);
       if (!ACTIVE.includes(stats.state)) return stats;
       const domain = new Deno.UnsafePointerView(record).getPointer();
-      if (quiet) return { ...stats, cpuTimeNs: await cpuTimeOf(connection, domain) };
+      if (quiet) {
+        const info = await domainInfo(connection, domain).catch(ignoring("refused", "not_found"));
+        return { ...stats, cpuTimeNs: info?.cpuTimeNs };
+      }
       return { ...stats, ...await disksOf(connection, domain, figures) };
     },
   );
@@ -179,18 +182,6 @@ async function disksOf(
 export function figureless(all: readonly DomainStats[]): string[] {
   return all.filter(({ state, balloon }) => ACTIVE.includes(state) && balloon.rssKiB === undefined)
     .map(({ uuid }) => uuid);
-}
-
-/** virDomainGetInfo: the CPU time, without asking QEMU. Undefined if the guest has just ended. */
-async function cpuTimeOf(connection: Connection, domain: Deno.PointerValue): Promise<number | undefined> {
-  try {
-    return (await domainInfo(connection, domain)).cpuTimeNs;
-  } catch (error) {
-    if (error instanceof VirtxError && (error.kind === "refused" || error.kind === "not_found")) {
-      return undefined;
-    }
-    throw error;
-  }
 }
 
 /** Reads one virDomainStatsRecord. `figures` is reused for the parameters of each. */

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { delay } from "../../std/delay.ts";
-import { VirtxError } from "../../model/error.ts";
+import { ignoring } from "../../model/error.ts";
 import { ControlState, DomainState, PausedReason, RunningReason } from "../bindings/constants.ts";
 import type { Domain, StateReason } from "../bindings/domain.ts";
 
@@ -61,7 +61,7 @@ async function occupationOf(domain: Domain, patienceMs: number): Promise<Occupat
   if (told.state === DomainState.paused && told.reason === PausedReason.startingUp) {
     return { reason: "it is starting", lasts: true };
   }
-  const control = await controlOf(domain);
+  const control = await domain.control().catch(ignoring("refused")); // it may have ended meanwhile
   switch (control?.state) {
     case ControlState.job:
       return { reason: "libvirt is busy with it", lasts: false };
@@ -74,15 +74,5 @@ async function occupationOf(domain: Domain, patienceMs: number): Promise<Occupat
     }
     default:
       return undefined;
-  }
-}
-
-/** Undefined if the domain has ended in the meantime. */
-async function controlOf(domain: Domain): Promise<{ state: number; ms: number } | undefined> {
-  try {
-    return await domain.control();
-  } catch (error) {
-    if (error instanceof VirtxError && error.kind === "refused") return undefined;
-    throw error;
   }
 }

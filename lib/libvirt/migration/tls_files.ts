@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { isDefect } from "../../diagnostics/defect.ts";
-import { errorMessage, VirtxError } from "../../model/error.ts";
+import { errorMessage, ignoring, VirtxError } from "../../model/error.ts";
 import { concatBytes, writeAll } from "../../std/bytes.ts";
 
 /** How long a daemon may take to read its certificates. */
@@ -117,22 +117,12 @@ async function disconnect(connection: Deno.UnixConn, daemon: string, removed: Re
     const since = Number(view.getBigInt64(SINCE_OFFSET)) * 1_000;
     const args = concatBytes([client, flags]);
     // The info has the name in the certificate, once the client has sent its first request.
-    const info = await unlessRefused(call(connection, Procedure.clientGetInfo, args));
+    const info = await call(connection, Procedure.clientGetInfo, args).catch(ignoring("refused"));
     const name = info && new TextDecoder("latin1").decode(info);
     const isOut = removed.entries().some(([host, until]) =>
       since <= until + REMOVAL_MS && (name === undefined || name.includes(`CN=${host}`))
     );
-    if (isOut) await unlessRefused(call(connection, Procedure.clientClose, args));
-  }
-}
-
-/** Undefined if libvirt refuses, as for a client that has gone. */
-async function unlessRefused<T>(answer: Promise<T>): Promise<T | undefined> {
-  try {
-    return await answer;
-  } catch (error) {
-    if (error instanceof VirtxError && error.kind === "refused") return undefined;
-    throw error;
+    if (isOut) await call(connection, Procedure.clientClose, args).catch(ignoring("refused"));
   }
 }
 

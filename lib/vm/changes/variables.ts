@@ -2,10 +2,10 @@
 import { localVariables, withVariablesFile } from "../../domain_xml/copies/variables.ts";
 import type { Hypervisor } from "../../libvirt/hypervisor.ts";
 import { logFailure } from "../../diagnostics/defect.ts";
-import { VirtxError } from "../../model/error.ts";
 import type { Logger } from "../../diagnostics/log.ts";
 import { variablesPath } from "../../model/paths.ts";
 import type { FirmwareVariables } from "../../storage/firmware_variables.ts";
+import { ifReadable } from "../../domain_xml/xml/if_readable.ts";
 
 /** Dependencies of {@link Variables}. */
 export interface VariablesOptions {
@@ -63,10 +63,5 @@ const MIGRATED = "migrated";
 
 /** Whether the VM's variables are on this host. False if the definition cannot be parsed. */
 export function hasLocalVariables(xml: string): boolean {
-  try {
-    return localVariables(xml) !== undefined;
-  } catch (error) {
-    if (error instanceof VirtxError) return false;
-    throw error;
-  }
+  return ifReadable(() => localVariables(xml)) !== undefined;
 }

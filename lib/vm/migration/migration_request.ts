@@ -14,7 +14,7 @@ import type { KeptState } from "../../libvirt/bindings/domain.ts";
 import type { Hypervisor } from "../../libvirt/hypervisor.ts";
 import { diskRef } from "../../model/storage/disk_ref.ts";
 import { DiskDevice, Firmware } from "../../model/enums.ts";
-import { VirtxError } from "../../model/error.ts";
+import { ignoring, VirtxError } from "../../model/error.ts";
 import { countedMiB } from "../../model/hardware.ts";
 import { isKeptNet } from "../../model/definition/kept.ts";
 import { seedPath } from "../../model/paths.ts";
@@ -225,10 +225,5 @@ async function processorOf(hypervisor: Hypervisor, platform: Platform, live: boo
 
 /** libvirt's test driver returns a version too. If a driver does not, the oldest one is assumed. */
 async function qemuVersion(hypervisor: Hypervisor): Promise<number> {
-  try {
-    return await hypervisor.hypervisorVersion();
-  } catch (error) {
-    if (error instanceof VirtxError && error.kind === "refused") return 0;
-    throw error;
-  }
+  return await hypervisor.hypervisorVersion().catch(ignoring("refused")) ?? 0;
 }

@@ -3,7 +3,7 @@ import { basename, join } from "node:path/posix";
 import type { UsedDisk } from "../../domain_xml/writable_disks.ts";
 import type { Hypervisor } from "../../libvirt/hypervisor.ts";
 import { diskRef } from "../../model/storage/disk_ref.ts";
-import { VirtxError } from "../../model/error.ts";
+import { ignoring } from "../../model/error.ts";
 
 /**
  * Finds the paths of disks in definitions. Tools such as Terraform do not write a path, but a volume of a
@@ -26,7 +26,8 @@ export class DiskPaths {
   async of(source: UsedDisk["source"]): Promise<string | undefined> {
     if (typeof source === "string") return source;
     const { pool, volume } = source;
-    const asked = this.#directories.get(pool) ?? this.#directoryOf(pool);
+    const asked = this.#directories.get(pool) ??
+      this.#hypervisor.poolDirectory(pool).catch(ignoring("refused"));
     this.#directories.set(pool, asked); // also if it fails: a pool that hangs is waited for once
     const directory = await asked;
     return directory === undefined ? undefined : join(directory, volume);
@@ -51,24 +52,11 @@ export class DiskPaths {
     source: UsedDisk["source"],
     wanted: readonly string[],
   ): Promise<{ readonly paths: readonly string[]; readonly isKnown: boolean }> {
-    const path = await this.of(source).catch(unlessItHangs);
+    const path = await this.of(source).catch(ignoring("timeout"));
     if (path !== undefined) {
       return { paths: diskRef(path).identity === "unknown" ? [] : [path], isKnown: true };
     }
     const name = basename(typeof source === "string" ? source : source.volume);
     return { paths: wanted.filter((path) => basename(path) === name), isKnown: false };
   }
-
-  async #directoryOf(pool: string): Promise<string | undefined> {
-    try {
-      return await this.#hypervisor.poolDirectory(pool);
-    } catch (error) {
-      if (error instanceof VirtxError && error.kind === "refused") return undefined;
-      throw error;
-    }
-  }
-}
-
-function unlessItHangs(error: unknown): undefined {
-  if (!(error instanceof VirtxError) || error.kind !== "timeout") throw error;
 }
