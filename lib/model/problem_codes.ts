@@ -28,6 +28,7 @@ export const PROBLEM_CODES = {
   disk_evicted: ["critical", "Run virtx vm kill, then virtx vm start; acknowledged writes are safe"],
   disk_missing: ["critical", "Mount the pool on the host, or restore the disk"],
   disk_shared: ["critical", "Remove the disk from all VMs but one"],
+  disk_unfenced: ["warning", "Check the pool with virtx storage check; virtxd retries automatically"],
   disk_work_stuck: ["warning", "Fix the cause; virtxd retries automatically"],
   gossip_failing: ["critical", "Check the host's Serf agent"],
   gossip_key_stale: ["warning", "Start or remove the hosts that are down, then run virtx cluster rekey"],

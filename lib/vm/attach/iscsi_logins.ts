@@ -7,6 +7,7 @@ import type { Hypervisor } from "../../libvirt/hypervisor.ts";
 import { VirtxError } from "../../model/error.ts";
 import { parseIscsi } from "../../model/storage/iscsi.ts";
 import type { Storage } from "../../storage/host/storage.ts";
+import { redefine } from "../ownership/redefine.ts";
 
 /** Dependencies of {@link IscsiLogins}. */
 export interface IscsiLoginsOptions {
@@ -58,11 +59,12 @@ export class IscsiLogins {
     const own = disksIn(xml).filter(({ isOwn }) => isOwn);
     if (own.length === 0) return;
     await this.provide(own.map(({ path }) => path));
-    const before = await hypervisor.definitionWithSecrets(uuid);
-    const after = this.forHost(await iscsi.initiatorName())(before);
-    if (after === before || await hypervisor.replaceDefinition(uuid, before, after) !== undefined) return;
-    const why = "other tools have changed its definition at the same time; try again";
-    throw new VirtxError("conflict", `Cannot start VM "${vmName(uuid)}": ${why}`);
+    await redefine(
+      hypervisor,
+      uuid,
+      `Cannot start VM "${vmName(uuid)}"`,
+      this.forHost(await iscsi.initiatorName()),
+    );
   }
 
   /** Gives libvirt the secrets of the iSCSI disks among these. It forgets them when it ends. */

@@ -13,7 +13,8 @@ import { ignoreNotFound } from "../../libvirt/ignore_not_found.ts";
 import { inNetworkPool } from "../../model/storage/disk_ref.ts";
 import type { Mode } from "../../model/dry_run.ts";
 import { Runstate } from "../../model/enums.ts";
-import { VirtxError } from "../../model/error.ts";
+import { errorMessage, VirtxError } from "../../model/error.ts";
+import { networkAddress } from "../../model/network_pool.ts";
 import { vmLeaseKey } from "../../model/storage/lease_key.ts";
 import { onStorage } from "../../posix/storage_error.ts";
 import { forEachConcurrently } from "../../std/concurrently.ts";
@@ -22,6 +23,7 @@ import type { NativeFence } from "../../storage/drivers/native.ts";
 import type { Storage } from "../../storage/host/storage.ts";
 import { requireRolledBack } from "../changes/layered_disks.ts";
 import { disksOf } from "../ownership/registered_disks.ts";
+import { redefine } from "../ownership/redefine.ts";
 
 export interface PoolClientsOptions {
   readonly hypervisor: Hypervisor;
@@ -39,6 +41,7 @@ interface Use {
   readonly path: string;
   /** The QEMU and its state when its clients were recorded. One that is starting may not have them yet. */
   readonly run?: string;
+  readonly isStarting?: boolean;
   readonly clients?: readonly string[];
 }
 
@@ -77,23 +80,18 @@ export class PoolClients {
     if (paths.length > 0) {
       await onStorage(cannot, async () => requireRolledBack(await this.#o.hypervisor.definition(uuid)));
     }
-    for (const path of paths) {
-      await onStorage(`${cannot} with disk "${path}"`, async () => (await disks.native(path)).report(path));
-      await onStorage(cannot, () => disks.identify(path));
+    for (const pool of new Set(paths.map((path) => networkAddress(path).poolPath))) {
+      await onStorage(`${cannot} with pool ${pool}`, async () => (await disks.native(pool)).report(pool));
     }
+    for (const path of paths) await onStorage(cannot, () => disks.identify(path));
     if (mode.isDryRun) await onStorage(cannot, () => this.seize(uuid, paths, mode));
   }
 
   /** Writes the present logins into the definition of a VM that is about to start. */
   async adopt({ uuid, xml }: Definition, cannot: string): Promise<void> {
     if (!mayHaveNetworkVolumes(xml)) return;
-    const { hypervisor, storage } = this.#o, before = await hypervisor.definitionWithSecrets(uuid);
-    const after = await onStorage(cannot, () => storage.network.withLogins(before));
-    if (after === before || await hypervisor.replaceDefinition(uuid, before, after) !== undefined) return;
-    throw new VirtxError(
-      "conflict",
-      `${cannot}: other tools have changed its definition meanwhile; try again`,
-    );
+    const { hypervisor, storage: { network } } = this.#o;
+    await redefine(hypervisor, uuid, cannot, (xml) => onStorage(cannot, () => network.withLogins(xml)));
   }
 
   /** Evicts the earlier guests of a VM, starts the new one, and records it. */
@@ -141,7 +139,12 @@ export class PoolClients {
       if (paths.length === 0) continue;
       const pid = hypervisor.qemuPid(vm, libvirtName(xml));
       for (const path of pid === undefined ? [] : paths) {
-        now.set(keyOf({ vm, path }), { vm, path, run: `${pid} ${runstate} ${ts}` });
+        now.set(keyOf({ vm, path }), {
+          vm,
+          path,
+          run: `${pid} ${runstate} ${ts}`,
+          isStarting: runstate !== Runstate.running,
+        });
       }
     }
     await forEachConcurrently(AT_ONCE, now.values(), (use) => this.#follow(use));
@@ -158,20 +161,34 @@ export class PoolClients {
     }
   }
 
-  /** The next look repeats what fails, and the pool's status tells why. */
+  /** The next look repeats what fails. */
   async #follow(use: Use): Promise<void> {
-    const { vm, path, run } = use, key = keyOf(use), { health, log } = this.#o;
+    const { vm, path, run } = use, key = keyOf(use), unfenced = `unfenced ${key}`, { health, log } = this.#o;
     await this.#turns.run(key, async () => {
       if (run !== undefined && this.#uses.get(key)?.run === run) return;
+      if (!this.#uses.has(key)) this.#uses.set(key, { vm, path }); // so that its end is noticed
       const fence = await this.#fence(path);
       if (run !== undefined) {
-        const clients = await fence.record(path, vm);
+        // Asked first: a guest may be starting, or get the disk only at its next start.
+        const isOpen = !use.isStarting && !await this.#hasEnded(use), clients = await fence.record(path, vm);
         if (clients.length > 0) this.#uses.set(key, { ...use, clients });
+        else if (isOpen && !await this.#hasEnded(use)) {
+          throw new VirtxError("storage", "the storage sees no client at this host's address");
+        }
       } else if (await fence.release(path, vm, () => this.#hasEnded(use))) {
         this.#uses.delete(key);
         health?.clear(key);
       }
-    }).catch((error) => logFailure(log, "debug", "cannot record the guest of a volume", error, { vm, path }));
+      health?.clear(unfenced);
+    }).catch((error) => {
+      // A record that stays too long does no harm, but a missing one does.
+      const reason = `its guest is not recorded on disk "${path}", so a failover may not fence it: ${
+        errorMessage(error)
+      }`;
+      const isNew = run !== undefined &&
+        health?.report(unfenced, { code: "disk_unfenced", subject: `vm:${vm}`, reason });
+      logFailure(log, isNew ? "warn" : "debug", "cannot record the guest of a volume", error, { vm, path });
+    });
   }
 
   async #hasEnded({ vm, path }: Use): Promise<boolean> {

@@ -10,11 +10,11 @@ import {
 import { withWholeChains } from "../../domain_xml/whole_chains.ts";
 import type { Hypervisor } from "../../libvirt/hypervisor.ts";
 import { diskRef } from "../../model/storage/disk_ref.ts";
-import { VirtxError } from "../../model/error.ts";
 import { onStorage } from "../../posix/storage_error.ts";
 import type { HostPaths } from "../../storage/host_paths.ts";
 import type { ImageReach } from "../../storage/image_reach.ts";
 import type { NetworkPools } from "../../storage/network_pools.ts";
+import { redefine } from "./redefine.ts";
 import { type ImageChains, requireContainedFiles } from "./contained_files.ts";
 
 /** Dependencies of {@link startKeepingOwners}. */
@@ -54,17 +54,18 @@ export async function startKeepingOwners(
   const { hypervisor, log } = o;
   const hasBase = (file: string): boolean => (chains.get(file)?.length ?? 0) > 1;
   if (!hasNfs(o, chains) && !chains.keys().some(hasBase)) return await start();
-  const before = await hypervisor.definitionWithSecrets(uuid);
-  const wanted = await onStorage(`Cannot ${what}`, async () =>
-    await withWholeChains(
-      await keepingOwners(o, before, chains),
-      async (file) => hasBase(file) ? (await o.storage.reach.chain(file, true)).slice(1) : [],
-    ));
-  if (wanted === before) return await start();
-  if (await hypervisor.replaceDefinition(uuid, before, wanted) === undefined) {
-    const why = "other tools have changed its definition meanwhile; try again";
-    throw new VirtxError("conflict", `Cannot ${what}: ${why}`);
-  }
+  const before = await redefine(
+    hypervisor,
+    uuid,
+    `Cannot ${what}`,
+    (xml) =>
+      onStorage(`Cannot ${what}`, async () =>
+        await withWholeChains(
+          await keepingOwners(o, xml, chains),
+          async (file) => hasBase(file) ? (await o.storage.reach.chain(file, true)).slice(1) : [],
+        )),
+  );
+  if (before === undefined) return await start();
   const labelled = await hypervisor.definitionWithSecrets(uuid);
   try {
     await start();
