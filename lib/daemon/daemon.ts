@@ -124,7 +124,7 @@ export class Daemon {
     const parts = { ...host, ...others, ...storage, ...management, ...access, ha, admission, gossipKeys };
     const certificates = credentials && admission && access.ca &&
       openCertificates(context, { ...parts, credentials, libvirt, admission, ca: access.ca });
-    const fencing = openFencing(held, context, parts, (host) => ha.wantsFence(host));
+    const fencing = openFencing(held, context, parts, (host, blindMs) => ha.wantsFence(host, blindMs));
     const listeners = held.use(
       await serveApi(held, context, { ...parts, certificates, fencing }, options.logLevel),
     );

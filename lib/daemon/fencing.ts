@@ -4,7 +4,9 @@ import { FenceDevices } from "../fence/devices.ts";
 import type { Presence } from "../fence/ports.ts";
 import { HostState } from "../model/enums.ts";
 import { HttpPeers } from "../peers/http_peers.ts";
+import type { Registry } from "../registry/registry.ts";
 import { inBackground } from "../std/background.ts";
+import { once } from "../std/once.ts";
 import { systemTimers } from "../std/timers.ts";
 import type { Access } from "./access.ts";
 import type { OtherHosts } from "./cluster.ts";
@@ -22,14 +24,17 @@ const PROBE_MS = 1_000;
  */
 export function openFencing(
   held: AsyncDisposableStack,
-  { log, metrics }: StartContext,
-  parts: LocalHost & OtherHosts & SharedStorage & Access,
-  isWanted: (host: string) => boolean,
+  { log, metrics, health }: StartContext,
+  parts: LocalHost & OtherHosts & SharedStorage & Access & { readonly registry: Registry },
+  isWanted: (host: string, blindMs?: number) => boolean,
 ): FencingUseCases {
   const { hostUuid: self, inventory, storage: { leases }, secrets: { stored, service } } = parts;
   const presence = presenceOf(parts);
   const hosts = () => Array.from(inventory.hosts(), ({ uuid }) => uuid);
-  const devices = stored && service && new FenceDevices({ secrets: stored, service, hosts, presence });
+  const pool = once(async () =>
+    new (await import("../fence/pool_fence.ts")).PoolFence({ ...parts, self, presence, health, log })
+  );
+  const devices = stored && service && new FenceDevices({ secrets: stored, service, hosts, presence, pool });
   if (devices !== undefined) {
     const fencers = held.use(new DisposableStack());
     let isStarted = false;
@@ -39,7 +44,7 @@ export function openFencing(
       const { Fencer } = await import("../fence/fencer.ts");
       if (fencers.disposed) return;
       fencers.use(
-        new Fencer({ leases, devices, presence, isWanted, self, timers: systemTimers, metrics, log }),
+        new Fencer({ leases, devices, pool, presence, isWanted, self, timers: systemTimers, metrics, log }),
       );
     };
     held.use(devices.watch(() => inBackground(start())));

@@ -2,10 +2,11 @@
 import { X509Certificate } from "node:crypto";
 import type { Mode } from "../model/dry_run.ts";
 import { VirtxError } from "../model/error.ts";
-import { type FenceDevice, isSystem, type PowerState } from "../model/cluster/fence.ts";
+import { type FenceDevice, isPoolDevice, isSystem, type PowerState } from "../model/cluster/fence.ts";
 import { pemBlocks } from "../pki/pem.ts";
 import type { ClusterSecrets } from "../secrets/cluster_secrets.ts";
 import type { SecretService } from "../secrets/secret_service.ts";
+import type { PoolFence } from "./pool_fence.ts";
 import type { Presence } from "./ports.ts";
 import { type PowerSwitch, powerSwitchOf } from "./power_switch.ts";
 
@@ -16,6 +17,7 @@ export interface FenceDevicesOptions {
   /** The UUIDs of all hosts. */
   readonly hosts: () => readonly string[];
   readonly presence: Presence;
+  readonly pool: () => Promise<Pick<PoolFence, "mountClient" | "heartbeat">>;
 }
 
 /**
@@ -66,7 +68,8 @@ export class FenceDevices {
     if (rival !== undefined) {
       throw new VirtxError("conflict", `the system ${system} is that of host ${presence.nameOf(rival)}`);
     }
-    await this.#judge(device, await powerSwitchOf(device, password));
+    if (isPoolDevice(device)) await (await this.#o.pool()).mountClient(device, password);
+    else await this.#judge(device, await powerSwitchOf(device, password));
     return await service.set(secretName(host), { fence: device }, password, by, mode);
   }
 
@@ -82,16 +85,24 @@ export class FenceDevices {
    */
   async test(host: string): Promise<PowerState> {
     await this.#o.secrets.refresh();
-    const { device, power } = await this.open(host);
-    return await this.#judge(device, power);
+    const { device, password } = await this.login(host);
+    if (!isPoolDevice(device)) return await this.#judge(device, await powerSwitchOf(device, password));
+    await (await this.#o.pool()).heartbeat(device);
+    return "on";
   }
 
   /** @throws VirtxError not_found; unavailable: this host cannot decrypt the password */
   async open(host: string): Promise<{ readonly device: FenceDevice; readonly power: PowerSwitch }> {
+    const { device, password } = await this.login(host);
+    return { device, power: await powerSwitchOf(device, password) };
+  }
+
+  /** Throws as {@link open}. */
+  async login(host: string): Promise<{ readonly device: FenceDevice; readonly password: string }> {
     const found = await this.#o.secrets.reveal((items) => items.find(({ fence }) => fence?.host === host));
     const device = found?.item.fence;
     if (found === undefined || device === undefined) throw none();
-    return { device, power: await powerSwitchOf(device, found.value) };
+    return { device, password: found.value };
   }
 
   async #judge({ host, address }: FenceDevice, power: PowerSwitch): Promise<PowerState> {

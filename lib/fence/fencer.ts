@@ -3,6 +3,7 @@ import { logFailure, logPeriodicFailure } from "../diagnostics/defect.ts";
 import type { Logger } from "../diagnostics/log.ts";
 import type { Counter, Metrics } from "../diagnostics/metrics.ts";
 import type { Leases } from "../lease/leases.ts";
+import { isPoolDevice } from "../model/cluster/fence.ts";
 import { errorMessage, VirtxError } from "../model/error.ts";
 import { deadAfterS, type HostLease, type LeaseTiming } from "../model/lease.ts";
 import { inBackground } from "../std/background.ts";
@@ -11,6 +12,7 @@ import type { Timers } from "../std/timers.ts";
 import type { FenceDevices } from "./devices.ts";
 import type { Presence } from "./ports.ts";
 import type { PowerSwitch } from "./power_switch.ts";
+import { SilenceWatch, type SilenceWatchOptions } from "./silence_watch.ts";
 import { isUnchanged, Renewals } from "../lease/renewals.ts";
 
 /** Controllers are slow, so hosts do not all ask at once: each begins this much after the one before. */
@@ -23,10 +25,11 @@ const READ_BACKS = 40, READ_BACK_MS = 500;
 /** Dependencies of {@link Fencer}. */
 export interface FencerOptions {
   readonly leases: Pick<Leases, "member" | "hosts" | "hostLeases" | "revoke" | "exclusively">;
-  readonly devices: Pick<FenceDevices, "all" | "open">;
+  readonly devices: Pick<FenceDevices, "all" | "open" | "login" | "watch">;
+  readonly pool: SilenceWatchOptions["pool"];
   readonly presence: Presence;
   /** Whether VMs wait for the end of a host. If none does, its power is not cut. */
-  readonly isWanted: (host: string) => boolean;
+  readonly isWanted: SilenceWatchOptions["isWanted"];
   /** The UUID of this host. */
   readonly self: string;
   readonly timers: Timers;
@@ -53,6 +56,7 @@ export class Fencer implements Disposable {
   /** What was last logged of each host's device. */
   readonly #failures = new Map<string, string>();
   readonly #looks: Job;
+  #silences: SilenceWatch | undefined;
   #isDisposed = false;
 
   /** Begins to watch, until disposed. */
@@ -68,7 +72,17 @@ export class Fencer implements Disposable {
     const { leases, devices, timers, log } = options;
     let timing: LeaseTiming | undefined;
     this.#looks = new Job(() => {
-      timing = devices.all.length > 0 ? leases.member?.timing : undefined;
+      if (devices.all.some(isPoolDevice)) {
+        this.#silences ??= new SilenceWatch(
+          options,
+          (host, cutOff) =>
+            inBackground(this.#attempt(host, async () => {
+              const lease = await cutOff();
+              if (lease) await this.#revoke(host, lease, "switched_off");
+            }, 0)),
+        );
+      }
+      timing = !devices.all.every(isPoolDevice) ? leases.member?.timing : undefined;
       return timing && this.#look(timing);
     }, {
       timers,
@@ -80,16 +94,17 @@ export class Fencer implements Disposable {
   [Symbol.dispose](): void {
     this.#isDisposed = true;
     this.#looks[Symbol.dispose]();
+    this.#silences?.[Symbol.dispose]();
   }
 
   async #look(timing: LeaseTiming): Promise<void> {
     const { leases, devices, self, timers } = this.#o;
     this.#renewals.observe(await leases.hostLeases(), timers.now());
-    for (const { host } of devices.all) {
+    for (const { host } of devices.all.filter((device) => !isPoolDevice(device))) {
       const seen = this.#renewals.leaseOf(host);
       if (!this.#renewals.hasMissed(host)) this.#failures.delete(host);
-      else if (seen && host !== self && !this.#busy.has(host) && this.#isDue(host, timing)) {
-        inBackground(this.#attempt(host, seen));
+      else if (seen && host !== self && this.#isDue(host, timing)) {
+        inBackground(this.#attempt(host, () => this.#fence(host, seen)));
       }
     }
   }
@@ -101,12 +116,12 @@ export class Fencer implements Disposable {
       renewals.silenceMs(host) < 1_000 * deadAfterS(timing);
   }
 
-  async #attempt(host: string, seen: HostLease): Promise<void> {
+  async #attempt(host: string, fence: () => Promise<void>, pauseMs = AGAIN_MS): Promise<void> {
     const { presence, log } = this.#o;
+    if (this.#busy.has(host)) return;
     this.#busy.add(host);
-    let pauseMs = AGAIN_MS;
     try {
-      await this.#fence(host, seen);
+      await fence();
     } catch (error) {
       pauseMs = RETRY_MS;
       this.#results.add("failed");

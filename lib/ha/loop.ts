@@ -32,6 +32,8 @@ export class HaLoop implements Disposable {
   readonly #rounds = new Coalescer<"all">(() => this.#round());
   #state: State = INITIAL_STATE;
   #sight: Sight | undefined;
+  /** The last sight as a member of the lockspace. */
+  #clear: { readonly sight: Sight; readonly at: number } | undefined;
   #beat: Disposable | undefined;
   #wake: ReturnType<typeof setTimeout> | undefined;
   #isDisposed = false;
@@ -91,11 +93,12 @@ export class HaLoop implements Disposable {
   }
 
   /** See HaService.wantsFence. */
-  wantsFence(host: string): boolean {
-    const { member, frozenUntil = -Infinity, vms = [] } = this.#sight?.observation ?? {};
+  wantsFence(host: string, blindMs = 0): boolean {
+    const sight = this.#clear && this.#now() - this.#clear.at < blindMs ? this.#clear.sight : this.#sight;
+    const { member, frozenUntil = -Infinity, vms = [] } = sight?.observation ?? {};
     if (member === undefined || frozenUntil > performance.now()) return false;
     return vms.some(({ uuid, record }) => {
-      const { policy, unfit } = this.#sight?.found.get(uuid)?.value ?? {};
+      const { policy, unfit } = sight?.found.get(uuid)?.value ?? {};
       const isMovable = policy?.class === "anywhere" && unfit === undefined;
       return isMovable && record.host === host && record.desired === "running" &&
         record.phase !== "failed" && record.phase !== "released";
@@ -129,6 +132,7 @@ export class HaLoop implements Disposable {
     const { state, actions } = step(this.#state, { ...sight.observation, vms }, now);
     this.#state = state;
     this.#sight = sight;
+    if (sight.observation.member) this.#clear = { sight, at: now };
     for (const action of actions) this.#executor.begin(action, sight);
     this.#migrations.follow(sight, state, now);
     this.#upkeep.follow(sight);

@@ -105,9 +105,12 @@ export class HaService implements HaUseCases, Disposable {
     return { [Symbol.dispose]: () => this.#watchers.delete(watcher) };
   }
 
-  /** Whether VMs wait for a proof that this host is dead, so that it is worth cutting its power. */
-  wantsFence(host: string): boolean {
-    return this.#loop?.wantsFence(host) ?? false;
+  /**
+   * Whether VMs wait for a proof that this host is dead, so that it is worth fencing it.
+   * @param blindMs for how long the last look counts while the storage does not answer
+   */
+  wantsFence(host: string, blindMs?: number): boolean {
+    return this.#loop?.wantsFence(host, blindMs) ?? false;
   }
 
   /** Starts the loop if some VM has a record. It ends by itself when none has. */

@@ -253,6 +253,12 @@ export class Leases implements Disposable {
     return await (this.#lockspace?.member ?? await this.#requireMember()).engine.heldBy(pid);
   }
 
+  /** This host's generation, if it is in the lockspace. The storage is not asked. */
+  async generation(): Promise<number | undefined> {
+    const member = this.#lockspace?.member;
+    return member && (await member.engine.hosts(member.id))[0]?.generation || undefined;
+  }
+
   /** The hosts in the lockspace. None if this host is not in it. */
   async hosts(): Promise<readonly LeaseHost[]> {
     const hosts = await this.#lockspace?.member?.engine.hosts() ?? [];
@@ -323,15 +329,16 @@ export class Leases implements Disposable {
     return (await this.#directory.keys()).filter((key) => key !== FENCE_KEY);
   }
 
-  /** All leases, sorted by key. */
-  async list(): Promise<readonly Lease[]> {
+  /** All leases, sorted by key. @param skips the VMs whose leases are left out, which saves reading them */
+  async list(skips?: (vm: string) => boolean): Promise<readonly Lease[]> {
     const uuids = await this.#ids.hosts();
     const leases: Lease[] = [];
     for (const key of await this.keys()) {
       try {
         if (!await this.#directory.has(key)) continue;
-        const holder = await this.#holder(key);
         const vm = isUuid(key) ? key : await this.#directory.vmOf(key);
+        if (vm !== undefined && skips?.(vm)) continue;
+        const holder = await this.#holder(key);
         leases.push({ key, vm, holder: holder && { ...holder, uuid: uuids.get(holder.id) } });
       } catch (error) {
         if (!(error instanceof VirtxError) || error.kind !== "storage") throw error;

@@ -30,6 +30,7 @@ export const PROBLEM_CODES = {
   disk_shared: ["critical", "Remove the disk from all VMs but one"],
   disk_unfenced: ["warning", "Check the pool with virtx storage check; virtxd retries automatically"],
   disk_work_stuck: ["warning", "Fix the cause; virtxd retries automatically"],
+  fence_unusable: ["warning", "Fix the cause; until then, a failover waits for the host's lease"],
   gossip_failing: ["critical", "Check the host's Serf agent"],
   gossip_key_stale: ["warning", "Start or remove the hosts that are down, then run virtx cluster rekey"],
   ha_blocked: ["critical", "See virtx ha status for what the restart is waiting for"],

@@ -307,6 +307,13 @@ export class Libc implements Disposable {
     return failed ? undefined : fileSystemFacts(buffer);
   }
 
+  /** A short extended attribute of a file, or undefined if it cannot be read. */
+  async attribute(path: string, name: string): Promise<string | undefined> {
+    const buffers = [cString(path), cString(name), new Uint8Array(256)] as const;
+    const length = Number(await this.#library.symbols.getxattrOnPool(...buffers, 256n));
+    return length < 0 ? undefined : new TextDecoder().decode(buffers[2].subarray(0, length));
+  }
+
   /** Whether NFS can be mounted on this host at the moment. */
   hasNfsClient(): boolean {
     return this.#library.symbols.access(NFS_CLIENT, F_OK) === 0;

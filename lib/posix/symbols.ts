@@ -46,6 +46,13 @@ export const LIBC_SYMBOLS = {
   kill: { parameters: ["i32", "i32"], result: "i32" },
   // int madvise(void *addr, size_t length, int advice); the address is passed as a number
   madvise: { parameters: ["usize", "usize", "i32"], result: "i32" },
+  // ssize_t getxattr(const char *path, const char *name, void *value, size_t size);
+  getxattrOnPool: {
+    name: "getxattr",
+    parameters: ["buffer", "buffer", "buffer", "usize"],
+    result: "isize",
+    nonblocking: true,
+  },
   // int statvfs(const char *path, struct statvfs *buf);
   statvfsOnPool: { name: "statvfs", parameters: ["buffer", "buffer"], result: "i32", nonblocking: true },
 } as const satisfies Deno.ForeignLibraryInterface;

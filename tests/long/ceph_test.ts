@@ -6,10 +6,12 @@ import { Ceph, RBD } from "../../scripts/lab/ceph.ts";
 import { partition } from "../../scripts/lab/faults/packets.ts";
 import { freeze } from "../../scripts/lab/faults/processes.ts";
 import { CephDesk } from "../lab/support/ceph_desk.ts";
+import { CliHost } from "../lab/support/cli_host.ts";
 import { untilShown } from "../lab/support/ha_status.ts";
 import { LabCluster } from "../lab/support/lab_cluster.ts";
 import { untilJoined } from "../lab/support/leased_lab.ts";
 import { TestLab } from "../lab/support/test_lab.ts";
+import { versionBefore } from "./support/version_before.ts";
 
 Deno.test("disks on Ceph", async (t) => {
   await using lab = await TestLab.up({ hosts: 2, sanlock: true });
@@ -127,6 +129,68 @@ Deno.test("disks on Ceph", async (t) => {
     await taking;
     await cli.shows(`virsh domstate ${vm}`, /running/);
     await virtx("snapshot create still one");
+  });
+
+  await t.step("a disk that virsh has added keeps its login, and outlasts its VM", async () => {
+    const { hostname, port } = ceph.monitor, secret = crypto.randomUUID();
+    await ceph.run("rbd", "create", "vms/foreign", "--size=16M");
+    await cli.must(
+      `echo "<secret><uuid>${secret}</uuid><usage type='ceph'><name>own</name></usage></secret>" |
+      virsh secret-define /dev/stdin && virsh secret-set-value ${secret} ${ceph.login.key}`,
+    );
+    const onFile = await virtx(
+      "vm create -q --name file --host virt1 --cpu-model maximum --memory 64MiB --image small",
+    );
+    for (const [at, vm] of [onFile.trim(), await desk.create("both")].entries()) {
+      await cli.host.exec(["virsh", "attach-device", vm, "/dev/stdin", "--config"], {
+        stdin: `<disk type='network'><driver name='qemu' type='raw' cache='none'/><target dev='vdb'/>
+          <source protocol='rbd' name='vms/foreign'><host name='${hostname}' port='${port}'/>
+          <auth username='virtx'><secret type='ceph' uuid='${secret}'/></auth></source></disk>`,
+      });
+      await virtx(`vm start ${vm}`);
+      await desk.write(1, vm, 8 + at, 1);
+      await desk.refuses(`virtx storage delete ${RBD}/foreign --yes`, /belongs to/);
+      await cli.must(`virsh destroy ${vm}`);
+      await virtx(`vm delete ${vm} --storage --now --yes`);
+      await desk.has("foreign", 8 + at);
+    }
+  });
+
+  await t.step("a guest that cannot be recorded is a problem until it is", async () => {
+    const vm = await desk.create("unseen", "--start");
+    {
+      using _away = ceph.freeze("osd.0");
+      await cluster.startDaemon(1);
+      await cli.shows("virtx problem list -o json", /disk_unfenced/);
+    }
+    await cli.shows("virtx problem list -o json | grep -c disk_unfenced", /^0/);
+    await virtx(`vm kill ${vm} --yes`);
+  });
+
+  await t.step("a host of the release before RBD starts and damages nothing", async () => {
+    const vm = await desk.create("new", "--start"), old = lab.host(2);
+    await desk.write(1, vm, 10);
+    await desk.create("trashed");
+    await virtx("snapshot create new one", "vm delete trashed --storage --yes");
+    // Its libvirt would never have got the key.
+    await old.exec([
+      "sh",
+      "-c",
+      "virsh -q secret-list | while read id _; do virsh secret-undefine $id; done",
+    ]);
+    await cluster.startDaemon(2, { executable: await versionBefore("db10169b") });
+    await untilJoined(cluster);
+    const there = await CliHost.set(cluster, 2);
+    await there.must("virtx vm list && virtx storage list && virtx trash list");
+    await desk.refuses("virtx vm migrate new --host virt2", /virt2/);
+    await virtx("vm kill new --yes");
+    await desk.refuses("virtx vm migrate new --host virt2", /virt2/);
+    await virtx("trash restore trashed", "vm start new");
+    await desk.has("new.disk0", 10);
+    // As after a take-over or a downgrade: it has the VM "move".
+    assert.match((await there.sh("virtx vm start move")).stderr, /secret/i);
+    await there.must("virtx vm delete move --storage --now --yes");
+    await desk.has("moved", 3);
   });
 });
 

@@ -2,7 +2,6 @@
 import assert from "node:assert/strict";
 import { installVirtxd } from "../../scripts/lab/bare_host.ts";
 import { Ceph } from "../../scripts/lab/ceph.ts";
-import type { LabHost } from "../../scripts/lab/host.ts";
 import { until } from "../../scripts/lab/until.ts";
 import { print } from "../../scripts/progress.ts";
 import { installButtonGuest } from "../lab/support/button_guest.ts";
@@ -11,25 +10,9 @@ import { untilShown } from "../lab/support/ha_status.ts";
 import { LabCluster } from "../lab/support/lab_cluster.ts";
 import { untilJoined } from "../lab/support/leased_lab.ts";
 import { TestLab } from "../lab/support/test_lab.ts";
+import { mountCephFs } from "./support/cephfs.ts";
 
 /** Three hosts with nothing but Ceph: /vms is CephFS, by one ceph-fuse on each host, and disks are on RBD. */
-
-async function mountCephFs(host: LabHost, ceph: Ceph): Promise<void> {
-  await host.install(`${ceph.directory}/keyring`, "/etc/ceph/keyring");
-  await host.exec(["tee", "/etc/ceph/ceph.conf"], {
-    stdin: `[global]\nmon host = v2:${ceph.monitor.hostname}:${ceph.monitor.port}\n`,
-  });
-  await host.exec(["cp", "-a", "/vms", "/tmp/vms"]);
-  await host.exec(["umount", "/vms"]);
-  await host.startDaemon("ceph-fuse", ["/usr/bin/ceph-fuse", "-f", "/vms"]);
-  await until(
-    "CephFS to be mounted",
-    async () => (await host.run(["mountpoint", "/vms"])).code === 0 || undefined,
-    120_000,
-    500,
-  );
-  await host.exec(["cp", "-an", "/tmp/vms/.", "/vms"]);
-}
 
 Deno.test("three hosts on Ceph alone lose one, and only its VM restarts", async (t) => {
   await using lab = await TestLab.up({ hosts: 3, sanlock: true });
@@ -84,5 +67,12 @@ Deno.test("three hosts on Ceph alone lose one, and only its VM restarts", async 
     await cli.shows("virtx vm get web --state -o 'template={state} {host}'", /^running virt[12]/);
     await cli.must("virtx vm backup web");
     assert.deepEqual(await desk.increments(vm), [[false], [true]]);
+  });
+
+  await t.step("storage check refuses a short timeout, as an earlier release may have stored", async () => {
+    await cli.must(`sed -i -E 's/("ioTimeoutS": ?)20/\\110/' /vms/lock/timing.json`);
+    await cluster.startDaemon(1);
+    await untilJoined(cluster, [1]);
+    await desk.refuses("virtx storage check", /is CephFS.*lease-io-timeout = 10.*at least 20/);
   });
 });

@@ -143,6 +143,19 @@ test("fence: strangers are left alone, and an eviction lasts until its host has 
   assert.ok(!(await fence.evicted(RBD)).has(client));
 });
 
+test("fence: a guest answers through Ceph unless it is frozen, and a silent OSD is no answer", async (ceph) => {
+  await using host = await hostOn(ceph);
+  const path = await host.create("witness"), hosts = host.native.hosts ?? assert.fail();
+  assert.equal(await hosts.ping(RBD, [path]), false);
+  await using guest = await RbdWriter.open(ceph, "witness");
+  assert.equal(await hosts.ping(RBD, [path]), true);
+  await using _frozen = guest.freeze();
+  assert.equal(await hosts.ping(RBD, [path]), false);
+  const asked = awaitedLater(hosts.ping(RBD, [path]));
+  using _away = ceph.freeze("osd.0");
+  await assert.rejects(asked, /does not answer/);
+});
+
 test("data: copies, linked clones and increments have what the guest wrote and discarded", async (ceph) => {
   await using host = await hostOn(ceph);
   const { shared, storage, native: { snapshots, trash } } = host, file = shared.at("/vms/ds/data.raw");

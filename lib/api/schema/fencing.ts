@@ -1,13 +1,13 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { FieldIssue } from "../../model/error.ts";
-import { deviceAddress, POWER_STATES } from "../../model/cluster/fence.ts";
+import { deviceAddress, isPoolDevice, POWER_STATES } from "../../model/cluster/fence.ts";
 import { flag, int64, text, Uuid } from "../../wire/fields.ts";
 import * as z from "../../wire/zod.ts";
 
 /** What IPMI 2.0 has room for, in bytes. */
 const IPMI_USER_MAX = 16, IPMI_PASSWORD_MAX = 20;
 
-const ADDRESS = "redfish://HOST[:PORT] or ipmi://HOST[:PORT]";
+const ADDRESS = "redfish://HOST[:PORT] or ipmi://HOST[:PORT], or rbd://POOL";
 const SYSTEM = "The UUID that the device must report for the machine";
 const POWER_ON = "Whether the host is switched on again after virtxd has cut its power";
 
@@ -17,7 +17,10 @@ function loginText() {
 }
 
 export const FenceDeviceOptionsSchema = z.strictObject({
-  address: z.string().refine((given) => deviceAddress(given) !== undefined, `must be ${ADDRESS}`)
+  address: z.string().refine(
+    (address) => deviceAddress(address) || isPoolDevice({ address }),
+    `must be ${ADDRESS}`,
+  )
     .openapi({ description: ADDRESS }),
   user: loginText().openapi({ description: "It needs the role of an operator there" }),
   password: loginText().openapi({ description: "No answer ever has it", writeOnly: true }),
@@ -31,13 +34,18 @@ export const FenceDeviceOptionsSchema = z.strictObject({
 
 /** The rules between the fields. */
 export function fenceDeviceRules(
-  { address, user, password, fingerprint, authority }: z.output<typeof FenceDeviceOptionsSchema>,
+  { address, user, password, fingerprint, authority, poweron }: z.output<typeof FenceDeviceOptionsSchema>,
 ): readonly FieldIssue[] {
-  const isIpmi = deviceAddress(address)?.protocol === "ipmi";
+  const isIpmi = deviceAddress(address)?.protocol === "ipmi", isPool = isPoolDevice({ address });
   const bytes = (given: string) => new TextEncoder().encode(given).length;
   const rules: readonly (readonly [isBroken: unknown, field: string, message: string])[] = [
     [fingerprint && authority, "authority", "must not be given together with fingerprint"],
-    [isIpmi && (fingerprint || authority), fingerprint ? "fingerprint" : "authority", "is only for Redfish"],
+    [isPool && poweron, "poweron", "is not for a pool, which cannot switch a host on"],
+    [
+      (isIpmi || isPool) && (fingerprint || authority),
+      fingerprint ? "fingerprint" : "authority",
+      "is only for Redfish",
+    ],
     [isIpmi && bytes(user) > IPMI_USER_MAX, "user", `must have at most ${IPMI_USER_MAX} bytes for IPMI`],
     [
       isIpmi && bytes(password) > IPMI_PASSWORD_MAX,

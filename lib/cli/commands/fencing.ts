@@ -30,14 +30,20 @@ export const FENCING_COMMANDS: readonly Command[] = [
       "is only cut if a host with such VMs neither answers nor renews its leases.\n\n" +
       "Asks for the password, or reads it from standard input or a file. Nobody can read it back. The " +
       "device is queried at once, and must report the host's UUID. Without --fingerprint or --ca, the " +
-      "refusal shows the fingerprint of a Redfish device. IPMI needs ipmitool on all hosts.",
+      "refusal shows the fingerprint of a Redfish device. IPMI needs ipmitool on all hosts.\n\n" +
+      "With /vms on CephFS, an RBD pool of the same Ceph can be the device. It blocklists a host that has " +
+      "gone silent. The user is then a Ceph user with mds 'allow *', and the password is its key.",
     arguments: [HOST, {
       name: "address",
-      summary: "redfish://HOST[:PORT] or ipmi://HOST[:PORT]",
+      summary: "redfish://HOST[:PORT] or ipmi://HOST[:PORT], or rbd://POOL",
       kind: "word",
     }],
     flags: [
-      { name: "user", value: "<name>", summary: "A BMC user with operator rights (required)" },
+      {
+        name: "user",
+        value: "<name>",
+        summary: "A BMC user with operator rights, or a Ceph user (required)",
+      },
       { name: "file", value: "<file>", kind: "file", summary: "Read the password from this file" },
       { name: "fingerprint", value: "<sha256>", summary: "Redfish: trust the certificate with this SHA-256" },
       { name: "ca", value: "<file>", kind: "file", summary: "Redfish: trust certificates signed by this CA" },

@@ -5,7 +5,7 @@ import { type SocketAddress, unbracketed } from "../../std/address.ts";
 export interface FenceDevice {
   /** The UUID of the host. */
   readonly host: string;
-  /** See {@link deviceAddress}. */
+  /** See {@link deviceAddress} and {@link isPoolDevice}. */
   readonly address: string;
   readonly user: string;
   /** The UUID that the device has to tell for the machine: that of its firmware (SMBIOS). */
@@ -23,6 +23,11 @@ export type PowerState = (typeof POWER_STATES)[number];
 
 const PORTS = { redfish: 443, ipmi: 623 } as const;
 const ADDRESS = /^(redfish|ipmi):\/\/(\[[0-9a-f:.]+\]|[a-z0-9][a-z0-9._-]{0,252})(?::([1-9]\d{0,4}))?$/i;
+
+/** Whether a device is a network pool, which cuts a host off from the storage instead of its power. */
+export function isPoolDevice({ address }: Pick<FenceDevice, "address">): boolean {
+  return /^rbd:\/\/[\w.-]{1,96}$/.test(address);
+}
 
 /** Reads `redfish://HOST[:PORT]` or `ipmi://HOST[:PORT]`. Undefined if the text is neither. */
 export function deviceAddress(

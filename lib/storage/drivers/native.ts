@@ -19,6 +19,8 @@ export interface NativeDisks {
   readonly trash: NativeTrash;
   readonly snapshots: NativeSnapshots;
   readonly fence: NativeFence;
+  /** Only if the same storage can serve /vms. */
+  readonly hosts?: NativeHosts;
 }
 
 export interface PoolReport {
@@ -73,4 +75,25 @@ export interface NativeFence {
   release(path: string, vm: string, hasEnded: () => Promise<boolean>): Promise<boolean>;
   /** The clients that the storage refuses. */
   evicted(pool: string): Promise<ReadonlySet<string>>;
+}
+
+/** Makes the storage a fence device for whole hosts. Only `mountClient` needs /vms to answer. */
+export interface NativeHosts {
+  /**
+   * This host's client of /vms. @throws VirtxError conflict: /vms is not on the storage of that pool
+   * @param attribute reads an extended attribute of /vms
+   */
+  mountClient(
+    pool: string,
+    attribute: (name: string) => Promise<string | undefined>,
+    login: { readonly user: string; readonly password: string },
+  ): Promise<string>;
+  /** Hosts exchange short notes through the pool. */
+  read(pool: string, name: string): Promise<string | undefined>;
+  write(pool: string, name: string, text: string): Promise<void>;
+  /** Whether any guest of these volumes answers the storage. Throws if the storage cannot tell. */
+  ping(pool: string, volumes: readonly string[]): Promise<boolean>;
+  /** A host's clients of a volume. None unless it has recorded a guest there. */
+  clientsOf(path: string, host: string): Promise<readonly string[]>;
+  evict(pool: string, clients: readonly string[]): Promise<void>;
 }

@@ -4,7 +4,7 @@ import type { LabHost } from "../host.ts";
 import { until } from "../until.ts";
 
 /** What runs on a host: one of its services, or the QEMU of a guest, by UUID. */
-export type Victim = "serf" | "libvirtd" | "sanlock" | "wdmd" | { readonly guest: string };
+export type Victim = "serf" | "libvirtd" | "sanlock" | "wdmd" | "ceph-fuse" | { readonly guest: string };
 
 /**
  * Stops a process (SIGSTOP), as a machine without free memory might. It continues when this is disposed.

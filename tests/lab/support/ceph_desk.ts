@@ -46,6 +46,10 @@ export class CephDesk {
 
   /** Asserts what an image has there. */
   async has(image: string, byte: number): Promise<void> {
+    assert.ok(await this.holds(image, byte), `${image} lacks ${byte}`);
+  }
+
+  async holds(image: string, byte: number): Promise<boolean> {
     const read = [
       "qemu-io",
       "-r",
@@ -56,7 +60,8 @@ export class CephDesk {
       `rbd:${CEPH_POOL}/${image}:conf=${this.ceph.config}`,
     ];
     const { code, stdout, stderr } = await run(read, { timeoutMs: 300_000 });
-    assert.equal(code, 0, `${image} lacks ${byte}: ${stdout}${stderr}`);
+    assert.ok(code === 0 || stdout.includes("Pattern verification failed"), `${image}: ${stdout}${stderr}`);
+    return code === 0;
   }
 
   async refuses(line: string, why: RegExp): Promise<void> {

@@ -18,6 +18,8 @@ interface Host {
   isOn: boolean;
   hasStorage: boolean;
   hasNetwork: boolean;
+  isDaemonStopped?: boolean;
+  areGuestsStopped?: boolean;
   device: "works" | "stuck" | "away";
 }
 
@@ -30,12 +32,14 @@ class Site implements Disposable {
   /** "a cuts b" and "a starts b". */
   readonly switched: string[] = [];
   isWanted = true;
+  /** The last heartbeat of each host, if the devices are a pool. */
+  readonly beats = new Map<string, number>();
   /** Is called while a device is asked, before it answers. */
   whileAsked = () => {};
   readonly #held = new DisposableStack();
   #exclusive: Host | undefined;
 
-  constructor(names: string, readonly poweron = false) {
+  constructor(names: string, readonly poweron = false, readonly address = "") {
     this.hosts = [...names].map((name, at) => ({
       name,
       lease: { id: at + 1, generation: 1, ioTimeoutS: TIMING.ioTimeoutS, stamp: 1n, proof: undefined },
@@ -88,10 +92,16 @@ class Site implements Disposable {
   #fencerOf(self: Host): Fencer {
     const onStorage = <T>(work: () => T) =>
       self.isOn && self.hasStorage
-        ? Promise.resolve(work())
+        ? Promise.try(work)
         : Promise.reject(new VirtxError("unavailable", "no storage"));
     const reaches = (name: string) => [self, this.host(name)].every((host) => host.isOn && host.hasNetwork);
-    const deviceOf = (host: string) => ({ host, system: host, address: "", user: "", poweron: this.poweron });
+    const deviceOf = (host: string) => ({
+      host,
+      system: host,
+      address: this.address,
+      user: "",
+      poweron: this.poweron,
+    });
     return new Fencer({
       self: self.name,
       leases: {
@@ -115,7 +125,34 @@ class Site implements Disposable {
           return await work().finally(() => this.#exclusive = undefined);
         },
       },
+      pool: () =>
+        Promise.resolve({
+          survey: () => Promise.resolve(),
+          beat: () =>
+            onStorage(() => void (self.isDaemonStopped || this.beats.set(self.name, this.time.now()))),
+          heartbeat: ({ host }) =>
+            onStorage(() => ({
+              beat: String(this.beats.get(host)),
+              generation: 1,
+              clients: [],
+              witnesses: [],
+            })),
+          ping: ({ host }) =>
+            onStorage(() => {
+              const { isOn, hasStorage, areGuestsStopped } = this.host(host);
+              return isOn && hasStorage && !areGuestsStopped;
+            }),
+          cutOff: ({ host }) =>
+            onStorage(() => {
+              this.whileAsked();
+              this.switched.push(`${self.name} evicts ${host}`);
+              const { lease } = Object.assign(this.host(host), { hasStorage: false });
+              return lease.proof ? undefined : lease;
+            }),
+        }),
       devices: {
+        watch: () => new DisposableStack(),
+        login: (name) => Promise.resolve({ device: deviceOf(name), password: "" }),
         all: this.hosts.map(({ name }) => deviceOf(name)),
         open: (name) =>
           Promise.resolve({ device: deviceOf(name), power: this.#power(self, this.host(name)) }),
@@ -236,4 +273,51 @@ Deno.test("two hosts whose storage comes and goes never cut each other's power",
     cuts += site.switched.length;
   }
   assert.ok(cuts > 0);
+});
+
+const onPool = (names = "abc"): Site => new Site(names, false, "rbd://vms");
+
+Deno.test("a pool evicts a host after 10 s of silence, and only three hosts ask it to", async () => {
+  using site = await after(9_000, { isOn: false }, onPool("abcdefg"));
+  assert.equal(site.switched.length, 0);
+  await site.pass(3_000);
+  assert.equal(site.host("b").lease.proof, "fence");
+  assert.deepEqual(new Set(site.switched), new Set(["a evicts b", "f evicts b", "g evicts b"]));
+});
+
+Deno.test("a pool spares a host with any sign of life, or without VMs that wait", async () => {
+  for (
+    const fault of [{ hasStorage: false }, { hasNetwork: false }, {
+      hasNetwork: false,
+      isDaemonStopped: true,
+    }, { hasNetwork: false, areGuestsStopped: true }]
+  ) {
+    using site = await after(90_000, fault, onPool());
+    assert.deepEqual(site.switched, [], JSON.stringify(fault));
+  }
+  using site = await after(90_000, HUNG, Object.assign(onPool(), { isWanted: false }));
+  assert.deepEqual(site.switched, []);
+});
+
+Deno.test("after an outage of the pool, the first host that is back gives the others a minute", async () => {
+  using site = await after(0, HUNG, onPool("ab"));
+  Object.assign(site.host("a"), HUNG);
+  await site.pass(30_000);
+  site.host("a").hasStorage = true;
+  await site.pass(55_000);
+  assert.deepEqual(site.switched, []);
+  await site.pass(15_000);
+  assert.equal(site.host("b").lease.proof, "fence");
+});
+
+Deno.test("an eviction that fails is repeated, and one that leaves a disk uncovered is no proof", async () => {
+  for (const [code, proof] of [["timeout", "fence"], ["conflict", undefined]] as const) {
+    using site = onPool("ab");
+    site.whileAsked = () => {
+      site.whileAsked = () => {};
+      throw new VirtxError(code, "no");
+    };
+    await after(20_000, HUNG, site);
+    assert.equal(site.host("b").lease.proof, proof);
+  }
 });

@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
+import { forEachConcurrently } from "../../../std/concurrently.ts";
 import { type Connection, FOR_GOOD_S } from "./connection.ts";
 
-const YEAR_MS = 365 * 86_400_000;
+const YEAR_MS = 365 * 86_400_000, AT_ONCE = 8;
 
 /** When each entry of Ceph's blocklist expires, in UTC milliseconds, by the client's address. */
 export async function blocklist(connection: Connection): Promise<ReadonlyMap<string, number>> {
@@ -17,18 +18,19 @@ export async function block(
   seconds: number,
 ): Promise<void> {
   const known = await blocklist(connection);
-  for (const address of addresses) {
+  // The monitors take a second for each new map, so the entries share one.
+  await forEachConcurrently(AT_ONCE, addresses, async (address) => {
     const end = known.get(address);
     if (end !== undefined) {
       const isShort = seconds === FOR_GOOD_S && end - Date.now() < YEAR_MS;
-      if (!isShort) continue;
+      if (!isShort) return;
       await unblock(connection, address); // adding it again would keep its end
     }
     // The monitors take only a number with a fraction.
     await connection.command(
       `{"prefix":"osd blocklist","blocklistop":"add","addr":"${address}","expire":${seconds}.0}`,
     );
-  }
+  });
   await connection.call("rados_wait_for_latest_osdmap", connection.cluster);
 }
 

@@ -92,6 +92,15 @@ export class Connection {
     if (--this.#users === 0) await this.held.disposeAsync();
   }
 
+  /** The start of a small object. Undefined if there is none. */
+  async read(object: string): Promise<Uint8Array | undefined> {
+    const bytes = new Uint8Array(8_192);
+    const length = await this.call("rados_read", this.io, object, bytes, bytes.length, 0).catch(
+      ignoring(Errno.noEntry),
+    );
+    return length === undefined ? undefined : bytes.subarray(0, length);
+  }
+
   /** Sends a command in JSON to the monitors, and returns their answer. */
   async command(json: string): Promise<string> {
     // One buffer has the array of commands and the text, so both live as long as the call.
@@ -101,6 +110,8 @@ export class Connection {
       length = word();
     list.set(text, 8);
     new BigUint64Array(list.buffer, 0, 1)[0] = Deno.UnsafePointer.value(Deno.UnsafePointer.of(list)) + 8n;
+    await using open = this.share(); // it may outlast a task whose other commands have failed
+    if (!open) throw new VirtxError("storage_unavailable", "the connection to Ceph is closed");
     try {
       await this.call("rados_mon_command", this.cluster, list, 1, null, 0, out, length, null, null);
       return textAt(pointerAt(out), length);

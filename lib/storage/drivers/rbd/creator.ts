@@ -61,8 +61,7 @@ export class RbdCreator implements DiskCreator {
     if (content && disk.linked) await this.#clone(await this.#base(temp, disk, content, signal), temp, bytes);
     else await this.#fill(temp, bytes, disk.isMirror ? undefined : content, signal);
     await this.connections.use(temp, async (connection, name) => {
-      await using image = await RbdImage.open(connection, name);
-      await image.note("made", name);
+      await RbdImage.noteOn(connection, name, "made", name);
       await fault("rbd.filled");
       await connection.call("rbd_rename", connection.io, name, networkAddress(path).name);
     });

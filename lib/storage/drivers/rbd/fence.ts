@@ -140,7 +140,7 @@ export async function whenUnused(
 }
 
 /** The host and VM of each recorded client, by its address. */
-async function guestsOf(image: RbdImage): Promise<ReadonlyMap<string, string>> {
+export async function guestsOf(image: RbdImage): Promise<ReadonlyMap<string, string>> {
   return new Map(
     [...await image.notes()].flatMap(([key, guest]) =>
       key.startsWith(CLIENT) ? [[key.slice(CLIENT.length), guest] as const] : []
@@ -148,6 +148,6 @@ async function guestsOf(image: RbdImage): Promise<ReadonlyMap<string, string>> {
   );
 }
 
-function ipOf(address: string): string {
+export function ipOf(address: string): string {
   return address.replace(/:\d+\/\d+$/, "");
 }

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { Extent } from "../../../model/api.gen.ts";
 import type { Connection } from "./connection.ts";
-import { Errno, ignoring, pointerAt, textAt, textsIn, withRoom, word } from "./librbd.ts";
+import { CephError, Errno, ignoring, pointerAt, textAt, textsIn, withRoom, word } from "./librbd.ts";
 
 const NOTE = "virtxd.", LOCK = "rbd_lock";
 
@@ -37,6 +37,13 @@ export class RbdImage implements AsyncDisposable {
   /** Undefined if there is none. */
   static find(...args: Parameters<typeof RbdImage.open>): Promise<RbdImage | undefined> {
     return RbdImage.open(...args).catch(ignoring(Errno.noEntry));
+  }
+
+  /** Like {@link note}, without the dozen requests that open an image. */
+  static async noteOn(connection: Connection, name: string, key: string, value: string): Promise<void> {
+    const id = await connection.read(`rbd_id.${name}`); // after a length of 32 bits
+    if (id === undefined) throw new CephError(Errno.noEntry, "rados_read");
+    await new RbdImage(connection, null, textsIn(id.subarray(4)).join(), 0).note(key, value);
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
@@ -92,6 +99,19 @@ export class RbdImage implements AsyncDisposable {
       await call("rbd_watchers_list_cleanup", list, all.length);
       return all.filter((one) => one !== address);
     });
+  }
+
+  /** Whether a client that has it open answers in time. That only makes it reread the header. */
+  async isAnswered(timeoutMs: number): Promise<boolean> {
+    const { call, io } = this.connection, out = word();
+    // The OSD reports a silent client as a timeout, but unlike its own silence, with a reply.
+    await call("rados_notify2", io, this.#header, null, 0, timeoutMs, out, word()).catch((error) => {
+      if (pointerAt(out) === null) throw error;
+    });
+    const reply = pointerAt(out),
+      isAnswered = reply === null || new Deno.UnsafePointerView(reply).getUint32() > 0;
+    await call("rados_buffer_free", reply);
+    return isAnswered;
   }
 
   /** The other clients that hold its lock. */

@@ -22,6 +22,7 @@ import { unblock } from "./blocklist.ts";
 import { Connections } from "./connections.ts";
 import { RbdCreator, type RbdCreatorOptions } from "./creator.ts";
 import { RbdFence } from "./fence.ts";
+import { RbdHosts } from "./hosts.ts";
 import { RbdImage } from "./image.ts";
 import { textsIn, withRoom, word } from "./librbd.ts";
 import { poolReport } from "./report.ts";
@@ -45,6 +46,7 @@ export class RbdDriver implements StorageDriver, NativeDisks, AsyncDisposable {
   readonly trash: RbdTrash;
   readonly snapshots: RbdSnapshots;
   readonly fence: RbdFence;
+  readonly hosts: RbdHosts;
   readonly #connections: Connections;
 
   constructor(o: RbdDriverOptions) {
@@ -53,6 +55,7 @@ export class RbdDriver implements StorageDriver, NativeDisks, AsyncDisposable {
     this.trash = new RbdTrash(connections, o.fault);
     this.snapshots = new RbdSnapshots(connections);
     this.fence = new RbdFence(connections, o.hostUuid, o.log);
+    this.hosts = new RbdHosts(connections, o.network);
   }
 
   [Symbol.asyncDispose](): Promise<void> {
