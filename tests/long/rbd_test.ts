@@ -143,6 +143,18 @@ test("fence: strangers are left alone, and an eviction lasts until its host has 
   assert.ok(!(await fence.evicted(RBD)).has(client));
 });
 
+test("fence: the lock of a killed guest is broken once its host has seen it end", async (ceph) => {
+  await using host = await hostOn(ceph);
+  const path = await host.create("killed");
+  {
+    await using guest = await RbdWriter.open(ceph, "killed");
+    assert.ok(await guest.does("write 0 4k"));
+    await host.native.fence.record(path, VM);
+  }
+  await host.native.fence.release(path, VM, () => Promise.resolve(true));
+  assert.equal(await ceph.run("rbd", "lock", "ls", `${CEPH_POOL}/killed`), "");
+});
+
 test("fence: a guest answers through Ceph unless it is frozen, and a silent OSD is no answer", async (ceph) => {
   await using host = await hostOn(ceph);
   const path = await host.create("witness"), hosts = host.native.hosts ?? assert.fail();

@@ -132,7 +132,7 @@ export class RbdImage implements AsyncDisposable {
         ...addresses,
       );
       return textsIn(addresses[0]).map((address, at) => ({
-        address,
+        address: address.replace(/^v[12]:/, ""), // as watchers and the blocklist have it
         unlock: () =>
           call(
             "rados_break_lock",
