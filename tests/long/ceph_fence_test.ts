@@ -107,10 +107,13 @@ Deno.test("Ceph fences lost hosts, and no others", async (t) => {
         for (const vm of vms.toReversed()) await desk.io(from, vm, [`aio_write -P ${STALE} 1M 1M`]);
       };
       // sanlock and virtxd stay frozen beyond the fault, so that nothing but Ceph stops the old guests.
-      await using _sanlock = await freeze(old, "sanlock");
       await using daemon = new AsyncDisposableStack(), away = new AsyncDisposableStack();
-      if (fault === "frozen") {
+      const freezeDaemons = async (): Promise<void> => {
         daemon.use(cluster.freezeDaemon(from));
+        daemon.use(await freeze(old, "sanlock"));
+      };
+      if (fault === "frozen") {
+        await freezeDaemons();
         for (const one of ["libvirtd", ...vms.map((guest) => ({ guest })), "ceph-fuse", "serf"] as const) {
           away.use(await freeze(old, one));
         }
@@ -130,7 +133,7 @@ Deno.test("Ceph fences lost hosts, and no others", async (t) => {
       if (fault !== "powered off") {
         await ceph.run("ceph", "osd", "blocklist", "rm", control.address);
         if (fault === "partitioned") {
-          daemon.use(cluster.freezeDaemon(from));
+          await freezeDaemons();
           await link("up");
         }
         await away.disposeAsync();
