@@ -1,8 +1,13 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
+import { Health } from "../../../lib/diagnostics/health.ts";
+import { silentLogger } from "../../../lib/diagnostics/log.ts";
+import { withLeases } from "../../../lib/domain_xml/devices/leases.ts";
 import { PoolFence, type PoolFenceOptions } from "../../../lib/fence/pool_fence.ts";
 import { beyondFence } from "../../../lib/fence/pool_reach.ts";
+import { Runstate } from "../../../lib/model/enums.ts";
 import { mountsIn } from "../../../lib/posix/mounts.ts";
+import { numberedUuid } from "../../support/vm_info.ts";
 
 const MOUNTS = "1 0 0:1 / /vms rw - ceph mon:/ rw\n2 1 0:2 / /vms/ds/nfs rw - nfs4 filer:/ rw";
 const domain = (devices: string): string => `<domain><name>web</name><devices>${devices}</devices></domain>`;
@@ -70,4 +75,41 @@ Deno.test("an eviction is proof only if it covers all that the host's leases gua
   assert.match(await cutOff({ live: LUN }), /^mount: .*writes to "\/dev\/sdb"/);
   assert.match(await cutOff({ held: ["vm", "arriving"] }), /^mount: .*lease arriving/);
   assert.match(await cutOff({ clients: [] }), /^mount: .*not recorded/);
+});
+
+Deno.test("a fenced host ends its leased guests, but not those of a later generation", async () => {
+  const uuid = numberedUuid(1),
+    ended: string[] = [],
+    gives = (value?: unknown) => () => Promise.resolve(value);
+  const plain = domain(rbd("vms")).replace("<name>", `<uuid>${uuid}</uuid><name>`),
+    running = { summary: {}, runstate: Runstate.running };
+  let generation = 1, note = "1 another mount";
+  const hosts = { write: gives(), mountClient: gives("mount"), read: () => note };
+  const fence = new PoolFence({
+    storage: {
+      disks: { native: gives({ hosts }) },
+      network: { all: [{ path: "rbd://vms" }] },
+      leases: { generation: () => generation },
+    },
+    monitor: {
+      domains: () => [{ ...running, uuid, xml: withLeases(plain, [uuid]) }, {
+        ...running,
+        uuid: "unleased",
+        xml: plain,
+      }],
+    },
+    hypervisor: { destroy: (vm: string) => ended.push(vm) },
+    libc: { readKernelFile: () => MOUNTS },
+    health: new Health(),
+    log: silentLogger,
+  } as unknown as PoolFenceOptions);
+  const device = { host: "b", system: "b", address: "rbd://vms", user: "", poweron: false };
+  await fence.survey({ device, password: "" });
+  await fence.beat(device);
+  [note, generation] = ["1 mount", 2];
+  await fence.beat(device);
+  assert.equal(ended.length, 0);
+  generation = 1;
+  await fence.beat(device);
+  assert.deepEqual(ended, [uuid]);
 });
