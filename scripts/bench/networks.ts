@@ -13,6 +13,15 @@ import { atMost, atMostTimes, type Bench, type BenchRow } from "./row.ts";
 import { percentile } from "./support/stall.ts";
 
 const ROUNDS = 9, HOSTS = 100, NICS = 10_000;
+/** Short transfers in turn see the same machine, so their ratios are steadier than their speeds. */
+const TRANSFERS = 41;
+
+/** The least that any stateful firewall does. */
+const TRACK = `track() {
+    nft "add table $1 t; add chain $1 t c { type filter hook forward priority 0; }
+      add rule $1 t c ct state established accept"
+  }
+  track bridge || { track inet; ip link set vtx.lan type bridge nf_call_iptables 1; }`;
 
 /** 1,000 rules, of which only the last allows iperf3. */
 const GROUPS: readonly Firewall[] = ["a", "b"].map((name, group) => ({
@@ -64,17 +73,18 @@ function computation(): BenchRow {
 async function throughput(): Promise<readonly BenchRow[]> {
   await using held = new AsyncDisposableStack();
   const lan = network("lan", { subnet: "10.77.0.0/24" }), kinds: (() => Promise<number>)[] = [];
-  for (const groups of [undefined, [], ["a", "b"]]) {
+  for (const groups of ["untracked", [], ["a", "b"], "tracked"]) {
     const hosts = await WiredHosts.on(held.use(await privateMachine()));
     for (const n of [1, 2]) {
-      if (groups) {
+      if (Array.isArray(groups)) {
         await hosts.apply(n, { networks: [lan], groups: GROUPS, ports: [port(lan, n + 1, ...groups)] });
       } else {
         await hosts.in(
           `h${n}`,
           `ip link add vtx.lan up type bridge
           ip link add vx up mtu 1450 master vtx.lan type vxlan id 7 local 198.18.0.${n} dstport 4789
-          bridge fdb append 00:00:00:00:00:00 dev vx dst 198.18.0.${3 - n}`,
+          bridge fdb append 00:00:00:00:00:00 dev vx dst 198.18.0.${3 - n}
+          ${groups === "tracked" ? TRACK : ""}`,
         );
       }
       await hosts.stopAgent(n);
@@ -82,21 +92,28 @@ async function throughput(): Promise<readonly BenchRow[]> {
     }
     await hosts.in("g3", "iperf3 --server --daemon; until ss -ltn | grep -q :5201; do sleep 0.1; done");
     kinds.push(async () =>
-      JSON.parse(await hosts.in("g2", "iperf3 --client 10.77.0.3 --time 1 --affinity 0,0 --json")).end
+      JSON.parse(await hosts.in("g2", "iperf3 --client 10.77.0.3 --bytes 200M --affinity 0,0 --json")).end
         .sum_received.bits_per_second / 1e9
     );
   }
-  const [comparedValue = 0, plain = 0, filtered = 0] = await medians(kinds);
-  return ([["", plain, 0.95], [" with 1,000 rules", filtered, 0.9]] as const).map(([what, value, least]) => ({
-    name: `networks: overlay throughput${what}`,
-    value,
-    unit: "Gbit/s",
-    comparedTo: "devices made by hand",
-    comparedValue,
-    ratio: value / comparedValue,
-    target: `≥ ${least} ×`,
-    ok: value / comparedValue >= least,
-  }));
+  const [bare = [], plain = [], filtered = [], tracked = []] = await inTurns(kinds, TRANSFERS);
+  return ([
+    ["", plain, "devices made by hand", bare, 0.95],
+    [" with 1,000 rules", filtered, "devices made by hand", bare, 0.9],
+    [" with 1,000 rules, against one", filtered, "one stateful rule made by hand", tracked, 0.9],
+  ] as const).map(([what, values, comparedTo, others, least]) => {
+    const ratio = median(values.map((value, at) => value / (others[at] ?? NaN)));
+    return {
+      name: `networks: overlay throughput${what}`,
+      value: median(values),
+      unit: "Gbit/s",
+      comparedTo,
+      comparedValue: median(others),
+      ratio,
+      target: `≥ ${least} ×`,
+      ok: ratio >= least,
+    };
+  });
 }
 
 async function delays(): Promise<readonly BenchRow[]> {
@@ -114,22 +131,29 @@ async function delays(): Promise<readonly BenchRow[]> {
   let rule = 1_000;
   const isInForce = (): Promise<unknown> =>
     Promise.all(lab.lab.hosts.map((host) => new Desk(host).must(`nft list ruleset | grep 'dport ${rule}'`)));
-  const [managed = 0, plain = 0, change = 0] = await medians([
+  const [managed = 0, plain = 0, change = 0] = (await inTurns([
     ...["on1", "plain"].map((vm) => () =>
       timed(`virtx vm start ${vm}`, () => desk.must(`virtx vm kill ${vm} --yes`))
     ),
     () => timed(`virtx firewall update web --in tcp:${++rule}`, isInForce),
-  ]);
+  ], ROUNDS)).map(median);
   return [
     atMost("networks: a change is in force on all hosts", change, "ms", 2_000),
     atMostTimes(1.15, "networks: vm start", "ms", managed, "on a plain bridge", plain),
   ];
 }
 
-async function medians(tasks: readonly (() => Promise<number>)[]): Promise<readonly number[]> {
+async function inTurns(
+  tasks: readonly (() => Promise<number>)[],
+  rounds: number,
+): Promise<readonly number[][]> {
   const series = tasks.map((task) => ({ task, values: [] as number[] }));
-  for (let round = 0; round < ROUNDS; round++) {
+  for (let round = 0; round < rounds; round++) {
     for (const { task, values } of series) values.push(await task());
   }
-  return series.map(({ values }) => percentile(values, 0.5));
+  return series.map(({ values }) => values);
+}
+
+function median(values: readonly number[]): number {
+  return percentile(values, 0.5);
 }
