@@ -18,6 +18,7 @@ import type { DrillsOptions } from "./backups/drills.ts";
 import { type BackupPlan, type PlanStatus, type Track, vmsOfJob } from "./backups/plans.ts";
 import type { BackupSchedule } from "./backups/schedule.ts";
 import type { BackupServices } from "./backups/targets.ts";
+import type { Changes } from "./changes/changes.ts";
 import { thaw } from "./guest/freezes.ts";
 import type { DiskUseCases } from "./interfaces/disk_use_cases.ts";
 import type { SnapshotsOptions } from "./snapshots/snapshots.ts";
@@ -28,6 +29,7 @@ import type { Storage } from "../storage/host/storage.ts";
 export type DiskCareOptions = SnapshotsOptions & Omit<BackupsOptions & DrillsOptions, "store"> & {
   readonly storage: Pick<Storage, "backupAlerts" | "backups" | "images">;
   readonly registry: Registry;
+  readonly changes: Changes;
   readonly inventory: Inventory;
   readonly backupServices: BackupServices;
   readonly index: Pick<DefinitionIndex, "search">;
@@ -59,6 +61,10 @@ export class DiskCare implements DiskUseCases {
   }
 
   readonly snapshots = once(async () => new (await import("./snapshots/snapshots.ts")).Snapshots(this.#o));
+  readonly liveClones = once(async () => {
+    const snapshots = await this.snapshots();
+    return new (await import("./snapshots/live_clones.ts")).LiveClones({ ...this.#o, snapshots });
+  });
   readonly templates = once(async () => new (await import("./changes/templates.ts")).Templates(this.#o));
   readonly space = once(async () => new (await import("./disk_space.ts")).DiskSpace(this.#o));
   readonly backups = once(async () =>

@@ -290,7 +290,7 @@ export function createVmService(options: VmServiceOptions): VmService {
   const liveDisks = new LiveDisks(parts);
   const details = new VmDetails({ ...parts, registeredVms: new RegisteredVms(options) });
   const interrupted = new InterruptedOperations({ ...parts, operationLog, registrySync });
-  const creations = new Creations({ ...parts, checker, imports });
+  const creations = new Creations({ ...parts, checker, imports, liveClones: disks.liveClones });
   const updates = new Updates({ ...parts, checker, variables });
   const guests = new Guests({
     ...parts,

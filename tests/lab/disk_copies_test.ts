@@ -46,14 +46,13 @@ Deno.test("disks are made from images, moved, cloned and exported with all their
     assert.equal(await one.must("head -n 1 /vms/ds/web1/data.raw"), "precious\n");
   });
 
-  await step("a VM that runs is neither cloned nor exported", async () => {
-    for (const command of ["clone web1 web2", "export-ova web1 /vms/ds/web1.ova"]) {
-      assert.match((await one.sh(`virtx vm ${command}`)).stderr, /is running/);
-    }
+  await step("a VM that runs is not exported", async () => {
+    assert.match((await one.sh("virtx vm export-ova web1 /vms/ds/web1.ova")).stderr, /is running/);
   });
 
   await step("its clone is another machine with the same data", async () => {
-    await one.must("virtx vm kill web1 --yes && virtx vm clone web1 web2 --start");
+    await one.must("virtx vm clone web1 web2 --start && virtx vm kill web1 --yes");
+    assert.equal(await one.must("ls /vms/ds/web1"), "data.raw\ndisk0.qcow2\n");
     await using clone = await ServingGuest.find(two, "web2");
     assert.equal(await clone.run("hostname; head -n 1 /dev/vdb"), "web2 precious");
     await clone.run("echo changed | dd of=/dev/vdb conv=fsync");

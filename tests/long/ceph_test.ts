@@ -56,6 +56,7 @@ Deno.test("disks on Ceph", async (t) => {
     await desk.has("move.disk0", 2);
     await desk.write(1, vm, 3);
     await virtx(
+      "vm clone move hot",
       "vm migrate move --host virt2",
       "vm kill move --yes",
       `vm move-disk move move.disk0 ${RBD}/moved`,
@@ -63,7 +64,7 @@ Deno.test("disks on Ceph", async (t) => {
       "vm template move golden",
     );
     await virtx("vm create --name child --template golden --linked --pool vms");
-    for (const image of ["moved", "twin.disk0", "child.disk0"]) await desk.has(image, 3);
+    for (const image of ["moved", "hot.disk0", "twin.disk0", "child.disk0"]) await desk.has(image, 3);
   });
 
   await t.step("snapshots and backups have files and volumes together", async () => {

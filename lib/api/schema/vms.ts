@@ -347,7 +347,7 @@ export const VmCreateOptionsSchema = z.strictObject({
   host: hostWish("Host to create it on, or empty for the host that receives the request"),
   clone_of: Uuid.optional().openapi({
     description:
-      "A VM that is off. The new one is made on its host, with its hardware and its UEFI variables. " +
+      "A VM that is off or runs. The new one is made on its host, with its hardware and its UEFI variables. " +
       "Disks whose source is one of its disks get their content",
   }),
   uuid: Uuid.optional().openapi({

@@ -254,11 +254,12 @@ export const VM_DEFINITION_COMMANDS: readonly Command[] = [
   },
   {
     path: ["vm", "clone"],
-    summary: "Clone a stopped VM, with its disks",
+    summary: "Clone a running or stopped VM, with its disks",
     description:
       "The clone is made on the same host, and does not depend on the original. It has the same hardware and " +
       "UEFI variables, but its own MAC addresses and generation id, an empty TPM, and no fixed address by " +
-      "cloud-init. Flags change it further. It fails if the original runs before its disks are copied.",
+      "cloud-init. Flags change it further. A running VM is copied from a temporary snapshot. A stopped " +
+      "one must stay off until its disks are copied.",
     arguments: [VM, { name: "name", summary: "The name of the clone", kind: "word" }],
     flags: [
       { name: "pool", value: "<pool>", kind: "storage", summary: "Put its disks in this file or Ceph pool" },

@@ -49,6 +49,7 @@ const StoredTree: z.ZodType<SnapshotTree> = z.looseObject({
     consistency: z.enum(CONSISTENCIES),
     layers: z.record(z.string(), LayerId),
     volumes: z.array(z.string()).optional(),
+    isTemporary: z.literal(true).optional(),
   })),
   current: Id.optional(),
   isReverting: z.literal(true).optional(),
@@ -76,7 +77,7 @@ export function readTree(xml: string): SnapshotTree {
 
 /** Whether a tree may have something left to do. Far cheaper than {@link readTree}. */
 export function mayBeUnfinished(xml: string | undefined): boolean {
-  return xml !== undefined && xml.includes(NAMESPACE) && /unfinished=["']yes/.test(xml);
+  return xml !== undefined && xml.includes(NAMESPACE) && /(unfinished|temporary)=["']yes/.test(xml);
 }
 
 /** The files of each disk that is a file, the top first, by the disk's path. */
@@ -111,7 +112,9 @@ export function withTree(xml: string, tree: SnapshotTree, images?: ReadonlyMap<s
   }
   const vm = trimmedText(child(root, "uuid"));
   const format = volumesOf(tree).length > 0 ? WITH_VOLUMES : FORMAT;
-  const attributes = { xmlns: NAMESPACE, format, vm, unfinished: nextStep(tree) && "yes" };
+  // Not `unfinished`: older hosts would look for that work for ever.
+  const temporary = tree.snapshots.some(({ isTemporary }) => isTemporary) ? "yes" : undefined;
+  const attributes = { xmlns: NAMESPACE, format, vm, unfinished: nextStep(tree) && "yes", temporary };
   const isEmpty = Object.keys(tree.disks).length === 0 && format === FORMAT;
   putMetadata(
     root,

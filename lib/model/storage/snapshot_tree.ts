@@ -35,6 +35,8 @@ export interface SnapshotRecord {
   readonly layers: Readonly<Record<string, string>>;
   /** The disks that keep it themselves, under its {@link nativeName}. */
   readonly volumes?: readonly string[] | undefined;
+  /** It only serves a clone. Any host deletes it once that has ended. */
+  readonly isTemporary?: true | undefined;
 }
 
 export interface SnapshotTree {

@@ -9,6 +9,7 @@ import type { HostMonitor } from "../../host/monitor.ts";
 import type { Hypervisor } from "../../libvirt/hypervisor.ts";
 import { OFF } from "../../model/cluster/desired_state.ts";
 import { hostFileProblem, supports } from "../../model/storage/disk_ref.ts";
+import { Runstate } from "../../model/enums.ts";
 import { type FieldIssue, VirtxError } from "../../model/error.ts";
 import { allDisks, type Vmdef } from "../../model/vm.ts";
 import { onStorage } from "../../posix/storage_error.ts";
@@ -16,6 +17,7 @@ import type { MeasuredContent } from "../../storage/content.ts";
 import type { Storage } from "../../storage/host/storage.ts";
 import type { LocalVms } from "../local/local_vms.ts";
 import { readable } from "../local/readable.ts";
+import type { OperationControl } from "../operations/operation_handle.ts";
 import type { DiskOwners } from "../ownership/disk_owners.ts";
 import type { VmHolders } from "../ownership/vm_holders.ts";
 import type { ChangePlan } from "./change_plan.ts";
@@ -36,6 +38,13 @@ export interface OriginalOptions {
   readonly shared: SharedDefinitions;
 }
 
+/** Creates clones of running VMs. */
+export interface LiveCloning {
+  apply(original: string, plan: ChangePlan, control?: OperationControl): Promise<void>;
+  /** The dry run. */
+  check(original: string, disks: ChangePlan["provision"]): Promise<void>;
+}
+
 /**
  * A VM of this host that is being copied while it is off. Its lock is not held meanwhile, so that many clones
  * can be made at once. The copy fails if the VM has run before all disks were read.
@@ -49,6 +58,8 @@ export class Original {
     readonly requireUnchanged: () => Promise<undefined>,
     /** Stays the same until its files are written to or replaced. */
     readonly stamp: string,
+    /** Its UUID if it runs. Only {@link LiveCloning} can copy its disks then. */
+    readonly running?: string,
   ) {}
 
   /** @throws VirtxError not_found; conflict: it is not off */
@@ -57,11 +68,17 @@ export class Original {
     uuid: string,
     verb: string,
     isDryRun = false,
+    mayRun = false,
   ): Promise<Original> {
     const { hypervisor, vms, work, holders, owners } = o;
     const what = vms.what(uuid, verb);
     return await work.onStorage(uuid, verb, async () => {
-      const domain = await vms.require(uuid, verb, OFF);
+      const domain = await vms.require(uuid, verb, mayRun ? [...OFF, Runstate.running] : OFF);
+      if (domain.runstate === Runstate.running) {
+        const xml = await hypervisor.definition(uuid);
+        readable({ ...domain, xml }, verb);
+        return new Original(o, xml, () => Promise.resolve(undefined), "", uuid);
+      }
       await holders.requireIdle(uuid, verb, { isDryRun });
       const xml = await hypervisor.definition(uuid);
       await owners.requireOwn({ ...domain, xml }, verb, { isDryRun });

@@ -46,7 +46,7 @@ import type { VmWork } from "./work.ts";
 import type { ChangePlan } from "./change_plan.ts";
 import type { Changes } from "./changes.ts";
 import { withSourceLayers } from "./layered_disks.ts";
-import { Original } from "./clones.ts";
+import { type LiveCloning, Original } from "./clones.ts";
 import { sourceObstacles } from "./copies.ts";
 import type { CheckedDefinition, DefinitionChecker } from "./definition_check.ts";
 import type { Imports } from "./imports.ts";
@@ -69,6 +69,7 @@ export interface CreationsOptions {
   readonly checker: DefinitionChecker;
   readonly claims: DiskClaims;
   readonly imports: Imports;
+  readonly liveClones: () => Promise<LiveCloning>;
   readonly shared: SharedDefinitions;
   readonly owners: DiskOwners;
   readonly holders: VmHolders;
@@ -122,7 +123,7 @@ export class Creations {
       for (const warning of (restore ?? own)?.warnings ?? []) control?.warn(warning);
       if (this.#o.wipesLuns) await this.#o.wipes.wipe(provisioningWipes(uuid, vmdef), control);
       if (plan.def.firmware === Firmware.uefi) await storage.variables.prepare();
-      await changes.apply({
+      const change: ChangePlan = {
         op: "create",
         vm: uuid,
         oldXml: undefined,
@@ -135,7 +136,9 @@ export class Creations {
         },
         remove: new Map(),
         confirm: () => this.#confirm(uuid, vmdef, checked, verb),
-      }, control);
+      };
+      if (original?.running) await (await this.#o.liveClones()).apply(original.running, change, control);
+      else await changes.apply(change, control);
       await vms.refresh(uuid);
       for (const { message } of [...checked.warnings, ...original?.warnings(uuid) ?? []]) {
         control?.warn(message);
@@ -167,6 +170,9 @@ export class Creations {
       const claim = { issues: this.#o.claims.issues(uuid, vmdef) };
       const checked = await this.#check(uuid, vmdef, claim, duplicateName);
       if (checked.obstacles.length === 0) original?.plan(uuid, checked.plan.def);
+      if (checked.obstacles.length === 0 && original?.running) {
+        await (await this.#o.liveClones()).check(original.running, checked.plan.provision);
+      }
       const warnings = [...checked.warnings, ...original?.warnings(uuid) ?? []];
       const restore = checked.obstacles.length === 0
         ? await this.#restore(uuid, checked.plan.def) ??
@@ -248,7 +254,7 @@ export class Creations {
   ): Promise<Original | undefined> {
     const original = clone_of === undefined
       ? undefined
-      : await Original.read(this.#o, clone_of, "clone", isDryRun);
+      : await Original.read(this.#o, clone_of, "clone", isDryRun, true);
     requireNone(sourceObstacles(vmdef, { xml: original?.xml, ova }), verb);
     return original;
   }

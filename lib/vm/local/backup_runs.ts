@@ -6,9 +6,10 @@ interface Run {
   readonly stop: AbortController;
   readonly ended: Promise<void>;
   readonly deadlineMs: number;
+  readonly done: "backed up" | "cloned";
 }
 
-/** The backups that are under way on this host. They do not hold the lock of their VM while they copy. */
+/** The backups and live clones under way on this host. They do not hold the lock of their VM while they copy. */
 export class BackupRuns {
   readonly #runs = new Map<string, Run>();
 
@@ -18,14 +19,20 @@ export class BackupRuns {
 
   /** @throws VirtxError vm_busy */
   readonly requireNone = (vm: string, what: string): void => {
-    if (!this.has(vm)) return;
-    throw new VirtxError("vm_busy", `Cannot ${what}: it is being backed up`, { retryAfterS: 30 });
+    const run = this.#runs.get(vm);
+    if (run === undefined) return;
+    throw new VirtxError("vm_busy", `Cannot ${what}: it is being ${run.done}`, { retryAfterS: 30 });
   };
 
   /** @param work has to end soon when its signal aborts. The reason of that is the error to throw */
-  async run<T>(vm: string, deadlineMs: number, work: (signal: AbortSignal) => Promise<T>): Promise<T> {
+  async run<T>(
+    vm: string,
+    deadlineMs: number,
+    work: (signal: AbortSignal) => Promise<T>,
+    done: Run["done"] = "backed up",
+  ): Promise<T> {
     const [stop, { promise: ended, resolve }] = [new AbortController(), Promise.withResolvers<void>()];
-    this.#runs.set(vm, { stop, ended, deadlineMs });
+    this.#runs.set(vm, { stop, ended, deadlineMs, done });
     try {
       return await work(stop.signal);
     } finally {

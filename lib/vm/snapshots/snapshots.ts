@@ -151,7 +151,14 @@ export class Snapshots implements SnapshotUseCases {
 
   /** Goes on with what a crash, another host or another operation has left. */
   async tidy(uuid: string): Promise<void> {
-    await this.#change(uuid, "merge the snapshots of", STEADY, undefined, (vm) => this.#tidy(vm, ALL));
+    await this.#change(uuid, "merge the snapshots of", STEADY, undefined, async (vm) => {
+      for (const { name, isTemporary } of trees.named(readTree(vm.domain.xml))) {
+        if (!isTemporary) continue;
+        const { tree } = await new Tidying(this.#o, vm).prepare(URGENT);
+        await vm.save(trees.deleted(tree, find(tree, name)), "deleted");
+      }
+      await this.#tidy(vm, ALL);
+    });
   }
 
   /** Finishes what must come before the guest runs, or anything else is done with it. Needs the VM's lock. */

@@ -34,7 +34,7 @@ export async function takeSnapshot(
   o: Options,
   vm: LayeredVm,
   state: LayerState,
-  options: SnapshotOptions,
+  options: SnapshotOptions & Pick<trees.SnapshotRecord, "isTemporary">,
   control?: OperationControl,
 ): Promise<void> {
   const { hypervisor, storage: { layers, variables }, clock } = o;
@@ -51,6 +51,7 @@ export async function takeSnapshot(
     consistency: "off",
     layers: Object.fromEntries(below.map(({ disk, id }) => [disk, id])),
     ...volumes.length > 0 && { volumes },
+    ...options.isTemporary && { isTemporary: true },
   };
   const memory = options.memory ? trees.sideFile(snapshot, "memory") : undefined;
   if (memory) await layers.requireRoom(memory, parseDomainXml(state.live ?? "").def.memory.total);
