@@ -6,6 +6,8 @@ import { Listeners } from "../api/listeners/listen.ts";
 import type { FencingUseCases } from "../api/routes/cluster/fencing.ts";
 import type { SocketAddress } from "../std/address.ts";
 import { Auditing } from "../api/pipeline/auditing.ts";
+import { libvirtName } from "../domain_xml/libvirt_name.ts";
+import { isActive } from "../host/local_domains.ts";
 import { methodsOf } from "../std/methods_of.ts";
 import type { PoolProbe } from "../storage/pool_probe.ts";
 import { OpenIscsi } from "../storage/drivers/iscsi/open_iscsi.ts";
@@ -130,7 +132,17 @@ export async function serveApi(
     }),
     arrivals: vms,
     consoles: new VmConsoles({ hypervisor, monitor, inventory }),
-    usage: monitor.usage,
+    usage: {
+      ...methodsOf(monitor.usage, "figures", "samples"),
+      facts: () =>
+        Array.from(monitor.domains(), (domain) => ({
+          uuid: domain.uuid,
+          disksize: domain.stats.disk_capacity,
+          started: isActive(domain)
+            ? hypervisor.qemuStarted(libvirtName(domain.xml ?? "") ?? domain.uuid)
+            : undefined,
+        })),
+    },
     screens: new VmScreens({ hypervisor, monitor, inventory }),
     inventory,
     hostUuid,

@@ -506,6 +506,15 @@ export class Hypervisor implements AsyncDisposable {
     return findQemu(pidFile(this.#uri, name), uuid)?.pid;
   }
 
+  /** When a domain's QEMU was started, in UTC milliseconds. Its pid file is on a tmpfs, and never hangs. */
+  qemuStarted(name: string): number | undefined {
+    try {
+      return Deno.statSync(pidFile(this.#uri, name)).mtime?.getTime();
+    } catch {
+      return undefined; // it has just ended, or the driver has no processes
+    }
+  }
+
   /** The size in bytes that a guest sees of a disk, such as "vda". */
   diskCapacity(uuid: string, disk: string): Promise<number> {
     return this.#scheduler.change("measure a disk of", uuid, (domain) => domain.diskCapacity(disk));

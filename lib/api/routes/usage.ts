@@ -2,6 +2,7 @@
 import type { Inventory } from "../../cluster/inventory/inventory.ts";
 import type { HostUsage } from "../../host/usage.ts";
 import { respondJson } from "../../http/respond.ts";
+import type { VmFacts } from "../../model/api.gen.ts";
 import { unknownVm } from "../../model/error_texts.ts";
 import { byFigure, type Samples, type UsageFigure } from "../../model/usage.ts";
 import { int64, timestamp, Uuid } from "../../wire/fields.ts";
@@ -9,7 +10,9 @@ import * as z from "../../wire/zod.ts";
 import type { Endpoints } from "../pipeline/endpoints.ts";
 
 /** What this host has measured. */
-export type UsageUseCases = Pick<HostUsage, "figures" | "samples">;
+export type UsageUseCases = Pick<HostUsage, "figures" | "samples"> & {
+  readonly facts: () => readonly VmFacts[];
+};
 
 const HISTORY_MAX = 60;
 
@@ -39,6 +42,13 @@ const FiguresSchema = z.object({
       cpuhistory: z.array(z.number()).optional().describe("Its latest samples of cpu, the oldest first"),
     }).openapi("VmUsage"),
   ).describe("The VMs that had a guest then"),
+  vms: z.array(
+    z.object({
+      uuid: Uuid,
+      disksize: int64("The size of all its disks in MiB; 0 if unknown"),
+      started: timestamp("When its guest was started on this host, or migrated to it").optional(),
+    }).openapi("VmFacts"),
+  ).optional().describe("All VMs of the host, also those that are off"),
 }).openapi("HostFigures");
 
 const FiguresQuery = z.strictObject({
@@ -99,5 +109,5 @@ export function addUsageOperations(
     query: FiguresQuery,
     answers: { 200: { description: "The metrics", schema: FiguresSchema } },
     at: ({ uuid }) => uuid,
-  }, ({ query }) => respondJson(200, usage.figures(Number(query.history ?? 0))));
+  }, ({ query }) => respondJson(200, { ...usage.figures(Number(query.history ?? 0)), vms: usage.facts() }));
 }

@@ -189,3 +189,6 @@ export function expiredBackups<
   }
   return backups.filter((backup) => !kept.has(backup)).toReversed();
 }
+
+/** The most VMs whose latest backups one request asks for. */
+export const LATEST_BACKUPS_MAX = 100;

@@ -138,6 +138,14 @@ export class BackupStore {
     return found.sort((a, b) => a.name.localeCompare(b.name));
   }
 
+  /** The latest backup of a VM in a pool whose own files have no known damage. It reads no earlier one. */
+  async latest(vm: string, pool: string): Promise<StoredBackup | undefined> {
+    for (const name of (await this.#o.tree.directories(`${rootIn(pool)}/${vm}`)).toSorted().reverse()) {
+      const backup = BACKUP_NAME.test(name) ? await this.read({ pool, vm, name }) : undefined;
+      if (backup?.damaged.length === 0) return backup;
+    }
+  }
+
   /** Sorts the pools by whether they answer. */
   async probe(
     pools: readonly string[] = this.#pools,

@@ -4,7 +4,7 @@ import { isDefect, logFailure } from "../../diagnostics/defect.ts";
 import { storableDefinition } from "../../domain_xml/copies/cloud_instance.ts";
 import { layersOver, writtenDisks } from "../../domain_xml/checks/disk_files.ts";
 import { markChange, readMark } from "../../domain_xml/marks.ts";
-import type { BackupVerification, Extent } from "../../model/api.gen.ts";
+import type { BackupVerification, Extent, LatestBackup, LatestBackups } from "../../model/api.gen.ts";
 import {
   type BackedUpDisk,
   type Backup,
@@ -107,6 +107,18 @@ export class Backups implements BackupUseCases {
         await store.list(vm, [pool]).then((all) => found.push(all), () => missing.push(pool));
       }
       return { items: await store.describe(found.flat().sort(byName)), missing };
+    });
+  }
+
+  async latest(vms: readonly string[]): Promise<LatestBackups> {
+    const { store } = this.#o;
+    return await onStorage("Cannot list the backups", async () => {
+      const { answering, hung: missing } = await store.probe(), items: LatestBackup[] = [];
+      for (const vm of vms) {
+        const found = await Promise.all(answering.map((pool) => store.latest(vm, pool)));
+        items.push({ vm, taken: Math.max(0, ...found.map((backup) => backup?.manifest.taken ?? 0)) });
+      }
+      return { items, missing };
     });
   }
 

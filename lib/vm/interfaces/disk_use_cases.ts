@@ -4,6 +4,7 @@ import {
   type BackupVerification,
   type DiskUsage,
   type Extent,
+  type LatestBackups,
   type SnapshotList,
 } from "../../model/api.gen.ts";
 import type { BackedUpDisk, Backup, BackupOptions } from "../../model/storage/backup.ts";
@@ -35,6 +36,8 @@ export interface BackupUseCases {
   listPartly(
     vm?: string,
   ): Promise<{ readonly items: readonly Backup[]; readonly missing: readonly string[] }>;
+  /** When each VM was last backed up. Far cheaper than {@link list}. */
+  latest(vms: readonly string[]): Promise<LatestBackups>;
   take(uuid: string, options: BackupOptions, control?: OperationControl): Promise<Backup>;
   /** The dry run of {@link take}. */
   checkTake(uuid: string, options: BackupOptions): Promise<void>;

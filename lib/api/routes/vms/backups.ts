@@ -9,6 +9,7 @@ import {
   CONFIG_FILES,
   DRILL_DEADLINE_S,
   DRILL_PICTURE,
+  LATEST_BACKUPS_MAX,
   TPM_FILES,
 } from "../../../model/storage/backup.ts";
 import { DRY_RUN } from "../../../model/dry_run.ts";
@@ -16,6 +17,7 @@ import { VirtxError } from "../../../model/error.ts";
 import { EXTRA_DISKS_MAX } from "../../../model/limits.ts";
 import { SHARED_ROOT } from "../../../model/paths.ts";
 import { maySee, type Principal } from "../../../model/access/principal.ts";
+import { isUuid } from "../../../model/uuid.ts";
 import { onStorage } from "../../../posix/storage_error.ts";
 import type { BackupUseCases } from "../../../vm/interfaces/disk_use_cases.ts";
 import { flag, hostWish, int32, int64, text, timestamp, Uuid } from "../../../wire/fields.ts";
@@ -112,6 +114,18 @@ const ExtentsSchema = z.object({
   next: int64("The offset for the next request; absent after the last").optional(),
 }).openapi("Extents");
 
+const LatestSchema = z.object({
+  items: z.array(z.object({ vm: Uuid, taken: timestamp("0 if it has none") }).openapi("LatestBackup")),
+  missing: z.array(text("A hung pool, which was skipped")),
+}).openapi("LatestBackups");
+
+const LatestQuery = z.strictObject({
+  vms: z.string().refine(
+    (list) => list.split(",").every((vm, at) => at < LATEST_BACKUPS_MAX && isUuid(vm)),
+    `must be up to ${LATEST_BACKUPS_MAX} UUIDs, separated by commas`,
+  ).optional().openapi({ description: `Up to ${LATEST_BACKUPS_MAX} UUIDs, separated by commas` }),
+});
+
 /** Operations on backups. Only a new one needs the VM's host: any host reads them, also if the VM is gone. */
 export function addBackupOperations(
   endpoints: Endpoints,
@@ -155,6 +169,19 @@ export function addBackupOperations(
     { ...listing, id: "VmBackupList", path: "/vms/{uuid}/backups", summary: "List the backups of a VM" },
     ({ uuid, exchange, query }) => list(exchange.principal, query.partial, uuid),
   );
+  endpoints.add({
+    ...listing,
+    id: "BackupLatest",
+    path: "/backups/latest",
+    summary: "Get the time of the latest backup of some VMs",
+    description: "It skips backups whose own files are known to be damaged, but does not check their bases.",
+    query: LatestQuery,
+    answers: { 200: { description: "One item for each VM", schema: LatestSchema } },
+    isFiltered: true,
+  }, async ({ exchange: { principal }, query }) => {
+    const vms = query.vms?.split(",").filter((vm) => maySee(principal, o.inventory.vm(vm)?.host ?? "")) ?? [];
+    return respondJson(200, await use("list backups", (all) => all.latest(vms)));
+  });
 
   endpoints.add({
     ...common,

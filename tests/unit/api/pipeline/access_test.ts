@@ -149,6 +149,7 @@ Deno.test("no operation can be called by a name that somebody else's DNS may poi
 const FILTERED = [
   "ProblemList",
   "BackupList",
+  "BackupLatest",
   "TrashList",
   "PrometheusTargets",
   "ClusterCpu",
@@ -175,7 +176,7 @@ Deno.test("a token for another host is good for no operation that shows or chang
   const stored = {
     problems: { list: () => [problem] },
     trash: { list },
-    disks: { backups: () => ({ list }) },
+    disks: { backups: () => ({ list, latest: (items: string[]) => ({ items }) }) },
   } as unknown as typeof ALL_PARTS;
   const { app, call } = apiFixture({ ...ALL_PARTS, ...stored, access });
   const created = await call("POST", "/vms", { vmdef: SMALL_VMDEF, host: "" });
