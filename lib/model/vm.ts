@@ -520,3 +520,8 @@ export function isCopy({ image, source, linked, backup }: Partial<Disk>): boolea
 export function vcpus(cpu: Cpudef): number {
   return cpu.nodes * cpu.sockets * cpu.cores * cpu.threads;
 }
+
+/** Whether a custom field is the user's own, and not a setting of virtxd. */
+export function isTag({ name }: Pick<CustomField, "name">): boolean {
+  return !name.startsWith("virtx.");
+}

@@ -1,15 +1,10 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { basename } from "node:path/posix";
 import type { Cluster } from "../../client/cluster.ts";
 import type { Named } from "../../client/resolve.ts";
 import { VirtxError } from "../../model/error.ts";
 import { allDisks, type Disk, type Vmdef } from "../../model/vm.ts";
 import type { Input } from "../core/input.ts";
-
-/** Also of a libvirt volume, whose path is POOL:NAME. */
-export function fileName(path: string): string {
-  return basename(path.replace(/^[^/:]+:/, ""));
-}
+import { fileName } from "../definition/disks.ts";
 
 /** The disk of a VM with this path or file name. @throws VirtxError invalid */
 export function namedDisk(def: Vmdef, name: string): Disk {

@@ -14,6 +14,10 @@ const STATE_KEYS: ReadonlyMap<string, string> = new Map([
   ["lastrunstate", "lastrunstate"],
 ]);
 
+export function isSelectorKey(key: string): boolean {
+  return key.startsWith("custom.") || STATE_KEYS.has(key) || KEYS.some((known) => known === key);
+}
+
 /**
  * The query for "state=running,name=web,custom.owner=me". A filter that the query cannot have beside another
  * one is refused: without it, the command would change more VMs than are meant. The search of

@@ -224,3 +224,8 @@ export function newPath(
     if (!taken.has(path)) return path;
   }
 }
+
+/** Also of a libvirt volume, whose path is POOL:NAME. */
+export function fileName(path: string): string {
+  return path.replace(/^[^/:]+:/, "").split("/").findLast(Boolean) ?? "";
+}

@@ -71,9 +71,9 @@ export function withRestoredDisks(
     const directory = pool === undefined && isFile
       ? disk.path.replace(/\/[^/]*$/, "")
       : directoryIn(pool ?? SHARED_ROOT, def.name);
-    const suffix = `restored-${crypto.randomUUID().slice(0, 4)}.${
-      disk.path.endsWith(".raw") ? "raw" : "qcow2"
-    }`;
+    // Browsers have no randomUUID without TLS.
+    const id = Math.floor(Math.random() * 0x10000).toString(16).padStart(4, "0");
+    const suffix = `restored-${id}.${disk.path.endsWith(".raw") ? "raw" : "qcow2"}`;
     const number = Number(/disk(\d+)(\.\w+)?$/.exec(disk.path)?.[1] ?? backup.disks.indexOf(saved));
     const path = inNetworkPool(directory)
       ? `${pool ?? directory}/${

@@ -2,6 +2,7 @@
 import type { VmItem } from "../../client/vms.ts";
 import { hostStateWord, runstateWord } from "../../client/words.ts";
 import { HostState, Runstate } from "../../model/enums.ts";
+import { isTag } from "../../model/vm.ts";
 import { age, instantOrNull } from "../output/human.ts";
 import type { View } from "../output/printer.ts";
 import { guardWord } from "./lease_list.ts";
@@ -89,6 +90,6 @@ function stateText({ runstate, lastrunstate, cstate, managedsave }: VmItem): str
 
 /** The tags, without virtxd's own settings. */
 function customText({ custom, customs }: VmItem): string {
-  const tags = customs?.filter(({ name }) => !name.startsWith("virtx.")) ?? (custom ? [custom] : []);
+  const tags = customs?.filter(isTag) ?? (custom ? [custom] : []);
   return tags.map(({ name, value }) => `${name}=${value}`).join(",") || "-";
 }

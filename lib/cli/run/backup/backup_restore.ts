@@ -7,8 +7,7 @@ import { requestFor } from "../../../client/routes.ts";
 import type { Backup } from "../../../model/storage/backup.ts";
 import { HostState } from "../../../model/enums.ts";
 import { isInvalid, VirtxError } from "../../../model/error.ts";
-import { isKeptDisk, isKeptNet } from "../../../model/definition/kept.ts";
-import { allDisks, namedDisks, type VmCreateOptions, type Vmdef } from "../../../model/vm.ts";
+import type { Vmdef } from "../../../model/vm.ts";
 import { createVm, placed, requireNewName } from "../../changes/creation.ts";
 import { changeEach } from "../../changes/bulk.ts";
 import { warningOf } from "../../changes/change.ts";
@@ -19,8 +18,8 @@ import { dryRun, updating } from "../../changes/update.ts";
 import type { Context } from "../../core/command.ts";
 import { ExitCode } from "../../core/exit_code.ts";
 import type { Input } from "../../core/input.ts";
-import { restoredDefinition, withoutMedia, withRestoredDisks } from "../../definition/restore.ts";
-import { reconnectedNets } from "../../definition/restored_nets.ts";
+import { restoredDefinition, withRestoredDisks } from "../../definition/restore.ts";
+import { portable, withUsableMedia } from "../../definition/restored_devices.ts";
 import { sanitize } from "../../output/sanitize.ts";
 
 /** How many hosts are asked in search of an upgraded one. */
@@ -51,13 +50,21 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
   const pool = wanted === undefined ? undefined : await pathOfPool(wanted, cluster, "--pool");
   if (name !== undefined || !exists) {
     const warn = (text: string): void => context.err.line(sanitize(`warning: ${text}`));
-    const def = portable(restoredDefinition(backup, name, pool, exclude), backup, input, warn);
+    const def = portable(restoredDefinition(backup, name, pool, exclude), backup, {
+      name,
+      net: input.strings("net"),
+      removeNet: input.strings("remove-net"),
+    }, warn);
     requireNewName(def.name);
     const { host, chosen, isOld } = await hostFor(def, backup, cluster, input);
     if (isOld) {
       warn("its host is not upgraded, so it gets a new UUID, no TPM state, and no checksums are compared");
     }
-    const vmdef = await withUsableMedia({ vmdef: def, host }, cluster, warn);
+    const vmdef = await withUsableMedia(
+      def,
+      () => ifAnswered(cluster.verdictOn(requestFor("POST /vms", { body: { vmdef: def, host } }))),
+      warn,
+    );
     const identity = name === undefined && backup.includes && !isOld ? { uuid: vm.uuid } : {};
     return await createVm({ vmdef, host, ...identity }, { context, cluster, input, chosen, typed: [] });
   }
@@ -104,41 +111,4 @@ async function hostFor(
     if (fits && !await isOld(host)) return { host, chosen: name };
   }
   return { ...best, isOld: true };
-}
-
-/** Connects the NICs as the flags say, and leaves out what only virsh can give a VM. */
-function portable(def: Vmdef, { vmdef }: Backup, input: Input, warn: (text: string) => void): Vmdef {
-  const local = allDisks(def).filter(isKeptDisk).map(({ path }) => path), rest = withoutMedia(def, local);
-  const all = reconnectedNets(
-    { ...rest, nets: vmdef.nets },
-    input.strings("net"),
-    input.strings("remove-net"),
-  );
-  for (const path of local) warn(`${path} is left out: it is in no pool`);
-  for (const { name } of all.filter(isKeptNet)) {
-    warn(`the NIC on ${name} is left out; --net connects it elsewhere`);
-  }
-  const taken = input.string("name") === undefined ? [] : vmdef.nets;
-  const nets = all.filter((net) => !isKeptNet(net)).map((net) => {
-    const original = taken.find(({ mac }) => mac === net.mac), { ip, ...others } = net;
-    return original ? { ...ip === original.ip ? others : net, mac: "" } : net;
-  });
-  return { ...rest, nets };
-}
-
-/** Leaves out the CDs and shared disks that the host cannot attach. A backup has only their paths. */
-async function withUsableMedia(
-  body: VmCreateOptions,
-  cluster: Cluster,
-  warn: (text: string) => void,
-): Promise<Vmdef> {
-  const media = namedDisks(body.vmdef).filter(([, { path, backup }]) => path !== "" && !backup);
-  if (media.length === 0) return body.vmdef;
-  const verdict = await ifAnswered(cluster.verdictOn(requestFor("POST /vms", { body })));
-  const missing = media.filter(([name, { path }]) => {
-    const obstacle = verdict?.obstacles.find(({ field }) => field === `${name}.path`);
-    if (obstacle) warn(`${path} is left out: ${obstacle.message}`);
-    return obstacle;
-  });
-  return withoutMedia(body.vmdef, missing.map(([, { path }]) => path));
 }

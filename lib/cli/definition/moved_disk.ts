@@ -1,0 +1,21 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import { VirtxError } from "../../model/error.ts";
+import { inNetworkPool } from "../../model/storage/disk_ref.ts";
+import { allDisks, type Disk, type Vmdef } from "../../model/vm.ts";
+import { copyOfDisk } from "./copy.ts";
+import { directoryIn, fileName, newPath } from "./disks.ts";
+
+/** The path that a disk of a VM gets in another pool. */
+export function pathInPool(def: Vmdef, disk: Disk, pool: string): string {
+  const name = fileName(disk.path).replace(/(?<!\.qcow2|\.raw)(\.img)?$/, ".qcow2");
+  const others = new Set(allDisks(def).map(({ path }) => path).filter((path) => path !== disk.path));
+  return inNetworkPool(pool) && newPath({ size: 1 }, def.name, others, pool) ||
+    `${directoryIn(pool, def.name)}/${name}`;
+}
+
+/** @throws VirtxError invalid: it is there already */
+export function withMovedDisk(def: Vmdef, disk: Disk, path: string): Vmdef {
+  if (path === disk.path) throw new VirtxError("invalid", `The disk is at ${path} already`);
+  const [osdisk = disk, ...disks] = allDisks(def).map((one) => one === disk ? copyOfDisk(disk, path) : one);
+  return { ...def, osdisk, disks };
+}
