@@ -10,7 +10,7 @@ Deno.test("10,000 VMs with 100 changes a second", async (t) => {
   using _churn = crowd.churn();
 
   await t.step("news move neither the rows, nor the focus, nor the choice", async () => {
-    await page.evaluate(`document.getElementById("vms").scrollTop = 5000 * 48 + 7`);
+    await page.evaluate(`document.getElementById("vms").scrollTop = 5000 * 36 + 7`);
     await rowOf(page, "vm5003").waitFor();
     await press(page, "ArrowDown", "ArrowDown", "ArrowDown", "Space");
     await sees(page, "1 selected");

@@ -1,12 +1,14 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { OFF } from "../../model/cluster/desired_state.ts";
 import { Runstate } from "../../model/enums.ts";
+import { messageOf } from "../live/api.ts";
 import { carryOut } from "../live/changes.ts";
 import { go } from "../live/location.ts";
 import type { VmRow } from "../live/messages.ts";
 import { cluster } from "../live/store.ts";
 import { vmWords } from "../parts/command_line.tsx";
 import type { IconName } from "../parts/icon.tsx";
+import type { Offer } from "../parts/list.tsx";
 import { showDialog, tell } from "../parts/overlays.tsx";
 import { stateWord } from "../parts/states.tsx";
 import { Confirmation, DeleteDialog, MigrateDialog } from "./dialogs.tsx";
@@ -19,12 +21,17 @@ export interface Action {
   readonly key?: string;
   /** The command after `virtx vm`, and its flags. */
   readonly command: readonly [string, ...string[]];
+  /** Takes the place of `vm` in the command. */
+  readonly noun?: string;
+  readonly needsAdmin?: boolean;
   /** The states in which it is possible. */
   readonly states: readonly Runstate[];
   /** What a user should do if the VM is in another state. */
   readonly advice?: string;
   /** The tab of the VM that it shows, if that is all that it does. It is for one VM at a time. */
   readonly tab?: string;
+  /** Loads what opens its form. It is for one VM at a time. */
+  readonly form?: () => Promise<(vm: VmRow) => void | Promise<void>>;
   readonly isDangerous?: boolean;
   readonly run?: (vms: readonly VmRow[], words: readonly string[]) => void;
 }
@@ -146,6 +153,84 @@ export const ACTIONS = {
         done: "paused",
       }),
   },
+  snapshot: {
+    label: "Take snapshot",
+    icon: "snapshot",
+    command: ["create", "NAME"],
+    states: [running, ...OFF],
+    noun: "snapshot",
+    form: async () => (await import("./copy_forms.tsx")).snapshot,
+  },
+  backup: {
+    label: "Back up",
+    icon: "save",
+    command: ["backup"],
+    states: [running, ...OFF],
+    form: async () => (await import("./copy_forms.tsx")).backup,
+  },
+  clone: {
+    label: "Clone",
+    icon: "copy",
+    command: ["clone", "NAME"],
+    states: [running, ...OFF],
+    form: async () => (await import("./copy_forms.tsx")).clone,
+  },
+  template: {
+    label: "Make template",
+    icon: "vm",
+    command: ["template", "NAME"],
+    states: OFF,
+    needsAdmin: true,
+    advice: "shut it down first",
+    form: async () => (await import("./copy_forms.tsx")).template,
+  },
+  exportOva: {
+    label: "Export OVA",
+    icon: "leave",
+    command: ["export-ova", "FILE"],
+    states: OFF,
+    needsAdmin: true,
+    form: async () => (await import("./copy_forms.tsx")).exportOva,
+  },
+  tags: {
+    label: "Tags",
+    icon: "tag",
+    command: ["update", "--custom", "NAME=VALUE"],
+    states: [running, paused, ...OFF],
+    form: async () => (await import("./setting_forms.ts")).tags,
+  },
+  ha: {
+    label: "High availability",
+    icon: "operations",
+    command: ["enable"],
+    states: [running, paused, ...OFF],
+    noun: "ha",
+    form: async () => (await import("./setting_forms.ts")).ha,
+  },
+  agent: {
+    label: "Guest agent",
+    icon: "keys",
+    command: ["password"],
+    states: [running],
+    noun: "vm guest",
+    form: async () => (await import("./setting_forms.ts")).agent,
+  },
+  reset: {
+    label: "Reset",
+    icon: "restart",
+    command: ["reset"],
+    states: [running],
+    isDangerous: true,
+    run: confirmed(
+      "Reset",
+      "This is like pressing the reset button. What the guest has not written to its disks is lost.",
+      (vms) =>
+        changeEach(vms, ({ uuid }) => carryOut("POST /vms/{uuid}/runstate/reset", { uuid }), {
+          done: "reset",
+        }),
+      true,
+    ),
+  },
   kill: {
     label: "Force off",
     icon: "kill",
@@ -179,9 +264,14 @@ export const ACTIONS = {
 
 export const ALL_ACTIONS: readonly Action[] = Object.values(ACTIONS);
 
+/** Whether the user could do it with so many VMs, if they were in the right state. */
+export function isAvailable({ tab, form, needsAdmin }: Action, count: number): boolean {
+  return !((tab || form) && count > 1) && (!needsAdmin || cluster.may("admin"));
+}
+
 /** Those of the VMs with which an action is possible now. */
 export function targetsOf(action: Action, vms: readonly VmRow[]): readonly VmRow[] {
-  if (!cluster.isLive || (action.tab && vms.length > 1)) return [];
+  if (!cluster.isLive || !isAvailable(action, vms.length)) return [];
   if (action === ACTIONS.migrate && cluster.hosts.size < 2) return [];
   return vms.filter((vm) => cluster.mayOperate(vm) && action.states.includes(vm.runstate));
 }
@@ -202,8 +292,11 @@ export function whyNot(action: Action, vms: readonly VmRow[]): string {
 }
 
 /** The words of the command that does the same. */
-export function commandOf({ command: [verb, ...flags] }: Action, vms: readonly VmRow[]): readonly string[] {
-  return ["vm", verb, ...vmWords(vms), ...flags];
+export function commandOf(
+  { noun = "vm", command: [verb, ...flags] }: Action,
+  vms: readonly VmRow[],
+): readonly string[] {
+  return [...noun.split(" "), verb, ...vmWords(vms), ...flags];
 }
 
 /** Begins an action for those of the VMs with which it is possible, or tells why there are none. */
@@ -212,7 +305,14 @@ export function perform(action: Action, vms: readonly VmRow[]): void {
   const [first] = targets;
   if (first === undefined) tell("info", `${action.label} is not possible: ${whyNot(action, vms)}.`);
   else if (action.tab) go(`/ui/vms/${first.uuid}/${action.tab}`);
-  else action.run?.(targets, commandOf(action, targets));
+  else if (action.form) {
+    action.form().then((open) => open(first)).catch((error) => tell("bad", messageOf(error)));
+  } else action.run?.(targets, commandOf(action, targets));
+}
+
+/** An action as the button of a list. */
+export function offerOf(action: Action, vm: VmRow): Offer {
+  return { label: action.label, may: targetsOf(action, [vm]).length > 0, run: () => perform(action, [vm]) };
 }
 
 /** The shortcuts of all actions, for `useKeys`. */

@@ -3,7 +3,7 @@ import { useId, useRef } from "preact/hooks";
 import type { VmRow } from "../live/messages.ts";
 import { cluster } from "../live/store.ts";
 import { Icon } from "../parts/icon.tsx";
-import { type Action, ACTIONS, ALL_ACTIONS, perform, targetsOf, whyNot } from "./actions.tsx";
+import { type Action, ACTIONS, ALL_ACTIONS, isAvailable, perform, targetsOf, whyNot } from "./actions.tsx";
 
 const { start, resume, screen, stop, migrate } = ACTIONS;
 
@@ -13,7 +13,9 @@ export function ActionButtons({ vms }: { readonly vms: readonly VmRow[] }) {
   const isPossible = (action: Action) => targetsOf(action, vms).length > 0;
   const usual = ([start, resume, screen, stop, migrate] as readonly Action[]).filter(isPossible);
   // Delete stays in the menu with its reason, or nobody would find out how to delete a VM that runs.
-  const rest = ALL_ACTIONS.filter((one) => !usual.includes(one) && (isPossible(one) || one.advice));
+  const rest = ALL_ACTIONS.filter((one) =>
+    !usual.includes(one) && (isPossible(one) || one.advice && isAvailable(one, vms.length))
+  );
   return (
     <div class="row">
       {usual.map((action, at) => (
@@ -43,7 +45,8 @@ function Menu({ actions, vms }: { readonly actions: readonly Action[]; readonly 
     const vertical = top > innerHeight / 2
       ? ["auto", `${innerHeight - top + 6}px`]
       : [`${bottom + 6}px`, "auto"];
-    const fromRight = Math.max(8, Math.min(innerWidth - right, innerWidth - 268));
+    const fromRight = Math.max(8, Math.min(innerWidth - right, innerWidth - 298));
+    menu.current.style.maxHeight = `${(top > innerHeight / 2 ? top : innerHeight - bottom) - 14}px`;
     menu.current.style.inset = `${vertical[0]} ${fromRight}px ${vertical[1]} auto`;
   };
   return (

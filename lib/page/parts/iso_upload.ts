@@ -26,6 +26,19 @@ export async function withUpload<T>(
   say: (state: string) => void,
   use: (path: string) => Promise<T>,
 ): Promise<T> {
+  const { path, remove } = await uploadFile(file, say);
+  try {
+    return await use(path);
+  } finally {
+    await remove();
+  }
+}
+
+/** Uploads a file. It expires unless it is removed before. */
+export async function uploadFile(
+  file: File,
+  say: (state: string) => void,
+): Promise<{ readonly path: string; readonly remove: () => Promise<unknown> }> {
   const name = `${file.size}-${file.lastModified}`, upload = await ask("GET /uploads/{name}", { name });
   await sendFile(
     upload,
@@ -42,9 +55,8 @@ export async function withUpload<T>(
     (done) => say(`Uploading: ${Math.floor(100 * done / file.size)}%`),
   );
   say("Checking…");
-  try {
-    return await use(`${upload.path}/${file.name}`);
-  } finally {
-    await request("DELETE /uploads/{name}", { name }).catch(() => {}); // it expires anyway
-  }
+  return {
+    path: `${upload.path}/${file.name}`,
+    remove: () => request("DELETE /uploads/{name}", { name }).catch(() => {}),
+  };
 }

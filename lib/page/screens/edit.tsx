@@ -4,12 +4,14 @@ import { diffDefinitions, type Difference } from "../../cli/definition/diff.ts";
 import type { DefinitionFlags } from "../../cli/definition/flags.ts";
 import { takenPaths } from "../../cli/definition/free_paths.ts";
 import { formatSize } from "../../cli/output/units.ts";
-import type { Vm } from "../../model/api.gen.ts";
 import { OFF } from "../../model/cluster/desired_state.ts";
 import { DiskDevice } from "../../model/enums.ts";
+import { isKeptNet } from "../../model/definition/kept.ts";
+import { SHARED_ROOT } from "../../model/paths.ts";
 import { withRemovedSettings } from "../../model/definition/settings.ts";
 import { allDisks, vcpus, type Vmdef } from "../../model/vm.ts";
 import { inBackground } from "../../std/background.ts";
+import type { TaggedVm } from "../actions/definitions.ts";
 import { useAnswer, useJson } from "../live/answers.ts";
 import { ApiError, ask } from "../live/api.ts";
 import { carryOut } from "../live/changes.ts";
@@ -22,6 +24,7 @@ import { Field, Form } from "../parts/forms.tsx";
 import { IsoField } from "../parts/iso_field.tsx";
 import { Icon } from "../parts/icon.tsx";
 import { tell } from "../parts/overlays.tsx";
+import { usePoolChoices } from "../parts/pool_choices.ts";
 import { capitalised } from "../parts/states.tsx";
 import {
   type Draft,
@@ -31,6 +34,7 @@ import {
   flagWords,
   networkTitle,
   networkWord,
+  newDiskWord,
   nicTitle,
   Objections,
   problemOf,
@@ -38,11 +42,7 @@ import {
   TYPING_MS,
   useNetworks,
 } from "./form_parts.tsx";
-
-/** A VM with the ETag of its definition. */
-export interface TaggedVm extends Vm {
-  readonly tag: string | null;
-}
+import { type Nic, NicFields, nicOf, nicWord } from "./nic_fields.tsx";
 
 /** Only what the user has changed. So it can be applied to a definition that somebody else has changed. */
 interface Changes {
@@ -51,11 +51,13 @@ interface Changes {
   readonly sizes: Readonly<Record<string, string | undefined>>;
   /** The paths of disks, and the MAC addresses of interfaces. */
   readonly removed: readonly string[];
-  readonly newDisks: readonly string[];
-  readonly newNets: readonly string[];
+  readonly newDisks: readonly { readonly size: string; readonly pool: string }[];
+  readonly newNets: readonly Nic[];
+  /** By MAC address. */
+  readonly nics: Readonly<Record<string, Partial<Nic>>>;
 }
 
-const NO_CHANGES: Changes = { fields: {}, sizes: {}, removed: [], newDisks: [], newNets: [] };
+const NO_CHANGES: Changes = { fields: {}, sizes: {}, removed: [], newDisks: [], newNets: [], nics: {} };
 
 function fieldsOf(def: Vmdef) {
   return {
@@ -212,19 +214,23 @@ function differenceText({ field, before, after }: Difference): string {
   return `${capitalised(field)}: ${what}`;
 }
 
-function flagsOf({ fields, sizes, removed, newDisks, newNets }: Changes, def: Vmdef): DefinitionFlags {
+function flagsOf({ fields, sizes, removed, newDisks, newNets, nics }: Changes, def: Vmdef): DefinitionFlags {
   const paths = allDisks(def).map(({ path }) => path);
   const resized = paths.flatMap((path) => {
     const size = sizes[path];
     return size === undefined || removed.includes(path) ? [] : `${escaped(path)},size=${sizeWord(size)}`;
   });
+  const changed = def.nets.filter(({ mac }) => nics[mac] && !removed.includes(mac)).map((net) => {
+    const before = nicOf(net, def.vlanid);
+    return `${nicWord({ ...before, ...nics[net.mac] }, before)},mac=${net.mac}`;
+  });
   return {
     ...fields,
     memory: fields.memory && sizeWord(fields.memory),
     cdrom: fields.cdrom === "" ? "none" : fields.cdrom,
-    disk: [...resized, ...newDisks.map((size) => `size=${sizeWord(size)}`)],
+    disk: [...resized, ...newDisks.map(({ size, pool }) => newDiskWord(size, pool))],
     removeDisk: paths.filter((path) => removed.includes(path)),
-    net: newNets,
+    net: [...changed, ...newNets.map((nic) => nicWord(nic, nicOf(undefined, def.vlanid)))],
     removeNet: def.nets.map(({ mac }) => mac).filter((mac) => removed.includes(mac)),
   };
 }
@@ -238,7 +244,8 @@ function Fields(
     readonly draft: Draft;
   },
 ) {
-  const { fields, sizes, removed, newDisks, newNets } = changes;
+  const { fields, sizes, removed, newDisks, newNets, nics } = changes;
+  const pools = usePoolChoices(newDisks.length > 0 ? host : undefined, "empty");
   const networks = (useNetworks(host) ?? []).map((net) => [networkWord(net), networkTitle(net)] as const);
   useLayoutEffect(() => document.querySelector<HTMLElement>("main input")?.focus(), []);
   const before = fieldsOf(def);
@@ -281,52 +288,87 @@ function Fields(
             {path !== def.osdisk.path && remover(path)}
           </div>
         ))}
-        {newDisks.map((size, at) => (
+        {newDisks.map(({ size, pool }, at) => (
           <div key={at} class="device">
             <Field
               label="Size of the new disk"
               value={size}
-              set={(text) => change({ newDisks: newDisks.with(at, text) })}
+              set={(size) => change({ newDisks: newDisks.with(at, { size, pool }) })}
             />
+            {pools.length > 1 && (
+              <Field
+                label="Pool"
+                options={pools}
+                value={pool}
+                set={(pool) => change({ newDisks: newDisks.with(at, { size, pool }) })}
+              />
+            )}
             <button type="button" onClick={() => change({ newDisks: newDisks.toSpliced(at, 1) })}>
               Remove
             </button>
           </div>
         ))}
-        <button type="button" onClick={() => change({ newDisks: [...newDisks, "10 GiB"] })}>
+        <button
+          type="button"
+          onClick={() => change({ newDisks: [...newDisks, { size: "10 GiB", pool: SHARED_ROOT }] })}
+        >
           <Icon name="plus" />Add a disk
         </button>
       </fieldset>
       <div class="whole">
-        <IsoField label="CD-ROM" placeholder="Empty, an ISO image or a path" {...field("cdrom")} />
+        <IsoField label="CD-ROM" {...field("cdrom")} />
       </div>
       <fieldset class="whole">
         <legend>Network</legend>
-        {def.nets.map((net) => (
-          <div key={net.mac} class={`device ${removed.includes(net.mac) ? "removed" : ""}`}>
-            <p>
-              {nicTitle(net)} <code>{net.mac}</code>
-            </p>
-            {remover(net.mac)}
-          </div>
-        ))}
-        {newNets.map((word, at) => (
-          <div key={at} class="device">
-            <Field
-              label="New NIC"
-              options={networks}
-              value={word}
-              set={(text) => change({ newNets: newNets.with(at, text) })}
-            />
-            <button type="button" onClick={() => change({ newNets: newNets.toSpliced(at, 1) })}>
-              Remove
-            </button>
-          </div>
-        ))}
+        {def.nets.map((net) => {
+          const { mac } = net,
+            nic = { ...nicOf(net, def.vlanid), ...nics[mac] },
+            isRemoved = removed.includes(mac);
+          const set = (more: Partial<Nic>) => change({ nics: { ...nics, [mac]: { ...nics[mac], ...more } } });
+          const options = [...new Map([...networks, [networkWord(net), networkTitle(net)]])];
+          const isFixed = isRemoved || isKeptNet(net);
+          return (
+            <div key={mac} class="nic" role="group" aria-label={mac}>
+              <div class={`device ${isRemoved ? "removed" : ""}`}>
+                {isFixed
+                  ? (
+                    <p>
+                      {nicTitle(net)} <code>{mac}</code>
+                    </p>
+                  )
+                  : (
+                    <Field
+                      label={`NIC ${mac}`}
+                      options={options}
+                      value={nic.net}
+                      set={(net) => set({ net, ip: "" })}
+                    />
+                  )}
+                {remover(mac)}
+              </div>
+              {!isFixed && <NicFields nic={nic} set={set} />}
+            </div>
+          );
+        })}
+        {newNets.map((nic, at) => {
+          const set = (more: Partial<Nic>) => change({ newNets: newNets.with(at, { ...nic, ...more }) });
+          return (
+            <div key={at} class="nic">
+              <div class="device">
+                <Field label="New NIC" options={networks} value={nic.net} set={(net) => set({ net })} />
+                <button type="button" onClick={() => change({ newNets: newNets.toSpliced(at, 1) })}>
+                  Remove
+                </button>
+              </div>
+              <NicFields nic={nic} set={set} />
+            </div>
+          );
+        })}
         {firstNetwork && (
           <button
             type="button"
-            onClick={() => change({ newNets: [...newNets, firstNetwork[0]] })}
+            onClick={() =>
+              change({ newNets: [...newNets, { ...nicOf(undefined, def.vlanid), net: firstNetwork[0] }] })}
           >
             <Icon name="plus" />Add a NIC
           </button>

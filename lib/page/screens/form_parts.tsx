@@ -1,13 +1,17 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { netSettingWords } from "../../cli/definition/diff.ts";
 import { type DefinitionFlags, definitionFromFlags } from "../../cli/definition/flags.ts";
+import { matchesPattern } from "../../model/access/vm_scope.ts";
 import type { DefinitionVerdict } from "../../model/api.gen.ts";
 import { NetType } from "../../model/enums.ts";
 import { type FieldIssue, VirtxError } from "../../model/error.ts";
+import { bridgeOf, networkOf } from "../../model/network.ts";
+import { SHARED_ROOT } from "../../model/paths.ts";
 import type { Net, Vmdef } from "../../model/vm.ts";
 import { hyphenated } from "../../model/words.ts";
 import { useJson } from "../live/answers.ts";
 import { ApiError } from "../live/api.ts";
+import { cluster } from "../live/store.ts";
 import { Note } from "../parts/basics.tsx";
 import { capitalised } from "../parts/states.tsx";
 
@@ -36,7 +40,7 @@ export function drafted(define: () => Vmdef): Draft {
     return { vmdef: define(), issues: [] };
   } catch (error) {
     if (!(error instanceof VirtxError)) throw error;
-    return { issues: error.issues };
+    return { issues: error.issues.length > 0 ? error.issues : [{ field: "", message: error.message }] };
   }
 }
 
@@ -49,9 +53,11 @@ export function problemOf({ issues }: Draft, flag: string): string | undefined {
 /** The flags as they are typed. */
 export function flagWords(flags: DefinitionFlags): readonly string[] {
   return Object.entries(flags).flatMap(([key, values]) =>
-    [values].flat().filter((value) => typeof value === "string").flatMap((
-      value,
-    ) => [`--${hyphenated(key)}`, value])
+    values === true
+      ? `--${hyphenated(key)}`
+      : [values].flat().filter((value) => typeof value === "string").flatMap((
+        value,
+      ) => [`--${hyphenated(key)}`, value])
   );
 }
 
@@ -65,21 +71,38 @@ export function sizeWord(text: string): string {
   return escaped(text.replaceAll(" ", ""));
 }
 
+/** The value of --disk for a new disk. */
+export function newDiskWord(size: string, pool: string): string {
+  return `size=${sizeWord(size)}${pool === SHARED_ROOT ? "" : `,pool=${escaped(pool)}`}`;
+}
+
 export type Network = Pick<Net, "name" | "nettype">;
 
 /** What the guests of a host can be connected to. Undefined until it is known. */
 export function useNetworks(host: string | undefined): readonly Network[] | undefined {
   const { value, error } = useJson("GET /hosts/{uuid}/networks", host ? { uuid: host } : undefined);
-  return error === undefined ? value?.items : [];
+  const managed = useJson("GET /networks", {}), { user } = cluster.link;
+  if (!(value ?? error) || !(managed.value ?? managed.error)) return undefined;
+  // The page does not know the user's group, so it leaves that to the host.
+  const isGiven = (to: string): boolean => to.startsWith("group:") || matchesPattern(user?.name ?? "", to);
+  return [
+    ...value?.items.filter((net) => !networkOf(net)) ?? [],
+    ...managed.value?.items.filter(({ users }) => !user?.scope || users.some(isGiven))
+      .map(({ name }) => ({ name: bridgeOf(name), nettype: NetType.bridge })) ?? [],
+  ];
 }
 
 /** The value of --net. */
 export function networkWord({ name, nettype }: Network): string {
+  const managed = networkOf({ name, nettype });
+  if (managed) return `managed=${managed}`;
   return `${nettype === NetType.bridge ? "bridge" : "network"}=${escaped(name)}`;
 }
 
 /** "Bridge br0". */
 export function networkTitle({ name, nettype }: Network): string {
+  const managed = networkOf({ name, nettype });
+  if (managed) return `Managed network ${managed}`;
   return `${nettype === NetType.bridge ? "Bridge" : "Network"} ${name}`;
 }
 

@@ -1,62 +1,74 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { useLayoutEffect, useState } from "preact/hooks";
 import { diffDefinitions } from "../../cli/definition/diff.ts";
-import type { DefinitionFlags } from "../../cli/definition/flags.ts";
-import { withFreeNumbers } from "../../cli/definition/free_paths.ts";
+import { type DefinitionFlags, definitionFromFlags } from "../../cli/definition/flags.ts";
+import { templateDefinition, withLinkedDisks } from "../../cli/definition/restore.ts";
 import { similarDefinition, unrepeatableDevices } from "../../cli/definition/similar.ts";
 import { amount } from "../../cli/output/human.ts";
 import { formatSize } from "../../cli/output/units.ts";
 import { Firmware } from "../../model/enums.ts";
+import { SHARED_ROOT } from "../../model/paths.ts";
 import { type Image, IMAGE_FIELD } from "../../model/storage/image.ts";
 import { vcpus, type Vmdef } from "../../model/vm.ts";
 import { inBackground } from "../../std/background.ts";
 import { ACTIONS } from "../actions/actions.tsx";
+import { advise } from "../actions/definitions.ts";
 import { useAnswer, useJson } from "../live/answers.ts";
-import { ask } from "../live/api.ts";
 import { carryOut, until } from "../live/changes.ts";
 import { go, parameter, place } from "../live/location.ts";
 import { cluster } from "../live/store.ts";
 import { Card, Empty, Heading, Note } from "../parts/basics.tsx";
 import { CommandLine } from "../parts/command_line.tsx";
 import { Check, Field, Form } from "../parts/forms.tsx";
-import { IsoField } from "../parts/iso_field.tsx";
+import { IsoField, isUsable } from "../parts/iso_field.tsx";
 import { tell } from "../parts/overlays.tsx";
+import { usePoolChoices } from "../parts/pool_choices.ts";
 import { capitalised } from "../parts/states.tsx";
+import { linesOf, TAGS_HINT } from "../parts/tags.tsx";
 import { activityOf } from "../parts/vm_state.tsx";
 import {
   drafted,
-  draftOf,
   failureText,
   flagWords,
   type Network,
   networkTitle,
   networkWord,
+  newDiskWord,
   Objections,
   problemOf,
   sizeWord,
   TYPING_MS,
   useNetworks,
 } from "./form_parts.tsx";
+import { type Nic, NicFields, nicOf, nicWord } from "./nic_fields.tsx";
 
 /** The choices of a system beside images, whose names have no spaces. */
 const FROM_CD = " cd", EMPTY = "";
 
-/** The fields of the form. */
-interface Values {
+/** What Windows 11 needs. Its installer has no virtio drivers. */
+const WINDOWS = { cpus: "2", memory: "4 GiB", firmware: "secure", tpm: "on", model: "e1000e", bus: "sata" };
+
+/** The fields of the form. A checkbox is "on" or empty. */
+interface Values extends Nic {
   readonly name: string;
   readonly system: string;
   readonly cdrom: string;
   readonly cpus: string;
   readonly memory: string;
   readonly disk: string;
-  readonly net: string;
+  readonly pool: string;
+  readonly bus: string;
+  readonly linked: string;
+  readonly os: string;
+  readonly tpm: string;
+  readonly custom: string;
   readonly host: string;
   readonly firmware: string;
   readonly user: string;
   readonly key: string;
 }
 
-/** The form for a new VM. With `?like=` it begins with the values of another one. */
+/** The form for a new VM. `?like=` names a VM to begin with, and `?source=` an image or template. */
 export function NewVmScreen() {
   const images = useJson("GET /images", {});
   const like = useJson(
@@ -70,7 +82,8 @@ export function NewVmScreen() {
       {cluster.may("operator")
         ? (
           <NewVmForm
-            images={images.value?.items.filter(({ size, vmdef, iso }) => size > 0 && !vmdef && !iso) ?? []}
+            images={images.value?.items.filter((image) => image.size > 0 && !image.iso && isUsable(image)) ??
+              []}
             isLoaded={images.isOutdated === false && !like.isOutdated}
             like={like.value?.def}
           />
@@ -94,10 +107,22 @@ function NewVmForm(
   useLayoutEffect(() => document.querySelector<HTMLElement>("main input")?.focus(), []);
   const hosts = cluster.hostsByName.filter(({ uuid }) => cluster.answers(uuid));
   const networks = useNetworks(typed.host || hosts[0]?.uuid);
-  const values = { ...defaultsOf(images, networks ?? [], like), ...typed };
-  const flags = flagsOf(values, images);
-  // Disks are named after the VM, so without a name they would seem to be at fault.
-  const draft = draftOf({ ...flags, name: flags.name || "unnamed" });
+  const values = { ...defaultsOf(images, networks ?? [], like, typed), ...typed };
+  const source = images.find(({ name }) => name === values.system);
+  const template = source?.vmdef && !like ? source : undefined;
+  const pools = usePoolChoices(typed.host || hosts[0]?.uuid, source ? "copy" : "empty");
+  if (pools.length > 0 && pools.every(([path]) => path !== values.pool)) values.pool = SHARED_ROOT;
+  const flags = template ? templateFlagsOf(typed) : flagsOf(values, images);
+  const isLinked = source !== undefined && values.linked !== "";
+  const draft = drafted(() => {
+    // Disks are named after the VM, so without a name they would seem to be at fault.
+    const name = flags.name || "unnamed";
+    const def = definitionFromFlags(
+      { ...flags, name },
+      template && templateDefinition(template, name, values.pool),
+    );
+    return isLinked ? withLinkedDisks(def) : def;
+  });
   const shown = draft.vmdef;
   const whole = like && shown ? drafted(() => similarDefinition(like, shown)) : draft;
   const inherited = shown && whole.vmdef
@@ -107,7 +132,7 @@ function NewVmForm(
   const vmdef = flags.name ? whole.vmdef : undefined;
   const advice = useAnswer(
     vmdef && !sent?.isBusy ? [vmdef, values.host] : undefined,
-    async (signal) => vmdef && await advise(vmdef, values.host, signal),
+    async (signal) => vmdef && await advise({ vmdef, host: values.host }, signal),
     { afterMs: TYPING_MS },
   );
   const create = async (vmdef: Vmdef) => {
@@ -116,7 +141,7 @@ function NewVmForm(
     try {
       const { verdict, vmdef: advised } = advice.value && !advice.isOutdated
         ? advice.value
-        : await advise(vmdef, values.host);
+        : await advise({ vmdef, host: values.host });
       const { vm: uuid, warning } = await carryOut("POST /vms", {
         body: { vmdef: advised, host: verdict.host },
         begun: ({ vm }) => {
@@ -134,12 +159,17 @@ function NewVmForm(
     }
   };
   const submit = () => vmdef ? inBackground(create(vmdef)) : setSent({});
+  const enter = (more: Partial<Values>) => {
+    setTyped((typed) => ({ ...typed, ...more }));
+    setSent((sent) => sent?.failure ? {} : sent);
+  };
+  const check = (key: keyof Values) => ({
+    value: values[key] !== "",
+    set: (isOn: boolean) => enter({ [key]: isOn ? "on" : "" }),
+  });
   const field = (key: keyof Values, flag = `--${key}`) => ({
     value: values[key],
-    set: (value: string) => {
-      setTyped((typed) => ({ ...typed, [key]: value }));
-      setSent((sent) => sent?.failure ? {} : sent);
-    },
+    set: (value: string) => enter({ [key]: value }),
     // A field that the user has not reached yet is no mistake.
     problem: values[key].trim() !== ""
       ? problemOf(draft, flag)
@@ -154,19 +184,26 @@ function NewVmForm(
     [...networks ?? [], ...like?.nets ?? []].map((net) => [networkWord(net), networkTitle(net)]),
   );
   if (values.net !== "" && !nets.has(values.net)) nets.set(values.net, values.net); // of another host
-  const isImage = flags.image !== undefined;
+  const isImage = source !== undefined;
+  // A template or a similar VM brings the rest of the hardware.
+  const isFresh = !template && !like;
   return (
     <Form submit={submit} kind="columns form">
       <div class="card fields">
         <div class="whole">
           <Field label="Name" placeholder="web1" {...field("name")} />
         </div>
-        <div class="whole">
+        <div class={isFresh ? "half" : "whole"}>
           <Field
             label="Source"
             options={[
-              ...images.map(({ name, size, owner }) =>
-                [name, `Image ${name}${owner ? ` by ${owner}` : ""} (${amount(size)})`] as const
+              ...images.map(({ name, size, owner, vmdef }) =>
+                [
+                  name,
+                  `${vmdef && !like ? "Template" : "Image"} ${name}${owner ? ` by ${owner}` : ""} (${
+                    amount(size)
+                  })`,
+                ] as const
               ),
               [FROM_CD, "Install from an ISO file"],
               [EMPTY, isLoaded ? "None: an empty disk" : "Looking for images…"],
@@ -179,22 +216,29 @@ function NewVmForm(
             {...field("system")}
           />
         </div>
+        {isFresh && (
+          <div class="half">
+            <Field
+              label="Guest OS"
+              options={[["", "Linux or other"], ["windows", "Windows"]]}
+              hint={values.os && "Presets Secure Boot, a TPM, and devices that need no extra drivers."}
+              {...field("os")}
+            />
+          </div>
+        )}
         {values.system === FROM_CD && (
           <div class="whole">
-            <IsoField
-              label="ISO file"
-              placeholder="/vms/ds/debian.iso"
-              hint="An ISO image, or a path on the shared storage."
-              {...field("cdrom")}
-            />
+            <IsoField label="ISO file" {...field("cdrom")} />
           </div>
         )}
         <Field label="vCPUs" type="number" {...field("cpus")} />
         <Field label="Memory" {...field("memory")} />
-        <Field label="Disk" {...field("disk")} />
-        <div class="half">
-          <Field label="Network" options={[...nets, ["", "None"]]} {...field("net")} />
-        </div>
+        {!template && <Field label="Disk" {...field("disk")} />}
+        {!like && (
+          <div class="half">
+            <Field label="Pool" options={pools} {...field("pool")} />
+          </div>
+        )}
         <div class="half">
           <Field
             label="Host"
@@ -205,9 +249,35 @@ function NewVmForm(
             {...field("host")}
           />
         </div>
-        <details class="whole">
-          <summary>{isImage ? "Firmware and login" : "Firmware"}</summary>
-          <Field label="Firmware" options={[["bios", "BIOS"], ["uefi", "UEFI"]]} {...field("firmware")} />
+        {!template && (
+          <div class={like ? "half" : "whole"}>
+            <Field label="Network" options={[...nets, ["", "None"]]} {...field("net")} problem={undefined} />
+          </div>
+        )}
+        {isFresh && values.net && <NicFields nic={values} set={enter} />}
+        {isImage && !like && (
+          <div class="whole">
+            <Check {...check("linked")}>Linked clone: saves space, but depends on {values.system}</Check>
+          </div>
+        )}
+        <details class="whole" open={values.os !== ""}>
+          <summary>More options</summary>
+          {!template && (
+            <Field
+              label="Firmware"
+              options={[
+                ["bios", "BIOS"],
+                ["uefi", "UEFI"],
+                ...like ? [] : [["secure", "UEFI with Secure Boot"] as const],
+              ]}
+              {...field("firmware")}
+            />
+          )}
+          {isFresh && <Check {...check("tpm")}>TPM 2.0</Check>}
+          {isFresh && <Field label="Bus" options={[["", "VirtIO"], ["sata", "SATA"]]} {...field("bus")} />}
+          {!like && (
+            <Field label="Tags" rows={2} placeholder="tier=web" hint={TAGS_HINT} {...field("custom")} />
+          )}
           {isImage && (
             <Field label="User" hint="cloud-init in the image creates this account." {...field("user")} />
           )}
@@ -244,10 +314,11 @@ function NewVmForm(
           {sent?.failure ?? advice.error
             ? <Note tone="bad">{sent?.failure ?? advice.error}</Note>
             : <Objections verdict={verdict} />}
-          {whole !== draft &&
-            whole.issues.map(({ field, message }) => (
-              <Note key={field} tone="bad">{capitalised(field.replace("--", ""))} {message}</Note>
-            ))}
+          {whole.issues.filter(({ field }) =>
+            whole !== draft || !/^--(name|cpus|memory|disk|cdrom|custom|user|ssh)/.test(field)
+          ).map(({ field, message }) => (
+            <Note key={field} tone="bad">{capitalised(field.replace("--", ""))} {message}</Note>
+          ))}
           {leftOut.length > 0 && <Note tone="warn">Cannot be copied: {leftOut.join(", ")}</Note>}
           {inherited.length > 0 && (
             <>
@@ -274,7 +345,9 @@ function NewVmForm(
               words={[
                 ...["vm", "create"],
                 ...inherited.length > 0 ? ["-f", "-"] : [
+                  ...template ? ["--template", template.name, "--pool", values.pool] : [],
                   ...flagWords(flags),
+                  ...isLinked ? ["--linked"] : [],
                   ...values.user && isImage ? ["--user", values.user] : [],
                   ...values.key && isImage ? ["--ssh-key", "KEY-FILE"] : [],
                 ],
@@ -289,22 +362,33 @@ function NewVmForm(
   );
 }
 
-function defaultsOf(images: readonly Image[], networks: readonly Network[], like: Vmdef | undefined): Values {
-  const wanted = like?.custom.find(({ name }) => name === IMAGE_FIELD)?.value;
-  const image = like ? images.find(({ name }) => name === wanted) : images.find(({ owner }) => !owner);
+function defaultsOf(
+  images: readonly Image[],
+  networks: readonly Network[],
+  like: Vmdef | undefined,
+  typed: Partial<Values>,
+): Values {
+  const wanted = typed.system ?? like?.custom.find(({ name }) => name === IMAGE_FIELD)?.value ??
+    (parameter("source") || undefined);
+  const image = images.find(({ name, owner, vmdef }) =>
+    like || typed.os || wanted !== undefined ? name === wanted : !owner && !vmdef
+  );
+  const base = like ?? image?.vmdef, isWindows = typed.os === "windows" && !base;
   const net = like ? like.nets[0] : networks[0];
   return {
-    name: "",
-    system: image?.name ?? EMPTY,
+    ...nicOf(),
+    ...{ name: "", pool: SHARED_ROOT, bus: "", linked: "", os: "", tpm: "", custom: "" },
+    system: image?.name ?? (isWindows ? FROM_CD : EMPTY),
     cdrom: "",
-    cpus: String(like ? like.cpudef.online ?? vcpus(like.cpudef) : 1),
-    memory: formatSize(like?.memory.total ?? 1024),
-    disk: formatSize(like?.osdisk.size || Math.max(10 * 1024, image?.size ?? 0)),
+    cpus: String(base ? base.cpudef.online ?? vcpus(base.cpudef) : 1),
+    memory: formatSize(base?.memory.total ?? 1024),
+    disk: formatSize(like?.osdisk.size || Math.max((isWindows ? 64 : 10) * 1024, image?.size ?? 0)),
     net: net ? networkWord(net) : "",
     host: "",
     firmware: like?.firmware === Firmware.uefi ? "uefi" : "bios",
-    user: like?.cloud_init?.user ?? "",
-    key: like?.cloud_init?.ssh_keys?.join("\n") ?? "",
+    user: base?.cloud_init?.user ?? "",
+    key: base?.cloud_init?.ssh_keys?.join("\n") ?? "",
+    ...isWindows && WINDOWS,
   };
 }
 
@@ -315,27 +399,23 @@ function flagsOf(values: Values, images: readonly Image[]): DefinitionFlags {
     cpus: values.cpus,
     memory: sizeWord(values.memory),
     image,
-    disk: [`size=${sizeWord(values.disk)}`],
+    disk: [newDiskWord(values.disk, values.pool) + (values.bus && `,bus=${values.bus}`)],
     cdrom: values.system === FROM_CD ? values.cdrom.trim() || "?" : undefined,
-    net: values.net === "" ? [] : [values.net],
-    firmware: values.firmware === "bios" ? undefined : values.firmware,
-    cloudInit: image === undefined
-      ? undefined
-      : { user: values.user, ssh_keys: values.key.split("\n").map((key) => key.trim()).filter(Boolean) },
+    net: values.net === "" ? [] : [nicWord(values)],
+    firmware: values.firmware === "uefi" ? "uefi" : undefined,
+    secureBoot: values.firmware === "secure",
+    tpm: values.tpm !== "",
+    os: values.os || undefined,
+    custom: linesOf(values.custom),
+    cloudInit: image === undefined ? undefined : { user: values.user, ssh_keys: linesOf(values.key) },
     imageSizes: new Map(images.map(({ name, size }) => [name, size])),
   };
 }
 
-/** Ranks the hosts, and asks the chosen or the best one whether it could create the VM. */
-async function advise(vmdef: Vmdef, chosen: string, signal = new AbortController().signal) {
-  // Users whose token is for certain hosts get no ranking.
-  const { items: ranking } = await ask("POST /placement/ranking", { body: { vmdef }, signal })
-    .catch(() => ({ items: [] }));
-  const host = chosen ||
-    (ranking[0]?.host ?? cluster.hostsByName.find(({ uuid }) => cluster.answers(uuid))?.uuid);
-  const check = (vmdef: Vmdef) => ask("POST /vms?dry_run=true", { body: { vmdef, host }, signal });
-  const verdict = await check(vmdef);
-  if (verdict.fits) return { ranking, verdict, vmdef };
-  const free = await withFreeNumbers(vmdef, [], async (def) => (await check(def)).obstacles);
-  return { ranking, verdict: await check(free), vmdef: free };
+/** Only what the user has changed, so that the rest is the template's. */
+function templateFlagsOf(
+  { name = "", cpus, memory, custom = "", user, key }: Partial<Values>,
+): DefinitionFlags {
+  const cloudInit = { ...user !== undefined && { user }, ...key !== undefined && { ssh_keys: linesOf(key) } };
+  return { name: name.trim(), cpus, memory: memory && sizeWord(memory), custom: linesOf(custom), cloudInit };
 }

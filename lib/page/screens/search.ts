@@ -1,27 +1,51 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { parseSelector } from "../../cli/changes/selector.ts";
+import { isSelectorKey, parseSelector } from "../../cli/changes/selector.ts";
 import { RUNSTATES } from "../../cli/core/runstates.ts";
 import { enumName, Runstate } from "../../model/enums.ts";
 import type { HostRow, VmRow } from "../live/messages.ts";
 
+/** What a search may have to know beside the rows. */
+export interface SearchFacts {
+  readonly hasTag?: (name: string) => boolean;
+  readonly addresses?: ReadonlyMap<string, readonly string[]> | undefined;
+}
+
+/** The IP address with which a search begins, or the start of one. */
+export function addressIn(text: string): string | undefined {
+  return /^(\d{1,3}\.[\d.]*|[\da-f]{4}:[\da-f:]*)(?=$|[\s,])/i.exec(text.trim())?.[0].toLowerCase();
+}
+
 /**
  * Reads a search: the filters of `--selector`, which spaces can separate as well. Text before the first one
- * is a part of the name, in any case.
+ * is a part of the name, in any case, or an address. A tag can be typed as it is shown, without `custom.`.
  * @throws Error with a sentence for the user
  */
 export function parseSearch(
   text: string,
   hosts: readonly Pick<HostRow, "name" | "uuid">[],
+  { hasTag, addresses }: SearchFacts = {},
 ): (vm: VmRow) => boolean {
   const parts = text.split(/,|\s+(?=[^\s=]+=)/).map((part) => part.trim()).filter((part) => part !== "");
   if (parts.length === 0) return () => true;
-  const selector = parts.map((part) => part.includes("=") ? part : `name=${part}`).join(",");
+  const selector = parts.map((part) => {
+    const [key = "", value] = part.split("=");
+    return value === undefined
+      ? `name=${part}`
+      : !isSelectorKey(key) && hasTag?.(key)
+      ? `custom.${part}`
+      : part;
+  }).join(",");
+  const address = addressIn(text);
+  // 10.0.0.1 must not select 10.0.0.10 too.
+  const isWhole = /^(\d+\.){3}\d+$/.test(address ?? "");
+  const hasAddress = ({ uuid }: VmRow): boolean =>
+    !!address && !!addresses?.get(uuid)?.some((one) => isWhole ? one === address : one.startsWith(address));
   const query = parseSelector(selector, (ref) => hostNamed(ref, hosts), "The search");
   const { host, vlanid, "custom.name": field, "custom.value": value } = query;
   const name = query.name?.toLowerCase();
   const [runstate, lastrunstate] = [stateNamed(query.runstate), stateNamed(query.lastrunstate)];
   return (vm) =>
-    (name === undefined || vm.name.toLowerCase().includes(name)) &&
+    (name === undefined || vm.name.toLowerCase().includes(name) || hasAddress(vm)) &&
     (host === undefined || vm.host === host) &&
     (runstate === undefined || vm.runstate === runstate) &&
     (lastrunstate === undefined || vm.lastrunstate === lastrunstate) &&

@@ -5,20 +5,22 @@ import type { Vm } from "../../model/api.gen.ts";
 import { OFF } from "../../model/cluster/desired_state.ts";
 import { DiskDevice, Firmware, Runstate } from "../../model/enums.ts";
 import { reachableAddresses } from "../../model/guest.ts";
-import { allDisks, vcpus } from "../../model/vm.ts";
-import { ACTIONS, keysFor, targetsOf } from "../actions/actions.tsx";
+import { allDisks, isTag, vcpus } from "../../model/vm.ts";
+import { type Action, ACTIONS, keysFor, perform, targetsOf } from "../actions/actions.tsx";
 import { ActionButtons } from "../actions/buttons.tsx";
+import { readVm, useHa } from "../actions/definitions.ts";
 import { isAwaited } from "../actions/requests.ts";
 import { useAnswer, useJson } from "../live/answers.ts";
 import { request } from "../live/api.ts";
-import { searchPath } from "../live/location.ts";
 import type { VmRow } from "../live/messages.ts";
 import { cluster } from "../live/store.ts";
 import { Card, Empty, Heading, Note } from "../parts/basics.tsx";
 import { useKeys } from "../parts/keys.ts";
-import { HostLink, stateWord } from "../parts/states.tsx";
+import { lazy } from "../parts/lazy.tsx";
+import { capitalised, HostLink, stateWord } from "../parts/states.tsx";
+import { tagLinks } from "../parts/tags.tsx";
 import { activityOf, VmState } from "../parts/vm_state.tsx";
-import { EditForm, type TaggedVm } from "./edit.tsx";
+import { EditForm } from "./edit.tsx";
 import { Charts, Facts } from "./facts.tsx";
 import { nicTitle } from "./form_parts.tsx";
 import { OperationTable } from "./operations.tsx";
@@ -27,14 +29,17 @@ const THUMBNAIL_MS = 5_000;
 /** Changes by other tools, such as virsh, are no operations and may change nothing in the list. */
 const DEFINITION_MS = 30_000;
 
+const Disks = lazy(async () => (await import("./vm_disks.tsx")).Disks);
+const Snapshots = lazy(async () => (await import("./vm_snapshots.tsx")).Snapshots);
+const Backups = lazy(async () => (await import("./backups.tsx")).Backups);
+
 /** One VM: its state and actions, and a tab. */
 export function VmScreen({ uuid, tab }: { readonly uuid: string; readonly tab: string }) {
   const vm = cluster.vms.get(uuid);
   const lastEnded = cluster.latest.find((one) => one.vm === uuid && one.ended > 0)?.id;
-  const { value, error } = useAnswer<TaggedVm>(vm && [vm, lastEnded], async (signal) => {
-    const response = await request("GET /vms/{uuid}", { uuid, signal });
-    return { ...await response.json(), tag: response.headers.get("etag") };
-  }, { everyMs: DEFINITION_MS });
+  const { value, error } = useAnswer(vm && [vm, lastEnded], (signal) => readVm(uuid, signal), {
+    everyMs: DEFINITION_MS,
+  });
   useKeys(keysFor(() => vm ? [vm] : []));
   const above = <a href="/ui/vms">Virtual machines</a>;
   if (vm === undefined) {
@@ -48,10 +53,7 @@ export function VmScreen({ uuid, tab }: { readonly uuid: string; readonly tab: s
     );
   }
   const activity = activityOf(uuid) ?? (isAwaited(uuid) && "Waiting");
-  const tabs = [["", "Overview"], ...cluster.mayOperate(vm) ? [["edit", "Edit"]] : [], [
-    "operations",
-    "Operations",
-  ]];
+  const tabs = ["", ...cluster.mayOperate(vm) ? ["edit"] : [], "disks", "snapshots", "backups", "operations"];
   return (
     <>
       <Heading
@@ -70,13 +72,13 @@ export function VmScreen({ uuid, tab }: { readonly uuid: string; readonly tab: s
         <ActionButtons vms={[vm]} />
       </Heading>
       <nav class="tabs" aria-label="This VM">
-        {tabs.map(([path, title]) => (
+        {tabs.map((path) => (
           <a
             key={path}
             href={`/ui/vms/${uuid}${path && `/${path}`}`}
             aria-current={path === tab ? "page" : undefined}
           >
-            {title}
+            {capitalised(path || "overview")}
           </a>
         ))}
       </nav>
@@ -93,6 +95,12 @@ export function VmScreen({ uuid, tab }: { readonly uuid: string; readonly tab: s
       {error && cluster.isLive && <Note tone="bad">{error}</Note>}
       {tab === "operations"
         ? <VmOperations uuid={uuid} />
+        : tab === "disks"
+        ? value && <Disks vm={vm} read={value} />
+        : tab === "snapshots"
+        ? <Snapshots vm={vm} />
+        : tab === "backups"
+        ? <Backups vm={vm} />
         : tab === "edit" && cluster.mayOperate(vm)
         ? <EditForm vm={vm} latest={value} />
         : value && <Overview row={vm} vm={value} />}
@@ -119,6 +127,18 @@ function Overview({ row, vm }: { readonly row: VmRow; readonly vm: Vm }) {
   // The definition is shown, which is not what the guest has while a change waits.
   const later = (field: string) =>
     pending.some((one) => one.field.startsWith(field)) && <span class="badge warn">At the next start</span>;
+  const ha = useHa(uuid).value, tags = tagLinks(def.custom);
+  const changer = (action: Action) =>
+    targetsOf(action, [row]).length > 0 && (
+      <button
+        type="button"
+        class="link"
+        aria-label={`Change ${action.label.toLowerCase()}`}
+        onClick={() => perform(action, [row])}
+      >
+        Change
+      </button>
+    );
   const guest =
     useJson("GET /vms/{uuid}/guest", isRunning ? { uuid } : undefined, { everyMs: DEFINITION_MS }).value;
   return (
@@ -158,11 +178,30 @@ function Overview({ row, vm }: { readonly row: VmRow; readonly vm: Vm }) {
               )),
               "Addresses": guest &&
                 reachableAddresses(guest.interfaces, def.nets.map(({ mac }) => mac)).join(", "),
-              "OS": guest?.os,
+              "OS": guest?.os || def.os === "windows" && "Windows",
               "VLAN": def.vlanid,
-              "Firmware": def.firmware === Firmware.uefi ? "UEFI" : "BIOS",
-              "Custom fields": def.custom.map(({ name, value }) => (
-                <a key={name} class="tag" href={searchPath(`custom.${name}=${value}`)}>{name}={value}</a>
+              "Firmware": [
+                def.firmware === Firmware.uefi ? "UEFI" : "BIOS",
+                def.secure_boot && "Secure Boot",
+                def.tpm && "TPM 2.0",
+              ].filter(Boolean).join(", "),
+              "High availability": ha !== undefined && (
+                <div class="device">
+                  <p>
+                    {ha ? capitalised(ha.state) : "Disabled"}
+                    <span class="hint">{capitalised(ha?.why ?? "")}</span>
+                  </p>
+                  {changer(ACTIONS.ha)}
+                </div>
+              ),
+              "Tags": (
+                <div class="device">
+                  <p>{tags.length > 0 ? tags : "None"}</p>
+                  {changer(ACTIONS.tags)}
+                </div>
+              ),
+              "Settings": def.custom.filter((field) => !isTag(field)).map(({ name, value }) => (
+                <p key={name}>{capitalised(name.replace("virtx.", "").replaceAll("-", " "))}: {value}</p>
               )),
               "UUID": <code>{uuid}</code>,
             }}

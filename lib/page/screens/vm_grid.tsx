@@ -1,21 +1,26 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { Component } from "preact";
 import { useLayoutEffect, useRef, useState } from "preact/hooks";
-import { amount } from "../../cli/output/human.ts";
+import { amount, span } from "../../cli/output/human.ts";
 import { Runstate } from "../../model/enums.ts";
+import { LATEST_BACKUPS_MAX } from "../../model/storage/backup.ts";
 import { type Action, ACTIONS, perform, targetsOf } from "../actions/actions.tsx";
 import { isAwaited } from "../actions/requests.ts";
+import { useJson } from "../live/answers.ts";
 import { useAddresses, useFigures } from "../live/figures.ts";
 import { go, parameter, setParameter } from "../live/location.ts";
 import type { VmRow } from "../live/messages.ts";
 import { cluster, compareNames } from "../live/store.ts";
 import { Icon } from "../parts/icon.tsx";
 import { stateWord } from "../parts/states.tsx";
+import { tagLinks } from "../parts/tags.tsx";
 import { activityOf, VmState } from "../parts/vm_state.tsx";
 
 /** As in the style sheet. Only the rows in the window exist, and this many above and below it. */
-const ROW_PX = 48;
+const ROW_PX = 36;
 const SPARE_ROWS = 4;
+/** Backups are read from the storage, so not while the user scrolls. */
+const BACKUP_TIMING = { everyMs: 60_000, afterMs: 400 };
 
 const STATE_WORDS = new Map(Object.values(Runstate).map((state) => [state, stateWord(state)]));
 
@@ -52,7 +57,19 @@ export function VmGrid({ vms, chosen, choose, cursor, setCursor }: VmGridProps) 
   const grid = useRef<HTMLDivElement>(null);
   const { first, rows, scrolled } = useWindow(grid, vms);
   const hosts = rows.filter(({ runstate }) => runstate === Runstate.running).map(({ host }) => host);
-  const [figures, addresses] = [useFigures(hosts), useAddresses(hosts)];
+  const [figures, addresses] = [useFigures(rows.map(({ host }) => host)), useAddresses(hosts)];
+  const asked = rows.slice(0, LATEST_BACKUPS_MAX).map(({ uuid }) => uuid).join();
+  const backups =
+    useJson("GET /backups/latest", asked ? { query: { vms: asked } } : undefined, BACKUP_TIMING).value;
+  const factsOf = ({ uuid, host, runstate }: VmRow) => {
+    const { disksize, started } = figures(host)?.vms?.find((one) => one.uuid === uuid) ?? {};
+    const taken = backups?.items.find(({ vm }) => vm === uuid)?.taken;
+    return {
+      disks: disksize ? amount(disksize) : "–",
+      uptime: started && runstate !== Runstate.poweroff ? since(started) : "–",
+      backup: taken ? `${since(taken)} ago` : taken === 0 && !backups?.missing.length ? "None" : "–",
+    };
+  };
   const addressOf = ({ uuid, host, runstate }: VmRow) =>
     runstate === Runstate.running
       ? addresses(host)?.items.find((one) => one.uuid === uuid)?.addresses[0]
@@ -134,8 +151,12 @@ export function VmGrid({ vms, chosen, choose, cursor, setCursor }: VmGridProps) 
             </button>
           </div>
         ))}
+        <div role="columnheader" class="disks">Disks</div>
         <div role="columnheader" class="load">CPU</div>
+        <div role="columnheader" class="uptime" title="Since its start or its last migration">Uptime</div>
+        <div role="columnheader" class="backup">Last backup</div>
         <div role="columnheader" class="address">Address</div>
+        <div role="columnheader" class="tags">Tags</div>
         <div role="columnheader" class="quick">
           <span class="unseen">Actions</span>
         </div>
@@ -148,6 +169,7 @@ export function VmGrid({ vms, chosen, choose, cursor, setCursor }: VmGridProps) 
             number={first + at + 2}
             isChosen={chosen.has(vm.uuid)}
             isCursor={vm.uuid === cursor}
+            {...factsOf(vm)}
             load={loads(vm)}
             address={addressOf(vm)}
             activity={activityOf(vm.uuid) ?? (isAwaited(vm.uuid) ? "Waiting" : undefined)}
@@ -158,6 +180,12 @@ export function VmGrid({ vms, chosen, choose, cursor, setCursor }: VmGridProps) 
       </div>
     </div>
   );
+}
+
+/** In whole minutes, so that rows are rarely drawn again. */
+function since(time: number): string {
+  const ms = cluster.now - time;
+  return ms < 60_000 ? "<1m" : span(ms - ms % 60_000);
 }
 
 /** The rows that can be seen. If VMs come or go above them, the top one stays where it is. */
@@ -196,6 +224,9 @@ interface RowProps {
   readonly number: number;
   readonly isChosen: boolean;
   readonly isCursor: boolean;
+  readonly disks: string;
+  readonly uptime: string;
+  readonly backup: string;
   readonly load: number | undefined;
   readonly address: string | undefined;
   readonly activity: string | undefined;
@@ -215,7 +246,7 @@ class Row extends Component<RowProps> {
   }
 
   render() {
-    const { vm, number, isChosen, isCursor, load, address, activity } = this.props;
+    const { vm, number, isChosen, isCursor, disks, load, uptime, backup, address, activity } = this.props;
     const { uuid, name } = vm;
     const open = ({ target }: MouseEvent) => {
       const isOnControl = target instanceof Element && target.closest("a, button, label");
@@ -242,8 +273,7 @@ class Row extends Component<RowProps> {
           </label>
         </div>
         <div role="gridcell" class="name">
-          <a href={`/ui/vms/${uuid}`} tabIndex={-1}>{name}</a>
-          {activity && <span class="activity">{activity}</span>}
+          <a href={`/ui/vms/${uuid}`} tabIndex={-1} title={name}>{name}</a>
         </div>
         <div role="gridcell" class="state">
           <VmState vm={vm} />
@@ -253,8 +283,14 @@ class Row extends Component<RowProps> {
         </div>
         <div role="gridcell" class="vcpus">{vm.vcpus}</div>
         <div role="gridcell" class="memory">{vm.memory ? amount(vm.memory) : "–"}</div>
+        <div role="gridcell" class="disks">{disks}</div>
         <div role="gridcell" class="load">{load === undefined ? "–" : `${Math.round(load * 100)} %`}</div>
+        <div role="gridcell" class="uptime">{uptime}</div>
+        <div role="gridcell" class="backup">{backup}</div>
         <div role="gridcell" class="address" title={address}>{address ?? "–"}</div>
+        <div role="gridcell" class="tags">
+          {activity ? <span class="activity">{activity}</span> : tagLinks(vm.customs, -1)}
+        </div>
         <div role="gridcell" class="quick">
           {QUICK.filter((action) => targetsOf(action, [vm]).length > 0).map((action) => (
             <button
@@ -263,10 +299,10 @@ class Row extends Component<RowProps> {
               class="quiet"
               tabIndex={-1}
               aria-label={`${action.label}: ${name}`}
+              title={action.label}
               onClick={() => perform(action, [vm])}
             >
               <Icon name={action.icon} />
-              <span>{action.label}</span>
             </button>
           ))}
         </div>

@@ -3,20 +3,24 @@ import { useLayoutEffect, useRef, useState } from "preact/hooks";
 import { counted } from "../../cli/output/human.ts";
 import { keysFor } from "../actions/actions.tsx";
 import { ActionButtons } from "../actions/buttons.tsx";
-import { messageOf } from "../live/api.ts";
+import { useAnswer } from "../live/answers.ts";
+import { ask, messageOf } from "../live/api.ts";
 import { parameter, place, setParameter } from "../live/location.ts";
 import type { VmRow } from "../live/messages.ts";
 import { cluster } from "../live/store.ts";
 import { Empty, Heading } from "../parts/basics.tsx";
 import { Icon } from "../parts/icon.tsx";
 import { useKeys } from "../parts/keys.ts";
+import { Offers } from "../parts/list.tsx";
 import { OperationState } from "../parts/states.tsx";
 import { NewVmButton } from "./cluster.tsx";
-import { parseSearch } from "./search.ts";
+import { addressIn, parseSearch, type SearchFacts } from "./search.ts";
 import { sorted, VmGrid } from "./vm_grid.tsx";
 
 const STATES = [["", "All"], ["running", "Running"], ["off", "Off"], ["unknown", "Unknown"]] as const;
 const STATE_FILTER = /(^|[\s,]+)state=([^\s,]*)/;
+/** A search by address makes every host ask its guests. */
+const ADDRESSES_MS = 60_000;
 
 /** The list of VMs, with its search and the actions for those that are chosen. */
 export function VmsScreen() {
@@ -27,7 +31,15 @@ export function VmsScreen() {
   useLayoutEffect(() => {
     if (place.value.hash === "#search") input.current?.focus();
   }, []);
-  const { found, problem } = find(search);
+  const addresses = useAnswer(addressIn(search) && "addresses", async (signal) => {
+    const { items } = await ask("GET /vms", { query: { addresses: true }, signal });
+    return new Map(items.map(({ uuid, fields }) => [uuid, fields.addresses ?? []]));
+  }, { everyMs: ADDRESSES_MS });
+  const { found, problem = addresses.isOutdated ? "Asking the guests…" : addresses.error } = find(
+    search,
+    addresses.value,
+  );
+  const importVm = async () => (await import("./vm_import.tsx")).importVm();
   // Nothing is done with a VM that the list does not show.
   const selection = chosen.size === 0 ? [] : found.filter(({ uuid }) => chosen.has(uuid));
   const grid = () => document.getElementById("vms");
@@ -56,6 +68,7 @@ export function VmsScreen() {
   return (
     <>
       <Heading title="Virtual machines" beside={<span class="muted">{count}</span>}>
+        <Offers offers={[{ label: "Import", may: "operator", run: importVm }]} />
         <NewVmButton />
       </Heading>
       <div class="row">
@@ -67,7 +80,7 @@ export function VmsScreen() {
             type="search"
             aria-label="Search the VMs"
             aria-describedby="search-problem"
-            placeholder="Search by name, host=… or state=…"
+            placeholder="Name, address, tag=value or host=…"
             autocomplete="off"
             autocapitalize="off"
             spellcheck={false}
@@ -120,9 +133,14 @@ export function VmsScreen() {
   );
 }
 
-function find(search: string): { readonly found: readonly VmRow[]; readonly problem?: string } {
+function find(
+  search: string,
+  addresses: SearchFacts["addresses"],
+): { readonly found: readonly VmRow[]; readonly problem?: string } {
   try {
-    const matches = parseSearch(search, cluster.hostsByName);
+    const hasTag = (tag: string) =>
+      cluster.vmsByName.some(({ customs }) => customs.some(({ name }) => name === tag));
+    const matches = parseSearch(search, cluster.hostsByName, { hasTag, addresses });
     return { found: sorted(search === "" ? cluster.vmsByName : cluster.vmsByName.filter(matches)) };
   } catch (error) {
     return { found: [], problem: messageOf(error) };

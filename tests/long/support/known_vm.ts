@@ -92,8 +92,8 @@ export class KnownVm {
   }
 
   /** Asserts that the files which libvirt names have the content. qemu-img follows their headers. */
-  async check(what: string): Promise<void> {
-    await this.requireFiles(await this.tops(), this.content, what);
+  async check(what: string, content = this.content): Promise<void> {
+    await this.requireFiles(await this.tops(), content, what);
   }
 
   async tops(): Promise<readonly string[]> {

@@ -49,3 +49,23 @@ Deno.test("a search that cannot be understood says why, instead of finding too m
     assert.throws(() => parseSearch(search, HOSTS), message);
   }
 });
+
+Deno.test("the page finds a tag as it shows it, and an address", () => {
+  const facts = {
+    hasTag: (name: string) => ["owner", "host"].includes(name),
+    addresses: new Map([["web1", ["10.0.0.1", "fd00::a"]], ["db1", ["10.0.0.10"]]]),
+  };
+  const cases = {
+    "owner=web team": "web1",
+    "host=edge": "db1",
+    "10.0.0.": "web1,db1",
+    "10.0.0.1": "web1",
+    "10.0. host=edge": "db1",
+    "FD00::": "web1",
+    "10": "",
+  };
+  for (const [search, names] of Object.entries(cases)) {
+    assert.equal(VMS.filter(parseSearch(search, HOSTS, facts)).map(({ name }) => name).join(), names, search);
+  }
+  assert.throws(() => parseSearch("stat=off", HOSTS, facts), /has no key/);
+});

@@ -1,0 +1,155 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+/** What can be done with a backup. Its VM may be deleted. */
+import type { JSX } from "preact";
+import { restoredDefinition, withRestoredDisks } from "../../cli/definition/restore.ts";
+import { portable, withUsableMedia } from "../../cli/definition/restored_devices.ts";
+import type { Backup, BackupTarget } from "../../model/api.gen.ts";
+import { call } from "../live/calls.ts";
+import { cluster } from "../live/store.ts";
+import { vmWords } from "../parts/command_line.tsx";
+import { flags } from "../parts/flags.ts";
+import { FormDialog, showForm } from "../parts/form_dialog.tsx";
+import { showDialog } from "../parts/overlays.tsx";
+import { usePoolChoices } from "../parts/pool_choices.ts";
+import { advise, anyHost, creating, hostChoices, readVm, updating } from "./definitions.ts";
+
+export function vmNameOf({ vm, vmdef }: Backup): string {
+  return cluster.vms.get(vm)?.name ?? vmdef.name;
+}
+
+/** Another VM may have the name of a deleted one. */
+function vmWord({ vm }: Backup): string {
+  const row = cluster.vms.get(vm);
+  return (row && vmWords([row])[0]) ?? vm;
+}
+
+function timeOf({ taken }: Backup): string {
+  return new Date(taken).toLocaleString();
+}
+
+/** Replaces the disks of its VM, or brings a deleted VM back. */
+export async function restore(backup: Backup): Promise<void> {
+  if (!cluster.vms.has(backup.vm)) return showDialog(() => <NewVmForm backup={backup} isCopy={false} />);
+  const read = await readVm(backup.vm), def = withRestoredDisks(read.def, backup);
+  showForm({
+    title: `Restore ${def.name} in place?`,
+    action: "Restore",
+    confirmWith: def.name,
+    plan: () => ({
+      call: updating(read, def, true),
+      words: ["backup", "restore", vmWord(backup), backup.name],
+      effects: [
+        `Its disks are replaced by those of ${timeOf(backup)}. It must be off, and have no snapshots.`,
+        "The present disks are deleted, into the trash if that is enabled. Its CPUs, memory and NICs stay.",
+      ],
+      done: `${def.name} was restored.`,
+    }),
+  });
+}
+
+export function restoreAsNew(backup: Backup): void {
+  showDialog(() => <NewVmForm backup={backup} isCopy />);
+}
+
+function NewVmForm({ backup, isCopy }: { readonly backup: Backup; readonly isCopy: boolean }): JSX.Element {
+  const pools = usePoolChoices(anyHost(), "copy"), old = vmNameOf(backup);
+  return (
+    <FormDialog
+      title={isCopy ? `Restore ${old} as a new VM` : `Restore the deleted VM ${old}`}
+      action="Restore"
+      initial={{ name: "", pool: "", host: "", start: false as boolean }}
+      fields={() => [
+        isCopy && { key: "name", label: "Name of the new VM", isRequired: true },
+        { key: "pool", label: "Pool", options: [["", "Default"], ...pools], isHalf: true },
+        { key: "host", label: "Host", options: hostChoices(), isHalf: true },
+        { key: "start", label: "Start it afterwards" },
+      ]}
+      plan={({ pool, host, start, ...values }) => {
+        const name = values.name || undefined, whole = restoredDefinition(backup, name, pool || undefined);
+        return {
+          call: creating(async (warn) => {
+            const def = portable(whole, backup, { name }, warn);
+            const vmdef = await withUsableMedia(def, async () =>
+              (await advise({ vmdef: def, host })).verdict, warn);
+            return { vmdef, host, ...!isCopy && backup.includes && { uuid: backup.vm } };
+          }, start),
+          words: [
+            "backup",
+            "restore",
+            vmWord(backup),
+            backup.name,
+            ...flags({ name, pool, host: host && cluster.hostName(host), start }),
+          ],
+          effects: [
+            `${whole.name} is created with the hardware and disks of ${timeOf(backup)}.`,
+            isCopy ? "It gets new MAC addresses." : "It gets its MAC addresses back.",
+          ],
+          done: `${whole.name} was restored.`,
+        };
+      }}
+    />
+  );
+}
+
+export function verify(backup: Backup): void {
+  const { vm: uuid, name } = backup, query = { name };
+  showForm({
+    title: `Verify backup ${name}`,
+    action: "Verify",
+    initial: { how: "read" },
+    fields:
+      () => [{ key: "how", label: "Method", options: [["read", "Compare checksums"], ["boot", "Boot it"]] }],
+    plan: ({ how }) =>
+      how === "read"
+        ? {
+          call: call("POST /vms/{uuid}/backups/verify", { uuid, query }),
+          words: ["backup", "verify", vmWord(backup), "--backup", name],
+          effects: [
+            "The backup and those that it builds on are read in full, and compared with their checksums.",
+          ],
+          done: backup.checksums
+            ? `Backup ${name} is intact.`
+            : "No damage was found, but some files have no checksums.",
+        }
+        : {
+          call: call("POST /vms/{uuid}/backups/test", { uuid, query }),
+          words: ["backup", "test", vmWord(backup), name],
+          effects: [
+            "A temporary guest boots from the backup, cut off from the network. The backup is not changed.",
+          ],
+          done: `Backup ${name} has booted.`,
+        },
+  });
+}
+
+export function upload(backup: Backup, targets: readonly BackupTarget[]): void {
+  const { vm: uuid, name } = backup;
+  showForm({
+    title: `Upload backup ${name}`,
+    action: "Upload",
+    skipsDryRun: true,
+    initial: { target: targets[0]?.name ?? "" },
+    fields: () => [{ key: "target", label: "Target", options: targets.map(({ name }) => [name, name]) }],
+    plan: ({ target }) => ({
+      call: call("POST /vms/{uuid}/backups/upload", { uuid, body: { target, name } }),
+      words: ["backup", "target", "upload", target, vmWord(backup), name],
+      effects: [`The backup and those that it builds on are encrypted and copied to ${target}.`],
+      done: `Backup ${name} was uploaded.`,
+    }),
+  });
+}
+
+export function remove(backup: Backup): void {
+  const { vm: uuid, name } = backup;
+  showForm({
+    title: `Delete backup ${name} of ${vmNameOf(backup)}?`,
+    action: "Delete backup",
+    isDangerous: true,
+    plan: () => ({
+      call: call("DELETE /vms/{uuid}/backups", { uuid, query: { name } }),
+      words: ["backup", "delete", vmWord(backup), name],
+      effects: ["It is deleted permanently. Off-site copies stay."],
+      done: `Backup ${name} was deleted.`,
+    }),
+  });
+}

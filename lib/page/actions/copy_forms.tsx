@@ -1,0 +1,136 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+/** The forms that copy a VM's disks or keep their state. */
+import type { JSX } from "preact";
+import { cloneDefinition } from "../../cli/definition/copy.ts";
+import { withRemovedSettings } from "../../model/definition/settings.ts";
+import { IMAGES_ROOT, SHARED_ROOT } from "../../model/paths.ts";
+import type { Vmdef } from "../../model/vm.ts";
+import { call } from "../live/calls.ts";
+import type { VmRow } from "../live/messages.ts";
+import { vmWords } from "../parts/command_line.tsx";
+import { flags } from "../parts/flags.ts";
+import { FormDialog, showForm } from "../parts/form_dialog.tsx";
+import { showDialog } from "../parts/overlays.tsx";
+import { usePoolChoices } from "../parts/pool_choices.ts";
+import { creating, isOff, readVm } from "./definitions.ts";
+
+const KEEPS_RUNNING = "The guest keeps running. With an agent, its file systems are frozen for an instant.";
+
+export function snapshot(vm: VmRow): void {
+  const { uuid } = vm;
+  showForm({
+    title: `Take a snapshot of ${vm.name}`,
+    action: "Take snapshot",
+    initial: { name: "", description: "", memory: false as boolean },
+    fields: () => [
+      { key: "name", label: "Name", placeholder: "before-upgrade", isRequired: true },
+      { key: "description", label: "Description" },
+      !isOff(uuid) && { key: "memory", label: "Include memory" },
+    ],
+    plan: ({ name, ...rest }) => ({
+      call: call("POST /vms/{uuid}/snapshots", { uuid, body: { name, ...rest } }),
+      words: ["snapshot", "create", ...vmWords([vm]), name, ...flags(rest)],
+      effects: [
+        "The state of its disks is kept beside them, so this is not a backup.",
+        rest.memory ? "The guest is paused while its memory is saved." : !isOff(uuid) && KEEPS_RUNNING,
+        "Disks with snapshots cannot be resized, moved or detached.",
+      ],
+      done: `Snapshot ${name} was taken.`,
+    }),
+  });
+}
+
+export function backup(vm: VmRow): void {
+  showDialog(() => <BackupForm vm={vm} />);
+}
+
+function BackupForm({ vm }: { readonly vm: VmRow }): JSX.Element {
+  const { uuid, name } = vm, options = usePoolChoices(vm.host, "backup");
+  return (
+    <FormDialog
+      title={`Back up ${name}`}
+      action="Back up"
+      initial={{ pool: SHARED_ROOT as string, full: false as boolean }}
+      fields={() => [{ key: "pool", label: "Pool", options }, { key: "full", label: "Full backup" }]}
+      plan={(body) => ({
+        call: call("POST /vms/{uuid}/backups", { uuid, body }),
+        words: ["vm", "backup", ...vmWords([vm]), ...flags(body)],
+        effects: [
+          `Its disks and its definition are copied to ${body.pool}.`,
+          !body.full && !isOff(uuid) && "Where possible, only the changes since the last backup are copied.",
+          isOff(uuid) ? "Starting the VM cancels the backup." : KEEPS_RUNNING,
+        ],
+        done: `${name} was backed up.`,
+      })}
+    />
+  );
+}
+
+export async function clone(vm: VmRow): Promise<void> {
+  const { def, flaw } = await readVm(vm.uuid);
+  if (flaw) throw new Error(`Cannot clone ${vm.name}: its definition is incomplete: ${flaw}`);
+  showDialog(() => <CloneForm vm={vm} def={def} />);
+}
+
+function CloneForm({ vm, def }: { readonly vm: VmRow; readonly def: Vmdef }): JSX.Element {
+  const pools = usePoolChoices(vm.host, "copy");
+  return (
+    <FormDialog
+      title={`Clone ${vm.name}`}
+      action="Clone"
+      initial={{ name: "", pool: "", start: false as boolean }}
+      fields={() => [
+        { key: "name", label: "Name of the clone", isRequired: true },
+        { key: "pool", label: "Pool", options: [["", "Same as the original"], ...pools] },
+        { key: "start", label: "Start it afterwards" },
+      ]}
+      plan={({ name, pool, start }) => {
+        const vmdef = withRemovedSettings(cloneDefinition(def, name, pool || undefined), def);
+        return {
+          call: creating(() => ({ vmdef, host: vm.host, clone_of: vm.uuid }), start),
+          words: ["vm", "clone", ...vmWords([vm]), name, ...flags({ pool, start })],
+          effects: [
+            `${name} gets the same hardware and tags, full copies of the disks, and new MAC addresses.`,
+            isOff(vm.uuid)
+              ? `${vm.name} must stay off meanwhile.`
+              : `${vm.name} keeps running, and is copied from a temporary snapshot.`,
+          ],
+          done: `${vm.name} was cloned as ${name}.`,
+        };
+      }}
+    />
+  );
+}
+
+export function template(vm: VmRow): void {
+  showForm({
+    title: `Make a template of ${vm.name}`,
+    action: "Make template",
+    initial: { name: "" },
+    fields: () => [{ key: "name", label: "Name of the template", isRequired: true }],
+    plan: (body) => ({
+      call: call("POST /vms/{uuid}/template", { uuid: vm.uuid, body }),
+      words: ["vm", "template", ...vmWords([vm]), body.name],
+      effects: [
+        `Its disks and its definition are copied, and ${vm.name} stays as it is.`,
+        "Every operator can then choose the template as the source of a new VM.",
+      ],
+      done: `Template ${body.name} was made.`,
+    }),
+  });
+}
+
+export function exportOva(vm: VmRow): void {
+  showForm({
+    title: `Export ${vm.name}`,
+    action: "Export",
+    initial: { path: `${IMAGES_ROOT}/${vm.name}.ova` },
+    fields: () => [{ key: "path", label: "File", isRequired: true }],
+    plan: (body) => ({
+      call: call("POST /vms/{uuid}/ova", { uuid: vm.uuid, body }),
+      words: ["vm", "export-ova", ...vmWords([vm]), body.path],
+      effects: ["The VM is written to the shared storage as an OVA. It must stay off meanwhile."],
+      done: `${vm.name} was exported to ${body.path}.`,
+    }),
+  });
+}

@@ -1,0 +1,114 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+/** Reads, creates and updates VMs for forms. */
+import { withFreeNumbers } from "../../cli/definition/free_paths.ts";
+import type { DefinitionVerdict, HaVm, MigrationVerdict, Vm } from "../../model/api.gen.ts";
+import { OFF } from "../../model/cluster/desired_state.ts";
+import { withRemovedSettings } from "../../model/definition/settings.ts";
+import { newNameProblem } from "../../model/definition/validate.ts";
+import type { VmCreateOptions, Vmdef } from "../../model/vm.ts";
+import { type Answer, useAnswer } from "../live/answers.ts";
+import { ApiError, ask, request } from "../live/api.ts";
+import { type Call, call, changesMade } from "../live/calls.ts";
+import { carryOut, until } from "../live/changes.ts";
+import { useObserved } from "../live/observable.ts";
+import { cluster } from "../live/store.ts";
+
+const HA_MS = 30_000;
+
+/** A VM with the ETag of its definition. */
+export interface TaggedVm extends Vm {
+  readonly tag: string | null;
+}
+
+export async function readVm(uuid: string, signal?: AbortSignal): Promise<TaggedVm> {
+  const response = await request("GET /vms/{uuid}", { uuid, ...signal && { signal } });
+  return { ...await response.json(), tag: response.headers.get("etag") };
+}
+
+/** Null for a VM without high availability. */
+export async function readHa(uuid: string): Promise<HaVm | null> {
+  const response = await request("GET /vms/{uuid}/ha", { uuid });
+  return response.status === 204 ? null : await response.json();
+}
+
+export function useHa(uuid: string): Answer<HaVm | null> {
+  return useAnswer([uuid, useObserved(changesMade)], () => readHa(uuid), { everyMs: HA_MS });
+}
+
+/** Whether a VM is off now. A form may have been open for a while. */
+export function isOff(uuid: string): boolean {
+  return OFF.some((state) => state === cluster.vms.get(uuid)?.runstate);
+}
+
+/** Replaces a definition, unless it has changed since it was read. */
+export function updating({ uuid, def: old, tag }: TaggedVm, def: Vmdef, deletestorage = false): Call {
+  const body = { vmdef: withRemovedSettings(def, old), deletestorage, ...!isOff(uuid) && { apply: "now" } };
+  return call("PUT /vms/{uuid}", { uuid, body }, tag ?? undefined);
+}
+
+export interface Advice {
+  readonly ranking: readonly MigrationVerdict[];
+  readonly verdict: DefinitionVerdict;
+  /** With free paths for its new disks. */
+  readonly vmdef: Vmdef;
+}
+
+/** Ranks the hosts, and asks the chosen or the best one whether it could create the VM. */
+export async function advise(
+  { vmdef, ova, ...rest }: VmCreateOptions,
+  signal: AbortSignal = new AbortController().signal,
+): Promise<Advice> {
+  const problem = newNameProblem(vmdef.name);
+  if (problem) throw new ApiError(`The name ${problem}`);
+  // Users whose token is for certain hosts get no ranking.
+  const ranking = rest.clone_of ? [] : await ask("POST /placement/ranking", { body: { vmdef }, signal })
+    .then(({ items }) => items, () => []);
+  const host = rest.host || (ranking[0]?.host ?? anyHost());
+  const check = (vmdef: Vmdef): Promise<DefinitionVerdict> =>
+    ova === undefined
+      ? ask("POST /vms?dry_run=true", { body: { ...rest, vmdef, host }, signal })
+      : ask("POST /ova/import?dry_run=true", { body: { ...rest, vmdef, host, ova }, signal });
+  const verdict = await check(vmdef);
+  if (verdict.fits) return { ranking, verdict, vmdef };
+  const free = await withFreeNumbers(vmdef, [], async (def) => (await check(def)).obstacles);
+  return { ranking, verdict: await check(free), vmdef: free };
+}
+
+export function anyHost(): string | undefined {
+  return cluster.hostsByName.find(({ uuid }) => cluster.answers(uuid))?.uuid;
+}
+
+/** The hosts for a new VM, by UUID. */
+export function hostChoices(): readonly (readonly [string, string])[] {
+  const hosts = cluster.hostsByName.filter(({ uuid }) => cluster.answers(uuid));
+  return [["", "The best one"], ...hosts.map(({ uuid, name }) => [uuid, name] as const)];
+}
+
+/** Creates a VM. @param describe builds the request, and tells what it leaves out */
+export function creating(
+  describe: (warn: (text: string) => void) => VmCreateOptions | Promise<VmCreateOptions>,
+  start: boolean,
+): Call {
+  return {
+    async check(signal) {
+      const told: string[] = [];
+      const { obstacles, warnings } =
+        (await advise(await describe((text) => told.push(text)), signal)).verdict;
+      if (obstacles.length > 0) throw new ApiError(obstacles.map(({ message }) => message).join("; "));
+      return [...told, ...warnings.map(({ message }) => message)];
+    },
+    async send(begun) {
+      const told: (string | undefined)[] = [];
+      const wanted = await describe((text) => told.push(text)), { vmdef, verdict } = await advise(wanted);
+      const { ova, ...body } = { ...wanted, vmdef, host: verdict.host };
+      const { vm, warning } = ova === undefined
+        ? await carryOut("POST /vms", { body, begun })
+        : await carryOut("POST /ova/import", { body: { ...body, ova }, begun });
+      await until(() => cluster.vms.get(vm));
+      // The VM exists, so the form must not invite a second try.
+      const booted = start && await carryOut("POST /vms/{uuid}/runstate/boot", { uuid: vm })
+        .then(({ warning }) => warning, ({ message }: Error) => message);
+      return { vm, result: vm, warning: [...told, warning, booted].filter(Boolean).join("; ") };
+    },
+  };
+}

@@ -1,0 +1,14 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import { amount } from "../../cli/output/human.ts";
+import { useJson } from "../live/answers.ts";
+
+export type Choices = readonly (readonly [value: string, text: string])[];
+
+/** The pools of a host that can take something, by path. Backups need files, and LVM takes no copies. */
+export function usePoolChoices(host: string | undefined, use: "backup" | "copy" | "empty"): Choices {
+  const { items = [], network = [], lvm = [] } =
+    useJson("GET /storage", host ? { query: { host } } : undefined).value ?? {};
+  return [...items, ...use === "backup" ? [] : network, ...use === "empty" ? lvm : []].map((
+    { path, free },
+  ) => [path, free === undefined ? path : `${path} (${amount(free)} free)`]);
+}

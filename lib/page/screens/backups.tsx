@@ -1,0 +1,114 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import type { JSX } from "preact";
+import { amount } from "../../cli/output/human.ts";
+import { CONSISTENCY_WORDS } from "../../cli/views/consistency.ts";
+import { isInScope } from "../../model/access/vm_scope.ts";
+import type { Backup } from "../../model/api.gen.ts";
+import { ACTIONS, offerOf } from "../actions/actions.tsx";
+import { remove, restore, restoreAsNew, upload, verify, vmNameOf } from "../actions/backup_forms.tsx";
+import { useJson } from "../live/answers.ts";
+import { useListed } from "../live/calls.ts";
+import type { VmRow } from "../live/messages.ts";
+import { cluster } from "../live/store.ts";
+import { Ago, Note } from "../parts/basics.tsx";
+import { List, type Offer } from "../parts/list.tsx";
+import { Badge } from "../parts/states.tsx";
+
+/** Listing all backups reads every manifest. */
+const ALL_MS = 300_000;
+
+/** The backups of a VM, or of all VMs including deleted ones. The latest comes first. */
+export function Backups({ vm }: { readonly vm?: VmRow }): JSX.Element {
+  const query = { partial: true };
+  const own = useListed("GET /vms/{uuid}/backups", vm && { uuid: vm.uuid, query });
+  const all = useListed("GET /backups", vm ? undefined : { query }, ALL_MS);
+  const targets = useJson("GET /backup-targets", cluster.may("admin") ? {} : undefined).value?.items ?? [];
+  const { value, error } = vm ? own : all;
+  const offers = (backup: Backup): readonly Offer[] => {
+    const may = mayUse(backup), isSound = may && backup.flaw === "";
+    return [
+      { label: "Restore", may: isSound, run: () => restore(backup) },
+      { label: "Restore as new", may: isSound, run: () => restoreAsNew(backup) },
+      { label: "Verify", may, run: () => verify(backup) },
+      { label: "Upload", may: isSound && targets.length > 0, run: () => upload(backup, targets) },
+      { label: "Delete", may: "admin", isDangerous: true, run: () => remove(backup) },
+    ];
+  };
+  return (
+    <List
+      title="Backups"
+      rows={value?.items.toReversed()}
+      error={error}
+      name={(backup) => `${vmNameOf(backup)} ${backup.name}`}
+      id={({ pool, vm, name }) => `${pool} ${vm} ${name}`}
+      empty="No backups yet."
+      columns={[
+        !vm && ["VM", (backup) =>
+          cluster.vms.has(backup.vm) ? <a href={`/ui/vms/${backup.vm}/backups`}>{vmNameOf(backup)}</a> : (
+            <>
+              {vmNameOf(backup)}
+              <span class="hint">Deleted</span>
+            </>
+          )],
+        ["Backup", ({ name, taken, job, scheduled }) => (
+          <>
+            {name}
+            <span class="hint">
+              <Ago time={taken} />
+              {job ? `, job ${job}` : scheduled && ", scheduled"}
+            </span>
+          </>
+        )],
+        ["Kind", ({ disks, consistency }) => (
+          <>
+            {disks.some(({ parent }) => parent)
+              ? "Incremental"
+              : "Full"}
+            <span class="hint">Guest {CONSISTENCY_WORDS[consistency]}</span>
+          </>
+        )],
+        ["On storage", ({ disks, pool }) => (
+          <>
+            {amount(disks.reduce((sum, { physical }) => sum + physical, 0))}
+            <span class="hint">{pool}</span>
+          </>
+        )],
+        ["State", stateOf],
+      ]}
+      actions={vm ? [{ ...offerOf(ACTIONS.backup, vm), label: "Back up now" }] : []}
+      rowActions={offers}
+    >
+      {value?.missing?.map((pool) => (
+        <Note key={pool} tone="warn">Pool {pool} does not answer; its backups are left out.</Note>
+      ))}
+    </List>
+  );
+}
+
+/** A backup belongs to its VM, and after that to the definition in it. */
+function mayUse({ vm, vmdef }: Backup): boolean {
+  const row = cluster.vms.get(vm), scope = cluster.link.user?.scope ?? {};
+  return row ? cluster.mayOperate(row) : cluster.may("operator") && !scope.hosts && isInScope(vmdef, scope);
+}
+
+function stateOf({ flaw, test, verified }: Backup): JSX.Element {
+  if (flaw || test?.passed === false) {
+    return (
+      <>
+        <Badge tone="bad" text={flaw ? "damaged" : "did not boot"} />
+        <span class="problem">{flaw || test?.reason}</span>
+      </>
+    );
+  }
+  const time = test?.time ?? verified;
+  return time
+    ? (
+      <>
+        <Badge tone="good" text={test ? "booted" : "verified"} />
+        <span class="hint">
+          <Ago time={time} />
+        </span>
+      </>
+    )
+    : <Badge tone="off" text="not verified" />;
+}

@@ -1,0 +1,67 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import type { JSX } from "preact";
+import { enumName, NetModel } from "../../model/enums.ts";
+import type { Net } from "../../model/vm.ts";
+import { useJson } from "../live/answers.ts";
+import { Check, Field } from "../parts/forms.tsx";
+import { escaped, networkWord } from "./form_parts.tsx";
+
+/** A NIC in a form, in the words of --net. */
+export type Nic = Readonly<Record<"net" | "model" | "vlan" | "ip" | "firewall", string>>;
+
+/** The values that remove a setting. */
+const UNSET = { model: "virtio", vlan: "none", ip: "auto", firewall: "none" } as const;
+
+/** @param vlanid that of the VM, which a NIC has unless it has its own */
+export function nicOf(net?: Net, vlanid = 0): Nic {
+  return {
+    net: net ? networkWord(net) : "",
+    model: `${enumName(NetModel, net?.model ?? NetModel.virtio)}`,
+    vlan: `${(net?.vlan ?? vlanid) || ""}`,
+    ip: net?.ip ?? "",
+    firewall: net?.firewall?.join("+") ?? "",
+  };
+}
+
+/** The value of --net that turns `before` into `nic`. */
+export function nicWord(nic: Nic, before: Nic = nicOf()): string {
+  const wanted = isManaged(nic) ? { ...nic, vlan: "" } : { ...nic, ip: "", firewall: "" };
+  const changed = (["model", "vlan", "ip", "firewall"] as const).filter((key) => wanted[key] !== before[key]);
+  return [nic.net, ...changed.map((key) => `${key}=${escaped(wanted[key].trim()) || UNSET[key]}`)].join();
+}
+
+function isManaged({ net }: Nic): boolean {
+  return net.startsWith("managed=");
+}
+
+/** The settings that a NIC can have on its network. */
+export function NicFields(
+  { nic, set }: { readonly nic: Nic; readonly set: (change: Partial<Nic>) => void },
+): JSX.Element {
+  const known = useJson("GET /firewalls", isManaged(nic) ? {} : undefined).value?.items ?? [];
+  const chosen = new Set(nic.firewall.split("+").filter(Boolean));
+  const groups = [...new Set([...known.map(({ name }) => name), ...chosen])];
+  const toggle = (group: string): void =>
+    set({ firewall: [...chosen.symmetricDifference(new Set([group]))].join("+") });
+  return (
+    <div class="pair whole">
+      {isManaged(nic)
+        ? <Field label="IP address" placeholder="Automatic" value={nic.ip} set={(ip) => set({ ip })} />
+        : <Field label="VLAN" placeholder="Untagged" value={nic.vlan} set={(vlan) => set({ vlan })} />}
+      <Field
+        label="NIC model"
+        options={Object.keys(NetModel).map((name) => [name, name])}
+        value={nic.model}
+        set={(model) => set({ model })}
+      />
+      {isManaged(nic) && groups.length > 0 && (
+        <fieldset class="row">
+          <legend>Firewall groups</legend>
+          {groups.map((name) => (
+            <Check key={name} value={chosen.has(name)} set={() => toggle(name)}>{name}</Check>
+          ))}
+        </fieldset>
+      )}
+    </div>
+  );
+}

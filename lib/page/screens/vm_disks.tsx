@@ -1,0 +1,156 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import type { JSX } from "preact";
+import { fileName } from "../../cli/definition/disks.ts";
+import { pathInPool, withMovedDisk } from "../../cli/definition/moved_disk.ts";
+import { amount } from "../../cli/output/human.ts";
+import { DiskDevice, Runstate } from "../../model/enums.ts";
+import { inNetworkPool, needsLease } from "../../model/storage/disk_ref.ts";
+import { allDisks, type Disk, ownsStorage } from "../../model/vm.ts";
+import { isOff, type TaggedVm, updating } from "../actions/definitions.ts";
+import { call, useListed } from "../live/calls.ts";
+import { go } from "../live/location.ts";
+import type { VmRow } from "../live/messages.ts";
+import { cluster } from "../live/store.ts";
+import { vmWords } from "../parts/command_line.tsx";
+import { flags } from "../parts/flags.ts";
+import { FormDialog, showForm } from "../parts/form_dialog.tsx";
+import { List } from "../parts/list.tsx";
+import { type Choices, usePoolChoices } from "../parts/pool_choices.ts";
+import { showDialog } from "../parts/overlays.tsx";
+
+interface Props {
+  readonly vm: VmRow;
+  readonly read: TaggedVm;
+}
+
+/** The disks and CDs of a VM, with the space that they take. */
+export function Disks({ vm, read }: Props): JSX.Element {
+  const { uuid } = vm, { value, error } = useListed("GET /vms/{uuid}/disks", { uuid });
+  const may = cluster.mayOperate(vm),
+    isRunning = vm.runstate === Runstate.running,
+    disks = allDisks(read.def);
+  const shown = (figure: "size" | "physical" | "snapshots") => (disk: Disk): string | undefined => {
+    const usage = value?.items.find(({ path }) => path === disk.path);
+    return usage && amount(usage[figure]);
+  };
+  const edit = (): void => go(`/ui/vms/${uuid}/edit`);
+  const nameOf = ({ path }: Disk): string => fileName(path) || "Empty CD drive";
+  return (
+    <List
+      title="Disks"
+      rows={disks}
+      error={error}
+      name={nameOf}
+      id={(disk) => `${disks.indexOf(disk)}`}
+      empty=""
+      columns={[
+        ["Disk", (disk) => (
+          <>
+            {nameOf(disk)}
+            <span class="hint">{disk.path}</span>
+          </>
+        )],
+        ["Size", shown("size")],
+        ["On storage", shown("physical")],
+        ["In snapshots", shown("snapshots")],
+      ]}
+      actions={[
+        { label: "Add or resize", may, run: edit },
+        { label: "Reclaim space", may: may && (isRunning || isOff(uuid)), run: () => reclaim(vm) },
+        { label: "Rescan", may: may && isRunning && disks.some(isBlockDevice), run: () => rescan(vm) },
+      ]}
+      rowActions={(disk) =>
+        disk.device === DiskDevice.cdrom
+          ? [
+            { label: "Change", may, run: edit },
+            { label: "Boot once", may: may && isOff(uuid) && disk.path !== "", run: () => bootFromCd(vm) },
+          ]
+          : [{
+            label: "Move",
+            may: may && !isBlockDevice(disk),
+            run: () => showDialog(() => <MoveForm vm={vm} read={read} disk={disk} />),
+          }]}
+    />
+  );
+}
+
+function isBlockDevice({ path }: Disk): boolean {
+  return needsLease(path) && !inNetworkPool(path);
+}
+
+function MoveForm({ vm, read, disk }: Props & { readonly disk: Disk }): JSX.Element {
+  const pathIn = (pool: string): string => pathInPool(read.def, disk, pool);
+  const pools = usePoolChoices(vm.host, "copy").filter(([pool]) => pathIn(pool) !== disk.path);
+  const options: Choices = [["", pools.length > 0 ? "Choose a pool" : "No other pool"], ...pools];
+  const isOwn = ownsStorage(disk) && !disk.readonly;
+  return (
+    <FormDialog
+      title={`Move ${fileName(disk.path)}`}
+      action="Move disk"
+      initial={{ pool: "", keep: !isOwn }}
+      fields={() => [
+        { key: "pool", label: "Pool", options, isRequired: true },
+        isOwn && { key: "keep", label: "Keep the old file" },
+      ]}
+      plan={({ pool, keep }) => ({
+        call: updating(read, withMovedDisk(read.def, disk, pathIn(pool)), !keep),
+        words: ["vm", "move-disk", ...vmWords([vm]), disk.path, pool, ...flags({ keep })],
+        effects: [
+          `The disk is copied to ${pathIn(pool)}${isOff(vm.uuid) ? "" : " while the guest runs"}.`,
+          keep ? "The old file stays." : "The old file is deleted, into the trash if that is enabled.",
+        ],
+        done: `The disk was moved to ${pool}.`,
+      })}
+    />
+  );
+}
+
+function reclaim(vm: VmRow): void {
+  const { uuid } = vm, done = "Unused space was reclaimed.";
+  showForm({
+    title: `Reclaim unused space of ${vm.name}?`,
+    action: "Reclaim space",
+    plan: () =>
+      isOff(uuid)
+        ? {
+          call: call("POST /vms/{uuid}/disks/sparsify", { uuid }),
+          words: ["vm", "sparsify", ...vmWords([vm])],
+          effects: ["Blocks of zeros in its thin disks are returned to the storage."],
+          done,
+        }
+        : {
+          call: call("POST /vms/{uuid}/guest/trim", { uuid }),
+          words: ["vm", "guest", "trim", ...vmWords([vm])],
+          effects: [
+            "The guest agent trims its file systems. Disks with discard return that space to the storage.",
+          ],
+          done,
+        },
+  });
+}
+
+function rescan(vm: VmRow): void {
+  showForm({
+    title: `Rescan the disks of ${vm.name}?`,
+    action: "Rescan",
+    plan: () => ({
+      call: call("POST /vms/{uuid}/runstate/rescan", { uuid: vm.uuid }),
+      words: ["vm", "rescan", ...vmWords([vm])],
+      effects: ["The guest sees the new size of LUNs that have grown."],
+      done: "The disks were rescanned.",
+    }),
+  });
+}
+
+function bootFromCd(vm: VmRow): void {
+  showForm({
+    title: `Boot ${vm.name} from its CD?`,
+    action: "Boot",
+    plan: () => ({
+      call: call("POST /vms/{uuid}/runstate/boot", { uuid: vm.uuid, body: { once: "cdrom" } }),
+      words: ["vm", "start", ...vmWords([vm]), "--boot", "cdrom"],
+      effects: ["It boots from the CD this once, and powers off when it reboots."],
+      done: `${vm.name} was started.`,
+    }),
+  });
+}

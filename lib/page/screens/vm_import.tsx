@@ -1,0 +1,179 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import type { JSX } from "preact";
+import { importedDefinition } from "../../cli/definition/imported.ts";
+import { withProperties } from "../../cli/definition/ovf_properties.ts";
+import { amount, counted } from "../../cli/output/human.ts";
+import { imageNameProblem } from "../../model/storage/image.ts";
+import { importFormat, type OvaProposal } from "../../model/storage/ova.ts";
+import { allDisks, isWritten, vcpus } from "../../model/vm.ts";
+import { inBackground } from "../../std/background.ts";
+import { anyHost, creating, hostChoices } from "../actions/definitions.ts";
+import { ask } from "../live/api.ts";
+import { call } from "../live/calls.ts";
+import { go } from "../live/location.ts";
+import { cluster } from "../live/store.ts";
+import { flags } from "../parts/flags.ts";
+import { FormDialog, type Plan, showForm } from "../parts/form_dialog.tsx";
+import { uploadFile, withUpload } from "../parts/iso_upload.ts";
+import { showDialog } from "../parts/overlays.tsx";
+import { escaped, networkTitle, networkWord, useNetworks } from "./form_parts.tsx";
+
+const DISK_FILE = /\.(qcow2?|raw|img|vmdk|vdi|vhdx?)(\.\w+)?$/i;
+
+/** Its result opens the second step. */
+type FirstStep = Plan<() => void>;
+
+/** Asks for an appliance or a disk. What the host finds in it fills the next form. */
+export function importVm(): void {
+  showForm({
+    title: "Import a VM",
+    action: "Continue",
+    initial: { file: undefined as File | undefined, path: "", name: "" },
+    fields: ({ file, path }) => [
+      {
+        key: "file",
+        label: "File",
+        type: "file",
+        hint: "An OVA, a Proxmox backup (VMA), or a disk: qcow2, raw, VMDK, VDI or VHDX.",
+        isRequired: path.trim() === "",
+      },
+      !file && cluster.may("admin") &&
+      {
+        key: "path",
+        label: "Or a path on the shared storage",
+        hint: "Also a folder with an .ovf or .vmx file.",
+      },
+      isDisk(file ?? path.trim()) && { key: "name", label: "Name of the image", isRequired: true },
+    ],
+    plan: ({ file, path, name }) =>
+      isDisk(file ?? path) ? addDisk(file ?? path, name) : readAppliance(file ?? path),
+    after: ({ result: goOn }) => goOn(),
+  });
+}
+
+function nameOf(source: File | string): string {
+  return source instanceof File ? `./${source.name}` : source;
+}
+
+/** A path may also be a folder. */
+function isDisk(source: File | string): boolean {
+  return !importFormat(nameOf(source)) && (source instanceof File || DISK_FILE.test(source));
+}
+
+function addDisk(source: File | string, name: string): FirstStep {
+  return {
+    call: {
+      async send(report) {
+        const add = (from: string) => call("POST /images", { body: { name, from } }).send(report);
+        // The host would only say so after the upload.
+        const isTaken = (await ask("GET /images")).items.some((image) => image.name === name);
+        const problem = isTaken ? "is that of another image" : imageNameProblem(name);
+        if (problem) throw new Error(`The name ${problem}`);
+        const sent = await (source instanceof File ? withUpload(source, report, add) : add(source));
+        return { ...sent, result: () => go(`/ui/vms/new?source=${name}`) };
+      },
+    },
+    words: ["image", "add", name, nameOf(source)],
+    effects: [`The disk is checked and added as the image ${name}. Then you choose the hardware of its VM.`],
+    done: `Image ${name} was added.`,
+  };
+}
+
+function readAppliance(source: File | string): FirstStep {
+  if (source instanceof File && /\.(ovf|vmx)$/i.test(source.name)) {
+    throw new Error(
+      "This file lacks the disks. Choose an OVA, or upload the folder with virtx vm import-ova.",
+    );
+  }
+  return {
+    call: {
+      async send(report) {
+        const upload = source instanceof File ? await uploadFile(source, report) : undefined;
+        const path = upload?.path ?? nameOf(source);
+        report("Reading…");
+        const proposal = { path, ...await ask("GET /ova", { query: { path } }) };
+        const after = (): void => upload && inBackground(upload.remove());
+        return {
+          result: () =>
+            showDialog(() => <ImportForm file={nameOf(source)} proposal={proposal} after={after} />),
+        };
+      },
+    },
+    words: ["vm", "import-ova", nameOf(source), "--dry-run"],
+    effects: [
+      `It is ${source instanceof File ? "uploaded and " : ""}read. You review the VM before it is created.`,
+    ],
+    done: "",
+  };
+}
+
+function ImportForm(
+  { file, proposal, after }: {
+    readonly file: string;
+    readonly proposal: OvaProposal;
+    readonly after: () => void;
+  },
+): JSX.Element {
+  const { vmdef: found, path: ova, uuid, restore_domain } = proposal;
+  const networks = (useNetworks(anyHost()) ?? []).map((net) =>
+    [networkWord(net), networkTitle(net)] as const
+  );
+  const options = [["", "Not connected"] as const, ...networks];
+  const former = [...new Set(proposal.nics?.map(({ network }) => network))];
+  const properties = proposal.environment?.properties.filter(({ configurable }) => configurable) ?? [];
+  const initial: Record<string, string | boolean> = { name: found.name, host: "", start: false };
+  return (
+    <FormDialog
+      title={`Import ${found.name}`}
+      action="Import"
+      initial={initial}
+      after={after}
+      fields={() => [
+        { key: "name", label: "Name", isRequired: true, isHalf: true },
+        { key: "host", label: "Host", options: hostChoices(), isHalf: true },
+        ...former.map((name) => ({ key: `net ${name}`, label: `Network for “${name}”`, options })),
+        ...properties.map(({ key, label, value, password }) => ({
+          key: `property ${key}`,
+          label: label || key,
+          ...password ? { type: "password" as const } : { placeholder: value },
+        })),
+        { key: "start", label: "Start it afterwards" },
+      ]}
+      plan={(values) => {
+        const name = `${values.name}`, host = `${values.host}`, start = values.start === true;
+        const net = former.flatMap((from) =>
+          values[`net ${from}`] ? `from=${escaped(from)},${values[`net ${from}`]}` : []
+        );
+        const typed = (isShown: boolean): readonly string[] =>
+          properties.filter(({ key }) => values[`property ${key}`])
+            .map(({ key, password }) =>
+              `${key}=${isShown && password ? "PASSWORD" : values[`property ${key}`]}`
+            );
+        const keepsIds = name === found.name,
+          imported = importedDefinition(proposal, { name, net }, keepsIds);
+        const { vmdef, environment, warnings } = withProperties(imported.vmdef, proposal, typed(false));
+        const disks = counted(allDisks(vmdef).filter(isWritten).length, "disk");
+        return {
+          call: creating((warn) => {
+            // The hints at flags are for the client.
+            for (const text of [...imported.warnings, ...warnings]) warn(text.replace(/; --.*/, ""));
+            return { vmdef, host, ova, environment, restore_domain, ...keepsIds && { uuid } };
+          }, start),
+          words: [
+            "vm",
+            "import-ova",
+            file,
+            ...flags({ name, net, property: typed(true), host: host && cluster.hostName(host), start }),
+          ],
+          effects: [
+            `${name} is created with ${counted(vcpus(vmdef.cpudef), "vCPU")}, ${
+              amount(vmdef.memory.total)
+            } of memory and ${disks}.`,
+            keepsIds && "It keeps its MAC addresses, so do not run the original on the same network.",
+          ],
+          done: `${name} was imported.`,
+        };
+      }}
+    />
+  );
+}

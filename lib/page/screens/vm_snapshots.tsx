@@ -1,0 +1,129 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import type { JSX } from "preact";
+import { amount } from "../../cli/output/human.ts";
+import { CONSISTENCY_WORDS } from "../../cli/views/consistency.ts";
+import type { Snapshot } from "../../model/api.gen.ts";
+import { ACTIONS, offerOf } from "../actions/actions.tsx";
+import { isOff } from "../actions/definitions.ts";
+import { ask } from "../live/api.ts";
+import { type Call, call, useListed } from "../live/calls.ts";
+import { carryOut } from "../live/changes.ts";
+import type { VmRow } from "../live/messages.ts";
+import { cluster } from "../live/store.ts";
+import { Ago, Note } from "../parts/basics.tsx";
+import { vmWords } from "../parts/command_line.tsx";
+import { flags } from "../parts/flags.ts";
+import { showForm } from "../parts/form_dialog.tsx";
+import { List } from "../parts/list.tsx";
+import { capitalised } from "../parts/states.tsx";
+
+/** A snapshot in the tree. Without one, it is the VM's present state. */
+interface Branch {
+  readonly snapshot?: Snapshot;
+  readonly parent: string;
+  readonly depth: number;
+}
+
+/** The snapshots of a VM, as a tree. */
+export function Snapshots({ vm }: { readonly vm: VmRow }): JSX.Element {
+  const { value, error } = useListed("GET /vms/{uuid}/snapshots", { uuid: vm.uuid });
+  const may = cluster.mayOperate(vm);
+  return (
+    <List
+      title="Snapshots"
+      rows={value && branches(value.items)}
+      error={error}
+      name={({ snapshot }) => snapshot?.name ?? "Current state"}
+      empty="No snapshots. Take one before a risky change."
+      columns={[
+        [
+          "Name",
+          ({ snapshot, parent, depth }) => (
+            <div class={depth > 0 ? "branch" : ""} style={{ "--depth": `${depth}` }}>
+              {snapshot?.name ?? <span class="badge info">Current state</span>}
+              {parent && <span class="unseen">, after {parent}</span>}
+              <span class="hint">{snapshot?.description}</span>
+            </div>
+          ),
+        ],
+        ["Taken", ({ snapshot }) => snapshot && <Ago time={snapshot.taken} />],
+        ["Guest", ({ snapshot }) => snapshot && capitalised(CONSISTENCY_WORDS[snapshot.consistency])],
+        ["On storage", ({ snapshot }) => snapshot && amount(snapshot.physical)],
+      ]}
+      actions={[offerOf(ACTIONS.snapshot, vm)]}
+      rowActions={({ snapshot }) =>
+        snapshot
+          ? [
+            { label: "Revert", may, run: () => revert(vm, snapshot) },
+            { label: "Delete", may, isDangerous: true, run: () => remove(vm, snapshot) },
+          ]
+          : []}
+    >
+      {value?.unfinished && <Note tone="warn">Files of deleted snapshots are still to be merged.</Note>}
+    </List>
+  );
+}
+
+function branches(all: readonly Snapshot[], parent = "", depth = 0): readonly Branch[] {
+  return all.filter((one) => one.parent === parent).flatMap((snapshot) => [
+    { snapshot, parent, depth },
+    ...branches(all, snapshot.name, depth + 1),
+    ...snapshot.current ? [{ parent: snapshot.name, depth: depth + 1 }] : [],
+  ]);
+}
+
+function revert(vm: VmRow, { name, consistency }: Snapshot): void {
+  const { uuid } = vm, hasMemory = consistency === "memory", hasGuest = !isOff(uuid);
+  const reverting = call("POST /vms/{uuid}/snapshots/revert", { uuid, body: { name } });
+  const steps = (start: boolean): Call => ({
+    check: hasGuest ? undefined : reverting.check,
+    async send(report) {
+      if (hasGuest && !isOff(uuid)) {
+        const { items } = await ask("GET /vms/{uuid}/snapshots", { uuid });
+        if (items.every((one) => one.name !== name)) {
+          throw new Error(`Snapshot ${name} was deleted meanwhile`);
+        }
+        await carryOut("DELETE /vms/{uuid}/runstate/boot", { uuid, body: { force: 1 } });
+      }
+      const sent = await reverting.send(report);
+      if (!start) return sent;
+      return await carryOut("POST /vms/{uuid}/runstate/boot", {
+        uuid,
+        body: hasMemory ? { snapshot: name } : {},
+      })
+        .then(() => sent, ({ message }: Error) => ({ ...sent, warning: message }));
+    },
+  });
+  showForm({
+    title: `Revert ${vm.name} to ${name}?`,
+    action: "Revert",
+    isDangerous: true,
+    initial: { start: hasGuest || hasMemory },
+    fields: () => [(hasGuest || hasMemory) && { key: "start", label: "Start it afterwards" }],
+    plan: ({ start }) => ({
+      call: steps(start),
+      words: ["snapshot", "revert", ...vmWords([vm]), name, ...flags({ "no-start": !start })],
+      effects: [
+        hasGuest && `${vm.name} is forced off.`,
+        "What it has written since its last snapshot is lost. All snapshots stay.",
+        start &&
+        `It then ${hasMemory ? "resumes from the saved memory" : "boots"}; keep this page open until then.`,
+      ],
+      done: `${vm.name} was reverted to ${name}.`,
+    }),
+  });
+}
+
+function remove(vm: VmRow, { name }: Snapshot): void {
+  showForm({
+    title: `Delete snapshot ${name}?`,
+    action: "Delete snapshot",
+    isDangerous: true,
+    plan: () => ({
+      call: call("DELETE /vms/{uuid}/snapshots", { uuid: vm.uuid, query: { name } }),
+      words: ["snapshot", "delete", ...vmWords([vm]), name],
+      effects: [`You can no longer revert to it. ${vm.name} and its other snapshots keep their data.`],
+      done: `Snapshot ${name} was deleted.`,
+    }),
+  });
+}
