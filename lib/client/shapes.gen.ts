@@ -101,7 +101,7 @@ export const SHAPES: Readonly<Record<string, string | Readonly<Record<string, st
   HostCpudef: { model: "string", nodes: "number", sockets: "number", cores: "number", threads: "number" },
   HostDrainAnswer: { vms: "HostDrainAnswerVm[]" },
   HostDrainAnswerVm: { vm: "string", name: "string", state: "string", host: "string", reason: "string", interrupted: "boolean" },
-  HostFigures: { ts: "number", host: "Usage", items: "VmUsage[]" },
+  HostFigures: { ts: "number", host: "Usage", items: "VmUsage[]", vms: "VmFacts[]?" },
   HostList: { items: "HostListItem[]", next: "string?" },
   HostListFields: { name: "string", cpuarch: "Cpuarch", cpudef: "HostCpudef", cstate: "HostState", memoryavailable: "number", hpavailable: "number", osid: "string", osv: "string", ts: "number", conditions: "HostCondition[]", memorytotal: "number", hptotal: "number", cputotal: "number", vms: "number", seen: "number", api: "string", storage: "string?", version: "string?", gone: "boolean?", signer: "boolean?", unsigned: "boolean?", runs: "string?" },
   HostListItem: { uuid: "string", fields: "HostListFields" },
@@ -130,6 +130,8 @@ export const SHAPES: Readonly<Record<string, string | Readonly<Record<string, st
   IssuedToken: { id: "string", name: "string", role: "Role", created: "number", expires: "number", by: "string", scope: "TokenScope?", certificate: "string?", token: "string?" },
   JoinAnswer: { certificate: "string", trusted: "string", qemu: "JoinAnswerQemu", serfKeys: "string[]", members: "string[]" },
   JoinAnswerQemu: { certificate: "string", trusted: "string" },
+  LatestBackup: { vm: "string", taken: "number" },
+  LatestBackups: { items: "LatestBackup[]", missing: "string[]" },
   Lease: { key: "string", vm: "string?", holder: "LeaseHost?", flaw: "string?" },
   LeaseHost: { id: "number", uuid: "string?", generation: "number", state: "string" },
   LeaseKeys: { items: "string[]" },
@@ -233,6 +235,7 @@ export const SHAPES: Readonly<Record<string, string | Readonly<Record<string, st
   UploadedFile: { name: "string", size: "number", complete: "boolean" },
   Usage: { cpu: "number", memory: "number", read: "number", written: "number", received: "number", sent: "number" },
   Vm: { uuid: "string", def: "Vmdef", machine: "string?", libvirtname: "string?", managedsave: "boolean?", flaw: "string?", guard: "string?", pending: "PendingChange[]?", lastend: "GuestEnd?", runinfo: "Vmruninfo", stats: "Vmstats", ts: "number" },
+  VmFacts: { uuid: "string", disksize: "number", started: "number?" },
   VmList: { items: "VmListItem[]", next: "string?" },
   VmListFields: { name: "string", host: "string", runstate: "Runstate", vlanid: "number", custom: "VmListFieldsCustom", ts: "number", lastrunstate: "Runstate", cstate: "HostState", seen: "number", vcpus: "number", memory: "number?", managedsave: "boolean?", customs: "VmListFieldsCustom[]?", addresses: "string[]?", otherhosts: "string[]?" },
   VmListFieldsCustom: { name: "string", value: "string" },
@@ -326,6 +329,7 @@ export const ANSWERS: { readonly [Route in keyof api.Routes]?: string } = {
   "GET /vms/{uuid}/snapshots": "SnapshotList",
   "GET /backups": "BackupList",
   "GET /vms/{uuid}/backups": "BackupList",
+  "GET /backups/latest": "LatestBackups",
   "GET /vms/{uuid}/backups/extents": "Extents",
   "GET /vms/{uuid}/backups/files": "BackupFiles",
   "GET /images/{name}/dependents": "ImageDependents",
@@ -379,7 +383,7 @@ export interface Shapes {
   HaEviction: api.HaEviction; HaEvictionItem: api.HaEvictionItem; HaFreeze: api.HaFreeze; HaHost: api.HaHost; HaPolicy: api.HaPolicy; HaStatus: api.HaStatus; HaVm: api.HaVm; HaVmRestarted: api.HaVmRestarted; Health: api.Health; Host: api.Host; HostCertificates: api.HostCertificates; HostCertificatesQemu: api.HostCertificatesQemu; HostCondition: api.HostCondition; HostCpudef: api.HostCpudef; HostDrainAnswer: api.HostDrainAnswer; HostDrainAnswerVm: api.HostDrainAnswerVm; HostFigures: api.HostFigures; HostList: api.HostList; HostListFields: api.HostListFields; HostListItem: api.HostListItem; HostResources: api.HostResources; HostSettingsList: api.HostSettingsList; HostSettingsListItem: api.HostSettingsListItem; HostSettingsListItemMaintenance: api.HostSettingsListItemMaintenance; HostSettingsObjectListAnswer: api.HostSettingsObjectListAnswer; HostSettingsObjectListAnswerItem: api.HostSettingsObjectListAnswerItem; HostState: api.HostState; Hostdef: api.Hostdef; HostdefSysinfo: api.HostdefSysinfo; Hostresource: api.Hostresource;
   Image: api.Image; ImageDependents: api.ImageDependents; ImageDependentsItem: api.ImageDependentsItem; ImageList: api.ImageList; ImportVerdict: api.ImportVerdict; ImportedCd: api.ImportedCd; ImportedNic: api.ImportedNic; Invitation: api.Invitation; IscsiDiscovery: api.IscsiDiscovery; IscsiDiscoveryClosedItem: api.IscsiDiscoveryClosedItem; IscsiDiscoveryItem: api.IscsiDiscoveryItem; IscsiDiscoveryMissingItem: api.IscsiDiscoveryMissingItem; IssuedToken: api.IssuedToken;
   JoinAnswer: api.JoinAnswer; JoinAnswerQemu: api.JoinAnswerQemu;
-  Lease: api.Lease; LeaseHost: api.LeaseHost; LeaseKeys: api.LeaseKeys; LeaseList: api.LeaseList; LeaseListTiming: api.LeaseListTiming; LibvirtDomains: api.LibvirtDomains; LibvirtDomainsItem: api.LibvirtDomainsItem; LogLevelOption: api.LogLevelOption; LoginAttempt: api.LoginAttempt; LoginLink: api.LoginLink;
+  LatestBackup: api.LatestBackup; LatestBackups: api.LatestBackups; Lease: api.Lease; LeaseHost: api.LeaseHost; LeaseKeys: api.LeaseKeys; LeaseList: api.LeaseList; LeaseListTiming: api.LeaseListTiming; LibvirtDomains: api.LibvirtDomains; LibvirtDomainsItem: api.LibvirtDomainsItem; LogLevelOption: api.LogLevelOption; LoginAttempt: api.LoginAttempt; LoginLink: api.LoginLink;
   ManagedNetwork: api.ManagedNetwork; MappingList: api.MappingList; MappingListItem: api.MappingListItem; MigrationInfo: api.MigrationInfo; MigrationInfoProgress: api.MigrationInfoProgress; MigrationState: api.MigrationState; MigrationVerdict: api.MigrationVerdict; MigrationVerdictObstacle: api.MigrationVerdictObstacle; Modernization: api.Modernization; ModernizationStep: api.ModernizationStep;
   NetModel: api.NetModel; NetType: api.NetType; Network: api.Network; NetworkAddresses: api.NetworkAddresses; NetworkAddressesItem: api.NetworkAddressesItem; NetworkCheck: api.NetworkCheck; NetworkCheckFinding: api.NetworkCheckFinding; NetworkList: api.NetworkList; NetworkListAnswer: api.NetworkListAnswer; NetworkObjectListAnswer: api.NetworkObjectListAnswer; NetworkObjectListAnswerItem: api.NetworkObjectListAnswerItem; NotifyTarget: api.NotifyTarget; NotifyTargetAdded: api.NotifyTargetAdded; NotifyTargetList: api.NotifyTargetList; NotifyTargetObjectListAnswer: api.NotifyTargetObjectListAnswer; NotifyTargetObjectListAnswerItem: api.NotifyTargetObjectListAnswerItem; NotifyTargetTested: api.NotifyTargetTested;
   OffsiteBackup: api.OffsiteBackup; OffsiteBackupList: api.OffsiteBackupList; Oidc: api.Oidc; OidcClient: api.OidcClient; OidcGroup: api.OidcGroup; OidcRoles: api.OidcRoles; OpenApiAnswer: api.OpenApiAnswer; Operation: api.Operation; OperationList: api.OperationList; OperationListMissingItem: api.OperationListMissingItem; OperationProgress: api.OperationProgress; OvaProposal: api.OvaProposal; OvfProperties: api.OvfProperties; OvfProperty: api.OvfProperty;
@@ -388,6 +392,6 @@ export interface Shapes {
   Samples: api.Samples; SecretList: api.SecretList; SecretListItem: api.SecretListItem; SecureCheck: api.SecureCheck; Snapshot: api.Snapshot; SnapshotList: api.SnapshotList; Sparsified: api.Sparsified; StackMembers: api.StackMembers; StackMembersItem: api.StackMembersItem;
   Token: api.Token; TokenList: api.TokenList; TokenScope: api.TokenScope; TokenScopeCustom: api.TokenScopeCustom; TokenScopeLimits: api.TokenScopeLimits; TrackedOperation: api.TrackedOperation; TrashList: api.TrashList; TrashedFile: api.TrashedFile; TrashedVm: api.TrashedVm;
   Upload: api.Upload; UploadedFile: api.UploadedFile; Usage: api.Usage;
-  Vm: api.Vm; VmList: api.VmList; VmListFields: api.VmListFields; VmListFieldsCustom: api.VmListFieldsCustom; VmListItem: api.VmListItem; VmRunstate: api.VmRunstate; VmUsage: api.VmUsage; Vmruninfo: api.Vmruninfo; Vmstats: api.Vmstats; VmstatsOplog: api.VmstatsOplog; VolumePoolObjectListAnswer: api.VolumePoolObjectListAnswer; VolumePoolObjectListAnswerItem: api.VolumePoolObjectListAnswerItem;
+  Vm: api.Vm; VmFacts: api.VmFacts; VmList: api.VmList; VmListFields: api.VmListFields; VmListFieldsCustom: api.VmListFieldsCustom; VmListItem: api.VmListItem; VmRunstate: api.VmRunstate; VmUsage: api.VmUsage; Vmruninfo: api.Vmruninfo; Vmstats: api.Vmstats; VmstatsOplog: api.VmstatsOplog; VolumePoolObjectListAnswer: api.VolumePoolObjectListAnswer; VolumePoolObjectListAnswerItem: api.VolumePoolObjectListAnswerItem;
   Whoami: api.Whoami;
 }

@@ -128,7 +128,7 @@ export interface HostCondition { readonly part: "serf" | "virtxd" | "libvirt" | 
 export interface HostCpudef { readonly model: string; readonly nodes: number; readonly sockets: number; readonly cores: number; readonly threads: number }
 export interface HostDrainAnswer { readonly vms: readonly HostDrainAnswerVm[] }
 export interface HostDrainAnswerVm { readonly vm: string; readonly name: string; readonly state: "waiting" | "migrating" | "stopping" | "relocating" | "starting" | "returning" | "moved" | "restarted" | "stopped" | "off" | "stayed" | "gone" | "back" | "away"; readonly host: string; readonly reason: string; readonly interrupted: boolean }
-export interface HostFigures { readonly ts: number; readonly host: Usage; readonly items: readonly VmUsage[] }
+export interface HostFigures { readonly ts: number; readonly host: Usage; readonly items: readonly VmUsage[]; readonly vms?: readonly VmFacts[] | undefined }
 export interface HostList { readonly items: readonly HostListItem[]; readonly next?: string | undefined }
 export interface HostListFields { readonly name: string; readonly cpuarch: Cpuarch; readonly cpudef: HostCpudef; readonly cstate: HostState; readonly memoryavailable: number; readonly hpavailable: number; readonly osid: string; readonly osv: string; readonly ts: number; readonly conditions: readonly HostCondition[]; readonly memorytotal: number; readonly hptotal: number; readonly cputotal: number; readonly vms: number; readonly seen: number; readonly api: string; readonly storage?: string | undefined; readonly version?: string | undefined; readonly gone?: boolean | undefined; readonly signer?: boolean | undefined; readonly unsigned?: boolean | undefined; readonly runs?: "prototype" | "earlier" | undefined }
 export interface HostListItem { readonly uuid: string; readonly fields: HostListFields }
@@ -164,6 +164,8 @@ export interface JoinAnswerQemu { readonly certificate: string; readonly trusted
 export interface JoinRequest { readonly secret: string; readonly name: string; readonly certificate: CertificateRequest; readonly earlier?: string | undefined }
 export interface KeyPress { readonly keys: readonly ("0" | "1" | "2" | "3" | "4" | "5" | "6" | "7" | "8" | "9" | "esc" | "minus" | "equal" | "backspace" | "tab" | "q" | "w" | "e" | "r" | "t" | "y" | "u" | "i" | "o" | "p" | "enter" | "ctrl" | "a" | "s" | "d" | "f" | "g" | "h" | "j" | "k" | "l" | "shift" | "backslash" | "z" | "x" | "c" | "v" | "b" | "n" | "m" | "comma" | "dot" | "slash" | "alt" | "space" | "capslock" | "f1" | "f2" | "f3" | "f4" | "f5" | "f6" | "f7" | "f8" | "f9" | "f10" | "f11" | "f12" | "sysrq" | "altgr" | "home" | "up" | "pageup" | "left" | "right" | "end" | "down" | "pagedown" | "insert" | "delete" | "meta")[] }
 export interface LateRenewal { readonly request: CertificateRequest; readonly earlier: string; readonly proof: string }
+export interface LatestBackup { readonly vm: string; readonly taken: number }
+export interface LatestBackups { readonly items: readonly LatestBackup[]; readonly missing: readonly string[] }
 export interface Lease { readonly key: string; readonly vm?: string | undefined; readonly holder?: LeaseHost | undefined; readonly flaw?: string | undefined }
 export interface LeaseBreakOptions { readonly hostisoff?: string | undefined }
 export interface LeaseHost { readonly id: number; readonly uuid?: string | undefined; readonly generation: number; readonly state: "live" | "failing" | "dead" | "left" | "unknown" }
@@ -299,6 +301,7 @@ export interface VmBootOptions { readonly cloud_init?: readonly VmBootOptionsClo
 export interface VmBootOptionsCloudInitItem { readonly name: "ci-userdata" | "ci-metadata" | "ci-networkconfig"; readonly value: string }
 export interface VmCreateOptions { readonly vmdef: Vmdef; readonly host?: string | undefined; readonly clone_of?: string | undefined; readonly uuid?: string | undefined }
 export interface VmDeleteOptions { readonly deletestorage?: boolean | undefined; readonly now?: boolean | undefined; readonly wipe?: "discard" | "zero" | undefined; readonly wiperate?: number | undefined }
+export interface VmFacts { readonly uuid: string; readonly disksize: number; readonly started?: number | undefined }
 export interface VmImportOptions { readonly host?: string | undefined; readonly vm?: string | undefined; readonly xml?: string | undefined; readonly newids?: boolean | undefined }
 export interface VmList { readonly items: readonly VmListItem[]; readonly next?: string | undefined }
 export interface VmListFields { readonly name: string; readonly host: string; readonly runstate: Runstate; readonly vlanid: number; readonly custom: VmListFieldsCustom; readonly ts: number; readonly lastrunstate: Runstate; readonly cstate: HostState; readonly seen: number; readonly vcpus: number; readonly memory?: number | undefined; readonly managedsave?: boolean | undefined; readonly customs?: readonly VmListFieldsCustom[] | undefined; readonly addresses?: readonly string[] | undefined; readonly otherhosts?: readonly string[] | undefined }
@@ -463,6 +466,7 @@ export interface Routes {
   "GET /vms/{uuid}/backups": { uuid: string; query?: { partial?: boolean }; answer: BackupList };
   "POST /vms/{uuid}/backups": { uuid: string; body?: BackupOptions; answer: unknown };
   "DELETE /vms/{uuid}/backups": { uuid: string; query: { name: string }; answer: unknown };
+  "GET /backups/latest": { query?: { vms?: string }; answer: LatestBackups };
   "POST /vms/{uuid}/backups/verify": { uuid: string; query?: { name?: string }; answer: unknown };
   "GET /vms/{uuid}/backups/extents": { uuid: string; query: { name: string; disk?: number | string; since?: string; offset?: number | string }; answer: Extents };
   "POST /vms/{uuid}/backups/test": { uuid: string; query: { name: string }; body?: BackupTestOptions; answer: unknown };
