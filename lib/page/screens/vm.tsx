@@ -71,7 +71,7 @@ export function VmScreen({ uuid, tab }: { readonly uuid: string; readonly tab: s
       >
         <ActionButtons vms={[vm]} />
       </Heading>
-      <nav class="tabs" aria-label="This VM">
+      <nav class="tabs many" aria-label="This VM">
         {tabs.map((path) => (
           <a
             key={path}
