@@ -24,6 +24,7 @@ const Hosts = lazy(async () => (await others()).HostsScreen);
 const Host = lazy(async () => (await others()).HostScreen);
 const Operations = lazy(async () => (await others()).OperationsScreen);
 const Problems = lazy(async () => (await others()).Problems);
+const Backups = lazy(async () => (await others()).Backups);
 const Section = lazy(async () => (await others()).SectionScreen);
 const More = lazy(async () => (await others()).MoreScreen);
 const Console = lazy(async () => (await others()).ConsoleScreen);
@@ -61,7 +62,7 @@ function screenAt(section: string, uuid: string, tab: string): ComponentChildren
   if (cluster.hosts.size === 0 && !cluster.isLive) return <Heading title="No connection" />;
   if (section === "") return <ClusterScreen Problems={Problems} />;
   const further = FURTHER_SECTIONS.find(({ path }) => path === section);
-  if (further) return <Section section={further} tab={uuid} />;
+  if (further) return <Section section={further} tab={uuid} Backups={Backups} />;
   if (section === "more") return <More />;
   if (section === "operations") return <Operations />;
   if (section === "hosts") return uuid === "" ? <Hosts /> : <Host key={uuid} uuid={uuid} />;

@@ -136,7 +136,6 @@ Deno.test("an administrator does the jobs of a VM in a browser", async (t) => {
     await choose("Clone");
     await ui.submit({ "Name of the clone": "wiki2" }, "clone");
     await (await vm.copy("wiki2")).check("the clone");
-    await page.reload();
     await ui.press("Move a.qcow2");
     await ui.submit({ Pool: FAST }, "move");
     assert.deepEqual(await vm.tops(), [`${FAST}/wiki/a.qcow2`, "/vms/ds/wiki/b.raw"]);
@@ -263,7 +262,9 @@ Deno.test("an administrator does the jobs of a VM in a browser", async (t) => {
     assert.equal((await lab.vm("moved")).def.nets[0]?.name, "br0");
 
     await cli.must("qemu-img convert -O vmdk /vms/ds/old/a.qcow2 a.vmdk");
-    await ui.press("Import");
+    await page.keyboard.press("Control+k");
+    await page.getByRole("combobox").fill("import ova");
+    await page.keyboard.press("Enter");
     await ui.submit({ File: await download("a.vmdk"), "Name of the image": "legacy" });
     await field("Disk").fill("2 MiB");
     await field("Pool").selectOption(FAST);
@@ -293,7 +294,7 @@ Deno.test("an administrator does the jobs of a VM in a browser", async (t) => {
     }
     assert.match(
       await guest.run("cat /run/chpasswd ~root/.ssh/authorized_keys; date +%Y"),
-      /root:s3cret .*me@desk (?!2001)/,
+      /root:s3cret .*me@desk ?(?!2001)\d{4}/,
     );
     await choose("Reset");
     await ui.press("Reset web1");

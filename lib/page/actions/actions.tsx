@@ -163,7 +163,7 @@ export const ACTIONS = {
   },
   backup: {
     label: "Back up",
-    icon: "save",
+    icon: "archive",
     command: ["backup"],
     states: [running, ...OFF],
     form: async () => (await import("./copy_forms.tsx")).backup,

@@ -45,6 +45,9 @@ function* entries(): Generator<Entry> {
   for (const { name, uuid } of cluster.hostsByName) {
     yield link("host", name, `hosts/${uuid}`, "host", "get", name);
   }
+  if (cluster.may("operator")) {
+    yield { ...link("plus", "Import a VM", "vms?import=1", "vm", "import-ova"), keywords: "OVA VMDK disk" };
+  }
   yield link("alert", "Problems", "", "problem", "list");
   for (const section of FURTHER_SECTIONS) yield* entriesOf(section);
   for (const vm of cluster.vmsByName) if (vm !== shown) yield* actionsOf(vm);

@@ -28,9 +28,9 @@ export async function tags(vm: VmRow): Promise<void> {
         call: updating(read, definitionFromFlags({ custom, removeCustom }, def, def)),
         words: ["vm", "update", ...vmWords([vm]), ...flags({ custom, "remove-custom": removeCustom })],
         effects: [
-          custom.length > 0 && `It gets ${custom.join(", ")}.`,
-          removeCustom.length > 0 && `It loses ${removeCustom.join(", ")}.`,
-          "Backup jobs, firewall groups and tokens that select VMs by tag follow at once.",
+          custom.length > 0 && `Set: ${custom.join(", ")}.`,
+          removeCustom.length > 0 && `Removed: ${removeCustom.join(", ")}.`,
+          "This affects backup jobs, firewall groups and tokens that select VMs by tag.",
         ],
         done: `The tags of ${vm.name} were saved.`,
       };
@@ -40,7 +40,7 @@ export async function tags(vm: VmRow): Promise<void> {
 
 export async function ha(vm: VmRow): Promise<void> {
   const { uuid, name } = vm, policy = (await readHa(uuid))?.policy;
-  const number = { isAdvanced: true, isHalf: true, placeholder: "Default" };
+  const number = { isAdvanced: true, isHalf: true, placeholder: policy ? "Unchanged" : "Default" };
   showForm({
     title: `High availability of ${name}`,
     action: "Save",

@@ -19,12 +19,17 @@ import { SET_SSO, Sso } from "./sso.tsx";
 import { ADD_TOKEN, Tokens } from "./tokens.tsx";
 import { Trash } from "./trash.tsx";
 
+/** Passed in, because screens/ imports this directory. */
+interface Lent {
+  readonly Backups: FunctionComponent;
+}
+
 /** A cluster-wide screen. Its section's tabs, "More" and the palette all come from these. */
 interface Tab {
   /** SECTION/TAB */
   readonly path: string;
   readonly title: string;
-  readonly Screen: FunctionComponent;
+  readonly Screen: FunctionComponent<Lent>;
   /** The command that shows the same. */
   readonly command: string;
   /** Other words by which the palette finds it. */
@@ -57,6 +62,13 @@ const TABS: readonly Tab[] = [
     Screen: Trash,
     command: "trash list",
     keywords: "restore deleted undelete empty",
+  },
+  {
+    path: "backups/list",
+    title: "Backups",
+    Screen: ({ Backups }) => <Backups />,
+    command: "backup list",
+    keywords: "restore verify deleted",
   },
   {
     path: "backups/jobs",
@@ -143,7 +155,7 @@ export function tabsOf(section: Section): readonly Tab[] {
 }
 
 export function SectionScreen(
-  { section, tab }: { readonly section: Section; readonly tab: string },
+  { section, tab, Backups }: Lent & { readonly section: Section; readonly tab: string },
 ): JSX.Element {
   const tabs = tabsOf(section), shown = tabs.find(({ path }) => !tab || path === `${section.path}/${tab}`);
   return (
@@ -159,7 +171,7 @@ export function SectionScreen(
         </nav>
       )}
       {shown
-        ? <shown.Screen />
+        ? <shown.Screen Backups={Backups} />
         : <Empty icon="search" title="This page does not exist, or you have no access to it" />}
     </>
   );

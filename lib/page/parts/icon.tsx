@@ -23,7 +23,6 @@ const PATHS = {
   edit: "M4 20l1-4L16 5l3 3L8 19zM14 7l3 3",
   copy: "M9 9h11v11H9zM5 15H4V4h11v1",
   snapshot: "M3 7h4l2-3h6l2 3h4v13H3zM12 10a3 3 0 100 6 3 3 0 000-6z",
-  save: "M12 4v11M7 10l5 5 5-5M4 20h16",
   tag: "M4 4h8l9 9-8 8-9-9zM8.5 8.5h.01",
   trash: "M4 7h16M9 7V4h6v3M6 7l1 13h10l1-13",
   more: "M5 12h.01M12 12h.01M19 12h.01",

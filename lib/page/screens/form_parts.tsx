@@ -86,7 +86,7 @@ export function useNetworks(host: string | undefined): readonly Network[] | unde
   // The page does not know the user's group, so it leaves that to the host.
   const isGiven = (to: string): boolean => to.startsWith("group:") || matchesPattern(user?.name ?? "", to);
   return [
-    ...value?.items.filter((net) => !networkOf(net)) ?? [],
+    ...value?.items.filter((net) => !managed.value || !networkOf(net)) ?? [],
     ...managed.value?.items.filter(({ users }) => !user?.scope || users.some(isGiven))
       .map(({ name }) => ({ name: bridgeOf(name), nettype: NetType.bridge })) ?? [],
   ];

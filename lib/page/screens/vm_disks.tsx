@@ -6,7 +6,7 @@ import { amount } from "../../cli/output/human.ts";
 import { DiskDevice, Runstate } from "../../model/enums.ts";
 import { inNetworkPool, needsLease } from "../../model/storage/disk_ref.ts";
 import { allDisks, type Disk, ownsStorage } from "../../model/vm.ts";
-import { isOff, type TaggedVm, updating } from "../actions/definitions.ts";
+import { isOff, readVm, type TaggedVm, updating } from "../actions/definitions.ts";
 import { call, useListed } from "../live/calls.ts";
 import { go } from "../live/location.ts";
 import type { VmRow } from "../live/messages.ts";
@@ -68,7 +68,7 @@ export function Disks({ vm, read }: Props): JSX.Element {
           : [{
             label: "Move",
             may: may && !isBlockDevice(disk),
-            run: () => showDialog(() => <MoveForm vm={vm} read={read} disk={disk} />),
+            run: () => move(vm, disk),
           }]}
     />
   );
@@ -76,6 +76,12 @@ export function Disks({ vm, read }: Props): JSX.Element {
 
 function isBlockDevice({ path }: Disk): boolean {
   return needsLease(path) && !inNetworkPool(path);
+}
+
+async function move(vm: VmRow, { path }: Disk): Promise<void> {
+  const read = await readVm(vm.uuid), disk = allDisks(read.def).find((one) => one.path === path);
+  if (disk === undefined) throw new Error(`${vm.name} no longer has ${path}.`);
+  showDialog(() => <MoveForm vm={vm} read={read} disk={disk} />);
 }
 
 function MoveForm({ vm, read, disk }: Props & { readonly disk: Disk }): JSX.Element {

@@ -11,7 +11,7 @@ import { cluster } from "../live/store.ts";
 import { Empty, Heading } from "../parts/basics.tsx";
 import { Icon } from "../parts/icon.tsx";
 import { useKeys } from "../parts/keys.ts";
-import { Offers } from "../parts/list.tsx";
+import { type Offer, Offers, take } from "../parts/list.tsx";
 import { OperationState } from "../parts/states.tsx";
 import { NewVmButton } from "./cluster.tsx";
 import { addressIn, parseSearch, type SearchFacts } from "./search.ts";
@@ -21,6 +21,12 @@ const STATES = [["", "All"], ["running", "Running"], ["off", "Off"], ["unknown",
 const STATE_FILTER = /(^|[\s,]+)state=([^\s,]*)/;
 /** A search by address makes every host ask its guests. */
 const ADDRESSES_MS = 60_000;
+
+const IMPORT: Offer = {
+  label: "Import",
+  may: "operator",
+  run: async () => (await import("./vm_import.tsx")).importVm(),
+};
 
 /** The list of VMs, with its search and the actions for those that are chosen. */
 export function VmsScreen() {
@@ -39,7 +45,11 @@ export function VmsScreen() {
     search,
     addresses.value,
   );
-  const importVm = async () => (await import("./vm_import.tsx")).importVm();
+  useLayoutEffect(() => {
+    if (!parameter("import")) return;
+    setParameter("import", "");
+    take(IMPORT);
+  }, [parameter("import")]);
   // Nothing is done with a VM that the list does not show.
   const selection = chosen.size === 0 ? [] : found.filter(({ uuid }) => chosen.has(uuid));
   const grid = () => document.getElementById("vms");
@@ -68,7 +78,7 @@ export function VmsScreen() {
   return (
     <>
       <Heading title="Virtual machines" beside={<span class="muted">{count}</span>}>
-        <Offers offers={[{ label: "Import", may: "operator", run: importVm }]} />
+        <Offers offers={[IMPORT]} />
         <NewVmButton />
       </Heading>
       <div class="row">

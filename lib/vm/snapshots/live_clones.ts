@@ -2,6 +2,7 @@
 import { isDefect } from "../../diagnostics/defect.ts";
 import { writtenDisks } from "../../domain_xml/checks/disk_files.ts";
 import { mayBeUnfinished } from "../../domain_xml/copies/snapshots.ts";
+import type { HostMonitor } from "../../host/monitor.ts";
 import { DRY_RUN, type Mode } from "../../model/dry_run.ts";
 import { Runstate } from "../../model/enums.ts";
 import { errorMessage, VirtxError } from "../../model/error.ts";
@@ -24,6 +25,7 @@ import { checkSnapshot, takeSnapshot } from "./taking.ts";
 import { QUICK, Tidying } from "./tidying.ts";
 
 interface Options extends SnapshotsOptions {
+  readonly monitor: Pick<HostMonitor, "domain">;
   readonly storage: Storage;
   readonly changes: Pick<Changes, "apply">;
   readonly runs: BackupRuns;
