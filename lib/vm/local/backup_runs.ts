@@ -9,7 +9,7 @@ interface Run {
   readonly done: "backed up" | "cloned";
 }
 
-/** The backups and live clones under way on this host. They do not hold the lock of their VM while they copy. */
+/** The backups and live clones under way on this host. They do not hold their VM's lock while they copy. */
 export class BackupRuns {
   readonly #runs = new Map<string, Run>();
 

@@ -1,0 +1,84 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+/** Every public operation that changes something reaches both front ends, unless a reason stands here. */
+import assert from "node:assert/strict";
+import openapi from "../../fixtures/api/openapi.json" with { type: "json" };
+
+/** Operation ids, by the reason. */
+type Exceptions = Readonly<Record<string, string>>;
+
+const NOT_IN_WEB_UI: Exceptions = {
+  "hosts join, leave and change keys at a root shell, and that can cut the browser off":
+    "HostInvite HostRemove HostSecure GossipKeyReplace CaHoldersSet CaBackupRecord AuthorityReplace",
+  "set up once with a host's hardware, its SAN or its BMC": `IscsiDiscover IscsiLogin IscsiRescan IscsiLogout
+    StorageAssign StorageUnassign StorageFence HostMappingSet HostMappingDelete FenceDeviceSet
+    FenceDeviceRemove FenceDeviceTest`,
+  "steps of a runbook, where a slip runs a VM twice or destroys data":
+    "HostConfirmDead HaEvict LeaseBreak VmRegister StorageWipe StorageDeleteVolume",
+  "take over what virsh or the prototype has made": "VmImport VmModernize SnapshotForget",
+  "debugging, with the result in a file on a host": "VmDump VmInterrupt LogLevelSet",
+  "the VNC console sends keys, and OperationCancel aborts a migration": "VmKeys VmMigrateAbort",
+  "abandoned uploads expire by themselves": "UploadPrune",
+  "rare settings that have no form yet": "HostSettingsSet HaFreeze HaThaw OfferAdd OfferDelete",
+  "only the client reads these": "StackMemberSet CatalogueSet",
+};
+
+const NOT_IN_CLI: Exceptions = {
+  "trash empty deletes exactly the entries that it has asked about, one by one": "TrashEmptyAll",
+  "debugging of one daemon": "LogLevelSet",
+};
+
+interface Described {
+  readonly operationId: string;
+  readonly "x-virtx-access": string;
+}
+
+/** Ids by route. What viewers may call changes nothing, as openapi_test.ts checks. */
+const CHANGES: readonly (readonly [route: string, id: string])[] = Object
+  .entries<Record<string, Described>>(openapi.paths).flatMap(([path, item]) =>
+    Object.entries(item)
+      .filter(([method, one]) => method !== "get" && ["operator", "admin"].includes(one["x-virtx-access"]))
+      .map(([method, { operationId }]) => [`${method.toUpperCase()} ${path}`, operationId] as const)
+  );
+
+const LIB = new URL("../../../lib/", import.meta.url).href;
+
+/** The code that an entry point can load from some directories, without comments and generated tables. */
+async function sourcesFrom(entries: readonly string[], within: RegExp): Promise<readonly string[]> {
+  const urls = new Set(entries.map((entry) => LIB + entry)), sources: string[] = [];
+  for (const url of urls) {
+    if (!within.test(url.slice(LIB.length)) || url.endsWith(".gen.ts")) continue;
+    const source = (await Deno.readTextFile(new URL(url))).replace(/^\s*(\/\/|\/?\*).*/gm, "");
+    for (const [, path = ""] of source.matchAll(/(?:from|import)\s*\(?\s*"(\.[^"]+)"/g)) {
+      urls.add(new URL(path, url).href);
+    }
+    sources.push(source);
+  }
+  return sources;
+}
+
+/** The routes that a file names. A placeholder in a template stands for each word that the file quotes. */
+function routesIn(source: string): readonly string[] {
+  const words = Array.from(source.matchAll(/"(\w+)"/g), ([, word = ""]) => word);
+  return [...source.matchAll(/["`]((?:[A-Z]+|\$\{[^}]*\}) \/[^"`\s]*)["`]/g)].flatMap(([, route = ""]) =>
+    route.includes("${") ? words.map((word) => route.replace(/\$\{[^}]*\}/, word)) : route
+  );
+}
+
+function assertParity(sources: readonly string[], exceptions: Exceptions): void {
+  assert.ok(CHANGES.length > 100);
+  const used = new Set(sources.flatMap(routesIn));
+  const absent = new Set(CHANGES.filter(([route]) => !used.has(route)).map(([, id]) => id));
+  const excused = new Set(Object.values(exceptions).flatMap((ids) => ids.split(/\s+/)));
+  assert.deepEqual(
+    { missing: [...absent.difference(excused)], needlesslyExcused: [...excused.difference(absent)] },
+    { missing: [], needlesslyExcused: [] },
+  );
+}
+
+Deno.test("the web UI can make every change", async () => {
+  assertParity(await sourcesFrom(["page/page.tsx"], /^page\//), NOT_IN_WEB_UI);
+});
+
+Deno.test("the command line can make every change", async () => {
+  assertParity(await sourcesFrom(["main.ts"], /^(main.ts|cli|client|setup|recovery)/), NOT_IN_CLI);
+});
