@@ -46,7 +46,7 @@ export function updating({ uuid, def: old, tag }: TaggedVm, def: Vmdef, deletest
   return call("PUT /vms/{uuid}", { uuid, body }, tag ?? undefined);
 }
 
-export interface Advice {
+interface Advice {
   readonly ranking: readonly MigrationVerdict[];
   readonly verdict: DefinitionVerdict;
   /** With free paths for its new disks. */

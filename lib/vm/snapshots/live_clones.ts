@@ -24,13 +24,13 @@ import type { Snapshots, SnapshotsOptions } from "./snapshots.ts";
 import { checkSnapshot, takeSnapshot } from "./taking.ts";
 import { QUICK, Tidying } from "./tidying.ts";
 
-interface Options extends SnapshotsOptions {
+type Options = SnapshotsOptions & {
   readonly monitor: Pick<HostMonitor, "domain">;
-  readonly storage: Storage;
+  readonly storage: Pick<Storage, "contents">;
   readonly changes: Pick<Changes, "apply">;
   readonly runs: BackupRuns;
   readonly snapshots: Pick<Snapshots, "tidy">;
-}
+};
 
 /**
  * Clones a running VM from a temporary snapshot. Like a backup, the copy does not hold the VM's lock, keeps
