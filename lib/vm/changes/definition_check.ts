@@ -32,9 +32,6 @@ import { type DiskPlan, initialMiB, planDisks, type PlannedDisk, unwiped } from 
 import type { DefinitionObstacle } from "./obstacles.ts";
 import { isExclusive } from "../ownership/registered_disks.ts";
 
-/** After a longer pause, as for a wipe or an import, the second check of a change stats all files again. */
-const REPEAT_MS = 2_000;
-
 /** Dependencies of {@link DefinitionChecker}. */
 export interface DefinitionCheckerOptions {
   readonly hypervisor: Pick<Hypervisor, "activeNetworks">;
@@ -64,8 +61,6 @@ export interface CheckedDefinition {
 /** Checks on this host whether a VM can get a definition, without changing anything. */
 export class DefinitionChecker {
   readonly #o: DefinitionCheckerOptions;
-  /** When the disks of a plan were last searched for, on the monotonic clock. */
-  readonly #searched = new WeakMap<DiskPlan, number>();
 
   constructor(options: DefinitionCheckerOptions) {
     this.#o = options;
@@ -211,9 +206,7 @@ export class DefinitionChecker {
     const read = newlyRead(def, old, plan);
     const found = await diskUsers.find([...existing, ...read.map(({ path }) => path)], vm, {
       bases: mayBeBases !== undefined,
-      isRepeat: performance.now() - (this.#searched.get(plan) ?? -Infinity) < REPEAT_MS,
     });
-    this.#searched.set(plan, performance.now());
     const obstacles: DefinitionObstacle[] = [];
     const refuse = (field: string, message: string) =>
       obstacles.push({ code: "disk_in_use", field, message });

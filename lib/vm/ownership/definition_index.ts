@@ -58,11 +58,6 @@ export interface Wanted {
   readonly isDisk?: (path: string) => boolean;
   /** Whether backing files count. */
   readonly bases?: boolean | undefined;
-  /**
-   * Whether this operation has just searched for the same disks. Then only definitions that hosts have
-   * written since are of interest, and no other file is checked again.
-   */
-  readonly isRepeat?: boolean | undefined;
   /** Also yields all of Registry.live. */
   readonly live?: boolean;
 }
@@ -108,8 +103,8 @@ export class DefinitionIndex {
       // give a disk to a VM that only the registry has.
       const isUnchanged = (vm: string): boolean =>
         listed === index.defined &&
-        (wanted.isRepeat || !(wanted.disks ?? wanted.isDisk) || this.#stateOf(vm, host) !== Runstate.none);
-      const skipped = await this.#current(host, unrelated, wanted.isRepeat ? {} : wanted, isUnchanged);
+        (!(wanted.disks ?? wanted.isDisk) || this.#stateOf(vm, host) !== Runstate.none);
+      const skipped = await this.#current(host, unrelated, wanted, isUnchanged);
       defined.set(host, listed.vms.filter((vm) => !skipped.has(vm)));
       if (wanted.live) live.set(host, (await listing(theirs.live, index.live)).vms);
     });

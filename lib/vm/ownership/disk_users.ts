@@ -29,15 +29,9 @@ export interface DiskHolders {
    * The disks of all VMs except one.
    * @param wanted the disks that matter: if it is not known what a VM has, it may have these
    * @param bases whether the caller will look for the wanted disks among backing files, too
-   * @param isRepeat see DefinitionIndex
    * @throws VirtxError if that cannot be found out
    */
-  held(
-    wanted: readonly string[],
-    except: string,
-    bases?: boolean,
-    isRepeat?: boolean,
-  ): Promise<readonly HeldDisk[]>;
+  held(wanted: readonly string[], except: string, bases?: boolean): Promise<readonly HeldDisk[]>;
 }
 
 /**
@@ -92,19 +86,14 @@ export class DiskUsers {
    * The same for all uses at once.
    * @param options bases: also find disks that are backing files, for which most images have to be read
    */
-  async find(
-    paths: readonly string[],
-    except: string,
-    { bases = false, isRepeat = false } = {},
-  ): Promise<FoundUsers> {
+  async find(paths: readonly string[], except: string, { bases = false } = {}): Promise<FoundUsers> {
     const { sources, storage, clones } = this.#o;
     const found = {
       ...{ own: new Map(), write: new Map(), any: new Map() },
       ...{ read: new Map(), base: new Map(), perhaps: new Map() },
     };
     if (paths.length === 0) return found;
-    const held = (await Promise.all(sources.map((source) => source.held(paths, except, bases, isRepeat))))
-      .flat();
+    const held = (await Promise.all(sources.map((source) => source.held(paths, except, bases)))).flat();
     if (bases && clones !== undefined) {
       const layered = held.filter(({ isRaw }) => !isRaw);
       const images = new Map(layered.toReversed().map(({ path, user }) => [path, user]));

@@ -31,12 +31,7 @@ export class RegisteredDisks implements DiskHolders {
     this.#o = options;
   }
 
-  async held(
-    wanted: readonly string[],
-    except: string,
-    bases?: boolean,
-    isRepeat?: boolean,
-  ): Promise<readonly HeldDisk[]> {
+  async held(wanted: readonly string[], except: string, bases?: boolean): Promise<readonly HeldDisk[]> {
     const { hypervisor, index, storage, hostName } = this.#o;
     const diskPaths = new DiskPaths(hypervisor);
     const shared = new Set<string>();
@@ -46,9 +41,7 @@ export class RegisteredDisks implements DiskHolders {
       if (diskRef(path).medium === "block" || await storage.paths.leadsToSharedMount(path)) shared.add(path);
     }
     const held: HeldDisk[] = [];
-    for await (
-      const { host, vm, xml, file } of index.search({ disks: wanted, bases, isRepeat, live: true })
-    ) {
+    for await (const { host, vm, xml, file } of index.search({ disks: wanted, bases, live: true })) {
       if (vm === except) continue;
       const { name = vm, disks } = disksIn(xml, wanted);
       const user = `VM "${name}" (${vm}) of host ${hostName(host)}, by ${file}`;

@@ -85,14 +85,6 @@ Deno.test("an index never hides a VM that has what is wanted", async (t) => {
       assert.equal(await found(), 1);
     });
   }
-  await t.step("a repeated search finds what hosts have written since the first", async () => {
-    for (const name of ["a new definition", "a new VM", "a hotplugged disk"]) {
-      await reset();
-      await changes[name]?.();
-      const again = indexOf(ours, storage, HERE).search({ ...wanted, isRepeat: true });
-      assert.equal((await Array.fromAsync(again)).length, 1, name);
-    }
-  });
   await t.step("the users of secrets", async () => {
     const users = async (id: string) =>
       (await Array.fromAsync(indexOf(ours, storage, HERE).search({ ids: [id] }))).length;
