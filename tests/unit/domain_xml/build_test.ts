@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
+import type { DomainCapabilities } from "../../../lib/domain_xml/host/domain_capabilities.ts";
 import {
   buildDomainXml,
-  type DomainCapabilities,
   type DomainContext,
   parseDomainCapabilities,
   parseDomainXml,
