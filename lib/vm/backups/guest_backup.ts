@@ -3,6 +3,7 @@
 import { backupXml, type CopiedDisk, type GuestDisk, guestDisks } from "../../domain_xml/copies/backups.ts";
 import { libvirtName } from "../../domain_xml/libvirt_name.ts";
 import { JobOperation, JobType } from "../../libvirt/bindings/constants.ts";
+import { patientPoll } from "../../libvirt/calls/job_poll.ts";
 import type { Hypervisor } from "../../libvirt/hypervisor.ts";
 import { layersOver } from "../../domain_xml/checks/disk_files.ts";
 import { VirtxError } from "../../model/error.ts";
@@ -179,15 +180,18 @@ async function jobEnded(
   control?: OperationControl,
   check?: () => Promise<void>,
 ) {
-  for (let ms = FIRST_LOOK_MS, checked = performance.now();; ms = Math.min(2 * ms, LOOK_MS)) {
+  const poll = patientPoll(hypervisor, async () => {
     const job = await hypervisor.job(uuid).catch(async (error) => {
       throw await hypervisor.isActive(uuid) ? error : new VirtxError("conflict", "the guest has ended");
     });
-    if (job?.operation !== JobOperation.backup) return;
+    if (job?.operation !== JobOperation.backup) return "ended";
     const [done = 0, total = 0] = [job.dataProcessed, job.dataTotal].map((bytes = 0) =>
       Math.ceil(bytes / 2 ** 20)
     );
     control?.follow(() => ({ done, total, rate: 0, timeleft: 0 }));
+  });
+  for (let ms = FIRST_LOOK_MS, checked = performance.now();; ms = Math.min(2 * ms, LOOK_MS)) {
+    if (await poll() === "ended") return;
     if (signal.aborted) {
       throw signal.reason instanceof VirtxError
         ? signal.reason
