@@ -14,7 +14,7 @@ import { ruleset, strayRule, TABLES, type Tracking } from "./ruleset.ts";
 export class DataPlane implements AsyncDisposable {
   readonly #servers = new Map<string, Dnsmasq>();
   #tracking: Tracking | undefined;
-  #closesStrays: boolean | undefined;
+  #closesStrays = false;
   #rules = { written: "", listed: "" };
 
   /** @param plan the one that was applied last */
@@ -55,7 +55,8 @@ export class DataPlane implements AsyncDisposable {
 
   async #filter(plan: Plan, { routes }: Facts): Promise<void> {
     if (plan.ports.some(({ groups }) => groups.length > 0)) this.#tracking ??= await findTracking();
-    this.#closesStrays ??= await supports(strayRule("i"));
+    // A "no" is not cached: nft may have failed for another reason, or the module may be loaded later.
+    this.#closesStrays ||= await supports(strayRule("i"));
     const written = ruleset(plan, routes, this.#tracking ?? "bridge", this.#closesStrays);
     const list = async (): Promise<string> =>
       (await Promise.all(TABLES.map((table) => output(TOOLS.nft, `list table ${table}`).catch(() => ""))))
