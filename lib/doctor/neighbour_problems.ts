@@ -14,7 +14,7 @@ import { forEachConcurrently } from "../std/concurrently.ts";
 /** How many hosts are tried at a time. */
 const CONCURRENCY = 16;
 /** How long another host may take to answer. */
-const ANSWER_MS = 5_000;
+const ANSWER_MS = 10_000;
 /** The Date header of HTTP has whole seconds. */
 const RESOLUTION_MS = 1_000;
 

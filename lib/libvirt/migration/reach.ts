@@ -16,8 +16,8 @@ const MIGRATION_PORT = 49_215;
 
 /** How long a daemon may take to accept a connection and to answer the first request. */
 export const KNOCK_MS = 3_000;
-/** How long a daemon may take to open a libvirt connection for this host. */
-const OPEN_MS = 5_000;
+/** How long a daemon may take to open a connection. On a busy host the TLS handshake takes seconds. */
+export const OPEN_MS = 10_000;
 
 /**
  * The virNetMessageHeader of REMOTE_PROC_AUTH_LIST, the first request of every client: length, program,

@@ -5,7 +5,7 @@ import type { Credentials } from "../../pki/credentials.ts";
 import { readHostCertificate, scopeOf } from "../../pki/host_certificate.ts";
 import { connectTls, peerCertificate } from "../../pki/peer_certificate.ts";
 import { dayOf } from "../../std/clock.ts";
-import { KNOCK_MS, unreachable } from "./reach.ts";
+import { KNOCK_MS, OPEN_MS, unreachable } from "./reach.ts";
 
 /** The port of libvirt daemons for TLS. */
 const LIBVIRT_TLS_PORT = 16_514;
@@ -41,13 +41,14 @@ export async function knockWithTls(
     key: identity.key,
     rejectUnauthorized: false, // nothing is sent, and the certificate tells more than the error
   });
-  const timer = setTimeout(() => {
-    const hangs = phase === "connecting"
-      ? `${at} nothing answers within ${KNOCK_MS / 1000} s; is there a firewall?`
-      : `what listens ${at} does not answer within ${KNOCK_MS / 1000} s; does libvirtd hang?`;
-    reject(unreachable(hangs));
-  }, KNOCK_MS);
-  daemon.once("connect", () => phase = "greeting");
+  const failIn = (ms: number, what: string, advice: string): ReturnType<typeof setTimeout> =>
+    setTimeout(() => reject(unreachable(`${what} within ${ms / 1000} s; ${advice}`)), ms);
+  let timer = failIn(KNOCK_MS, `${at} nothing answers`, "is there a firewall?");
+  daemon.once("connect", () => {
+    phase = "greeting";
+    clearTimeout(timer);
+    timer = failIn(OPEN_MS, `what listens ${at} does not answer`, "does libvirtd hang?");
+  });
   daemon.once("secureConnect", () => {
     phase = "accepted";
     if (daemon.authorized) return;

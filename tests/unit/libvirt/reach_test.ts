@@ -60,7 +60,7 @@ Deno.test("while one hangs that had answered, other connections can be opened", 
     `qemu+tcp://${HOSTNAME}:${silent.port}/system`,
     (work) => late.push(work),
   );
-  await assert.rejects(opening, { kind: "unreachable", message: /has not accepted this host for 5 s/ });
+  await assert.rejects(opening, { kind: "unreachable", message: /has not accepted this host for 10 s/ });
   await using _other = await Connection.open(runtime, "test:///default");
   assert.equal(late.length, 1);
   for (const connection of held) connection.close();

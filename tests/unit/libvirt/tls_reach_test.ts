@@ -22,7 +22,7 @@ Deno.test("a daemon that is not there, speaks no TLS or hangs is told apart", as
   }
   const held: Deno.TcpConn[] = [];
   using silent = daemon((connection) => void held.push(connection));
-  await assert.rejects(knockWithTls(HOSTNAME, credentials, silent.port), /does not answer within 3 s/);
+  await assert.rejects(knockWithTls(HOSTNAME, credentials, silent.port), /does not answer within 10 s/);
   for (const connection of held) connection.close();
 });
 
