@@ -66,7 +66,7 @@ unpack() {
   warm_up || return
   # Older versions go, but for those that still run: flock fails on what hold() has locked.
   for old in "$base"/*/deno; do
-    [ "$old" = "$dir/deno" ] || flock --exclusive --nonblock "$old" rm -rf "${old%/deno}"
+    [ "$old" = "$dir/deno" ] || flock --exclusive --nonblock "$old" rm -rf "${old%/deno}" || true
   done
 }
 

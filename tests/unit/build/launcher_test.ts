@@ -274,6 +274,13 @@ Deno.test("older versions are removed, but not while they run", async () => {
   assert.ok(!left.includes(first));
 });
 
+Deno.test("an older version that runs does not make it unpack elsewhere", async () => {
+  await using bench = await Bench.create();
+  const old = "/var/cache/virtxd/ffffffffffffffff"; // the last one to be cleaned
+  const { stdout, stderr } = await bench.startAsRoot(`umask 077; mkdir -p ${old}; flock -s ${old}/deno "$1"`);
+  assert.ok(stdout.startsWith("runtime /var/cache/virtxd/"), stdout + stderr);
+});
+
 Deno.test("as root it uses /var/cache, and without that /run; it needs no home", async () => {
   await using bench = await Bench.create();
   const inCache = await bench.startAsRoot('"$1"');
