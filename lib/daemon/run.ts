@@ -4,9 +4,8 @@ import { inBackground } from "../std/background.ts";
 import { systemClock } from "../std/clock.ts";
 import type { ErrorKind } from "../model/error.ts";
 import { Health } from "../diagnostics/health.ts";
-import type { Logger } from "../diagnostics/log.ts";
 import { Metrics } from "../diagnostics/metrics.ts";
-import { Daemon } from "./daemon.ts";
+import { Daemon, type DaemonOptions } from "./daemon.ts";
 import { Defects } from "./defects.ts";
 import { isReadByJournal, journalFormat } from "./journal.ts";
 import { createLogger, jsonFormat, type LogFormat, LogThreshold, textFormat } from "./log.ts";
@@ -15,7 +14,7 @@ import { ServiceManager } from "./service_manager.ts";
 import type { Config } from "./settings.ts";
 import { listenForSignals } from "./signals.ts";
 import { StartFailure } from "./start_failure.ts";
-import { raiseOnDemand, type TestHooks, testHooks } from "./test_hooks.ts";
+import { raiseOnDemand, testHooks } from "./test_hooks.ts";
 
 /** The timeout for writing the last log lines. */
 const FLUSH_TIMEOUT_MS = 2_000;
@@ -112,18 +111,7 @@ export async function runDaemon(
   }
 }
 
-async function serve(o: {
-  readonly config: Config;
-  readonly version: string;
-  readonly log: Logger;
-  readonly logLevel: LogThreshold;
-  readonly health: Health;
-  readonly metrics: Metrics;
-  readonly hooks: TestHooks;
-  readonly securing: SecuringUseCases | undefined;
-  readonly signal: AbortSignal;
-  readonly onStarted: () => void;
-}): Promise<ErrorKind | undefined> {
+async function serve(o: DaemonOptions & { readonly onStarted: () => void }): Promise<ErrorKind | undefined> {
   const { config, log, signal } = o;
   log.info("starting", { version: o.version, pid: Deno.pid, libvirt: config.libvirtUri });
   using manager = ServiceManager.find(Deno.env);

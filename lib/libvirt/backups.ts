@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { checkpointXml, guestDisks } from "../domain_xml/copies/backups.ts";
 import { layersOver } from "../domain_xml/checks/disk_files.ts";
-import { VirtxError } from "../model/error.ts";
+import { ignoring } from "../model/error.ts";
 import { GuestProfile } from "./apparmor.ts";
 import type { Domain } from "./bindings/domain.ts";
 import { cString, optionalCString, takeString } from "./bindings/memory.ts";
@@ -164,8 +164,5 @@ function forget(domain: Domain, name: string): Promise<boolean> {
 
 /** Returns whether libvirt has done it. */
 async function unlessRefused(call: Promise<unknown>): Promise<boolean> {
-  return await call.then(() => true, (error) => {
-    if (error instanceof VirtxError && error.kind === "refused") return false;
-    throw error;
-  });
+  return await call.then(() => true, ignoring("refused")) ?? false;
 }

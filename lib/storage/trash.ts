@@ -2,7 +2,7 @@
 import { logFailure } from "../diagnostics/defect.ts";
 import { inNetworkPool } from "../model/storage/disk_ref.ts";
 import type { Mode } from "../model/dry_run.ts";
-import { errorMessage, isInvalid, VirtxError } from "../model/error.ts";
+import { errorMessage, ignoring, isInvalid, VirtxError } from "../model/error.ts";
 import type { Clock } from "../std/clock.ts";
 import type { FaultHook } from "../std/fault.ts";
 import type { Health } from "../diagnostics/health.ts";
@@ -324,7 +324,7 @@ export class Trash {
    * then.
    */
   async #end(id: string, directory: string, vms: KnownVms): Promise<boolean> {
-    const known = await this.#entries.whole(id, directory).catch(unlessConflict);
+    const known = await this.#entries.whole(id, directory).catch(ignoring("conflict"));
     if (known === undefined) return false;
     const { info, files } = known;
     const back: Located[] = [];
@@ -448,10 +448,6 @@ function requireNoForeign(foreign: readonly { readonly path: string }[]): void {
 
 function taken(path: string): VirtxError {
   return new VirtxError("conflict", `"${path}" exists; move it away first`);
-}
-
-function unlessConflict(error: unknown): undefined {
-  if (!(error instanceof VirtxError) || error.kind !== "conflict") throw error;
 }
 
 function causeOf(id: string): string {

@@ -44,17 +44,12 @@ const unsigned = flag(
     "is one, all hosts take definitions without a signature from the shared storage",
 ).optional();
 
+const standing = { seen, api, storage, version, gone, signer, unsigned, runs };
+
 /** A host, and what the answering host knows of it. */
 export const HostAnswerSchema = HostSchema.extend({
   conditions,
-  seen,
-  api,
-  storage,
-  version,
-  gone,
-  signer,
-  unsigned,
-  runs,
+  ...standing,
   storageavailable: int64(
     "Free space on the shared storage as the answering host sees it, MiB. Missing if unknown",
   ).optional(),
@@ -78,14 +73,7 @@ export const HostListSchema = z.object({
       hptotal: figure("All hugepages, MiB"),
       cputotal: figure("All CPUs together, MHz; 0: unknown"),
       vms: int64("How many VMs it has"),
-      seen,
-      api,
-      storage,
-      version,
-      gone,
-      signer,
-      unsigned,
-      runs,
+      ...standing,
     }).openapi("HostListFields"),
   })),
   next: text("The cursor of the next page; absent on the last").optional(),

@@ -61,11 +61,6 @@ export interface Kind {
 
 export const READS_AT_ONCE = 8;
 
-export function once<T>(read: () => Promise<T>): () => Promise<T> {
-  let result: Promise<T> | undefined;
-  return () => result ??= read();
-}
-
 /** @throws VirtxError invalid if there are issues */
 export function requireNone(issues: readonly FieldIssue[]): void {
   if (issues.length > 0) throw new VirtxError("invalid", "It is not valid", { issues });

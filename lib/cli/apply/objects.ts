@@ -2,13 +2,13 @@
 import { type ApiRequest, requestFor, type Route } from "../../client/routes.ts";
 import { VirtxError } from "../../model/error.ts";
 import { didYouMean } from "../../model/suggest.ts";
+import { once } from "../../std/once.ts";
 import { carryOut, type ChangeOptions } from "../changes/change.ts";
 import type { Outcome } from "../changes/outcome.ts";
 import {
   diffFields,
   type Fields,
   type Kind,
-  once,
   requireNone,
   type Site,
   stackToJoin,

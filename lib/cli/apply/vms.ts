@@ -13,6 +13,7 @@ import { Issues } from "../../model/rules.ts";
 import { STACK_FIELD, stackOf } from "../../model/stack.ts";
 import { allDisks, ownsStorage } from "../../model/vm.ts";
 import { isSameData } from "../../std/json.ts";
+import { once } from "../../std/once.ts";
 import { carryOut, type Change, type ChangeOptions, warningOf } from "../changes/change.ts";
 import { startSomewhere } from "../changes/host_choice.ts";
 import type { Outcome } from "../changes/outcome.ts";
@@ -20,7 +21,7 @@ import { starting, stopping, stopWithin } from "../changes/power.ts";
 import { trashOf } from "../changes/update.ts";
 import { definitionTree } from "../definition/print.ts";
 import { durationOf } from "../output/units.ts";
-import { diffFields, type Fields, once, type OpenKind, requireNone, type Site, type Step } from "./kind.ts";
+import { diffFields, type Fields, type OpenKind, requireNone, type Site, type Step } from "./kind.ts";
 import { planCreation, planUpdate, withStack } from "./vm_definition.ts";
 import { policyFields, readVmState } from "./vm_state.ts";
 

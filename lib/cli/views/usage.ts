@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { Cluster } from "../../client/cluster.ts";
 import type { HostDetails } from "../../client/hosts.ts";
+import { ifKnown } from "../../client/optional.ts";
 import type { VmDetails } from "../../client/vms.ts";
 import { hostStateText, hostStateWord, runstateWord } from "../../client/words.ts";
 import { Runstate } from "../../model/enums.ts";
-import { VirtxError } from "../../model/error.ts";
 import { vcpus } from "../../model/vm.ts";
 import type { Style } from "../output/colours.ts";
 import { amount, frequency, percent, rate } from "../output/human.ts";
@@ -155,11 +155,7 @@ function sorted<T>(
 async function each<T, R>(items: readonly T[], ask: (item: T) => Promise<R>): Promise<readonly R[]> {
   const found: R[] = [];
   await forEachConcurrently(CONCURRENCY, items, async (item) => {
-    try {
-      found.push(await ask(item));
-    } catch (error) {
-      if (!(error instanceof VirtxError) || error.kind === "internal") throw error;
-    }
+    await ifKnown(ask(item).then((answer) => found.push(answer)));
   });
   return found;
 }

@@ -2,13 +2,13 @@
 /** What the XML of a VM says about the file of one disk. */
 import { diskRef, inNetworkPool, isHostFile } from "../../model/storage/disk_ref.ts";
 import { isWritten } from "../../model/vm.ts";
+import { disksIn, targetOf } from "../devices/disks.ts";
 import { ownNetworkPath } from "../network_volumes.ts";
 import { parseAllDisks } from "../parse.ts";
 import { isImageFile } from "../../model/storage/image.ts";
-import { attribute, child, children, descend, element, printXml, type XmlElement } from "../xml/element.ts";
+import { attribute, child, descend, element, printXml } from "../xml/element.ts";
 import { fileIn, layerElements, rootElement } from "../devices/layers.ts";
 import { sourcePath } from "../parse_devices.ts";
-import { readXml } from "../xml/read.ts";
 
 /**
  * Why virtxd must not copy or enlarge a file as the image that its name says, or undefined if it may. Other
@@ -70,7 +70,7 @@ export function mirrorTo(live: string, path: string): Mirror | undefined {
     return (attribute(source, "file") ?? ownNetworkPath(source)) === path;
   });
   return disk && {
-    target: attribute(child(disk, "target"), "dev") ?? "",
+    target: targetOf(disk),
     isReady: attribute(child(disk, "mirror"), "ready") === "yes",
   };
 }
@@ -80,10 +80,6 @@ export function mirrorXml(xml: string, path: string): string {
   const disk = disksIn(xml).find((one) => sourcePath(one) === path);
   const driver = element("driver", { type: attribute(child(disk, "driver"), "type") });
   return printXml(element("disk", { type: diskRef(path).medium }, driver, child(disk, "source")));
-}
-
-function disksIn(xml: string): readonly XmlElement[] {
-  return children(child(readXml(xml, "domain", "kept"), "devices"), "disk");
 }
 
 /** The paths of all disks but CDs and read-only ones. */

@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 /** The requests for backups of running guests (libvirt's formatbackup and formatcheckpoint). */
-import { attribute, child, children, element, printXml } from "../xml/element.ts";
+import { disksIn, targetOf } from "../devices/disks.ts";
+import { attribute, child, element, printXml } from "../xml/element.ts";
 import { fileIn } from "../devices/layers.ts";
 import { sourcePath } from "../parse_devices.ts";
-import { readXml } from "../xml/read.ts";
 
 /** A disk of a guest, with CDs and seeds. */
 export interface GuestDisk {
@@ -23,9 +23,9 @@ export interface CopiedDisk extends GuestDisk {
 }
 
 export function guestDisks(live: string): readonly GuestDisk[] {
-  return children(child(readXml(live, "domain", "kept"), "devices"), "disk").map((disk) => ({
+  return disksIn(live).map((disk) => ({
     path: sourcePath(disk),
-    target: attribute(child(disk, "target"), "dev") ?? "",
+    target: targetOf(disk),
     tracked: attribute(child(disk, "driver"), "type") === "qcow2" && fileIn(disk) || undefined,
   }));
 }

@@ -17,6 +17,7 @@ import {
   volumesOf,
 } from "../../model/storage/snapshot_tree.ts";
 import { parseIfJson } from "../../std/json.ts";
+import { targetOf } from "../devices/disks.ts";
 import { XmlDocument, type XmlNode } from "../xml/document.ts";
 import {
   attribute,
@@ -198,8 +199,4 @@ function writeChain(disk: XmlNode, [top = "", ...bases]: readonly string[]): voi
 function disksIn<E extends XmlElement & { readonly children: readonly E[] }>(domain: E): readonly E[] {
   const devices: readonly E[] = domain.children.find(({ name }: E) => name === "devices")?.children ?? [];
   return devices.filter(({ name }) => name === "disk");
-}
-
-function targetOf(disk: XmlElement): string {
-  return attribute(child(disk, "target"), "dev") ?? "";
 }

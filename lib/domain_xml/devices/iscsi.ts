@@ -7,7 +7,7 @@ import { bracketed, parseAddress } from "../../std/address.ts";
 import { isOwnAlias } from "./alias.ts";
 import { XmlDocument } from "../xml/document.ts";
 import { attribute, child, children, descend, element, escapeXml, type XmlElement } from "../xml/element.ts";
-import { readXml } from "../xml/read.ts";
+import { disksIn } from "./disks.ts";
 
 /** An iSCSI disk in a definition. */
 export interface IscsiDisk {
@@ -92,7 +92,7 @@ export function isMisplacedSecret(secret: XmlElement, ancestors: readonly XmlEle
  */
 export function iscsiDisks(xml: string): readonly IscsiDisk[] {
   if (!mayHaveIscsi(xml)) return [];
-  return children(child(readXml(xml, "domain", "kept"), "devices"), "disk").flatMap((disk) => {
+  return disksIn(xml).flatMap((disk) => {
     const path = iscsiPathOf(child(disk, "source"));
     const initiator = attribute(descend(disk, "source", "initiator", "iqn"), "name");
     return path === undefined ? [] : [{ path, isOwn: isOwnIscsiDisk(disk), initiator }];

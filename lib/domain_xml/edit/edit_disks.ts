@@ -5,6 +5,7 @@ import { allDisks, type Disk, type Vmdef } from "../../model/vm.ts";
 import { CONTROLLERS, diskAlias, isOwnAlias } from "../devices/alias.ts";
 import { orderOf, setOrder } from "../boot_order.ts";
 import { diskElement, driveAddress, SATA_PORTS, scsiController, sourceElement } from "../build_disks.ts";
+import { targetOf } from "../devices/disks.ts";
 import type { XmlNode } from "../xml/document.ts";
 import { type Edit, refusal, textNumber } from "../editing.ts";
 import { attribute, child, children, descend, element, integer, type XmlElement } from "../xml/element.ts";
@@ -59,7 +60,7 @@ export function keepDiskOrder({ devices, to }: Edit, told: Vmdef): void {
   const paths = (def: Vmdef) => JSON.stringify(allDisks(def).map(({ path }) => path));
   if (paths(told) === paths(to)) return;
   const nodes = diskElements(devices.children);
-  const letters = nodes.map((node) => attribute(child(node, "target"), "dev")?.slice(2) ?? "");
+  const letters = nodes.map((node) => targetOf(node).slice(2));
   if (new Set(letters).size !== nodes.length || letters.some((letter) => !/^[a-z]$/.test(letter))) return;
   const wanted = allDisks(to).map(({ path }) => path);
   for (const [at, node] of nodes.entries()) {
@@ -164,7 +165,7 @@ class Places {
 
   /** Puts a new element in the place of a disk's old one, and frees the old one's controller. */
   #renew(node: XmlNode, disk: Disk): XmlNode {
-    const letter = attribute(child(node, "target"), "dev")?.slice(2) ?? "";
+    const letter = targetOf(node).slice(2);
     const position = /^[a-z]$/.test(letter) ? letter.charCodeAt(0) - "a".charCodeAt(0) : this.#position();
     const fresh = this.#edit.devices.put(node, this.#element(disk, orderOf(node), position));
     this.#freeController(node);
@@ -189,9 +190,7 @@ class Places {
    * one.
    */
   #position(): number {
-    const names = this.#edit.devices.children.map((device) =>
-      attribute(child(device, "target"), "dev") ?? ""
-    );
+    const names = this.#edit.devices.children.map((device) => targetOf(device));
     const taken = names.filter((name) => /^[a-z]d[a-y]$/.test(name)).map((name) =>
       name.charCodeAt(2) - "a".charCodeAt(0)
     );

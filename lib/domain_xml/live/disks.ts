@@ -4,6 +4,7 @@ import { diskRef, supports } from "../../model/storage/disk_ref.ts";
 import { DiskBus, DiskDevice } from "../../model/enums.ts";
 import { IMAGES_ROOT } from "../../model/paths.ts";
 import { allDisks, type Disk } from "../../model/vm.ts";
+import { targetOf } from "../devices/disks.ts";
 import { threadIds } from "../edit/edit_disks.ts";
 import {
   attribute,
@@ -47,11 +48,6 @@ export function disksOf({ devices, def }: Machine): ReadonlyMap<string, PlacedDi
       return [disk.device === DiskDevice.cdrom ? drive : `disk ${disk.path}`, { disk, node }];
     }),
   );
-}
-
-/** The name by which libvirt knows a disk of a guest: vda. */
-export function targetOf(node: XmlElement): string {
-  return attribute(child(node, "target"), "dev") ?? "";
 }
 
 /** Plans how a guest loses and gets disks. */

@@ -2,10 +2,11 @@
 /** Compares a running guest with a definition, and plans how it gets a change. Pure: text in, data out. */
 import { isDeepStrictEqual } from "node:util";
 import type { PendingChange } from "../../model/live_edit.ts";
+import { targetOf } from "../devices/disks.ts";
 import { children, printXml, type XmlElement } from "../xml/element.ts";
 import { keyOfLease } from "../devices/leases.ts";
 import { type Difference, type LiveAction, type Machine, readMachine } from "./difference.ts";
-import { changedDisk, controllersOf, DiskPlugs, disksOf, targetOf } from "./disks.ts";
+import { changedDisk, controllersOf, DiskPlugs, disksOf } from "./disks.ts";
 import { fieldDifferences, onlineCount } from "./fields.ts";
 import { changedInterface, interfacesOf, lostInterface, newInterface } from "./interfaces.ts";
 import { currentMiB, hasOtherMemory, MEMORY, otherMemory } from "./memory.ts";

@@ -5,8 +5,6 @@
 export const ErrorCode = {
   internalError: 1,
   noSupport: 3,
-  noConnect: 5,
-  invalidArg: 8,
   operationFailed: 9,
   systemError: 38,
   rpc: 39,
@@ -171,7 +169,6 @@ export const JobOperation = {
   start: 1,
   save: 2,
   restore: 3,
-  migrationIn: 4,
   migrationOut: 5,
   backup: 9,
 } as const;

@@ -4,7 +4,7 @@ import { logFailure } from "../../diagnostics/defect.ts";
 import type { Health } from "../../diagnostics/health.ts";
 import type { Logger } from "../../diagnostics/log.ts";
 import type { Mode } from "../../model/dry_run.ts";
-import { errorMessage, isNotFound, VirtxError } from "../../model/error.ts";
+import { errorMessage, ignoring, VirtxError } from "../../model/error.ts";
 import { TARGET_SECRET } from "../../model/access/secret.ts";
 import { installCommand } from "../../posix/distribution.ts";
 import { onStorage } from "../../posix/storage_error.ts";
@@ -132,9 +132,7 @@ export class Targets {
       if (!(await backupTargets.find(name)).flaw) await this.find(name);
       const job = (await backupJobs.all()).values().find(({ target }) => target === name);
       if (job) throw new VirtxError("conflict", `backup job "${job.name}" uses it`);
-      await secrets.service?.delete(TARGET_SECRET + name, true, mode).catch((error) => {
-        if (!isNotFound(error)) throw error;
-      });
+      await secrets.service?.delete(TARGET_SECRET + name, true, mode).catch(ignoring("not_found"));
       await backupTargets.change(name, () => undefined, mode);
     });
   }

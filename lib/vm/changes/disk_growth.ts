@@ -4,7 +4,7 @@ import { layersOver, plainImageProblem } from "../../domain_xml/checks/disk_file
 import { guestTarget } from "../../domain_xml/live/plan.ts";
 import type { Hypervisor } from "../../libvirt/hypervisor.ts";
 import { supports } from "../../model/storage/disk_ref.ts";
-import { VirtxError } from "../../model/error.ts";
+import { ignoring, VirtxError } from "../../model/error.ts";
 import { allDisks, type Disk, ownsStorage, type Vmdef } from "../../model/vm.ts";
 import type { Storage } from "../../storage/host/storage.ts";
 
@@ -33,9 +33,7 @@ export async function growingDisks(
     const target = guestTarget(xml, disk.path);
     if (target === undefined || plainImageProblem(xml, disk.path) !== undefined) continue;
     // The check of the definition tells what is wrong with a file that cannot be measured.
-    const sizes = await storage.disks.measure(disk.path).catch((error) => {
-      if (!(error instanceof VirtxError) || error.kind !== "invalid") throw error;
-    });
+    const sizes = await storage.disks.measure(disk.path).catch(ignoring("invalid"));
     if (!sizes || disk.size <= Math.ceil(sizes.capacity / 2 ** 20)) continue;
     if (layersOver(xml, disk.path).length > 0) {
       throw new VirtxError(

@@ -7,7 +7,7 @@ import { tpmOf } from "../../domain_xml/copies/left_behind.ts";
 import { readTree } from "../../domain_xml/copies/snapshots.ts";
 import { variablesFile } from "../../domain_xml/copies/variables.ts";
 import { diskRef } from "../../model/storage/disk_ref.ts";
-import { isInvalid } from "../../model/error.ts";
+import { ignoring } from "../../model/error.ts";
 import type { Mode } from "../../model/dry_run.ts";
 import { DiskDevice } from "../../model/enums.ts";
 import type { OvaExport } from "../../model/storage/ova.ts";
@@ -35,9 +35,8 @@ export async function exportOva(
     if (isDryRun) return await o.storage.appliances.requireFree(path);
     const cds = new Map<string, string>();
     for (const [at, { path }] of allDisks(def).filter((disk) => !written.includes(disk)).entries()) {
-      const content = diskRef(path).inFilePool && await o.storage.layers.content([path]).catch((error) => {
-        if (!isInvalid(error)) throw error;
-      });
+      const content = diskRef(path).inFilePool &&
+        await o.storage.layers.content([path]).catch(ignoring("invalid"));
       if (content) cds.set(`cd${at}.iso`, content.file);
       else if (path) control?.warn(`CD "${path}" is left out: it is no file of a pool`);
     }

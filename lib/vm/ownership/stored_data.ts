@@ -2,7 +2,7 @@
 import { ifReadable } from "../../domain_xml/xml/if_readable.ts";
 import { parseDomainXml } from "../../domain_xml/parse.ts";
 import type { Defaults } from "../../model/api.gen.ts";
-import { isInvalid, isNotFound, VirtxError } from "../../model/error.ts";
+import { ignoring, VirtxError } from "../../model/error.ts";
 import type { Vmdef } from "../../model/vm.ts";
 import type { Scoped } from "../../model/access/vm_scope.ts";
 import type { Files } from "../../posix/files.ts";
@@ -71,7 +71,9 @@ export class StoredData {
   /** The definition in a backup, or undefined if there is no such backup. */
   async backup(vm: string, name: string): Promise<Vmdef | undefined> {
     const store = await this.#o.storage.backups();
-    const found = await onStorage("Cannot read the backup", () => store.find(vm, name)).catch(unlessAbsent);
+    const found = await onStorage("Cannot read the backup", () => store.find(vm, name)).catch(
+      ignoring("not_found", "invalid"),
+    );
     return found && storedVmdef(found.manifest.vmdef);
   }
 
@@ -94,7 +96,7 @@ export class StoredData {
   /** The definition in a template, or undefined for any other image. */
   async template(image: string): Promise<Vmdef | undefined> {
     const read = () => this.#o.storage.images.template(image);
-    return (await onStorage("Cannot read the template", read).catch(unlessAbsent))?.def;
+    return (await onStorage("Cannot read the template", read).catch(ignoring("not_found", "invalid")))?.def;
   }
 
   /** See Image.owner. */
@@ -124,7 +126,7 @@ export class StoredData {
       const measured = image === undefined ? undefined : await onStorage(
         `Cannot measure "${path}" in the trash`,
         () => measureImage(files, image, "qcow2"),
-      ).catch(unlessAbsent);
+      ).catch(ignoring("not_found", "invalid"));
       sizes.set(path, toMiB(measured?.capacity ?? sizeBytes));
     }
     if (xml !== undefined) {
@@ -134,8 +136,4 @@ export class StoredData {
     const last = info.files[0] && await lastOwners.recorded(info.files[0].path);
     return { vm, owner: last?.vm === vm ? last : undefined, def: undefined, sizes };
   }
-}
-
-function unlessAbsent(error: unknown): undefined {
-  if (!isNotFound(error) && !isInvalid(error)) throw error;
 }
