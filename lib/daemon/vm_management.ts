@@ -91,7 +91,16 @@ export async function openVms(
   let isUnsure = (): boolean => true;
   const { testRoot } = directories;
   const networks = held.use(
-    new Networks({ ...parts, ...parts.objects, registry, isUnsure: () => isUnsure(), testRoot, health, log }),
+    new Networks({
+      ...parts,
+      ...parts.objects,
+      registry,
+      search: (id, isVm) => vms.index.search({ ids: [id], isVm }),
+      isUnsure: () => isUnsure(),
+      testRoot,
+      health,
+      log,
+    }),
   );
   const equipment = new Equipment({
     whyNoNetwork: async (name, vm) => await (await networks.host()).whyNot(name, vm),
@@ -120,7 +129,7 @@ export async function openVms(
     }),
   );
   await ends.start();
-  const vms = held.use(
+  const vms: VmService = held.use(
     createVmService({
       ends,
       equipment,

@@ -5,12 +5,12 @@ import { VirtxError } from "../model/error.ts";
 import { given } from "../std/given.ts";
 import { isSameData } from "../std/json.ts";
 import { listed } from "../std/listed.ts";
-import type { Firewall, ManagedNic, Network, NetworkStep } from "../wire/networks.ts";
+import type { Firewall, Network, NetworkStep } from "../wire/networks.ts";
 import type { Addresses } from "./addresses.ts";
 import { type Finding, judge } from "./check.ts";
 import { FactsSchema, misfit } from "./facts.ts";
 import type { HostNetworksOptions } from "./host_networks.ts";
-import { managedNicsIn } from "./nics.ts";
+import { networkIdsIn } from "./nics.ts";
 import { onHost, subnetsOf } from "./plan.ts";
 import {
   clash,
@@ -72,7 +72,7 @@ export class Administration {
     const isRewired = !old || names.some((host) => !isSameData(wiring(old, host), wiring(changed, host)));
     const sites = isRewired ? await this.#sites() : [];
     if (old && changed?.mtu !== old.mtu && !how.mustBeNew) {
-      await this.#requireUnused(`change the MTU of network "${name}"`, (nic) => nic.network === name);
+      await this.#requireUnused(`change the MTU of network "${name}"`, `network ${name}`);
     }
     const fresh = old ?? newNetwork(name, request, sites, [...all.values()]);
     await networks.change(name, (now) => {
@@ -98,7 +98,7 @@ export class Administration {
 
   async deleteNetwork(name: string, how: Change): Promise<string | undefined> {
     const network = await this.network(name);
-    await this.#requireUnused(`delete network "${name}"`, (nic) => nic.network === name);
+    await this.#requireUnused(`delete network "${name}"`, `network ${name}`);
     await this.o.networks.change(name, () => undefined, how);
     if (!how.isDryRun) await this.addresses.forget(network);
     return await this.#spread(how);
@@ -120,9 +120,11 @@ export class Administration {
 
   async deleteFirewall(name: string, how: Change): Promise<string | undefined> {
     const { tags } = await this.firewall(name), { inventory } = this.o;
-    await this.#requireUnused(`delete firewall group "${name}"`, (nic, vm) =>
-      nic.firewall.includes(name) ||
-      (inventory.vm(vm)?.custom ?? []).some(({ name, value }) => tags.includes(`${name}=${value}`)));
+    await this.#requireUnused(
+      `delete firewall group "${name}"`,
+      `firewall ${name}`,
+      (vm) => (inventory.vm(vm)?.custom ?? []).some(({ name, value }) => tags.includes(`${name}=${value}`)),
+    );
     await this.o.firewalls.change(name, () => undefined, how);
     return await this.#spread(how);
   }
@@ -195,13 +197,15 @@ export class Administration {
   }
 
   /** Reads the registry, so that the VMs of hosts that are down count too. */
-  async #requireUnused(what: string, uses: (nic: ManagedNic, vm: string) => boolean): Promise<void> {
-    const { monitor, registry, inventory } = this.o, users = new Set<string>();
+  async #requireUnused(what: string, id: string, isTagged?: (vm: string) => boolean): Promise<void> {
+    const { monitor, search, inventory } = this.o, users = new Set<string>();
     const note = (vm: string, xml: string | undefined): void => {
-      if (managedNicsIn(xml).some((nic) => uses(nic, vm))) users.add(inventory.vm(vm)?.name ?? vm);
+      if (networkIdsIn(xml).some((one) => one === id || isTagged?.(vm))) {
+        users.add(inventory.vm(vm)?.name ?? vm);
+      }
     };
     for (const { uuid, xml } of monitor.domains()) note(uuid, xml);
-    for await (const { vm, xml } of registry.ofOthers()) note(vm, xml);
+    for await (const { vm, xml } of search(id, isTagged)) note(vm, xml);
     if (users.size > 0) {
       throw new VirtxError("conflict", `Cannot ${what}: it is used by ${listed([...users].sort())}`);
     }

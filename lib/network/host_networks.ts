@@ -16,7 +16,7 @@ import type { Vmdef } from "../model/vm.ts";
 import type { Libc } from "../posix/libc.ts";
 import type { ObjectStore } from "../registry/cluster_objects.ts";
 import type { NetworkObjects } from "../registry/network_objects.ts";
-import type { Registry } from "../registry/registry.ts";
+import type { RecordedDefinition, Registry } from "../registry/registry.ts";
 import { Coalescer } from "../std/coalescer.ts";
 import { isSameData } from "../std/json.ts";
 import { Job } from "../std/regularly.ts";
@@ -43,7 +43,9 @@ export interface HostNetworksOptions extends NetworkObjects {
   readonly cluster: Pick<Cluster, "member">;
   /** Whether the inventory may lack hosts or VMs. */
   readonly isUnsure: () => boolean;
-  readonly registry: Pick<Registry, "everywhere" | "ofOthers">;
+  readonly registry: Pick<Registry, "everywhere">;
+  /** The definitions of other hosts that may have an ID, or whose VM is wanted. See DefinitionIndex. */
+  readonly search: (id: string, isVm?: (uuid: string) => boolean) => AsyncIterable<RecordedDefinition>;
   readonly storage: Pick<Storage, "refusal">;
   readonly testRoot: string | undefined;
   readonly health: Health;

@@ -19,3 +19,11 @@ export function managedNicsIn(xml: string = ""): readonly ManagedNic[] {
   const { def } = showDomain("", xml);
   return def.nets.flatMap((_, at) => managedNic(def, at) ?? []);
 }
+
+/** The networks and firewall groups that a definition names, as IDs for the index of definitions. */
+export function networkIdsIn(xml?: string): readonly string[] {
+  return managedNicsIn(xml).flatMap(({ network, firewall }) => [
+    `network ${network}`,
+    ...firewall.map((name) => `firewall ${name}`),
+  ]);
+}

@@ -10,12 +10,15 @@ import { diskRef, needsLease } from "../../model/storage/disk_ref.ts";
 import { HostState, Runstate } from "../../model/enums.ts";
 import { VirtxError } from "../../model/error.ts";
 import { isUuid } from "../../model/uuid.ts";
+import { networkIdsIn } from "../../network/nics.ts";
 import type { RecordedDefinition, Registry } from "../../registry/registry.ts";
 import { forEachConcurrently } from "../../std/concurrently.ts";
 import { isSameData } from "../../std/json.ts";
 import type { Storage } from "../../storage/host/storage.ts";
 import type { LinkedClones } from "./linked_clones.ts";
 
+/** Raise it for a new kind of ID. Hosts with another version are scanned. */
+const VERSION = 2;
 /** How many hosts are searched at a time. */
 const READS = 8;
 /** MAC addresses and generation IDs. */
@@ -38,7 +41,7 @@ type Entry = z.infer<typeof Entry>;
 const Listing = z.object({ stamp: z.string().min(1), vms: z.array(z.string().refine(isUuid)) });
 type Listing = z.infer<typeof Listing>;
 const Index = z.object({
-  version: z.literal(1),
+  version: z.literal(VERSION),
   defined: Listing.optional(),
   live: Listing.optional(),
   entries: z.record(z.string().refine(isUuid), Entry),
@@ -49,9 +52,11 @@ type Index = z.infer<typeof Index>;
 export interface Wanted {
   /**
    * MAC addresses and generation IDs in lower case, and the `addressBits` of static addresses. Also
-   * `secret NAME` for a cloud-init secret, and `iscsi` for any iSCSI disk.
+   * `secret NAME` for a cloud-init secret, `network NAME`, `firewall NAME`, and `iscsi` for any iSCSI disk.
    */
   readonly ids?: readonly string[];
+  /** VMs, whatever they have. */
+  readonly isVm?: ((uuid: string) => boolean) | undefined;
   /** Disks, by any path that leads to them. */
   readonly disks?: readonly string[];
   /** Disks, by their paths alone. */
@@ -80,7 +85,7 @@ export interface DefinitionIndexOptions {
 export class DefinitionIndex {
   readonly #cache = new Map<string, Index | undefined>();
   #draft: Index | undefined;
-  #published: Index = { version: 1, entries: {} };
+  #published: Index = { version: VERSION, entries: {} };
 
   constructor(private readonly o: DefinitionIndexOptions) {}
 
@@ -131,9 +136,9 @@ export class DefinitionIndex {
       });
       if (entry) entries[vm] = entry;
     }
-    this.#draft = { version: 1, defined, live, entries };
+    this.#draft = { version: VERSION, defined, live, entries };
     const index: Index = {
-      version: 1,
+      version: VERSION,
       ...isSameData(defined, before?.defined) && { defined },
       ...isSameData(live, before?.live) && { live },
       entries: Object.fromEntries(
@@ -168,7 +173,7 @@ export class DefinitionIndex {
   /** The entries that have nothing of what is wanted. */
   async #unrelated(
     index: Index,
-    { ids = [], disks = [], isDisk }: Wanted,
+    { ids = [], disks = [], isDisk, isVm }: Wanted,
     inodes: readonly string[],
   ): Promise<[string, Entry][]> {
     const entries = Object.entries(index.entries);
@@ -178,8 +183,8 @@ export class DefinitionIndex {
     const matches = (path: string) => paths.has(path) || isDisk?.(path);
     // Which LUN such a disk is may only be known after a login.
     const mayMatch = (path: string) => diskRef(path).access === "login" && disks.some(needsLease);
-    return entries.filter(([, entry]) =>
-      !entry.ids.some((id) => ids.includes(id)) &&
+    return entries.filter(([vm, entry]) =>
+      !isVm?.(vm) && !entry.ids.some((id) => ids.includes(id)) &&
       !entry.files.some(({ path, stamp }) => matches(path) || inodes.includes(inodeOf(stamp))) &&
       !entry.others.some((path) => matches(path) || mayMatch(path))
     );
@@ -243,6 +248,7 @@ export class DefinitionIndex {
       ...xml.toLowerCase().match(IDS) ?? [],
       ...staticAddresses(def?.cloud_init).map((cidr) => `${addressBits(cidr)}`),
       ...def?.cloud_init_secret ? [`secret ${def.cloud_init_secret}`] : [],
+      ...networkIdsIn(xml),
       ...xml.includes("iscsi") ? ["iscsi"] : [],
     ];
     return { stamp, ids, files, others: sources.filter((path) => !isFile(path)), run };

@@ -165,9 +165,6 @@ const LINES = [
 const MAY_STAT =
   /^(vm (delete|move-disk|import|register)|backup restore|trash restore|image (dependents|delete)) |--disk path=/;
 
-/** These are rare, and the indexes do not tell which VMs use a network or a security group. */
-const MAY_SCAN = /^(network|firewall) delete /;
-
 const BETWEEN_HOSTS =
   /^\/cluster\/(migration|survey|states|pool-step|networks|(secret|tpm)-key|certificates$|authorities|ca\/key)/;
 
@@ -250,7 +247,7 @@ Deno.test("changing routes do not scan the VMs of other hosts", async () => {
       calls.filter((call) => call.includes(host) && counted.test(call)).length
     );
     // A background look-up of one VM can straddle two lines. A scan differs by 18 or more.
-    if (many > few + 2 && !MAY_SCAN.test(line)) faults.push(`${line}: ${few} and ${many} calls`);
+    if (many > few + 2) faults.push(`${line}: ${few} and ${many} calls`);
   }
   assert.ok((await Deno.readTextFile(log)).includes(`/index/${hosts[1]}"`), "no search was traced");
 

@@ -2,7 +2,8 @@
 import assert from "node:assert/strict";
 import type { Inventory } from "../../../../lib/cluster/inventory/inventory.ts";
 import { buildDomainXml } from "../../../../lib/domain_xml/mod.ts";
-import { HostState, Runstate } from "../../../../lib/model/enums.ts";
+import { HostState, NetModel, NetType, Runstate } from "../../../../lib/model/enums.ts";
+import { bridgeOf } from "../../../../lib/model/network.ts";
 import { Registry } from "../../../../lib/registry/registry.ts";
 import { delay } from "../../../../lib/std/delay.ts";
 import type { Wanted } from "../../../../lib/vm/ownership/definition_index.ts";
@@ -85,7 +86,7 @@ Deno.test("an index never hides a VM that has what is wanted", async (t) => {
       assert.equal(await found(), 1);
     });
   }
-  await t.step("the users of secrets", async () => {
+  await t.step("the users of secrets, networks and firewall groups", async () => {
     const users = async (id: string) =>
       (await Array.fromAsync(indexOf(ours, storage, HERE).search({ ids: [id] }))).length;
     await reset();
@@ -99,6 +100,16 @@ Deno.test("an index never hides a VM that has what is wanted", async (t) => {
     assert.equal(await users("secret pw"), 1);
     await publish();
     assert.deepEqual(await Promise.all(["secret pw", "secret other", "iscsi"].map(users)), [1, 0, 0]);
+    const net = { name: bridgeOf("lan"), nettype: NetType.bridge, model: NetModel.virtio, mac: "" };
+    const nets = [{ ...net, firewall: ["web"] }];
+    await theirs.write(VM, buildDomainXml(VM, { ...SMALL_VMDEF, nets }, context));
+    await publish();
+    const ids = ["network lan", "firewall web", "network web", "firewall lan"];
+    assert.deepEqual(await Promise.all(ids.map(users)), [1, 1, 0, 0]);
+    const tagged = indexOf(ours, storage, HERE).search({ isVm: (vm) => vm === VM });
+    assert.equal((await Array.fromAsync(tagged)).length, 1);
+    await theirs.writeIndex(JSON.stringify({ ...JSON.parse(await theirs.readIndex() ?? ""), version: 1 }));
+    assert.equal(await users("network web"), 1, "version 1 has no networks, so its host is scanned");
   });
   await t.step("an index that its host has not signed is ignored, and repaired", async () => {
     await reset();
