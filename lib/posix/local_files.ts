@@ -44,8 +44,8 @@ export class LocalFiles implements Files {
     this.#libc = libc;
   }
 
-  async lstat(path: string): Promise<FileFacts | undefined> {
-    await this.#revalidate(path);
+  async lstat(path: string, isParentFresh?: boolean): Promise<FileFacts | undefined> {
+    await this.#revalidate(path, isParentFresh);
     const info = await absentAs(undefined, Deno.lstat(path));
     if (info === undefined) return undefined;
     const { isFile, isDirectory, isSymlink, size, blocks, nlink, mtime } = info;
@@ -63,7 +63,7 @@ export class LocalFiles implements Files {
   async lstatDown(paths: readonly string[]): Promise<(FileFacts | undefined)[]> {
     const found: (FileFacts | undefined)[] = [];
     for (const path of paths) {
-      const facts = await this.lstat(path);
+      const facts = await this.lstat(path, found.at(-1)?.isDirectory);
       found.push(facts);
       if (!facts?.isDirectory && (facts === undefined || found.length > 1)) break;
     }
@@ -330,10 +330,11 @@ export class LocalFiles implements Files {
    * up to a minute that a name is missing or present, and that size and times are as they were (nfs(5)). It
    * only doubts a name when it learns that the directory has changed. That directory may be cached as
    * missing, too. So the nearest one that is found is revalidated first.
+   * @param isParentFresh whether its directory has just been revalidated
    */
-  async #revalidate(path: string): Promise<void> {
+  async #revalidate(path: string, isParentFresh: boolean = false): Promise<void> {
     if (!this.#libc.hasNfsClient?.()) return;
-    for (let at = path; at !== "/";) {
+    for (let at = path; at !== "/" && !isParentFresh;) {
       at = parentOf(at);
       // The "." follows a symbolic link, which the root of the storage may be.
       if (await this.#libc.revalidate?.(`${at}/.`) || !at.includes("/")) break;

@@ -31,6 +31,13 @@ Deno.test("with NFS, the nearest directory that exists and the file are revalida
     assert.ok(!await look.call(files, file));
     assert.deepEqual(asked.splice(0), [directory.at("new/."), directory.at("."), file]);
   }
+
+  await Deno.mkdir(file, { recursive: true });
+  await files.lstatDown([directory.at("new"), file]);
+  assert.deepEqual(asked.splice(0), [".", "new", "new/file"].map((name) => directory.at(name)));
+  await Deno.symlink("new", directory.at("root"));
+  await files.lstatDown([directory.at("root"), directory.at("root/file")]);
+  assert.deepEqual(asked, [".", "root", "root/.", "root/file"].map((name) => directory.at(name)));
 });
 
 // tests/long/nfs_hosts_test.ts looks at the delegations of a real server.
