@@ -15,7 +15,7 @@ import type { LayeredVm, LayeredVmOptions, LayerState } from "./layered_vm.ts";
 import { deleteNative, rollBackNative } from "./native.ts";
 
 /** How often libvirt is asked whether a merge is ready: soon at first, because most are small. */
-const FIRST_LOOK_MS = 10, LOOK_MS = 250;
+const FIRST_LOOK_MS = 4, LOOK_MS = 250;
 
 /** The steps that must come before the guest runs, and those that copy no data. */
 export const URGENT: readonly trees.TidyStep["kind"][] = ["merged", "resume", "variables"];
@@ -55,7 +55,11 @@ export class Tidying {
       else {
         await this.#take(state, step);
         await this.o.fault?.(`snapshot.${step.kind}.done`);
-        await this.vm.save(trees.after(state.tree, step), step.kind);
+        const tree = trees.after(state.tree, step), next = trees.nextStep(tree, state.chains);
+        // Forgetting can be repeated, so it need not be saved before a merge that saves the tree anyway.
+        const isSavedNext = step.kind === "forget" && next?.kind === "merge" && kinds.includes("merge") &&
+          trees.childrenOf(tree, next.layer).length === 0;
+        await (isSavedNext ? this.#merge({ ...state, tree }, next.layer) : this.vm.save(tree, step.kind));
       }
     }
   }
