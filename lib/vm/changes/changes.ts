@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { logFailure, unlessDefect } from "../../diagnostics/defect.ts";
 import type { Logger } from "../../diagnostics/log.ts";
+import type { HostMonitor } from "../../host/monitor.ts";
 import type { Hypervisor } from "../../libvirt/hypervisor.ts";
 import { inNetworkPool, supports } from "../../model/storage/disk_ref.ts";
 import { errorMessage, VirtxError } from "../../model/error.ts";
@@ -32,6 +33,7 @@ const SETTLED_AT_ONCE = 8;
 /** Dependencies of {@link Changes}. */
 export interface ChangesOptions {
   readonly hypervisor: Hypervisor;
+  readonly monitor: Pick<HostMonitor, "expectRefresh">;
   readonly storage: Pick<Storage, "disks" | "files" | "images" | "leases" | "seeds" | "variables">;
   readonly shared: SharedDefinitions;
   readonly registry: Registry;

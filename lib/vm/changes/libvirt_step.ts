@@ -6,6 +6,7 @@ import { lockedScreensWarning, withholdSecrets } from "../../domain_xml/secrets.
 import { showDomain } from "../../domain_xml/show.ts";
 import { DomainState, PausedReason } from "../../libvirt/bindings/constants.ts";
 import type { UndefineOptions } from "../../libvirt/bindings/domain.ts";
+import type { HostMonitor } from "../../host/monitor.ts";
 import type { Hypervisor } from "../../libvirt/hypervisor.ts";
 import { ignoreNotFound } from "../../libvirt/ignore_not_found.ts";
 import { VirtxError } from "../../model/error.ts";
@@ -19,6 +20,7 @@ import { hasLocalVariables } from "./variables.ts";
 /** Dependencies of {@link LibvirtStep}. */
 export interface LibvirtStepOptions {
   readonly hypervisor: Hypervisor;
+  readonly monitor: Pick<HostMonitor, "expectRefresh">;
   /** Definitions with passwords of changes that are running, by change. */
   readonly secrets: SecretDefinitions;
   /** Definitions with passwords of VMs in the trash, by the change that deleted them. */
@@ -55,8 +57,10 @@ export class LibvirtStep {
     newXml: string,
     present?: string,
   ): Promise<string | undefined> {
-    const { hypervisor } = this.#o;
+    const { hypervisor, monitor } = this.#o;
     if (oldXml === undefined) {
+      // If the VM appeared before its file, RegistrySync would search all hosts for one and write it again.
+      monitor.expectRefresh(vm);
       await hypervisor.define(newXml);
       return await hypervisor.definition(vm);
     }
