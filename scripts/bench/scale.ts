@@ -1,13 +1,15 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { delay } from "../../lib/std/delay.ts";
-import { KernelHosts } from "../../tests/long/support/kernel_hosts.ts";
+import { KernelHosts, PATIENCE_MS } from "../../tests/long/support/kernel_hosts.ts";
 import { NFS_HOSTS, startOnNfs } from "../../tests/long/support/nfs_hosts.ts";
 import { addAbsentHosts } from "../../tests/support/absent_hosts.ts";
 import { runInProcess } from "../../tests/support/cli_in_process.ts";
 import { SecuredDaemon } from "../../tests/support/secured_daemon.ts";
 import { countCalls, cpuSeconds } from "../../tests/support/traced.ts";
+import { EXECUTABLE } from "../executable.ts";
 import { until } from "../lab/until.ts";
 import { atMost, type Bench, type BenchRow } from "./row.ts";
+import { isBuilt } from "./support/executable.ts";
 
 const CREATE = "vm create --memory 64MiB --cpu-model maximum --name";
 const COMMANDS: Readonly<Record<string, string>> = {
@@ -23,16 +25,21 @@ const COMMANDS: Readonly<Record<string, string>> = {
 };
 /** By then a host has published its backing files, and dropped its cache of indexes. */
 const ROUND_MS = 16_000;
-const NFS_VMS = 30;
+const NFS_VMS = 20;
 
 /**
  * Single-VM operations beside 100 hosts with 100 signed definitions each, on libvirt's test driver. With
  * BENCH_NFS=1, on two emulated hosts with the kernel's NFS instead.
  */
-const bench: Bench = async () => {
+const bench: Bench = async ({ skip }) => {
+  if (Deno.uid() !== 0 || !await isBuilt()) {
+    skip("10,000 VMs", "it needs root, and deno task build first");
+    return [];
+  }
   if (Deno.env.has("BENCH_NFS")) return await onNfs();
   let hosts: readonly string[] = [];
   await using host = await SecuredDaemon.start({
+    executable: EXECUTABLE,
     prepare: async (root, authority) =>
       void (hosts = await addAbsentHosts(root, Array(100).fill(100), authority)),
   });
@@ -80,6 +87,8 @@ async function onNfs(): Promise<BenchRow[]> {
   for (let n = 0; n < NFS_VMS; n++) {
     await two.virtx(`${CREATE} other${n} --disk size=1MiB --host ${two.name}`);
   }
+  const hasJoined = async () => (await one.log()).includes("in sanlock's lockspace") || undefined;
+  await until("the lockspace", hasJoined, PATIENCE_MS, 2_000);
   await delay(2 * ROUND_MS * NFS_HOSTS.clockSlowdown);
   const requests = async (kind: string) =>
     Number(await one.guest.must(`awk '$1 ~ /^${kind}/ { n += $2 } END { print n }' /proc/self/mountstats`));
