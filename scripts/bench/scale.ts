@@ -1,7 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { delay } from "../../lib/std/delay.ts";
-import { KernelHosts, PATIENCE_MS } from "../../tests/long/support/kernel_hosts.ts";
-import { NFS_HOSTS, startOnNfs } from "../../tests/long/support/nfs_hosts.ts";
 import { addAbsentHosts } from "../../tests/support/absent_hosts.ts";
 import { runInProcess } from "../../tests/support/cli_in_process.ts";
 import { SecuredDaemon } from "../../tests/support/secured_daemon.ts";
@@ -10,8 +8,9 @@ import { EXECUTABLE } from "../executable.ts";
 import { until } from "../lab/until.ts";
 import { atMost, type Bench, type BenchRow } from "./row.ts";
 import { isBuilt } from "./support/executable.ts";
+import { startNfsDaemon } from "./support/nfs_daemon.ts";
 
-const CREATE = "vm create --memory 64MiB --cpu-model maximum --name";
+const CREATE = "vm create --memory 64MiB --name";
 const COMMANDS: Readonly<Record<string, string>> = {
   "create": `${CREATE} a --disk /vms/ds/a.qcow2,size=1MiB`,
   "snapshot": "snapshot create a s",
@@ -25,11 +24,10 @@ const COMMANDS: Readonly<Record<string, string>> = {
 };
 /** By then a host has published its backing files, and dropped its cache of indexes. */
 const ROUND_MS = 16_000;
-const NFS_VMS = 20;
 
 /**
  * Single-VM operations beside 100 hosts with 100 signed definitions each, on libvirt's test driver. With
- * BENCH_NFS=1, on two emulated hosts with the kernel's NFS instead.
+ * BENCH_NFS=1, beside 5 such hosts on real NFS instead, without signatures.
  */
 const bench: Bench = async ({ skip }) => {
   if (Deno.uid() !== 0 || !await isBuilt()) {
@@ -46,7 +44,7 @@ const bench: Bench = async ({ skip }) => {
   const { root, daemon } = host, env = { VIRTX_API_SERVER: `unix:${host.socket}`, HOME: root.path };
   const here = (await daemon.line("monitoring")).host;
   const virtx = async (lines: string): Promise<void> => {
-    for (const line of lines.replace(" --cpu-model maximum", "").split("; ")) {
+    for (const line of lines.split("; ")) {
       const { code, stderr } = await runInProcess(line, { env });
       if (code !== 0) throw new Error(`${line}: ${stderr}`);
     }
@@ -57,11 +55,7 @@ const bench: Bench = async ({ skip }) => {
   const rows: BenchRow[] = [];
   // Tracing costs CPU time, so each has its own pass.
   for (const isTraced of [false, true]) {
-    const [file] = Deno.readDirSync(root.at(`xml/${hosts[Number(isTraced)]}`)),
-      lost = file?.name.replace(".xml", "");
-    // Restarts.restart calls these two. The test driver has no leases, so HA itself cannot run.
-    const restart = `vm register ${lost} --host ${here} --yes; vm start ${lost}`;
-    for (const [what, line] of Object.entries({ ...COMMANDS, "HA restart, with its takeover": restart })) {
+    for (const [what, line] of commands(root.at(`xml/${hosts[Number(isTraced)]}`), String(here))) {
       if (what.includes("with")) await delay(ROUND_MS);
       const name = `10,000 VMs: ${what}`;
       if (isTraced) {
@@ -80,27 +74,31 @@ const bench: Bench = async ({ skip }) => {
 };
 export default bench;
 
+/** @param registry the directory of the host that loses a VM */
+function commands(registry: string, here: string): [what: string, lines: string][] {
+  const [file] = Deno.readDirSync(registry), lost = file?.name.replace(".xml", "");
+  // Restarts.restart calls these two. The test driver has no leases, so HA itself cannot run.
+  const restart = `vm register ${lost} --host ${here} --yes; vm start ${lost}`;
+  return Object.entries({ ...COMMANDS, "HA restart, with its takeover": restart });
+}
+
 async function onNfs(): Promise<BenchRow[]> {
-  await using hosts = await KernelHosts.boot(NFS_HOSTS);
-  await startOnNfs(hosts);
-  const { one, two } = hosts;
-  for (let n = 0; n < NFS_VMS; n++) {
-    await two.virtx(`${CREATE} other${n} --disk size=1MiB --host ${two.name}`);
-  }
-  const hasJoined = async () => (await one.log()).includes("in sanlock's lockspace") || undefined;
-  await until("the lockspace", hasJoined, PATIENCE_MS, 2_000);
-  await delay(2 * ROUND_MS * NFS_HOSTS.clockSlowdown);
-  const requests = async (kind: string) =>
-    Number(await one.guest.must(`awk '$1 ~ /^${kind}/ { n += $2 } END { print n }' /proc/self/mountstats`));
+  let hosts: readonly string[] = [];
+  await using daemon = await startNfsDaemon(async (root) =>
+    hosts = await addAbsentHosts(root, Array(5).fill(100))
+  );
   const rows: BenchRow[] = [];
-  for (const [what, line] of Object.entries(COMMANDS)) {
-    const name = `NFS, ${NFS_VMS} VMs: ${what}`,
-      opens = await requests("OPEN"),
-      stats = await requests("GETATTR");
-    await one.virtx(line.startsWith(CREATE) ? `${line} --host ${one.name}` : line);
+  for (const [what, lines] of commands(`${daemon.exported}/xml/${hosts[0]}`, "virt1")) {
+    const name = `NFS, 500 VMs: ${what}`, before = await daemon.requests();
+    for (const line of lines.split("; ")) await daemon.virtx(line);
+    const after = await daemon.requests();
+    const count = (prefix: string): number =>
+      after.entries().filter(([kind]) => kind.startsWith(prefix))
+        .reduce((sum, [kind, now]) => sum + now - (before.get(kind) ?? 0), 0);
     rows.push(
-      atMost(`${name}, OPEN`, await requests("OPEN") - opens, "requests", 300),
-      { name: `${name}, GETATTR`, value: await requests("GETATTR") - stats, unit: "requests" },
+      atMost(`${name}, OPEN`, count("OPEN"), "requests", 300),
+      { name: `${name}, GETATTR`, value: count("GETATTR"), unit: "requests" },
+      { name: `${name}, all`, value: count(""), unit: "requests" },
     );
   }
   return rows;
