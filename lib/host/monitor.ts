@@ -402,7 +402,7 @@ export class HostMonitor implements AsyncDisposable {
     if (event.kind === "device") this.#sampleSoon();
     if (event.kind === "watchdog") this.#o.log.warn("the watchdog of a guest has fired", { vm: event.uuid });
     if (event.kind === "block_job") { // the guest may have other images now, in its definition too
-      this.#readSoon(event.uuid);
+      if (!this.#expected.has(event.uuid)) this.#readSoon(event.uuid);
       this.#sampleSoon();
     }
     if (event.kind === "ended") {

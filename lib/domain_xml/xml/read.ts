@@ -19,7 +19,7 @@ const RECENT_MAX = 4, RECENT_LENGTH_MAX = 16_384;
  * @throws VirtxError `internal` if the document is not well-formed or its root has another name
  */
 export function readXml(xml: string, rootName: string, unknown: UnknownEntities = "refused"): XmlElement {
-  const known = recent.find((one) => one.xml === xml && one.unknown === unknown);
+  const known = recent.find((one) => one.xml === xml && (one.unknown === unknown || !xml.includes("&")));
   if (known?.root.name === rootName) return known.root;
   const root = parse(xml, rootName, unknown);
   if (xml.length <= RECENT_LENGTH_MAX && recent.push({ xml, unknown, root }) > RECENT_MAX) recent.shift();
