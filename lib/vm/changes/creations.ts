@@ -104,7 +104,7 @@ export class Creations {
       const original = await this.#original({ vmdef, clone_of, ova }, verb);
       vmdef = await platform.resolve(vmdef, undefined, control);
       using claim = claims.take(uuid, vmdef);
-      const checked = await this.#check(uuid, vmdef, claim, duplicateName);
+      const checked = await this.#check(uuid, vmdef, claim, { duplicateName, isConfirmed: true });
       requireNone(checked.obstacles, verb);
       const { plan } = checked;
       await using staged = ova === undefined ? undefined : await (await import("./staged_import.ts"))
@@ -135,7 +135,7 @@ export class Creations {
           complete: () => staged.requireUnchanged().then(own?.complete).then(made.complete),
         },
         remove: new Map(),
-        confirm: () => this.#confirm(uuid, vmdef, checked, verb),
+        confirm: async () => requireNone(await this.#o.checker.taken(uuid, vmdef, undefined, plan, []), verb),
       };
       if (original?.running) await (await this.#o.liveClones()).apply(original.running, change, control);
       else await changes.apply(change, control);
@@ -168,7 +168,7 @@ export class Creations {
       const original = await this.#original({ vmdef, clone_of, ova }, verb, true);
       vmdef = await this.#o.platform.resolve(vmdef);
       const claim = { issues: this.#o.claims.issues(uuid, vmdef) };
-      const checked = await this.#check(uuid, vmdef, claim, duplicateName);
+      const checked = await this.#check(uuid, vmdef, claim, { duplicateName });
       if (checked.obstacles.length === 0) original?.plan(uuid, checked.plan.def);
       if (checked.obstacles.length === 0 && original?.running) {
         await (await this.#o.liveClones()).check(original.running, checked.plan.provision);
@@ -339,7 +339,7 @@ export class Creations {
       }
       using claim = claims.take(uuid, def);
       const mayBeBases = allDisks(def).map(({ path }) => path); // the VM had them when it was deleted
-      const definition = await this.#check(uuid, def, claim, true, mayBeBases);
+      const definition = await this.#check(uuid, def, claim, { duplicateName: true, mayBeBases });
       const back = namedDisks(def).filter(([, { path }]) => free.includes(path));
       const named = back.map(([name]) => `${name}.path`);
       const refusal = this.#refusal(uuid, xml, unlessIn(named, definition.obstacles));
@@ -402,7 +402,11 @@ export class Creations {
       ...(xml !== secretXml && { secret: { newXml: withNewDevices(this.#o.storage, secretXml) } }),
       provision: [],
       remove: new Map(),
-      confirm: () => this.#confirm(uuid, def, definition, verb, named),
+      confirm: async () =>
+        requireNone(
+          unlessIn(named, await this.#o.checker.taken(uuid, def, undefined, definition.plan)),
+          verb,
+        ),
     }, control);
   }
 
@@ -410,8 +414,7 @@ export class Creations {
     uuid: string,
     def: Vmdef,
     claim: { readonly issues: readonly FieldIssue[] },
-    duplicateName: boolean | undefined,
-    mayBeBases?: readonly string[],
+    how: Partial<Parameters<DefinitionChecker["check"]>[0]>,
   ): Promise<CheckedDefinition> {
     return await this.#o.checker.check({
       vm: uuid,
@@ -419,21 +422,9 @@ export class Creations {
       old: undefined,
       tag: uuid,
       taken: claim.issues,
-      duplicateName,
-      mayBeBases,
-      isRestored: mayBeBases !== undefined,
+      ...how,
+      isRestored: how.mayBeBases !== undefined,
     });
-  }
-
-  /** Checks again whether VMs of other hosts have the disks, now that they are recorded for this VM. */
-  async #confirm(
-    uuid: string,
-    def: Vmdef,
-    { plan }: CheckedDefinition,
-    verb: string,
-    named: readonly string[] = [],
-  ): Promise<void> {
-    requireNone(unlessIn(named, await this.#o.checker.taken(uuid, def, undefined, plan)), verb);
   }
 
   #requireHere(verb: string, host: string): void {

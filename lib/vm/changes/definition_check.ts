@@ -76,10 +76,24 @@ export class DefinitionChecker {
    * @param mayBeBases disks that may be backing files of other VMs' images, because the VM only reads them or
    * had them before
    * @param guestMiB the memory that this host has given to the VM's guest
+   * @param isConfirmed whether {@link taken} follows with `mayBeBases`, before anything is changed. Then only
+   * that call stats the files of all VMs
    * @throws VirtxError unavailable, timeout: it could not be checked
    */
   async check(
-    { vm, def, old, tag, taken, duplicateName = false, mayBeBases = [], isRestored = false, guestMiB = 0 }: {
+    {
+      vm,
+      def,
+      old,
+      tag,
+      taken,
+      duplicateName = false,
+      mayBeBases = [],
+      isRestored = false,
+      guestMiB = 0,
+      isConfirmed,
+    }: {
+      readonly isConfirmed?: boolean | undefined;
       readonly guestMiB?: number | undefined;
       readonly isRestored?: boolean | undefined;
       readonly vm: string;
@@ -104,7 +118,9 @@ export class DefinitionChecker {
       isRestored,
     );
     const here = new Set(taken.map(({ field }) => field));
-    const used = await this.taken(vm, def, old, plan, mayBeBases);
+    // A wipe comes before the second check, and a refusal should name the VM that has the disk.
+    const isPreliminary = isConfirmed && !this.#o.wipesLuns && obstacles.length + aliased.length === 0;
+    const used = await this.taken(vm, def, old, plan, mayBeBases, isPreliminary);
     const elsewhere = [...used, ...ids].filter(({ field }) => !here.has(field));
     const others = [...taken.map((issue) => ({ ...issue, code: "disk_in_use" as const })), ...elsewhere];
     const known = new Set(others.map(({ field }) => field));
@@ -199,6 +215,7 @@ export class DefinitionChecker {
     old: Vmdef | undefined,
     plan: DiskPlan,
     mayBeBases?: readonly string[],
+    isPreliminary?: boolean,
   ): Promise<readonly DefinitionObstacle[]> {
     const { diskUsers, owners } = this.#o;
     const gained = gainedDisks(def, old, plan);
@@ -206,6 +223,7 @@ export class DefinitionChecker {
     const read = newlyRead(def, old, plan);
     const found = await diskUsers.find([...existing, ...read.map(({ path }) => path)], vm, {
       bases: mayBeBases !== undefined,
+      isPreliminary,
     });
     const obstacles: DefinitionObstacle[] = [];
     const refuse = (field: string, message: string) =>

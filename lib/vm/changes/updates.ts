@@ -169,7 +169,15 @@ export class Updates {
       const edit = await this.#beginEdit({ ...domain, xml }, old, vmdef, apply);
       const hasGuest = !(edit instanceof OfflineEdit);
       const def = await withHostFiles(this.#o, xml, edit.def);
-      const checked = await checker.check({ vm: uuid, def, old, tag, taken, duplicateName });
+      const checked = await checker.check({
+        vm: uuid,
+        def,
+        old,
+        tag,
+        taken,
+        duplicateName,
+        isConfirmed: true,
+      });
       requireNone(
         [...checked.obstacles, ...hasGuest ? onlyWhileOff(old, vmdef) : []],
         `change VM "${old.name}"`,
@@ -206,7 +214,7 @@ export class Updates {
           remove: new Map([...remove, ...await this.#marked(layers)]),
           hasGuest,
           confirm: async () =>
-            requireNone(await checker.taken(uuid, vmdef, old, plan), `change VM "${old.name}"`),
+            requireNone(await checker.taken(uuid, vmdef, old, plan, []), `change VM "${old.name}"`),
         },
         holdLeases: () => holdEndingLeases(this.#o.storage, loss),
         apply: (change) => changes.apply(change, control),

@@ -1,5 +1,4 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import * as z from "zod";
 import type { Inventory } from "../../cluster/inventory/inventory.ts";
 import { ifReadable } from "../../domain_xml/xml/if_readable.ts";
 import { showDomain } from "../../domain_xml/show.ts";
@@ -24,29 +23,27 @@ const READS = 8;
 /** MAC addresses and generation IDs. */
 const IDS = /(?:[\da-f]{2}:){5}[\da-f]{2}|(?<=<genid>\s*)[\da-f-]+/g;
 
-const Entry = z.object({
+interface Entry {
   /** Of the definition's file. */
-  stamp: z.string().min(1),
-  ids: z.array(z.string()),
+  readonly stamp: string;
+  readonly ids: readonly string[];
   /** Disks and backing files in file pools. The header of an `open` one is fixed while the guest runs. */
-  files: z.array(
-    z.object({ path: z.string(), stamp: z.string().min(1), kind: z.enum(["raw", "open", "closed"]) }),
-  ),
+  readonly files: readonly { path: string; stamp: string; kind: "raw" | "open" | "closed" }[];
   /** All other disks. */
-  others: z.array(z.string()),
+  readonly others: readonly string[];
   /** The gossiped timestamp of the running guest, or 0. */
-  run: z.number(),
-});
-type Entry = z.infer<typeof Entry>;
-const Listing = z.object({ stamp: z.string().min(1), vms: z.array(z.string().refine(isUuid)) });
-type Listing = z.infer<typeof Listing>;
-const Index = z.object({
-  version: z.literal(VERSION),
-  defined: Listing.optional(),
-  live: Listing.optional(),
-  entries: z.record(z.string().refine(isUuid), Entry),
-});
-type Index = z.infer<typeof Index>;
+  readonly run: number;
+}
+interface Listing {
+  readonly stamp: string;
+  readonly vms: readonly string[];
+}
+interface Index {
+  readonly version: typeof VERSION;
+  readonly defined?: Listing;
+  readonly live?: Listing;
+  readonly entries: Record<string, Entry>;
+}
 
 /** What a search looks for. */
 export interface Wanted {
@@ -63,6 +60,8 @@ export interface Wanted {
   readonly isDisk?: (path: string) => boolean;
   /** Whether backing files count. */
   readonly bases?: boolean | undefined;
+  /** Only finds what hosts have recorded, and stats no disk. A full search must follow before any use. */
+  readonly isPreliminary?: boolean | undefined;
   /** Also yields all of Registry.live. */
   readonly live?: boolean;
 }
@@ -92,7 +91,8 @@ export class DefinitionIndex {
   /** Yields the definitions of other hosts that may have what is wanted. The caller checks them. */
   async *search(wanted: Wanted): AsyncGenerator<RecordedDefinition> {
     const { registry, monitor, storage } = this.o;
-    const [defined, live] = [new Map<string, string[]>(), new Map<string, string[]>()];
+    const [defined, live] = [new Map<string, readonly string[]>(), new Map<string, readonly string[]>()];
+    const checked: Wanted = wanted.isPreliminary ? {} : wanted;
     let inodes: Promise<readonly string[]> | undefined;
     await forEachConcurrently(READS, await registry.hosts(), async (host) => {
       const index = host === monitor.uuid ? undefined : await this.#read(host);
@@ -108,8 +108,8 @@ export class DefinitionIndex {
       // give a disk to a VM that only the registry has.
       const isUnchanged = (vm: string): boolean =>
         listed === index.defined &&
-        (!(wanted.disks ?? wanted.isDisk) || this.#stateOf(vm, host) !== Runstate.none);
-      const skipped = await this.#current(host, unrelated, wanted, isUnchanged);
+        (!(checked.disks ?? checked.isDisk) || this.#stateOf(vm, host) !== Runstate.none);
+      const skipped = await this.#current(host, unrelated, checked, isUnchanged);
       defined.set(host, listed.vms.filter((vm) => !skipped.has(vm)));
       if (wanted.live) live.set(host, (await listing(theirs.live, index.live)).vms);
     });
@@ -164,7 +164,7 @@ export class DefinitionIndex {
 
   async #read(host: string): Promise<Index | undefined> {
     const index = this.#cache.get(host) ?? await this.o.registry.of(host).readIndex()
-      .then((text) => text ? Index.parse(JSON.parse(text)) : undefined)
+      .then((text) => text ? parseIndex(text) : undefined)
       .catch(() => undefined); // then the host is scanned
     this.#cache.set(host, index);
     return index;
@@ -263,6 +263,23 @@ export class DefinitionIndex {
     const vm = this.o.inventory.vm(uuid);
     return vm?.host === host && vm.cstate === HostState.active ? vm.lastrunstate : Runstate.none;
   }
+}
+
+/** Throws or returns undefined if it is malformed. zod would copy every entry, which is slow. */
+function parseIndex(text: string): Index | undefined {
+  const index: Index = JSON.parse(text), { version, defined, live, entries } = index;
+  const isText = (value: unknown): boolean => typeof value === "string";
+  const isVm = (vm: string): boolean => isText(vm) && isUuid(vm);
+  const hasStamp = ({ stamp }: { readonly stamp: string }): boolean => isText(stamp) && stamp !== "";
+  const isFile = (file: Entry["files"][number]): boolean =>
+    hasStamp(file) && isText(file.path) && ["raw", "open", "closed"].includes(file.kind);
+  const isEntry = (entry: Entry): boolean =>
+    hasStamp(entry) && typeof entry.run === "number" && entry.ids.every(isText) &&
+    entry.others.every(isText) && entry.files.every(isFile);
+  const isListing = (one?: Listing): boolean => one === undefined || hasStamp(one) && one.vms.every(isVm);
+  const isValid = version === VERSION && isListing(defined) && isListing(live) &&
+    Object.keys(entries).every(isVm) && Object.values(entries).every(isEntry);
+  return isValid ? index : undefined;
 }
 
 /** Lists a registry, unless its directory is unchanged. */

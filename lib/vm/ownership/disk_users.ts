@@ -5,6 +5,7 @@ import { COUNTS_AS, type DiskUse, type UsedDisk, usedDisks } from "../../domain_
 import { needsLease } from "../../model/storage/disk_ref.ts";
 import type { HostPaths } from "../../storage/host_paths.ts";
 import type { Storage } from "../../storage/host/storage.ts";
+import type { Wanted } from "./definition_index.ts";
 import type { LinkedClones } from "./linked_clones.ts";
 
 /** A disk that a VM has, by a path of this host. */
@@ -23,15 +24,16 @@ export interface HeldDisk {
   readonly user: string;
 }
 
+export type Depth = Pick<Wanted, "bases" | "isPreliminary">;
+
 /** Knows which VMs hold which disks. */
 export interface DiskHolders {
   /**
    * The disks of all VMs except one.
    * @param wanted the disks that matter: if it is not known what a VM has, it may have these
-   * @param bases whether the caller will look for the wanted disks among backing files, too
    * @throws VirtxError if that cannot be found out
    */
-  held(wanted: readonly string[], except: string, bases?: boolean): Promise<readonly HeldDisk[]>;
+  held(wanted: readonly string[], except: string, depth?: Depth): Promise<readonly HeldDisk[]>;
 }
 
 /**
@@ -84,17 +86,17 @@ export class DiskUsers {
 
   /**
    * The same for all uses at once.
-   * @param options bases: also find disks that are backing files, for which most images have to be read
+   * @param depth bases: also find disks that are backing files, for which most images have to be read
    */
-  async find(paths: readonly string[], except: string, { bases = false } = {}): Promise<FoundUsers> {
+  async find(paths: readonly string[], except: string, depth: Depth = {}): Promise<FoundUsers> {
     const { sources, storage, clones } = this.#o;
     const found = {
       ...{ own: new Map(), write: new Map(), any: new Map() },
       ...{ read: new Map(), base: new Map(), perhaps: new Map() },
     };
     if (paths.length === 0) return found;
-    const held = (await Promise.all(sources.map((source) => source.held(paths, except, bases)))).flat();
-    if (bases && clones !== undefined) {
+    const held = (await Promise.all(sources.map((source) => source.held(paths, except, depth)))).flat();
+    if (depth.bases && clones !== undefined) {
       const layered = held.filter(({ isRaw }) => !isRaw);
       const images = new Map(layered.toReversed().map(({ path, user }) => [path, user]));
       const { bases, unread } = await clones.bases(images);

@@ -8,7 +8,7 @@ import { type Disk, isWritten } from "../../model/vm.ts";
 import type { DefinitionIndex } from "./definition_index.ts";
 import type { Storage } from "../../storage/host/storage.ts";
 import { DiskPaths } from "./disk_paths.ts";
-import { type DiskHolders, disksIn, type HeldDisk } from "./disk_users.ts";
+import { type Depth, type DiskHolders, disksIn, type HeldDisk } from "./disk_users.ts";
 
 /** Dependencies of {@link RegisteredDisks}. */
 export interface RegisteredDisksOptions {
@@ -31,7 +31,7 @@ export class RegisteredDisks implements DiskHolders {
     this.#o = options;
   }
 
-  async held(wanted: readonly string[], except: string, bases?: boolean): Promise<readonly HeldDisk[]> {
+  async held(wanted: readonly string[], except: string, depth?: Depth): Promise<readonly HeldDisk[]> {
     const { hypervisor, index, storage, hostName } = this.#o;
     const diskPaths = new DiskPaths(hypervisor);
     const shared = new Set<string>();
@@ -41,7 +41,7 @@ export class RegisteredDisks implements DiskHolders {
       if (diskRef(path).medium === "block" || await storage.paths.leadsToSharedMount(path)) shared.add(path);
     }
     const held: HeldDisk[] = [];
-    for await (const { host, vm, xml, file } of index.search({ disks: wanted, bases, live: true })) {
+    for await (const { host, vm, xml, file } of index.search({ ...depth, disks: wanted, live: true })) {
       if (vm === except) continue;
       const { name = vm, disks } = disksIn(xml, wanted);
       const user = `VM "${name}" (${vm}) of host ${hostName(host)}, by ${file}`;

@@ -111,6 +111,33 @@ Deno.test("an index never hides a VM that has what is wanted", async (t) => {
     await theirs.writeIndex(JSON.stringify({ ...JSON.parse(await theirs.readIndex() ?? ""), version: 1 }));
     assert.equal(await users("network web"), 1, "version 1 has no networks, so its host is scanned");
   });
+  await t.step("an index with a value of the wrong type is ignored", async () => {
+    await reset();
+    const text = await theirs.readIndex() ?? "";
+    for (
+      const field of [
+        "version",
+        "defined",
+        "vms",
+        "entries",
+        VM,
+        "stamp",
+        "ids",
+        "files",
+        "path",
+        "kind",
+        "others",
+        "run",
+      ]
+    ) {
+      for (const wrong of [null, true, [null]]) {
+        await theirs.writeIndex(
+          JSON.stringify(JSON.parse(text), (key, value) => key === field ? wrong : value),
+        );
+        assert.equal(await found(), 1, `${field}: ${JSON.stringify(wrong)}`);
+      }
+    }
+  });
   await t.step("an index that its host has not signed is ignored, and repaired", async () => {
     await reset();
     for (const seal of [undefined, here.seal]) {

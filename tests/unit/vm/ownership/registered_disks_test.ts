@@ -4,10 +4,12 @@ import { DiskProvisioning } from "../../../../lib/model/enums.ts";
 import { VirtxError } from "../../../../lib/model/error.ts";
 import type { Vmdef } from "../../../../lib/model/vm.ts";
 import { Registry } from "../../../../lib/registry/registry.ts";
+import { delay } from "../../../../lib/std/delay.ts";
 import { DiskUsers } from "../../../../lib/vm/ownership/disk_users.ts";
 import { RegisteredDisks } from "../../../../lib/vm/ownership/registered_disks.ts";
 import { indexOf } from "../../../support/absent_hosts.ts";
 import { DEVICES, fakeDevices } from "../../../support/fake_devices.ts";
+import { run } from "../../../support/run.ts";
 import { diskAt, SharedStorage } from "../../../support/shared_storage.ts";
 import { testDomainXml } from "../../../support/test_driver.ts";
 import { VmHost } from "../../../support/vm_host.ts";
@@ -65,6 +67,45 @@ Deno.test("a disk of another host's VM is not given to a VM of this one, neither
       isTaken("vmdef.disks[0].path", theirs),
     );
   }));
+
+for (const moment of ["before", "during"]) {
+  Deno.test(`a disk is refused that other tools give to an indexed VM ${moment} the request`, async () => {
+    let meddle = (): Promise<unknown> => Promise.resolve();
+    await using host = await VmHost.start(async (point) => void (point.endsWith(".taken") && await meddle()));
+    const { vms, shared } = host, wanted = shared.at(FOUND.path), image = shared.at("/vms/ds/db.qcow2");
+    const registry = new Registry({ tree: shared.tree, hostUuid: OTHER_HOST }), theirs = numberedUuid(3);
+    const index = indexOf(registry, shared.storage(), OTHER_HOST),
+      xml = testDomainXml({ uuid: theirs, name: "db" });
+    const own = { ...OS_DISK, path: "/vms/ds/own.qcow2" }, thief = { ...WEB, name: "thief", osdisk: FOUND };
+    const mine = await vms.create({ vmdef: { ...WEB, osdisk: own }, host: "" });
+    const both = { ...WEB, osdisk: { ...own, size: 0 }, disks: [FOUND] };
+    const requests = [
+      () => vms.create({ vmdef: thief, host: "" }),
+      () => vms.update(mine, { vmdef: both, deletestorage: false }),
+    ];
+    const changes = [
+      () => run("ln", "-sf", wanted, image),
+      () => run("ln", "-f", wanted, image),
+      () => run("qemu-img", "rebase", "-u", "-b", FOUND.path, "-F", "qcow2", image),
+      () => Deno.writeTextFile(registry.fileOf(theirs), xml.replace("db.qcow2", "web.qcow2")),
+    ];
+    await run("qemu-img", "create", "-q", "-f", "qcow2", wanted, "1M");
+    for (const change of changes) {
+      for (const request of requests) {
+        await shared.tree.files.unlink(image);
+        await Deno.copyFile(wanted, image);
+        await registry.write(theirs, xml);
+        await index.publish();
+        await delay(15); // more than a tick of the file system's clock
+        await index.publish();
+        await vms.index.publish(); // drops the cached indexes
+        if (moment === "before") await change();
+        else meddle = change;
+        await assert.rejects(request(), { code: "disk_in_use", message: /VM "db"/ }, `${change} ${request}`);
+      }
+    }
+  });
+}
 
 Deno.test("the base of a snapshot of another host's VM cannot be used either", () =>
   withOtherHost(async ({ host: { vms }, theirs, registry }) => {
