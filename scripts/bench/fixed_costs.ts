@@ -77,6 +77,7 @@ const bench: Bench = async ({ skip }) => {
       "virsh blockcommit plain /vms/ds/plain.a --active --pivot && rm /vms/ds/plain.a",
     );
     await desk.must("virtx vm kill ours --yes && virsh destroy plain");
+    await delay(300);
   }
   await desk.must("virtx vm start ours");
   const pauseMs = await snapshotPauseMs(desk, uuid);
@@ -91,8 +92,12 @@ const bench: Bench = async ({ skip }) => {
       `seq ${AT_ONCE} | xargs -P ${AT_ONCE} -I @ sh -c '${define(`plain${n}-@`)}'`,
     );
   }
+  // virsh sleeps for 500 ms if a merge is not ready at its first poll, which would flatter the ratio.
+  const fair = pairs.filter(({ name, comparedValue = 0 }) =>
+    name !== "snapshot delete" || comparedValue < 500
+  );
   return [
-    ...Map.groupBy(pairs, ({ name }) => name).values().flatMap((rows) => {
+    ...Map.groupBy(fair, ({ name }) => name).values().flatMap((rows) => {
       const median = percentile(rows.map(({ ratio = NaN }) => ratio), 0.5);
       return rows.filter(({ ratio }) => ratio === median);
     }),

@@ -2,6 +2,7 @@
 import { delay } from "../../lib/std/delay.ts";
 import { addAbsentHosts } from "../../tests/support/absent_hosts.ts";
 import { runInProcess } from "../../tests/support/cli_in_process.ts";
+import { run } from "../../tests/support/run.ts";
 import { SecuredDaemon } from "../../tests/support/secured_daemon.ts";
 import { countCalls, cpuSeconds } from "../../tests/support/traced.ts";
 import { EXECUTABLE } from "../executable.ts";
@@ -70,6 +71,9 @@ const bench: Bench = async ({ skip }) => {
     await virtx("vm delete b --yes");
     await Deno.remove(root.at("ds/a.qcow2"));
   }
+  const find = 'TIMEFORMAT="%U %S"; { time find "$0/ds" "$0/xml" -size +1G; } 2>&1';
+  const [user = NaN, system = NaN] = (await run("bash", "-c", find, root.path)).split(" ").map(Number);
+  rows.push({ name: "10,000 VMs: find(1) stats the same files, CPU", value: user + system, unit: "s" });
   return rows;
 };
 export default bench;
