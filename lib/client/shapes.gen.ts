@@ -230,7 +230,8 @@ export const SHAPES: Readonly<Record<string, string | Readonly<Record<string, st
   TrackedOperation: { id: "string", op: "string", vm: "string", host: "string", state: "string", started: "number", ended: "number", by: "string?", error: "Problem?", result: "unknown?", warning: "string?", progress: "OperationProgress?" },
   TrashList: { hours: "number", items: "TrashedVm[]" },
   TrashedFile: { path: "string", state: "string" },
-  TrashedVm: { id: "string", vm: "string", name: "string", host: "string", deleted: "number", until: "number", definition: "boolean", size: "number", files: "TrashedFile[]", busy: "boolean", damage: "string" },
+  TrashedVm: { id: "string", vm: "string", name: "string", host: "string", deleted: "number", until: "number", definition: "boolean", custom: "TrashedVmCustomItem[]?", size: "number", files: "TrashedFile[]", busy: "boolean", damage: "string" },
+  TrashedVmCustomItem: { name: "string", value: "string" },
   Upload: { path: "string", files: "UploadedFile[]" },
   UploadedFile: { name: "string", size: "number", complete: "boolean" },
   Usage: { cpu: "number", memory: "number", read: "number", written: "number", received: "number", sent: "number" },
@@ -390,7 +391,7 @@ export interface Shapes {
   PendingChange: api.PendingChange; Pool: api.Pool; PoolAnswer: api.PoolAnswer; PoolAnswerMissingItem: api.PoolAnswerMissingItem; PoolAnswerVolume: api.PoolAnswerVolume; PoolAnswerWipe: api.PoolAnswerWipe; PoolCheck: api.PoolCheck; PoolList: api.PoolList; PoolListMissingItem: api.PoolListMissingItem; PoolListPausedItem: api.PoolListPausedItem; PoolOnHost: api.PoolOnHost; PoolVerdict: api.PoolVerdict; PoolVolume: api.PoolVolume; PoolWarning: api.PoolWarning; PoolWipe: api.PoolWipe; Problem: api.Problem; ProblemError: api.ProblemError; ProblemLibvirt: api.ProblemLibvirt; PrometheusTarget: api.PrometheusTarget; PrometheusTargetLabels: api.PrometheusTargetLabels;
   Ranking: api.Ranking; Ready: api.Ready; Rebalancing: api.Rebalancing; RebalancingMove: api.RebalancingMove; Recertification: api.Recertification; Rescan: api.Rescan; RescanItem: api.RescanItem; RestoredVm: api.RestoredVm; Role: api.Role; Runstate: api.Runstate;
   Samples: api.Samples; SecretList: api.SecretList; SecretListItem: api.SecretListItem; SecureCheck: api.SecureCheck; Snapshot: api.Snapshot; SnapshotList: api.SnapshotList; Sparsified: api.Sparsified; StackMembers: api.StackMembers; StackMembersItem: api.StackMembersItem;
-  Token: api.Token; TokenList: api.TokenList; TokenScope: api.TokenScope; TokenScopeCustom: api.TokenScopeCustom; TokenScopeLimits: api.TokenScopeLimits; TrackedOperation: api.TrackedOperation; TrashList: api.TrashList; TrashedFile: api.TrashedFile; TrashedVm: api.TrashedVm;
+  Token: api.Token; TokenList: api.TokenList; TokenScope: api.TokenScope; TokenScopeCustom: api.TokenScopeCustom; TokenScopeLimits: api.TokenScopeLimits; TrackedOperation: api.TrackedOperation; TrashList: api.TrashList; TrashedFile: api.TrashedFile; TrashedVm: api.TrashedVm; TrashedVmCustomItem: api.TrashedVmCustomItem;
   Upload: api.Upload; UploadedFile: api.UploadedFile; Usage: api.Usage;
   Vm: api.Vm; VmFacts: api.VmFacts; VmList: api.VmList; VmListFields: api.VmListFields; VmListFieldsCustom: api.VmListFieldsCustom; VmListItem: api.VmListItem; VmRunstate: api.VmRunstate; VmUsage: api.VmUsage; Vmruninfo: api.Vmruninfo; Vmstats: api.Vmstats; VmstatsOplog: api.VmstatsOplog; VolumePoolObjectListAnswer: api.VolumePoolObjectListAnswer; VolumePoolObjectListAnswerItem: api.VolumePoolObjectListAnswerItem;
   Whoami: api.Whoami;

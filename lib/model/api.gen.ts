@@ -292,7 +292,8 @@ export interface TrackedOperation { readonly id: string; readonly op: string; re
 export interface TrashList { readonly hours: number; readonly items: readonly TrashedVm[] }
 export interface TrashRestoreOptions { readonly host?: string | undefined }
 export interface TrashedFile { readonly path: string; readonly state: "kept" | "missing" | "foreign" }
-export interface TrashedVm { readonly id: string; readonly vm: string; readonly name: string; readonly host: string; readonly deleted: number; readonly until: number; readonly definition: boolean; readonly size: number; readonly files: readonly TrashedFile[]; readonly busy: boolean; readonly damage: string }
+export interface TrashedVm { readonly id: string; readonly vm: string; readonly name: string; readonly host: string; readonly deleted: number; readonly until: number; readonly definition: boolean; readonly custom?: readonly TrashedVmCustomItem[] | undefined; readonly size: number; readonly files: readonly TrashedFile[]; readonly busy: boolean; readonly damage: string }
+export interface TrashedVmCustomItem { readonly name: string; readonly value: string }
 export interface Upload { readonly path: string; readonly files: readonly UploadedFile[] }
 export interface UploadedFile { readonly name: string; readonly size: number; readonly complete: boolean }
 export interface Usage { readonly cpu: number; readonly memory: number; readonly read: number; readonly written: number; readonly received: number; readonly sent: number }

@@ -102,7 +102,7 @@ Deno.test("an administrator does the cluster-wide jobs in the web UI", async (t)
     assert.deepEqual(words, ["image", "add", "Ada-s-tools", "./Ada's tools.iso"]);
     await ui.press("Upload image or ISO");
     await ui.fill({ File: dir.at("disk.raw"), Name: "tiny-linux" });
-    await isRefused(/This name is taken/);
+    await isRefused(/taken by another image/);
     await ui.submit({ Name: "base", Checksum });
     await does("Add image from URL", { Name: "cloud", URL: `${site}/cloud.raw`, Checksum }, "image-url");
     const kinds = (await api("GET /images")).items.map(({ name, iso }) => [name, !!iso]).sort();
@@ -201,11 +201,17 @@ Deno.test("an administrator does the cluster-wide jobs in the web UI", async (t)
   await ui.job("trash: restore, delete, empty", "/ui/", async () => {
     const { def } = await lab.vm("scratch");
     await cli.must(
-      "for vm in old older; do virtx vm create --name $vm --memory 64MiB --disk size=8MiB; done",
+      "for vm in old older; do virtx vm create --name $vm --custom team=$vm --memory 64MiB --disk size=8MiB; done",
     );
     await cli.must("virtx vm backup old && virtx vm delete scratch old older --storage --yes");
     await page.goto("/ui/storage/trash");
     await ui.look("trash");
+    const team = await lab.visit(1);
+    await signIn(team, (await cli.must("virtx token create old --role operator --custom team=old")).trim());
+    await team.goto("/ui/storage/trash");
+    await team.getByRole("button", { name: "Restore old", exact: true }).waitFor();
+    assert.equal(await team.locator("main button").count(), 1);
+    await team.context().close();
     await does("Restore scratch", {}, "trash-restore");
     assert.deepEqual((await lab.vm("scratch")).def, def);
     await does("Delete old", typed("old"));
@@ -342,7 +348,11 @@ Deno.test("an administrator does the cluster-wide jobs in the web UI", async (t)
       "sso-form",
     );
     await does("Add scoped group", { "Name": "green", "Only VMs with this name": "green*" }, "sso-group");
-    await does("Edit green", { "Disk quota": "1TiB" });
+    await ui.press("Edit green");
+    await cli.must("virtx oidc group set green --vms 'green*' --max-vms 2");
+    await isRefused(/Someone else has changed this/);
+    await page.reload();
+    await does("Edit green", { "VM quota": "", "Disk quota": "1TiB" });
     await does("Edit provider", { Viewers: "staff\nDomain Users" });
     assert.deepEqual(await api("GET /oidc"), {
       issuer,
@@ -388,13 +398,13 @@ Deno.test("an administrator does the cluster-wide jobs in the web UI", async (t)
       Name: "small",
       vCPUs: "2",
       Memory: "1GiB",
-      Disks: "size=8GiB",
+      Disks: "size=8GiB\nsize=8GiB",
       Networks: "lan",
     }, "preset-form");
     await replay([...create, "--tpm"]);
     const flags = async () => (await api("GET /defaults")).presets[0]?.flags, before = await flags();
     await does("Edit small", { vCPUs: "4" });
-    assert.deepEqual(await flags(), { ...before, cpus: ["4"] });
+    assert.deepEqual(await flags(), { ...before, cpus: ["4"], disk: ["size=8GiB", "size=8GiB"] });
     await ui.look("presets");
     await does("Delete small");
     assert.equal(await flags(), undefined);

@@ -40,6 +40,15 @@ Deno.test("10,000 VMs with 100 changes a second", async (t) => {
     await rowOf(page, "vm9907").waitFor();
   });
 
+  await t.step("the palette finds an action, and all backups are only listed on request", async () => {
+    await page.getByRole("link", { name: "Backups" }).click();
+    await sees(page, "Listing all backups takes a while");
+    await press(page, "Control+k");
+    await page.getByRole("combobox").fill("vm9999 force");
+    await sees(page, "Force off vm9999");
+    await press(page, "Escape");
+  });
+
   await t.step("a cluster that lets everybody in needs no login, and says so", async () => {
     await page.getByRole("link", { name: "Cluster" }).click();
     await sees(page, "Everybody who reaches this host controls the cluster");

@@ -4,7 +4,6 @@ import assert from "node:assert/strict";
 import { delay } from "../../lib/std/delay.ts";
 import { GuestConsole } from "../../scripts/lab/guest_console.ts";
 import { dependentSteps } from "../support/dependent_steps.ts";
-import { signIn } from "../lab/support/browser.ts";
 import { button, pageLab, press, rowOf, sees } from "../lab/support/page_lab.ts";
 
 Deno.test("the page stays true", async (t) => {
@@ -113,7 +112,7 @@ Deno.test("the page stays true", async (t) => {
     assert.equal(await button(page, "Start").count(), 0);
     await browser.inspect(page, "stale");
     await cluster.boot(2);
-    await signIn(page, await lab.tokenOf("ann2", "operator"));
+    await sees(page, /^Live$/);
     await sees(rowOf(page, "meanwhile"), "Off");
     assert.equal(await page.evaluate("globalThis.isSame"), true);
   });

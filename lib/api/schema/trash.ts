@@ -19,6 +19,9 @@ const TrashedVmSchema = z.object({
   deleted: timestamp("When"),
   until: timestamp("When it may be removed"),
   definition: flag("Whether the VM itself was deleted, so that it can be defined again"),
+  custom: z.array(z.object({ name: z.string(), value: z.string() })).optional().openapi({
+    description: "The custom fields of that definition",
+  }),
   size: int32("Its size on the storage, MiB"),
   files: z.array(TrashedFileSchema),
   busy: flag("Whether a host is working on it"),

@@ -9,9 +9,10 @@ import { cluster } from "../live/store.ts";
 import { vmWords } from "../parts/command_line.tsx";
 import { flags } from "../parts/flags.ts";
 import { FormDialog, showForm } from "../parts/form_dialog.tsx";
+import { hostChoices } from "../parts/host_choices.ts";
 import { showDialog } from "../parts/overlays.tsx";
 import { usePoolChoices } from "../parts/pool_choices.ts";
-import { advise, anyHost, creating, hostChoices, readVm, updating } from "./definitions.ts";
+import { advise, anyHost, creating, readVm, updating } from "./definitions.ts";
 
 export function vmNameOf({ vm, vmdef }: Backup): string {
   return cluster.vms.get(vm)?.name ?? vmdef.name;
@@ -61,7 +62,7 @@ function NewVmForm({ backup, isCopy }: { readonly backup: Backup; readonly isCop
       fields={() => [
         isCopy && { key: "name", label: "Name of the new VM", isRequired: true },
         { key: "pool", label: "Pool", options: [["", "Default"], ...pools], isHalf: true },
-        { key: "host", label: "Host", options: hostChoices(), isHalf: true },
+        { key: "host", label: "Host", options: hostChoices("The best one"), isHalf: true },
         { key: "start", label: "Start it afterwards" },
       ]}
       plan={({ pool, host, start, ...values }) => {
@@ -116,6 +117,7 @@ export function verify(backup: Backup): void {
           words: ["backup", "test", vmWord(backup), name],
           effects: [
             "A temporary guest boots from the backup, cut off from the network. The backup is not changed.",
+            "The test passes when its guest agent answers, and fails after 10 minutes.",
           ],
           done: `Backup ${name} has booted.`,
         },

@@ -78,12 +78,6 @@ export function anyHost(): string | undefined {
   return cluster.hostsByName.find(({ uuid }) => cluster.answers(uuid))?.uuid;
 }
 
-/** The hosts for a new VM, by UUID. */
-export function hostChoices(): readonly (readonly [string, string])[] {
-  const hosts = cluster.hostsByName.filter(({ uuid }) => cluster.answers(uuid));
-  return [["", "The best one"], ...hosts.map(({ uuid, name }) => [uuid, name] as const)];
-}
-
 /** Creates a VM. @param describe builds the request, and tells what it leaves out */
 export function creating(
   describe: (warn: (text: string) => void) => VmCreateOptions | Promise<VmCreateOptions>,

@@ -31,7 +31,7 @@ function link(icon: IconName, title: string, path: string, ...words: readonly st
 }
 
 /** All that can be done: first with the VM on the screen, then going somewhere, then with any VM. */
-function* entries(): Generator<Entry> {
+function* entries(words: readonly string[]): Generator<Entry> {
   const shown = cluster.vms.get(place.value.pathname.split("/")[3] ?? "");
   if (shown) yield* actionsOf(shown);
   if (cluster.may("operator")) yield link("plus", "New VM", "vms/new", "vm", "create");
@@ -50,7 +50,11 @@ function* entries(): Generator<Entry> {
   }
   yield link("alert", "Problems", "", "problem", "list");
   for (const section of FURTHER_SECTIONS) yield* entriesOf(section);
-  for (const vm of cluster.vmsByName) if (vm !== shown) yield* actionsOf(vm);
+  // 10,000 VMs have too many actions to try them all at each key.
+  const ofName = words.filter((word) => !ALL_ACTIONS.some(({ label }) => label.toLowerCase().includes(word)));
+  for (const vm of cluster.vmsByName) {
+    if (vm !== shown && ofName.every((word) => vm.name.toLowerCase().includes(word))) yield* actionsOf(vm);
+  }
 }
 
 function* entriesOf(section: Section): Generator<Entry> {
@@ -90,7 +94,7 @@ function find(text: string): readonly Entry[] {
   const words = text.toLowerCase().split(/\s+/);
   const isWanted = ({ title, keywords = "" }: Entry) =>
     words.every((word) => `${title} ${keywords}`.toLowerCase().includes(word));
-  return entries().filter(isWanted).take(SHOWN_MAX).toArray();
+  return entries(words).filter(isWanted).take(SHOWN_MAX).toArray();
 }
 
 /** Finds VMs, hosts and actions by a few letters, and teaches their commands. */

@@ -2,7 +2,7 @@
 /** The forms for a VM's tags, its high availability and its guest agent. */
 import { definitionFromFlags } from "../../cli/definition/flags.ts";
 import { isTag } from "../../model/vm.ts";
-import { call } from "../live/calls.ts";
+import { call, unlessChanged } from "../live/calls.ts";
 import type { VmRow } from "../live/messages.ts";
 import { vmWords } from "../parts/command_line.tsx";
 import { flags } from "../parts/flags.ts";
@@ -39,7 +39,7 @@ export async function tags(vm: VmRow): Promise<void> {
 }
 
 export async function ha(vm: VmRow): Promise<void> {
-  const { uuid, name } = vm, policy = (await readHa(uuid))?.policy;
+  const { uuid, name } = vm, read = async () => (await readHa(uuid))?.policy, policy = await read();
   const number = { isAdvanced: true, isHalf: true, placeholder: policy ? "Unchanged" : "Default" };
   showForm({
     title: `High availability of ${name}`,
@@ -95,11 +95,9 @@ export async function ha(vm: VmRow): Promise<void> {
         "accept-no-watchdog": nowatchdog,
         "require-watchdog": !nowatchdog && policy?.nowatchdog,
       });
+      const body = { class: where, nowatchdog, ...Object.fromEntries(numbers) };
       return {
-        call: call("PUT /vms/{uuid}/ha", {
-          uuid,
-          body: { class: where, nowatchdog, ...Object.fromEntries(numbers) },
-        }),
+        call: unlessChanged(call("PUT /vms/{uuid}/ha", { uuid, body }), policy, read),
         words: ["ha", "enable", ...vmWords([vm]), ...settings],
         effects: [
           `${name} is restarted after a crash.`,

@@ -49,6 +49,26 @@ export function call<R extends Route>(route: R, input: InputOf<R>, etag?: string
   };
 }
 
+/** For routes without If-Match: reads the object again just before the change, which is not atomic. */
+export function unlessChanged<Result, T>(
+  change: Call<Result>,
+  seen: T,
+  read: () => Promise<T>,
+): Call<Result> {
+  return {
+    ...change,
+    async send(report) {
+      if (JSON.stringify(await read()) !== JSON.stringify(seen)) throw new ApiError("It has changed", 412);
+      return await change.send(report);
+    },
+  };
+}
+
+/** Turns the failure of a read into undefined, if there is no such object. */
+export function unlessMissing(error: unknown): undefined {
+  if (!(error instanceof ApiError && error.status === 404)) throw error;
+}
+
 /** Reads an object for an edit. */
 export async function readTagged<R extends Route>(
   route: R,

@@ -2,7 +2,7 @@
 import { HostState } from "../../model/enums.ts";
 import { virtxdAway } from "../../model/cluster/host_condition.ts";
 import { type Role, ROLES } from "../../model/access/principal.ts";
-import { isInScope } from "../../model/access/vm_scope.ts";
+import { isInScope, type Scoped } from "../../model/access/vm_scope.ts";
 import type { Changes, HostRow, Link, News, Operation, TabMessage, VmRow } from "./messages.ts";
 import { Observable } from "./observable.ts";
 
@@ -103,6 +103,13 @@ class Cluster {
   /** Whether the user may change a VM and open its consoles. */
   mayOperate({ name, host, customs: custom }: VmRow): boolean {
     return this.may("operator") && isInScope({ name, host, custom }, this.link.user?.scope ?? {});
+  }
+
+  /** Backups and trash belong to their VM, and after its deletion to what they recorded of it. */
+  mayRestore(vm: string, recorded: Scoped): boolean {
+    const row = this.vms.get(vm);
+    if (row) return this.mayOperate(row);
+    return this.may("operator") && isInScope({ host: "", ...recorded }, this.link.user?.scope ?? {});
   }
 }
 

@@ -14,10 +14,11 @@ import { flags } from "../parts/flags.ts";
 import { showForm } from "../parts/form_dialog.tsx";
 import { List, type Offer } from "../parts/list.tsx";
 import { Badge } from "../parts/states.tsx";
+import { linesOf } from "../parts/tags.tsx";
 import { confirmed, dateText, twoLines, unlessTaken } from "./common.tsx";
 import { filePools } from "./pools.tsx";
 import { retentionChange, retentionEffect, retentionFields, retentionValues } from "./retention.ts";
-import { changed, countIn, linesOf, NAME, orNone, parsed, uuidOf } from "./values.ts";
+import { changed, countIn, NAME, orNone, parsed, uuidOf } from "./values.ts";
 
 export const ADD_JOB: Offer = { label: "Add backup job", may: "admin", run: () => edit() };
 

@@ -7,8 +7,9 @@ import { cluster } from "../live/store.ts";
 import { flags } from "../parts/flags.ts";
 import { showForm } from "../parts/form_dialog.tsx";
 import { List, type Offer } from "../parts/list.tsx";
+import { linesOf } from "../parts/tags.tsx";
 import { confirmed } from "./common.tsx";
-import { linesOf, NAME, parsed } from "./values.ts";
+import { NAME, parsed } from "./values.ts";
 
 export const ADD_FIREWALL: Offer = { label: "Add firewall group", may: "admin", run: () => edit() };
 

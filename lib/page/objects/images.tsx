@@ -1,17 +1,15 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { JSX } from "preact";
 import { amount } from "../../cli/output/human.ts";
-import { LABEL, LABEL_RULE } from "../../model/placement_rules.ts";
-import { ask } from "../live/api.ts";
-import { type Call, call, useListed } from "../live/calls.ts";
+import { call, useListed } from "../live/calls.ts";
 import { cluster } from "../live/store.ts";
 import { Ago } from "../parts/basics.tsx";
 import { flags } from "../parts/flags.ts";
 import { showForm } from "../parts/form_dialog.tsx";
-import { imageName, withUpload } from "../parts/iso_upload.ts";
+import { imageName, uploadImage } from "../parts/iso_upload.ts";
 import { List, type Offer } from "../parts/list.tsx";
-import { confirmed, twoLines, unlessTaken } from "./common.tsx";
-import { invalid, NAME } from "./values.ts";
+import { confirmed, twoLines } from "./common.tsx";
+import { NAME } from "./values.ts";
 
 const CHECKSUM = { key: "checksum", label: "Checksum", hint: "The published SHA-256 or SHA-512" } as const;
 
@@ -36,18 +34,8 @@ export const UPLOAD_IMAGE: Offer = {
       ],
       plan(v) {
         const file = v.file as File, name = v.name || imageName(file), checksum = v.checksum || undefined;
-        const upload: Call = {
-          send: (report) =>
-            withUpload(file, report, (from) =>
-              call("POST /images", { body: { name, from, checksum } }).send(report)),
-        };
-        // Before gigabytes are sent.
-        if (!LABEL.test(name)) {
-          throw invalid("name", LABEL_RULE);
-        }
         return {
-          call: unlessTaken(upload, name, async () =>
-            (await ask("GET /images")).items),
+          call: { send: (report) => uploadImage(file, { name, checksum }, report) },
           words: ["image", "add", name, `./${file.name}`, ...flags({ checksum })],
           effects: [
             `The file (${amount(file.size / 2 ** 20)}) is uploaded and checked. Keep this tab open.`,

@@ -145,7 +145,7 @@ async function edit(old?: string): Promise<void> {
         !isOverlay && { key: "gateways", label: "Gateways", ...rare },
         { key: "dns", label: "DNS servers", ...rare },
         { key: "range", label: "IPv4 range to assign", placeholder: "first-last", ...rare },
-        { key: "mtu", label: "MTU", placeholder: "Automatic", ...rare },
+        { key: "mtu", label: "MTU", placeholder: old ? "Unchanged" : "Automatic", ...rare },
         {
           key: "users",
           label: "Scoped tokens that may use it",

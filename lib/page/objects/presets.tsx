@@ -7,8 +7,9 @@ import { call, readTagged, useListed } from "../live/calls.ts";
 import { flags } from "../parts/flags.ts";
 import { showForm } from "../parts/form_dialog.tsx";
 import { List, type Offer } from "../parts/list.tsx";
+import { linesOf } from "../parts/tags.tsx";
 import { confirmed, unlessTaken } from "./common.tsx";
-import { linesOf, NAME } from "./values.ts";
+import { NAME } from "./values.ts";
 
 export const ADD_PRESET: Offer = { label: "Add preset", may: "admin", run: () => edit() };
 
@@ -89,7 +90,7 @@ async function edit(old?: string): Promise<void> {
       return {
         call: old ? change : unlessTaken(change, name, async () => (await ask("GET /defaults")).presets),
         words: ["preset", "set", name, ...wordsOf(body.flags)],
-        effects: ["New VMs can use the preset. Existing ones do not change."],
+        effects: [`virtx vm create --preset ${name} uses these options. Existing VMs do not change.`],
         done: `Preset ${name} was saved.`,
       };
     },

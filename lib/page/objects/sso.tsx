@@ -3,27 +3,24 @@ import type { JSX } from "preact";
 import { ROLES } from "../../model/access/principal.ts";
 import type { Oidc, OidcGroup } from "../../model/api.gen.ts";
 import { useAnswer } from "../live/answers.ts";
-import { ApiError, ask } from "../live/api.ts";
-import { call, changesMade, REFRESH_MS } from "../live/calls.ts";
+import { ask } from "../live/api.ts";
+import { call, changesMade, REFRESH_MS, unlessChanged, unlessMissing } from "../live/calls.ts";
 import { useObserved } from "../live/observable.ts";
 import { flags } from "../parts/flags.ts";
 import { showForm } from "../parts/form_dialog.tsx";
 import { type Column, List, type Offer } from "../parts/list.tsx";
 import { capitalised } from "../parts/states.tsx";
+import { linesOf } from "../parts/tags.tsx";
 import { confirmed, twoLines, unlessTaken } from "./common.tsx";
 import { ROLE_OPTIONS, scopeFields, scopeOf, scopeValues, scopeWords } from "./scopes.ts";
-import { invalid, linesOf, NAME } from "./values.ts";
+import { invalid, NAME } from "./values.ts";
 
 export const SET_SSO: Offer = { label: "Set up single sign-on", may: "admin", run: editProvider };
 
 /** There is one, or none. */
 async function providers(): Promise<readonly Oidc[]> {
-  try {
-    return [await ask("GET /oidc")];
-  } catch (error) {
-    if (error instanceof ApiError && error.status === 404) return [];
-    throw error;
-  }
+  const provider = await ask("GET /oidc").catch(unlessMissing);
+  return provider ? [provider] : [];
 }
 
 export function Sso(): JSX.Element {
@@ -129,7 +126,7 @@ async function editProvider(): Promise<void> {
       const roles = { viewer: linesOf(viewer), operator: linesOf(operator), admin: linesOf(admin) };
       if (Object.values(roles).flat().length === 0) throw invalid("admin", "At least one role needs a value");
       return {
-        call: call("PUT /oidc", { body: { ...v, roles } }),
+        call: unlessChanged(call("PUT /oidc", { body: { ...v, roles } }), old ? [old] : [], providers),
         words: ["oidc", "set", v.issuer, ...flags({ client: v.client, claim: v.claim, ...roles })],
         effects: [
           "Users with one of these values can sign in. Tokens stay valid.",
@@ -155,9 +152,12 @@ function editGroup(old?: OidcGroup): void {
     plan(v) {
       const { name, role } = v, { scope, words } = scopeOf(v);
       if (!scope) throw new Error("Limit the group to a tag, a name or some hosts.");
+      const groups = async () => (await ask("GET /oidc")).groups ?? [];
       const change = call("PUT /oidc/groups/{name}", { name, body: { role, scope } });
       return {
-        call: old ? change : unlessTaken(change, name, async () => (await ask("GET /oidc")).groups ?? []),
+        call: old
+          ? unlessChanged(change, old, async () => (await groups()).find((one) => one.name === name))
+          : unlessTaken(change, name, groups),
         words: ["oidc", "group", "set", name, ...words],
         effects: [`Its members have the role ${role}.`, `Scope: ${scopeWords(scope)}.`],
         done: `Group ${name} was saved.`,

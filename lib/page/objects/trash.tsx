@@ -1,13 +1,13 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { JSX } from "preact";
 import { amount, counted } from "../../cli/output/human.ts";
-import { isInScope } from "../../model/access/vm_scope.ts";
 import type { TrashedVm } from "../../model/api.gen.ts";
 import { call, useListed } from "../live/calls.ts";
 import { cluster } from "../live/store.ts";
 import { Ago } from "../parts/basics.tsx";
 import { flags } from "../parts/flags.ts";
 import { showForm } from "../parts/form_dialog.tsx";
+import { hostChoices } from "../parts/host_choices.ts";
 import { List } from "../parts/list.tsx";
 import { tell } from "../parts/overlays.tsx";
 import { confirmed, dateText, twoLines } from "./common.tsx";
@@ -47,7 +47,11 @@ export function Trash(): JSX.Element {
       actions={[emptyAll]}
       rowActions={(entry) =>
         entry.busy ? [] : [
-          { label: "Restore", may: mayRestore(entry), run: () => restore(entry) },
+          {
+            label: "Restore",
+            may: cluster.mayRestore(entry.vm, { ...entry, custom: entry.custom ?? [] }),
+            run: () => restore(entry),
+          },
           confirmed("Delete", `${entry.name} permanently`, {
             confirmWith: entry.name,
             call: call("DELETE /trash/{uuid}", { uuid: entry.id }),
@@ -60,16 +64,8 @@ export function Trash(): JSX.Element {
   );
 }
 
-/** The list has no tags, so a scope by tag is left to the dry run. */
-function mayRestore({ name, host }: TrashedVm): boolean {
-  return cluster.may("operator") &&
-    isInScope({ name, host, custom: [] }, { ...cluster.link.user?.scope, custom: undefined });
-}
-
 function restore({ id, name, host: last, definition }: TrashedVm): void {
-  const options = cluster.hostsByName.filter(({ uuid }) => cluster.answers(uuid)).map(({ uuid, name }) =>
-    [uuid, name] as const
-  );
+  const options = hostChoices();
   showForm({
     title: `Restore ${name}`,
     action: "Restore",

@@ -4,6 +4,7 @@ import { isUuid } from "../../model/uuid.ts";
 import { ApiError, messageOf } from "../live/api.ts";
 import { cluster } from "../live/store.ts";
 import type { Values } from "../parts/form_field.tsx";
+import { linesOf } from "../parts/tags.tsx";
 
 type Texts<Key extends string> = { readonly [K in Key]?: string };
 
@@ -51,14 +52,9 @@ export function sizeFlag(mib: number | undefined): string {
   return mib === undefined ? "" : formatSize(mib, "");
 }
 
-/** The entries of a text area. They may contain commas and spaces. */
-export function linesOf(text: string): readonly string[] {
-  return [...new Set(text.split("\n").map((line) => line.trim()).filter(Boolean))];
-}
-
 /** The entries of a comma-separated list. */
 export function itemsOf(text: string): readonly string[] {
-  return linesOf(text.replaceAll(",", "\n"));
+  return [...new Set(linesOf(text.replaceAll(",", "\n")))];
 }
 
 /** Only what the user has changed is sent, so an edit cannot damage the rest. */

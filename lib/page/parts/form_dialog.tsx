@@ -210,7 +210,8 @@ function showProblem(): void {
   });
 }
 
-function explained(error: unknown): string {
+/** The message of a failure, with the fields at fault. */
+export function explained(error: unknown): string {
   if (!(error instanceof ApiError || error instanceof VirtxError)) return capitalised(messageOf(error));
   if (error instanceof ApiError && error.status === 412) {
     return "Someone else has changed this meanwhile. Close the form and open it again.";

@@ -1,8 +1,10 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { requestFor } from "../../client/routes.ts";
 import { sendFile } from "../../client/upload.ts";
-import { ask, request } from "../live/api.ts";
-import { carryOut } from "../live/changes.ts";
+import { imageNameProblem } from "../../model/storage/image.ts";
+import { ApiError, ask, request } from "../live/api.ts";
+import { call, type Sent } from "../live/calls.ts";
+import type { Operation } from "../live/messages.ts";
 
 /** A valid name for the image of a file. */
 export function imageName({ name }: File): string {
@@ -13,22 +15,22 @@ export function imageName({ name }: File): string {
 export async function uploadIso(file: File, say: (state: string) => void): Promise<string> {
   if (!/\.iso$/i.test(file.name)) throw new Error(`${file.name} is not an .iso file`);
   const image = imageName(file);
-  if ((await ask("GET /images")).items.some(({ name }) => name === image)) {
-    throw new Error(`The image ${image} exists; choose it, or rename your file`);
-  }
-  await withUpload(file, say, (from) => carryOut("POST /images", { body: { name: image, from } }));
+  await uploadImage(file, { name: image }, (state) => typeof state === "string" && say(state));
   return image;
 }
 
-/** Uploads a file, lets `use` take it from its path, and deletes it. */
-export async function withUpload<T>(
+/** Adds a file as an image. Its name is checked before gigabytes are sent. */
+export async function uploadImage(
   file: File,
-  say: (state: string) => void,
-  use: (path: string) => Promise<T>,
-): Promise<T> {
-  const { path, remove } = await uploadFile(file, say);
+  { name, checksum }: { readonly name: string; readonly checksum?: string | undefined },
+  report: (progress: Operation | string) => void,
+): Promise<Sent<unknown>> {
+  const isTaken = (await ask("GET /images")).items.some((image) => image.name === name);
+  const message = isTaken ? "is taken by another image" : imageNameProblem(name);
+  if (message) throw new ApiError(`The name ${name} ${message}`, 0, [{ field: "name", message }]);
+  const { path: from, remove } = await uploadFile(file, report);
   try {
-    return await use(path);
+    return await call("POST /images", { body: { name, from, checksum } }).send(report);
   } finally {
     await remove();
   }

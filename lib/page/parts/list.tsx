@@ -77,7 +77,8 @@ export function List<Row>(props: ListProps<Row>): JSX.Element {
   const [filter, setFilter] = useState("");
   const [limit, setLimit] = useState(PAGE);
   const columns = props.columns.filter((column) => !!column);
-  const found = rows?.filter((row) => name(row).toLowerCase().includes(filter.trim().toLowerCase())) ?? [];
+  const wanted = filter.trim().toLowerCase();
+  const found = (wanted ? rows?.filter((row) => name(row).toLowerCase().includes(wanted)) : rows) ?? [];
   const shown = found.slice(0, limit).map((row) => ({ row, offers: rowActions?.(row) ?? [] }));
   const hasActions = shown.some(({ offers }) => offers.some(isOffered));
   const tools = (

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { JSX } from "preact";
+import { useState } from "preact/hooks";
 import { amount } from "../../cli/output/human.ts";
 import { CONSISTENCY_WORDS } from "../../cli/views/consistency.ts";
-import { isInScope } from "../../model/access/vm_scope.ts";
 import type { Backup } from "../../model/api.gen.ts";
 import { ACTIONS, offerOf } from "../actions/actions.tsx";
 import { remove, restore, restoreAsNew, upload, verify, vmNameOf } from "../actions/backup_forms.tsx";
@@ -14,18 +14,18 @@ import { Ago, Note } from "../parts/basics.tsx";
 import { List, type Offer } from "../parts/list.tsx";
 import { Badge } from "../parts/states.tsx";
 
-/** Listing all backups reads every manifest. */
-const ALL_MS = 300_000;
+/** Listing all backups reads every manifest. With many VMs, it is only done on request. */
+const ALL_MS = 300_000, MANY_VMS = 500;
 
 /** The backups of a VM, or of all VMs including deleted ones. The latest comes first. */
 export function Backups({ vm }: { readonly vm?: VmRow }): JSX.Element {
-  const query = { partial: true };
+  const query = { partial: true }, [waits, setWaits] = useState(!vm && cluster.vms.size > MANY_VMS);
   const own = useListed("GET /vms/{uuid}/backups", vm && { uuid: vm.uuid, query });
-  const all = useListed("GET /backups", vm ? undefined : { query }, ALL_MS);
+  const all = useListed("GET /backups", vm || waits ? undefined : { query }, ALL_MS);
   const targets = useJson("GET /backup-targets", cluster.may("admin") ? {} : undefined).value?.items ?? [];
   const { value, error } = vm ? own : all;
   const offers = (backup: Backup): readonly Offer[] => {
-    const may = mayUse(backup), isSound = may && backup.flaw === "";
+    const may = cluster.mayRestore(backup.vm, backup.vmdef), isSound = may && backup.flaw === "";
     return [
       { label: "Restore", may: isSound, run: () => restore(backup) },
       { label: "Restore as new", may: isSound, run: () => restoreAsNew(backup) },
@@ -37,11 +37,13 @@ export function Backups({ vm }: { readonly vm?: VmRow }): JSX.Element {
   return (
     <List
       title="Backups"
-      rows={value?.items.toReversed()}
+      rows={waits ? [] : value?.items.toReversed()}
       error={error}
       name={(backup) => `${vmNameOf(backup)} ${backup.name}`}
       id={({ pool, vm, name }) => `${pool} ${vm} ${name}`}
-      empty="No backups yet."
+      empty={waits
+        ? "Listing all backups takes a while. Each VM has its own on its Backups tab."
+        : "No backups yet."}
       columns={[
         !vm && ["VM", (backup) =>
           cluster.vms.has(backup.vm) ? <a href={`/ui/vms/${backup.vm}/backups`}>{vmNameOf(backup)}</a> : (
@@ -75,7 +77,9 @@ export function Backups({ vm }: { readonly vm?: VmRow }): JSX.Element {
         )],
         ["State", stateOf],
       ]}
-      actions={vm ? [{ ...offerOf(ACTIONS.backup, vm), label: "Back up now" }] : []}
+      actions={vm
+        ? [{ ...offerOf(ACTIONS.backup, vm), label: "Back up now" }]
+        : [{ label: "List all", may: waits, run: () => setWaits(false) }]}
       rowActions={offers}
     >
       {value?.missing?.map((pool) => (
@@ -83,12 +87,6 @@ export function Backups({ vm }: { readonly vm?: VmRow }): JSX.Element {
       ))}
     </List>
   );
-}
-
-/** A backup belongs to its VM, and after that to the definition in it. */
-function mayUse({ vm, vmdef }: Backup): boolean {
-  const row = cluster.vms.get(vm), scope = cluster.link.user?.scope ?? {};
-  return row ? cluster.mayOperate(row) : cluster.may("operator") && !scope.hosts && isInScope(vmdef, scope);
 }
 
 function stateOf({ flaw, test, verified }: Backup): JSX.Element {

@@ -20,6 +20,7 @@ import type { VmRow } from "../live/messages.ts";
 import { cluster } from "../live/store.ts";
 import { Card, Note } from "../parts/basics.tsx";
 import { CommandLine, vmWords } from "../parts/command_line.tsx";
+import { explained } from "../parts/form_dialog.tsx";
 import { Field, Form } from "../parts/forms.tsx";
 import { IsoField } from "../parts/iso_field.tsx";
 import { Icon } from "../parts/icon.tsx";
@@ -30,7 +31,6 @@ import {
   type Draft,
   draftOf,
   escaped,
-  failureText,
   flagWords,
   networkTitle,
   networkWord,
@@ -134,13 +134,13 @@ function LoadedForm(
       tell(warning ? "info" : "good", `${draft.vmdef?.name} was changed. ${capitalised(warning ?? "")}`);
       if (place.value === form) go(`/ui/vms/${uuid}`);
     } catch (error) {
-      if (place.value !== form) return tell("bad", failureText(error));
+      if (place.value !== form) return tell("bad", explained(error));
       // The end of the operation makes the screen read the VM again, which brings the other change.
       const isStale = error instanceof ApiError && error.status === 412;
       setSent({
         failure: isStale
           ? "Nothing was saved, because somebody else changed the VM first."
-          : failureText(error),
+          : explained(error),
       });
     }
   };

@@ -10,7 +10,6 @@ import { SHARED_ROOT } from "../../model/paths.ts";
 import type { Net, Vmdef } from "../../model/vm.ts";
 import { hyphenated } from "../../model/words.ts";
 import { useJson } from "../live/answers.ts";
-import { ApiError } from "../live/api.ts";
 import { cluster } from "../live/store.ts";
 import { Note } from "../parts/basics.tsx";
 import { capitalised } from "../parts/states.tsx";
@@ -110,13 +109,6 @@ export function networkTitle({ name, nettype }: Network): string {
 export function nicTitle(net: Net): string {
   const link = net.link === "down" ? ["link down"] : [];
   return [networkTitle(net), ...Object.values(netSettingWords(net)), ...link].join(", ");
-}
-
-/** The message of a failed request, with the fields at fault. */
-export function failureText(error: unknown): string {
-  if (!(error instanceof ApiError)) return String(error);
-  const untold = error.issues.filter(({ message }) => !error.message.includes(message));
-  return [error.message, ...untold.map(({ field, message }) => `${field} ${message}`)].join("; ");
 }
 
 /** What a host has against a definition. */

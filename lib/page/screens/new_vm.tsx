@@ -19,6 +19,7 @@ import { go, parameter, place } from "../live/location.ts";
 import { cluster } from "../live/store.ts";
 import { Card, Empty, Heading, Note } from "../parts/basics.tsx";
 import { CommandLine } from "../parts/command_line.tsx";
+import { explained } from "../parts/form_dialog.tsx";
 import { Check, Field, Form } from "../parts/forms.tsx";
 import { IsoField, isUsable } from "../parts/iso_field.tsx";
 import { tell } from "../parts/overlays.tsx";
@@ -28,7 +29,6 @@ import { linesOf, TAGS_HINT } from "../parts/tags.tsx";
 import { activityOf } from "../parts/vm_state.tsx";
 import {
   drafted,
-  failureText,
   flagWords,
   type Network,
   networkTitle,
@@ -154,8 +154,8 @@ function NewVmForm(
       if (place.value === form) go(`/ui/vms/${uuid}`);
       if (start) ACTIONS.start.run([vm]);
     } catch (error) {
-      if (place.value === form) setSent({ failure: failureText(error) });
-      else tell("bad", failureText(error));
+      if (place.value === form) setSent({ failure: explained(error) });
+      else tell("bad", explained(error));
     }
   };
   const submit = () => vmdef ? inBackground(create(vmdef)) : setSent({});

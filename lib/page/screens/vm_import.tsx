@@ -3,18 +3,18 @@ import type { JSX } from "preact";
 import { importedDefinition } from "../../cli/definition/imported.ts";
 import { withProperties } from "../../cli/definition/ovf_properties.ts";
 import { amount, counted } from "../../cli/output/human.ts";
-import { imageNameProblem } from "../../model/storage/image.ts";
 import { importFormat, type OvaProposal } from "../../model/storage/ova.ts";
 import { allDisks, isWritten, vcpus } from "../../model/vm.ts";
 import { inBackground } from "../../std/background.ts";
-import { anyHost, creating, hostChoices } from "../actions/definitions.ts";
+import { anyHost, creating } from "../actions/definitions.ts";
 import { ask } from "../live/api.ts";
 import { call } from "../live/calls.ts";
 import { go } from "../live/location.ts";
 import { cluster } from "../live/store.ts";
 import { flags } from "../parts/flags.ts";
 import { FormDialog, type Plan, showForm } from "../parts/form_dialog.tsx";
-import { uploadFile, withUpload } from "../parts/iso_upload.ts";
+import { hostChoices } from "../parts/host_choices.ts";
+import { uploadFile, uploadImage } from "../parts/iso_upload.ts";
 import { showDialog } from "../parts/overlays.tsx";
 import { escaped, networkTitle, networkWord, useNetworks } from "./form_parts.tsx";
 
@@ -28,7 +28,7 @@ export function importVm(): void {
   showForm({
     title: "Import a VM",
     action: "Continue",
-    initial: { file: undefined as File | undefined, path: "", name: "" },
+    initial: { file: undefined as File | undefined, path: "", name: "", trust: false as boolean },
     fields: ({ file, path }) => [
       {
         key: "file",
@@ -43,10 +43,16 @@ export function importVm(): void {
         label: "Or a path on the shared storage",
         hint: "Also a folder with an .ovf or .vmx file.",
       },
-      isDisk(file ?? path.trim()) && { key: "name", label: "Name of the image", isRequired: true },
+      isDisk(file ?? path.trim())
+        ? { key: "name", label: "Name of the image", isRequired: true }
+        : cluster.may("admin") && {
+          key: "trust",
+          label: "Trust this export of virtxd",
+          hint: "Keeps its networks, tags and TPM state. Anyone can forge an export.",
+        },
     ],
-    plan: ({ file, path, name }) =>
-      isDisk(file ?? path) ? addDisk(file ?? path, name) : readAppliance(file ?? path),
+    plan: ({ file, path, name, trust }) =>
+      isDisk(file ?? path) ? addDisk(file ?? path, name) : readAppliance(file ?? path, trust),
     after: ({ result: goOn }) => goOn(),
   });
 }
@@ -64,12 +70,9 @@ function addDisk(source: File | string, name: string): FirstStep {
   return {
     call: {
       async send(report) {
-        const add = (from: string) => call("POST /images", { body: { name, from } }).send(report);
-        // The host would only say so after the upload.
-        const isTaken = (await ask("GET /images")).items.some((image) => image.name === name);
-        const problem = isTaken ? "is that of another image" : imageNameProblem(name);
-        if (problem) throw new Error(`The name ${problem}`);
-        const sent = await (source instanceof File ? withUpload(source, report, add) : add(source));
+        const sent = source instanceof File
+          ? await uploadImage(source, { name }, report)
+          : await call("POST /images", { body: { name, from: source } }).send(report);
         return { ...sent, result: () => go(`/ui/vms/new?source=${name}`) };
       },
     },
@@ -79,27 +82,27 @@ function addDisk(source: File | string, name: string): FirstStep {
   };
 }
 
-function readAppliance(source: File | string): FirstStep {
+function readAppliance(source: File | string, trust: boolean): FirstStep {
   if (source instanceof File && /\.(ovf|vmx)$/i.test(source.name)) {
     throw new Error(
       "This file lacks the disks. Choose an OVA, or upload the folder with virtx vm import-ova.",
     );
   }
+  const words = ["vm", "import-ova", nameOf(source), ...flags({ trust })];
   return {
     call: {
       async send(report) {
         const upload = source instanceof File ? await uploadFile(source, report) : undefined;
         const path = upload?.path ?? nameOf(source);
         report("Reading…");
-        const proposal = { path, ...await ask("GET /ova", { query: { path } }) };
+        const proposal = { path, ...await ask("GET /ova", { query: { path, trust: trust || undefined } }) };
         const after = (): void => upload && inBackground(upload.remove());
         return {
-          result: () =>
-            showDialog(() => <ImportForm file={nameOf(source)} proposal={proposal} after={after} />),
+          result: () => showDialog(() => <ImportForm words={words} proposal={proposal} after={after} />),
         };
       },
     },
-    words: ["vm", "import-ova", nameOf(source), "--dry-run"],
+    words: [...words, "--dry-run"],
     effects: [
       `It is ${source instanceof File ? "uploaded and " : ""}read. You review the VM before it is created.`,
     ],
@@ -108,8 +111,8 @@ function readAppliance(source: File | string): FirstStep {
 }
 
 function ImportForm(
-  { file, proposal, after }: {
-    readonly file: string;
+  { words, proposal, after }: {
+    readonly words: readonly string[];
     readonly proposal: OvaProposal;
     readonly after: () => void;
   },
@@ -130,7 +133,7 @@ function ImportForm(
       after={after}
       fields={() => [
         { key: "name", label: "Name", isRequired: true, isHalf: true },
-        { key: "host", label: "Host", options: hostChoices(), isHalf: true },
+        { key: "host", label: "Host", options: hostChoices("The best one"), isHalf: true },
         ...former.map((name) => ({ key: `net ${name}`, label: `Network for “${name}”`, options })),
         ...properties.map(({ key, label, value, password }) => ({
           key: `property ${key}`,
@@ -156,13 +159,13 @@ function ImportForm(
         return {
           call: creating((warn) => {
             // The hints at flags are for the client.
-            for (const text of [...imported.warnings, ...warnings]) warn(text.replace(/; --.*/, ""));
+            for (const text of [...imported.warnings, ...warnings]) {
+              warn(text.replace(/; (an admin's )?--.*/, "").replace("--property", "a value"));
+            }
             return { vmdef, host, ova, environment, restore_domain, ...keepsIds && { uuid } };
           }, start),
           words: [
-            "vm",
-            "import-ova",
-            file,
+            ...words,
             ...flags({ name, net, property: typed(true), host: host && cluster.hostName(host), start }),
           ],
           effects: [

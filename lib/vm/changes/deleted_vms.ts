@@ -3,6 +3,8 @@ import { withoutLeases } from "../../domain_xml/devices/leases.ts";
 import { hasLocalTpm, TPM_LEFT_BEHIND, tpmOf } from "../../domain_xml/copies/left_behind.ts";
 import { lockedScreensWarning, withholdSecrets } from "../../domain_xml/secrets.ts";
 import { parseDomainXml } from "../../domain_xml/parse.ts";
+import { parseSummary } from "../../domain_xml/summary.ts";
+import { ifReadable } from "../../domain_xml/xml/if_readable.ts";
 import type { Inventory } from "../../cluster/inventory/inventory.ts";
 import { isDefect, logFailure } from "../../diagnostics/defect.ts";
 import type { EmptiedTrash, RestoredVm, TrashedVm } from "../../model/api.gen.ts";
@@ -74,6 +76,7 @@ export class DeletedVms implements TrashUseCases {
       deleted: info?.deletedAt ?? 0,
       until: info?.until ?? 0,
       definition: info?.xml !== undefined,
+      custom: ifReadable(() => info?.xml ? parseSummary(info.xml).custom : undefined),
       size: Math.ceil(bytes / (1 << 20)),
       files,
       busy,

@@ -49,7 +49,8 @@ function deletedOf(
 Deno.test("a deleted VM comes back with its definition and disks, and is then like any other", async () => {
   await using host = await VmHost.start();
   const { vms } = host;
-  const uuid = await vms.create({ vmdef: WEB, host: "" });
+  const custom = [{ name: "team", value: "blue" }];
+  const uuid = await vms.create({ vmdef: { ...WEB, custom }, host: "" });
   const before = await host.state();
   await vms.delete(uuid, { deletestorage: true });
   const deleted = deletedOf(host);
@@ -60,6 +61,7 @@ Deno.test("a deleted VM comes back with its definition and disks, and is then li
     host.host.monitor.uuid,
     true,
   ]);
+  assert.deepEqual(entry?.custom, custom);
   assert.ok((entry?.until ?? 0) > (entry?.deleted ?? 0));
 
   assert.deepEqual(await deleted.restore(entry?.id ?? ""), { vm: uuid, files: [PATH], warnings: [] });
