@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
 import { createHash } from "node:crypto";
-import { type AnswerOf, type Arguments, requestFor, type Route } from "../../lib/client/routes.ts";
 import { Ceph, RBD } from "../../scripts/lab/ceph.ts";
 import { HostProcess } from "../../scripts/lab/host_process.ts";
 import { until } from "../../scripts/lab/until.ts";
@@ -19,24 +18,10 @@ Deno.test("an administrator does the cluster-wide jobs in the web UI", async (t)
   await using dir = await TempDir.create();
   const { cluster } = lab, cli = await CliHost.set(cluster), page = await lab.signedIn(1, "ada", "admin");
   const ui = new PageJobs(t, lab.browser, page), dialog = page.getByRole("dialog");
-  const api = <R extends Route>(route: R, ...input: Arguments<R>): Promise<AnswerOf<R>> => {
-    const { method, path, body } = requestFor(route, ...input);
-    return cluster.daemon(1).json(method, path, body);
-  };
+  const { api } = lab, does = ui.does.bind(ui), isRefused = ui.isRefused.bind(ui);
   const names = ({ items }: { readonly items: readonly { readonly name: string }[] }): string[] =>
     items.map(({ name }) => name).sort();
-  const does = async (
-    button: string | RegExp,
-    ...form: Parameters<PageJobs["submit"]>
-  ): Promise<readonly string[]> => {
-    await ui.press(button);
-    return await ui.submit(...form);
-  };
   const typed = (name: string): Record<string, string> => ({ [`Type “${name}” to confirm`]: name });
-  const isRefused = async (why: RegExp): Promise<void> => {
-    await dialog.locator("[type=submit]").click();
-    await sees(dialog, why);
-  };
   /** Runs the commands that the forms have shown. */
   const replay = async (...commands: (readonly string[])[]): Promise<void> => {
     for (const words of commands) await cli.host.exec(["virtx", ...words], { timeoutMs: PATIENCE_MS });
@@ -448,7 +433,7 @@ Deno.test("an administrator does the cluster-wide jobs in the web UI", async (t)
   });
 
   await ui.job("Ceph: add, check and remove an RBD pool", "/ui/storage", async () => {
-    const { url, key } = (await Ceph.ofLab(cluster.lab.lab.record)).login;
+    const ceph = await Ceph.ofLab(cluster.lab.lab.record), { url, key } = ceph.login;
     assert.deepEqual(await does("Add pool", { Type: "rbd", URL: url, Key: key }, "pool-rbd"), [
       "storage",
       "add",
@@ -459,6 +444,12 @@ Deno.test("an administrator does the cluster-wide jobs in the web UI", async (t)
     await ui.press("Close");
     const pools = async () => (await api("GET /storage")).network?.map(({ path }) => path) ?? [];
     assert.deepEqual(await pools(), [RBD]);
+    await ceph.run("rbd", "create", "vms/left", "--size=8M");
+    await ui.press(`Volumes ${RBD}`);
+    await page.getByRole("button", { name: "Delete left" }).waitFor();
+    await ui.look("volumes");
+    await does("Delete left", typed("left"));
+    await sees(page, "No volumes yet.");
     await does(`Remove ${RBD}`);
     await until("the pool to go", async () => (await pools()).length === 0 || undefined, PATIENCE_MS);
   });

@@ -166,8 +166,19 @@ Deno.test("an administrator does the jobs of a VM in a browser", async (t) => {
     await ui.submit({ Priority: "7", "Accept hosts without a watchdog": true }, "ha");
     assert.deepEqual(await priorities(), [7]);
     await sees(page.locator(".facts"), /^Stopped/);
+    await page.getByRole("link", { name: "High availability" }).click();
+    await ui.does("Freeze HA", { Duration: "30m", Reason: "rewiring" }, "freeze");
+    const { since = 0, until = 0 } = (await get<HaStatus>("/ha")).freeze ?? {};
+    assert.equal(Math.round((until - since) / 60_000), 30);
+    await sees(page, "by ann: rewiring");
+    await ui.look("ha-status");
+    await ui.does("Thaw HA");
+    assert.equal((await get<HaStatus>("/ha")).freeze, undefined);
+    await page.getByRole("link", { name: "dns" }).click();
     await ui.press("Change high availability");
     assert.equal(await field("Priority").inputValue(), "7");
+    await cli.must("virtx ha enable dns --priority 8 --accept-no-watchdog");
+    await ui.isRefused(/Someone else has changed this/);
     await ui.submit({ "After a failure": "Do not restart it" });
     assert.deepEqual(await priorities(), []);
   });
@@ -296,6 +307,8 @@ Deno.test("an administrator does the jobs of a VM in a browser", async (t) => {
       await guest.run("cat /run/chpasswd ~root/.ssh/authorized_keys; date +%Y"),
       /root:s3cret .*me@desk ?(?!2001)\d{4}/,
     );
+    await page.getByRole("link", { name: "Disks" }).click();
+    assert.deepEqual(await ui.does("Reclaim space"), ["vm", "guest", "trim", "web1"]);
     await choose("Reset");
     await ui.press("Reset web1");
     await sees(page, "web1 was reset");

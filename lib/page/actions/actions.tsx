@@ -201,11 +201,19 @@ export const ACTIONS = {
   },
   ha: {
     label: "High availability",
-    icon: "operations",
+    icon: "shield",
     command: ["enable"],
     states: [running, paused, ...OFF],
     noun: "ha",
     form: async () => (await import("./setting_forms.ts")).ha,
+  },
+  passthrough: {
+    label: "Passthrough",
+    icon: "host",
+    command: ["update", "--map", "NAME"],
+    states: [running, paused, ...OFF],
+    needsAdmin: true,
+    form: async () => (await import("./setting_forms.ts")).passthrough,
   },
   agent: {
     label: "Guest agent",

@@ -2,21 +2,23 @@
 import type { JSX } from "preact";
 import { amount, nameList } from "../../cli/output/human.ts";
 import { healthText, isAlarming, sizeText } from "../../cli/views/pool_words.ts";
-import { poolList } from "../../client/storage.ts";
+import { type PoolItem, poolList } from "../../client/storage.ts";
 import type { PoolCheck } from "../../model/api.gen.ts";
 import { SHARED_ROOT } from "../../model/paths.ts";
 import { isPathPattern } from "../../model/storage/device_pattern.ts";
 import { useJson } from "../live/answers.ts";
 import { ask } from "../live/api.ts";
 import { call, useListed } from "../live/calls.ts";
+import { parameter, setParameter } from "../live/location.ts";
 import { cluster } from "../live/store.ts";
 import { Meter, Note } from "../parts/basics.tsx";
 import { flags } from "../parts/flags.ts";
 import { FormDialog, showForm, showReport } from "../parts/form_dialog.tsx";
 import { List, type Offer } from "../parts/list.tsx";
 import { showDialog } from "../parts/overlays.tsx";
-import { Badge } from "../parts/states.tsx";
-import { confirmed, twoLines } from "./common.tsx";
+import { Badge, VmLink } from "../parts/states.tsx";
+import { confirmed, reveal, twoLines } from "./common.tsx";
+import { ISCSI, lunOffers } from "./luns.tsx";
 import { NAME } from "./values.ts";
 
 const KINDS = {
@@ -60,11 +62,13 @@ export const ALLOW_LUNS: Offer = {
 export function Pools(): JSX.Element {
   const { value, error } = useListed("GET /storage", {});
   const allowed = useListed("GET /devices/allowed", cluster.may("admin") ? {} : undefined);
+  const pools = value && poolList(value).items,
+    opened = pools?.find(({ uuid }) => uuid === parameter("pool"));
   return (
     <>
       <List
         title="Pools and LUNs"
-        rows={value && poolList(value).items}
+        rows={pools}
         error={error}
         name={({ name }) => name}
         id={({ uuid }) => uuid}
@@ -80,7 +84,8 @@ export function Pools(): JSX.Element {
               : "warn";
             return text === "ok" ? <Badge tone="good" text="Healthy" /> : <Badge tone={tone} text={text} />;
           }],
-          ["Type", ({ kind }) => KINDS[kind]],
+          ["Type", ({ kind, guard, assigned }) =>
+            twoLines(KINDS[kind], guard === "host" && assigned && `Only ${cluster.hostName(assigned)}`)],
           ["Space", ({ free, capacity }) =>
             capacity && free !== undefined
               ? <Meter share={1 - free / capacity}>{amount(free)} free of {amount(capacity)}</Meter>
@@ -88,35 +93,17 @@ export function Pools(): JSX.Element {
           ["VMs", ({ vms }) =>
             vms.length],
         ]}
-        actions={[ADD_POOL]}
-        rowActions={({ uuid, name, kind }) =>
-          kind === "lun" ? [] : [
-            confirmed("Check", name, {
-              may: kind !== "lvm" && "admin",
-              call: call("POST /storage/{uuid}/check", { uuid }),
-              skipsDryRun: true,
-              words: ["storage", "check", name],
-              effects: ["Every host tests that it can write to the pool."],
-              done: "",
-              after: ({ result }) =>
-                showVerdicts(result),
-            }),
-            confirmed("Remove", name, {
-              may: name !== SHARED_ROOT && "admin",
-              isDangerous: true,
-              call: call("DELETE /storage/{uuid}", { uuid }),
-              words: ["storage", "forget", name],
-              effects: [
-                kind === "lvm"
-                  ? "The empty pool becomes an ordinary LUN."
-                  : "The cluster stops using the pool. Its data stays.",
-              ],
-              done: `${name} was removed.`,
-            }),
-          ]}
+        actions={[ADD_POOL, ISCSI]}
+        rowActions={(pool) =>
+          pool.kind === "lun" ? lunOffers(pool) : poolOffers(pool)}
       >
         {!!value?.missing.length && <Note tone="warn">No answer from {nameList(value.missing)}.</Note>}
       </List>
+      {opened && (
+        <div key={opened.uuid} ref={reveal}>
+          <Volumes {...opened} />
+        </div>
+      )}
       {cluster.may("admin") && (
         <List
           title="Allowed LUNs"
@@ -136,6 +123,63 @@ export function Pools(): JSX.Element {
         />
       )}
     </>
+  );
+}
+
+function poolOffers({ uuid, name, kind }: PoolItem): readonly Offer[] {
+  return [
+    {
+      label: "Volumes",
+      may: (kind === "lvm" || kind === "rbd") && "admin",
+      run: () => setParameter("pool", uuid),
+    },
+    confirmed("Check", name, {
+      may: kind !== "lvm" && "admin",
+      call: call("POST /storage/{uuid}/check", { uuid }),
+      skipsDryRun: true,
+      words: ["storage", "check", name],
+      effects: ["Every host tests that it can write to the pool."],
+      done: "",
+      after: ({ result }) => showVerdicts(result),
+    }),
+    confirmed("Remove", name, {
+      may: name !== SHARED_ROOT && "admin",
+      isDangerous: true,
+      call: call("DELETE /storage/{uuid}", { uuid }),
+      words: ["storage", "forget", name],
+      effects: [
+        kind === "lvm"
+          ? "The empty pool becomes an ordinary LUN."
+          : "The cluster stops using the pool. Its data stays.",
+      ],
+      done: `${name} was removed.`,
+    }),
+  ];
+}
+
+function Volumes({ uuid, name: pool }: PoolItem): JSX.Element {
+  const { value, error } = useListed("GET /storage/{uuid}", { uuid });
+  return (
+    <List
+      title={`Volumes in ${pool}`}
+      rows={value?.volumes}
+      error={error ?? (value && !value.volumes ? "The pool does not report its volumes." : undefined)}
+      name={({ name }) => name}
+      empty="No volumes yet."
+      columns={[
+        ["Name", ({ name }) => name],
+        ["Size", ({ size }) => amount(size)],
+        ["VM", ({ vm }) => vm ? <VmLink uuid={vm} /> : "None"],
+      ]}
+      rowActions={({ name, vm }) => [confirmed("Delete", `volume ${name}`, {
+        may: !vm && "admin",
+        confirmWith: name,
+        call: call("DELETE /storage/{uuid}/volumes", { uuid, query: { name } }),
+        words: ["storage", "delete", `${pool}/${name}`],
+        effects: ["Its data is deleted permanently."],
+        done: `Volume ${name} was deleted.`,
+      })]}
+    />
   );
 }
 

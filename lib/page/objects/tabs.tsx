@@ -9,9 +9,12 @@ import { ADD_JOB, BackupJobs } from "./backup_jobs.tsx";
 import { ADD_TARGET, BackupTargets } from "./backup_targets.tsx";
 import { twoLines } from "./common.tsx";
 import { ADD_FIREWALL, Firewalls } from "./firewalls.tsx";
+import { FREEZE, HighAvailability } from "./ha.tsx";
 import { ADD_IMAGE, Images, UPLOAD_IMAGE } from "./images.tsx";
+import { ISCSI } from "./luns.tsx";
 import { ADD_NETWORK, Networks } from "./networks.tsx";
 import { ADD_NOTIFICATION, Notifications } from "./notifications.tsx";
+import { OFFER_FILES, OfferedFiles } from "./offers.tsx";
 import { ADD_POOL, ALLOW_LUNS, Pools } from "./pools.tsx";
 import { ADD_PRESET, Presets } from "./presets.tsx";
 import { ADD_SECRET, Secrets } from "./secrets.tsx";
@@ -46,7 +49,7 @@ const TABS: readonly Tab[] = [
     Screen: Pools,
     command: "storage list",
     keywords: "datastores free space NFS LVM LUNs iSCSI Ceph RBD",
-    forms: [[ADD_POOL, "storage add"], [ALLOW_LUNS, "storage allow"]],
+    forms: [[ADD_POOL, "storage add"], [ALLOW_LUNS, "storage allow"], [ISCSI, "storage iscsi"]],
   },
   {
     path: "storage/images",
@@ -62,6 +65,22 @@ const TABS: readonly Tab[] = [
     Screen: Trash,
     command: "trash list",
     keywords: "restore deleted undelete empty",
+  },
+  {
+    path: "storage/offers",
+    title: "Offers",
+    Screen: OfferedFiles,
+    command: "storage offer",
+    keywords: "share scoped read-only",
+    forms: [[OFFER_FILES, "storage offer"]],
+  },
+  {
+    path: "ha/status",
+    title: "Status and fencing",
+    Screen: HighAvailability,
+    command: "ha status",
+    keywords: "HA failover freeze thaw fence BMC IPMI Redfish",
+    forms: [[FREEZE, "ha freeze"]],
   },
   {
     path: "backups/list",

@@ -8,6 +8,7 @@ const PATHS = {
   archive: "M3 4h18v5H3zM5 9v11h14V9M10 13h4",
   network: "M9 3h6v6H9zM12 9v12M4 21v-7h16v7",
   lock: "M5 11h14v10H5zM8 11V7a4 4 0 018 0v4",
+  shield: "M12 3l8 3v6c0 4-3 7.5-8 9-5-1.5-8-5-8-9V6z",
   settings: "M4 7h16M4 17h16M9 4v6M15 14v6",
   operations: "M3 12h4l3-8 4 16 3-8h4",
   search: "M11 4a7 7 0 100 14 7 7 0 000-14zM20 20l-4-4",

@@ -18,6 +18,7 @@ export const FURTHER_SECTIONS: readonly Section[] = [
   { path: "storage", title: "Storage", icon: "storage" },
   { path: "backups", title: "Backups", icon: "archive" },
   { path: "networks", title: "Networks", icon: "network", needs: "all hosts" },
+  { path: "ha", title: "High availability", icon: "shield", needs: "all hosts" },
   { path: "access", title: "Access", icon: "lock", needs: "admin" },
   { path: "settings", title: "Settings", icon: "settings" },
 ];

@@ -1,14 +1,13 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { useState } from "preact/hooks";
 import { amount, counted } from "../../cli/output/human.ts";
 import { hostVersionText } from "../../client/words.ts";
 import { MaintenanceButton } from "../actions/maintenance.tsx";
-import { useAnswer } from "../live/answers.ts";
-import { ask } from "../live/api.ts";
-import { FIGURES_MS } from "../live/figures.ts";
+import { changesMade, useListed } from "../live/calls.ts";
 import { searchPath } from "../live/location.ts";
 import { cluster } from "../live/store.ts";
+import { ADD_HOST, hostOffers, Mappings } from "../objects/hosts.tsx";
 import { Ago, Card, Empty, Heading, Note } from "../parts/basics.tsx";
+import { Offers } from "../parts/list.tsx";
 import { capitalised, HostBadge, VmLink } from "../parts/states.tsx";
 import { VmState } from "../parts/vm_state.tsx";
 import { Charts, Facts } from "./facts.tsx";
@@ -21,7 +20,9 @@ const VMS_MAX = 8;
 export function HostsScreen() {
   return (
     <>
-      <Heading title="Hosts" beside={<span class="muted">{counted(cluster.hosts.size, "host")}</span>} />
+      <Heading title="Hosts" beside={<span class="muted">{counted(cluster.hosts.size, "host")}</span>}>
+        {!cluster.link.isInsecure && <Offers offers={[ADD_HOST]} />}
+      </Heading>
       <div class="card">
         <HostTable hosts={cluster.hostsByName} loadOf={useLoads(cluster.hostsByName)} isFull />
       </div>
@@ -34,12 +35,7 @@ export function HostScreen({ uuid }: { readonly uuid: string }) {
   const host = cluster.hosts.get(uuid);
   const answers = cluster.answers(uuid);
   const networks = useNetworks(answers ? uuid : undefined);
-  const [changes, setChanges] = useState(0);
-  const all = useAnswer(
-    changes,
-    (signal) => ask("GET /placement/hosts", { signal }),
-    { everyMs: FIGURES_MS },
-  ).value;
+  const all = useListed("GET /placement/hosts", {}).value;
   const settings = all?.items.find((item) => item.host === uuid);
   const above = <a href="/ui/hosts">Hosts</a>;
   if (host === undefined) {
@@ -55,11 +51,12 @@ export function HostScreen({ uuid }: { readonly uuid: string }) {
   return (
     <>
       <Heading title={host.name} above={above} beside={<HostBadge host={host} />}>
+        <Offers offers={hostOffers(host)} />
         {all && (
           <MaintenanceButton
             host={host}
             isOn={!!settings?.maintenance}
-            changed={() => setChanges(Date.now())}
+            changed={() => changesMade.set(changesMade.value + 1)}
           />
         )}
       </Heading>
@@ -78,6 +75,8 @@ export function HostScreen({ uuid }: { readonly uuid: string }) {
               "Hugepages": answers && hptotal > 0 && `${amount(host.hpavailable)} of ${amount(hptotal)} left`,
               "Networks": networks?.map(networkTitle).join(", "),
               "Tags": settings?.tags?.join(", "),
+              "Failure domain": settings?.failuredomain,
+              "Migration address": settings?.migrationaddress,
               "OS": `${host.osid} ${host.osv}`,
               "virtxd": hostVersionText(host),
               "Last seen": !answers && host.seen > 0 && <Ago time={host.seen} />,
@@ -103,6 +102,7 @@ export function HostScreen({ uuid }: { readonly uuid: string }) {
         </Card>
       </div>
       {answers && <Charts uuid={uuid} cpus={cpusOf(host)} isHost />}
+      {answers && cluster.may("admin") && <Mappings host={host} />}
     </>
   );
 }

@@ -180,6 +180,7 @@ function Overview({ row, vm }: { readonly row: VmRow; readonly vm: Vm }) {
                 reachableAddresses(guest.interfaces, def.nets.map(({ mac }) => mac)).join(", "),
               "OS": guest?.os || def.os === "windows" && "Windows",
               "VLAN": def.vlanid,
+              "Passthrough": def.mappings?.join(", "),
               "Firmware": [
                 def.firmware === Firmware.uefi ? "UEFI" : "BIOS",
                 def.secure_boot && "Secure Boot",

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { JSX } from "preact";
 import { fileName } from "../../cli/definition/disks.ts";
+import { definitionFromFlags } from "../../cli/definition/flags.ts";
 import { pathInPool, withMovedDisk } from "../../cli/definition/moved_disk.ts";
 import { amount } from "../../cli/output/human.ts";
 import { DiskDevice, Runstate } from "../../model/enums.ts";
@@ -17,6 +18,7 @@ import { FormDialog, showForm } from "../parts/form_dialog.tsx";
 import { List } from "../parts/list.tsx";
 import { type Choices, usePoolChoices } from "../parts/pool_choices.ts";
 import { showDialog } from "../parts/overlays.tsx";
+import { escaped } from "./form_parts.tsx";
 
 interface Props {
   readonly vm: VmRow;
@@ -56,6 +58,7 @@ export function Disks({ vm, read }: Props): JSX.Element {
       ]}
       actions={[
         { label: "Add or resize", may, run: edit },
+        { label: "Attach", may, run: () => attach(vm) },
         { label: "Reclaim space", may: may && (isRunning || isOff(uuid)), run: () => reclaim(vm) },
         { label: "Rescan", may: may && isRunning && disks.some(isBlockDevice), run: () => rescan(vm) },
       ]}
@@ -76,6 +79,29 @@ export function Disks({ vm, read }: Props): JSX.Element {
 
 function isBlockDevice({ path }: Disk): boolean {
   return needsLease(path) && !inNetworkPool(path);
+}
+
+async function attach(vm: VmRow): Promise<void> {
+  const read = await readVm(vm.uuid), { def } = read;
+  showForm({
+    title: `Attach a disk to ${vm.name}`,
+    action: "Attach",
+    initial: { disk: "", readonly: false as boolean },
+    fields: () => [
+      { key: "disk", label: "Path", isRequired: true, hint: "An existing file, volume or LUN" },
+      { key: "readonly", label: "Read-only" },
+    ],
+    plan({ disk: path, readonly }) {
+      if (allDisks(def).some((one) => one.path === path)) throw new Error("This disk is already attached.");
+      const disk = [`path=${escaped(path)}${readonly ? ",readonly=yes" : ""}`];
+      return {
+        call: updating(read, definitionFromFlags({ disk }, def, def)),
+        words: ["vm", "update", ...vmWords([vm]), ...flags({ disk })],
+        effects: ["The disk keeps its data. It is not deleted with the VM."],
+        done: "The disk was attached.",
+      };
+    },
+  });
 }
 
 async function move(vm: VmRow, { path }: Disk): Promise<void> {

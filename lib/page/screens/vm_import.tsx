@@ -121,8 +121,10 @@ function ImportForm(
   const networks = (useNetworks(anyHost()) ?? []).map((net) =>
     [networkWord(net), networkTitle(net)] as const
   );
-  const options = [["", "Not connected"] as const, ...networks];
   const former = [...new Set(proposal.nics?.map(({ network }) => network))];
+  // A trusted export keeps its networks until one is chosen.
+  const unchosen = (values: typeof initial): string =>
+    found.nets.length > 0 && former.every((name) => !values[`net ${name}`]) ? "As exported" : "Not connected";
   const properties = proposal.environment?.properties.filter(({ configurable }) => configurable) ?? [];
   const initial: Record<string, string | boolean> = { name: found.name, host: "", start: false };
   return (
@@ -131,10 +133,14 @@ function ImportForm(
       action="Import"
       initial={initial}
       after={after}
-      fields={() => [
+      fields={(values) => [
         { key: "name", label: "Name", isRequired: true, isHalf: true },
         { key: "host", label: "Host", options: hostChoices("The best one"), isHalf: true },
-        ...former.map((name) => ({ key: `net ${name}`, label: `Network for “${name}”`, options })),
+        ...former.map((name) => ({
+          key: `net ${name}`,
+          label: `Network for “${name}”`,
+          options: [["", unchosen(values)] as const, ...networks],
+        })),
         ...properties.map(({ key, label, value, password }) => ({
           key: `property ${key}`,
           label: label || key,

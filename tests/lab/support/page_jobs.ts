@@ -74,9 +74,25 @@ export class PageJobs {
     await this.fill(entries);
     const words = await this.command();
     if (look) await this.look(look);
-    await this.page.locator("dialog [type=submit]").click();
-    await this.page.locator("dialog footer .activity").waitFor({ state: "detached", timeout: 300_000 });
+    await this.#send();
     assert.deepEqual(await this.page.locator("dialog.change").allInnerTexts(), []);
     return words;
+  }
+
+  /** Opens a form by its button, and submits it. */
+  async does(button: string | RegExp, entries?: Entries, look?: string): Promise<readonly string[]> {
+    await this.press(button);
+    return await this.submit(entries, look);
+  }
+
+  /** Submits the open form, which has to fail for this reason. */
+  async isRefused(why: RegExp): Promise<void> {
+    await this.#send();
+    assert.match(`${await this.page.locator("dialog :is(.note.bad, .problem)").allInnerTexts()}`, why);
+  }
+
+  async #send(): Promise<void> {
+    await this.page.locator("dialog [type=submit]").click();
+    await this.page.locator("dialog footer .activity").waitFor({ state: "detached", timeout: 300_000 });
   }
 }

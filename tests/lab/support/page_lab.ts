@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { Locator, Page } from "playwright-core";
+import { type AnswerOf, type Arguments, requestFor, type Route } from "../../../lib/client/routes.ts";
 import type { Role } from "../../../lib/model/access/principal.ts";
 import type { Vm } from "../../../lib/model/vm.ts";
 import { until } from "../../../scripts/lab/until.ts";
@@ -41,6 +42,10 @@ export async function pageLab(hosts = 3, sanlock = false) {
     tokenOf,
     visit,
     uuidOf,
+    api<R extends Route>(route: R, ...input: Arguments<R>): Promise<AnswerOf<R>> {
+      const { method, path, body } = requestFor(route, ...input);
+      return cluster.daemon(1).json(method, path, body);
+    },
     /** The page of a host, for a new user who has signed in. */
     async signedIn(n: number, name: string, role: Role) {
       const page = await visit(n);

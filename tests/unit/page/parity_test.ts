@@ -7,18 +7,14 @@ import openapi from "../../fixtures/api/openapi.json" with { type: "json" };
 type Exceptions = Readonly<Record<string, string>>;
 
 const NOT_IN_WEB_UI: Exceptions = {
-  "hosts join, leave and change keys at a root shell, and that can cut the browser off":
-    "HostInvite HostRemove HostSecure GossipKeyReplace CaHoldersSet CaBackupRecord AuthorityReplace",
-  "set up once with a host's hardware, its SAN or its BMC": `IscsiDiscover IscsiLogin IscsiRescan IscsiLogout
-    StorageAssign StorageUnassign StorageFence HostMappingSet HostMappingDelete FenceDeviceSet
-    FenceDeviceRemove FenceDeviceTest`,
-  "steps of a runbook, where a slip runs a VM twice or destroys data":
-    "HostConfirmDead HaEvict LeaseBreak VmRegister StorageWipe StorageDeleteVolume",
-  "take over what virsh or the prototype has made": "VmImport VmModernize SnapshotForget",
-  "debugging, with the result in a file on a host": "VmDump VmInterrupt LogLevelSet",
-  "the VNC console sends keys, and OperationCancel aborts a migration": "VmKeys VmMigrateAbort",
-  "abandoned uploads expire by themselves": "UploadPrune",
-  "rare settings that have no form yet": "HostSettingsSet HaFreeze HaThaw OfferAdd OfferDelete",
+  "they change the cluster's keys, which can cut the browser off":
+    "HostSecure GossipKeyReplace CaHoldersSet CaBackupRecord AuthorityReplace",
+  "steps of a runbook for a lost host, where a slip runs a VM twice":
+    "HostConfirmDead HaEvict LeaseBreak VmRegister",
+  "they take over what virsh or the prototype has made": "VmImport VmModernize SnapshotForget",
+  "debugging, with the result on a host or in the guest": "VmDump VmInterrupt LogLevelSet",
+  "the VNC console sends keys, Cancel aborts a migration, and uploads expire":
+    "VmKeys VmMigrateAbort UploadPrune",
   "only the client reads these": "StackMemberSet CatalogueSet",
 };
 
