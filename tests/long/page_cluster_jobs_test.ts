@@ -368,7 +368,8 @@ Deno.test("an administrator does the cluster-wide jobs in the web UI", async (t)
     }, "notify-form");
     await does("Test ops");
     assert.partialDeepStrictEqual(smtp.mails, [{ to: ["a@example.org", "b@example.org"], isLoggedIn: true }]);
-    await does("Add notification target", { Name: "pager", Type: "webhook", URL: `${site}/hook`, ...rare });
+    const webhook = { Name: "pager", Type: "webhook", URL: `${site}/hook`, ...rare };
+    assert.doesNotMatch(`${await does("Add notification target", webhook)}`, /hook/);
     assert.match(await dialog.locator("samp").innerText(), /^\S{20,}$/);
     await ui.press("Close");
     await does("Test pager");

@@ -110,7 +110,14 @@ function add(): void {
       };
       return {
         call: call("POST /notify/targets", { body: { name, url, password, ca, ...same } }),
-        words: ["notify", "add", name, url, ...flags({ ...same, trust: ca && "CA_FILE" })],
+        // The URL of a webhook often is its credential.
+        words: [
+          "notify",
+          "add",
+          name,
+          v.kind === "mail" ? url : "URL",
+          ...flags({ ...same, trust: ca && "CA_FILE" }),
+        ],
         effects: [`Problems, failovers and failed backups are sent to ${v.to || "the webhook"}.`],
         done: `Target ${name} was added.`,
       };
