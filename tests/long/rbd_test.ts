@@ -121,7 +121,6 @@ test("fence: strangers are left alone, and an eviction lasts until its host has 
   const [client = ""] = await one.native.fence.record(path, VM);
   await assert.rejects(two.native.fence.seize(path, numberedUuid(2), DRY_RUN), /has it open/);
   assert.ok(await guest.does("write 0 4k"));
-  await ceph.run("ceph", "osd", "blocklist", "add", client); // for an hour
   await two.native.fence.seize(path, VM);
   await using next = await RbdWriter.open(ceph, "lasting");
   assert.ok(await next.does("write 0 4k"));
@@ -141,6 +140,38 @@ test("fence: strangers are left alone, and an eviction lasts until its host has 
   assert.ok((await fence.evicted(RBD)).has(client));
   await fence.sweep(RBD, later);
   assert.ok(!(await fence.evicted(RBD)).has(client));
+});
+
+test("fence: another tool's short eviction is never lifted, and no guest starts on it", async (ceph) => {
+  await using one = await hostOn(ceph, 1), two = await hostOn(ceph, 2);
+  const path = await one.create("short"), { fence, hosts } = two.native;
+  await using guest = await RbdWriter.open(ceph, "short");
+  const [client = ""] = await one.native.fence.record(path, VM);
+  assert.ok(await guest.does("write 0 4k"));
+  await using _frozen = guest.freeze();
+  const map = async (...epoch: string[]): Promise<{ epoch: number; blocklist: Record<string, string> }> =>
+    JSON.parse(await ceph.run("ceph", "osd", "dump", ...epoch, "--format=json"));
+  await ceph.run("ceph", "osd", "blocklist", "add", client); // for an hour
+  const first = await map(), refusal = new RegExp(`only until .* ceph osd blocklist rm ${client}`);
+  assert.ok(first.blocklist[client]);
+  await ceph.run("ceph", "osd", "blocklist", "add", client, "315360000"); // Ceph ignores this
+  await hosts?.evict(RBD, [client]);
+  await assert.rejects(fence.seize(path, VM, DRY_RUN), refusal);
+  await assert.rejects(fence.seize(path, VM), refusal);
+  for (let { epoch } = await map(); epoch > first.epoch; epoch--) {
+    assert.equal((await map(String(epoch))).blocklist[client], first.blocklist[client]);
+  }
+
+  // Both remedies of the manual.
+  await ceph.run("ceph", "osd", "blocklist", "rm", client);
+  await fence.seize(path, VM);
+  assert.ok(Date.parse((await map()).blocklist[client] ?? "") > Date.now() + 3_000 * 86_400_000);
+  await using next = await RbdWriter.open(ceph, "short");
+  assert.ok(await next.does("write 0 4k"));
+  await ceph.run("ceph", "config", "set", "mon", "mon_osd_blocklist_default_expire", "315360000");
+  await ceph.run("ceph", "osd", "blocklist", "add", ...await one.native.fence.record(path, VM));
+  await ceph.run("ceph", "config", "rm", "mon", "mon_osd_blocklist_default_expire");
+  await fence.seize(path, VM);
 });
 
 test("fence: the lock of a killed guest is broken once its host has seen it end", async (ceph) => {

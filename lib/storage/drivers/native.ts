@@ -66,7 +66,7 @@ export interface NativeSnapshots {
 export interface NativeFence {
   /**
    * Evicts all earlier guests of the VM, on any host. None of them can write after this.
-   * @throws VirtxError disk_in_use: something else has the volume open
+   * @throws VirtxError disk_in_use: something else has the volume open, or an eviction would not last
    */
   seize(path: string, vm: string, mode?: Mode): Promise<void>;
   /** Records and returns the clients of the VM's guest here, so that they can be evicted while silent. */

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { forEachConcurrently } from "../../../std/concurrently.ts";
-import { type Connection, FOR_GOOD_S } from "./connection.ts";
+import type { Connection } from "./connection.ts";
 
 const YEAR_MS = 365 * 86_400_000, AT_ONCE = 8;
 
@@ -11,21 +11,15 @@ export async function blocklist(connection: Connection): Promise<ReadonlyMap<str
   return new Map(lines.map(([, address = "", end = ""]) => [address, Date.parse(end)]));
 }
 
-/** Whoever connects after this gets OSDs that refuse these clients. */
+/** Whoever connects after this gets OSDs that refuse these clients. An existing entry keeps its end. */
 export async function block(
   connection: Connection,
   addresses: readonly string[],
   seconds: number,
 ): Promise<void> {
-  const known = await blocklist(connection);
+  const fresh = new Set(addresses).difference(await blocklist(connection));
   // The monitors take a second for each new map, so the entries share one.
-  await forEachConcurrently(AT_ONCE, addresses, async (address) => {
-    const end = known.get(address);
-    if (end !== undefined) {
-      const isShort = seconds === FOR_GOOD_S && end - Date.now() < YEAR_MS;
-      if (!isShort) return;
-      await unblock(connection, address); // adding it again would keep its end
-    }
+  await forEachConcurrently(AT_ONCE, fresh, async (address) => {
     // The monitors take only a number with a fraction.
     await connection.command(
       `{"prefix":"osd blocklist","blocklistop":"add","addr":"${address}","expire":${seconds}.0}`,
@@ -34,6 +28,23 @@ export async function block(
   await connection.call("rados_wait_for_latest_osdmap", connection.cluster);
 }
 
+/**
+ * Why one of these clients could write again soon. Ceph ignores a second add, and cannot replace an entry
+ * within one map. Removing it first would admit the client, even beside its successor if that arrives late.
+ */
+export async function earlyExpiry(
+  connection: Connection,
+  addresses: readonly string[],
+): Promise<string | undefined> {
+  if (addresses.length === 0) return undefined;
+  for (const [address, end] of await blocklist(connection)) {
+    if (!addresses.includes(address) || end - Date.now() > YEAR_MS) continue;
+    return `its earlier guest is blocklisted only until ${new Date(end).toISOString()}, which Ceph cannot ` +
+      `prolong; wait until then, or make sure that it has ended and run ceph osd blocklist rm ${address}`;
+  }
+}
+
+/** Only for a client that cannot write to a disk any more. */
 export async function unblock(connection: Connection, addr: string): Promise<void> {
   await connection.command(JSON.stringify({ prefix: "osd blocklist", blocklistop: "rm", addr }));
 }

@@ -4,7 +4,7 @@ import type { Mode } from "../../../model/dry_run.ts";
 import { VirtxError } from "../../../model/error.ts";
 import { delay } from "../../../std/delay.ts";
 import type { NativeFence } from "../native.ts";
-import { block, blocklist, unblock } from "./blocklist.ts";
+import { block, blocklist, earlyExpiry, unblock } from "./blocklist.ts";
 import { FOR_GOOD_S } from "./connection.ts";
 import type { Connections } from "./connections.ts";
 import { RbdImage } from "./image.ts";
@@ -38,17 +38,18 @@ export class RbdFence implements NativeFence {
           lockers = await image.lockers(),
           watchers = await image.watchers();
         const strangers = watchers.filter((address) => !guests.get(address)?.endsWith(` ${vm}`));
-        if (strangers.length > 0 || isDryRun) return strangers;
+        if (strangers.length > 0) return openedBy(strangers);
         const present = new Set([...watchers, ...lockers.map(({ address }) => address)]);
         const ended = this.#own(guests, vm);
-        await this.#retire(image, ended, present);
         const others = [...present.union(guests)].filter((address) => !ended.includes(address));
-        await evict(image, others, FOR_GOOD_S);
+        if (isDryRun) return await earlyExpiry(connection, others);
+        await this.#retire(image, ended, present);
+        const obstacle = await evictForGood(image, others);
+        if (obstacle !== undefined) return obstacle;
         if (others.length > 0) {
           this.log.warn("evicted the earlier clients of a disk", { vm, path, clients: others.join() });
         }
         await image.touch();
-        return [];
       }), isDryRun ? 0 : WATCH_MS);
   }
 
@@ -105,7 +106,7 @@ export class RbdFence implements NativeFence {
     for (const address of new Set(ended).intersection(await blocklist(connection))) {
       this.#ended.set(address, { fsid, at: performance.now() });
     }
-    await evict(image, ended.filter((address) => present.has(address)), ENDED_S);
+    await evict(image, ended.filter((address) => present.has(address)));
     for (const address of ended) await image.note(CLIENT + address, undefined);
   }
 
@@ -114,28 +115,38 @@ export class RbdFence implements NativeFence {
   }
 }
 
-/** Blocklists clients, and breaks their lock, so that the next one need not wait. */
-export async function evict(
-  image: RbdImage,
-  addresses: readonly string[],
-  seconds: number = ENDED_S,
-): Promise<void> {
+/** Blocklists clients that have ended, and breaks their lock, so that the next one need not wait. */
+export async function evict(image: RbdImage, addresses: readonly string[]): Promise<void> {
   if (addresses.length === 0) return;
-  await block(image.connection, addresses, seconds);
+  await block(image.connection, addresses, ENDED_S);
+  await breakLocks(image, addresses);
+}
+
+/** The same for clients that may be alive. @returns why that does not last */
+async function evictForGood(image: RbdImage, addresses: readonly string[]): Promise<string | undefined> {
+  if (addresses.length === 0) return undefined;
+  await block(image.connection, addresses, FOR_GOOD_S);
+  // Checked afterwards, since another tool may add its entry first. The lock may be a client's only trace.
+  return await earlyExpiry(image.connection, addresses) ?? void await breakLocks(image, addresses);
+}
+
+async function breakLocks(image: RbdImage, addresses: readonly string[]): Promise<void> {
   for (const { address, unlock } of await image.lockers()) if (addresses.includes(address)) await unlock();
 }
 
-/** Repeats an attempt while it returns clients that are in its way. @throws VirtxError disk_in_use */
+export function openedBy(clients: readonly string[]): string {
+  return `Ceph client ${clients.join(", ")} has it open; see rbd status`;
+}
+
+/** Repeats an attempt while it returns what is in its way. @throws VirtxError disk_in_use */
 export async function whenUnused(
-  attempt: () => Promise<readonly string[]>,
+  attempt: () => Promise<string | undefined>,
   patienceMs: number = WATCH_MS,
 ): Promise<void> {
   for (const end = performance.now() + patienceMs;; await delay(LOOK_MS)) {
-    const isLast = performance.now() >= end, clients = await attempt();
-    if (clients.length === 0) return;
-    if (isLast) {
-      throw new VirtxError("disk_in_use", `Ceph client ${clients.join(", ")} has it open; see rbd status`);
-    }
+    const isLast = performance.now() >= end, obstacle = await attempt();
+    if (obstacle === undefined) return;
+    if (isLast) throw new VirtxError("disk_in_use", obstacle);
   }
 }
 

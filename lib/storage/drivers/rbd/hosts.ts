@@ -4,7 +4,7 @@ import { networkAddress, parsePoolKey } from "../../../model/network_pool.ts";
 import { runTool, type Tool } from "../../../posix/run_tool.ts";
 import type { NetworkPools } from "../../network_pools.ts";
 import type { NativeHosts } from "../native.ts";
-import { block, blocklist } from "./blocklist.ts";
+import { block } from "./blocklist.ts";
 import { FOR_GOOD_S } from "./connection.ts";
 import type { Connections } from "./connections.ts";
 import { guestsOf, ipOf } from "./fence.ts";
@@ -80,9 +80,6 @@ export class RbdHosts implements NativeHosts {
   }
 
   evict(pool: string, clients: readonly string[]): Promise<void> {
-    return this.connections.use(pool, async (connection) => {
-      // Prolonging an entry lifts it for a moment, so that is left to the start, which holds the VM's lease.
-      await block(connection, [...new Set(clients).difference(await blocklist(connection))], FOR_GOOD_S);
-    });
+    return this.connections.use(pool, (connection) => block(connection, clients, FOR_GOOD_S));
   }
 }

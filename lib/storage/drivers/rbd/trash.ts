@@ -4,7 +4,7 @@ import type { FaultHook } from "../../../std/fault.ts";
 import type { MarkedVolume, NativeTrash } from "../native.ts";
 import { type Connection, FOR_GOOD_S } from "./connection.ts";
 import type { Connections } from "./connections.ts";
-import { whenUnused } from "./fence.ts";
+import { openedBy, whenUnused } from "./fence.ts";
 import { RbdImage } from "./image.ts";
 import { Errno, ignoring } from "./librbd.ts";
 
@@ -25,19 +25,16 @@ export class RbdTrash implements NativeTrash {
       this.connections.use(path, async (connection, name) => {
         await using image = await RbdImage.find(connection, name);
         // Without an image, this completes a move that was interrupted.
-        if (image ? image.id !== mark.inode : !await isTrashed(connection, mark.inode)) return [];
+        if (image ? image.id !== mark.inode : !await isTrashed(connection, mark.inode)) return;
         if (await image?.hasClones()) {
           throw new VirtxError("disk_in_use", "linked clones need it, perhaps in the trash");
         }
         const watchers = await image?.watchers() ?? [];
-        if (watchers.length > 0) {
-          return watchers;
-        }
+        if (watchers.length > 0) return openedBy(watchers);
         // The deferment keeps `rbd trash purge` away from it.
         await connection.call("rbd_trash_move", connection.io, name, FOR_GOOD_S).catch(
           ignoring(Errno.noEntry),
         );
-        return [];
       })
     );
     await this.fault("rbd.trashed");
