@@ -16,6 +16,7 @@ const PACKAGES: Readonly<Record<string, Partial<Record<Family, string>>>> = {
   "libvirt-sanlock": { rhel: "libvirt-lock-sanlock", suse: "libvirt-lock-sanlock" },
   "open-iscsi": { rhel: "iscsi-initiator-utils" },
   "qemu-block-extra": { rhel: "libiscsi", suse: "qemu-block-iscsi" },
+  "qemu-block-rbd": { debian: "qemu-block-extra", rhel: "qemu-kvm-block-rbd" },
   "qemu-utils": { rhel: "qemu-img", suse: "qemu-tools" },
   "xz-utils": { rhel: "xz", suse: "xz" },
   ...Deno.build.arch === "aarch64"

@@ -138,7 +138,7 @@ export function loadLibrbd(): Call {
   } catch (error) {
     throw new VirtxError(
       "storage",
-      `this host lacks librbd 16 or later; ${installCommand(["qemu-block-extra"])}`,
+      `this host lacks librbd 16 or later; ${installCommand(["qemu-block-rbd"])}`,
       { cause: error },
     );
   }
