@@ -7,7 +7,7 @@ import { forEachConcurrently } from "../../lib/std/concurrently.ts";
 import { delay } from "../../lib/std/delay.ts";
 import { once } from "../../lib/std/once.ts";
 import { settlesWithin } from "../../lib/std/timeout.ts";
-import type { NewDisk } from "../../lib/storage/drivers/driver.ts";
+import type { CreatedDisk, NewDisk } from "../../lib/storage/drivers/driver.ts";
 import type { RbdFence } from "../../lib/storage/drivers/rbd/fence.ts";
 import { must } from "../../scripts/command.ts";
 import { Ceph, CEPH_POOL, RBD } from "../../scripts/lab/ceph.ts";
@@ -184,6 +184,37 @@ test("fence: the lock of a killed guest is broken once its host has seen it end"
   }
   await host.native.fence.release(path, VM, () => Promise.resolve(true));
   assert.equal(await ceph.run("rbd", "lock", "ls", `${CEPH_POOL}/killed`), "");
+});
+
+test("fence: the lock of a lost host hinders no change, and a silent guest of this host is spared", async (ceph) => {
+  await using host = await hostOn(ceph);
+  const { storage: { disks }, native: { snapshots, fence, trash } } = host;
+  const changes: Record<string, (created: CreatedDisk) => Promise<void>> = {
+    snapshot: ({ path }) => snapshots.take(path, "one"),
+    resize: ({ path }) => disks.resize({ ...diskAt(path), size: 4_096 }),
+    trash: async ({ path }) => await trash.put({ path, mark: await disks.mark(path) ?? assert.fail() }),
+    undo: (created) => disks.undo(created),
+    own: ({ path }) => assert.rejects(snapshots.take(path, "one"), /lost contact with Ceph/),
+  };
+  const failures = await Promise.all(
+    Object.entries(changes).map(async ([name, change]) => {
+      const disk = diskAt(`${RBD}/stale-${name}`), created = await disks.plan(disk, "tag");
+      await disks.provision(created, disk);
+      await using guest = await RbdWriter.open(ceph, `stale-${name}`);
+      assert.ok(await guest.does("write 0 4k"));
+      if (name === "own") await fence.record(disk.path, VM);
+      {
+        await using _frozen = guest.freeze();
+        const isUnseen = () =>
+          fence.seize(disk.path, "another VM", DRY_RUN).then(() => true, () => undefined);
+        await until("its watch to expire", isUnseen, 120_000, 2_000);
+        const failure = await change(created).catch((error) => `${name}: ${error}`);
+        if (failure) return [failure];
+      }
+      return name !== "own" || await guest.does("write 0 4k") ? [] : ["the guest is evicted"];
+    }),
+  );
+  assert.deepEqual(failures.flat(), []);
 });
 
 test("fence: a guest answers through Ceph unless it is frozen, and a silent OSD is no answer", async (ceph) => {

@@ -13,7 +13,7 @@ import type { MeasuredContent } from "../content.ts";
 import { type CreatedDisk, type DiskCreator, type DiskPool, type NewDisk, toMiB } from "../driver.ts";
 import type { FileMark } from "../file_mark.ts";
 import type { Connections } from "./connections.ts";
-import { evict } from "./fence.ts";
+import { breakStaleLock, evict } from "./fence.ts";
 import { RbdImage } from "./image.ts";
 import { Errno, ignoring, word } from "./librbd.ts";
 import { poolSpace } from "./report.ts";
@@ -171,6 +171,7 @@ export class RbdCreator implements DiskCreator {
       if (await image?.hasClones()) return; // a base, whose rename was interrupted
       if (image) {
         if (UNFINISHED.test(name)) await evict(image, await image.watchers());
+        await breakStaleLock(image);
         await deleteSnapshots(connection, image.id);
       }
       await connection.call("rbd_remove", connection.io, name).catch(ignoring(Errno.noEntry));

@@ -130,6 +130,20 @@ async function evictForGood(image: RbdImage, addresses: readonly string[]): Prom
   return await earlyExpiry(image.connection, addresses) ?? void await breakLocks(image, addresses);
 }
 
+/**
+ * Evicts a lock holder that Ceph no longer hears from, before a change that needs the lock. librbd would do
+ * that itself, but fails with EINVAL unless the entry has the default expiry. This host's guests are spared.
+ */
+export async function breakStaleLock(image: RbdImage): Promise<void> {
+  for (const { address } of await image.lockers()) {
+    if ((await image.watchers()).includes(address)) continue;
+    const obstacle = ipOf(address) === ipOf(image.connection.address) && (await guestsOf(image)).has(address)
+      ? `its guest has lost contact with Ceph (client ${address}); try again`
+      : await evictForGood(image, [address]);
+    if (obstacle !== undefined) throw new VirtxError("disk_in_use", obstacle);
+  }
+}
+
 async function breakLocks(image: RbdImage, addresses: readonly string[]): Promise<void> {
   for (const { address, unlock } of await image.lockers()) if (addresses.includes(address)) await unlock();
 }

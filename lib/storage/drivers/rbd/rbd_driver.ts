@@ -21,7 +21,7 @@ import type { NativeDisks, PoolReport } from "../native.ts";
 import { unblock } from "./blocklist.ts";
 import { Connections } from "./connections.ts";
 import { RbdCreator, type RbdCreatorOptions } from "./creator.ts";
-import { RbdFence } from "./fence.ts";
+import { breakStaleLock, RbdFence } from "./fence.ts";
 import { RbdHosts } from "./hosts.ts";
 import { RbdImage } from "./image.ts";
 import { textsIn, withRoom, word } from "./librbd.ts";
@@ -85,6 +85,7 @@ export class RbdDriver implements StorageDriver, NativeDisks, AsyncDisposable {
     if (isDryRun) return;
     await this.#connections.use(path, async (connection, name) => {
       await using image = await RbdImage.open(connection, name, "rbd_open");
+      await breakStaleLock(image);
       if (image.bytes < size * 2 ** 20) await connection.call("rbd_resize", image.handle, size * 2 ** 20);
     });
   }

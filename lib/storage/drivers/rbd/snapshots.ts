@@ -4,6 +4,7 @@ import type { MeasuredContent } from "../content.ts";
 import { toMiB } from "../driver.ts";
 import type { NativeSnapshots } from "../native.ts";
 import type { Connections } from "./connections.ts";
+import { breakStaleLock } from "./fence.ts";
 import { RbdImage } from "./image.ts";
 import { Errno, ignoring } from "./librbd.ts";
 
@@ -66,6 +67,7 @@ export class RbdSnapshots implements NativeSnapshots {
   ): Promise<void> {
     return this.connections.use(path, async (connection, name) => {
       await using image = await RbdImage.open(connection, name, "rbd_open");
+      await breakStaleLock(image);
       await connection.call(call, image.handle, snapshot);
     }, call === "rbd_snap_rollback" ? "long" : "short");
   }

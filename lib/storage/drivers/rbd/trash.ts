@@ -4,7 +4,7 @@ import type { FaultHook } from "../../../std/fault.ts";
 import type { MarkedVolume, NativeTrash } from "../native.ts";
 import { type Connection, FOR_GOOD_S } from "./connection.ts";
 import type { Connections } from "./connections.ts";
-import { openedBy, whenUnused } from "./fence.ts";
+import { breakStaleLock, openedBy, whenUnused } from "./fence.ts";
 import { RbdImage } from "./image.ts";
 import { Errno, ignoring } from "./librbd.ts";
 
@@ -31,6 +31,7 @@ export class RbdTrash implements NativeTrash {
         }
         const watchers = await image?.watchers() ?? [];
         if (watchers.length > 0) return openedBy(watchers);
+        if (image) await breakStaleLock(image);
         // The deferment keeps `rbd trash purge` away from it.
         await connection.call("rbd_trash_move", connection.io, name, FOR_GOOD_S).catch(
           ignoring(Errno.noEntry),
