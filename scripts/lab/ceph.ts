@@ -117,12 +117,19 @@ cluster addr = ${monitor.hostname}
     await this.daemon(["ceph-osd", "-i", "0"]);
   }
 
-  /** Adds a manager, an RBD pool, and a user with the capabilities that the manual names. */
+  /** Adds a manager, an RBD pool, and its user. */
   async addPool(): Promise<void> {
     // Its Python modules take 200 MiB and many seconds, and the statistics need none.
     await Deno.mkdir(`${this.directory}/modules`);
     await this.daemon(["ceph-mgr", "-i", "a"]);
     await this.run("ceph", "osd", "pool", "create", CEPH_POOL, "4");
+    await this.addUser();
+    await this.run("ceph", "health", "mute", "MGR_MODULE_ERROR", "--sticky");
+    await this.run("rbd", "pool", "init", CEPH_POOL);
+  }
+
+  /** Adds the pool's user, with the capabilities that the manual names. */
+  async addUser(): Promise<void> {
     const caps = [
       "mon",
       'profile rbd, allow command "osd blocklist"',
@@ -138,8 +145,6 @@ cluster addr = ${monitor.hostname}
       "-o",
       `${this.directory}/key`,
     );
-    await this.run("ceph", "health", "mute", "MGR_MODULE_ERROR", "--sticky");
-    await this.run("rbd", "pool", "init", CEPH_POOL);
   }
 
   /** What `virtx storage add` takes for that pool. */

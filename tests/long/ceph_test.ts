@@ -7,7 +7,7 @@ import { partition } from "../../scripts/lab/faults/packets.ts";
 import { freeze } from "../../scripts/lab/faults/processes.ts";
 import { CephDesk } from "../lab/support/ceph_desk.ts";
 import { CliHost } from "../lab/support/cli_host.ts";
-import { untilShown } from "../lab/support/ha_status.ts";
+import { eventually, untilShown } from "../lab/support/ha_status.ts";
 import { LabCluster } from "../lab/support/lab_cluster.ts";
 import { untilJoined } from "../lab/support/leased_lab.ts";
 import { TestLab } from "../lab/support/test_lab.ts";
@@ -55,8 +55,9 @@ Deno.test("disks on Ceph", async (t) => {
     await virtx("vm move-disk move move.disk0 /vms", "vm move-disk move move.disk0.qcow2 vms");
     await desk.has("move.disk0", 2);
     await desk.write(1, vm, 3);
+    await virtx("vm clone move hot");
+    assert.equal(await ceph.run("rbd", "snap", "ls", "vms/move.disk0"), "");
     await virtx(
-      "vm clone move hot",
       "vm migrate move --host virt2",
       "vm kill move --yes",
       `vm move-disk move move.disk0 ${RBD}/moved`,
@@ -120,6 +121,26 @@ Deno.test("disks on Ceph", async (t) => {
     await desk.has("steady.disk0", 7);
   });
 
+  await t.step("a full pool is a problem, and a guest's write waits for room", async () => {
+    const vm = await desk.create("filler", "--start");
+    const quota = (bytes: string) => ceph.run("ceph", "osd", "pool", "set-quota", "vms", "max_bytes", bytes);
+    await desk.write(1, vm, 11);
+    {
+      await using full = new AsyncDisposableStack();
+      full.adopt(await quota("1"), async () => void await quota("0"));
+      await eventually("the quota", async () => (await ceph.run("ceph", "health")).includes("full"));
+      await cli.shows("virtx problem list -o json", /pool rbd:..vms is full/);
+      await desk.io(1, vm, ["aio_write -P 12 1M 1M"]);
+      await desk.refuses(
+        "virtx vm create --name more --host virt1 --memory 64MiB --disk size=16MiB,pool=vms",
+        /quota|free/,
+      );
+      await desk.has("filler.disk0", 11);
+    }
+    await eventually("the write", () => desk.holds("filler.disk0", 12));
+    await virtx("vm kill filler --yes");
+  });
+
   await t.step("a guest that is paused for a snapshot goes on after virtxd is killed", async () => {
     const vm = await desk.create("still", "--disk size=16MiB,pool=vms --start");
     const daemon = await cluster.startDaemon(1, { env: { VIRTX_TEST_STOP_AT: "guest.paused" } });
@@ -166,6 +187,21 @@ Deno.test("disks on Ceph", async (t) => {
     }
     await cli.shows("virtx problem list -o json | grep -c disk_unfenced", /^0/);
     await virtx(`vm kill ${vm} --yes`);
+  });
+
+  await t.step("a wrong key is a problem until the pool is added again", async () => {
+    const vm = await desk.create("rekeyed");
+    await ceph.run("ceph", "auth", "rm", "client.virtx");
+    await ceph.addUser();
+    await cluster.startDaemon(1); // an open session outlasts its key
+    await cli.shows("virtx problem list -o json", /rejects the key of client.virtx/);
+    await desk.refuses("virtx vm start rekeyed", /rejects the key of client.virtx/);
+    await cli.host.exec(["virtx", "storage", "add", ceph.login.url], { stdin: ceph.login.key });
+    await cli.shows("virtx storage check vms && echo usable", /^usable$/m);
+    await virtx("vm start rekeyed");
+    await desk.write(1, vm, 13);
+    await desk.has("rekeyed.disk0", 13);
+    await virtx("vm kill rekeyed --yes");
   });
 
   await t.step("a host of the release before RBD starts and damages nothing", async () => {

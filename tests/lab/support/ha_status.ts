@@ -7,6 +7,11 @@ import type { LabCluster } from "./lab_cluster.ts";
 /** A lease is free 140 s after the last renewal at the latest, and a busy machine takes its time. */
 export const HA_PATIENCE_MS = 400_000;
 
+/** Polls once a second, for as long as a failover may take. */
+export async function eventually(what: string, isSo: () => Promise<boolean>): Promise<void> {
+  await until(what, async () => await isSo() || undefined, HA_PATIENCE_MS, 1_000);
+}
+
 /** A VM in the answer of GET /ha. */
 export type HaVm = Omit<HaVmState, "policy">;
 
