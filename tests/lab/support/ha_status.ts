@@ -8,7 +8,7 @@ import type { LabCluster } from "./lab_cluster.ts";
 export const HA_PATIENCE_MS = 400_000;
 
 /** Polls once a second, for as long as a failover may take. */
-export async function eventually(what: string, isSo: () => Promise<boolean>): Promise<void> {
+export async function eventually(what: string, isSo: () => boolean | Promise<boolean>): Promise<void> {
   await until(what, async () => await isSo() || undefined, HA_PATIENCE_MS, 1_000);
 }
 
