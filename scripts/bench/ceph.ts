@@ -5,7 +5,7 @@ import { TestLab } from "../../tests/lab/support/test_lab.ts";
 import { Ceph, RBD } from "../lab/ceph.ts";
 import { atMostTimes, type Bench, type BenchRow } from "./row.ts";
 
-const REPEATS = 5;
+const REPEATS = 9;
 /** The guest changes this many pieces of 64 KiB between two backups. */
 const PIECES = 128;
 
