@@ -22,6 +22,46 @@ Deno.test("disks on Ceph", async (t) => {
   const virtx = (...lines: string[]) => cli.must(lines.map((line) => `virtx ${line}`).join(" && "));
   const size = async (image: string) =>
     JSON.parse(await ceph.run("rbd", "info", `vms/${image}`, "--format=json")).size / 2 ** 20;
+  const problem = (pattern: RegExp, isListed = true) =>
+    eventually(
+      `${isListed ? "a" : "no"} problem ${pattern}`,
+      async () => pattern.test(JSON.stringify(await cluster.daemon(1).json("GET", "/problems"))) === isListed,
+    );
+
+  await t.step("a wrong key is a problem until the pool is added again", async () => {
+    const vm = await desk.create("rekeyed");
+    await ceph.run("ceph", "auth", "rm", "client.virtx");
+    await ceph.addUser();
+    await cluster.startDaemon(1); // an open session outlasts its key
+    await problem(/rejects the key of client.virtx/);
+    await desk.refuses("virtx vm start rekeyed", /rejects the key of client.virtx/);
+    await cli.host.exec(["virtx", "storage", "add", ceph.login.url], { stdin: ceph.login.key });
+    await cli.shows("virtx storage check vms && echo usable", /^usable$/m);
+    await virtx("vm start rekeyed");
+    await desk.write(1, vm, 13);
+    await desk.has("rekeyed.disk0", 13);
+    await virtx("vm kill rekeyed --yes");
+  });
+
+  await t.step("a full pool is a problem, and a guest's write waits for room", async () => {
+    const vm = await desk.create("filler", "--start");
+    const quota = (bytes: string) => ceph.run("ceph", "osd", "pool", "set-quota", "vms", "max_bytes", bytes);
+    await desk.io(1, vm, ["write -P 11 1M 2M"]);
+    {
+      await using full = new AsyncDisposableStack();
+      full.adopt(await quota("1M"), async () => void await quota("0"));
+      await eventually("the quota", async () => (await ceph.run("ceph", "health")).includes("full"));
+      await problem(/pool rbd:..vms is full/);
+      await desk.io(1, vm, ["aio_write -P 12 1M 1M"]);
+      await desk.refuses(
+        "virtx vm create --name more --host virt1 --memory 64MiB --disk size=16MiB,pool=vms",
+        /quota|free/,
+      );
+      await desk.has("filler.disk0", 11);
+    }
+    await eventually("the write", () => desk.holds("filler.disk0", 12));
+    await virtx("vm kill filler --yes");
+  });
 
   await t.step("a running guest gets, grows and loses disks", async () => {
     const vm = await desk.create("plug", "--start"), disk = `${RBD}/plug.disk1`;
@@ -98,10 +138,11 @@ Deno.test("disks on Ceph", async (t) => {
     await desk.write(1, vm, 6);
     const { watchers } = JSON.parse(await ceph.run("rbd", "status", "vms/evicted.disk0", "--format=json"));
     await ceph.run("ceph", "osd", "blocklist", "add", watchers[0].address);
-    await cli.shows("virtx problem list -o json", /disk_evicted/);
+    await problem(/disk_evicted/);
     await virtx("vm kill evicted --yes", "vm start evicted");
     await desk.has("evicted.disk0", 6);
-    await cli.shows("virtx problem list -o json | grep -c disk_evicted", /^0/);
+    await problem(/disk_evicted/, false);
+    await cli.must(`virsh destroy ${vm}`);
   });
 
   await t.step("without monitors, guests go on and other VMs work", async () => {
@@ -109,7 +150,7 @@ Deno.test("disks on Ceph", async (t) => {
     await desk.create("late");
     {
       using _away = ceph.freeze("mon.a");
-      await cli.shows("virtx problem list -o json", /pool rbd:..vms cannot be used/);
+      await problem(/pool rbd:..vms cannot be used/);
       await desk.write(1, vm, 7);
       await desk.refuses("virtx vm start late", /Ceph does not answer|no Ceph monitor answers/);
       await virtx(
@@ -119,26 +160,7 @@ Deno.test("disks on Ceph", async (t) => {
     }
     await cli.shows("virtx storage check vms && echo usable", /^usable$/m);
     await desk.has("steady.disk0", 7);
-  });
-
-  await t.step("a full pool is a problem, and a guest's write waits for room", async () => {
-    const vm = await desk.create("filler", "--start");
-    const quota = (bytes: string) => ceph.run("ceph", "osd", "pool", "set-quota", "vms", "max_bytes", bytes);
-    await desk.write(1, vm, 11);
-    {
-      await using full = new AsyncDisposableStack();
-      full.adopt(await quota("1"), async () => void await quota("0"));
-      await eventually("the quota", async () => (await ceph.run("ceph", "health")).includes("full"));
-      await cli.shows("virtx problem list -o json", /pool rbd:..vms is full/);
-      await desk.io(1, vm, ["aio_write -P 12 1M 1M"]);
-      await desk.refuses(
-        "virtx vm create --name more --host virt1 --memory 64MiB --disk size=16MiB,pool=vms",
-        /quota|free/,
-      );
-      await desk.has("filler.disk0", 11);
-    }
-    await eventually("the write", () => desk.holds("filler.disk0", 12));
-    await virtx("vm kill filler --yes");
+    await cli.must(`virsh destroy ${vm}`);
   });
 
   await t.step("a guest that is paused for a snapshot goes on after virtxd is killed", async () => {
@@ -151,6 +173,7 @@ Deno.test("disks on Ceph", async (t) => {
     await taking;
     await cli.shows(`virsh domstate ${vm}`, /running/);
     await virtx("snapshot create still one");
+    await cli.must(`virsh destroy ${vm}`);
   });
 
   await t.step("a disk that virsh has added keeps its login, and outlasts its VM", async () => {
@@ -183,25 +206,10 @@ Deno.test("disks on Ceph", async (t) => {
     {
       using _away = ceph.freeze("osd.0");
       await cluster.startDaemon(1);
-      await cli.shows("virtx problem list -o json", /disk_unfenced/);
+      await problem(/disk_unfenced/);
     }
-    await cli.shows("virtx problem list -o json | grep -c disk_unfenced", /^0/);
+    await problem(/disk_unfenced/, false);
     await virtx(`vm kill ${vm} --yes`);
-  });
-
-  await t.step("a wrong key is a problem until the pool is added again", async () => {
-    const vm = await desk.create("rekeyed");
-    await ceph.run("ceph", "auth", "rm", "client.virtx");
-    await ceph.addUser();
-    await cluster.startDaemon(1); // an open session outlasts its key
-    await cli.shows("virtx problem list -o json", /rejects the key of client.virtx/);
-    await desk.refuses("virtx vm start rekeyed", /rejects the key of client.virtx/);
-    await cli.host.exec(["virtx", "storage", "add", ceph.login.url], { stdin: ceph.login.key });
-    await cli.shows("virtx storage check vms && echo usable", /^usable$/m);
-    await virtx("vm start rekeyed");
-    await desk.write(1, vm, 13);
-    await desk.has("rekeyed.disk0", 13);
-    await virtx("vm kill rekeyed --yes");
   });
 
   await t.step("a host of the release before RBD starts and damages nothing", async () => {
