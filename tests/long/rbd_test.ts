@@ -2,6 +2,7 @@
 import assert from "node:assert/strict";
 import { DRY_RUN } from "../../lib/model/dry_run.ts";
 import { parsePoolUrl } from "../../lib/model/network_pool.ts";
+import { isFull } from "../../lib/model/storage/pool.ts";
 import { awaitedLater } from "../../lib/std/background.ts";
 import { forEachConcurrently } from "../../lib/std/concurrently.ts";
 import { delay } from "../../lib/std/delay.ts";
@@ -323,6 +324,21 @@ test("faults: each wrong login names its cause", async (ceph) => {
   await assert.rejects(native.probe({ ...pool, user: "weak" }, weak), /profile rbd/);
   await assert.rejects(native.probe({ ...pool, path: "rbd://none" }, key), /has no pool "none"/);
   await assert.rejects(native.probe({ ...pool, id: VM }, key), /belong to Ceph cluster/);
+});
+
+test("faults: a pool at either quota counts as full", async (ceph) => {
+  await using host = await hostOn(ceph);
+  await host.create("counted");
+  for (const quota of ["max_objects", "max_bytes"]) {
+    for (const limit of ["1", "0"]) {
+      await ceph.run("ceph", "osd", "pool", "set-quota", CEPH_POOL, quota, limit);
+      await until(`${quota} = ${limit} to show`, async () => {
+        const { space } = await host.native.report(RBD);
+        return space && isFull(space) === (limit === "1") || undefined;
+      }, 60_000);
+    }
+  }
+  await until("room", async () => !(await ceph.run("ceph", "health")).includes("full") || undefined, 60_000);
 });
 
 test("faults: it outlasts silent monitors, silent OSDs and a full pool", async (ceph) => {

@@ -10,7 +10,13 @@ const Usage = z.object({
   pools: z.array(
     z.object({
       name: z.string(),
-      stats: z.object({ stored: z.number(), max_avail: z.number(), quota_bytes: z.number().default(0) }),
+      stats: z.object({
+        stored: z.number(),
+        max_avail: z.number(),
+        objects: z.number().default(0),
+        quota_bytes: z.number().default(0),
+        quota_objects: z.number().default(0),
+      }),
     }),
   ),
 });
@@ -43,16 +49,17 @@ export async function poolReport(connection: Connection, pool: string): Promise<
   return { space, trouble: troubles.join("; ") || undefined };
 }
 
-/** After replication, and within the pool's quota. */
+/** After replication, and within the pool's quotas. */
 export async function poolSpace(connection: Connection, pool: string): Promise<PoolReport["space"]> {
   const usage = Usage.safeParse(
     parseIfJson(await connection.command('{"prefix":"df","detail":"detail","format":"json"}')),
   ).data;
   const stats = usage?.pools.find(({ name }) => name === pool)?.stats;
   if (stats === undefined) return undefined;
-  const capacity = Math.min(stats.stored + stats.max_avail, stats.quota_bytes || Infinity);
+  const available = stats.objects < (stats.quota_objects || Infinity) ? stats.max_avail : 0;
+  const capacity = Math.min(stats.stored + available, stats.quota_bytes || Infinity);
   return {
-    capacity: Math.floor(capacity / 2 ** 20),
+    capacity: Math.max(1, Math.floor(capacity / 2 ** 20)), // without any, it would not count as full
     free: Math.floor(Math.max(0, capacity - stats.stored) / 2 ** 20),
   };
 }
