@@ -57,7 +57,7 @@ Deno.test("disks on Ceph", async (t) => {
         "virtx vm create --name more --host virt1 --memory 64MiB --disk size=16MiB,pool=vms",
         /quota|free/,
       );
-      await desk.has("filler.disk0", 11);
+      await desk.refuses("virtx vm start rekeyed", /it is full/);
     }
     await eventually("the write", () => desk.holds("filler.disk0", 12));
     await virtx("vm kill filler --yes");

@@ -28,6 +28,8 @@ export interface PoolReport {
   readonly space: { readonly capacity: number; readonly free: number } | undefined;
   /** What the storage says is wrong with it. */
   readonly trouble: string | undefined;
+  /** The storage itself has stopped all writes, for lack of room. */
+  readonly isExhausted?: boolean;
 }
 
 /** A volume as it was when its deletion was decided. */

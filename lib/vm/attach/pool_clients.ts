@@ -74,14 +74,17 @@ export class PoolClients {
     }
   }
 
-  /** QEMU would wait minutes for a pool that is away, and then not say why. */
+  /** QEMU would wait minutes for a pool that is away or full, and then not say why. */
   async preflight({ uuid, xml }: Definition, cannot: string, mode: Mode = {}): Promise<void> {
     const paths = networkVolumes(xml), { disks } = this.#o.storage;
     if (paths.length > 0) {
       await onStorage(cannot, async () => requireRolledBack(await this.#o.hypervisor.definition(uuid)));
     }
     for (const pool of new Set(paths.map((path) => networkAddress(path).poolPath))) {
-      await onStorage(`${cannot} with pool ${pool}`, async () => (await disks.native(pool)).report(pool));
+      await onStorage(`${cannot} with pool ${pool}`, async () => {
+        const { isExhausted } = await (await disks.native(pool)).report(pool);
+        if (isExhausted) throw new VirtxError("no_space", "it is full, so QEMU cannot open a disk there");
+      });
     }
     for (const path of paths) await onStorage(cannot, () => disks.identify(path));
     if (mode.isDryRun) await onStorage(cannot, () => this.seize(uuid, paths, mode));

@@ -46,7 +46,11 @@ export async function poolReport(connection: Connection, pool: string): Promise<
     .filter(([name, { severity, muted }]) => !muted && (severity === "HEALTH_ERR" || SERIOUS.includes(name)))
     .map(([, { summary }]) => `Ceph reports: ${summary.message}`);
   if (space === undefined) troubles.push("Ceph does not report its free space; does a manager run?");
-  return { space, trouble: troubles.join("; ") || undefined };
+  return {
+    space,
+    trouble: troubles.join("; ") || undefined,
+    isExhausted: space?.free === 0 && "POOL_FULL" in checks,
+  };
 }
 
 /** After replication, and within the pool's quotas. */
