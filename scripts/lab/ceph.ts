@@ -80,6 +80,8 @@ osd data = ${directory}/osd
 rgw data = ${directory}
 ms bind msgr1 = false
 osd pool default size = 1
+# Without replicas, a PG whose read lease ends while the OSD is frozen can stay laggy.
+osd pool default read lease ratio = 100
 osd pool default pg num = 4
 osd crush chooseleaf type = 0
 paxos propose interval = 0.05
