@@ -19,7 +19,7 @@ let machineMhz: number | undefined;
  * The kernel parameters for a slow clock. The guest counts the cycles of the machine, is told too high a
  * frequency for them, and has no other timer to correct that by.
  */
-async function slowClock(slowdown: number): Promise<readonly string[]> {
+export async function slowClock(slowdown: number): Promise<readonly string[]> {
   if (slowdown === 1) return [];
   const [, mhz = "2500"] = /^cpu MHz\s*: (\d+)/m.exec(await Deno.readTextFile("/proc/cpuinfo")) ?? [];
   machineMhz ??= Number(mhz);

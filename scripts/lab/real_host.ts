@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { type CommandOptions, type CommandOutput, must } from "../command.ts";
 import { exists } from "../files.ts";
+import { slowClock } from "../kernel_guest/guest.ts";
 import { installVirtxd } from "./bare_host.ts";
 import { type HostStatus, inEnvironment, LabHost, markReady } from "./host.ts";
 import { hardwareAddress, isConnected } from "./network.ts";
@@ -28,6 +29,12 @@ const CPU = "qemu64,+ssse3,+sse4.1,+sse4.2,+popcnt,+aes,+pclmulqdq,+rdtscp,-svm"
  * But its clock falls behind, which other hosts would not accept.
  */
 const OWN_TIME = ["-icount", "shift=1", "-rtc", "clock=vm"];
+
+/**
+ * The clocks of several hosts run this many times slower instead, in step. At full speed periodic work takes
+ * much of the emulated core, and even systemd misses its time limits.
+ */
+export const CLOCK_SLOWDOWN = 3;
 
 /** Host keys need no check, as only the lab is on this network. `-t` only has an effect in a terminal. */
 const SSH = [
@@ -87,8 +94,15 @@ export class RealHost extends LabHost {
     await this.exec(["sh", "-ec", `cat >/etc/hosts; ${NO_SESSIONS}; ${QUICK_PROFILES}; ${DAEMONS_FIRST}`], {
       stdin: hostsFile(this.lab),
     });
+    if (this.lab.hosts.length > 1) await this.exec(["date", `--set=${await this.#labTime()}`]);
     await this.#shareStorage();
     if (this.lab.bare) await installVirtxd(this);
+  }
+
+  /** The time on the hosts' slow clocks, which start with the lab. */
+  async #labTime(): Promise<string> {
+    const { birthtime, mtime } = await Deno.stat(`${this.directory}/..`), start = Number(birthtime ?? mtime);
+    return new Date(start + (Date.now() - start) / CLOCK_SLOWDOWN).toISOString();
   }
 
   /** The first host is the NFS server. Every host mounts /vms from it, with the manual's options. */
@@ -167,6 +181,7 @@ export class RealHost extends LabHost {
     // systemd strips the quotes. They hide ip= from Debian 13's initramfs, which would wait 180 s for br0.
     const network = `net.ifnames=0 bridge=br0:eth0 "ip=${address}:::255.255.255.0::br0:none"`;
     const identity = `systemd.hostname=${name} systemd.machine_id=${machineId}`;
+    const isAlone = this.lab.hosts.length === 1, clock = isAlone ? [] : await slowClock(CLOCK_SLOWDOWN);
     const qemu = [
       "qemu-system-x86_64",
       "-daemonize",
@@ -176,12 +191,12 @@ export class RealHost extends LabHost {
       ...["-name", name, "-uuid", uuid],
       ...["-machine", "q35,accel=tcg", "-cpu", CPU, "-smp", "1", "-m", "2560"],
       ...["-kernel", image.kernel, "-initrd", image.initramfs],
-      ...["-append", `root=/dev/vda rw ${network} ${identity} ${PARAMETERS}`],
+      ...["-append", `root=/dev/vda rw ${network} ${identity} ${PARAMETERS} ${clock.join(" ")}`],
       ...["-drive", `file=${disk},if=virtio,cache=unsafe`],
       ...["-netdev", `tap,id=lan,ifname=${name},script=no,downscript=no`],
       ...["-device", `virtio-net-pci,netdev=lan,mac=${hardwareAddress(address)}`],
       ...["-device", "virtio-rng-pci"],
-      ...(this.lab.hosts.length === 1 ? OWN_TIME : []),
+      ...(isAlone ? OWN_TIME : ["-rtc", `base=${(await this.#labTime()).slice(0, 19)}`]),
     ];
     await must(lan.enter(["net"], realm.enter(["pid"], qemu)), { discard: true });
     await lan.ip([`link set ${name} master br0 up`]);

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
+import { CLOCK_SLOWDOWN } from "../../../scripts/lab/real_host.ts";
 import { until } from "../../../scripts/lab/until.ts";
 import { managedNetworks } from "./networks.ts";
 import type { StockHost } from "./stock_host.ts";
@@ -135,7 +136,7 @@ export async function failOver(lost: StockHost, survivor: StockHost): Promise<vo
   await until(
     "the HA restart",
     async () => (await survivor.virtx(list).catch(() => "")).includes(vm.name) || undefined,
-    10 * 60_000,
+    10 * 60_000 * CLOCK_SLOWDOWN,
     5_000,
   );
   await vm.write();
