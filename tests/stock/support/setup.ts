@@ -4,6 +4,7 @@ import { layOut } from "../../../scripts/distribution/contents.ts";
 import { buildDeb, DEB_NAME } from "../../../scripts/distribution/deb.ts";
 import { joinCommand } from "../../../scripts/lab/bare_host.ts";
 import { installLine } from "../../../scripts/lab/real_image.ts";
+import { until } from "../../../scripts/lab/until.ts";
 import type { Desk } from "../../long/support/desk.ts";
 
 /** Packages the built executable. Returns the path of the .deb. */
@@ -23,6 +24,13 @@ export async function installPackage(desk: Desk, deb: string): Promise<void> {
 export async function formCluster(one: Desk, two: Desk): Promise<void> {
   const [said] = await Promise.all([one.must("virtxd init --leases --force"), two.must("virtxd install")]);
   await two.must([...joinCommand(said), "--force"].join(" "));
+  // join returns while sanlock still waits out its I/O timeouts. Until then it marks the lockspace "ADD".
+  await until(
+    "the lockspace",
+    async () => /^s \S+$/.test((await two.must("sanlock client gets")).trim()) || undefined,
+    two.host.patienceMs,
+    5_000,
+  );
 }
 
 export async function assertStock(desk: Desk, release: number): Promise<void> {
