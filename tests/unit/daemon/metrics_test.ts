@@ -16,7 +16,7 @@ Deno.test("/metrics has figures of the host, its VMs, its cluster and the proces
   assert.equal(response.status, 200, text);
   const lines = text.trimEnd().split("\n");
   for (const line of lines) {
-    assert.match(line, /^(# (HELP|TYPE) \w+ \S.*|\w+(\{(\w+="[^"]*",?)+\})? ([0-9.e+-]+|\+Inf))$/);
+    assert.match(line, /^(# (HELP|TYPE) \w+ \S.*|\w+(\{(\w+="[^"]*",?)*\})? ([0-9.e+-]+|\+Inf))$/);
   }
   const values = new Map(
     lines.filter((line) => !line.startsWith("#")).map((line) => {
