@@ -87,6 +87,7 @@ export class StateReader {
       throw broken(`a host has more than ${HOST_VMS_MAX} VMs`);
     } else for (const vm of piece.vms) last.vms.push(vm);
     this.#more = value?.more === true;
+    if (this.#more && piece.vms.length === 0) throw broken("a line announces more VMs, but has none");
   }
 }
 

@@ -213,6 +213,7 @@ Deno.test("an answer without end is given up, whatever it is made of", async () 
       [() => new Response(endless("x".repeat(65_536))), "invalid"],
       [() => new Response(endless("\n".repeat(65_536))), "invalid"],
       [() => new Response(endless(line.replace('"more":false', '"more":true').repeat(100))), "invalid"],
+      [() => new Response(endless(" ".repeat(65_536) + line)), "invalid"],
     ] as const
   ) {
     await using host = await peer(answer);
