@@ -232,7 +232,7 @@ async function joined(part: string, scratch: string): Promise<string> {
  */
 const NEED_NO_NETWORK = /^tests\/((unit|lab)\b|long\/(page|rbd)_)/;
 
-/** Types are checked separately. */
+/** Types have been checked before. */
 async function runProcess(path: string, { printed } = { printed: true }): Promise<Outcome> {
   // In a directory of ours: Linux lets not even root write to another user's file in /tmp
   // (fs.protected_regular).
@@ -305,16 +305,11 @@ function wanted(args: string[]): readonly string[] {
 }
 
 async function testAll(paths: readonly string[]): Promise<readonly Outcome[]> {
-  // The check keeps only one processor busy, so the build and the tests do not wait for it.
-  const [checked, tested] = await Promise.all([
+  // Both at once: each of them keeps little more than one processor busy.
+  const all: Outcome[] = await Promise.all([
     paths.join() === "stock" ? NOTHING_RUN : stage("Check formatting, lint and types", check),
-    buildAndTest(paths),
+    stage("Build the executable", build),
   ]);
-  return [checked, ...tested];
-}
-
-async function buildAndTest(paths: readonly string[]): Promise<readonly Outcome[]> {
-  const all = [await stage("Build the executable", build)];
   // While a new Debian is installed, there is time for the tests in the lab.
   const companion = paths.find((path) => path === "lab" || path === "long");
   const isBeside = (path: string) => path === "fresh" && companion !== undefined;
