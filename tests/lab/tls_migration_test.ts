@@ -36,7 +36,7 @@ Deno.test("guests move both ways between secured hosts, and nobody on the networ
   const moved = async (from: LabHost, to: LabHost, identity: Identity | undefined) => {
     const uri = `qemu+unix:///system?socket=${await from.path("/run/libvirt/libvirt-sock")}`;
     await using hypervisor = await Hypervisor.open({ uri, log: silentLogger, identity: () => identity });
-    const seen = await captured(one, async () => {
+    const seen = await captured(one, two, async () => {
       assert.equal(await hypervisor.migrations.run(guest, { address: to.address, live: {} }), "completed");
     });
     assert.ok(seen.bytes > 10 * MIB, `${seen.bytes} bytes were captured`);
@@ -195,14 +195,23 @@ async function servedSerial(
 /** How much a host sends and receives during a task, and how often a guest's memory is seen in it. */
 async function captured(
   host: LabHost,
+  peer: LabHost,
   task: () => Promise<unknown>,
 ): Promise<{ readonly bytes: number; readonly markers: number }> {
   const file = "/var/tmp/capture";
-  const tcpdump = ["tcpdump", "-Z", "root", "-i", "eth0", "-s", "0", "-B", "65536", "-w", file, "tcp"];
+  const tcpdump = ["tcpdump", "-Z", "root", "-i", "eth0", "-s", "0", "-B", "262144", "-U", "-w", file, "ip"];
   {
     await using capture = await HostProcess.spawn(host, tcpdump);
     await until("tcpdump to listen", () => capture.output.includes("listening on") || undefined, PATIENCE_MS);
     await task();
+    // On a busy machine tcpdump lags, and SIGINT would discard what it has not read.
+    const isWritten = `echo end-of-capture >/dev/udp/${peer.address}/9; grep -qF end-of-capture ${file}`;
+    await until(
+      "tcpdump to catch up",
+      async () => (await host.run(["bash", "-c", isWritten])).code === 0 || undefined,
+      PATIENCE_MS,
+      500,
+    );
     capture.kill("SIGINT");
     await capture.status;
   }
