@@ -25,6 +25,8 @@ export interface FileFacts {
   readonly modifiedAt: number;
 }
 
+export type FileKind = Pick<FileFacts, "isDirectory" | "isSymlink">;
+
 /** What a user wants to do with a file. Writing includes reading. */
 export type FileUse = "read" | "write";
 
@@ -53,7 +55,7 @@ export interface Files {
    * The same for a directory, a directory in it, one in that, and so on. Stops at the first that is missing
    * or not a directory. Only the first may be a link.
    */
-  lstatDown(paths: readonly string[]): Promise<(FileFacts | undefined)[]>;
+  lstatDown(paths: readonly string[]): Promise<(FileKind | undefined)[]>;
   /**
    * For each file or directory, "<inode> <size> <mtime> <ctime>", or "-" if it is missing. Empty for anything
    * else, such as a symbolic link.

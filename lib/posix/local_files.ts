@@ -2,7 +2,7 @@
 import { errnoCode, PosixError } from "./errno.ts";
 import { type FileProgram, FilePrograms, type ProgramEnd } from "./file_programs.ts";
 import { punchZeros } from "./holes.ts";
-import { type FileFacts, type Files, type FileUse, parentOf, type Taken } from "./files.ts";
+import { type FileFacts, type FileKind, type Files, type FileUse, parentOf, type Taken } from "./files.ts";
 import type { FileIdentity, Libc, MountedFile } from "./libc.ts";
 import type { FileSystemFacts } from "./structs.ts";
 import { writeAll } from "../std/bytes.ts";
@@ -60,7 +60,15 @@ export class LocalFiles implements Files {
     };
   }
 
-  async lstatDown(paths: readonly string[]): Promise<(FileFacts | undefined)[]> {
+  async lstatDown(paths: readonly string[]): Promise<(FileKind | undefined)[]> {
+    // Two trips to the thread pool instead of one for each directory. NFS needs each one revalidated.
+    const [parent = "", last = ""] = paths.slice(-2);
+    if (paths.length > 2 && this.#libc.hasNfsClient?.() === false) {
+      try {
+        const above = paths.slice(1).map((): FileKind => ({ isDirectory: true, isSymlink: false }));
+        if (await Deno.realPath(parent) === parent) return [...above, await this.lstat(last)];
+      } catch { /* the walk finds the cause */ }
+    }
     const found: (FileFacts | undefined)[] = [];
     for (const path of paths) {
       const facts = await this.lstat(path, found.at(-1)?.isDirectory);
@@ -79,7 +87,9 @@ export class LocalFiles implements Files {
         directory = parentOf(path);
         if (!await stampOf?.(`${directory}/.`)) await this.#revalidate(path);
       }
-      const stamp = await stampOf?.(path);
+      // Missing files come in runs, and need Deno's call anyway.
+      const isMissing = stamps.at(-1) === "-" && !await absentAs(undefined, Deno.lstat(path));
+      const stamp = isMissing ? "-" : await stampOf?.(path);
       if (stamp !== undefined) {
         stamps.push(stamp);
         continue;

@@ -319,8 +319,9 @@ export class Generations<T> {
   /** Whether a key has a directory, without relying on a cache. */
   async #exists(directory: string): Promise<boolean> {
     const { tree } = this.#o;
-    if ((await tree.missing(directory)).length === 0) return true;
-    await tree.make(this.#o.directory, DIRECTORY_MODE);
+    const missing = await tree.missing(directory);
+    if (missing.length === 0) return true;
+    if (missing.length > 1) await tree.make(this.#o.directory, DIRECTORY_MODE);
     await this.#refresh(this.#o.directory);
     return (await tree.missing(directory)).length === 0;
   }

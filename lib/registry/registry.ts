@@ -214,11 +214,17 @@ export class Registry {
     });
   }
 
-  /** The stamps (see Files) of the files of these VMs, or else of the directory. */
-  async stamps(vms?: readonly string[]): Promise<readonly string[]> {
+  /** The stamps (see Files) of the files of these VMs. */
+  async stamps(vms: readonly string[]): Promise<readonly string[]> {
     const { tree, hostUuid } = this.#o;
     const directory = tree.at(this.#directoryOf(hostUuid));
-    const paths = vms?.map((vm) => `${directory}/${fileName(vm)}`) ?? [directory];
+    const paths = vms.map((vm) => `${directory}/${fileName(vm)}`);
+    return await onStorage("Cannot list the registry", () => tree.files.stamps(paths));
+  }
+
+  /** The stamps of the directories of these hosts. */
+  async directoryStamps(hosts: readonly string[]): Promise<readonly string[]> {
+    const { tree } = this.#o, paths = hosts.map((host) => tree.at(this.#directoryOf(host)));
     return await onStorage("Cannot list the registry", () => tree.files.stamps(paths));
   }
 

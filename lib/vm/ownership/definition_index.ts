@@ -94,8 +94,11 @@ export class DefinitionIndex {
     const [defined, live] = [new Map<string, readonly string[]>(), new Map<string, readonly string[]>()];
     const checked: Wanted = wanted.isPreliminary ? {} : wanted;
     let inodes: Promise<readonly string[]> | undefined;
-    await forEachConcurrently(READS, await registry.hosts(), async (host) => {
-      const index = host === monitor.uuid ? undefined : await this.#read(host);
+    const hosts = (await registry.hosts()).filter((host) => host !== monitor.uuid);
+    const stamps = await registry.directoryStamps(hosts);
+    const liveStamps = wanted.live ? await registry.live.directoryStamps(hosts) : [];
+    await forEachConcurrently(READS, hosts.entries(), async ([at, host]) => {
+      const index = await this.#read(host);
       if (index === undefined) return;
       const theirs = registry.of(host);
       const unrelated = await this.#unrelated(
@@ -103,7 +106,7 @@ export class DefinitionIndex {
         wanted,
         await (inodes ??= storage.paths.inodes(wanted.disks ?? [])),
       );
-      const listed = await listing(theirs, index.defined);
+      const listed = await listing(theirs, index.defined, stamps[at]);
       // Hosts replace definitions by rename, which changes the directory. An edit in place does not, and can
       // give a disk to a VM that only the registry has.
       const isUnchanged = (vm: string): boolean =>
@@ -111,7 +114,7 @@ export class DefinitionIndex {
         (!(checked.disks ?? checked.isDisk) || this.#stateOf(vm, host) !== Runstate.none);
       const skipped = await this.#current(host, unrelated, checked, isUnchanged);
       defined.set(host, listed.vms.filter((vm) => !skipped.has(vm)));
-      if (wanted.live) live.set(host, (await listing(theirs.live, index.live)).vms);
+      if (wanted.live) live.set(host, (await listing(theirs.live, index.live, liveStamps[at])).vms);
     });
     yield* registry.ofOthers(defined);
     if (wanted.live) yield* registry.live.ofOthers(live);
@@ -126,8 +129,9 @@ export class DefinitionIndex {
     this.#cache.clear();
     if (await storage.refusal({ atGlance: true }) !== undefined) return;
     const [before, published] = [this.#draft, this.#published];
-    const defined = await listing(registry, published.defined),
-      live = await listing(registry.live, published.live);
+    const list = async (one: Registry, known: Listing | undefined): Promise<Listing> =>
+      listing(one, known, (await one.directoryStamps([monitor.uuid]))[0]);
+    const defined = await list(registry, published.defined), live = await list(registry.live, published.live);
     const current = await this.#current(monitor.uuid, Object.entries(published.entries), { bases: true });
     const entries: Index["entries"] = {};
     for (const vm of defined.vms) {
@@ -283,8 +287,7 @@ function parseIndex(text: string): Index | undefined {
 }
 
 /** Lists a registry, unless its directory is unchanged. */
-async function listing(registry: Registry, known: Listing | undefined): Promise<Listing> {
-  const [stamp = ""] = await registry.stamps();
+async function listing(registry: Registry, known: Listing | undefined, stamp: string = ""): Promise<Listing> {
   return stamp === known?.stamp ? known : { stamp, vms: await registry.list() };
 }
 

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
+import { Libc } from "../../../lib/posix/libc.ts";
 import { localTree } from "../../support/local_tree.ts";
 import { TempDir } from "../../support/temp_dir.ts";
 
@@ -44,4 +45,22 @@ Deno.test("a symbolic link or a file on the way and a missing root are refused, 
     errno: "ENOENT",
     message: /is the shared storage mounted/,
   });
+});
+
+Deno.test("the shortcut for hosts without NFS finds what the walk finds", async () => {
+  using libc = Libc.open();
+  libc.hasNfsClient = () => false;
+  await using dir = await TempDir.create();
+  for (const at of ["dir", "dir/dir", "dir/dir/dir"]) {
+    await Deno.mkdir(`${dir.at(at)}/dir`, { recursive: true });
+    await Deno.symlink("dir", `${dir.at(at)}/link`);
+    await Deno.writeTextFile(`${dir.at(at)}/file`, "");
+  }
+  const names = ["dir", "link", "file", "none"];
+  for (const root of names.map((name) => dir.at(`dir/${name}`))) {
+    for (const name of names.flatMap((one) => names.map((other) => `${one}/${other}`))) {
+      const found = await localTree(root, libc).missing(name).catch(String);
+      assert.deepEqual(found, await localTree(root).missing(name).catch(String), `${root}/${name}`);
+    }
+  }
 });
