@@ -26,8 +26,8 @@ const SHOW_AFTER_MS = 500;
 const REDRAW_MS = 250;
 /** How often a line is printed if the output is no terminal. */
 const PIPE_LINE_MS = 5_000;
-/** How long a server can be away before waiting for an operation fails. */
-const LOST_MS = 30_000;
+/** How long a server can be away before waiting for an operation fails. A busy host restarts slowly. */
+const LOST_MS = 120_000;
 /**
  * How long answers are still awaited after the user has left or --timeout has passed. Usually they take less
  * than 1 s.
