@@ -2,6 +2,7 @@
 import type { AnswerOf, InputOf, Route } from "../../client/routes.ts";
 import { warningIn } from "../../http/warning.ts";
 import type { DefinitionVerdict } from "../../model/api.gen.ts";
+import { isSameData } from "../../std/json.ts";
 import { type Answer, useAnswer } from "./answers.ts";
 import { ApiError, ask, request, type RequestOptions } from "./api.ts";
 import { carryOut } from "./changes.ts";
@@ -58,7 +59,7 @@ export function unlessChanged<Result, T>(
   return {
     ...change,
     async send(report) {
-      if (JSON.stringify(await read()) !== JSON.stringify(seen)) throw new ApiError("It has changed", 412);
+      if (!isSameData(await read(), seen)) throw new ApiError("It has changed", 412);
       return await change.send(report);
     },
   };
