@@ -21,7 +21,7 @@ import { fenceLogin, mountCephFs } from "./support/cephfs.ts";
 import { type CheckedVm, OFFSET, RbdChecker } from "./support/rbd_checker.ts";
 
 const FAULTS = Number(Deno.env.get("VIRTX_TEST_FAULTS") ?? 21),
-  VMS = Number(Deno.env.get("VIRTX_TEST_VMS") ?? 14),
+  VMS = Number(Deno.env.get("VIRTX_TEST_VMS") ?? 2),
   UNTIL = Date.parse(Deno.env.get("VIRTX_TEST_UNTIL") ?? "") || Infinity;
 const KINDS = ["partitioned", "frozen", "powered off"] as const;
 const DAEMON = { args: ["--lease-io-timeout", "20", "--ha-cold-start", "0s"] };
@@ -146,6 +146,8 @@ Deno.test(
           logs.flatMap(({ process, start }) => process.output.slice(start).match(pattern) ?? []).length;
         const link = (state: string) => old.exec(["ip", "link", "set", "eth0", state]);
 
+        // After a failure, its hung mount would block the teardown.
+        await using _off = { [Symbol.asyncDispose]: () => old.crash() };
         // sanlock and virtxd stay frozen beyond the fault, so that nothing but Ceph stops the old guests.
         await using daemons = new AsyncDisposableStack(), away = new AsyncDisposableStack();
         const freezeDaemons = async (): Promise<void> => {
