@@ -308,8 +308,7 @@ export class Generations<T> {
     if (numbers.length === 0) return undefined;
     const generation = Math.max(...numbers);
     const path = tree.at(`${directory}/${generation}.json`);
-    const facts = await this.#files.lstat(path);
-    const content = await this.#content(path);
+    const [facts, content] = await Promise.all([this.#files.lstat(path), this.#content(path)]);
     if (!facts || !content) return "changing"; // a later generation has replaced it
     const { value, write, signature, after } = this.#parse(path, content);
     const ageMs = Math.abs(now - facts.modifiedAt);

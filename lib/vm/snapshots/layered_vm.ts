@@ -12,6 +12,7 @@ import { vmLeaseKey } from "../../model/storage/lease_key.ts";
 import { isSound, type SnapshotTree } from "../../model/storage/snapshot_tree.ts";
 import { onStorage } from "../../posix/storage_error.ts";
 import type { Registry } from "../../registry/registry.ts";
+import { awaitedLater } from "../../std/background.ts";
 import type { FaultHook } from "../../std/fault.ts";
 import type { Storage } from "../../storage/host/storage.ts";
 import { requireKnownLayers } from "../changes/layered_disks.ts";
@@ -77,9 +78,10 @@ export class LayeredVm implements AsyncDisposable {
     const refuse = (why: string) => new VirtxError("conflict", `${cannot}: ${why}`);
     if (await desired.isLeftOver(uuid)) throw refuse("another host has restarted it");
     if (!await hypervisor.isPersistent(uuid)) throw refuse("it has a guest, but no definition");
+    const keeping = awaitedLater(hypervisor.kept(uuid)); // libvirt answers while the records are read
     await (isOff ? holders.requireIdle(uuid, verb, mode) : holders.require(uuid, verb, mode));
     await owners.requireOwn(domain, verb, { ...mode, running: true });
-    const kept = await hypervisor.kept(uuid);
+    const kept = await keeping;
     // That memory would go on with the files of then.
     if (kept.managedSave) {
       throw refuse("it has a managed save image; start it first");
