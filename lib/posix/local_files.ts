@@ -87,8 +87,9 @@ export class LocalFiles implements Files {
         directory = parentOf(path);
         if (!await stampOf?.(`${directory}/.`)) await this.#revalidate(path);
       }
-      // Missing files come in runs, and need Deno's call anyway.
-      const isMissing = stamps.at(-1) === "-" && !await absentAs(undefined, Deno.lstat(path));
+      // Missing files need Deno's call anyway. One miss is no run: in polls of records, they alternate.
+      const isRun = stamps.at(-1) === "-" && stamps.at(-2) === "-";
+      const isMissing = isRun && !await absentAs(undefined, Deno.lstat(path));
       const stamp = isMissing ? "-" : await stampOf?.(path);
       if (stamp !== undefined) {
         stamps.push(stamp);
