@@ -21,7 +21,7 @@ import { fenceLogin, mountCephFs } from "./support/cephfs.ts";
 import { type CheckedVm, OFFSET, RbdChecker } from "./support/rbd_checker.ts";
 
 const FAULTS = Number(Deno.env.get("VIRTX_TEST_FAULTS") ?? 21),
-  VMS = Number(Deno.env.get("VIRTX_TEST_VMS") ?? 2),
+  VMS = Number(Deno.env.get("VIRTX_TEST_VMS") ?? 14),
   UNTIL = Date.parse(Deno.env.get("VIRTX_TEST_UNTIL") ?? "") || Infinity;
 const KINDS = ["partitioned", "frozen", "powered off"] as const;
 const DAEMON = { args: ["--lease-io-timeout", "20", "--ha-cold-start", "0s"] };
