@@ -45,6 +45,8 @@ export interface SharedListOptions {
   readonly log: Logger;
   /** How often the list is read. */
   readonly readMs?: number;
+  /** Replaces {@link CLOSE_MS}, for tests. */
+  readonly closeMs?: number;
   /** Gets the fault points of {@link AccessDirectory}. */
   readonly fault?: FaultHook | undefined;
 }
@@ -101,7 +103,7 @@ export class SharedList implements AsyncDisposable {
 
   async [Symbol.asyncDispose](): Promise<void> {
     this.#reads[Symbol.dispose]();
-    await settlesWithin(CLOSE_MS, this.#reads.idle);
+    await settlesWithin(this.#o.closeMs ?? CLOSE_MS, this.#reads.idle);
   }
 
   get current(): AccessList {

@@ -32,6 +32,8 @@ export interface ClusterSecretsOptions {
   readonly sendKey: (key: string) => Promise<void>;
   readonly health: Health;
   readonly log: Logger;
+  /** Replaces {@link CLOSE_MS}, for tests. */
+  readonly closeMs?: number;
 }
 
 /**
@@ -64,7 +66,7 @@ export class ClusterSecrets implements AsyncDisposable {
     this.#isClosed = true;
     this.#watch[Symbol.dispose]();
     this.#upkeep[Symbol.dispose]();
-    await settlesWithin(CLOSE_MS, this.#enrolments.idle());
+    await settlesWithin(this.#o.closeMs ?? CLOSE_MS, this.#enrolments.idle());
   }
 
   /** All secrets, without their values. @throws VirtxError see {@link secretsIn} */

@@ -148,6 +148,24 @@ Deno.test("a change that was decided when its host was killed is in force after 
   }
 });
 
+Deno.test("closing waits for a slow read, which would publish the list again", async () => {
+  await using hosts = await AccessHosts.create();
+  let open = 0;
+  const files = new class extends LocalFiles {
+    override async read(path: string, limitBytes: number) {
+      open++;
+      await delay(1_500);
+      return await super.read(path, limitBytes).finally(() => open--);
+    }
+  }();
+  await Deno.mkdir(hosts.dir.at(".virtxd/access"), { recursive: true });
+  {
+    await using _host = await hosts.open({ files });
+    await eventually("a read", () => open > 0);
+  }
+  assert.equal(open, 0);
+});
+
 Deno.test("no file has the text of a token", async () => {
   await using hosts = await AccessHosts.create();
   await using signer = await hosts.open({ isSigner: true });

@@ -15,7 +15,7 @@ import { HostKey } from "../../../lib/secrets/host_key.ts";
 import { secretsIn } from "../../../lib/secrets/stored_secrets.ts";
 import { recordingLogger } from "../../support/api_fixture.ts";
 import { numberedUuid } from "../../support/vm_info.ts";
-import { AccessHosts } from "../access/support/access_hosts.ts";
+import { AccessHosts, CLOSE_MS } from "../access/support/access_hosts.ts";
 import { CLUSTER, securedHost } from "../pki/support/credentials.ts";
 
 const PORTAL = "192.0.2.5:3260", TARGET = "iqn.2001-04.org.example:db";
@@ -41,6 +41,7 @@ async function secretHosts() {
         list: host.access.list,
         authority: { read: () => Promise.resolve(isSigner ? hosts.authority : undefined) },
         keyFile,
+        closeMs: CLOSE_MS,
         sendKey: async (key) => {
           if (cluster.signer === undefined) throw new VirtxError("unavailable", "virt1 is not active");
           await cluster.signer.writer.addReader(uuid, key);

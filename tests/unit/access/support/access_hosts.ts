@@ -12,6 +12,8 @@ import { CLUSTER, HOST, securedHost } from "../../pki/support/credentials.ts";
 
 /** How often the hosts of the tests read the list. */
 export const READ_MS = 20;
+/** Work that outlived its host would write into the directory while that is removed. */
+export const CLOSE_MS = 60_000;
 
 /** The access list of one host. */
 export interface AccessHost extends AsyncDisposable {
@@ -77,6 +79,7 @@ export class AccessHosts implements AsyncDisposable {
       health,
       log: recordingLogger(lines),
       readMs,
+      closeMs: CLOSE_MS,
     });
     return {
       access,

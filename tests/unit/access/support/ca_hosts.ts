@@ -21,6 +21,7 @@ import type { CaStatus } from "../../../../lib/wire/ca.ts";
 import { TempDir } from "../../../support/temp_dir.ts";
 import { numberedUuid } from "../../../support/vm_info.ts";
 import { certifiedQemu, securedHost } from "../../pki/support/credentials.ts";
+import { CLOSE_MS } from "./access_hosts.ts";
 
 /** One host's CA, with real files. Nothing polls: {@link follow} does what the daemon does by itself. */
 export class CaHost {
@@ -66,6 +67,7 @@ export class CaHost {
       memory: all.dir.at(`${this.name}/access.json`),
       authority: file,
       readMs: 3_600_000,
+      closeMs: CLOSE_MS,
       fault: (point) => this.fault?.(point),
       ...{ credentials, clock, health, log },
     });
