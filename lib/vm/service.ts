@@ -271,6 +271,7 @@ export function createVmService(options: VmServiceOptions): VmService {
     ...parts,
     operationLog,
     isOpen: isMigrating,
+    isLocked: (vm) => locks.isLocked(vm),
     isLeftOver: (vm) => desired.isLeftOver(vm),
   });
   const powerOffs = new PowerOffs({

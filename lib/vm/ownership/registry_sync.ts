@@ -28,6 +28,7 @@ export interface RegistrySyncOptions {
   readonly holders: Pick<VmHolders, "migrated">;
   /** Runs a task with exclusive access to the VM. */
   readonly locked: (vm: string, task: () => Promise<void>) => Promise<void>;
+  readonly isLocked: (vm: string) => boolean;
   /** Whether a change or a migration of the VM is open, which updates the registry itself. */
   readonly isOpen: (vm: string) => boolean;
   /** Whether another host has restarted the VM, so that the definition here must not be recorded again. */
@@ -139,7 +140,8 @@ export class RegistrySync implements AsyncDisposable {
     }
   }
 
-  async #keep(vm: string): Promise<void> {
+  /** @param isChanging an operation is running, which may write the file after it was read here */
+  async #keep(vm: string, isChanging: boolean = this.#o.isLocked(vm)): Promise<void> {
     await this.#logged(vm, async () => {
       if (this.#stopped) return;
       const recorded = await this.#o.registry.readOwn(vm);
@@ -148,6 +150,10 @@ export class RegistrySync implements AsyncDisposable {
         return void this.#leftOver.add(vm);
       }
       this.#leftOver.delete(vm);
+      if (isHere && isChanging) {
+        await this.#o.locked(vm, () => Promise.resolve());
+        return await this.#keep(vm, false);
+      }
       let written: Promise<void> | undefined;
       await this.#o.locked(vm, async () => {
         if (this.#stopped || this.#o.isOpen(vm)) return;

@@ -1,10 +1,13 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
 import { Registry } from "../../../lib/registry/registry.ts";
+import { delay } from "../../../lib/std/delay.ts";
 import { OperationHandle } from "../../../lib/vm/operations/operation_handle.ts";
 import { eventually } from "../../support/monitored_host.ts";
+import { diskAt } from "../../support/shared_storage.ts";
 import { VmHost } from "../../support/vm_host.ts";
 import { numberedUuid } from "../../support/vm_info.ts";
+import { SMALL_VMDEF } from "../../support/vmdef_examples.ts";
 import { SealedHosts } from "../registry/support/sealed_hosts.ts";
 
 const [HERE, THERE, VM] = [51, 52, 53].map(numberedUuid) as [string, string, string];
@@ -48,6 +51,21 @@ Deno.test("a definition that an earlier version has recorded without a signature
     const [recorded] = await host.registry.everywhere(VM);
     return recorded?.verdict?.signer === HERE;
   });
+});
+
+Deno.test("a create writes its definition once, although libvirt's event comes before the write", async () => {
+  const wasRead = Promise.withResolvers<void>();
+  await using host = await VmHost.start((point) => point.endsWith("defined") ? wasRead.promise : undefined);
+  await host.vms.recover();
+  const readOwn = host.registry.readOwn.bind(host.registry);
+  host.registry.readOwn = (uuid) => readOwn(uuid).finally(wasRead.resolve);
+  const { registry } = host, write = registry.write.bind(registry), written: string[] = [];
+  registry.write = (uuid, ...rest) => (written.push(uuid), write(uuid, ...rest));
+  const osdisk = diskAt("/vms/ds/web.qcow2", { size: 8 });
+  const uuid = await host.vms.create({ vmdef: { ...SMALL_VMDEF, osdisk }, host: "" });
+  await delay(1_000);
+  await host.vms[Symbol.asyncDispose]();
+  assert.deepEqual(written, [uuid]);
 });
 
 Deno.test("a takeover warns of the TPM's state and the UEFI variables that stay on the other host", async () => {
