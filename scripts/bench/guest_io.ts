@@ -2,10 +2,10 @@
 import { CliHost } from "../../tests/lab/support/cli_host.ts";
 import { LabCluster } from "../../tests/lab/support/lab_cluster.ts";
 import { TestLab } from "../../tests/lab/support/test_lab.ts";
-import { atMostTimes, type Bench } from "./row.ts";
+import { atMostTimes, type Bench, type BenchRow } from "./row.ts";
 
 const MOST = 1.1;
-const READS = 40_000, ROUNDS = 7, WRITES = 2_000, BLOCK = 4_096;
+const READS = 40_000, ROUNDS = 31, WRITES = 2_000, BLOCK = 4_096;
 
 /**
  * `qemu-img bench` on the files and with the driver options that virtxd gives a VM, against the options of
@@ -56,12 +56,12 @@ const bench: Bench = async ({ skip }) => {
     : "io_uring";
   const peer = (name: string): string => `-t none -i ${aio} /vms/ds/${name}.qcow2`;
   const full = await diskOf("full", "--image base");
-  let ours = Infinity, theirs = Infinity;
+  const pairs: BenchRow[] = [];
   for (let round = 0; round < ROUNDS; round++) {
-    ours = Math.min(ours, await cpuPerRead(full));
-    theirs = Math.min(theirs, await cpuPerRead(peer("peer")));
+    const ours = await cpuPerRead(full), theirs = await cpuPerRead(peer("peer"));
+    pairs.push(atMostTimes(MOST, "CPU per 4 KiB read", "µs", ours, `${aio}, as Proxmox and Incus`, theirs));
   }
-  const rows = [atMostTimes(MOST, "CPU per 4 KiB read", "µs", ours, `${aio}, as Proxmox and Incus`, theirs)];
+  const rows = pairs.sort((a, b) => Number(a.ratio) - Number(b.ratio)).splice(ROUNDS >> 1, 1);
   const [thin, overlay] = [await amplification(peer("peer-thin")), await amplification(peer("peer-top"))];
   for (
     const [name, disk, peers] of [
