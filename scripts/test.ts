@@ -125,8 +125,8 @@ const WAITING = [
  */
 const INSTALLING = /\/(fresh\/.*|long\/(demo|distribution|host|packages|sudo)_test\.ts)$/;
 
-/** Files that fail beside other work: emulated hosts that emulate guests, and a limit for answer times. */
-const ALONE = /\/long\/(kernel_hosts|nfs_hosts|crowd)_test\.ts$/;
+/** Files that fail beside other work: they keep two cores busy, or have a limit for answer times. */
+const ALONE = /\/long\/(ceph_fence|kernel_hosts|nfs_hosts|crowd)_test\.ts$/;
 
 /**
  * Runs tests, several at a time, and some more of those that mostly wait. A part in which something only took
