@@ -87,6 +87,11 @@ export interface Files {
   /** Creates an empty file. The name must be free. */
   create(path: string, mode: number): Promise<void>;
   /**
+   * Creates and removes a file, which invalidates the cache of its directory. Returns the time on the
+   * storage's clock.
+   */
+  probe(path: string): Promise<number | undefined>;
+  /**
    * Creates a file with that content and mode, regardless of the umask, on stable storage. Removes an
    * existing one first.
    */
@@ -195,6 +200,7 @@ export const CALL_KINDS: Readonly<Record<FileCall, CallKind>> = {
   mountedFile: "read",
   fileSystem: "read",
   create: "write",
+  probe: "write",
   write: "write",
   writeOnce: "write",
   writeAt: "write",

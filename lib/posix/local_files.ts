@@ -174,6 +174,13 @@ export class LocalFiles implements Files {
     (await Deno.open(path, { write: true, createNew: true, mode })).close();
   }
 
+  async probe(path: string): Promise<number | undefined> {
+    await this.create(path, 0o640);
+    const facts = await this.lstat(path, true);
+    await this.unlink(path);
+    return facts?.modifiedAt;
+  }
+
   async write(path: string, content: Uint8Array<ArrayBuffer>, mode: number): Promise<void> {
     const create = (): Promise<Deno.FsFile> => Deno.open(path, { write: true, createNew: true, mode });
     using file = await create().catch(async (error) => {

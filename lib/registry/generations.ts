@@ -332,10 +332,7 @@ export class Generations<T> {
   async #refresh(directory: string): Promise<number | undefined> {
     const temp = this.#o.tree.at(`${directory}/.${crypto.randomUUID()}.tmp`);
     try {
-      await this.#files.create(temp, FILE_MODE);
-      const facts = await this.#files.lstat(temp);
-      await this.#files.unlink(temp);
-      return facts?.modifiedAt;
+      return await this.#files.probe(temp);
     } catch (error) {
       if (errnoCode(error) === "ENOENT") return undefined;
       this.#remember(temp);

@@ -42,12 +42,9 @@ export class SignsOfLife {
       const { files } = this.#tree;
       await this.#tree.make(DIRECTORY, DIRECTORY_MODE);
       // An NFS client answers from its cache unless it has just changed the directory.
-      const probe = this.#at(crypto.randomUUID());
-      await files.create(probe, FILE_MODE);
-      const now = await files.lstat(probe);
-      await files.unlink(probe);
+      const now = await files.probe(this.#at(crypto.randomUUID()));
       const sign = await files.lstat(this.#at(host));
-      return now && sign && Math.abs(now.modifiedAt - sign.modifiedAt);
+      return now === undefined ? undefined : sign && Math.abs(now - sign.modifiedAt);
     });
   }
 
