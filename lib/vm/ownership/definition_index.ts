@@ -82,7 +82,8 @@ export interface DefinitionIndexOptions {
  * Files in a hung pool count as unchanged.
  */
 export class DefinitionIndex {
-  readonly #cache = new Map<string, Index | undefined>();
+  /** Verified indexes, as text: keeping them parsed costs more in garbage collection than parsing again. */
+  readonly #cache = new Map<string, string | undefined>();
   #draft: Index | undefined;
   #published: Index = { version: VERSION, entries: {} };
 
@@ -167,11 +168,16 @@ export class DefinitionIndex {
   }
 
   async #read(host: string): Promise<Index | undefined> {
-    const index = this.#cache.get(host) ?? await this.o.registry.of(host).readIndex()
-      .then((text) => text ? parseIndex(text) : undefined)
-      .catch(() => undefined); // then the host is scanned
-    this.#cache.set(host, index);
-    return index;
+    const verified = this.#cache.get(host);
+    if (verified !== undefined) return JSON.parse(verified);
+    try {
+      const text = await this.o.registry.of(host).readIndex();
+      const index = text ? parseIndex(text) : undefined;
+      this.#cache.set(host, index && text);
+      return index;
+    } catch {
+      return undefined; // then the host is scanned
+    }
   }
 
   /** The entries that have nothing of what is wanted. */
