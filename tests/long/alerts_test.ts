@@ -35,6 +35,8 @@ const HEALTHY: Readonly<Record<string, string>> = {
   'virtxd_ha_vms{state="unprotected"}': "0x300",
   'virtxd_ha_hosts{state="suspect"}': "0x300",
   'virtxd_ha_restarts_total{result="completed"}': "0x300",
+  "virtxd_backup_due_timestamp_seconds{}": "0x300", // up to five hours late
+  "virtxd_backup_offsite_behind{}": "1x300",
   "virtxd_ha_frozen{}": "1x120 0x180",
 };
 
@@ -59,6 +61,8 @@ const TROUBLES: Readonly<Record<string, Readonly<Record<string, string>>>> = {
     'virtxd_ha_vms{state="waiting"}': "0x292 1x3 0x5",
     'virtxd_ha_vms{state="starting"}': "0x296 1x5",
   },
+  VirtxdBackupOverdue: { "virtxd_backup_due_timestamp_seconds{}": "-7200x300" },
+  VirtxdBackupNotOffsite: { "virtxd_backup_offsite_behind{}": "1x1500" },
   VirtxdHaVmUnprotected: { 'virtxd_ha_vms{state="unprotected"}': "1x300" },
   VirtxdHaHostLost: { 'virtxd_ha_hosts{state="suspect"}': "1x300" },
   VirtxdHaRestarted: { 'virtxd_ha_restarts_total{result="completed"}': "0x280 1x20" },
@@ -74,8 +78,8 @@ function scenario(values: Readonly<Record<string, string>>, fired: readonly stri
       values,
     })),
     promql_expr_test: [{
-      expr: 'group by (alertname) (max_over_time(ALERTS{alertstate="firing"}[6h]))',
-      eval_time: "5h",
+      expr: 'group by (alertname) (max_over_time(ALERTS{alertstate="firing"}[26h]))',
+      eval_time: "25h", // one alert waits for a day
       exp_samples: fired.map((name) => ({ labels: `{alertname="${name}"}`, value: 1 })),
     }],
   };
