@@ -30,6 +30,7 @@ Deno.test("single files of a backup", async (t) => {
   await Deno.mkdir("/lib/modules", { recursive: true });
   const env = [
     "env",
+    "LIBGUESTFS_BACKEND_SETTINGS=force_tcg", // nested KVM may not run Linux
     `SUPERMIN_KERNEL=${tree}/boot/vmlinuz-${modules?.name}`,
     `SUPERMIN_MODULES=${tree}/usr/lib/modules/${modules?.name}`,
   ];
