@@ -5,7 +5,7 @@ import { LabCluster } from "../../lab/support/lab_cluster.ts";
 import { untilJoined } from "../../lab/support/leased_lab.ts";
 import { TestLab } from "../../lab/support/test_lab.ts";
 import { FIRST_RELEASE } from "./recordings.ts";
-import { COMMON_LINES, FIRST_LINES, LATER_LINES } from "./session_lines.ts";
+import { COMMON_LINES, FIRST_LINES, LATER_LINES, THIRD_LINES } from "./session_lines.ts";
 import { shapeOf } from "./shape.ts";
 
 /** A shell line, with the exit code and the shape of the output that a release gave. */
@@ -31,7 +31,8 @@ export async function recordSession(release: string, executable: string): Promis
   if (!isFirst) await untilJoined(cluster);
   const desk = await CliHost.set(cluster);
   const session: Exchange[] = [];
-  for (const line of [...COMMON_LINES, ...isFirst ? FIRST_LINES : LATER_LINES]) {
+  const later = release === "0.2.0" ? LATER_LINES : [...LATER_LINES, ...THIRD_LINES];
+  for (const line of [...COMMON_LINES, ...isFirst ? FIRST_LINES : later]) {
     await cluster.agreed();
     // Record the settled output, which a replay can wait for.
     if (READS.test(line) && !READS.test(session.at(-1)?.line ?? "")) await sleep(2_500);

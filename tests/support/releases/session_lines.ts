@@ -143,3 +143,38 @@ virtx vm stop db1 --force --force -o json
 virtx backup delete db1 --all --yes -o json
 virtx vm delete --selector state=poweroff --storage --now --yes -o json
 `.trim().split("\n");
+
+/** Commands since 0.3.0. */
+export const THIRD_LINES: readonly string[] = `
+virtx network create lan --no-nat -o json
+virtx firewall create web --in tcp:80 -o json
+virtx firewall update web --out any --tag team=blue -o json
+virtx vm create --name app --host virt1 ${SMALL} --disk size=1MiB --net network=lan --custom team=blue -o json
+virtx network list -o json
+virtx network list
+virtx network get lan -o json
+virtx firewall list -o json
+virtx firewall get web -o json
+virtx backup job uncovered -o json
+virtx vm backup app -q && virtx backup verify app -o json
+echo twelve-letters > password && mkdir /vms/far && virtx backup target add far /vms/far --password-file password -o json
+virtx backup target upload far app -o json
+virtx backup target backups far -o json
+virtx backup target check far -o json
+virtx backup job set night --selector custom.team=red --schedule 2:30 --target far -o json
+virtx backup target list -o json
+virtx backup job list -o json
+virtx backup job list
+virtx storage offer '/vms/ds/*.iso' -o json
+virtx notify add ops smtp://127.0.0.1:9 --to ops@example.org --only ha_restart -o json
+virtx notify list -o json
+virtx notify delete ops -o json
+virtx export files -o json
+virtx apply files -o json
+virtx backup job delete night -o json
+virtx apply files --dry-run -o json
+virtx apply files -o json
+virtx vm delete app --storage --now --yes -o json
+virtx firewall delete web -o json
+virtx network delete lan -o json
+`.trim().split("\n");

@@ -46,6 +46,12 @@ echo recorded-secret | virtx secret set seed --cloud-init password
 ${CREATE} seeded --user me --cloud-init-secret seed
 virtx preset set small --memory 64MiB
 virtx host set virt1 --tags ssd --failure-domain rack1
+virtx network create lan --no-nat && virtx firewall create web --in tcp:80
+${CREATE} networked --net network=lan
+echo twelve-letters > password && mkdir /vms/far && virtx backup target add far /vms/far --password-file password
+virtx backup target upload far saved
+virtx backup job set night --selector custom.team=red --schedule 2:30 --target far
+virtx notify add ops smtp://127.0.0.1:9 --to ops@example.org --only ha_restart
 `.trim().split("\n");
 
 const LISTINGS: readonly string[] = [
@@ -55,6 +61,9 @@ const LISTINGS: readonly string[] = [
   ),
   "virtx snapshot list layered -o json",
   "virtx ha status -o json",
+  "virtx export -o json",
+  "virtx backup target backups far -o json",
+  "virtx notify list -o json",
   "virtx audit --vm layered -o json",
 ];
 
