@@ -14,10 +14,13 @@ import * as z from "./zod.ts";
 
 // These are the only kinds of text that reach ip, nft and dnsmasq.
 export const NetworkName = z.string().regex(NETWORK_NAME, NETWORK_NAME_RULE);
-export const GroupName = z.string().regex(GROUP_NAME, GROUP_NAME_RULE);
+// Patterns are published, and validators in Go or Rust have no lookahead. So exceptions are refinements.
+export const GroupName = z.string().regex(/^[a-z][a-z\d-]{0,31}$/, { error: GROUP_NAME_RULE, abort: true })
+  .refine((name) => GROUP_NAME.test(name), GROUP_NAME_RULE);
 export const Mac = z.string().regex(/^[\da-f]{2}(:[\da-f]{2}){5}$/);
 export const Address = z.string().refine((text) => family(text) !== 0, "must be an IP address");
-const Device = z.string().regex(/^((?!vt[xup]\.)\w[\w.-]{0,14})?$/, "must be a network device of the host");
+const Device = z.string().regex(/^(\w[\w.-]{0,14})?$/, "must be a network device of the host")
+  .refine((name) => !/^vt[xup]\./.test(name), "must not be a device of a managed network");
 const Cidr = z.string().refine(
   (text) => Subnet.parse(text)?.isExact,
   "must be an address, or a subnet without host bits such as 10.1.0.0/24",

@@ -22,6 +22,10 @@ Deno.test("the OpenAPI document and the client generated from it are as agreed, 
   }
 });
 
+Deno.test("no published pattern has a lookaround, which validators in Go and Rust refuse", () => {
+  assert.equal(fixture("api/openapi.json").match(/"pattern": .*\(\?<?[=!].*/g), null);
+});
+
 /** Operations that change nothing, and are a POST because their question is a body. */
 const QUESTIONS = ["PlacementRank", "PlacementPlan", "PlacementRebalancing"];
 /** These change nothing but the sender's own session. */

@@ -10,7 +10,7 @@ import { hostPlan } from "../../../lib/network/host_plan.ts";
 import { EMPTY_PLAN, PlanSchema } from "../../../lib/network/plan.ts";
 import { contradiction, type NetworkRequest } from "../../../lib/network/settings.ts";
 import { planSeed } from "../../../lib/vm/guest/seed_plan.ts";
-import { NetworkSchema, RuleSchema } from "../../../lib/wire/networks.ts";
+import { GroupName, NetworkSchema, RuleSchema } from "../../../lib/wire/networks.ts";
 import { network } from "../../support/network/wired_hosts.ts";
 import { SMALL_VMDEF } from "../../support/vmdef_examples.ts";
 
@@ -153,4 +153,11 @@ Deno.test("a guest is a new cloud-init instance only if it has no other way to l
       (await planSeed(vm, def, instance, [], undefined, on(address))).instance?.id === instance?.id;
     assert.deepEqual([await isSame("10.1.0.5/24"), await isSame("10.1.0.6/24")], [true, hasDhcp]);
   }
+});
+
+Deno.test("reserved names are refused for groups and uplinks", () => {
+  const issues = (name: string) => GroupName.safeParse(name).error?.issues.length ?? 0;
+  assert.deepEqual(["none", "None", "nonesuch"].map(issues), [1, 1, 0]);
+  const isUplink = (uplink: string) => NetworkSchema.safeParse({ ...network("lan", {}), uplink }).success;
+  assert.deepEqual(["vtx.a", "vtu.a", "vtp.a", "vtx0"].filter(isUplink), ["vtx0"]);
 });
