@@ -4,6 +4,7 @@ import type { Hypervisor } from "../../libvirt/hypervisor.ts";
 import { VirtxError } from "../../model/error.ts";
 import { delay } from "../../std/delay.ts";
 import { listed } from "../../std/listed.ts";
+import { settlesWithin } from "../../std/timeout.ts";
 
 const LOOK_MS = 200;
 /** How many looks a guest has to stay running, and how many its disks have to answer. */
@@ -33,15 +34,28 @@ export async function resumeAfterIoError(
     readonly lookMs?: number;
   },
 ): Promise<void> {
-  const silent = new Map<string, number>();
-  for (const { disk } of await hypervisor.diskErrors(uuid)) {
-    silent.set(disk, await hypervisor.completedRequests(uuid, disk));
-  }
+  const silent = new Map<string, number>(), limitMs = ANSWER_LOOKS * lookMs;
+  let isResumed = false;
+  const unanswered = (disks: readonly string[]): VirtxError => {
+    const cause = `its disk ${listed(disks)} has not answered for ${limitMs / 1_000} s`;
+    const why = isResumed
+      ? `it is not paused any more, but ${cause}; it goes on when its storage does`
+      : cause;
+    return new VirtxError("timeout", `Cannot ${what}: ${why}`);
+  };
+  // Storage that hangs can block QEMU's monitor, too.
+  const completed = async (disk: string): Promise<number> => {
+    const count = hypervisor.completedRequests(uuid, disk);
+    if (!await settlesWithin(limitMs, count)) throw unanswered([disk]);
+    return await count;
+  };
+  for (const { disk } of await hypervisor.diskErrors(uuid)) silent.set(disk, await completed(disk));
   await resume();
+  isResumed = true;
   for (let looks = 1; looks <= ANSWER_LOOKS; looks++) {
     await delay(lookMs);
     for (const [disk, before] of silent) {
-      if (await hypervisor.completedRequests(uuid, disk) > before) silent.delete(disk);
+      if (await completed(disk) > before) silent.delete(disk);
     }
     const { state, reason } = await hypervisor.state(uuid);
     if (isPausedByIoError(state, reason)) {
@@ -50,7 +64,5 @@ export async function resumeAfterIoError(
     }
     if (silent.size === 0 && looks >= STAYS_LOOKS) return;
   }
-  const why = `it is not paused any more, but its disk ${listed([...silent.keys()])} has not answered for ` +
-    `${ANSWER_LOOKS * lookMs / 1_000} s; it goes on when its storage does`;
-  throw new VirtxError("timeout", `Cannot ${what}: ${why}`);
+  throw unanswered([...silent.keys()]);
 }

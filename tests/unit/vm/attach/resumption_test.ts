@@ -16,3 +16,21 @@ Deno.test("a guest on NFS that is paused again is told of locks that its server 
   await assert.rejects(resume(false), { kind: "conflict", message: /paused again .* or unreachable\?$/ });
   await assert.rejects(resume(true), { kind: "conflict", message: /"lost" locks.*kill it and start it/ });
 });
+
+Deno.test("storage that blocks QEMU's monitor is named as the cause, before and after the resume", async () => {
+  for (
+    const [answers, message] of [[0, /^Cannot resume: its disk vda has not/], [
+      1,
+      /not paused any more, but its disk vda/,
+    ]] as const
+  ) {
+    let asked = 0;
+    const hypervisor = {
+      state: () => Promise.resolve({ state: DomainState.running, reason: 0 }),
+      diskErrors: () => Promise.resolve([{ disk: "vda", isFull: false }]),
+      completedRequests: () => asked++ < answers ? Promise.resolve(0) : new Promise<number>(() => {}),
+    };
+    const options = { resume: async () => {}, what: "resume", hasNfs: false, lookMs: 1 };
+    await assert.rejects(resumeAfterIoError(hypervisor, "vm", options), { kind: "timeout", message });
+  }
+});
