@@ -60,11 +60,12 @@ export async function inFreshRoot(options: FreshRootOptions, script: string): Pr
   return { code, output, end: `exit code ${code} after:\n${last}` };
 }
 
-/** A command as the README prints it: the line of its shell examples with these words. */
+/** A command as the README prints it, or the install page for the build: the line with these words. */
 export async function readmeCommand(words: string): Promise<string> {
-  const readme = await Deno.readTextFile(`${ROOT}/README.md`);
+  const page = words === "task build" ? "lib/docs/install.md" : "README.md";
+  const readme = await Deno.readTextFile(`${ROOT}/${page}`);
   const line = readme.split("\n").find((text) => text.startsWith("npx ") && text.includes(words));
-  if (line === undefined) throw new Error(`README.md has no line with: npx … ${words}`);
+  if (line === undefined) throw new Error(`${page} has no line with: npx … ${words}`);
   return line.replace(/ +#.*/, "");
 }
 
