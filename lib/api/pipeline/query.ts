@@ -19,8 +19,7 @@ export function readQuery<Query extends z.ZodObject>(
   issues: FieldIssue[],
 ): z.output<Query> {
   const mark = url.indexOf("?");
-  // No parameter has a default, so there is nothing to check.
-  if (mark < 0) return NO_QUERY as z.output<Query>;
+  if (mark < 0) return schema === undefined ? NO_QUERY as z.output<Query> : check(schema, NO_QUERY, issues);
   // A request that is forwarded would lose what follows, such as dry_run (RFC 9112 §3.2).
   if (url.includes("#")) issues.push({ field: "", message: 'must not have a "#" in its URL' });
   const given = new Map<string, string>();

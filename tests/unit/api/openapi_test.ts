@@ -130,3 +130,22 @@ Deno.test("a change that has no dry run refuses the parameter, before anything i
     });
   }
 });
+
+Deno.test("a request without any query is refused if a parameter is required", async () => {
+  await using cluster = await ApiCluster.start(1, ALL_PARTS);
+  const { call } = cluster.host(0);
+  let tried = 0;
+  for (
+    const { operationId, method, path, parameters = [] } of operationsOf(
+      JSON.parse(fixture("api/openapi.json")),
+    )
+  ) {
+    const required = parameters.filter((one) => one.in === "query" && one.required).map(({ name }) => name);
+    if (required.length === 0) continue;
+    const response = await call(method, path.replace(/\{\w+\}/, numberedUuid(1)));
+    const { errors = [] } = await response.json();
+    assert.deepEqual([response.status, errors.map(({ field = "" }) => field)], [400, required], operationId);
+    tried++;
+  }
+  assert.ok(tried > 15);
+});
