@@ -87,18 +87,17 @@ Deno.test("guests outlive errors of their storage, each by its rule", async (t) 
 
   await step("the reason, its time and a person's pause outlast a restart of virtxd", async () => {
     await desk.must("virtx vm pause held");
-    const before = await Promise.all(paused.map(async (vm) => (await get(vm)).runinfo));
+    // QEMU is asked for the failed disk after the pause is reported.
+    const explained = (vm: string) =>
+      until("the reason", async () => {
+        const { runinfo } = await get(vm);
+        return runinfo.why?.startsWith("no space") ? runinfo : undefined;
+      }, 60_000);
+    const before = await Promise.all(paused.map(explained));
     assert.deepEqual(before.map(({ next }) => next), ["leave", "kill", "resume", "leave", "resume"]);
     await cluster.killDaemon(1);
     await cluster.startDaemon(1, OPTIONS);
-    for (const [at, vm] of paused.entries()) {
-      await until(
-        "the reason",
-        async () => (await get(vm)).runinfo.why?.startsWith("no space") || undefined,
-        60_000,
-      );
-      assert.deepEqual((await get(vm)).runinfo, before[at]);
-    }
+    assert.deepEqual(await Promise.all(paused.map(explained)), before);
   });
 
   await step("nothing is tried while the pool is full, and with room each rule is followed", async () => {
