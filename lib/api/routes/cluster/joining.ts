@@ -93,7 +93,7 @@ export function addJoinOperations(
       "is unreachable would not find the cluster again.",
     at,
     answers: { 204: { description: "All hosts use the new key, and have forgotten the old one" } },
-    failures: ["unavailable", "timeout"],
+    failures: ["refused", "unavailable", "timeout"],
     dryRun: () => replaceKey(DRY_RUN),
   }, async () => {
     await replaceKey();
