@@ -43,6 +43,8 @@ export class IoErrors {
   readonly #paused = new Map<string, IoPause>();
   /** The pauses that have just ended, with the time of that (performance.now). */
   readonly #ended = new Map<string, { readonly since: number; readonly atMs: number }>();
+  /** Paused guests whose failed disks have to be asked for again. */
+  readonly #unexplained = new Set<string>();
   readonly #watchers = new Set<(uuid: string) => void>();
   #times: Pick<PauseTimes, "write"> | undefined;
   /** Resolves when all earlier changes are logged. This keeps the lines in order. */
@@ -77,6 +79,8 @@ export class IoErrors {
   /** Updates the report with the state of a VM. */
   note(uuid: string, name: string, paused: boolean): void {
     const known = this.#paused.get(uuid);
+    // libvirt may not have answered, as long as the storage hung.
+    if (paused && known && this.#unexplained.delete(uuid)) inBackground(this.#explain(uuid, known));
     if (paused === (known !== undefined)) return;
     const atMs = performance.now();
     for (const [other, ended] of this.#ended) if (atMs - ended.atMs > RELAPSE_MS) this.#ended.delete(other);
@@ -92,6 +96,7 @@ export class IoErrors {
       for (const watcher of this.#watchers) watcher(uuid);
     } else {
       this.#paused.delete(uuid);
+      this.#unexplained.delete(uuid);
       this.#ended.set(uuid, { since: known.since, atMs });
       this.#log(() => this.#o.log.info("a guest is no longer paused by an I/O error", { vm: uuid, name }));
     }
@@ -130,6 +135,8 @@ export class IoErrors {
     } catch (error) {
       logFailure(log, "debug", "cannot learn which disk has failed", error, { vm: uuid });
       return pause.why;
+    } finally {
+      if (this.#paused.get(uuid)?.why === UNTOLD) this.#unexplained.add(uuid);
     }
   }
 

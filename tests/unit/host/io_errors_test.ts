@@ -52,6 +52,22 @@ Deno.test("which disk has failed is known when libvirt has told, and until then 
   ]);
 });
 
+Deno.test("the failed disk is asked for at each sample until libvirt tells it, one call at a time", async () => {
+  let asked = 0;
+  const { errors } = fixture(() =>
+    ++asked === 1
+      ? Promise.reject(new Deno.errors.TimedOut())
+      : Promise.resolve(asked === 2 ? [] : [{ disk: "vda", isFull: true }])
+  );
+  for (const calls of [1, 2, 3, 3]) {
+    errors.note("1", "web", true);
+    errors.note("1", "web", true);
+    await settled();
+    assert.equal(asked, calls);
+  }
+  assert.equal(errors.pauses.get("1")?.why, "no space is left for vda");
+});
+
 Deno.test("what libvirt tells after a guest goes on is not shown of it", async () => {
   const told = Promise.withResolvers<readonly DiskError[]>();
   const { errors } = fixture(() => told.promise);
