@@ -484,7 +484,11 @@ export class Hypervisor implements AsyncDisposable {
         return domain.destroy(graceful);
       }, signal);
     if (graceful || this.driver !== "QEMU") return await destroy();
-    if (await this.#ends.run(uuid, pidFile(this.#uri, name), destroy)) return;
+    if (!await this.#ends.run(uuid, pidFile(this.#uri, name), destroy)) this.announceEnd(uuid);
+  }
+
+  /** Shows a domain as off whose QEMU is gone, without waiting for libvirt to notice. */
+  announceEnd(uuid: string): void {
     this.events.push({ kind: "ended", uuid, at: this.#clock() });
   }
 

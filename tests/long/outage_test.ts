@@ -53,6 +53,8 @@ Deno.test("an outage of /vms costs the least it can", async (t) => {
     return { uuid, written, get, start, ended, pid: `$(cat /run/libvirt/qemu/${uuid}.pid)` };
   };
   const leased = await create("leased"), unwanted = await create("unwanted"), free = await create("free");
+  // libvirt hangs on the first guest that dies. Of two, it still calls at least one running.
+  const spare = await create("spare");
   const health = async (): Promise<string> => await (await cluster.daemon(1).fetch("/readyz")).text();
   const step = (name: string, run: () => Promise<void>) =>
     t.step(name, () =>
@@ -96,6 +98,7 @@ Deno.test("an outage of /vms costs the least it can", async (t) => {
 
   await leased.start();
   await unwanted.start();
+  await spare.start();
   const before = await Promise.all([
     leased.written.marker(),
     unwanted.written.marker(),
@@ -118,11 +121,11 @@ Deno.test("an outage of /vms costs the least it can", async (t) => {
       assert.match((await status).stdout, /sanlock\s+kills/);
     });
     await step("the lost guests are known during the outage, and vm stop keeps one off", async () => {
-      for (const vm of [leased, unwanted]) assert.ok((await vm.ended("lease_lost")).restarts);
+      for (const vm of [leased, unwanted, spare]) assert.ok((await vm.ended("lease_lost")).restarts);
       assert.match(await there.must("virtx vm get leased"), /lost its lease[^]*it restarts when/);
       const isListed = async () => /lease expired, which ended VM/.test(await health()) || undefined;
       await until("the next look at the lease to list them", isListed, 10_000, 500);
-      await there.must("virtx vm stop unwanted");
+      await there.must("virtx vm stop unwanted spare");
     });
     await delay(Math.max(0, began + 1_000 * OUTAGE_S - Date.now()));
   }

@@ -106,11 +106,12 @@ export class Guests {
    * SIGKILL if needed
    */
   async shutdown(uuid: string, { force }: VmShutdownOptions, mode: Mode = {}): Promise<void> {
-    const { ends, vms } = this.#o;
+    const { ends, hypervisor, vms } = this.#o;
     if (ends?.of(uuid)?.restarts) {
       if (!mode.isDryRun) await ends.cancelRestart(uuid);
-      // libvirt may hang on the dead guest until the storage is back.
-      if (!ends.hasQemu(uuid) || OFF.includes(vms.find(uuid, "stop").runstate)) return;
+      if (OFF.includes(vms.find(uuid, "stop").runstate)) return;
+      // libvirt may hang on the dead guest until the storage is back, and clients wait for it to be off.
+      if (!ends.hasQemu(uuid)) return mode.isDryRun ? undefined : hypervisor.announceEnd(uuid);
     }
     const stop = () => this.#stop(uuid, force, mode);
     await (ends && !mode.isDryRun ? ends.expecting(uuid, force === 0 ? "stop" : "kill", stop) : stop());
