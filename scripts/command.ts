@@ -47,13 +47,16 @@ export async function run(argv: readonly string[], options: CommandOptions = {})
   }).spawn();
   const timeoutMs = options.timeoutMs ?? 60_000;
   let late = false;
-  const timer = setTimeout(() => {
+  const abandoned = Promise.withResolvers<CommandOutput>();
+  let timer = setTimeout(() => {
     late = true;
     kill(child);
+    // Its own children may keep the pipes open for ever.
+    timer = setTimeout(() => abandoned.resolve({ code: 137, stdout: "", stderr: "" }), 5_000);
   }, timeoutMs);
   try {
     if (options.stdin !== undefined) await feed(child.stdin, options.stdin);
-    const output = await collect(child, options.discard ?? false);
+    const output = await Promise.race([collect(child, options.discard ?? false), abandoned.promise]);
     if (late) throw new CommandError(argv, output, `not done after ${timeoutMs / 1000} s`);
     return output;
   } finally {
