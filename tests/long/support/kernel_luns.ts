@@ -91,7 +91,11 @@ Deno.test("only the host that has started a VM, and the targets of its migration
   const records = lunRecords(localTree(await Deno.makeTempDir(), libc));
   const paths = ["/dev/sda", "/dev/sdb", "/dev/sdc"] as const;
   const [a, b, c] = paths;
-  await until("the LUN to appear", () => paths.every(devices.worldWideName) || undefined, PATIENCE_MS);
+  await until(
+    "the LUN to appear",
+    () => paths.every((path) => devices.worldWideName(path)) || undefined,
+    PATIENCE_MS,
+  );
   let isLeaseHeld = false;
   const host = () =>
     new LunFences({
