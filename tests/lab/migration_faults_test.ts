@@ -123,7 +123,12 @@ Deno.test("whatever dies while a VM migrates, it is on one host in the end, and 
       if (vm === "held") await lun.assign(cluster, at);
       await traveller.start(3); // the next one asks whether it is up
     } else {
-      await traveller.restsOn(at);
+      await traveller.restsOn(at).catch(async (cause) => {
+        // A guest that dies here is hard to reproduce, and only these logs tell why.
+        const script = `tail -n 15 /var/log/libvirt/qemu/${traveller.vm}.log /var/log/libvirt/libvirtd.log`;
+        const { stdout } = await cluster.host(at).run(["sh", "-c", script]);
+        throw new Error(`${cause.message}\n${stdout}`, { cause });
+      });
       assert.ok(await traveller.answersOn(at) > aged, "it has booted anew");
     }
   };
