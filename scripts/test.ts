@@ -13,7 +13,7 @@
  *     deno task test fresh           on a new Debian that is made for the purpose
  *     deno task test long            those that take too long for every day: tests/long and tests/fresh
  *     deno task test long --resume   the same without the files that have passed on exactly this source.
- *                                    On two processors all of them take about five hours
+ *                                    On two processors all of them take six hours or more
  *     deno task test debians         `deno task test` on a new Debian 12 and 13, as root and as a user
  *     deno task test stock           our .deb on emulated Debian 12 and 13 with AppArmor, NFS and leases
  *     deno task test campaign        ten minutes of random requests, other tools and failures, and the tests
