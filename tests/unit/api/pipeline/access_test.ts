@@ -163,6 +163,12 @@ const FILTERED = [
 ];
 
 const QUERIES: Readonly<Record<string, string>> = {
+  BackupConfig: "?name=20260101-000000&file=domain.xml",
+  BackupData: "?name=20260101-000000",
+  BackupExtents: "?name=20260101-000000",
+  BackupScreenshot: "?name=20260101-000000",
+  BackupTest: "?name=20260101-000000",
+  SnapshotDelete: "?name=first",
   HostDomains: "?name=small",
   OvaGet: "?path=/vms/ds/a.ova",
   UploadPut: "?file=a&size=1",
@@ -261,7 +267,7 @@ Deno.test("a token for other VMs is good for no operation that changes one", asy
       count++;
       const id = path.startsWith("/operations/") ? created.headers.get("x-virtx-operation") : vm;
       const example = requestBody?.content["application/json"]?.example;
-      const request = new Request(`http://virt1${path.replace(/\{\w+\}/, id)}`, {
+      const request = new Request(`http://virt1${path.replace(/\{\w+\}/, id)}${QUERIES[operationId] ?? ""}`, {
         method: method.toUpperCase(),
         headers,
         ...(example !== undefined && { body: JSON.stringify(example) }),
