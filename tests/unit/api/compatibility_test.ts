@@ -5,7 +5,7 @@ import project from "../../../deno.json" with { type: "json" };
 import { brokenPromises } from "../../support/api_compatibility.ts";
 import { fixture } from "../../support/fixtures.ts";
 
-/** Differences that affect no program of the last release, each with the reason. */
+/** Differences that affect no program of 0.1.0, each with the reason. */
 const HARMLESS: readonly string[] = [
   "TokenCreate 201.token may be missing", // only if the request has the new field certificate
 ];
@@ -21,7 +21,9 @@ Deno.test("the API has all that the last release had, unless two releases have d
   const releases = earlier.slice(0, 2).map((version) => JSON.parse(fixture(`api/released/${version}.json`)));
   assert.ok(releases.length > 0);
   // openapi_test.ts makes sure that this is what a host serves.
-  assert.deepEqual(brokenPromises(JSON.parse(fixture("api/openapi.json")), releases), HARMLESS);
+  const now = JSON.parse(fixture("api/openapi.json"));
+  assert.deepEqual(brokenPromises(now, releases), []);
+  assert.deepEqual(brokenPromises(now, [JSON.parse(fixture("api/released/0.1.0.json"))]), HARMLESS);
 });
 
 /** A document with one operation, which takes and answers the same shape. */
