@@ -3,7 +3,7 @@ import { VirtxError } from "../../model/error.ts";
 import type { Connection } from "./connection.ts";
 import { CompareCpuFlag, CpuCompareResult, ErrorCode } from "./constants.ts";
 import { cString, cStrings, optionalCString, takeString } from "./memory.ts";
-import type { GuestKind } from "./node.ts";
+import { capabilities, type GuestKind } from "./node.ts";
 
 /**
  * The comparison of a host's processor, as guests see it, with another: equal, with additional features, or
@@ -13,6 +13,9 @@ export type CpuComparison =
   | { readonly verdict: "identical" | "superset" }
   /** libvirt's reason, which lists the missing features. */
   | { readonly verdict: "incompatible"; readonly reason: string };
+
+/** QEMU gives it to EPYC models, but never lists it for the host. So the physical CPU decides. */
+const TOPOEXT = /<feature (?:policy=.require. )?name=.topoext.\s*\/>/;
 
 /**
  * virConnectCompareHypervisorCPU: compares the processor that guests of this kind can have on this host with
@@ -29,7 +32,9 @@ export async function compareCpu(
   const arch = optionalCString(guest.arch);
   const machine = optionalCString(guest.machine);
   const virttype = optionalCString(guest.virttype);
-  const cpu = cString(cpuXml);
+  const hasTopoext = guest.virttype === "kvm" && TOPOEXT.test(cpuXml) &&
+    TOPOEXT.test(await capabilities(connection));
+  const cpu = cString(hasTopoext ? cpuXml.replace(TOPOEXT, "") : cpuXml);
   const { failIncompatible } = CompareCpuFlag;
   try {
     const result = await connection.int((c) =>
