@@ -18,7 +18,6 @@ const LAB_PACKAGES = [
   "ipmitool",
   "iproute2",
   "iptables",
-  "isc-dhcp-client",
   "libfaketime",
   "libvirt-clients",
   "libvirt-daemon",

@@ -1,8 +1,13 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
 import { KernelGuest } from "../../scripts/kernel_guest/guest.ts";
+import { ensureOnly } from "../../scripts/packages.ts";
+import { silentProgress } from "../../scripts/progress.ts";
 import { dataPlaneSteps, paths } from "../support/network/data_plane_steps.ts";
 import { network, port, privateMachine, WiredHosts } from "../support/network/wired_hosts.ts";
+
+// For DHCPv6. It is not among the lab's packages, because Debian unstable has dropped it.
+await ensureOnly(silentProgress, ["isc-dhcp-client"]);
 
 Deno.test("managed networks on this machine's kernel", async (t) => {
   await using machine = await privateMachine();
