@@ -89,8 +89,10 @@ async function learnContexts(
   const machines = capabilities.guests.find((guest) => guest.arch === arch)?.machines;
   const contexts = Object.values(Firmware).map(async (firmware): Promise<[Firmware, DomainContext]> => {
     const guest = { arch, machine: machineType(arch, firmware), virttype: domainType };
-    const offered = await hypervisor.domainCapabilities(guest).then(parseDomainCapabilities)
-      .catch(ignoring("refused"));
+    // The test driver accepts any definition, but its newer versions report empty capabilities.
+    const offered = domainType === "test"
+      ? undefined
+      : await hypervisor.domainCapabilities(guest).then(parseDomainCapabilities).catch(ignoring("refused"));
     return [firmware, { arch, domainType, libvirtVersion, capabilities: offered, machines }];
   });
   return new Map(await Promise.all(contexts));
