@@ -3,7 +3,7 @@ import { VirtxError } from "../../model/error.ts";
 import type { Connection } from "./connection.ts";
 import { CompareCpuFlag, CpuCompareResult, ErrorCode } from "./constants.ts";
 import { cString, cStrings, optionalCString, takeString } from "./memory.ts";
-import { capabilities, type GuestKind } from "./node.ts";
+import { capabilities, type GuestKind, hypervisorVersion } from "./node.ts";
 
 /**
  * The comparison of a host's processor, as guests see it, with another: equal, with additional features, or
@@ -16,6 +16,18 @@ export type CpuComparison =
 
 /** QEMU gives it to EPYC models, but never lists it for the host. So the physical CPU decides. */
 const TOPOEXT = /<feature (?:policy=.require. )?name=.topoext.\s*\/>/;
+/** QEMU 10 derives these from a guest's topology on any host, and reports them like other features. */
+const OF_TOPOLOGY = /<feature (?:policy=.require. )?name=.(?:ht|cmp_legacy).\s*\/>/g;
+const QEMU_10 = 10_000_000;
+
+/** Removes the features that this host gives to guests although it does not list them. */
+async function withoutImplied(connection: Connection, cpuXml: string, guest: GuestKind): Promise<string> {
+  const hasTopoext = guest.virttype === "kvm" && TOPOEXT.test(cpuXml) &&
+    TOPOEXT.test(await capabilities(connection));
+  const xml = hasTopoext ? cpuXml.replace(TOPOEXT, "") : cpuXml;
+  const rest = xml.replace(OF_TOPOLOGY, "");
+  return rest !== xml && await hypervisorVersion(connection) >= QEMU_10 ? rest : xml;
+}
 
 /**
  * virConnectCompareHypervisorCPU: compares the processor that guests of this kind can have on this host with
@@ -32,9 +44,7 @@ export async function compareCpu(
   const arch = optionalCString(guest.arch);
   const machine = optionalCString(guest.machine);
   const virttype = optionalCString(guest.virttype);
-  const hasTopoext = guest.virttype === "kvm" && TOPOEXT.test(cpuXml) &&
-    TOPOEXT.test(await capabilities(connection));
-  const cpu = cString(hasTopoext ? cpuXml.replace(TOPOEXT, "") : cpuXml);
+  const cpu = cString(await withoutImplied(connection, cpuXml, guest));
   const { failIncompatible } = CompareCpuFlag;
   try {
     const result = await connection.int((c) =>
