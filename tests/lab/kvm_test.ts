@@ -56,6 +56,8 @@ Deno.test("guests start, change and migrate under KVM (skipped without /dev/kvm)
 
   await t.step("a Windows guest with room for 256 vCPUs and 1 TiB starts", async () => {
     const bits = Number(/(\d+) bits physical/.exec(await one.must("cat /proc/cpuinfo"))?.[1]);
+    const oneSocket = `virtx vm create --name wide ${SMALL} --cpus cores=256 --dry-run 2>&1`;
+    assert.match(await one.must(oneSocket), /more than 254 vCPUs per socket/);
     const vm = await create("large", "--os windows --max-cpus 256 --max-memory 1TiB");
     if (bits < 42) return await refuses("virtx vm start large", /42 physical address bits/);
     await one.must("virtx vm start large");

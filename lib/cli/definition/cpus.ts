@@ -1,4 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
+import { SOCKET_VCPUS_MAX, XAPIC_VCPUS_MAX } from "../../model/cluster/machine_type.ts";
+import { VCPUS_MAX } from "../../model/limits.ts";
 import type { Cpudef } from "../../model/vm.ts";
 import { given } from "../../std/given.ts";
 import type { Field, Table } from "./field.ts";
@@ -12,15 +14,22 @@ export const DEFAULT_CPUS: Cpudef = { model: DEFAULT_CPU_MODEL, nodes: 1, socket
 
 const KEYS = { model: [], nodes: [], sockets: [], cores: [], threads: [], online: [] } as const;
 
+/** One socket up to 255 vCPUs. Above that, the fewest equal sockets that every machine type supports. */
+export function defaultTopology(total: number, model: string): Cpudef {
+  let sockets = 1;
+  if (total > XAPIC_VCPUS_MAX && total <= VCPUS_MAX) {
+    while (total % sockets !== 0 || total / sockets > SOCKET_VCPUS_MAX) sockets++;
+  }
+  return { ...DEFAULT_CPUS, model, sockets, cores: total / sockets };
+}
+
 /**
  * Reads CPUs: `4` is one socket with four cores, or a table of model and topology. `base` has the default
  * model.
  */
 export function readCpus(field: Field, base: Cpudef = DEFAULT_CPUS): { cpudef: Cpudef; naming: Naming } {
   if (!field.isTable) {
-    const cores = field.count();
-    const cpudef = { ...DEFAULT_CPUS, model: base.model, cores: cores ?? 1 };
-    return { cpudef, naming: field.naming };
+    return { cpudef: defaultTopology(field.count() ?? 1, base.model), naming: field.naming };
   }
   const table = field.table(KEYS, "a number or a table");
   const cpudef = {

@@ -19,7 +19,7 @@ import {
 import { given } from "../../std/given.ts";
 import { readChoices } from "./choices.ts";
 import { unlessEmpty } from "./cloud_init.ts";
-import { DEFAULT_CPUS, readCpus } from "./cpus.ts";
+import { DEFAULT_CPUS, defaultTopology, readCpus } from "./cpus.ts";
 import {
   completeDisk,
   completeDisks,
@@ -210,7 +210,7 @@ class FlagReader {
   #withRoom(wanted: Vmdef["cpudef"]): Vmdef["cpudef"] {
     const { cpus, maxCpus } = this.#flags;
     const online = wanted.online ?? vcpus(wanted);
-    const simple = (cores: number) => ({ ...DEFAULT_CPUS, model: wanted.model, cores });
+    const simple = (total: number) => defaultTopology(total, wanted.model);
     if (maxCpus === "none") return wanted.online === undefined ? wanted : simple(online);
     if (maxCpus !== undefined) {
       const most = this.#field("--max-cpus", numeric(maxCpus)).count() ?? online;

@@ -4,6 +4,9 @@
 /** More vCPUs need x2APIC with interrupt remapping, which only q35 has. */
 export const XAPIC_VCPUS_MAX = 255;
 
+/** More vCPUs in one socket need SMBIOS 3, which machine types before 8.1 lack. QEMU 9 enforces that. */
+export const SOCKET_VCPUS_MAX = 254;
+
 /** The alias for the chipset of a machine type: pc, q35 or virt. Any other type is its own chipset. */
 export function chipsetOf(machine: string): string {
   return /^(?:pc-(?=q35))?(q35|pc|virt)(?:-|$)/.exec(machine)?.[1] ?? machine;

@@ -13,7 +13,7 @@ import { DiskProvisioning, Firmware, NetType } from "../../model/enums.ts";
 import { type FieldIssue, VirtxError } from "../../model/error.ts";
 import { countedMiB } from "../../model/hardware.ts";
 import { isKeptNet } from "../../model/definition/kept.ts";
-import { chipsetOf, XAPIC_VCPUS_MAX } from "../../model/cluster/machine_type.ts";
+import { chipsetOf, SOCKET_VCPUS_MAX, XAPIC_VCPUS_MAX } from "../../model/cluster/machine_type.ts";
 import { fieldOfNeed, needsIn } from "../../model/definition/needs.ts";
 import { networkOf } from "../../model/network.ts";
 import { didYouMean } from "../../model/suggest.ts";
@@ -332,7 +332,7 @@ export class DefinitionChecker {
   /** Why the VM cannot start on this host, now or ever. It may start on others. */
   *#capacity(def: Vmdef, guestMiB: number): Generator<FieldIssue> {
     const { monitor, inventory } = this.#o;
-    const { capabilities, domainType } = monitor.context(def.firmware);
+    const { arch, capabilities, domainType } = monitor.context(def.firmware);
     if (
       def.os === "windows" && domainType === "kvm" && capabilities?.enlightenments?.has("relaxed") === false
     ) {
@@ -354,6 +354,12 @@ export class DefinitionChecker {
       const message =
         `it cannot start here: ${vcpus(def.cpudef)} virtual CPUs are more than the ${maxVcpus} ` +
         `that ${largest?.machine} can have`;
+      yield { field: "vmdef.cpudef", message };
+    } else if (
+      capabilities && arch === "x86_64" && def.cpudef.cores * def.cpudef.threads > SOCKET_VCPUS_MAX
+    ) {
+      const message = `with more than ${SOCKET_VCPUS_MAX} vCPUs per socket, QEMU 9 and later only start ` +
+        "machine types from 8.1 on; more sockets avoid that";
       yield { field: "vmdef.cpudef", message };
     }
     const resources = inventory.host(monitor.uuid)?.resources;

@@ -46,6 +46,21 @@ Deno.test("with room for more CPUs, --cpus says how many are plugged in", () => 
   assert.deepEqual(problems({ maxCpus: "1" }, base), ["--max-cpus: must be at least the 2 CPUs of the VM"]);
 });
 
+Deno.test("more than 255 vCPUs are spread over sockets, unless a topology is given", () => {
+  const topology = (flags: DefinitionFlags) => {
+    const { sockets, cores } = definitionFromFlags({ ...LEAST, ...flags }).cpudef;
+    return [sockets, cores];
+  };
+  for (const flag of ["cpus", "maxCpus"]) {
+    assert.deepEqual(
+      ["255", "256", "257", "510"].map((count) => topology({ [flag]: count })),
+      [[1, 255], [2, 128], [257, 1], [3, 170]],
+    );
+    for (const bad of ["256.5", "4097"]) assert.throws(() => topology({ [flag]: bad }), bad);
+  }
+  assert.deepEqual(topology({ cpus: "cores=256" }), [1, 256]);
+});
+
 Deno.test("--cdrom makes a drive, changes its medium, and empties it", () => {
   let def = definitionFromFlags(LEAST);
   for (
