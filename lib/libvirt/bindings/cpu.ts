@@ -18,7 +18,8 @@ export type CpuComparison =
 const TOPOEXT = /<feature (?:policy=.require. )?name=.topoext.\s*\/>/;
 /** QEMU 10 derives these from a guest's topology on any host, and reports them like other features. */
 const OF_TOPOLOGY = /<feature (?:policy=.require. )?name=.(?:ht|cmp_legacy).\s*\/>/g;
-const QEMU_10 = 10_000_000;
+/** As libvirt encodes versions. */
+export const QEMU_10 = 10_000_000;
 
 /** Removes the features that this host gives to guests although it does not list them. */
 async function withoutImplied(connection: Connection, cpuXml: string, guest: GuestKind): Promise<string> {

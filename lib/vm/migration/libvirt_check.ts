@@ -5,6 +5,7 @@ import {
   parseDomainCapabilities,
   parseOfferedDevices,
 } from "../../domain_xml/mod.ts";
+import { QEMU_10 } from "../../libvirt/bindings/cpu.ts";
 import type { Hypervisor } from "../../libvirt/hypervisor.ts";
 import { NetType } from "../../model/enums.ts";
 import { orRefusal, VirtxError } from "../../model/error.ts";
@@ -96,6 +97,13 @@ async function machineAndProcessor(
     // QEMU supports this if the machine type is the same, but it is tested less.
     if (minor(qemu) < minor(request.qemuVersion)) {
       obstacles.warn("qemu_version", `QEMU ${dotted(qemu)} is older than ${dotted(request.qemuVersion)}`);
+    } else if (request.qemuVersion < QEMU_10 && qemu >= QEMU_10 && arch === "x86_64" && isMulticore(cpu)) {
+      // Only a warning, because a distribution may backport libvirt's fix.
+      obstacles.warn(
+        "qemu_version",
+        'with QEMU 10, libvirt 11.3 refuses multi-core guests of an older QEMU ("extra features: ht"); ' +
+          "if that happens, stop the VM to move it",
+      );
     }
   }
   const kind = { arch, machine, virttype: domainType, emulator: emulator || guest.emulator };
@@ -127,6 +135,11 @@ async function machineAndProcessor(
     ? comparison.reason
     : undefined;
   obstacles.require(reason === undefined, "cpu", reason ?? "");
+}
+
+/** Whether a `<cpu>` has several vCPUs in a socket. */
+function isMulticore(cpu: string): boolean {
+  return /<topology [^>]*\b(?:dies|cores|threads)=.(?!1\b)/.test(cpu);
 }
 
 async function networks(libvirt: AskedLibvirt, { nets }: TargetCheck, obstacles: Obstacles): Promise<void> {

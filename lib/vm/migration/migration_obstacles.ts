@@ -37,7 +37,7 @@ export const OBSTACLES = {
   domain_type: "it lacks KVM, or another hypervisor",
   machine: "its QEMU lacks the machine type",
   emulator: "QEMU is elsewhere there",
-  qemu_version: "its QEMU is older (soft)",
+  qemu_version: "its QEMU is older, or known to refuse such guests (soft)",
   firmware: "it lacks UEFI firmware",
   lacking: "its QEMU or libvirt lacks what a device of the VM needs",
   object: "its libvirt lacks a secret, network filter or storage pool that the VM needs",

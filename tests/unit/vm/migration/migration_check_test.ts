@@ -112,6 +112,20 @@ class Target implements AsyncDisposable {
   }
 }
 
+Deno.test("a multi-core guest that moves up to QEMU 10 gets a warning", async () => {
+  await using target = await Target.create();
+  const warns = async (cores: number, more = {}) => {
+    const cpu = `<cpu><model>qemu64</model><topology sockets="2" cores="${cores}" threads="1"/></cpu>`;
+    const obstacles = await target.check({ ...target.fits, cpu, ...more }, {
+      hypervisorVersion: () => Promise.resolve(10_000_002),
+    });
+    return obstacles.join().includes("extra features: ht");
+  };
+  assert.deepEqual([await warns(1), await warns(2), await warns(12)], [false, true, true]);
+  assert.equal(await warns(2, { qemuVersion: 10_000_000 }), false);
+  assert.equal(await warns(2, { live: false }), false);
+});
+
 Deno.test("a VM that is off needs no certificate of QEMU", async () => {
   await using target = await Target.create();
   const off = { ...target.fits, live: false };
