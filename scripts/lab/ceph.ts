@@ -77,6 +77,8 @@ mon cluster log file = ${directory}/cluster.log
 mon data = ${directory}/mon
 mon data avail crit = 1
 osd data = ${directory}/osd
+# On Debian 13, the default is a relative path.
+osd class dir = /usr/lib/x86_64-linux-gnu/rados-classes
 rgw data = ${directory}
 ms bind msgr1 = false
 osd pool default size = 1
