@@ -239,7 +239,11 @@ export const VOLUME_STEPS: Readonly<Record<string, (hosts: KernelHosts) => Promi
     await one.refuses("vm delete a --storage --wipe zero --yes", /volumes are not wiped/);
     await one.virtx("vm delete a --storage --yes");
     await two.virtx("vm delete b --yes");
-    await one.refuses(create("b", 3, one), /it exists already/);
+    const onKept = create("b", 3, one).replace("pool=san", "path=/dev/virtxd.san/b.disk0");
+    await one.refuses(onKept, /it exists already/);
+    await one.virtx(create("b", 3, one));
+    assert.equal(await volumes(one), "b.disk0,b.disk1,web.disk0");
+    await one.virtx("vm delete b --storage --yes");
     await one.refuses("storage forget san", /VMs have disks there: web/);
     await one.dryRun(`DELETE ${POOL}/volumes?name=b.disk0`);
     assert.equal(await volumes(one), "b.disk0,web.disk0");
