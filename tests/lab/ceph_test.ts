@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
 import { awaitedLater } from "../../lib/std/background.ts";
+import { must } from "../../scripts/command.ts";
 import { Ceph } from "../../scripts/lab/ceph.ts";
 import { CephDesk } from "./support/ceph_desk.ts";
 import { LabCluster } from "./support/lab_cluster.ts";
@@ -9,8 +10,11 @@ import { TestLab } from "./support/test_lab.ts";
 Deno.test("a VM on Ceph is cloned, snapshotted, migrated, backed up, reverted and undeleted", async () => {
   await using lab = await TestLab.up({ hosts: 2 });
   const starting = awaitedLater(Ceph.ofLab(lab.lab.record));
-  await using cluster = await LabCluster.start(lab);
-  const desk = await CephDesk.set(cluster, await starting), { cli } = desk;
+  // glibc overwrites freed memory, so that a use after free shows.
+  await using cluster = await LabCluster.start(lab, { env: { MALLOC_PERTURB_: "165" } });
+  const ceph = await starting;
+  await ceph.run("ceph", "config", "set", "client.virtx", "rbd_op_threads", "4");
+  const desk = await CephDesk.set(cluster, ceph), { cli } = desk;
   const vm = await desk.create("web", "--linked --start");
   await desk.write(1, vm, 1);
   await cli.must("virtx snapshot create web one && virtx vm backup web && virtx vm migrate web --host virt2");
@@ -31,4 +35,8 @@ Deno.test("a VM on Ceph is cloned, snapshotted, migrated, backed up, reverted an
   await cluster.agreed();
   await cli.must("virtx trash restore web && virtx snapshot revert web one --yes");
   await desk.has("web.disk0", 1);
+
+  // With a second callback thread, librbd can crash when an image is closed right after it was opened.
+  const threads = await must(["ps", "-T", "-o", "comm", "-p", `${cluster.daemon(2).process.pid}`]);
+  assert.equal(threads.match(/io_context_pool/g)?.length, 1);
 });

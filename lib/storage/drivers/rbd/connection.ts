@@ -21,6 +21,10 @@ export function clientSettings({ servers }: NetworkPool, key: string): Readonly<
     rbd_blocklist_expire_seconds: String(FOR_GOOD_S),
     rbd_default_clone_format: "2",
     rbd_cache: "false",
+    // librbd's callback thread locks an image once more after it has woken the opener. A second thread could
+    // have closed and freed the image by then, which aborts the process. The larger count applies.
+    librados_thread_count: "1",
+    rbd_op_threads: "1",
   };
 }
 
