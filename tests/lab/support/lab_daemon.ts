@@ -147,6 +147,16 @@ export class LabDaemon implements AsyncDisposable {
     this.api[Symbol.dispose]();
     this.#client?.close();
     await this.process[Symbol.asyncDispose]();
+    // Clients only see a closed connection, or nothing at all.
+    const { signal } = await this.process.status, { output } = this.process;
+    if (/SIG(ABRT|BUS|FPE|ILL|SEGV|TRAP)/.test(signal ?? "") || output.includes("Deno has panicked")) {
+      // Thrown here, it would merge with the test's own error into a SuppressedError that shows neither.
+      addEventListener("unload", () => {
+        throw new Error(
+          `virtxd crashed on ${this.host.name} (${signal ?? "panic"}):\n${output.slice(-2_000)}`,
+        );
+      });
+    }
   }
 }
 
