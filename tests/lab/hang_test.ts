@@ -6,6 +6,7 @@ import { VirtxError } from "../../lib/model/error.ts";
 import type { Vm } from "../../lib/model/vm.ts";
 import { forEachConcurrently } from "../../lib/std/concurrently.ts";
 import { delay } from "../../lib/std/delay.ts";
+import { settlesWithin } from "../../lib/std/timeout.ts";
 import type { LabHost } from "../../scripts/lab/host.ts";
 import { until, within } from "../../scripts/lab/until.ts";
 import { dependentSteps } from "../support/dependent_steps.ts";
@@ -117,6 +118,13 @@ Deno.test("guests that hang cost others nothing, are told at /readyz, and powere
   await step(
     "each is told at /readyz, which stays ready; what is known of it is told at once",
     async () => {
+      // A request is refused if the healthy VM took one of the last places just then. Its guest only counts
+      // as hung once a call waits for it.
+      for (const [at, request] of begun.entries()) {
+        if (await settlesWithin(0, request) && /cannot wait for another/.test((await request).message)) {
+          begun[at] = beginPause(daemon, others[at] ?? "");
+        }
+      }
       const hung = await until("twelve to be told", async () => {
         const told = await degraded(daemon);
         return told.length === 12 ? told : undefined;
@@ -158,11 +166,10 @@ Deno.test("guests that hang cost others nothing, are told at /readyz, and powere
         await powerOff(daemon, uuid);
       });
       for (const error of await Promise.all(begun)) {
-        // libvirt itself gives up after 30 s if it waits for its own lock. The last one is refused if the
-        // healthy VM was changed at the same time.
+        // libvirt itself gives up after 30 s if it waits for its own lock.
         assert.match(
           error.message,
-          /powered off by force meanwhile$|did not answer for 40 s$|Timed out during operation|cannot wait for another/,
+          /powered off by force meanwhile$|did not answer for 40 s$|Timed out during operation/,
         );
       }
       assert.doesNotMatch(daemon.process.output, /libvirt does not answer requests for the state/);
