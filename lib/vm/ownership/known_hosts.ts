@@ -63,6 +63,9 @@ interface Seen {
   readonly removedAt?: number | undefined;
 }
 
+/** A record to be read again. A host without any entry would make the lists count as incomplete. */
+const OUTDATED: Seen = { generation: -1, record: undefined };
+
 /**
  * The hosts of the cluster beyond those that Serf knows. A host that Serf has forgotten, or that was away
  * when all others started, stays in the inventory as failed, with the VMs that it registered on the shared
@@ -155,7 +158,7 @@ export class KnownHosts implements HostUseCases, Disposable {
     await machines.remove(host); // another one may be this host from now on
     if (left.length === 0) await bases.remove(host);
     await this.#tidy(host);
-    this.#seen.delete(host);
+    this.#seen.set(host, OUTDATED);
     cluster.dismiss(host);
     log.info("removed a host from the inventory", { host, name, vms: left.length });
   }
@@ -290,7 +293,7 @@ export class KnownHosts implements HostUseCases, Disposable {
   async #recordOther(entry: Host, generation: number): Promise<void> {
     const { records, log } = this.#o;
     const isRecorded = await records.replace(entry.uuid, generation, recordOf(entry));
-    this.#seen.delete(entry.uuid);
+    this.#seen.set(entry.uuid, OUTDATED);
     if (isRecorded) {
       log.info("recorded a host that is unreachable", { host: entry.uuid, name: entry.def.name });
     }

@@ -363,3 +363,15 @@ Deno.test("a host that Serf reaches, but whose virtxd has never answered, is lis
   await one.look();
   assert.deepEqual(one.listed(), [`virt2 ${HostState.active}`]);
 });
+
+Deno.test("the lists stay complete when a host that has just failed is recorded or removed", async () => {
+  await using world = await World.create();
+  const one = world.host(ONE, "virt1");
+  one.tell(TWO, "virt2", [WEB]);
+  one.serf(TWO, "virt2", HostState.failed);
+  await one.look();
+  const recorded = one.hosts.unsure;
+  await one.look();
+  await one.hosts.remove(TWO, { force: true });
+  assert.deepEqual([recorded, one.hosts.unsure], [undefined, undefined]);
+});
