@@ -143,7 +143,13 @@ Deno.test("SFTP: only the known server, and only stale locks are removed", async
     key: (await read("me")).replaceAll("\n", "\r\n"),
   };
   const knowing = async (name: string) => ({ ...login, trust: `[${hostname}]:${port} ${await read(name)}` });
-  await assert.rejects(site.add(await knowing("me.pub")), /Host key verification failed/);
+  const unknown = /"far": Host key verification failed: .*--trust-file/;
+  await assert.rejects(site.add(await knowing("me.pub")), unknown);
+  await assert.rejects(site.add({ ...login, trust: `other ${await read("host.pub")}` }), unknown);
+  await assert.rejects(
+    site.add({ ...await knowing("host.pub"), key: await read("host") }),
+    /access is denied/,
+  );
   await site.add(await knowing("host.pub"));
   await site.roundTrip();
   {

@@ -8,6 +8,8 @@ export interface ResticAccess {
   readonly args: readonly string[];
   /** The contents of the files that `args` name, by path. */
   readonly files: Readonly<Record<string, string>>;
+  /** The file for ssh's errors. restic may exit before it has passed them on. */
+  readonly log?: string;
 }
 
 const SFTP = /^sftp:(\w[\w.-]*)@(\w[\w.-]*):()\S/;
@@ -48,8 +50,9 @@ export function resticAccess(
       " ",
     );
     const server = `-p ${port || 22} -l ${account} ${host.replace(/[[\]]/g, "")}`;
-    const args = ["-o", `sftp.command=ssh -F none -i ${keyFile} ${options} ${server} -s sftp`];
-    return { env, args, files: { [keyFile]: lines(key), [trustFile]: lines(trust) } };
+    const log = `${directory}/log`;
+    const args = ["-o", `sftp.command=ssh -F none -E ${log} -i ${keyFile} ${options} ${server} -s sftp`];
+    return { env, args, log, files: { [keyFile]: lines(key), [trustFile]: lines(trust), [log]: "" } };
   }
   const [, kind, address = ""] = /^(s3|rest):(https?:\/\/[^/\s]\S*)$/.exec(url) ?? [];
   const server = URL.parse(address) ??

@@ -126,6 +126,7 @@ export class Restic {
     }
     const [{ success, code, signal: killer }] = end;
     if (success || said.join() === `There were ${harmless} errors`) return;
+    if (access.log) (await Deno.readTextFile(access.log)).split("\n").forEach(onError);
     throw failureOf(said.length > 0 && !killer ? said : [`ended by ${killer ?? `exit code ${code}`}`]);
   }
 }
@@ -134,6 +135,12 @@ export class Restic {
 function failureOf(lines: readonly string[]): ResticError {
   const text = [...new Set(lines)].join("; ");
   if (/wrong password/.test(text)) return new ResticError("password", "the repository password is wrong");
+  if (/Host key verification failed/.test(text)) {
+    return new ResticError(
+      "other",
+      "Host key verification failed: the server's name and key match no known_hosts line (--trust-file)",
+    );
+  }
   const [, holder] = /already locked (?:exclusively )?by (PID \d+ on \S+)/.exec(text) ?? [];
   if (holder) {
     return new ResticError(
