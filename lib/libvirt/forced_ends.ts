@@ -30,6 +30,8 @@ export class ForcedEnds {
   readonly #o: ForcedEndsOptions;
   /** The domains that were ended without libvirt since their start. */
   readonly #ended = new Set<string>();
+  /** The pid files of the domains whose end libvirt has not reported yet. */
+  readonly #gone = new Map<string, string>();
 
   constructor(options: ForcedEndsOptions) {
     this.#o = options;
@@ -73,16 +75,27 @@ export class ForcedEnds {
     return this.#ended.has(uuid);
   }
 
+  /** Call this when a domain's QEMU is gone before libvirt says so. */
+  noteGone(uuid: string, pidFile: string): void {
+    this.#gone.set(uuid, pidFile);
+  }
+
   /** Call this when a domain has started. */
   forget(uuid: string): void {
     this.#ended.delete(uuid);
+    this.#gone.delete(uuid);
   }
 
   /**
    * Corrects a state that libvirt reports. If virtxd has ended a QEMU itself, libvirt reports a crash until
-   * the next start.
+   * the next start. While a storage hangs, it may not notice at all that a QEMU is gone.
    */
   correct<T extends StateReason>(uuid: string, told: T): T {
+    const pidFile = this.#gone.get(uuid);
+    if (pidFile !== undefined && told.state !== DomainState.shutoff && !findQemu(pidFile, uuid)) {
+      return { ...told, state: DomainState.shutoff, reason: ShutoffReason.destroyed };
+    }
+    this.#gone.delete(uuid);
     const isCrash = told.state === DomainState.shutoff && told.reason === ShutoffReason.crashed;
     return isCrash && this.#ended.has(uuid) ? { ...told, reason: ShutoffReason.destroyed } : told;
   }

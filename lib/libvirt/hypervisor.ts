@@ -484,11 +484,12 @@ export class Hypervisor implements AsyncDisposable {
         return domain.destroy(graceful);
       }, signal);
     if (graceful || this.driver !== "QEMU") return await destroy();
-    if (!await this.#ends.run(uuid, pidFile(this.#uri, name), destroy)) this.announceEnd(uuid);
+    if (!await this.#ends.run(uuid, pidFile(this.#uri, name), destroy)) this.announceEnd(uuid, name);
   }
 
   /** Shows a domain as off whose QEMU is gone, without waiting for libvirt to notice. */
-  announceEnd(uuid: string): void {
+  announceEnd(uuid: string, name = uuid): void {
+    this.#ends.noteGone(uuid, pidFile(this.#uri, name));
     this.events.push({ kind: "ended", uuid, at: this.#clock() });
   }
 

@@ -109,9 +109,10 @@ export class Guests {
     const { ends, hypervisor, vms } = this.#o;
     if (ends?.of(uuid)?.restarts) {
       if (!mode.isDryRun) await ends.cancelRestart(uuid);
-      if (OFF.includes(vms.find(uuid, "stop").runstate)) return;
+      const { runstate, xml } = vms.find(uuid, "stop"), name = xml && libvirtName(xml);
+      if (OFF.includes(runstate)) return;
       // libvirt may hang on the dead guest until the storage is back, and clients wait for it to be off.
-      if (!ends.hasQemu(uuid)) return mode.isDryRun ? undefined : hypervisor.announceEnd(uuid);
+      if (!ends.hasQemu(uuid)) return mode.isDryRun ? undefined : hypervisor.announceEnd(uuid, name);
     }
     const stop = () => this.#stop(uuid, force, mode);
     await (ends && !mode.isDryRun ? ends.expecting(uuid, force === 0 ? "stop" : "kill", stop) : stop());
