@@ -93,7 +93,9 @@ export class ForcedEnds {
   correct<T extends StateReason>(uuid: string, told: T): T {
     const pidFile = this.#gone.get(uuid);
     if (pidFile !== undefined && told.state !== DomainState.shutoff && !findQemu(pidFile, uuid)) {
-      return { ...told, state: DomainState.shutoff, reason: ShutoffReason.destroyed };
+      // HA does not restart a guest that counts as destroyed.
+      const reason = this.#ended.has(uuid) ? ShutoffReason.destroyed : ShutoffReason.crashed;
+      return { ...told, state: DomainState.shutoff, reason };
     }
     this.#gone.delete(uuid);
     const isCrash = told.state === DomainState.shutoff && told.reason === ShutoffReason.crashed;

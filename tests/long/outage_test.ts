@@ -125,10 +125,11 @@ Deno.test("an outage of /vms costs the least it can", async (t) => {
       assert.match(await there.must("virtx vm get leased"), /lost its lease[^]*it restarts when/);
       const isListed = async () => /lease expired, which ended VM/.test(await health()) || undefined;
       await until("the next look at the lease to list them", isListed, 10_000, 500);
+      const off = /leased +(poweroff|crashed)[^]*spare +(poweroff|crashed)[^]*unwanted +(poweroff|crashed)/;
+      assert.match(await there.must("sleep 5; virtx vm list"), off);
       await there.must("virtx vm stop unwanted spare");
       // libvirt's outdated answers must not bring them back.
-      const listed = await there.must("sleep 5; virtx vm list");
-      assert.match(listed, /spare +(poweroff|crashed)[^]*unwanted +(poweroff|crashed)/);
+      assert.match(await there.must("sleep 5; virtx vm list"), off);
     });
     await delay(Math.max(0, began + 1_000 * OUTAGE_S - Date.now()));
   }

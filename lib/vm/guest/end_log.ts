@@ -58,7 +58,7 @@ export interface EndLogOptions {
   /** Whether this is the first virtxd since the host booted. */
   readonly hasBooted: boolean;
   readonly monitor: Pick<HostMonitor, "domain" | "domains" | "ends" | "onEvent" | "onSample">;
-  readonly hypervisor: Pick<Hypervisor, "state" | "qemuPid" | "wasKilled">;
+  readonly hypervisor: Pick<Hypervisor, "state" | "qemuPid" | "wasKilled" | "announceEnd">;
   readonly leases: Pick<Leases, "secondsLeft" | "member">;
   readonly announce: (vm: string, end: GuestEnd) => void;
   readonly clock: Clock;
@@ -144,7 +144,7 @@ export class EndLog implements AsyncDisposable {
     for (const [vm, run] of this.#runs) {
       const wasExpired = run.expired !== undefined;
       if (this.#inherited.has(run) || !(wasExpired || vms.has(vm))) continue;
-      if (wasExpired && !this.hasQemu(vm)) await this.#end(vm, run, "crashed");
+      if (wasExpired && this.showIfGone(vm)) await this.#end(vm, run, "crashed");
       else if (wasExpired !== vms.has(vm)) {
         run.expired = wasExpired ? undefined : this.#o.clock();
         this.#store();
@@ -258,9 +258,20 @@ export class EndLog implements AsyncDisposable {
     return left === 0 || (this.#inherited.has(run) && leases.member?.joinedAt !== undefined);
   }
 
+  /** Shows a guest as off if its QEMU is gone, and returns whether it is. */
+  showIfGone(vm: string): boolean {
+    if (this.hasQemu(vm)) return false;
+    this.#o.hypervisor.announceEnd(vm, this.#libvirtName(vm));
+    return true;
+  }
+
   hasQemu(vm: string): boolean {
+    return this.#o.hypervisor.qemuPid(vm, this.#libvirtName(vm)) !== undefined;
+  }
+
+  #libvirtName(vm: string): string | undefined {
     const xml = this.#o.monitor.domain(vm)?.xml;
-    return this.#o.hypervisor.qemuPid(vm, xml && libvirtName(xml)) !== undefined;
+    return xml && libvirtName(xml);
   }
 
   #store(): void {

@@ -55,7 +55,7 @@ export interface GuestsOptions {
   readonly registrySync: RegistrySync;
   readonly powerOffs: PowerOffs;
   readonly networks?: Networks | undefined;
-  readonly ends?: Pick<EndLog, "of" | "expecting" | "cancelRestart" | "hasQemu"> | undefined;
+  readonly ends?: Pick<EndLog, "of" | "expecting" | "cancelRestart" | "hasQemu" | "showIfGone"> | undefined;
   readonly inventory: Inventory;
   readonly runs: Pick<BackupRuns, "giveWay">;
   /** See Snapshots.continuing. */
@@ -106,13 +106,12 @@ export class Guests {
    * SIGKILL if needed
    */
   async shutdown(uuid: string, { force }: VmShutdownOptions, mode: Mode = {}): Promise<void> {
-    const { ends, hypervisor, vms } = this.#o;
+    const { ends, vms } = this.#o;
     if (ends?.of(uuid)?.restarts) {
       if (!mode.isDryRun) await ends.cancelRestart(uuid);
-      const { runstate, xml } = vms.find(uuid, "stop"), name = xml && libvirtName(xml);
-      if (OFF.includes(runstate)) return;
+      if (OFF.includes(vms.find(uuid, "stop").runstate)) return;
       // libvirt may hang on the dead guest until the storage is back, and clients wait for it to be off.
-      if (!ends.hasQemu(uuid)) return mode.isDryRun ? undefined : hypervisor.announceEnd(uuid, name);
+      if (mode.isDryRun ? !ends.hasQemu(uuid) : ends.showIfGone(uuid)) return;
     }
     const stop = () => this.#stop(uuid, force, mode);
     await (ends && !mode.isDryRun ? ends.expecting(uuid, force === 0 ? "stop" : "kill", stop) : stop());

@@ -206,6 +206,7 @@ Deno.test("a guest whose QEMU is gone stays off while libvirt lags, but never hi
   for (const catchUp of [() => shown(shutoff), () => ends.forget(uuid)]) {
     ends.noteGone(uuid, pidFile);
     assert.deepEqual([running, paused, shutdown].map(shown), [shutoff, shutoff, shutoff]);
+    assert.equal(ends.correct(uuid, { state: running, reason: 0 }).reason, ShutoffReason.crashed);
     catchUp();
     assert.equal(shown(paused), paused);
   }

@@ -31,6 +31,7 @@ class Scene {
   readonly health = new Health();
   readonly announced: string[] = [];
   ends!: EndLog;
+  shownOff = 0;
   now = 1_000;
   left: number | undefined;
   pid: number | undefined = 1;
@@ -52,6 +53,7 @@ class Scene {
         }),
       qemuPid: () => this.pid,
       wasKilled: () => false,
+      announceEnd: () => this.shownOff++,
     },
     leases: { secondsLeft: () => Promise.resolve(this.left) },
     announce: (_vm: string, { cause }: { cause: string }) => this.announced.push(cause),
@@ -191,4 +193,16 @@ Deno.test("the countdown and the lost guests are problems while they last, also 
   assert.match(await problemsAt(0), /^vm_lease_lost: .* VM "web"$/);
   await scene.event(LifecycleEvent.started, 0);
   assert.equal(await problemsAt(), "");
+});
+
+Deno.test("a guest that sanlock has killed is shown as off once, and not while its QEMU lives", async () => {
+  await using directory = await TempDir.create();
+  const scene = new Scene(directory.at("guests.json"));
+  await scene.daemon();
+  await using _ends = scene.ends;
+  for (const [pid, shownOff] of [[1, 0], [1, 0], [undefined, 1], [undefined, 1]]) {
+    scene.pid = pid;
+    await scene.lease(0);
+    assert.equal(scene.shownOff, shownOff);
+  }
 });
