@@ -26,19 +26,26 @@ Deno.test("guests outlive errors of their storage, each by its rule", async (t) 
   await lun.map(host, DEVICE);
   await host.exec(["mkdir", "-p", POOL, "/srv/small"]);
   await host.exec(["mount", "-t", "tmpfs", "-o", "size=3m", "tmpfs", "/srv/small"]);
-  const bindfs = ["bindfs", "-f", "--multithreaded", "-o", "attr_timeout=600"];
+  const bindfs = ["bindfs", "-f", "--multithreaded", "-o", "attr_timeout=600,entry_timeout=600"];
   await using server = await HostProcess.spawn(host, [...bindfs, "/srv/small", POOL]);
   await until("the pool", async () => (await host.run(["mountpoint", POOL])).code === 0 || undefined, 60_000);
   await using cluster = await LabCluster.start(lab, OPTIONS);
   const desk = await CliHost.set(cluster);
   const get = (vm: string) => cluster.daemon(1).json<Vm>("GET", `/vms/${vm}`);
   const state = async (vm: string) => (await host.exec(["virsh", "domstate", "--reason", vm])).trim();
-  const hang = async () => {
-    // QEMU takes no command while it waits for the size of an image. So that comes from the cache, as on NFS.
-    await host.exec(["stat", `${POOL}/left.raw`]);
-    server.kill("SIGSTOP");
-    return { [Symbol.dispose]: () => server.kill("SIGCONT") };
-  };
+  // QEMU takes no command while it waits for the size of an image. So that comes from the cache, as on NFS.
+  // Any read of the image drops it from there.
+  const hang = () =>
+    until("the size to be cached", async () => {
+      const stat = ["stat", `${POOL}/left.raw`], { code, stderr } = await host.run(stat);
+      if (code !== 0) {
+        assert.fail(`${stderr}bindfs: ${server.pid} ${server.output}${await desk.must("ls -l /srv/small")}`);
+      }
+      server.kill("SIGSTOP");
+      const isCached = (await host.run(["timeout", "--signal=KILL", "2", ...stat])).code === 0;
+      if (!isCached) server.kill("SIGCONT");
+      return isCached ? { [Symbol.dispose]: () => server.kill("SIGCONT") } : undefined;
+    }, 60_000);
   const writer = (name: string, flags = "") => createDiskWriter(desk, name, `${POOL}/${name}.raw`, flags);
   const left = await writer("left", "--on-io-error leave"),
     killed = await writer("killed", "--on-io-error kill");
