@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { isPausedByIoError } from "../../host/runstate.ts";
+import { DomainState } from "../../libvirt/bindings/constants.ts";
 import type { Hypervisor } from "../../libvirt/hypervisor.ts";
 import { VirtxError } from "../../model/error.ts";
 import { delay } from "../../std/delay.ts";
@@ -37,20 +38,28 @@ export async function resumeAfterIoError(
   const silent = new Map<string, number>(), limitMs = ANSWER_LOOKS * lookMs;
   let isResumed = false;
   const unanswered = (disks: readonly string[]): VirtxError => {
-    const cause = `its disk ${listed(disks)} has not answered for ${limitMs / 1_000} s`;
+    const subject = disks.length > 0 ? `disk ${listed(disks)}` : "storage";
+    const cause = `its ${subject} has not answered for ${limitMs / 1_000} s`;
     const why = isResumed
       ? `it is not paused any more, but ${cause}; it goes on when its storage does`
       : cause;
     return new VirtxError("timeout", `Cannot ${what}: ${why}`);
   };
   // Storage that hangs can block QEMU's monitor, too.
-  const completed = async (disk: string): Promise<number> => {
-    const count = hypervisor.completedRequests(uuid, disk);
-    if (!await settlesWithin(limitMs, count)) throw unanswered([disk]);
-    return await count;
+  const answer = async <T>(call: Promise<T>, ...disks: string[]): Promise<T> => {
+    if (!await settlesWithin(limitMs, call)) throw unanswered(disks);
+    return await call;
   };
-  for (const { disk } of await hypervisor.diskErrors(uuid)) silent.set(disk, await completed(disk));
-  await resume();
+  const completed = (disk: string): Promise<number> => answer(hypervisor.completedRequests(uuid, disk), disk);
+  for (const { disk } of await answer(hypervisor.diskErrors(uuid))) silent.set(disk, await completed(disk));
+  try {
+    await resume();
+  } catch (error) {
+    // QEMU may block on the repeated request before it has confirmed the resume.
+    isResumed = error instanceof VirtxError && error.code === "timeout" &&
+      (await hypervisor.state(uuid)).state === DomainState.running;
+    throw isResumed ? unanswered([...silent.keys()]) : error;
+  }
   isResumed = true;
   for (let looks = 1; looks <= ANSWER_LOOKS; looks++) {
     await delay(lookMs);
