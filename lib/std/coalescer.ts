@@ -15,10 +15,11 @@ export class Coalescer<K> {
 
   /** Resolves or rejects with the run that serves this call. */
   run(key: K): Promise<void> {
-    const running = this.#running.get(key);
-    if (!running) return this.#start(key);
+    // A planned run begins a few microtasks after the last one has ended, so look for it first.
     const planned = this.#next.get(key);
     if (planned) return planned;
+    const running = this.#running.get(key);
+    if (!running) return this.#start(key);
     const next = running.catch(() => {}).then(() => {
       this.#next.delete(key);
       return this.#start(key);
@@ -29,15 +30,13 @@ export class Coalescer<K> {
 
   /** Resolves when nothing runs any more. */
   async idle(): Promise<void> {
-    while (this.#running.size > 0) {
+    while (this.#running.size + this.#next.size > 0) {
       await Promise.allSettled([...this.#running.values(), ...this.#next.values()]);
     }
   }
 
   #start(key: K): Promise<void> {
-    const run = this.#task(key).finally(() => {
-      if (this.#running.get(key) === run) this.#running.delete(key);
-    });
+    const run = this.#task(key).finally(() => this.#running.delete(key));
     this.#running.set(key, run);
     return run;
   }

@@ -66,3 +66,18 @@ Deno.test("idle waits for all runs, including planned ones", async () => {
   await waiting;
   await new Coalescer(() => Promise.resolve()).idle();
 });
+
+Deno.test("between a run and the planned one, nothing is idle and no third run starts", async () => {
+  for (let ticks = 0; ticks < 12; ticks++) {
+    const { runs, coalescer } = controlled();
+    inBackground(coalescer.run("a"));
+    inBackground(coalescer.run("a"));
+    runs[0]?.end.resolve();
+    for (let tick = 0; tick < ticks; tick++) await Promise.resolve();
+    let idle = false;
+    inBackground(coalescer.idle().then(() => idle = true));
+    inBackground(coalescer.run("a"));
+    await settle();
+    assert.deepEqual({ idle, runs: runs.length }, { idle: false, runs: 2 }, `after ${ticks} microtasks`);
+  }
+});
