@@ -1,9 +1,10 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { createHash } from "node:crypto";
 import { errorMessage, VirtxError } from "../model/error.ts";
-import { awaitedLater } from "../std/background.ts";
+import { inBackground } from "../std/background.ts";
 import { writeAll } from "../std/bytes.ts";
 import type { Clock } from "../std/clock.ts";
+import { Coalescer } from "../std/coalescer.ts";
 import { parseIfJson } from "../std/json.ts";
 import { type AuditEntry, AuditEntrySchema } from "../wire/audit.ts";
 
@@ -55,7 +56,7 @@ export class AuditTrail implements AsyncDisposable {
   #n: number;
   #hash: string;
   #pending: PendingEntry[] = [];
-  #writing: Promise<void> | undefined;
+  readonly #writes = new Coalescer<void>(() => this.#write());
 
   private constructor(options: Required<AuditTrailOptions>, file: Deno.FsFile, n: number, hash: string) {
     this.#o = options;
@@ -99,7 +100,7 @@ export class AuditTrail implements AsyncDisposable {
 
   /** Waits until all entries are on stable storage. */
   async [Symbol.asyncDispose](): Promise<void> {
-    await this.#writing;
+    await this.#writes.idle();
     this.#file.close();
   }
 
@@ -116,7 +117,7 @@ export class AuditTrail implements AsyncDisposable {
     this.#hash = hashOf(line);
     const written = Promise.withResolvers<void>();
     this.#pending.push({ line, written });
-    this.#writing ??= awaitedLater(this.#write().finally(() => this.#writing = undefined));
+    inBackground(this.#writes.run());
     await written.promise;
   }
 

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
 import { AuditTrail } from "../../../lib/access/audit_trail.ts";
+import { inBackground } from "../../../lib/std/background.ts";
 
 async function inDirectory(test: (directory: string) => Promise<void>): Promise<void> {
   const root = await Deno.makeTempDir();
@@ -141,4 +142,29 @@ Deno.test("an entry that cannot be written is reported and leaves no half line, 
     await write(directory, ["later"]);
     assert.equal((await requests(directory))[0], "later");
     assert.equal(await flaw(directory), undefined);
+  }));
+
+Deno.test("an entry that arrives just as a write ends does not wait for the next entry", () =>
+  inDirectory(async (directory) => {
+    const file = Deno.FsFile.prototype, { syncData } = file;
+    using undo = new DisposableStack();
+    undo.defer(() => file.syncData = syncData);
+    for (let ticks = 0; ticks < 8; ticks++) {
+      {
+        await using trail = await AuditTrail.open({ directory, clock });
+        const late = Promise.withResolvers<void>();
+        file.syncData = function () {
+          file.syncData = syncData;
+          const synced = this.syncData();
+          inBackground(synced.then(async () => {
+            for (let tick = 0; tick < ticks; tick++) await Promise.resolve();
+            inBackground(trail.append({ request: `late ${ticks}` }));
+            late.resolve();
+          }));
+          return synced;
+        };
+        await Promise.all([trail.append({ request: "first" }), late.promise]);
+      }
+      assert.equal((await requests(directory))[0], `late ${ticks}`);
+    }
   }));
