@@ -93,11 +93,9 @@ export class ForcedEnds {
   correct<T extends StateReason>(uuid: string, told: T): T {
     const pidFile = this.#gone.get(uuid);
     if (pidFile !== undefined && told.state !== DomainState.shutoff && !findQemu(pidFile, uuid)) {
-      // HA does not restart a guest that counts as destroyed.
-      const reason = this.#ended.has(uuid) ? ShutoffReason.destroyed : ShutoffReason.crashed;
-      return { ...told, state: DomainState.shutoff, reason };
-    }
-    this.#gone.delete(uuid);
+      told = { ...told, state: DomainState.shutoff, reason: ShutoffReason.crashed };
+    } else this.#gone.delete(uuid);
+    // HA restarts a crashed guest, but not a destroyed one.
     const isCrash = told.state === DomainState.shutoff && told.reason === ShutoffReason.crashed;
     return isCrash && this.#ended.has(uuid) ? { ...told, reason: ShutoffReason.destroyed } : told;
   }
