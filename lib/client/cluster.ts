@@ -3,6 +3,7 @@ import type { Reply, RequestOptions } from "../http/client.ts";
 import { HEADERS } from "../http/headers.ts";
 import type { DefinitionVerdict, Recertification, VmRunstate } from "../model/api.gen.ts";
 import { isAway, VirtxError } from "../model/error.ts";
+import { withSizes } from "../model/storage/disk_sizes.ts";
 import { type HostDetails, hostDetails, type HostItem, hostItem } from "./hosts.ts";
 import { type OperationItem, operationItem } from "./operations.ts";
 import { readAnswer, readAs } from "./read.ts";
@@ -117,6 +118,11 @@ export class Cluster {
   async vm(uuid: string): Promise<VmDetails> {
     const { body, headers } = await this.send("GET /vms/{uuid}", { uuid });
     return vmDetails(body, headers.get("etag") ?? undefined);
+  }
+
+  /** For commands that copy, export or compare a definition. It waits for slow storage. */
+  async sizedVm(uuid: string): Promise<VmDetails> {
+    return await withSizes(await this.vm(uuid), () => this.call("GET /vms/{uuid}/disks", { uuid }));
   }
 
   async host(uuid: string): Promise<HostDetails> {

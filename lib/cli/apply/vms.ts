@@ -49,7 +49,7 @@ export function openVms(site: Site): OpenKind {
   async function details(name: string): Promise<VmDetails> {
     const [vm, twin] = byName.get(name) ?? [];
     if (!vm || twin) throw new VirtxError("ambiguous_name", "several VMs have this name; rename one");
-    const read = await cluster.vm(vm.uuid);
+    const read = await cluster.sizedVm(vm.uuid);
     if (read.flaw !== "") throw new VirtxError("conflict", `its definition is incomplete: ${read.flaw}`);
     return read;
   }

@@ -12,7 +12,7 @@ import { flags } from "../parts/flags.ts";
 import { FormDialog, showForm } from "../parts/form_dialog.tsx";
 import { showDialog } from "../parts/overlays.tsx";
 import { usePoolChoices } from "../parts/pool_choices.ts";
-import { creating, isOff, readVm } from "./definitions.ts";
+import { creating, isOff, readSizedVm } from "./definitions.ts";
 
 const KEEPS_RUNNING = "The guest keeps running. With an agent, its file systems are frozen for an instant.";
 
@@ -67,7 +67,7 @@ function BackupForm({ vm }: { readonly vm: VmRow }): JSX.Element {
 }
 
 export async function clone(vm: VmRow): Promise<void> {
-  const { def, flaw } = await readVm(vm.uuid);
+  const { def, flaw } = await readSizedVm(vm.uuid);
   if (flaw) throw new Error(`Cannot clone ${vm.name}: its definition is incomplete: ${flaw}`);
   showDialog(() => <CloneForm vm={vm} def={def} />);
 }

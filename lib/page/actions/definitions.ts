@@ -5,6 +5,7 @@ import type { DefinitionVerdict, HaVm, MigrationVerdict, Vm } from "../../model/
 import { OFF } from "../../model/cluster/desired_state.ts";
 import { withRemovedSettings } from "../../model/definition/settings.ts";
 import { newNameProblem } from "../../model/definition/validate.ts";
+import { withSizes } from "../../model/storage/disk_sizes.ts";
 import type { VmCreateOptions, Vmdef } from "../../model/vm.ts";
 import { type Answer, useAnswer } from "../live/answers.ts";
 import { ApiError, ask, request } from "../live/api.ts";
@@ -23,6 +24,11 @@ export interface TaggedVm extends Vm {
 export async function readVm(uuid: string, signal?: AbortSignal): Promise<TaggedVm> {
   const response = await request("GET /vms/{uuid}", { uuid, ...signal && { signal } });
   return { ...await response.json(), tag: response.headers.get("etag") };
+}
+
+/** For forms that copy disks. It waits for slow storage. */
+export async function readSizedVm(uuid: string): Promise<TaggedVm> {
+  return await withSizes(await readVm(uuid), () => ask("GET /vms/{uuid}/disks", { uuid }));
 }
 
 /** Null for a VM without high availability. */

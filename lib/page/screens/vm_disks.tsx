@@ -7,7 +7,7 @@ import { amount } from "../../cli/output/human.ts";
 import { DiskDevice, Runstate } from "../../model/enums.ts";
 import { inNetworkPool, needsLease } from "../../model/storage/disk_ref.ts";
 import { allDisks, type Disk, ownsStorage } from "../../model/vm.ts";
-import { isOff, readVm, type TaggedVm, updating } from "../actions/definitions.ts";
+import { isOff, readSizedVm, readVm, type TaggedVm, updating } from "../actions/definitions.ts";
 import { call, useListed } from "../live/calls.ts";
 import { go } from "../live/location.ts";
 import type { VmRow } from "../live/messages.ts";
@@ -105,7 +105,7 @@ async function attach(vm: VmRow): Promise<void> {
 }
 
 async function move(vm: VmRow, { path }: Disk): Promise<void> {
-  const read = await readVm(vm.uuid), disk = allDisks(read.def).find((one) => one.path === path);
+  const read = await readSizedVm(vm.uuid), disk = allDisks(read.def).find((one) => one.path === path);
   if (disk === undefined) throw new Error(`${vm.name} no longer has ${path}.`);
   showDialog(() => <MoveForm vm={vm} read={read} disk={disk} />);
 }

@@ -16,7 +16,7 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
   requireNewName(input.required("name"));
   const cluster = await context.cluster();
   const { uuid } = await findVm(cluster, input.required("vm"));
-  const { def, flaw, host } = await cluster.vm(uuid);
+  const { def, flaw, host } = await cluster.sizedVm(uuid);
   if (flaw !== "") {
     throw new VirtxError("conflict", `Cannot clone VM "${def.name}": its definition is incomplete: ${flaw}`);
   }

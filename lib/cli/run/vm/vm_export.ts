@@ -12,7 +12,7 @@ import { sanitizeLines } from "../../output/sanitize.ts";
 export async function run(context: Context, input: Input): Promise<ExitCode> {
   const cluster = await context.cluster();
   const { uuid } = await findVm(cluster, input.required("vm"));
-  const { def, flaw } = await cluster.vm(uuid);
+  const { def, flaw } = await cluster.sizedVm(uuid);
   if (flaw !== "") {
     throw new VirtxError(
       "conflict",

@@ -18,7 +18,7 @@ import { pathInPool, withMovedDisk } from "../../definition/moved_disk.ts";
 export async function run(context: Context, input: Input): Promise<ExitCode> {
   const cluster = await context.cluster();
   const vm = await findVm(cluster, input.required("vm"));
-  const read = await cluster.vm(vm.uuid);
+  const read = await cluster.sizedVm(vm.uuid);
   const [disk, to] = [namedDisk(read.def, input.required("disk")), input.required("to")];
   const isPath = /\.(qcow2|raw)$/.test(to) || networkAddress(to).name !== "";
   const pool = isPath ? undefined : await pathOfPool(to, cluster, "Cannot move the disk");
