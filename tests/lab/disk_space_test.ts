@@ -24,8 +24,10 @@ Deno.test("the space of disks", async (t) => {
     assert.deepEqual(before, { vm: "z", path: "/vms/ds/z/a.qcow2", size: 64, physical: 42, snapshots: 21 });
     const sums = await cli.must("md5sum /vms/ds/z/*");
 
-    await cli.must("qemu-io -c 'sleep 600000' /vms/ds/z/a.qcow2 > /dev/null 2>&1 & echo $! > pid");
-    await cli.shows("qemu-img info /vms/ds/z/a.qcow2 2>&1", /lock/);
+    // A probe with qemu-img would take a lock too, and qemu-io could then fail to open the image.
+    const hold = "stdbuf -oL qemu-io -c length -c 'sleep 600000' /vms/ds/z/a.qcow2";
+    await cli.must(`${hold} > held 2>&1 & echo $! > pid`);
+    await cli.shows("cat held", /^64 MiB/);
     assert.match(await refusal("virtx vm sparsify z"), /another program has ".*a.qcow2" open/);
     await cli.must("kill $(cat pid)");
     await cli.shows("qemu-img info /vms/ds/z/a.qcow2", /format/);
