@@ -61,7 +61,7 @@ async function receive(connection: Deno.Conn): Promise<string> {
 
 /** Reads until the server closes the connection, and returns everything. Fails if it stays open. */
 async function untilClosed(connection: Deno.Conn): Promise<string> {
-  const timer = setTimeout(() => connection.close(), PATIENCE_MS);
+  const timer = setTimeout(() => connection[Symbol.dispose](), PATIENCE_MS);
   const chunk = new Uint8Array(65_536);
   let text = "";
   try {
@@ -138,9 +138,19 @@ for (const kind of ["TCP", "a unix socket"] as const) {
     const limits = { ...SHORT, headerMs: 60_000, idleMs: 60_000, total: 10, perClient: 8 };
     await using scene = await serve(kind, { limits, health });
     using held = new DisposableStack();
-    const idle: Deno.Conn[] = [];
-    for (let count = 0; count < 40; count++) idle.push(held.use(await connect(scene.to)));
-    const ends = idle.map(untilClosed);
+    const ends: Promise<string>[] = [];
+    let closed = 0;
+    async function openIdle(count: number) {
+      while (count-- > 0) {
+        const end = untilClosed(held.use(await connect(scene.to)));
+        end.then(() => closed++, () => {}); // awaited below
+        ends.push(end);
+      }
+    }
+    await openIdle(30);
+    // Connections that one pass finds have the same age, so the newer ones must wait for another pass.
+    await until("all 30 to be seen", () => closed === 30 - limits.perClient || undefined, PATIENCE_MS);
+    await openIdle(10);
     using good = await connect(scene.to);
     for (let request = 0; request < 20; request++) {
       await ask(good);
