@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 /** The space of disks: what they take, what can be freed, and what VMs can share. */
 import assert from "node:assert/strict";
+import { HostProcess } from "../../scripts/lab/host_process.ts";
+import { until } from "../../scripts/lab/until.ts";
 import { CliHost } from "./support/cli_host.ts";
 import { LabCluster } from "./support/lab_cluster.ts";
 import { TestLab } from "./support/test_lab.ts";
@@ -25,12 +27,12 @@ Deno.test("the space of disks", async (t) => {
     const sums = await cli.must("md5sum /vms/ds/z/*");
 
     // A probe with qemu-img would take a lock too, and qemu-io could then fail to open the image.
-    const hold = "stdbuf -oL qemu-io -c length -c 'sleep 600000' /vms/ds/z/a.qcow2";
-    await cli.must(`${hold} > held 2>&1 & echo $! > pid`);
-    await cli.shows("cat held", /^64 MiB/);
-    assert.match(await refusal("virtx vm sparsify z"), /another program has ".*a.qcow2" open/);
-    await cli.must("kill $(cat pid)");
-    await cli.shows("qemu-img info /vms/ds/z/a.qcow2", /format/);
+    {
+      const hold = ["stdbuf", "-oL", "qemu-io", "-c", "length", "-c", "sleep 600000", "/vms/ds/z/a.qcow2"];
+      await using holder = await HostProcess.spawn(cli.host, hold);
+      await until("qemu-io to open the image", () => holder.output.includes("64 MiB") || undefined, 60_000);
+      assert.match(await refusal("virtx vm sparsify z"), /another program has ".*a.qcow2" open/);
+    }
 
     assert.match(await cli.must("virtx vm sparsify z"), /40 ?MiB freed; no thin files.*b\.raw/);
     assert.equal(await cli.must("md5sum /vms/ds/z/*"), sums);
