@@ -18,7 +18,7 @@ import type { LabDaemonOptions } from "../lab/support/lab_daemon.ts";
 import { untilJoined } from "../lab/support/leased_lab.ts";
 import { MigrationCluster, Traveller } from "../lab/support/migration_cluster.ts";
 import { TestLab } from "../lab/support/test_lab.ts";
-import { recordings } from "../support/releases/recordings.ts";
+import { FIRST_RELEASE, recordings } from "../support/releases/recordings.ts";
 import { PATTERNS } from "../support/releases/stored_state.ts";
 import { disk, SMALL_VMDEF } from "../support/vmdef_examples.ts";
 import { versionBefore } from "./support/version_before.ts";
@@ -224,10 +224,16 @@ Deno.test("a cluster is upgraded host by host while a VM runs, and taken back", 
   });
 });
 
-Deno.test("the last release shares a secured cluster, and reads what this version writes", async (t) => {
-  const last = recordings<{ commit: string }>("release.json").at(-1)?.[1];
-  assert.ok(last);
-  const before = { executable: await versionBefore(last.commit) };
+for (const [release, { commit }] of recordings<{ commit: string }>("release.json")) {
+  if (release === FIRST_RELEASE) continue;
+  Deno.test(
+    `${release} shares a secured cluster, and reads what this version writes`,
+    (t) => sharesCluster(t, release, commit),
+  );
+}
+
+async function sharesCluster(t: Deno.TestContext, release: string, commit: string): Promise<void> {
+  const before = { executable: await versionBefore(commit) };
   await using lab = await TestLab.up({ hosts: 2, sanlock: true });
   await using cluster = await LabCluster.start(lab, before);
   await untilJoined(cluster);
@@ -266,12 +272,13 @@ Deno.test("the last release shares a secured cluster, and reads what this versio
     await isWell(cluster);
   });
 
-  await t.step("the last release runs a tuned VM, and continues from its memory snapshot", async () => {
+  await t.step("the release runs a tuned VM, and continues from its memory snapshot", async () => {
     await run(
       one,
       `${create} tuned --host virt1 --cpus 2 --cpu-model maximum --net bridge=br0 --os windows`,
       "put tuned 0 4 && virtx vm start tuned && virtx snapshot create tuned one --memory",
-      "qemu-img info -U /vms/ds/tuned/*.layer-*.qcow2 | grep 'extended l2: false'",
+      // 0.2.0 cannot read overlays with subclusters.
+      `qemu-img info -U /vms/ds/tuned/*.layer-*.qcow2 | grep 'extended l2: ${release !== "0.2.0"}'`,
       "virtx vm migrate tuned --host virt2",
     );
     await run(
@@ -307,4 +314,4 @@ Deno.test("the last release shares a secured cluster, and reads what this versio
     );
     await web.powerOff();
   });
-});
+}
