@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import { HostProcess } from "../../scripts/lab/host_process.ts";
 import { until } from "../../scripts/lab/until.ts";
 import { FIRST_RELEASE, RECORDINGS, recordings } from "../support/releases/recordings.ts";
-import { type Exchange, replay, SESSION_FLAGS } from "../support/releases/session.ts";
+import { covers, type Exchange, replay, SESSION_FLAGS } from "../support/releases/session.ts";
 import { lostValues } from "../support/releases/shape.ts";
 import { openState, type StoredState } from "../support/releases/stored_state.ts";
 import { CliHost } from "./support/cli_host.ts";
@@ -37,9 +37,12 @@ async function listensAsBefore(desk: CliHost): Promise<void> {
   }
 }
 
-for (const [release, session] of recordings<readonly Exchange[]>("session.json")) {
+const SESSIONS = recordings<readonly Exchange[]>("session.json");
+for (const [at, [release, session]] of SESSIONS.entries()) {
+  const isFirst = release === FIRST_RELEASE;
+  // A replay takes minutes, so none is repeated.
+  if (!isFirst && SESSIONS.slice(at + 1).some(([, later]) => covers(later, session))) continue;
   Deno.test(`a script for ${release} gets its exit codes, JSON, columns and metrics`, async () => {
-    const isFirst = release === FIRST_RELEASE;
     await using lab = await TestLab.up({ hosts: 2, sanlock: !isFirst });
     const args = [...SESSION_FLAGS, ...isFirst ? ["--compat", "0.1"] : []];
     await using cluster = await LabCluster.start(lab, { args });

@@ -13,6 +13,7 @@ import { brokenPromises } from "../support/api_compatibility.ts";
 import { fixture } from "../support/fixtures.ts";
 import { brokenLines, type CommandLines } from "../support/releases/command_lines.ts";
 import { FIRST_RELEASE, recordings } from "../support/releases/recordings.ts";
+import { covers } from "../support/releases/session.ts";
 import type { RecordedSetting } from "../support/releases/settings.ts";
 import { lostValues, shapeOf } from "../support/releases/shape.ts";
 import { TempDir } from "../support/temp_dir.ts";
@@ -93,4 +94,15 @@ Deno.test("outputs may gain fields, last columns and labels, but lose or change 
   }
   assert.deepEqual(lostValues([{ a: 1 }], [{ a: 1, b: 2 }]), []);
   assert.deepEqual(lostValues([{ a: 1 }], [{ a: 2 }]), ["$.0.a is 2 instead of 1"]);
+});
+
+Deno.test("a later session stands in for an earlier one only if it checks all of it", () => {
+  const list = { line: "list", code: 0, shape: ["$.a", "$.b: number"] }, get = { ...list, line: "get" };
+  assert.ok(covers([{ ...list, shape: ["$.a: string", "$.b: number", "$.c"] }, get], [list]));
+  const lacking = [["$.a"], ["$.a", "$.b: string"], ["$.ab", "$.b: number"]];
+  for (
+    const later of [[], [get, list], [{ ...list, code: 1 }], ...lacking.map((shape) => [{ ...list, shape }])]
+  ) {
+    assert.ok(!covers(later, [list]), JSON.stringify(later));
+  }
 });

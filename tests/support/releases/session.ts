@@ -44,6 +44,15 @@ export async function recordSession(release: string, executable: string): Promis
   return session;
 }
 
+/** Whether a replay of `later` runs the lines of `earlier` first, and checks all that it promises. */
+export function covers(later: readonly Exchange[], earlier: readonly Exchange[]): boolean {
+  return earlier.every(({ line, code, shape }, at) => {
+    const again = later[at];
+    return again?.line === line && again.code === code &&
+      shape.every((fact) => again.shape.some((other) => other === fact || other.startsWith(`${fact}: `)));
+  });
+}
+
 /**
  * Runs a recorded session again, and returns what a program would miss.
  * @param prelude shell commands before each line
