@@ -47,7 +47,8 @@ export class StockHost extends Desk implements AsyncDisposable {
 
   /** Runs a task. If it fails, prints the error at once, with this host's logs since the task began. */
   async explaining(task: () => Promise<void>): Promise<void> {
-    const journal = `journalctl --quiet --no-hostname --since @${Math.floor(Date.now() / 1000)}`;
+    // The host's clock is slower than ours.
+    const journal = `journalctl --quiet --no-hostname --since @${await this.must("date +%s")}`;
     try {
       await task();
     } catch (error) {
