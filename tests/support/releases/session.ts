@@ -23,6 +23,11 @@ const READS =
   /^virtx (\w+ ){0,2}(list|get|log|top|status|verify|inventory|explain|plan|audit|disks|check)\b|--dry-run|\/metrics$/;
 const LAG_MS = 30_000;
 
+/** A field's type implies that the field exists. */
+function isImplied(fact: string, facts: readonly string[]): boolean {
+  return facts.some((other) => other.startsWith(`${fact}: `));
+}
+
 /** Runs the session with the executable of a release, on a new lab. */
 export async function recordSession(release: string, executable: string): Promise<Exchange[]> {
   const isFirst = release === FIRST_RELEASE;
@@ -38,8 +43,7 @@ export async function recordSession(release: string, executable: string): Promis
     if (READS.test(line) && !READS.test(session.at(-1)?.line ?? "")) await sleep(2_500);
     const { code, stdout } = await desk.sh(line);
     const facts = shapeOf(stdout);
-    const isImplied = (fact: string) => facts.some((other) => other.startsWith(`${fact}: `));
-    session.push({ line, code, shape: facts.filter((fact) => !isImplied(fact)) });
+    session.push({ line, code, shape: facts.filter((fact) => !isImplied(fact, facts)) });
   }
   return session;
 }
@@ -49,7 +53,7 @@ export function covers(later: readonly Exchange[], earlier: readonly Exchange[])
   return earlier.every(({ line, code, shape }, at) => {
     const again = later[at];
     return again?.line === line && again.code === code &&
-      shape.every((fact) => again.shape.some((other) => other === fact || other.startsWith(`${fact}: `)));
+      shape.every((fact) => again.shape.includes(fact) || isImplied(fact, again.shape));
   });
 }
 
