@@ -30,7 +30,7 @@ Deno.test("the space of disks", async (t) => {
     {
       const hold = ["stdbuf", "-oL", "qemu-io", "-c", "length", "-c", "sleep 600000", "/vms/ds/z/a.qcow2"];
       await using holder = await HostProcess.spawn(cli.host, hold);
-      await until("qemu-io to open the image", () => holder.output.includes("64 MiB") || undefined, 60_000);
+      await until("qemu-io to open the image", () => /^64 MiB/.test(holder.output) || undefined, 60_000);
       assert.match(await refusal("virtx vm sparsify z"), /another program has ".*a.qcow2" open/);
     }
 
