@@ -1,9 +1,11 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { must } from "../../command.ts";
+import { CommandError, must, run } from "../../command.ts";
 import type { LabHost } from "../host.ts";
 
 /** The directories on a host's own disk. The shared storage is not restored. */
 const KEPT = ["etc", "var/lib"];
+
+const TAR = ["tar", "--format=posix", "--sparse", "--numeric-owner", "--xattrs", "--xattrs-include=*"];
 
 /**
  * A copy of a host's disk. If it is restored while the host is down, the host comes back with the same UUID
@@ -16,8 +18,10 @@ export class HostBackup implements AsyncDisposable {
     const directory = await Deno.makeTempDir({ prefix: "virtxd-lab-backup-" });
     const backup = new HostBackup(host, directory);
     try {
-      const argv = ["cp", "--archive", "--parents", ...KEPT, `${directory}/`];
-      await must(argv, { cwd: host.disk });
+      const argv = [...TAR, "--create", `--file=${directory}/disk.tar`, ...KEPT];
+      const output = await run(argv, { cwd: host.disk });
+      // The host is running. tar exits with 1 if a file changed or vanished meanwhile, and with 2 on errors.
+      if (output.code > 1) throw new CommandError(argv, output, `exit code ${output.code}`);
       return backup;
     } catch (error) {
       await backup[Symbol.asyncDispose]();
@@ -30,7 +34,7 @@ export class HostBackup implements AsyncDisposable {
     if (await this.host.isUp()) throw new Error(`Host ${this.host.name} is up: its disk is in use`);
     const { disk } = this.host;
     for (const name of KEPT) await Deno.remove(`${disk}/${name}`, { recursive: true });
-    await must(["cp", "--archive", "--parents", ...KEPT, `${disk}/`], { cwd: this.directory });
+    await must([...TAR, "--extract", `--file=${this.directory}/disk.tar`], { cwd: disk });
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
