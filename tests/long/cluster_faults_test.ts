@@ -11,8 +11,8 @@ import { fillStorage, smallSharedStorage } from "../../scripts/lab/faults/storag
 import { HostProcess } from "../../scripts/lab/host_process.ts";
 import { until } from "../../scripts/lab/until.ts";
 import type { LabHost } from "../../scripts/lab/host.ts";
-import { defineIdleGuest } from "./support/idle_guest.ts";
-import { TestLab } from "./support/test_lab.ts";
+import { defineIdleGuest } from "../lab/support/idle_guest.ts";
+import { TestLab } from "../lab/support/test_lab.ts";
 
 /** The time limit for short waits. */
 const PATIENCE_MS = 60_000;

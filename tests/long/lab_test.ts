@@ -8,7 +8,7 @@ import { aliveMembers } from "../../scripts/lab/services.ts";
 import { labDirectory, readLab } from "../../scripts/lab/state.ts";
 import { until } from "../../scripts/lab/until.ts";
 import { silentProgress } from "../../scripts/progress.ts";
-import { TestLab } from "./support/test_lab.ts";
+import { TestLab } from "../lab/support/test_lab.ts";
 import { exists, LabTraces } from "./support/traces.ts";
 
 const LAB_SCRIPT = fileURLToPath(new URL("../../scripts/lab.ts", import.meta.url));
