@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 // Tests that try more cases, or the same more often, where VIRTX_TEST_LONG says that there is time.
 import "../lab/hang_test.ts";
+import "../lab/lun_wipe_test.ts";
 import "../lab/migration_faults_test.ts";
 import "../lab/migration_test.ts";
 import "../lab/mount_test.ts";
