@@ -34,10 +34,11 @@ export class ChangeLog {
     return this.#seq;
   }
 
-  /** Records that a VM was added, changed or removed. Call {@link reach} afterwards. */
-  change(before: VmInfo | undefined, after: VmInfo | undefined, seq: number): void {
-    const uuid = (after ?? before)?.uuid;
-    if (uuid === undefined) return;
+  /**
+   * Records that a VM was added, changed or removed. Call {@link reach} afterwards. The removal of a VM that
+   * this copy never had counts too: a host that asks for the changes may have seen it.
+   */
+  change(uuid: string, before: VmInfo | undefined, after: VmInfo | undefined, seq: number): void {
     if (before) this.#digest.toggle(vmText(before));
     if (after) this.#digest.toggle(vmText(after));
     this.#changes.push({ seq, uuid });

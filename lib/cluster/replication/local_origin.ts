@@ -83,7 +83,7 @@ export class LocalOrigin implements Disposable {
     if (after) this.#published.set(uuid, after);
     else this.#published.delete(uuid);
     const seq = this.#changeLog.seq + 1;
-    this.#changeLog.change(before, after, seq);
+    this.#changeLog.change(uuid, before, after, seq);
     this.#changeLog.reach(seq);
     return { before, after };
   }

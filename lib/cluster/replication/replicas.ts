@@ -58,7 +58,10 @@ interface Origin {
   readonly held: Map<number, Held>;
   /** The latest position that was heard of. */
   latest: Stamp;
-  /** The copy does not match its digest and has to be replaced. */
+  /**
+   * Only a whole state can repair the copy: it does not match its digest, or a later epoch has superseded it.
+   * Meanwhile it is neither changed nor passed on, and KnownHosts may overwrite it with registered VMs.
+   */
   broken: boolean;
   /** A record contradicts the copy or cannot be believed. Only the host itself can settle that. */
   disputed: boolean;
@@ -116,7 +119,7 @@ export class Replicas {
     const { inventory } = this.#o;
     for (const [uuid, { changeLog, latest, broken }] of this.#origins) {
       if (Math.max(changeLog.epoch, latest.epoch) === UNKNOWN) continue;
-      const entry = broken || latest.epoch > changeLog.epoch
+      const entry = broken
         ? { uuid, epoch: latest.epoch, seq: 0, digest: NOTHING, count: 0 }
         : { uuid, ...changeLog.stamp, count: inventory.claimsOf(uuid).size };
       yield inventory.isStale(uuid) ? { ...entry, doubted: true } : entry;
@@ -127,7 +130,7 @@ export class Replicas {
   state(want: Want): OriginState | undefined {
     const { uuid } = want;
     const origin = this.#origins.get(uuid);
-    if (!origin || origin.broken || origin.changeLog.epoch === UNKNOWN) return undefined;
+    if (!origin || !this.hasTold(uuid)) return undefined;
     const { inventory } = this.#o;
     const claims = inventory.claimsOf(uuid);
     return stateFor(want, {
@@ -149,24 +152,21 @@ export class Replicas {
     if (!origin) return undefined;
     const { epoch, seq } = origin.changeLog;
     const { latest, broken, disputed } = origin;
-    const isOther = broken || latest.epoch > epoch;
-    const isLacking = isOther || disputed || (latest.epoch === epoch && latest.seq > seq);
+    const isLacking = broken || disputed || (latest.epoch === epoch && latest.seq > seq);
     return isLacking ? this.want(uuid) : undefined;
   }
 
   /** Whether all VMs of a host are known, apart from changes of the last moments. */
   hasTold(uuid: string): boolean {
     const origin = this.#origins.get(uuid);
-    if (!origin || origin.changeLog.epoch === UNKNOWN) return false;
-    return !origin.broken && origin.latest.epoch <= origin.changeLog.epoch;
+    return origin !== undefined && origin.changeLog.epoch !== UNKNOWN && !origin.broken;
   }
 
   /** The request for the latest state of a host, whether or not anything is missing. */
   want(uuid: string): Want {
     const origin = this.#origins.get(uuid);
     const { epoch = UNKNOWN, seq = 0 } = origin?.changeLog ?? {};
-    const isOther = !origin || origin.broken || origin.latest.epoch > epoch;
-    return { uuid, since: isOther || epoch === UNKNOWN ? undefined : { epoch, seq } };
+    return { uuid, since: this.hasTold(uuid) ? { epoch, seq } : undefined };
   }
 
   /**
@@ -216,13 +216,16 @@ export class Replicas {
       if (witness && origin.changedAt < witness.askedAt) origin.disputed = true;
       return origin.disputed;
     }
-    const isSame = stamp.digest === known.digest && !origin.broken;
+    // A host without a valid copy lists an epoch as if it had begun without VMs, see entries().
+    const hasDigest = witness !== undefined || stamp.seq > 0 || stamp.digest !== NOTHING;
+    const isSame = hasDigest && stamp.digest === known.digest && !origin.broken;
     if (order === 0) {
-      if (!isSame) origin.broken = true;
-      return !isSame;
+      if (hasDigest && !isSame) origin.broken = true;
+      return origin.broken;
     }
     if (isSame && stamp.epoch > known.epoch && known.epoch !== UNKNOWN) { // only the epoch is new
       changeLog.renew(stamp.epoch, stamp.seq);
+      origin.held.clear();
       origin.changedAt = this.#o.timers.now();
       origin.latest = stamp;
       return false;
@@ -231,6 +234,7 @@ export class Replicas {
       if (stamp.epoch > origin.latest.epoch) origin.held.clear();
       origin.latest = stamp;
     }
+    this.#breakIfSuperseded(origin);
     return true;
   }
 
@@ -250,6 +254,7 @@ export class Replicas {
       this.#settle(state, origin, witness);
       if (wasMissing) this.#backOff(state, origin);
     }
+    this.#breakIfSuperseded(origin);
     if (!fits) return;
     if (host) this.#putHost(host);
     if (state.report || witness) this.#o.onReport?.(uuid, state.report);
@@ -285,6 +290,10 @@ export class Replicas {
     return origin;
   }
 
+  #breakIfSuperseded(origin: Origin): void {
+    if (origin.latest.epoch > origin.changeLog.epoch) origin.broken = true;
+  }
+
   /** Whether the epoch can be believed without a confirmation of the host itself. */
   #isCredible({ epoch }: Stamp, { changeLog }: Origin): boolean {
     return epoch <= changeLog.epoch || isBelievable(epoch, this.#o.clock());
@@ -310,7 +319,7 @@ export class Replicas {
     const { uuid, epoch, seq, base } = state;
     if (base === undefined) return this.#replaceState(state, origin);
     const { changeLog } = origin;
-    if (changeLog.epoch !== epoch || changeLog.seq < base) return false;
+    if (origin.broken || changeLog.epoch !== epoch || changeLog.seq < base) return false;
     if (seq < changeLog.seq) { // the copy contains records that the host never sent
       origin.broken = true;
       this.#o.onMissing(uuid);
@@ -326,9 +335,9 @@ export class Replicas {
     origin.changedAt = this.#o.timers.now();
     if (origin.latest.epoch !== epoch) origin.held.clear();
     if (compareStamps(origin.latest, state) < 0) origin.latest = changeLog.stamp;
-    origin.broken = false;
+    origin.broken = changeLog.stamp.digest !== state.digest;
     this.#o.inventory.replaceVmsOf(uuid, vms.map((vm) => ({ ...vm, host: uuid }))); // all share one string
-    if (changeLog.stamp.digest === state.digest) return true;
+    if (!origin.broken) return true;
     this.#o.onNonsense?.(uuid, "its VMs are not what its digest says");
     return false;
   }
@@ -375,7 +384,7 @@ export class Replicas {
     // the records belong to an epoch whose state is requested
     if (origin.latest.epoch !== changeLog.epoch) return;
     for (const seq of held.keys()) if (seq <= changeLog.seq) held.delete(seq);
-    for (;;) {
+    while (!origin.broken) {
       const next = held.get(changeLog.seq + 1);
       if (!next) return;
       const { record } = next;
@@ -422,7 +431,7 @@ export class Replicas {
     const uuid = typeof vm === "string" ? vm : vm.uuid;
     const claim = inventory.claimsOf(origin).get(uuid);
     const after = typeof vm === "string" ? undefined : { ...vm, host: origin };
-    changeLog.change(claim && toVmInfo(claim), after, seq);
+    changeLog.change(uuid, claim && toVmInfo(claim), after, seq);
     if (after && (claim || inventory.claimsOf(origin).size < HOST_VMS_MAX)) inventory.putVm(after);
     else inventory.removeVm(uuid, Infinity, origin);
   }

@@ -79,6 +79,7 @@ class Listener {
   readonly inventory = new Inventory();
   readonly time = new VirtualTime();
   readonly lacks: string[] = [];
+  readonly complaints: string[] = [];
   readonly replicas: Replicas;
   clock = 7000;
 
@@ -89,6 +90,8 @@ class Listener {
       timers: this.time,
       log: silentLogger,
       onMissing: (uuid) => this.lacks.push(uuid),
+      onContradiction: () => this.complaints.push("contradiction"),
+      onNonsense: (_, reason) => this.complaints.push(reason),
     });
   }
 
@@ -117,8 +120,8 @@ function byUuid(a: { uuid: string }, b: { uuid: string }): number {
   return a.uuid < b.uuid ? -1 : 1;
 }
 
-function acquainted(): { speaker: Speaker; listener: Listener } {
-  const speaker = new Speaker();
+function acquainted(vms = 3): { speaker: Speaker; listener: Listener } {
+  const speaker = new Speaker(EPOCH, vms);
   const listener = new Listener();
   listener.receive(speaker.host());
   listener.pull(speaker);
@@ -262,6 +265,100 @@ Deno.test("a host can pass on the state of another one to a third, either the ch
   third.replicas.merge(since);
   third.assertKnowsAll(speaker);
   assert.equal(third.inventory.seen(HOST), undefined); // hearsay is no sign of life
+});
+
+Deno.test("a peer that only knows of a new epoch does not make it begin without VMs", () => {
+  const { speaker, listener } = acquainted(0);
+  using _ = speaker;
+  using restarted = new Speaker(EPOCH + 1, 1);
+  const peer = new Listener();
+  const first = restarted.host();
+  peer.receive(first);
+  for (const entry of peer.replicas.entries()) listener.replicas.observe(HOST, entry);
+  assert.equal(listener.replicas.hasTold(HOST), false);
+  listener.receive(first, restarted.put(0, Runstate.paused));
+  listener.pull(restarted);
+  listener.assertKnowsAll(restarted);
+  assert.deepEqual(listener.complaints, []);
+});
+
+Deno.test("a peer that only knows of an epoch does not discredit a copy from its beginning", () => {
+  using speaker = new Speaker();
+  const listener = new Listener();
+  listener.replicas.merge(speaker.origin.state({ uuid: HOST, since: undefined }));
+  assert.equal(listener.replicas.observe(HOST, ONLY_THAT_IT_LIVES), false);
+  listener.assertKnowsAll(speaker);
+});
+
+Deno.test("changes that are passed on include a VM that came and went unseen", () => {
+  const { speaker, listener } = acquainted();
+  using _ = speaker;
+  const third = new Listener();
+  third.receive(speaker.put(9, Runstate.poweroff));
+  third.pull(speaker);
+  listener.receive(speaker.remove(9));
+  listener.pull(speaker);
+  const changes = listener.replicas.state(third.replicas.want(HOST));
+  assert.ok(changes);
+  third.replicas.merge(changes);
+  third.assertKnowsAll(speaker);
+  assert.deepEqual(third.complaints, []);
+});
+
+Deno.test("records that wait for a gap are not applied in the next epoch", () => {
+  const { speaker, listener } = acquainted();
+  using _ = speaker;
+  speaker.host(); // lost
+  listener.receive(speaker.put(1, Runstate.paused));
+  using restarted = new Speaker(EPOCH + 1);
+  listener.receive(restarted.host(), restarted.host());
+  listener.assertKnowsAll(restarted);
+});
+
+Deno.test("a superseded copy, which the registry may overwrite, is neither passed on nor used again", () => {
+  const { speaker, listener } = acquainted();
+  using _ = speaker;
+  const asked = listener.replicas.want(HOST);
+  speaker.put(1, Runstate.paused);
+  const late = speaker.origin.state(asked);
+  using restarted = new Speaker(EPOCH + 1, 4);
+  listener.receive(restarted.host());
+  listener.inventory.putVm(vmInfo({ uuid: numberedUuid(3), host: HOST, runstate: Runstate.none, ts: 0 }));
+  assert.equal(listener.replicas.state({ uuid: HOST, since: undefined }), undefined);
+  listener.receive(restarted.remove(3)); // the digest is that of the old copy again
+  assert.equal(listener.replicas.hasTold(HOST), false);
+  listener.replicas.merge(late, { askedAt: 0 });
+  assert.equal(listener.replicas.hasTold(HOST), false);
+  listener.pull(restarted);
+  listener.assertKnowsAll(restarted);
+  assert.deepEqual(listener.complaints, []);
+});
+
+Deno.test("one wrong digest is one complaint, whatever arrives before the whole state", () => {
+  const { speaker, listener } = acquainted();
+  using _ = speaker;
+  const asked = listener.replicas.want(HOST);
+  const record = speaker.put(9, Runstate.running);
+  assert.ok(record.kind === "vm");
+  listener.receive(
+    { kind: "event", event: record.vm, origin: record.origin },
+    speaker.host(),
+    speaker.host(),
+  );
+  speaker.host();
+  listener.replicas.merge({ ...speaker.origin.state(asked), vms: [] });
+  assert.deepEqual(listener.complaints, ["contradiction"]);
+  listener.pull(speaker);
+  listener.assertKnowsAll(speaker);
+});
+
+Deno.test("a whole state that does not match its digest is not passed on, and is pulled again", () => {
+  using speaker = new Speaker();
+  const listener = new Listener();
+  listener.replicas.merge({ ...speaker.origin.state({ uuid: HOST, since: undefined }), vms: [] });
+  assert.equal(listener.replicas.state({ uuid: HOST, since: undefined }), undefined);
+  listener.pull(speaker);
+  listener.assertKnowsAll(speaker);
 });
 
 Deno.test("whatever records are lost, duplicated or out of order, one pull corrects the copy", () => {
