@@ -49,6 +49,10 @@ export interface SimNetwork {
   up(from: number, to: number): boolean;
   /** The share of packets that is lost. */
   loss: number;
+  /** The longest time by which a record or an answer is late, so that they overtake each other. */
+  lagMs?: number;
+  /** The share of records that an agent delivers twice. */
+  duplicates?: number;
 }
 
 /** The traffic of all agents together. */
@@ -263,6 +267,15 @@ export class SimAgent implements SerfPort {
     this.#serf.time.settle();
   }
 
+  #deliver(event: SerfEvent): void {
+    const { network: { lagMs = 0, duplicates = 0 }, random, time } = this.#serf;
+    const copies = duplicates > 0 && random() < duplicates ? 2 : 1;
+    for (let copy = 0; copy < copies; copy++) {
+      if (lagMs === 0) this.#push(event);
+      else time.after(lagMs * random(), () => this.#running && this.#push(event));
+    }
+  }
+
   /** Receives an event: delivers it and, unless it came in a full exchange, sends it on. */
   #receive(event: UserEvent, sendOn = true): void {
     if (!this.#running) return;
@@ -273,7 +286,7 @@ export class SimAgent implements SerfPort {
       if (slot.some(({ id }) => id === event.id)) return;
       slot.push(event);
     } else this.#recent[event.lTime % EVENT_BUFFER] = [event];
-    this.#push({ kind: "user", name: event.name, payload: event.payload, lTime: event.lTime });
+    this.#deliver({ kind: "user", name: event.name, payload: event.payload, lTime: event.lTime });
     if (!sendOn) return;
     this.#enqueue({ event, order: this.#serf.nextEvent() }, 0);
     this.#tickSoon();

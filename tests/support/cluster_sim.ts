@@ -13,6 +13,9 @@ import { VirtxError } from "../../lib/model/error.ts";
 import { Health } from "../../lib/diagnostics/health.ts";
 import { type Logger, silentLogger } from "../../lib/diagnostics/log.ts";
 import type { VmInfo } from "../../lib/model/vm.ts";
+import { KnownHosts } from "../../lib/vm/ownership/known_hosts.ts";
+import { Job } from "../../lib/std/regularly.ts";
+import { SimStorage } from "./cluster_storage.ts";
 import { type SimAgent, type SimNetwork, SimSerf } from "./cluster_serf.ts";
 import { seededRandom, VirtualTime } from "./virtual_time.ts";
 import { hostEntry, numberedUuid, vmInfo } from "./vm_info.ts";
@@ -21,6 +24,8 @@ import { hostEntry, numberedUuid, vmInfo } from "./vm_info.ts";
 const BEGINNING = Date.UTC(2026, 0, 1);
 const HTTP_MS = 3;
 const HTTP_TIMEOUT_MS = 3000;
+/** The longest pause between two readings of the shared storage. */
+const LOOK_MS = 10_000;
 
 /** The size of the simulated cluster, and its faults. */
 export interface SimOptions {
@@ -32,6 +37,8 @@ export interface SimOptions {
   readonly log?: Logger;
   /** The credentials of each host. Without them, the cluster is not secured. */
   readonly credentials?: readonly CurrentCredentials[];
+  /** Whether the hosts share a storage, from which they list the hosts that are away, and their VMs. */
+  readonly hasStorage?: boolean;
 }
 
 /** Many hosts in one process: real Clusters and Inventories on simulated Serf agents, network and time. */
@@ -46,6 +53,12 @@ export class ClusterSim implements Disposable {
   /** The UUIDs of reachable hosts that run the prototype. */
   readonly prototypes = new Set<string>();
   readonly network: SimNetwork & { up: (from: number, to: number) => boolean };
+  /** The share of requests that are answered, but whose answer is lost. */
+  lostAnswers = 0;
+  readonly storage = new SimStorage(
+    this.time,
+    () => new Map(this.hosts.map(({ uuid, vms }) => [uuid, [...vms.keys()]])),
+  );
 
   constructor(options: SimOptions) {
     this.options = options;
@@ -133,14 +146,17 @@ export class SimHost {
   readonly vms = new Map<string, VmInfo>();
   readonly #sim: ClusterSim;
   inventory = new Inventory();
-  readonly health = new Health();
+  health = new Health();
   cluster: Cluster | undefined;
+  /** Undefined without a shared storage. */
+  knownHosts: KnownHosts | undefined;
   readonly credentials: CurrentCredentials | undefined;
   /** The error of its clock. */
   skewMs = 0;
   #epoch = 0;
   #vmNumber = 0;
   #sampling: Disposable | undefined;
+  #looking: Disposable | undefined;
 
   constructor(sim: ClusterSim, number: number) {
     this.#sim = sim;
@@ -170,6 +186,7 @@ export class SimHost {
   startAs(self: string, { alone = false } = {}): Promise<void> {
     const { time, random, options } = this.#sim;
     this.inventory = new Inventory();
+    this.health = new Health();
     this.#sample();
     this.inventory.replaceVmsOf(this.uuid, [...this.vms.values()]);
     this.#epoch = Math.max(this.clock(), this.#epoch + 1);
@@ -189,6 +206,7 @@ export class SimHost {
       log: options.log ?? silentLogger,
       health: this.health,
     });
+    if (options.hasStorage) this.#readStorage(this.cluster);
     if (!alone) this.agent.reconnect();
     time.settle();
     return this.cluster.start();
@@ -199,6 +217,9 @@ export class SimHost {
     this.cluster?.[Symbol.dispose]();
     this.cluster = undefined;
     this.#sampling?.[Symbol.dispose]();
+    this.#looking?.[Symbol.dispose]();
+    this.knownHosts?.[Symbol.dispose]();
+    this.knownHosts = undefined;
   }
 
   restart(): void {
@@ -250,6 +271,21 @@ export class SimHost {
     return info;
   }
 
+  /** The pauses are chosen here, because those of KnownHosts do not follow the seed. */
+  #readStorage(cluster: Cluster): void {
+    const { storage, time: timers, random, options: { log = silentLogger } } = this.#sim;
+    const { inventory, uuid: self } = this;
+    const hosts = this.knownHosts = new KnownHosts({
+      ...storage.parts,
+      cluster,
+      inventory,
+      self,
+      timers,
+      log,
+    });
+    this.#looking = new Job(() => hosts.look(), { timers, pauseMs: () => LOOK_MS * random() }).runIn(0);
+  }
+
   /** Updates the host's figures periodically, like its monitor. */
   #sample(): void {
     const { time, random } = this.#sim;
@@ -299,7 +335,7 @@ export class SimHost {
    * up.
    */
   #ask<T>(peer: Peer, signal: AbortSignal, answer: (cluster: Cluster, host: SimHost) => T): Promise<T> {
-    const { network, time, hosts, random } = this.#sim;
+    const { network, time, hosts, random, lostAnswers } = this.#sim;
     const { promise, resolve, reject } = Promise.withResolvers<T>();
     const fail = () => {
       reject(new VirtxError("unreachable", `${peer.name} does not answer`));
@@ -315,8 +351,14 @@ export class SimHost {
         this.credentials.meet(host.credentials.current);
         host.credentials.meet(this.credentials.current);
       }
-      resolve(answer(host.cluster, host));
-      time.settle();
+      const answered = answer(host.cluster, host);
+      const arrive = () => {
+        if (signal.aborted || (lostAnswers > 0 && random() < lostAnswers)) return fail();
+        resolve(answered);
+        time.settle();
+      };
+      if (network.lagMs) time.after(network.lagMs * random(), arrive);
+      else arrive();
     });
     return promise;
   }

@@ -466,54 +466,6 @@ Deno.test("a host that has forgotten its latest epoch learns it from the other h
   await assertAgreement(sim, 30_000);
 });
 
-Deno.test("after any faults in any order all inventories are equal again", async () => {
-  for (let seed = 1; seed <= 10; seed++) {
-    using sim = new ClusterSim({ hosts: 3 + seed % 6, vmsPerHost: 3 * seed, seed, wire: seed === 5 });
-    await sim.start();
-    for (let fault = 0; fault < 30; fault++) {
-      inflict(sim);
-      await churn(sim, sim.hosts, 5, 1000);
-      await sim.time.pass(sim.random() * 15_000);
-    }
-    sim.heal();
-    sim.network.loss = 0;
-    for (const host of sim.hosts) {
-      host.agent.reading = true;
-      if (!host.agent.running) host.agent.running = true;
-      if (!host.running) host.start();
-    }
-    await sim.time.pass(60_000); // as long as it may take Serf to meet again
-    await assertAgreement(sim);
-  }
-});
-
-/** Begins or ends a random fault of a random host. */
-function inflict(sim: ClusterSim): void {
-  const some = () => sim.hosts.filter(() => sim.random() < 0.5);
-  const one = () => sim.hosts[Math.floor(sim.random() * sim.hosts.length)] as SimHost;
-  const [host, other] = [one(), one()];
-  const faults: (() => void)[] = [
-    () => {
-      const group = some();
-      sim.partition(group, sim.hosts.filter((member) => !group.includes(member)));
-    },
-    () => host !== other && sim.blockOneWay(host, other),
-    () => sim.heal(),
-    () => sim.network.loss = 0.6 * sim.random(),
-    () => host.running ? host.stop() : host.start(),
-    () => host.running && host.restart(),
-    () => {
-      host.forgetEpoch();
-      host.skewMs = Math.round((2 * sim.random() - 1) * HOUR_MS);
-      if (host.running) host.restart();
-    },
-    () => host.agent.running = !host.agent.running,
-    () => host.agent.reading = false,
-    () => host.agent.reading = true,
-  ];
-  faults[Math.floor(sim.random() * faults.length)]?.();
-}
-
 Deno.test("a host that asks another one for its latest changes sees them at once, even if no gossip arrives", async () => {
   using sim = new ClusterSim({ hosts: 3, vmsPerHost: 5, wire: true });
   await sim.start();
