@@ -26,6 +26,27 @@ export function skippedTests(junit: string): readonly string[] {
     .map(([, name = ""]) => name.replaceAll("&gt;", ">").replaceAll("&apos;", "'"));
 }
 
+/** What such a report says of one file, or of a helper that declares tests for others. */
+export interface FileResult {
+  readonly seconds: number;
+  readonly hasFailed: boolean;
+}
+
+/** The results by file, relative to the directory in which the tests ran. */
+export function resultsByFile(junit: string): ReadonlyMap<string, FileResult> {
+  const cases = Array.from(
+    junit.matchAll(TEST_CASE),
+    ([tag, name = "", outcome]) => ({ tag, name, outcome }),
+  );
+  const names = new Set(cases.map(({ name }) => name));
+  const tests = cases.filter(({ name }) => !isStep(name, (other) => names.has(other)));
+  const byFile = Map.groupBy(tests, ({ tag }) => / classname="(?:\.\/)?([^"]*)"/.exec(tag)?.[1] ?? "");
+  return new Map([...byFile].map(([file, some]) => [file, {
+    seconds: some.reduce((sum, { tag }) => sum + Number(/ time="([\d.]+)"/.exec(tag)?.[1] ?? 0), 0),
+    hasFailed: some.some(({ outcome }) => outcome === "failure" || outcome === "error"),
+  }]));
+}
+
 /** Steps are reported as tests named "test > step". */
 function isStep(name: string, isTest: (name: string) => boolean): boolean {
   const parts = name.split(" &gt; ");

@@ -6,6 +6,8 @@ import { summary } from "./transcript.ts";
 export interface Outcome extends TestCounts {
   /** The error report of each test process that failed. */
   readonly failures: readonly string[];
+  /** The commands that repeat the failures. */
+  readonly repeat?: readonly string[];
   /** Whether every failure was a time-out. */
   readonly onlyWaited?: boolean;
   /** The parts that passed only on a retry, each with its first failure. */
@@ -21,6 +23,7 @@ export function sum(some: Outcome, others: Outcome): Outcome {
     passed: some.passed + others.passed,
     failed: some.failed + others.failed,
     failures: [...some.failures, ...others.failures],
+    repeat: [...some.repeat ?? [], ...others.repeat ?? []],
     flaky: [...some.flaky ?? [], ...others.flaky ?? []],
     skipped: [...some.skipped ?? [], ...others.skipped ?? []],
   };
@@ -28,11 +31,13 @@ export function sum(some: Outcome, others: Outcome): Outcome {
 
 /** The outcome of a part that ran twice. A lost event also looks like a time-out, so the first is kept. */
 export function afterRetry(part: string, first: Outcome, second: Outcome): Outcome {
-  return second.failed > 0 ? second : { ...second, flaky: [`${part}\n${summary(first.failures)}`] };
+  if (second.failed > 0) return second;
+  return { ...second, flaky: [[part, summary(first.failures), ...first.repeat ?? []].join("\n")] };
 }
 
 /** The end of the output. Its last line is always `N passed, N failed`. */
-export function closingLines({ passed, failed, failures, flaky = [], skipped = [] }: Outcome): string {
+export function closingLines(outcome: Outcome): string {
+  const { passed, failed, failures, repeat = [], flaky = [], skipped = [] } = outcome;
   const list = (title: string, items: readonly string[]): readonly string[] =>
     items.length === 0
       ? []
@@ -41,6 +46,7 @@ export function closingLines({ passed, failed, failures, flaky = [], skipped = [
     ...failures,
     ...list("skipped", skipped),
     ...failures.length > 0 ? [`== In short\n${summary(failures)}`] : [],
+    ...repeat.length > 0 ? [["To repeat:", ...repeat].join("\n  ")] : [],
     ...list("flaky (passed only on a retry)", flaky),
     `${passed} passed, ${failed} failed`,
   ].map((block) => `\n${block}\n`).join("");

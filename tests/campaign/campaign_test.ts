@@ -12,7 +12,7 @@ const SEED = Number(Deno.env.get("VIRTX_TEST_SEED") ?? Math.floor(Math.random() 
 const EARLIER = Deno.env.get("VIRTX_TEST_EARLIER");
 
 Deno.test("whatever all hosts, other tools and failures do to the same VMs and disks, nothing is lost", async () => {
-  print(`  seed ${SEED}${EARLIER === undefined ? "" : `, with ${EARLIER} on one host`}\n`);
+  if (EARLIER !== undefined) print(`  with ${EARLIER} on one host\n`);
   await using campaign = await Campaign.up({ seed: SEED, ms: MINUTES * 60_000, earlier: EARLIER });
   await campaign.run();
   print(JSON.stringify(campaign.tally, undefined, 2) + "\n");

@@ -92,6 +92,7 @@ export class Campaign implements AsyncDisposable {
   }
 
   static async up(course: Course): Promise<Campaign> {
+    print(`  campaign with --seed ${course.seed}\n`); // the runner reads it
     await using resources = new AsyncDisposableStack();
     const lab = resources.use(await TestLab.up({ hosts: HOSTS, certified: course.earlier === undefined }));
     const ledger = new Ledger();
@@ -106,7 +107,7 @@ export class Campaign implements AsyncDisposable {
       await this.#run();
     } catch (error) {
       if (error instanceof Finding) throw error;
-      // The seed comes last, because scripts/test.ts knows a time-out by the beginning of its message.
+      // The seed comes last, because the runner knows a time-out by the beginning of its message.
       throw new Error(`${errorMessage(error)}\nThe seed was ${this.course.seed}`, { cause: error });
     }
   }
@@ -350,7 +351,7 @@ export class Campaign implements AsyncDisposable {
       return `${hosts.cluster.host(n).name}:\n    ${lines.slice(-TAIL).join("\n    ")}`;
     });
     throw new Finding([
-      `Seed ${course.seed} found what must not be (again: deno task test campaign/campaign_test.ts --seed ${course.seed}):`,
+      `Seed ${course.seed} found what must not be:`,
       ...[...new Set(this.#found)].map((violation) => `  ${violation}`),
       "What was done with these VMs:",
       ...ledger.tail(

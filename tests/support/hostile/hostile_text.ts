@@ -47,9 +47,11 @@ export function damaged(whole: string): fc.Arbitrary<string> {
   ).filter((text) => text.replace(/^\ufeff/, "") !== whole);
 }
 
+/** One for all draws of a process, so that one command repeats them. */
+const SEED = Number(Deno.env.get("VIRTX_TEST_SEED") ?? Math.floor(Math.random() * 1e6));
+
 /** Draws values, and prints the seed with which `deno task test … --seed` draws them again. */
 export function draw<T>(arbitrary: fc.Arbitrary<T>, count: number): readonly T[] {
-  const seed = Number(Deno.env.get("VIRTX_TEST_SEED") ?? Math.floor(Math.random() * 1e6));
-  print(`${count} hostile inputs with --seed ${seed}\n`);
-  return fc.sample(arbitrary, { seed, numRuns: count });
+  print(`${count} hostile inputs with --seed ${SEED}\n`);
+  return fc.sample(arbitrary, { seed: SEED, numRuns: count });
 }

@@ -1,6 +1,13 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
-import { testsOf } from "../../../scripts/test/changed.ts";
+import { Dependencies } from "../../../scripts/test/dependencies.ts";
+
+function testsOf(changed: string[], sources: Map<string, string>) {
+  const dependencies = new Dependencies(sources);
+  return [...sources.keys()].filter((path) =>
+    path.endsWith("_test.ts") && dependencies.isAffected(path, changed)
+  );
+}
 
 Deno.test("the tests of a change are those that depend on it, however far away, and itself", () => {
   const sources = new Map([
@@ -28,6 +35,8 @@ Deno.test("the tests of a change include those that run the executable, or name 
     ["lib/a.ts", ""],
     ["scripts/build.ts", 'import "./build/bundle.ts";'],
     ["scripts/build/bundle.ts", 'new URL("launcher.sh", import.meta.url)'],
+    ["scripts/build/launcher.sh", ""],
+    ["tests/fixtures/wire/hello.json", ""],
     ["scripts/executable.ts", 'new URL("../dist/virtxd", import.meta.url)'],
     ["scripts/paths.ts", 'new URL("..", import.meta.url)'],
     ["tests/support/fixtures.ts", "new URL(`../fixtures/${name}`, import.meta.url)"],
@@ -38,4 +47,27 @@ Deno.test("the tests of a change include those that run the executable, or name 
   assert.deepEqual(testsOf(["lib/a.ts"], sources), ["tests/lab/a_test.ts"]);
   assert.deepEqual(testsOf(["scripts/build/launcher.sh"], sources), ["tests/lab/a_test.ts"]);
   assert.deepEqual(testsOf(["tests/fixtures/wire/hello.json"], sources), ["tests/unit/b_test.ts"]);
+  assert.deepEqual(testsOf(["tests/fixtures/wire/removed.json"], sources), ["tests/unit/b_test.ts"]);
+});
+
+Deno.test("a feature affects the tests of the executable that name it, and the core affects all", () => {
+  const sources = new Map([
+    ["lib/vm/backups/job.ts", ""],
+    ["lib/vm/create.ts", 'import "./backups/job.ts";'],
+    ["lib/page/objects/firewalls.tsx", ""],
+    ["lib/vm/shared.ts", ""],
+    ["tests/lab/backups_test.ts", ""],
+    ["tests/lab/life_test.ts", "client.createBackup(); hasHappened();"],
+    ["tests/lab/page_test.ts", ""],
+    ["tests/long/all_test.ts", 'import "../lab/life_test.ts";'],
+    ["tests/unit/create_test.ts", 'import "../../lib/vm/create.ts";'],
+  ]);
+  const names = (path: string) => testsOf([path], sources).map((test) => /(\w+)_test/.exec(test)?.[1]);
+  assert.deepEqual(names("lib/vm/backups/job.ts"), ["backups", "life", "all", "create"]);
+  assert.deepEqual(names("lib/page/objects/firewalls.tsx"), ["page"]);
+  assert.deepEqual(names("lib/vm/shared.ts"), ["backups", "life", "page", "all"]);
+  assert.deepEqual(new Dependencies(sources).withImporters(["lib/vm/backups/job.ts", "README.md"]), [
+    "lib/vm/backups/job.ts",
+    "lib/vm/create.ts",
+  ]);
 });

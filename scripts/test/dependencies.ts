@@ -1,0 +1,90 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import { dirname, resolve } from "node:path";
+import { featuresIn } from "./features.ts";
+import type { SourceTree } from "./source_tree.ts";
+
+/**
+ * The paths of other files that a source mentions: imports, and URLs of programs, workers and fixtures. If a
+ * path is put together from parts, only its directory is found.
+ */
+const RELATIVE = /(?:new URL\(\s*["`]|["`](?=\.{1,2}\/))([^"`\s$:]+)/g;
+const FROM_ROOT = /\$\{ROOT\}\/([\w./-]+)/g;
+
+/** What the files in dist/ are made from, see scripts/build.ts. */
+const BUILT_FROM = ["main.ts", "lib", "scripts/build.ts"];
+
+/** What all tests depend on. */
+const SETTINGS = ["deno.json", "deno.lock"];
+
+/** Runs the README's commands on a copy of the project. */
+const FRESH_ROOT = "scripts/fresh_root.sh";
+
+/** Says what each test depends on. `--changed` and `--resume` both ask it. */
+export class Dependencies {
+  readonly #tree: SourceTree;
+  readonly #references = new Map<string, readonly string[]>();
+  readonly #features = new Map<string, readonly RegExp[]>();
+
+  constructor(tree: SourceTree) {
+    this.#tree = tree;
+  }
+
+  /**
+   * The files and directories that a test depends on: what it imports or names, however indirectly. A test
+   * outside tests/unit also depends on the executable, but not on the features that it does not use.
+   */
+  of(test: string): ReadonlySet<string> {
+    const isUnit = test.startsWith("tests/unit/");
+    const reached = new Set([test, ...SETTINGS, ...isUnit ? [] : BUILT_FROM]);
+    for (const path of reached) {
+      for (const reference of this.#referencesOf(path)) reached.add(reference);
+    }
+    if (isUnit) return reached;
+    const tests = [...reached].filter((path) => path.startsWith("tests/") && path.endsWith("_test.ts"));
+    const used = featuresIn(tests.map((path) => `${path} ${this.#tree.get(path)}`).join("\n"));
+    return new Set([...reached].filter((path) => {
+      const features = this.#featuresOf(path);
+      return features.length === 0 || features.some((feature) => used.includes(feature));
+    }));
+  }
+
+  /** Whether a test depends on one of these files. A removed file counts as a change of its directory. */
+  isAffected(test: string, changed: readonly string[]): boolean {
+    const inputs = this.of(test);
+    return changed.some((path) => inputs.has(path) || !this.#tree.has(path) && inputs.has(dirname(path)));
+  }
+
+  /** The TypeScript files among these, and those that import one of them: where a change breaks types. */
+  withImporters(changed: readonly string[]): readonly string[] {
+    return [...this.#tree.keys()].filter(isTypeScript).filter((path) =>
+      changed.includes(path) || this.#referencesOf(path).some((reference) => changed.includes(reference))
+    );
+  }
+
+  #featuresOf(path: string): readonly RegExp[] {
+    if (!path.startsWith("lib/")) return [];
+    return this.#features.getOrInsertComputed(path, featuresIn);
+  }
+
+  #referencesOf(path: string): readonly string[] {
+    return this.#references.getOrInsertComputed(path, () => this.#findReferences(path));
+  }
+
+  #findReferences(path: string): readonly string[] {
+    if (path === FRESH_ROOT) return ["README.md", "scripts"];
+    const text = this.#tree.get(path);
+    if (text === undefined) { // a directory
+      const below = [...this.#tree.keys()].filter((file) => file.startsWith(`${path}/`));
+      return [...new Set([...below, ...below.map((file) => dirname(file))])];
+    }
+    if (!isTypeScript(path)) return [];
+    return [
+      ...text.matchAll(RELATIVE).map(([, reference = ""]) => resolve("/", dirname(path), reference)),
+      ...text.matchAll(FROM_ROOT).map(([, reference = ""]) => resolve("/", reference)),
+    ].flatMap((target) => target.startsWith("/dist/") ? BUILT_FROM : [target.slice(1)]);
+  }
+}
+
+function isTypeScript(path: string): boolean {
+  return /\.tsx?$/.test(path);
+}

@@ -1,0 +1,77 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import { replaceFile } from "../build/replace_file.ts";
+
+/** How long something takes on an idle machine, in seconds. */
+export interface Duration {
+  readonly wall: number;
+  /** The CPU time of all its processes, including those in its labs. */
+  readonly cpu: number;
+  /** Marks figures that are not measured yet. */
+  readonly estimated?: true;
+}
+
+/** The durations of test files by path, and of the steps (such as the build) by name. */
+export type Durations = ReadonlyMap<string, Duration>;
+
+/** A part's measured use of the machine. Without a cgroup, its CPU time is unknown. */
+export interface Usage {
+  readonly wall: number;
+  readonly cpu?: number;
+}
+
+export const DURATIONS_FILE: URL = new URL("durations.json", import.meta.url);
+
+/** The recorded duration, or a typical one for what is new. */
+export function durationOf(name: string, durations: Durations): Duration {
+  const recorded = durations.get(name);
+  if (recorded !== undefined) return recorded;
+  if (name.startsWith("tests/unit/")) return { wall: 2, cpu: 1.2, estimated: true };
+  if (name.startsWith("tests/lab/")) return { wall: 45, cpu: 18, estimated: true };
+  if (name.startsWith("tests/")) return { wall: 240, cpu: 100, estimated: true };
+  return { wall: 20, cpu: 20, estimated: true };
+}
+
+export function total(durations: readonly Duration[]): Duration {
+  return {
+    wall: durations.reduce((sum, { wall }) => sum + wall, 0),
+    cpu: durations.reduce((sum, { cpu }) => sum + cpu, 0),
+    ...durations.some(({ estimated }) => estimated) && { estimated: true },
+  };
+}
+
+/**
+ * Adds a measurement. Files that shared a process share its usage in proportion to the time of their tests.
+ * @param testSeconds the time of the tests, for each file or step that was measured
+ */
+export function withUsage(
+  durations: Durations,
+  usage: Usage,
+  testSeconds: ReadonlyMap<string, number>,
+): Durations {
+  const loadSeconds = 0.1; // even a file of instant tests has to be loaded
+  const all = [...testSeconds.values()].reduce((sum, seconds) => sum + seconds + loadSeconds, 0);
+  const updated = new Map(durations);
+  for (const [name, seconds] of testSeconds) {
+    const fraction = (seconds + loadSeconds) / all;
+    const wall = usage.wall * fraction;
+    const measured = usage.cpu === undefined ? {} : { cpu: usage.cpu * fraction, estimated: undefined };
+    const { cpu, estimated } = { ...durationOf(name, durations), ...measured };
+    updated.set(name, { wall, cpu, ...estimated && { estimated } });
+  }
+  return updated;
+}
+
+export async function readDurations(file: URL = DURATIONS_FILE): Promise<Durations> {
+  return new Map(Object.entries(JSON.parse(await Deno.readTextFile(file))));
+}
+
+/** Writes one line for each entry, so that a new recording is easy to review and to merge. */
+export async function writeDurations(path: string, durations: Durations): Promise<void> {
+  const rounded = (seconds: number) => Math.max(0.1, Number(seconds.toFixed(seconds < 10 ? 1 : 0)));
+  const lines = [...durations].sort(([a], [b]) => a < b ? -1 : 1).map(([name, { wall, cpu, estimated }]) =>
+    `  "${name}": { "wall": ${rounded(wall)}, "cpu": ${rounded(cpu)}${
+      estimated ? ', "estimated": true' : ""
+    } }`
+  );
+  await replaceFile(path, (untried) => Deno.writeTextFile(untried, `{\n${lines.join(",\n")}\n}\n`));
+}

@@ -1,0 +1,31 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+/**
+ * The parts of the product that only some tests of the executable use. A file in lib/ belongs to the features
+ * whose words are in its path, and a test uses those whose words are in its path or text. All other files are
+ * the core, on which every such test depends.
+ */
+const FEATURES: readonly RegExp[] = [
+  words("backups?|restic|guestfs|offsite"),
+  words("ceph|cephfs|rbd"),
+  words("consoles?|screen|vnc"),
+  words("docs|manual"),
+  words("doctor"),
+  words("ha|fence|fencing"),
+  words("imports|ova|ovf"),
+  words("iscsi|luns?|lvm"),
+  words("metrics"),
+  words("networks?|firewalls?|vlans?"),
+  words("notify|notifications?"),
+  words("page|browser"),
+  words("snapshots?"),
+];
+
+function words(alternatives: string): RegExp {
+  return new RegExp(`(?<![a-z])(${alternatives})(?![a-z])`);
+}
+
+/** The features that a path or a source names, also inside names such as `createBackup`. */
+export function featuresIn(text: string): readonly RegExp[] {
+  const spaced = text.replaceAll(/([a-z])([A-Z])/g, "$1 $2").toLowerCase();
+  return FEATURES.filter((feature) => feature.test(spaced));
+}

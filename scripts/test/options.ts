@@ -1,0 +1,52 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import { parseArgs } from "node:util";
+
+/** The command line of `deno task test`. */
+export interface Options {
+  /** Files and directories, relative to the project. */
+  readonly paths: readonly string[];
+  readonly seed: string | undefined;
+  /** Counted from 1. */
+  readonly shard: { readonly index: number; readonly count: number } | undefined;
+  readonly changed: boolean;
+  readonly resume: boolean;
+  readonly record: boolean;
+  readonly list: boolean;
+}
+
+/** @throws Error if the arguments are wrong */
+export function parseOptions(args: readonly string[], { isCi }: { readonly isCi: boolean }): Options {
+  const flag = { type: "boolean", default: false } as const;
+  const { values, positionals } = parseArgs({
+    args: [...args],
+    allowPositionals: true,
+    options: {
+      seed: { type: "string" },
+      shard: { type: "string" },
+      changed: flag,
+      resume: flag,
+      record: flag,
+      list: flag,
+    },
+  });
+  if (values.seed !== undefined && !/^\d+$/.test(values.seed)) throw new Error("--seed takes a number");
+  if (values.record && values.shard !== undefined) {
+    throw new Error("--record cannot be combined with --shard: new durations move files between the shards");
+  }
+  // A shell completes the names of files with their directory.
+  const named = positionals.map((path) => path.replace(/^(\.\/)?tests\/|\/+$/g, ""))
+    .flatMap((path) => path === "long" ? ["long", "fresh"] : [path]);
+  const paths = named.length > 0 ? named : ["unit", "lab", ...isCi ? ["fresh"] : []];
+  return {
+    ...values,
+    paths: paths.map((path) => `tests/${path}`),
+    seed: values.seed,
+    shard: values.shard === undefined ? undefined : parseShard(values.shard),
+  };
+}
+
+function parseShard(text: string): Options["shard"] {
+  const [index = 0, count = 0] = /^(\d+)\/(\d+)$/.exec(text)?.slice(1).map(Number) ?? [];
+  if (index < 1 || index > count) throw new Error("--shard takes i/n, with i from 1 to n, such as 2/6");
+  return { index, count };
+}

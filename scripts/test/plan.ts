@@ -1,0 +1,85 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import type { Dependencies } from "./dependencies.ts";
+import type { Durations } from "./durations.ts";
+import type { Options } from "./options.ts";
+import { checkStep, type Part, stepsFor, testParts, typesStep } from "./parts.ts";
+import { expectedSeconds } from "./schedule.ts";
+import { SHARD_CORES, SHARD_LIMIT_SECONDS, shardSeconds, shardsNeeded, shardsOf } from "./shards.ts";
+
+/** What is known before a run. */
+export interface Facts {
+  /** The test files in the paths that were asked for. */
+  readonly files: readonly string[];
+  readonly durations: Durations;
+  readonly dependencies: Dependencies;
+  /** The files that differ from main, for `--changed`. */
+  readonly changed: readonly string[];
+  readonly hasPassed: (test: string) => boolean;
+  readonly cores: number;
+}
+
+/** What a run consists of. */
+export interface Plan {
+  readonly parts: readonly Part[];
+  /** Lines for the user. The last has the expected time. */
+  readonly notes: readonly string[];
+}
+
+/** Through these, a unit test runs what the build makes. */
+const PROGRAMS = ["tests/support/program.ts", "scripts/executable.ts"];
+
+export function planRun(options: Options, facts: Facts): Plan {
+  const { durations, dependencies, changed, cores } = facts;
+  const notes: string[] = [];
+  const runProgram = new Set(facts.files.filter((file) => dependencies.isAffected(file, PROGRAMS)));
+  let files = facts.files;
+  // Shards come first: what has changed or passed differs between the machines that run them.
+  const all = testParts(files, durations, runProgram);
+  if (options.shard) {
+    const shards = shardsOf(all, options.shard.count, durations);
+    const times = shards.map((shard) => minutes(shardSeconds(shard, durations)));
+    notes.push(`On ${SHARD_CORES} cores, the shards take ${times.join(", ")}.`);
+    files = shards[options.shard.index - 1]?.flatMap((part) => part.files) ?? [];
+  }
+  if (options.shard || shardSeconds(all, durations) > SHARD_LIMIT_SECONDS) notes.push(advice(all, durations));
+  if (options.changed) files = files.filter((file) => dependencies.isAffected(file, changed));
+  if (options.resume) {
+    const before = files.length;
+    files = files.filter((file) => !facts.hasPassed(file));
+    notes.push(
+      `${before - files.length} of ${before} files have passed, and nothing they depend on has changed.`,
+    );
+  }
+  const tests = testParts(files, durations, runProgram);
+  const parts = [...stepsFor(tests, durations), ...checksFor(options, files, facts), ...tests];
+  const guessed = files.filter((file) => durations.get(file)?.estimated ?? !durations.has(file)).length;
+  notes.push(
+    `${files.length} test files. Expected time on ${cores} idle cores: ${
+      minutes(expectedSeconds(parts, cores))
+    }` +
+      (guessed > 0 ? ` (${guessed} files have only an estimate).` : "."),
+  );
+  return { parts, notes };
+}
+
+/** A whole suite gets the whole check, once. A selection gets a check of its types. */
+function checksFor(options: Options, files: readonly string[], facts: Facts): readonly Part[] {
+  const isSuite = options.paths.some((path) => /^tests\/(?!stock$)[^/]+$/.test(path));
+  if (isSuite && !options.changed) {
+    return (options.shard?.index ?? 1) === 1 ? [checkStep(facts.durations)] : [];
+  }
+  const checked = options.changed ? facts.dependencies.withImporters(facts.changed) : files;
+  return checked.length > 0 ? [typesStep(checked, facts.durations)] : [];
+}
+
+function advice(parts: readonly Part[], durations: Durations): string {
+  const count = shardsNeeded(parts, durations);
+  const limit = minutes(SHARD_LIMIT_SECONDS);
+  return count === undefined
+    ? `One file alone takes more than ${limit}.`
+    : `With --shard i/${count}, each shard takes at most ${limit} on ${SHARD_CORES} cores.`;
+}
+
+function minutes(seconds: number): string {
+  return seconds < 90 ? `${Math.round(seconds)} s` : `${Math.round(seconds / 60)} min`;
+}

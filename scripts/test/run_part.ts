@@ -1,0 +1,86 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import { pathToFileURL } from "node:url";
+import { ROOT } from "../paths.ts";
+import { asRoot } from "../root.ts";
+import { Cgroup } from "./cgroup.ts";
+import type { Usage } from "./durations.ts";
+import type { Part } from "./parts.ts";
+import { heard } from "./transcript.ts";
+
+export interface RunOptions {
+  /** Copies the output to this terminal as it comes. */
+  readonly isPrinted: boolean;
+  /** Measures the CPU time too. */
+  readonly isMeasured: boolean;
+}
+
+/** How the process of a part ended. */
+export interface PartRun {
+  readonly success: boolean;
+  readonly output: string;
+  /** Empty for a step, and if the process ended before its tests did. */
+  readonly junit: string;
+  readonly usage: Usage;
+}
+
+/**
+ * Runs a command with a network of its own, of a loopback device alone: with its usual addresses, whatever
+ * the machine's are, and with ports that nobody else has. A lab that the command starts is connected to it.
+ */
+const WITH_OWN_LOOPBACK = ["unshare", "--net", "sh", "-c", 'ip link set lo up && exec "$@"', "sh"];
+
+/**
+ * Tests that need nothing from outside; the others download packages. Those in a browser must not see the
+ * machine's network: Chromium drops its connections whenever another lab adds an interface to it.
+ */
+const NEED_NO_NETWORK = /^tests\/((unit|lab)\b|long\/(page|rbd)_)/;
+
+/** Runs a step as the calling user, or tests as root. Types are checked by a step. */
+export async function runPart(part: Part, options: RunOptions): Promise<PartRun> {
+  if (part.command) return { ...await runCommand([Deno.execPath(), ...part.command], options), junit: "" };
+  // In a directory of ours: Linux lets not even root write to another user's file in /tmp
+  // (fs.protected_regular).
+  const scratch = await Deno.makeTempDir({ prefix: "virtxd-tests-" });
+  const report = `${scratch}/junit.xml`;
+  try {
+    const argv = await asRoot([
+      ...NEED_NO_NETWORK.test(part.name) ? WITH_OWN_LOOPBACK : [],
+      ...part.needs.length > 0 ? ["env", `VIRTX_TEST_PROGRAM=${ROOT}/dist/bundle/main.js`] : [],
+      ...[Deno.execPath(), "test", "--allow-all", "--no-check", `--config=${ROOT}/deno.json`],
+      `--junit-path=${report}`,
+      ...part.files.length === 1 ? part.files : [await joined(part.files, scratch)],
+    ]);
+    return { ...await runCommand(argv, options), junit: await Deno.readTextFile(report).catch(() => "") };
+  } finally {
+    await Deno.remove(scratch, { recursive: true });
+  }
+}
+
+/** Writes one module that imports all the files, so that what they import is loaded only once. */
+async function joined(files: readonly string[], directory: string): Promise<string> {
+  const module = `${directory}/all_test.ts`;
+  const imports = files.map((file) => `import "${pathToFileURL(`${ROOT}/${file}`)}";\n`);
+  await Deno.writeTextFile(module, imports.join(""));
+  return module;
+}
+
+async function runCommand(argv: readonly string[], options: RunOptions): Promise<Omit<PartRun, "junit">> {
+  // The shell waits for the end of its input, so that it is in the cgroup before it has children.
+  const child = new Deno.Command("sh", {
+    args: ["-c", 'read -r _; exec "$@" </dev/null', "sh", ...argv],
+    cwd: ROOT,
+    stdin: "piped",
+    stdout: "piped",
+    stderr: "piped",
+  }).spawn();
+  await using cgroup = options.isMeasured ? await Cgroup.around(child.pid) : undefined;
+  await child.stdin.close();
+  const began = performance.now();
+  const [out, err, { success }] = await Promise.all([
+    heard(child.stdout, options.isPrinted ? Deno.stdout : undefined),
+    heard(child.stderr, options.isPrinted ? Deno.stderr : undefined),
+    child.status,
+  ]);
+  const wall = (performance.now() - began) / 1000;
+  return { success, output: out + err, usage: await cgroup?.usage(wall) ?? { wall } };
+}

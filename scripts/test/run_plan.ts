@@ -1,0 +1,80 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import { print, seconds } from "../progress.ts";
+import { LoadMeter } from "./load.ts";
+import { afterRetry, NOTHING_RUN, type Outcome, sum } from "./outcome.ts";
+import type { Part } from "./parts.ts";
+import type { Passes } from "./passes.ts";
+import { runPool } from "./pool.ts";
+import type { Recorder } from "./recorder.ts";
+import type { Invocation } from "./repeat.ts";
+import { runPart } from "./run_part.ts";
+import { outcomeOf } from "./verdict.ts";
+
+/** If more parts than this time out, the reason is not a busy machine, and none is run again. */
+const RETRIES_MAX = 3;
+
+export interface RunContext {
+  readonly invocation: Invocation;
+  readonly passes: Passes;
+  readonly recorder: Recorder | undefined;
+}
+
+/**
+ * Runs the parts and reports each as it ends. A part in which something only took too long is run once more,
+ * alone, and is reported as flaky if it then passes. A wrong answer is never asked for again.
+ */
+export async function runPlan(parts: readonly Part[], context: RunContext): Promise<Outcome> {
+  const began = performance.now();
+  const tests = parts.filter(({ command }) => !command);
+  // Tests that never run side by side show their output as it comes.
+  const isSerial = tests.length === 1 || tests.every(({ exclusive }) => exclusive === "alone");
+  const outcomes = new Map<Part, Outcome>();
+
+  const attempt = async (part: Part): Promise<Outcome> => {
+    const started = performance.now();
+    const isPrinted = isSerial && !part.command;
+    const run = await runPart(part, { isPrinted, isMeasured: context.recorder !== undefined });
+    const outcome = outcomeOf(part, run, context.invocation);
+    outcomes.set(part, outcome);
+    const now = performance.now();
+    const position = `${clock(now - began)} ${`${outcomes.size}/${parts.length}`.padStart(7)}`;
+    print(`${position}  ${part.name.padEnd(44)} ${result(part, outcome)}, ${seconds(now - started)}\n`);
+    if (outcome.failed === 0) {
+      // The build says which form it made, and why.
+      for (const note of part.command && run.output.match(/^ *(NOTE|WARNING): .*/gm) || []) {
+        print(`${note}\n`);
+      }
+      await context.recorder?.add(part, run);
+    } else {
+      print(
+        `${isPrinted ? "" : `\n${outcome.failures.join("\n")}`}\nTo repeat: ${outcome.repeat?.join()}\n\n`,
+      );
+    }
+    return outcome;
+  };
+
+  const meter = new LoadMeter();
+  const blocked = await runPool(parts, () => meter.sample(), async (part) => {
+    const hasPassed = (await attempt(part)).failed === 0;
+    await context.passes.note(part.files, { hasPassed });
+    return hasPassed;
+  });
+  const late = [...outcomes].filter(([, { onlyWaited }]) => onlyWaited);
+  if (!isSerial && late.length > 0 && late.length <= RETRIES_MAX) {
+    print("\nSomething took too long. Once more, with the machine to itself:\n");
+    for (const [part, first] of late) outcomes.set(part, afterRetry(part.name, first, await attempt(part)));
+  }
+  const skipped = blocked.length > 0 ? [`${blocked.length} parts, which need a step that failed`] : [];
+  return [...outcomes.values(), { ...NOTHING_RUN, skipped }].reduce(sum);
+}
+
+function result(part: Part, { passed, failed }: Outcome): string {
+  if (part.command) return failed === 0 ? "ok" : "failed";
+  return `${passed} passed, ${failed} failed`;
+}
+
+/** Minutes and seconds, such as ` 12:05`. */
+function clock(milliseconds: number): string {
+  const whole = Math.round(milliseconds / 1000);
+  return `${String(Math.floor(whole / 60)).padStart(3)}:${String(whole % 60).padStart(2, "0")}`;
+}

@@ -1,0 +1,36 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import assert from "node:assert/strict";
+import { pathToFileURL } from "node:url";
+import { readDurations, withUsage, writeDurations } from "../../../scripts/test/durations.ts";
+import { testParts } from "../../../scripts/test/parts.ts";
+import { TempDir } from "../../support/temp_dir.ts";
+
+const GUESSED = new Map([["a", { wall: 99, cpu: 9, estimated: true as const }]]);
+
+Deno.test("a recording replaces an estimate, and files share their process's usage by their tests' time", async () => {
+  await using dir = await TempDir.create();
+  const recorded = withUsage(GUESSED, { wall: 40, cpu: 8 }, new Map([["a", 2.9], ["b", 0.9]]));
+  await writeDurations(dir.at("durations.json"), recorded);
+  assert.deepEqual([...await readDurations(pathToFileURL(dir.at("durations.json")))], [
+    ["a", { wall: 30, cpu: 6 }],
+    ["b", { wall: 10, cpu: 2 }],
+  ]);
+});
+
+Deno.test("without a cgroup, a recording keeps the CPU time", () => {
+  assert.deepEqual(withUsage(GUESSED, { wall: 40 }, new Map([["a", 1]])).get("a"), {
+    wall: 40,
+    cpu: 9,
+    estimated: true,
+  });
+});
+
+Deno.test("a slow directory of unit tests is split by time, and only pieces that run the program wait for it", () => {
+  const file = (n: number) => `tests/unit/vm/${n}_test.ts`;
+  const durations = new Map([20, 50, 20, 10].map((wall, n) => [file(n), { wall, cpu: 1 }]));
+  const parts = testParts([...durations.keys()], durations, new Set([file(0)]));
+  assert.deepEqual(parts.map(({ files, duration, needs }) => [files, duration.wall, needs]), [
+    [[file(1)], 50, []],
+    [[file(0), file(2), file(3)], 50, ["build"]],
+  ]);
+});
