@@ -2,10 +2,10 @@
 import assert from "node:assert/strict";
 import { CliHost } from "../lab/support/cli_host.ts";
 import { FuseStorage } from "../lab/support/fuse_storage.ts";
+import { KnownVm } from "../lab/support/known_vm.ts";
 import { LabCluster } from "../lab/support/lab_cluster.ts";
 import { TestLab } from "../lab/support/test_lab.ts";
 import { seededRandom } from "../support/virtual_time.ts";
-import { KnownVm } from "./support/known_vm.ts";
 
 Deno.test("backups of a running VM on storage that fails", async (t) => {
   await using lab = await TestLab.up({ hosts: 2 });

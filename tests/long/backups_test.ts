@@ -3,12 +3,12 @@
 import assert from "node:assert/strict";
 import { QEMU_CONF, startLibvirtd } from "../../scripts/lab/services.ts";
 import { CliHost } from "../lab/support/cli_host.ts";
+import { BLOCK_BYTES, type Content, KnownVm } from "../lab/support/known_vm.ts";
 import { LabCluster } from "../lab/support/lab_cluster.ts";
 import { Lun } from "../lab/support/lun.ts";
 import { TestLab } from "../lab/support/test_lab.ts";
 import { dependentSteps } from "../support/dependent_steps.ts";
 import { seededRandom } from "../support/virtual_time.ts";
-import { BLOCK_BYTES, type Content, KnownVm } from "./support/known_vm.ts";
 
 Deno.test("each backup has the data of its instant", async (t) => {
   const step = dependentSteps(t);
@@ -43,10 +43,7 @@ Deno.test("each backup has the data of its instant", async (t) => {
       await (n === 5 ? vm.must("snapshot create a") : between[n % between.length]?.());
       await vm.write();
       assert.equal(await backUp(), "", `backup ${n}`);
-      const map = await vm.desk.must(`qemu-img map --output json $(ls -d ${root}/* | tail -n 1)/disk0.qcow2`);
-      const own: { depth: number; present: boolean; length: number }[] = JSON.parse(map);
-      const copied = own.filter(({ depth, present }) => depth === 0 && present);
-      assert.ok(copied.reduce((sum, { length }) => sum + length, 0) <= 6 * BLOCK_BYTES);
+      assert.ok(await vm.ownBytes(`$(ls -d ${root}/* | tail -n 1)/disk0.qcow2`) <= 6 * BLOCK_BYTES);
     }
   });
 

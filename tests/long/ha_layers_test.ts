@@ -4,10 +4,10 @@
  */
 import assert from "node:assert/strict";
 import { CliHost } from "../lab/support/cli_host.ts";
+import { KnownVm } from "../lab/support/known_vm.ts";
 import { dependentSteps } from "../support/dependent_steps.ts";
 import { seededRandom } from "../support/virtual_time.ts";
 import { HaLab } from "./support/ha_lab.ts";
-import { KnownVm } from "./support/known_vm.ts";
 import { fenceAll } from "./support/lab_bmc.ts";
 
 Deno.test("the host that restarts a VM finishes or undoes the block job of the dead one", async (t) => {

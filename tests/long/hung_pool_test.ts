@@ -3,10 +3,10 @@ import assert from "node:assert/strict";
 import { until } from "../../scripts/lab/until.ts";
 import { print } from "../../scripts/progress.ts";
 import { FuseStorage } from "../lab/support/fuse_storage.ts";
+import { KnownVm } from "../lab/support/known_vm.ts";
 import { LabCluster } from "../lab/support/lab_cluster.ts";
 import { TestLab } from "../lab/support/test_lab.ts";
 import { seededRandom } from "../support/virtual_time.ts";
-import { KnownVm } from "./support/known_vm.ts";
 import { labDirectory } from "../../scripts/lab/state.ts";
 
 const FAR = "/vms/ds/far";

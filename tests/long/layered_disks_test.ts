@@ -2,13 +2,13 @@
 /** Snapshots, linked disks and the record of changes, with all else that is done to a VM. */
 import assert from "node:assert/strict";
 import { CliHost } from "../lab/support/cli_host.ts";
+import { KnownVm } from "../lab/support/known_vm.ts";
 import { LabCluster } from "../lab/support/lab_cluster.ts";
 import { TestLab } from "../lab/support/test_lab.ts";
 import { dependentSteps } from "../support/dependent_steps.ts";
 import { LoopDevice } from "../support/loop_device.ts";
 import { run } from "../support/run.ts";
 import { seededRandom } from "../support/virtual_time.ts";
-import { KnownVm } from "./support/known_vm.ts";
 
 Deno.test("layers and links keep their data through other changes of a VM", async (t) => {
   const step = dependentSteps(t);

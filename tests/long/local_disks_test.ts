@@ -3,6 +3,7 @@
 import assert from "node:assert/strict";
 import { ageRecords } from "../lab/support/age_records.ts";
 import { CliHost } from "../lab/support/cli_host.ts";
+import { KnownVm } from "../lab/support/known_vm.ts";
 import { LabCluster } from "../lab/support/lab_cluster.ts";
 import { secureLab } from "../lab/support/secured_hosts.ts";
 import { ServingGuest } from "../lab/support/serving_guest.ts";
@@ -12,7 +13,6 @@ import { dependentSteps } from "../support/dependent_steps.ts";
 import { LoopDevice } from "../support/loop_device.ts";
 import { run } from "../support/run.ts";
 import { seededRandom } from "../support/virtual_time.ts";
-import { KnownVm } from "./support/known_vm.ts";
 
 const POOL = "/vms/ds/local";
 /** All files of VMs in the pool, also hidden ones. */

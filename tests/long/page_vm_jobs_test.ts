@@ -7,6 +7,7 @@ import { DiskBus, Firmware, NetModel, Runstate } from "../../lib/model/enums.ts"
 import { networkOf } from "../../lib/model/network.ts";
 import { signIn } from "../lab/support/browser.ts";
 import { CliHost } from "../lab/support/cli_host.ts";
+import { KnownVm } from "../lab/support/known_vm.ts";
 import { untilJoined } from "../lab/support/leased_lab.ts";
 import { PageJobs } from "../lab/support/page_jobs.ts";
 import { pageLab, rowOf, sees } from "../lab/support/page_lab.ts";
@@ -14,7 +15,6 @@ import { ServingGuest } from "../lab/support/serving_guest.ts";
 import { emptyIso } from "../support/imports/samples.ts";
 import { TempDir } from "../support/temp_dir.ts";
 import { seededRandom } from "../support/virtual_time.ts";
-import { KnownVm } from "./support/known_vm.ts";
 
 const FAST = "/vms/ds/fast", KEY = "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIGt0ZXN0 me@desk";
 

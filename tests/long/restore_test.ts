@@ -2,11 +2,11 @@
 import assert from "node:assert/strict";
 import { must } from "../../scripts/command.ts";
 import { CliHost } from "../lab/support/cli_host.ts";
+import { KnownVm } from "../lab/support/known_vm.ts";
 import { LabCluster } from "../lab/support/lab_cluster.ts";
 import { TestLab } from "../lab/support/test_lab.ts";
 import { TempDir } from "../support/temp_dir.ts";
 import { seededRandom } from "../support/virtual_time.ts";
-import { KnownVm } from "./support/known_vm.ts";
 import { ALERTS, promtool } from "./support/prometheus.ts";
 import { versionBefore } from "./support/version_before.ts";
 

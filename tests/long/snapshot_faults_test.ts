@@ -2,11 +2,11 @@
 /** virtxd is killed at each step of a change of snapshots, a host dies in a merge, and a pool runs full. */
 import assert from "node:assert/strict";
 import { ageRecords } from "../lab/support/age_records.ts";
+import { KnownVm } from "../lab/support/known_vm.ts";
 import { LabCluster } from "../lab/support/lab_cluster.ts";
 import { TestLab } from "../lab/support/test_lab.ts";
 import { dependentSteps } from "../support/dependent_steps.ts";
 import { seededRandom } from "../support/virtual_time.ts";
-import { KnownVm } from "./support/known_vm.ts";
 
 /** Each command on a VM with the snapshots a and b, whether that runs, and the fault points to kill it at. */
 const CASES: readonly (readonly [string, boolean, string])[] = [

@@ -7,12 +7,12 @@ import assert from "node:assert/strict";
 import { createHash } from "node:crypto";
 import { print } from "../../scripts/progress.ts";
 import { CliHost } from "../lab/support/cli_host.ts";
+import { type Content, KnownVm } from "../lab/support/known_vm.ts";
 import { LabCluster } from "../lab/support/lab_cluster.ts";
 import { untilJoined } from "../lab/support/leased_lab.ts";
 import { ServingGuest } from "../lab/support/serving_guest.ts";
 import { TestLab } from "../lab/support/test_lab.ts";
 import { seededRandom } from "../support/virtual_time.ts";
-import { type Content, KnownVm } from "./support/known_vm.ts";
 
 const STEPS = Number(Deno.env.get("VIRTX_TEST_STEPS") ?? 500);
 /** A Linux guest takes far longer for each step. */

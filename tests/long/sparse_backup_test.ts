@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
+import { KnownVm } from "../lab/support/known_vm.ts";
 import { LabCluster } from "../lab/support/lab_cluster.ts";
 import { TestLab } from "../lab/support/test_lab.ts";
 import { seededRandom } from "../support/virtual_time.ts";
-import { KnownVm } from "./support/known_vm.ts";
 
 Deno.test("a live backup of an almost empty 10 TiB disk takes the space of its data", async () => {
   await using lab = await TestLab.up({ hosts: 1 });

@@ -2,8 +2,8 @@
 import assert from "node:assert/strict";
 import { createHash } from "node:crypto";
 import type { Backup } from "../../../lib/model/storage/backup.ts";
-import { CliHost } from "../../lab/support/cli_host.ts";
-import type { LabCluster } from "../../lab/support/lab_cluster.ts";
+import { CliHost } from "./cli_host.ts";
+import type { LabCluster } from "./lab_cluster.ts";
 
 export const BLOCK_BYTES = 65_536;
 const BLOCKS = 32;
@@ -108,6 +108,15 @@ export class KnownVm {
       blocks.reduce((sum, byte) => sum.update(new Uint8Array(BLOCK_BYTES).fill(byte)), createHash("md5"))
         .digest("hex");
     assert.deepEqual([...sums.match(/\w{32}/g) ?? []], content.map(sumOf), what);
+  }
+
+  /** How much data an image has itself, without its backing files. */
+  async ownBytes(file: string): Promise<number> {
+    const extents: readonly { depth: number; present: boolean; length: number }[] = JSON.parse(
+      await this.desk.must(`qemu-img map --output json ${file}`),
+    );
+    const own = extents.filter(({ depth, present }) => depth === 0 && present);
+    return own.reduce((sum, { length }) => sum + length, 0);
   }
 
   /** Their names, when all files of deleted ones are merged. */
