@@ -3,7 +3,8 @@ import assert from "node:assert/strict";
 import { KernelGuest } from "../../scripts/kernel_guest/guest.ts";
 import { ensureOnly } from "../../scripts/packages.ts";
 import { silentProgress } from "../../scripts/progress.ts";
-import { dataPlaneSteps, paths } from "../support/network/data_plane_steps.ts";
+import { dataPlaneSteps } from "../support/network/data_plane_steps.ts";
+import { paths } from "../support/network/paths.ts";
 import { network, port, privateMachine, WiredHosts } from "../support/network/wired_hosts.ts";
 
 // For DHCPv6. It is not among the lab's packages, because Debian unstable has dropped it.

@@ -5,19 +5,8 @@ import { blockingTables } from "../../../lib/doctor/network_advice.ts";
 import { tapOf } from "../../../lib/domain_xml/managed_nics.ts";
 import type { Plan, Port } from "../../../lib/network/plan.ts";
 import { until } from "../../../scripts/lab/until.ts";
+import { paths } from "./paths.ts";
 import { network, port, UUIDS, type WiredHosts } from "./wired_hosts.ts";
-
-/** Checks paths such as "g2 10.77.0.3 80", or without a port by ping. A leading "!" means closed. */
-export async function paths(hosts: WiredHosts, ...lines: string[]): Promise<void> {
-  const found = await Promise.all(lines.map(async (line) => {
-    const path = line.replace("!", ""),
-      [from = "", to, port] = path.split(" "),
-      seconds = path === line ? 15 : 1;
-    const attempt = port ? `nc -w ${seconds} ${to} ${port} -e true` : `ping -c 1 -W ${seconds} ${to}`;
-    return await hosts.in(from, `busybox ${attempt} >&2 || echo !`) + path;
-  }));
-  assert.deepEqual(found, lines);
-}
 
 /** What real packets show of the agent's work. Kernels differ in how they track bridged connections. */
 export async function dataPlaneSteps(t: Deno.TestContext, hosts: WiredHosts): Promise<void> {

@@ -1,0 +1,19 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import assert from "node:assert/strict";
+
+interface Namespaces {
+  /** Runs a script in a network namespace, and returns its trimmed output. */
+  in(namespace: string, script: string): Promise<string>;
+}
+
+/** Checks paths such as "g2 10.77.0.3 80", or without a port by ping. A leading "!" means closed. */
+export async function paths(hosts: Namespaces, ...lines: string[]): Promise<void> {
+  const found = await Promise.all(lines.map(async (line) => {
+    const path = line.replace("!", ""),
+      [from = "", to, port] = path.split(" "),
+      seconds = path === line ? 15 : 1;
+    const attempt = port ? `nc -w ${seconds} ${to} ${port} -e true` : `ping -c 1 -W ${seconds} ${to}`;
+    return await hosts.in(from, `busybox ${attempt} >&2 || echo !`) + path;
+  }));
+  assert.deepEqual(found, lines);
+}
