@@ -2,7 +2,9 @@
 import assert from "node:assert/strict";
 import type { LabHost } from "../../scripts/lab/host.ts";
 import { until } from "../../scripts/lab/until.ts";
+import { ovf, PROXMOX, PROXMOX_UUID } from "../support/imports/samples.ts";
 import { CliHost } from "./support/cli_host.ts";
+import { packOva, packVma } from "./support/foreign_archives.ts";
 import { LabCluster } from "./support/lab_cluster.ts";
 import { TestLab } from "./support/test_lab.ts";
 
@@ -97,6 +99,38 @@ Deno.test("a VM of another tool is imported from its host or from a file, and wh
     assert.doesNotMatch(made, new RegExp(MAC));
     await desk.must("virtx vm start 'Till 8'");
     await desk.must("virtx vm kill 'Till 8' --yes");
+  });
+
+  const data = "/vms/data.raw";
+  const importFlags = "--host virt1 --cpu-model maximum --net bridge=br0,vlan=0 --start";
+  await desk.must(`head -c 1M /dev/urandom > ${data}`);
+  /** The domain of a running guest on virt1, and its disks in their order. */
+  const running = async (name: string) => {
+    const uuid = (await desk.must(`virtx vm get ${name} -o 'template={uuid}'`)).trim();
+    assert.equal((await host.exec(["virsh", "domstate", uuid])).trim(), "running");
+    const xml = await host.exec(["virsh", "dumpxml", uuid]);
+    return { uuid, xml, disks: Array.from(xml.matchAll(/<source file='([^']+)'/g), ([, path]) => path) };
+  };
+
+  await t.step("an OVA is uploaded, and runs on another host with its hardware and its data", async () => {
+    await packOva(desk.host, "/tmp/mail.ova", ovf(), data);
+    await desk.must(`virtx vm import-ova /tmp/mail.ova ${importFlags}`);
+    const { xml, disks } = await running("Mail-server");
+    assert.match(xml, /<memory unit='KiB'>131072</);
+    assert.match(xml, /<vcpu [^>]*>2</);
+    assert.match(xml, /<source bridge='br0'/);
+    assert.equal(disks.length, 2);
+    await host.exec(["qemu-img", "compare", "-U", data, `${disks[0]}`]);
+    assert.match(await host.exec(["qemu-img", "info", "-U", `${disks[1]}`]), /virtual size: 3 MiB/);
+  });
+
+  await t.step("a Proxmox backup runs with its UUID, its MAC address and its data", async () => {
+    await packVma(host, "/vms/ds/mail.vma.zst", PROXMOX, data);
+    await desk.must(`virtx vm import-ova /vms/ds/mail.vma.zst ${importFlags}`);
+    const { uuid, xml, disks } = await running("mail");
+    assert.equal(uuid, PROXMOX_UUID);
+    assert.match(xml, /<mac address='bc:24:11:00:00:01'/);
+    await host.exec(["qemu-img", "compare", "-U", data, `${disks[0]}`]);
   });
 });
 

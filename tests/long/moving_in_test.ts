@@ -3,18 +3,10 @@ import assert from "node:assert/strict";
 import { Buffer } from "node:buffer";
 import { until } from "../../scripts/lab/until.ts";
 import { CliHost } from "../lab/support/cli_host.ts";
+import { packOva, packVma } from "../lab/support/foreign_archives.ts";
 import { LabCluster } from "../lab/support/lab_cluster.ts";
 import { TestLab } from "../lab/support/test_lab.ts";
-import {
-  APPLIANCE,
-  emptyIso,
-  item,
-  ovf,
-  PROXMOX,
-  PROXMOX_UUID,
-  vma,
-  VMX,
-} from "../support/imports/samples.ts";
+import { APPLIANCE, emptyIso, item, ovf, PROXMOX, PROXMOX_UUID, VMX } from "../support/imports/samples.ts";
 import { GuestConsole } from "../../scripts/lab/guest_console.ts";
 import { installGuestImage } from "../lab/support/lab_daemon.ts";
 import { signIn } from "../lab/support/browser.ts";
@@ -93,11 +85,7 @@ Deno.test("VMs move in from libvirt, VMware and Proxmox", async (t) => {
   });
 
   await t.step("an appliance boots, reads its properties, and comes back from its export", async () => {
-    await sh(
-      `mkdir /vms/app; cd /vms/app; cat > a.ovf
-      qemu-img convert -O vmdk -o subformat=streamOptimized ../ds/guest.qcow2 os.vmdk; tar cf ../app.ova *`,
-      APPLIANCE,
-    );
+    await packOva(host, "/vms/app.ova", APPLIANCE, "/vms/ds/guest.qcow2");
     await desk.must(
       `virtx vm import-ova /vms/app.ova ${flags} --name app --size s --memory 256MiB --firmware uefi --property password=sesame --start`,
     );
@@ -145,10 +133,7 @@ Deno.test("VMs move in from libvirt, VMware and Proxmox", async (t) => {
     assert.equal(await inGuest("esx", "nproc"), "1");
     const uuid = UUID.replace("b1", "b3"),
       config = PROXMOX.replace(PROXMOX_UUID, uuid).replace(":00:01", ":00:02");
-    const archive = vma(config, {
-      "drive-virtio1": Buffer.from(await sh("base64 -w0 esx/os-flat.vmdk"), "base64"),
-    });
-    await sh("base64 -d | zstd > pve.vma.zst", Buffer.concat(archive).toString("base64"));
+    await packVma(host, "/vms/ds/pve.vma.zst", config, "/vms/ds/esx/os-flat.vmdk");
     await desk.must(
       `virtx vm import-ova /vms/ds/pve.vma.zst ${flags} --name pve --keep-ids --cpus 1 --start`,
     );
@@ -173,8 +158,8 @@ Deno.test("VMs move in from libvirt, VMware and Proxmox", async (t) => {
   });
 
   await t.step("a Proxmox backup, and a compressed image", async () => {
-    const archive = Buffer.concat(vma(PROXMOX, { "drive-virtio1": Buffer.from(await sh("cat d.raw")) }));
-    await sh("base64 -d | lzop > a.vma.lzo; xz -k d.raw", archive.toString("base64"));
+    await packVma(host, "/vms/ds/a.vma.lzo", PROXMOX, "/vms/ds/d.raw");
+    await sh("xz -k d.raw");
     await desk.must(`virtx vm import-ova /vms/ds/a.vma.lzo ${flags} --start`);
     assert.match(await sh(`virsh dumpxml ${PROXMOX_UUID}`), /bc:24:11:00:00:01/);
     await sh("qemu-img compare -U d.raw mail/disk0.qcow2");
