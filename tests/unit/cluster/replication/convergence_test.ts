@@ -113,6 +113,7 @@ class Course implements Disposable {
       },
       () => host.agent.running = !host.agent.running,
       () => host.agent.reading = random() < 0.5,
+      () => this.#flicker(host),
       () => this.#remove(host, other),
       () => this.#revive(host),
     ])();
@@ -121,6 +122,10 @@ class Course implements Disposable {
   /** The daemon dies and comes back to other VMs. It may count as no host until it reads the storage. */
   async #crash(host: SimHost): Promise<void> {
     const { time, random } = this.#sim;
+    if (random() < 0.5) {
+      for (const uuid of [...host.vms.keys()]) host.remove(uuid);
+      await time.pass(2_000);
+    }
     host.stop();
     await time.pass(15_000 * random());
     for (const { uuid } of [...host.vms.values()]) host.put({ uuid }); // a new daemon gives them new times
@@ -131,6 +136,18 @@ class Course implements Disposable {
     await host.cluster?.stand("nobody");
     await time.pass(8_000 * random());
     await host.cluster?.stand("host");
+  }
+
+  /** Short-lived VMs, which some hosts see and others miss, on a host that one of them cannot ask. */
+  async #flicker(host: SimHost): Promise<void> {
+    const sim = this.#sim;
+    const other = this.#pick(sim.hosts);
+    if (other !== host) sim.blockOneWay(other, host);
+    for (let count = 0; count < 5; count++) {
+      const { uuid } = host.put();
+      await sim.time.pass(1_000 * sim.random());
+      host.remove(uuid);
+    }
   }
 
   /** The host loses power. Serf may forget it, and an administrator may remove it. */
