@@ -2,30 +2,25 @@
 /**
  * `deno task build [--form compiled|self-extracting|auto]`: builds dist/virtxd, with `deno compile` or as a
  * script that unpacks this Deno runtime. Both are single files that are used in the same way. `auto` compiles
- * if the runtime for that is available. An executable that fails its smoke test is discarded.
+ * if the runtime for that is available and the result works. An executable that fails its smoke test is
+ * discarded.
  */
 import { createHash } from "node:crypto";
 import { bundle } from "./build/bundle.ts";
-import { compile } from "./build/compile.ts";
 import { billOfMaterials } from "./build/components.ts";
 import { chooseForm } from "./build/form.ts";
-import { replaceFile } from "./build/replace_file.ts";
-import { RUNTIME_FLAGS } from "./build/runtime_flags.ts";
-import { assemble } from "./build/self_extracting.ts";
-import { tryDaemon, tryProgram } from "./build/smoke_test.ts";
+import { BUNDLE, pack } from "./build/pack.ts";
 import { ROOT } from "./paths.ts";
 import { printedProgress as progress } from "./progress.ts";
 import { handingBack } from "./root.ts";
 
 const dist = `${ROOT}/dist`;
 const output = `${dist}/virtxd`;
-const program = `${dist}/bundle`;
 
-const { form, fallback } = await chooseForm(Deno.args, Deno.env).catch((error: Error) => {
+const choice = await chooseForm(Deno.args, Deno.env).catch((error: Error) => {
   progress.note(error.message);
   Deno.exit(1);
 });
-if (fallback !== undefined) progress.note(`  NOTE: building the self-extracting form, because ${fallback}.`);
 
 await using _files = handingBack(); // the user's next build must be able to replace them
 await Deno.mkdir(dist, { recursive: true });
@@ -33,28 +28,11 @@ using directory = await Deno.open(dist);
 await directory.lock(true); // concurrent builds would disturb each other
 
 const components = await progress.step("bundle the program", async () => {
-  await Deno.remove(program, { recursive: true }).catch(() => {});
-  return await bundle(ROOT, program);
+  await Deno.remove(BUNDLE, { recursive: true }).catch(() => {});
+  return await bundle(ROOT, BUNDLE);
 });
 
-await replaceFile(output, async (untried) => {
-  if (form === "compiled") {
-    await progress.step("deno compile", () => compile(program, untried));
-  } else {
-    await progress.step("pack the runtime and the program", () =>
-      assemble({
-        runtime: Deno.execPath(),
-        packedRuntime: `${dist}/deno-${Deno.version.deno}-${Deno.build.target}.gz`,
-        program,
-        flags: RUNTIME_FLAGS,
-        output: untried,
-      }));
-  }
-
-  await progress.step("try a Worker, an embedded file, re-execution and virtx", () => tryProgram(untried));
-  const obstacle = await progress.step("try the daemon on libvirt's test driver", () => tryDaemon(untried));
-  if (obstacle !== undefined) progress.note(`  WARNING: the daemon was NOT tried: ${obstacle}.`);
-});
+const form = await pack(choice, output, progress);
 const sha256 = await sha256Of(output);
 const bill = billOfMaterials(components, sha256);
 await Deno.writeTextFile(`${output}.cdx.json`, bill);

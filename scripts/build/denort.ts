@@ -24,10 +24,14 @@ export async function findDenort(env: { get(name: string): string | undefined })
 /** Whether this is denort: without a program in it, it does not support --version, but Deno does. */
 async function isDenort(path: string): Promise<DenortAnswer> {
   if (!await exists(path)) return { usable: false, why: `DENORT_BIN names "${path}", which is not there` };
-  const { stdout } = await run([path, "--version"], { timeoutMs: 10_000 });
-  return stdout.startsWith("deno ")
-    ? { usable: false, why: `DENORT_BIN names "${path}", which is a full Deno rather than denort` }
-    : { usable: true };
+  try {
+    const { stdout } = await run([path, "--version"], { timeoutMs: 10_000 });
+    return stdout.startsWith("deno ")
+      ? { usable: false, why: `DENORT_BIN names "${path}", which is a full Deno rather than denort` }
+      : { usable: true };
+  } catch (error) {
+    return { usable: false, why: `DENORT_BIN names "${path}", which cannot be run (${innermost(error)})` };
+  }
 }
 
 async function isReachable(url: string): Promise<DenortAnswer> {

@@ -2,9 +2,13 @@
 import { parseArgs } from "node:util";
 import { findDenort } from "./denort.ts";
 
+export type Form = "compiled" | "self-extracting";
+
 /** The form of the executable to build. */
 export interface FormChoice {
-  readonly form: "compiled" | "self-extracting";
+  readonly form: Form;
+  /** Whether the self-extracting form will do if this one fails. */
+  readonly mayFallBack?: boolean;
   /** Why `auto` could not choose the compiled form. */
   readonly fallback?: string;
 }
@@ -21,7 +25,7 @@ export async function chooseForm(args: string[], env: Pick<Deno.Env, "get">): Pr
     throw new Error(`Unknown form "${form}": use compiled, self-extracting or auto`);
   }
   const denort = await findDenort(env);
-  if (denort.usable) return { form: "compiled" };
+  if (denort.usable) return { form: "compiled", mayFallBack: form === "auto" };
   if (form === "compiled") throw new Error(`Cannot build the compiled form: ${denort.why}`);
   return { form: "self-extracting", fallback: denort.why };
 }

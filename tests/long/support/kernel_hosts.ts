@@ -292,7 +292,7 @@ export class KernelHosts implements AsyncDisposable {
       mode: 0o700,
     });
     await must([one.client, "--version"], { timeoutMs: PATIENCE_MS });
-    const copy = `mkdir -p ${CACHE}; mount -t tmpfs -o mode=700 cache ${CACHE}; cp -a /san/cache/* ${CACHE}`;
+    const copy = `mkdir -p ${CACHE}; mount -t tmpfs -o mode=700 cache ${CACHE}; cp -a /san/cache/. ${CACHE}`;
     await Promise.all([one, two].map(({ guest }) => guest.must(copy)));
   }
 

@@ -51,7 +51,7 @@ Deno.test("deno compile bakes in our flags, no code cache, and nothing of the bu
 Deno.test("the user chooses the form, and only auto falls back", async () => {
   const choose = (args: string[], form = "", denort = "/nonexistent") =>
     chooseForm(args, new Map([["DENORT_BIN", denort], ["VIRTX_BUILD_FORM", form]]));
-  assert.deepEqual(await choose([], "", "/bin/false"), { form: "compiled" });
+  assert.deepEqual(await choose([], "", "/bin/false"), { form: "compiled", mayFallBack: true });
   assert.deepEqual(await choose([], "self-extracting", "/bin/false"), { form: "self-extracting" });
   assert.deepEqual(await choose(["--form=self-extracting"], "compiled"), { form: "self-extracting" });
   assert.match((await choose([])).fallback ?? "", /DENORT_BIN/);

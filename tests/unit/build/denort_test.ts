@@ -19,6 +19,12 @@ Deno.test("a DENORT_BIN that is not there is refused", async () => {
   assert.match(answer.why, /is not there/);
 });
 
+Deno.test("a DENORT_BIN that cannot be run is refused", async () => {
+  const answer = await named("/etc/passwd");
+  assert.ok(!answer.usable);
+  assert.match(answer.why, /cannot be run/);
+});
+
 Deno.test("any other program in DENORT_BIN is taken", async () => {
   await using dir = await TempDir.create();
   await Deno.writeTextFile(dir.at("denort"), "#!/bin/sh\nexit 1\n", { mode: 0o755 });
