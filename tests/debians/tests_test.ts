@@ -2,14 +2,19 @@
 import assert from "node:assert/strict";
 import { inFreshRoot, leftBehind, readmeCommand, WATCH } from "../fresh/support/fresh_root.ts";
 
+/** Together these install all packages of `task test`, build, and run as root, in a lab and beside Ceph. */
+const SMOKE_TEST = "unit/main_test.ts lab/readme_test.ts lab/page_test.ts lab/ceph_test.ts";
+
 for (const suite of ["bookworm", "trixie"] as const) {
   for (const user of ["root", "user"]) {
-    Deno.test(`on a new ${suite} all tests pass as ${user}`, async () => {
+    const isWhole = suite === "trixie" && user === "user";
+    Deno.test(`on a new ${suite} ${isWhole ? "all tests pass" : "a smoke test passes"} as ${user}`, async () => {
+      const command = `${await readmeCommand("task test")} ${isWhole ? "" : SMOKE_TEST}`;
       const { code, output, end } = await inFreshRoot(
         { suite, ...(user !== "root" && { as: user }) },
-        `${WATCH} ${await readmeCommand("task test")}; code=$?; left_alone; exit $code`,
+        `${WATCH} ${command}; code=$?; left_alone; exit $code`,
       );
-      assert.match(output, /^\d+ passed, 0 failed$/m, end);
+      assert.match(output, /^[1-9]\d* passed, 0 failed$/m, end);
       assert.equal(code, 0, end);
       assert.deepEqual(leftBehind(output), []);
     });
