@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { dirname, resolve } from "node:path";
-import { featuresIn } from "./features.ts";
+import { featuresIn, featuresOfFile } from "./features.ts";
 import type { SourceTree } from "./source_tree.ts";
 
 /**
@@ -17,7 +17,7 @@ const BUILT_FROM = ["main.ts", "lib", "scripts/build.ts"];
 const SETTINGS = ["deno.json", "deno.lock"];
 
 /** Runs the README's commands on a copy of the project. */
-const FRESH_ROOT = "scripts/fresh_root.sh";
+const FRESH_ROOT = "tests/fresh/support/fresh_root.ts";
 
 /** Says what each test depends on. `--changed` and `--resume` both ask it. */
 export class Dependencies {
@@ -62,8 +62,7 @@ export class Dependencies {
   }
 
   #featuresOf(path: string): readonly RegExp[] {
-    if (!path.startsWith("lib/")) return [];
-    return this.#features.getOrInsertComputed(path, featuresIn);
+    return this.#features.getOrInsertComputed(path, featuresOfFile);
   }
 
   #referencesOf(path: string): readonly string[] {
@@ -71,17 +70,19 @@ export class Dependencies {
   }
 
   #findReferences(path: string): readonly string[] {
-    if (path === FRESH_ROOT) return ["README.md", "scripts"];
     const text = this.#tree.get(path);
     if (text === undefined) { // a directory
       const below = [...this.#tree.keys()].filter((file) => file.startsWith(`${path}/`));
       return [...new Set([...below, ...below.map((file) => dirname(file))])];
     }
     if (!isTypeScript(path)) return [];
+    // The product itself takes only the web UI from there, which no unit test looks at.
+    const built = path.startsWith("lib/") ? [] : BUILT_FROM;
     return [
       ...text.matchAll(RELATIVE).map(([, reference = ""]) => resolve("/", dirname(path), reference)),
       ...text.matchAll(FROM_ROOT).map(([, reference = ""]) => resolve("/", reference)),
-    ].flatMap((target) => target.startsWith("/dist/") ? BUILT_FROM : [target.slice(1)]);
+      ...path === FRESH_ROOT ? ["/README.md", "/scripts"] : [],
+    ].flatMap((target) => target.startsWith("/dist/") ? built : [target.slice(1)]);
   }
 }
 

@@ -20,6 +20,14 @@ const FEATURES: readonly RegExp[] = [
   words("snapshots?"),
 ];
 
+/** All features run through these, whatever a file is called. */
+const SHARED = /^lib\/(api\/pipeline|daemon|http|libvirt\/bindings|model|posix|setup|std)\//;
+
+/** The features that a file belongs to. None if it is in the core, or no part of the product. */
+export function featuresOfFile(path: string): readonly RegExp[] {
+  return path.startsWith("lib/") && !SHARED.test(path) ? featuresIn(path) : [];
+}
+
 function words(alternatives: string): RegExp {
   return new RegExp(`(?<![a-z])(${alternatives})(?![a-z])`);
 }

@@ -1,0 +1,65 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import assert from "node:assert/strict";
+import { ROOT } from "../../../scripts/paths.ts";
+import { Dependencies } from "../../../scripts/test/dependencies.ts";
+import { readDurations } from "../../../scripts/test/durations.ts";
+import { parseOptions } from "../../../scripts/test/options.ts";
+import { type Facts, planRun } from "../../../scripts/test/plan.ts";
+import { expectedSeconds } from "../../../scripts/test/schedule.ts";
+import { readSourceTree, testFiles } from "../../../scripts/test/source_tree.ts";
+
+const tree = readSourceTree(ROOT);
+const dependencies = new Dependencies(tree);
+const durations = await readDurations();
+
+function plan(line: string, facts: Partial<Facts> = {}) {
+  const options = parseOptions(line.split(" "), { isCi: false });
+  const { parts } = planRun(options, {
+    files: testFiles(options.paths, tree),
+    ...{ durations, dependencies, changed: [], hasPassed: () => false, cores: 2 },
+    ...facts,
+  });
+  const steps = parts.filter(({ command }) => command).map(({ name }) => name);
+  return { parts, steps, files: parts.flatMap(({ files }) => files) };
+}
+
+Deno.test("the manual's shards hold each long test once, on any machine, and end within 90 minutes", async () => {
+  const manual = await Deno.readTextFile(`${ROOT}/lib/docs/internals/testing.md`);
+  const count = Number(/task test long --shard 1\/(\d+)/.exec(manual)?.[1]);
+  const shards = Array.from(
+    { length: count },
+    (_, n) => plan(`long --shard ${n + 1}/${count}`, { cores: n + 1 }),
+  );
+  assert.deepEqual(shards.flatMap(({ files }) => files).sort(), plan("long").files.sort());
+  for (const { parts } of shards) {
+    assert.ok(expectedSeconds(parts, 2) <= 90 * 60, "raise the number of shards");
+  }
+  assert.equal(shards.filter(({ steps }) => steps.includes("check")).length, 1);
+});
+
+Deno.test("resuming a shard leaves out what has passed, and takes nothing from other shards", () => {
+  const [passed, ...others] = plan("long --shard 2/6").files;
+  const resumed = plan("long --shard 2/6 --resume", { hasPassed: (file) => file === passed });
+  assert.deepEqual(resumed.files.sort(), others.sort());
+});
+
+Deno.test("only a suite gets the whole check, and only what needs the build gets one", () => {
+  assert.deepEqual(plan("lab").steps, ["build", "guests", "check"]);
+  assert.deepEqual(plan("tests/lab/ha_test.ts").steps, ["build", "guests", "types"]);
+  assert.deepEqual(plan("unit/main_test.ts").steps, ["build", "types"]);
+  assert.deepEqual(plan("unit/scripts/junit_test.ts").steps, ["types"]);
+});
+
+Deno.test("--changed runs and type-checks what a change affects", () => {
+  const file = "tests/lab/metrics_test.ts";
+  const { parts, files } = plan("lab --changed", { changed: [file] });
+  assert.deepEqual(files, [file]);
+  assert.deepEqual(parts.find(({ name }) => name === "types")?.command, ["check", "--quiet", file]);
+});
+
+Deno.test("wrong arguments are refused", () => {
+  assert.throws(() => plan("lab/nothing"), /There are no tests in tests\/lab\/nothing/);
+  for (const shard of ["0/2", "3/2", "2"]) assert.throws(() => plan(`long --shard ${shard}`), /takes i\/n/);
+  assert.throws(() => plan("long --shard 1/2 --record"), /cannot be combined/);
+  assert.throws(() => plan("--seed x"), /takes a number/);
+});
