@@ -64,8 +64,16 @@ async function main(): Promise<number> {
   return outcome.failed === 0 ? 0 : 1;
 }
 
+async function mainHandingBack(): Promise<number> {
+  try {
+    return await main();
+  } finally {
+    await handBack();
+  }
+}
+
 try {
-  Deno.exit(await main().finally(handBack));
+  Deno.exit(await mainHandingBack());
 } catch (error) {
   print(`${error instanceof Error ? error.message : error}\n\n0 passed, 1 failed\n`);
   Deno.exit(1);
