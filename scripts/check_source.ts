@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 /**
- * Part of `deno task check`: finds floating promises, exports that nobody imports, files without licence, and
- * comments that are too wide. Deno's linter looks at single files without types, so this uses TypeScript's
- * compiler.
+ * Part of `deno task check`: finds type errors, floating promises, exports that nobody imports, files without
+ * licence, and comments that are too wide. Deno's linter looks at single files without types, so this uses
+ * TypeScript's compiler. It stands in for `deno check`, which would compute all types a second time.
  *
  * tests/fixtures/promises.ts contains one promise of each kind that must be found. If one is not found, types
  * are missing and the check is useless, so it fails.
@@ -30,6 +30,14 @@ function lineOf(file: ts.SourceFile, node: ts.Node): number {
   return file.getLineAndCharacterOfPosition(node.getStart(file)).line + 1;
 }
 
+function describe({ file, start = 0, code, messageText }: ts.Diagnostic): string {
+  const message = `TS${code} ${ts.flattenDiagnosticMessageText(messageText, "\n")}`;
+  if (file === undefined) return message;
+  return `${file.fileName.slice(ROOT.length + 1)}:${
+    file.getLineAndCharacterOfPosition(start).line + 1
+  }: ${message}`;
+}
+
 /** Returns the problems of the check itself: kinds that it misses or does not cover. */
 function tryFixture(file: ts.SourceFile, findings: readonly Finding[]): string[] {
   const found = new Set(findings.map(({ node }) => lineOf(file, node)));
@@ -41,19 +49,18 @@ function tryFixture(file: ts.SourceFile, findings: readonly Finding[]): string[]
 }
 
 const types = await layOutTypes(ROOT);
-const checked = [false, true].flatMap((isPage) => {
-  const { checker, files } = loadProgram(ROOT, types, { isPage });
-  return files.map((file) => ({ file, checker }));
-});
+const programs = [false, true].map((isPage) => loadProgram(ROOT, types, { isPage }));
+const checked = programs.flatMap(({ checker, files }) => files.map((file) => ({ file, checker })));
 const files = checked.map(({ file }) => file);
+const faults = ts.sortAndDeduplicateDiagnostics(programs.flatMap(({ errors }) => errors)).map(describe);
 // Tests may start something and await it later: if it fails in the meantime, the test fails.
-const faults = checked.flatMap(({ file, checker }) => {
+faults.push(...checked.flatMap(({ file, checker }) => {
   const path = file.fileName.slice(ROOT.length + 1);
   const findings = findPromises(file, checker);
   if (path === FIXTURE) return tryFixture(file, findings);
   return findings.filter(({ kind }) => kind !== "late" || !path.startsWith("tests/"))
     .map((finding) => `${path}:${lineOf(file, finding.node)}: ${KINDS[finding.kind]}`);
-});
+}));
 for (const name of findDeadExports(files, ROOT)) {
   const file = name.getSourceFile();
   const path = file.fileName.slice(ROOT.length + 1);

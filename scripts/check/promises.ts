@@ -91,7 +91,7 @@ class PromiseTypes {
 
   /** Whether the value is a function that returns a promise, in a place where its result is discarded. */
   isAwaitedByNobody(value: ts.Expression): boolean {
-    if (!isPlaceForFunction(value)) return false;
+    if (isPlainData(value) || !isPlaceForFunction(value)) return false;
     const expected = this.#checker.getContextualType(value);
     if (expected === undefined || !(losesPromises(value) || this.#returnsNothing(expected))) return false;
     return this.#returnsPromise(this.#checker.getTypeAtLocation(value));
@@ -183,6 +183,13 @@ function isHandled(value: ts.Expression): boolean {
   if (name.text === "catch") return value.arguments.length > 0;
   if (name.text === "then") return value.arguments.length > 1;
   return name.text === "finally" && isHandled(bare(receiver));
+}
+
+/** Whether the syntax alone shows that this is no function, which saves asking for types. */
+function isPlainData(value: ts.Expression): boolean {
+  return ts.isLiteralExpression(value) || ts.isTemplateExpression(value) ||
+    ts.isArrayLiteralExpression(value) ||
+    (ts.isObjectLiteralExpression(value) && !value.properties.some(ts.isSpreadAssignment));
 }
 
 /** Whether a function is passed here, not called or defined. */
@@ -302,6 +309,10 @@ function firstOf(
   return below ?? (isAwait(node) && !within ? "await" : undefined);
 }
 
+function hasAwait(node: ts.Node): boolean {
+  return !ts.isFunctionLike(node) && (isAwait(node) || (ts.forEachChild(node, hasAwait) ?? false));
+}
+
 function isAwait(node: ts.Node): boolean {
   return ts.isAwaitExpression(node) || (ts.isForOfStatement(node) && node.awaitModifier !== undefined) ||
     (ts.isVariableDeclarationList(node) &&
@@ -314,7 +325,7 @@ function isAwait(node: ts.Node): boolean {
  */
 function besideAwait(node: ts.Node): readonly ts.Expression[] {
   const parts = partsOf(node);
-  const last = parts.findLastIndex((part) => firstOf(part, () => false) === "await");
+  const last = parts.findLastIndex(hasAwait);
   return parts.slice(0, Math.max(0, last));
 }
 

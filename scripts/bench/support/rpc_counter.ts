@@ -64,7 +64,7 @@ export class RpcCounter implements AsyncDisposable {
   private constructor(process: Deno.ChildProcess) {
     this.#process = process;
     this.#input = process.stdin.getWriter();
-    this.#answers = createInterface({ input: Readable.fromWeb(process.stdout) })[Symbol.asyncIterator]();
+    this.#answers = createInterface({ input: Readable.from(process.stdout) })[Symbol.asyncIterator]();
   }
 
   /** Starts the program, and waits until it listens. */
@@ -110,7 +110,7 @@ async function main(listen: string, connect: string): Promise<void> {
       pass(client, await Deno.connect({ transport: "unix", path: connect }), counter);
     }
   })());
-  for await (const _line of createInterface({ input: Readable.fromWeb(Deno.stdin.readable) })) {
+  for await (const _line of createInterface({ input: Readable.from(Deno.stdin.readable) })) {
     print(`${counters.reduce((sum, counter) => sum + counter.calls, 0)}\n`);
   }
   listener.close();
