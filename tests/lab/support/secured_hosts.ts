@@ -10,10 +10,12 @@ import {
   toCredentials,
 } from "../../../lib/pki/credentials.ts";
 import { AuthorityFile } from "../../../lib/pki/authority_file.ts";
+import { issuedAt } from "../../../lib/pki/host_certificate.ts";
 import { LibvirtFiles } from "../../../lib/pki/libvirt_files.ts";
 import type { QemuCredentials } from "../../../lib/pki/qemu_credentials.ts";
 import { exists } from "../../../scripts/files.ts";
 import type { LabHost } from "../../../scripts/lab/host.ts";
+import { until } from "../../../scripts/lab/until.ts";
 import { certifiedQemu, CLUSTER, publicPem } from "../../unit/pki/support/credentials.ts";
 import type { TestLab } from "./test_lab.ts";
 
@@ -89,6 +91,9 @@ export async function certifier(): Promise<(host: LabHost) => Promise<void>> {
 export async function certifyAgain(lab: TestLab, host: LabHost): Promise<void> {
   const authority = await new AuthorityFile(`${lab.host(1).disk}${PKI}`).read();
   if (authority === undefined) throw new Error(`Lab ${lab.name} is not certified`);
+  // A certificate from the second of the removal counts as revoked, and `virtxd join` gets none until then.
+  const removedBy = Date.now();
+  await until("the next second", () => issuedAt(Date.now()) > removedBy || undefined, 10_000);
   await admit(host, authority);
 }
 
