@@ -1,4 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
+import { Deadline } from "./deadline.ts";
+
 /** The result of a finished process. */
 export interface CommandOutput {
   /** The exit code, or 128 + signal number if a signal ended it. */
@@ -14,7 +16,7 @@ export interface CommandOptions {
   readonly clearEnv?: boolean;
   /** Text for standard input; without it, standard input is /dev/null. */
   readonly stdin?: string;
-  /** The time after which the process is killed and the call fails. Default: 60 s. */
+  /** The time after which the process is killed and the call fails, see {@link Deadline}. Default: 60 s. */
   readonly timeoutMs?: number;
   /** Discard the output. For programs that leave another one running, which would keep the pipes open. */
   readonly discard?: boolean;
@@ -48,7 +50,13 @@ export async function run(argv: readonly string[], options: CommandOptions = {})
   const timeoutMs = options.timeoutMs ?? 60_000;
   let late = false;
   const abandoned = Promise.withResolvers<CommandOutput>();
-  let timer = setTimeout(() => {
+  const deadline = new Deadline(timeoutMs);
+  let timer = setTimeout(function expire() {
+    const { remainingMs } = deadline;
+    if (remainingMs > 0) {
+      timer = setTimeout(expire, remainingMs);
+      return;
+    }
     late = true;
     kill(child);
     // Its own children may keep the pipes open for ever.

@@ -1,11 +1,12 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { run } from "../command.ts";
+import { ownCgroup, stalledMs } from "../cpu_pressure.ts";
 import { asRoot } from "../root.ts";
 import type { Usage } from "./durations.ts";
 
 /**
- * A cgroup (v2) that measures a part. The usage that a parent gets of its child would lack the processes of
- * labs, which the init of their namespace reaps.
+ * A cgroup (v2) that measures a part, for its durations and its deadlines. The usage that a parent gets of
+ * its child would lack the processes of labs, which the init of their namespace reaps.
  */
 export class Cgroup implements AsyncDisposable {
   readonly #path: string;
@@ -16,10 +17,9 @@ export class Cgroup implements AsyncDisposable {
 
   /** Moves a process into a new cgroup below ours. Undefined where that is impossible, as in a chroot. */
   static async around(pid: number): Promise<Cgroup | undefined> {
-    const mount = /^\S+ (\S+) cgroup2 /m.exec(await Deno.readTextFile("/proc/mounts"))?.[1];
-    const ours = /^0::(.*)$/m.exec(await Deno.readTextFile("/proc/self/cgroup"))?.[1];
-    if (mount === undefined || ours === undefined) return undefined;
-    const path = `${mount}${ours}/virtxd-test-${pid}`;
+    const ours = ownCgroup();
+    if (ours === undefined) return undefined;
+    const path = `${ours}/virtxd-test-${pid}`;
     const enter = 'mkdir "$0" && { echo "$1" >"$0/cgroup.procs" || ! rmdir "$0"; }';
     const { code } = await run(await asRoot(["sh", "-c", enter, path, String(pid)]));
     return code === 0 ? new Cgroup(path) : undefined;
@@ -30,13 +30,10 @@ export class Cgroup implements AsyncDisposable {
    * machine would make parts look idle, and the next run would start even more of them.
    */
   async usage(elapsedSeconds: number): Promise<Usage> {
-    const cpu = await this.#seconds("cpu.stat", /^usage_usec (\d+)/m);
-    const stalled = await this.#seconds("cpu.pressure", /^full .* total=(\d+)/m).catch(() => 0); // needs PSI
+    const stat = await Deno.readTextFile(`${this.#path}/cpu.stat`);
+    const cpu = Number(/^usage_usec (\d+)/m.exec(stat)?.[1] ?? 0) / 1e6;
+    const stalled = stalledMs(this.#path) / 1_000;
     return { wall: Math.max(elapsedSeconds - stalled, cpu / navigator.hardwareConcurrency), cpu };
-  }
-
-  async #seconds(file: string, microseconds: RegExp): Promise<number> {
-    return Number(microseconds.exec(await Deno.readTextFile(`${this.#path}/${file}`))?.[1] ?? 0) / 1e6;
   }
 
   async [Symbol.asyncDispose](): Promise<void> {

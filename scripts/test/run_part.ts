@@ -10,8 +10,6 @@ import { heard } from "./transcript.ts";
 export interface RunOptions {
   /** Copies the output to this terminal as it comes. */
   readonly isPrinted: boolean;
-  /** Measures the CPU time too. */
-  readonly isMeasured: boolean;
 }
 
 /** How the process of a part ended. */
@@ -73,7 +71,7 @@ async function runCommand(argv: readonly string[], options: RunOptions): Promise
     stdout: "piped",
     stderr: "piped",
   }).spawn();
-  await using cgroup = options.isMeasured ? await Cgroup.around(child.pid) : undefined;
+  await using cgroup = await Cgroup.around(child.pid);
   await child.stdin.close();
   const began = performance.now();
   const [out, err, { success }] = await Promise.all([

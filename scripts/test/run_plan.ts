@@ -33,7 +33,7 @@ export async function runPlan(parts: readonly Part[], context: RunContext): Prom
   const attempt = async (part: Part): Promise<Outcome> => {
     const started = performance.now();
     const isPrinted = isSerial && !part.command;
-    const run = await runPart(part, { isPrinted, isMeasured: context.recorder !== undefined });
+    const run = await runPart(part, { isPrinted });
     const outcome = outcomeOf(part, run, context.invocation);
     outcomes.set(part, outcome);
     const now = performance.now();
