@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
+import { dirname } from "node:path";
 import { type Duration, durationOf, type Durations, total } from "./durations.ts";
 import { partition } from "./partition.ts";
 
@@ -31,22 +32,30 @@ const ALONE =
 
 /** A directory of unit tests that takes longer is split. Each piece has to load the product again. */
 const UNIT_PART_SECONDS = 60;
+/** Likewise for the files that share labs. Each piece starts its own. */
+const SHARED_LAB_PART_SECONDS = 240;
 
 /**
  * Groups test files into parts. The unit tests of a directory share a process, which saves three quarters of
- * their CPU time. Any other file has its own, so that a crash in libvirt's threads takes no other along.
+ * their CPU time, and so do the files that share labs. Any other file has its own, so that a crash in
+ * libvirt's threads takes no other along.
  * @param runProgram the unit test files that run the built program
+ * @param shareLabs the files that borrow their labs
  */
 export function testParts(
   files: readonly string[],
   durations: Durations,
   runProgram: ReadonlySet<string>,
+  shareLabs: ReadonlySet<string> = new Set(),
 ): readonly Part[] {
   const durationOfAll = (some: readonly string[]) => total(some.map((file) => durationOf(file, durations)));
-  const groups = Map.groupBy(files.toSorted(), (file) => /^tests\/unit\/[^/]+/.exec(file)?.[0] ?? file);
+  const groupOf = (file: string) =>
+    shareLabs.has(file) ? `${dirname(file)} (shared labs)` : /^tests\/unit\/[^/]+/.exec(file)?.[0] ?? file;
+  const groups = Map.groupBy(files.toSorted(), groupOf);
   return [...groups].flatMap(([path, group]) => {
     const isLab = !path.startsWith("tests/unit/");
-    const count = Math.min(group.length, Math.ceil(durationOfAll(group).wall / UNIT_PART_SECONDS));
+    const partSeconds = isLab ? SHARED_LAB_PART_SECONDS : UNIT_PART_SECONDS;
+    const count = Math.min(group.length, Math.ceil(durationOfAll(group).wall / partSeconds));
     return partition(group, count, (some) => durationOfAll(some).wall).map((piece, at): Part => ({
       name: piece.length === 1 ? piece.join() : count === 1 ? path : `${path} ${at + 1}/${count}`,
       files: piece.toSorted(),

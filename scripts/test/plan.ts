@@ -27,14 +27,18 @@ export interface Plan {
 
 /** Through these, a unit test runs what the build makes. */
 const PROGRAMS = ["tests/support/program.ts", "scripts/executable.ts"];
+/** Through this, a test borrows a lab. */
+const SHARED_LAB = ["tests/lab/support/shared_lab.ts"];
 
 export function planRun(options: Options, facts: Facts): Plan {
   const { durations, dependencies, changed, cores } = facts;
   const notes: string[] = [];
   const runProgram = new Set(facts.files.filter((file) => dependencies.isAffected(file, PROGRAMS)));
+  const labFiles = facts.files.filter((file) => file.startsWith("tests/lab/"));
+  const shareLabs = new Set(labFiles.filter((file) => dependencies.isAffected(file, SHARED_LAB)));
   let files = facts.files;
   // Shards come first: what has changed or passed differs between the machines that run them.
-  const all = testParts(files, durations, runProgram);
+  const all = testParts(files, durations, runProgram, shareLabs);
   if (options.shard) {
     const shards = shardsOf(all, options.shard.count, durations);
     const times = shards.map((shard) => minutes(shardSeconds(shard, durations)));
@@ -50,7 +54,7 @@ export function planRun(options: Options, facts: Facts): Plan {
       `${before - files.length} of ${before} files have passed, and nothing they depend on has changed.`,
     );
   }
-  const tests = testParts(files, durations, runProgram);
+  const tests = testParts(files, durations, runProgram, shareLabs);
   const parts = [...stepsFor(tests, durations), ...checksFor(options, files, facts), ...tests];
   const guessed = files.filter((file) => durations.get(file)?.estimated ?? !durations.has(file)).length;
   notes.push(

@@ -3,9 +3,8 @@ import assert from "node:assert/strict";
 import { hasLauncher } from "../../scripts/executable.ts";
 import { until } from "../../scripts/lab/until.ts";
 import { CliHost, DESK } from "./support/cli_host.ts";
-import { LabCluster } from "./support/lab_cluster.ts";
+import { borrowLab } from "./support/shared_lab.ts";
 import { TerminalDesk } from "./support/terminal_desk.ts";
-import { TestLab } from "./support/test_lab.ts";
 
 Deno.test("output that cannot be written is told plainly, and what was asked for is done all the same", async () => {
   await using desk = await TerminalDesk.set(["web1", "web2"]);
@@ -158,8 +157,8 @@ Deno.test("at 80 columns a list of operations says why each has failed", async (
 });
 
 Deno.test("two users who change a VM at the same time do not overwrite each other", async (t) => {
-  await using lab = await TestLab.up({ hosts: 2, certified: true });
-  await using cluster = await LabCluster.start(lab);
+  await using lab = await borrowLab({ hosts: 2 });
+  const { cluster } = lab;
   const desk = await CliHost.set(cluster);
   await desk.must(
     "virtx vm create --name web1 --host virt2 --memory 64MiB --cpu-model maximum --disk size=8MiB",

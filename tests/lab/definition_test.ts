@@ -5,6 +5,7 @@ import type { LabHost } from "../../scripts/lab/host.ts";
 import { find } from "../../scripts/lab/images.ts";
 import { until } from "../../scripts/lab/until.ts";
 import { LabDaemon } from "./support/lab_daemon.ts";
+import { borrowLab } from "./support/shared_lab.ts";
 import { TestLab } from "./support/test_lab.ts";
 
 /** Runs a line of the client on the host, by the socket that it finds for itself. */
@@ -19,9 +20,8 @@ async function must(host: LabHost, line: string): Promise<string> {
 }
 
 Deno.test("an export makes a second VM beside the first, and both run, with nothing in common on the network", async (t) => {
-  await using lab = await TestLab.up({ hosts: 1, certified: true });
-  const host = lab.host();
-  await using _daemon = await LabDaemon.start(host);
+  await using lab = await borrowLab({ hosts: 1 });
+  const host = lab.cluster.host(1);
   await host.exec(["ln", "-sf", "virtxd", "/usr/local/bin/virtx"]);
   const flags = "--cpu-model maximum --memory 64MiB --disk size=16MiB --net bridge=br0 --genid auto";
   await must(host, `virtx vm create --name db1 ${flags}`);

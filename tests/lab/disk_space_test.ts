@@ -4,14 +4,13 @@ import assert from "node:assert/strict";
 import { HostProcess } from "../../scripts/lab/host_process.ts";
 import { until } from "../../scripts/lab/until.ts";
 import { CliHost } from "./support/cli_host.ts";
-import { LabCluster } from "./support/lab_cluster.ts";
-import { TestLab } from "./support/test_lab.ts";
+import { borrowLab } from "./support/shared_lab.ts";
 
 const SMALL = "--cpu-model maximum --memory 64MiB";
 
 Deno.test("the space of disks", async (t) => {
-  await using lab = await TestLab.up({ hosts: 2 });
-  await using cluster = await LabCluster.start(lab);
+  await using lab = await borrowLab({ hosts: 2 });
+  const { cluster } = lab;
   const cli = await CliHost.set(cluster);
   const refusal = async (line: string) => (await cli.sh(line)).stderr;
 

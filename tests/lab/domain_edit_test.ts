@@ -5,6 +5,7 @@ import type { Net, Vm, Vmdef } from "../../lib/model/vm.ts";
 import type { LabHost } from "../../scripts/lab/host.ts";
 import { disk, SMALL_VMDEF } from "../support/vmdef_examples.ts";
 import { LabDaemon } from "./support/lab_daemon.ts";
+import { borrowLab } from "./support/shared_lab.ts";
 import { TestLab } from "./support/test_lab.ts";
 
 const BRIDGE: Net = { name: "br0", nettype: NetType.bridge, model: NetModel.virtio, mac: "" };
@@ -59,9 +60,9 @@ function missing(from: string, others: string): string[] {
 }
 
 Deno.test("an update changes what its user changed, and nothing that others have set", async (t) => {
-  await using lab = await TestLab.up({ hosts: 1 });
-  const host = lab.host();
-  await using daemon = await LabDaemon.start(host);
+  await using lab = await borrowLab({ hosts: 1 });
+  const host = lab.cluster.host(1);
+  const daemon = lab.cluster.daemon(1);
   const update = async (uuid: string, change: (def: Vmdef) => Vmdef) => {
     const { def } = await daemon.json<Vm>("GET", `/vms/${uuid}`);
     const before = await definition(host, uuid);

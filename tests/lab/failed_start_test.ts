@@ -4,13 +4,12 @@ import assert from "node:assert/strict";
 import type { Vm } from "../../lib/model/vm.ts";
 import { disk, SMALL_VMDEF } from "../support/vmdef_examples.ts";
 import { DiskManagement, DiskProvisioning } from "../../lib/model/enums.ts";
-import { LabDaemon } from "./support/lab_daemon.ts";
-import { TestLab } from "./support/test_lab.ts";
+import { borrowLab } from "./support/shared_lab.ts";
 
 Deno.test("a VM whose start has failed can be changed, and then starts", async () => {
-  await using lab = await TestLab.up({ hosts: 1 });
-  const host = lab.host();
-  await using daemon = await LabDaemon.start(host);
+  await using lab = await borrowLab({ hosts: 1 });
+  const host = lab.cluster.host(1);
+  const daemon = lab.cluster.daemon(1);
   const osdisk = disk("/vms/ds/small.qcow2", {
     man: DiskManagement.managed,
     prov: DiskProvisioning.thin,

@@ -6,6 +6,7 @@ import { ovf, PROXMOX, PROXMOX_UUID } from "../support/imports/samples.ts";
 import { CliHost } from "./support/cli_host.ts";
 import { packOva, packVma } from "./support/foreign_archives.ts";
 import { LabCluster } from "./support/lab_cluster.ts";
+import { borrowLab } from "./support/shared_lab.ts";
 import { TestLab } from "./support/test_lab.ts";
 
 const UUID = "b1000000-0000-4000-8000-000000000031";
@@ -135,10 +136,9 @@ Deno.test("a VM of another tool is imported from its host or from a file, and wh
 });
 
 Deno.test("a copy by export and create shares nothing with the VM; a deletion without storage leaves UEFI variables", async () => {
-  await using lab = await TestLab.up({ hosts: 1, certified: true });
-  await using cluster = await LabCluster.start(lab);
-  const desk = await CliHost.set(cluster, 1);
-  const host = lab.host(1);
+  await using lab = await borrowLab({ hosts: 1 });
+  const desk = await CliHost.set(lab.cluster, 1);
+  const { host } = desk;
   const flags =
     "--memory 192MiB --cpu-model maximum --firmware uefi --genid auto --net bridge=br0 --disk size=8MiB";
   await desk.must(`virtx vm create --name db1 ${flags} --disk size=4MiB`);
