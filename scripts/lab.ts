@@ -23,14 +23,15 @@ import { throughSudo } from "./root.ts";
 
 const USAGE = `deno task lab COMMAND [--name LAB]
 
-  up [--hosts N] [--insecure] [--real] [--sanlock] [--watchdog] [--ceph]
+  up [--hosts N] [--insecure] [--real] [--sanlock] [--watchdog] [--ceph] [--time-scale FACTOR]
                                       starts a lab, adds hosts to it, or repairs it. The hosts are a secure
                                       cluster of the virtxd that deno task build has made; with --insecure
                                       they have only libvirt and Serf, which let everybody in. With --real
                                       they are not namespaces but virtual machines with Debian's own kernel
                                       and systemd; without KVM they take minutes to boot. With --sanlock
                                       they have sanlock, for leases; --watchdog adds an emulated watchdog.
-                                      --ceph starts a Ceph cluster, and adds its pool rbd://vms
+                                      --ceph starts a Ceph cluster, and adds its pool rbd://vms. With
+                                      --time-scale 0.2, virtxd polls and retries five times as often
   page                                prints the address of a secure lab's web page and a token for it, and
                                       adds a small Linux as an image for new VMs
   down [--all]                        ends a lab, or all of them, and removes their files
@@ -131,6 +132,12 @@ function integer(text: string): number {
   return Number(text);
 }
 
+function timeScaleOf(text: string | undefined): number | undefined {
+  if (text === undefined) return undefined;
+  if (Number(text) > 0 && Number(text) <= 1) return Number(text);
+  throw new Error(`--time-scale takes a number above 0 and at most 1, not "${text}"`);
+}
+
 /** Makes the arguments of the program that `exec` runs positional, whatever they look like. */
 function protectProgram(args: readonly string[]): string[] {
   const host = args.findIndex((arg, i) => !arg.startsWith("-") && args[i - 1] !== "--name");
@@ -150,6 +157,7 @@ async function main([command = "", ...args]: readonly string[]): Promise<void> {
       sanlock: { type: "boolean", default: false },
       watchdog: { type: "boolean", default: false },
       ceph: { type: "boolean", default: false },
+      "time-scale": { type: "string" },
       all: { type: "boolean", default: false },
       lines: { type: "string", default: "40" },
       follow: { type: "boolean", default: false },
@@ -166,6 +174,7 @@ async function main([command = "", ...args]: readonly string[]): Promise<void> {
         real,
         sanlock,
         watchdog,
+        timeScale: timeScaleOf(values["time-scale"]),
       }, values.ceph);
     case "page":
       return await page(await theLab(name));

@@ -6,6 +6,7 @@ import type { Health } from "../diagnostics/health.ts";
 import type { Logger } from "../diagnostics/log.ts";
 import type { Metrics } from "../diagnostics/metrics.ts";
 import { systemClock } from "../std/clock.ts";
+import { TimeScale } from "../std/time_scale.ts";
 import { settlesWithin } from "../std/timeout.ts";
 import { openAccess } from "./access.ts";
 import { openAdmission } from "./admission.ts";
@@ -88,6 +89,7 @@ export class Daemon {
       credentials,
       clientAuthorities: await openClientAuthorities(config, credentials),
       clock: systemClock,
+      timeScale: new TimeScale(hooks.timeScale),
       log,
       health,
       metrics,

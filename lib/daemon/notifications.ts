@@ -6,7 +6,6 @@ import { readIfAny } from "../posix/read_if_any.ts";
 import type { Notifier } from "../problems/notify/notifier.ts";
 import { once } from "../std/once.ts";
 import { regularly } from "../std/regularly.ts";
-import { systemTimers as timers } from "../std/timers.ts";
 import { parse } from "../wire/check.ts";
 import { LEDGER_PATH, LedgerSchema } from "../wire/notify.ts";
 import type { Access } from "./access.ts";
@@ -21,7 +20,7 @@ const STEP_MS = 2_000, SENDERS = 3;
 /** Sends notifications. Their code is loaded once the cluster has a target. */
 export function openNotifications(
   held: AsyncDisposableStack,
-  { directories, credentials, clock, health, log }: StartContext,
+  { directories, credentials, clock, timeScale, health, log }: StartContext,
   parts: LocalHost & OtherHosts & SharedStorage & Access,
   { merged, hosts, ask }: Problems,
 ): NotifyUseCases {
@@ -51,13 +50,13 @@ export function openNotifications(
       stored: await readIfAny(file).catch(() => ""),
       save: (text) => replacePrivateFile(file, text),
       clock,
-      timers,
+      timers: timeScale.timers,
       health,
       log,
     });
   };
   const ifUsed = () => notifier ??= objects.cached.size > 0 ? load() : undefined;
-  const steps = regularly(STEP_MS, async () => {
+  const steps = regularly(timeScale.period(STEP_MS), async () => {
     // A starting or removed host has a wrong picture of the others.
     if (!ifUsed() || !cluster.caughtUp || credentials?.isRevoked(credentials.current)) return;
     await (await notifier)?.step();

@@ -106,6 +106,7 @@ export async function openStorage(
       told: () => cluster.toldStorages(),
       tell: (id) => inBackground(cluster.tellStorage(id)),
       clock,
+      timeScale: context.timeScale,
       health,
       log,
     }),

@@ -8,6 +8,7 @@ import type { CurrentCredentials } from "../pki/current_credentials.ts";
 import type { TrustedAuthorities } from "../pki/trusted_authorities.ts";
 import type { Clock } from "../std/clock.ts";
 import type { FaultHook } from "../std/fault.ts";
+import type { TimeScale } from "../std/time_scale.ts";
 import type { Config } from "./settings.ts";
 
 /** Until the next boot. */
@@ -65,6 +66,7 @@ export interface StartContext {
   /** Undefined if clients are not asked for certificates. */
   readonly clientAuthorities?: TrustedAuthorities | undefined;
   readonly clock: Clock;
+  readonly timeScale: TimeScale;
   readonly log: Logger;
   /** All parts report lasting faults here, and /readyz shows them. */
   readonly health: Health;

@@ -15,6 +15,8 @@ export interface TestHooks {
   readonly stopAt: string | undefined;
   /** VIRTX_TEST_DEFECT: raises an uncaught error at the "start" or at each "SIGUSR2". */
   readonly defect: string | undefined;
+  /** VIRTX_TEST_TIME_SCALE: the factor for polling and retry periods, see lib/std/time_scale.ts. */
+  readonly timeScale: number;
 }
 
 export function testHooks(env: { get(name: string): string | undefined }): TestHooks {
@@ -22,6 +24,7 @@ export function testHooks(env: { get(name: string): string | undefined }): TestH
     root: env.get("VIRTX_TEST_ROOT"),
     stopAt: env.get("VIRTX_TEST_STOP_AT"),
     defect: env.get("VIRTX_TEST_DEFECT"),
+    timeScale: Number(env.get("VIRTX_TEST_TIME_SCALE") ?? 1),
   };
 }
 

@@ -2,6 +2,7 @@
 import { logFailure } from "../diagnostics/defect.ts";
 import type { Logger } from "../diagnostics/log.ts";
 import { Job } from "../std/regularly.ts";
+import type { Timers } from "../std/timers.ts";
 import type { Storage } from "../storage/host/storage.ts";
 import type { DeletedVms } from "../vm/changes/deleted_vms.ts";
 
@@ -20,6 +21,7 @@ export interface TidyStorageOptions {
   readonly deleted: DeletedVms;
   /** Records that accumulate. */
   readonly records: readonly { sweep(): Promise<void> }[];
+  readonly timers: Timers;
   readonly log: Logger;
 }
 
@@ -28,21 +30,22 @@ export interface TidyStorageOptions {
  * unfinished work in the trash, deletes expired entries, and removes records that nobody needs. Disposing the
  * result stops that.
  */
-export function keepStorageTidy({ storage, deleted, records, log }: TidyStorageOptions): Disposable {
-  let tidyAt = performance.now() + FIRST_TIDY_MS;
+export function keepStorageTidy({ storage, deleted, records, timers, log }: TidyStorageOptions): Disposable {
+  let tidyAt = timers.now() + FIRST_TIDY_MS;
   async function tidy(): Promise<void> {
     if (await storage.refusal() !== undefined) return;
     await storage.pools.announce();
     await deleted.settle();
-    if (performance.now() < tidyAt) return;
+    if (timers.now() < tidyAt) return;
     // All hosts do this at different times, so that each finds the work of the others done.
-    tidyAt = performance.now() + TIDY_MS * (0.8 + 0.4 * Math.random());
+    tidyAt = timers.now() + TIDY_MS * (0.8 + 0.4 * Math.random());
     await deleted.tidy();
     for (const each of records) await each.sweep();
   }
   return new Job(tidy, {
+    timers,
     pauseMs() {
-      const untilTidy = tidyAt - performance.now();
+      const untilTidy = tidyAt - timers.now();
       return untilTidy > 0 && untilTidy < SETTLE_MS ? untilTidy : SETTLE_MS;
     },
     onFailure: (error) => logFailure(log, "warn", "cannot tidy the storage", error),

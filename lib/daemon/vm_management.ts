@@ -196,7 +196,8 @@ export async function openVms(
       registry,
       self: hostUuid,
       refusal: (depth) => storage.refusal(depth),
-      timers: systemTimers,
+      // Its clock must stay the real one, which it compares with the ages of files.
+      timers: { now: systemTimers.now, after: context.timeScale.timers.after },
       log,
     }),
   );

@@ -6,7 +6,6 @@ import { regularly } from "../std/regularly.ts";
 import type { Track } from "../vm/backups/schedule.ts";
 import { IdleDisks } from "../host/idle_disks.ts";
 import { SerialLogs } from "../host/serial_logs.ts";
-import { systemTimers } from "../std/timers.ts";
 import { IoRecovery } from "../vm/guest/io_recovery.ts";
 import { DoubleDefinitions } from "../vm/ownership/double_definitions.ts";
 import { DoubleFiles } from "../vm/ownership/double_files.ts";
@@ -27,15 +26,15 @@ import { watchLease } from "../vm/guest/lease_watch.ts";
 /** Starts what runs periodically beside the requests: it reports faults, tidies up, and frees memory. */
 export function startWatchers(
   held: AsyncDisposableStack,
-  { clock, log, health }: StartContext,
+  { clock, timeScale, log, health }: StartContext,
   parts: LocalHost & OtherHosts & SharedStorage & VmManagement,
 ): void {
   const { libc, monitor, inventory, cluster } = parts;
   const { storage, vms, hosts, deleted, registry, ownership } = parts;
-  const timers = systemTimers;
+  const { timers } = timeScale;
   const hostName = (uuid: string) => inventory.host(uuid)?.def.name ?? uuid;
   held.use(followFaults(footingsOf(parts), (faults) => cluster.tellFaults(faults)));
-  held.use(keepStorageTidy({ storage, deleted, records: ownership, log }));
+  held.use(keepStorageTidy({ storage, deleted, records: ownership, timers, log }));
   held.use(keepMemoryLow(libc));
   parts.networks.wake(true);
   parts.autostart.start();
@@ -79,7 +78,9 @@ export function startWatchers(
   const tidyLogs = () => new SerialLogs().tidy((uuid) => monitor.domain(uuid) !== undefined, clock());
 
   const every = (ms: number, what: string, task: () => unknown) =>
-    held.use(regularly(ms, task, (error) => logPeriodicFailure(log, `cannot ${what}`, error)));
+    held.use(
+      regularly(timeScale.period(ms), task, (error) => logPeriodicFailure(log, `cannot ${what}`, error)),
+    );
   every(1_000, "mirror TPM state", () => vms.tpmMirror.look());
   const isStorageAway = () => parts.files.refusal() !== undefined;
   const leaseWatch = { ...parts, leases: storage.leases, isStorageAway, health, log };

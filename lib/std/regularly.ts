@@ -94,7 +94,7 @@ export function regularly(everyMs: number, task: () => unknown, onFailure?: Sche
 }
 
 /** The time between two beats. Periods are multiples of it. */
-const BEAT_MS = 1_000;
+export const BEAT_MS = 1_000;
 
 interface Regular {
   /** Its period in beats. */

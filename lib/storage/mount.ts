@@ -2,6 +2,7 @@
 import { inBackground } from "../std/background.ts";
 import type { Clock } from "../std/clock.ts";
 import { regularly } from "../std/regularly.ts";
+import type { TimeScale } from "../std/time_scale.ts";
 import { SingleFlight } from "../std/single_flight.ts";
 import { isDefect, logFailure } from "../diagnostics/defect.ts";
 import { errorMessage, VirtxError } from "../model/error.ts";
@@ -142,6 +143,7 @@ export interface StorageMountOptions {
    */
   readonly tell: (id: string | undefined) => void;
   readonly clock: Clock;
+  readonly timeScale?: TimeScale;
   readonly health: Health;
   readonly log: Logger;
 }
@@ -171,7 +173,10 @@ export class StorageMount implements Mounted, Disposable {
 
   constructor(options: StorageMountOptions) {
     this.#o = options;
-    this.#checking = regularly(LOOK_MS, () => inBackground(this.check()));
+    this.#checking = regularly(
+      options.timeScale?.period(LOOK_MS) ?? LOOK_MS,
+      () => inBackground(this.check()),
+    );
   }
 
   [Symbol.dispose](): void {

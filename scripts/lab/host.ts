@@ -123,7 +123,9 @@ export class LabHost implements ServiceHost {
   /** Returns the command that runs argv on the host, for callers that start it themselves. */
   async command(argv: readonly string[]): Promise<string[]> {
     const realm = await this.realm();
-    return realm.enter(["mount", "uts", "ipc", "net", "pid", "root"], inEnvironment(argv));
+    const { timeScale } = this.lab;
+    const variables = timeScale === undefined ? [] : [`VIRTX_TEST_TIME_SCALE=${timeScale}`];
+    return realm.enter(["mount", "uts", "ipc", "net", "pid", "root"], inEnvironment([...variables, ...argv]));
   }
 
   /** Runs a program on the host to its end, whatever its exit code. */

@@ -48,6 +48,8 @@ export interface LabOptions {
   readonly sanlock?: boolean;
   /** See {@link LabRecord.watchdog}. Only for a new lab. */
   readonly watchdog?: boolean;
+  /** See {@link LabRecord.timeScale}. It applies to the daemons that start from now on. */
+  readonly timeScale?: number | undefined;
   /** See {@link LabRecord.owner}. */
   readonly owner?: LabRecord["owner"];
   /** Called for each new host after its files were made, and before its services start. */
@@ -206,6 +208,7 @@ async function plan(options: LabOptions): Promise<LabRecord> {
   }
   const id = old?.id ?? crypto.randomUUID();
   const owner = options.owner ?? old?.owner;
+  const timeScale = options.timeScale ?? old?.timeScale;
   const bare = old?.bare ?? options.bare ?? options.secure ?? false;
   const record: LabRecord = {
     name,
@@ -217,6 +220,7 @@ async function plan(options: LabOptions): Promise<LabRecord> {
     ...(real && { real }),
     ...(sanlock && { sanlock }),
     ...(watchdog && { watchdog }),
+    ...(timeScale !== undefined && { timeScale }),
     ...(owner && { owner }),
   };
   await writeLab(record);

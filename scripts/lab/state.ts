@@ -42,6 +42,8 @@ export interface LabRecord {
   readonly sanlock?: boolean;
   /** Whether hosts have a watchdog device, see watchdog.ts. */
   readonly watchdog?: boolean;
+  /** The factor for virtxd's polling and retry periods, see lib/std/time_scale.ts. */
+  readonly timeScale?: number;
   /** For labs of a test run: the process without which the lab has no purpose. */
   readonly owner?: ProcessIdentity;
 }

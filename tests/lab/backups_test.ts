@@ -6,7 +6,7 @@ import { dependentSteps } from "../support/dependent_steps.ts";
 import { seededRandom } from "../support/virtual_time.ts";
 import { BLOCK_BYTES, type Content, KnownVm } from "./support/known_vm.ts";
 import { LabCluster } from "./support/lab_cluster.ts";
-import { TestLab } from "./support/test_lab.ts";
+import { FAST_POLLING, TestLab } from "./support/test_lab.ts";
 
 const PATIENCE_MS = 180_000;
 const REPOSITORY = "/var/lib/far";
@@ -14,7 +14,7 @@ const PASSWORD = "correct-horse";
 
 Deno.test("a job backs a running VM up, and it is restored from the pool and from a restic target", async (t) => {
   const step = dependentSteps(t);
-  await using lab = await TestLab.up({ hosts: 1 });
+  await using lab = await TestLab.up({ hosts: 1, timeScale: FAST_POLLING });
   await using cluster = await LabCluster.start(lab);
   const vm = await KnownVm.start(cluster, seededRandom(1));
   const { desk } = vm;

@@ -9,7 +9,7 @@ import { disk, SMALL_VMDEF } from "../support/vmdef_examples.ts";
 import { CliHost } from "./support/cli_host.ts";
 import { LabCluster } from "./support/lab_cluster.ts";
 import { LabDaemon } from "./support/lab_daemon.ts";
-import { TestLab } from "./support/test_lab.ts";
+import { FAST_POLLING, TestLab } from "./support/test_lab.ts";
 
 const FORMAT = "/vms/.virtxd/format";
 const NEWER =
@@ -24,7 +24,7 @@ function vmdef(name: string) {
 
 Deno.test("hosts that find a newer format on the storage change nothing, say so, and go on when it is theirs again", async (t) => {
   const step = dependentSteps(t);
-  await using lab = await TestLab.up({ hosts: 2, certified: true });
+  await using lab = await TestLab.up({ hosts: 2, certified: true, timeScale: FAST_POLLING });
   await using cluster = await LabCluster.start(lab);
   const host = cluster.host(1);
   let daemon = cluster.daemon(1);

@@ -12,7 +12,7 @@ import { ageRecords } from "./support/age_records.ts";
 import { CliHost } from "./support/cli_host.ts";
 import { LabCluster, type Listed } from "./support/lab_cluster.ts";
 import { certifyAgain } from "./support/secured_hosts.ts";
-import { TestLab } from "./support/test_lab.ts";
+import { FAST_POLLING, TestLab } from "./support/test_lab.ts";
 
 /** Generous: Serf removes old members every 15 s. */
 const PATIENCE_MS = 120_000;
@@ -89,7 +89,7 @@ async function listed(
 
 Deno.test("a host that Serf forgets stays with its VMs until it is removed", async (t) => {
   const step = dependentSteps(t);
-  await using lab = await TestLab.up({ hosts: 3 });
+  await using lab = await TestLab.up({ hosts: 3, timeScale: FAST_POLLING });
   await forgetSoon(lab);
   await using cluster = await LabCluster.start(lab);
   const [web, db] = [await create(cluster, 3, "web"), await create(cluster, 3, "db")];
@@ -199,7 +199,7 @@ Deno.test("a host that Serf forgets stays with its VMs until it is removed", asy
 
 Deno.test("VMs of hosts that have lost libvirt's definition of them, or Serf", async (t) => {
   const step = dependentSteps(t);
-  await using lab = await TestLab.up({ hosts: 2 });
+  await using lab = await TestLab.up({ hosts: 2, timeScale: FAST_POLLING });
   await using cluster = await LabCluster.start(lab);
   const desk = await CliHost.set(cluster, 2);
   await step(

@@ -10,7 +10,7 @@ import { disk, SMALL_VMDEF } from "../support/vmdef_examples.ts";
 import { CliHost } from "./support/cli_host.ts";
 import { LabCluster } from "./support/lab_cluster.ts";
 import { LabDaemon } from "./support/lab_daemon.ts";
-import { TestLab } from "./support/test_lab.ts";
+import { FAST_POLLING, TestLab } from "./support/test_lab.ts";
 
 /** The storage is looked at every ten seconds. */
 const KNOWN_MS = 120_000;
@@ -64,7 +64,7 @@ async function says({ url }: LabDaemon, reason: RegExp): Promise<string> {
 
 Deno.test("a machine with the UUID of a host is kept out, be that host down while its guests run, or alive", async (t) => {
   const step = dependentSteps(t);
-  await using lab = await TestLab.up({ hosts: 3, certified: false }); // a certificate would fix the UUID
+  await using lab = await TestLab.up({ hosts: 3, certified: false, timeScale: FAST_POLLING }); // a certificate would fix the UUID
   const [original, , copy] = [lab.host(1), lab.host(2), lab.host(3)];
   await plugCard(original, "3c:ec:ef:00:00:01");
   await plugCard(copy, "3c:ec:ef:00:00:03");
@@ -155,7 +155,7 @@ Deno.test("a machine with the UUID of a host is kept out, be that host down whil
 
 Deno.test("a host that was renamed and installed anew goes on, and what was its UUID is free once it is removed", async (t) => {
   const step = dependentSteps(t);
-  await using lab = await TestLab.up({ hosts: 2, certified: false }); // a certificate would fix the UUID
+  await using lab = await TestLab.up({ hosts: 2, certified: false, timeScale: FAST_POLLING }); // a certificate would fix the UUID
   const [host, other] = [lab.host(1), lab.host(2)];
   await plugCard(host, "3c:ec:ef:00:00:01");
   await plugCard(other, "3c:ec:ef:00:00:02");
@@ -187,7 +187,7 @@ Deno.test("a host that was renamed and installed anew goes on, and what was its 
 });
 
 Deno.test("only one of two machines with the same UUID that start at the same instant becomes the host", async () => {
-  await using lab = await TestLab.up({ hosts: 2, certified: false }); // a certificate would fix the UUID
+  await using lab = await TestLab.up({ hosts: 2, certified: false, timeScale: FAST_POLLING }); // a certificate would fix the UUID
   const hosts = [lab.host(1), lab.host(2)];
   for (const [n, host] of hosts.entries()) await plugCard(host, `3c:ec:ef:00:00:0${n}`);
   await setUuid(lab.host(2), lab.host(1).record.uuid);

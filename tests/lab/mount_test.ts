@@ -11,7 +11,7 @@ import { FuseStorage } from "./support/fuse_storage.ts";
 import { defineIdleGuest } from "./support/idle_guest.ts";
 import { LabCluster } from "./support/lab_cluster.ts";
 import { LabDaemon } from "./support/lab_daemon.ts";
-import { TestLab } from "./support/test_lab.ts";
+import { FAST_POLLING, TestLab } from "./support/test_lab.ts";
 
 const ALONE = { args: ["--serf-rpc", "none"] };
 /** Generous: the storage is checked every ten seconds. */
@@ -74,7 +74,7 @@ async function below(host: LabHost, path: string): Promise<string> {
 }
 
 Deno.test("nothing is written below /vms while the storage is not mounted, and its VMs continue when it is back", async () => {
-  await using lab = await TestLab.up({ hosts: 1 });
+  await using lab = await TestLab.up({ hosts: 1, timeScale: FAST_POLLING });
   const host = lab.host();
   // The lab's own /vms is what lies below; over it comes the storage.
   await host.exec(["mkdir", "-p", "/srv/one/ds", "/srv/two/ds", "/vms/ds"]);
@@ -165,7 +165,7 @@ Deno.test("an unmount in the middle of changes leaves none of them below, and th
 });
 
 Deno.test("storage by way of a server that dies is told, and is good again when it is mounted again", async () => {
-  await using lab = await TestLab.up({ hosts: 1 });
+  await using lab = await TestLab.up({ hosts: 1, timeScale: FAST_POLLING });
   const host = lab.host();
   const storage = await FuseStorage.mount(host);
   await using daemon = await LabDaemon.start(host, ALONE);
@@ -202,7 +202,7 @@ Deno.test("two hosts with different storage of the same age say so, and nothing 
 });
 
 Deno.test("a file system that one host alone has below /vms/ds is told when a VM goes without it", async () => {
-  await using lab = await TestLab.up({ hosts: 2 });
+  await using lab = await TestLab.up({ hosts: 2, timeScale: FAST_POLLING });
   const [one, two] = [lab.host(1), lab.host(2)];
   const path = "/vms/ds/fast/web.qcow2";
   await one.exec(["mkdir", "-p", "/srv/fast", "/vms/ds/fast"]);
@@ -253,7 +253,7 @@ Deno.test("a host that has mounted another file system below /vms/ds than the ot
 });
 
 Deno.test("a host whose mount has failed does not begin another storage for a cluster that has one", async () => {
-  await using lab = await TestLab.up({ hosts: 2 });
+  await using lab = await TestLab.up({ hosts: 2, timeScale: FAST_POLLING });
   const [one, two] = [lab.host(1), lab.host(2)];
   await two.exec(["mkdir", "-p", "/srv/empty/ds"]);
   await two.exec(["mount", "--bind", "/srv/empty", "/vms"]);

@@ -9,7 +9,7 @@ import { dependentSteps } from "../support/dependent_steps.ts";
 import { addressTowards, SMTP_LOGIN, SmtpServer } from "../support/smtp_server.ts";
 import { CliHost } from "./support/cli_host.ts";
 import { LabCluster } from "./support/lab_cluster.ts";
-import { TestLab } from "./support/test_lab.ts";
+import { FAST_POLLING, TestLab } from "./support/test_lab.ts";
 
 const PATIENCE_MS = 180_000;
 const CODE = "libvirt_unavailable";
@@ -18,7 +18,7 @@ const END = `[virtx] RESOLVED ${CODE}: host virt1`;
 
 Deno.test("the start and the end of a problem reach a mailbox and a webhook once each", async (t) => {
   const step = dependentSteps(t);
-  await using lab = await TestLab.up({ hosts: 1 });
+  await using lab = await TestLab.up({ hosts: 1, timeScale: FAST_POLLING });
   await using cluster = await LabCluster.start(lab);
   const desk = await CliHost.set(cluster);
   const { host } = desk;

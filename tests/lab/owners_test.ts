@@ -8,7 +8,7 @@ import { until } from "../../scripts/lab/until.ts";
 import { disk, SMALL_VMDEF } from "../support/vmdef_examples.ts";
 import { ageRecords } from "./support/age_records.ts";
 import { LabCluster } from "./support/lab_cluster.ts";
-import { TestLab } from "./support/test_lab.ts";
+import { FAST_POLLING, TestLab } from "./support/test_lab.ts";
 import { HALTABLE, haltAt } from "./support/victim.ts";
 
 const MADE = { man: 1, prov: 1, size: 8 } as const;
@@ -34,7 +34,7 @@ function isConflict(error: unknown): error is VirtxError {
 }
 
 Deno.test("only one of two hosts has a VM, or a disk", async (t) => {
-  await using lab = await TestLab.up({ hosts: 2 });
+  await using lab = await TestLab.up({ hosts: 2, timeScale: FAST_POLLING });
   await using cluster = await LabCluster.start(lab, HALTABLE);
   await t.step(
     "exactly one of two hosts that want a disk at the same instant gets it, and the other leaves nothing behind",

@@ -10,7 +10,7 @@ import { CliHost } from "./support/cli_host.ts";
 import { FuseStorage } from "./support/fuse_storage.ts";
 import { defineIdleGuest } from "./support/idle_guest.ts";
 import { LabCluster } from "./support/lab_cluster.ts";
-import { TestLab } from "./support/test_lab.ts";
+import { FAST_POLLING, TestLab } from "./support/test_lab.ts";
 
 /** On a quiet machine it is 20 s. */
 const SEEN_MS = 180_000;
@@ -96,7 +96,7 @@ async function allIsWell(cluster: LabCluster, desks: readonly CliHost[], vm: str
 
 Deno.test("all hosts show everywhere what does not work on a host, and only as long as it lasts", async (t) => {
   const step = dependentSteps(t);
-  await using lab = await TestLab.up({ hosts: 3, certified: true });
+  await using lab = await TestLab.up({ hosts: 3, certified: true, timeScale: FAST_POLLING });
   await using storage = await FuseStorage.mount(lab.host(SUBJECT));
   await using cluster = await LabCluster.start(lab);
   const desks = [await CliHost.set(cluster, 1), await CliHost.set(cluster, 3)];

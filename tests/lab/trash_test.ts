@@ -10,7 +10,7 @@ import { CliHost } from "./support/cli_host.ts";
 import { LabCluster } from "./support/lab_cluster.ts";
 import { LabDaemon } from "./support/lab_daemon.ts";
 import { fill, has, isThere, PATH, vmdef } from "./support/pattern_disk.ts";
-import { TestLab } from "./support/test_lab.ts";
+import { FAST_POLLING, TestLab } from "./support/test_lab.ts";
 import { HALTABLE, haltAt } from "./support/victim.ts";
 import { checkVirshVms } from "./support/virsh_vms.ts";
 
@@ -20,7 +20,7 @@ const PATIENCE_MS = 120_000;
 
 Deno.test("deleted disks are kept for a while, for their VM alone, and then gone", async (t) => {
   const step = dependentSteps(t);
-  await using lab = await TestLab.up({ hosts: 2, certified: true });
+  await using lab = await TestLab.up({ hosts: 2, certified: true, timeScale: FAST_POLLING });
   await using cluster = await LabCluster.start(lab, HALTABLE);
   await step(
     "any host lists a deleted VM, and another one restores it with its data",

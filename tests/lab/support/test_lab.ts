@@ -7,6 +7,12 @@ import { silentProgress } from "../../../scripts/progress.ts";
 import { certifier } from "./secured_hosts.ts";
 
 /**
+ * The `timeScale` for a test that waits for virtxd's polling or retries. Other tests do without it, because
+ * frequent polling costs CPU time.
+ */
+export const FAST_POLLING = 0.2;
+
+/**
  * A lab for one test: `await using lab = await TestLab.up({ hosts: 2 })`. It ends with the test, or when the
  * test run gets SIGTERM. At SIGINT, Deno's test runner ends at once. Then, as after SIGKILL, the next test
  * with a lab ends the old one.
@@ -25,7 +31,7 @@ export class TestLab implements AsyncDisposable {
    */
   static async up(
     { certified, ...options }:
-      & Pick<LabOptions, "hosts" | "uuids" | "bare" | "secure" | "real" | "sanlock" | "watchdog" | "prepare">
+      & Omit<LabOptions, "name" | "progress" | "owner">
       & { readonly certified?: boolean },
   ): Promise<TestLab> {
     await Lab.downOrphans();

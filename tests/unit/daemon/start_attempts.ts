@@ -32,7 +32,7 @@ async function attempt(root: string, config: Partial<Config>, signal = new Abort
       logLevel: new LogThreshold("error"),
       health: new Health(),
       metrics: new Metrics(),
-      hooks: { root, stopAt: undefined, defect: undefined },
+      hooks: { root, stopAt: undefined, defect: undefined, timeScale: 1 },
       signal,
     });
     print(`started, stopped: ${await daemon.stop(60_000)}`);
