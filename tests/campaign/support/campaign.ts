@@ -3,6 +3,7 @@ import { errorMessage } from "../../../lib/model/error.ts";
 import type { LabDaemonOptions } from "../../lab/support/lab_daemon.ts";
 import { TestLab } from "../../lab/support/test_lab.ts";
 import { seededRandom } from "../../support/virtual_time.ts";
+import { Deadline } from "../../../scripts/deadline.ts";
 import { labDirectory } from "../../../scripts/lab/state.ts";
 import { print, seconds } from "../../../scripts/progress.ts";
 import { type CheckedCluster, takeStock, violationsAtRest, Watch } from "./checker.ts";
@@ -281,12 +282,12 @@ export class Campaign implements AsyncDisposable {
   async #rest(): Promise<void> {
     await this.hosts.reviveServices();
     await this.hosts.complete();
-    const deadline = Date.now() + (this.course.restMs ?? SETTLE_MS);
+    const deadline = new Deadline(this.course.restMs ?? SETTLE_MS);
     await this.#bringBack(deadline);
     for (;;) {
       const found = await violationsAtRest(this.cluster).catch((error) => [String(error)]);
       if (found.length === 0) break;
-      if (Date.now() > deadline) {
+      if (deadline.remainingMs <= 0) {
         this.#found.push(...found);
         this.#throwFound();
       }
@@ -299,7 +300,7 @@ export class Campaign implements AsyncDisposable {
   /**
    * Makes hosts define VMs again that virsh has undefined. Each host does that for the VMs in its registry.
    */
-  async #bringBack(deadline: number): Promise<void> {
+  async #bringBack(deadline: Deadline): Promise<void> {
     let isAged = false;
     for (const vm of this.ledger.vms.values()) {
       const desk = vm.uuid === undefined ? undefined : await this.#registrar(vm.uuid);
@@ -308,7 +309,7 @@ export class Campaign implements AsyncDisposable {
       if (!isAged) await this.hosts.age();
       isAged = true;
       while (await desk.register(vm, desk.at) !== "accepted") {
-        if (Date.now() > deadline) {
+        if (deadline.remainingMs <= 0) {
           this.fail(
             `VM "${vm.title}" is in a registry only, and cannot be registered: ${
               this.ledger.acts.at(-1)?.said

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
+import { Deadline } from "../../../scripts/deadline.ts";
 import type { Domain, Fields, HostObservation, Observation, Observed } from "./observation.ts";
 import { observe } from "./observation.ts";
 
@@ -17,13 +18,14 @@ const INTERVAL_MS = 250, REST = 2;
  */
 export async function settled(observed: readonly Observed[], settleMs = SETTLE_MS): Promise<number> {
   const began = performance.now();
+  const deadline = new Deadline(settleMs);
   for (;;) {
     const looked = performance.now();
     const found = await lookOnce(observed);
     const now = performance.now();
     const ms = now - began;
     if (found.length === 0) return ms;
-    if (ms > settleMs) {
+    if (deadline.remainingMs <= 0) {
       throw new Error(`After ${Math.round(ms)} ms not all is as it must be:\n  ${found.join("\n  ")}`);
     }
     await new Promise((resolve) => setTimeout(resolve, Math.max(INTERVAL_MS, REST * (now - looked))));

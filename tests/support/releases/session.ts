@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
+import { Deadline } from "../../../scripts/deadline.ts";
 import { setTimeout as sleep } from "node:timers/promises";
 import { CliHost } from "../../lab/support/cli_host.ts";
 import { LabCluster } from "../../lab/support/lab_cluster.ts";
@@ -65,14 +66,14 @@ export async function replay(desk: CliHost, session: readonly Exchange[], prelud
   const breaks: string[] = [];
   for (const { line, code, shape } of session) {
     await desk.cluster.agreed();
-    const deadline = performance.now() + (READS.test(line) && breaks.length === 0 ? LAG_MS : 0);
+    const deadline = new Deadline(READS.test(line) && breaks.length === 0 ? LAG_MS : 0);
     for (;; await sleep(500)) {
       const now = await desk.sh(prelude + line);
       const facts = new Set(shapeOf(now.stdout));
       const problems = now.code === code
         ? shape.filter((fact) => !facts.has(fact)).map((fact) => `lacks ${fact}`)
         : [`exits with ${now.code} instead of ${code}: ${now.stderr}${now.stdout}`];
-      if (problems.length > 0 && performance.now() < deadline) continue;
+      if (problems.length > 0 && deadline.remainingMs > 0) continue;
       breaks.push(...problems.map((problem) => `${line}: ${problem}`));
       break;
     }
