@@ -79,6 +79,13 @@ const EMULATOR = {
   path: "/usr/local/bin/qemu-system-x86_64",
 };
 
+/** The directory below a host's /usr/local from which its libvirtd loads drivers. */
+export const DRIVERS = "lib/libvirt-drivers";
+const MACHINE_DRIVERS = "/usr/lib/x86_64-linux-gnu/libvirt/connection-driver";
+
+/** virtxd does not use this driver, which reads all devices of the machine at each start of libvirtd. */
+const HIDDEN_DRIVER = "libvirt_driver_nodedev.so";
+
 /** Symlinks into /usr on systems with a merged /usr, otherwise directories. */
 const SYSTEM = ["bin", "sbin", "lib", "lib32", "lib64", "libx32"];
 
@@ -121,7 +128,7 @@ export async function buildRoot(directories: RootDirectories, host: HostRecord):
     ...Object.values(SHARED_CACHES).map((path) => root + path),
     `${local}/bin`,
     `${local}/sbin`,
-    `${local}/lib`,
+    `${local}/${DRIVERS}`,
   ];
   await Promise.all(all.map((path) => Deno.mkdir(path, { recursive: true })));
   await Deno.writeTextFile(`${directories.host}/empty`, "", { mode: 0o444 });
@@ -132,6 +139,9 @@ export async function buildRoot(directories: RootDirectories, host: HostRecord):
   await Deno.writeTextFile(`${local}/bin/qemu-system-x86_64`, "");
   await compileSharedStorage(`${local}/lib/${SHARED_STORAGE}`);
   if (directories.hasSanlock) await compileSanlockStubs(`${local}/lib/${SANLOCK_STUBS}`);
+  for await (const { name } of Deno.readDir(MACHINE_DRIVERS)) {
+    if (name !== HIDDEN_DRIVER) await symlink(`${MACHINE_DRIVERS}/${name}`, `${local}/${DRIVERS}/${name}`);
+  }
   await symlink("../run", `${root}/var/run`);
   await symlink("../run/lock", `${root}/var/lock`);
   for (const path of await existing(SYSTEM)) await mirror(path, root);

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { exists } from "../files.ts";
+import { DRIVERS } from "./rootfs.ts";
 import { SHARED_STORAGE } from "./shared_storage.ts";
 import type { HostRecord, LabRecord } from "./state.ts";
 import { until } from "./until.ts";
@@ -59,6 +60,13 @@ ${KEEPALIVE.trim()}
 `;
 
 /**
+ * Makes libvirt ask a new QEMU for the features of its CPU with two commands instead of one per feature.
+ * QEMU reads commands byte by byte, so those hundreds take most of the CPU time of a small guest's start.
+ * The short answer only lacks the features in model-specific registers, which matter under KVM alone.
+ */
+export const SHORT_CPU_QUERY = 'capability_filters = ["cpu-unavailable-features"]\n';
+
+/**
  * The network "default" is the host's bridge, so that libvirt needs neither dnsmasq nor a firewall for it.
  */
 const DEFAULT_NETWORK = `
@@ -80,7 +88,9 @@ export async function configureServices(host: ServiceHost, lab: LabRecord): Prom
   await Deno.writeTextFile(`${host.disk}/etc/libvirt/libvirtd.conf`, libvirtd);
   const qemu = `${host.disk}/etc/libvirt/qemu.conf`;
   // What virtxd's setup has added there lasts, as on a real host.
-  if (!(lab.bare && await exists(qemu))) await Deno.writeTextFile(qemu, QEMU_CONF.trimStart());
+  if (!(lab.bare && await exists(qemu))) {
+    await Deno.writeTextFile(qemu, QEMU_CONF.trimStart() + SHORT_CPU_QUERY);
+  }
   await Deno.writeTextFile(`${networks}/default.xml`, DEFAULT_NETWORK.trimStart());
   await Deno.remove(`${networks}/autostart/default.xml`).catch(() => {}); // it does not exist the first time
   await Deno.symlink("/etc/libvirt/qemu/networks/default.xml", `${networks}/autostart/default.xml`);
@@ -113,7 +123,11 @@ export async function startLibvirtd(host: ServiceHost): Promise<void> {
     "--",
     ...args,
   ]);
-  await host.exec(["env", `LD_PRELOAD=/usr/local/lib/${SHARED_STORAGE}`, ...start]);
+  const variables = [
+    `LD_PRELOAD=/usr/local/lib/${SHARED_STORAGE}`,
+    `LIBVIRT_DRIVER_DIR=/usr/local/${DRIVERS}`,
+  ];
+  await host.exec(["env", ...variables, ...start]);
   await until(`libvirtd on ${host.record.name} to answer`, async () => {
     try {
       return await host.exec(["virsh", "--connect=qemu:///system", "uri"]);

@@ -50,7 +50,8 @@ start_libvirt() {
     [ ! -e "/run/$unit-$kind.socket" ] || { listen=1 && set -- --listen; }
     echo "listen_$kind = $listen" >>"/run/$unit.conf"
   done
-  LD_PRELOAD=/usr/local/lib/shared_storage.so start-stop-daemon --start --quiet --oknodo --pidfile "/run/$unit.pid" \
+  LD_PRELOAD=/usr/local/lib/shared_storage.so LIBVIRT_DRIVER_DIR=/usr/local/lib/libvirt-drivers \
+    start-stop-daemon --start --quiet --oknodo --pidfile "/run/$unit.pid" \
     --startas /usr/sbin/libvirtd -- --daemon "--pid-file=/run/$unit.pid" "--config=/run/$unit.conf" "$@"
 }
 

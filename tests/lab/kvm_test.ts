@@ -4,6 +4,8 @@ import assert from "node:assert/strict";
 import { type MappedSource, withMappedDevices } from "../../lib/domain_xml/mappings.ts";
 import type { ClusterCpu } from "../../lib/model/api.gen.ts";
 import { exists } from "../../scripts/files.ts";
+import type { LabHost } from "../../scripts/lab/host.ts";
+import { SHORT_CPU_QUERY, startLibvirtd } from "../../scripts/lab/services.ts";
 import { CliHost } from "./support/cli_host.ts";
 import { LabCluster } from "./support/lab_cluster.ts";
 import { TestLab } from "./support/test_lab.ts";
@@ -23,11 +25,20 @@ async function downgradeQemu(lab: TestLab, n: number): Promise<void> {
   await lab.lab.boot(host);
 }
 
+/** Lets libvirt on a host learn all features of a guest's CPU, as it does outside the lab. */
+async function queryWholeCpu(host: LabHost): Promise<void> {
+  await host.stopDaemon("libvirtd");
+  const path = await host.path("/etc/libvirt/qemu.conf");
+  await Deno.writeTextFile(path, (await Deno.readTextFile(path)).replace(SHORT_CPU_QUERY, ""));
+  await startLibvirtd(host);
+}
+
 Deno.test("guests start, change and migrate under KVM (skipped without /dev/kvm)", {
   ignore: !await exists("/dev/kvm"),
 }, async (t) => {
   await using lab = await TestLab.up({ hosts: 2 });
   await downgradeQemu(lab, 2);
+  await Promise.all([queryWholeCpu(lab.host(1)), queryWholeCpu(lab.host(2))]);
   await using cluster = await LabCluster.start(lab, { domainType: "kvm" });
   const [one, two] = [await CliHost.set(cluster, 1), await CliHost.set(cluster, 2)];
   const create = async (name: string, flags: string): Promise<string> =>
