@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { must } from "../command.ts";
 import { writeAll } from "../../lib/std/bytes.ts";
+import { CHAIN_TO_SECTOR_1, DROP_STALE_CODE } from "./boot_code.ts";
 
 /** Bytes. */
 const SECTOR = 512;
@@ -14,10 +15,13 @@ const DISK_SIZE = 32 * MIB;
  * Kernel parameters. Scanning SCSI at once spares the guest from waiting for its seed. Without KVM, tests of
  * ciphers and moving the kernel take seconds, and the copying of memory takes twice as long where the kernel
  * uses the features of the processor for it (erms, fsrm), because QEMU then copies byte by byte. Code that is
- * replaced has to be translated again (noreplace-smp).
+ * replaced has to be translated again (noreplace-smp). Setting up tracing and hardening memory take a sixth
+ * of the boot.
  */
 const PARAMETERS = "console=ttyS0 quiet mitigations=off no_timer_check scsi_mod.scan=sync " +
-  "cryptomgr.notests nokaslr clearcpuid=erms,fsrm noreplace-smp";
+  "cryptomgr.notests nokaslr clearcpuid=erms,fsrm noreplace-smp init_on_alloc=0 rodata=off " +
+  "initcall_blacklist=trace_eval_init,tracer_init_tracefs,init_blk_tracer,ftrace_check_for_weak_functions," +
+  "crypto_kdf108_init";
 
 /** What a guest's disk is made of: paths of files. */
 export interface DiskParts {
@@ -39,7 +43,8 @@ export async function buildDisk(parts: DiskParts, work: string, image: string): 
   const disk = await Deno.open(`${work}/disk`, { write: true, createNew: true });
   try {
     await disk.truncate(DISK_SIZE);
-    await writeAt(disk, 0, await bootRecord());
+    await writeAt(disk, 0, bootRecord(Uint8Array.fromHex(DROP_STALE_CODE + CHAIN_TO_SECTOR_1)));
+    await writeAt(disk, SECTOR, bootRecord(await Deno.readFile("/usr/lib/syslinux/mbr/mbr.bin")));
     await writeAt(disk, PARTITION_START, await Deno.readFile(partition));
   } finally {
     disk.close();
@@ -75,13 +80,10 @@ async function buildPartition(parts: DiskParts, work: string, partition: string)
   await must(["syslinux", "--install", partition], { env });
 }
 
-/**
- * The disk's first sector: SYSLINUX's code, and a partition table with one entry that is active and an EFI
- * partition.
- */
-async function bootRecord(): Promise<Uint8Array> {
+/** A master boot record: code, and a partition table with one entry that is active and an EFI partition. */
+function bootRecord(code: Uint8Array): Uint8Array {
   const record = new Uint8Array(SECTOR);
-  record.set(await Deno.readFile("/usr/lib/syslinux/mbr/mbr.bin"));
+  record.set(code);
   const entry = new DataView(record.buffer, 446, 16);
   const noGeometry = 0xfeffff; // Beyond what cylinders, heads and sectors can say: the numbers below count.
   entry.setUint32(0, 0x80 << 24 | noGeometry);

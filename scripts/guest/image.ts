@@ -16,6 +16,7 @@ const SOURCES = [
   "image.ts",
   "initramfs.ts",
   "disk.ts",
+  "boot_code.ts",
   "rootfs/init",
   "rootfs/usr/bin/tell",
   "rootfs/etc/acpi/PWRF/00000080",

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
+import { DROP_STALE_CODE } from "../../../scripts/guest/boot_code.ts";
 import { until } from "../../../scripts/lab/until.ts";
 
 /**
@@ -6,9 +7,10 @@ import { until } from "../../../scripts/lab/until.ts";
  * writes a marker to sector 1: its id, the next number of a sequence, and how many guests have started.
  * Before each write it reads the marker back. If the id is not its own any more, it copies that marker to
  * sector 2, which nothing clears. So a guest that follows another one leaves no trace there, and two at once
- * do. The firmware polls the disk, so 18 writes a second would take a third of a processor.
+ * do. The firmware polls the disk, so each write takes CPU time.
  */
-const CODE = "31c08ed88ed0bc007c" + // xor ax, ax; mov ds, ax; mov ss, ax; mov sp, 7c00h
+const CODE = DROP_STALE_CODE +
+  "31c08ed88ed0bc0070" + // xor ax, ax; mov ds, ax; mov ss, ax; mov sp, 7000h: below the page with the code
   "0f316689c5" + // rdtsc; mov ebp, eax: the id
   "b442e82e0066ff060880" + // mov ah, READ; call marker; inc dword [STARTS]
   "66892e008066ff060480" + // again: mov [ID], ebp; inc dword [SEQUENCE]
