@@ -48,7 +48,7 @@ export class Realm {
     const isHolder = (process: Marked | undefined) => process?.holder === true && process.key === key;
     const last = Realm.#holders.get(key);
     if (last !== undefined && isHolder(await inspect(last))) return new Realm(key, last);
-    const holder = (await markedProcesses()).find(isHolder);
+    const holder = (await markedProcesses(isFirst)).find(isHolder);
     if (!holder) return undefined;
     Realm.#holders.set(key, holder.pid);
     return new Realm(key, holder.pid);
@@ -117,7 +117,7 @@ export class Realm {
  * Ends all realms whose key the filter accepts, including half-started ones, and waits until they are gone.
  */
 export async function endRealms(accepts: (key: string) => boolean): Promise<void> {
-  const theirs = async () => (await markedProcesses()).filter((process) => accepts(process.key));
+  const theirs = async () => (await markedProcesses(hasMemory)).filter((process) => accepts(process.key));
   for (const process of await theirs()) kill(process.pid);
   await until("the lab's processes to end", async () => {
     const left = await theirs();
@@ -134,15 +134,35 @@ function kill(pid: number): void {
   }
 }
 
-/** Returns all processes of the machine that have a realm's key. */
-async function markedProcesses(): Promise<Marked[]> {
-  const found: Marked[] = [];
-  for await (const entry of Deno.readDir("/proc")) {
-    if (!/^\d+$/.test(entry.name)) continue;
-    const marked = await inspect(Number(entry.name));
-    if (marked) found.push(marked);
+/**
+ * Returns the processes of the machine that have a realm's key.
+ * @param isCandidate chooses by their proc(5) status those whose environment is read. That read is costly:
+ * it must be asynchronous, because it blocks while a process hangs in a page fault
+ */
+async function markedProcesses(isCandidate: (status: string) => boolean): Promise<Marked[]> {
+  const pids = [...Deno.readDirSync("/proc")].map(({ name }) => Number(name)).filter(Number.isInteger);
+  const found = await Promise.all(pids.filter((pid) => isCandidate(statusOf(pid))).map(inspect));
+  return found.filter((process) => process !== undefined);
+}
+
+/** The proc(5) status of a process. Empty if it has ended. */
+function statusOf(pid: number): string {
+  try {
+    return Deno.readTextFileSync(`/proc/${pid}/status`);
+  } catch {
+    return "";
   }
-  return found;
+}
+
+/** Whether a status is that of the first process of a PID namespace below the machine's. */
+function isFirst(status: string): boolean {
+  const pids = pidsOf(status);
+  return pids.length > 1 && pids.at(-1) === "1";
+}
+
+/** Kernel threads and zombies have no memory, and so no environment. */
+function hasMemory(status: string): boolean {
+  return status.includes("\nVmSize:");
 }
 
 async function inspect(pid: number): Promise<Marked | undefined> {
@@ -150,8 +170,7 @@ async function inspect(pid: number): Promise<Marked | undefined> {
     const environment = (await Deno.readTextFile(`/proc/${pid}/environ`)).split("\0");
     const key = environment.find((entry) => entry.startsWith(`${KEY}=`))?.slice(KEY.length + 1);
     if (key === undefined) return undefined;
-    const pids = pidsOf(await Deno.readTextFile(`/proc/${pid}/status`));
-    return { pid, key, holder: pids.length > 1 && pids.at(-1) === "1" };
+    return { pid, key, holder: isFirst(statusOf(pid)) };
   } catch {
     return undefined; // it has just ended, or is a kernel thread
   }
