@@ -8,7 +8,7 @@
  *     deno task demo --keep    leaves the lab with the running VM
  */
 import { buildAll, heading } from "./demo/demo_lab.ts";
-import { ensurePackages } from "./packages.ts";
+import { ensureDemoPackages } from "./packages.ts";
 import { print, printedProgress as progress } from "./progress.ts";
 import { handingBack, runAsRoot } from "./root.ts";
 
@@ -27,7 +27,7 @@ async function main(args: readonly string[]): Promise<number> {
     return unknown === "--help" ? 0 : 64;
   }
   try {
-    await ensurePackages(progress);
+    await ensureDemoPackages(progress);
     await prepare();
     return await runAsRoot(new URL("demo/run.ts", import.meta.url).href, args);
   } catch (error) {

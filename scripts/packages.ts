@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { fileURLToPath } from "node:url";
 import { CommandError, must, run } from "./command.ts";
-import { labPackages } from "./packages/names.ts";
+import { demoPackages, labPackages } from "./packages/names.ts";
 import type { Progress } from "./progress.ts";
 import { asRoot, NoRoot } from "./root.ts";
 
@@ -43,7 +43,12 @@ const UNFINISHED = "/var/lib/misc/virtxd-installing";
  * @throws Error if this is not Debian on amd64
  */
 export async function ensurePackages(progress: Progress, more: readonly string[] = []): Promise<void> {
-  await ensureOnly(progress, [...await packagesHere(), ...more]);
+  await ensureOnly(progress, [...labPackages(await thisRelease()), ...more]);
+}
+
+/** Like {@link ensurePackages}, but only what the demo uses. */
+export async function ensureDemoPackages(progress: Progress): Promise<void> {
+  await ensureOnly(progress, demoPackages(await thisRelease()));
 }
 
 /** Like {@link ensurePackages}, but without the packages of the lab. */
@@ -117,12 +122,12 @@ export async function packagesToAdd(names: readonly string[]): Promise<string[]>
   return Array.from(plan.matchAll(/^Inst (\S+) /gm), ([, name = ""]) => name);
 }
 
-/** Returns the packages with their names in this release of Debian. */
-async function packagesHere(): Promise<readonly string[]> {
+/** Returns this machine's os-release(5). @throws Error if the lab cannot run on its architecture */
+async function thisRelease(): Promise<string> {
   if (Deno.build.arch !== "x86_64") {
     throw new Error(`The lab runs on amd64 only, and this machine is ${Deno.build.arch}`);
   }
-  return labPackages(await Deno.readTextFile("/etc/os-release").catch(() => "")); // then there is no dpkg either
+  return await Deno.readTextFile("/etc/os-release").catch(() => ""); // then there is no dpkg either
 }
 
 async function missingPackages(names: readonly string[]): Promise<string[]> {

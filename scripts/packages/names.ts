@@ -1,54 +1,60 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 /**
- * The Debian packages that virtxd's tests and its lab need: libvirt without the package that makes it a
- * service of this machine, QEMU with its firmware, Serf, an iSCSI target, the tools that create the lab and
- * the guest image, those that show a terminal and a manual page, and systemd to check the unit. Recommended
- * packages are not installed automatically, so the necessary ones are listed here.
+ * The Debian packages that a lab needs for the demo: libvirt without the package that makes it a service of
+ * this machine, QEMU with its firmware, Serf, an iSCSI target, and the tools that create the lab and the
+ * guest image. Recommended packages are not installed automatically, so the necessary ones are listed here.
  */
 const LAB_PACKAGES = [
-  "bindfs",
   "busybox",
-  "bzip2",
   "curl",
   "dmidecode",
   "dnsmasq-base",
   "e2fsprogs",
-  "groff-base",
-  "iperf3",
-  "ipmitool",
   "iproute2",
   "iptables",
-  "libfaketime",
   "libvirt-clients",
   "libvirt-daemon",
   "libvirt-daemon-driver-qemu",
-  "lzop",
   "mtools",
   "nftables",
-  "openipmi", // with ipmi_sim
   "openssl",
   "ovmf",
   "procps",
-  "python3-aiosmtpd",
   "qemu-block-extra", // with libiscsi
   "qemu-system-x86",
   "qemu-utils",
-  "restic",
   "sanlock",
   "seabios",
   "serf",
-  "strace",
   "swtpm-tools",
   "syslinux",
   "syslinux-common",
-  "systemd",
   "tcc",
-  "tcpdump",
   "tgt",
-  "tmux",
-  "xfsprogs",
   "xz-utils",
   "zstd",
+];
+
+/**
+ * What tests and other labs need beyond that: the tools of further features and faults, those that show a
+ * terminal and a manual page, and systemd to check the unit.
+ */
+const BEYOND_DEMO = [
+  "bindfs",
+  "bzip2",
+  "groff-base",
+  "iperf3",
+  "ipmitool",
+  "libfaketime",
+  "lzop",
+  "openipmi", // with ipmi_sim
+  "python3-aiosmtpd",
+  "restic",
+  "strace",
+  "systemd",
+  "tcpdump",
+  "tmux",
+  "xfsprogs",
 ];
 
 /** Packages that Debian 13 and later versions have split off from those above, or from essential ones. */
@@ -66,10 +72,15 @@ const SPLIT_OFF = [
 const RENAMED = ["libvirt-sanlock"];
 
 /**
- * Returns the packages by their names in a release of Debian.
+ * Returns the demo's packages by their names in a release of Debian.
  * @param release the text of its os-release(5). One that is not known is taken for a new one.
  */
-export function labPackages(release: string): readonly string[] {
+export function demoPackages(release: string): readonly string[] {
   const version = /^VERSION_ID="?(\d+)/m.exec(release)?.[1]; // Debian unstable has none
   return [...LAB_PACKAGES, ...(version !== undefined && Number(version) < 13 ? RENAMED : SPLIT_OFF)];
+}
+
+/** Like {@link demoPackages}, with all that any lab or test needs. */
+export function labPackages(release: string): readonly string[] {
+  return [...demoPackages(release), ...BEYOND_DEMO];
 }
