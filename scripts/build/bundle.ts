@@ -11,6 +11,9 @@ export const BUNDLE_MAIN = "main.js";
 /** The maximum line length, so that positions in stack traces are useful. */
 const LINE_LENGTH = 200;
 
+/** For esbuild, which `deno bundle` runs too: it would spend a quarter of its time collecting garbage. */
+const GO_SETTINGS = { GOGC: "off", GOMEMLIMIT: "1GiB" };
+
 /** The files of the project that a bundle is made from. */
 const SOURCES = ["deno.json", "deno.lock", "main.ts", "lib"];
 
@@ -25,6 +28,8 @@ const SOURCES = ["deno.json", "deno.lock", "main.ts", "lib"];
  * @returns what the executable consists of, beside our own code
  */
 export async function bundle(root: string, directory: string): Promise<readonly Component[]> {
+  // esbuild's API has no option for the environment of its process.
+  for (const [name, value] of Object.entries(GO_SETTINGS)) Deno.env.set(name, value);
   await Deno.mkdir(directory, { recursive: true });
   const { denoDir } = JSON.parse(await must([Deno.execPath(), "info", "--json"])) as { denoDir: string };
   const copy = await Deno.makeTempDir({ dir: denoDir, prefix: "bundle-" });
