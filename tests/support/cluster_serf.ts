@@ -342,18 +342,19 @@ export class SimAgent implements SerfPort {
     let room = PACKET_BYTES;
     for (const [sent, tier] of this.#queue.entries()) {
       if (!tier) continue;
-      const rest: Broadcast[] = [];
-      for (const broadcast of tier) {
+      // The last of a tier is its shortest. Most of a long queue is not visited once the packet is full.
+      for (let at = 0; (tier.at(-1)?.event.bytes ?? Infinity) <= room;) {
+        const broadcast = tier[at] as Broadcast;
         if (broadcast.event.bytes > room) {
-          rest.push(broadcast);
+          at++;
           continue;
         }
+        tier.splice(at, 1);
         room -= broadcast.event.bytes;
         events.push(broadcast.event);
         this.#queued--;
         if (sent + 1 < limit) again.push({ broadcast, sent: sent + 1 });
       }
-      this.#queue[sent] = rest;
     }
     for (const { broadcast, sent } of again) this.#enqueue(broadcast, sent);
     return events;
