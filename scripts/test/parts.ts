@@ -30,8 +30,15 @@ const INSTALLING = /^tests\/(fresh\/.*|long\/(demo|distribution|host|packages|su
 const ALONE =
   /^tests\/((campaign|debians|stock)\/.*|long\/(ceph_fence|kernel_hosts|nfs_hosts|crowd)_test\.ts)$/;
 
+/** Directories of unit tests that are large, or that change or measure the process in which they run. */
+const APART =
+  /^tests\/unit\/(api|build|cli|cluster|daemon|ha|http|libvirt|network|posix|scripts|storage|vm)(?=\/)/;
+
+/** The other unit tests count as one directory: alone, most would take longer to load than to run. */
+const OTHER_UNIT_TESTS = "tests/unit/others";
+
 /** A directory of unit tests that takes longer is split. Each piece has to load the product again. */
-const UNIT_PART_SECONDS = 60;
+const UNIT_PART_SECONDS = 180;
 /** Likewise for the files that share labs. Each piece starts its own. */
 const SHARED_LAB_PART_SECONDS = 240;
 
@@ -49,8 +56,10 @@ export function testParts(
   shareLabs: ReadonlySet<string> = new Set(),
 ): readonly Part[] {
   const durationOfAll = (some: readonly string[]) => total(some.map((file) => durationOf(file, durations)));
-  const groupOf = (file: string) =>
-    shareLabs.has(file) ? `${dirname(file)} (shared labs)` : /^tests\/unit\/[^/]+/.exec(file)?.[0] ?? file;
+  const groupOf = (file: string) => {
+    if (file.startsWith("tests/unit/")) return APART.exec(file)?.[0] ?? OTHER_UNIT_TESTS;
+    return shareLabs.has(file) ? `${dirname(file)} (shared labs)` : file;
+  };
   const groups = Map.groupBy(files.toSorted(), groupOf);
   return [...groups].flatMap(([path, group]) => {
     const isLab = !path.startsWith("tests/unit/");
