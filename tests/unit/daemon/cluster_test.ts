@@ -8,6 +8,7 @@ import { Directories } from "../../../lib/daemon/start_context.ts";
 import { StartFailure } from "../../../lib/daemon/start_failure.ts";
 import { HostState } from "../../../lib/model/enums.ts";
 import { systemClock } from "../../../lib/std/clock.ts";
+import { TimeScale } from "../../../lib/std/time_scale.ts";
 import { Health } from "../../../lib/diagnostics/health.ts";
 import { silentLogger } from "../../../lib/diagnostics/log.ts";
 import { Metrics } from "../../../lib/diagnostics/metrics.ts";
@@ -31,6 +32,7 @@ async function open(
     directories: new Directories(directory),
     credentials: undefined,
     clock: systemClock,
+    timeScale: new TimeScale(1),
     log: silentLogger,
     health,
     metrics: new Metrics(),
