@@ -4,8 +4,6 @@ import type { Libc } from "../posix/libc.ts";
 import { inBackground } from "../std/background.ts";
 import { regularly } from "../std/regularly.ts";
 
-/** When the garbage of the start is collected. */
-const AFTER_START_MS = 2_000;
 /** How often the heap is looked at. */
 const LOOK_MS = 10_000;
 /** How often unused memory is returned. The answers of libvirt slowly fragment the memory of malloc. */
@@ -77,11 +75,6 @@ export function keepMemoryLow(libc: Libc): Disposable {
     inBackground(libc.trimMemory());
   };
   const held = new DisposableStack();
-  const afterStart = setTimeout(() => {
-    gc?.();
-    giveBack();
-  }, AFTER_START_MS);
-  held.defer(() => clearTimeout(afterStart));
   const compactor = new HeapCompactor(OWN_HEAP);
   held.use(regularly(LOOK_MS, () => {
     if (compactor.look()) giveBack();
