@@ -2,6 +2,7 @@
 import assert from "node:assert/strict";
 import { HostState, Runstate } from "../../lib/model/enums.ts";
 import type { Vm, Vmdef } from "../../lib/model/vm.ts";
+import { delay } from "../../lib/std/delay.ts";
 import { HostBackup } from "../../scripts/lab/faults/backup.ts";
 import { skewedClock } from "../../scripts/lab/faults/clock.ts";
 import { losePackets, losePacketsAmong, partition } from "../../scripts/lab/faults/packets.ts";
@@ -164,13 +165,17 @@ async function waitsForOthers(t: Deno.TestContext, cluster: LabCluster): Promise
     proxy: { transport: "unix", path: cluster.daemon(1).socket ?? "" },
   });
 
-  /** What host 1 says of the VM until it is ready, as fast as it can be asked. */
+  /**
+   * What host 1 says of the VM until it is ready. At first it is asked as fast as it answers, and ever more
+   * slowly while it only waits for another host.
+   */
   async function whileStarting(): Promise<ReadonlySet<number>> {
     const statuses = new Set<number>();
     await cluster.killDaemon(1);
     let isReady = false;
     const started = cluster.startDaemon(1).finally(() => isReady = true);
     const waits: Promise<void>[] = [];
+    let listensSince: number | undefined;
     while (!isReady) {
       const answers = await Promise.all([`/vms/${vm}`, `/vms/${vm}/runstate`, "/vms"].map(async (path) => {
         // It may not listen yet.
@@ -181,6 +186,10 @@ async function waitsForOthers(t: Deno.TestContext, cluster: LabCluster): Promise
       const list = answers[2];
       if (list && !list.response.headers.has("x-virtx-incomplete")) assert.equal(list.body.items.length, 1);
       if (list && waits.length < 3) waits.push(isNotGone());
+      if (list) listensSince ??= performance.now();
+      const listenedMs = performance.now() - (listensSince ?? 0);
+      if (listensSince === undefined) await delay(2);
+      else if (listenedMs > 500) await delay(Math.min(listenedMs / 100, 50));
     }
     await started;
     await Promise.all(waits);
