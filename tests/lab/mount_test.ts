@@ -5,6 +5,7 @@ import { VirtxError } from "../../lib/model/error.ts";
 import type { LabHost } from "../../scripts/lab/host.ts";
 import { find } from "../../scripts/lab/images.ts";
 import { until } from "../../scripts/lab/until.ts";
+import { dependentSteps } from "../support/dependent_steps.ts";
 import { disk, SMALL_VMDEF } from "../support/vmdef_examples.ts";
 import { CliHost } from "./support/cli_host.ts";
 import { FuseStorage } from "./support/fuse_storage.ts";
@@ -201,74 +202,88 @@ Deno.test("two hosts with different storage of the same age say so, and nothing 
   await assert.rejects(cluster.daemon(1).json("POST", `/vms/${vm}/runstate/migrate`, options), reason);
 });
 
-Deno.test("a file system that one host alone has below /vms/ds is told when a VM goes without it", async () => {
+Deno.test("two hosts whose mounts differ", async (t) => {
+  const step = dependentSteps(t);
   await using lab = await TestLab.up({ hosts: 2, timeScale: FAST_POLLING });
   const [one, two] = [lab.host(1), lab.host(2)];
-  const path = "/vms/ds/fast/web.qcow2";
   await one.exec(["mkdir", "-p", "/srv/fast", "/vms/ds/fast"]);
   await one.exec(["mount", "--bind", "/srv/fast", "/vms/ds/fast"]);
-  await using cluster = await LabCluster.start(lab);
-  const osdisk = disk(path, { man: DiskManagement.managed, prov: DiskProvisioning.thin, size: 16 });
-  const wanted = { vmdef: { ...SMALL_VMDEF, name: "web", osdisk }, host: cluster.uuid(1) };
-  const vm = await cluster.daemon(1).json<string>("POST", "/vms", wanted);
-  const dryRun = async () => {
-    const options = { host: cluster.uuid(2), migration_type: 0 };
-    const route = `/vms/${vm}/runstate/migrate?dry_run=true`;
-    return JSON.stringify(await cluster.daemon(1).json("POST", route, options));
-  };
-  assert.match(await dryRun(), /does not exist/);
-  await two.exec(["qemu-img", "create", "-q", "-f", "qcow2", path, "16M"]);
-  assert.match(await dryRun(), /is another one here/);
-  await two.exec(["rm", path]);
-  await one.exec(["umount", "/vms/ds/fast"]);
-  // The disks are looked at once a minute, and reported if they are missing twice.
-  const missing = new RegExp(`disks do not exist on host virt1: VM .*${path}`);
-  await says(cluster.daemon(1), 200, missing, 2 * KNOWN_MS);
-  const verified = await (await CliHost.set(cluster, 2)).sh("virtx cluster verify");
-  assert.equal(verified.code, 1);
-  assert.match(verified.stdout + verified.stderr, missing);
-  await one.exec(["mount", "--bind", "/srv/fast", "/vms/ds/fast"]);
-  await cluster.daemon(1).ready(KNOWN_MS);
-});
-
-Deno.test("a host that has mounted another file system below /vms/ds than the others uses nothing on it", async () => {
-  await using lab = await TestLab.up({ hosts: 2 });
-  for (const host of [lab.host(1), lab.host(2)]) {
-    await host.exec(["mkdir", "-p", "/srv/fast", "/vms/ds/fast"]);
-    await host.exec(["bindfs", "/srv/fast", "/vms/ds/fast"]);
+  for (const host of [one, two]) {
+    await host.exec(["mkdir", "-p", "/srv/own", "/vms/ds/own"]);
+    await host.exec(["bindfs", "/srv/own", "/vms/ds/own"]);
   }
-  await using cluster = await LabCluster.start(lab);
-  const create = (n: number, name: string) => {
-    const made = { man: DiskManagement.managed, prov: DiskProvisioning.thin, size: 16 };
-    const definition = { ...SMALL_VMDEF, name, osdisk: disk(`/vms/ds/fast/${name}.qcow2`, made) };
-    return cluster.daemon(n).json<string>("POST", "/vms", { vmdef: definition, host: cluster.uuid(n) });
-  };
-  const vm = await create(1, "web");
-  const reason = /another file system is mounted at "\/vms\/ds\/fast" on this host/;
-  await assert.rejects(create(2, "db"), reason);
-  await lab.host(2).exec(["qemu-img", "create", "-q", "-f", "qcow2", "/vms/ds/fast/web.qcow2", "16M"]);
-  const cold = { host: cluster.uuid(2), migration_type: 0 };
-  await assert.rejects(cluster.daemon(1).json("POST", `/vms/${vm}/runstate/migrate`, cold), reason);
-  await cluster.daemon(1).json("DELETE", `/vms/${vm}`, { deletestorage: true });
-});
-
-Deno.test("a host whose mount has failed does not begin another storage for a cluster that has one", async () => {
-  await using lab = await TestLab.up({ hosts: 2, timeScale: FAST_POLLING });
-  const [one, two] = [lab.host(1), lab.host(2)];
   await two.exec(["mkdir", "-p", "/srv/empty/ds"]);
   await two.exec(["mount", "--bind", "/srv/empty", "/vms"]);
-  await using _first = await LabDaemon.start(one);
-  await until("the agent of virt2 to know of the storage", async () => {
-    return (await two.exec(["serf", "members"])).includes("storage=") || undefined;
-  }, KNOWN_MS);
-  await using second = await LabDaemon.launch(two);
-  const reason = /\/vms is not the cluster's storage, which is [0-9a-f-]{36} on virt1: is it mounted\?/;
-  await unready(second, reason);
-  await refused(create(second, "new"), reason);
-  assert.equal((await below(two, "/srv/empty")).includes(".virtxd"), false);
-  await unmount(two);
-  await second.ready(KNOWN_MS);
-  await create(second, "new");
+  await using cluster = await LabCluster.start(lab, { on: [] });
+  await cluster.startDaemon(1);
+
+  await step(
+    "a host whose mount has failed does not begin another storage for a cluster that has one",
+    async () => {
+      await until("the agent of virt2 to know of the storage", async () => {
+        return (await two.exec(["serf", "members"])).includes("storage=") || undefined;
+      }, KNOWN_MS);
+      await using second = await LabDaemon.launch(two);
+      const reason = /\/vms is not the cluster's storage, which is [0-9a-f-]{36} on virt1: is it mounted\?/;
+      await unready(second, reason);
+      await refused(create(second, "new"), reason);
+      assert.equal((await below(two, "/srv/empty")).includes(".virtxd"), false);
+      await unmount(two);
+      await second.ready(KNOWN_MS);
+      await create(second, "new");
+    },
+  );
+  await cluster.startDaemon(2);
+  await cluster.complete();
+
+  await step(
+    "a file system that one host alone has below /vms/ds is told when a VM goes without it",
+    async () => {
+      const path = "/vms/ds/fast/web.qcow2";
+      const osdisk = disk(path, { man: DiskManagement.managed, prov: DiskProvisioning.thin, size: 16 });
+      const wanted = { vmdef: { ...SMALL_VMDEF, name: "web", osdisk }, host: cluster.uuid(1) };
+      const vm = await cluster.daemon(1).json<string>("POST", "/vms", wanted);
+      const dryRun = async () => {
+        const options = { host: cluster.uuid(2), migration_type: 0 };
+        const route = `/vms/${vm}/runstate/migrate?dry_run=true`;
+        return JSON.stringify(await cluster.daemon(1).json("POST", route, options));
+      };
+      assert.match(await dryRun(), /does not exist/);
+      await two.exec(["qemu-img", "create", "-q", "-f", "qcow2", path, "16M"]);
+      assert.match(await dryRun(), /is another one here/);
+      await two.exec(["rm", path]);
+      const desk = await CliHost.set(cluster, 2);
+      const isSound = async () => (await desk.sh("virtx cluster verify")).code === 0 || undefined;
+      await until("cluster verify to find nothing", isSound, KNOWN_MS);
+      await one.exec(["umount", "/vms/ds/fast"]);
+      // The disks are looked at once a minute, and reported if they are missing twice.
+      const missing = new RegExp(`disks do not exist on host virt1: VM .*${path}`);
+      await says(cluster.daemon(1), 200, missing, 2 * KNOWN_MS);
+      const verified = await desk.sh("virtx cluster verify");
+      assert.equal(verified.code, 1);
+      assert.match(verified.stdout + verified.stderr, missing);
+      await one.exec(["mount", "--bind", "/srv/fast", "/vms/ds/fast"]);
+      await cluster.daemon(1).ready(KNOWN_MS);
+    },
+  );
+
+  await step(
+    "a host that has mounted another file system below /vms/ds than the others uses nothing on it",
+    async () => {
+      const create = (n: number, name: string) => {
+        const made = { man: DiskManagement.managed, prov: DiskProvisioning.thin, size: 16 };
+        const definition = { ...SMALL_VMDEF, name, osdisk: disk(`/vms/ds/own/${name}.qcow2`, made) };
+        return cluster.daemon(n).json<string>("POST", "/vms", { vmdef: definition, host: cluster.uuid(n) });
+      };
+      const vm = await create(1, "shop");
+      const reason = /another file system is mounted at "\/vms\/ds\/own" on this host/;
+      await assert.rejects(create(2, "db"), reason);
+      await two.exec(["qemu-img", "create", "-q", "-f", "qcow2", "/vms/ds/own/shop.qcow2", "16M"]);
+      const cold = { host: cluster.uuid(2), migration_type: 0 };
+      await assert.rejects(cluster.daemon(1).json("POST", `/vms/${vm}/runstate/migrate`, cold), reason);
+      await cluster.daemon(1).json("DELETE", `/vms/${vm}`, { deletestorage: true });
+    },
+  );
 });
 
 Deno.test("hosts that start at the same instant begin new storage once, also in the place of another one", async () => {
