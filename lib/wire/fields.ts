@@ -3,7 +3,10 @@ import * as z from "./zod.ts";
 import { INT16_MAX, INT32_MAX } from "../model/limits.ts";
 import { isUuid } from "../model/uuid.ts";
 
-/** Building blocks of schemas. The types are those of protocol.md §1. */
+/**
+ * Building blocks of schemas. The types are those of protocol.md §1. The most common ones use Zod's own
+ * metadata, since `openapi` makes a copy with methods of its own, which costs time at each start.
+ */
 
 /** The pattern of {@link isUuid}. */
 export const UUID_PATTERN = "^[0-9a-f]{8}-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{12}$";
@@ -43,16 +46,16 @@ function integers(minimum: number, maximum?: number): z.ZodInt {
 }
 
 export function int16(description: string, maximum: number = INT16_MAX, minimum = 0) {
-  return integers(minimum, maximum).openapi({ format: "int16", description });
+  return integers(minimum, maximum).meta({ format: "int16", description });
 }
 
 export function int32(description: string, maximum: number = INT32_MAX, minimum = 0) {
-  return integers(minimum, maximum).openapi({ format: "int32", description });
+  return integers(minimum, maximum).meta({ format: "int32", description });
 }
 
 /** int64 of protocol.md §1. JavaScript is exact up to 2^53. */
 export function int64(description: string) {
-  return integers(0).openapi({ format: "int64", description });
+  return integers(0).meta({ format: "int64", description });
 }
 
 export function timestamp(description: string) {
@@ -60,11 +63,11 @@ export function timestamp(description: string) {
 }
 
 export function text(description: string) {
-  return z.string().openapi({ description });
+  return z.string().register(z.globalRegistry, { description });
 }
 
 export function flag(description: string) {
-  return z.boolean().openapi({ description });
+  return z.boolean().register(z.globalRegistry, { description });
 }
 
 /**
