@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { X509Certificate } from "node:crypto";
-import https from "node:https";
 import { errorMessage, VirtxError } from "../model/error.ts";
 import { pemBlocks } from "../pki/pem.ts";
 import { NO_TLS, reasonOf } from "../posix/reason.ts";
 import { formatAddress, type SocketAddress } from "../std/address.ts";
+import { nodeHttps } from "../std/node_network.ts";
 import { AUTHORITY_PATH } from "../wire/joining.ts";
 
 /** Longer than a busy host takes. */
@@ -69,7 +69,7 @@ function readUnverified(
     ca: [], // without it the runtime refuses every certificate if it has no authorities of its own
     ...(signal && { signal }),
   };
-  const request = https.get(options, (response) => {
+  const request = nodeHttps().get(options, (response) => {
     let text = "";
     response.setEncoding("utf8");
     response.on("data", (part: string) => {

@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 /** Reads what a guest says of itself, within limits, and without characters that would harm a terminal. */
-import { isIP } from "node:net";
 import type { GuestInterface } from "../model/api.gen.ts";
 import type { AgentReport } from "../model/guest.ts";
 import { UNPRINTABLE } from "../model/rules.ts";
+import { isIP } from "../std/node_network.ts";
 import type { TypedParameters } from "./bindings/typed_params.ts";
 
 const TEXT_MAX = 255, ITEMS_MAX = 64, ADDRESSES_MAX = 16;

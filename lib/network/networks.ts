@@ -1,5 +1,4 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { existsSync } from "node:fs";
 import { unlessDefect } from "../diagnostics/defect.ts";
 import type { Mode } from "../model/dry_run.ts";
 import { VirtxError } from "../model/error.ts";
@@ -25,7 +24,7 @@ export class Networks implements AsyncDisposable {
   /** Begins to follow the networks if there are any. @param isStart also if the agent may have old ones */
   wake(isStart: boolean = false): void {
     const { networks, testRoot, log } = this.o;
-    if (this.#host || networks.cached.size === 0 && !(isStart && existsSync(agentPaths(testRoot).socket))) {
+    if (this.#host || networks.cached.size === 0 && !(isStart && exists(agentPaths(testRoot).socket))) {
       return;
     }
     inBackground(this.host().catch(unlessDefect(log, "cannot follow the networks")));
@@ -59,5 +58,15 @@ export class Networks implements AsyncDisposable {
 
   async [Symbol.asyncDispose](): Promise<void> {
     await (await this.#host)?.[Symbol.asyncDispose]();
+  }
+}
+
+/** As existsSync of node:fs, which would take 10 ms of each start to load. */
+function exists(path: string): boolean {
+  try {
+    Deno.statSync(path);
+    return true;
+  } catch {
+    return false;
   }
 }
