@@ -16,12 +16,13 @@ const DISK_SIZE = 32 * MIB;
  * ciphers and moving the kernel take seconds, and the copying of memory takes twice as long where the kernel
  * uses the features of the processor for it (erms, fsrm), because QEMU then copies byte by byte. Code that is
  * replaced has to be translated again (noreplace-smp). Setting up tracing and hardening memory take a sixth
- * of the boot.
+ * of the boot. Any of the initcalls for BPF would parse the kernel's type information.
  */
 const PARAMETERS = "console=ttyS0 quiet mitigations=off no_timer_check scsi_mod.scan=sync " +
   "cryptomgr.notests nokaslr clearcpuid=erms,fsrm noreplace-smp init_on_alloc=0 rodata=off " +
   "initcall_blacklist=trace_eval_init,tracer_init_tracefs,init_blk_tracer,ftrace_check_for_weak_functions," +
-  "crypto_kdf108_init";
+  "crypto_kdf108_init,slab_sysfs_init,btf_module_init,kfunc_init,cubictcp_register,bpf_rstat_kfunc_init," +
+  "bpf_key_sig_kfuncs_init,bpf_prog_test_run_init,bpf_tcp_ca_kfunc_init";
 
 /** What a guest's disk is made of: paths of files. */
 export interface DiskParts {
