@@ -2,8 +2,6 @@
 import assert from "node:assert/strict";
 import { once } from "node:events";
 import { connect } from "node:tls";
-import { silentLogger } from "../../lib/diagnostics/log.ts";
-import { Hypervisor } from "../../lib/libvirt/hypervisor.ts";
 import { updateTlsFiles } from "../../lib/libvirt/migration/tls_files.ts";
 import { type Identity, knockWithTls } from "../../lib/libvirt/migration/tls_reach.ts";
 import { foundAuthority } from "../../lib/pki/authority.ts";
@@ -12,32 +10,51 @@ import type { LabHost } from "../../scripts/lab/host.ts";
 import { HostProcess } from "../../scripts/lab/host_process.ts";
 import { startLibvirtd } from "../../scripts/lab/services.ts";
 import { until } from "../../scripts/lab/until.ts";
+import { dependentSteps } from "../support/dependent_steps.ts";
 import { CLUSTER } from "../unit/pki/support/credentials.ts";
-import { installGuestImage } from "./support/lab_daemon.ts";
 import { MigrationLab } from "./support/migration_lab.ts";
-import { startPlainGuest } from "./support/plain_guest.ts";
-import { type SecuredHosts, secureLab } from "./support/secured_hosts.ts";
-import { TestLab } from "./support/test_lab.ts";
+import type { SecuredHosts } from "./support/secured_hosts.ts";
 
-const IMAGE = "/vms/ds/guest.qcow2";
 const MIB = 2 ** 20;
 const PATIENCE_MS = 60_000;
 /** A text that is in the guest's memory many times: its first program, a shell script, has such lines. */
 const MARKER = 'tell "guest';
 
-Deno.test("guests move both ways between secured hosts, and nobody on the network sees their memory", async () => {
-  await using lab = await TestLab.up({ hosts: 2, certified: false }); // secureLab adds them
-  const secured = await secureLab(lab);
-  const [one, two] = [lab.host(1), lab.host(2)];
-  await installGuestImage(one, IMAGE);
-  const guest = await startPlainGuest(one, { firmware: "bios", disk: IMAGE });
-  await using terminal = await GuestConsole.open(one, guest);
-  await terminal.up();
+Deno.test("a guest moves to a secured host, and to no other", async (t) => {
+  const step = dependentSteps(t);
+  await using lab = await MigrationLab.up({ secured: true });
+  const { secured } = lab;
+  assert.ok(secured);
+  await step(
+    "guests move both ways between secured hosts, and nobody on the network sees their memory",
+    () => staysSecret(lab, secured),
+  );
+  await lab.comeBack();
+  await step(
+    "a guest stays where it is if a QEMU has no certificate, or that of another host or authority",
+    () => isRefused(lab, secured),
+  );
+  await step(
+    "certificates are renewed, also during a migration, which goes on",
+    () => goesOn(lab, secured),
+  );
+  await lab.comeBack();
+  await step(
+    "a libvirt that insists on TLS refuses virsh without it, but no migration of virtxd",
+    () => insistsOnTls(lab),
+  );
+  await step(
+    "libvirt lets only hosts of its cluster in, and what is wrong with a certificate is told",
+    () => letsOnlyMembersIn(lab, secured),
+  );
+});
+
+/** A capture of a migration shows the guest's memory only if TLS is not used. */
+async function staysSecret(lab: MigrationLab, secured: SecuredHosts): Promise<void> {
+  const { source: one, target: two, guest } = lab;
   const moved = async (from: LabHost, to: LabHost, identity: Identity | undefined) => {
-    const uri = `qemu+unix:///system?socket=${await from.path("/run/libvirt/libvirt-sock")}`;
-    await using hypervisor = await Hypervisor.open({ uri, log: silentLogger, identity: () => identity });
     const seen = await captured(one, two, async () => {
-      assert.equal(await hypervisor.migrations.run(guest, { address: to.address, live: {} }), "completed");
+      assert.equal(await lab.migrateAs(identity, from, to), "completed");
     });
     assert.ok(seen.bytes > 10 * MIB, `${seen.bytes} bytes were captured`);
     return seen.markers;
@@ -51,28 +68,10 @@ Deno.test("guests move both ways between secured hosts, and nobody on the networ
     await there.send("say still here");
     return await there.expect(/guest says: still here/, 5_000).catch(() => undefined);
   }, PATIENCE_MS);
-});
+}
 
-Deno.test("a guest moves to a secured host, and to no other", async (t) => {
-  await using lab = await MigrationLab.up({ secured: true });
-  const { secured } = lab;
-  assert.ok(secured);
-  await t.step(
-    "a guest stays where it is if a QEMU has no certificate, or that of another host or authority",
-    () => isRefused(lab, secured),
-  );
-  await t.step(
-    "certificates are renewed, also during a migration, which goes on",
-    () => goesOn(lab, secured),
-  );
-  await t.step(
-    "libvirt lets only hosts of its cluster in, and what is wrong with a certificate is told",
-    () => letsOnlyMembersIn(lab, secured),
-  );
-});
-
-Deno.test("a libvirt that insists on TLS refuses virsh without it, but no migration of virtxd", async () => {
-  await using lab = await MigrationLab.up({ secured: true });
+/** A libvirt that insists on TLS refuses virsh without it, but no migration of virtxd. */
+async function insistsOnTls(lab: MigrationLab): Promise<void> {
   const { source, target, guest } = lab;
   for (const host of [source, target]) {
     await host.exec(["tee", "--append", "/etc/libvirt/qemu.conf"], { stdin: "migrate_tls_force = 1\n" });
@@ -93,7 +92,7 @@ Deno.test("a libvirt that insists on TLS refuses virsh without it, but no migrat
   await source.exec(["virsh", "destroy", guest]);
   assert.equal(await lab.migrate(lab.options()), "completed");
   assert.deepEqual(await lab.whereabouts(), ["virt2: shut off, 0 QEMU"]);
-});
+}
 
 /** A guest stays where it is if a QEMU has no certificate, or that of another host or authority. */
 async function isRefused(lab: MigrationLab, secured: SecuredHosts): Promise<void> {

@@ -9,6 +9,7 @@ import type {
   MigrationOptions,
   MigrationOutcome,
 } from "../../../lib/libvirt/migration/migration.ts";
+import type { Identity } from "../../../lib/libvirt/migration/tls_reach.ts";
 import { inBackground } from "../../../lib/std/background.ts";
 import { silentLogger } from "../../../lib/diagnostics/log.ts";
 import { GuestConsole } from "../../../scripts/lab/guest_console.ts";
@@ -21,6 +22,17 @@ import { TestLab } from "./test_lab.ts";
 
 const IMAGE = "/vms/ds/guest.qcow2";
 
+/** Opens virtxd's view of a host's libvirt. The errors that it logs are added to `leaks`. */
+async function connect(
+  host: LabHost,
+  identity: () => Identity | undefined,
+  leaks: string[],
+): Promise<Hypervisor> {
+  const uri = `qemu+unix:///system?socket=${await host.path("/run/libvirt/libvirt-sock")}`;
+  const log = { ...silentLogger, error: (message: string) => void leaks.push(message) };
+  return await Hypervisor.open({ uri, log, identity });
+}
+
 /** Two hosts, with the lab's guest running on the first, and virtxd's view of the first one's libvirt. */
 export class MigrationLab implements AsyncDisposable {
   readonly #migrations: Promise<MigrationOutcome>[] = [];
@@ -31,8 +43,8 @@ export class MigrationLab implements AsyncDisposable {
   private constructor(
     readonly lab: TestLab,
     readonly guest: string,
-    readonly hypervisor: Hypervisor,
-    readonly leaks: readonly string[],
+    public hypervisor: Hypervisor,
+    readonly leaks: string[],
     /** Undefined if the hosts are not secured. */
     readonly secured: SecuredHosts | undefined,
   ) {
@@ -51,10 +63,8 @@ export class MigrationLab implements AsyncDisposable {
       await using terminal = await GuestConsole.open(host, guest);
       await terminal.up();
     }
-    const uri = `qemu+unix:///system?socket=${await host.path("/run/libvirt/libvirt-sock")}`;
     const leaks: string[] = [];
-    const log = { ...silentLogger, error: (message: string) => void leaks.push(message) };
-    const hypervisor = await Hypervisor.open({ uri, log, identity: () => hosts?.identityOf(host) });
+    const hypervisor = await connect(host, () => hosts?.identityOf(host), leaks);
     undo.move();
     return new MigrationLab(lab, guest, hypervisor, leaks, hosts);
   }
@@ -83,6 +93,21 @@ export class MigrationLab implements AsyncDisposable {
     outcome.catch(() => {}); // nor shall it be its failure that ends the test run
     this.#migrations.push(outcome);
     return outcome;
+  }
+
+  /**
+   * Migrates the guest live from either host, with any identity. A process has one {@link Hypervisor} at a
+   * time, so {@link hypervisor} is a new one afterwards.
+   */
+  async migrateAs(identity: Identity | undefined, from: LabHost, to: LabHost): Promise<MigrationOutcome> {
+    await this.hypervisor[Symbol.asyncDispose]();
+    try {
+      await using other = await connect(from, () => identity, this.leaks);
+      return await other.migrations.run(this.guest, { address: to.address, live: {} });
+    } finally {
+      this.hypervisor = await connect(this.source, () => this.secured?.identityOf(this.source), this.leaks);
+      inBackground(this.#watch());
+    }
   }
 
   /** Moves the guest back to the source with virsh, if it runs on the target. */
