@@ -269,6 +269,7 @@ Deno.test("the command line shows a cluster to a person", async (t) => {
     await enter(terminal, `virtx --server virt2 operation wait ${id}`, /migrate of .* +━*─+/);
     await cluster.killDaemon(1);
     await cluster.startDaemon(1);
+    await desk.sh(`virsh migrate-setspeed ${web1} 1000`); // fails if it has arrived already
     await seen(terminal, `wait ${id}`, /completed\n\[0\] \$ /);
   });
 });

@@ -2,6 +2,7 @@
 import assert from "node:assert/strict";
 import { setTimeout as delay } from "node:timers/promises";
 import { enumName, Runstate } from "../../lib/model/enums.ts";
+import { exists } from "../../scripts/files.ts";
 import { dependentSteps } from "../support/dependent_steps.ts";
 import { disk } from "../support/vmdef_examples.ts";
 import { Lun } from "./support/lun.ts";
@@ -106,6 +107,9 @@ Deno.test("whatever dies while a VM migrates, it is on one host in the end, and 
     const back = performance.now();
     const passed = () => Math.round(performance.now() - back);
     await Promise.all(cluster.numbers.map((n) => cluster.daemon(n).ready(SETTLE_MS))); // has its libvirt again
+    // A migration that has survived takes seconds more. Its record is cheaper to poll than the cluster.
+    const records = await cluster.host(3).path(`/vms/xml/${cluster.uuid(from)}/.migrations`);
+    while (passed() < SETTLE_MS / 4 && await exists(`${records}/${traveller.vm}.json`)) await delay(100);
     await cluster.settled(SETTLE_MS - passed());
     const ms = passed();
     const at = await traveller.whereabouts(3);

@@ -24,7 +24,7 @@ Deno.test("a guest comes back from its snapshots and its backups", async (t) => 
     const writer = await Writer.start(guest, "/dev/vdb");
     await two.must("virtx snapshot create web1 a && virtx snapshot create web1 b");
     await two.must("virtx vm migrate web1 --host virt2");
-    await guest.follow(two.host);
+    await guest.rejoin(two.host);
     await one.must("virtx snapshot delete web1 a --yes && virtx snapshot delete web1 b --yes");
     await writer.stopAndCheck();
     assert.equal(await one.must("ls /vms/ds/web1"), "data.qcow2\nlog.raw\n");
@@ -37,7 +37,7 @@ Deno.test("a guest comes back from its snapshots and its backups", async (t) => 
     await one.must("virtx snapshot create web1 good --memory");
     await write("broken");
     await one.must("virtx snapshot revert web1 good --yes");
-    await guest.follow(two.host);
+    await guest.rejoin(two.host);
     assert.equal(await guest.run(`cat /run/note; ${READ}`), "remembered good");
   });
 

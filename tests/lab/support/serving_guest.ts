@@ -32,9 +32,14 @@ export class ServingGuest implements AsyncDisposable {
 
   /** Opens the console again, after a start or a migration, and waits until the guest is up. */
   async follow(host: LabHost): Promise<void> {
-    await this.#terminal?.[Symbol.asyncDispose]();
-    this.#terminal = await GuestConsole.open(host, this.uuid);
-    await this.#terminal.up(2 * GUEST_MS);
+    await (await this.#open(host)).up(2 * GUEST_MS);
+  }
+
+  /** Like {@link follow}, for a guest that has not booted again. It is silent, so it is asked at once. */
+  async rejoin(host: LabHost): Promise<void> {
+    const terminal = await this.#open(host);
+    await terminal.send("status");
+    await terminal.up(2 * GUEST_MS);
   }
 
   /** Runs a line in the guest, perhaps more than once, and returns its output in one line. */
@@ -66,5 +71,10 @@ export class ServingGuest implements AsyncDisposable {
 
   async [Symbol.asyncDispose](): Promise<void> {
     await this.#terminal?.[Symbol.asyncDispose]();
+  }
+
+  async #open(host: LabHost): Promise<GuestConsole> {
+    await this.#terminal?.[Symbol.asyncDispose]();
+    return this.#terminal = await GuestConsole.open(host, this.uuid);
   }
 }
