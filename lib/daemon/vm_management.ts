@@ -12,6 +12,7 @@ import { Journal } from "../registry/journal.ts";
 import { lunRecords } from "../registry/lun_record.ts";
 import { machineRecords } from "../registry/machine_record.ts";
 import { MigrationRecords } from "../registry/migration_record.ts";
+import { nameRecords } from "../registry/name_record.ts";
 import { diskRecords, lastOwnerRecords, vmRecords } from "../registry/ownership.ts";
 import { platformRecords } from "../registry/platform_record.ts";
 import { Registry } from "../registry/registry.ts";
@@ -146,6 +147,7 @@ export async function openVms(
       diskRecords: disks,
       lastOwners,
       vmRecords: holders,
+      nameRecords: nameRecords(tree),
       hostRecords: records,
       hostSettings,
       baseRecords: bases,
@@ -244,6 +246,6 @@ export async function openVms(
     registry,
     hostSettings,
     haRecords,
-    ownership: [disks, holders, haRecords, detached],
+    ownership: [disks, holders, haRecords, detached, vms.nameClaims],
   };
 }

@@ -16,6 +16,7 @@ import type { HostSettingsRecords } from "../registry/host_settings.ts";
 import type { Journal } from "../registry/journal.ts";
 import type { LunRecords } from "../registry/lun_record.ts";
 import type { MigrationRecords } from "../registry/migration_record.ts";
+import type { NameRecords } from "../registry/name_record.ts";
 import type { DiskRecords, VmRecords } from "../registry/ownership.ts";
 import type { Registry } from "../registry/registry.ts";
 import type { SignsOfLife } from "../registry/signs_of_life.ts";
@@ -82,6 +83,7 @@ import { LinkedClones } from "./ownership/linked_clones.ts";
 import { LunGuests } from "./ownership/lun_guests.ts";
 import { LiveDisks } from "./ownership/live_disks.ts";
 import { LocalDisks } from "./ownership/local_disks.ts";
+import { NameClaims } from "./ownership/name_claims.ts";
 import { disksOf, RegisteredDisks } from "./ownership/registered_disks.ts";
 import { recordedHost } from "./ownership/recorded_host.ts";
 import { RegisteredVms } from "./ownership/registered_vms.ts";
@@ -111,6 +113,7 @@ export interface VmServiceOptions {
   readonly backupServices: BackupServices;
   readonly lastOwners?: LastOwners | undefined;
   readonly vmRecords: VmRecords;
+  readonly nameRecords: NameRecords;
   readonly hostRecords: Pick<HostRecords, "read">;
   readonly hostSettings: HostSettingsRecords;
   readonly baseRecords: BaseRecords;
@@ -140,6 +143,7 @@ export interface VmService extends VmUseCases, MigrationTargetUseCases, AsyncDis
   readonly disks: DiskCare;
   readonly tpmMirror: TpmMirror;
   readonly owners: Pick<DiskOwners, "users" | "unrecorded">;
+  readonly nameClaims: Pick<NameClaims, "sweep">;
   readonly cloneBases: Pick<CloneBases, "tell">;
   readonly index: DefinitionIndex;
   readonly lunGuests: Pick<LunGuests, "tell">;
@@ -213,7 +217,8 @@ export function createVmService(options: VmServiceOptions): VmService {
   const cloneBases = new CloneBases({ ...options, ...names, records: baseRecords, clones, diskUsers });
 
   const shared = new SharedDefinitions({ ...options, ...names });
-  const changes = new Changes({ ...options, shared, host: monitor.uuid, owners, holders });
+  const nameClaims = new NameClaims({ ...options, host: monitor.uuid });
+  const changes = new Changes({ ...options, shared, host: monitor.uuid, owners, holders, nameClaims });
   const settlement = new Settlement({
     ...options,
     changes,
@@ -285,7 +290,7 @@ export function createVmService(options: VmServiceOptions): VmService {
         await registrySync.publish(vm);
       }),
   });
-  const checker = new DefinitionChecker({ ...parts, diskUsers });
+  const checker = new DefinitionChecker({ ...parts, diskUsers, nameClaims });
   const imports = new Imports({ ...parts, checker });
 
   const liveDisks = new LiveDisks(parts);
@@ -354,6 +359,7 @@ export function createVmService(options: VmServiceOptions): VmService {
     disks,
     tpmMirror: new TpmMirror(parts),
     owners,
+    nameClaims,
     cloneBases,
     index,
     lunGuests,

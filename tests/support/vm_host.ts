@@ -15,6 +15,7 @@ import { HOST_SETTINGS } from "../../lib/registry/host_settings.ts";
 import { Journal } from "../../lib/registry/journal.ts";
 import { lunRecords } from "../../lib/registry/lun_record.ts";
 import { MigrationRecords } from "../../lib/registry/migration_record.ts";
+import { nameRecords } from "../../lib/registry/name_record.ts";
 import { type DiskRecords, diskRecords, type VmRecords, vmRecords } from "../../lib/registry/ownership.ts";
 import { SecretDefinitions } from "../../lib/registry/secret_definitions.ts";
 import type { RecordSeal } from "../../lib/registry/record_seal.ts";
@@ -121,6 +122,7 @@ export class VmHost implements AsyncDisposable {
         diskRecords: records,
         backupServices: forBackups,
         vmRecords: holders,
+        nameRecords: nameRecords(shared.tree),
         hostRecords: hostRecords(shared.tree),
         hostSettings: new ClusterObjects(HOST_SETTINGS, { tree: shared.tree }),
         baseRecords: baseRecords(place),

@@ -21,6 +21,8 @@ export interface ChangePlan {
   /** Both definitions with their passwords, if they have any. */
   readonly secret?: SecretDefinition | undefined;
   readonly provision: readonly PlannedDisk[];
+  /** Whether a new name may be that of another VM. */
+  readonly duplicateName?: boolean | undefined;
   /**
    * The disks to delete once the new definition is in force: for each path, the identity of its file when the
    * deletion was decided.

@@ -15,15 +15,17 @@ import type { FaultHook } from "../../std/fault.ts";
 import type { FileMark } from "../../storage/drivers/file_mark.ts";
 import type { Storage } from "../../storage/host/storage.ts";
 import { type OperationControl, unlessCancelled } from "../operations/operation_handle.ts";
-import type { DiskOwners } from "../ownership/disk_owners.ts";
+import { type DiskOwners, YOUNG_MS } from "../ownership/disk_owners.ts";
 import type { LastOwners } from "../ownership/last_owners.ts";
+import type { NameClaims } from "../ownership/name_claims.ts";
 import { disksOf, mayHold } from "../ownership/registered_disks.ts";
 import type { VmHolders } from "../ownership/vm_holders.ts";
 import { type ChangeOutcome, withWarning } from "../interfaces/use_cases.ts";
-import { type ChangePlan, gained, lost, named } from "./change_plan.ts";
+import { type ChangePlan, gained, lost, named, nameIn } from "./change_plan.ts";
 import { DiskRemoval } from "./disk_removal.ts";
 import { provisioned } from "./disks.ts";
 import { LibvirtStep, overtaken } from "./libvirt_step.ts";
+import { nameTaken, requireNone } from "./obstacles.ts";
 import type { SharedDefinitions } from "./shared_definitions.ts";
 import { type ChangeEnd, UnsettledChanges } from "./unsettled_changes.ts";
 
@@ -49,6 +51,7 @@ export interface ChangesOptions {
   readonly owners: Pick<DiskOwners, "take" | "hold" | "release" | "users">;
   readonly lastOwners?: LastOwners | undefined;
   readonly holders: Pick<VmHolders, "take" | "release" | "elsewhere">;
+  readonly nameClaims: Pick<NameClaims, "take">;
   readonly clock: Clock;
   readonly log: Logger;
   readonly fault?: FaultHook | undefined;
@@ -116,7 +119,7 @@ export class Changes {
     let doubt: string | undefined;
     try {
       await this.#faultPoint(prepared, "prepared");
-      await this.#take(prepared);
+      await this.#take(prepared, plan);
       await this.#faultPoint(prepared, "taken");
       await plan.confirm?.();
       hasFiles = true;
@@ -127,6 +130,7 @@ export class Changes {
       unlessCancelled(control, `Cannot ${plan.op} ${named(plan)}`);
       isDefined = plan.copies === "mirror"; // libvirt itself writes the copy into the definition
       const present = await plan.complete?.();
+      if (this.#o.clock() - prepared.startedAt > YOUNG_MS / 2) await this.#claimName(plan, prepared.id);
       isDefined = true;
       const defined = await this.#libvirt.define(plan, plan.secret?.newXml ?? plan.newXml, present);
       isDefined = defined !== undefined || plan.copies === "mirror";
@@ -405,8 +409,21 @@ export class Changes {
     return withWarning(outcome, `${why} before it failed: ${errorMessage(error)}`);
   }
 
-  async #take(change: Change): Promise<void> {
-    if (change.op === "create") await this.#o.holders.take(change.vm, change.op);
+  async #claimName(plan: ChangePlan, change: string): Promise<void> {
+    const name = nameIn(plan.newXml);
+    if (name === undefined || name === nameIn(plan.oldXml)) return;
+    const refusal = await this.#o.nameClaims.take(name, plan.vm, change);
+    if (!plan.duplicateName) requireNone(nameTaken(refusal), `${plan.op} ${named(plan)}`);
+  }
+
+  /** The name comes before the disks, so that two rivals for both cannot get one each. */
+  async #take(change: Change, plan: ChangePlan): Promise<void> {
+    // Side by side, to spare a create the round trips. Both must have ended before an undo begins.
+    const results = await Promise.allSettled([
+      change.op === "create" && this.#o.holders.take(change.vm, change.op),
+      this.#claimName(plan, change.id),
+    ]);
+    for (const result of results) if (result.status === "rejected") throw result.reason;
     try {
       await this.#o.owners.take(change.vm, gained(change), change.id);
     } catch (error) {

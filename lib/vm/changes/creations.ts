@@ -127,6 +127,7 @@ export class Creations {
         op: "create",
         vm: uuid,
         oldXml: undefined,
+        duplicateName,
         ...made,
         newXml: withNewDevices(storage, made.newXml),
         provision: original ? withSourceLayers(plan.provision, original.xml) : plan.provision,
@@ -292,7 +293,8 @@ export class Creations {
       } else {
         using claim = claims.take(uuid, checked.def);
         requireNone(claim.issues.map((issue) => ({ ...issue, code: "disk_in_use" })), named);
-        await this.#define(uuid, { xml, secretXml, ...checked }, named, control);
+        const { duplicateName } = options;
+        await this.#define(uuid, { xml, secretXml, duplicateName, ...checked }, named, control);
       }
       await vms.refresh(uuid);
       log.info("VM imported", { vm: uuid, name: vmname, from: checked === undefined ? "libvirt" : "a file" });
@@ -352,7 +354,7 @@ export class Creations {
       }
       await owners.reclaim(uuid, back.map(([, { path }]) => path));
       await this.#o.storage.tpm.fetch(tpmOf(uuid, xml), "arriving");
-      await this.#define(uuid, { xml, secretXml, def, definition, named }, verb);
+      await this.#define(uuid, { xml, secretXml, def, definition, named, duplicateName: true }, verb);
       await vms.refresh(uuid);
       log.info("VM defined again", { vm: uuid, name: def.name });
       return undefined;
@@ -383,11 +385,12 @@ export class Creations {
   /** Defines a VM from a definition that virtxd did not make. Its disks exist already. */
   async #define(
     uuid: string,
-    { xml, secretXml, def, definition, named = [] }: {
+    { xml, secretXml, def, definition, duplicateName, named = [] }: {
       readonly xml: string;
       readonly secretXml: string;
       readonly def: Vmdef;
       readonly definition: CheckedDefinition;
+      readonly duplicateName: boolean | undefined;
       /** Fields of disks whose paths may also be in definitions of other VMs. */
       readonly named?: readonly string[];
     },
@@ -401,6 +404,7 @@ export class Creations {
       newXml: withNewDevices(this.#o.storage, xml),
       ...(xml !== secretXml && { secret: { newXml: withNewDevices(this.#o.storage, secretXml) } }),
       provision: [],
+      duplicateName,
       remove: new Map(),
       confirm: async () =>
         requireNone(

@@ -27,9 +27,10 @@ import { idsElsewhere } from "../ownership/claims.ts";
 import { belongsTo, type DiskOwners } from "../ownership/disk_owners.ts";
 import type { DiskUsers } from "../ownership/disk_users.ts";
 import { baseOfClone } from "../ownership/linked_clones.ts";
+import type { NameClaims } from "../ownership/name_claims.ts";
 import { cloudInitWarnings } from "./cloud_init_warnings.ts";
 import { type DiskPlan, initialMiB, planDisks, type PlannedDisk, unwiped } from "./disks.ts";
-import type { DefinitionObstacle } from "./obstacles.ts";
+import { type DefinitionObstacle, nameTaken } from "./obstacles.ts";
 import { isExclusive } from "../ownership/registered_disks.ts";
 
 /** Dependencies of {@link DefinitionChecker}. */
@@ -43,6 +44,7 @@ export interface DefinitionCheckerOptions {
   readonly storage: Pick<Storage, "disks" | "contents" | "files" | "paths" | "pools">;
   readonly diskUsers: Pick<DiskUsers, "find">;
   readonly owners: Pick<DiskOwners, "recorded">;
+  readonly nameClaims: Pick<NameClaims, "knownRefusal" | "refusal">;
   /** Whether the `prov` of a new LUN is honoured. */
   readonly wipesLuns?: boolean | undefined;
 }
@@ -120,14 +122,17 @@ export class DefinitionChecker {
     const here = new Set(taken.map(({ field }) => field));
     // A wipe comes before the second check, and a refusal should name the VM that has the disk.
     const isPreliminary = isConfirmed && !this.#o.wipesLuns && obstacles.length + aliased.length === 0;
-    const used = await this.taken(vm, def, old, plan, mayBeBases, isPreliminary);
+    const [used, namesakes] = await Promise.all([
+      this.taken(vm, def, old, plan, mayBeBases, isPreliminary),
+      duplicateName || def.name === old?.name ? [] : this.#namesakes(vm, def.name, isPreliminary),
+    ]);
     const elsewhere = [...used, ...ids].filter(({ field }) => !here.has(field));
     const others = [...taken.map((issue) => ({ ...issue, code: "disk_in_use" as const })), ...elsewhere];
     const known = new Set(others.map(({ field }) => field));
     return {
       plan,
       obstacles: [
-        ...(duplicateName || def.name === old?.name ? [] : this.#namesakes(vm, def)),
+        ...namesakes,
         ...others,
         // If another VM has the disk, that obstacle explains more than these.
         ...[...obstacles, ...aliased].filter(({ field }) => !known.has(field)),
@@ -151,25 +156,14 @@ export class DefinitionChecker {
     };
   }
 
-  /**
-   * Other VMs with this name, as far as this host knows. Names are not locked: two VMs created at the same
-   * instant may get the same one.
-   */
-  *#namesakes(vm: string, { name }: Vmdef): Generator<DefinitionObstacle> {
-    const { inventory } = this.#o;
-    for (const other of inventory.vms()) {
-      if (other.name !== name || other.uuid === vm) continue;
-      const host = inventory.host(other.host)?.def.name ?? other.host;
-      const message =
-        `VM ${other.uuid} on host "${host}" has that name; choose another one, or allow both to have it: ` +
-        "?duplicate_name=allow, virtx: --allow-duplicate-name";
-      return yield { code: "duplicate", field: "vmdef.name", message };
-    }
+  /** @param isPreliminary whether the change claims the name before it does anything */
+  async #namesakes(vm: string, name: string, isPreliminary = false): Promise<readonly DefinitionObstacle[]> {
+    const { nameClaims } = this.#o;
+    return nameTaken(isPreliminary ? nameClaims.knownRefusal(name, vm) : await nameClaims.refusal(name, vm));
   }
 
   /**
-   * New MAC addresses and generation ids of the VM that VMs of other hosts have. Like names, they are not
-   * locked.
+   * New MAC addresses and generation ids of the VM that VMs of other hosts have. They are not locked.
    */
   async #idsElsewhere(
     vm: string,

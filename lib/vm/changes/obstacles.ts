@@ -6,6 +6,11 @@ export interface DefinitionObstacle extends FieldIssue {
   readonly code: ErrorCode;
 }
 
+/** A refusal of NameClaims as an obstacle. */
+export function nameTaken(message: string | undefined): readonly DefinitionObstacle[] {
+  return message === undefined ? [] : [{ code: "duplicate", field: "vmdef.name", message }];
+}
+
 /** @throws VirtxError with all obstacles as issues, and the code of the first one */
 export function requireNone(obstacles: readonly DefinitionObstacle[], verb: string): void {
   const [first, ...others] = obstacles;

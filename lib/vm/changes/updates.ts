@@ -213,6 +213,7 @@ export class Updates {
           provision: withSourceLayers(plan.provision, xml),
           remove: new Map([...remove, ...await this.#marked(layers)]),
           hasGuest,
+          duplicateName,
           confirm: async () =>
             requireNone(await checker.taken(uuid, vmdef, old, plan, []), `change VM "${old.name}"`),
         },

@@ -1,0 +1,116 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import type { Inventory } from "../../cluster/inventory/inventory.ts";
+import { parseSummary } from "../../domain_xml/summary.ts";
+import { ifReadable } from "../../domain_xml/xml/if_readable.ts";
+import { virtxdAway } from "../../model/cluster/host_condition.ts";
+import { HostState } from "../../model/enums.ts";
+import { VirtxError } from "../../model/error.ts";
+import type { Generation } from "../../registry/generations.ts";
+import type { Journal } from "../../registry/journal.ts";
+import { nameKey, type NameRecord, type NameRecords } from "../../registry/name_record.ts";
+import type { Registry } from "../../registry/registry.ts";
+import { YOUNG_MS } from "./disk_owners.ts";
+
+/** By this age, gossip has long told every host what became of a claim. */
+const OBSOLETE_MS = 86_400_000;
+/** How many records one sweep reads. */
+const SWEPT = 50;
+
+/** Dependencies of {@link NameClaims}. */
+export interface NameClaimsOptions {
+  readonly nameRecords: NameRecords;
+  readonly inventory: Pick<Inventory, "host" | "vms">;
+  readonly journal: Pick<Journal, "openRecord">;
+  readonly registry: Pick<Registry, "everywhere">;
+  /** This host's UUID. */
+  readonly host: string;
+}
+
+/**
+ * Keeps VM names unique across hosts. The inventory knows the names of existing VMs, but learns of new ones
+ * late. So a change that gives a VM a name first claims it on the storage, where only one host can win.
+ *
+ * A claim counts while its change is in the journal of a live host, and then while the VM's registered
+ * definition has the name. So nothing has to release it, whether the change fails, the daemon is killed, or
+ * the VM is renamed or deleted.
+ */
+export class NameClaims {
+  readonly #o: NameClaimsOptions;
+
+  constructor(options: NameClaimsOptions) {
+    this.#o = options;
+  }
+
+  /** Why the VM cannot have the name according to the inventory. Undefined if it can. */
+  knownRefusal(name: string, vm: string): string | undefined {
+    for (const other of this.#o.inventory.vms()) {
+      if (other.name === name && other.uuid !== vm) return this.#refusal(other.uuid, other.host, "has");
+    }
+    return undefined;
+  }
+
+  /** The same, including the claims on the storage. It claims nothing. */
+  async refusal(name: string, vm: string): Promise<string | undefined> {
+    return this.knownRefusal(name, vm) ??
+      await this.#claimedByOther(name, vm, await this.#o.nameRecords.read(nameKey(name)));
+  }
+
+  /**
+   * Claims the name. If this host seems dead for {@link YOUNG_MS}, others may take it, so a change that has
+   * lasted must claim it again before it defines the VM.
+   * @param change the ID of a change that is in the journal already
+   * @returns why the VM cannot have the name, or undefined if it has the claim
+   */
+  async take(name: string, vm: string, change: string): Promise<string | undefined> {
+    const { nameRecords, host } = this.#o;
+    let refusal: string | undefined;
+    await nameRecords.update(nameKey(name), async (now) => {
+      refusal = await this.#claimedByOther(name, vm, now);
+      return refusal === undefined ? { value: { vm, host, change } } : undefined;
+    });
+    return refusal ?? this.knownRefusal(name, vm);
+  }
+
+  /** Frees some obsolete records, and removes those that have been free for long. */
+  async sweep(): Promise<void> {
+    const { nameRecords } = this.#o, keys = await nameRecords.keys();
+    const first = Math.floor(Math.random() * keys.length);
+    for (const key of [...keys.slice(first), ...keys.slice(0, first)].slice(0, SWEPT)) {
+      await nameRecords.update(key, async (now) => {
+        const isObsolete = now?.value && now.ageMs > OBSOLETE_MS && !await this.#isOpen(now.value, now.ageMs);
+        return isObsolete ? { value: undefined } : undefined;
+      }).catch((error) => {
+        if (!(error instanceof VirtxError) || error.kind !== "conflict") throw error; // unreadable: it stays
+      });
+    }
+    await nameRecords.sweep();
+  }
+
+  async #claimedByOther(
+    name: string,
+    except: string,
+    record: Generation<NameRecord> | undefined,
+  ): Promise<string | undefined> {
+    if (record?.value === undefined || record.value.vm === except) return undefined;
+    const { vm, host } = record.value;
+    // The journal comes first: a change registers its definition before it leaves the journal.
+    if (await this.#isOpen(record.value, record.ageMs)) return this.#refusal(vm, host, "is just getting");
+    const registered = (await this.#o.registry.everywhere(vm))
+      .find(({ xml }) => ifReadable(() => parseSummary(xml).name) === name);
+    return registered && this.#refusal(vm, registered.host, "has");
+  }
+
+  /** Whether the claim's change may still complete. */
+  async #isOpen({ host, change }: NameRecord, ageMs: number): Promise<boolean> {
+    const known = this.#o.inventory.host(host);
+    const isAlive = host === this.#o.host ||
+      known?.cstate === HostState.active && !virtxdAway(known.conditions);
+    return (isAlive || ageMs < YOUNG_MS) && await this.#o.journal.openRecord(host, change) !== undefined;
+  }
+
+  #refusal(vm: string, host: string, verb: string): string {
+    const hostName = this.#o.inventory.host(host)?.def.name ?? host;
+    return `VM ${vm} on host "${hostName}" ${verb} that name; choose another one, or allow both to have it: ` +
+      "?duplicate_name=allow, virtx: --allow-duplicate-name";
+  }
+}
