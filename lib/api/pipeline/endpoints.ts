@@ -14,11 +14,12 @@ import { describeOperation } from "./describe.ts";
 import type { Exchange } from "./exchange.ts";
 import { KnownPaths } from "./known_paths.ts";
 import { onStorage } from "./on_storage.ts";
-import type { Access, Operation, OperationHandler } from "./operation.ts";
+import type { Access, Input, Operation, OperationHandler } from "./operation.ts";
 import { NO_QUERY } from "./query.ts";
 import type { Routing } from "./routing.ts";
 import { serveOperation } from "./serve_operation.ts";
 import type { TokenGuard } from "./token_guard.ts";
+import { detached, type TrackedInput } from "./tracked_input.ts";
 import type { VmHosts } from "./vm_hosts.ts";
 
 interface Environment {
@@ -75,10 +76,15 @@ export class Endpoints {
     });
   }
 
-  add<Query extends z.ZodObject, Body extends z.ZodType>(
-    declared: Operation<Query, Body>,
-    change: OperationHandler<Query, Body>,
+  /** The handler of a tracked operation never gets the request, see {@link TrackedInput}. */
+  add<Query extends z.ZodObject, Body extends z.ZodType, IsTracked extends boolean = false>(
+    declared: Operation<Query, Body> & { readonly tracked?: IsTracked },
+    answer: (
+      input: IsTracked extends true ? TrackedInput<Query, Body> : Input<Query, Body>,
+    ) => Response | Promise<Response>,
   ): void {
+    const change: OperationHandler<Query, Body> = (input) =>
+      answer((declared.tracked ? detached(input) : input) as Parameters<typeof answer>[0]);
     const [operation, handler] = withDryRun(declared, change, this.#storage);
     const { method, path } = operation;
     this.#descriptions.push(() => describeOperation(operation));

@@ -12,12 +12,14 @@ import type { Input, Operation } from "./operation.ts";
  */
 export function addObjectChange<Spec, Body extends z.ZodType>(
   endpoints: Endpoints,
-  { objects, nameIn, check, ...operation }: Omit<Operation<z.ZodObject, Body>, "access" | "answers"> & {
-    readonly objects: ClusterObjects<Spec>;
-    readonly nameIn: (input: Input<z.ZodObject, Body>) => string;
-    /** Refuses a request for reasons outside the object. */
-    readonly check?: (input: Input<z.ZodObject, Body>) => Promise<void>;
-  },
+  { objects, nameIn, check, ...operation }:
+    & Omit<Operation<z.ZodObject, Body>, "access" | "answers" | "tracked">
+    & {
+      readonly objects: ClusterObjects<Spec>;
+      readonly nameIn: (input: Input<z.ZodObject, Body>) => string;
+      /** Refuses a request for reasons outside the object. */
+      readonly check?: (input: Input<z.ZodObject, Body>) => Promise<void>;
+    },
   edit: (now: Spec, input: Input<z.ZodObject, Body>) => Spec,
 ): void {
   const change = async (input: Input<z.ZodObject, Body>, isDryRun: boolean) => {

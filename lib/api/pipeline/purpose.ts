@@ -1,16 +1,21 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { Inventory } from "../../cluster/inventory/inventory.ts";
-import type { Exchange } from "./exchange.ts";
 
 /** A UUID in a path, in upper or lower case. */
 export const UUID_IN_PATH = /[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}/i;
+
+/** What {@link purposeOf} reads of an Exchange. */
+export interface Described {
+  readonly summary: string | undefined;
+  readonly request: { readonly url: string };
+}
 
 /**
  * Describes a request for messages that begin with "Cannot": 'start VM "web"'. The words are those of the
  * operation's summary.
  * @param inventory has the name of the VM in the path
  */
-export function purposeOf({ summary, request }: Exchange, inventory?: Pick<Inventory, "vm">): string {
+export function purposeOf({ summary, request }: Described, inventory?: Pick<Inventory, "vm">): string {
   if (summary === undefined) return "carry out the request";
   const uuid = UUID_IN_PATH.exec(request.url)?.[0].toLowerCase();
   const vm = uuid === undefined ? undefined : inventory?.vm(uuid);

@@ -1,28 +1,25 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { createHash } from "node:crypto";
 import type { Inventory } from "../../cluster/inventory/inventory.ts";
 import { VirtxError } from "../../model/error.ts";
 import { awaitedLater } from "../../std/background.ts";
 import { settlesWithin } from "../../std/timeout.ts";
 import { ALWAYS_RESPONSIVE, type Responsive } from "../../posix/files.ts";
 import { hostOfId, newIdOfHost } from "../../model/cluster/host_id.ts";
-import { nameOf } from "../../model/access/principal.ts";
+import { nameOf, type Principal } from "../../model/access/principal.ts";
 import type { OperationControl } from "../../vm/operations/operation_handle.ts";
 import type { OperationRun, Operations } from "../../vm/operations/operations.ts";
-import { type Exchange, hostHeader } from "./exchange.ts";
 import { purposeOf } from "./purpose.ts";
-import { HEADERS } from "../../http/headers.ts";
-import { readIdempotencyKey, readPreference } from "../../http/preferences.ts";
+import type { Ticket } from "./tracked_input.ts";
 import { respondJson } from "../../http/respond.ts";
 import { addWarning } from "../../http/warning.ts";
 import { toOperationJson } from "../schema/operation_json.ts";
 
-/** The part of a request that Tracking needs. */
+/** The part of a TrackedInput that Tracking needs. */
 export interface TrackedRequest {
   /** The UUID in the path, or empty to create a VM. */
   readonly uuid: string;
-  readonly exchange: Exchange;
-  readonly bytes: Uint8Array<ArrayBuffer>;
+  readonly principal: Principal | undefined;
+  readonly ticket: Ticket;
 }
 
 /** A change and its answers. */
@@ -65,22 +62,20 @@ export class Tracking {
 
   /** @throws the error of the change, also if an earlier request with the same key failed */
   async answer<Result>(request: TrackedRequest, change: Change<Result>): Promise<Response> {
-    const { exchange } = request;
-    const { headers } = exchange.request;
-    const purpose = purposeOf(exchange, this.#inventory);
+    const { principal, ticket } = request;
+    const purpose = purposeOf(ticket, this.#inventory);
     const refusal = change.needsStorage ? this.#storage.refusal() : undefined;
     if (refusal) throw VirtxError.wrap(refusal, `Cannot ${purpose}`);
-    const { respondAsync, waitMs } = readPreference(headers);
-    const key = readIdempotencyKey(headers);
+    const { respondAsync, waitMs } = ticket.preference;
     const vm = request.uuid === "" ? crypto.randomUUID() : request.uuid;
     const run = this.#operations.run({
-      id: this.#idFor(exchange),
-      op: exchange.operation ?? "",
+      id: this.#idFor(ticket),
+      op: ticket.op,
       vm,
-      ...(exchange.principal && { by: nameOf(exchange.principal) }),
-      ...(key !== undefined && { key, fingerprint: fingerprintOf(request) }),
+      ...(principal && { by: nameOf(principal) }),
+      ...ticket.idempotency,
     }, (control) => change.run(vm, control));
-    exchange.tracked = run.operation.id;
+    ticket.begun(run.operation.id);
     // A client that does not wait can look up the outcome.
     const answer = awaitedLater(this.#answerOf(run, change));
     if (respondAsync && !(waitMs > 0 && await settlesWithin(waitMs, answer))) return this.#accepted(run);
@@ -95,10 +90,8 @@ export class Tracking {
    * The id for the operation. A forwarding host chooses it, so that it knows the id even if it gets no
    * answer.
    */
-  #idFor(exchange: Exchange): string {
-    const isForwarded = hostHeader(exchange, HEADERS.loop) !== null;
-    const given = isForwarded ? hostHeader(exchange, HEADERS.operation) : null;
-    const isOurs = given !== null && hostOfId(given, [this.#hostUuid]) !== undefined;
+  #idFor({ wantedId: given }: Ticket): string {
+    const isOurs = given !== undefined && hostOfId(given, [this.#hostUuid]) !== undefined;
     return isOurs && this.#operations.get(given) === undefined ? given : newIdOfHost(this.#hostUuid);
   }
 
@@ -122,10 +115,4 @@ export class Tracking {
     response.headers.set("preference-applied", "respond-async");
     return response;
   }
-}
-
-/** A hash of method, path, query and body. */
-function fingerprintOf({ exchange: { request }, bytes }: TrackedRequest): string {
-  const { pathname, search } = new URL(request.url);
-  return createHash("sha256").update(`${request.method} ${pathname}${search}\n`).update(bytes).digest("hex");
 }

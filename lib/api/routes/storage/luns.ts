@@ -12,7 +12,7 @@ import * as z from "../../../wire/zod.ts";
 import type { Endpoints } from "../../pipeline/endpoints.ts";
 import type { Exchange } from "../../pipeline/exchange.ts";
 import type { Tracking } from "../../pipeline/tracking.ts";
-import { collect, type PoolLookup } from "./storage.ts";
+import { type Asker, collect, type PoolLookup } from "./storage.ts";
 
 const AssignmentSchema = z.strictObject({ host: Uuid.openapi({ description: "The host that may use it" }) })
   .openapi("StorageAssignment");
@@ -114,7 +114,7 @@ export function addLunOperations(
     dryRun: async ({ uuid, body, exchange }) =>
       luns.checkWipe(uuid, pathToWipe(o, await find(o, exchange, uuid, "wipe")), body),
   }, async (input) => {
-    const lun = await find(o, input.exchange, input.uuid, "wipe");
+    const lun = await find(o, input, input.uuid, "wipe");
     return await tracking.answer(input, {
       run: (id, control) => luns.wipe(id, pathToWipe(o, lun), input.body, control),
       needsStorage: true,
@@ -124,8 +124,8 @@ export function addLunOperations(
 }
 
 /** A LUN as all hosts see it. @throws VirtxError no_such_pool */
-async function find(o: PoolLookup, exchange: Exchange, id: string, verb: string): Promise<PoolJson> {
-  const { luns, lvm } = await collect(o, exchange);
+async function find(o: PoolLookup, asker: Asker, id: string, verb: string): Promise<PoolJson> {
+  const { luns, lvm } = await collect(o, asker);
   const lun = luns.find(({ uuid }) => uuid === id);
   if (lun !== undefined) return lun;
   const pool = lvm.find(({ source }) => lunId(source) === id);

@@ -220,6 +220,9 @@ function lunJson({ name, path, sizeMiB, refusal, fault, vms }: UsedLun, host: st
   };
 }
 
+/** Who asks for the pools. Without a request, the hosts are asked even if the client goes away. */
+export type Asker = Pick<Exchange, "principal"> & Partial<Pick<Exchange, "request">>;
+
 /**
  * Asks the hosts that the user may see, and merges what they see.
  * @param only one of them alone
@@ -227,7 +230,7 @@ function lunJson({ name, path, sizeMiB, refusal, fault, vms }: UsedLun, host: st
  */
 export async function collect(
   o: PoolLookup,
-  { principal, request: { signal } }: Exchange,
+  { principal, request }: Asker,
   only?: string,
   { withPooledLuns = only !== undefined } = {},
 ): Promise<PoolListJson> {
@@ -243,7 +246,7 @@ export async function collect(
       if (!success) throw new VirtxError("unreachable", "its answer is not a list of pools");
       lists.set(host, data);
     },
-    signal,
+    signal: request?.signal ?? new AbortController().signal,
   });
   const lvm = mergeVolumePools(lists, "lvm");
   return {

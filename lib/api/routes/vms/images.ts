@@ -112,7 +112,7 @@ export function addImageOperations(
     tracking.answer(input, {
       run: (_id, control) =>
         images.add(input.body, {
-          owner: ownerOf(input.exchange.principal),
+          owner: ownerOf(input.principal),
           quotaMiB: input.quotaMiB,
           signal: control.signal,
           progress: (done, total) => control.follow(() => ({ done, total, rate: 0, timeleft: 0 })),

@@ -254,7 +254,7 @@ export function addVmOperations(
       ],
     },
     async (input) => {
-      const precondition = readIfMatch(input.request.headers);
+      const { precondition } = input;
       const options = { ...input.body, ...permissionsOf(input.query) };
       if (input.query.dry_run === "true") {
         return respondJson(200, await vms.checkUpdate(input.uuid, options, precondition));
@@ -294,7 +294,7 @@ export function addVmOperations(
     },
     (input) =>
       tracking.answer(input, {
-        run: (uuid, control) => vms.delete(uuid, input.body, readIfMatch(input.request.headers), control),
+        run: (uuid, control) => vms.delete(uuid, input.body, input.precondition, control),
         needsStorage: true,
         answer: respondChanged,
       }),

@@ -6,7 +6,10 @@ import { VirtxError } from "../../../../lib/model/error.ts";
 import { isUuid } from "../../../../lib/model/uuid.ts";
 import { newIdOfHost } from "../../../../lib/model/cluster/host_id.ts";
 import { ApiCluster, type ApiHost } from "../../../support/api_cluster.ts";
-import { apiFixture } from "../../../support/api_fixture.ts";
+import { apiFixture, HERE } from "../../../support/api_fixture.ts";
+import { silentLogger } from "../../../../lib/diagnostics/log.ts";
+import type { OperationFile } from "../../../../lib/vm/operations/operation_file.ts";
+import { Operations } from "../../../../lib/vm/operations/operations.ts";
 import { numberedUuid } from "../../../support/vm_info.ts";
 import { SMALL_VMDEF } from "../../../support/vmdef_examples.ts";
 
@@ -268,4 +271,32 @@ Deno.test("while storage hangs, what needs it is not begun; what was begun befor
   const again = await call("POST", "/vms", CREATE, { "idempotency-key": '"once"', prefer: "respond-async" });
   assert.equal(operationOf(again), id);
   assert.equal((await call("GET", `/operations/${id}`).then((it) => it.json())).state, "completed");
+});
+
+Deno.test("an operation that begins after its answer does not need the closed request", async () => {
+  // The first record of an operation is written before its work begins, which takes long on a busy host.
+  const written = Promise.withResolvers<void>();
+  const file = { length: 0, append: () => written.promise } as unknown as OperationFile;
+  const log = { ...silentLogger, defect() {} };
+  const operations = new Operations({ host: HERE, clock: Date.now, log }, { file, lines: [] });
+  const { app, vms, call } = apiFixture({ operations });
+  const uuid = await vms.create(CREATE);
+  const etag = (await call("GET", `/vms/${uuid}`)).headers.get("etag") ?? "";
+  const request = new Request(`http://localhost/vms/${uuid}`, {
+    method: "DELETE",
+    headers: { prefer: "respond-async", "if-match": etag },
+  });
+  const accepted = await app.fetch(request);
+  assert.equal(accepted.status, 202);
+  // As Deno.serve does once it has sent the answer.
+  for (const name of ["headers", "url", "method", "signal"]) {
+    Object.defineProperty(request, name, {
+      get: () => {
+        throw new TypeError("Request closed");
+      },
+    });
+  }
+  written.resolve();
+  const { state } = await untilEnded(() => call("GET", `/operations/${operationOf(accepted)}`));
+  assert.equal(state, "completed");
 });

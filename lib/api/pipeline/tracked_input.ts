@@ -1,0 +1,63 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import { createHash } from "node:crypto";
+import type * as z from "zod";
+import { HEADERS } from "../../http/headers.ts";
+import { type Preference, readIdempotencyKey, readPreference } from "../../http/preferences.ts";
+import type { Principal } from "../../model/access/principal.ts";
+import type { Precondition } from "../../vm/local/definition_tag.ts";
+import { hostHeader } from "./exchange.ts";
+import { readIfMatch } from "./if_match.ts";
+import type { Input } from "./operation.ts";
+import type { Described } from "./purpose.ts";
+
+/** What Tracking needs to know of a request. */
+export interface Ticket extends Described {
+  /** The operationId. */
+  readonly op: string;
+  /** The id that a forwarding host has chosen for the operation. */
+  readonly wantedId: string | undefined;
+  readonly preference: Preference;
+  readonly idempotency: { readonly key: string; readonly fingerprint: string } | undefined;
+  /** Puts the id of the operation into the answer. */
+  readonly begun: (id: string) => void;
+}
+
+/**
+ * What the handler of a tracked operation gets. Its work outlives the answer, after which the runtime closes
+ * the request. So it has only parsed values, and no way to the request.
+ */
+export interface TrackedInput<Query extends z.ZodObject, Body extends z.ZodType>
+  extends Omit<Input<Query, Body>, "request" | "exchange" | "bytes"> {
+  readonly principal: Principal | undefined;
+  /** From If-Match. */
+  readonly precondition: Precondition;
+  readonly ticket: Ticket;
+}
+
+/** Reads all that an operation needs from its request. @throws VirtxError invalid */
+export function detached<Query extends z.ZodObject, Body extends z.ZodType>(
+  { request, exchange, bytes, ...parsed }: Input<Query, Body>,
+): TrackedInput<Query, Body> {
+  const { headers, method, url } = request;
+  const isForwarded = hostHeader(exchange, HEADERS.loop) !== null;
+  const key = exchange.readsOnly ? undefined : readIdempotencyKey(headers);
+  return {
+    ...parsed,
+    principal: exchange.principal,
+    precondition: readIfMatch(headers),
+    ticket: {
+      op: exchange.operation ?? "",
+      summary: exchange.summary,
+      request: { url },
+      wantedId: (isForwarded ? hostHeader(exchange, HEADERS.operation) : null) ?? undefined,
+      preference: readPreference(headers),
+      idempotency: key === undefined ? undefined : { key, fingerprint: fingerprintOf(method, url, bytes) },
+      begun: (id) => void (exchange.tracked = id),
+    },
+  };
+}
+
+function fingerprintOf(method: string, url: string, body: Uint8Array): string {
+  const { pathname, search } = new URL(url);
+  return createHash("sha256").update(`${method} ${pathname}${search}\n`).update(body).digest("hex");
+}
