@@ -2,20 +2,40 @@
 import type { Extents } from "../model/api.gen.ts";
 import type { Backup } from "../model/storage/backup.ts";
 import { VirtxError } from "../model/error.ts";
+import type { BackedUpVm } from "./backup_owners.ts";
 import type { Cluster } from "./cluster.ts";
-import type { Named } from "./resolve.ts";
 import { requestFor } from "./routes.ts";
+import { describeOwner, type Owner } from "./stored_names.ts";
 
 /** The backup with a name, or the latest one. @throws VirtxError no_such_backup */
-export function chooseBackup(backups: readonly Backup[], vm: Named, name: string | undefined): Backup {
-  const found = backups.findLast((backup) => name === undefined || backup.name === name);
+export function chooseBackup(backups: readonly Backup[], vm: BackedUpVm, name: string | undefined): Backup {
+  const isMeant = (backup: Backup): boolean => name === undefined || backup.name === name;
+  const found = backups.findLast(isMeant);
   if (found !== undefined) return found;
   const which = name === undefined ? "no backup" : `no backup ${name}`;
-  throw new VirtxError("no_such_backup", `VM "${vm.name}" has ${which}; virtx backup list shows all`);
+  const others = (vm.earlier ?? []).flatMap((owner) => {
+    const backup = owner.backups.findLast(isMeant);
+    return backup ? `\n${earlierVmText(owner, backup)}` : [];
+  });
+  const hint = others.length > 0 ? `.${others.join("")}` : "; virtx backup list shows all";
+  throw new VirtxError("no_such_backup", `VM "${vm.name}" has ${which}${hint}`);
+}
+
+/** Names a deleted VM whose name another VM has now, and the command that restores it beside that one. */
+export function earlierVmText(owner: Owner<Backup>, backup?: Backup): string {
+  const { uuid, name, backups } = owner;
+  const chosen = backup ?? backups.findLast(({ flaw }) => flaw === "") ?? backups.at(-1);
+  const copy = `${name.replace(/[^\w.-]+/g, "-")}-${uuid.slice(0, 8)}`;
+  return `An earlier VM "${name}" is ${uuid} (${describeOwner(owner)}). To restore it beside the present ` +
+    `one:\n  virtx backup restore ${uuid} ${chosen?.name} --name ${copy}`;
 }
 
 /** The same for a restore or download. @throws VirtxError conflict: it is damaged */
-export function chooseIntactBackup(backups: readonly Backup[], vm: Named, name: string | undefined): Backup {
+export function chooseIntactBackup(
+  backups: readonly Backup[],
+  vm: BackedUpVm,
+  name: string | undefined,
+): Backup {
   const backup = chooseBackup(backups, vm, name);
   if (backup.flaw === "") return backup;
   const other = backups.findLast(({ flaw }) => flaw === "");

@@ -1,16 +1,15 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import type { BackupList } from "../model/api.gen.ts";
-import type { Backup } from "../model/storage/backup.ts";
 import { HostState } from "../model/enums.ts";
-import { isHung, isInvalid, isNotFound, VirtxError } from "../model/error.ts";
+import { isNotFound, VirtxError } from "../model/error.ts";
+import { listBackups } from "./backup_lists.ts";
 import type { Cluster } from "./cluster.ts";
 import { type HostItem, hostNames } from "./hosts.ts";
-import { exactMatch, type Named } from "./resolve.ts";
+import { exactMatch } from "./resolve.ts";
 import type { VmItem } from "./vms.ts";
 import { runstateWord } from "./words.ts";
 
 /** Hung storage must not block a command that only checks a prefix against deleted VMs. */
-const DELETED_LOOKUP_MS = 5_000;
+export const DELETED_LOOKUP_MS = 5_000;
 
 /** The VMs and hosts of the cluster, read once, to find them by the names that users give. */
 export interface Directory {
@@ -19,7 +18,7 @@ export interface Directory {
   readonly hostName: (uuid: string) => string;
   /**
    * Finds a VM; see Cluster.resolve. host/name works, too, and so does its name in libvirt if no VM is called
-   * so. The name of a deleted VM is never taken for a prefix.
+   * so. The name of a deleted VM is never taken for a prefix, or for a name in libvirt.
    */
   readonly vm: (ref: string) => Promise<VmItem>;
   /** The same without prefixes. Undefined if no VM is called so. */
@@ -37,11 +36,16 @@ export async function directoryOf(cluster: Cluster): Promise<Directory> {
     path: ({ host, name }: VmItem) => `${hostName(host)}/${name}`,
     about: ({ runstate }: VmItem) => runstateWord(runstate),
   };
+  let deleted: Promise<readonly string[]> | undefined;
+  const wasDeleted = async (ref: string): Promise<boolean> =>
+    (await (deleted ??= deletedNames(cluster, vms))).some((name) => ref === name || ref.endsWith(`/${name}`));
   const exactVm = async (ref: string) => {
     const exact = exactMatch(ref, vms, "VM", distinction);
     if (exact !== undefined) return exact;
     const named = await namedInLibvirt(ref, cluster, hosts);
     const candidates = vms.filter(({ uuid }) => named.has(uuid)).map((vm) => ({ ...vm, name: ref, vm }));
+    // A VM of another tool keeps its name in libvirt when it is renamed.
+    if (candidates.length === 0 || await wasDeleted(ref)) return undefined;
     const about = ({ vm }: { vm: VmItem }) => `${vm.name}  ${runstateWord(vm.runstate)}`;
     return exactMatch<VmItem & { vm: VmItem }>(ref, candidates, "VM", { path: distinction.path, about })?.vm;
   };
@@ -52,12 +56,8 @@ export async function directoryOf(cluster: Cluster): Promise<Directory> {
       `There is no VM ${JSON.stringify(ref)} that is known; but ${incomplete}`,
     );
   };
-  let deleted: Promise<readonly string[]> | undefined;
   const vm = async (ref: string) => {
-    const elsewhere = async () => {
-      const names = await (deleted ??= deletedNames(cluster, vms));
-      return names.some((name) => ref === name || ref.endsWith(`/${name}`)) ? "it was deleted" : undefined;
-    };
+    const elsewhere = async () => await wasDeleted(ref) ? "it was deleted" : undefined;
     try {
       return await exactVm(ref) ?? await cluster.resolve(ref, vms, "VM", { ...distinction, elsewhere });
     } catch (error) {
@@ -74,7 +74,7 @@ export async function deletedNames(cluster: Cluster, vms: readonly VmItem[]): Pr
   const none = (error: unknown) => error instanceof VirtxError ? [] : Promise.reject(error);
   const [trash, backups] = await Promise.all([
     cluster.call("GET /trash", options).then(({ items }) => items, none),
-    cluster.call("GET /backups", options).then(({ items }) => items, none),
+    listBackups(cluster, { ...options, deleted: true, suffices: () => true }).catch(none),
   ]);
   const existing = new Set(vms.map(({ uuid }) => uuid));
   return [...trash, ...backups.map(({ vm, vmdef }) => ({ vm, name: vmdef.name }))]
@@ -107,63 +107,4 @@ export async function findVm(
 ): Promise<VmItem & { readonly hostName: (uuid: string) => string }> {
   const directory = await directoryOf(cluster);
   return { ...await directory.vm(ref), hostName: directory.hostName };
-}
-
-/**
- * Lists the backups of one VM or of all.
- * @param suffices whether a list without the failing pools will do. Otherwise these are an error
- */
-export async function listBackups(
-  cluster: Cluster,
-  uuid?: string,
-  suffices?: (part: BackupList) => boolean,
-): Promise<readonly Backup[]> {
-  const list = (query: { readonly partial?: boolean }) =>
-    uuid === undefined
-      ? cluster.call("GET /backups", { query })
-      : cluster.call("GET /vms/{uuid}/backups", { uuid, query });
-  const { items } = await list({}).catch(async (error) => {
-    if (!suffices || !(isHung(error) || error?.kind === "storage")) throw error;
-    // Older hosts refuse the parameter.
-    const part = await list({ partial: true }).catch((again) =>
-      Promise.reject(isInvalid(again) ? error : again)
-    );
-    if (!suffices(part)) throw error;
-    return part;
-  });
-  return items;
-}
-
-/** Accepts a partial list that has the named backups. "The latest" or "all" might be in a hung pool. */
-export function having(...names: readonly (string | undefined)[]): (part: BackupList) => boolean {
-  return ({ items }) => names.length > 0 && names.every((name) => items.some((one) => one.name === name));
-}
-
-/**
- * Finds a VM, also a deleted or renamed one by the name in its backups, and lists its backups.
- * @throws VirtxError not_found, ambiguous_name
- */
-export async function backupsOf(
-  cluster: Cluster,
-  ref: string,
-  suffices?: (part: BackupList) => boolean,
-): Promise<{ readonly vm: Named; readonly exists: boolean; readonly backups: readonly Backup[] }> {
-  const directory = await directoryOf(cluster);
-  const exact = await directory.exactVm(ref);
-  if (exact) {
-    const items = await listBackups(cluster, exact.uuid, suffices);
-    return { vm: exact, exists: true, backups: items };
-  }
-  directory.requireComplete(ref);
-  const all = await listBackups(cluster, undefined, suffices);
-  const owners = [...new Map(all.map(({ vm, vmdef }) => [vm, { uuid: vm, name: vmdef.name }])).values()];
-  const elsewhere = async () =>
-    (await deletedNames(cluster, directory.vms)).includes(ref) ? "it was deleted" : undefined;
-  const found: Named = exactMatch<Named>(ref, owners, "VM") ??
-    await directory.vm(ref).catch((error) =>
-      isNotFound(error) ? cluster.resolve<Named>(ref, owners, "VM", { elsewhere }) : Promise.reject(error)
-    );
-  const existing = directory.vms.find(({ uuid }) => uuid === found.uuid);
-  const backups = all.filter(({ vm }) => vm === found.uuid);
-  return { vm: existing ?? found, exists: existing !== undefined, backups };
 }

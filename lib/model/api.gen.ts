@@ -463,7 +463,7 @@ export interface Routes {
   "DELETE /vms/{uuid}/snapshots": { uuid: string; query: { name: string }; answer: unknown };
   "POST /vms/{uuid}/snapshots/revert": { uuid: string; body: SnapshotName; answer: unknown };
   "POST /vms/{uuid}/snapshots/forget": { uuid: string; answer: unknown };
-  "GET /backups": { query?: { partial?: boolean }; answer: BackupList };
+  "GET /backups": { query?: { partial?: boolean; deleted?: boolean }; answer: BackupList };
   "GET /vms/{uuid}/backups": { uuid: string; query?: { partial?: boolean }; answer: BackupList };
   "POST /vms/{uuid}/backups": { uuid: string; body?: BackupOptions; answer: unknown };
   "DELETE /vms/{uuid}/backups": { uuid: string; query: { name: string }; answer: unknown };

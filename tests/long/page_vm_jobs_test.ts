@@ -121,7 +121,7 @@ Deno.test("an administrator does the jobs of a VM in a browser", async (t) => {
     await vm.check("in place", moment);
     await vm.must("vm delete --storage --now --yes");
     await page.goto("/ui/backups");
-    await sees(page, /^Deleted$/);
+    await sees(page, /^Deleted, [0-9a-f]{8}$/);
     await ui.look("all-backups");
     await ui.press(/^Restore mail/);
     await ui.submit({ Host: "virt1" });

@@ -2,6 +2,7 @@
 import type { Cluster } from "../../client/cluster.ts";
 import { deletedNames, type Directory, directoryOf } from "../../client/directory.ts";
 import type { OperationItem } from "../../client/operations.ts";
+import { withLatestNames } from "../../client/stored_names.ts";
 import { type VmItem, vmNames } from "../../client/vms.ts";
 import { operationWord } from "../../client/words.ts";
 import type { TrashedVm } from "../../model/api.gen.ts";
@@ -10,7 +11,7 @@ import { isUuid } from "../../model/uuid.ts";
 import type { Context } from "../core/command.ts";
 import type { Input } from "../core/input.ts";
 import { parseSelector } from "./selector.ts";
-import { instant } from "../output/human.ts";
+import { counted, instant } from "../output/human.ts";
 
 /** The VMs that a command is about. */
 export interface Selection {
@@ -81,8 +82,8 @@ export async function selectOperations(
 }
 
 /**
- * Finds the entries of the trash that the user names by their ids, the names of their VMs, or beginnings of
- * either, each once.
+ * Finds the entries of the trash that the user names by their ids, the present or last names of their VMs, or
+ * beginnings of either, each once.
  * @throws VirtxError not_found; conflict if a name is ambiguous
  */
 export async function selectTrash(
@@ -90,11 +91,19 @@ export async function selectTrash(
   refs: readonly string[],
   items: readonly TrashedVm[],
 ): Promise<readonly (TrashedVm & { readonly uuid: string })[]> {
-  const named = items.map((item) => ({ ...item, uuid: item.id }));
-  const about = ({ deleted }: TrashedVm) => `deleted ${instant(deleted)}`;
+  const vms = await cluster.vms();
+  const named = withLatestNames(items, vms).map((item) => ({ ...item, uuid: item.id }));
+  const existing = new Set(vms.map(({ uuid }) => uuid));
+  const about = ({ vm, deleted, definition, files }: TrashedVm) => {
+    const what = definition ? "the whole VM" : `${counted(files.length, "file")} of VM`;
+    return `deleted ${instant(deleted)}: ${what} ${vm.slice(0, 8)}${
+      existing.has(vm) ? ", which exists" : ""
+    }`;
+  };
   const found = await Array.fromAsync(refs, (ref) => {
     const elsewhere = async () => {
-      const vms = await cluster.vms();
+      const renamed = named.find((_, at) => items[at]?.name === ref);
+      if (renamed) return `that VM was renamed to ${JSON.stringify(renamed.name)}`;
       const isVm = vms.some(({ name }) => name === ref) || (await deletedNames(cluster, vms)).includes(ref);
       return isVm ? "that VM has nothing in the trash" : undefined;
     };

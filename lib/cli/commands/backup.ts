@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { Argument, Command } from "../core/command.ts";
 import { EXCLUDE_FLAG, VM, WAIT_FLAGS, YES_FLAG } from "./common.ts";
+import { DUPLICATE_NAME } from "./vm_definition.ts";
 
 const OF_VM: Argument = { ...VM, summary: "Name or UUID, even of a deleted VM" };
 const BACKUP: Argument = { name: "backup", summary: "The backup name, from backup list", kind: "word" };
@@ -48,6 +49,7 @@ export const BACKUP_COMMANDS: readonly Command[] = [
         repeat: true,
         summary: "Leave out a NIC: MAC address, bridge or network",
       },
+      DUPLICATE_NAME,
       { name: "start", summary: "Start the new VM" },
       { name: "dry-run", summary: "Validate the request without changing anything" },
       YES_FLAG,

@@ -21,7 +21,7 @@ const DRY_RUN: Flag = {
     "refuse",
 };
 
-const DUPLICATE_NAME: Flag = {
+export const DUPLICATE_NAME: Flag = {
   name: "allow-duplicate-name",
   summary: "Allow the name of another VM",
 };

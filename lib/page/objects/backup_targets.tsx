@@ -7,6 +7,7 @@ import { SHARED_ROOT } from "../../model/paths.ts";
 import { ask } from "../live/api.ts";
 import { call, readTagged, useListed } from "../live/calls.ts";
 import { parameter, setParameter } from "../live/location.ts";
+import { cluster } from "../live/store.ts";
 import { Ago } from "../parts/basics.tsx";
 import { flags } from "../parts/flags.ts";
 import { type Plan, showForm } from "../parts/form_dialog.tsx";
@@ -90,17 +91,27 @@ function OffsiteBackups({ name: target, appendonly }: BackupTarget): JSX.Element
   return (
     <List
       title={`Backups in ${target}`}
-      rows={value?.items.toReversed()}
+      rows={value?.items.map((one) => ({ ...one, vmname: cluster.vms.get(one.vm)?.name ?? one.vmname }))
+        .toReversed()}
       error={error}
       name={({ vmname, name }) => `${vmname} ${name}`}
       id={({ snapshot }) => snapshot}
       empty="No backups yet. Choose this target in a backup job."
-      columns={[["VM", ({ vmname }) => vmname], ["Taken", ({ taken }) => dateText(taken)], [
+      columns={[["VM", ({ vm, vmname }) =>
+        twoLines(vmname, cluster.vms.has(vm) ? "" : `Deleted, ${vm.slice(0, 8)}`)], ["Taken", ({ taken }) =>
+        dateText(taken)], [
         "Size",
-        ({ size }) => amount(size),
-      ], ["Job", ({ job }) => job]]}
+        ({ size }) =>
+          amount(size),
+      ], ["Job", ({ job }) =>
+        job]]}
       rowActions={(backup) => [
-        { label: "Fetch", may: "admin", run: () => fetchBackup(target, backup) },
+        {
+          label: "Fetch",
+          may: "admin",
+          run: () =>
+            fetchBackup(target, backup),
+        },
         confirmed("Delete", `backup ${backup.name} of ${backup.vmname}`, {
           may: !appendonly && "admin",
           confirmWith: backup.vmname,

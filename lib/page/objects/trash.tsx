@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { JSX } from "preact";
 import { amount, counted } from "../../cli/output/human.ts";
+import { withLatestNames } from "../../client/stored_names.ts";
 import type { TrashedVm } from "../../model/api.gen.ts";
 import { call, useListed } from "../live/calls.ts";
 import { cluster } from "../live/store.ts";
@@ -29,7 +30,7 @@ export function Trash(): JSX.Element {
   return (
     <List
       title="Deleted VMs and disks"
-      rows={value?.items.toReversed()}
+      rows={value && withLatestNames(value.items, [...cluster.vms.values()]).toReversed()}
       error={error}
       name={({ name }) => name}
       id={({ id }) => id}

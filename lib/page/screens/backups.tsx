@@ -49,7 +49,7 @@ export function Backups({ vm }: { readonly vm?: VmRow }): JSX.Element {
           cluster.vms.has(backup.vm) ? <a href={`/ui/vms/${backup.vm}/backups`}>{vmNameOf(backup)}</a> : (
             <>
               {vmNameOf(backup)}
-              <span class="hint">Deleted</span>
+              <span class="hint">Deleted, {backup.vm.slice(0, 8)}</span>
             </>
           )],
         ["Backup", ({ name, taken, job, scheduled }) => (

@@ -124,11 +124,17 @@ export class BackupStore {
   }
 
   /** The backups of one VM or of all, the oldest first. */
-  async list(vm?: string, pools?: readonly string[]): Promise<readonly StoredBackup[]> {
+  async list(
+    vm?: string | ((uuid: string) => boolean),
+    pools?: readonly string[],
+  ): Promise<readonly StoredBackup[]> {
     const { tree } = this.#o;
     const found: StoredBackup[] = [];
     for (const pool of this.#pools.filter((pool) => pools?.includes(pool) ?? true)) {
-      for (const one of vm === undefined ? (await tree.directories(rootIn(pool))).filter(isUuid) : [vm]) {
+      const vms = typeof vm === "string"
+        ? [vm]
+        : (await tree.directories(rootIn(pool))).filter((one) => isUuid(one) && (vm?.(one) ?? true));
+      for (const one of vms) {
         for (const name of await tree.directories(`${rootIn(pool)}/${one}`)) {
           const backup = BACKUP_NAME.test(name) ? await this.read({ pool, vm: one, name }) : undefined;
           if (backup !== undefined) found.push(backup);

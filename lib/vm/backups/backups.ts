@@ -38,7 +38,7 @@ import { toMiB } from "../../storage/image.ts";
 import type { Storage } from "../../storage/host/storage.ts";
 import { Original, type OriginalOptions } from "../changes/clones.ts";
 import type { FreezeOptions } from "../guest/freezes.ts";
-import type { BackupUseCases } from "../interfaces/disk_use_cases.ts";
+import type { BackupOwners, BackupUseCases } from "../interfaces/disk_use_cases.ts";
 import type { OperationControl } from "../operations/operation_handle.ts";
 import type { BackupRuns } from "../local/backup_runs.ts";
 import { endGuestBackup, type PlannedBackupDisk } from "./guest_backup.ts";
@@ -94,12 +94,12 @@ export class Backups implements BackupUseCases {
     this.#o = options;
   }
 
-  async list(vm?: string): Promise<readonly Backup[]> {
+  async list(vm?: BackupOwners): Promise<readonly Backup[]> {
     const { store } = this.#o;
     return await onStorage("Cannot list the backups", async () => store.describe(await store.list(vm)));
   }
 
-  async listPartly(vm?: string): ReturnType<BackupUseCases["listPartly"]> {
+  async listPartly(vm?: BackupOwners): ReturnType<BackupUseCases["listPartly"]> {
     const { store } = this.#o;
     return await onStorage("Cannot list the backups", async () => {
       const { answering, hung: missing } = await store.probe(), found: (readonly StoredBackup[])[] = [];

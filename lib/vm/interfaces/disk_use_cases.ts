@@ -28,13 +28,16 @@ export interface SnapshotUseCases {
   readonly check: Pick<SnapshotUseCases, "take" | "revert" | "delete" | "forget">;
 }
 
+/** The UUID of a VM, or a test of UUIDs. */
+export type BackupOwners = string | ((uuid: string) => boolean);
+
 /** Backups. Only {@link take} needs the VM's host. */
 export interface BackupUseCases {
   /** Those of one VM, or of all, also of VMs that are deleted. The oldest first. */
-  list(vm?: string): Promise<readonly Backup[]>;
+  list(vm?: BackupOwners): Promise<readonly Backup[]>;
   /** The same without the pools that hang, which are `missing`. */
   listPartly(
-    vm?: string,
+    vm?: BackupOwners,
   ): Promise<{ readonly items: readonly Backup[]; readonly missing: readonly string[] }>;
   /** When each VM was last backed up. Far cheaper than {@link list}. */
   latest(vms: readonly string[]): Promise<LatestBackups>;

@@ -19,7 +19,7 @@ import { SHARED_ROOT } from "../../../model/paths.ts";
 import { maySee, type Principal } from "../../../model/access/principal.ts";
 import { isUuid } from "../../../model/uuid.ts";
 import { onStorage } from "../../../posix/storage_error.ts";
-import type { BackupUseCases } from "../../../vm/interfaces/disk_use_cases.ts";
+import type { BackupOwners, BackupUseCases } from "../../../vm/interfaces/disk_use_cases.ts";
 import { flag, hostWish, int32, int64, text, timestamp, Uuid } from "../../../wire/fields.ts";
 import * as z from "../../../wire/zod.ts";
 import type { Endpoints } from "../../pipeline/endpoints.ts";
@@ -138,7 +138,7 @@ export function addBackupOperations(
   } as const;
   const use = <T>(what: string, task: (backups: BackupUseCases) => Promise<T>) =>
     endpoints.onStorage(what, async () => await task(await disks.backups()));
-  const list = async (user: Principal | undefined, partial: string | undefined, vm?: string) => {
+  const list = async (user: Principal | undefined, partial: string | undefined, vm?: BackupOwners) => {
     const { items: found, missing } = await use(
       "list backups",
       async (all) =>
@@ -162,8 +162,24 @@ export function addBackupOperations(
   } as const;
 
   endpoints.add(
-    { ...listing, id: "BackupList", path: "/backups", summary: "List all backups", isFiltered: true },
-    ({ exchange, query }) => list(exchange.principal, query.partial),
+    {
+      ...listing,
+      id: "BackupList",
+      path: "/backups",
+      summary: "List all backups",
+      isFiltered: true,
+      query: listing.query.extend({
+        deleted: z.enum(["true", "false"]).optional().openapi({
+          description: "true: only those of VMs that no host has",
+        }),
+      }),
+    },
+    ({ exchange, query }) =>
+      list(
+        exchange.principal,
+        query.partial,
+        query.deleted === "true" ? (vm) => !o.inventory.vm(vm) : undefined,
+      ),
   );
   endpoints.add(
     { ...listing, id: "VmBackupList", path: "/vms/{uuid}/backups", summary: "List the backups of a VM" },

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { backupData, chooseIntactBackup } from "../../../client/backups.ts";
-import { backupsOf, having } from "../../../client/directory.ts";
+import { backupsOf } from "../../../client/backup_owners.ts";
 import { STATE_FILES, TPM_FILES } from "../../../model/storage/backup.ts";
 import { VirtxError } from "../../../model/error.ts";
 import { UserFiles } from "../../../posix/user_files.ts";
@@ -12,7 +12,9 @@ import { printDefinition } from "../../definition/print.ts";
 /** `backup download`. */
 export async function run(context: Context, input: Input): Promise<ExitCode> {
   const [cluster, directory] = [await context.cluster(), input.required("directory")];
-  const { vm, backups } = await backupsOf(cluster, input.required("vm"), having(input.argument("backup")));
+  const { vm, backups } = await backupsOf(cluster, input.required("vm"), {
+    names: [input.argument("backup")],
+  });
   const backup = chooseIntactBackup(backups, vm, input.argument("backup"));
   const source = { backup: backup.name, vmname: vm.name, vmuuid: vm.uuid };
   using files = UserFiles.open();

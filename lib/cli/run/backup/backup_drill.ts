@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { chooseIntactBackup } from "../../../client/backups.ts";
-import { backupsOf, having } from "../../../client/directory.ts";
+import { backupsOf } from "../../../client/backup_owners.ts";
 import { readAs } from "../../../client/read.ts";
 import { requestFor } from "../../../client/routes.ts";
 import { changeEach } from "../../changes/bulk.ts";
@@ -12,7 +12,7 @@ import { durationOf } from "../../output/units.ts";
 /** `backup test`. */
 export async function run(context: Context, input: Input): Promise<ExitCode> {
   const cluster = await context.cluster(),
-    { vm, backups } = await backupsOf(cluster, input.required("vm"), having(input.argument("backup")));
+    { vm, backups } = await backupsOf(cluster, input.required("vm"), { names: [input.argument("backup")] });
   const { name } = chooseIntactBackup(backups, vm, input.argument("backup"));
   const [host, ms] = [input.string("host"), durationOf(input.string("deadline"), "--deadline")];
   const body = { host: host && (await cluster.findHost(host)).uuid, deadline: ms && Math.ceil(ms / 1_000) };

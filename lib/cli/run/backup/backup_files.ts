@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { chooseIntactBackup } from "../../../client/backups.ts";
-import { backupsOf, having } from "../../../client/directory.ts";
+import { backupsOf } from "../../../client/backup_owners.ts";
 import { requestFor } from "../../../client/routes.ts";
 import type { BackupFiles } from "../../../model/api.gen.ts";
 import { VirtxError } from "../../../model/error.ts";
@@ -18,7 +18,7 @@ import { outputError } from "../../output/terminal.ts";
 /** `backup files`. */
 export async function run(context: Context, input: Input): Promise<ExitCode> {
   const cluster = await context.cluster(),
-    { vm, backups } = await backupsOf(cluster, input.required("vm"), having(input.string("backup")));
+    { vm, backups } = await backupsOf(cluster, input.required("vm"), { names: [input.string("backup")] });
   const { name } = chooseIntactBackup(backups, vm, input.string("backup")), to = input.string("to");
   const query = { name, path: input.argument("path") ?? "/", filesystem: input.string("filesystem") };
   if (to === undefined) {

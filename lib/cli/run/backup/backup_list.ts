@@ -1,6 +1,12 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { backupsOf, listBackups } from "../../../client/directory.ts";
+import { listBackups } from "../../../client/backup_lists.ts";
+import { backupsOf, earlierVms, nameInBackup, trashOf } from "../../../client/backup_owners.ts";
+import { earlierVmText } from "../../../client/backups.ts";
+import type { Cluster } from "../../../client/cluster.ts";
+import { type Directory, directoryOf } from "../../../client/directory.ts";
+import { type Owner, ownerLabels, ownersOf } from "../../../client/stored_names.ts";
 import type { BackupList } from "../../../model/api.gen.ts";
+import { VirtxError } from "../../../model/error.ts";
 import type { Backup } from "../../../model/storage/backup.ts";
 import type { Context } from "../../core/command.ts";
 import { ExitCode } from "../../core/exit_code.ts";
@@ -11,6 +17,8 @@ import { amount, instant, instantOrNull } from "../../output/human.ts";
 import { sanitize } from "../../output/sanitize.ts";
 import { CONSISTENCY_WORDS } from "../../views/consistency.ts";
 
+type Suffices = (part: BackupList) => boolean;
+
 /** `backup list`. */
 export async function run(context: Context, input: Input): Promise<ExitCode> {
   const [cluster, vm] = [await context.cluster(), input.argument("vm")];
@@ -20,22 +28,31 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
     }
     return true;
   };
-  const backups = vm === undefined
-    ? await listBackups(cluster, undefined, warn)
-    : (await backupsOf(cluster, vm, warn)).backups;
   const tells = isForPeople(context.options.format) && !context.options.quiet;
+  const directory = await directoryOf(cluster);
+  const { backups, owners, notes } = vm === undefined
+    ? await ofAll(cluster, directory, warn)
+    : await ofName(cluster, directory, vm, warn);
+  const tellNotes = (): void => {
+    for (const line of tells ? notes.flatMap((note) => note.split("\n")) : []) {
+      context.err.line(sanitize(line));
+    }
+  };
   if (backups.length === 0 && tells) {
-    context.err.line("No backups. virtx vm backup makes one.");
+    context.err.line(
+      notes.length > 0 ? sanitize(`${vm} has no backups.`) : "No backups. virtx vm backup makes one.",
+    );
+    tellNotes();
     return ExitCode.ok;
   }
-  // A backup has the name that its VM had then.
-  const names = new Map((await cluster.vmList()).items.map(({ uuid, name }) => [uuid, name]));
-  const vmName = ({ vm, vmdef }: Pick<Backup, "vm" | "vmdef">) => names.get(vm) ?? vmdef.name;
+  const byUuid = new Map(owners.map((owner) => [owner.uuid, owner]));
+  const labels = ownerLabels(owners);
+  const vmName = ({ vm, vmdef }: Pick<Backup, "vm" | "vmdef">) => byUuid.get(vm)?.name ?? vmdef.name;
   const size = ({ disks }: Backup) => amount(disks.reduce((sum, { physical }) => sum + physical, 0));
   await context.printer.list({
     name: ({ name }) => name,
     columns: [
-      { heading: "VM", text: vmName, minWidth: 8 },
+      { heading: "VM", text: (backup) => labels.get(backup.vm) ?? vmName(backup), minWidth: 8 },
       { heading: "BACKUP", text: ({ name }) => name },
       { heading: "TAKEN", text: ({ taken }) => instant(taken), spare: 4 },
       { heading: "KIND", text: kindOf, style: ({ flaw }) => flaw === "" ? undefined : "red" },
@@ -59,6 +76,7 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
       ...backup,
       vmname: vmName(backup),
       vmuuid: backup.vm,
+      vmexists: byUuid.get(backup.vm)?.exists ?? false,
       taken: instantOrNull(backup.taken),
       job: backup.job ?? null,
       checksums: backup.checksums ?? false,
@@ -78,7 +96,45 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
       context.err.line(sanitize(`Backup ${name} of ${vmName(backup)} has files without checksums.`));
     }
   }
+  tellNotes();
   return ExitCode.ok;
+}
+
+interface Listed {
+  readonly backups: readonly Backup[];
+  readonly owners: readonly Owner<Backup>[];
+  /** What people should know of the backups that are not listed. */
+  readonly notes: readonly string[];
+}
+
+async function ofAll(cluster: Cluster, { vms }: Directory, suffices: Suffices): Promise<Listed> {
+  const [backups, trash] = await Promise.all([listBackups(cluster, { suffices }), trashOf(cluster)]);
+  return { backups, owners: ownersOf(backups, nameInBackup, { vms, trash }), notes: [] };
+}
+
+/** Scripts pass a listed backup on with the same name, so those of earlier VMs are only mentioned. */
+async function ofName(
+  cluster: Cluster,
+  directory: Directory,
+  ref: string,
+  suffices: Suffices,
+): Promise<Listed> {
+  try {
+    const { vm, exists, backups } = await backupsOf(cluster, ref, { suffices }, directory);
+    const owners = [{ ...vm, exists, backups }];
+    if (!exists) return { backups, owners, notes: [] };
+    const earlier = backups.length === 0 ? vm.earlier : await earlierVms(cluster, directory, vm.name);
+    const unknown =
+      "Whether earlier VMs of that name have backups is not known; virtx backup list shows all.";
+    return { backups, owners, notes: earlier?.map((owner) => earlierVmText(owner)) ?? [unknown] };
+  } catch (error) {
+    if (!(error instanceof VirtxError) || error.code !== "ambiguous_name") throw error;
+    const isTaken = directory.vms.some(({ name }) => name === ref);
+    const owners = isTaken ? [] : await earlierVms(cluster, directory, ref) ?? [];
+    if (owners.length === 0) throw error;
+    const note = `${owners.length} deleted VMs had this name. Other commands need the ID in parentheses.`;
+    return { backups: owners.flatMap(({ backups }) => backups), owners, notes: [note] };
+  }
 }
 
 function kindOf({ flaw, disks }: Backup): string {

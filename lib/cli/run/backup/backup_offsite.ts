@@ -1,11 +1,18 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { chooseIntactBackup } from "../../../client/backups.ts";
-import { backupsOf, having } from "../../../client/directory.ts";
+import { backupsOf, trashOf } from "../../../client/backup_owners.ts";
 import { readAs } from "../../../client/read.ts";
-import { exactMatch } from "../../../client/resolve.ts";
 import { requestFor } from "../../../client/routes.ts";
+import {
+  exactOwner,
+  type Owner,
+  ownerLabels,
+  ownersOf,
+  refuseFormerName,
+} from "../../../client/stored_names.ts";
 import type { OffsiteBackup } from "../../../model/api.gen.ts";
 import { VirtxError } from "../../../model/error.ts";
+import { isUuid } from "../../../model/uuid.ts";
 import { changeEach } from "../../changes/bulk.ts";
 import type { Change } from "../../changes/change.ts";
 import { pathOfPool } from "../../changes/disk_pools.ts";
@@ -19,12 +26,15 @@ import { sanitize } from "../../output/sanitize.ts";
 /** A host without restic's cache downloads every snapshot's record. */
 const timeoutMs = 900_000;
 
+type Purpose = "list" | "fetch" | "forget";
+
 /** `backup target backups`. */
 export async function list(context: Context, input: Input): Promise<ExitCode> {
+  const { backups, labels } = await namedBackups(context, input, "list");
   await context.printer.list({
     name: ({ name }) => name,
     columns: [
-      { heading: "VM", text: ({ vmname }) => vmname, minWidth: 8 },
+      { heading: "VM", text: ({ vm, vmname }) => labels.get(vm) ?? vmname, minWidth: 8 },
       { heading: "BACKUP", text: ({ name }) => name },
       { heading: "TAKEN", text: ({ taken }) => instant(taken), spare: 2 },
       { heading: "JOB", text: ({ job }) => job || "-", spare: 1 },
@@ -33,14 +43,16 @@ export async function list(context: Context, input: Input): Promise<ExitCode> {
       { heading: "UUID OF VM", text: ({ vm }) => vm, wide: true },
     ],
     record: (backup) => ({ ...backup, vmuuid: backup.vm, taken: instantOrNull(backup.taken) }),
-  }, await namedBackups(context, input));
+  }, backups);
   return ExitCode.ok;
 }
 
 /** `backup target upload`. */
 export async function upload(context: Context, input: Input): Promise<ExitCode> {
   const cluster = await context.cluster(), target = input.required("target");
-  const { vm, backups } = await backupsOf(cluster, input.required("vm"), having(input.argument("backup")));
+  const { vm, backups } = await backupsOf(cluster, input.required("vm"), {
+    names: [input.argument("backup")],
+  });
   const { name } = chooseIntactBackup(backups, vm, input.argument("backup"));
   return await changeEach({ context, input, cluster, vms: [vm] }, () => ({
     vm,
@@ -57,7 +69,7 @@ export async function fetchBackups(context: Context, input: Input): Promise<Exit
   }
   const cluster = await context.cluster(), target = input.required("target"), wanted = input.string("pool");
   const pool = wanted && await pathOfPool(wanted, cluster, "--pool");
-  const vms = latestOfEach(await namedBackups(context, input));
+  const vms = latestOfEach((await namedBackups(context, input, "fetch")).backups);
   if (vms.length === 0) throw new VirtxError("no_such_backup", `Target "${target}" has no backups`);
   return await changeEach({ context, input, cluster, vms, parallel: 2 }, (vm) => ({
     vm,
@@ -76,10 +88,10 @@ export async function forget(context: Context, input: Input): Promise<ExitCode> 
     throw new VirtxError("invalid", "Name backups, or use --all");
   }
   const cluster = await context.cluster(), target = input.required("target");
-  const chosen = new Map((await namedBackups(context, input)).map((backup) => [backup.name, backup]));
-  const question = `Delete ${counted(chosen.size, "backup")} of ${
-    input.required("vm")
-  } from ${target} permanently?`;
+  const { backups, labels } = await namedBackups(context, input, "forget");
+  const chosen = new Map(backups.map((backup) => [backup.name, backup]));
+  const owner = labels.get(backups[0]?.vm ?? "");
+  const question = `Delete ${counted(chosen.size, "backup")} of ${owner} from ${target} permanently?`;
   if (!await confirm(context, sanitize(question), input.flag("yes"))) return ExitCode.refused;
   for (const { vm, vmname, name } of chosen.values()) {
     await cluster.call("DELETE /backup-targets/{name}/backups", {
@@ -92,24 +104,65 @@ export async function forget(context: Context, input: Input): Promise<ExitCode> 
   return ExitCode.ok;
 }
 
-/** The target's backups that match the arguments. Its VMs need not be known to this cluster. */
-async function namedBackups(context: Context, input: Input): Promise<readonly OffsiteBackup[]> {
+/**
+ * The target's backups that match the arguments, under the present or last names of their VMs. Those need not
+ * be known to this cluster.
+ */
+async function namedBackups(
+  context: Context,
+  input: Input,
+  purpose: Purpose,
+): Promise<{ readonly backups: readonly OffsiteBackup[]; readonly labels: ReadonlyMap<string, string> }> {
   const name = input.required("target"), ref = input.argument("vm");
   const names = [...input.words("backup"), ...input.strings("backup")];
-  const { items } = await (await context.cluster()).call("GET /backup-targets/{name}/backups", {
-    name,
-    timeoutMs,
-  });
+  const cluster = await context.cluster();
+  const { items } = await cluster.call("GET /backup-targets/{name}/backups", { name, timeoutMs });
   if (ref === undefined && names.length > 0) throw new VirtxError("invalid", "--backup needs a VM");
-  if (ref === undefined) return items;
-  const uuid = exactMatch(ref, latestOfEach(items), "VM")?.uuid;
-  const found = items.filter((one) => one.vm === uuid && (names.length === 0 || names.includes(one.name)));
+  const isFinal = purpose === "forget";
+  const [{ items: vms, incomplete }, trash] = await Promise.all([
+    cluster.vmList(),
+    trashOf(cluster, { isFinal }),
+  ]);
+  if (isFinal && incomplete !== undefined && !isUuid(ref ?? "")) {
+    throw new VirtxError(
+      "unavailable",
+      `Cannot tell which VM is called "${ref}": ${incomplete}; use its UUID`,
+    );
+  }
+  const owners = ownersOf(items, ({ vmname }) => vmname, { vms, trash });
+  const [labels, latest] = [ownerLabels(owners), new Map(owners.map(({ uuid, name }) => [uuid, name]))];
+  const meant = ref === undefined
+    ? items
+    : meantOwners(ref, owners, purpose).flatMap(({ backups }) => backups);
+  const found = meant.filter((one) => names.length === 0 || names.includes(one.name));
   const missing = names.find((wanted) => !found.some((one) => one.name === wanted));
-  if (found.length > 0 && missing === undefined) return found;
+  if (ref === undefined || found.length > 0 && missing === undefined) {
+    return { backups: found.map((one) => ({ ...one, vmname: latest.get(one.vm) ?? one.vmname })), labels };
+  }
+  const earlier = owners.filter((owner) =>
+    !owner.exists && owner.name === ref && owner.backups.some((one) => one.name === missing)
+  ).map(({ uuid }) =>
+    `; the earlier VM of that name, ${uuid}, has it: virtx backup target fetch ${name} ${uuid} --backup ${missing}`
+  );
   throw new VirtxError(
     "no_such_backup",
-    `Target "${name}" has no backup ${missing ? `${missing} ` : ""}of VM "${ref}"`,
+    `Target "${name}" has no backup ${missing ? `${missing} ` : ""}of VM "${ref}"${earlier.join("")}`,
   );
+}
+
+/** A list shows all VMs of a name. Otherwise one that exists goes first, if it has backups in the target. */
+function meantOwners(
+  ref: string,
+  owners: readonly Owner<OffsiteBackup>[],
+  purpose: Purpose,
+): readonly Owner<OffsiteBackup>[] {
+  const named = owners.filter(({ name }) => name === ref);
+  if (purpose === "list" && named.length > 0) return named;
+  const present = named.filter(({ exists }) => exists);
+  const candidates = present.some(({ backups }) => backups.length > 0) ? present : owners;
+  const owner = exactOwner(ref, candidates, { isFinal: purpose === "forget" });
+  if (owner === undefined) refuseFormerName(ref, owners, ({ vmname }) => vmname);
+  return owner ? [owner] : [];
 }
 
 function latestOfEach(

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { chooseIntactBackup } from "../../../client/backups.ts";
 import type { Cluster } from "../../../client/cluster.ts";
-import { backupsOf, having } from "../../../client/directory.ts";
+import { backupsOf } from "../../../client/backup_owners.ts";
 import { ifAnswered } from "../../../client/optional.ts";
 import { requestFor } from "../../../client/routes.ts";
 import type { Backup } from "../../../model/storage/backup.ts";
@@ -31,7 +31,7 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
   const { vm, exists, backups } = await backupsOf(
     cluster,
     input.required("vm"),
-    having(input.argument("backup")),
+    { names: [input.argument("backup")] },
   );
   const backup = chooseIntactBackup(backups, vm, input.argument("backup"));
   const saved = backup.disks.map(({ path }) => path);

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { chooseBackup } from "../../../client/backups.ts";
-import { backupsOf, having } from "../../../client/directory.ts";
+import { backupsOf } from "../../../client/backup_owners.ts";
 import { requestFor } from "../../../client/routes.ts";
 import { VirtxError } from "../../../model/error.ts";
 import { UserFiles } from "../../../posix/user_files.ts";
@@ -11,7 +11,7 @@ import type { Input } from "../../core/input.ts";
 /** `backup screenshot`. */
 export async function run(context: Context, input: Input): Promise<ExitCode> {
   const cluster = await context.cluster(),
-    { vm, backups } = await backupsOf(cluster, input.required("vm"), having(input.argument("backup")));
+    { vm, backups } = await backupsOf(cluster, input.required("vm"), { names: [input.argument("backup")] });
   const { name, test } = chooseBackup(
     backups,
     vm,

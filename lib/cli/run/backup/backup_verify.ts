@@ -1,8 +1,12 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { chooseBackup } from "../../../client/backups.ts";
-import { backupsOf, having } from "../../../client/directory.ts";
+import { listBackups } from "../../../client/backup_lists.ts";
+import { backupsOf, nameInBackup, trashOf } from "../../../client/backup_owners.ts";
+import type { Cluster } from "../../../client/cluster.ts";
 import { readAs } from "../../../client/read.ts";
+import type { Named } from "../../../client/resolve.ts";
 import { requestFor } from "../../../client/routes.ts";
+import { ownersOf } from "../../../client/stored_names.ts";
 import { VirtxError } from "../../../model/error.ts";
 import { changeEach } from "../../changes/bulk.ts";
 import type { Context } from "../../core/command.ts";
@@ -14,12 +18,9 @@ import { counted } from "../../output/human.ts";
 export async function run(context: Context, input: Input): Promise<ExitCode> {
   const [cluster, ref, name] = [await context.cluster(), input.argument("vm"), input.string("backup")];
   if (name !== undefined && ref === undefined) throw new VirtxError("invalid", "--backup needs a VM");
-  const one = ref === undefined ? undefined : await backupsOf(cluster, ref, having(name));
+  const one = ref === undefined ? undefined : await backupsOf(cluster, ref, { names: [name] });
   if (one) chooseBackup(one.backups, one.vm, name);
-  const owners = one
-    ? [one.vm]
-    : (await cluster.call("GET /backups")).items.map(({ vm, vmdef }) => ({ uuid: vm, name: vmdef.name }));
-  const vms = [...new Map(owners.map((vm) => [vm.uuid, vm])).values()];
+  const vms = one ? [one.vm] : await allOwners(cluster);
   if (vms.length === 0 && !context.options.quiet) context.err.line("No backups.");
   return await changeEach({ context, input, cluster, vms, parallel: 1 }, (vm) => ({
     vm,
@@ -36,4 +37,9 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
         : { ...readAs("BackupVerification", result) },
     begun: "verifying",
   }));
+}
+
+async function allOwners(cluster: Cluster): Promise<readonly Named[]> {
+  const [backups, vms, trash] = await Promise.all([listBackups(cluster), cluster.vms(), trashOf(cluster)]);
+  return ownersOf(backups, nameInBackup, { vms, trash }).filter(({ backups }) => backups.length > 0);
 }
