@@ -101,6 +101,6 @@ async function withoutTarget(
     );
   });
   if (refusals.some((reasons) => reasons.length === 0)) return [];
-  const why = refusals.flat().join(", ") || "none is active, healthy, and has enough memory";
+  const why = refusals.flat().join(", ") || "there is none";
   return [`no other host can take it (${why}); --class home restarts it on its own host only`];
 }

@@ -32,6 +32,11 @@ export interface VmDemand {
   readonly mhzUsed: number;
 }
 
+/** Whether a VM can never start with this much memory of its kind. It then reserves none. */
+export function isOversized({ active, memoryMiB }: VmDemand, totalMiB: number): boolean {
+  return !active && memoryMiB > totalMiB;
+}
+
 /** The host's resources (accounting.md). Without a previous sample the CPU use is unknown, and 0. */
 export function hostResources(
   capacity: HostCapacity,
@@ -47,7 +52,8 @@ export function hostResources(
     vcpus += vm.vcpus;
     mhzUsed += vm.mhzUsed;
     memory.used += vm.residentMiB;
-    (vm.hugepages ? hugepages : memory).reserved += vm.memoryMiB;
+    const { total } = vm.hugepages ? now.memory.hp : now.memory;
+    if (!isOversized(vm, total)) (vm.hugepages ? hugepages : memory).reserved += vm.memoryMiB;
     if (vm.hugepages && vm.active) hugepages.used += vm.memoryMiB;
   }
   const total = capacity.cpus * capacity.mhz;
@@ -64,7 +70,10 @@ export function hostResources(
 /** The resources of a sample, with the memory that these VMs reserve instead of what was reserved then. */
 export function withReservations({ memory, hp, cpu }: Hostresources, vms: Iterable<VmDemand>): Hostresources {
   const reserved = { memory: 0, hp: 0 };
-  for (const vm of vms) reserved[vm.hugepages ? "hp" : "memory"] += vm.memoryMiB;
+  for (const vm of vms) {
+    const { total } = vm.hugepages ? hp : memory;
+    if (!isOversized(vm, total)) reserved[vm.hugepages ? "hp" : "memory"] += vm.memoryMiB;
+  }
   const reserving = (before: Hostresource, reservedvms: number) => {
     return { ...before, reservedvms, availablevms: before.availablevms + before.reservedvms - reservedvms };
   };

@@ -335,9 +335,10 @@ export class LocalDomains {
   }
 
   /** The resources that each VM uses. */
-  *demands(): Iterable<VmDemand> {
+  *demands(): Iterable<VmDemand & { readonly name: string }> {
     for (const { domain, definition: { summary, hardware } } of this.#entries.values()) {
       yield {
+        name: summary.name,
         vcpus: summary.vcpus,
         memoryMiB: hardware.giantPages ? 0 : domain.stats.memory_capacity,
         residentMiB: domain.stats.memory_used,

@@ -26,6 +26,7 @@ import { Coalescer } from "../std/coalescer.ts";
 import { type BridgeOptions, bridgesOf, isBridge, isSwitch } from "./bridges.ts";
 import { type Definition, readDefinition, withheldDefinition } from "./definition.ts";
 import { hostResources, type HostSample, withReservations } from "./figures.ts";
+import { reportMemoryProblems } from "./memory_problems.ts";
 import { FlawedDefinitions } from "./flawed_definitions.ts";
 import { type LocalDomain, LocalDomains, type Moment } from "./local_domains.ts";
 import { type DomainTypeSetting, learnLocalHost, type LocalHost } from "./local_host.ts";
@@ -307,6 +308,12 @@ export class HostMonitor implements AsyncDisposable {
   /** This host with the memory that its VMs reserve now. The last sample lacks those that have come since. */
   withPresentVms(host: Host): Host {
     return { ...host, resources: withReservations(host.resources, this.#here.domains.demands()) };
+  }
+
+  /** See {@link reportMemoryProblems}. */
+  reportMemory(health: Health): void {
+    const host = this.#o.inventory.host(this.uuid);
+    if (host) reportMemoryProblems(health, this.withPresentVms(host), [...this.#here.domains.demands()]);
   }
 
   /** Samples all figures: one round trip to libvirt, and one for each domain that runs. */

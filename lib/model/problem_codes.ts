@@ -38,6 +38,7 @@ export const PROBLEM_CODES = {
   ha_unprotected: ["warning", "See virtx ha status"],
   host_duplicate: ["warning", "Give the copied machine its own host UUID; its virtxd log says how"],
   host_outdated: ["info", "Upgrade the host; until then, poll its /readyz"],
+  host_overcommitted: ["info", "Shrink, move or delete VMs; those that are off reserve memory too"],
   host_port_blocked: ["warning", "Check the host's firewall and its listen setting"],
   host_unreachable: ["critical", "Check its power, network and virtxd; if it is gone, run virtx host remove"],
   internal_error: ["warning", "Restart virtxd, and report the error with its log"],
@@ -71,6 +72,7 @@ export const PROBLEM_CODES = {
   vm_defined_twice: ["critical", "Remove the definition from the host that should not have the VM"],
   vm_io_error: ["critical", "Repair the storage or free space on it; see virtx vm get"],
   vm_lease_lost: ["critical", "Restore the storage, and they restart; virtx vm stop keeps a VM off"],
+  vm_too_large: ["info", "Run virtx vm update --memory, or move the VM to a larger host"],
   vm_undefined: ["warning", "Run virtx vm register"],
   vm_unresponsive: ["warning", "Check the VM's storage; virtx vm kill ends a hung guest"],
 } as const satisfies Record<string, readonly [Severity, string]>;

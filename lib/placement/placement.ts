@@ -148,8 +148,9 @@ export class Placement {
     const slot = this.#byUuid.get(known?.host ?? vm.host);
     if (known) this.#countInGroups(known.vm, slot, sign);
     if (!slot) return;
-    slot.usage[vm.hugepages ? "hugepages" : "memory"] += sign * vm.memoryMiB;
-    slot.usage.cpu += sign * Math.round(vm.mhz ?? 0);
+    const { usage, host } = slot;
+    if (!isTooLarge(vm, host)) usage[vm.hugepages ? "hugepages" : "memory"] += sign * vm.memoryMiB;
+    usage.cpu += sign * Math.round(vm.mhz ?? 0);
   }
 
   #countInGroups(vm: Resident, slot: Slot | undefined, sign: 1 | -1): void {
@@ -244,4 +245,10 @@ export class Placement {
     }
     return penalty;
   }
+}
+
+/** Whether a host can never start the VM, so reserves nothing for it. Totals may be unknown or old. */
+function isTooLarge({ memoryMiB, hugepages }: PlacementVm, { resources }: PlacementHost): boolean {
+  const { total, availablevms } = hugepages ? resources.hp : resources.memory;
+  return resources.memory.total > 0 && memoryMiB > Math.max(total, availablevms);
 }

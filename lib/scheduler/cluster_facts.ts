@@ -84,10 +84,10 @@ export class ClusterFacts {
       (question.needs ?? question.platform) !== undefined;
     const surveys = new Map([...told, ...isNeeded ? await this.ask(answering, question) : []]);
     const reach = new Reach(question, surveys);
-    const vms = known.flatMap((vm) => {
-      const its = needs.get(keyOf(vm));
+    const vms = known.map((vm) => {
+      const its = needs.get(keyOf(vm)) ?? unknownNeeds(vm);
       const arch = inventory.host(vm.host)?.def.cpuarch.arch;
-      return its ? [{ ...reach.vm(vm, its), arch, isOff: OFF.includes(vm.lastrunstate) }] : [];
+      return { ...reach.vm(vm, its), arch, isOff: OFF.includes(vm.lastrunstate) };
     });
     return { hosts: hosts.map((host) => reach.host(host)), vms };
   }
@@ -227,6 +227,12 @@ export class Reach {
       needs: [...needs.needs ?? [], ...needs.platform ?? []].filter((need) => this.#needs.has(need)),
     };
   }
+}
+
+/** A VM whose definition cannot be read still counts in plans, and no other host could start it. */
+function unknownNeeds({ uuid, memory = 0, vcpus }: VmInfo): VmNeeds {
+  const bound = "the VM's definition cannot be read";
+  return { uuid, memory, hp: false, vcpus, mhz: 0, nets: [], disks: [], bound };
 }
 
 function keyOf({ host, uuid }: VmInfo): string {

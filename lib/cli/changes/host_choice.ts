@@ -57,7 +57,8 @@ export async function startSomewhere(
   if (!OFF.includes(vm.runstate) || pinned === vm.host) return await carryOut(start, options);
   if (pinned !== undefined) return await startAfter(await move(pinned));
   const own = directory.hosts.find(({ uuid }) => uuid === vm.host);
-  if (own !== undefined && own.memoryavailable < 0) {
+  // A host reserves nothing for a VM that is too large for it.
+  if (own !== undefined && (own.memoryavailable < 0 || (vm.memory ?? 0) > (own.memorytotal || Infinity))) {
     // Other VMs may have left since the list was read. If no host has room, it starts where it is.
     const ranking = options.cluster.call("GET /vms/{uuid}/placement", { uuid: vm.uuid });
     const verdicts = (await ifAnswered(ranking))?.items ?? [];

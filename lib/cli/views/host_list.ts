@@ -23,7 +23,7 @@ export function hostListView(
         text: (host) => hostStateText(host) + (isInMaintenance(host) ? ", maintenance" : ""),
         style: hostStateStyle,
       },
-      { heading: "CPUS", text: ({ cpudef }) => String(vcpus(cpudef)), right: true, spare: 2 },
+      { heading: "CPUS", text: ({ cpudef }) => String(vcpus(cpudef) || "-"), right: true, spare: 2 },
       {
         heading: "MEMORY LEFT",
         text: ({ gone, memoryavailable }) => gone ? "-" : amount(memoryavailable),
@@ -31,7 +31,7 @@ export function hostListView(
       },
       {
         heading: "HUGEPAGES LEFT",
-        text: ({ hpavailable }) => hpavailable === 0 ? "-" : amount(hpavailable),
+        text: ({ hpavailable, hptotal }) => hpavailable === 0 && !hptotal ? "-" : amount(hpavailable),
         right: true,
         spare: 3,
       },

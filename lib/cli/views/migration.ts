@@ -66,7 +66,11 @@ export const VERDICT_VIEW: View<MigrationVerdict> = {
   columns: [
     { heading: "HOST", text: ({ name }) => name, minWidth: 6 },
     { heading: "FITS", text: ({ fits }) => fits ? "yes" : "no", style: ({ fits }) => fits ? "green" : "red" },
-    { heading: "LOAD", text: ({ fits, load }) => fits ? `${Math.round(load * 100)} %` : "-", right: true },
+    {
+      heading: "LOAD",
+      text: ({ fits, load }) => fits && load > 0 ? `${Math.round(load * 100)} %` : "-",
+      right: true,
+    },
     {
       heading: "OBSTACLES",
       text: ({ obstacles }) =>

@@ -15,7 +15,10 @@ const ATTEMPTS = 4;
 /** How long a guest may take to shut down, and how often its power button is pressed meanwhile. */
 const SHUTDOWN_MS = 180_000, BUTTON_MS = 20_000;
 /** Obstacles that may be gone in a few seconds. */
-const PASSING: readonly string[] = ["unreachable", "away", "inactive", "libvirt", "memory", "defined"];
+const PASSING: readonly string[] = [
+  ...["unreachable", "away", "inactive", "libvirt"],
+  ...["memory", "hugepages", "defined"],
+];
 
 /**
  * Moves all VMs off a host. Each VM goes through these steps until one has an outcome:

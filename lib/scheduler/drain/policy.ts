@@ -49,7 +49,5 @@ export async function objectionToShutdown(
 
 /** Why none of these hosts takes a VM. */
 export function noTarget(verdicts: readonly MigrationVerdict[]): string {
-  return verdicts.length > 0
-    ? `no host can take it: ${refusalsOf(verdicts)}`
-    : "no other host is healthy and has the memory for it";
+  return verdicts.length > 0 ? `no host can take it: ${refusalsOf(verdicts)}` : "there is no other host";
 }

@@ -29,6 +29,8 @@ export const OBSTACLES = {
   affinity: "VMs that it must or should be with are elsewhere (soft if the host is named)",
   anti_affinity: "the host has a VM that it must not or should not be with",
   spread: "the failure domain has VMs of its spread group (soft)",
+  unasked: "better hosts were asked instead",
+  cpus: "it has fewer CPUs than the VM (soft)",
   overloaded: "the host is busy as it is (soft: it is taken if it is named, or if no other can take the VM)",
   away: "its libvirt is unreachable",
   certificate: "a QEMU has no valid certificate, so that the guest's memory cannot be encrypted",
@@ -90,11 +92,13 @@ export function verdictOf(
   obstacles: Obstacles,
 ): MigrationVerdict {
   const resource = request.hugepages ? host?.resources.hp : host?.resources.memory;
-  const available = resource?.availablevms ?? 0;
+  const available = resource?.availablevms;
   obstacles.require(
-    available >= request.memoryMiB,
+    (available ?? 0) >= request.memoryMiB,
     request.hugepages ? "hugepages" : "memory",
-    `${request.memoryMiB} MiB are needed and ${available} MiB available`,
+    available === undefined
+      ? "it has not reported its memory yet"
+      : `${request.memoryMiB} MiB are needed and ${available} MiB available`,
   );
   return {
     host: uuid,

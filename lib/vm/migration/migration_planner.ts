@@ -9,7 +9,7 @@ import { errorMessage, VirtxError } from "../../model/error.ts";
 import { virtxdAway } from "../../model/cluster/host_condition.ts";
 import type { LocalDisk, MigrationObstacle, MigrationVerdict, VmMigrateOptions } from "../../model/vm.ts";
 import { needText } from "../../model/definition/needs.ts";
-import { compareVerdicts, overload } from "../../placement/ranking.ts";
+import { compareVerdicts, overload, refusalsOf } from "../../placement/ranking.ts";
 import type { Storage } from "../../storage/host/storage.ts";
 import type { TargetCheck } from "../../wire/migrations.ts";
 import type { ObstacleCode } from "./migration_obstacles.ts";
@@ -61,7 +61,7 @@ export class MigrationPlanner {
     this.#o = options;
   }
 
-  /** The verdicts on all candidates, or on the host that the client named, the best one first. */
+  /** The verdicts on all other hosts, or on the host that the client named, the best one first. */
   async verdicts(uuid: string, definition: string, options: VmMigrateOptions): Promise<MigrationVerdict[]> {
     return await this.#ask(await this.#describe(uuid, definition, options), definition, options);
   }
@@ -142,7 +142,7 @@ export class MigrationPlanner {
       .sort(compareVerdicts);
   }
 
-  /** A host that the rules forbid is not asked, because a host that fits prepares for the guest. */
+  /** A host that is ruled out already is not asked, because a host that fits prepares for the guest. */
   async #ranked(target: RankedTarget, check: TargetCheck): Promise<MigrationVerdict> {
     const { host, name, obstacles, penalty } = target;
     if (obstacles.some(({ soft }) => !soft)) return { host, name, fits: false, obstacles, load: 0 };
@@ -256,7 +256,7 @@ export class MigrationPlanner {
     );
     const told = issues.map(({ message }) => message).join("; ");
     const codes = new Set(verdicts.flatMap(({ obstacles }) => obstacles.map(({ code }) => code)));
-    const { inventory, monitor, peers } = this.#o;
+    const { peers } = this.#o;
     if (host !== "") {
       const kind = codes.has("unknown") && peers.areKnown
         ? "no_such_host"
@@ -267,24 +267,15 @@ export class MigrationPlanner {
         : "conflict";
       return new VirtxError(kind, `Cannot ${verb}: ${told}`, { issues });
     }
-    if (verdicts.length > 0) {
-      return new VirtxError("no_suitable_host", `Cannot ${verb}: no host can take it: ${told}`, { issues });
-    }
-    const others = [...inventory.hosts()].filter(({ uuid }) => uuid !== monitor.uuid);
-    if (others.length === 0) {
+    if (verdicts.length === 0) {
       return new VirtxError("unimplemented", `Cannot ${verb}: there is no other host`);
     }
-    if (others.every(({ cstate }) => cstate !== HostState.active)) {
-      return new VirtxError(
-        "host_unavailable",
-        `Cannot ${verb}: no other host is active; Serf and virtxd have to run there`,
-      );
+    if (verdicts.every(({ obstacles }) => obstacles.some(({ code }) => code === "inactive"))) {
+      const why = "no other host is active; Serf and virtxd have to run there";
+      return new VirtxError("host_unavailable", `Cannot ${verb}: ${why}`, { issues });
     }
-    return new VirtxError(
-      "no_suitable_host",
-      `Cannot ${verb}: no host of its architecture that is active and healthy has enough memory; a host ` +
-        "that is named (--host) shows how much is lacking",
-    );
+    const why = `no host can take it: ${refusalsOf(verdicts)}`;
+    return new VirtxError("no_suitable_host", `Cannot ${verb}: ${why}`, { issues });
   }
 }
 

@@ -22,7 +22,7 @@ export interface TargetRankingOptions {
 export interface RankedTarget {
   readonly host: string;
   readonly name: string;
-  /** What the VM's rules and the host's maintenance say against it. */
+  /** What is against it without asking it. */
   readonly obstacles: readonly MigrationObstacle[];
   readonly penalty: number;
   /**
@@ -33,6 +33,10 @@ export interface RankedTarget {
 
 /** How many hosts are asked whether they can take a VM. In a large cluster one of the best will do. */
 const ASKED = 16;
+const UNASKED: MigrationObstacle = {
+  code: "unasked",
+  message: `only the ${ASKED} best hosts are asked; name this one to check it`,
+};
 
 /** Applies the placement to the targets of migrations from this host. */
 export class TargetRanking {
@@ -43,17 +47,17 @@ export class TargetRanking {
   }
 
   /**
-   * The best other hosts that are in order, of the right architecture, and have the memory as far as is
-   * known. Those that only a rule or their maintenance forbids come last, so that users are told why.
+   * All other hosts. Only the best of those that fit as far as is known are to be asked. Each of the rest has
+   * a hard obstacle, so that users are told why.
    */
   async candidates(check: TargetCheck): Promise<readonly RankedTarget[]> {
     const { verdicts, awaiting } = await this.#rank(check);
-    return verdicts
-      .filter(({ host, obstacles }) =>
-        host !== this.#o.monitor.uuid && obstacles.every((obstacle) => obstacle.soft || isRule(obstacle))
-      )
-      .slice(0, check.needs ? Infinity : ASKED) // the few that have a certain device may be the busiest
-      .map((verdict) => ranked(verdict, awaiting));
+    const asked = check.needs ? Infinity : ASKED; // the few that have a certain device may be the busiest
+    return verdicts.filter(({ host }) => host !== this.#o.monitor.uuid).map((verdict, at) => {
+      const target = ranked(verdict, awaiting);
+      if (!verdict.fits) return { ...target, obstacles: verdict.obstacles };
+      return at < asked ? target : { ...target, obstacles: [UNASKED] };
+    });
   }
 
   /**

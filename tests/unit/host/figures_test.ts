@@ -1,7 +1,15 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
+import { Health } from "../../../lib/diagnostics/health.ts";
 import { counterDelta } from "../../../lib/host/counter.ts";
-import { hostResources, type HostSample, type VmDemand } from "../../../lib/host/figures.ts";
+import {
+  hostResources,
+  type HostSample,
+  type VmDemand,
+  withReservations,
+} from "../../../lib/host/figures.ts";
+import { reportMemoryProblems } from "../../../lib/host/memory_problems.ts";
+import { hostEntry } from "../../support/vm_info.ts";
 
 const CAPACITY = { cpus: 4, mhz: 2000, loadFactor: 25 };
 
@@ -80,4 +88,32 @@ Deno.test("counters that wrap go on, counters that were set back say nothing", (
   assert.equal(counterDelta(1_000_000, 5), 0);
   assert.equal(counterDelta(2 ** 40, 5), 0);
   assert.equal(counterDelta(2 ** 32 - 10, 2 ** 32 - 20), 0);
+});
+
+Deno.test("a VM that can never start reserves nothing, and is reported like an overcommitted host", () => {
+  const off = { ...VM, residentMiB: 0, active: false, mhzUsed: 0 };
+  const typo = { ...off, name: "typo", memoryMiB: 900 * 1024 };
+  const paged = { ...off, name: "paged", hugepages: true, memoryMiB: 8192 };
+  const health = new Health();
+  const look = (vms: readonly (VmDemand & { name: string })[]) => {
+    const resources = hostResources(CAPACITY, undefined, sample(0, 0), vms);
+    assert.deepEqual(withReservations(resources, vms), resources);
+    reportMemoryProblems(health, hostEntry({ resources }), vms);
+    const problems = health.conditions.map(({ code, severity, reason }) => `${severity} ${code}: ${reason}`);
+    return [resources.memory.availablevms, resources.hp.reservedvms, ...problems];
+  };
+  assert.deepEqual(look([typo, paged]), [
+    10000,
+    0,
+    'info vm_too_large: host virt1 has 16000 MiB of memory in all, and can never start VM "typo" (921600 MiB)',
+    'info vm_too_large: host virt1 has 4096 MiB of hugepages in all, and can never start VM "paged" (8192 MiB)',
+  ]);
+  assert.deepEqual(look([{ ...off, name: "web" }, { ...typo, memoryMiB: 9000 }]), [
+    -1048,
+    0,
+    "info host_overcommitted: host virt1 lacks 1048 MiB of memory for its VMs, so it takes none by migration " +
+    'or failover; it has VM "typo" (9000 MiB), VM "web" (2048 MiB)',
+  ]);
+  assert.equal(look([{ ...typo, active: true }])[0], 10000 - 921600); // with enough swap
+  assert.deepEqual(look([]), [10000, 0]);
 });

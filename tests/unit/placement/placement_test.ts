@@ -122,3 +122,14 @@ Deno.test("the rules of a VM are read from its custom fields", () => {
   const residents = residentsOf([vmInfo({ custom }), vmInfo({ custom: custom.slice(1) })]);
   assert.deepEqual(residents.map(({ rules }) => rules), [{ ...NO_RULES, antiAffinity: ["db", "web"] }]);
 });
+
+Deno.test("a VM that its host does not count frees nothing there, and only fits a larger host", () => {
+  const placement = new Placement([host("small", 8_000, 2_000), host("large", 64_000)]);
+  const big = vm("big", 32_000, undefined, { host: "small" });
+  assert.deepEqual(placement.rank(big).map(({ host, fits }) => [host, fits]), [
+    ["large", true],
+    ["small", false],
+  ]);
+  placement.move(big, "large");
+  assert.deepEqual([placement.load("small"), placement.load("large")], [0.25, 0.5]);
+});

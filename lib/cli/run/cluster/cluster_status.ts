@@ -76,8 +76,9 @@ export async function run(context: Context): Promise<ExitCode> {
     vms: vms.length,
     vmstates: named(vmCounts, runstateWord),
     notinorder: Object.fromEntries(disordered.map((host) => [host.name, reasonOf(host)])),
-    memoryavailable: sum(active, ({ memoryavailable }) => memoryavailable),
-    hpavailable: sum(active, ({ hpavailable }) => hpavailable),
+    // An overcommitted host takes nothing from the others.
+    memoryavailable: sum(active, ({ memoryavailable }) => Math.max(0, memoryavailable)),
+    hpavailable: sum(active, ({ hpavailable }) => Math.max(0, hpavailable)),
     storageavailable: storage ?? null,
     maintenance: maintained.map(({ name }) => name),
     nplusone: plan?.fits ?? null,

@@ -39,6 +39,11 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
         ...VERDICT_VIEW,
         record: (verdict) => ({ ...VERDICT_VIEW.record(verdict), vmname: vm.name, vmuuid: vm.uuid }),
       }, verdicts);
+      if (verdicts.length === 0) {
+        // Older hosts leave out those that they do not ask.
+        const isAlone = directory.hosts.length < 2;
+        context.err.line(isAlone ? "There is no other host." : "No other host fits; --host NAME shows why.");
+      }
       fits &&= verdicts.some((verdict) => verdict.fits);
     }
     return fits ? ExitCode.ok : ExitCode.refused;

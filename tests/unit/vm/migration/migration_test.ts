@@ -374,7 +374,13 @@ Deno.test("where there is no candidate, it is said why: none else, none active, 
       resources: { ...host.resources, memory: { ...memory, availablevms: 10 } },
     });
   }
-  await assert.rejects(anywhere(), failsWith("conflict", /no host .* has enough memory/));
+  await assert.rejects(anywhere(), failsWith("conflict", /no host can take it: .* and 10 MiB available/));
+  inventory.setHostState(THIRD, HostState.failed);
+  const verdicts = await vms.migrationTargets(vm, { ...LIVE, host: "" });
+  assert.deepEqual(
+    new Map(verdicts.map(({ host, fits, obstacles }) => [host, [fits, obstacles[0]?.code]])),
+    new Map([[OTHER, [false, "memory"]], [THIRD, [false, "inactive"]]]),
+  );
   for (const uuid of [OTHER, THIRD]) inventory.setHostState(uuid, HostState.failed);
   await assert.rejects(anywhere(), failsWith("unavailable", /no other host is active/));
   for (const uuid of [OTHER, THIRD]) inventory.removeHost(uuid);
