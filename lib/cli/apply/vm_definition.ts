@@ -15,7 +15,7 @@ import { updating, withFreePaths } from "../changes/update.ts";
 import { diffDefinitions } from "../definition/diff.ts";
 import { ExistingVm } from "../definition/existing_vm.ts";
 import { definitionFromFlags } from "../definition/flags.ts";
-import { takenPaths } from "../definition/free_paths.ts";
+import { takenPaths } from "../../model/definition/free_paths.ts";
 import { definitionTree } from "../definition/print.ts";
 import { readDefinition } from "../definition/read.ts";
 import { unnamedRemovals } from "../definition/removals.ts";

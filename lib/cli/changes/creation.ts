@@ -8,7 +8,7 @@ import type { VmCreateOptions, Vmdef } from "../../model/vm.ts";
 import type { Context } from "../core/command.ts";
 import { ExitCode } from "../core/exit_code.ts";
 import type { Input } from "../core/input.ts";
-import { withFreeNumbers } from "../definition/free_paths.ts";
+import { withFreeNumbers } from "../../model/definition/free_paths.ts";
 import { printDefinition } from "../definition/print.ts";
 import { isForPeople } from "../output/format.ts";
 import { carryOut, type ChangeOptions, isNoWait } from "./change.ts";

@@ -6,7 +6,7 @@ import type { CloudInit, Vmdef } from "../../model/vm.ts";
 import { given } from "../../std/given.ts";
 import type { Context } from "../core/command.ts";
 import type { Input } from "../core/input.ts";
-import { unlessEmpty } from "../definition/cloud_init.ts";
+import { unlessEmpty } from "../../model/definition/cloud_init.ts";
 import type { DefinitionFlags } from "../definition/flags.ts";
 import { formatOf } from "../definition/format.ts";
 import { HARDWARE_FLAGS, type HardwareFlags } from "../definition/hardware.ts";

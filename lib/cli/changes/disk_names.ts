@@ -4,7 +4,7 @@ import type { Named } from "../../client/resolve.ts";
 import { VirtxError } from "../../model/error.ts";
 import { allDisks, type Disk, type Vmdef } from "../../model/vm.ts";
 import type { Input } from "../core/input.ts";
-import { fileName } from "../definition/disks.ts";
+import { fileName } from "../../model/definition/new_paths.ts";
 
 /** The disk of a VM with this path or file name. @throws VirtxError invalid */
 export function namedDisk(def: Vmdef, name: string): Disk {

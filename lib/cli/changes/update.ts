@@ -14,7 +14,7 @@ import type { Context } from "../core/command.ts";
 import { ExitCode } from "../core/exit_code.ts";
 import type { Input } from "../core/input.ts";
 import { diffDefinitions, type Difference } from "../definition/diff.ts";
-import { takenPaths } from "../definition/free_paths.ts";
+import { takenPaths } from "../../model/definition/free_paths.ts";
 import { instant, instantOrNull } from "../output/human.ts";
 import { sanitize } from "../output/sanitize.ts";
 import { issueText } from "../views/import_list.ts";

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { gatewaysOf, staticAddresses } from "../../model/definition/cloud_init.ts";
+import { gatewaysOf, staticAddresses, unlessEmpty } from "../../model/definition/cloud_init.ts";
 import { normaliseCloudInit } from "../../model/definition/normalise.ts";
 import type { CloudInit } from "../../model/vm.ts";
 import type { Field } from "./field.ts";
@@ -30,11 +30,6 @@ export function readCloudInit(field: Field | undefined): CloudInit | undefined {
     extra_gateway: text("extra_gateway"),
     dns: list("dns"),
   }));
-}
-
-/** Undefined if it says nothing. */
-export function unlessEmpty(settings: CloudInit): CloudInit | undefined {
-  return Object.keys(settings).length > 0 ? settings : undefined;
 }
 
 /** For people. A key is shown by its comment, or by its end. */

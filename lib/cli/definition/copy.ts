@@ -4,11 +4,10 @@ import { DiskManagement, DiskProvisioning } from "../../model/enums.ts";
 import { VirtxError } from "../../model/error.ts";
 import { networkAddress } from "../../model/network_pool.ts";
 import { IMAGES_ROOT, isBelow } from "../../model/paths.ts";
-import { allDisks, type CloudInit, type Disk, isWritten, type Vmdef } from "../../model/vm.ts";
+import { allDisks, type Disk, isWritten, type Vmdef } from "../../model/vm.ts";
 import { isVolume, volumeAt, volumePoolPath } from "../../model/storage/volume.ts";
-import { given } from "../../std/given.ts";
-import { unlessEmpty } from "./cloud_init.ts";
-import { newPath } from "./disks.ts";
+import { shared, withOwnIdentity } from "../../model/definition/second_vm.ts";
+import { newPath } from "../../model/definition/new_paths.ts";
 
 /**
  * Derives the definition of a new VM from that of another one. Disks that virtxd manages become new, empty
@@ -66,30 +65,10 @@ export function cloneDefinition(def: Vmdef, name: string, pool?: string): Vmdef 
   return { ...withOwnIdentity(def, name), osdisk, disks };
 }
 
-/** A disk as another VM gets it. A read-only one exists, and is not that VM's to delete. */
-export function shared(disk: Disk): Disk {
-  return disk.readonly
-    ? { ...disk, man: DiskManagement.unmanaged, prov: DiskProvisioning.none, size: 0 }
-    : disk;
-}
-
 /** A new managed disk with the content and the settings of another one. */
 export function copyOfDisk(disk: Disk, path: string): Disk {
   const prov = disk.prov === DiskProvisioning.none || inNetworkPool(path) ? DiskProvisioning.thin : disk.prov;
   return { ...disk, path, source: disk.path, man: DiskManagement.managed, prov };
-}
-
-/** Leaves out what two VMs cannot both have. @param own has the IP addresses to use instead */
-export function withOwnIdentity({ cloud_init, ...def }: Vmdef, name: string, own: CloudInit = {}): Vmdef {
-  const { address, gateway, extra_addresses, extra_gateway } = own;
-  const shared = given({ ...cloud_init, address, gateway, extra_addresses, extra_gateway });
-  return {
-    ...def,
-    ...given({ cloud_init: unlessEmpty(shared) }),
-    name,
-    nets: def.nets.map(({ ip: _, ...net }) => ({ ...net, mac: "" })),
-    genid: def.genid === "" ? "" : "auto",
-  };
 }
 
 /**

@@ -1,12 +1,13 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
+import { isNew, newPath } from "../../model/definition/new_paths.ts";
 import { inNetworkPool, needsLease, supports } from "../../model/storage/disk_ref.ts";
 import { DiskBus, DiskDevice, DiskManagement, DiskProvisioning } from "../../model/enums.ts";
 import { AIO_MODES, DISK_CACHES } from "../../model/hardware.ts";
 import { normaliseIscsi } from "../../model/storage/iscsi.ts";
 import { DISK_MAX_MIB, DISK_RATE_MAX } from "../../model/limits.ts";
-import { IMAGES_ROOT, isBelow, SEEDS_ROOT, SHARED_ROOT } from "../../model/paths.ts";
+import { IMAGES_ROOT, isBelow, SHARED_ROOT } from "../../model/paths.ts";
 import type { Disk } from "../../model/vm.ts";
-import { isVolume, volumeName } from "../../model/storage/volume.ts";
+import { isVolume } from "../../model/storage/volume.ts";
 import { given as givenOf } from "../../std/given.ts";
 import { readChoice } from "./choices.ts";
 import type { Field } from "./field.ts";
@@ -191,41 +192,4 @@ export function completeDisks(
 function whyPath(given: Partial<Disk>, vmName: string): string {
   if (!isNew(given)) return ", or a size if it is a new disk";
   return `: none can be made from the VM's name ${JSON.stringify(vmName)}`;
-}
-
-function isNew({ size = 0, device = DiskDevice.disk }: Partial<Disk>): boolean {
-  return size > 0 && device === DiskDevice.disk;
-}
-
-/** The directory for the files of a VM in the pool with this path. */
-export function directoryIn(pool: string, vmName: string): string {
-  return `${pool === SHARED_ROOT ? IMAGES_ROOT : pool}/${vmName}`;
-}
-
-/**
- * The path of a new disk: /vms/ds/web1/disk0.qcow2, or the next free number. Returns undefined if it is no
- * new disk, or if no directory can have the VM's name.
- * @param pool the path of its pool. A volume is called /dev/virtxd.fast/web1.disk0
- */
-export function newPath(
-  given: Partial<Disk>,
-  vmName: string,
-  taken: ReadonlySet<string>,
-  pool = SHARED_ROOT,
-): string | undefined {
-  const directory = directoryIn(pool, vmName);
-  if (!isNew(given) || directory === SEEDS_ROOT || vmName.includes("/") || ["", ".", ".."].includes(vmName)) {
-    return undefined;
-  }
-  for (let number = 0;; number++) {
-    const path = isVolume(pool) || inNetworkPool(pool)
-      ? `${pool}/${volumeName(vmName, number)}`
-      : `${directory}/disk${number}.qcow2`;
-    if (!taken.has(path)) return path;
-  }
-}
-
-/** Also of a libvirt volume, whose path is POOL:NAME. */
-export function fileName(path: string): string {
-  return path.replace(/^[^/:]+:/, "").split("/").findLast(Boolean) ?? "";
 }

@@ -6,7 +6,7 @@ import { matchDevices } from "../../model/definition/same_devices.ts";
 import { withKeptSettings } from "../../model/definition/settings.ts";
 import { STACK_FIELD } from "../../model/stack.ts";
 import { allDisks, type Disk, type Net, ownsStorage, type Vmdef } from "../../model/vm.ts";
-import { withOwnIdentity } from "./copy.ts";
+import { withOwnIdentity } from "../../model/definition/second_vm.ts";
 import { completeDisk, type DiskDraft } from "./disks.ts";
 import { stemOf } from "./restore.ts";
 

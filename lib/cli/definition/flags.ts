@@ -18,7 +18,7 @@ import {
 } from "../../model/vm.ts";
 import { given } from "../../std/given.ts";
 import { readChoices } from "./choices.ts";
-import { unlessEmpty } from "./cloud_init.ts";
+import { unlessEmpty } from "../../model/definition/cloud_init.ts";
 import { DEFAULT_CPUS, defaultTopology, readCpus } from "./cpus.ts";
 import {
   completeDisk,

@@ -5,7 +5,7 @@ import { type ImportedNic, nicWarning, type OvaProposal } from "../../model/stor
 import { IMAGES_ROOT } from "../../model/paths.ts";
 import { Issues } from "../../model/rules.ts";
 import { allDisks, type Vmdef } from "../../model/vm.ts";
-import { withOwnIdentity } from "./copy.ts";
+import { withOwnIdentity } from "../../model/definition/second_vm.ts";
 import { keyedNet, pairs } from "./flag_values.ts";
 import { type DefinitionFlags, definitionFromFlags } from "./flags.ts";
 

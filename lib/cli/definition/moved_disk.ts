@@ -3,7 +3,7 @@ import { VirtxError } from "../../model/error.ts";
 import { inNetworkPool } from "../../model/storage/disk_ref.ts";
 import { allDisks, type Disk, type Vmdef } from "../../model/vm.ts";
 import { copyOfDisk } from "./copy.ts";
-import { directoryIn, fileName, newPath } from "./disks.ts";
+import { directoryIn, fileName, newPath } from "../../model/definition/new_paths.ts";
 
 /** The path that a disk of a VM gets in another pool. */
 export function pathInPool(def: Vmdef, disk: Disk, pool: string): string {

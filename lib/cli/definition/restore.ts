@@ -9,8 +9,9 @@ import { type Image, IMAGE_FIELD } from "../../model/storage/image.ts";
 import { SHARED_ROOT } from "../../model/paths.ts";
 import { allDisks, type Disk, isWritten, type Vmdef } from "../../model/vm.ts";
 import { volumeName } from "../../model/storage/volume.ts";
-import { shared, withOwnIdentity } from "./copy.ts";
-import { completeDisk, directoryIn, newPath } from "./disks.ts";
+import { shared, withOwnIdentity } from "../../model/definition/second_vm.ts";
+import { directoryIn, newPath } from "../../model/definition/new_paths.ts";
+import { completeDisk } from "./disks.ts";
 
 /**
  * A new VM with the disks of a backup. Those that the backup lacks are left out.

@@ -100,3 +100,8 @@ export function family(address: string): number {
   if (/^\d+(\.\d+){3}$/.test(address)) return URL.parse(`http://${address}`)?.hostname === address ? 4 : 0;
   return /^[\da-f:.]+$/i.test(address) && URL.canParse(`http://[${address}]`) ? 6 : 0;
 }
+
+/** Undefined if it says nothing. */
+export function unlessEmpty(settings: CloudInit): CloudInit | undefined {
+  return Object.keys(settings).length > 0 ? settings : undefined;
+}

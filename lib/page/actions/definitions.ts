@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 /** Reads, creates and updates VMs for forms. */
-import { withFreeNumbers } from "../../cli/definition/free_paths.ts";
+import { withFreeNumbers } from "../../model/definition/free_paths.ts";
 import type { DefinitionVerdict, HaVm, MigrationVerdict, Vm } from "../../model/api.gen.ts";
 import { OFF } from "../../model/cluster/desired_state.ts";
 import { withRemovedSettings } from "../../model/definition/settings.ts";

@@ -2,7 +2,7 @@
 import { useLayoutEffect, useState } from "preact/hooks";
 import { diffDefinitions, type Difference } from "../../cli/definition/diff.ts";
 import type { DefinitionFlags } from "../../cli/definition/flags.ts";
-import { takenPaths } from "../../cli/definition/free_paths.ts";
+import { takenPaths } from "../../model/definition/free_paths.ts";
 import { formatSize } from "../../cli/output/units.ts";
 import { OFF } from "../../model/cluster/desired_state.ts";
 import { DiskDevice } from "../../model/enums.ts";

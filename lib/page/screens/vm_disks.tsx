@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { JSX } from "preact";
-import { fileName } from "../../cli/definition/disks.ts";
+import { fileName } from "../../model/definition/new_paths.ts";
 import { definitionFromFlags } from "../../cli/definition/flags.ts";
 import { pathInPool, withMovedDisk } from "../../cli/definition/moved_disk.ts";
 import { amount } from "../../cli/output/human.ts";

@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
 import { copyDefinition } from "../../../lib/cli/definition/copy.ts";
-import { completeDisk, newPath } from "../../../lib/cli/definition/disks.ts";
+import { newPath } from "../../../lib/model/definition/new_paths.ts";
+import { completeDisk } from "../../../lib/cli/definition/disks.ts";
 import { DiskManagement, DiskProvisioning } from "../../../lib/model/enums.ts";
 import { leaseKey } from "../../../lib/model/storage/lease_key.ts";
 import { isValidVolume, volumeName } from "../../../lib/model/storage/volume.ts";

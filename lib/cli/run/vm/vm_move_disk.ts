@@ -11,7 +11,7 @@ import { dryRun, updating } from "../../changes/update.ts";
 import type { Context } from "../../core/command.ts";
 import type { ExitCode } from "../../core/exit_code.ts";
 import type { Input } from "../../core/input.ts";
-import { fileName } from "../../definition/disks.ts";
+import { fileName } from "../../../model/definition/new_paths.ts";
 import { pathInPool, withMovedDisk } from "../../definition/moved_disk.ts";
 
 /** `vm move-disk`. */

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import type { FieldIssue } from "../../model/error.ts";
-import { isImportedCd } from "../../model/storage/ova.ts";
-import { allDisks, isProvisioned, namedDisks, ownsStorage, type Vmdef } from "../../model/vm.ts";
+import type { FieldIssue } from "../error.ts";
+import { isImportedCd } from "../storage/ova.ts";
+import { allDisks, isProvisioned, namedDisks, ownsStorage, type Vmdef } from "../vm.ts";
 
 const ATTEMPTS_MAX = 32;
 
