@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
+import { requestWithoutIds } from "../model/definition/identity.ts";
 import type { Routes } from "../model/api.gen.ts";
 import type { Vmdef } from "../model/vm.ts";
 
@@ -35,7 +36,10 @@ export interface ApiRequest {
   readonly body?: unknown;
 }
 
-/** Builds the request for a route. It needs no table, which keeps the web UI small. */
+/**
+ * Builds the request for a route. It needs no table, which keeps the web UI small.
+ * The IDs of devices stay behind: hosts do not need them, and older ones would refuse the request.
+ */
 export function requestFor<R extends Route>(route: R, ...input: Arguments<R>): ApiRequest;
 export function requestFor(route: string, input: Readonly<Record<string, unknown>> = {}): ApiRequest {
   const [method = "", path, fixed] = route
@@ -44,5 +48,5 @@ export function requestFor(route: string, input: Readonly<Record<string, unknown
   for (const [name, value] of Object.entries(input.query ?? {})) {
     if (value !== undefined) query.set(name, value);
   }
-  return { method, path: path + (`${query}` && `?${query}`), body: input.body };
+  return { method, path: path + (`${query}` && `?${query}`), body: requestWithoutIds(input.body) };
 }

@@ -10,7 +10,8 @@ import { cpuElement, effectiveCpuModel } from "./build_cpu.ts";
 import { layOutDisks } from "./build_disks.ts";
 import type { DomainContext } from "./context.ts";
 import { XmlDocument } from "./xml/document.ts";
-import { element, printXml, type XmlElement } from "./xml/element.ts";
+import { child, children, element, printXml, type XmlElement } from "./xml/element.ts";
+import { identitiesIn, writeIdentities } from "./identities.ts";
 import { policyElement } from "./error_policy.ts";
 import { type Asked, metadataElement } from "./metadata.ts";
 import { vlanElement } from "./devices/net_settings.ts";
@@ -47,6 +48,8 @@ export function buildDomainXml(
   const document = XmlDocument.parse(printXml(domainElement(uuid, def, context, operations)), "domain");
   writeSettings(document.root, def, context);
   writeTuning(document.root, def, context);
+  const disks = children(child(document.root, "devices"), "disk");
+  writeIdentities(document.root, identitiesIn(def, document.root, disks), new Map(), context.seed);
   return document.print();
 }
 

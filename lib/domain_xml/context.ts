@@ -23,6 +23,11 @@ export interface DomainContext {
   readonly aioModes?: ReadonlySet<string> | undefined;
   /** Whether a bridge is one of Linux or of Open vSwitch. Undefined if that is not known. */
   readonly bridgeKind?: (name: string) => "linux" | "switch" | undefined;
+  /**
+   * Random, for the IDs of new devices. Without it, a VM that has returned to an earlier definition would
+   * repeat IDs that its later backups have.
+   */
+  readonly seed?: string | undefined;
 }
 
 /** Whether libvirt has at least that version. */

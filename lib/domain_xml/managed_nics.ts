@@ -41,7 +41,7 @@ export function writeManagedNics(domain: XmlNode, nets: readonly Net[]): void {
       if (tapIn(node)?.startsWith(TAP_PREFIX)) node.remove(node.child("target"));
       return [];
     }
-    if (!macIn(node)) node.put(node.child("mac"), element("mac", { address: freeMac(domain, nodes) }));
+    requireMac(domain, node);
     const mac = macIn(node), dev = tapOf(network, mac), firewall = net.firewall?.join(" ");
     if (tapIn(node) !== dev) node.put(node.child("target"), element("target", { dev }));
     return net.ip || firewall ? [element("nic", { mac, ip: net.ip, firewall })] : [];
@@ -61,6 +61,12 @@ export function unfilteredNic(xml: string): Net | undefined {
   })[0];
 }
 
+/** Gives a NIC its address now, so that the metadata can refer to it. */
+export function requireMac(domain: XmlNode, node: XmlNode): void {
+  const nodes = children(child(domain, "devices"), "interface");
+  if (!macIn(node)) node.put(node.child("mac"), element("mac", { address: freeMac(domain, nodes) }));
+}
+
 /** Not random, because an update edits two copies of the XML. libvirt's 24 bits collide in large networks. */
 function freeMac(domain: XmlElement, nodes: readonly XmlElement[]): string {
   for (let attempt = 0;; attempt++) {
@@ -70,7 +76,7 @@ function freeMac(domain: XmlElement, nodes: readonly XmlElement[]): string {
   }
 }
 
-function macIn(node: XmlElement): string {
+export function macIn(node: XmlElement): string {
   return attribute(child(node, "mac"), "address")?.toLowerCase() ?? "";
 }
 

@@ -10,13 +10,14 @@ import { attribute, child, children, descend, integer, trimmedText, type XmlElem
 import { readPolicy } from "./error_policy.ts";
 import { readGuestSystem } from "./guest_system.ts";
 import { readHardware } from "./hardware.ts";
+import { readIdentities } from "./identities.ts";
 import { ifReadable } from "./xml/if_readable.ts";
 import { readNics } from "./managed_nics.ts";
 import { readMaxMemory } from "./max_memory.ts";
 import { memoryMiB } from "./memory_size.ts";
 import { DEVICES_NAMESPACE, type KnownDevice, readMetadata } from "./metadata.ts";
 import { readOnlineCpus } from "./online_cpus.ts";
-import { parseDisks } from "./parse_devices.ts";
+import { diskElements, NO_DISK, parseDisks } from "./parse_devices.ts";
 import { readXml } from "./xml/read.ts";
 import { type Parts, readParts } from "./xml/read_parts.ts";
 import { readDescription } from "./settings.ts";
@@ -51,7 +52,10 @@ export function parseDomainXml(xml: string): ParsedDomain {
 export function parseDomain(domain: XmlElement): ParsedDomain {
   const devices = child(domain, "devices");
   const metadata = readMetadata(domain);
-  const [osdisk, ...disks] = parseDisks(devices);
+  const identities = readIdentities(domain);
+  const identified = <Device>(all: readonly Device[], nodes: readonly XmlElement[]): Device[] =>
+    all.map((device, at) => ({ ...nodes[at] && identities.get(nodes[at]), ...device }));
+  const [osdisk = NO_DISK, ...disks] = identified(parseDisks(devices), diskElements(devices?.children ?? []));
   const policy = readPolicy(domain), watchdog = readWatchdog(devices);
   const { uuid, name, vlanid, custom, vcpus } = summarise(domain, metadata);
   return {
@@ -70,7 +74,7 @@ export function parseDomain(domain: XmlElement): ParsedDomain {
       numa: { placement: attribute(descend(domain, "numatune", "memory"), "placement") === "auto" },
       osdisk: withThreadSetting(osdisk, domain),
       disks: disks.map((disk) => withThreadSetting(disk, domain)),
-      nets: readNics(domain, vlanid),
+      nets: identified(readNics(domain, vlanid), children(devices, "interface")),
       vlanid,
       firmware: parseFirmware(child(domain, "os")),
       genid: parseGenid(child(domain, "genid")) ?? attribute(metadata.asked, "genid") ?? "",
@@ -97,7 +101,7 @@ const DISK_PARTS: Parts = new Map([[
 ]]);
 
 /**
- * Only the disks, the OS disk first, and several times faster than {@link parseDomainXml}.
+ * Only the disks, the OS disk first, without their identities, and several times faster than {@link parseDomainXml}.
  * @throws VirtxError `internal` if the document is not well-formed or not a `<domain>`
  */
 export function parseAllDisks(xml: string): readonly Disk[] {

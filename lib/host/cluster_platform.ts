@@ -67,7 +67,7 @@ export class ClusterPlatform {
 
   /** This host's context, with the machine types and AIO modes that all hosts have. */
   async context(firmware: Firmware): Promise<DomainContext> {
-    const context = this.#o.monitor.context(firmware);
+    const context = { ...this.#o.monitor.context(firmware), seed: crypto.randomUUID() };
     if (!context.machines?.size) return context;
     const { hosts, isComplete } = await this.#hosts();
     const aioModes = isComplete ? common(hosts, "aio") : undefined;

@@ -43,6 +43,13 @@ export interface Cpudef {
 }
 
 export interface Disk {
+  /**
+   * Opaque, and unique within its VM. It lasts as long as the VM has the disk, wherever that is moved. Older
+   * hosts omit it and refuse it. A request cannot choose it, except for a disk that returns from a `backup`.
+   */
+  readonly id?: string | undefined;
+  /** The user's name for it, which files and flags call `name`. A setting. */
+  readonly label?: string | undefined;
   /** Below /vms/ds, where the extension decides the format, a block device below /dev, or `iscsi://…`. */
   readonly path: string;
   readonly device: DiskDevice;
@@ -83,6 +90,9 @@ export interface Disk {
 }
 
 export interface Net {
+  /** As for a disk. */
+  readonly id?: string | undefined;
+  readonly label?: string | undefined;
   /** The name of the libvirt network or of the host's bridge. */
   readonly name: string;
   readonly nettype: NetType;

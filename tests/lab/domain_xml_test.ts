@@ -7,6 +7,7 @@ import { LoopDevice } from "../support/loop_device.ts";
 import { ENUM_VMDEFS } from "../support/vmdef_examples.ts";
 import { LabDaemon } from "./support/lab_daemon.ts";
 import { TestLab } from "./support/test_lab.ts";
+import { withoutIds } from "../../lib/model/definition/identity.ts";
 
 const SIZE_MIB = 8;
 
@@ -57,7 +58,7 @@ Deno.test("every enum value goes through the real libvirt and comes back the sam
       await makeExisting(host, allDisks(vmdef));
       const uuid = await daemon.json<string>("POST", "/vms", { vmdef, host: "" });
       const vm = await daemon.json<Vm>("GET", `/vms/${uuid}`);
-      assert.deepEqual(vm.def, asRead(vmdef));
+      assert.deepEqual(withoutIds(vm.def), asRead(vmdef));
       await daemon.json("PUT", `/vms/${uuid}`, { vmdef: vm.def, deletestorage: false });
       assert.deepEqual((await daemon.json<Vm>("GET", `/vms/${uuid}`)).def, vm.def);
       await daemon.json("DELETE", `/vms/${uuid}`, { deletestorage: false });

@@ -9,6 +9,7 @@ import { until } from "../../scripts/lab/until.ts";
 import { askGuest, GUEST_MS } from "../lab/support/ask_guest.ts";
 import { installGuestImage, LabDaemon } from "../lab/support/lab_daemon.ts";
 import { TestLab } from "../lab/support/test_lab.ts";
+import { withoutIds } from "../../lib/model/definition/identity.ts";
 
 const { managed } = DiskManagement;
 const { none, thin, thick } = DiskProvisioning;
@@ -75,8 +76,8 @@ async function lives(daemon: LabDaemon, firmware: Firmware): Promise<void> {
     const vm = await daemon.json<Vm>("GET", `/vms/${uuid}`);
     return vm.stats.oplog.items.some(({ status }) => status === "started") ? undefined : vm;
   }, 60_000);
-  assert.deepEqual(def.disks, WEB.disks);
-  assert.deepEqual(def.nets, WEB.nets);
+  assert.deepEqual(withoutIds(def).disks, WEB.disks);
+  assert.deepEqual(withoutIds(def).nets, WEB.nets);
   assert.equal(def.firmware, firmware);
   assert.ok(def.osdisk.size > 0);
   const records = stats.oplog.items.map(({ op, status }) => `${op} ${status}`).sort();

@@ -86,7 +86,16 @@ const Cpudef = z.strictObject({
 export const XML_MAX = 500_000;
 export const UUID_OR_NOTHING = /^$|^[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}$/;
 
+const IDENTITY = {
+  id: text(
+    "Opaque, unique within the VM, and kept through moves and restores. The host chooses it; a request may " +
+      "repeat it or leave it out. Older hosts omit it",
+  ).optional(),
+  label: text(`A name of your choice, which files and flags call name; empty: none. ${KEPT}`).optional(),
+};
+
 export const Disk = z.strictObject({
+  ...IDENTITY,
   path: text(
     "An image below /vms/ds (.qcow2, .raw, .iso), a block device below /dev, or iscsi://portal[:port]/target/lun",
   )
@@ -129,6 +138,7 @@ export const Disk = z.strictObject({
 }).openapi("Disk", { description: "A disk, CD-ROM or LUN" });
 
 export const Net = z.strictObject({
+  ...IDENTITY,
   name: text("Name of the libvirt network or of the bridge; the managed network NAME is the bridge vtx.NAME")
     .openapi({ minLength: 1, maxLength: NAME_MAX }),
   nettype: enumeration("NetType", "What a NIC connects to", NetType).optional(),

@@ -2,13 +2,13 @@
 import { DiskDevice, DiskManagement, DiskProvisioning } from "../../model/enums.ts";
 import { IMAGE_FIELD } from "../../model/storage/image.ts";
 import { isBelow } from "../../model/paths.ts";
-import { matchDevices } from "../../model/definition/same_devices.ts";
+import { stemOf } from "../../model/definition/identity.ts";
+import { matchDevices } from "../../model/definition/readings.ts";
 import { withKeptSettings } from "../../model/definition/settings.ts";
 import { STACK_FIELD } from "../../model/stack.ts";
 import { allDisks, type Disk, type Net, ownsStorage, type Vmdef } from "../../model/vm.ts";
 import { withOwnIdentity } from "../../model/definition/second_vm.ts";
 import { completeDisk, type DiskDraft } from "./disks.ts";
-import { stemOf } from "./restore.ts";
 
 /** The flags that decide which devices a file means. */
 interface MatchFlags {

@@ -2,6 +2,7 @@
 /** The definitions that bring back what a backup or a template has. */
 import type { BackupDisk } from "../../model/api.gen.ts";
 import type { Backup } from "../../model/storage/backup.ts";
+import { stemOf } from "../../model/definition/identity.ts";
 import { inNetworkPool, supports } from "../../model/storage/disk_ref.ts";
 import { DiskDevice, DiskManagement, DiskProvisioning } from "../../model/enums.ts";
 import { VirtxError } from "../../model/error.ts";
@@ -169,9 +170,4 @@ function withNewFiles(def: Vmdef, all: readonly Disk[], pool: string | undefined
     return { ...disk, path };
   });
   return { ...def, osdisk, disks };
-}
-
-/** The name of a disk's file without its extension, and without what a restore has added. */
-export function stemOf(path: string): string {
-  return path.replace(/.*\//, "").replace(/(\.restored-[0-9a-f]{4})?\.[^.]+$/, "");
 }

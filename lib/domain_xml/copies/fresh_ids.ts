@@ -2,6 +2,7 @@
 import { serialLogPath } from "../../model/paths.ts";
 import { XmlDocument } from "../xml/document.ts";
 import { child, element, trimmedText } from "../xml/element.ts";
+import { hasIdentities, readIdentities, writeIdentities } from "../identities.ts";
 import { readNics, writeManagedNics } from "../managed_nics.ts";
 import { readXml } from "../xml/read.ts";
 import { variablesFile, withVariablesFile } from "./variables.ts";
@@ -64,6 +65,7 @@ export function withFreshIds(xml: string, uuid: string, variables: string): stri
     root.insertAfter(root.child("genid") ?? root.child("uuid"), element("title", {}, trimmedText(name)));
   }
   name?.setText(uuid);
+  const identities = hasIdentities(root) ? readIdentities(root) : undefined;
   if (root.child("genid")) root.put(root.child("genid"), element("genid"));
   const nics = readNics(root).map((nic) => ({ ...nic, ip: undefined }));
   for (const device of root.child("devices")?.children ?? []) {
@@ -71,6 +73,7 @@ export function withFreshIds(xml: string, uuid: string, variables: string): stri
     if (device.child("log")?.attributes.get("file") === oldLog) device.remove(device.child("log"));
   }
   writeManagedNics(root, nics);
+  if (identities) writeIdentities(root, identities, identities);
   const fresh = document.print();
   return variablesFile(fresh) === undefined ? fresh : withVariablesFile(fresh, variables);
 }

@@ -11,6 +11,7 @@ import { XmlDocument } from "../xml/document.ts";
 import { editDomainXml } from "../edit/edit.ts";
 import { element } from "../xml/element.ts";
 import { domainIds } from "./fresh_ids.ts";
+import { readIdentities, writeIdentities } from "../identities.ts";
 import { networkSource } from "../network_volumes.ts";
 import { parseDomainXml } from "../parse.ts";
 import { sourcePath } from "../parse_devices.ts";
@@ -51,14 +52,14 @@ export function restoredXml(
   }
 }
 
-/** Gives the XML the identity and the files of the new VM. Disks keep their addresses. */
-function relocated(saved: string, { uuid, def, files }: RestoreTarget): string {
+/** Gives the XML the identity and the files of the new VM. Disks keep their addresses and IDs. */
+function relocated(saved: string, { uuid, def, files, context }: RestoreTarget): string {
   const own = domainIds(saved).uuid === uuid ? withoutPast(saved, uuid) : cloneXml(saved, uuid);
   const document = XmlDocument.parse(
     variablesFile(own) ? withVariablesFile(own, variablesPath(uuid)) : own,
     "domain",
   );
-  const devices = document.root.child("devices");
+  const devices = document.root.child("devices"), identities = readIdentities(document.root);
   const attached = allDisks(def).map(({ path }) => path).filter((path) =>
     ![...files.values()].includes(path)
   );
@@ -76,6 +77,7 @@ function relocated(saved: string, { uuid, def, files }: RestoreTarget): string {
         .set("type", file.endsWith(".qcow2") ? "qcow2" : "raw");
     } else if (disk.attributes.get("device") !== "cdrom") devices?.remove(disk);
   }
+  writeIdentities(document.root, identities, identities, context.seed);
   return document.print();
 }
 

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { Firmware } from "../../model/enums.ts";
 import { VirtxError } from "../../model/error.ts";
+import { withoutIds } from "../../model/definition/identity.ts";
 import { withKeptSettings } from "../../model/definition/settings.ts";
 import { allDisks, type Vmdef } from "../../model/vm.ts";
 import { askedOf } from "../build.ts";
@@ -12,6 +13,7 @@ import { editNets } from "./edit_nets.ts";
 import { type Edit, refusal } from "../editing.ts";
 import { child, element } from "../xml/element.ts";
 import { editErrorPolicy } from "../error_policy.ts";
+import { identitiesIn, readIdentities, writeIdentities } from "../identities.ts";
 import { ASKED_NAMESPACE, metadataElement, putMetadata, VM_NAMESPACE } from "../metadata.ts";
 import { parseDomainXml } from "../parse.ts";
 import { writeSettings } from "../settings.ts";
@@ -38,13 +40,14 @@ export function editDomainXml(xml: string, request: Vmdef, context: DomainContex
   if (from.secure_boot !== to.secure_boot) {
     throw refusal(to, "secure_boot", "cannot be changed: the keys are in the UEFI variables of the VM");
   }
+  const identities = readIdentities(domain);
   editName(edit);
   editGenid(edit);
   editMemory(edit);
   editCpu(edit);
   editCells(edit);
   editPlacement(edit);
-  editDisks(edit);
+  const disks = editDisks(edit);
   editErrorPolicy(edit);
   editNets(edit);
   editWatchdog(edit);
@@ -52,8 +55,9 @@ export function editDomainXml(xml: string, request: Vmdef, context: DomainContex
   writeSettings(domain, to, context);
   writeTuning(domain, to, context, from);
   keepDiskOrder(edit, parseDomainXml(document.print()).def);
+  writeIdentities(domain, identitiesIn(to, domain, disks), identities, context.seed);
   const edited = document.print();
-  requireTold(parseDomainXml(edited).def, to);
+  requireTold(withoutIds(parseDomainXml(edited).def), withoutIds(to));
   return edited;
 }
 

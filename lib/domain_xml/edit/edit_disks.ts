@@ -22,8 +22,9 @@ interface Kept {
 /**
  * Changes disks with their controllers and I/O threads. Those that stay keep their place on the bus and all
  * other settings.
+ * @returns their elements, in the order of the new definition
  */
-export function editDisks(edit: Edit): void {
+export function editDisks(edit: Edit): readonly XmlNode[] {
   const { devices, from, to } = edit;
   const nodes = diskElements(devices.children);
   const old = nodes.map((node, at) => ({ node, disk: allDisks(from)[at] as Disk }));
@@ -35,16 +36,17 @@ export function editDisks(edit: Edit): void {
     if (!matches.includes(at)) places.free(node);
   }
   dropLeases(devices, from, to);
-  let first: XmlNode | undefined;
+  const placed: XmlNode[] = [];
   for (const [index, after] of wanted.entries()) {
     if (nodes.length === 0 && isNoDisk(after)) continue;
     const match = old[matches[index] ?? -1];
     const node = match
       ? change({ node: match.node, before: match.disk, after }, places)
       : places.add(after, boots.orderOfNew(after, index));
-    first ??= node;
+    placed.push(node);
   }
-  boots.begin(first);
+  boots.begin(placed[0]);
+  return placed;
 }
 
 /** Whether this is the placeholder for the OS disk of a VM that has had no disk so far. */

@@ -60,6 +60,7 @@ export function normaliseVmdef(loose: Loose<Vmdef>): Vmdef {
 
 function normaliseDisk(loose: Loose<Disk>): Disk {
   return {
+    ...given({ id: loose?.id || undefined, label: loose?.label }),
     path: normaliseIscsi(loose?.path ?? ""),
     device: loose?.device ?? 0,
     bus: loose?.bus ?? 0,
@@ -84,6 +85,7 @@ function normaliseDisk(loose: Loose<Disk>): Disk {
 
 function normaliseNet(loose: Loose<Net>): Net {
   return {
+    ...given({ id: loose?.id || undefined, label: loose?.label }),
     name: loose?.name ?? "",
     nettype: loose?.nettype ?? 0,
     model: loose?.model ?? 0,

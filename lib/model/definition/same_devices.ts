@@ -2,15 +2,19 @@
 /** Tells which devices of a new definition are those of the old one. */
 import { DiskDevice } from "../enums.ts";
 import { isKeptNet } from "./kept.ts";
+import { type Doubt, type Evidence, type Match, matchDevices, type Reading, readingOf } from "./readings.ts";
 import type { Disk, Net } from "../vm.ts";
 
 /**
  * Finds the old disk for each new one; -1 if there is none. A copy takes the place of a disk that goes. A
- * CD-ROM drive stays, whatever medium is in it.
+ * CD-ROM drive stays, whatever medium is in it. IDs do not count: a program that copies an entry or changes
+ * its path means another disk.
  */
 export function matchDisks(old: readonly Disk[], wanted: readonly Disk[]): number[] {
   const isDrive = (disk: Disk) => disk.device === DiskDevice.cdrom;
   return matchDevices(old, wanted, [
+    (before, after) =>
+      isDrive(before) && isDrive(after) && Boolean(after.label) && before.label === after.label,
     (before, after) => before.path === after.path,
     (before, after) => before.path === after.source,
     (before, after) => isDrive(before) && isDrive(after) && before.bus === after.bus,
@@ -18,17 +22,28 @@ export function matchDisks(old: readonly Disk[], wanted: readonly Disk[]): numbe
 }
 
 /**
- * Finds the old interface for each new one; -1 if there is none. They match by address, otherwise by all
- * their properties, otherwise by position; then the interface gets another address or network. An interface
- * that the model cannot describe only matches itself.
+ * Finds the old interface for each new one; -1 if there is none. They match by a key, otherwise by their
+ * properties, otherwise by position; then the interface gets another address or network. An interface that
+ * the model cannot describe only matches itself. See {@link doubtAboutNets}.
  */
 export function matchNets(old: readonly Net[], wanted: readonly Net[]): number[] {
+  const reading = readingOfNets(old, wanted);
   return matchDevices(old, wanted, [
-    (before, after) => before.mac === after.mac && isAlike(before, after),
-    (before, after) => !isKeptNet(before) && after.mac !== "" && before.mac === after.mac,
+    ...NET_KEYS,
+    (before, after) => "pairs" in reading && reading.pairs.get(after) === before && isAlike(before, after),
     (before, after) => after.mac === "" && isAlike(before, after),
+    (before, after) =>
+      "pairs" in reading && reading.pairs.get(after) === before && !isKeptNet(before) &&
+      isOnSameNetwork(before, after),
     (before, _after, at, index) => !isKeptNet(before) && at === index,
   ]);
+}
+
+/** The interfaces without an address of which it is not clear which old one they are, if one is removed. */
+export function doubtAboutNets(old: readonly Net[], wanted: readonly Net[]): Doubt<Net> | undefined {
+  const reading = readingOfNets(old, wanted), found = matchNets(old, wanted);
+  const isAtStake = (net: Net): boolean => !found.includes(old.indexOf(net));
+  return "doubt" in reading && reading.doubt.devices.some(isAtStake) ? reading.doubt : undefined;
 }
 
 /** As {@link matchNets}, without guesses: no interface must get the VLAN of one that was removed. */
@@ -36,37 +51,57 @@ export function surelySameNets(old: readonly Net[], wanted: readonly Net[]): num
   return matchNets(old, wanted).map((at, index) => {
     const [before, after] = [old[at], wanted[index]];
     if (before === undefined || after === undefined || before.mac === after.mac) return at;
+    if (NET_KEYS.some((same) => same(before, after, at, index))) return at;
     const alike = (nets: readonly Net[]) => nets.filter((net) => isAlike(net, after)).length;
-    return after.mac === "" && isAlike(before, after) && alike(old) <= alike(wanted) ? at : -1;
+    const isClear = alike(old) <= alike(wanted) || netsAgree(before, after);
+    return after.mac === "" && isAlike(before, after) && isClear ? at : -1;
   });
 }
 
-function isAlike(before: Net, after: Net): boolean {
-  return before.name === after.name && before.nettype === after.nettype && before.model === after.model;
+/** What ties an entry to an interface. */
+export const NET_KEYS: readonly Match<Net>[] = [
+  (before, after) => after.mac !== "" && before.mac === after.mac && isAlike(before, after),
+  (before, after) => !isKeptNet(before) && after.mac !== "" && before.mac === after.mac,
+  (before, after) => !isKeptNet(before) && Boolean(after.label) && before.label === after.label,
+  (before, after) => !isKeptNet(before) && after.id !== undefined && before.id === after.id,
+];
+
+/** How interfaces without a key are compared. The two lists give their positions. */
+export function netEvidence(old: readonly Net[], wanted: readonly Net[]): Evidence<Net> {
+  return {
+    agrees: netsAgree,
+    isAlike: isOnSameNetwork,
+    mayBecome: isOnSameNetwork,
+    isLastResort: (before, after) => old.indexOf(before) === wanted.indexOf(after),
+    resizes: () => false,
+  };
 }
 
-/**
- * Whether an old device is the same one as a new device. `at` is the position among the old ones, `index`
- * among the new ones.
- */
-type Match<T> = (before: T, after: T, at: number, index: number) => boolean;
+function readingOfNets(old: readonly Net[], wanted: readonly Net[]): Reading<Net> {
+  const keyed = matchDevices(old, wanted, NET_KEYS);
+  const entries = wanted.filter(({ mac }, index) => keyed[index] === -1 && mac === "");
+  return readingOf(old.filter((_, at) => !keyed.includes(at)), entries, netEvidence(old, wanted));
+}
 
-/** Each rule is tried on all devices that are left before the next one is. An old device is matched once. */
-export function matchDevices<T>(
-  old: readonly T[],
-  wanted: readonly T[],
-  rules: readonly Match<T>[],
-): number[] {
-  const taken = new Set<number>();
-  const found = wanted.map(() => -1);
-  for (const same of rules) {
-    for (const [index, after] of wanted.entries()) {
-      if (found[index] !== -1) continue;
-      const at = old.findIndex((before, at) => !taken.has(at) && same(before, after, at, index));
-      if (at < 0) continue;
-      found[index] = at;
-      taken.add(at);
-    }
-  }
-  return found;
+function netsAgree(before: Net, after: Net): boolean {
+  const settings = ({ link, vlan, trunk, mtu, bandwidth, queues, ip, firewall }: Net): string =>
+    JSON.stringify([
+      link === "down",
+      vlan,
+      trunk ?? [],
+      mtu || 0,
+      bandwidth || 0,
+      queues || 0,
+      ip || "",
+      firewall ?? [],
+    ]);
+  return isAlike(before, after) && settings(before) === settings(after);
+}
+
+function isAlike(before: Net, after: Net): boolean {
+  return isOnSameNetwork(before, after) && before.model === after.model;
+}
+
+function isOnSameNetwork(before: Net, after: Net): boolean {
+  return before.name === after.name && before.nettype === after.nettype;
 }

@@ -8,7 +8,8 @@
 import { isSameData } from "../../std/json.ts";
 import { NEUTRAL_HARDWARE } from "../hardware.ts";
 import { networkOf } from "../network.ts";
-import { matchDisks, surelySameNets } from "./same_devices.ts";
+import { DEVICE_ID, type Identity } from "./identity.ts";
+import { matchDisks, matchNets, surelySameNets } from "./same_devices.ts";
 import { allDisks, type Disk, type Net, vcpus, type Vmdef } from "../vm.ts";
 
 /** The settings of each part of a definition, with their neutral values. */
@@ -23,6 +24,7 @@ const OF_VM: Neutral<Vmdef> = {
   cloud_init: {},
 };
 const OF_DISK: Neutral<Disk> = {
+  label: "",
   iops: 0,
   bandwidth: 0,
   discard: false,
@@ -35,6 +37,7 @@ const OF_DISK: Neutral<Disk> = {
 };
 /** The neutral `vlan` is the `vlanid` of the VM. */
 const OF_NET: Neutral<Net> = {
+  label: "",
   link: "up",
   vlan: 0,
   trunk: [],
@@ -50,18 +53,49 @@ type Choice = (wanted: unknown, before: unknown, neutral: unknown) => unknown;
 
 /**
  * What a request asks for: with the settings of the old definition that it does not name, and without neutral
- * values.
+ * values. The devices that stay have their IDs, and new ones have none.
  */
 export function withKeptSettings(request: Vmdef, old?: Vmdef): Vmdef {
-  const def = merged(
+  const chosen = merged(
     request.memory.hp ? request : { ...request, hugepage_size: 0 },
     old,
     (wanted, before, neutral) => isSameData(wanted ?? before, neutral) ? undefined : wanted ?? before,
   );
-  const { cpudef } = def;
+  const def = { ...chosen, ...identified(chosen, request, old) }, { cpudef } = def;
   return cpudef.online
     ? { ...def, cpudef: { ...cpudef, online: Math.min(cpudef.online, vcpus(cpudef)) } }
     : def;
+}
+
+/** The devices of `def`, which has the settings for `request`, with their IDs and with unique labels. */
+function identified(def: Vmdef, request: Vmdef, old?: Vmdef): Pick<Vmdef, "osdisk" | "disks" | "nets"> {
+  const [oldDisks, oldNets] = old === undefined ? [[], []] : [allDisks(old), old.nets];
+  const stayingDisks = matchDisks(oldDisks, allDisks(request)).map((at) => oldDisks[at]);
+  const sure = surelySameNets(oldNets, request.nets);
+  // Without an address, it keeps the one that it has.
+  const stayingNets = matchNets(oldNets, request.nets)
+    .map((at, index) => request.nets[index]?.mac === "" || at === sure[index] ? oldNets[at] : undefined);
+  const taken = new Set([...stayingDisks, ...stayingNets].map((device) => device?.id));
+  function identify<Device extends Identity & Pick<Disk, "backup">>(
+    devices: readonly Device[],
+    asked: readonly Identity[],
+    staying: readonly (Identity | undefined)[],
+  ): Device[] {
+    // A label that is asked for outranks one that is merely kept, and an original outranks a copy of its entry.
+    const claim = (at: number): number =>
+      asked[at]?.label ? staying[at]?.label === asked[at].label ? 2 : 1 : 0;
+    return devices.map(({ id: wished, label, ...rest }, at) => {
+      const id = staying[at]?.id ??
+        (rest.backup && DEVICE_ID.test(wished ?? "") && !taken.has(wished) ? wished : undefined);
+      taken.add(id);
+      const isOutranked = devices.some((other, index) =>
+        other.label === label && (claim(index) - claim(at) || at - index) > 0
+      );
+      return { ...id && { id }, ...label && !isOutranked && { label }, ...rest } as Device;
+    });
+  }
+  const [osdisk = def.osdisk, ...disks] = identify(allDisks(def), allDisks(request), stayingDisks);
+  return { osdisk, disks, nets: identify<Net>(def.nets, request.nets, stayingNets) };
 }
 
 /** The request for exactly this definition: it removes the settings that only the old one has. */
@@ -75,7 +109,9 @@ export function withRemovedSettings(def: Vmdef, old: Vmdef): Vmdef {
 
 /** A disk or an interface with only the fields that all versions know. */
 export function withoutSettings<Device extends Disk | Net>(device: Device): Device {
-  return Object.fromEntries(Object.entries(device).filter(([name]) => !isDeviceSetting(name))) as Device;
+  return Object.fromEntries(
+    Object.entries(device).filter(([name]) => name !== "id" && !isDeviceSetting(name)),
+  ) as Device;
 }
 
 /** Whether a field of a disk or of an interface is a setting. */

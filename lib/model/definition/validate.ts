@@ -5,6 +5,7 @@ import { family, validateCloudInit } from "./cloud_init.ts";
 import { DiskDevice, Firmware, NetModel, NetType } from "../enums.ts";
 import type { FieldIssue } from "../error.ts";
 import { HARDWARE_FIELDS } from "../hardware.ts";
+import { type Identity, LABEL, LABEL_RULE } from "./identity.ts";
 import { isKeptNet, kindOfNet } from "./kept.ts";
 import {
   BRIDGE_NAME_MAX,
@@ -54,6 +55,7 @@ export function validateVmdef(def: Vmdef, old?: Vmdef): readonly FieldIssue[] {
   };
   return issues.filter(({ field }) => {
     const [, name = "", index, part = ""] = /^(\w+)(?:\[(\d+)\])?(?:\.(\w+))?/.exec(field) ?? [];
+    if (part === "label") return true;
     if (isDeviceSetting(part)) {
       const device = name === "nets" ? def.nets[Number(index)] : allDisks(def)[Number(index ?? -1) + 1];
       const valueIn = (device: object | undefined) => Object(device)[part];
@@ -193,12 +195,29 @@ function validateDisks(issues: Issues, def: Vmdef): void {
   const at = (position: number) => position === 0 ? "osdisk" : `disks[${position - 1}]`;
   const disks = allDisks(def);
   for (const [position, disk] of disks.entries()) validateDisk(issues, at(position), disk);
+  validateLabels(issues, disks, at, "disk");
   // Several drives may be without a medium.
   const paths = disks.map(({ path, device }, position) =>
     path === "" && device === DiskDevice.cdrom ? `empty ${position}` : path
   );
   for (const position of duplicates(paths)) {
     issues.add(`${at(position)}.path`, "must not be that of another disk of this VM");
+  }
+}
+
+/** A program that knows no labels repeats the ID as well when it copies an entry. The copy gets neither. */
+function validateLabels(
+  issues: Issues,
+  devices: readonly Identity[],
+  at: (position: number) => string,
+  kind: string,
+): void {
+  for (const [position, { id, label }] of devices.entries()) {
+    if (!label || !issues.check(LABEL.test(label), `${at(position)}.label`, LABEL_RULE)) continue;
+    const isUnique = devices.slice(0, position).every((other) =>
+      other.label !== label || id && other.id === id
+    );
+    issues.check(isUnique, `${at(position)}.label`, `must not be that of another ${kind} of this VM`);
   }
 }
 
@@ -217,6 +236,7 @@ function validateNets(issues: Issues, { nets, vlanid }: Vmdef): void {
     );
     validateNetSettings(issues, `nets[${position}]`, net, vlanid);
   }
+  validateLabels(issues, nets, (position) => `nets[${position}]`, "NIC");
   // Empty addresses do not count: libvirt chooses them.
   const macs = nets.map((net, position) => net.mac === "" ? `chosen ${position}` : net.mac);
   for (const position of duplicates(macs)) {

@@ -22,6 +22,8 @@ const ManifestSchema = z.object({
   vmdef: z.unknown(),
   disks: z.array(z.object({
     path: z.string(),
+    /** That of the disk in `vmdef`. Older versions write none, and ignore it. */
+    id: z.string().optional(),
     bytes: z.int().positive(),
     /** The length of its file, and the space that it takes in MiB. */
     length: z.int(),

@@ -239,8 +239,8 @@ export class BackupStore {
       ) ?? normaliseVmdef({ name: vm });
       const time = await this.#o.tree.files.read(this.file(backup, VERIFIED), 32).catch(ifDamaged(undefined));
       const verified = Number(/^\d{1,13}$/.exec(new TextDecoder().decode(time))?.[0] ?? 0);
-      const shown = disks.map(({ path, bytes, physical, parent, why }) => {
-        return { path, bytes, physical, parent: parent?.name ?? "", why };
+      const shown = disks.map(({ path, id, bytes, physical, parent, why }) => {
+        return { path, ...id && { id }, bytes, physical, parent: parent?.name ?? "", why };
       });
       const tested = await this.#o.tree.files.read(this.file(backup, TESTED), MANIFEST_MAX_BYTES).catch(
         ifDamaged(undefined),

@@ -15,11 +15,13 @@ import {
   describeDamage,
 } from "../../model/storage/backup.ts";
 import { OFF } from "../../model/cluster/desired_state.ts";
+import { withoutIds } from "../../model/definition/identity.ts";
 import { DRY_RUN, type Mode } from "../../model/dry_run.ts";
 import { Runstate } from "../../model/enums.ts";
 import { isHung, VirtxError } from "../../model/error.ts";
 import { IMAGES_ROOT, SHARED_ROOT } from "../../model/paths.ts";
 import { isUuid } from "../../model/uuid.ts";
+import { allDisks } from "../../model/vm.ts";
 import { onStorage } from "../../posix/storage_error.ts";
 import type { BackupObjects } from "../../registry/backup_objects.ts";
 import { inBackground } from "../../std/background.ts";
@@ -315,8 +317,8 @@ export class Backups implements BackupUseCases {
     if (manifest.checksums?.[BACKUP_XML] === undefined) return false; // it lacks the TPM state, too
     if (manifest.stamp === undefined || await this.#o.hypervisor.isActive(vm)) return false;
     const { stamp, xml } = await Original.read(this.#o, vm, "back up");
-    return stamp === manifest.stamp &&
-      JSON.stringify(storableDefinition(xml)) === JSON.stringify(manifest.vmdef);
+    const def = storableDefinition(xml), saved = JSON.stringify(manifest.vmdef);
+    return stamp === manifest.stamp && [def, withoutIds(def)].some((one) => JSON.stringify(one) === saved);
   }
 
   async #withDisk<T>(
@@ -382,7 +384,11 @@ export class Backups implements BackupUseCases {
       await fault?.("backup.begun");
       await begun.ended(signal).catch((error) => Promise.reject(signal.aborted ? signal.reason : error));
       await fault?.("backup.copied");
-      const { disks, consistency } = begun, vmdef = storableDefinition(xml);
+      const { consistency } = begun, vmdef = storableDefinition(xml);
+      const disks = begun.disks.map((disk) => ({
+        ...disk,
+        id: allDisks(vmdef).find(({ path }) => path === disk.path)?.id,
+      }));
       const manifest = { id, taken, consistency, scheduled: request.scheduled ?? false, vmdef, disks };
       const backup = await store.finish(
         place,

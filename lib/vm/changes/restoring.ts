@@ -6,6 +6,7 @@ import { restoredXml, type RestoreTarget } from "../../domain_xml/copies/restore
 import { lockedScreensWarning, withholdSecrets } from "../../domain_xml/secrets.ts";
 import { type BackedUpDisk, BACKUP_TPM, BACKUP_XML, restoredFrom } from "../../model/storage/backup.ts";
 import { inheritedInstance } from "../../model/definition/cloud_init_documents.ts";
+import { withSavedIds } from "../../model/definition/saved_disks.ts";
 import { Firmware } from "../../model/enums.ts";
 import { allDisks, isWritten, type Vmdef } from "../../model/vm.ts";
 import { onStorage } from "../../posix/storage_error.ts";
@@ -40,8 +41,16 @@ export async function planRestore(
       if (disk) files.set(path, disk.path);
     }
     const saved = bytes && withholdSecrets(new TextDecoder().decode(bytes));
-    const { xml, warnings } = restoredXml(saved, { uuid, def, files, context, reach: shared.reach });
-    const stored = storedVm(backup.manifest.vmdef, ""), tpm = tpmOf(uuid, xml);
+    const stored = storedVm(backup.manifest.vmdef, "");
+    const identified = stored ? withSavedIds(def, { vm: from.vm, vmdef: stored.def }, files) : def;
+    const { xml, warnings } = restoredXml(saved, {
+      uuid,
+      def: identified,
+      files,
+      context,
+      reach: shared.reach,
+    });
+    const tpm = tpmOf(uuid, xml);
     const lacksTpm = tpm && !backup.manifest.checksums?.[BACKUP_TPM[tpm.version]] &&
       !await storage.tpm.read(tpm);
     return {

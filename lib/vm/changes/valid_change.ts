@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { VirtxError } from "../../model/error.ts";
+import { doubtAboutNets } from "../../model/definition/same_devices.ts";
+import { type FieldIssue, VirtxError } from "../../model/error.ts";
 import { newNameProblem, validateVmdef } from "../../model/definition/validate.ts";
 import type { Vmdef } from "../../model/vm.ts";
 
@@ -12,7 +13,14 @@ export function requireValidChange(def: Vmdef, old: Vmdef): void {
   const nameProblem = def.name === old.name ? undefined : newNameProblem(def.name);
   const issues = [
     ...validateVmdef(def, old),
+    ...unclearNets(def, old),
     ...nameProblem === undefined ? [] : [{ field: "name", message: nameProblem }],
   ].map(({ field, message }) => ({ field: `vmdef.${field}`, message }));
   if (issues.length > 0) throw new VirtxError("invalid", `Cannot change VM "${old.name}"`, { issues });
+}
+
+function unclearNets({ nets }: Vmdef, old: Vmdef): readonly FieldIssue[] {
+  const { entries = [], devices = [] } = doubtAboutNets(old.nets, nets) ?? {};
+  const message = `must say which NIC stays: ${devices.map(({ mac }) => mac).join(" or ")}`;
+  return entries.map((net) => ({ field: `nets[${nets.indexOf(net)}].mac`, message }));
 }

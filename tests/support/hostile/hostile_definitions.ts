@@ -5,6 +5,7 @@ import { newNameProblem, validateVmdef } from "../../../lib/model/definition/val
 import { allDisks, type Disk, type Net, type Vmdef } from "../../../lib/model/vm.ts";
 import { disk, SMALL_VMDEF } from "../vmdef_examples.ts";
 import { draw, hostileText } from "./hostile_text.ts";
+import { withoutIds } from "../../../lib/model/definition/identity.ts";
 
 /** What makes VMs, and reads them back. */
 export interface VmMaker {
@@ -94,7 +95,7 @@ export async function tryHostileDefinitions(
     }
     if (at % PLACES.length < PLACES.length - 1 && at < count - 1) continue;
     const made = await vms.make(def);
-    assert.deepEqual(made.def, def);
+    assert.deepEqual(withoutIds(made.def), def);
     const elements = elementsOf(made.xml);
     const counts = ["disk", "interface", "field"].map((name) => elements.get(name) ?? 0);
     assert.deepEqual(counts, [allDisks(def).length, def.nets.length, def.custom.length], made.xml);

@@ -1,10 +1,11 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
 import { operationMetadata } from "../../../lib/domain_xml/metadata.ts";
-import { buildDomainXml, parseDomainXml } from "../../../lib/domain_xml/mod.ts";
+import { buildDomainXml } from "../../../lib/domain_xml/mod.ts";
 import { seedDeviceXml } from "../../../lib/domain_xml/seed.ts";
 import { type Operation, RECORDED_OPERATIONS } from "../../../lib/model/operation.ts";
 import { disk, SMALL_VMDEF } from "../../support/vmdef_examples.ts";
+import { parseWithoutIds } from "../../support/without_ids.ts";
 
 const UUID = "6b1f9bfe-6e3e-4f0e-9f3e-000000000001";
 
@@ -48,7 +49,7 @@ Deno.test("in a VM of another tool the seed has a free place on a controller tha
 Deno.test("the seed is not part of a definition", () => {
   const data =
     `<disk type="file" device="disk"><source file="/vms/ds/a.raw"/><target dev="vda" bus="virtio"/></disk>`;
-  const { def } = parseDomainXml(`<domain><devices>${seedDeviceXml(UUID, "")}${data}</devices></domain>`);
+  const { def } = parseWithoutIds(`<domain><devices>${seedDeviceXml(UUID, "")}${data}</devices></domain>`);
   assert.deepEqual([def.osdisk, def.disks], [disk("/vms/ds/a.raw"), []]);
 });
 
@@ -68,7 +69,7 @@ Deno.test("a new definition keeps the records of operations", () => {
     capabilities: undefined,
   } as const;
   const xml = buildDomainXml(UUID, SMALL_VMDEF, context, OPERATIONS);
-  assert.deepEqual(parseDomainXml(xml).operations, OPERATIONS);
+  assert.deepEqual(parseWithoutIds(xml).operations, OPERATIONS);
 });
 
 Deno.test("each kind of operation has its own place, and is read back unchanged", () => {
@@ -82,6 +83,6 @@ Deno.test("each kind of operation has its own place, and is read back unchanged"
       `</${key}:data-op>`,
     )
   );
-  const parsed = parseDomainXml(`<domain><metadata>${stored.join("")}</metadata></domain>`);
+  const parsed = parseWithoutIds(`<domain><metadata>${stored.join("")}</metadata></domain>`);
   assert.deepEqual(parsed.operations, OPERATIONS);
 });

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
 import fc from "fast-check";
-import { buildDomainXml, parseDomainXml } from "../../../lib/domain_xml/mod.ts";
+import { buildDomainXml } from "../../../lib/domain_xml/mod.ts";
 import type { DomainContext } from "../../../lib/domain_xml/context.ts";
 import { editDomainXml } from "../../../lib/domain_xml/edit/edit.ts";
 import { parseDomainCapabilities } from "../../../lib/domain_xml/host/domain_capabilities.ts";
@@ -12,6 +12,7 @@ import type { Net, Vmdef } from "../../../lib/model/vm.ts";
 import { fixture } from "../../support/fixtures.ts";
 import { anyVmdef } from "../../support/vmdef_arbitrary.ts";
 import { disk, SMALL_VMDEF } from "../../support/vmdef_examples.ts";
+import { parseWithoutIds } from "../../support/without_ids.ts";
 
 const UUID = "6b1f9bfe-6e3e-4f0e-9f3e-000000000011";
 const CONTEXT: DomainContext = {
@@ -23,7 +24,7 @@ const CONTEXT: DomainContext = {
 const FOREIGN = fixture("domain_xml/libvirt-9.0/foreign.xml");
 
 function edited(xml: string, change: (def: Vmdef) => Vmdef): string {
-  return editDomainXml(xml, change(parseDomainXml(xml).def), CONTEXT);
+  return editDomainXml(xml, change(parseWithoutIds(xml).def), CONTEXT);
 }
 
 /** The lines that only the old text has, and those that only the new one has. */
@@ -47,7 +48,7 @@ Deno.test("any definition can be changed into any other", () => {
     fc.property(anyVmdef, anyVmdef, (from, to) => {
       const wanted = { ...to, firmware: from.firmware };
       const xml = editDomainXml(buildDomainXml(UUID, from, CONTEXT), wanted, CONTEXT);
-      assert.deepEqual(parseDomainXml(xml).def, wanted);
+      assert.deepEqual(parseWithoutIds(xml).def, wanted);
     }),
     { numRuns: 300 },
   );
@@ -60,7 +61,7 @@ Deno.test("interfaces that the model cannot describe stay, are removed, or are r
       <model type='virtio'/></interface>
   </devices>`;
   const xml = FOREIGN.replace("</devices>", more);
-  const { nets } = parseDomainXml(xml).def;
+  const { nets } = parseWithoutIds(xml).def;
   assert.deepEqual(nets.map(({ name }) => name), [
     "user:",
     "direct:eth0",
@@ -69,13 +70,14 @@ Deno.test("interfaces that the model cannot describe stay, are removed, or are r
     "vhostuser:/run/v.sock",
   ]);
   const without = edited(xml, (def) => ({ ...def, nets: def.nets.slice(1) }));
-  assert.deepEqual(changedLines(xml, without).new, ['<data-asked xmlns="virtxd-asked" defaultvlan="12"/>']);
-  assert.deepEqual(parseDomainXml(without).def.nets, nets.slice(1));
+  const added = changedLines(xml, without).new.filter((line) => !/data-identities|<device id=/.test(line));
+  assert.deepEqual(added, ['<data-asked xmlns="virtxd-asked" defaultvlan="12"/>']);
+  assert.deepEqual(parseWithoutIds(without).def.nets, nets.slice(1));
   const [user, ...others] = nets;
   const bridged = { ...user, name: "br0", nettype: NetType.bridge } as Net;
   const replaced = edited(xml, (def) => ({ ...def, nets: [bridged, ...others] }));
   assert.ok(!replaced.includes("type='user'"));
-  assert.deepEqual(parseDomainXml(replaced).def.nets, [bridged, ...others]);
+  assert.deepEqual(parseWithoutIds(replaced).def.nets, [bridged, ...others]);
 });
 
 Deno.test("settings of other tools survive any change", () => {
@@ -165,7 +167,7 @@ Deno.test("the second of two interfaces keeps its slot if the first is removed, 
   assert.ok(edited(xml, (def) => ({ ...def, nets: def.nets.slice(1) })).includes(second));
   assert.ok(edited(xml, (def) => ({ ...def, nets: [net("br2", ""), ...def.nets] })).includes(second));
   const turned = edited(xml, (def) => ({ ...def, nets: def.nets.toReversed() }));
-  assert.deepEqual(parseDomainXml(turned).def.nets, nets.toReversed());
+  assert.deepEqual(parseWithoutIds(turned).def.nets, nets.toReversed());
   assert.match(turned, /52:54:00:00:00:01[^]*slot='0x03'/);
 });
 
@@ -196,7 +198,7 @@ Deno.test("a disk on another bus keeps the format of its image and what others h
   );
   const moved = (from: string, bus: DiskBus) => {
     const after = edited(from, (def) => ({ ...def, disks: def.disks.map((data) => ({ ...data, bus })) }));
-    assert.equal(parseDomainXml(after).def.disks[0]?.bus, bus);
+    assert.equal(parseWithoutIds(after).def.disks[0]?.bus, bus);
     return { after, data: /<disk [^>]*snapshot='no'[^]*?<\/disk>/.exec(after)?.[0] ?? "" };
   };
   for (const bus of [DiskBus.virtioBlk, DiskBus.virtioScsi, DiskBus.scsi]) {
@@ -284,12 +286,12 @@ Deno.test("a new OS disk boots first, and the old one stays where it is", () => 
   const other = disk("/vms/ds/other.qcow2");
   const xml = buildDomainXml(UUID, { ...SMALL_VMDEF, disks: [other] }, CONTEXT);
   const after = edited(xml, (def) => ({ ...def, osdisk: other, disks: [def.osdisk] }));
-  assert.deepEqual(parseDomainXml(after).def.osdisk, other);
+  assert.deepEqual(parseWithoutIds(after).def.osdisk, other);
   assert.equal(after.match(/<boot order="1"\/>/g)?.length, 1);
 });
 
 Deno.test("a domain that virtxd did not define is edited in place and keeps its style", () => {
-  const { def } = parseDomainXml(FOREIGN);
+  const { def } = parseWithoutIds(FOREIGN);
   const after = edited(
     FOREIGN,
     (def) => ({ ...def, name: "renamed", memory: { ...def.memory, total: def.memory.total + 64 } }),
@@ -297,7 +299,7 @@ Deno.test("a domain that virtxd did not define is edited in place and keeps its 
   const { gone, new: young } = changedLines(FOREIGN, after);
   assert.ok(gone.length <= 3, gone.join("\n"));
   assert.equal(young.length, gone.length + (FOREIGN.includes("<title>") ? 0 : 1), young.join("\n"));
-  const told = parseDomainXml(after).def;
+  const told = parseWithoutIds(after).def;
   assert.deepEqual(told, {
     ...def,
     name: "renamed",

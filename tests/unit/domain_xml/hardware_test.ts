@@ -4,13 +4,14 @@ import type { DomainContext } from "../../../lib/domain_xml/context.ts";
 import { editDomainXml } from "../../../lib/domain_xml/edit/edit.ts";
 import { pendingChanges } from "../../../lib/domain_xml/live/plan.ts";
 import { hasDevice, type MappedSource, withMappedDevices } from "../../../lib/domain_xml/mappings.ts";
-import { buildDomainXml, parseDomainXml, parsePlatform } from "../../../lib/domain_xml/mod.ts";
+import { buildDomainXml, parsePlatform } from "../../../lib/domain_xml/mod.ts";
 import { needsInXml } from "../../../lib/domain_xml/checks/needs.ts";
 import { reachesOut } from "../../../lib/domain_xml/checks/trust.ts";
 import { withRemovedSettings } from "../../../lib/model/definition/settings.ts";
 import { validateVmdef } from "../../../lib/model/definition/validate.ts";
 import type { Vmdef } from "../../../lib/model/vm.ts";
 import { TUNED_VMDEF as FULL, UNTUNED_VMDEF as PLAIN } from "../../support/tuned_vmdef.ts";
+import { parseWithoutIds } from "../../support/without_ids.ts";
 
 const KVM: DomainContext = {
   arch: "x86_64",
@@ -18,7 +19,7 @@ const KVM: DomainContext = {
   libvirtVersion: 11_000_000,
   capabilities: undefined,
 };
-const read = (xml: string) => parseDomainXml(xml).def;
+const read = (xml: string) => parseWithoutIds(xml).def;
 const built = (def: Vmdef) => buildDomainXml("6b1f9bfe-6e3e-4f0e-9f3e-000000000011", def, KVM);
 const edited = (xml: string, def: Vmdef) => editDomainXml(xml, def, KVM);
 const unsized = (def: Vmdef) => ({ ...def, osdisk: { ...def.osdisk, size: 0 } });

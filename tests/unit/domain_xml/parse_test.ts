@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
-import { parseDomainXml } from "../../../lib/domain_xml/mod.ts";
 import { DiskBus, DiskDevice, Firmware, NetModel, NetType } from "../../../lib/model/enums.ts";
 import type { Vmdef } from "../../../lib/model/vm.ts";
 import { fixture } from "../../support/fixtures.ts";
 import { disk, SMALL_VMDEF } from "../../support/vmdef_examples.ts";
+import { parseWithoutIds } from "../../support/without_ids.ts";
 
 /** The definition from which the dumps were made. libvirt chose the second MAC address and the genid. */
 const WEB: Vmdef = {
@@ -43,7 +43,7 @@ const FIRMWARE = { bios: Firmware.bios, uefi: Firmware.uefi };
 for (const [firmware, uuid] of [["bios", "…11"], ["uefi", "…12"]] as const) {
   for (const kind of ["inactive", "live", "migratable"]) {
     Deno.test(`libvirt 9.0's ${kind} XML of a ${firmware} guest contains its definition and operations`, () => {
-      const parsed = parseDomainXml(fixture(`domain_xml/libvirt-9.0/${firmware}-${kind}.xml`));
+      const parsed = parseWithoutIds(fixture(`domain_xml/libvirt-9.0/${firmware}-${kind}.xml`));
       const [given, chosen] = parsed.def.nets;
       assert.deepEqual(parsed, {
         uuid: uuid.replace("…", "6b1f9bfe-6e3e-4f0e-9f3e-0000000000"),
@@ -65,7 +65,7 @@ for (const [firmware, uuid] of [["bios", "…11"], ["uefi", "…12"]] as const) 
 }
 
 Deno.test("a domain that virtxd did not define is described as well as the model can", () => {
-  assert.deepEqual(parseDomainXml(fixture("domain_xml/libvirt-9.0/foreign.xml")), {
+  assert.deepEqual(parseWithoutIds(fixture("domain_xml/libvirt-9.0/foreign.xml")), {
     uuid: "0c3e3a4e-55d0-4f4e-8a55-0f8f2f6f3a11",
     def: {
       name: "legacy",
@@ -98,7 +98,7 @@ Deno.test("a domain that virtxd did not define is described as well as the model
 });
 
 Deno.test("an almost empty domain is read without failing", () => {
-  const { def } = parseDomainXml("<domain><name> x </name></domain>");
+  const { def } = parseWithoutIds("<domain><name> x </name></domain>");
   assert.deepEqual(def, {
     ...SMALL_VMDEF,
     name: "x",
@@ -109,7 +109,7 @@ Deno.test("an almost empty domain is read without failing", () => {
 });
 
 Deno.test("the firmware is recognised by the loader if the attribute is missing", () => {
-  const firmware = (os: string) => parseDomainXml(`<domain><os>${os}</os></domain>`).def.firmware;
+  const firmware = (os: string) => parseWithoutIds(`<domain><os>${os}</os></domain>`).def.firmware;
   assert.equal(firmware("<loader readonly='yes' type='pflash'>/x.fd</loader>"), Firmware.uefi);
   assert.equal(firmware("<nvram>/x.fd</nvram>"), Firmware.uefi);
   assert.equal(firmware("<loader type='rom'>/x.bin</loader>"), Firmware.bios);
@@ -118,7 +118,7 @@ Deno.test("the firmware is recognised by the loader if the attribute is missing"
 });
 
 Deno.test("memory in any unit is converted to MiB and rounded up", () => {
-  const total = (memory: string) => parseDomainXml(`<domain>${memory}</domain>`).def.memory.total;
+  const total = (memory: string) => parseWithoutIds(`<domain>${memory}</domain>`).def.memory.total;
   assert.equal(total("<memory>1048576</memory>"), 1024);
   assert.equal(total("<memory unit='KiB'>1025</memory>"), 2);
   assert.equal(total("<memory unit='GiB'>2</memory>"), 2048);
@@ -127,7 +127,7 @@ Deno.test("memory in any unit is converted to MiB and rounded up", () => {
 });
 
 Deno.test("if the topology does not account for all CPUs, only their number counts", () => {
-  const cpudef = (inner: string) => parseDomainXml(`<domain>${inner}</domain>`).def.cpudef;
+  const cpudef = (inner: string) => parseWithoutIds(`<domain>${inner}</domain>`).def.cpudef;
   const topology = "<cpu mode='maximum'><topology sockets='2' dies='1' cores='2' threads='1'/></cpu>";
   assert.deepEqual(cpudef(`<vcpu>4</vcpu>${topology}`), {
     model: "maximum",
@@ -141,7 +141,7 @@ Deno.test("if the topology does not account for all CPUs, only their number coun
 
 Deno.test("aliases of other tools are ignored", () => {
   const parsed = (alias: string) =>
-    parseDomainXml(`<domain><devices><disk type='file' device='disk'><source file='/a.raw'/>
+    parseWithoutIds(`<domain><devices><disk type='file' device='disk'><source file='/a.raw'/>
       <target dev='vda' bus='virtio'/><alias name='${alias}'/></disk></devices></domain>`).def.osdisk;
   assert.deepEqual(parsed("ua-M_T_virtio__0"), disk("/a.raw", { man: 1, prov: 2 }));
   for (
@@ -152,7 +152,7 @@ Deno.test("aliases of other tools are ignored", () => {
 });
 
 Deno.test("metadata of other tools and malformed records are ignored", () => {
-  const parsed = parseDomainXml(`<domain xmlns:v="virtx-vm">
+  const parsed = parseWithoutIds(`<domain xmlns:v="virtx-vm">
     <metadata>
       <data-vm xmlns="somebody-else"><field name="a">1</field></data-vm>
       <v:data-vm><v:field name="b">2</v:field></v:data-vm>
@@ -166,7 +166,7 @@ Deno.test("metadata of other tools and malformed records are ignored", () => {
 
 Deno.test("metadata of other tools is read at any depth, as libvirt accepts it, and an entity in it stays as it is", () => {
   const deep = "<x>".repeat(240) + "&site;" + "</x>".repeat(240);
-  const { def } = parseDomainXml(
+  const { def } = parseWithoutIds(
     `<domain><name>web</name><metadata><a:a xmlns:a="urn:a">${deep}</a:a></metadata><vcpu>1</vcpu></domain>`,
   );
   assert.equal(def.name, "web");
@@ -185,6 +185,6 @@ for (
   ] as const
 ) {
   Deno.test(`a document with ${what} is refused`, () => {
-    assert.throws(() => parseDomainXml(xml), { name: "VirtxError", kind: "internal" });
+    assert.throws(() => parseWithoutIds(xml), { name: "VirtxError", kind: "internal" });
   });
 }

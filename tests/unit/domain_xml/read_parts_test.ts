@@ -2,12 +2,13 @@
 import fc from "fast-check";
 import assert from "node:assert/strict";
 import { printXml, type XmlElement } from "../../../lib/domain_xml/xml/element.ts";
-import { parseDomainXml, parseSummary } from "../../../lib/domain_xml/mod.ts";
+import { parseSummary } from "../../../lib/domain_xml/mod.ts";
 import { parseAllDisks } from "../../../lib/domain_xml/parse.ts";
 import { readXml } from "../../../lib/domain_xml/xml/read.ts";
 import { type Parts, readParts } from "../../../lib/domain_xml/xml/read_parts.ts";
 import { allDisks, vcpus } from "../../../lib/model/vm.ts";
 import { fixture } from "../../support/fixtures.ts";
+import { parseWithoutIds } from "../../support/without_ids.ts";
 
 const anyElementName = fc.stringMatching(/^[a-z][a-z0-9-]{0,5}$/);
 const anyText = fc.string({ unit: fc.constantFrom(..."ab <>&'\"\n\té😀]-"), maxLength: 8 });
@@ -77,7 +78,7 @@ Deno.test("only the requested parts are kept", () => {
 for (const name of ["bios-inactive", "bios-live", "uefi-inactive", "uefi-migratable", "foreign"]) {
   Deno.test(`the summary and the disks of libvirt's ${name} equal the full parse`, () => {
     const xml = fixture(`domain_xml/libvirt-9.0/${name}.xml`);
-    const { uuid, def } = parseDomainXml(xml);
+    const { uuid, def } = parseWithoutIds(xml);
     assert.deepEqual(parseSummary(xml), {
       uuid,
       name: def.name,

@@ -5,7 +5,6 @@ import {
   buildDomainXml,
   type DomainContext,
   parseDomainCapabilities,
-  parseDomainXml,
   parseSummary,
 } from "../../../lib/domain_xml/mod.ts";
 import { parseAllDisks } from "../../../lib/domain_xml/parse.ts";
@@ -14,6 +13,7 @@ import { allDisks, vcpus } from "../../../lib/model/vm.ts";
 import { fixture } from "../../support/fixtures.ts";
 import { anyVmdef } from "../../support/vmdef_arbitrary.ts";
 import { ENUM_VMDEFS } from "../../support/vmdef_examples.ts";
+import { parseWithoutIds } from "../../support/without_ids.ts";
 
 const UUID = "6b1f9bfe-6e3e-4f0e-9f3e-000000000001";
 
@@ -37,7 +37,7 @@ Deno.test("any definition is the same after a round trip through XML, on any kin
   fc.assert(fc.property(anyVmdef, fc.constantFrom(...CONTEXTS), (any, context) => {
     const def = context.arch === "aarch64" ? { ...any, firmware: Firmware.uefi } : any;
     const xml = buildDomainXml(UUID, def, context);
-    assert.deepEqual(parseDomainXml(xml), { uuid: UUID, def, operations: [] });
+    assert.deepEqual(parseWithoutIds(xml), { uuid: UUID, def, operations: [] });
     const { name, vlanid, custom } = def;
     assert.deepEqual(parseSummary(xml), { uuid: UUID, name, vlanid, custom, vcpus: vcpus(def.cpudef) });
     assert.deepEqual(parseAllDisks(xml), allDisks(def));
@@ -47,7 +47,7 @@ Deno.test("any definition is the same after a round trip through XML, on any kin
 for (const { what, def } of ENUM_VMDEFS) {
   Deno.test(`a definition with ${what} is the same after a round trip`, () => {
     for (const context of CONTEXTS.filter(({ arch }) => arch !== "aarch64")) {
-      assert.deepEqual(parseDomainXml(buildDomainXml(UUID, def, context)).def, def);
+      assert.deepEqual(parseWithoutIds(buildDomainXml(UUID, def, context)).def, def);
     }
   });
 }

@@ -3,13 +3,14 @@ import assert from "node:assert/strict";
 import { bootingOnce } from "../../../lib/domain_xml/boot_order.ts";
 import type { DomainContext } from "../../../lib/domain_xml/context.ts";
 import { editDomainXml } from "../../../lib/domain_xml/edit/edit.ts";
-import { buildDomainXml, parseDomainXml } from "../../../lib/domain_xml/mod.ts";
+import { buildDomainXml } from "../../../lib/domain_xml/mod.ts";
 import { seedDeviceXml } from "../../../lib/domain_xml/seed.ts";
 import { shortcomings, withDevice, withRootPorts } from "../../../lib/domain_xml/devices/standard_devices.ts";
 import { DiskBus, DiskDevice, Firmware, NetModel, NetType } from "../../../lib/model/enums.ts";
 import { withRemovedSettings } from "../../../lib/model/definition/settings.ts";
 import type { Vmdef } from "../../../lib/model/vm.ts";
 import { disk, SMALL_VMDEF } from "../../support/vmdef_examples.ts";
+import { parseWithoutIds } from "../../support/without_ids.ts";
 
 const UUID = "6b1f9bfe-6e3e-4f0e-9f3e-000000000011";
 const KVM: DomainContext = {
@@ -39,7 +40,7 @@ const FULL: Vmdef = {
   cloud_init: { user: "me", ssh_keys: ["ssh-rsa AAAA <me>"], address: "192.0.2.9/24", dns: ["192.0.2.1"] },
 };
 
-const read = (xml: string) => parseDomainXml(xml).def;
+const read = (xml: string) => parseWithoutIds(xml).def;
 const built = (def: Vmdef) => buildDomainXml(UUID, def, KVM);
 const unsized = (def: Vmdef) => ({ ...def, osdisk: { ...def.osdisk, size: 0 } });
 

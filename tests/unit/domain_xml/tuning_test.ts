@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import type { DomainContext } from "../../../lib/domain_xml/context.ts";
 import { editDomainXml } from "../../../lib/domain_xml/edit/edit.ts";
 import { pendingChanges } from "../../../lib/domain_xml/live/plan.ts";
-import { buildDomainXml, parseDomainXml } from "../../../lib/domain_xml/mod.ts";
+import { buildDomainXml } from "../../../lib/domain_xml/mod.ts";
 import { platformNeedsInXml } from "../../../lib/domain_xml/checks/needs.ts";
 import { NetModel, NetType } from "../../../lib/model/enums.ts";
 import { withRemovedSettings } from "../../../lib/model/definition/settings.ts";
@@ -11,6 +11,7 @@ import { validateVmdef } from "../../../lib/model/definition/validate.ts";
 import type { Net, Vmdef } from "../../../lib/model/vm.ts";
 import { type StepParts, stepsFor } from "../../../lib/vm/changes/modernization.ts";
 import { SMALL_VMDEF } from "../../support/vmdef_examples.ts";
+import { parseWithoutIds } from "../../support/without_ids.ts";
 
 const VM = "6b1f9bfe-6e3e-4f0e-9f3e-000000000011";
 const KVM: DomainContext = {
@@ -38,7 +39,7 @@ const DEFAULTS = [
 const NEW = buildDomainXml(VM, DEF, KVM);
 const OLD = [...DEFAULTS, /<data-tuning[^>]*>/].reduce((xml, part) => xml.replace(part, ""), NEW);
 
-const read = (xml: string): Vmdef => parseDomainXml(xml).def;
+const read = (xml: string): Vmdef => parseWithoutIds(xml).def;
 const defaultsIn = (xml: string): RegExp[] => DEFAULTS.filter((part) => part.test(xml));
 async function modernized(xml: string): Promise<string> {
   const parts = { platform: { context: () => Promise.resolve(KVM) } } as unknown as StepParts;

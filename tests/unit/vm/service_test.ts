@@ -14,6 +14,7 @@ import { diskAt } from "../../support/shared_storage.ts";
 import { VmHost } from "../../support/vm_host.ts";
 import { SMALL_VMDEF } from "../../support/vmdef_examples.ts";
 import { numberedUuid } from "../../support/vm_info.ts";
+import { withoutIds } from "../../../lib/model/definition/identity.ts";
 
 const OS_DISK = diskAt("/vms/ds/web/os.qcow2", { size: 8 });
 const WEB: Vmdef = { ...SMALL_VMDEF, name: "web", osdisk: OS_DISK };
@@ -43,7 +44,7 @@ Deno.test("a VM is created with its disks, read back as asked for, and deleted w
   const uuid = await vms.create({ vmdef: def, ...HERE });
 
   const vm = await vms.get(uuid);
-  assert.deepEqual(vm.def, { ...def, cpudef: vm.def.cpudef });
+  assert.deepEqual(withoutIds(vm.def), { ...def, cpudef: vm.def.cpudef });
   const { inventory, monitor } = host.host;
   const info = inventory.vm(uuid);
   assert.deepEqual([info?.runstate, info?.host], [Runstate.poweroff, monitor.uuid]);
@@ -142,7 +143,7 @@ Deno.test("a managed LUN is never wiped, and who asked for it is told", async ()
     const def = { ...WEB, osdisk: LUN };
     await hypervisor.define(buildDomainXml(uuid, def, monitor.context(def.firmware)));
     await monitor.refresh(uuid);
-    assert.deepEqual((await vms.get(uuid)).def.osdisk, LUN);
+    assert.deepEqual(withoutIds((await vms.get(uuid)).def).osdisk, LUN);
     const { warning } = await vms.delete(uuid, { deletestorage });
     assert.equal(
       warning,
@@ -161,7 +162,7 @@ Deno.test("deleting a VM without its storage keeps the disks, which another VM c
   const existing = { ...OS_DISK, prov: DiskProvisioning.none, size: 0 };
   const second = await vms.create({ vmdef: { ...WEB, osdisk: existing }, ...HERE });
   const { osdisk } = (await vms.get(second)).def;
-  assert.deepEqual(osdisk, OS_DISK);
+  assert.deepEqual(osdisk, { ...OS_DISK, id: osdisk.id });
 });
 
 /** Has libvirt say that the memory of every VM is saved, as after `virsh managedsave`. */
@@ -422,7 +423,7 @@ Deno.test("an update adds, keeps and drops disks, and keeps the operation record
   const after = await vms.get(uuid);
   assert.equal(after.def.name, "web2");
   assert.equal(after.def.memory.total, 256);
-  assert.deepEqual(after.def.disks, [fresh]);
+  assert.deepEqual(withoutIds(after.def).disks, [fresh]);
   assert.deepEqual(after.stats.oplog.items.map(({ op, status }) => `${op} ${status}`).sort(), [
     "VmBoot completed",
     "VmShutdown completed",

@@ -77,6 +77,7 @@ const BackupSchema = z.object({
   disks: z.array(
     z.object({
       path: text("The path that it had in the VM"),
+      id: text("Its ID in the VM. Missing in backups of earlier versions").optional(),
       bytes: int64("The size that the guest saw"),
       physical: int64("MiB that it takes in this backup"),
       parent: text("The backup since which it only has the changes; empty if it is complete"),
