@@ -4,12 +4,13 @@
  *
  *     deno run --allow-all scripts/record_release.ts VERSION COMMIT [EXECUTABLE]
  *
- * Without an executable, the commit is built.
+ * Without an executable, the commit is built. Recordings that exist are kept, so running it again for an old
+ * release only adds the kinds that are new.
  */
 import { DaemonProcess, daemonStorage } from "../tests/support/daemon_process.ts";
 import { recordCommandLines } from "../tests/support/releases/command_lines.ts";
 import { FIRST_RELEASE, RECORDINGS } from "../tests/support/releases/recordings.ts";
-import { recordSession } from "../tests/support/releases/session.ts";
+import { recordDay, recordSession } from "../tests/support/releases/session.ts";
 import { recordSettings } from "../tests/support/releases/settings.ts";
 import { recordState } from "../tests/support/releases/stored_state.ts";
 import { buildIn, checkOut } from "./checkout.ts";
@@ -35,20 +36,25 @@ async function record(version: string, commit: string, built: string | undefined
   await using source = await checkOut(commit);
   const executable = await Deno.realPath(built ?? await buildIn(source.directory));
   const directory = `${RECORDINGS}/${version}`;
-  const write = (file: string, data: unknown) =>
-    Deno.writeTextFile(`${directory}/${file}`, `${JSON.stringify(data, undefined, 1)}\n`);
+  const write = async (file: string, make: () => unknown): Promise<void> => {
+    const path = `${directory}/${file}`;
+    if (!await exists(path)) {
+      await Deno.writeTextFile(path, `${JSON.stringify(await make(), undefined, 1)}\n`);
+    }
+  };
   await Deno.mkdir(directory, { recursive: true });
-  await write("release.json", { commit });
-  await Deno.writeTextFile(
-    `${ROOT}/tests/fixtures/api/released/${version}.json`,
-    withoutProse(await apiOf(source.directory, executable)),
-  );
-  await write("commands.json", await recordCommandLines(source.directory, executable));
-  await write("settings.json", await recordSettings(source.directory));
-  if (version !== FIRST_RELEASE) {
-    await write("state.json", await recordState(executable, `${directory}/state.tar.gz`));
+  await write("release.json", () => ({ commit }));
+  const api = `${ROOT}/tests/fixtures/api/released/${version}.json`;
+  if (!await exists(api)) {
+    await Deno.writeTextFile(api, withoutProse(await apiOf(source.directory, executable)));
   }
-  await write("session.json", await recordSession(version, executable));
+  await write("commands.json", () => recordCommandLines(source.directory, executable));
+  await write("settings.json", () => recordSettings(source.directory));
+  if (version !== FIRST_RELEASE) {
+    await write("state.json", () => recordState(executable, `${directory}/state.tar.gz`));
+    await write("day.json", () => recordDay(version, executable));
+  }
+  await write("session.json", () => recordSession(version, executable));
 }
 
 const [version, commit, executable] = Deno.args;

@@ -81,7 +81,7 @@ import { Sessions } from "./pipeline/sessions.ts";
 import { addStorageOperations, type NetworkPoolUseCases } from "./routes/storage/storage.ts";
 import { addStackOperations, type StackUseCases } from "./routes/stacks.ts";
 import { type AccessUseCases, addTokenOperations } from "./routes/cluster/tokens.ts";
-import { TokenGuard } from "./pipeline/token_guard.ts";
+import { TokenGuard, type TokenGuardOptions } from "./pipeline/token_guard.ts";
 import type { StoredData } from "../vm/ownership/stored_data.ts";
 import { Tracking } from "./pipeline/tracking.ts";
 import { discreet } from "./pipeline/unsure.ts";
@@ -110,6 +110,7 @@ const CHANGE_MS = 300_000;
 /** Dependencies of the API. */
 export interface ApiOptions extends ServiceOptions {
   readonly vms: VmUseCases;
+  readonly compat?: TokenGuardOptions["compat"];
   /** Without it, no host is ranked or drained. */
   readonly scheduling?: SchedulingUseCases;
   /** Without it, no lease is shown or broken. */

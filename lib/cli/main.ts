@@ -3,7 +3,7 @@ import type { Cluster } from "../client/cluster.ts";
 import { prefixGuard } from "./changes/prefix_policy.ts";
 import { CATALOGUE } from "./commands/catalogue.ts";
 import type { Command, Context } from "./core/command.ts";
-import { compatHeadings, withCompat } from "./core/compat.ts";
+import { compatHeadings, isCompat, withCompat } from "./core/compat.ts";
 import { ExitCode } from "./core/exit_code.ts";
 import { reportFailure, reportMistake } from "./core/failure.ts";
 import type { Input } from "./core/input.ts";
@@ -143,7 +143,7 @@ async function connect(
     version,
     signal,
     renews: true,
-    isCompat: input.flag("compat"),
+    isCompat: isCompat(input, "0.1"),
     guard: prefixGuard(command, input, { err, signal }),
     onWarning: (text) => err.line(err.colours.paint(`${program}: ${sanitize(text)}`, "yellow")),
   });

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { VmUseCases } from "../vm/interfaces/use_cases.ts";
 
-/** For --compat: creates and updates allow duplicate names without being asked, as in 0.1. */
+/** For --compat 0.1: creates and updates allow duplicate names without being asked. */
 export function withDuplicateNames(vms: VmUseCases): VmUseCases {
   const allowing = <Options>(options: Options): Options => ({ ...options, duplicateName: true });
   return {

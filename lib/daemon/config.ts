@@ -160,7 +160,7 @@ class Loading {
     if (listen.length > 0 || socket !== null) return;
     if (origins.listen.source !== "default") {
       this.#problem(origins.listen, "no address and no socket to listen at: nobody could reach virtxd");
-    } else if (compat !== null) this.#put("listen", [WITHOUT_SOCKET], origins.compat);
+    } else if (compat === "0.1") this.#put("listen", [WITHOUT_SOCKET], origins.compat);
   }
 
   #read(

@@ -71,7 +71,8 @@ export async function serveApi(
   const site = await openSiteCertificate(held, context);
   const api = createApp({
     audit: { trail, auditing },
-    vms: landing.guard(config.compat === null ? vms : withDuplicateNames(vms)),
+    vms: landing.guard(config.compat === "0.1" ? withDuplicateNames(vms) : vms),
+    compat: config.compat,
     scheduling: { scheduler, hostSettings: parts.hostSettings, platform: parts.platform },
     hosts,
     operations,

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { LOG_LEVELS } from "../diagnostics/log.ts";
-import { COMPAT_VERSION } from "../model/compat.ts";
+import { COMPAT_VERSIONS } from "../model/compat.ts";
 import { DEFAULT_IO_TIMEOUT_S, LEASE_MODES } from "../model/lease.ts";
 import {
   absolutePath,
@@ -94,7 +94,7 @@ export const SETTINGS = {
     type: optional(absolutePath),
     default: "/run/virtxd/virtxd.sock",
     help: "Serve this unix socket below /run/virtxd. Whoever may open it controls all VMs. " +
-      "With none and --compat, --listen defaults to 127.0.0.1:8080.",
+      "With none and --compat 0.1, --listen defaults to 127.0.0.1:8080.",
   }),
   socketGroup: setting({
     group: "listening",
@@ -243,9 +243,11 @@ export const SETTINGS = {
   }),
   compat: setting({
     group: "operation",
-    type: optional(choice(COMPAT_VERSION)),
+    type: optional(choice(...COMPAT_VERSIONS)),
     default: null,
-    help: "Behave like this version for old API clients: VMs may have duplicate names. Set it on all hosts.",
+    help: "Behave like this version for old API clients. 0.1: VMs may have duplicate names. " +
+      "0.2: scoped tokens may attach any file that no other team owns, only managed disks count for their " +
+      "quota, and VMs start with a partial CPU model. Set it on all hosts.",
   }),
   shutdownTimeout: setting({
     group: "operation",

@@ -29,7 +29,10 @@ export async function cpuProblems(
       await whyNoModel({ hypervisor, arch, domainType, capabilities }, parseNeed(need).value);
     if (!why) continue;
     const vm = `VM "${usedDisks(xml).name}" (${uuid})`;
-    problems.push({ what: `virtxd will not start ${vm} here: it needs ${needText(need)}, but ${why}` });
+    problems.push({
+      what: `virtxd will not start ${vm} here: it needs ${needText(need)}, but ${why}`,
+      todo: 'change its CPU, or set compat = "0.2" in virtxd.toml to start it without those features',
+    });
   }
   return problems;
 }

@@ -1,10 +1,12 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
+import { Cluster } from "../client/cluster.ts";
 import { ConfigError, loadConfig } from "../daemon/config.ts";
 import type { Config } from "../daemon/settings.ts";
 import type { Hypervisor } from "../libvirt/hypervisor.ts";
 import type { Credentials } from "../pki/credentials.ts";
 import { CredentialStore } from "../pki/credentials.ts";
 import { Libc } from "../posix/libc.ts";
+import { LocalFiles } from "../posix/local_files.ts";
 import { type HostPlan, planHost, requireRoot } from "../setup/examination.ts";
 import { passingHostUuid } from "../setup/libvirt_setup.ts";
 import { PKI_DIRECTORY } from "../setup/membership.ts";
@@ -29,7 +31,8 @@ import { serviceProblems } from "./service_problems.ts";
 import { startProblems } from "./start_problems.ts";
 import { sameClientProblems, storageAdvice, storageProblems } from "./storage_problems.ts";
 import { timingProblems } from "./timing_problems.ts";
-import { askVirtxd } from "./told.ts";
+import { scopedUsers, tokenAdvice } from "./token_advice.ts";
+import { askVirtxd, localServer } from "./told.ts";
 
 /** The state of a host and its cluster. */
 export interface Diagnosis {
@@ -102,12 +105,22 @@ export async function diagnose(version: string): Promise<Diagnosis> {
       ...await platformAdvice(libc),
     ],
   );
+  // Advice that cannot be given is no problem: the checks above report a daemon or storage that is away.
+  const forTokens = credentials && !("away" in told) && config?.compat !== "0.2"
+    ? await attempt(new Problems(), "the scoped tokens", () => scopeAdvice(libc))
+    : [];
   return {
     host: plan?.name ?? libc.readKernelFile("/proc/sys/kernel/hostname").trim(),
     cluster: credentials?.cluster ?? null,
     problems: problems.found,
-    advice: [...advice ?? [], ..."away" in told ? [] : caFindings(told, "advice")],
+    advice: [...advice ?? [], ...forTokens ?? [], ..."away" in told ? [] : caFindings(told, "advice")],
   };
+}
+
+async function scopeAdvice(libc: Libc): Promise<readonly Problem[]> {
+  using server = localServer();
+  const users = await scopedUsers(new Cluster(server), Date.now());
+  return users ? await tokenAdvice(users, new LocalFiles(libc)) : [];
 }
 
 /** While virtxd runs, it reports these itself. */

@@ -24,7 +24,7 @@ const QEMU_9 = 9_000_000;
  */
 export async function hypervisorProblems(
   libc: Libc,
-  { libvirtUri: uri, domainType }: Config,
+  { libvirtUri: uri, domainType, compat }: Config,
   isShared: boolean,
   more: (hypervisor: Hypervisor) => Promise<readonly Problem[]>,
 ): Promise<readonly Problem[]> {
@@ -34,7 +34,7 @@ export async function hypervisorProblems(
       ...isShared ? await autostartProblems(hypervisor) : [],
       ...await more(hypervisor),
       ...await capabilityProblems(hypervisor, libc, domainType),
-      ...await cpuProblems(hypervisor, domainType),
+      ...compat === "0.2" ? [] : await cpuProblems(hypervisor, domainType),
     ];
   } catch (error) {
     if (error instanceof VirtxError && !error.isDefect) return [];

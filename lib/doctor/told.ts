@@ -30,11 +30,7 @@ export interface Told {
 
 /** Asks virtxd on this host by its socket. `away` says why it does not answer. */
 export async function askVirtxd(): Promise<Told | { readonly away: string }> {
-  using server = new Server({
-    endpoints: DEFAULT_ENDPOINTS,
-    signal: AbortSignal.timeout(TIMEOUT_MS),
-    headers: {},
-  });
+  using server = localServer();
   const cluster = new Cluster(server);
   try {
     const { version } = await cluster.call("GET /healthz");
@@ -62,6 +58,11 @@ export async function askVirtxd(): Promise<Told | { readonly away: string }> {
     if (error instanceof VirtxError && !error.isDefect) return { away: errorMessage(error) };
     throw error;
   }
+}
+
+/** The socket of virtxd on this host. */
+export function localServer(): Server {
+  return new Server({ endpoints: DEFAULT_ENDPOINTS, signal: AbortSignal.timeout(TIMEOUT_MS), headers: {} });
 }
 
 /** Earlier versions have no such list. */

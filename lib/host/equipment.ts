@@ -24,6 +24,8 @@ export interface EquipmentOptions {
   readonly secretFor?: ((name: string) => Promise<string | undefined>) | undefined;
   /** Why a managed network does not work here for a VM. */
   readonly whyNoNetwork?: (name: string, vm: string) => Promise<string | undefined>;
+  /** Whether a guest may get a named CPU model without the features that this host lacks, as in 0.2. */
+  readonly allowsPartialModels?: boolean | undefined;
   /** Where sysfs is mounted. */
   readonly sysfs?: string | undefined;
 }
@@ -117,7 +119,7 @@ export class Equipment {
       case "feature":
         return await whyNoFeature(this.#cpuHost, value);
       case "model":
-        return await whyNoModel(this.#cpuHost, value);
+        return this.#o.allowsPartialModels ? undefined : await whyNoModel(this.#cpuHost, value);
       case "accelerator":
       case "emulator":
       case "machine":

@@ -1,3 +1,4 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-/** The value of --compat, for client and daemon: behave like this version where later ones contradict it. */
-export const COMPAT_VERSION = "0.1";
+/** The values of --compat, for client and daemon: behave like this version where later ones contradict it. */
+export const COMPAT_VERSIONS = ["0.1", "0.2"] as const;
+export type CompatVersion = typeof COMPAT_VERSIONS[number];

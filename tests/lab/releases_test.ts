@@ -53,6 +53,20 @@ for (const [at, [release, session]] of SESSIONS.entries()) {
   });
 }
 
+for (const [release, day] of recordings<readonly Exchange[]>("day.json")) {
+  const compat = release === "0.2.0" ? "0.2" : "none";
+  Deno.test(`a scoped token and a script of ${release} get their results with --compat ${compat}`, async () => {
+    await using lab = await TestLab.up({ hosts: 1, certified: true });
+    await using cluster = await LabCluster.start(lab, { args: ["--compat", compat] });
+    const desk = await CliHost.set(cluster);
+    assert.deepEqual(await replay(desk, day, `export VIRTX_COMPAT=${compat}; `), []);
+    if (compat !== "none") return;
+    const advice =
+      /token "team" cannot attach the ISO \/vms\/ds\/install\.iso[^]*storage offer '\/vms\/ds\/inst/;
+    assert.match((await desk.sh("virtxd doctor")).stdout, advice);
+  });
+}
+
 for (const [release, state] of recordings<StoredState>("state.json")) {
   Deno.test(`what ${release} has stored opens whole`, async (t) => {
     await using held = new AsyncDisposableStack();

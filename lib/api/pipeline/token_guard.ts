@@ -2,6 +2,7 @@
 import type * as z from "zod";
 import type { VmEntry } from "../../cluster/inventory/inventory.ts";
 import { addWarning } from "../../http/warning.ts";
+import type { CompatVersion } from "../../model/compat.ts";
 import { staticAddresses } from "../../model/definition/cloud_init.ts";
 import { isHostFile } from "../../model/storage/disk_ref.ts";
 import { parseBackupId } from "../../model/storage/backup.ts";
@@ -30,7 +31,7 @@ import type { Input, Operation, OperationHandler, Transfer } from "./operation.t
 import { requireReservedKept } from "./reserved_settings.ts";
 import { type DefinedVm, TokenLimits } from "./token_limits.ts";
 import { definitionIn, isVisible, type KnownObjects, outOfScope, withScopeField } from "./token_scope.ts";
-import { inOva, isEnvironmentFile, isImportedCd } from "../../model/storage/ova.ts";
+import { inOva, isEnvironmentFile, isImportedCd, isImportedFile } from "../../model/storage/ova.ts";
 import { uploadsOf } from "../../storage/images/uploads.ts";
 
 /** Dependencies of {@link TokenGuard}. */
@@ -41,6 +42,8 @@ export interface TokenGuardOptions extends KnownObjects {
   readonly data?: StoredData | undefined;
   readonly storage?: Responsive | undefined;
   readonly networks?: Pick<Networks, "objects">;
+  /** With 0.2, files that nobody owns are open to scoped tokens, and only managed disks count for quotas. */
+  readonly compat?: CompatVersion | null | undefined;
 }
 
 /**
@@ -57,6 +60,7 @@ export class TokenGuard {
     this.#limits = new TokenLimits({
       vms: () => options.inventory.vms(),
       definitionOf: options.definitionOf,
+      countsOnlyManaged: options.compat === "0.2",
       sizeMiB: async (path) => await this.#ask((data) => data.sizeMiB(path)) ?? 0,
       transferred: async (user) => await this.#ask((data) => data.transferred(user)) ?? new Map(),
       ownedDisks: async (scope) =>
@@ -276,6 +280,10 @@ export class TokenGuard {
       const owner = await this.#ask((data) => data.disk(path, host));
       if (owner && isInScope(owner, scope)) {
         sizes.set(path, owner.sizeMiB);
+        continue;
+      }
+      if (this.#o.compat === "0.2" && !owner && !isImportedFile(path)) {
+        sizes.set(path, 0); // so that it is measured
         continue;
       }
       const offers = isWritten(disk) || isEnvironmentFile(path)

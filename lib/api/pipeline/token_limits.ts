@@ -33,6 +33,8 @@ export interface TokenLimitsOptions {
   readonly vms: () => Iterable<VmEntry>;
   /** Reads a definition, with the sizes of its disks. */
   readonly definitionOf: (vm: VmEntry) => Promise<Vmdef>;
+  /** Whether unmanaged and detached disks are free, as in 0.2. */
+  readonly countsOnlyManaged?: boolean | undefined;
   /** The virtual size of a disk, or 0 if this host does not find it. */
   readonly sizeMiB: (path: string) => Promise<number>;
   /** A user's uploaded files by path, and images by name, in MiB. */
@@ -80,6 +82,9 @@ export class TokenLimits {
   readonly #arriving = new Set<{ readonly user: string; readonly path: string; readonly sizeMiB: number }>();
   /** An entry is replaced when the definition of its VM changes. */
   readonly #definitions = new WeakMap<VmEntry, Vmdef>();
+  /** Only CDs and shared read-only disks are free. */
+  readonly #isCounted = (disk: Disk): boolean =>
+    disk.man === DiskManagement.managed || isWritten(disk) && !this.#o.countsOnlyManaged;
 
   constructor(options: TokenLimitsOptions) {
     this.#o = options;
@@ -153,7 +158,7 @@ export class TokenLimits {
       const disks = new Map((await this.#o.ownedDisks(scope)).map(({ path, sizeMiB }) => [path, sizeMiB]));
       // An upload has many parts, and each would ask the hosts of all VMs.
       for (const def of (await this.#read(vms, upload !== undefined, { disk })).values()) {
-        for (const { path, size } of allDisks(def).filter(isCounted)) disks.set(path, size);
+        for (const { path, size } of allDisks(def).filter(this.#isCounted)) disks.set(path, size);
       }
       const used = sum(disks.values()), stored = await this.#storedMiB(user, moved);
       if (used + stored + file.sizeMiB > disk) {
@@ -209,7 +214,7 @@ export class TokenLimits {
       : new Map<VmEntry, Vmdef>();
     const has = (vm: VmEntry): Amounts => {
       const known = definitions.get(vm);
-      return { ...NOTHING, ...known && amountsOf(known), vms: 1, vcpus: vm.vcpus };
+      return { ...NOTHING, ...known && amountsOf(this.#isCounted, known), vms: 1, vcpus: vm.vcpus };
     };
     const changed = vms.find((vm) => vm.uuid === uuid);
     const rule = definition && !isRestored ? backupRuleOf(definition.custom) : undefined;
@@ -218,7 +223,9 @@ export class TokenLimits {
       throw uncounted("scheduled backups");
     }
     const before = changed ? has(changed) : NOTHING;
-    const after = definition ? amountsOf(definition, changed && definitions.get(changed)) : before;
+    const after = definition
+      ? amountsOf(this.#isCounted, definition, changed && definitions.get(changed))
+      : before;
     // A guest can keep what it has, and the definition would no longer count that.
     const kept = (["vcpus", "memory"] as const).find((what) =>
       limits[what] !== undefined && after[what] < before[what]
@@ -241,10 +248,11 @@ export class TokenLimits {
     const owned = definition && limits.disk !== undefined ? await this.#o.ownedDisks(scope) : [];
     const stored = definition && limits.disk !== undefined ? await this.#storedMiB(user, moved) : 0;
     const detached = detachedMiB(
+      this.#isCounted,
       owned,
       definitions.values(),
       changed && definitions.get(changed),
-      definition,
+      this.#o.countsOnlyManaged ? undefined : definition,
       deletestorage,
     );
     for (const what of AMOUNTS) {
@@ -268,7 +276,7 @@ export class TokenLimits {
   async #measured(def: Vmdef, recorded: ReadonlyMap<string, number> = new Map()): Promise<Vmdef> {
     const measure = async (disk: Disk): Promise<Disk> => {
       const { path, size } = disk;
-      if (!isCounted(disk) || (size > 0 && !recorded.has(path))) return disk;
+      if (!this.#isCounted(disk) || (size > 0 && !recorded.has(path))) return disk;
       return { ...disk, size: Math.max(size, recorded.get(path) ?? 0, await this.#o.sizeMiB(path)) };
     };
     const [osdisk = def.osdisk, ...disks] = await Promise.all(allDisks(def).map(measure));
@@ -288,7 +296,7 @@ export class TokenLimits {
         const definition = limits.disk === undefined ? told : await this.#measured(told);
         found.set(vm, definition);
         // A size is 0 if it cannot be read now.
-        if (allDisks(definition).filter(isCounted).every(({ size }) => size > 0)) {
+        if (allDisks(definition).filter(this.#isCounted).every(({ size }) => size > 0)) {
           this.#definitions.set(vm, definition);
         }
       } catch (error) {
@@ -305,6 +313,7 @@ export class TokenLimits {
 
 /** The size of a token's detached disks before and after one of its VMs changes from `old` to `next`. */
 function detachedMiB(
+  isCounted: (disk: Disk) => boolean,
   owned: Awaited<ReturnType<TokenLimitsOptions["ownedDisks"]>>,
   vms: Iterable<Vmdef>,
   old: Vmdef | undefined,
@@ -344,7 +353,7 @@ function largest(one: Amounts, two: Amounts): Amounts {
 }
 
 /** @param before the definition so far, for the sizes of disks that the new one does not state */
-function amountsOf(definition: Vmdef, before?: Vmdef): Amounts {
+function amountsOf(isCounted: (disk: Disk) => boolean, definition: Vmdef, before?: Vmdef): Amounts {
   const sizes = new Map(before && allDisks(before).map(({ path, size }) => [path, size]));
   return {
     vms: 1,
@@ -353,9 +362,4 @@ function amountsOf(definition: Vmdef, before?: Vmdef): Amounts {
     disk: allDisks(definition).filter(isCounted)
       .reduce((sum, { path, size }) => sum + Math.max(size, sizes.get(path) ?? 0), 0),
   };
-}
-
-/** Only CDs and shared read-only disks are free. */
-function isCounted(disk: Disk): boolean {
-  return isWritten(disk) || disk.man === DiskManagement.managed;
 }

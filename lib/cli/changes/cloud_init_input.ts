@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { CloudInitName, VmBootOptions } from "../../model/vm.ts";
+import { isCompat } from "../core/compat.ts";
 import type { Input } from "../core/input.ts";
 import { readText } from "./text_input.ts";
 
@@ -26,7 +27,7 @@ export async function cloudInitFiles(
   for (const [flag, name] of DOCUMENTS) {
     const path = input.string(flag);
     if (path === undefined) continue;
-    const value = await readText(path, { flag: `--${flag}` });
+    const value = await readText(path, { flag: `--${flag}`, isLossy: isCompat(input, "0.1", "0.2") });
     const isYaml = name !== "ci-userdata" || /^\s*#cloud-config\s/i.test(value);
     const { parseCloudYaml } = await import("../../model/definition/cloud_init_yaml.ts");
     const problem = isYaml ? parseCloudYaml(value).problem : formatProblem(value);

@@ -7,6 +7,7 @@ import { newNameProblem } from "../../model/definition/validate.ts";
 import type { VmCreateOptions, Vmdef } from "../../model/vm.ts";
 import type { Context } from "../core/command.ts";
 import { ExitCode } from "../core/exit_code.ts";
+import { isCompat } from "../core/compat.ts";
 import type { Input } from "../core/input.ts";
 import { withFreeNumbers } from "../../model/definition/free_paths.ts";
 import { printDefinition } from "../definition/print.ts";
@@ -32,7 +33,7 @@ export async function placed(
 ): Promise<{ readonly host: string; readonly chosen?: string | undefined }> {
   const wanted = input.string("host");
   if (wanted !== undefined) return { host: (await cluster.findHost(wanted)).uuid };
-  const best = input.flag("compat") ? undefined : await hostForNewVm(cluster, vmdef);
+  const best = isCompat(input, "0.1") ? undefined : await hostForNewVm(cluster, vmdef);
   return { host: best?.host ?? "", chosen: best?.name };
 }
 

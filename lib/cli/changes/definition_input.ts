@@ -5,6 +5,7 @@ import { START_FIELDS } from "../../model/definition/start_order.ts";
 import type { CloudInit, Vmdef } from "../../model/vm.ts";
 import { given } from "../../std/given.ts";
 import type { Context } from "../core/command.ts";
+import { isCompat } from "../core/compat.ts";
 import type { Input } from "../core/input.ts";
 import { unlessEmpty } from "../../model/definition/cloud_init.ts";
 import type { DefinitionFlags } from "../definition/flags.ts";
@@ -13,6 +14,7 @@ import { HARDWARE_FLAGS, type HardwareFlags } from "../definition/hardware.ts";
 import { macOf } from "../definition/nets.ts";
 import { parseDefinition } from "../definition/parse.ts";
 import type { ReadOptions } from "../definition/read.ts";
+import { sanitize } from "../output/sanitize.ts";
 import { durationOf } from "../output/units.ts";
 import { withPoolPaths } from "./disk_pools.ts";
 import { readPublicKeys, readText } from "./text_input.ts";
@@ -20,14 +22,16 @@ import { LEASE_FIELD } from "../../model/lease.ts";
 
 /**
  * The flags that describe a definition. The cluster is only asked if they name a pool or an image.
+ * @param old the definition of a VM that is changed
  * @throws VirtxError invalid, no_such_pool
  */
 export async function definitionFlags(
   input: Input,
-  context: Pick<Context, "cluster">,
+  context: Pick<Context, "cluster" | "err">,
+  old?: Vmdef,
 ): Promise<DefinitionFlags> {
   const flags = await withPoolPaths(
-    { ...plainFlags(input), cloudInit: await cloudInitFlags(input) },
+    { ...plainFlags(input), cloudInit: await cloudInitFlags(input, context, old) },
     context.cluster,
   );
   if (flags.image === undefined && !flags.disk?.some((text) => /\bimage\s*=/.test(text))) return flags;
@@ -36,7 +40,11 @@ export async function definitionFlags(
 }
 
 /** Each flag replaces its field. `none` removes it. */
-async function cloudInitFlags(input: Input): Promise<CloudInit | undefined> {
+async function cloudInitFlags(
+  input: Input,
+  context: Pick<Context, "err">,
+  old?: Vmdef,
+): Promise<CloudInit | undefined> {
   const list = (flag: string) =>
     input.flag(flag) ? input.strings(flag).filter((one) => one !== "none") : undefined;
   const text = (flag: string) => list(flag) && (list(flag)?.at(-1) ?? "");
@@ -47,7 +55,7 @@ async function cloudInitFlags(input: Input): Promise<CloudInit | undefined> {
   }
   return unlessEmpty(given({
     user: text("user"),
-    ssh_keys: files && (await Promise.all(files.map(readPublicKeys))).flat(),
+    ssh_keys: files && await keysIn(files, input, context, old),
     packages: words("package"),
     address: addresses && (addresses[0] ?? ""),
     extra_addresses: addresses?.slice(1),
@@ -55,6 +63,26 @@ async function cloudInitFlags(input: Input): Promise<CloudInit | undefined> {
     extra_gateway: gateways && (gateways[1] ?? ""),
     dns: words("dns"),
   }));
+}
+
+/** An empty file only gets a warning, unless it would take all keys from a VM. */
+async function keysIn(
+  files: readonly string[],
+  input: Input,
+  { err }: Pick<Context, "err">,
+  old: Vmdef | undefined,
+): Promise<readonly string[]> {
+  const isOld = isCompat(input, "0.1", "0.2");
+  const keys = await Promise.all(
+    files.map((file) => readPublicKeys(file, { mayBeEmpty: true, isLossy: isOld })),
+  );
+  const losesAll = keys.flat().length === 0 && Boolean(old?.cloud_init?.ssh_keys?.length);
+  for (const file of files.filter((_, at) => keys[at]?.length === 0)) {
+    const message = `${JSON.stringify(file)} contains no SSH key`;
+    if (losesAll && !isOld) throw new VirtxError("invalid", `${message}; --ssh-key none removes all keys`);
+    err.line(sanitize(`warning: ${message}`));
+  }
+  return keys.flat();
 }
 
 /** The custom fields that the flags for starts and backups stand for. */
@@ -89,6 +117,7 @@ export function plainFlags(input: Input): DefinitionFlags {
     cpus: input.string("cpus"),
     cpuModel: input.string("cpu-model"),
     maxCpus: input.string("max-cpus"),
+    oneSocket: (input.flag("cpus") || input.flag("max-cpus")) && isCompat(input, "0.1", "0.2") || undefined,
     memory: input.string("memory"),
     maxMemory: input.string("max-memory"),
     cdrom: input.string("cdrom"),
@@ -135,9 +164,14 @@ export async function definitionReader(
   const [path] = named;
   if (path === undefined) return undefined;
   if (named.length > 1) throw new VirtxError("invalid", "Name one file: by --file, or as an argument");
+  const isOld = isCompat(input, "0.1", "0.2");
   const text = await readText(path, {
+    isLossy: isOld,
     hint: /[./]/.test(path) ? "" : `; a VM of that name is made by --name ${path}`,
   });
   return (options) =>
-    parseDefinition(text, formatOf(path, text), path === "-" ? "standard input" : path, options);
+    parseDefinition(text, formatOf(path, text), path === "-" ? "standard input" : path, {
+      ...options,
+      oneSocket: isOld,
+    });
 }

@@ -2,6 +2,7 @@
 import type { PrefixGuard } from "../../client/resolve.ts";
 import { VirtxError } from "../../model/error.ts";
 import type { Command, Context } from "../core/command.ts";
+import { isCompat } from "../core/compat.ts";
 import type { Input } from "../core/input.ts";
 import { sanitize } from "../output/sanitize.ts";
 import { canAsk, confirm } from "./prompt.ts";
@@ -36,10 +37,16 @@ const CONFIRMING: typeof HARMLESS = {
   trash: ["empty"],
 };
 
-/** Commands that take a prefix under --compat, as in 0.1. Deleting a VM or its disks is left out. */
-const COMPAT: typeof HARMLESS = {
-  vm: ["stop", "restart", "kill", "pause", "console", "update", "edit", "register"],
-  operation: ["cancel"],
+/**
+ * Commands that take a prefix under --compat even with --yes or --force, as in that version. Those that
+ * delete or overwrite disks are left out.
+ */
+const COMPAT: Readonly<Record<string, typeof HARMLESS>> = {
+  "0.1": {
+    vm: ["stop", "restart", "kill", "pause", "console", "update", "edit", "register"],
+    operation: ["cancel"],
+  },
+  "0.2": { vm: ["console", "edit", "register", "import"], host: ["mapping delete"] },
 };
 
 /**
@@ -53,13 +60,15 @@ export function prefixGuard(
 ): PrefixGuard | undefined {
   const verb = words.join(" ");
   const announce: PrefixGuard = (match) => context.err.line(sanitize(`${match}.`));
-  if (input.flag("compat") && COMPAT[noun]?.includes(verb) && !input.flag("storage")) return announce;
+  const isOldWay = COMPAT[input.string("compat") ?? ""]?.[noun]?.includes(verb);
+  if (isOldWay && !input.flag("storage")) return announce;
   if (input.flag("yes") || input.flag("force")) return undefined;
 
   const isHarmless = HARMLESS[noun]?.includes(verb) || input.flag("dry-run") ||
     (noun === "host" && verb === "drain" && input.flag("status"));
   if (isHarmless) return () => {};
   if (CONFIRMING[noun]?.includes(verb)) return announce;
+  if (isCompat(input, "0.2") && !input.flag("storage")) return announce;
   if (!canAsk(context)) return undefined;
   return async (match) => {
     if (await confirm(context, sanitize(`${match}. Continue?`), false)) return;

@@ -12,6 +12,7 @@ import { withRemovedSettings } from "../../model/definition/settings.ts";
 import type { Vmdef } from "../../model/vm.ts";
 import type { Context } from "../core/command.ts";
 import { ExitCode } from "../core/exit_code.ts";
+import { isCompat } from "../core/compat.ts";
 import type { Input } from "../core/input.ts";
 import { diffDefinitions, type Difference } from "../definition/diff.ts";
 import { takenPaths } from "../../model/definition/free_paths.ts";
@@ -35,7 +36,7 @@ export function updating(
   deletestorage = input.flag("storage"),
 ): Change {
   // Hosts of earlier versions refuse a request with `apply`, and can only change a VM that is off anyway.
-  const byDefault = input.flag("compat") ? undefined : "now";
+  const byDefault = isCompat(input, "0.1") ? undefined : "now";
   const apply = OFF.includes(read.runstate) ? undefined : input.string("apply") ?? byDefault;
   const vmdef = withRemovedSettings(def, read.def);
   return {

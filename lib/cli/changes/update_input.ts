@@ -6,6 +6,7 @@ import { CLUSTER_CPU, withClusterCpu } from "../../model/cluster/cluster_cpu.ts"
 import { VirtxError } from "../../model/error.ts";
 import type { Vmdef } from "../../model/vm.ts";
 import type { Context } from "../core/command.ts";
+import { isCompat } from "../core/compat.ts";
 import type { Input } from "../core/input.ts";
 import { ExistingVm } from "../definition/existing_vm.ts";
 import { definitionFromFlags } from "../definition/flags.ts";
@@ -31,7 +32,7 @@ export async function requestedUpdate(
 ): Promise<RequestedUpdate> {
   const { def: old } = read;
   const readFile = await definitionReader(input);
-  const flags = await definitionFlags(input, context);
+  const flags = await definitionFlags(input, context, old);
   if (readFile === undefined && !hasAny(flags)) {
     throw new VirtxError("invalid", `Nothing to change in ${vm.name}: use --file, or flags such as --memory`);
   }
@@ -44,7 +45,7 @@ export async function requestedUpdate(
   for (const note of context.options.quiet ? [] : existing.notes) context.err.line(sanitize(note));
   const confirmRemovals = async (): Promise<boolean> => {
     // Scripts that edit an export have always removed devices this way, and must keep working.
-    const isScripted = existing.namesItsDisks && !canAsk(context);
+    const isScripted = (existing.namesItsDisks || isCompat(input, "0.1", "0.2")) && !canAsk(context);
     const removals = readFile ? unnamedRemovals(old, after, flags, isScripted && input.flag("storage")) : [];
     if (removals.length === 0 || input.flag("yes")) return true;
     const lacks = sanitize(`The file leaves out ${removals.map(({ what }) => what).join(", ")}.`);

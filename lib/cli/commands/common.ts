@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { COMPAT_VERSION } from "../../model/compat.ts";
+import { COMPAT_VERSIONS } from "../../model/compat.ts";
 import type { Argument, Flag } from "../core/command.ts";
 
 /** Flags that every command has. */
@@ -23,7 +23,7 @@ export const COMMON_FLAGS: readonly Flag[] = [
   {
     name: "compat",
     value: "<version>",
-    choices: [COMPAT_VERSION],
+    choices: COMPAT_VERSIONS,
     summary: "Use the output and defaults of this version, for old scripts",
   },
   { name: "help", short: "h", summary: "Print help" },

@@ -421,7 +421,7 @@ export const VM_DEFINITION_COMMANDS: readonly Command[] = [
       "Its disks are copied, flags override its settings, and whatever is not imported is listed.\n\n" +
       "The n-th --net connects the n-th NIC; --net from=NAME,bridge=br0 connects all NICs of that former " +
       "network. MAC addresses and the SMBIOS UUID are kept, unless you make a copy with --name or " +
-      "--duplicate-name. Checksums are verified; signatures are not.",
+      "--new-ids. Checksums are verified; signatures are not.",
     arguments: [{ ...OVA, summary: "A file or folder below /vms/ds, or a local one to upload" }],
     flags: [
       { name: "vm", value: "<id>", summary: "Which of several VMs in an OVF descriptor" },

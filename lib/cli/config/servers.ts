@@ -8,7 +8,7 @@ import { readCredentials } from "./credentials.ts";
 import { configPath, configPathIfAny } from "./paths.ts";
 
 export interface ChoiceOptions {
-  /** --compat */
+  /** --compat 0.1 */
   readonly isCompat?: boolean;
   /** --server. */
   readonly servers: string | undefined;

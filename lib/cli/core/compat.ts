@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { COMPAT_VERSION } from "../../model/compat.ts";
+import { COMPAT_VERSIONS, type CompatVersion } from "../../model/compat.ts";
 import { VirtxError } from "../../model/error.ts";
 import type { Command } from "./command.ts";
 import type { Input } from "./input.ts";
@@ -26,14 +26,22 @@ const HEADINGS: Readonly<Record<string, readonly string[]>> = {
 export function withCompat(input: Input, variable: string | undefined): Input {
   const version = input.string("compat") ?? (variable || "none");
   if (version === "none") return input;
-  if (version !== COMPAT_VERSION) {
-    const message = `VIRTX_COMPAT must be ${COMPAT_VERSION} or none, not ${JSON.stringify(version)}`;
+  if (!COMPAT_VERSIONS.some((known) => known === version)) {
+    const message = `VIRTX_COMPAT must be ${COMPAT_VERSIONS.join(", ")} or none, not ${
+      JSON.stringify(version)
+    }`;
     throw new VirtxError("bad_configuration", message);
   }
-  return input.withDefaults(new Map([["compat", [version]], ["allow-duplicate-name", [""]]]));
+  const defaults = new Map([["compat", [version]]]);
+  return input.withDefaults(version === "0.1" ? defaults.set("allow-duplicate-name", [""]) : defaults);
+}
+
+/** Whether --compat asks for one of these versions. Callers name those that had the old behaviour. */
+export function isCompat(input: Input, ...versions: readonly CompatVersion[]): boolean {
+  return versions.some((version) => version === input.string("compat"));
 }
 
 /** The only columns that a command may list. Undefined if it may list all. */
 export function compatHeadings({ path }: Command, input: Input): readonly string[] | undefined {
-  return input.flag("compat") ? HEADINGS[path.join(" ")] : undefined;
+  return isCompat(input, "0.1") ? HEADINGS[path.join(" ")] : undefined;
 }

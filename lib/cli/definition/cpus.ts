@@ -14,10 +14,13 @@ export const DEFAULT_CPUS: Cpudef = { model: DEFAULT_CPU_MODEL, nodes: 1, socket
 
 const KEYS = { model: [], nodes: [], sockets: [], cores: [], threads: [], online: [] } as const;
 
-/** One socket up to 255 vCPUs. Above that, the fewest equal sockets that every machine type supports. */
-export function defaultTopology(total: number, model: string): Cpudef {
+/**
+ * One socket up to 255 vCPUs. Above that, the fewest equal sockets that every machine type supports.
+ * @param oneSocket never more, as up to 0.2
+ */
+export function defaultTopology(total: number, model: string, oneSocket = false): Cpudef {
   let sockets = 1;
-  if (total > XAPIC_VCPUS_MAX && total <= VCPUS_MAX) {
+  if (!oneSocket && total > XAPIC_VCPUS_MAX && total <= VCPUS_MAX) {
     while (total % sockets !== 0 || total / sockets > SOCKET_VCPUS_MAX) sockets++;
   }
   return { ...DEFAULT_CPUS, model, sockets, cores: total / sockets };
@@ -27,9 +30,13 @@ export function defaultTopology(total: number, model: string): Cpudef {
  * Reads CPUs: `4` is one socket with four cores, or a table of model and topology. `base` has the default
  * model.
  */
-export function readCpus(field: Field, base: Cpudef = DEFAULT_CPUS): { cpudef: Cpudef; naming: Naming } {
+export function readCpus(
+  field: Field,
+  base: Cpudef = DEFAULT_CPUS,
+  oneSocket = false,
+): { cpudef: Cpudef; naming: Naming } {
   if (!field.isTable) {
-    return { cpudef: defaultTopology(field.count() ?? 1, base.model), naming: field.naming };
+    return { cpudef: defaultTopology(field.count() ?? 1, base.model, oneSocket), naming: field.naming };
   }
   const table = field.table(KEYS, "a number or a table");
   const cpudef = {

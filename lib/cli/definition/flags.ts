@@ -42,6 +42,8 @@ export interface DefinitionFlags {
   readonly cpus?: string | undefined;
   /** A number, or `none`. */
   readonly maxCpus?: string | undefined;
+  /** See defaultTopology. */
+  readonly oneSocket?: boolean | undefined;
   readonly cpuModel?: string | undefined;
   readonly memory?: string | undefined;
   /** A size, or `none`. */
@@ -203,14 +205,14 @@ class FlagReader {
     };
     if (cpus === undefined) return base;
     const value = cpus.includes("=") ? pairs(this.#issues, "--cpus", cpus) : cpus;
-    return readCpus(this.#field("--cpus", numeric(value)), base).cpudef;
+    return readCpus(this.#field("--cpus", numeric(value)), base, this.#flags.oneSocket).cpudef;
   }
 
   /** If a VM has room for more CPUs, or is to get it, --cpus says how many are plugged in. */
   #withRoom(wanted: Vmdef["cpudef"]): Vmdef["cpudef"] {
     const { cpus, maxCpus } = this.#flags;
     const online = wanted.online ?? vcpus(wanted);
-    const simple = (total: number) => defaultTopology(total, wanted.model);
+    const simple = (total: number) => defaultTopology(total, wanted.model, this.#flags.oneSocket);
     if (maxCpus === "none") return wanted.online === undefined ? wanted : simple(online);
     if (maxCpus !== undefined) {
       const most = this.#field("--max-cpus", numeric(maxCpus)).count() ?? online;

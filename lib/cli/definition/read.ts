@@ -65,6 +65,8 @@ export interface ReadOptions {
   readonly old?: Vmdef;
   /** Fills in what the text leaves open from that VM, instead of choosing new values. */
   readonly existing?: ExistingVm;
+  /** See defaultTopology. */
+  readonly oneSocket?: boolean;
 }
 
 /**
@@ -170,7 +172,8 @@ class Reader {
   #cpus(): Vmdef["cpudef"] {
     const field = this.#table.get("cpus");
     if (field === undefined) return DEFAULT_CPUS;
-    const { cpudef, naming } = readCpus(field, this.#sparse ? { ...DEFAULT_CPUS, model: "" } : DEFAULT_CPUS);
+    const base = this.#sparse ? { ...DEFAULT_CPUS, model: "" } : DEFAULT_CPUS;
+    const { cpudef, naming } = readCpus(field, base, this.#options.oneSocket);
     this.#names.add("cpudef", naming);
     return cpudef;
   }

@@ -28,7 +28,7 @@ export class Printer {
   /** What was reported so far. `written`: standard output has its content already. */
   #shape: "nothing" | "list" | "object" | "written" = "nothing";
 
-  /** @param compatHeadings the columns of lists under --compat */
+  /** @param compatHeadings the columns of lists under --compat 0.1 */
   constructor(
     readonly terminal: Terminal,
     readonly format: Format,

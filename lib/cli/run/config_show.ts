@@ -4,6 +4,7 @@ import { readProfiles } from "../config/profiles.ts";
 import { choose } from "../config/servers.ts";
 import type { Context } from "../core/command.ts";
 import { ExitCode } from "../core/exit_code.ts";
+import { isCompat } from "../core/compat.ts";
 import type { Input } from "../core/input.ts";
 import { type DetailSection, renderDetails } from "../output/details.ts";
 
@@ -12,7 +13,7 @@ export async function run({ env, printer, out }: Context, input: Input): Promise
   const path = configPath(env);
   const config = await readProfiles(path);
   const choice = await choose({
-    isCompat: input.flag("compat"),
+    isCompat: isCompat(input, "0.1"),
     servers: input.string("server"),
     profile: input.string("profile"),
     env,

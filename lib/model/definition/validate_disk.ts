@@ -6,7 +6,7 @@ import { imageNameProblem, imagePart, ISO_ROOT } from "../storage/image.ts";
 import { iscsiProblem, isIscsi } from "../storage/iscsi.ts";
 import { DISK_MAX_MIB, DISK_RATE_MAX } from "../limits.ts";
 import { networkVolumeProblem } from "../network_pool.ts";
-import { inOva, isImportedCd } from "../storage/ova.ts";
+import { inOva, isImportedCd, isImportedFile } from "../storage/ova.ts";
 import { DEVICES_ROOT, IMAGES_ROOT, isBelow, isOwn, OWN_DIRECTORY, SEEDS_ROOT } from "../paths.ts";
 import { type Issues, pathProblem } from "../rules.ts";
 import { isSnapshotFile } from "../storage/snapshot.ts";
@@ -49,7 +49,7 @@ export function validateDisk(issues: Issues, at: string, disk: Disk): void {
   if (isImportedCd(disk)) {
     issues.report(`${at}.source`, pathProblem(disk.source ?? ""));
     // Otherwise it could pose as an image, or as an ISO that an administrator offers.
-    const isNamed = /\/(cd|ovf-env)\d+\.iso$/.test(disk.path) && !isBelow(disk.path, ISO_ROOT);
+    const isNamed = isImportedFile(disk.path) && !isBelow(disk.path, ISO_ROOT);
     issues.check(isNamed, `${at}.path`, `must be named like cd0.iso, outside ${ISO_ROOT}`);
   } else if (isCopy(disk)) validateCopy(issues, at, disk);
   // without a medium

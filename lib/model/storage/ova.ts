@@ -61,6 +61,11 @@ export function isEnvironmentFile(path: string): boolean {
   return /\/ovf-env\d+\.iso$/.test(path);
 }
 
+/** Whether a path is that of a CD which came with an import, and so belongs to its VM. */
+export function isImportedFile(path: string): boolean {
+  return /\/(cd|ovf-env)\d+\.iso$/.test(path);
+}
+
 /** A NIC and the name of its former network. The user connects it: a file must not choose its networks. */
 export type ImportedNic = Omit<Net, "name" | "nettype"> & { readonly network: string };
 

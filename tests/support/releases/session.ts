@@ -5,6 +5,7 @@ import { CliHost } from "../../lab/support/cli_host.ts";
 import { LabCluster } from "../../lab/support/lab_cluster.ts";
 import { untilJoined } from "../../lab/support/leased_lab.ts";
 import { TestLab } from "../../lab/support/test_lab.ts";
+import { DAY_LINES, HARMLESS_LINES } from "./day_lines.ts";
 import { FIRST_RELEASE } from "./recordings.ts";
 import { COMMON_LINES, FIRST_LINES, LATER_LINES, THIRD_LINES } from "./session_lines.ts";
 import { shapeOf } from "./shape.ts";
@@ -35,13 +36,24 @@ export async function recordSession(release: string, executable: string): Promis
   await using lab = await TestLab.up({ hosts: 2, certified: !isFirst, sanlock: !isFirst });
   await using cluster = await LabCluster.start(lab, { executable, args: SESSION_FLAGS });
   if (!isFirst) await untilJoined(cluster);
+  const later = release === "0.2.0" ? LATER_LINES : [...LATER_LINES, ...THIRD_LINES];
+  return await record(cluster, [...COMMON_LINES, ...isFirst ? FIRST_LINES : later]);
+}
+
+/** Runs the lines of day_lines.ts with the executable of a release, on a new lab. */
+export async function recordDay(release: string, executable: string): Promise<Exchange[]> {
+  await using lab = await TestLab.up({ hosts: 1, certified: true });
+  await using cluster = await LabCluster.start(lab, { executable });
+  return await record(cluster, [...DAY_LINES, ...release === "0.3.0" ? [] : HARMLESS_LINES], 0);
+}
+
+async function record(cluster: LabCluster, lines: readonly string[], settleMs = 2_500): Promise<Exchange[]> {
   const desk = await CliHost.set(cluster);
   const session: Exchange[] = [];
-  const later = release === "0.2.0" ? LATER_LINES : [...LATER_LINES, ...THIRD_LINES];
-  for (const line of [...COMMON_LINES, ...isFirst ? FIRST_LINES : later]) {
+  for (const line of lines) {
     await cluster.agreed();
     // Record the settled output, which a replay can wait for.
-    if (READS.test(line) && !READS.test(session.at(-1)?.line ?? "")) await sleep(2_500);
+    if (READS.test(line) && !READS.test(session.at(-1)?.line ?? "")) await sleep(settleMs);
     const { code, stdout } = await desk.sh(line);
     const facts = shapeOf(stdout);
     session.push({ line, code, shape: facts.filter((fact) => !isImplied(fact, facts)) });

@@ -11,7 +11,9 @@ import { GONE_WORD, hostStateWord, hostVersionText, isInOrder, runstateWord } fr
 import { HostState, Runstate } from "../../../model/enums.ts";
 import { SHARED_ROOT } from "../../../model/paths.ts";
 import type { Context } from "../../core/command.ts";
+import { isCompat } from "../../core/compat.ts";
 import { ExitCode } from "../../core/exit_code.ts";
+import type { Input } from "../../core/input.ts";
 import type { Style } from "../../output/colours.ts";
 import { type DetailLine, renderDetails } from "../../output/details.ts";
 import { amount, counted, nameList } from "../../output/human.ts";
@@ -34,7 +36,7 @@ const OPEN_TO_ALL =
   "openSUSE/virtx";
 
 /** `cluster status`. */
-export async function run(context: Context): Promise<ExitCode> {
+export async function run(context: Context, input: Input): Promise<ExitCode> {
   const cluster = await context.cluster();
   const [hosts, vms, operations, faults, pools, settings, plan, listed] = await Promise.all([
     cluster.hosts(),
@@ -147,8 +149,12 @@ export async function run(context: Context): Promise<ExitCode> {
     status,
     () => renderDetails([{ lines }], context.out.colours),
   );
-  const isBad = disordered.length + differing.length + amiss.length + status.silent.length > 0;
-  return isBad || hasProblems || pools.some(isAmiss) ? ExitCode.refused : ExitCode.ok;
+  // Earlier versions only knew the faults of the host that answers.
+  const hasFaults = isCompat(input, "0.1", "0.2")
+    ? faults.some(({ elsewhere }) => !elsewhere)
+    : hasProblems || amiss.length > 0;
+  const isBad = disordered.length + differing.length + status.silent.length > 0;
+  return isBad || hasFaults || pools.some(isAmiss) ? ExitCode.refused : ExitCode.ok;
 }
 
 /**

@@ -7,6 +7,7 @@ import { Runstate } from "../../../model/enums.ts";
 import { reachableAddresses } from "../../../model/guest.ts";
 import type { Context } from "../../core/command.ts";
 import { ExitCode } from "../../core/exit_code.ts";
+import { isCompat } from "../../core/compat.ts";
 import type { Input } from "../../core/input.ts";
 import { instant } from "../../output/human.ts";
 import { haVmRecord } from "../../views/ha_status.ts";
@@ -44,7 +45,7 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
         name: ({ def }) => def.name,
         record: (vm) => ({
           ...vmRecord(vm, hostName),
-          ...(input.flag("compat") && { def: vm.def }),
+          ...(isCompat(input, "0.1") && { def: vm.def }),
           addresses: addresses ?? null,
           ha: ha ? haVmRecord(ha) : null,
           lastbackup: backup ? { name: backup.name, taken: instant(backup.taken), pool: backup.pool } : null,

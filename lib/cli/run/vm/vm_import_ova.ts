@@ -1,10 +1,12 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { resolve } from "node:path/posix";
 import { VirtxError } from "../../../model/error.ts";
+import type { OvaProposal } from "../../../model/storage/ova.ts";
 import { createVm, placed } from "../../changes/creation.ts";
 import { definitionFlags } from "../../changes/definition_input.ts";
 import { withUpload } from "../../changes/upload.ts";
 import type { Context } from "../../core/command.ts";
+import { isCompat } from "../../core/compat.ts";
 import type { ExitCode } from "../../core/exit_code.ts";
 import type { Input } from "../../core/input.ts";
 import type { DefinitionFlags } from "../../definition/flags.ts";
@@ -37,9 +39,12 @@ async function create(
     size: input.string("size"),
     trust: input.flag("trust") || undefined,
   };
-  const proposal = await cluster.call("GET /ova", { query });
+  const proposed = await cluster.call("GET /ova", { query });
+  const isOld = isCompat(input, "0.2");
+  const proposal = isOld ? withoutDevices(proposed) : proposed;
+  if (isOld) flags = { ...flags, name: flags.name ?? asciiName(proposal.vmdef.name) };
   const { path: ova = path, uuid, vmdef: { name } } = proposal;
-  const isCopy = (flags.name ?? name) !== name || input.flag("duplicate-name") || input.flag("new-ids");
+  const isCopy = (flags.name ?? name) !== name || input.flag("new-ids") || isOld;
   const keepsIds = input.flag("keep-ids") || !isCopy;
   const imported = importedDefinition(proposal, flags, keepsIds);
   const { vmdef, environment, warnings, listing } = withProperties(
@@ -60,4 +65,14 @@ async function create(
     reset_nvram: input.flag("reset-nvram") || undefined,
     ...keepsIds && { uuid },
   }, { context, cluster, input, chosen });
+}
+
+/** 0.2 imported no CDs, and made each --net a new NIC. */
+function withoutDevices(proposal: OvaProposal): OvaProposal {
+  return { ...proposal, nics: [], cds: [] };
+}
+
+/** The name that 0.2 gave an import. */
+function asciiName(name: string): string {
+  return name.replace(/[^\w.]+/g, "-").replace(/^[-.]+/, "") || "appliance";
 }

@@ -9,6 +9,7 @@ import { given } from "../../../std/given.ts";
 import { selectorQuery } from "../../changes/select.ts";
 import type { Context } from "../../core/command.ts";
 import { ExitCode } from "../../core/exit_code.ts";
+import { isCompat } from "../../core/compat.ts";
 import type { Input } from "../../core/input.ts";
 import { runstateQuery } from "../../core/runstates.ts";
 import { isForPeople } from "../../output/format.ts";
@@ -38,7 +39,7 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
   }
   const query = { ...filters, ...selected };
   // Only the full list has all custom fields. Older hosts refuse it.
-  const vms = context.options.format.kind === "wide" && !input.flag("compat")
+  const vms = context.options.format.kind === "wide" && !isCompat(input, "0.1")
     ? ifAnswered(cluster.vms({ ...query, fields: "full" })).then((full) => full ?? cluster.vms(query))
     : cluster.vms(query);
   const [names, found] = await Promise.all([hosts.then(hostNames), vms]);

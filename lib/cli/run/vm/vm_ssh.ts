@@ -9,6 +9,7 @@ import type { Net } from "../../../model/vm.ts";
 import { ownAddresses } from "../../../posix/this_machine.ts";
 import { bracketed } from "../../../std/address.ts";
 import { handOver } from "../../console/hand_over.ts";
+import { guestUser } from "../../changes/guest_user.ts";
 import type { Context } from "../../core/command.ts";
 import type { ExitCode } from "../../core/exit_code.ts";
 import type { Input } from "../../core/input.ts";
@@ -31,7 +32,7 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
       `Cannot log in to ${vm.name}: ${guest.noagent ?? "its NICs have no address"}`,
     );
   }
-  const [user, identity] = [input.string("user") ?? def.cloud_init?.user, input.string("identity")];
+  const [user, identity] = [guestUser(input, def), input.string("identity")];
   const mac = guest.interfaces.find(({ addresses }) => addresses.includes(address))?.mac;
   const jump = input.string("jump") ??
     await jumpHost(cluster, vm.host, def.nets.find((net) => net.mac === mac));

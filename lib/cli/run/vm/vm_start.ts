@@ -6,6 +6,7 @@ import { starting } from "../../changes/power.ts";
 import { selectVms } from "../../changes/select.ts";
 import type { Context } from "../../core/command.ts";
 import type { ExitCode } from "../../core/exit_code.ts";
+import { isCompat } from "../../core/compat.ts";
 import type { Input } from "../../core/input.ts";
 import { sanitize } from "../../output/sanitize.ts";
 
@@ -15,7 +16,10 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
   const { cluster, directory, vms } = await selectVms(context, input);
   const wanted = input.string("host");
   const pinned = wanted === undefined ? undefined : (await directory.host(wanted)).uuid;
-  const where = (own: string) => ({ directory, pinned: pinned ?? (input.flag("compat") ? own : undefined) });
+  const where = (own: string) => ({
+    directory,
+    pinned: pinned ?? (isCompat(input, "0.1") ? own : undefined),
+  });
   return await doInOrder(
     { context, input, cluster, vms },
     "start",

@@ -1,0 +1,51 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+/**
+ * Calls whose outcome differs between releases, on one host. Where a value matters, grep turns it into an
+ * exit code. Add a line for every behaviour that --compat restores.
+ */
+
+const SMALL = "--memory 64MiB --cpu-model maximum";
+const TEAM = "VIRTX_CONFIG=$PWD/team/config.toml virtx";
+
+/** Creates a VM with an ISO by REST, as the scoped token. */
+function install(): string {
+  const vmdef = {
+    name: "team-rest",
+    cpudef: { model: "maximum", nodes: 1, sockets: 1, cores: 1, threads: 1 },
+    memory: { total: 64 },
+    osdisk: { path: "/vms/ds/team-rest.qcow2", man: 1, prov: 1, size: 1 },
+    disks: [{ path: "/vms/ds/install.iso", device: 1, bus: 2 }],
+  };
+  return "curl -sk --fail-with-body --oauth2-bearer $(cat token) https://virt1:8080/vms " +
+    `--json '${JSON.stringify({ vmdef })}'`;
+}
+
+/** A day of a team with a scoped token, and then calls of an administrator's script. */
+export const DAY_LINES: readonly string[] = `
+truncate -s 1M /vms/ds/install.iso && qemu-img create -qf qcow2 /vms/ds/data.qcow2 64M && : > empty.pub
+virtx token create team --role operator --vms 'team-*' --max-vms 3 --max-disk 16MiB > token 2> told
+${TEAM} login virt1 $(grep -om1 -e '--fingerprint [^ ]*' told) < token
+${install()}
+${TEAM} vm create --name team-web ${SMALL} --disk size=1MiB --net bridge=br0,model=e1000 -o json
+${TEAM} vm update team-web --cdrom /vms/ds/install.iso -q
+${TEAM} vm update team-web --disk path=/vms/ds/data.qcow2 -q
+${TEAM} vm create --name other ${SMALL} --disk size=1MiB -q
+${TEAM} vm backup team-web -q
+${TEAM} vm delete team-web --storage --yes -o json
+virtx vm create --name webserver ${SMALL} --disk size=1MiB --net bridge=br0,model=e1000,mac=52:54:00:00:00:07 -q
+virtx vm update webs --memory 96MiB -q
+virtx vm delete webs --yes
+virtx vm create --name wide ${SMALL} --disk size=1MiB --cpus 256 --dry-run -o json | grep '"cores": 256'
+printf '# Z\\374rich\\nname: wide\\nmemory: 64MiB\\ncpus: 256\\ndisks: [{ size: 1MiB }]\\n' > wide.yaml; virtx vm create wide.yaml --dry-run -o json | grep '"cores": 256'
+virtx vm update webserver --user me --ssh-key <(echo ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIOMqqnkVzrm0SdG6UOoqKLsabgH5C9okWi0dh2l9GKJl) -q
+virtx vm update webserver --ssh-key empty.pub -q
+virtx vm export-ova webserver /vms/ds/web.ova -q && virtx vm delete webserver --storage --now --yes -q
+virtx vm import-ova /vms/ds/web.ova --net bridge=br0 --dry-run -o json > imported
+grep 52:54:00:00:00:07 imported
+grep e1000 imported
+`.trim().split("\n");
+
+/** What 0.3.0 refused although it is harmless. It has to work without --compat. */
+export const HARMLESS_LINES: readonly string[] = [
+  `VIRTX_COMPAT=none virtx vm create --name keyless ${SMALL} --disk size=1MiB --ssh-key empty.pub --dry-run -q`,
+];
