@@ -148,7 +148,7 @@ export const SHAPES: Readonly<Record<string, string | Readonly<Record<string, st
   MigrationInfo: { state: "MigrationState", progress: "MigrationInfoProgress", source: "string", target: "string", ts: "number", te: "number", reason: "string" },
   MigrationInfoProgress: { total: "number", transferred: "number", remaining: "number", rate: "number", dirtyrate: "number", iteration: "number", downtime: "number", downtimelimit: "number", timeleft: "number", throttle: "number" },
   MigrationState: "number",
-  MigrationVerdict: { host: "string", name: "string", fits: "boolean", obstacles: "MigrationVerdictObstacle[]", load: "number", penalty: "number?", leases: "boolean?", equipped: "boolean?", address: "string?", registered: "boolean?", initiator: "string?" },
+  MigrationVerdict: { host: "string", name: "string", fits: "boolean", obstacles: "MigrationVerdictObstacle[]", load: "number", penalty: "number?", leases: "boolean?", equipped: "boolean?", address: "string?", registered: "boolean?", rekeys: "boolean?", initiator: "string?" },
   MigrationVerdictObstacle: { code: "string", message: "string", soft: "boolean?" },
   Modernization: { steps: "ModernizationStep[]", obstacles: "string[]", warnings: "string[]" },
   ModernizationStep: { name: "string", what: "string" },

@@ -90,6 +90,7 @@ export class Daemon {
       clientAuthorities: await openClientAuthorities(config, credentials),
       clock: systemClock,
       timeScale: new TimeScale(hooks.timeScale),
+      rekeyRecords: hooks.rekeyRecords,
       log,
       health,
       metrics,

@@ -67,6 +67,8 @@ export interface StartContext {
   readonly clientAuthorities?: TrustedAuthorities | undefined;
   readonly clock: Clock;
   readonly timeScale: TimeScale;
+  /** See TestHooks. */
+  readonly rekeyRecords?: number | undefined;
   readonly log: Logger;
   /** All parts report lasting faults here, and /readyz shows them. */
   readonly health: Health;

@@ -17,6 +17,8 @@ export interface TestHooks {
   readonly defect: string | undefined;
   /** VIRTX_TEST_TIME_SCALE: the factor for polling and retry periods, see lib/std/time_scale.ts. */
   readonly timeScale: number;
+  /** VIRTX_TEST_REKEY_RECORDS: after how many records a patched GnuTLS renews its keys. */
+  readonly rekeyRecords?: number | undefined;
 }
 
 export function testHooks(env: { get(name: string): string | undefined }): TestHooks {
@@ -25,6 +27,7 @@ export function testHooks(env: { get(name: string): string | undefined }): TestH
     stopAt: env.get("VIRTX_TEST_STOP_AT"),
     defect: env.get("VIRTX_TEST_DEFECT"),
     timeScale: Number(env.get("VIRTX_TEST_TIME_SCALE") ?? 1),
+    rekeyRecords: Number(env.get("VIRTX_TEST_REKEY_RECORDS")) || undefined,
   };
 }
 

@@ -166,6 +166,7 @@ export async function openVms(
       },
       wipesLuns: context.config.wipeLuns,
       signs: new SignsOfLife(tree),
+      rekeyRecords: context.rekeyRecords,
       migrations: new MigrationRecords({ tree, hostUuid, log, seal: seals?.journal, health, fault }),
       peers: new MixedPeers({
         peers: new HttpMigrationPeers({ cluster, client: peers }),

@@ -187,7 +187,7 @@ export interface MigrationInfo { readonly state: MigrationState; readonly progre
 export interface MigrationInfoProgress { readonly total: number; readonly transferred: number; readonly remaining: number; readonly rate: number; readonly dirtyrate: number; readonly iteration: number; readonly downtime: number; readonly downtimelimit: number; readonly timeleft: number; readonly throttle: number }
 export type MigrationState = 0 | 1 | 2 | 3 | 4 | 5 | 6 | 7 | 8 | 9;
 export type MigrationType = 0 | 1;
-export interface MigrationVerdict { readonly host: string; readonly name: string; readonly fits: boolean; readonly obstacles: readonly MigrationVerdictObstacle[]; readonly load: number; readonly penalty?: number | undefined; readonly leases?: boolean | undefined; readonly equipped?: boolean | undefined; readonly address?: string | undefined; readonly registered?: boolean | undefined; readonly initiator?: string | undefined }
+export interface MigrationVerdict { readonly host: string; readonly name: string; readonly fits: boolean; readonly obstacles: readonly MigrationVerdictObstacle[]; readonly load: number; readonly penalty?: number | undefined; readonly leases?: boolean | undefined; readonly equipped?: boolean | undefined; readonly address?: string | undefined; readonly registered?: boolean | undefined; readonly rekeys?: boolean | undefined; readonly initiator?: string | undefined }
 export interface MigrationVerdictObstacle { readonly code: string; readonly message: string; readonly soft?: boolean | undefined }
 export interface Modernization { readonly steps: readonly ModernizationStep[]; readonly obstacles: readonly string[]; readonly warnings: readonly string[] }
 export interface ModernizationStep { readonly name: string; readonly what: string }

@@ -349,7 +349,7 @@ export interface VmMigrateOptions {
   readonly convergence: readonly ConvergenceMeasure[];
   /** The highest bandwidth in MiB/s, or 0 for no limit. */
   readonly bandwidth: number;
-  /** The number of parallel connections for memory, or 0 for a single ordinary one. */
+  /** The number of parallel connections for memory, or 0 for a single one that is safe. */
   readonly connections: number;
   /** Whether disks in local pools are copied to the target. Earlier versions refuse the field. */
   readonly copy_disks?: boolean | undefined;
@@ -411,6 +411,8 @@ export interface MigrationVerdict {
   readonly penalty?: number | undefined;
   /** Set if the host has registered with the fenced LUNs of the VM, so that the guest can write there. */
   readonly registered?: true | undefined;
+  /** Set if the host's GnuTLS can renew the keys of a migration without crashing QEMU. */
+  readonly rekeys?: true | undefined;
   /** The name with which the host logs in to iSCSI targets. Only if the VM has iSCSI disks. */
   readonly initiator?: string | undefined;
 }

@@ -30,8 +30,12 @@ export interface MigrationRecord {
   readonly held: boolean;
   /** UTC milliseconds. */
   readonly startedAt: number;
-  /** The options, including the target. */
+  /** The options in effect, including the target. */
   readonly options: VmMigrateOptions;
+  /** Set if both QEMUs survive new TLS keys on the main connection. */
+  readonly rekeysSafely?: true | undefined;
+  /** Set if the request allowed post-copy, but the guest is too large to get there before such keys. */
+  readonly lacksPostCopy?: true | undefined;
   readonly copies?: DiskCopies | undefined;
 }
 
@@ -60,6 +64,8 @@ const StoredMigration: z.ZodType<MigrationRecord> = z.object({
     bandwidth: z.int(),
     connections: z.int(),
   }),
+  rekeysSafely: z.literal(true).optional(),
+  lacksPostCopy: z.literal(true).optional(),
   copies: z.object({
     id: Uuid,
     disks: z.array(z.object({

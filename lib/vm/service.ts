@@ -63,6 +63,8 @@ import { VolumePoolService } from "./luns/volume_pool_service.ts";
 import { MigrationUseCases } from "./migration/migration_use_cases.ts";
 import { Migrations } from "./migration/migrations.ts";
 import type { MigrationPeers } from "./interfaces/migration_peers.ts";
+import { ArrivalGuard } from "./migration/arrival_guard.ts";
+import { Rekeying } from "./migration/rekeying.ts";
 import { MigrationPlanner } from "./migration/migration_planner.ts";
 import { MigrationTarget } from "./migration/migration_target.ts";
 import { TargetRanking } from "./migration/target_ranking.ts";
@@ -124,6 +126,8 @@ export interface VmServiceOptions {
   readonly wipesLuns?: boolean | undefined;
   readonly signs: SignsOfLife;
   readonly migrations: MigrationRecords;
+  /** For tests with a GnuTLS that renews its keys after fewer records. */
+  readonly rekeyRecords?: number | undefined;
   readonly peers: MigrationPeers;
   readonly clock: Clock;
   readonly log: Logger;
@@ -266,7 +270,8 @@ export function createVmService(options: VmServiceOptions): VmService {
     runs: backupRuns,
     requireNoBackup: backupRuns.requireNone,
   };
-  const parts = { ...basics, attachments: new Attachments(basics) };
+  const rekeying = new Rekeying(options.rekeyRecords);
+  const parts = { ...basics, attachments: new Attachments(basics), rekeying };
   const disks: DiskCare = new DiskCare({ ...parts, turns });
 
   const operationLog = new OperationLog(options);
@@ -327,6 +332,7 @@ export function createVmService(options: VmServiceOptions): VmService {
     isInUse: (vm) => locks.isLocked(vm) || powerOffs.isUnderWay(vm) || migrationUseCases.isLeaving(vm),
   });
   const target = new MigrationTarget({ ...parts, localDisks, isLeaving: isMigrating });
+  const arrivalGuard = new ArrivalGuard(parts);
 
   const openChanges = async () => (await journal.list()).map(({ id }) => id);
 
@@ -345,6 +351,7 @@ export function createVmService(options: VmServiceOptions): VmService {
     { name: "guests of network pools", recover: () => poolClients.recover() },
     { name: "network pools", recover: () => networkPools.start() },
     { name: "migrations", recover: () => migrations.recover() },
+    { name: "arriving guests", recover: () => arrivalGuard.start() },
     { name: "operations", recover: () => interrupted.close() },
     { name: "live disks", recover: () => liveDisks.start() },
     { name: "registry", recover: () => registrySync.start() },
@@ -397,7 +404,9 @@ export function createVmService(options: VmServiceOptions): VmService {
         part[Symbol.dispose]();
       }
       await ended;
-      for (const part of [liveDisks, registrySync, migrations]) await part[Symbol.asyncDispose]();
+      for (const part of [liveDisks, registrySync, arrivalGuard, migrations]) {
+        await part[Symbol.asyncDispose]();
+      }
     },
 
     isOpen: async (vm) => isMigrating(vm) || (await journal.list()).some((change) => change.vm === vm),

@@ -74,6 +74,13 @@ const TargetCheckSchema = z.object({
    * Set if this host is chosen and the migration follows. Only sent with `tpm`, `nics` or volumes.
    */
   follows: z.literal(true).optional(),
+  /** Set if memory is sent by TLS. See vm/migration/rekeying.ts. */
+  tls: z.object({
+    /** Whether the guest's QEMU survives new keys. */
+    rekeys: z.boolean(),
+    /** All of the guest's memory, whatever its pages are. */
+    memoryMiB: Count,
+  }).optional(),
   /** The id of the storage with its disks, if there is one and it is known. */
   storage: z.string().refine(isUuid, UUID_RULE).optional(),
 });
@@ -114,6 +121,9 @@ export const MigrationVerdictSchema = z.object({
   ).optional(),
   registered: z.literal(true).optional().openapi({
     description: "The host can write to the fenced LUNs of the VM",
+  }),
+  rekeys: z.literal(true).optional().openapi({
+    description: "The host's GnuTLS can renew the keys of a migration without crashing QEMU",
   }),
   initiator: z.string().refine(isIscsiName, "must be an iSCSI name").optional().openapi({
     description: "The name with which the host logs in to the iSCSI disks of the VM, if it has any",

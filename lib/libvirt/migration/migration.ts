@@ -31,7 +31,7 @@ export interface LiveMigrationOptions {
    * The domain XML for the target, if it differs. The guest must not see a difference (`destination_xml`).
    */
   readonly xml?: string;
-  /** How many connections transfer memory, instead of one. Not with `postCopy`. */
+  /** How many connections transfer memory, instead of the main one. Not with `postCopy`. */
   readonly parallelConnections?: number;
   /**
    * Leave the guest paused on the target. The caller resumes it when it is sure that it runs nowhere else.
@@ -142,7 +142,8 @@ export function migrationParameters(
   return [
     ...text("migrate_uri", live && migrationUri(dataAddress ?? address)),
     ...text("listen_address", live && (dataAddress ?? address)), // QEMU only listens there for the source's QEMU
-    ...text("tls.destination", live && dataAddress && address), // the address in its certificate
+    // The address in its certificate. With parallel connections, libvirt 9.0 would check disks against "".
+    ...text("tls.destination", live && (dataAddress || live.parallelConnections) ? address : undefined),
     ...text("destination_xml", live?.xml),
     ...text("persistent_xml", persistentXml),
     ...live?.copiedDisks?.flatMap((disk) => text("migrate_disks", disk)) ?? [],

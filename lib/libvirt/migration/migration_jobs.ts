@@ -22,6 +22,11 @@ export class MigrationJobs {
     this.#o = options;
   }
 
+  /** Whether the memory of guests that leave or arrive is sent by TLS. */
+  get areEncrypted(): boolean {
+    return this.#o.areSecured();
+  }
+
   /**
    * Migrates a domain to another host and waits for the end, without a deadline. The signal aborts it. See
    * {@link migrate} for the state of the domain if this throws.

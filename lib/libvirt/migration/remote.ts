@@ -74,6 +74,10 @@ export class RemoteLibvirt {
     return this.#askDomain("get the job of", uuid, (domain) => domain.job());
   }
 
+  abortJob(uuid: string): Promise<void> {
+    return this.#askDomain("abort the job of", uuid, (domain) => domain.abortJob());
+  }
+
   liveXml(uuid: string): Promise<string> {
     return this.#askDomain("get the XML of", uuid, (domain) => domain.liveXml());
   }

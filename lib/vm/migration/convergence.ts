@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { DomainJob } from "../../libvirt/bindings/job.ts";
 import type { VmMigrateOptions } from "../../model/vm.ts";
+import { type Headroom, REKEYING_AHEAD } from "./rekeying.ts";
 
 /** What to do now so that a migration ends. */
 export type ConvergenceAction =
@@ -52,9 +53,15 @@ export class Convergence {
     return this.#downtimeMs;
   }
 
-  /** Decides by libvirt's figures of the job, and by how long it has been running. */
-  next(job: DomainJob, elapsedMs: number): ConvergenceAction {
-    if (this.#postcopy) return { kind: "none" }; // post-copy ends by itself, and cannot be undone
+  /**
+   * Decides by libvirt's figures of the job, and by how long it has been running.
+   * @param headroom if the migration must end before its TLS keys are renewed
+   */
+  next(job: DomainJob, elapsedMs: number, headroom?: Headroom): ConvergenceAction {
+    // Post-copy ends by itself, and cannot be undone. An earlier process may have started it.
+    if (this.#postcopy || job.postCopyRequests) return { kind: "none" };
+    if (headroom && headroom.abortBytes <= 0) return { kind: "giveup", reason: REKEYING_AHEAD };
+    if (headroom && headroom.postCopyBytes <= 0 && this.#allows("postcopy")) return this.#startPostCopy();
     const { deadline } = this.#o;
     if (deadline > 0 && elapsedMs >= deadline * 1_000) {
       if (this.#allows("postcopy")) return this.#startPostCopy();

@@ -34,6 +34,7 @@ export const OBSTACLES = {
   overloaded: "the host is busy as it is (soft: it is taken if it is named, or if no other can take the VM)",
   away: "its libvirt is unreachable",
   certificate: "a QEMU has no valid certificate, so that the guest's memory cannot be encrypted",
+  rekeying: "GnuTLS on either host limits what one connection can send safely (soft)",
   defined: "a VM with that UUID, or with its name in libvirt, is there already",
   arch: "another architecture",
   domain_type: "it lacks KVM, or another hypervisor",

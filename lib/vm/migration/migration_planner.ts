@@ -17,6 +17,7 @@ import type { MigrationPeers } from "../interfaces/migration_peers.ts";
 import type { LunFences } from "../luns/lun_fences.ts";
 import type { LunHosts } from "../luns/lun_hosts.ts";
 import { describeForTarget, type MigrationRequest } from "./migration_request.ts";
+import type { Rekeying, Transport } from "./rekeying.ts";
 import type { RankedTarget, TargetRanking } from "./target_ranking.ts";
 
 /** Dependencies of {@link MigrationPlanner}. */
@@ -27,6 +28,7 @@ export interface MigrationPlannerOptions {
   readonly storage: Pick<Storage, "disks" | "id" | "layers" | "paths" | "pools" | "variables">;
   readonly peers: MigrationPeers;
   readonly ranking: TargetRanking;
+  readonly rekeying: Rekeying;
   readonly fences: Pick<LunFences, "fenced">;
   readonly lunHosts: Pick<LunHosts, "objections">;
 }
@@ -44,6 +46,7 @@ export interface MigrationPlan {
   readonly initiator: string | undefined;
   /** The disks that are copied along. */
   readonly copied: readonly LocalDisk[];
+  readonly transport: Transport;
 }
 
 /** How long a host may take to check a VM: it looks at every disk. And to activate its volumes besides. */
@@ -96,6 +99,7 @@ export class MigrationPlanner {
       autostart,
       copied,
       initiator: best.initiator,
+      transport: this.#o.rekeying.transport({ ...options, host: best.host }, request.check, best),
     };
   }
 
@@ -106,8 +110,9 @@ export class MigrationPlanner {
   async #ask(
     request: MigrationRequest,
     definition: string,
-    { host }: VmMigrateOptions,
+    options: VmMigrateOptions,
   ): Promise<MigrationVerdict[]> {
+    const { host } = options;
     const { check, bound, unseen } = request;
     const { inventory, monitor, ranking } = this.#o;
     const targets = host === "" ? await ranking.candidates(check) : [await ranking.named(check, host)];
@@ -136,6 +141,7 @@ export class MigrationPlanner {
         ...leftLocal(request, verdict),
         ...this.#unconfirmedLeases(request, verdict),
         ...unconfirmedNeeds(check, verdict),
+        ...this.#o.rekeying.warnings(options, check, verdict),
         ...overload(verdict.load),
       ])
     )

@@ -17,6 +17,7 @@ import { DiskDevice, Firmware } from "../../model/enums.ts";
 import { ignoring, VirtxError } from "../../model/error.ts";
 import { countedMiB } from "../../model/hardware.ts";
 import { isKeptNet } from "../../model/definition/kept.ts";
+import { installedGnutls, rekeysSafely } from "../../libvirt/migration/gnutls.ts";
 import { seedPath } from "../../model/paths.ts";
 import { COPIES_NEED, isAboutQemu, TPM_NEED } from "../../model/definition/needs.ts";
 import { managedNicsIn } from "../../network/nics.ts";
@@ -123,6 +124,12 @@ export async function describeForTarget(
       ...(nics.length > 0 && { nics }),
       ...(isGuarded(xml) && { leases: true }),
       ...(tpm && { tpm }),
+      ...(live && hypervisor.migrations.areEncrypted && {
+        tls: {
+          rekeys: rekeysSafely(installedGnutls(), hypervisor.qemuStarted(platform.name)),
+          memoryMiB: def.memory.total,
+        },
+      }),
       ...(needs.length > 0 && { needs }),
       platform: platformNeedsInXml(definition).filter((need) =>
         !isAboutQemu(need) || !described.includes(need)

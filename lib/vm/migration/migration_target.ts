@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { HostMonitor } from "../../host/monitor.ts";
 import type { Hypervisor } from "../../libvirt/hypervisor.ts";
+import { installedGnutls, rekeysSafely } from "../../libvirt/migration/gnutls.ts";
 import { unlessDefect } from "../../diagnostics/defect.ts";
 import { VirtxError } from "../../model/error.ts";
 import type { Logger } from "../../diagnostics/log.ts";
@@ -10,6 +11,7 @@ import type { Registry } from "../../registry/registry.ts";
 import type { Attachments } from "../attach/attachments.ts";
 import { domainStatus } from "./domain_status.ts";
 import { TargetChecker, type TargetCheckerOptions } from "./migration_check.ts";
+import type { Rekeying } from "./rekeying.ts";
 import type { CopyStep, DomainStatus, TargetCheck } from "../../wire/migrations.ts";
 import type { MigrationPeers } from "../interfaces/migration_peers.ts";
 import { ignoreNotFound } from "../../libvirt/ignore_not_found.ts";
@@ -21,6 +23,7 @@ export interface MigrationTargetOptions extends TargetCheckerOptions {
   readonly hypervisor: Hypervisor;
   readonly monitor: Pick<HostMonitor, "uuid" | "hasBridge" | "withPresentVms" | "refresh" | "domain">;
   readonly registry: Registry;
+  readonly rekeying: Rekeying;
   readonly attachments: Pick<Attachments, "arrive">;
   readonly migrations: Pick<MigrationRecords, "leadingTo">;
   readonly peers: Pick<MigrationPeers, "look">;
@@ -51,7 +54,15 @@ export class MigrationTarget {
 
   /** Whether this host can take a VM. The source asks that before each migration, so the guest may follow. */
   async check(request: TargetCheck): Promise<MigrationVerdict> {
-    return await this.#o.attachments.arrive(request, () => this.#checker.check(request));
+    const { attachments, hypervisor, rekeying } = this.#o;
+    const verdict = await attachments.arrive(request, () => this.#checker.check(request));
+    if (!request.live || !hypervisor.migrations.areEncrypted) return verdict;
+    const message = rekeying.adviceToSource(request);
+    return {
+      ...verdict,
+      ...message && { obstacles: [...verdict.obstacles, { code: "rekeying", message, soft: true }] },
+      ...rekeysSafely(installedGnutls(), Infinity) && { rekeys: true }, // its QEMU is yet to start
+    };
   }
 
   /** The status of a VM in this host's libvirt, which the inventory then shows as well. */

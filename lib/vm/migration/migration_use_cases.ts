@@ -83,7 +83,7 @@ export class MigrationUseCases {
       const { def: { name } } = readable(domain, "migrate");
       await attachments.leave(domain, options.migration_type === MigrationType.live);
       const verb = `migrate VM "${name}"`;
-      const { target, dataAddress, unlocked, autostart, initiator, copied } = await planner
+      const { target, dataAddress, unlocked, autostart, initiator, copied, transport } = await planner
         .plan(uuid, domain.xml, options, verb);
       const copies = await beginCopies(this.#o.storage, uuid, copied);
       unlessCancelled(control, `Cannot ${verb}`);
@@ -103,7 +103,7 @@ export class MigrationUseCases {
           running: now.runstate === Runstate.running,
           held: unlocked,
           startedAt: clock(),
-          options: { ...options, host: target },
+          ...transport,
           ...copies && { copies },
         }, {
           autostart,

@@ -22,12 +22,14 @@ import { progressOf } from "./migration_progress.ts";
 import { migrationOf, type MigrationRun, MigrationRuns } from "./migration_run.ts";
 import { isLive } from "./migration_settlement.ts";
 import { MigrationSettler, type MigrationSettlerOptions } from "./migration_settler.ts";
+import { isLimitedByRekeying, type Rekeying } from "./rekeying.ts";
 
 /** Dependencies of {@link Migrations}. */
 export interface MigrationsOptions extends MigrationSettlerOptions {
   readonly inventory: Pick<Inventory, "host">;
   readonly vms: Pick<LocalVms, "nameOf" | "what">;
   readonly records: MigrationRecords;
+  readonly rekeying: Rekeying;
   readonly holders: Pick<VmHolders, "migrated" | "insist">;
   readonly lunGuests: Pick<LunGuests, "requireNone">;
   /** Runs a task with exclusive access to the VM. */
@@ -292,20 +294,22 @@ export class Migrations implements AsyncDisposable {
 
   /** Updates the progress, and does what is needed for the migration to end. */
   async #follow(run: MigrationRun): Promise<void> {
-    const { hypervisor, clock, log } = this.#o;
-    const { vm, startedAt } = run.record;
+    const { hypervisor, rekeying, clock, log } = this.#o;
+    const { vm, startedAt, options, lacksPostCopy } = run.record;
     try {
       const job = await hypervisor.job(vm);
       if (job === undefined) return;
       const { convergence } = run;
       run.progress(job, progressOf(job, convergence.downtimeMs));
-      const action = convergence.next(job, job.timeElapsedMs ?? clock() - startedAt);
+      const isLimited = hypervisor.migrations.areEncrypted && isLimitedByRekeying(run.record);
+      const headroom = isLimited ? rekeying.headroom(options, job) : undefined;
+      const action = convergence.next(job, job.timeElapsedMs ?? clock() - startedAt, headroom);
       if (action.kind === "none" || run.cancelled) return;
       log.info("a migration does not converge", { vm, ...action });
       if (action.kind === "downtime") await hypervisor.migrations.setMaxDowntime(vm, action.ms);
       else if (action.kind === "postcopy") await hypervisor.migrations.startPostCopy(vm);
       else {
-        run.failure = `given up: ${action.reason}`;
+        run.failure = `given up: ${action.reason}${lacksPostCopy ? `; ${rekeying.whyNoPostCopy}` : ""}`;
         await this.#giveUp(run);
       }
     } catch (error) {

@@ -27,7 +27,7 @@ export interface MixedPeersOptions {
 }
 
 /** The calls that are made to another host's libvirt. */
-export type AskedHost = Pick<RemoteLibvirt, keyof RemoteLibvirt>;
+export type AskedHost = Omit<RemoteLibvirt, "abortJob">;
 
 /**
  * The other hosts, some of which run the prototype. The prototype answers no questions about migrations, but

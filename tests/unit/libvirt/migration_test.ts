@@ -65,6 +65,7 @@ Deno.test("every option of a migration becomes libvirt's flag and parameters", (
   assert.deepEqual(migrationParameters(options).map(({ name, type, value }) => [name, type, value]), [
     ["migrate_uri", string, "tcp://[fd00::2]"],
     ["listen_address", string, "fd00::2"],
+    ["tls.destination", string, "fd00::2"],
     ["destination_xml", string, "<domain/>"],
     ["persistent_xml", string, "<domain>kept</domain>"],
     ["parallel.connections", int, 4],
