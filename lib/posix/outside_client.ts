@@ -6,6 +6,7 @@ import { readIfAny } from "./read_if_any.ts";
 const TRUSTED = [
   "/etc/ssl/certs/ca-certificates.crt",
   "/etc/ssl/ca-bundle.pem",
+  "/etc/pki/ca-trust/extracted/pem/tls-ca-bundle.pem",
   "/etc/pki/tls/certs/ca-bundle.crt",
 ];
 
