@@ -276,7 +276,7 @@ function reasonFor(endpoint: string, error: VirtxError): string {
 function loginFor(endpoint: string, reason: string): string | undefined {
   const login = () => `virtx login ${shortEndpoint(endpoint)}`;
   if (reason === NO_HTTP) return `if it is a host of a secure cluster: ${login()}`;
-  if (reason === NOT_TRUSTED) return `if it is a host of another cluster: ${login()} --profile NAME`;
+  if (reason.startsWith(NOT_TRUSTED)) return `if it is a host of another cluster: ${login()} --profile NAME`;
   return undefined;
 }
 

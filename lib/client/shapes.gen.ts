@@ -163,7 +163,7 @@ export const SHAPES: Readonly<Record<string, string | Readonly<Record<string, st
   NetworkListAnswer: { items: "ManagedNetwork[]" },
   NetworkObjectListAnswer: { items: "NetworkObjectListAnswerItem[]" },
   NetworkObjectListAnswerItem: { name: "string", spec: "unknown{}" },
-  NotifyTarget: { name: "string", id: "string", created: "number", url: "string", to: "string[]", from: "string?", user: "string?", plaintext: "boolean?", ca: "string?", severity: "string", only: "string[]", except: "string[]" },
+  NotifyTarget: { name: "string", id: "string", created: "number", url: "string", to: "string[]", from: "string?", user: "string?", plaintext: "boolean?", ca: "string?", format: "string?", severity: "string", only: "string[]", except: "string[]" },
   NotifyTargetAdded: { key: "string?" },
   NotifyTargetList: { items: "NotifyTarget[]", senders: "string[]" },
   NotifyTargetObjectListAnswer: { items: "NotifyTargetObjectListAnswerItem[]" },

@@ -51,6 +51,8 @@ const NUMBERS: Readonly<Record<string, string>> = {
 export const NO_HTTP = "it does not speak HTTP";
 export const NO_TLS = "it does not speak TLS: try http://";
 export const NOT_TRUSTED = "its certificate is not trusted";
+export const OTHER_NAMES = "its certificate is for other names";
+export const CA_AS_SERVER = `${NOT_TRUSTED}: it is that of a CA (CA:TRUE), not of a server`;
 
 /** Messages of fetch, node:https and node:tls about connections, matched against the innermost cause. */
 const CONNECTIONS: readonly (readonly [RegExp, string])[] = [
@@ -71,7 +73,8 @@ const CONNECTIONS: readonly (readonly [RegExp, string])[] = [
     "HTTP clients do not connect to that port (Fetch standard, bad ports)",
   ],
   [/unsuccessful tunnel/, "the proxy refused the connection"],
-  [/certificate not valid for name|NotValidForName/, "its certificate is for other names"],
+  [/certificate not valid for name|NotValidForName/, OTHER_NAMES],
+  [/CaUsedAsEndEntity/, CA_AS_SERVER],
   [/certificate (has )?expired/i, "its certificate has expired, or a clock is wrong"],
   [
     /invalid peer certificate: (\w+)|unable to verify the first certificate/i,

@@ -6,6 +6,9 @@ import * as z from "./zod.ts";
 
 export const LEDGER_PATH = "/cluster/notified";
 
+const WEBHOOK_FORMATS = ["generic", "slack", "teams", "discord", "ntfy"] as const;
+export type WebhookFormat = (typeof WEBHOOK_FORMATS)[number];
+
 export const NotifyTargetSchema = z.object({
   name: z.string(),
   id: text("Differs for a new target of the same name"),
@@ -16,6 +19,7 @@ export const NotifyTargetSchema = z.object({
   user: z.string().optional(),
   plaintext: z.boolean().optional(),
   ca: z.string().optional(),
+  format: z.enum(WEBHOOK_FORMATS).optional(),
   severity: z.enum(SEVERITIES),
   only: z.array(z.string()),
   except: z.array(z.string()),
@@ -62,7 +66,9 @@ export const NotifyOptionsSchema = z.strictObject({
   user: Line.optional().describe("SMTP login"),
   password: Line.optional().openapi({ writeOnly: true }),
   plaintext: z.boolean().optional().describe("Send mail without TLS"),
-  ca: z.string().max(16_384).optional().describe("An additional CA certificate to trust, as PEM"),
+  ca: z.string().max(16_384).optional().describe("The receiver's CA or self-signed certificate, as PEM"),
+  format: z.enum(WEBHOOK_FORMATS).optional()
+    .describe("The body of a webhook; by default generic, except at the URLs of Slack and Discord"),
   severity: z.enum(SEVERITIES).optional().describe("The lowest severity to send; by default warning"),
   only: Codes.describe("Send only these codes. A trailing * matches any rest"),
   except: Codes.describe("Never send these codes"),

@@ -21,7 +21,7 @@ class Handler:
         mail = email.message_from_bytes(envelope.content, policy=email.policy.default)
         with open("mailbox", "a") as box:
             print(json.dumps(dict(to=envelope.rcpt_tos, headers=dict(mail), text=mail.get_content(),
-                isLoggedIn=bool(session.authenticated))), file=box)
+                isLoggedIn=bool(session.authenticated), helo=session.host_name)), file=box)
         return "250 OK"
 def check(server, session, envelope, mechanism, data):
     return AuthResult(success=b" ".join(data).decode() == login, handled=False)
@@ -41,6 +41,7 @@ interface Mail {
   readonly headers: Readonly<Record<string, string>>;
   readonly text: string;
   readonly isLoggedIn: boolean;
+  readonly helo: string;
 }
 
 /** A real mail server with a private CA. It refuses the recipient nobody@. */
@@ -48,8 +49,11 @@ export class SmtpServer implements AsyncDisposable {
   private constructor(readonly url: string, readonly dir: TempDir, private readonly held: AsyncDisposable) {}
 
   static async start(
-    { address = "127.0.0.1", mode = "starttls" }: { address?: string; mode?: "starttls" | "tls" | "plain" } =
-      {},
+    { address = "127.0.0.1", mode = "starttls", isSelfSigned = false }: {
+      address?: string;
+      mode?: "starttls" | "tls" | "plain";
+      isSelfSigned?: boolean;
+    } = {},
   ): Promise<SmtpServer> {
     await using held = new AsyncDisposableStack();
     const dir = held.use(await TempDir.create()), cwd = dir.path;
@@ -62,6 +66,7 @@ export class SmtpServer implements AsyncDisposable {
       ${request} -subj /CN=sink -keyout server.key -out server.pem -CA ca.pem -CAkey ca.key \
         -addext basicConstraints=CA:FALSE -addext subjectAltName=IP:${address}`,
     ], { cwd });
+    if (isSelfSigned) await must(["sh", "-ec", "cp ca.pem server.pem; cp ca.key server.key"], { cwd });
     const args = ["-c", SERVER, address, mode, `${SMTP_LOGIN.user} ${SMTP_LOGIN.password}`];
     held.use(new Deno.Command("/usr/bin/python3", { args, cwd, stderr: "null" }).spawn());
     const port = await until(

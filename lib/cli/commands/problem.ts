@@ -35,7 +35,13 @@ export const NOTIFY_COMMANDS: readonly Command[] = [
         name: "trust",
         value: "<file>",
         kind: "file",
-        summary: "The receiver's CA certificate, if it is private",
+        summary: "The receiver's private CA, or its self-signed certificate",
+      },
+      {
+        name: "format",
+        value: "<format>",
+        choices: ["generic", "slack", "teams", "discord", "ntfy"],
+        summary: "The body of a webhook (default: generic, except at the URLs of Slack and Discord)",
       },
       { ...SEVERITY, summary: "Only this severity and worse (default: warning)" },
       {

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
+import type { NotifyOptions } from "../../model/api.gen.ts";
 import type { Severity } from "../../model/problem_codes.ts";
 import { readPassword } from "../changes/password_input.ts";
 import { readText } from "../changes/text_input.ts";
@@ -22,6 +23,7 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
     password: (user ?? file) && await readPassword(context, file),
     plaintext: input.flag("plaintext"),
     ca: trust && await readText(trust),
+    format: input.string("format") as NotifyOptions["format"],
     severity: input.string("severity") as Severity | undefined,
     only: list("only"),
     except: list("except"),

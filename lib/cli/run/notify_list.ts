@@ -17,13 +17,32 @@ export async function run({ cluster, printer, err, options }: Context): Promise<
       { heading: "ONLY", text: ({ only }) => only.join(", ") || "-", minWidth: 5 },
       { heading: "EXCEPT", text: ({ except }) => except.join(", ") || "-", minWidth: 6 },
       { heading: "SENDERS", text: () => senders.join(", "), wide: true },
+      { heading: "FORMAT", text: (target) => formatOf(target) ?? "-", wide: true },
     ],
-    record: ({ name, url, to, from = null, user = null, plaintext = false, severity, only, except }) => (
-      { name, url, to, from, user, plaintext, severity, only, except, senders }
-    ),
+    record(target) {
+      const { name, url, to, from = null, user = null, plaintext = false, severity, only, except } = target;
+      return {
+        name,
+        url,
+        to,
+        from,
+        user,
+        plaintext,
+        severity,
+        only,
+        except,
+        senders,
+        format: formatOf(target),
+      };
+    },
   };
   if (items.length === 0 && options.format.kind === "table" && !options.quiet) {
     err.line("No notification targets.");
   } else await printer.list(view, items);
   return ExitCode.ok;
+}
+
+/** Null for mail. */
+function formatOf({ to, format = "generic" }: NotifyTarget): string | null {
+  return to.length > 0 ? null : format;
 }

@@ -9,6 +9,8 @@ import { itemsOf, NAME } from "./values.ts";
 
 const SEVERITIES = { critical: "Critical only", warning: "Warnings and critical", info: "Everything" };
 
+const FORMATS = { generic: "Generic JSON", slack: "Slack", teams: "Teams", discord: "Discord", ntfy: "ntfy" };
+
 export const ADD_NOTIFICATION: Offer = { label: "Add notification target", may: "admin", run: add };
 
 export function Notifications(): JSX.Element {
@@ -22,7 +24,7 @@ export function Notifications(): JSX.Element {
       empty="Nobody is notified of problems. Add a mail address or a webhook."
       columns={[
         ["Name", ({ name, url }) => twoLines(name, url)],
-        ["Recipients", ({ to }) => to.join(", ") || "Webhook"],
+        ["Recipients", ({ to, format }) => to.join(", ") || (format ? FORMATS[format] : "Webhook")],
         ["Sends", ({ severity, only, except }) =>
           twoLines(
             SEVERITIES[severity],
@@ -62,6 +64,7 @@ function add(): void {
       user: "",
       password: "",
       ca: "",
+      format: "",
       severity: "warning",
       only: "",
       except: "",
@@ -84,6 +87,8 @@ function add(): void {
         isMail && { key: "from", label: "Sender", isHalf: true, placeholder: "The first recipient" },
         isMail && { key: "user", label: "User", isHalf: true, placeholder: "Optional" },
         isMail && { key: "password", label: "Password", type: "password", isHalf: true },
+        !isMail &&
+        { key: "format", label: "Format", options: [["", "By the URL"], ...Object.entries(FORMATS)] },
         { key: "severity", label: "Send", options: Object.entries(SEVERITIES) },
         { key: "only", label: "Only these problem codes", ...codes },
         { key: "except", label: "Except these codes", ...codes },
@@ -92,7 +97,7 @@ function add(): void {
           label: "CA certificate",
           rows: 2,
           isAdvanced: true,
-          hint: "If the receiver has a private CA",
+          hint: "The receiver's private CA, or its self-signed certificate",
         },
         isMail && { key: "plaintext", label: "Send without TLS, to a local relay", isAdvanced: true },
       ];
@@ -105,6 +110,7 @@ function add(): void {
         user,
         severity,
         plaintext,
+        format: (v.kind === "webhook" && v.format || undefined) as keyof typeof FORMATS | undefined,
         only: itemsOf(v.only),
         except: itemsOf(v.except),
       };

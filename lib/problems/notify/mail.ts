@@ -1,8 +1,10 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
+import { X509Certificate } from "node:crypto";
 import { once } from "node:events";
+import type { PeerCertificate } from "node:tls";
 import { createTransport } from "nodemailer";
 import { trustedAuthorities } from "../../posix/outside_client.ts";
-import { nodeNet } from "../../std/node_network.ts";
+import { isIP, nodeNet, nodeTls } from "../../std/node_network.ts";
 import type { NotifyTarget } from "../../wire/notify.ts";
 import { type Batch, mailText, summaryOf } from "./message.ts";
 
@@ -29,10 +31,10 @@ export async function sendMail(
       host,
       port,
       secure,
-      name: sender,
+      name: heloName(sender, connection.localAddress ?? ""),
       requireTLS: !plaintext,
       ignoreTLS: plaintext,
-      ...trusted.length > 0 && { tls: { ca: trusted } },
+      tls: { ...trusted.length > 0 && { ca: trusted }, checkServerIdentity: identityCheck(ca) },
       ...user !== undefined && { auth: { user, pass: secret } },
     }).sendMail({
       from: { name: "virtxd", address: from ?? to[0] ?? "" },
@@ -47,6 +49,22 @@ export async function sendMail(
   } finally {
     connection.destroy();
   }
+}
+
+/** RFC 5321 §2.3.5 and §4.1.3: a fully qualified name, or else the address of this end of the connection. */
+function heloName(hostName: string, address: string): string {
+  if (/^([a-z\d]([a-z\d-]*[a-z\d])?\.)+[a-z]([a-z\d-]*[a-z\d])?$/i.test(hostName)) return hostName;
+  return isIP(address) === 6 ? `[IPv6:${address.replace(/%.*/, "")}]` : `[${address}]`;
+}
+
+/** A server that shows the very certificate which the user has given is the right one, whatever its names. */
+function identityCheck(
+  given: string | undefined,
+): (name: string, shown: PeerCertificate) => Error | undefined {
+  return (name, shown) =>
+    given !== undefined && new X509Certificate(given).raw.equals(shown.raw)
+      ? undefined
+      : nodeTls().checkServerIdentity(name, shown);
 }
 
 /** Mail readers would decode a name that looks like an encoded word (RFC 2047). */

@@ -10,13 +10,15 @@ export interface Batch {
   readonly dropped: number;
 }
 
-/** One line that names the worst notice. */
-export function summaryOf({ notices }: Batch): string {
+/** The notices by severity, with resolved ones last. */
+export function worstFirst({ notices }: Batch): Notice[] {
   const isResolved = ({ type }: Notice) => Number(type === "resolved");
-  const sorted = notices.toSorted((a, b) =>
-    isResolved(a) - isResolved(b) || bySeverity(a.problem, b.problem)
-  );
-  return `[virtx] ${listed(sorted.map(titleOf), 1)}`;
+  return notices.toSorted((a, b) => isResolved(a) - isResolved(b) || bySeverity(a.problem, b.problem));
+}
+
+/** One line that names the worst notice. */
+export function summaryOf(batch: Batch): string {
+  return `[virtx] ${listed(worstFirst(batch).map(titleOf), 1)}`;
 }
 
 export function mailText({ notices, dropped }: Batch, sender: string): string {

@@ -12,6 +12,7 @@ import { byName } from "../../std/by_name.ts";
 import type { Clock } from "../../std/clock.ts";
 import { settlesWithin } from "../../std/timeout.ts";
 import { hasSecret, isWebhook, type NotifyOptions, type NotifyTarget } from "../../wire/notify.ts";
+import { formatAt } from "./formats.ts";
 import type { Batch } from "./message.ts";
 
 const SEND_MS = 30_000, READ_MS = 2_000;
@@ -54,9 +55,22 @@ export class Targets {
     const issues = [...issuesOf(options)];
     if (issues.length > 0) throw invalidRequest(issues);
     const { name, password, to = [], severity = "warning", only = [], except = [], ...rest } = options;
-    const { protocol, host, href } = new URL(options.url);
+    const given = new URL(options.url);
+    const { protocol, host, href } = given;
+    const format = options.format ?? (isWebhook(options) ? formatAt(given) : undefined);
     const id = crypto.randomUUID(), url = `${protocol}//${host}`;
-    const target = { ...rest, name, id, created: clock(), url, to, severity, only, except };
+    const target = {
+      ...rest,
+      ...format && { format },
+      name,
+      id,
+      created: clock(),
+      url,
+      to,
+      severity,
+      only,
+      except,
+    };
     const key = isWebhook(target) ? randomBytes(32).toString("base64") : undefined;
     const secret = key ? JSON.stringify({ url: href, key }) : password;
     if (secret && !service) {
@@ -170,6 +184,7 @@ function* issuesOf(options: NotifyOptions): Generator<FieldIssue> {
   if (url.pathname.length > 1 || url.search) {
     yield { field: "url", message: "must have only a host and a port" };
   }
+  if (options.format !== undefined) yield { field: "format", message: "is only for webhooks" };
   if (to.length === 0) yield { field: "to", message: "must name a recipient" };
   if (!user !== !password) yield { field: user ? "password" : "user", message: "is required for a login" };
   if (plaintext && (user || url.protocol === "smtps:")) {

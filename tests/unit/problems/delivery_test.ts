@@ -77,6 +77,7 @@ Deno.test("notifications reach real receivers", async (t) => {
         [`${at(plain)} --plaintext ${login}`, /cannot be combined/],
         [`${plain.url} ${to} --trust ${dir.at("ca.key")}`, /PEM certificate/],
         [at(plain).replace("smtp:", "https:"), /only for mail/],
+        [`${at(plain)} --format slack`, /only for webhooks/],
       ] as const
     ) await fails(`notify add typo ${target}`, why);
     await fails("notify delete typo", /no notification target/);
@@ -111,11 +112,38 @@ Deno.test("notifications reach real receivers", async (t) => {
       { notices: [{ type: "problem", n: 1, time: 0, problem }], dropped: 0 },
       { sender: "virt1", secret: "", signal: new AbortController().signal },
     );
-    const { to, headers, text } = plain.mails.at(-1) ?? assert.fail();
+    const { to, headers, text, helo } = plain.mails.at(-1) ?? assert.fail();
+    assert.equal(helo, "[127.0.0.1]");
     assert.deepEqual([to, headers.Bcc], [["a@example.org"], undefined]);
     assert.equal(headers.Subject, `[virtx] INFO x: vm ${shown.replace("=?", "= ?")}`);
     assert.match(headers["Content-Type"] ?? "", /^text\/plain/);
     assert.equal(text.split(/\r?\n/)[1], `  Reason: ${shown}`);
+  });
+
+  await t.step("a certificate as openssl req -x509 makes it is accepted if it is the given one", async () => {
+    await using mail = await SmtpServer.start({ isSelfSigned: true });
+    await does(`notify add own ${at(mail)}`);
+    await does("notify test own");
+    await does("notify delete own");
+
+    const received: unknown[] = [];
+    const [cert, key] = [mail.ca, Deno.readTextFileSync(mail.dir.at("ca.key"))];
+    await using server = Deno.serve(
+      { hostname: "127.0.0.1", port: 0, cert, key, onListen() {} },
+      async (request) => {
+        received.push([new URL(request.url).search, Object.keys(await request.json())[0]]);
+        return new Response("ok");
+      },
+    );
+    const add = `notify add own https://127.0.0.1:${server.addr.port}/?a=b --only object_* --format discord`;
+    await does(`${add} --trust ${dir.at("ca.pem")}`);
+    await fails("notify test own", /not trusted: it is that of a CA/);
+    await does("notify delete own");
+    await does(`${add} --trust ${mail.dir.at("ca.pem")}`);
+    await does("notify test own");
+    assert.match(await does("notify list -o wide"), /discord/);
+    await does("notify delete own");
+    assert.deepEqual(received, [["?a=b", "content"]]);
   });
 
   await t.step("a problem reaches a webhook, signed; redirects are not followed", async () => {
