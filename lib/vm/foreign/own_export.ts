@@ -78,7 +78,8 @@ export function withOwnSettings(
       })),
       ...cds.map((cd, at) => ({ ...cd, file: fileOf(at) })),
     ],
-    nics: own.nets.map(({ name, nettype: _, ...net }) => ({
+    // Clients turn these into --net flags, and 0.3.0 knows no ID there.
+    nics: own.nets.map(({ name, nettype: _, id: _id, ...net }) => ({
       ...own.vlanid && { vlan: own.vlanid },
       ...net,
       ...!isTrusted && (net.ip || net.firewall) && { ip: undefined, firewall: undefined },
