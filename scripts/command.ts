@@ -63,8 +63,12 @@ export async function run(argv: readonly string[], options: CommandOptions = {})
     timer = setTimeout(() => abandoned.resolve({ code: 137, stdout: "", stderr: "" }), 5_000);
   }, timeoutMs);
   try {
-    if (options.stdin !== undefined) await feed(child.stdin, options.stdin);
-    const output = await Promise.race([collect(child, options.discard ?? false), abandoned.promise]);
+    // Both at once: a program whose output nobody reads stops reading its input.
+    const collected = Promise.all([
+      collect(child, options.discard ?? false),
+      options.stdin !== undefined && feed(child.stdin, options.stdin),
+    ]);
+    const output = await Promise.race([collected.then(([output]) => output), abandoned.promise]);
     if (late) throw new CommandError(argv, output, `not done after ${timeoutMs / 1000} s`);
     return output;
   } finally {
