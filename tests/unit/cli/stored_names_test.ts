@@ -29,8 +29,7 @@ Deno.test("a stored name never selects a VM that has another name now", async (t
   const saved = await backUp("pg");
   await must("backup restore pg --yes"); // its old disk goes to the trash under the name pg
   await Deno.writeTextFile(local.at("password"), "twelve-letters");
-  await Deno.mkdir(daemon.root.at("far"));
-  await must(`backup target add far /vms/far --password-file ${local.at("password")}`);
+  await must(`backup target add far ${local.at("far")} --password-file ${local.at("password")}`);
   await must("backup target upload far pg");
   await must("vm update pg --name prod");
 
