@@ -1,18 +1,20 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { PRESET_FLAGS } from "../model/definition/defaults.ts";
+import { type Preset, PRESET_FLAGS } from "../model/definition/defaults.ts";
 import { VirtxError } from "../model/error.ts";
 import { didYouMean } from "../model/suggest.ts";
 import type { Cluster } from "./cluster.ts";
 
 /**
  * The flags of a preset.
+ * @param coming replaces the one that the cluster has
  * @throws VirtxError not_found; invalid: it has another flag, which could make this client read a file
  */
 export async function presetFlags(
   cluster: Cluster,
   name: string,
+  coming?: Preset,
 ): Promise<ReadonlyMap<string, readonly string[]>> {
-  const { presets } = await cluster.call("GET /defaults");
+  const presets = coming ? [coming] : (await cluster.call("GET /defaults")).presets;
   const flags = presets.find((preset) => preset.name === name)?.flags;
   if (flags === undefined) {
     const hint = didYouMean(name, presets.map((preset) => preset.name)) || "; virtx preset list shows them";

@@ -74,7 +74,7 @@ export const SHAPES: Readonly<Record<string, string | Readonly<Record<string, st
   FenceDeviceListItem: { host: "string", address: "string", user: "string", system: "string", fingerprint: "string?", authority: "string?", poweron: "boolean" },
   FenceTest: { power: "string" },
   FirewallGroup: { name: "string", rules: "FirewallGroupRule[]", tags: "string[]" },
-  FirewallGroupRule: { direction: "string", protocol: "string", ports: "string[]?", remote: "string?" },
+  FirewallGroupRule: { direction: "string", protocol: "string", ports: "string[]?", remote: "string?", description: "string?" },
   FirewallListAnswer: { items: "FirewallGroup[]" },
   FirewallObjectListAnswer: { items: "FirewallObjectListAnswerItem[]" },
   FirewallObjectListAnswerItem: { name: "string", spec: "unknown{}" },
@@ -163,6 +163,8 @@ export const SHAPES: Readonly<Record<string, string | Readonly<Record<string, st
   NetworkListAnswer: { items: "ManagedNetwork[]" },
   NetworkObjectListAnswer: { items: "NetworkObjectListAnswerItem[]" },
   NetworkObjectListAnswerItem: { name: "string", spec: "unknown{}" },
+  NetworkUsers: { items: "NetworkUsersItem[]" },
+  NetworkUsersItem: { vm: "string", name: "string", named: "boolean", tags: "string[]" },
   NotifyTarget: { name: "string", id: "string", created: "number", url: "string", to: "string[]", from: "string?", user: "string?", plaintext: "boolean?", ca: "string?", format: "string?", severity: "string", only: "string[]", except: "string[]" },
   NotifyTargetAdded: { key: "string?" },
   NotifyTargetList: { items: "NotifyTarget[]", senders: "string[]" },
@@ -309,6 +311,8 @@ export const ANSWERS: { readonly [Route in keyof api.Routes]?: string } = {
   "POST /networks/{name}/check": "NetworkCheck",
   "GET /firewalls": "FirewallListAnswer",
   "GET /firewalls/{name}": "FirewallGroup",
+  "GET /networks/{name}/vms": "NetworkUsers",
+  "GET /firewalls/{name}/vms": "NetworkUsers",
   "GET /stack-members": "StackMembers",
   "GET /vms/{uuid}/samples": "Samples",
   "GET /hosts/{uuid}/samples": "Samples",
@@ -386,7 +390,7 @@ export interface Shapes {
   JoinAnswer: api.JoinAnswer; JoinAnswerQemu: api.JoinAnswerQemu;
   LatestBackup: api.LatestBackup; LatestBackups: api.LatestBackups; Lease: api.Lease; LeaseHost: api.LeaseHost; LeaseKeys: api.LeaseKeys; LeaseList: api.LeaseList; LeaseListTiming: api.LeaseListTiming; LibvirtDomains: api.LibvirtDomains; LibvirtDomainsItem: api.LibvirtDomainsItem; LogLevelOption: api.LogLevelOption; LoginAttempt: api.LoginAttempt; LoginLink: api.LoginLink;
   ManagedNetwork: api.ManagedNetwork; MappingList: api.MappingList; MappingListItem: api.MappingListItem; MigrationInfo: api.MigrationInfo; MigrationInfoProgress: api.MigrationInfoProgress; MigrationState: api.MigrationState; MigrationVerdict: api.MigrationVerdict; MigrationVerdictObstacle: api.MigrationVerdictObstacle; Modernization: api.Modernization; ModernizationStep: api.ModernizationStep;
-  NetModel: api.NetModel; NetType: api.NetType; Network: api.Network; NetworkAddresses: api.NetworkAddresses; NetworkAddressesItem: api.NetworkAddressesItem; NetworkCheck: api.NetworkCheck; NetworkCheckFinding: api.NetworkCheckFinding; NetworkList: api.NetworkList; NetworkListAnswer: api.NetworkListAnswer; NetworkObjectListAnswer: api.NetworkObjectListAnswer; NetworkObjectListAnswerItem: api.NetworkObjectListAnswerItem; NotifyTarget: api.NotifyTarget; NotifyTargetAdded: api.NotifyTargetAdded; NotifyTargetList: api.NotifyTargetList; NotifyTargetObjectListAnswer: api.NotifyTargetObjectListAnswer; NotifyTargetObjectListAnswerItem: api.NotifyTargetObjectListAnswerItem; NotifyTargetTested: api.NotifyTargetTested;
+  NetModel: api.NetModel; NetType: api.NetType; Network: api.Network; NetworkAddresses: api.NetworkAddresses; NetworkAddressesItem: api.NetworkAddressesItem; NetworkCheck: api.NetworkCheck; NetworkCheckFinding: api.NetworkCheckFinding; NetworkList: api.NetworkList; NetworkListAnswer: api.NetworkListAnswer; NetworkObjectListAnswer: api.NetworkObjectListAnswer; NetworkObjectListAnswerItem: api.NetworkObjectListAnswerItem; NetworkUsers: api.NetworkUsers; NetworkUsersItem: api.NetworkUsersItem; NotifyTarget: api.NotifyTarget; NotifyTargetAdded: api.NotifyTargetAdded; NotifyTargetList: api.NotifyTargetList; NotifyTargetObjectListAnswer: api.NotifyTargetObjectListAnswer; NotifyTargetObjectListAnswerItem: api.NotifyTargetObjectListAnswerItem; NotifyTargetTested: api.NotifyTargetTested;
   OffsiteBackup: api.OffsiteBackup; OffsiteBackupList: api.OffsiteBackupList; Oidc: api.Oidc; OidcClient: api.OidcClient; OidcGroup: api.OidcGroup; OidcRoles: api.OidcRoles; OpenApiAnswer: api.OpenApiAnswer; Operation: api.Operation; OperationList: api.OperationList; OperationListMissingItem: api.OperationListMissingItem; OperationProgress: api.OperationProgress; OvaProposal: api.OvaProposal; OvfProperties: api.OvfProperties; OvfProperty: api.OvfProperty;
   PendingChange: api.PendingChange; Pool: api.Pool; PoolAnswer: api.PoolAnswer; PoolAnswerMissingItem: api.PoolAnswerMissingItem; PoolAnswerVolume: api.PoolAnswerVolume; PoolAnswerWipe: api.PoolAnswerWipe; PoolCheck: api.PoolCheck; PoolList: api.PoolList; PoolListMissingItem: api.PoolListMissingItem; PoolListPausedItem: api.PoolListPausedItem; PoolOnHost: api.PoolOnHost; PoolVerdict: api.PoolVerdict; PoolVolume: api.PoolVolume; PoolWarning: api.PoolWarning; PoolWipe: api.PoolWipe; Problem: api.Problem; ProblemError: api.ProblemError; ProblemLibvirt: api.ProblemLibvirt; PrometheusTarget: api.PrometheusTarget; PrometheusTargetLabels: api.PrometheusTargetLabels;
   Ranking: api.Ranking; Ready: api.Ready; Rebalancing: api.Rebalancing; RebalancingMove: api.RebalancingMove; Recertification: api.Recertification; Rescan: api.Rescan; RescanItem: api.RescanItem; RestoredVm: api.RestoredVm; Role: api.Role; Runstate: api.Runstate;

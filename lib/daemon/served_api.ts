@@ -120,7 +120,7 @@ export async function serveApi(
     dump: (uuid, mode) =>
       vms.dump(uuid, { directory: directories.stateFile(hostUuid, "dumps"), libc: parts.libc }, mode),
     mappings: () => parts.equipment.mappings(),
-    stacks: parts.objects.stacks,
+    stacks: { members: parts.objects.stacks, locks: parts.stackLocks, inventory },
     luns: vms.luns,
     volumePools: vms.volumePools,
     networkPools: vms.networkPools,

@@ -16,6 +16,7 @@ import { machineRecords } from "../registry/machine_record.ts";
 import { FIREWALLS, type NetworkObjects, NETWORKS } from "../registry/network_objects.ts";
 import { NOTIFY_TARGETS } from "../registry/notify_targets.ts";
 import { ObjectCache } from "../registry/object_cache.ts";
+import { StackLocks } from "../registry/stack_locks.ts";
 import { STACKS } from "../registry/stacks.ts";
 import { VOLUME_POOLS, volumePoolRecords } from "../registry/volume_pool_record.ts";
 import { inBackground } from "../std/background.ts";
@@ -48,6 +49,7 @@ export interface SharedStorage {
   readonly poolWatch: PoolWatch;
   readonly seals: RecordSeals | undefined;
   readonly store: ObjectStore;
+  readonly stackLocks: StackLocks;
   /** Every kind of cluster object. */
   readonly objects: BackupObjects & NetworkObjects & {
     readonly volumePools: ClusterObjects<typeof VOLUME_POOLS.absent>;
@@ -163,7 +165,8 @@ export async function openStorage(
       log,
     }),
   );
-  return { files, tree, mount, identity, recovery, storage, poolWatch, seals, store, objects };
+  const stackLocks = new StackLocks(tree);
+  return { files, tree, mount, identity, recovery, storage, poolWatch, seals, store, stackLocks, objects };
 }
 
 /** Fails if there is no storage on a host that never had one. Otherwise StorageMount knows what to expect. */

@@ -34,7 +34,7 @@ export function startWatchers(
   const { timers } = timeScale;
   const hostName = (uuid: string) => inventory.host(uuid)?.def.name ?? uuid;
   held.use(followFaults(footingsOf(parts), (faults) => cluster.tellFaults(faults)));
-  held.use(keepStorageTidy({ storage, deleted, records: ownership, timers, log }));
+  held.use(keepStorageTidy({ storage, deleted, records: [...ownership, parts.stackLocks], timers, log }));
   held.use(keepMemoryLow(libc));
   parts.networks.wake(true);
   parts.autostart.start();

@@ -94,12 +94,12 @@ export interface FenceDeviceListItem { readonly host: string; readonly address: 
 export interface FenceDeviceOptions { readonly address: string; readonly user: string; readonly password: string; readonly system?: string | undefined; readonly fingerprint?: string | undefined; readonly authority?: string | undefined; readonly poweron?: boolean | undefined }
 export interface FenceTest { readonly power: "on" | "off" | "changing" }
 export interface FirewallGroup { readonly name: string; readonly rules: readonly FirewallGroupRule[]; readonly tags: readonly string[] }
-export interface FirewallGroupRule { readonly direction: "in" | "out"; readonly protocol: "tcp" | "udp" | "icmp" | "any"; readonly ports?: readonly string[] | undefined; readonly remote?: string | undefined }
+export interface FirewallGroupRule { readonly direction: "in" | "out"; readonly protocol: "tcp" | "udp" | "icmp" | "any"; readonly ports?: readonly string[] | undefined; readonly remote?: string | undefined; readonly description?: string | undefined }
 export interface FirewallListAnswer { readonly items: readonly FirewallGroup[] }
 export interface FirewallObjectListAnswer { readonly items: readonly FirewallObjectListAnswerItem[] }
 export interface FirewallObjectListAnswerItem { readonly name: string; readonly spec: Readonly<Record<string, unknown>> }
 export interface FirewallOptions { readonly rules?: readonly FirewallOptionsRule[] | undefined; readonly tags?: readonly string[] | undefined }
-export interface FirewallOptionsRule { readonly direction: "in" | "out"; readonly protocol: "tcp" | "udp" | "icmp" | "any"; readonly ports?: readonly string[] | undefined; readonly remote?: string | undefined }
+export interface FirewallOptionsRule { readonly direction: "in" | "out"; readonly protocol: "tcp" | "udp" | "icmp" | "any"; readonly ports?: readonly string[] | undefined; readonly remote?: string | undefined; readonly description?: string | undefined }
 export interface GuestAddresses { readonly items: readonly GuestAddressesItem[] }
 export interface GuestAddressesItem { readonly uuid: string; readonly addresses: readonly string[] }
 export interface GuestEnd { readonly cause: string; readonly why: string; readonly at: number; readonly restarts: boolean }
@@ -204,6 +204,8 @@ export interface NetworkObjectListAnswer { readonly items: readonly NetworkObjec
 export interface NetworkObjectListAnswerItem { readonly name: string; readonly spec: Readonly<Record<string, unknown>> }
 export interface NetworkOptions { readonly driver?: "overlay" | "vlan" | "bridge" | undefined; readonly uplink?: string | undefined; readonly uplinks?: Readonly<Record<string, string>> | undefined; readonly vlan?: number | undefined; readonly mtu?: number | undefined; readonly subnet?: string | undefined; readonly subnet6?: string | undefined; readonly range?: string | undefined; readonly gateways?: readonly string[] | undefined; readonly dns?: readonly string[] | undefined; readonly nat?: boolean | undefined; readonly reach?: readonly string[] | undefined; readonly guard?: boolean | undefined; readonly users?: readonly string[] | undefined }
 export interface NetworkPoolAddition { readonly url: string; readonly key: string }
+export interface NetworkUsers { readonly items: readonly NetworkUsersItem[] }
+export interface NetworkUsersItem { readonly vm: string; readonly name: string; readonly named: boolean; readonly tags: readonly string[] }
 export interface NotifyOptions { readonly name: string; readonly url: string; readonly to?: readonly string[] | undefined; readonly from?: string | undefined; readonly user?: string | undefined; readonly password?: string | undefined; readonly plaintext?: boolean | undefined; readonly ca?: string | undefined; readonly format?: "generic" | "slack" | "teams" | "discord" | "ntfy" | undefined; readonly severity?: "critical" | "warning" | "info" | undefined; readonly only?: readonly string[] | undefined; readonly except?: readonly string[] | undefined }
 export interface NotifyTarget { readonly name: string; readonly id: string; readonly created: number; readonly url: string; readonly to: readonly string[]; readonly from?: string | undefined; readonly user?: string | undefined; readonly plaintext?: boolean | undefined; readonly ca?: string | undefined; readonly format?: "generic" | "slack" | "teams" | "discord" | "ntfy" | undefined; readonly severity: "critical" | "warning" | "info"; readonly only: readonly string[]; readonly except: readonly string[] }
 export interface NotifyTargetAdded { readonly key?: string | undefined }
@@ -275,6 +277,7 @@ export interface SnapshotList { readonly items: readonly Snapshot[]; readonly un
 export interface SnapshotName { readonly name: string }
 export interface SnapshotOptions { readonly name: string; readonly description?: string | undefined; readonly memory?: boolean | undefined; readonly exclude?: readonly string[] | undefined }
 export interface Sparsified { readonly freed: number }
+export interface StackLockOptions { readonly client: string }
 export interface StackMemberOptions { readonly stack: string }
 export interface StackMembers { readonly items: readonly StackMembersItem[] }
 export interface StackMembersItem { readonly name: string; readonly stack: string }
@@ -421,6 +424,11 @@ export interface Routes {
   "POST /firewalls/{name}": { name: string; body: FirewallOptions; answer: unknown };
   "PUT /firewalls/{name}": { name: string; body: FirewallOptions; answer: unknown };
   "DELETE /firewalls/{name}": { name: string; answer: unknown };
+  "GET /networks/{name}/vms": { name: string; answer: NetworkUsers };
+  "GET /firewalls/{name}/vms": { name: string; answer: NetworkUsers };
+  "POST /stack-locks/{uuid}": { uuid: string; query?: { stack?: string }; body: StackLockOptions; answer: unknown };
+  "PUT /stack-locks/{uuid}": { uuid: string; query?: { stack?: string }; answer: unknown };
+  "DELETE /stack-locks/{uuid}": { uuid: string; query?: { stack?: string }; answer: unknown };
   "GET /stack-members": { answer: StackMembers };
   "PUT /stack-members/{name}": { name: string; body: StackMemberOptions; answer: unknown };
   "POST /vms/{uuid}/dump": { uuid: string; answer: unknown };

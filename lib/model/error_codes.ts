@@ -65,6 +65,7 @@ export const SPECIFIC_CODES = {
   host_has_vms: { kind: "conflict", meaning: "VMs are registered on the host, so it cannot be removed" },
   operation_ended: { kind: "conflict", meaning: "The operation has ended, so it cannot be cancelled" },
   operation_not_cancellable: { kind: "conflict", meaning: "Operations of this type cannot be cancelled" },
+  stack_locked: { kind: "conflict", meaning: "Another virtx apply holds the lock of the stack" },
   token_exists: { kind: "conflict", meaning: "Another token has that name" },
   idempotency_key_reused: { kind: "conflict", meaning: "The Idempotency-Key belongs to a different request" },
   prototype_host: { kind: "unimplemented", meaning: "The host runs openSUSE/virtx, which cannot do this" },

@@ -4,6 +4,9 @@ import type { CustomField } from "./vm.ts";
 /** Marks a VM that `virtx apply` has created, as `STACK/VM`. A clone has another name, so it is no member. */
 export const STACK_FIELD = "virtx.stack";
 
+/** A stack's lock expires unless its client renews it within this time. */
+export const STACK_LOCK_MS = 20_000;
+
 export function stackField(stack: string, vmName: string): CustomField {
   return { name: STACK_FIELD, value: `${stack}/${vmName}` };
 }

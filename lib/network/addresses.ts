@@ -30,7 +30,9 @@ const ADDRESSES: ObjectKind<Block | undefined> = {
 };
 
 /** The first and last offset that a network assigns by itself. Undefined if its range is invalid. */
-export function rangeOf({ subnet, range }: Network): readonly [number, number] | undefined {
+export function rangeOf(
+  { subnet, range }: Pick<Network, "subnet" | "range">,
+): readonly [number, number] | undefined {
   const v4 = new Subnet(subnet), most = Number(v4.size) - 2;
   if (range === "") return [1, most];
   const [first = 0, last = 0, ...more] = range.split("-").map((address) => v4.indexOf(address));
@@ -43,6 +45,26 @@ export function isInRange(network: Network, address: string): boolean {
   return subnetsOf(network).map((subnet) => subnet.indexOf(address) ?? 0).some((at) =>
     at >= first && at <= last
   );
+}
+
+/** The offsets that no guest gets. @param ofHosts the hosts' cluster addresses */
+export function reservedIn(
+  network: Network,
+  ofHosts: readonly string[] = [],
+): readonly (number | undefined)[] {
+  const subnets = subnetsOf(network);
+  return network.driver === "overlay" ? [GATEWAY_INDEX] : [...network.gateways, ...network.dns, ...ofHosts]
+    .flatMap((address) => subnets.map((subnet) => subnet.indexOf(address)));
+}
+
+/** The offset of a fixed address. @throws VirtxError invalid: no guest can have it */
+export function fixedIndex(network: Network, ip: string, ofHosts?: readonly string[]): number {
+  const { name, subnet } = network;
+  if (!subnet) throw new VirtxError("invalid", `network "${name}" has no subnet, so it assigns no addresses`);
+  const v4 = new Subnet(subnet);
+  const index = v4.indexOf(ip) ?? 0;
+  if (index >= 1 && index <= v4.size - 2n && !reservedIn(network, ofHosts).includes(index)) return index;
+  throw new VirtxError("invalid", `${ip} is not an address for guests of network "${name}" (${v4})`);
 }
 
 /** Gives each address to one NIC in the cluster, by compare-and-set on the shared storage. */
@@ -87,22 +109,15 @@ export class Addresses {
    */
   async choose(network: Network, vm: string, { mac, ip }: ManagedNic): Promise<number> {
     const claims = this.of(network), byIndex = new Map(claims.map((claim) => [claim.index, claim]));
-    const v4 = new Subnet(network.subnet), of = `of network "${network.name}"`;
+    const of = `of network "${network.name}"`;
     const isFree = async ({ vm }: Claim): Promise<boolean> => vm === "" || await this.isGone(vm);
-    const subnets = subnetsOf(network);
-    const reserved = network.driver === "overlay"
-      ? [GATEWAY_INDEX]
-      : [...network.gateways, ...network.dns, ...this.ofHosts()]
-        .flatMap((address) => subnets.map((subnet) => subnet.indexOf(address)));
+    const reserved = reservedIn(network, this.ofHosts());
     const own = claims.find((claim) => claim.mac === mac);
     if (own && own.vm !== vm && !await isFree(own)) {
       throw new VirtxError("conflict", `VM ${own.vm} ${of} has the MAC address ${mac}`);
     }
     if (ip) {
-      const index = v4.indexOf(ip) ?? 0, other = byIndex.get(index);
-      if (index < 1 || index > v4.size - 2n || reserved.includes(index)) {
-        throw new VirtxError("invalid", `${ip} is not an address for guests ${of} (${v4})`);
-      }
+      const index = fixedIndex(network, ip, this.ofHosts()), other = byIndex.get(index);
       // A NIC without a MAC address is only being checked, and may be the one that has the claim.
       if (!other || other.mac === mac || !mac && other.vm === vm || await isFree(other)) return index;
       throw new VirtxError("conflict", `address ${ip} ${of} belongs to VM ${other.vm}`);

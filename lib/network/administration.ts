@@ -2,10 +2,11 @@
 import * as z from "zod";
 import type { Mode } from "../model/dry_run.ts";
 import { VirtxError } from "../model/error.ts";
+import { byName } from "../std/by_name.ts";
 import { given } from "../std/given.ts";
 import { isSameData } from "../std/json.ts";
 import { listed } from "../std/listed.ts";
-import type { Firewall, Network, NetworkStep } from "../wire/networks.ts";
+import type { Firewall, Network, NetworkStep, Rule } from "../wire/networks.ts";
 import type { Addresses } from "./addresses.ts";
 import { type Finding, judge } from "./check.ts";
 import { FactsSchema, misfit } from "./facts.ts";
@@ -40,6 +41,16 @@ export interface Holder {
   readonly name: string;
   readonly mac: string;
   readonly addresses: readonly string[];
+}
+
+/** A VM that needs a network or a firewall group. */
+export interface UsingVm {
+  readonly vm: string;
+  readonly name: string;
+  /** Whether a NIC names it. */
+  readonly named: boolean;
+  /** The group's tags that the VM has. */
+  readonly tags: readonly string[];
 }
 
 /** Changes networks and firewall groups. Each change returns a warning if it is not in force on all hosts. */
@@ -113,18 +124,15 @@ export class Administration {
       if (now && how.mustBeNew) {
         throw new VirtxError("duplicate", `Cannot create firewall group "${name}": it exists`);
       }
-      return { name, rules: [], tags: [], ...now, ...given(request) };
+      const next = { name, rules: [], tags: [], ...now, ...given(request) };
+      return { ...next, rules: withKeptDescriptions(next.rules, now?.rules ?? []) };
     }, how);
     return await this.#spread(how);
   }
 
   async deleteFirewall(name: string, how: Change): Promise<string | undefined> {
-    const { tags } = await this.firewall(name), { inventory } = this.o;
-    await this.#requireUnused(
-      `delete firewall group "${name}"`,
-      `firewall ${name}`,
-      (vm) => (inventory.vm(vm)?.custom ?? []).some(({ name, value }) => tags.includes(`${name}=${value}`)),
-    );
+    const { tags } = await this.firewall(name);
+    await this.#requireUnused(`delete firewall group "${name}"`, `firewall ${name}`, tags);
     await this.o.firewalls.change(name, () => undefined, how);
     return await this.#spread(how);
   }
@@ -196,24 +204,47 @@ export class Administration {
     );
   }
 
-  /** Reads the registry, so that the VMs of hosts that are down count too. */
-  async #requireUnused(what: string, id: string, isTagged?: (vm: string) => boolean): Promise<void> {
-    const { monitor, search, inventory } = this.o, users = new Set<string>();
+  /**
+   * Reads the registry, so that the VMs of hosts that are down count too.
+   * @param id see {@link networkIdsIn}
+   * @param groupTags those of a firewall group
+   */
+  async users(id: string, groupTags?: readonly string[]): Promise<readonly UsingVm[]> {
+    const { monitor, search, inventory } = this.o;
+    const users = new Map<string, UsingVm>();
+    const tagsOf = (vm: string): readonly string[] =>
+      (inventory.vm(vm)?.custom ?? []).map(({ name, value }) => `${name}=${value}`)
+        .filter((tag) => groupTags?.includes(tag));
     const note = (vm: string, xml: string | undefined): void => {
-      if (networkIdsIn(xml).some((one) => one === id || isTagged?.(vm))) {
-        users.add(inventory.vm(vm)?.name ?? vm);
-      }
+      const ids = networkIdsIn(xml);
+      const named = ids.includes(id);
+      const tags = ids.length > 0 ? tagsOf(vm) : [];
+      if (named || tags.length > 0) users.set(vm, { vm, name: inventory.vm(vm)?.name ?? vm, named, tags });
     };
     for (const { uuid, xml } of monitor.domains()) note(uuid, xml);
-    for await (const { vm, xml } of search(id, isTagged)) note(vm, xml);
-    if (users.size > 0) {
-      throw new VirtxError("conflict", `Cannot ${what}: it is used by ${listed([...users].sort())}`);
-    }
+    for await (const { vm, xml } of search(id, groupTags && ((vm) => tagsOf(vm).length > 0))) note(vm, xml);
+    return [...users.values()].sort(byName);
+  }
+
+  async #requireUnused(what: string, id: string, groupTags?: readonly string[]): Promise<void> {
+    const names = (await this.users(id, groupTags)).map(({ name }) => name);
+    if (names.length > 0) throw new VirtxError("conflict", `Cannot ${what}: it is used by ${listed(names)}`);
   }
 
   #nameOf(host: string): string {
     return this.o.inventory.host(host)?.def.name ?? host;
   }
+}
+
+/** Older clients and the flags know no descriptions, so a rule keeps its own until it is set to "". */
+function withKeptDescriptions(rules: Firewall["rules"], before: Firewall["rules"]): Firewall["rules"] {
+  const keyOf = ({ direction, protocol, ports, remote }: Rule): string =>
+    JSON.stringify([direction, protocol, ports, remote]);
+  const kept = new Map(before.map((rule) => [keyOf(rule), rule.description]));
+  return rules.map(({ description: wanted, ...rule }) => {
+    const description = wanted ?? kept.get(keyOf(rule));
+    return description ? { ...rule, description } : rule;
+  });
 }
 
 function existing<T>(found: T | undefined, kind: string, name: string): T {

@@ -22,7 +22,7 @@ import { isSameData } from "../std/json.ts";
 import { Job } from "../std/regularly.ts";
 import type { Storage } from "../storage/host/storage.ts";
 import type { ManagedNic, Network, NetworkStep } from "../wire/networks.ts";
-import { Addresses, type Claim } from "./addresses.ts";
+import { Addresses, type Claim, fixedIndex } from "./addresses.ts";
 import { AgentClient } from "./agent_client.ts";
 import { readFacts } from "./facts.ts";
 import { hostPlan, type Tenant } from "./host_plan.ts";
@@ -134,12 +134,7 @@ export class HostNetworks implements AsyncDisposable {
       if (!nic || had.some((one) => isSameData(one, nic))) continue;
       const check = async (): Promise<void> => {
         const network = this.#require(nic), { ip } = nic;
-        if (def.nets[at]?.ip && !network.subnet) {
-          throw new VirtxError(
-            "invalid",
-            `network "${network.name}" has no subnet, so it assigns no addresses`,
-          );
-        }
+        if (ip && def.nets[at]?.ip) fixedIndex(network, ip);
         if (ip && nics.slice(0, at).some((one) => one?.ip === ip && one.network === nic.network)) {
           throw new VirtxError("invalid", `two NICs cannot both have ${ip}`);
         }

@@ -59,7 +59,7 @@ export function hostPlan({ networks, firewalls, tenants, claimsOf, nameOf, ...cl
     networks: planned,
     groups: firewalls.filter(({ name }) => used.has(name)).sort(byName).map(({ name, rules }) => ({
       name,
-      rules,
+      rules: rules.map(({ description: _, ...rule }) => rule),
     })),
     ports: [...ports.keys()].sort().flatMap((key) => ports.get(key) ?? []),
   };

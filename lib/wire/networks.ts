@@ -72,9 +72,14 @@ export const RuleSchema = z.object({
 });
 export type Rule = z.DataOf<typeof RuleSchema>;
 
+/** A rule as its group stores it. The agent gets no description. */
+export const DescribedRuleSchema = RuleSchema.extend({
+  description: z.string().max(200).optional().describe("Free text. An update without this field keeps it"),
+});
+
 export const FirewallSchema = z.object({
   name: GroupName,
-  rules: z.array(RuleSchema).max(500).describe("What is allowed; replies always are"),
+  rules: z.array(DescribedRuleSchema).max(500).describe("What is allowed; replies always are"),
   tags: z.array(z.string().max(512).regex(/^[^=]+=/, "must be name=value")).max(32)
     .describe("It also applies to VMs with one of these custom fields, as name=value"),
 });

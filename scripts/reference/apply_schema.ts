@@ -43,9 +43,18 @@ const SHORTHANDS: readonly (readonly [RegExp, (schema: Json) => Json])[] = [
     plus({
       state: { enum: ["running", "stopped"], description: "Without it, the run state is left alone" },
       host: text("The host on which it is created"),
+      preset: text("The preset that provides what this definition leaves out"),
+      template: text("The template that provides its disks, and what this definition leaves out"),
     }),
   ],
   [/^firewall\..*ports(\[\])?$/, (ports) => ({ ...ports, type: ["array", "string", "integer"] })],
+  [/^firewall\.rules\[\]\.remote$/, (remote) => ({ ...or("array")(remote), items: { type: "string" } })],
+  [/^firewall\.rules\[\]$/, (rule) => or("string")(plus({ allow: text("Such as tcp:80,443") })(rule))],
+  [/^firewall$/, (group) => {
+    const list = (way: string): Json =>
+      or("string")({ ...group.properties?.rules, description: `${way} rules` });
+    return plus({ in: list("Inbound"), out: list("Outbound") })(group);
+  }],
   [
     /^pool$/,
     plus({

@@ -65,7 +65,8 @@ export function vmDefinitionPage(api: OpenApiDocument): string {
   };
   return page("VM definition reference", [
     "`virtx vm create` and `virtx vm update` read a definition in YAML, JSON or TOML, and " +
-    "`virtx vm export` prints one. It needs a name, memory and a disk. Unknown keys are errors.",
+    "`virtx vm export` prints one. It needs a name, memory and a disk, or " +
+    "[a `preset` or `template`](../cluster/apply.md#shared-settings) that has them. Unknown keys are errors.",
     "```yaml\n" + EXAMPLE + "\n```",
     "Files write sizes with units (`512MiB`, `20GiB`) and choices as words. The API's `Vmdef` uses MiB, " +
     "and the numbers in parentheses. † marks fields that an API update keeps if it omits them.",

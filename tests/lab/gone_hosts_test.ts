@@ -108,6 +108,32 @@ Deno.test("a host that Serf forgets stays with its VMs until it is removed", asy
     }
   });
 
+  await step("apply skips its changed VMs, and applies the rest", async () => {
+    const vm = (name: string, more = {}) => ({ name, memory: "64MiB", disks: [{ size: "8MiB" }], ...more });
+    const exported = JSON.parse(await desk.must("virtx export --kind vm -o json"));
+    const [same, changed] = exported.map((one: { disks: object[] }) => (
+      { ...one, disks: [{ ...one.disks[0], size: "8MiB" }] }
+    ));
+    const apply = async (...objects: object[]) => {
+      const { code, stdout, stderr } = await desk.sh(
+        `echo '${JSON.stringify(objects)}' | virtx apply - -o json`,
+      );
+      const steps: { name: string; state: string }[] = JSON.parse(stdout || assert.fail(stderr));
+      return [code, ...steps.map(({ name, state }) => `${name} ${state}`)];
+    };
+    assert.deepEqual(await apply(same, changed), [0]);
+    assert.deepEqual(
+      await apply(
+        { kind: "firewall", name: "ssh", in: ["tcp:22"] },
+        same,
+        { ...changed, memory: "99MiB" },
+        vm("pinned", { host: "virt3" }),
+        { kind: "backup-job", name: "job", selector: "name=none", schedule: "2:30" },
+      ),
+      [1, "ssh completed", `${changed.name} skipped`, "pinned skipped", "job completed"],
+    );
+  });
+
   await step("those who start afresh know it, too", async () => {
     for (const n of rest) await cluster.killDaemon(n);
     for (const n of rest) await cluster.startDaemon(n);

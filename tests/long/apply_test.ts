@@ -55,7 +55,39 @@ Deno.test("apply converges in one run, as every host sees it", async (t) => {
     await converge(vm("b", { disks: [{ size: "2MiB" }], state: "stopped", ha: false }));
     assert.equal(await one.must("virtx vm list -o 'template={name} {state}'"), "b poweroff\n");
     assert.deepEqual(JSON.parse(await one.must("virtx ha status -o json")).vms, []);
-    await one.must("virtx trash restore a");
+  });
+
+  await t.step("the pruned VM comes back running and protected", async () => {
+    const [{ vm: uuid }] = JSON.parse(await one.must("virtx trash list -o json"));
+    const disks = [{ size: "2MiB" }, { size: "4MiB" }];
+    await converge(vm("a", { disks }), vm("b", { disks: [{ size: "2MiB" }], state: "stopped", ha: false }));
+    assert.equal(await one.must("virtx vm list -l state=running -o 'template={uuid}'"), `${uuid}\n`);
+    assert.equal(JSON.parse(await one.must("virtx ha status -o json")).vms.length, 1);
+  });
+
+  await t.step("applies on two hosts at once take turns", async () => {
+    const files = JSON.stringify([{ kind: "stack", name: "race" }].concat(
+      ["r1", "r2", "r3"].map((name) => Object(vm(name, { state: "stopped", ha: false, custom: {} }))),
+    ));
+    const results = await Promise.all(
+      [one, two].map((cli) => cli.must(`echo '${files}' | virtx apply - -o name`)),
+    );
+    assert.deepEqual(results.sort(), ["", "vm/r1\nvm/r2\nvm/r3\n"]);
+  });
+
+  await t.step("a host that has only just died blocks its own VMs, and no more", async () => {
+    const files = JSON.stringify([
+      { kind: "firewall", name: "ssh", in: ["tcp:22"] },
+      ...[1, 2].map((n) => vm(`on${n}`, { host: `virt${n}`, state: "stopped", ha: false, custom: {} })),
+    ]);
+    await one.must(`echo '${files}' | virtx apply -`);
+    await cluster.killDaemon(2);
+    await cluster.host(2).crash();
+    const changed = files.replace("22", "2222").replaceAll("64MiB", "96MiB");
+    const { code, stdout, stderr } = await one.sh(
+      `echo '${changed}' | virtx apply - -o 'template={name} {state}'`,
+    );
+    assert.deepEqual([code, stdout], [1, "ssh completed\non1 completed\non2 skipped\n"], stderr);
   });
 });
 

@@ -155,6 +155,10 @@ Deno.test("a dry run changes nothing, and is refused like its change", async (t)
     await passesOnce("DELETE /images/plain", null, /no_such_image/);
     await passes("PUT /defaults/presets/big", { flags: { cpus: ["4"] } });
     await passes("PUT /stack-members/preset%2Fbig", { stack: "shop" });
+    const lock = `/stack-locks/${crypto.randomUUID()}?stack=shop`;
+    await passes(`POST ${lock}`, { client: "test" });
+    await passes(`PUT ${lock}`);
+    await passes(`DELETE ${lock}`);
     await passesOnce("DELETE /defaults/presets/big", null, /there is none/);
     await passes("PUT /defaults/offers/%2Fvms%2Fds%2Fa.iso");
     await passesOnce("DELETE /defaults/offers/%2Fvms%2Fds%2Fa.iso", null, /no such offer/);

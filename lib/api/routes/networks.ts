@@ -9,8 +9,9 @@ import type { Administration, AskHosts, Change } from "../../network/administrat
 import type { Networks } from "../../network/networks.ts";
 import { tagOf } from "../../registry/cluster_objects.ts";
 import { byName } from "../../std/by_name.ts";
-import { int32, text, Uuid } from "../../wire/fields.ts";
+import { flag, int32, text, Uuid } from "../../wire/fields.ts";
 import {
+  DescribedRuleSchema,
   FirewallSchema,
   GroupName,
   type Network,
@@ -18,7 +19,6 @@ import {
   NetworkSchema,
   NetworkSettingsSchema,
   NetworkStepSchema,
-  RuleSchema,
 } from "../../wire/networks.ts";
 import * as z from "../../wire/zod.ts";
 import { askHosts } from "../pipeline/ask_hosts.ts";
@@ -39,6 +39,14 @@ const Holders = z.object({
     z.object({ vm: Uuid, name: text("The VM's name"), mac: z.string(), addresses: z.array(z.string()) }),
   ),
 }).openapi("NetworkAddresses");
+const Users = z.object({
+  items: z.array(z.object({
+    vm: Uuid,
+    name: text("The VM's name"),
+    named: flag("Whether one of its NICs names the network or group"),
+    tags: z.array(z.string()).describe("The group's tags that the VM has"),
+  })),
+}).openapi("NetworkUsers");
 const Checked = z.object({
   hosts: int32("How many hosts have the network"),
   findings: z.array(z.object({
@@ -51,7 +59,7 @@ const Checked = z.object({
 
 const NetworkOptions = NetworkSettingsSchema.partial().strict().openapi("NetworkOptions");
 /** Strict, because a misspelt key would allow more. */
-const NewRule = RuleSchema.strict().refine(
+const NewRule = DescribedRuleSchema.strict().refine(
   ({ protocol, ports }) => !ports || ports.length > 0 && (protocol === "tcp" || protocol === "udp"),
   { path: ["ports"], message: "must not be empty, and need the protocol tcp or udp" },
 );
@@ -171,6 +179,31 @@ export function addNetworkOperations(endpoints: Endpoints, o: NetworkRoutesOptio
   }, async ({ name }) => {
     const group = await administer((all) => all.firewall(name));
     return tagged(group, group);
+  });
+
+  const using = { ...reading, answers: { 200: { description: "Sorted by name", schema: Users } } };
+  endpoints.add({
+    ...using,
+    id: "NetworkUsers",
+    path: "/networks/{name}/vms",
+    summary: "List the VMs that use a network",
+  }, async ({ name }) => {
+    const items = await administer(async (all) =>
+      await all.users(`network ${(await all.network(name)).name}`)
+    );
+    return respondJson(200, { items });
+  });
+
+  endpoints.add({
+    ...using,
+    id: "FirewallUsers",
+    path: "/firewalls/{name}/vms",
+    summary: "List the VMs that use a firewall group",
+  }, async ({ name }) => {
+    const items = await administer(async (all) =>
+      await all.users(`firewall ${name}`, (await all.firewall(name)).tags)
+    );
+    return respondJson(200, { items });
   });
 
   for (

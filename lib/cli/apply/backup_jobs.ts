@@ -6,7 +6,8 @@ import { JOB_DEFAULTS } from "../../model/storage/backup_job.ts";
 import { isAway, VirtxError } from "../../model/error.ts";
 import { isUuid } from "../../model/uuid.ts";
 import { selectorOf, selectorText } from "../changes/stored_selector.ts";
-import { type Fields, requireNone, type Site } from "./kind.ts";
+import { type Fields, type Need, requireNone, type Site } from "./kind.ts";
+import { newPoolOf } from "./storage.ts";
 
 type Selection = Pick<BackupJob, "selector" | "exclude">;
 
@@ -31,6 +32,13 @@ export const BACKUP_JOB = {
       requireNone([{ field: "keep", message: "must be a table such as {daily: 7}" }]);
     }
     return { ...job, pool: poolPath(String(job.pool)), ...withNames(await withUuids(job, site), site) };
+  },
+  needs({ pool, exclude }: Fields, site: Site): readonly Need[] {
+    const id = newPoolOf(site, String(pool));
+    return [
+      ...id === undefined ? [] : [{ id, field: "pool" }],
+      ...[exclude].flat().map((name, at) => ({ id: `vm/${name}`, field: `exclude[${at}]` })),
+    ];
   },
   async toBody(fields: Fields, site: Site): Promise<Fields> {
     return { ...fields, keep: { ...KEEP_NONE, ...Object(fields.keep) }, ...await withUuids(fields, site) };

@@ -9,8 +9,10 @@ import { ExitCode } from "../core/exit_code.ts";
 import { shortFailure } from "../core/failure.ts";
 import { Printer } from "../output/printer.ts";
 import { sanitize } from "../output/sanitize.ts";
-import { PHASES, type Site } from "./kind.ts";
-import type { Planned } from "./plan.ts";
+import type { Planned } from "./declared.ts";
+import { idOf, PHASES, type Site } from "./kind.ts";
+import type { StackLock } from "./lock.ts";
+import { LOG_MS } from "./meter.ts";
 
 /** How far a step has come. */
 export type Progress = Pick<Outcome, "state" | "said" | "error">;
@@ -21,24 +23,37 @@ export async function execute(
   outer: Context,
   { cluster, input, newVms }: Site,
   progress: Map<Planned, Progress>,
+  lock: StackLock,
 ): Promise<ExitCode> {
   // Programs get one entry for each step, so those for each phase are discarded.
-  const context = { ...outer, printer: new Printer(outer.out, outer.options.format, false) };
+  const printer = new Printer(outer.out, outer.options.format, false);
+  const context = { ...outer, printer, signal: AbortSignal.any([outer.signal, lock.lost]) };
+  const total = groups.flat().filter(({ action, skipped }) => action !== "none" && !skipped).length;
+  const hasFailed = (step: Planned): boolean => progress.get(step)?.error !== undefined;
+  let toldAt = performance.now();
+  let finished = 0;
   for (const group of groups) {
     for (const phase of PHASES) {
-      const vms = group.filter((step) => step.phases[phase] && !progress.get(step)?.error)
+      const vms = group.filter((step) => step.phases[phase] && !step.skipped && !hasFailed(step))
         .map((step) => ({
           step,
-          name: `${step.kind}/${step.name}`,
+          name: idOf(step),
           uuid: step.uuid ?? newVms.get(step.name) ?? "",
         }));
       if (vms.length === 0) continue;
       const act = async (vm: (typeof vms)[number], options: ChangeOptions): Promise<Outcome> => {
         const { step } = vm, before = progress.get(step)?.said ?? "";
         try {
+          await lock.confirm();
           const { said = "", operation } = await step.phases[phase]?.(options) ?? {};
           const state = PHASES.findLast((one) => step.phases[one]) === phase ? "completed" : "cancelled";
           progress.set(step, { state, said: before ? `${before}; ${said}` : said });
+          if (state === "completed") finished++;
+          if (performance.now() - toldAt > LOG_MS && !context.options.quiet) {
+            toldAt = performance.now();
+            const step = vms.length > 1 ? `; ${phase}: ${vms.indexOf(vm) + 1} of ${vms.length}` : "";
+            options.tracker.printError(`Applying: ${finished} of ${total} finished${step}`);
+          }
           return { vm, said, operation, state: "completed" };
         } catch (error) {
           progress.set(step, {
@@ -49,7 +64,13 @@ export async function execute(
         }
       };
       // Each new VM is placed with those before it in view.
-      const bulk = { context, input, cluster, vms, ...phase === "create" && { parallel: 1 } };
+      const bulk = {
+        context,
+        input,
+        cluster,
+        vms,
+        ...["create", "claim"].includes(phase) && { parallel: 1 },
+      };
       const done = phase === "start" || phase === "stop" ? doInOrder(bulk, phase, act) : doEach(bulk, act);
       const code = await done.catch((error) => {
         // doEach throws the failure of a single step.
@@ -58,9 +79,10 @@ export async function execute(
         context.err.line(`${sanitize(failed.name)}: ${shortFailure(error)}`);
         return ExitCode.refused;
       });
+      lock.lost.throwIfAborted();
       if (code !== ExitCode.ok && code !== ExitCode.refused) return code;
     }
-    if (group.some((step) => progress.get(step)?.error)) return ExitCode.refused;
+    if (group.some(hasFailed)) return ExitCode.refused;
   }
   return ExitCode.ok;
 }

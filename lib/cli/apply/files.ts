@@ -4,10 +4,10 @@ import { VirtxError } from "../../model/error.ts";
 import { reasonOf } from "../../posix/reason.ts";
 import { readText } from "../changes/text_input.ts";
 import { formatOf } from "../definition/format.ts";
-import { pasteIssues, plainSource, SyntaxMistake } from "../definition/syntax.ts";
+import { pasteIssues, plainSource, SyntaxMistake, withoutExtensions } from "../definition/syntax.ts";
 import { parseJson } from "../definition/syntax_json.ts";
 import { parseToml } from "../definition/syntax_toml.ts";
-import { yamlDocuments, yamlValue } from "../definition/syntax_yaml.ts";
+import { Expansion, yamlDocuments } from "../definition/syntax_yaml.ts";
 
 /** One document of a file, or one item of a document that is a list. */
 export interface Entry {
@@ -16,28 +16,41 @@ export interface Entry {
   readonly at: (field: string) => string;
 }
 
-/** Reads files, directories and `-`. Adds syntax errors to `mistakes`. @throws VirtxError invalid */
-export async function readEntries(paths: readonly string[], mistakes: string[]): Promise<Entry[]> {
-  const seen = new Set<string>(), entries: Entry[][] = [];
-  for (const file of paths.flatMap((path) => path === "-" ? path : filesAt(path, seen, true))) {
-    entries.push(parseEntries(file === "-" ? "standard input" : file, await readText(file), mistakes));
-  }
-  return entries.flat();
+/** What a repository has beside its objects. Nobody expects apply to read these. */
+const EXPECTED = /(\.(md|rst|adoc|schema\.json)|\/(README|LICEN[CS]E|COPYING|CODEOWNERS|Makefile)[^/]*)$/i;
+
+/** What was found at the paths. */
+interface Found {
+  readonly entries: readonly Entry[];
+  /** Files in directories that have no known format. */
+  readonly ignored: readonly string[];
 }
 
-function filesAt(path: string, seen: Set<string>, isNamed: boolean): string[] {
-  try {
-    const { isDirectory, dev, ino } = Deno.statSync(path), id = `${dev}:${ino}`;
-    const isWanted = isDirectory || isNamed || /\.(ya?ml|toml|(?<!schema\.)json)$/i.test(path);
-    if (!isWanted || seen.has(id)) return [];
-    seen.add(id);
-    if (!isDirectory) return [path];
-    return Array.from(Deno.readDirSync(path), ({ name }) => name).filter((name) => !name.startsWith("."))
-      .sort()
-      .flatMap((name) => filesAt(`${path.replace(/\/$/, "")}/${name}`, seen, false));
-  } catch (cause) {
-    if (cause instanceof VirtxError) throw cause;
-    throw new VirtxError("invalid", `Cannot read ${JSON.stringify(path)}: ${reasonOf(cause)}`, { cause });
+/** Reads files, directories and `-`. Adds syntax errors to `mistakes`. @throws VirtxError invalid */
+export async function readEntries(paths: readonly string[], mistakes: string[]): Promise<Found> {
+  const seen = new Set<string>();
+  const ignored: string[] = [];
+  const entries: Entry[][] = [];
+  for (const file of paths.flatMap((path) => path === "-" ? path : filesAt(path, true))) {
+    entries.push(parseEntries(file === "-" ? "standard input" : file, await readText(file), mistakes));
+  }
+  return { entries: entries.flat(), ignored: ignored.filter((file) => !paths.includes(file)) };
+
+  function filesAt(path: string, isNamed: boolean): string[] {
+    try {
+      const { isDirectory, dev, ino } = Deno.statSync(path), id = `${dev}:${ino}`;
+      const isWanted = isDirectory || isNamed || /\.(ya?ml|toml|(?<!schema\.)json)$/i.test(path);
+      if (!isWanted && !EXPECTED.test(path)) ignored.push(path);
+      if (!isWanted || seen.has(id)) return [];
+      seen.add(id);
+      if (!isDirectory) return [path];
+      return Array.from(Deno.readDirSync(path), ({ name }) => name).filter((name) => !name.startsWith("."))
+        .sort()
+        .flatMap((name) => filesAt(`${path.replace(/\/$/, "")}/${name}`, false));
+    } catch (cause) {
+      if (cause instanceof VirtxError) throw cause;
+      throw new VirtxError("invalid", `Cannot read ${JSON.stringify(path)}: ${reasonOf(cause)}`, { cause });
+    }
   }
 }
 
@@ -47,8 +60,8 @@ export function parseEntries(file: string, text: string, mistakes: string[]): En
   if (source.trim() === "") mistakes.push(`${file}: the file is empty`);
   const entries = (value: unknown, offsetOf: (field: string) => number): Entry[] => {
     const at = (field: string): string => `${file}:${source.slice(0, offsetOf(field)).split("\n").length}`;
-    if (!Array.isArray(value)) return value === null ? [] : [{ value, at }];
-    return value.map((value, index) => ({ value, at: (field) => at(`[${index}].${field}`) }));
+    if (!Array.isArray(value)) return value === null ? [] : entryOf(value, at);
+    return value.flatMap((value, index) => entryOf(value, (field) => at(`[${index}].${field}`)));
   };
   try {
     // A JSON list begins like a TOML table.
@@ -60,8 +73,9 @@ export function parseEntries(file: string, text: string, mistakes: string[]): En
       );
     }
     if (format === "toml") return entries(parseToml(source), (field) => offsetInToml(source, field));
+    const expansion = new Expansion(source);
     return yamlDocuments(source).flatMap((document) =>
-      entries(yamlValue(document, source), (field) => offsetIn(document.contents, field))
+      entries(expansion.valueOf(document), (field) => offsetIn(document.contents, field))
     );
   } catch (error) {
     if (!(error instanceof SyntaxMistake)) throw error;
@@ -72,6 +86,12 @@ export function parseEntries(file: string, text: string, mistakes: string[]): En
     }
     return [];
   }
+}
+
+/** None for a table that only holds anchors. */
+function entryOf(written: unknown, at: Entry["at"]): Entry[] {
+  const value = withoutExtensions(written);
+  return value !== written && Object.keys(Object(value)).length === 0 ? [] : [{ value, at }];
 }
 
 function offsetIn(node: unknown, field: string, start: unknown = node): number {

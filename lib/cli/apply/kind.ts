@@ -1,11 +1,15 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { Cluster } from "../../client/cluster.ts";
-import type { Directory } from "../../client/directory.ts";
+import { type Directory, directoryOf } from "../../client/directory.ts";
+import type { VmDetails } from "../../client/vms.ts";
 import { type FieldIssue, VirtxError } from "../../model/error.ts";
+import type { Vmdef } from "../../model/vm.ts";
 import type { ChangeOptions } from "../changes/change.ts";
 import type { Outcome } from "../changes/outcome.ts";
+import type { Context } from "../core/command.ts";
 import type { Input } from "../core/input.ts";
 import type { Difference } from "../definition/diff.ts";
+import { Outages } from "./outages.ts";
 
 /** An object as files write it, without its kind and name. */
 export type Fields = Readonly<Record<string, unknown>>;
@@ -19,26 +23,89 @@ export interface Site {
   readonly stack?: string | undefined;
   /** The UUIDs of new VMs by name. Until a VM is created, it has a placeholder. */
   readonly newVms: Map<string, string>;
+  /** The steps of the kinds that have been planned so far, by {@link idOf}. */
+  readonly planned: Map<string, Step>;
+  readonly outages: Outages;
+  readonly err: Context["err"];
   readonly warn: (text: string) => void;
 }
 
-/** The steps of a kind go through each phase together. `release` disables HA, and `protect` enables it. */
-export const PHASES = ["release", "stop", "change", "create", "start", "protect"] as const;
+export async function openSite(context: Context, input: Input, warn: Site["warn"]): Promise<Site> {
+  const cluster = await context.cluster();
+  const directory = await directoryOf(cluster);
+  const outages = new Outages(directory.hostName, context.signal);
+  return {
+    cluster,
+    directory,
+    input,
+    newVms: new Map(),
+    planned: new Map(),
+    outages,
+    err: context.err,
+    warn,
+  };
+}
+
+/** `vm/web1`. */
+export function idOf({ kind, name }: { readonly kind: string; readonly name: string }): string {
+  return `${kind}/${name}`;
+}
+
+/** The steps of a kind go through each phase together. */
+export const PHASES = [
+  "release", // disables HA
+  "stop",
+  "vacate", // gives up the addresses that other VMs are to get
+  "restore",
+  "claim", // the changes and creations with new fixed addresses, before those can be assigned automatically
+  "change",
+  "create",
+  "start",
+  "protect", // enables HA
+] as const;
 export type Phase = (typeof PHASES)[number];
+export type Action = (options: ChangeOptions) => Promise<Outcome>;
+
+/** An object that another one refers to. */
+export interface Need {
+  /** See {@link idOf}. */
+  readonly id: string;
+  /** Where the file refers to it. */
+  readonly field: string;
+}
 
 /** What it takes to make one object match its file. */
 export interface Step {
-  readonly action: "create" | "update" | "delete" | "none";
-  readonly changes: readonly Difference[];
+  readonly action: "create" | "restore" | "update" | "delete" | "none";
+  readonly changes: Difference[];
   /** Of an existing VM. */
   readonly uuid?: string | undefined;
+  /** The UUID of the host that has to answer for it. Empty if that is chosen later. */
+  readonly host?: string | undefined;
+  /** The stack that it belongs to now, or empty. Undefined for kinds that belong to none. */
+  readonly owner?: string | undefined;
+  /** Its fields afterwards. VMs have {@link vm} instead. */
+  readonly wanted?: Fields;
+  readonly vm?: VmPlan;
+  readonly needs?: readonly Need[];
   /** Parts that it removes, which the user has to confirm. */
   readonly removes?: readonly string[];
-  /** What no other step may use too, such as a MAC address. */
-  readonly takes?: readonly string[];
+  /** Why it is left for a later run. */
+  skipped?: string | undefined;
   /** Asks the cluster whether it would accept the step. @throws VirtxError */
-  readonly check?: () => Promise<unknown>;
-  readonly phases: { readonly [P in Phase]?: ((options: ChangeOptions) => Promise<Outcome>) | undefined };
+  readonly check?: (() => Promise<unknown>) | undefined;
+  /** Those that have not begun can still be replaced. */
+  readonly phases: { [P in Phase]?: Action | undefined };
+}
+
+/** A VM before and after its step. */
+export interface VmPlan {
+  /** Replaced if an earlier phase changes the definition. */
+  now: VmDetails | undefined;
+  /** Undefined if it is pruned. */
+  readonly def: Vmdef | undefined;
+  /** Fields such as `nets[0]` that the cluster would refuse today, since another VM has their address. */
+  readonly inherited: Set<string>;
 }
 
 /** A kind of object in one cluster. It reads what it needs once. */
@@ -46,8 +113,8 @@ export interface OpenKind {
   names(): Promise<readonly string[]>;
   read(name: string): Promise<Fields>;
   plan(name: string, fields: Fields): Promise<Step>;
-  /** The names of those that the stack may prune. */
-  members(): Promise<readonly string[]>;
+  /** The stacks of those that belong to one, by name. */
+  owners(): Promise<ReadonlyMap<string, string>>;
   planDeletion(name: string): Promise<Step>;
 }
 
@@ -64,6 +131,11 @@ export const READS_AT_ONCE = 8;
 /** @throws VirtxError invalid if there are issues */
 export function requireNone(issues: readonly FieldIssue[]): void {
   if (issues.length > 0) throw new VirtxError("invalid", "It is not valid", { issues });
+}
+
+/** Whether an earlier step creates or changes an object, so that the cluster cannot judge its use yet. */
+export function isAwaited({ planned }: Site, id: string): boolean {
+  return ["create", "update"].includes(planned.get(id)?.action ?? "");
 }
 
 /**

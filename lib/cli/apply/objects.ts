@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { type ApiRequest, requestFor, type Route } from "../../client/routes.ts";
-import { VirtxError } from "../../model/error.ts";
+import { ignoring, VirtxError } from "../../model/error.ts";
 import { didYouMean } from "../../model/suggest.ts";
 import { once } from "../../std/once.ts";
 import { carryOut, type ChangeOptions } from "../changes/change.ts";
@@ -8,7 +8,9 @@ import type { Outcome } from "../changes/outcome.ts";
 import {
   diffFields,
   type Fields,
+  isAwaited,
   type Kind,
+  type Need,
   requireNone,
   type Site,
   stackToJoin,
@@ -24,6 +26,12 @@ export interface ObjectApi {
   readonly complete?: (fields: Fields, site: Site, now: Fields | undefined) => Fields | Promise<Fields>;
   /** Leaves secrets out of the diff. */
   readonly shown?: (fields: Fields) => Fields;
+  /** The objects that it refers to. A dry run leaves out the fields whose objects do not exist yet. */
+  readonly needs?: (fields: Fields, site: Site) => readonly Need[];
+  /** The file's name for a field that the API refuses, if they differ. */
+  readonly inFile?: (field: string, written: Fields) => string;
+  /** A change that has to precede its deletion. */
+  readonly release?: (name: string, now: Fields, site: Site) => ApiRequest | undefined;
   readonly write: (name: string, fields: Fields, site: Site) => ApiRequest | Promise<ApiRequest>;
   /** Missing for objects that hold data. They are never changed or pruned. */
   readonly remove?: (name: string) => ApiRequest;
@@ -64,7 +72,9 @@ export function namedObject(kind: string, api: ObjectApi): Kind {
       );
     const all = once(async () => new Map((await api.list(site)).map((item) => [item.name, fieldsOf(item)])));
     const owners = once(async () => {
-      const items = api.remove ? (await cluster.call("GET /stack-members")).items : [];
+      // A token for certain hosts can still prune its VMs, and older hosts have no stacks.
+      const listing = api.remove && cluster.call("GET /stack-members");
+      const { items = [] } = await listing?.catch(ignoring("denied", "not_found", "unimplemented")) ?? {};
       return new Map(
         items.filter(({ name }) => name.startsWith(`${kind}/`))
           .map(({ name, stack }) => [name.slice(kind.length + 1), stack]),
@@ -104,8 +114,12 @@ export function namedObject(kind: string, api: ObjectApi): Kind {
       }
       const stack = api.remove && stackToJoin(site, !now, owner);
       if (stack) changes.push({ field: "stack", before: owner ?? "", after: stack });
-      if (now && changes.length === 0) return { action: "none", changes, phases: {} };
-      const request = await api.write(name, wanted, site);
+      const needs = api.needs?.(wanted, site) ?? [];
+      const common = { changes, wanted, needs, owner: api.remove && (owner ?? "") };
+      if (now && changes.length === 0) return { ...common, action: "none", phases: {} };
+      const early = needs.filter(({ id }) => isAwaited(site, id)).map(({ field }) => field);
+      const today = Object.fromEntries(Object.entries(wanted).filter(([field]) => !early.includes(field)));
+      const request = await api.write(name, today, site);
       const run = async (options: ChangeOptions): Promise<Outcome> => {
         // Built again, since new VMs have their UUIDs by now.
         const outcome = await send(
@@ -114,16 +128,26 @@ export function namedObject(kind: string, api: ObjectApi): Kind {
           now ? "changed" : "created",
           options,
         );
-        if (stack) await setStack(name, stack);
+        // The record of an object that was deleted by hand must not pass to a new one of its name.
+        if (stack ?? (!now && owner)) await setStack(name, stack ?? "");
         return outcome;
       };
-      const check = (): Promise<unknown> => cluster.dryRun(request);
-      return { action: now ? "update" : "create", changes, check, phases: { create: run } };
+      const check = (): Promise<unknown> =>
+        cluster.dryRun(request).catch((error) => {
+          const issues = error instanceof VirtxError && error.kind === "invalid" ? error.issues : [];
+          requireNone(
+            issues.map(({ field, message }) => ({ field: api.inFile?.(field, fields) ?? field, message })),
+          );
+          throw error;
+        });
+      return { ...common, action: now ? "update" : "create", check, phases: { create: run } };
     }
 
     async function planDeletion(name: string): Promise<Step> {
       const now = (await all()).get(name), request = now && api.remove?.(name);
       const change = async (options: ChangeOptions): Promise<Outcome> => {
+        const release = now && api.release?.(name, now, site);
+        if (release) await send(name, release, "released", options);
         if (request) await send(name, request, "deleted", options);
         await setStack(name, "");
         return { vm: { uuid: "", name }, said: "deleted", operation: undefined, state: "completed" };
@@ -131,21 +155,11 @@ export function namedObject(kind: string, api: ObjectApi): Kind {
       return { action: "delete", changes: diffFields(now, undefined), phases: { change } };
     }
 
-    async function members(): Promise<readonly string[]> {
-      try {
-        return [...await owners()].filter(([, stack]) => stack === site.stack).map(([name]) => name);
-      } catch (error) {
-        // A token for certain hosts can still prune its VMs.
-        if (error instanceof VirtxError && error.kind === "denied") return [];
-        throw error;
-      }
-    }
-
     return {
       names: async () => [...(await all()).keys()],
       read: async (name) => (await all()).get(name) ?? {},
       plan,
-      members,
+      owners,
       planDeletion,
     };
   };

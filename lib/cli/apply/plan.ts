@@ -1,23 +1,12 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { isAway, VirtxError } from "../../model/error.ts";
-import { LABEL, LABEL_RULE } from "../../model/placement_rules.ts";
-import { Issues } from "../../model/rules.ts";
 import { forEachConcurrently } from "../../std/concurrently.ts";
-import { readChoice } from "../definition/choices.ts";
-import { Field } from "../definition/field.ts";
-import type { Entry } from "./files.ts";
-import { type Fields, READS_AT_ONCE, type Site, type Step } from "./kind.ts";
+import { listed } from "../../std/listed.ts";
+import type { Declaration, Declared, Planned, Refuse } from "./declared.ts";
+import { idOf, READS_AT_ONCE, type Site, type Step } from "./kind.ts";
 import { KINDS } from "./kinds.ts";
-
-/** An object in a file. One that is pruned has no place there. */
-interface Declared {
-  readonly kind: string;
-  readonly name: string;
-  readonly fields: Fields;
-  readonly at?: Entry["at"];
-}
-
-export type Planned = Declared & Step;
+import type { Meter } from "./meter.ts";
+import { checkWhole } from "./whole.ts";
 
 /**
  * Compares the files with the cluster, and checks each step without changing anything.
@@ -25,110 +14,145 @@ export type Planned = Declared & Step;
  * @returns the steps, in groups that have to run one after the other
  * @throws VirtxError invalid, with all mistakes
  */
-export async function plan(entries: readonly Entry[], given: Site, mistakes: string[]): Promise<Planned[][]> {
-  const declared = declaredIn(entries, mistakes), { input } = given;
-  const site = { ...given, stack: declared.find(({ kind }) => kind === "stack")?.name };
-  const isWhole = mistakes.length === 0, groups: Planned[][] = [], deletions: Planned[][] = [];
-  if (isWhole && declared.length === 0) mistakes.push("the files declare nothing");
-  if (site.stack === undefined && (input.flag("prune") || input.flag("adopt"))) {
-    mistakes.push('--prune and --adopt need a document with "kind: stack" and a name');
-  }
-  for (const { name: kind, open } of KINDS) {
-    const objects = open(site), own = declared.filter((one) => one.kind === kind);
-    groups.push(
-      await each(own, mistakes, async (one) => ({ ...one, ...await objects.plan(one.name, one.fields) })),
-    );
-    if (!isWhole || site.stack === undefined || !input.flag("prune")) continue;
-    const gone = new Set(await objects.members()).difference(new Set(own.map(({ name }) => name)));
-    const pruned = Array.from(gone, (name) => ({ kind, name, fields: {} }));
-    deletions.unshift(
-      await each(pruned, mistakes, async (one) => ({ ...one, ...await objects.planDeletion(one.name) })),
-    );
-  }
-  await check([...groups, ...deletions].flat(), site, mistakes);
-  if (mistakes.length === 0) return [...groups, ...deletions];
-  const sorted = mistakes.toSorted(new Intl.Collator("en", { numeric: true }).compare);
-  throw new VirtxError("invalid", ["Nothing was changed:", ...sorted].join("\n  "));
-}
-
-function declaredIn(entries: readonly Entry[], mistakes: string[]): Declared[] {
-  const found = new Map<string, Declared>(), kinds = ["stack", ...KINDS.map(({ name }) => name)];
-  for (const { value, at } of entries) {
-    const issues = new Issues();
-    if (!new Field(issues, "", value).isTable) {
-      mistakes.push(`${at("")}: expected a table with a kind and a name`);
-      continue;
-    }
-    const { kind: word = "vm", name: text, $schema: _, ...fields } = value as Fields;
-    const kind = readChoice(new Field(issues, "kind", word), kinds) ?? "";
-    const name = new Field(issues, "name", text).text();
-    const key = kind === "stack" ? kind : `${kind}/${name}`, first = found.get(key);
-    issues.check(!/^\.{0,2}$/.test(name ?? "-"), "name", "must not be empty, or only dots");
-    if (kind === "stack") {
-      issues.check(!name || LABEL.test(name), "name", LABEL_RULE);
-      for (const field of Object.keys(fields)) issues.add(field, "is not known");
-    }
-    if (first) mistakes.push(`${at("name")}: ${key} is declared twice; see ${first.at?.("name")}`);
-    else if (name && issues.found.length === 0) found.set(key, { kind, name, fields, at });
-    mistakes.push(...issues.found.map(({ field, message }) => `${at(field)}: ${field} ${message}`));
-  }
-  return [...found.values()];
-}
-
-/** Asks the cluster about each step, as far as it can judge before earlier steps have run. */
-async function check(steps: readonly Planned[], { input, cluster }: Site, mistakes: string[]): Promise<void> {
-  const changing = steps.filter(({ action }) => action !== "none"), takers = new Map<string, string>();
-  const prerequisites = changing.filter(({ kind, action }) =>
-    action !== "delete" && !["vm", "preset", "backup-job"].includes(kind)
-  );
-  // A viewer can look for drift, but may not send dry runs.
-  const isViewer = changing.length > 0 && input.flag("dry-run") &&
-    (await cluster.call("GET /whoami")).role === "viewer";
-  await each(changing, mistakes, async (step) => {
-    for (const what of step.takes ?? []) {
-      if (takers.has(what)) throw new VirtxError("invalid", `${what} is also used by ${takers.get(what)}`);
-      takers.set(what, step.name);
-    }
-    try {
-      if (!isViewer) await step.check?.();
-    } catch (error) {
-      if (!(error instanceof VirtxError) || error.kind === "denied") throw error;
-      const awaited = prerequisites.filter((one) =>
-        one !== step && mentions(JSON.stringify(step.fields), one.name)
-      );
-      const isEarly = (text: string): boolean => awaited.some(({ name }) => mentions(text, name));
-      const issues = error.issues.filter(({ message }) => !isEarly(message));
-      if (issues.length > 0) throw new VirtxError("invalid", error.message, { issues });
-      if (error.issues.length === 0 && !isEarly(error.message)) throw error;
-    }
-  });
-}
-
-function mentions(text: string, name: string): boolean {
-  return new RegExp(`(?<!\\w)${RegExp.escape(name)}(?!\\w)`).test(text);
-}
-
-/** Maps objects concurrently, in order. Those that are refused become mistakes. */
-async function each<T extends Declared, R>(
-  objects: readonly T[],
+export async function plan(
+  declaration: Declaration,
+  site: Site,
   mistakes: string[],
-  task: (one: T) => Promise<R>,
-): Promise<R[]> {
-  const results: R[][] = [];
-  await forEachConcurrently(READS_AT_ONCE, objects.entries(), async ([index, one]) => {
-    try {
-      results[index] = [await task(one)];
-    } catch (error) {
-      if (!(error instanceof VirtxError)) throw error;
-      const place = (field: string): string => `${one.at?.(field) ?? "--prune"}: ${one.kind}/${one.name}`;
-      if (isAway(error) || ["denied", "unauthenticated", "internal"].includes(error.kind)) {
-        throw VirtxError.wrap(error, `Nothing was changed: ${place("")}`);
-      }
-      const issues = error.issues.length > 0 ? error.issues : [{ field: "", message: error.message }];
-      mistakes.push(
-        ...issues.map(({ field, message }) => `${place(field)}: ${`${field} ${message}`.trim()}`),
-      );
+  meter: Meter,
+): Promise<Planned[][]> {
+  const refuse: Refuse = (one, field, message) => {
+    mistakes.push(`${placeOf(one, field)}: ${`${field} ${message}`.trim()}`);
+  };
+  /** Maps objects concurrently, in order. Those that are refused become mistakes. */
+  const each = async <T extends Declared, R>(
+    all: readonly T[],
+    task: (one: T) => Promise<R>,
+  ): Promise<R[]> => {
+    const results: R[][] = [];
+    await forEachConcurrently(READS_AT_ONCE, all.entries(), async ([index, one]) => {
+      results[index] = await task(one).then((result) => [result], (error) => asMistakes(error, one, refuse));
+      meter.advance();
+    });
+    return results.flat();
+  };
+  const planEach = async (
+    all: readonly Declared[],
+    task: (one: Declared) => Promise<Step>,
+  ): Promise<Planned[]> => {
+    const steps = await each(all, async (one) => ({ ...one, ...await task(one), after: [] }));
+    for (const step of steps) site.planned.set(idOf(step), step);
+    return steps;
+  };
+
+  const listsStack = mistakes.length === 0 && declaration.isWholeStack;
+  const groups = new Map<string, Planned[]>();
+  const deletions: Planned[][] = [];
+  const undeclared: Declared[][] = [];
+  const kinds = KINDS.map(({ name, open }) => ({ kind: name, objects: open(site) }));
+  for (const { kind, objects } of kinds) {
+    const own = declaration.objects.filter((one) => one.kind === kind);
+    meter.begin(`Comparing ${kind}s`, own.length);
+    groups.set(kind, await planEach(own, ({ name, fields }) => objects.plan(name, fields)));
+    if (!listsStack) continue;
+    const names = new Set(own.map(({ name }) => name));
+    const gone = [...await objects.owners()].filter(([name, owner]) =>
+      owner === site.stack && !names.has(name)
+    )
+      .map(([name]) => ({ kind, name, fields: {} }));
+    meter.begin(`Reading ${kind}s to prune`, gone.length);
+    if (site.input.flag("prune")) {
+      deletions.unshift(await planEach(gone, ({ name }) => objects.planDeletion(name)));
+    } else undeclared.push(gone);
+  }
+  const steps = [...groups.values(), ...deletions].flat();
+  const hasStacks = async (): Promise<boolean> =>
+    (await Promise.all(kinds.map(({ objects }) => objects.owners()))).some(({ size }) => size > 0);
+  await checkOwners(steps, site, refuse, hasStacks);
+  warnOf(site, undeclared.flat(), `in stack "${site.stack}", but not in the files (--prune deletes them)`);
+  const replaced = await checkWhole(steps, declaration, site, refuse);
+
+  const checked = steps.filter(({ action, skipped }) => action !== "none" && skipped === undefined);
+  meter.begin("Checking changes", checked.length);
+  // A viewer can look for drift, but may not send dry runs.
+  const isViewer = checked.length > 0 && site.input.flag("dry-run") &&
+    (await site.cluster.call("GET /whoami")).role === "viewer";
+  if (!isViewer) await each(checked, (step) => check(step, site));
+  if (mistakes.length > 0) {
+    const sorted = [...new Set(mistakes)].sort(new Intl.Collator("en", { numeric: true }).compare);
+    throw new VirtxError("invalid", ["Nothing was changed:", ...sorted].join("\n  "));
+  }
+  skipDependents(steps);
+  return [
+    ...groups.entries().flatMap(([kind, group]) => kind === "vm" ? [[...replaced], group] : [group]),
+    ...deletions.map((group) => group.filter((step) => !replaced.has(step))),
+  ];
+}
+
+async function check(step: Planned, { outages }: Site): Promise<void> {
+  if (step.host === undefined) return void await step.check?.();
+  step.skipped = outages.of(step.host);
+  try {
+    if (step.skipped === undefined) await step.check?.();
+  } catch (error) {
+    step.skipped = outages.explain(step.host, error);
+  }
+}
+
+/** Keeps files without a stack from changing the objects of one, and names what no stack owns. */
+async function checkOwners(
+  steps: readonly Planned[],
+  site: Site,
+  refuse: Refuse,
+  hasStacks: () => Promise<boolean>,
+): Promise<void> {
+  const { stack, input } = site;
+  const existing = steps.filter(({ action }) => action === "update" || action === "none");
+  if (stack !== undefined) {
+    const unowned = input.flag("adopt") ? [] : existing.filter(({ owner }) => owner === "");
+    return warnOf(site, unowned, `not in stack "${stack}", so never pruned (--adopt adds them)`);
+  }
+  for (const [owner, own] of Map.groupBy(existing, ({ owner }) => owner)) {
+    if (!owner) continue;
+    const why = `it belongs to stack "${owner}", which the files do not name; if they are part of it, ` +
+      `pass --stack ${owner}`;
+    for (const step of own) if (step.changes.length > 0) refuse(step, "", why);
+    const same = own.filter(({ changes }) => changes.length === 0);
+    warnOf(site, same, `in stack "${owner}", which the files do not name (see --stack)`);
+  }
+  const added = steps.filter(({ action, owner }) => action === "create" && owner !== undefined);
+  if (added.length > 0 && await hasStacks()) warnOf(site, added, "will be in no stack (see --stack)");
+}
+
+function warnOf({ warn }: Site, objects: readonly Declared[], what: string): void {
+  if (objects.length > 0) warn(`${what}: ${listed(objects.map(idOf), 20)}`);
+}
+
+function skipDependents(steps: readonly Planned[]): void {
+  // A pruned VM may be the only instance of a service until its successor exists.
+  const successor = steps.find(({ action, skipped }) => skipped && ["create", "restore"].includes(action));
+  for (const step of steps) if (successor && step.action === "delete" && step.vm) step.after.push(successor);
+  for (let isSettled = false; !isSettled;) {
+    isSettled = true;
+    for (const step of steps.filter(({ action, skipped }) => action !== "none" && !skipped)) {
+      const blocker = step.after.find(({ skipped }) => skipped);
+      if (blocker === undefined) continue;
+      step.skipped = `it has to wait for ${idOf(blocker)}`;
+      isSettled = false;
     }
-  });
-  return results.flat();
+  }
+}
+
+function placeOf(one: Declared, field: string): string {
+  return `${one.at?.(field) ?? "--prune"}: ${idOf(one)}`;
+}
+
+/** @throws the error, unless it says that the object is wrong */
+function asMistakes(error: unknown, one: Declared, refuse: Refuse): never[] {
+  if (!(error instanceof VirtxError)) throw error;
+  if (isAway(error) || ["denied", "unauthenticated", "internal"].includes(error.kind)) {
+    throw VirtxError.wrap(error, `Nothing was changed: ${placeOf(one, "")}`);
+  }
+  const issues = error.issues.length > 0 ? error.issues : [{ field: "", message: error.message }];
+  for (const { field, message } of issues) refuse(one, field, message);
+  return [];
 }

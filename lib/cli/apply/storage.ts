@@ -5,11 +5,11 @@ import { parsePoolUrl, poolUrl } from "../../model/network_pool.ts";
 import { IMAGES_ROOT, isBelow } from "../../model/paths.ts";
 import { inNetworkPool } from "../../model/storage/disk_ref.ts";
 import { lunId } from "../../model/storage/pool.ts";
-import { volumeAt } from "../../model/storage/volume.ts";
+import { volumeAt, volumePoolPath } from "../../model/storage/volume.ts";
 import { given } from "../../std/given.ts";
 import { selectLun } from "../changes/select_lun.ts";
 import { readText } from "../changes/text_input.ts";
-import { type Fields, requireNone } from "./kind.ts";
+import { type Fields, requireNone, type Site } from "./kind.ts";
 import type { ObjectApi } from "./objects.ts";
 
 export const POOL: ObjectApi = {
@@ -54,6 +54,23 @@ export const POOL: ObjectApi = {
       : requestFor("POST /storage/{uuid}/pool", { uuid: lunId(String(lun)), body: { name } });
   },
 };
+
+/** The paths of the pools that this run adds, by name. */
+export function newPools({ planned }: Site): ReadonlyMap<string, string> {
+  const pools = new Map<string, string>();
+  for (const [id, { action, wanted }] of planned) {
+    if (!id.startsWith("pool/")) break; // they are planned first
+    const name = id.slice("pool/".length);
+    if (action === "create") pools.set(name, wanted?.lun ? volumePoolPath(name) : poolPath(name));
+  }
+  return pools;
+}
+
+/** The ID of the new pool that has a path, if one has. */
+export function newPoolOf(site: Site, path: string): string | undefined {
+  const [name] = [...newPools(site)].find(([, pool]) => `${path}/`.startsWith(`${pool}/`)) ?? [];
+  return name && `pool/${name}`;
+}
 
 export const IMAGE: ObjectApi = {
   list: async ({ cluster }) =>

@@ -2,53 +2,81 @@
 /** Plans the creation or change of a VM's definition, as `vm create` and `vm update` do with a file. */
 import { type ApiRequest, requestFor } from "../../client/routes.ts";
 import type { VmDetails } from "../../client/vms.ts";
-import type { ClusterCpu, Whoami } from "../../model/api.gen.ts";
+import type { ClusterCpu, DefinitionVerdict, Whoami } from "../../model/api.gen.ts";
 import { CLUSTER_CPU, withClusterCpu } from "../../model/cluster/cluster_cpu.ts";
-import { type FieldIssue, VirtxError } from "../../model/error.ts";
+import { type FieldIssue, ignoring, VirtxError } from "../../model/error.ts";
 import { STACK_FIELD, stackField, stackOf } from "../../model/stack.ts";
 import { allDisks, type CustomField, isWritten, type Vmdef } from "../../model/vm.ts";
 import { carryOut, type ChangeOptions } from "../changes/change.ts";
 import { requireNewName } from "../changes/creation.ts";
 import { hostForNewVm } from "../changes/host_choice.ts";
-import type { Outcome } from "../changes/outcome.ts";
 import { updating, withFreePaths } from "../changes/update.ts";
-import { diffDefinitions } from "../definition/diff.ts";
+import { diffDefinitions, type Difference } from "../definition/diff.ts";
 import { ExistingVm } from "../definition/existing_vm.ts";
-import { definitionFromFlags } from "../definition/flags.ts";
 import { takenPaths } from "../../model/definition/free_paths.ts";
 import { definitionTree } from "../definition/print.ts";
-import { readDefinition } from "../definition/read.ts";
 import { unnamedRemovals } from "../definition/removals.ts";
-import { diffFields, type Fields, requireNone, type Site, stackToJoin, type Step } from "./kind.ts";
+import {
+  type Action,
+  diffFields,
+  isAwaited,
+  requireNone,
+  type Site,
+  stackToJoin,
+  type Step,
+  type VmPlan,
+} from "./kind.ts";
+import { asOfToday, networkNeeds, verdictToday } from "./prerequisites.ts";
+import { settle } from "./settle.ts";
+import { UNKNOWN_MIB, usesNewImage, type VmFile } from "./vm_file.ts";
 
 export interface VmSite extends Site {
   readonly user: () => Promise<Whoami>;
   readonly cpu: () => Promise<ClusterCpu>;
 }
 
-export function planCreation(site: Site, name: string, fields: Fields, hostName?: string): Step {
+/** The step of a VM that has a file. */
+export type VmStep = Step & { readonly vm: VmPlan };
+
+/**
+ * @param pinned the UUID of its host, or empty
+ * @param avoided paths that its disks should leave free
+ */
+export function planCreation(
+  site: Site,
+  name: string,
+  file: VmFile,
+  pinned: string,
+  avoided: readonly string[],
+): VmStep {
   const { cluster, directory, stack, newVms } = site;
   newVms.set(name, crypto.randomUUID());
   const define = (taken: Iterable<string>): Vmdef =>
-    withStack(definitionFromFlags({}, readDefinition(fields, name, { name, taken })), stack);
+    withStack(file.read({ name, taken: [...taken, ...avoided] }), stack);
   const def = define([]);
+  const plan: VmPlan = { now: undefined, def, inherited: new Set() };
   requireNewName(name);
-  directory.requireComplete(name);
-  const pinned = hostName && directory.hosts.find((host) => [host.name, host.uuid].includes(hostName))?.uuid;
-  if (hostName && !pinned) requireNone([{ field: "host", message: "must be a host of the cluster" }]);
-  const request = async (): Promise<ApiRequest> => {
-    const host = pinned || ((await hostForNewVm(cluster, def))?.host ?? "");
+
+  /** Chooses the host, and paths that are free. */
+  const prepare = async (isEarly: boolean): Promise<[ApiRequest, () => Promise<DefinitionVerdict>]> => {
+    const isChosen = pinned !== "" || directory.hosts.length === 1;
+    const host = isChosen ? pinned : (await hostForNewVm(cluster, asOfToday(site, def)))?.host ?? "";
     const creating = (vmdef: Vmdef): ApiRequest => requestFor("POST /vms", { body: { vmdef, host } });
-    const taken = await takenPaths(
-      undefined,
-      define,
-      async (def) => (await cluster.verdictOn(creating(def))).obstacles,
-    );
-    return creating(define(taken));
+    const verdicts = new Map<string, Promise<DefinitionVerdict>>();
+    const judge = (def: Vmdef): Promise<DefinitionVerdict> =>
+      verdicts.getOrInsertComputed(
+        JSON.stringify(def),
+        () => isEarly ? verdictToday(site, def, creating, plan.inherited) : cluster.verdictOn(creating(def)),
+      );
+    const final = define(await takenPaths(undefined, define, async (def) => (await judge(def)).obstacles));
+    return [creating(final), () => judge(final)];
   };
-  const create = async (options: ChangeOptions): Promise<Outcome> =>
-    await carryOut({
-      ...await request(),
+  const create: Action = async (options) => {
+    if (usesNewImage(site, def)) await file.refresh();
+    const [request] = await prepare(false);
+    await untilInherited(plan, request, options);
+    return await carryOut({
+      ...request,
       vm: { uuid: "", name },
       title: `Creating ${name}`,
       done: (uuid, warning) => {
@@ -57,23 +85,45 @@ export function planCreation(site: Site, name: string, fields: Fields, hostName?
       },
       begun: "",
     }, options);
+  };
+  const check = async (): Promise<void> => {
+    directory.requireComplete(name);
+    const [, verdict] = await prepare(true);
+    requireFit(site, await verdict(), name, file);
+  };
   return {
     action: "create",
-    changes: diffFields({ name }, definitionTree(def)),
-    takes: exclusive(def),
-    check: async () => await requireFit(site, await request(), name, fields),
+    changes: shownAsNew(site, def),
+    host: pinned,
+    owner: "",
+    vm: plan,
+    needs: networkNeeds(def),
+    check,
     phases: { create },
   };
 }
 
-export async function planUpdate(site: VmSite, read: VmDetails, fields: Fields): Promise<Step> {
+function shownAsNew(site: Site, def: Vmdef): Difference[] {
+  const [osdisk = def.osdisk, ...disks] = allDisks(def).map((disk) =>
+    disk.size === UNKNOWN_MIB && isAwaited(site, `image/${disk.image}`) ? { ...disk, size: 0 } : disk
+  );
+  return diffFields({ name: def.name }, definitionTree({ ...def, osdisk, disks }));
+}
+
+/** @param inherited see {@link VmPlan} */
+export async function planUpdate(
+  site: VmSite,
+  read: VmDetails,
+  file: VmFile,
+  inherited: Set<string> = new Set(),
+): Promise<VmStep> {
   const { def: old, def: { name }, uuid } = read, vm = { uuid, name }, existing = new ExistingVm(old, {});
   const owner = stackOf(name, old.custom), stack = stackToJoin(site, false, owner) ?? owner;
   const scopeField = (await site.user()).scope?.custom?.name;
   // The order of custom fields is no drift. New ones, at -1, go last.
   const rank = ({ name }: CustomField): number => old.custom.findIndex((field) => field.name === name) >>> 0;
-  const def = await withFreePaths({ ...site, vm, read }, async (taken) => {
-    const written = definitionFromFlags({}, readDefinition(fields, name, { taken, old, existing }), old);
+  const define = async (taken: ReadonlySet<string>): Promise<Vmdef> => {
+    const written = file.read({ taken, old, existing });
     const own = withStack(written, stack).custom;
     const kept = old.custom.filter(({ name }) =>
       (name === scopeField || name === STACK_FIELD) && own.every((field) => field.name !== name)
@@ -81,10 +131,14 @@ export async function planUpdate(site: VmSite, read: VmDetails, fields: Fields):
     const def = { ...written, custom: [...own, ...kept].sort((a, b) => rank(a) - rank(b)) };
     const cpu = def.cpudef.model === CLUSTER_CPU ? await site.cpu() : undefined;
     return cpu?.model === old.cpudef.model ? withClusterCpu(def, cpu) : def;
-  });
+  };
+  const resolve = (): Promise<Vmdef> => withFreePaths({ ...site, vm, read }, define);
+  const def = read.reason === "host_away" ? withSizesOf(old, await resolve()) : await resolve();
   for (const note of existing.notes) site.warn(`vm/${name}: ${note}`);
-  const changes = diffDefinitions(old, def);
-  if (changes.length === 0) return { action: "none", changes, phases: {} };
+  const plan: VmPlan = { now: read, def, inherited };
+  const changes = [...diffDefinitions(old, def)];
+  const common = { changes, uuid, host: read.host, owner: owner ?? "", vm: plan, needs: networkNeeds(def) };
+  if (changes.length === 0) return { ...common, action: "none", phases: {} };
   const removals = unnamedRemovals(old, def, {}, false), loss = removals.find(({ losesData }) => losesData);
   if (loss) {
     throw new VirtxError(
@@ -92,16 +146,44 @@ export async function planUpdate(site: VmSite, read: VmDetails, fields: Fields):
       `the guest would lose ${loss.what}; if you mean that, use virtx vm update`,
     );
   }
-  const change = updating(vm, read, def, site.input, false), had = exclusive(old);
-  return {
-    action: "update",
-    changes,
-    removes: removals.map(({ what }) => what),
-    takes: exclusive(def).filter((what) => !had.includes(what)),
-    // A host without ETags would ignore dry_run.
-    check: async () => read.tag && await requireFit(site, change, name, fields),
-    phases: { change: (options) => carryOut(change, options) },
+  const replacing = (def: Vmdef): ReturnType<typeof updating> =>
+    updating(vm, plan.now ?? read, def, site.input, false);
+  const change: Action = async (options) => {
+    const request = replacing(usesNewImage(site, def) ? await file.refresh().then(resolve) : def);
+    if (read.tag) await untilInherited(plan, request, options);
+    return await carryOut(request, options);
   };
+  return {
+    ...common,
+    action: "update",
+    removes: removals.map(({ what }) => what),
+    // A host without ETags would ignore dry_run.
+    check: async () =>
+      read.tag && requireFit(site, await verdictToday(site, def, replacing, inherited), name, file),
+    phases: { change },
+  };
+}
+
+/** Only a VM's host measures its disks, so while that is away, they count as unchanged. */
+function withSizesOf(old: Vmdef, def: Vmdef): Vmdef {
+  const [osdisk = def.osdisk, ...disks] = allDisks(def).map((disk) => {
+    const same = allDisks(old).find(({ path }) => path === disk.path);
+    return same?.size === 0 && isWritten(same) ? { ...disk, size: 0, prov: same.prov } : disk;
+  });
+  return { ...def, osdisk, disks };
+}
+
+/** The VM's host may learn later than ours that another VM has given an address up. */
+async function untilInherited(
+  { inherited }: VmPlan,
+  request: ApiRequest,
+  { cluster, context }: ChangeOptions,
+): Promise<void> {
+  if (inherited.size === 0) return;
+  await settle(async () => {
+    const { obstacles = [] } = await cluster.verdictOn(request).catch(ignoring("invalid", "conflict")) ?? {};
+    return !obstacles.some(({ field }) => inherited.has(field.replace(/^vmdef\./, "")));
+  }, context.signal);
 }
 
 /** Only apply decides the stack, not a custom field in a file. */
@@ -110,20 +192,12 @@ export function withStack(def: Vmdef, stack: string | undefined): Vmdef {
   return { ...def, custom: stack === undefined ? custom : [...custom, stackField(stack, def.name)] };
 }
 
-function exclusive(def: Vmdef): readonly string[] {
-  return [
-    ...allDisks(def).filter(isWritten).map(({ path }) => `disk ${path}`),
-    ...def.nets.filter(({ mac }) => mac).map(({ mac }) => `MAC address ${mac}`),
-  ];
-}
-
-async function requireFit(
-  { cluster, warn }: Site,
-  request: ApiRequest,
+function requireFit(
+  { warn }: Site,
+  { obstacles, warnings, steps = [] }: DefinitionVerdict,
   name: string,
-  fields: Fields,
-): Promise<void> {
-  const { obstacles, warnings, steps = [] } = await cluster.verdictOn(request);
+  { fields }: VmFile,
+): void {
   const inFile = ({ field, message }: FieldIssue): FieldIssue => ({
     field: field.replace(/^vmdef\.?/, "").replace(/^cpudef/, "cpus").replace(
       /^(?:osdisk|disks\[(\d+)\])/,

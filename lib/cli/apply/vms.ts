@@ -7,7 +7,7 @@ import type { HaPolicy } from "../../model/api.gen.ts";
 import { OFF, stepTowards } from "../../model/cluster/desired_state.ts";
 import { inNetworkPool } from "../../model/storage/disk_ref.ts";
 import { Runstate } from "../../model/enums.ts";
-import { VirtxError } from "../../model/error.ts";
+import { isAway, VirtxError } from "../../model/error.ts";
 import { IMAGES_ROOT, isBelow } from "../../model/paths.ts";
 import { Issues } from "../../model/rules.ts";
 import { STACK_FIELD, stackOf } from "../../model/stack.ts";
@@ -22,12 +22,16 @@ import { trashOf } from "../changes/update.ts";
 import { definitionTree } from "../definition/print.ts";
 import { durationOf } from "../output/units.ts";
 import { diffFields, type Fields, type OpenKind, requireNone, type Site, type Step } from "./kind.ts";
-import { planCreation, planUpdate, withStack } from "./vm_definition.ts";
-import { policyFields, readVmState } from "./vm_state.ts";
+import { planCreation, planUpdate, type VmStep, withStack } from "./vm_definition.ts";
+import { VmFiles } from "./vm_file.ts";
+import { policyFields, readVmState, type VmState } from "./vm_state.ts";
+import { deletedVms, entryToRestore, planRestore } from "./vm_trash.ts";
 
 export function openVms(site: Site): OpenKind {
   const { cluster, directory, input } = site, byName = Map.groupBy(directory.vms, ({ name }) => name);
   const user = once(() => cluster.call("GET /whoami")), cpu = once(() => cluster.call("GET /placement/cpu"));
+  const files = new VmFiles(site);
+  const trash = once(() => deletedVms(site));
   const patienceMs = durationOf(input.string("force-after"), "--force-after");
   const stop = (vm: Named, options: ChangeOptions): Promise<Outcome> =>
     patienceMs === undefined
@@ -54,27 +58,75 @@ export function openVms(site: Site): OpenKind {
     return read;
   }
 
+  /** Skips a VM whose host does not answer. */
+  async function unlessAway(name: string, action: Step["action"], task: () => Promise<Step>): Promise<Step> {
+    const [listed] = byName.get(name) ?? [];
+    if (listed === undefined) return await task();
+    const { uuid, host } = listed;
+    const skip = (skipped: string): Step => ({ action, uuid, host, changes: [], skipped, phases: {} });
+    const known = site.outages.of(host);
+    return known ? skip(known) : await task().catch((error) => skip(site.outages.explain(host, error)));
+  }
+
   async function plan(name: string, fields: Fields): Promise<Step> {
-    const issues = new Issues(), { state, ha, host } = readVmState(fields, issues);
+    const issues = new Issues(), wanted = readVmState(fields, issues);
     const { state: _state, ha: _ha, host: _host, ...written } = fields;
+    const pinned = directory.hosts.find(({ name, uuid }) => wanted.host === name || wanted.host === uuid)
+      ?.uuid;
     const now = byName.has(name) ? await details(name) : undefined;
-    let step: Step;
-    try {
-      step = now
-        ? await planUpdate({ ...site, user, cpu }, now, written)
-        : planCreation(site, name, written, host);
-    } catch (error) {
-      if (error instanceof VirtxError) requireNone([...error.issues, ...issues.found]);
-      throw error;
+    if (wanted.host && !pinned) {
+      if (now) site.warn(`vm/${name}: host is ignored, and the cluster has no host "${wanted.host}"`);
+      else issues.add("host", "must be a host of the cluster");
+    } else if (now && pinned && pinned !== now.host) {
+      site.warn(`vm/${name}: it stays on ${directory.hostName(now.host)}, since host only places a new VM`);
     }
+    const planExisting = async (now: VmDetails, inherited?: Set<string>): Promise<VmStep> => {
+      const file = await files.open(name, written, false);
+      return await withState(name, await planUpdate({ ...site, user, cpu }, now, file, inherited), wanted);
+    };
+    const planMissing = async (): Promise<Step> => {
+      const namesakes = (await trash()).get(name) ?? [];
+      // So that those can still be restored.
+      const avoided = namesakes.flatMap(({ files }) => files.map(({ path }) => path));
+      const creation = planCreation(site, name, await files.open(name, written, true), pinned ?? "", avoided);
+      const entry = entryToRestore(site, name, namesakes);
+      if (entry === undefined) return await withState(name, creation, wanted);
+      return planRestore(site, entry, creation, (restored) => planExisting(restored, creation.vm.inherited));
+    };
+    const planAway = async (now: VmDetails): Promise<Step> => {
+      const why = site.outages.textFor(now.host);
+      const step = await planExisting(now).catch(async (error): Promise<Step> => {
+        if (!(error instanceof VirtxError) || error.kind !== "invalid") throw error;
+        // If the file is valid by itself, the unknown sizes of the disks may be the cause.
+        (await files.open(name, written, false)).read({ name, old: now.def });
+        return { action: "update", uuid: now.uuid, host: now.host, changes: [], phases: {} };
+      });
+      if (step.action !== "none") return { ...step, skipped: why };
+      site.warn(`${why}, so the disk sizes of its VMs are not compared`);
+      return step;
+    };
+    const step = await (now ? now.reason === "host_away" ? planAway(now) : planExisting(now) : planMissing())
+      .catch((error) => {
+        if (error instanceof VirtxError && !isAway(error)) requireNone([...error.issues, ...issues.found]);
+        throw error;
+      });
     requireNone(issues.found);
+    return step;
+  }
+
+  /** Adds the run state and HA to the step for a definition. */
+  async function withState(name: string, step: VmStep, { state, ha }: VmState): Promise<VmStep> {
+    const { now } = step.vm;
     if (now?.pending?.length && state !== "stopped") {
       site.warn(`vm/${name}: some changes wait for its next start`);
     }
     const vm = (): Named => ({ name, uuid: now?.uuid ?? site.newVms.get(name) ?? "" });
     const changes = [...step.changes], phases = { ...step.phases };
 
-    const runstate = now?.runstate ?? Runstate.poweroff;
+    // Nothing starts a VM that was off while its host is away. Whether one still runs is unknown.
+    const last = byName.get(name)?.[0]?.lastrunstate ?? Runstate.none;
+    const isStillOff = now?.reason === "host_away" && OFF.includes(last);
+    const runstate = isStillOff ? last : now?.runstate ?? Runstate.poweroff;
     const isUnsettled = runstate === Runstate.none ||
       (runstate === Runstate.migrating && state === "stopped");
     const move = state && (isUnsettled ? "wait" : stepTowards(state, runstate));
@@ -111,11 +163,20 @@ export function openVms(site: Site): OpenKind {
     }
     changes.push(...haChanges);
     const action = now && changes.length > 0 ? "update" : step.action;
-    return { ...step, action, uuid: now?.uuid, changes, phases, ...check && { check } };
+    return { ...step, action, changes, phases, check };
   }
 
   async function planDeletion(name: string): Promise<Step> {
-    const { uuid, def, host, runstate } = await details(name), vm = { uuid, name };
+    const now = await details(name), { uuid, def, host, runstate } = now, vm = { uuid, name };
+    const common = {
+      action: "delete",
+      uuid,
+      host,
+      vm: { now, def: undefined, inherited: new Set<string>() },
+    } as const;
+    if (now.reason === "host_away") {
+      return { ...common, changes: [], skipped: site.outages.textFor(host), phases: {} };
+    }
     const disks = allDisks(def).filter(ownsStorage).map(({ path }) => path);
     const { hours } = await cluster.call("GET /trash", { query: { host } });
     const lost = hours > 0
@@ -128,8 +189,7 @@ export function openVms(site: Site): OpenKind {
     };
     const isOff = OFF.includes(runstate);
     return {
-      action: "delete",
-      uuid,
+      ...common,
       changes: diffFields({ state: runstateWord(runstate), disks }, undefined),
       check: () => cluster.dryRun(isOff ? deleting : stopping(vm, patienceMs === undefined ? 0 : 1, cluster)),
       phases: {
@@ -149,11 +209,19 @@ export function openVms(site: Site): OpenKind {
     };
   }
 
-  const members = async (): Promise<readonly string[]> =>
-    (await cluster.vms({ "custom.name": STACK_FIELD }))
-      .filter(({ name, custom }) => custom && stackOf(name, [custom]) === site.stack).map(({ name }) => name);
+  const owners = async (): Promise<ReadonlyMap<string, string>> =>
+    new Map((await cluster.vms({ "custom.name": STACK_FIELD })).flatMap(({ name, custom }) => {
+      const stack = custom && stackOf(name, [custom]);
+      return stack === undefined ? [] : [[name, stack]];
+    }));
 
-  return { names: () => Promise.resolve([...byName.keys()]), read, plan, members, planDeletion };
+  return {
+    names: () => Promise.resolve([...byName.keys()]),
+    read,
+    plan: (name, fields) => unlessAway(name, "update", () => plan(name, fields)),
+    owners,
+    planDeletion: (name) => unlessAway(name, "delete", () => planDeletion(name)),
+  };
 }
 
 function change(vm: Named, request: ApiRequest, said: string): Change {

@@ -1,12 +1,16 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
+import { presetFlags } from "../../client/defaults.ts";
 import { BACKUP_FIELDS } from "../../model/storage/backup.ts";
+import type { Preset } from "../../model/definition/defaults.ts";
 import { VirtxError } from "../../model/error.ts";
 import { START_FIELDS } from "../../model/definition/start_order.ts";
 import type { CloudInit, Vmdef } from "../../model/vm.ts";
 import { given } from "../../std/given.ts";
+import { once } from "../../std/once.ts";
 import type { Context } from "../core/command.ts";
 import { isCompat } from "../core/compat.ts";
-import type { Input } from "../core/input.ts";
+import { Input } from "../core/input.ts";
+import type { Library } from "../definition/base.ts";
 import { unlessEmpty } from "../../model/definition/cloud_init.ts";
 import type { DefinitionFlags } from "../definition/flags.ts";
 import { formatOf } from "../definition/format.ts";
@@ -16,7 +20,7 @@ import { parseDefinition } from "../definition/parse.ts";
 import type { ReadOptions } from "../definition/read.ts";
 import { sanitize } from "../output/sanitize.ts";
 import { durationOf } from "../output/units.ts";
-import { withPoolPaths } from "./disk_pools.ts";
+import { pathOfPool, withPoolPaths } from "./disk_pools.ts";
 import { readPublicKeys, readText } from "./text_input.ts";
 import { LEASE_FIELD } from "../../model/lease.ts";
 
@@ -159,6 +163,7 @@ export function hasAny(flags: DefinitionFlags): boolean {
  */
 export async function definitionReader(
   input: Input,
+  context: Pick<Context, "cluster" | "err">,
 ): Promise<((options: ReadOptions) => Promise<Vmdef>) | undefined> {
   const named = [input.string("file"), input.argument("file")].filter((path) => path !== undefined);
   const [path] = named;
@@ -169,9 +174,34 @@ export async function definitionReader(
     isLossy: isOld,
     hint: /[./]/.test(path) ? "" : `; a VM of that name is made by --name ${path}`,
   });
+  const library = libraryOf(context);
   return (options) =>
     parseDefinition(text, formatOf(path, text), path === "-" ? "standard input" : path, {
       ...options,
       oneSocket: isOld,
-    });
+    }, library);
+}
+
+/**
+ * The presets, images and pools of the cluster, each read once.
+ * @param coming those that apply is about to define
+ */
+export function libraryOf({ cluster, err }: Pick<Context, "cluster" | "err">, coming?: {
+  readonly preset: (name: string) => Preset | undefined;
+  readonly poolPath: (name: string) => string | undefined;
+}): Library {
+  const presets = new Map<string, Promise<DefinitionFlags>>();
+  const pools = new Map<string, Promise<string>>();
+  const readPreset = async (name: string): Promise<DefinitionFlags> => {
+    const flags = await presetFlags(await cluster(), name, coming?.preset(name));
+    const input = new Input(`preset ${name}`, new Map(), flags);
+    return { ...plainFlags(input), cloudInit: await cloudInitFlags(input, { err }) };
+  };
+  const findPool = async (name: string): Promise<string> =>
+    coming?.poolPath(name) ?? await pathOfPool(name, await cluster(), "--disk pool");
+  return {
+    preset: (name) => presets.getOrInsertComputed(name, readPreset),
+    poolPath: (name) => pools.getOrInsertComputed(name, findPool),
+    images: once(async () => (await (await cluster()).call("GET /images")).items),
+  };
 }

@@ -31,7 +31,7 @@ export async function requestedUpdate(
   read: VmDetails,
 ): Promise<RequestedUpdate> {
   const { def: old } = read;
-  const readFile = await definitionReader(input);
+  const readFile = await definitionReader(input, context);
   const flags = await definitionFlags(input, context, old);
   if (readFile === undefined && !hasAny(flags)) {
     throw new VirtxError("invalid", `Nothing to change in ${vm.name}: use --file, or flags such as --memory`);

@@ -22,6 +22,13 @@ export const APPLY_COMMANDS: readonly Command[] = [
       { name: "dry-run", summary: "Only show the differences; exit with 2 if there are any" },
       { name: "prune", summary: "Delete what this stack has created and no longer declares" },
       { name: "adopt", summary: "Add existing objects to this stack, so that --prune may delete them" },
+      { name: "stack", value: "<name>", summary: "The stack that these files are a part of" },
+      { name: "no-restore", summary: "Create a missing VM with new disks, even if it is in the trash" },
+      {
+        name: "lock-timeout",
+        value: "<time>",
+        summary: "How long to wait for another apply of this stack; default: 10m",
+      },
       {
         name: "force-after",
         value: "<time>",

@@ -136,6 +136,6 @@ export class ExistingVm {
 }
 
 function wouldCreate({ given }: DiskDraft): boolean {
-  const { size, prov, device } = completeDisk({ path: "", ...given });
+  const { size, prov, device } = completeDisk({ path: "", size: given.image ? 1 : 0, ...given });
   return size > 0 && prov !== DiskProvisioning.none && device === DiskDevice.disk;
 }

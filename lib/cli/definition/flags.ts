@@ -31,6 +31,7 @@ import {
 import { Field } from "./field.ts";
 import { diskPairs, netPairs, numeric, pairs } from "./flag_values.ts";
 import { HARDWARE_FLAGS, type HardwareFlags, hardwareFromFlags } from "./hardware.ts";
+import { withImage } from "./image_size.ts";
 import { Names } from "./names.ts";
 import { readNet } from "./nets.ts";
 import { namedIssues } from "./read.ts";
@@ -295,13 +296,7 @@ class FlagReader {
     const drafts = (fields.length === 0 && image !== undefined ? [this.#imageDisk()] : fields).map(readDisk);
     return drafts.map((draft, at) => {
       const name = draft.given.image ?? (at === 0 ? image : undefined);
-      if (name === undefined) return draft;
-      const size = imageSizes.get(name);
-      if (size === undefined) {
-        const hint = didYouMean(name, [...imageSizes.keys()]) || "; virtx image list shows them";
-        draft.field.refuse(`names the image ${JSON.stringify(name)}, which does not exist${hint}`);
-      }
-      return { ...draft, given: { size: size ?? 0, ...draft.given, image: name } };
+      return name === undefined ? draft : withImage(draft, name, imageSizes);
     });
   }
 

@@ -1,14 +1,24 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { VirtxError } from "../../model/error.ts";
 import type { Vmdef } from "../../model/vm.ts";
+import { imageSizesFor, type Library, withBase } from "./base.ts";
 import type { Format } from "./format.ts";
 import { invalidDefinition, readDefinition, type ReadOptions } from "./read.ts";
-import { MAX_LENGTH, type ParseText, pasteIssues, plainSource, SyntaxMistake, WHOLE } from "./syntax.ts";
+import {
+  MAX_LENGTH,
+  type ParseText,
+  pasteIssues,
+  plainSource,
+  SyntaxMistake,
+  WHOLE,
+  withoutExtensions,
+} from "./syntax.ts";
 
 /**
  * Reads a definition, in the format for people or in the API's. The parser is loaded when it is needed.
  *
  * @param where the text is from, for messages: the name of a file
+ * @param library without it, the text can name no preset or template
  * @throws VirtxError invalid, with the line of a syntax error, or with an issue for each wrong field
  */
 export async function parseDefinition(
@@ -16,13 +26,17 @@ export async function parseDefinition(
   format: Format,
   where: string,
   options: ReadOptions = {},
+  library?: Library,
 ): Promise<Vmdef> {
   const parse = await parserOf(format), source = plainSource(text);
   try {
     if (text.length > MAX_LENGTH) {
       throw new SyntaxMistake(WHOLE, `must have at most ${MAX_LENGTH} characters`);
     }
-    return readDefinition(parse(source), where, options);
+    const written = withoutExtensions(parse(source));
+    if (library === undefined) return readDefinition(written, where, options);
+    const value = await withBase(written, where, library, options.old === undefined);
+    return readDefinition(value, where, { ...options, imageSizes: await imageSizesFor(value, library) });
   } catch (error) {
     const issues = error instanceof SyntaxMistake
       ? [{ field: error.place, message: error.message }]

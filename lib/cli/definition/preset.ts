@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { normaliseVmdef } from "../../model/definition/normalise.ts";
+import type { Vmdef } from "../../model/vm.ts";
 import { type DefinitionFlags, definitionFromFlags } from "./flags.ts";
 
 /** What a preset may leave to each VM. */
@@ -10,9 +11,12 @@ const REST = normaliseVmdef({
   memory: { total: 1_024 },
 });
 
-/** A mistake would otherwise only show when somebody else uses the preset. @throws VirtxError invalid */
-export function checkPreset(flags: DefinitionFlags): void {
-  definitionFromFlags(
+/**
+ * A mistake would otherwise only show when somebody else uses the preset. Returns it on top of {@link REST}.
+ * @throws VirtxError invalid
+ */
+export function checkPreset(flags: DefinitionFlags): Vmdef {
+  return definitionFromFlags(
     { ...flags, firmware: flags.firmware ?? (flags.secureBoot ? "uefi" : undefined) },
     REST,
   );

@@ -15,6 +15,7 @@ import { completeDisk, completeDisks, osDiskFirst, readDisk } from "./disks.ts";
 import type { ExistingVm } from "./existing_vm.ts";
 import { Field, type Table } from "./field.ts";
 import { HARDWARE_KEYS, readHardware } from "./hardware.ts";
+import { withImageSizes } from "./image_size.ts";
 import { Names } from "./names.ts";
 import { readNet } from "./nets.ts";
 
@@ -63,6 +64,8 @@ export interface ReadOptions {
   readonly taken?: Iterable<string>;
   /** The current definition of a VM that is changed. Its devices can have properties that new ones cannot. */
   readonly old?: Vmdef;
+  /** In MiB, for new disks that have an image and no size. */
+  readonly imageSizes?: ReadonlyMap<string, number> | undefined;
   /** Fills in what the text leaves open from that VM, instead of choosing new values. */
   readonly existing?: ExistingVm;
   /** See defaultTopology. */
@@ -240,7 +243,8 @@ class Reader {
     const named = osField === undefined ? [] : [readDisk(osField)];
     const { existing, taken = [] } = this.#options;
     const listed = [...named, ...drafts];
-    const all = completeDisks(existing?.disks(listed, fileName) ?? listed, vmName, taken, this.#sparse);
+    const sized = withImageSizes(existing?.disks(listed, fileName) ?? listed, this.#options.imageSizes);
+    const all = completeDisks(sized, vmName, taken, this.#sparse);
     const ordered = named.length > 0 ? all : osDiskFirst(all);
     for (const [position, { naming }] of ordered.entries()) {
       this.#names.add(position === 0 ? "osdisk" : `disks[${position - 1}]`, naming);

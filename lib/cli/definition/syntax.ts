@@ -44,6 +44,12 @@ export function plainSource(text: string): string {
   return (fence && lines[last]?.trim() === fence ? lines.with(first, "").with(last, "") : lines).join("\n");
 }
 
+/** Drops a table's keys that begin with `x-`. As in Compose files, they are a place for anchors. */
+export function withoutExtensions(value: unknown): unknown {
+  if (!(value instanceof Object) || !Object.keys(value).some((key) => key.startsWith("x-"))) return value;
+  return Object.fromEntries(Object.entries(value).filter(([key]) => !key.startsWith("x-")));
+}
+
 const PASTED: readonly (readonly [RegExp, string])[] = [
   [/[\u00A0\u2007\u202F]/, "has a no-break space; use a plain space"],
   [/[\u200B\u2060\uFEFF]/, "has an invisible character; delete it"],

@@ -1,78 +1,114 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { directoryOf } from "../../client/directory.ts";
 import { errorMessage } from "../../model/error.ts";
 import { listed } from "../../std/listed.ts";
+import { declaredIn, type Planned } from "../apply/declared.ts";
 import { execute, type Progress } from "../apply/execute.ts";
 import { readEntries } from "../apply/files.ts";
-import type { Site } from "../apply/kind.ts";
-import { plan, type Planned } from "../apply/plan.ts";
+import { idOf, openSite, type Site } from "../apply/kind.ts";
+import { StackLock } from "../apply/lock.ts";
+import { Meter } from "../apply/meter.ts";
+import { plan } from "../apply/plan.ts";
 import { confirm } from "../changes/prompt.ts";
 import { printDifferences } from "../changes/update.ts";
 import type { Context } from "../core/command.ts";
 import { ExitCode } from "../core/exit_code.ts";
 import type { Input } from "../core/input.ts";
 import { sanitize } from "../output/sanitize.ts";
+import { durationOf } from "../output/units.ts";
 
-const MARKS = { create: "+", update: "~", delete: "-" } as const;
+const MARKS = { create: "+", restore: "+", update: "~", delete: "-" } as const;
+const LOCK_TIMEOUT_MS = 600_000;
 
 /** `apply`. */
 export async function run(context: Context, input: Input): Promise<ExitCode> {
-  const mistakes: string[] = [], entries = await readEntries(input.words("path"), mistakes);
-  const cluster = await context.cluster(), { err, options: { quiet } } = context;
-  const warn = (text: string): void => void (quiet || err.line(sanitize(`warning: ${text}`)));
-  const site: Site = { cluster, input, directory: await directoryOf(cluster), newVms: new Map(), warn };
-  const groups = await plan(entries, site, mistakes), steps = groups.flat();
-  const changing = steps.filter(({ action }) => action !== "none"), progress = new Map<Planned, Progress>();
+  const { err, options: { quiet } } = context;
+  const patienceMs = durationOf(input.string("lock-timeout"), "--lock-timeout") ?? LOCK_TIMEOUT_MS;
+  const mistakes: string[] = [];
+  const { entries, ignored } = await readEntries(input.words("path"), mistakes);
+  const declaration = declaredIn(entries, input, mistakes);
+  // They wait until no progress is on the screen.
+  const warnings = new Set<string>();
+  if (ignored.length > 0) warnings.add(`ignored, since not .yaml, .json or .toml: ${listed(ignored, 20)}`);
+  const showWarnings = (): void => {
+    for (const text of quiet ? [] : warnings) err.line(sanitize(`warning: ${text}`));
+    warnings.clear();
+  };
+
+  await using lock = new StackLock(await context.cluster(), declaration.stack);
+  if (mistakes.length === 0 && !input.flag("dry-run")) await lock.take(context, patienceMs);
+  const site = { ...await openSite(context, input, (text) => warnings.add(text)), stack: declaration.stack };
+  let groups: Planned[][];
+  try {
+    using meter = new Meter(context);
+    groups = await plan(declaration, site, mistakes, meter);
+  } finally {
+    showWarnings();
+  }
+  const steps = groups.flat();
+  const changing = steps.filter(({ action }) => action !== "none");
+  const due = changing.filter(({ skipped }) => !skipped);
+  const progress = new Map<Planned, Progress>();
   if (!quiet) showPlan(context, steps);
   try {
-    if (changing.length === 0) return ExitCode.ok;
-    if (input.flag("dry-run")) return ExitCode.drift;
-    const losses = changing.flatMap((step) =>
+    if (input.flag("dry-run")) {
+      // Of a skipped VM, even that may be unknown.
+      if (changing.some(({ action, changes }) => action === "delete" || changes.length > 0)) {
+        return ExitCode.drift;
+      }
+      return changing.length > 0 ? ExitCode.refused : ExitCode.ok;
+    }
+    const losses = due.flatMap((step) =>
       step.action === "delete" ? idOf(step) : step.removes?.map((what) => `${what} from ${idOf(step)}`) ?? []
     );
     const isAgreed = losses.length === 0 || input.flag("yes");
     if (!await confirm(context, sanitize(`Remove ${listed(losses)}?`), isAgreed)) return ExitCode.refused;
-    const code = await execute(groups, context, site, progress);
-    const left = changing.filter((step) => progress.get(step)?.state !== "completed").map(idOf);
+    const code = await execute(groups, context, site, progress, lock);
+    showWarnings();
+    const left = due.filter((step) => progress.get(step)?.state !== "completed").map(idOf);
     if (left.length > 0) err.line(sanitize(`Not finished: ${listed(left)}. Apply again to continue.`));
-    return code;
+    return code === ExitCode.ok && due.length < changing.length ? ExitCode.refused : code;
   } finally {
-    context.printer.collect({
-      name: idOf,
-      record: (step) => {
-        const { kind, name, action, changes } = step,
-          { state = "unbegun", said, error } = progress.get(step) ?? {};
-        const uuid = step.uuid ?? (kind === "vm" && said ? site.newVms.get(name) : null);
-        return {
-          kind,
-          name,
-          uuid,
-          action,
-          changes,
-          state,
-          result: said ?? "",
-          error: error ? errorMessage(error) : null,
-        };
-      },
-    }, changing);
+    for (const [why, same] of Map.groupBy(changing, ({ skipped }) => skipped)) {
+      if (why) err.line(sanitize(`Skipped ${listed(same.map(idOf))}: ${why}`));
+    }
+    context.printer.collect(
+      { name: idOf, record: (step) => recordOf(step, progress.get(step), site) },
+      changing,
+    );
   }
 }
 
-function idOf({ kind, name }: Planned): string {
-  return `${kind}/${name}`;
+function recordOf(step: Planned, progress: Progress | undefined, { newVms }: Site): Record<string, unknown> {
+  const { kind, name, action, changes, skipped } = step;
+  const { state = skipped ? "skipped" : "unbegun", said, error = skipped } = progress ?? {};
+  return {
+    kind,
+    name,
+    uuid: step.uuid ?? (kind === "vm" && said ? newVms.get(name) : null),
+    action,
+    changes,
+    state,
+    result: said ?? "",
+    error: error ? errorMessage(error) : null,
+  };
 }
 
 function showPlan({ out }: Context, steps: readonly Planned[]): void {
   for (const step of steps) {
     if (step.action === "none") continue;
-    out.line(`${MARKS[step.action]} ${sanitize(idOf(step))}`);
+    out.line(`${MARKS[step.action]} ${sanitize(idOf(step))}${step.skipped ? " (skipped)" : ""}`);
     printDifferences(out, step.changes, "    ");
   }
-  const { create = [], update = [], delete: gone = [], none = [] } = Object.groupBy(
-    steps,
-    ({ action }) => action,
-  );
-  out.line(
-    `${create.length} to create, ${update.length} to change, ${gone.length} to delete, ${none.length} unchanged.`,
-  );
+  const counts = Map.groupBy(steps, ({ action, skipped }) => skipped ? "skipped" : action);
+  const count = (what: Planned["action"] | "skipped", words: string): string =>
+    `${counts.get(what)?.length ?? 0} ${words}`;
+  const parts = [
+    count("create", "to create"),
+    ...counts.has("restore") ? [count("restore", "to restore")] : [],
+    count("update", "to change"),
+    count("delete", "to delete"),
+    ...counts.has("skipped") ? [count("skipped", "skipped")] : [],
+    count("none", "unchanged"),
+  ];
+  out.line(`${parts.join(", ")}.`);
 }

@@ -1,9 +1,8 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { directoryOf } from "../../client/directory.ts";
 import { VirtxError } from "../../model/error.ts";
 import { UserFiles } from "../../posix/user_files.ts";
 import { forEachConcurrently } from "../../std/concurrently.ts";
-import { type Fields, READS_AT_ONCE, type Site } from "../apply/kind.ts";
+import { type Fields, openSite, READS_AT_ONCE, type Site } from "../apply/kind.ts";
 import { KINDS } from "../apply/kinds.ts";
 import { selectorQuery } from "../changes/select.ts";
 import type { Context } from "../core/command.ts";
@@ -17,14 +16,13 @@ type Exported = Fields & { readonly kind: string; readonly name: string };
 
 /** `export`. */
 export async function run(context: Context, input: Input): Promise<ExitCode> {
-  const { printer, err } = context, cluster = await context.cluster(), target = input.argument("directory");
+  const { printer, err } = context, target = input.argument("directory");
   let code: ExitCode = ExitCode.ok;
   const warn = (text: string): void => {
     err.line(sanitize(text));
     code = ExitCode.refused;
   };
-  const site: Site = { cluster, input, directory: await directoryOf(cluster), newVms: new Map(), warn };
-  const objects = await exported(site);
+  const objects = await exported(await openSite(context, input, warn));
   if (target !== undefined) {
     using files = UserFiles.open();
     files.createDirectory(target);

@@ -7,11 +7,15 @@ import { ExitCode } from "../core/exit_code.ts";
 export async function run({ printer }: Context): Promise<ExitCode> {
   const object = {
     type: "object",
-    required: ["name"],
+    anyOf: [{ required: ["name"] }, { minProperties: 1, propertyNames: { pattern: "^x-" } }],
     properties: { kind: { enum: Object.keys(KIND_SCHEMAS), default: "vm" }, name: { type: "string" } },
     allOf: Object.entries(KIND_SCHEMAS).map(([kind, schema]) => ({
       if: { properties: { kind: { const: kind } }, required: kind === "vm" ? [] : ["kind"] },
-      then: { ...schema, properties: { $schema: {}, kind: {}, name: {}, ...schema.properties } },
+      then: {
+        ...schema,
+        properties: { $schema: {}, kind: {}, name: {}, ...schema.properties },
+        patternProperties: { "^x-": {} },
+      },
     })),
   };
   const one = { $ref: "#/definitions/object" };

@@ -147,6 +147,30 @@ Deno.test("managed networks on one host, with the real agent", { ignore: Deno.ui
     for (const line of ["firewall create lost", "vm start db", "vm kill db --yes"]) await virtx(line);
   });
 
+  await step("apply passes a guest's address on only if it stops that guest", async () => {
+    const file = host.root.at("pair.json");
+    const write = (...vms: (readonly [last: number, state: string])[]): Promise<void> =>
+      Deno.writeTextFile(
+        file,
+        JSON.stringify(vms.map(([last, state], at) => ({
+          name: `pair${at}`,
+          state,
+          memory: "64MiB",
+          disks: [{ size: "1MiB" }],
+          nets: [{ managed: "lan", ip: `198.51.100.${last}` }],
+        }))),
+      );
+    await write([50, "running"], [51, "stopped"]);
+    await virtx(`apply ${file}`);
+    await shows(() => virtx("network get lan"), /pair0 .*100.50\b.*\n +pair1 .*100.51\b/);
+    await write([51, "running"], [50, "running"]);
+    await refused(`apply ${file}`, /Nothing was changed: .* of VM pair0, which keeps it while it runs/);
+    await write([51, "stopped"], [50, "running"]);
+    await virtx(`apply ${file}`);
+    await shows(() => virtx("network get lan"), /pair1 .*100.50\b.*\n +pair0 .*100.51\b/);
+    for (const line of ["vm kill pair1 --yes", "vm delete pair0 pair1 --yes"]) await virtx(line);
+  });
+
   await step("deleting the last network leaves nothing on the host", async () => {
     await virtx("vm kill web copy --yes");
     await virtx("vm delete web db copy --yes");

@@ -16,6 +16,7 @@ const NOT_IN_WEB_UI: Exceptions = {
   "the VNC console sends keys, Cancel aborts a migration, and uploads expire":
     "VmKeys VmMigrateAbort UploadPrune",
   "only the client reads these": "StackMemberSet CatalogueSet",
+  "only virtx apply locks": "StackLock StackLockRenew StackUnlock",
 };
 
 const NOT_IN_CLI: Exceptions = {

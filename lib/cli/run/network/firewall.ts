@@ -7,6 +7,7 @@ import type { Context } from "../../core/command.ts";
 import { ExitCode } from "../../core/exit_code.ts";
 import type { Input } from "../../core/input.ts";
 import { type DetailLine, renderDetails } from "../../output/details.ts";
+import { sanitize } from "../../output/sanitize.ts";
 
 type Content = Pick<FirewallGroup, "rules" | "tags">;
 
@@ -60,8 +61,8 @@ export async function get({ cluster, printer }: Context, input: Input): Promise<
   const lines: DetailLine[] = [
     ["Name", name],
     ...each("Tags", group.tags, ""),
-    ...each("In", texts(group, "in"), "nothing"),
-    ...each("Out", texts(group, "out"), "not limited"),
+    ...each("In", described(group, "in"), "nothing"),
+    ...each("Out", described(group, "out"), "not limited"),
   ];
   const view = { name: () => name, record: () => ({ ...group }) };
   await printer.one(view, group, () => renderDetails([{ lines }], printer.terminal.colours));
@@ -70,6 +71,11 @@ export async function get({ cluster, printer }: Context, input: Input): Promise<
 
 function texts({ rules }: Content, direction: Rule["direction"]): readonly string[] {
   return rules.filter((rule) => rule.direction === direction).map(ruleText);
+}
+
+function described({ rules }: Content, direction: Rule["direction"]): readonly string[] {
+  return rules.filter((rule) => rule.direction === direction)
+    .map((rule) => ruleText(rule) + (rule.description ? ` (${sanitize(rule.description)})` : ""));
 }
 
 function edited(old: Content, input: Input): Content {

@@ -203,9 +203,9 @@ Deno.test("a token for another host is good for no operation that shows or chang
     const headers = { "authorization": `Bearer ${text}`, "content-type": "application/json" };
     for (const [path, item] of Object.entries<Record<string, Described>>(paths)) {
       for (const [method, { operationId, requestBody, "x-virtx-access": needed }] of Object.entries(item)) {
-        // Images, presets and sessions belong to no host.
+        // Images, presets, sessions and the locks of stacks belong to no host.
         if (
-          needed === "public" ||
+          needed === "public" || path.startsWith("/stack-locks/") ||
           ["ImageList", "DefaultsGet", "SessionBegin", "SessionLink"].includes(operationId)
         ) {
           continue;
@@ -264,6 +264,7 @@ Deno.test("a token for other VMs is good for no operation that changes one", asy
     for (const [method, { operationId, requestBody, "x-virtx-access": role }] of Object.entries(item)) {
       // These are about a user's own files: see uploads_test.ts.
       if (role !== "operator" || /^\/(uploads|images|ova)\b/.test(path)) continue;
+      if (path.startsWith("/stack-locks/")) continue; // a scope has its own: see unattended_test.ts
       count++;
       const id = path.startsWith("/operations/") ? created.headers.get("x-virtx-operation") : vm;
       const example = requestBody?.content["application/json"]?.example;

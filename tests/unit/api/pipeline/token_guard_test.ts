@@ -152,7 +152,7 @@ Deno.test("a scoped token reaches only data that it made, that its VMs had, or t
         );
         continue;
       }
-      if (line.includes(" /uploads")) continue; // each user has their own
+      if (/ \/(uploads|stack-locks)/.test(line)) continue; // each user has their own
       for (const uuid of access === "operator" ? [live, gone, entry] : [own]) {
         const name = backups.get(uuid) ?? "20260101-000000";
         const search = query.some((one) => one.name === "name")

@@ -4,46 +4,21 @@ import { Validator } from "@cfworker/json-schema";
 import { parseAllDocuments } from "yaml";
 import { writeCredentials } from "../../../../lib/cli/config/credentials.ts";
 import { configPath } from "../../../../lib/cli/config/paths.ts";
-import { runInProcess } from "../../../support/cli_in_process.ts";
 import { fixture } from "../../../support/fixtures.ts";
 import { OidcIssuer } from "../../../support/oidc_issuer.ts";
 import { run } from "../../../support/run.ts";
 import { SecuredDaemon } from "../../../support/secured_daemon.ts";
+import { applying, stack, vm } from "./support/applying.ts";
 
 const MANUAL = /```yaml\n([^`]+)/.exec(fixture("../../lib/docs/cluster/apply.md"))?.[1] ?? "";
 /** A guest on a managed network only starts on a real host. */
 const EXAMPLE = MANUAL.replace(/^nets:\n.*\n/m, "");
-const vm = (name: string, more = ""): string =>
-  `name: ${name}\nmemory: 64MiB\ndisks: [{size: 1MiB}]\n${more}\n`;
-const stack = (name: string): string => `kind: stack\nname: ${name}\n`;
 const job = (more: string): string => `kind: backup-job\nname: j\nselector: all\nschedule: 2:30\n${more}\n`;
 
 Deno.test("apply and export", async (t) => {
   await using daemon = await SecuredDaemon.start();
-  const { root } = daemon, env = { VIRTX_API_SERVER: `unix:${daemon.socket}`, HOME: root.path };
-  const virtx = async (line: string, expected = 0): Promise<{ stdout: string; stderr: string }> => {
-    const { code, stdout, stderr } = await runInProcess(line, { env });
-    assert.equal(code, expected, `${line}: ${stderr}${stdout}`);
-    return { stdout, stderr: stderr.replaceAll(`${root.path}/`, "") };
-  };
-  const names = async (line: string): Promise<string> =>
-    (await virtx(`${line} -o name`)).stdout.trim().replaceAll("\n", " ");
-  const apply = async (documents: readonly string[], flags = "", code = 0) => {
-    await Deno.writeTextFile(root.at("a.yaml"), documents.join("---\n"));
-    const { stdout, stderr } = await virtx(`apply ${root.at("a.yaml")} -o json ${flags}`.trim(), code);
-    const steps: Record<string, string>[] = JSON.parse(stdout || "[]");
-    return {
-      stderr,
-      steps,
-      done: steps.map(({ action, kind, name }) => `${action} ${kind}/${name}`).join(", "),
-    };
-  };
-  /** Applies twice. Returns what the first run did. */
-  const converge = async (documents: readonly string[], flags = ""): Promise<string> => {
-    const { done } = await apply(documents, flags);
-    assert.deepEqual((await apply(documents, flags)).steps, []);
-    return done;
-  };
+  const { root } = daemon;
+  const { virtx, names, apply, converge, signIn } = applying(daemon);
   await run("qemu-img", "create", "-q", "-f", "qcow2", root.at("ds/debian.qcow2"), "1M");
 
   await t.step("the manual's example is created in dependency order, whatever the file's order", async () => {
@@ -192,12 +167,8 @@ Deno.test("apply and export", async (t) => {
   });
 
   await t.step("a team applies within its scope, and a viewer finds drift", async () => {
-    for (const [name, flags] of [["blue", "operator -l custom.team=blue"], ["watch", "viewer"]] as const) {
-      const token = await names(`token create ${name} --role ${flags}`);
-      await virtx(`config set ${name} ${daemon.url}`);
-      const config = configPath((name) => name === "HOME" ? root.path : undefined);
-      await writeCredentials(config, name, { token, authorities: daemon.authority.certificate }, undefined);
-    }
+    await signIn("blue", "operator -l custom.team=blue");
+    await signIn("watch", "viewer");
     const files = [stack("blue"), vm("mine", "custom: {x: y}")];
     await apply(files, "--profile watch --dry-run", 2);
     await apply([...files, vm("a", "cpus: 2")], "--profile blue", 77);

@@ -53,3 +53,26 @@ Deno.test("an empty field equals a missing one, but an empty item does not", () 
     after: "{}",
   }]);
 });
+
+Deno.test("merge keys and anchors serve thousands of objects, but not a billion laughs", () => {
+  const read = (text: string) => {
+    const mistakes: string[] = [];
+    return { values: parseEntries("a.yaml", text, mistakes).map(({ value }) => value), mistakes };
+  };
+  const bases = "- x-a: &a {cpus: 1, memory: 1}\n  x-b: &b {memory: 2, os: 2}\n";
+  const { values, mistakes } = read(bases + "- {cpus: 3, <<: [*a, *b]}\n".repeat(3_000));
+  assert.deepEqual([mistakes, values.length, values.at(-1)], [[], 3_000, { cpus: 3, memory: 1, os: 2 }]);
+  assert.deepEqual(read('"<<": {a: 1}').values, [{ "<<": { a: 1 } }]);
+
+  const laughs = Array.from({ length: 9 }, (_, i) => `a${i + 1}: &a${i + 1} [${Array(9).fill(`*a${i}`)}]\n`);
+  const chain = Array.from({ length: 20 }, (_, i) => `a${i + 1}: &a${i + 1} [*a${i}]\n`);
+  for (
+    const [text, expected] of [
+      [`a0: &a0 x\n${laughs.join("")}`, /^a.yaml:8:\d+: the aliases .* more than 64 MB/],
+      [`a: &a ${"x".repeat(100_000)}\nb: [${Array(700).fill("*a")}]`, /more than 64 MB/],
+      [`a0: &a0 x\n${chain.join("")}`, /nested too deeply/],
+      ["a: &a {b: 1}\n---\n<<: *a\n", /^a.yaml:3:5: \*a has no anchor .* one list/],
+      ["<<: [1]\n", /must be followed by a table/],
+    ] as const
+  ) assert.match(read(text).mistakes.join(), expected);
+});

@@ -299,7 +299,7 @@ Deno.test("mistakes in syntax are told with their place", async () => {
     ["yaml", "? [a]\n: b", "line 1, column 3: a key must be text"],
     ["yaml", "name: [", "line 1, column 8: "],
     ["yaml", "a:\n\t- b", "line 2, column 1: Tabs are not allowed as indentation"],
-    ["yaml", "name: *who", "definition: Unresolved alias"],
+    ["yaml", "name: *who", "line 1, column 7: *who has no anchor"],
     ["toml", 'name = "a"\nname = "b"\n', "line 2, column 1: "],
     ["toml", "name = \n", "line 1, column 8: "],
     ["toml", 'name = "a"\n[disks]\nb = 9007199254740993\n', "line 3, column 5: "],
@@ -323,7 +323,7 @@ Deno.test("YAML is that of 1.2: no is text, and keys are", async () => {
       ["~", "z"],
     ]),
   );
-  assert.deepEqual(await problems(`${LEAST}<<: {vlan: 7}\n`), ["<<: is not known"]);
+  assert.equal((await yaml(`${LEAST}<<: {vlan: 7}\n`)).vlanid, 7);
 });
 
 Deno.test("aliases are understood, and those that grow without bound refused", async () => {
@@ -333,12 +333,8 @@ Deno.test("aliases are understood, and those that grow without bound refused", a
     { length: 12 },
     (_, i) => `a${i + 1}: &a${i + 1} [${Array(9).fill(`*a${i}`).join(", ")}]`,
   );
-  assert.deepEqual(await problems(["a0: &a0 [x]", ...levels].join("\n")), [
-    "definition: has too many aliases (*)",
-  ]);
-  assert.deepEqual(await problems(`${LEAST}nets: &n [*n]\n`), [
-    "nets[0]: must be a table such as {bridge: br0} or {network: default}, not a list",
-  ]);
+  assert.match((await problems(["a0: &a0 [x]", ...levels].join("\n"))).join(), /expand to more than 64 MB/);
+  assert.match((await problems(`${LEAST}nets: &n [*n]\n`)).join(), /\*n is inside its own anchor/);
 });
 
 Deno.test("texts longer than any definition are refused unread", async () => {

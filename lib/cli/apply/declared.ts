@@ -1,0 +1,68 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import { LABEL, LABEL_RULE } from "../../model/placement_rules.ts";
+import { Issues } from "../../model/rules.ts";
+import type { Input } from "../core/input.ts";
+import { readChoice } from "../definition/choices.ts";
+import { Field } from "../definition/field.ts";
+import type { Entry } from "./files.ts";
+import type { Fields, Step } from "./kind.ts";
+import { KINDS } from "./kinds.ts";
+
+/** An object in a file. One that is pruned has no place there. */
+export interface Declared {
+  readonly kind: string;
+  readonly name: string;
+  readonly fields: Fields;
+  readonly at?: Entry["at"];
+}
+
+export type Planned = Declared & Step & {
+  /** The steps without which it must not run. */
+  readonly after: Planned[];
+};
+
+/** Reports what is wrong with a field of an object, or with the whole if `field` is empty. */
+export type Refuse = (one: Declared, field: string, message: string) => void;
+
+/** What the files say. */
+export interface Declaration {
+  readonly objects: readonly Declared[];
+  readonly stack: string | undefined;
+  /** Whether they are all of their stack, as far as one can tell. */
+  readonly isWholeStack: boolean;
+}
+
+export function declaredIn(entries: readonly Entry[], input: Input, mistakes: string[]): Declaration {
+  const found = new Map<string, Declared>(), kinds = ["stack", ...KINDS.map(({ name }) => name)];
+  for (const { value, at } of entries) {
+    const issues = new Issues();
+    if (!new Field(issues, "", value).isTable) {
+      mistakes.push(`${at("")}: expected a table with a kind and a name`);
+      continue;
+    }
+    const { kind: word = "vm", name: text, $schema: _, ...fields } = value as Fields;
+    const kind = readChoice(new Field(issues, "kind", word), kinds) ?? "";
+    const name = new Field(issues, "name", text).text();
+    const key = kind === "stack" ? kind : `${kind}/${name}`, first = found.get(key);
+    issues.check(!/^\.{0,2}$/.test(name ?? "-"), "name", "must not be empty, or only dots");
+    if (kind === "stack") {
+      issues.check(!name || LABEL.test(name), "name", LABEL_RULE);
+      for (const field of Object.keys(fields)) issues.add(field, "is not known");
+    }
+    if (first) mistakes.push(`${at("name")}: ${key} is declared twice; see ${first.at?.("name")}`);
+    else if (name && issues.found.length === 0) found.set(key, { kind, name, fields, at });
+    mistakes.push(...issues.found.map(({ field, message }) => `${at(field)}: ${field} ${message}`));
+  }
+  if (mistakes.length === 0 && found.size === 0) mistakes.push("the files declare nothing");
+  const own = found.get("stack")?.name;
+  const stack = input.string("stack") ?? own;
+  if (stack !== undefined && !LABEL.test(stack)) mistakes.push(`--stack ${LABEL_RULE}`);
+  if (own !== undefined && stack !== own) mistakes.push(`--stack is "${stack}", but the files name "${own}"`);
+  if (own === undefined && input.flag("prune")) {
+    mistakes.push('--prune needs all files of a stack, and among them a document with "kind: stack"');
+  } else if (stack === undefined && input.flag("adopt")) {
+    mistakes.push('--adopt needs --stack, or a document with "kind: stack" and a name');
+  }
+  found.delete("stack");
+  return { objects: [...found.values()], stack, isWholeStack: own !== undefined };
+}
