@@ -17,19 +17,30 @@ import { sourcePath } from "../parse_devices.ts";
 export function plainImageProblem(xml: string, path: string): string | undefined {
   const disk = disksIn(xml).find((one) => sourcePath(one) === path && attribute(one, "device") !== "cdrom");
   if (disk === undefined) return "is no disk of the VM";
+  if (isEncrypted(xml, path)) return "is encrypted";
   const own = rootElement(disk);
   const format = attribute(child(own, "driver") ?? child(own, "format"), "type") ?? "raw";
   if (inNetworkPool(path) ? format !== "raw" : !isHostFile(path) && !path.endsWith(`.${format}`)) {
     return `is read as ${format}, which is not what its name says`;
   }
   const source = child(disk, "source");
-  if (child(disk, "encryption") ?? child(source, "encryption")) return "is encrypted";
   if (child(disk, "shareable")) return "is shared with other VMs";
   const base = isHostFile(path) || isImageFile(fileIn(child(own, "backingStore")))
     ? undefined
     : child(own, "backingStore");
   const hasParts = child(source, "slices") ?? child(source, "dataStore") ?? child(base, "source");
   return hasParts && "is only a part of the disk, or has it in a part";
+}
+
+/**
+ * Whether QEMU decrypts a disk, or one of its backing files. Any copy that QEMU makes of it is plain. libvirt
+ * may only list the backing files in the XML of a running guest.
+ */
+export function isEncrypted(xml: string, path: string): boolean {
+  for (let at = disksIn(xml).find((one) => sourcePath(one) === path); at; at = child(at, "backingStore")) {
+    if (child(at, "encryption") ?? descend(at, "source", "encryption")) return true;
+  }
+  return false;
 }
 
 /** How libvirt reads a disk: its file and format, then those of the backing files that it lists. */

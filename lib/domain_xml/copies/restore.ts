@@ -7,6 +7,7 @@ import { allDisks, type Vmdef } from "../../model/vm.ts";
 import { buildDomainXml } from "../build.ts";
 import { cloneXml, withoutPast } from "./clone.ts";
 import type { DomainContext } from "../context.ts";
+import { isEncrypted } from "../checks/disk_files.ts";
 import { XmlDocument } from "../xml/document.ts";
 import { editDomainXml } from "../edit/edit.ts";
 import { element } from "../xml/element.ts";
@@ -39,16 +40,19 @@ export function restoredXml(
 ): { readonly xml: string; readonly warnings: readonly string[] } {
   const { uuid, def, context, reach } = target;
   if (saved === undefined) return { xml: buildDomainXml(uuid, def, context), warnings: [] };
+  const plain = [...target.files].filter(([path]) => isEncrypted(saved, path))
+    .map(([path, file]) => `disk "${file}" is not encrypted, although "${path}" was`);
   try {
     const moved = relocated(saved, target), safe = withinReach(moved, reach);
     const xml = editDomainXml(safe, withRemovedSettings(def, parseDomainXml(safe).def), context);
     const [problem] = [...reachesOut(xml, reach), ...platformProblems(xml, context)];
     if (problem !== undefined) throw new VirtxError("conflict", problem);
-    return { xml, warnings: reachesOut(moved, reach).map((finding) => `not restored: ${finding}`) };
+    const lost = reachesOut(moved, reach).map((finding) => `not restored: ${finding}`);
+    return { xml, warnings: [...plain, ...lost] };
   } catch (error) {
     if (!(error instanceof VirtxError)) throw error;
     const warning = `its machine type and settings made with virsh are not restored: ${error.message}`;
-    return { xml: buildDomainXml(uuid, def, context), warnings: [warning] };
+    return { xml: buildDomainXml(uuid, def, context), warnings: [...plain, warning] };
   }
 }
 

@@ -96,6 +96,13 @@ export const BACKUP_FIELDS = {
   test: "virtx.backup-test",
 } as const;
 
+/** The custom field by which a VM accepts that the backups of its encrypted disks are plain: `yes` or `no`. */
+export const BACKUP_PLAIN_FIELD = "virtx.backup-plain";
+
+export function allowsPlainBackups(custom: readonly CustomField[]): boolean {
+  return validValue(custom, BACKUP_PLAIN_FIELD) === "yes";
+}
+
 export const DEFAULT_KEEP = 7;
 const UNIT_MS: Readonly<Record<string, number>> = { m: 60_000, h: 3_600_000, d: 86_400_000 };
 
@@ -161,6 +168,7 @@ export function backupRuleProblem({ name, value }: CustomField): string | undefi
   if (name === BACKUP_FIELDS.keep && !/^[1-9]\d{0,2}$/.test(value)) {
     return "must be a whole number from 1 to 999";
   }
+  if (name === BACKUP_PLAIN_FIELD && value !== "yes" && value !== "no") return "must be yes or no";
   const isPool = value === SHARED_ROOT || (isBelow(value, IMAGES_ROOT) && pathProblem(value) === undefined);
   return name !== BACKUP_FIELDS.pool || isPool ? undefined : "must be the path of a file pool";
 }

@@ -2,14 +2,16 @@
 import * as z from "zod";
 import { isDefect, logFailure } from "../../diagnostics/defect.ts";
 import { storableDefinition } from "../../domain_xml/copies/cloud_instance.ts";
-import { layersOver, writtenDisks } from "../../domain_xml/checks/disk_files.ts";
+import { isEncrypted, layersOver, writtenDisks } from "../../domain_xml/checks/disk_files.ts";
 import { markChange, readMark } from "../../domain_xml/marks.ts";
 import type { BackupVerification, Extent, LatestBackup, LatestBackups } from "../../model/api.gen.ts";
 import {
+  allowsPlainBackups,
   type BackedUpDisk,
   type Backup,
   BACKUP_CHAIN_MAX,
   BACKUP_NAME,
+  BACKUP_PLAIN_FIELD,
   BACKUP_XML,
   type BackupOptions,
   describeDamage,
@@ -158,7 +160,7 @@ export class Backups implements BackupUseCases {
       await vms.require(uuid, verb, original ? OFF : [Runstate.running]);
       await holders.require(uuid, verb, DRY_RUN);
       await onStorage(`Cannot ${what}`, async () => {
-        const paths = chosenDisks(original?.xml ?? await hypervisor.liveXml(uuid), exclude);
+        const paths = this.#chosenDisks(uuid, original?.xml ?? await hypervisor.liveXml(uuid), exclude);
         const place = await store.plan(uuid, pool, clock());
         // Only QEMU can tell how much of a guest's disks it would copy.
         if (original) await this.#measured(original, place, paths);
@@ -350,7 +352,7 @@ export class Backups implements BackupUseCases {
         const abandoned: Pick<BackupPlace, "pool" | "name">[] = [];
         await this.close(uuid, abandoned);
         const xml = original?.xml ?? await hypervisor.liveXml(uuid);
-        const paths = chosenDisks(xml, request.exclude);
+        const paths = this.#chosenDisks(uuid, xml, request.exclude, control);
         const place = await store.plan(uuid, request.pool, clock());
         const previous = (await store.list(uuid, [place.pool])).at(-1);
         const stages = original ? [] : paths.map((path) => store.poolOf(path));
@@ -400,6 +402,30 @@ export class Backups implements BackupUseCases {
     });
   }
 
+  /** The disks that a backup copies. Every kind of backup, and its dry run, gets them from here. */
+  #chosenDisks(
+    uuid: string,
+    xml: string,
+    exclude: readonly string[],
+    control?: OperationControl,
+  ): readonly string[] {
+    const all = writtenDisks(xml);
+    const unknown = exclude.find((path) => !all.includes(path));
+    if (unknown !== undefined) throw new VirtxError("invalid", `it has no disk "${unknown}" to leave out`);
+    const paths = all.filter((path) => !exclude.includes(path));
+    if (paths.length === 0) throw new VirtxError("conflict", "the backup would have no disk");
+    for (const path of paths.filter((path) => isEncrypted(xml, path))) {
+      const risk = `disk "${path}" is encrypted, but its backup is not`;
+      if (!allowsPlainBackups(this.#o.monitor.domain(uuid)?.summary.custom ?? [])) {
+        const accept = `virtx vm update --custom ${BACKUP_PLAIN_FIELD}=yes`;
+        const choice = `leave it out (--exclude), or accept that for the running guest with ${accept}`;
+        throw new VirtxError("conflict", `${risk}; ${choice}`);
+      }
+      control?.warn(risk);
+    }
+    return paths;
+  }
+
   #requireRoom({ pool }: BackupPlace, mib: number): Promise<void> {
     return this.#o.storage.layers.requireRoom(`${pool === SHARED_ROOT ? IMAGES_ROOT : pool}/backup`, mib);
   }
@@ -444,13 +470,4 @@ export class Backups implements BackupUseCases {
     };
     return { disks, consistency: "off" as const, ended };
   }
-}
-
-function chosenDisks(xml: string, exclude: readonly string[]): readonly string[] {
-  const all = writtenDisks(xml);
-  const unknown = exclude.find((path) => !all.includes(path));
-  if (unknown !== undefined) throw new VirtxError("invalid", `it has no disk "${unknown}" to leave out`);
-  const paths = all.filter((path) => !exclude.includes(path));
-  if (paths.length === 0) throw new VirtxError("conflict", "the backup would have no disk");
-  return paths;
 }

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { isDeepStrictEqual } from "node:util";
-import { mirrorTo, mirrorXml } from "../../domain_xml/checks/disk_files.ts";
+import { isEncrypted, mirrorTo, mirrorXml } from "../../domain_xml/checks/disk_files.ts";
 import { guestTarget, planEdit } from "../../domain_xml/live/plan.ts";
 import type { DefinedDomain } from "../../host/monitor.ts";
 import { Runstate } from "../../model/enums.ts";
@@ -54,7 +54,11 @@ export class LiveMove {
   ): Promise<LiveMove> {
     const disk = allDisks(def).find(({ source }) => source !== undefined) ?? def.osdisk;
     const { source = "" } = disk;
-    const target = guestTarget(await o.hypervisor.liveXml(domain.uuid), source);
+    const live = await o.hypervisor.liveXml(domain.uuid), target = guestTarget(live, source);
+    // The definition has been checked, but it may differ from the guest.
+    if (isEncrypted(live, source)) {
+      throw new VirtxError("conflict", `Cannot change VM "${old.name}": disk "${source}" is encrypted`);
+    }
     const why = mode === "next" || domain.runstate !== Runstate.running || target === undefined
       ? "a disk is only copied while its VM is off, or moved while its guest runs with it"
       : !isOnlyMove(old, def, disk)
