@@ -40,3 +40,21 @@ export async function copyRanges(
   }
   if (batch.length > 0) await flush();
 }
+
+/** The space that {@link copyRanges} takes for these changes. */
+export async function rangesMiB(
+  changes: AsyncIterable<readonly Extent[]>,
+  signal?: AbortSignal,
+): Promise<number> {
+  let clusters = 0;
+  for await (const extents of changes) {
+    signal?.throwIfAborted();
+    let done = 0;
+    for (const { offset, length } of extents.toSorted((a, b) => a.offset - b.offset)) {
+      const first = Math.max(done, Math.floor(offset / CLUSTER_BYTES));
+      done = Math.max(done, Math.ceil((offset + length) / CLUSTER_BYTES));
+      clusters += done - first;
+    }
+  }
+  return Math.ceil(clusters * CLUSTER_BYTES / 2 ** 20);
+}

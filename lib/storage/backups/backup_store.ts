@@ -548,6 +548,15 @@ export class BackupStore {
     return { file, fill, fillRanges, unstage };
   }
 
+  /** The space that the files of a backup take so far. */
+  async writtenMiB(place: BackupPlace): Promise<number> {
+    let blocks = 0;
+    for (const name of await this.#directory(place).names()) {
+      blocks += (await this.#o.tree.files.lstat(this.file(place, name)))?.blocks ?? 0;
+    }
+    return Math.floor(blocks / 2_048);
+  }
+
   /** The pool of a disk. /vms for one that is in no other. */
   poolOf(disk: string): string {
     return this.#pools.findLast((pool) => isBelow(disk, pool)) ?? SHARED_ROOT;

@@ -49,6 +49,7 @@ import { endGuestBackup, type PlannedBackupDisk } from "./guest_backup.ts";
 import { alsoAbortedBy } from "../../std/notices.ts";
 import { saveMachineState } from "../changes/machine_state.ts";
 import { beginLiveBackup, endNativeBackup } from "./native_backup.ts";
+import { BackupRoom } from "./room.ts";
 
 /** Dependencies of {@link Backups}. Fault points: `backup.` and `marked`, `begun`, `copied`, `finished`. */
 export type BackupsOptions = OriginalOptions & FreezeOptions & {
@@ -92,10 +93,16 @@ const BROWSING_MAX = 2;
 /** The use cases for backups. */
 export class Backups implements BackupUseCases {
   readonly #o: BackupsOptions;
+  readonly #room: BackupRoom;
   #browsing = 0;
 
   constructor(options: BackupsOptions) {
     this.#o = options;
+    this.#room = new BackupRoom({
+      store: options.store,
+      requireFree: (mib, pool) =>
+        options.storage.layers.requireRoom(`${pool === SHARED_ROOT ? IMAGES_ROOT : pool}/backup`, mib),
+    });
   }
 
   async list(vm?: BackupOwners): Promise<readonly Backup[]> {
@@ -135,6 +142,7 @@ export class Backups implements BackupUseCases {
         const signal = alsoAbortedBy(control?.signal, stopped, work.closing);
         return await this.#copy(uuid, request, signal, control);
       } finally {
+        this.#room.release(uuid);
         await locks.run(uuid, () => this.close(uuid)).catch((error) =>
           logFailure(log, "warn", "cannot tidy up after a backup yet", error, { vm: uuid })
         );
@@ -163,7 +171,7 @@ export class Backups implements BackupUseCases {
         const paths = this.#chosenDisks(uuid, original?.xml ?? await hypervisor.liveXml(uuid), exclude);
         const place = await store.plan(uuid, pool, clock());
         // Only QEMU can tell how much of a guest's disks it would copy.
-        if (original) await this.#measured(original, place, paths);
+        if (original) await this.#room.require(uuid, sizeOf(await original.contents(paths)), place.pool);
       });
     }, DRY_RUN);
   }
@@ -368,7 +376,8 @@ export class Backups implements BackupUseCases {
         await vms.refresh(uuid);
         await fault?.("backup.marked");
         const chainMax = request.full ? 1 : Math.min(request.chainMax ?? Infinity, BACKUP_CHAIN_MAX);
-        const requireRoom = (mib: number, pool: string) => this.#requireRoom({ ...place, pool }, mib);
+        const requireRoom = (mib: number, pool: string) =>
+          pool === place.pool ? this.#room.reserve(place, mib) : this.#room.require(uuid, mib, pool);
         const dataMiB = (disk: PlannedBackupDisk) => this.#dataMiB(xml, disk);
         const plan = { place, id, live: xml, paths, previous, chainMax, requireRoom, dataMiB };
         const { bandwidthMiB, isOffsite = this.#o.backupServices.backupTargets.cached.size > 0 } = request;
@@ -384,7 +393,7 @@ export class Backups implements BackupUseCases {
     const taken = clock();
     return await onStorage(cannot, async () => {
       await fault?.("backup.begun");
-      await begun.ended(signal).catch((error) => Promise.reject(signal.aborted ? signal.reason : error));
+      await this.#room.watching(place, begun.ended, signal);
       await fault?.("backup.copied");
       const { consistency } = begun, vmdef = storableDefinition(xml);
       const disks = begun.disks.map((disk) => ({
@@ -426,23 +435,12 @@ export class Backups implements BackupUseCases {
     return paths;
   }
 
-  #requireRoom({ pool }: BackupPlace, mib: number): Promise<void> {
-    return this.#o.storage.layers.requireRoom(`${pool === SHARED_ROOT ? IMAGES_ROOT : pool}/backup`, mib);
-  }
-
   /** A LUN counts with all of its size, and so does an image that cannot be measured. */
   async #dataMiB(live: string, { path, bytes }: PlannedBackupDisk): Promise<number> {
     const content = await this.#o.storage.layers.content([...layersOver(live, path), path]).catch((error) => {
       if (isDefect(error)) throw error;
     });
     return content?.physicalMiB ?? toMiB(bytes);
-  }
-
-  /** Measures the disks of a VM that is off, and requires room for them. */
-  async #measured(original: Original, place: BackupPlace, paths: readonly string[]) {
-    const contents = await original.contents(paths);
-    await this.#requireRoom(place, contents.reduce((sum, one) => sum + one.physicalMiB, 0));
-    return contents;
   }
 
   async #beginOffline(
@@ -452,7 +450,8 @@ export class Backups implements BackupUseCases {
     bandwidthMiB?: number,
   ) {
     const { store } = this.#o;
-    const contents = await this.#measured(original, place, paths);
+    const contents = await original.contents(paths);
+    await this.#room.reserve(place, sizeOf(contents));
     const images: NewBackupImage[] = [];
     for (const [index, { bytes }] of contents.entries()) {
       images.push(await store.createImage(place, index, bytes));
@@ -470,4 +469,9 @@ export class Backups implements BackupUseCases {
     };
     return { disks, consistency: "off" as const, ended };
   }
+}
+
+/** MiB. */
+function sizeOf(contents: readonly { readonly physicalMiB: number }[]): number {
+  return contents.reduce((sum, { physicalMiB }) => sum + physicalMiB, 0);
 }

@@ -76,13 +76,9 @@ export async function beginGuestBackup(o: Options, plan: GuestBackupPlan, contro
       : previous && { name: previous.name, id: previous.manifest.id };
     const planned = { path, bytes, parent, why, tracked: disk.tracked };
     const since = parent && checkpointOf(parent.id), pool = store.poolOf(path);
-    // An increment within one pool is never staged, so its size does not matter.
-    const changed = since === undefined
-      ? undefined
-      : pool === place.pool
-      ? 0
-      : await hypervisor.backups.changedBytes(place.vm, since, disk.target);
-    const mib = changed === undefined ? await plan.dataMiB(planned) : changed / 2 ** 20;
+    const changed = since ? await hypervisor.backups.changedBytes(place.vm, since, disk.target) : undefined;
+    // The bitmap also has what the guest has discarded, which takes no space.
+    const mib = Math.min(await plan.dataMiB(planned), (changed ?? Infinity) / 2 ** 20);
     disks.push(planned);
     sources.push({ ...disk, pool, bytes, mib, base, since, isFull: !parent });
   }

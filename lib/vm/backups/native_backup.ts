@@ -3,6 +3,7 @@ import { plainImageProblem } from "../../domain_xml/checks/disk_files.ts";
 import { inNetworkPool } from "../../model/storage/disk_ref.ts";
 import { poolId } from "../../model/storage/pool.ts";
 import type { Storage } from "../../storage/host/storage.ts";
+import { rangesMiB } from "../../storage/range_copy.ts";
 import { networkVolumes } from "../attach/pool_clients.ts";
 import { whileStill } from "../guest/freezes.ts";
 import type { OperationControl } from "../operations/operation_handle.ts";
@@ -46,15 +47,13 @@ export async function beginLiveBackup(
     const image = await o.store.createImage(place, disks.length, disk.bytes, base);
     disks.push({ ...disk, parent, why });
     copies.push(async (signal) => {
-      if (parent) {
-        return await image.fillRanges(
-          content,
-          snapshots.changes(path, snapshotOf(place.pool, parent.id), name),
-          signal,
-          bandwidthMiB,
-        );
-      }
       const { physicalMiB } = await native.content(path);
+      if (parent) {
+        // Listed twice, because those of a large disk may not fit in memory.
+        const changes = () => snapshots.changes(path, snapshotOf(place.pool, parent.id), name);
+        await plan.requireRoom(Math.min(physicalMiB, await rangesMiB(changes(), signal)), place.pool);
+        return await image.fillRanges(content, changes(), signal, bandwidthMiB);
+      }
       await plan.requireRoom(physicalMiB, place.pool);
       await image.fill({ ...content, physicalMiB }, signal, bandwidthMiB);
     });

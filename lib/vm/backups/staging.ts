@@ -36,7 +36,7 @@ export interface StagingRules {
 }
 
 /**
- * Requires room for the full copies, and chooses each disk's stage, if any. Other pools need room for twice
+ * Requires room for the copies, and chooses each disk's stage, if any. Other pools need room for twice
  * their stages, because a full pool pauses all of its guests.
  * @returns `requireReserve` throws once others have taken most of that room
  */
@@ -51,7 +51,7 @@ export async function planStages(
     await requireRoom(sum, pool);
     needs.set(pool, sum);
   };
-  await reserve(target, disks.reduce((sum, { mib, isFull }) => isFull ? sum + mib : sum, 0));
+  await reserve(target, disks.reduce((sum, { mib }) => sum + mib, 0));
   for (const { path, pool: own, bytes, mib, isFull } of disks) {
     const isSparse = isFull && bytes / 2 ** 20 >= Math.max(SPARSE_MIN_MIB, SPARSE_RATIO * mib);
     const outside = own === target ? [] : [...new Set([own, SHARED_ROOT])].filter((pool) => pool !== target);

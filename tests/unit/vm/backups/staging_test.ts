@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
 import { VirtxError } from "../../../../lib/model/error.ts";
+import { BackupRoom } from "../../../../lib/vm/backups/room.ts";
 import { planStages, type StagedDisk } from "../../../../lib/vm/backups/staging.ts";
 import { run } from "../../../support/run.ts";
 import { SharedStorage } from "../../../support/shared_storage.ts";
@@ -62,6 +63,7 @@ Deno.test("staging never fills a pool", async () => {
   assert.match(warned, /^a hung backup pool .* cannot be staged in own: full$/);
   await assert.rejects(plan(free, [{}, {}, {}], { mustStage: true }), /--allow-stall/);
   await assert.rejects(plan(free, [{}, {}, {}, {}]), { message: "full" });
+  await assert.rejects(plan({ far: 48 }, [{ pool: "far", isFull: false }]), { message: "full" });
   free.own = 50;
   await requireReserve();
   free.own = 24;
@@ -90,4 +92,31 @@ Deno.test("a backup outlasts short hangs of its pool, and is aborted by a long o
   const stuck = (signal: AbortSignal) => new Promise(() => given = signal);
   await assert.rejects(store.guard({ pool: "p" }, stuck, signal, 1), /pool p has stopped answering/);
   assert.deepEqual([looks, given?.aborted], [26, true]);
+});
+
+Deno.test("backups at the same time share the free space, and one ends before others fill the pool", async () => {
+  await using shared = await SharedStorage.create();
+  const store = await shared.storage().backups();
+  let free = 10;
+  const requireFree = (mib: number): Promise<void> =>
+    mib <= free ? Promise.resolve() : Promise.reject(new VirtxError("no_space", "full"));
+  const room = new BackupRoom({ store, requireFree, watchMs: 1 });
+  const placeOf = (n: number) => ({ pool: "/vms", vm: numberedUuid(n), name: "20260101-000000" });
+  const first = placeOf(1), second = placeOf(2);
+  await Promise.all([
+    room.reserve(first, 6),
+    assert.rejects(room.reserve(second, 6), /other backups are about to write 6 MiB to .vms: full/),
+  ]);
+  const { file } = await store.createImage(first, 0, 8 << 20);
+  await run("qemu-io", "-f", "qcow2", "-c", "write 0 4M", file);
+  free -= 4;
+  await room.reserve(second, 4);
+  room.release(second.vm);
+
+  const copy = (stop: AbortSignal) =>
+    new Promise<void>((_, reject) => {
+      stop.addEventListener("abort", () => reject(new Error("killed")));
+      free = 0;
+    });
+  await assert.rejects(room.watching(first, copy, signal), /pool .vms is about to run full/);
 });
