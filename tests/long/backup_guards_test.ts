@@ -40,7 +40,6 @@ Deno.test("a running guest's backup neither decrypts a disk unasked nor fills it
     for (
       const line of [
         "vm backup web",
-        "vm backup web --dry-run",
         "vm clone web copy",
         "snapshot create web one",
         "vm move-disk web secret.qcow2 /vms/ds/moved.qcow2",

@@ -13,6 +13,8 @@ const ManifestSchema = z.object({
   /** Random. It tells this backup from another one with its name, and names its bitmaps in the VM's disks. */
   id: z.string().refine(isUuid),
   taken: z.int(),
+  /** Earlier backups with later names; see model/storage/backup_order.ts. */
+  follows: z.array(z.string().regex(BACKUP_NAME)).readonly().optional(),
   consistency: z.enum(CONSISTENCIES),
   scheduled: z.boolean(),
   /** The job that made it. Then `scheduled` is false. */

@@ -9,6 +9,7 @@ import {
   DRILL_PICTURE,
   STATE_FILES,
 } from "../../model/storage/backup.ts";
+import { inOrder, isAhead, nextName, timeOf } from "../../model/storage/backup_order.ts";
 import type { Mode } from "../../model/dry_run.ts";
 import { isHung, VirtxError } from "../../model/error.ts";
 import { normaliseVmdef } from "../../model/definition/normalise.ts";
@@ -141,12 +142,16 @@ export class BackupStore {
         }
       }
     }
-    return found.sort((a, b) => a.name.localeCompare(b.name));
+    return oldestFirst(found);
   }
 
   /** The latest backup of a VM in a pool whose own files have no known damage. It reads no earlier one. */
-  async latest(vm: string, pool: string): Promise<StoredBackup | undefined> {
-    for (const name of (await this.#o.tree.directories(`${rootIn(pool)}/${vm}`)).toSorted().reverse()) {
+  async latest(vm: string, pool: string, now: number): Promise<StoredBackup | undefined> {
+    const names = (await this.#o.tree.directories(`${rootIn(pool)}/${vm}`)).toSorted().reverse();
+    if (isAhead(names[0] ?? "", now)) {
+      return (await this.list(vm, [pool])).findLast(({ damaged }) => damaged.length === 0);
+    }
+    for (const name of names) {
       const backup = BACKUP_NAME.test(name) ? await this.read({ pool, vm, name }) : undefined;
       if (backup?.damaged.length === 0) return backup;
     }
@@ -455,11 +460,16 @@ export class BackupStore {
   }
 
   /**
-   * Chooses the place of a new backup. Creates nothing. Its name is later than those of all others, also if
-   * the clock is wrong.
+   * Chooses the place of a new backup. Creates nothing.
+   * @param earlier the VM's backups in the pool
    * @throws VirtxError no_such_pool
    */
-  async plan(vm: string, pool: string, now: number): Promise<BackupPlace> {
+  async plan(
+    vm: string,
+    pool: string,
+    now: number,
+    earlier: readonly StoredBackup[] = [],
+  ): Promise<BackupPlace & Pick<Manifest, "follows">> {
     const { tree, pools } = this.#o;
     if (!this.#pools.includes(pool)) {
       throw new VirtxError("no_such_pool", `this host has no file pool at ${pool}`);
@@ -469,12 +479,8 @@ export class BackupStore {
     const namesIn = (one: string) =>
       tree.directories(`${rootIn(one)}/${vm}`).catch((error) => one === pool ? Promise.reject(error) : []);
     const names = await Promise.all(this.#pools.map(namesIn));
-    const time = names.flat().reduce((latest, name) => Math.max(latest, timeOf(name) + 1_000), now);
-    return {
-      pool,
-      vm,
-      name: new Date(time).toISOString().slice(0, 19).replace(/[-:]/g, "").replace("T", "-"),
-    };
+    const followed = earlier.flatMap(({ manifest }) => manifest.follows ?? []);
+    return { pool, vm, ...nextName(names.flat(), now, followed) };
   }
 
   /**
@@ -745,10 +751,9 @@ function diskFile(index: number): string {
   return `disk${index}.qcow2`;
 }
 
-/** 0 if it is no name of a backup. */
-function timeOf(name: string): number {
-  const iso = name.replace(/^(....)(..)(..)-(..)(..)(..)$/, "$1-$2-$3T$4:$5:$6Z");
-  return BACKUP_NAME.test(name) ? Date.parse(iso) || 0 : 0;
+/** Sorts backups as they were made, the oldest first. */
+export function oldestFirst(backups: readonly StoredBackup[]): StoredBackup[] {
+  return inOrder(backups, ({ manifest }) => manifest.follows);
 }
 
 /** Sorts extents, and joins those that touch. */

@@ -27,15 +27,15 @@ import { allDisks } from "../../model/vm.ts";
 import { onStorage } from "../../posix/storage_error.ts";
 import type { BackupObjects } from "../../registry/backup_objects.ts";
 import { inBackground } from "../../std/background.ts";
-import { byName } from "../../std/by_name.ts";
 import type { Clock } from "../../std/clock.ts";
 import { parseIfJson } from "../../std/json.ts";
 import type { KeyedMutex } from "../../std/mutex.ts";
-import type {
-  BackupPlace,
-  BackupStore,
-  NewBackupImage,
-  StoredBackup,
+import {
+  type BackupPlace,
+  type BackupStore,
+  type NewBackupImage,
+  oldestFirst,
+  type StoredBackup,
 } from "../../storage/backups/backup_store.ts";
 import type { GuestFiles } from "../../storage/guestfs/guest_files.ts";
 import { toMiB } from "../../storage/image.ts";
@@ -117,17 +117,17 @@ export class Backups implements BackupUseCases {
       for (const pool of answering) {
         await store.list(vm, [pool]).then((all) => found.push(all), () => missing.push(pool));
       }
-      return { items: await store.describe(found.flat().sort(byName)), missing };
+      return { items: await store.describe(oldestFirst(found.flat())), missing };
     });
   }
 
   async latest(vms: readonly string[]): Promise<LatestBackups> {
-    const { store } = this.#o;
+    const { store, clock } = this.#o;
     return await onStorage("Cannot list the backups", async () => {
       const { answering, hung: missing } = await store.probe(), items: LatestBackup[] = [];
       for (const vm of vms) {
-        const found = await Promise.all(answering.map((pool) => store.latest(vm, pool)));
-        items.push({ vm, taken: Math.max(0, ...found.map((backup) => backup?.manifest.taken ?? 0)) });
+        const found = await Promise.all(answering.map((pool) => store.latest(vm, pool, clock())));
+        items.push({ vm, taken: oldestFirst(found.flatMap((one) => one ?? [])).at(-1)?.manifest.taken ?? 0 });
       }
       return { items, missing };
     });
@@ -361,8 +361,8 @@ export class Backups implements BackupUseCases {
         await this.close(uuid, abandoned);
         const xml = original?.xml ?? await hypervisor.liveXml(uuid);
         const paths = this.#chosenDisks(uuid, xml, request.exclude, control);
-        const place = await store.plan(uuid, request.pool, clock());
-        const previous = (await store.list(uuid, [place.pool])).at(-1);
+        const earlier = await store.list(uuid, [request.pool]), previous = earlier.at(-1);
+        const place = await store.plan(uuid, request.pool, clock(), earlier);
         const stages = original ? [] : paths.map((path) => store.poolOf(path));
         const mark = {
           pool: place.pool,
@@ -403,7 +403,7 @@ export class Backups implements BackupUseCases {
       const manifest = { id, taken, consistency, scheduled: request.scheduled ?? false, vmdef, disks };
       const backup = await store.finish(
         place,
-        { ...manifest, job: request.job, stamp: original?.stamp },
+        { ...manifest, follows: place.follows, job: request.job, stamp: original?.stamp },
         signal,
       );
       await fault?.("backup.finished");

@@ -142,7 +142,7 @@ export async function endGuestBackup(
  */
 export async function baseOf(
   { store }: Options,
-  { live, previous, chainMax }: GuestBackupPlan,
+  { place, live, previous, chainMax }: GuestBackupPlan,
   { path, tracked }: Omit<GuestDisk, "target">,
   bytes: number,
   knowsChanges: (id: string) => Promise<boolean>,
@@ -151,6 +151,8 @@ export async function baseOf(
   if (chainMax === 1) return { why: "that was asked for" };
   if (tracked === undefined) return { why: "only qcow2 files record their changes" };
   if (previous === undefined || before === undefined) return { why: "there is no backup to build on" };
+  // Older hosts, and whoever restores by hand, rely on the names of a chain being in order.
+  if (previous.name > place.name) return { why: `backup ${previous.name} is dated in the future` };
   if (before.tracked === undefined) return { why: "its changes were not recorded after the last backup" };
   if (before.bytes !== bytes) return { why: "its size has changed" };
   // The first part of the bitmap has gone with that file, and libvirt would not notice it.

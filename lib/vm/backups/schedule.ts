@@ -49,7 +49,7 @@ interface Quiet {
 type PlanState = { -readonly [K in keyof PlanStatus]: PlanStatus[K] } & {
   readonly key: string;
   /** The last look without this plan. A new VM has not missed the runs before that. */
-  readonly joined: number;
+  joined: number;
   /** When it last ran here. That makes no backup of an unchanged VM. */
   ran: number;
   /** The backup to upload next. */
@@ -240,6 +240,7 @@ export class BackupSchedule {
     const { all, own, sound } = await this.#backupsOf(plan), now = clock();
     // A backup from the future, by a wrong clock, must not suspend the schedule.
     const horizon = now + ("everyMs" in rule ? rule.everyMs : RETRY_MS);
+    plan.joined = Math.min(plan.joined, now);
     const times = [plan.ran, own.at(-1)?.manifest.taken ?? 0];
     const last = Math.max(0, ...times.filter((time) => time < horizon));
     if ("everyMs" in rule) plan.due = last ? last + rule.everyMs : Math.min(plan.due, now);

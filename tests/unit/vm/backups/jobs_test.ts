@@ -116,3 +116,20 @@ Deno.test("a job whose pool cannot be read counts as due", async () => {
   await site.disks.backUp(track);
   assert.equal([...site.disks.backupPlans][0]?.due, site.now());
 });
+
+Deno.test("a backup from a clock in the future is pruned in its turn, and later ones have their own dates", async () => {
+  await using site = await jobSite();
+  const vm = await site.create("web"), decade = 3_652 * 24;
+  await site.setJob("all");
+  const after = async (hours: number): Promise<string[]> => {
+    site.pass(hours);
+    await site.write("web");
+    await site.disks.backUp(track);
+    return (await site.backups.list(vm)).map(({ name }) => name.slice(0, 8));
+  };
+  assert.deepEqual(await after(decade), ["20360101"]);
+  await after(-decade);
+  assert.deepEqual(await after(24), ["20360101", "20260102"]);
+  assert.equal((await site.backups.latest([vm])).items[0]?.taken, site.now());
+  assert.deepEqual(await after(24), ["20260102", "20260103"]);
+});
