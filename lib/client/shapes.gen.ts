@@ -9,6 +9,7 @@ export const SHAPES: Readonly<Record<string, string | Readonly<Record<string, st
   AuditEntry: { n: "number", time: "number", request: "string", who: "string?", from: "string?", operation: "string?", target: "string?", tracked: "string?", status: "number?", note: "string?", previous: "string" },
   AuditList: { host: "string", items: "AuditEntry[]", flaw: "string?" },
   Backup: { vm: "string", name: "string", pool: "string", taken: "number", consistency: "Consistency", scheduled: "boolean", job: "string?", vmdef: "Vmdef", disks: "BackupDisk[]", flaw: "string", checksums: "boolean?", verified: "number?", includes: "string[]?", test: "BackupTest?" },
+  BackupAdoption: { adopted: "number" },
   BackupDisk: { path: "string", id: "string?", bytes: "number", physical: "number", parent: "string", why: "string" },
   BackupFiles: { items: "GuestFile[]", filesystems: "BackupFilesystem[]" },
   BackupFilesystem: { device: "string", type: "string" },
@@ -171,7 +172,7 @@ export const SHAPES: Readonly<Record<string, string | Readonly<Record<string, st
   NotifyTargetObjectListAnswer: { items: "NotifyTargetObjectListAnswerItem[]" },
   NotifyTargetObjectListAnswerItem: { name: "string", spec: "unknown{}" },
   NotifyTargetTested: { sender: "string" },
-  OffsiteBackup: { vm: "string", vmname: "string", name: "string", taken: "number", job: "string", size: "number", snapshot: "string" },
+  OffsiteBackup: { vm: "string", vmname: "string", name: "string", taken: "number", job: "string", size: "number", snapshot: "string", cluster: "string?", host: "string?", own: "boolean?" },
   OffsiteBackupList: { items: "OffsiteBackup[]" },
   Oidc: { issuer: "string", keys: "string", client: "string", claim: "string", roles: "OidcRoles", groups: "OidcGroup[]?" },
   OidcClient: { issuer: "string", client: "string" },
@@ -364,6 +365,7 @@ export const ANSWERS: { readonly [Route in keyof api.Routes]?: string } = {
   "GET /backup-targets": "BackupTargetList",
   "PUT /backup-targets/{name}": "BackupTargetAdded",
   "GET /backup-targets/{name}/backups": "OffsiteBackupList",
+  "POST /backup-targets/{name}/adopt": "BackupAdoption",
   "POST /hosts/{uuid}/confirm-dead": "Death",
   "GET /fence-devices": "FenceDeviceList",
   "POST /hosts/{uuid}/fence-device/test": "FenceTest",
@@ -379,7 +381,7 @@ export const ANSWERS: { readonly [Route in keyof api.Routes]?: string } = {
 
 export interface Shapes {
   AllowedDevices: api.AllowedDevices; AuditEntry: api.AuditEntry; AuditList: api.AuditList;
-  Backup: api.Backup; BackupDisk: api.BackupDisk; BackupFiles: api.BackupFiles; BackupFilesystem: api.BackupFilesystem; BackupJob: api.BackupJob; BackupJobKeep: api.BackupJobKeep; BackupJobList: api.BackupJobList; BackupJobListUncoveredItem: api.BackupJobListUncoveredItem; BackupJobObjectListAnswer: api.BackupJobObjectListAnswer; BackupJobObjectListAnswerItem: api.BackupJobObjectListAnswerItem; BackupJobSelector: api.BackupJobSelector; BackupJobSelectorCustom: api.BackupJobSelectorCustom; BackupList: api.BackupList; BackupTarget: api.BackupTarget; BackupTargetAdded: api.BackupTargetAdded; BackupTargetChecked: api.BackupTargetChecked; BackupTargetKeep: api.BackupTargetKeep; BackupTargetList: api.BackupTargetList; BackupTargetObjectListAnswer: api.BackupTargetObjectListAnswer; BackupTargetObjectListAnswerItem: api.BackupTargetObjectListAnswerItem; BackupTest: api.BackupTest; BackupTransfer: api.BackupTransfer; BackupVerification: api.BackupVerification; BrokenLease: api.BrokenLease;
+  Backup: api.Backup; BackupAdoption: api.BackupAdoption; BackupDisk: api.BackupDisk; BackupFiles: api.BackupFiles; BackupFilesystem: api.BackupFilesystem; BackupJob: api.BackupJob; BackupJobKeep: api.BackupJobKeep; BackupJobList: api.BackupJobList; BackupJobListUncoveredItem: api.BackupJobListUncoveredItem; BackupJobObjectListAnswer: api.BackupJobObjectListAnswer; BackupJobObjectListAnswerItem: api.BackupJobObjectListAnswerItem; BackupJobSelector: api.BackupJobSelector; BackupJobSelectorCustom: api.BackupJobSelectorCustom; BackupList: api.BackupList; BackupTarget: api.BackupTarget; BackupTargetAdded: api.BackupTargetAdded; BackupTargetChecked: api.BackupTargetChecked; BackupTargetKeep: api.BackupTargetKeep; BackupTargetList: api.BackupTargetList; BackupTargetObjectListAnswer: api.BackupTargetObjectListAnswer; BackupTargetObjectListAnswerItem: api.BackupTargetObjectListAnswerItem; BackupTest: api.BackupTest; BackupTransfer: api.BackupTransfer; BackupVerification: api.BackupVerification; BrokenLease: api.BrokenLease;
   CaBackup: api.CaBackup; CaHolder: api.CaHolder; CaNextExpiry: api.CaNextExpiry; CaProblem: api.CaProblem; CaStatus: api.CaStatus; CapacityPlan: api.CapacityPlan; CapacityPlanHomeles: api.CapacityPlanHomeles; ChapBinding: api.ChapBinding; ClusterCpu: api.ClusterCpu; ClusterCpuHost: api.ClusterCpuHost; ClusterObject: api.ClusterObject; ClusterObjectHost: api.ClusterObjectHost; ClusterProblem: api.ClusterProblem; ClusterProblemHost: api.ClusterProblemHost; ClusterProblemList: api.ClusterProblemList; ClusterProblemSubject: api.ClusterProblemSubject; Consistency: api.Consistency; Cpuarch: api.Cpuarch;
   Death: api.Death; Defaults: api.Defaults; DefaultsPreset: api.DefaultsPreset; DefinitionIssue: api.DefinitionIssue; DefinitionVerdict: api.DefinitionVerdict; DiskBus: api.DiskBus; DiskDevice: api.DiskDevice; DiskManagement: api.DiskManagement; DiskProvisioning: api.DiskProvisioning; DiskUsage: api.DiskUsage; DiskUsageList: api.DiskUsageList; Drain: api.Drain; DrainSettings: api.DrainSettings; DrainVm: api.DrainVm;
   EditStep: api.EditStep; EmptiedTrash: api.EmptiedTrash; EmptiedTrashLeftItem: api.EmptiedTrashLeftItem; ErrorCode: api.ErrorCode; Extent: api.Extent; Extents: api.Extents;

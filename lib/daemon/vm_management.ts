@@ -33,6 +33,8 @@ import type { LocalHost } from "./local_host.ts";
 import type { SharedStorage } from "./shared_storage.ts";
 import type { StartContext } from "./start_context.ts";
 import { step } from "./start_failure.ts";
+import { VirtxError } from "../model/error.ts";
+import { ID_FILE } from "../storage/storage_id.ts";
 import { END_OPERATION } from "../model/guest_end.ts";
 import { newIdOfHost } from "../model/cluster/host_id.ts";
 import { EndLog } from "../vm/guest/end_log.ts";
@@ -157,6 +159,11 @@ export async function openVms(
       backupServices: {
         ...parts.objects,
         slots: new WorkSlots(tree, hostUuid),
+        identity: async () => {
+          const { id } = storage, made = await files.lstat(tree.at(ID_FILE));
+          if (!id || !made) throw new VirtxError("storage_unavailable", "/vms is not identified yet");
+          return { id, since: made.modifiedAt, host: inventory.host(hostUuid)?.def.name ?? "" };
+        },
         secrets: parts.secrets,
         restic: {
           libc: parts.libc,

@@ -8,8 +8,10 @@ export interface AllowedDevices { readonly items: readonly string[] }
 export interface AuditEntry { readonly n: number; readonly time: number; readonly request: string; readonly who?: string | undefined; readonly from?: string | undefined; readonly operation?: string | undefined; readonly target?: string | undefined; readonly tracked?: string | undefined; readonly status?: number | undefined; readonly note?: string | undefined; readonly previous: string }
 export interface AuditList { readonly host: string; readonly items: readonly AuditEntry[]; readonly flaw?: string | undefined }
 export interface Backup { readonly vm: string; readonly name: string; readonly pool: string; readonly taken: number; readonly consistency: Consistency; readonly scheduled: boolean; readonly job?: string | undefined; readonly vmdef: Vmdef; readonly disks: readonly BackupDisk[]; readonly flaw: string; readonly checksums?: boolean | undefined; readonly verified?: number | undefined; readonly includes?: readonly string[] | undefined; readonly test?: BackupTest | undefined }
+export interface BackupAdoption { readonly adopted: number }
+export interface BackupAdoptionOptions { readonly writer?: string | undefined; readonly vm?: string | undefined }
 export interface BackupDisk { readonly path: string; readonly id?: string | undefined; readonly bytes: number; readonly physical: number; readonly parent: string; readonly why: string }
-export interface BackupFetchOptions { readonly target: string; readonly name: string; readonly pool?: string | undefined }
+export interface BackupFetchOptions { readonly target: string; readonly name: string; readonly pool?: string | undefined; readonly snapshot?: string | undefined }
 export interface BackupFiles { readonly items: readonly GuestFile[]; readonly filesystems: readonly BackupFilesystem[] }
 export interface BackupFilesystem { readonly device: string; readonly type: string }
 export interface BackupJob { readonly selector: BackupJobSelector; readonly exclude: readonly string[]; readonly schedule: string; readonly timezone: string; readonly pool: string; readonly keep: BackupJobKeep; readonly bandwidth: number; readonly parallel: number; readonly maxhosts: number; readonly target: string; readonly allowstall?: boolean | undefined; readonly enabled: boolean; readonly name: string; readonly since: number; readonly requested: number; readonly vms: number; readonly next: number }
@@ -213,7 +215,7 @@ export interface NotifyTargetList { readonly items: readonly NotifyTarget[]; rea
 export interface NotifyTargetObjectListAnswer { readonly items: readonly NotifyTargetObjectListAnswerItem[] }
 export interface NotifyTargetObjectListAnswerItem { readonly name: string; readonly spec: Readonly<Record<string, unknown>> }
 export interface NotifyTargetTested { readonly sender: string }
-export interface OffsiteBackup { readonly vm: string; readonly vmname: string; readonly name: string; readonly taken: number; readonly job: string; readonly size: number; readonly snapshot: string }
+export interface OffsiteBackup { readonly vm: string; readonly vmname: string; readonly name: string; readonly taken: number; readonly job: string; readonly size: number; readonly snapshot: string; readonly cluster?: string | undefined; readonly host?: string | undefined; readonly own?: boolean | undefined }
 export interface OffsiteBackupList { readonly items: readonly OffsiteBackup[] }
 export interface Oidc { readonly issuer: string; readonly keys: string; readonly client: string; readonly claim: string; readonly roles: OidcRoles; readonly groups?: readonly OidcGroup[] | undefined }
 export interface OidcClient { readonly issuer: string; readonly client: string }
@@ -539,6 +541,7 @@ export interface Routes {
   "POST /backup-targets/{name}/check": { name: string; body?: BackupTargetCheckOptions; answer: unknown };
   "GET /backup-targets/{name}/backups": { name: string; answer: OffsiteBackupList };
   "DELETE /backup-targets/{name}/backups": { name: string; query: { vm: string; backup: string }; answer: unknown };
+  "POST /backup-targets/{name}/adopt": { name: string; body: BackupAdoptionOptions; answer: BackupAdoption };
   "POST /vms/{uuid}/backups/upload": { uuid: string; body: BackupUploadOptions; answer: unknown };
   "POST /vms/{uuid}/backups/fetch": { uuid: string; body: BackupFetchOptions; answer: unknown };
   "POST /hosts/{uuid}/confirm-dead": { uuid: string; answer: Death };

@@ -14,6 +14,7 @@ export const PROBLEM_CODES = {
   backup_damaged: ["critical", "Make a new backup, then delete the damaged one; see virtx backup list"],
   backup_failed: ["warning", "Fix the cause; the schedule retries automatically"],
   backup_target_failed: ["critical", "Fix the cause, then run virtx backup target check"],
+  backup_target_shared: ["info", "If their cluster is gone, run virtx backup target adopt"],
   backup_upload_failed: ["warning", "Fix the cause; the job retries automatically"],
   ca_expiring: ["warning", "Run virtx cluster recertify"],
   ca_key_stale: ["warning", "Make sure that the host can reach /vms and another CA holder"],

@@ -56,7 +56,8 @@ Deno.test("S3: wrong keys and a full bucket are named, and lose nothing", async 
     key: S3_USER.secretKey,
   };
   await assert.rejects(site.add({ ...login, key: "typo" }), /access is denied/);
-  await site.add(login);
+  await assert.rejects(site.add({ ...login, user: "typo" }), /access is denied/);
+  assert.equal((await site.add(login)).created, true);
   await assert.rejects(site.add({ ...login, password: "typo" }), /password is wrong/);
   await site.roundTrip();
   const quota = (...args: string[]) =>
@@ -111,6 +112,14 @@ Deno.test("REST: an append-only server with a login and a private CA", async () 
   await site.roundTrip();
   await assert.rejects(site.check(true), /append-only/);
   await site.check(false);
+  // Whatever restic's exit code is, if virtxd is not told that the server is append-only.
+  await site.add({ ...login, trust: await Deno.readTextFile(cert) }, { appendonly: false });
+  const [oldest] = await site.offsite.list(target);
+  await assert.rejects(
+    site.offsite.targets.forget(target, site.vm, oldest?.name ?? ""),
+    /refuses the deletion/,
+  );
+  await assert.rejects(site.check(true), /refuses the deletion/);
   assert.equal((await site.offsite.list(target)).length, 2);
 });
 

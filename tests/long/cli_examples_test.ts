@@ -119,7 +119,7 @@ const ELSEWHERE: ReadonlySet<string> = new Set([
   "secret list",
   "secret delete",
   // unit/cli/documents_test.ts
-  ...["add", "set", "upload", "backups", "fetch", "check", "forget", "remove"].map((verb) =>
+  ...["add", "set", "upload", "backups", "fetch", "adopt", "check", "forget", "remove"].map((verb) =>
     `backup target ${verb}`
   ),
   "vm rescan",

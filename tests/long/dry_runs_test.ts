@@ -237,6 +237,7 @@ Deno.test("a dry run changes nothing, and is refused like its change", async (t)
     const [{ vm, name }] = (await (await cluster.daemon(2).fetch("/backups")).json()).items;
     await passes(`POST /vms/${vm}/backups/upload`, { target: "far", name });
     await passes(`POST /vms/${vm}/backups/fetch`, { target: "far", name });
+    await passes(`POST ${far}/adopt`, {});
     await passesOnce(`DELETE ${far}/backups?vm=${vm}&backup=${name}`, null, /no_such_backup/);
     await passes(`POST ${far}/check`, { prune: true });
     await passes(`PUT ${job}`, { selector: { name: "nothing" }, schedule: "2:30", target: "far" });

@@ -65,7 +65,8 @@ backup target add far $dir/far --password-file $dir/password => 0.created=true
 backup target set far --keep-daily 3 --bandwidth 50MiB/s => 0.name=far
 backup target list => 0.keep.daily=3 0.bandwidth=50 0.checked=null
 backup target upload far web => 0.snapshot 0.bytes
-backup target backups far => 0.vmname=web 0.taken
+backup target backups far => 0.vmname=web 0.taken 0.own=true 0.cluster
+backup target adopt far --yes => 0.adopted=0
 backup target fetch far --all => 0.bytes=0
 backup target forget far web --all --yes => length=1
 backup target check far => 0.removed=0

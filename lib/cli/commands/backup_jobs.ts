@@ -18,6 +18,12 @@ const POOL: Flag = {
   summary: "The file pool (default: /vms)",
 };
 
+const WRITER: Flag = {
+  name: "writer",
+  value: "<cluster>",
+  summary: "Only backups of this writer, as backup target backups shows it",
+};
+
 const RETENTION: readonly Flag[] = [
   ...Object.entries({ last: "runs", daily: "days", weekly: "weeks", monthly: "months", yearly: "years" })
     .map(([period, unit]) => ({
@@ -42,9 +48,10 @@ const job = (name: "set" | "list" | "uncovered" | "start" | "remove"): Command["
 const target = (name: "add" | "set" | "list" | "remove" | "check"): Command["load"] => async () => ({
   run: (await import("../run/backup/backup_target.ts"))[name],
 });
-const offsite = (name: "list" | "forget" | "upload" | "fetchBackups"): Command["load"] => async () => ({
-  run: (await import("../run/backup/backup_offsite.ts"))[name],
-});
+const offsite =
+  (name: "list" | "adopt" | "forget" | "upload" | "fetchBackups"): Command["load"] => async () => ({
+    run: (await import("../run/backup/backup_offsite.ts"))[name],
+  });
 
 /** Backup jobs, and off-site targets. */
 export const BACKUP_JOB_COMMANDS: readonly Command[] = [
@@ -178,11 +185,14 @@ export const BACKUP_JOB_COMMANDS: readonly Command[] = [
   {
     path: ["backup", "target", "fetch"],
     summary: "Copy backups from a target into a pool",
-    description: "Then virtx backup restore restores them. Damaged local copies are replaced.",
+    description:
+      "Then virtx backup restore restores them. Damaged local copies are replaced. If this cluster " +
+      "has written backups of a VM, the latest of those is the default.",
     arguments: [TARGET, { ...VM, optional: true }],
     flags: [
       { name: "all", summary: "The latest backup of every VM" },
       { name: "backup", value: "<name>", summary: "This one instead of the latest" },
+      WRITER,
       POOL,
       ...WAIT_FLAGS,
     ],
@@ -203,10 +213,21 @@ export const BACKUP_JOB_COMMANDS: readonly Command[] = [
     load: target("check"),
   },
   {
+    path: ["backup", "target", "adopt"],
+    summary: "Take over the backups of a lost cluster in a target",
+    description:
+      "A cluster prunes and deletes only the backups that it has written or adopted. Never adopt " +
+      "those of a cluster that still needs them. What it writes later is not adopted.",
+    arguments: [TARGET, { ...VM, optional: true }],
+    flags: [WRITER, YES_FLAG],
+    examples: [{ command: "virtx backup target adopt far --yes", summary: "After a disaster" }],
+    load: offsite("adopt"),
+  },
+  {
     path: ["backup", "target", "forget"],
     summary: "Delete backups from a target permanently",
     arguments: [TARGET, VM, { ...BACKUP, summary: "The backup names", many: true }],
-    flags: [{ name: "all", summary: "All backups of the VM" }, YES_FLAG],
+    flags: [{ name: "all", summary: "All of this cluster's backups of the VM" }, YES_FLAG],
     examples: [{ command: "virtx backup target forget far web2 --all --yes", summary: "Of a retired VM" }],
     load: offsite("forget"),
   },

@@ -4,6 +4,7 @@ import { keepText } from "../../cli/changes/backup_flags.ts";
 import { amount } from "../../cli/output/human.ts";
 import type { BackupTarget, BackupTargetSettings, OffsiteBackup } from "../../model/api.gen.ts";
 import { SHARED_ROOT } from "../../model/paths.ts";
+import { writerOf, writerText } from "../../model/storage/offsite_writers.ts";
 import { ask } from "../live/api.ts";
 import { call, readTagged, useListed } from "../live/calls.ts";
 import { parameter, setParameter } from "../live/location.ts";
@@ -97,23 +98,36 @@ function OffsiteBackups({ name: target, appendonly }: BackupTarget): JSX.Element
       name={({ vmname, name }) => `${vmname} ${name}`}
       id={({ snapshot }) => snapshot}
       empty="No backups yet. Choose this target in a backup job."
-      columns={[["VM", ({ vm, vmname }) =>
-        twoLines(vmname, cluster.vms.has(vm) ? "" : `Deleted, ${vm.slice(0, 8)}`)], ["Taken", ({ taken }) =>
-        dateText(taken)], [
-        "Size",
-        ({ size }) =>
-          amount(size),
-      ], ["Job", ({ job }) =>
-        job]]}
+      columns={[
+        ["VM", ({ vm, vmname }) => twoLines(vmname, cluster.vms.has(vm) ? "" : `Deleted, ${vm.slice(0, 8)}`)],
+        ["Taken", ({ taken }) => dateText(taken)],
+        ["Size", ({ size }) => amount(size)],
+        ["Job", ({ job }) => job],
+        ["Writer", writerText],
+      ]}
       rowActions={(backup) => [
         {
           label: "Fetch",
           may: "admin",
-          run: () =>
-            fetchBackup(target, backup),
+          run: () => fetchBackup(target, backup),
         },
+        confirmed("Adopt", `the backups of writer ${writerOf(backup)}`, {
+          may: backup.own === false && "admin",
+          confirmWith: writerOf(backup),
+          skipsDryRun: true,
+          call: call("POST /backup-targets/{name}/adopt", {
+            name: target,
+            body: { writer: writerOf(backup) },
+          }),
+          words: ["backup", "target", "adopt", target, ...flags({ writer: writerOf(backup) })],
+          effects: [
+            `The retention of ${target} then deletes all of this writer's backups in their turn.`,
+            "Never adopt those of a cluster that still needs them.",
+          ],
+          done: "The backups were adopted.",
+        }),
         confirmed("Delete", `backup ${backup.name} of ${backup.vmname}`, {
-          may: !appendonly && "admin",
+          may: !appendonly && backup.own !== false && "admin",
           confirmWith: backup.vmname,
           skipsDryRun: true,
           call: call("DELETE /backup-targets/{name}/backups", {
@@ -129,7 +143,10 @@ function OffsiteBackups({ name: target, appendonly }: BackupTarget): JSX.Element
   );
 }
 
-async function fetchBackup(target: string, { vm, vmname, name }: OffsiteBackup): Promise<void> {
+async function fetchBackup(
+  target: string,
+  { vm, vmname, name, cluster, snapshot }: OffsiteBackup,
+): Promise<void> {
   const options = await filePools();
   showForm({
     title: `Fetch backup ${name} of ${vmname}`,
@@ -138,8 +155,18 @@ async function fetchBackup(target: string, { vm, vmname, name }: OffsiteBackup):
     initial: { pool: SHARED_ROOT },
     fields: () => [{ key: "pool", label: "Pool", options }],
     plan: ({ pool }) => ({
-      call: call("POST /vms/{uuid}/backups/fetch", { uuid: vm, body: { target, name, pool } }),
-      words: ["backup", "target", "fetch", target, vm, ...flags({ backup: name, pool })],
+      call: call("POST /vms/{uuid}/backups/fetch", {
+        uuid: vm,
+        body: { target, name, pool, snapshot: cluster ? snapshot : undefined },
+      }),
+      words: [
+        "backup",
+        "target",
+        "fetch",
+        target,
+        vm,
+        ...flags({ backup: name, pool, writer: cluster && writerOf({ cluster }) || undefined }),
+      ],
       effects: ["The backup is downloaded and verified. Then you can restore it like any other."],
       done: `The backup of ${vmname} is now in the Backups tab.`,
     }),

@@ -52,6 +52,8 @@ const HUNG_PROBES = 10, PROBE_MS = 2_000;
 export const DAMAGED = ".damaged", VERIFIED = "verified";
 /** `offsite.<repository ID>` marks a backup that an off-site target has. */
 export const UPLOADED = "offsite.";
+/** Marks a backup that came from a target, so that its `offsite.` marker does not prove who uploaded it. */
+export const FETCHED = "fetched";
 /** Errors that a damaged file causes. ZFS and Btrfs report corruption as EIO. */
 const DAMAGE_ERRNOS: readonly (string | undefined)[] = ["ENOENT", "EIO", "EFBIG", "EISDIR"];
 
@@ -143,6 +145,12 @@ export class BackupStore {
       }
     }
     return oldestFirst(found);
+  }
+
+  /** The UUIDs of the VMs that may have backups. */
+  async vms(pools: readonly string[]): Promise<ReadonlySet<string>> {
+    const names = await Promise.all(pools.map((pool) => this.#o.tree.directories(rootIn(pool))));
+    return new Set(names.flat().filter(isUuid));
   }
 
   /** The latest backup of a VM in a pool whose own files have no known damage. It reads no earlier one. */

@@ -1,9 +1,11 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
+import * as z from "zod";
 import { VirtxError } from "../../model/error.ts";
 import type { Libc } from "../../posix/libc.ts";
 import { proxyVariable } from "../../posix/proxy_variables.ts";
 import { spawnTool } from "../../posix/run_tool.ts";
 import { awaitedLater } from "../../std/background.ts";
+import { parseIfJson } from "../../std/json.ts";
 import { regularly } from "../../std/regularly.ts";
 import { settlesWithin } from "../../std/timeout.ts";
 import type { TargetLogin } from "../../wire/backup_targets.ts";
@@ -18,12 +20,27 @@ const KEPT_LINES = 12, LINE_MAX = 300;
 
 const FULL = /no space left|quota ?exceeded|insufficient storage|storage ?full|minimum free/i;
 const DENIED =
-  /access ?denied|InvalidAccessKeyId|signature.*match|\b40[13] (unauth|forbid)|\(40[13]\)|permission denied/i;
+  /access ?denied|InvalidAccessKeyId|access key id.*not exist|signature.*match|\b40[13] (unauth|forbid)|\(40[13]\)|permission denied/i;
+const MISSING = /(config file|<config\/).*(not exist|no such file|NoSuch)/i;
+/** A request has failed, and restic is going to repeat it, for up to 15 minutes. */
+const RETRY = /^\w+\(.*\) returned error, retrying/;
+/** How often it may ask for the configuration. That is its first request, so no work is lost. */
+const CONFIG_TRIES = 3;
+
+/** From restic 0.17. Before, every failure is 1. */
+const EXIT_CODES: Readonly<Record<number, Why>> = { 10: "missing", 11: "locked", 12: "password" };
+/** With --json, the last line on standard error from restic 0.18. */
+const ExitErrorSchema = z.object({ message_type: z.literal("exit_error"), message: z.string() });
+
+type Why = "locked" | "missing" | "password" | "full" | "denied" | "other";
 
 /** restic has failed. */
 export class ResticError extends VirtxError {
-  constructor(readonly why: "locked" | "missing" | "password" | "full" | "other", message: string) {
-    super(why === "full" ? "no_space" : why === "other" ? "storage" : "conflict", message);
+  constructor(readonly why: Why, message: string) {
+    super(
+      why === "full" ? "no_space" : why === "other" || why === "denied" ? "storage" : "conflict",
+      message,
+    );
   }
 }
 
@@ -92,7 +109,7 @@ export class Restic {
     const abort = (): void => stop.resolve(reasonOf(signal, said.at(-1)));
     signal.addEventListener("abort", abort);
     held.defer(() => signal.removeEventListener("abort", abort));
-    let before = -Infinity, harmless = 0;
+    let before = -Infinity, harmless = 0, configTries = 0;
     held.use(regularly(stallMs, () => {
       const read = Number(/rchar: (\d+)/.exec(this.#o.libc.readKernelFile(`/proc/${child.pid}/io`))?.[1]);
       if (read - before < STALL_BYTES) {
@@ -101,13 +118,19 @@ export class Restic {
       before = read;
     }, () => {})); // it has just ended
     const onError = (line: string): void => {
+      const exit = line.startsWith("{") ? ExitErrorSchema.safeParse(parseIfJson(line)).data : undefined;
+      if (exit) return exit.message.split("\n").forEach(onError);
       if (/^(\t|[\w./-]+\.[\w.()*]+$|\s*$)/.test(line)) return; // a stack trace
       // NFS with root_squash refuses the owners of restored files. Their data is complete.
       if (/^ignoring error for .*(lchown|chmod|xattr)/i.test(line)) return void harmless++;
       said.push(line.replace(/\/\/[^/\s]*@/g, "//").replace(/^Fatal: /, "").trim().slice(0, LINE_MAX));
       if (said.length > KEPT_LINES) said.splice(KEPT_LINES / 2, 1);
-      // It would retry for minutes.
-      if (/^Save\(/.test(line) && FULL.test(line)) stop.resolve(failureOf(said));
+      // A lock that cannot be removed expires, and the work is done by then.
+      if (!RETRY.test(line) || line.startsWith("Remove(<lock")) return;
+      const failure = failureOf(said.slice(-1));
+      if (failure.why !== "other" || line.includes("<config/") && ++configTries >= CONFIG_TRIES) {
+        stop.resolve(failure);
+      }
     };
     const ended = awaitedLater(
       Promise.all([child.status, eachLine(child.stdout, onLine), eachLine(child.stderr, onError)]),
@@ -127,14 +150,17 @@ export class Restic {
     const [{ success, code, signal: killer }] = end;
     if (success || said.join() === `There were ${harmless} errors`) return;
     if (access.log) (await Deno.readTextFile(access.log)).split("\n").forEach(onError);
-    throw failureOf(said.length > 0 && !killer ? said : [`ended by ${killer ?? `exit code ${code}`}`]);
+    throw failureOf(said.length > 0 && !killer ? said : [`ended by ${killer ?? `exit code ${code}`}`], code);
   }
 }
 
-/** restic 0.14 has one exit code for all of these. */
-function failureOf(lines: readonly string[]): ResticError {
-  const text = [...new Set(lines)].join("; ");
-  if (/wrong password/.test(text)) return new ResticError("password", "the repository password is wrong");
+/** The exit code decides if it names a cause. Otherwise only the words tell. */
+function failureOf(lines: readonly string[], code = 1): ResticError {
+  const text = [...new Set(lines)].join("; "), why = EXIT_CODES[code];
+  if (why === "missing") return missing();
+  if (why === "password" || /wrong password/.test(text)) {
+    return new ResticError("password", "the repository password is wrong");
+  }
   if (/Host key verification failed/.test(text)) {
     return new ResticError(
       "other",
@@ -142,18 +168,22 @@ function failureOf(lines: readonly string[]): ResticError {
     );
   }
   const [, holder] = /already locked (?:exclusively )?by (PID \d+ on \S+)/.exec(text) ?? [];
-  if (holder) {
+  if (why === "locked" || holder) {
     return new ResticError(
       "locked",
-      `the repository is locked by ${holder}; the lock of a dead host expires after 30 minutes`,
+      `the repository is locked by ${
+        holder ?? "another process"
+      }; the lock of a dead host expires after 30 minutes`,
     );
   }
   const [full, denied] = [FULL, DENIED].map((pattern) => lines.find((line) => pattern.test(line)));
   if (full) return new ResticError("full", `no space is left, or a quota is reached (${full})`);
-  if (denied) return new ResticError("other", `access is denied; check the credentials (${denied})`);
-  return /config file.*(not exist|no such file|NoSuch)/i.test(text)
-    ? new ResticError("missing", "there is no repository at its URL")
-    : new ResticError("other", `restic: ${text}`);
+  if (denied) return new ResticError("denied", `access is denied; check the credentials (${denied})`);
+  return MISSING.test(text) ? missing() : new ResticError("other", `restic: ${text}`);
+}
+
+function missing(): ResticError {
+  return new ResticError("missing", "there is no repository at its URL");
 }
 
 function reasonOf({ reason }: AbortSignal, said?: string): VirtxError {

@@ -6,6 +6,7 @@ import {
   type BackupPlace,
   DAMAGED,
   directoryOf,
+  FETCHED,
   MANIFEST,
   MANIFEST_MAX_BYTES,
   rootIn,
@@ -67,6 +68,9 @@ export class Staging {
       }
     }
     await makeForGuests(tree, to);
+    if (replaced === undefined) {
+      await files.write(tree.at(`${to}/${FETCHED}`), new Uint8Array(), PRIVATE_FILE);
+    }
     for (const name of [...names.filter((name) => name !== MANIFEST), MANIFEST]) {
       const file = tree.at(`${from}/${name}`);
       await files.setAccess(file, PRIVATE_FILE, undefined);

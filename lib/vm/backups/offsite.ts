@@ -4,6 +4,7 @@ import * as z from "zod";
 import type { Health } from "../../diagnostics/health.ts";
 import type { BackupTransfer, OffsiteBackup } from "../../model/api.gen.ts";
 import { type Backup, BACKUP_NAME } from "../../model/storage/backup.ts";
+import { isAhead } from "../../model/storage/backup_order.ts";
 import type { Mode } from "../../model/dry_run.ts";
 import { VirtxError } from "../../model/error.ts";
 import { IMAGES_ROOT, SHARED_ROOT } from "../../model/paths.ts";
@@ -15,6 +16,7 @@ import {
   type BackupPlace,
   DAMAGED,
   directoryOf,
+  FETCHED,
   MANIFEST,
   type StoredBackup,
   UPLOADED,
@@ -32,7 +34,7 @@ import { type BackupServices, Targets } from "./targets.ts";
 /** `uploading.<repository ID>` outlives an upload that was interrupted. */
 const UPLOADING = "uploading.";
 /** Files in a backup's directory that change later, and only concern this copy. */
-const LOCAL_FILES = [`${UPLOADED}*`, `${UPLOADING}*`, `*${DAMAGED}`, VERIFIED, "drill.*", ".*"];
+const LOCAL_FILES = [`${UPLOADED}*`, `${UPLOADING}*`, `*${DAMAGED}`, VERIFIED, FETCHED, "drill.*", ".*"];
 
 /** The lines of `restic backup --json`. */
 const StatusSchema = z.object({ total_bytes: z.number(), bytes_done: z.number() });
@@ -77,8 +79,11 @@ export class Offsite {
 
   async list(target: string, signal?: AbortSignal): Promise<readonly OffsiteBackup[]> {
     return await onStorage(`Cannot list backup target "${target}"`, async () => {
-      const { backups } = await listSnapshots((await this.targets.open(target, signal)).restic);
-      return backups.map(({ paths: _, ...backup }) => backup);
+      const { backups, own } = await this.targets.snapshots(target, undefined, signal);
+      return backups.map((one) => {
+        const { paths: _paths, follows: _follows, ...backup } = one;
+        return { ...backup, own: own.has(one) };
+      });
     });
   }
 
@@ -91,7 +96,12 @@ export class Offsite {
     const { store, log } = this.#o, { vm, name } = transfer;
     return await this.#transfer("upload", transfer, control, async (target, restic, snapshots, signal) => {
       const place = await store.find(vm, name), chain = await this.#chainOf(place);
-      let result = { snapshot: snapshots.findLast((one) => one.name === name)?.snapshot ?? "", bytes: 0 };
+      const { id: cluster, host } = await this.#o.backupServices.identity();
+      // Another cluster may have a backup of the same name, or prune its copy of this one.
+      const same = snapshots.filter((one) =>
+        one.name === name && one.taken === place.manifest.taken && [cluster, ""].includes(one.cluster)
+      );
+      let result = { snapshot: same.at(-1)?.snapshot ?? "", bytes: 0 };
       if (isDryRun) return result;
       // An interrupted upload may have left a snapshot that lacks files.
       const isResumed = await store.tree.files.lstat(store.file(place, UPLOADING + target.id));
@@ -111,8 +121,9 @@ export class Offsite {
           ...parent ? ["--parent", parent.snapshot] : ["--force"],
           `--limit-upload=${1_024 * target.bandwidth}`,
         ];
-        result = await this.#send(restic, chain, options, control);
-        for (const one of snapshots) if (one.name === name) await disown(restic, vm, one.snapshot);
+        const origin = { cluster, host, follows: await this.#followed(place, snapshots) };
+        result = await this.#send(restic, chain, origin, options, control);
+        for (const one of same) await disown(restic, { vm, cluster }, one.snapshot);
         log.info("backup uploaded", { ...transfer, ...result });
       }
       await this.#mark(place, UPLOADED + target.id);
@@ -123,19 +134,29 @@ export class Offsite {
 
   /** Copies the backups of a chain that a pool lacks, or has damaged. May be repeated. */
   async fetch(
-    transfer: Transfer & { readonly pool: string },
+    transfer: Transfer & { readonly pool: string; readonly snapshot?: string | undefined },
     control?: OperationControl,
     { isDryRun }: Mode = {},
   ): Promise<BackupTransfer> {
     const { store, storage, clock, log } = this.#o, { vm, name } = transfer;
     return await this.#transfer("fetch", transfer, control, async (target, restic, snapshots, signal) => {
-      const found = snapshots.findLast((one) => one.name === name);
+      const named = snapshots.filter((one) =>
+        one.name === name && one.snapshot.startsWith(transfer.snapshot ?? "")
+      );
+      const { id } = await this.#o.backupServices.identity();
+      const found = named.findLast(({ cluster }) => cluster === id) ?? named.at(-1);
       if (found === undefined) throw new VirtxError("no_such_backup", "it is not there");
+      if (found.cluster !== id && named.some(({ taken }) => taken !== found.taken)) {
+        throw new VirtxError("conflict", "several clusters have written a backup of that name; choose one");
+      }
       // A restore finds a backup by its name, so it must not be in two pools.
       const { pool } = await store.find(vm, name).catch(() => transfer), { snapshot } = found;
       await store.plan(vm, pool, clock());
       const local = await store.list(vm, [pool]);
       const sound = (await store.describe(local)).filter(({ flaw }) => flaw === "");
+      if (sound.some((one) => one.name === name && one.taken !== found.taken)) {
+        throw new VirtxError("conflict", `the pool has another backup named ${name}`);
+      }
       const paths = found.paths.filter((path) => BACKUP_NAME.test(basename(path))).sort();
       const kept = sound.filter((one) => paths.some((path) => basename(path) === one.name));
       const wanted = paths.filter((path) => !kept.some((one) => one.name === basename(path)));
@@ -187,6 +208,22 @@ export class Offsite {
     ).finally(() => this.#running.delete(transfer));
   }
 
+  /** The tag `follows`. The target may have backups from a wrong clock that the pool no longer has. */
+  async #followed(
+    { vm, name, pool, manifest }: StoredBackup,
+    snapshots: readonly BackupSnapshot[],
+  ): Promise<string> {
+    const { store, clock } = this.#o, { follows = [] } = manifest;
+    const later = snapshots.filter((one) => one.name > name);
+    if (follows.length === 0 && !later.some((one) => isAhead(one.name, clock()))) return "";
+    const local = (await store.list(vm, [pool])).map(({ name, manifest: { taken } }) => ({ name, taken }));
+    const gone = later.filter((one) =>
+      isAhead(one.name, clock()) && !local.some(({ name }) => name === one.name)
+    );
+    const earlier = [...[...local, ...later].filter((one) => follows.includes(one.name)), ...gone];
+    return [...new Set(earlier.map(({ taken }) => taken))].join(".");
+  }
+
   /** @throws VirtxError conflict: it cannot be restored */
   async #chainOf({ vm, pool, name }: BackupPlace): Promise<Chain> {
     const { store } = this.#o, names = new Set([name]), links: StoredBackup[] = [];
@@ -225,6 +262,7 @@ export class Offsite {
   async #send(
     restic: Restic,
     { backup, links }: Chain,
+    origin: Pick<BackupSnapshot, "cluster" | "host" | "follows">,
     options: readonly string[],
     control: OperationControl | undefined,
   ): Promise<BackupTransfer> {
@@ -236,6 +274,7 @@ export class Offsite {
       job,
       taken,
       size: sizeOf(links.map((one) => one.manifest)),
+      ...origin,
     });
     const files = [
       ...LOCAL_FILES.map((file) => `--exclude=backups/${vm}/*/${file}`),
@@ -260,7 +299,9 @@ export class Offsite {
       return { snapshot: summary.snapshot_id, bytes: summary.data_added };
     } catch (error) {
       // restic saves a snapshot even if files were unreadable.
-      if (summary) await disown(restic, vm, summary.snapshot_id).catch(unlessRefused);
+      if (summary) {
+        await disown(restic, { vm, cluster: origin.cluster }, summary.snapshot_id).catch(unlessRefused);
+      }
       throw error;
     }
   }
@@ -275,8 +316,12 @@ export class Offsite {
 }
 
 /** Marks a snapshot as incomplete. Unlike forget, that needs no exclusive lock and no right to delete. */
-async function disown(restic: Restic, vm: string, incomplete: string): Promise<void> {
-  await restic.run(["backup", "--force", ...tagsOf({ vm, incomplete }), "/dev/null"]);
+async function disown(
+  restic: Restic,
+  origin: Pick<BackupSnapshot, "vm" | "cluster">,
+  incomplete: string,
+): Promise<void> {
+  await restic.run(["backup", "--force", ...tagsOf({ ...origin, incomplete }), "/dev/null"]);
 }
 
 /** MiB. */

@@ -1,10 +1,11 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import * as z from "zod";
-import { logFailure } from "../../diagnostics/defect.ts";
+import { isDefect, logFailure } from "../../diagnostics/defect.ts";
 import type { Health } from "../../diagnostics/health.ts";
 import type { Logger } from "../../diagnostics/log.ts";
 import type { Mode } from "../../model/dry_run.ts";
 import { errorMessage, ignoring, VirtxError } from "../../model/error.ts";
+import { countByWriter, isWrittenBy, writerOf } from "../../model/storage/offsite_writers.ts";
 import { TARGET_SECRET } from "../../model/access/secret.ts";
 import { installCommand } from "../../posix/distribution.ts";
 import { onStorage } from "../../posix/storage_error.ts";
@@ -18,7 +19,15 @@ import type { Clock } from "../../std/clock.ts";
 import { parseIfJson } from "../../std/json.ts";
 import { alsoAbortedBy } from "../../std/notices.ts";
 import { RESTIC, Restic, ResticError, type ResticOptions } from "../../storage/restic/restic.ts";
-import { expiredSnapshots, listSnapshots } from "../../storage/restic/snapshots.ts";
+import type { BackupStore } from "../../storage/backups/backup_store.ts";
+import { type ClusterIdentity, Ownership } from "../../storage/restic/ownership.ts";
+import {
+  type BackupSnapshot,
+  expiredSnapshots,
+  forgetSnapshots,
+  listSnapshots,
+  type Snapshots,
+} from "../../storage/restic/snapshots.ts";
 import {
   type StoredTarget,
   StoredTargetSchema,
@@ -28,8 +37,8 @@ import {
 import type { Track } from "./plans.ts";
 
 const DAY_MS = 86_400_000, RETRY_MS = 3_600_000, CONNECT_MS = 120_000;
-/** Snapshot IDs in one command line. */
-const FORGET_MAX = 5_000;
+/** A host without restic's cache downloads every snapshot's record. */
+const LIST_MS = 900_000;
 const DEFAULTS = { keep: {}, timezone: "UTC", bandwidth: 0, appendonly: false, verifydays: 30 } as const;
 
 /** What the maintenance of a target leaves in its slot. */
@@ -42,11 +51,14 @@ const NoteSchema = z.object({
   error: z.string(),
   /** Set while damage that a check of all data has found is not repaired. */
   all: z.boolean().optional(),
+  /** The snapshots that retention has left alone, as they are not this cluster's. In words. */
+  others: z.string().optional(),
 }).catch({ maintained: 0, checked: 0, round: 0, error: "" });
 
 /** What jobs and targets need of the cluster. */
 export interface BackupServices extends BackupObjects {
   readonly slots: WorkSlots;
+  readonly identity: () => Promise<ClusterIdentity>;
   /** Both are undefined unless the cluster is secured. */
   readonly secrets: {
     readonly stored: Pick<ClusterSecrets, "refresh" | "reveal"> | undefined;
@@ -56,6 +68,7 @@ export interface BackupServices extends BackupObjects {
 }
 
 export interface TargetsOptions extends BackupServices {
+  readonly store: BackupStore;
   readonly closing: AbortSignal;
   readonly clock: Clock;
   readonly log: Logger;
@@ -72,10 +85,14 @@ interface Maintenance {
 /** The cluster's restic repositories: their credentials, checks and retention. */
 export class Targets {
   readonly #o: TargetsOptions;
+  readonly #ownership: Ownership;
   readonly #reported = new Set<string>();
+  /** When to look next whether a repository's snapshots of older versions are recorded. */
+  readonly #claimAt = new Map<string, number>();
 
   constructor(options: TargetsOptions) {
     this.#o = options;
+    this.#ownership = new Ownership(options.store, options.identity);
   }
 
   async list(): Promise<readonly (StoredTarget & { readonly checked: number; readonly problem: string })[]> {
@@ -113,7 +130,7 @@ export class Targets {
       if (twin) throw new VirtxError("conflict", `that repository is target "${twin.name}" already`);
       if (mode.isDryRun) return { created: !found };
       if (!found) await restic.run(["init"]);
-      const id = found ?? await repositoryId(restic), warning = await store({});
+      const id = found ?? await repositoryId(restic), stored = await store({});
       // The first maintenance can wait a day. It would lock the repository during a recovery.
       await using slot = await slots.take(slotOf({ id }), ({ note }) => note === undefined);
       if (slot) slot.note = { ...NoteSchema.parse({}), maintained: clock() };
@@ -121,8 +138,23 @@ export class Targets {
         name,
         (now) => ({ ...DEFAULTS, ...now, ...settings, name, url: login.url, id }),
       );
-      return { created: !found, warning };
+      const others = found && await this.#othersWarning(name);
+      return { created: !found, warning: [stored, others].filter(Boolean).join("; ") || undefined };
     });
+  }
+
+  /** The target works by now, so a listing that fails is only a warning too. */
+  async #othersWarning(name: string): Promise<string | undefined> {
+    try {
+      const { backups, own } = await this.snapshots(name, undefined, AbortSignal.timeout(CONNECT_MS));
+      const others = backups.filter((one) => !own.has(one));
+      if (others.length === 0) return undefined;
+      return `the repository has backups that are not this cluster's (${countByWriter(others)}); ` +
+        "they can be fetched, but are only pruned or deleted after virtx backup target adopt";
+    } catch (error) {
+      if (isDefect(error)) throw error;
+      return `it is not known whether the repository has other clusters' backups: ${errorMessage(error)}`;
+    }
   }
 
   /** Leaves the repository as it is. */
@@ -168,14 +200,61 @@ export class Targets {
     return (await this.#o.slots.read(slotOf(await this.find(name)))).isTaken;
   }
 
+  /** The snapshots of one VM or of all, and which of them this cluster may delete. */
+  async snapshots(
+    name: string,
+    vm?: string,
+    signal?: AbortSignal,
+    mode: Mode = {},
+  ): Promise<Snapshots & { readonly own: ReadonlySet<BackupSnapshot> }> {
+    const { target, restic } = await this.open(name, signal), listed = await listSnapshots(restic, vm);
+    return { ...listed, own: await this.#ownership.own(target.id, listed.backups, mode) };
+  }
+
+  /**
+   * Makes the backups that others have written so far this cluster's own. Returns their number.
+   * @param chosen without a writer or a VM, those of all
+   */
+  async adopt(
+    name: string,
+    { writer, vm }: { readonly writer?: string | undefined; readonly vm?: string | undefined },
+    mode: Mode = {},
+  ): Promise<{ readonly adopted: number }> {
+    return await onStorage(`Cannot adopt backups in target "${name}"`, async () => {
+      const target = await this.find(name);
+      const { backups, own } = await this.snapshots(name, vm, AbortSignal.timeout(LIST_MS), mode);
+      const chosen = backups.filter((one) => writer === undefined || isWrittenBy(one, writer));
+      if (chosen.length === 0) throw new VirtxError("no_such_backup", "it has no such backups");
+      const adopted = chosen.filter((one) => !own.has(one));
+      if (mode.isDryRun || adopted.length === 0) return { adopted: adopted.length };
+      await this.#ownership.adopt(target.id, adopted);
+      this.#o.log.info("off-site backups adopted", { target: name, writer, vm, count: adopted.length });
+      // Otherwise the problem would stay until the next maintenance.
+      await using slot = vm === undefined ? await this.#o.slots.take(slotOf(target)) : undefined;
+      if (slot) {
+        const left = backups.filter((one) =>
+          !own.has(one) && writer !== undefined && !isWrittenBy(one, writer)
+        );
+        slot.note = { ...NoteSchema.parse(slot.note), others: countByWriter(left) };
+      }
+      return { adopted: adopted.length };
+    });
+  }
+
   /** Deletes a backup from a target. The next prune frees its space. */
   async forget(name: string, vm: string, backup: string, mode: Mode = {}): Promise<void> {
     await onStorage(`Cannot delete backup ${backup} from target "${name}"`, async () => {
-      const { target, restic } = await this.open(name, AbortSignal.timeout(CONNECT_MS));
+      const signal = AbortSignal.timeout(CONNECT_MS), { target, restic } = await this.open(name, signal);
       requireDeletable(target);
-      const found = (await listSnapshots(restic, vm)).backups.filter((one) => one.name === backup);
-      if (found.length === 0) throw new VirtxError("no_such_backup", "it is not there");
-      if (!mode.isDryRun) await restic.run(["forget", ...found.map(({ snapshot }) => snapshot)]);
+      const { backups, own } = await this.snapshots(name, vm, signal, mode);
+      const found = backups.filter((one) => one.name === backup), [first] = found;
+      if (first === undefined) throw new VirtxError("no_such_backup", "it is not there");
+      const ids = found.filter((one) => own.has(one)).map(({ snapshot }) => snapshot);
+      if (ids.length === 0) {
+        const todo = `virtx backup target adopt ${name} ${vm} --writer ${writerOf(first)}`;
+        throw new VirtxError("conflict", `it is not this cluster's; if its writer is gone, run ${todo}`);
+      }
+      if (!mode.isDryRun) await forgetSnapshots(restic, ids, vm);
     });
   }
 
@@ -200,7 +279,10 @@ export class Targets {
   async look(track: Track): Promise<void> {
     const { backupTargets: { cached }, slots, clock, health, log } = this.#o;
     for (const name of this.#reported) {
-      if (!cached.has(name) && this.#reported.delete(name)) health?.clear(`backup target ${name}`);
+      if (cached.has(name)) continue;
+      this.#reported.delete(name);
+      health?.clear(`backup target ${name}`);
+      health?.clear(`others in ${name}`);
     }
     if (cached.size > 0 && !await unlessMissing(Deno.stat(RESTIC))) {
       const reason = `off-site backups need restic; ${installCommand(["restic"])}`;
@@ -210,12 +292,20 @@ export class Targets {
     const isDue = ({ note, idleMs }: SlotState): boolean =>
       Math.abs(clock() - NoteSchema.parse(note).maintained) >= DAY_MS && idleMs >= RETRY_MS;
     for (const [name, target] of cached) {
-      const state = await slots.read(slotOf(target)), { error } = NoteSchema.parse(state.note);
+      const state = await slots.read(slotOf(target)), { error, others } = NoteSchema.parse(state.note);
       const reason = `the maintenance of backup target "${name}" has failed: ${error}`;
       this.#reported.add(name);
       if (error) {
         health?.report(`backup target ${name}`, { code: "backup_target_failed", subject: "cluster", reason });
       } else health?.clear(`backup target ${name}`);
+      if (others) {
+        health?.report(`others in ${name}`, {
+          code: "backup_target_shared",
+          subject: `object:backup-targets/${name}`,
+          reason: `retention leaves backups alone that are not this cluster's: ${others}`,
+        });
+      } else health?.clear(`others in ${name}`);
+      await this.#claimOnce(target);
       await using slot = isDue(state) ? await slots.take(slotOf(target), isDue) : undefined;
       if (!slot) continue;
       await track(
@@ -226,6 +316,21 @@ export class Targets {
         .catch((error) =>
           logFailure(log, "warn", "cannot maintain a backup target", error, { target: name })
         );
+    }
+  }
+
+  /** Records what older versions have uploaded, before jobs prune the backups that vouch for it. */
+  async #claimOnce({ name, id }: StoredTarget): Promise<void> {
+    if (performance.now() < (this.#claimAt.get(id) ?? 0)) return;
+    this.#claimAt.set(id, performance.now() + RETRY_MS);
+    try {
+      if (!await this.#ownership.hasRecord(id)) {
+        await this.snapshots(name, undefined, AbortSignal.timeout(LIST_MS));
+        await this.#ownership.adopt(id, []);
+      }
+      this.#claimAt.set(id, Infinity);
+    } catch (error) {
+      logFailure(this.#o.log, "warn", "cannot list a backup target", error, { target: name });
     }
   }
 
@@ -251,11 +356,16 @@ export class Targets {
       Object.assign(note, { checked: clock(), round: note.round + 1, error: "", all: false });
       let expired: readonly string[] = [];
       if (wanted.prune && !target.appendonly) {
-        const { backups, waste } = await listSnapshots(restic);
-        expired = [...waste, ...expiredSnapshots(backups, keep, timezone)];
-        for (let at = 0; at < expired.length; at += FORGET_MAX) {
-          await restic.run(["forget", ...expired.slice(at, at + FORGET_MAX)]);
-        }
+        const { backups, waste, own } = await this.snapshots(name, undefined, signal);
+        note.others = countByWriter(backups.filter((one) => !own.has(one)));
+        const { id } = await this.#o.identity();
+        const writers = new Set(own.values().map(({ vm, cluster }) => `${vm} ${cluster}`));
+        expired = [
+          ...waste.filter(({ vm, cluster }) => cluster === id || writers.has(`${vm} ${cluster}`))
+            .map(({ snapshot }) => snapshot),
+          ...expiredSnapshots(backups.filter((one) => own.has(one)), keep, timezone),
+        ];
+        await forgetSnapshots(restic, expired);
         await restic.run(["prune"]);
       }
       if (wanted.prune) note.maintained = clock();

@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import fc from "fast-check";
 import { resticAccess } from "../../../lib/storage/restic/login.ts";
 import { Restic } from "../../../lib/storage/restic/restic.ts";
-import { listSnapshots, tagsOf } from "../../../lib/storage/restic/snapshots.ts";
+import { forgetSnapshots, listSnapshots, tagsOf } from "../../../lib/storage/restic/snapshots.ts";
 import { backupServices } from "../../support/backup_services.ts";
 import { run } from "../../support/run.ts";
 import { SharedStorage } from "../../support/shared_storage.ts";
@@ -39,6 +39,9 @@ Deno.test("any name of a VM survives as a tag", async () => {
         job: "",
         taken: 1,
         size: 0,
+        cluster: crypto.randomUUID(),
+        host: text,
+        follows: "2.3",
       };
       const listed = [{ id: "ab", time: "", paths: [], tags: tagsOf(label).at(-1)?.split(",") }];
       const { backups } = await listSnapshots({ read: () => Promise.resolve(JSON.stringify(listed)) });
@@ -88,4 +91,43 @@ Deno.test("full backups of the same data are the same file after reordering, so 
     images.push(await Deno.readFile(image));
   }
   assert.equal(new Set(images.map((bytes) => bytes.toHex())).size, 1);
+});
+
+Deno.test("S3's final answers are not retried, and each is named", async () => {
+  await using shared = await SharedStorage.create();
+  const answers = {
+    "new-bucket": [404, "NoSuchBucket", "The specified bucket does not exist", /no repository at its URL/],
+    "wrong-secret": [403, "SignatureDoesNotMatch", "", /access is denied.*signature/],
+    "wrong-id": [
+      403,
+      "InvalidAccessKeyId",
+      "The AWS Access Key Id you provided does not exist in our records.",
+      /access is denied/,
+    ],
+  } as const;
+  await using server = Deno.serve({ hostname: "127.0.0.1", port: 0, onListen() {} }, ({ url }) => {
+    const [status, code, message] = answers[new URL(url).pathname.split("/")[1] as keyof typeof answers];
+    return new Response(`<Error><Code>${code}</Code><Message>${message}</Message></Error>`, { status });
+  });
+  for (const [bucket, [, , , why]] of Object.entries(answers)) {
+    const login = {
+      url: `s3:http://127.0.0.1:${server.addr.port}/${bucket}`,
+      password: "p",
+      user: "id",
+      key: "k",
+    };
+    // restic would retry for 15 minutes.
+    const restic = new Restic({
+      ...backupServices(shared, "").restic,
+      login,
+      signal: AbortSignal.timeout(120_000),
+    });
+    await assert.rejects(restic.read("cat", "config"), why, bucket);
+  }
+});
+
+Deno.test("a deletion counts only once the snapshot is gone", async () => {
+  const listed = [{ id: "ab", paths: [], tags: ["virtxd", "incomplete=cd"] }];
+  const restic = { run: () => Promise.resolve(), read: () => Promise.resolve(JSON.stringify(listed)) };
+  await assert.rejects(forgetSnapshots(restic, ["ab", "ef"]), /refuses the deletion: 1 of 2 snapshots/);
 });

@@ -52,6 +52,9 @@ const BackupsSchema = z.object({
       job: text("The job that made it, or empty"),
       size: int64("MiB with its chain, before deduplication and compression"),
       snapshot: text("restic's ID"),
+      cluster: text("The ID of the cluster that wrote it; empty if an older version did").optional(),
+      host: text("The name of the host that wrote it, or empty").optional(),
+      own: flag("Whether this cluster wrote or adopted it. It deletes no others").optional(),
     }).openapi("OffsiteBackup"),
   ),
 }).openapi("OffsiteBackupList");
@@ -62,11 +65,19 @@ const CheckSchema = z.strictObject({
 const CheckedSchema = z.object({ removed: int32("Snapshots that retention removed") }).openapi(
   "BackupTargetChecked",
 );
+const AdoptSchema = z.strictObject({
+  writer: text("Only those of this cluster, by its ID or the first 8 characters; or unknown").min(1)
+    .optional(),
+  vm: Uuid.optional(),
+}).openapi("BackupAdoptionOptions");
+const AdoptedSchema = z.object({ adopted: int32("Snapshots that were not this cluster's before") })
+  .openapi("BackupAdoption");
 const transfer = { target: text("The name of the target"), name: Name };
 const UploadSchema = z.strictObject(transfer).openapi("BackupUploadOptions");
 const FetchSchema = z.strictObject({
   ...transfer,
   pool: text("The path of a file pool").default(SHARED_ROOT),
+  snapshot: text("restic's ID, if several clusters wrote a backup of that name").min(8).optional(),
 }).openapi("BackupFetchOptions");
 const TransferSchema = z.object({
   snapshot: text("restic's ID"),
@@ -114,7 +125,11 @@ export function addBackupTargetOperations(
       "Opens the restic repository, or creates it. The login is stored encrypted, and cannot be read back.",
     body: { schema: AddSchema, example: { login: { url: "/mnt/offsite", password: "correct-horse-16" } } },
     answers: {
-      200: { description: "It works", schema: AddedSchema, headers: { Warning: "As for SecretSet" } },
+      200: {
+        description: "It works",
+        schema: AddedSchema,
+        headers: { Warning: "As for SecretSet, or that it has other clusters' backups" },
+      },
     },
     at,
     catchUp,
@@ -188,10 +203,23 @@ export function addBackupTargetOperations(
 
   endpoints.add({
     ...common,
+    id: "BackupTargetAdopt",
+    method: "post",
+    path: `${path}/adopt`,
+    summary: "Adopt other clusters' backups in an off-site target",
+    description: "Retention and deletion then apply to them. What those clusters write later is not adopted.",
+    body: { schema: AdoptSchema, example: { writer: "1a2b3c4d" } },
+    answers: { 200: { description: "They are this cluster's", schema: AdoptedSchema } },
+    dryRun: async ({ name, body }) => (await targets()).adopt(name, body, DRY_RUN),
+  }, async ({ name, body }) => respondJson(200, await (await targets()).adopt(name, body)));
+
+  endpoints.add({
+    ...common,
     id: "OffsiteBackupDelete",
     method: "delete",
     path: `${path}/backups`,
     summary: "Delete a backup from an off-site target",
+    description: "This cluster must have written or adopted it.",
     query: z.strictObject({ vm: Uuid, backup: Name }),
     answers: { 204: { description: "The next prune frees its space" } },
     dryRun: async ({ name, query }) => (await targets()).forget(name, query.vm, query.backup, DRY_RUN),

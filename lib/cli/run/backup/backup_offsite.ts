@@ -13,6 +13,12 @@ import {
 import type { OffsiteBackup } from "../../../model/api.gen.ts";
 import { VirtxError } from "../../../model/error.ts";
 import { isUuid } from "../../../model/uuid.ts";
+import {
+  countByWriter,
+  isWrittenBy,
+  latestOffsite,
+  writerText,
+} from "../../../model/storage/offsite_writers.ts";
 import { changeEach } from "../../changes/bulk.ts";
 import type { Change } from "../../changes/change.ts";
 import { pathOfPool } from "../../changes/disk_pools.ts";
@@ -26,7 +32,7 @@ import { sanitize } from "../../output/sanitize.ts";
 /** A host without restic's cache downloads every snapshot's record. */
 const timeoutMs = 900_000;
 
-type Purpose = "list" | "fetch" | "forget";
+type Purpose = "list" | "fetch" | "adopt" | "forget";
 
 /** `backup target backups`. */
 export async function list(context: Context, input: Input): Promise<ExitCode> {
@@ -38,8 +44,9 @@ export async function list(context: Context, input: Input): Promise<ExitCode> {
       { heading: "BACKUP", text: ({ name }) => name },
       { heading: "TAKEN", text: ({ taken }) => instant(taken), spare: 2 },
       { heading: "JOB", text: ({ job }) => job || "-", spare: 1 },
+      { heading: "WRITER", text: writerText },
       { heading: "SIZE", text: ({ size }) => amount(size), right: true },
-      { heading: "SNAPSHOT", text: ({ snapshot }) => snapshot.slice(0, 8) },
+      { heading: "SNAPSHOT", text: ({ snapshot }) => snapshot.slice(0, 8), spare: 3 },
       { heading: "UUID OF VM", text: ({ vm }) => vm, wide: true },
     ],
     record: (backup) => ({ ...backup, vmuuid: backup.vm, taken: instantOrNull(backup.taken) }),
@@ -69,14 +76,26 @@ export async function fetchBackups(context: Context, input: Input): Promise<Exit
   }
   const cluster = await context.cluster(), target = input.required("target"), wanted = input.string("pool");
   const pool = wanted && await pathOfPool(wanted, cluster, "--pool");
-  const vms = latestOfEach((await namedBackups(context, input, "fetch")).backups);
+  const { backups } = await namedBackups(context, input, "fetch");
+  const vms = [...Map.groupBy(backups, ({ vm }) => vm).values()].flatMap((group) => {
+    const latest = latestOffsite(group);
+    if (latest === undefined) return [];
+    const { vm: uuid, vmname: name, cluster, snapshot } = latest,
+      later = group.slice(group.indexOf(latest) + 1);
+    if (later.length > 0) {
+      const others = `later backups of ${name} are not this cluster's (${countByWriter(later)})`;
+      context.err.line(sanitize(`Warning: ${others}; --writer chooses those.`));
+    }
+    // Older hosts refuse the snapshot, and name no cluster.
+    return { uuid, name, backup: latest.name, snapshot: cluster ? snapshot : undefined };
+  });
   if (vms.length === 0) throw new VirtxError("no_such_backup", `Target "${target}" has no backups`);
   return await changeEach({ context, input, cluster, vms, parallel: 2 }, (vm) => ({
     vm,
     title: `Fetching ${vm.name}`,
     ...requestFor("POST /vms/{uuid}/backups/fetch", {
       uuid: vm.uuid,
-      body: { target, name: vm.backup, pool },
+      body: { target, name: vm.backup, pool, snapshot: vm.snapshot },
     }),
     ...wording("fetch", vm.backup),
   }));
@@ -89,7 +108,16 @@ export async function forget(context: Context, input: Input): Promise<ExitCode> 
   }
   const cluster = await context.cluster(), target = input.required("target");
   const { backups, labels } = await namedBackups(context, input, "forget");
-  const chosen = new Map(backups.map((backup) => [backup.name, backup]));
+  const chosen = new Map(backups.filter(({ own }) => own !== false).map((backup) => [backup.name, backup]));
+  const others = backups.filter(({ name }) => !chosen.has(name));
+  if (others.length > 0) {
+    const which = `backups that are not this cluster's (${countByWriter(others)})`;
+    if (chosen.size === 0 || !input.flag("all")) {
+      const todo = "if their writer is gone, run virtx backup target adopt";
+      throw new VirtxError("conflict", `Cannot delete ${which}; ${todo}`);
+    }
+    context.err.line(sanitize(`Warning: ${which} stay.`));
+  }
   const owner = labels.get(backups[0]?.vm ?? "");
   const question = `Delete ${counted(chosen.size, "backup")} of ${owner} from ${target} permanently?`;
   if (!await confirm(context, sanitize(question), input.flag("yes"))) return ExitCode.refused;
@@ -104,6 +132,24 @@ export async function forget(context: Context, input: Input): Promise<ExitCode> 
   return ExitCode.ok;
 }
 
+/** `backup target adopt`. */
+export async function adopt(context: Context, input: Input): Promise<ExitCode> {
+  const cluster = await context.cluster(), name = input.required("target");
+  const others = (await namedBackups(context, input, "adopt")).backups.filter(({ own }) => !own);
+  let adopted = 0;
+  if (others.length > 0) {
+    const latest = instant(others.reduce((time, { taken }) => Math.max(time, taken), 0));
+    const question =
+      `Adopt ${counted(others.length, "backup")} (${countByWriter(others)}; the latest is from ` +
+      `${latest})? The retention of ${name} then deletes them in their turn.`;
+    if (!await confirm(context, sanitize(question), input.flag("yes"))) return ExitCode.refused;
+    const body = { writer: input.string("writer"), vm: input.argument("vm") && others[0]?.vm };
+    ({ adopted } = await cluster.call("POST /backup-targets/{name}/adopt", { name, body, timeoutMs }));
+  }
+  context.printer.done({ name, adopted }, `${name}: ${counted(adopted, "backup")} adopted`);
+  return ExitCode.ok;
+}
+
 /**
  * The target's backups that match the arguments, under the present or last names of their VMs. Those need not
  * be known to this cluster.
@@ -113,10 +159,15 @@ async function namedBackups(
   input: Input,
   purpose: Purpose,
 ): Promise<{ readonly backups: readonly OffsiteBackup[]; readonly labels: ReadonlyMap<string, string> }> {
-  const name = input.required("target"), ref = input.argument("vm");
+  const name = input.required("target"), ref = input.argument("vm"), writer = input.string("writer");
   const names = [...input.words("backup"), ...input.strings("backup")];
   const cluster = await context.cluster();
-  const { items } = await cluster.call("GET /backup-targets/{name}/backups", { name, timeoutMs });
+  const { items: all } = await cluster.call("GET /backup-targets/{name}/backups", { name, timeoutMs });
+  const items = all.filter((one) => writer === undefined || isWrittenBy(one, writer));
+  if (writer !== undefined && items.length === 0) {
+    const there = all.length > 0 ? `; it has ${countByWriter(all)}` : "";
+    throw new VirtxError("no_such_backup", `Target "${name}" has no backups of writer "${writer}"${there}`);
+  }
   if (ref === undefined && names.length > 0) throw new VirtxError("invalid", "--backup needs a VM");
   const isFinal = purpose === "forget";
   const [{ items: vms, incomplete }, trash] = await Promise.all([
@@ -163,15 +214,6 @@ function meantOwners(
   const owner = exactOwner(ref, candidates, { isFinal: purpose === "forget" });
   if (owner === undefined) refuseFormerName(ref, owners, ({ vmname }) => vmname);
   return owner ? [owner] : [];
-}
-
-function latestOfEach(
-  backups: readonly OffsiteBackup[],
-): readonly { uuid: string; name: string; backup: string }[] {
-  return [
-    ...new Map(backups.map(({ vm, vmname, name }) => [vm, { uuid: vm, name: vmname, backup: name }]))
-      .values(),
-  ];
 }
 
 function wording(verb: "upload" | "fetch", backup: string): Pick<Change, "done" | "details" | "begun"> {

@@ -33,7 +33,7 @@ export async function add(context: Context, input: Input): Promise<ExitCode> {
   const { body, headers } = await cluster.send("PUT /backup-targets/{name}", {
     name,
     body: { login, settings },
-    timeoutMs: 300_000,
+    timeoutMs: 400_000,
   });
   const { created } = readAs("BackupTargetAdded", body), warning = warningIn(headers);
   const said = created

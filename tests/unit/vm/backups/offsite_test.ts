@@ -107,7 +107,13 @@ Deno.test("backups reach a restic repository, and come back from it alone", asyn
       there.targets.add(target, { ...login, password: "typo" }, {}, ""),
       /password is wrong/,
     );
-    assert.equal((await there.targets.add(target, login, { appendonly: true }, "")).created, false);
+    const { created, warning } = await there.targets.add(target, login, { keep: { last: 1 } }, "");
+    assert.equal(created, false);
+    assert.match(warning ?? "", /not this cluster's .1 of cluster/);
+    await assert.rejects(there.targets.forget(target, vm, child), /not this cluster's.*target adopt/);
+    assert.deepEqual(await there.targets.adopt(target, {}), { adopted: 1 });
+    await there.targets.forget(target, vm, child, { isDryRun: true });
+    await there.targets.add(target, login, { appendonly: true }, "");
     await there.fetch({ target, vm, pool, name: child });
     const { bytes } = await fresh.backups.read({ vm, name: child, disk: 0 }, { offset: 0, length: 4 << 20 });
     assert.deepEqual([bytes[0], bytes.indexOf(9), bytes.indexOf(0)], [1, 1 << 20, 17 << 16]);
