@@ -101,9 +101,9 @@ Deno.test("a cluster deletes only what it has written or adopted", async (t) => 
     assert.deepEqual(await b.targets.adopt(target, { writer }), { adopted: 1 });
     await b.targets.look(track);
     assert.equal(b.problems(), "");
-    await a.upload(-24);
+    await a.upload(24);
     assert.equal(await b.prune(), 1);
-    assert.equal(await b.listed(), "02 other, 03 own");
+    assert.equal(await b.listed(), "03 own, 04 other");
   });
 });
 
