@@ -25,11 +25,14 @@ export function notesIn(result: unknown): {
   readonly host: string | undefined;
   /** Until when deleted disks can be restored, UTC milliseconds. */
   readonly trashUntil: number | undefined;
+  /** The entry of the trash that undoes a restore in place. */
+  readonly undo: string | undefined;
 } {
   const notes = looseFields(result);
   return {
     warning: notes.text("warning"),
     host: notes.text("host"),
     trashUntil: notes.object("trash").number("until"),
+    undo: Object(result).trash?.undoes === true ? notes.object("trash").text("id") : undefined,
   };
 }

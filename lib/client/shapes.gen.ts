@@ -232,8 +232,10 @@ export const SHAPES: Readonly<Record<string, string | Readonly<Record<string, st
   TokenScopeLimits: { vms: "number?", vcpus: "number?", memory: "number?", disk: "number?" },
   TrackedOperation: { id: "string", op: "string", vm: "string", host: "string", state: "string", started: "number", ended: "number", by: "string?", error: "Problem?", result: "unknown?", warning: "string?", progress: "OperationProgress?" },
   TrashList: { hours: "number", items: "TrashedVm[]" },
+  TrashUndo: { vm: "string", disks: "TrashUndoDisk[]", state: "string[]", entry: "string", warnings: "string[]" },
+  TrashUndoDisk: { id: "string", present: "string", earlier: "string" },
   TrashedFile: { path: "string", state: "string" },
-  TrashedVm: { id: "string", vm: "string", name: "string", host: "string", deleted: "number", until: "number", definition: "boolean", custom: "TrashedVmCustomItem[]?", size: "number", files: "TrashedFile[]", busy: "boolean", damage: "string" },
+  TrashedVm: { id: "string", vm: "string", name: "string", host: "string", deleted: "number", until: "number", definition: "boolean", kind: "string?", custom: "TrashedVmCustomItem[]?", size: "number", files: "TrashedFile[]", state: "string[]?", busy: "boolean", damage: "string" },
   TrashedVmCustomItem: { name: "string", value: "string" },
   Upload: { path: "string", files: "UploadedFile[]" },
   UploadedFile: { name: "string", size: "number", complete: "boolean" },
@@ -343,6 +345,8 @@ export const ANSWERS: { readonly [Route in keyof api.Routes]?: string } = {
   "GET /trash": "TrashList",
   "DELETE /trash": "EmptiedTrash",
   "POST /trash/{uuid}/restore": "RestoredVm",
+  "POST /trash/{uuid}/undo": "TrashUndo",
+  "POST /trash/{uuid}/undo?dry_run=true": "TrashUndo",
   "GET /healthz": "Health",
   "GET /readyz": "Ready",
   "GET /loglevel": "LogLevelOption",
@@ -397,7 +401,7 @@ export interface Shapes {
   PendingChange: api.PendingChange; Pool: api.Pool; PoolAnswer: api.PoolAnswer; PoolAnswerMissingItem: api.PoolAnswerMissingItem; PoolAnswerVolume: api.PoolAnswerVolume; PoolAnswerWipe: api.PoolAnswerWipe; PoolCheck: api.PoolCheck; PoolList: api.PoolList; PoolListMissingItem: api.PoolListMissingItem; PoolListPausedItem: api.PoolListPausedItem; PoolOnHost: api.PoolOnHost; PoolVerdict: api.PoolVerdict; PoolVolume: api.PoolVolume; PoolWarning: api.PoolWarning; PoolWipe: api.PoolWipe; Problem: api.Problem; ProblemError: api.ProblemError; ProblemLibvirt: api.ProblemLibvirt; PrometheusTarget: api.PrometheusTarget; PrometheusTargetLabels: api.PrometheusTargetLabels;
   Ranking: api.Ranking; Ready: api.Ready; Rebalancing: api.Rebalancing; RebalancingMove: api.RebalancingMove; Recertification: api.Recertification; Rescan: api.Rescan; RescanItem: api.RescanItem; RestoredVm: api.RestoredVm; Role: api.Role; Runstate: api.Runstate;
   Samples: api.Samples; SecretList: api.SecretList; SecretListItem: api.SecretListItem; SecureCheck: api.SecureCheck; Snapshot: api.Snapshot; SnapshotList: api.SnapshotList; Sparsified: api.Sparsified; StackMembers: api.StackMembers; StackMembersItem: api.StackMembersItem;
-  Token: api.Token; TokenList: api.TokenList; TokenScope: api.TokenScope; TokenScopeCustom: api.TokenScopeCustom; TokenScopeLimits: api.TokenScopeLimits; TrackedOperation: api.TrackedOperation; TrashList: api.TrashList; TrashedFile: api.TrashedFile; TrashedVm: api.TrashedVm; TrashedVmCustomItem: api.TrashedVmCustomItem;
+  Token: api.Token; TokenList: api.TokenList; TokenScope: api.TokenScope; TokenScopeCustom: api.TokenScopeCustom; TokenScopeLimits: api.TokenScopeLimits; TrackedOperation: api.TrackedOperation; TrashList: api.TrashList; TrashUndo: api.TrashUndo; TrashUndoDisk: api.TrashUndoDisk; TrashedFile: api.TrashedFile; TrashedVm: api.TrashedVm; TrashedVmCustomItem: api.TrashedVmCustomItem;
   Upload: api.Upload; UploadedFile: api.UploadedFile; Usage: api.Usage;
   Vm: api.Vm; VmFacts: api.VmFacts; VmList: api.VmList; VmListFields: api.VmListFields; VmListFieldsCustom: api.VmListFieldsCustom; VmListItem: api.VmListItem; VmRunstate: api.VmRunstate; VmUsage: api.VmUsage; Vmruninfo: api.Vmruninfo; Vmstats: api.Vmstats; VmstatsOplog: api.VmstatsOplog; VolumePoolObjectListAnswer: api.VolumePoolObjectListAnswer; VolumePoolObjectListAnswerItem: api.VolumePoolObjectListAnswerItem;
   Whoami: api.Whoami;

@@ -55,6 +55,7 @@ export const TIMEOUTS_MS: { readonly [R in Route]?: number } = {
   "PUT /secrets/{name}/cloud-init": CHANGE_MS,
   "DELETE /secrets/{name}": CHANGE_MS,
   "POST /trash/{uuid}/restore": CHANGE_MS,
+  "POST /trash/{uuid}/undo": CHANGE_MS,
   "DELETE /trash/{uuid}": CHANGE_MS,
   "DELETE /images/{name}": CHANGE_MS,
   "DELETE /uploads": CHANGE_MS,

@@ -15,6 +15,8 @@ export const HEADERS = {
   operation: "x-virtx-operation",
   /** On an answer: until when deleted storage can be restored, UTC milliseconds. */
   trashUntil: "x-virtx-trash-until",
+  /** The entry of the trash that undoes a restore in place. */
+  trashUndo: "x-virtx-trash-undo",
   /** On a request of another host: see lib/peers/arrival.ts. */
   arriveBy: "x-virtx-arrive-by",
   /** On the answer to a request with the header above. */

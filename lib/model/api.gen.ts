@@ -295,9 +295,11 @@ export interface TokenScopeCustom { readonly name: string; readonly value: strin
 export interface TokenScopeLimits { readonly vms?: number | undefined; readonly vcpus?: number | undefined; readonly memory?: number | undefined; readonly disk?: number | undefined }
 export interface TrackedOperation { readonly id: string; readonly op: string; readonly vm: string; readonly host: string; readonly state: "running" | "completed" | "failed" | "cancelled"; readonly started: number; readonly ended: number; readonly by?: string | undefined; readonly error?: Problem | undefined; readonly result?: unknown | undefined; readonly warning?: string | undefined; readonly progress?: OperationProgress | undefined }
 export interface TrashList { readonly hours: number; readonly items: readonly TrashedVm[] }
-export interface TrashRestoreOptions { readonly host?: string | undefined }
+export interface TrashRestoreOptions { readonly host?: string | undefined; readonly name?: string | undefined }
+export interface TrashUndo { readonly vm: string; readonly disks: readonly TrashUndoDisk[]; readonly state: readonly ("variables" | "tpm")[]; readonly entry: string; readonly warnings: readonly string[] }
+export interface TrashUndoDisk { readonly id: string; readonly present: string; readonly earlier: string }
 export interface TrashedFile { readonly path: string; readonly state: "kept" | "missing" | "foreign" }
-export interface TrashedVm { readonly id: string; readonly vm: string; readonly name: string; readonly host: string; readonly deleted: number; readonly until: number; readonly definition: boolean; readonly custom?: readonly TrashedVmCustomItem[] | undefined; readonly size: number; readonly files: readonly TrashedFile[]; readonly busy: boolean; readonly damage: string }
+export interface TrashedVm { readonly id: string; readonly vm: string; readonly name: string; readonly host: string; readonly deleted: number; readonly until: number; readonly definition: boolean; readonly kind?: "vm" | "disks" | "restore" | "undo" | "leftover" | undefined; readonly custom?: readonly TrashedVmCustomItem[] | undefined; readonly size: number; readonly files: readonly TrashedFile[]; readonly state?: readonly ("variables" | "tpm")[] | undefined; readonly busy: boolean; readonly damage: string }
 export interface TrashedVmCustomItem { readonly name: string; readonly value: string }
 export interface Upload { readonly path: string; readonly files: readonly UploadedFile[] }
 export interface UploadedFile { readonly name: string; readonly size: number; readonly complete: boolean }
@@ -494,6 +496,8 @@ export interface Routes {
   "GET /trash": { query?: { host?: string }; answer: TrashList };
   "DELETE /trash": { answer: EmptiedTrash };
   "POST /trash/{uuid}/restore": { uuid: string; body?: TrashRestoreOptions; answer: RestoredVm };
+  "POST /trash/{uuid}/undo": { uuid: string; answer: TrashUndo };
+  "POST /trash/{uuid}/undo?dry_run=true": { uuid: string; answer: TrashUndo };
   "DELETE /trash/{uuid}": { uuid: string; query?: { force?: boolean }; answer: unknown };
   "GET /healthz": { answer: Health };
   "GET /readyz": { query?: { view?: string }; answer: Ready };

@@ -38,6 +38,11 @@ export interface Change {
    * remain after a downgrade. They also remain if the field is missing, in a record of that version.
    */
   readonly marks?: Readonly<Record<string, FileMark>> | undefined;
+  /**
+   * Set if the VM's disks and state are replaced as a unit, which its entry of the trash can undo. Copies of
+   * the replaced state are named after the change.
+   */
+  readonly replacedBy?: "restore" | "undo" | undefined;
   /** Set if the disks are to be deleted immediately. */
   readonly now?: true | undefined;
   /**

@@ -26,6 +26,7 @@ const StoredChange: z.ZodType<Change> = z.object({
   removed: z.array(z.string()),
   keepsFirmware: z.literal(true).optional(),
   marks: z.record(z.string(), FileMark).optional(),
+  replacedBy: z.enum(["restore", "undo"]).optional(),
   now: z.literal(true).optional(),
   copies: z.enum(["files", "mirror"]).optional(),
 }).transform(({ oldXml, newXml, ...rest }) => ({ ...rest, oldXml, newXml }));

@@ -84,9 +84,9 @@ export class Landing {
     const admit = (id: string) => this.#admit(`restore entry ${id} of the trash`);
     return {
       hours: trash.hours,
-      ...methodsOf(trash, "list", "empty", "emptyAll", "checkEmpty"),
-      restore: (id) => admit(id).then(() => trash.restore(id)),
-      checkRestore: (id) => admit(id).then(() => trash.checkRestore(id)),
+      ...methodsOf(trash, "list", "empty", "emptyAll", "checkEmpty", "hostOf", "undo"),
+      restore: (id, options) => admit(id).then(() => trash.restore(id, options)),
+      checkRestore: (id, options) => admit(id).then(() => trash.checkRestore(id, options)),
     };
   }
 

@@ -10,7 +10,7 @@ import type { Tree } from "../posix/tree.ts";
 import { nameBelowRoot, splitName } from "./location.ts";
 
 /** Twice the size of the largest variables file of a firmware (aarch64). */
-const LIMIT_BYTES = 128 << 20;
+export const VARIABLES_MAX_BYTES = 128 << 20;
 /**
  * The header of a firmware volume: 16 zero bytes and others before the signature (UEFI PI specification,
  * volume 3).
@@ -57,7 +57,7 @@ export class FirmwareVariables {
     const facts = await this.#local.lstat(path);
     if (facts === undefined) return undefined;
     if (!facts.isFile) return `UEFI variables at ${path} that are not a regular file`;
-    if (facts.size > LIMIT_BYTES) {
+    if (facts.size > VARIABLES_MAX_BYTES) {
       return `UEFI variables at ${path} of ${facts.size} bytes, which is too much`;
     }
     const head = await this.#local.readStart(path, HEAD_BYTES);
@@ -73,7 +73,7 @@ export class FirmwareVariables {
     const objection = await this.objection(path);
     if (objection !== undefined) throw new VirtxError("conflict", `Cannot move it: it has ${objection}`);
     await onStorage(`Cannot copy UEFI variables ${path} to ${variablesPath(vm)}`, async () => {
-      const content = await this.#local.read(path, LIMIT_BYTES);
+      const content = await this.#local.read(path, VARIABLES_MAX_BYTES);
       if (content === undefined) return await this.#tree.make(DIRECTORY, DIRECTORY_MODE);
       // QEMU's user owns the directory, and could have replaced the file after the check.
       if (!isVariables(content.subarray(0, HEAD_BYTES))) {
@@ -100,27 +100,42 @@ export class FirmwareVariables {
    */
   async read(path: string): Promise<Uint8Array<ArrayBuffer> | undefined> {
     const content = isBelow(path, IMAGES_ROOT)
-      ? await this.#tree.files.read(this.#tree.at(nameBelowRoot(path)), LIMIT_BYTES)
+      ? await this.#tree.files.read(this.#tree.at(nameBelowRoot(path)), VARIABLES_MAX_BYTES)
       : await this.objection(path)
       ? undefined
-      : await this.#local.read(path, LIMIT_BYTES);
+      : await this.#local.read(path, VARIABLES_MAX_BYTES);
     return content && isVariables(content.subarray(0, HEAD_BYTES)) ? content : undefined;
+  }
+
+  /** The VM's file on the shared storage, whatever is in it. Undefined if there is none. */
+  async readOwn(vm: string): Promise<Uint8Array<ArrayBuffer> | undefined> {
+    return await onStorage(
+      `Cannot read ${variablesPath(vm)}`,
+      () => this.#shared.read(fileName(vm), VARIABLES_MAX_BYTES),
+    );
+  }
+
+  /** Replaces that file. Without content, the VM gets new variables at its next start. */
+  async install(vm: string, content: Uint8Array<ArrayBuffer>): Promise<void> {
+    if (content.length === 0) return await this.removeCopy(vm);
+    await onStorage(
+      `Cannot write ${variablesPath(vm)}`,
+      () => this.#shared.write(fileName(vm), () => content, FILE_MODE),
+    );
   }
 
   /** Writes the VM's variables to a new file with this real path, if it has any on the shared storage. */
   async keep(vm: string, file: string): Promise<void> {
-    const content = await this.#shared.read(fileName(vm), LIMIT_BYTES);
+    const content = await this.#shared.read(fileName(vm), VARIABLES_MAX_BYTES);
     if (content !== undefined) await this.#tree.files.write(file, content, FILE_MODE);
   }
 
   /** Replaces the VM's variables by those in the file with this real path, if there is one. */
   async restore(vm: string, file: string): Promise<void> {
     await onStorage(`Cannot copy UEFI variables ${file}`, async () => {
-      const content = await this.#tree.files.read(file, LIMIT_BYTES);
+      const content = await this.#tree.files.read(file, VARIABLES_MAX_BYTES);
       if (content === undefined) return;
-      if (!isVariables(content.subarray(0, HEAD_BYTES))) {
-        throw new VirtxError("conflict", "the file is not a firmware volume");
-      }
+      requireVariables(content);
       await this.#shared.write(fileName(vm), () => content, FILE_MODE);
     });
   }
@@ -153,6 +168,12 @@ const DIRECTORY_MODE = 0o755, FILE_MODE = 0o600;
 
 function fileName(vm: string): string {
   return splitName(nameBelowRoot(variablesPath(vm))).base;
+}
+
+/** @throws VirtxError conflict: the content of a file is not UEFI variables */
+export function requireVariables(content: Uint8Array): void {
+  if (isVariables(content.subarray(0, HEAD_BYTES))) return;
+  throw new VirtxError("conflict", "the file is not a firmware volume");
 }
 
 /** Whether it is a firmware volume, raw or in qcow2. Some templates are raw and blank. */

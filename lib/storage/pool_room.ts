@@ -8,6 +8,7 @@ import type { ImageFiles } from "./image_files.ts";
 import { nameBelowRoot, splitName } from "./location.ts";
 import type { NewImage } from "./qemu_img.ts";
 import type { Trash } from "./trash.ts";
+import { takesRoomIn } from "./trash_entries.ts";
 
 /** Of the free space. */
 const SPARE_SHARE = 0.8;
@@ -53,7 +54,7 @@ export class PoolRoom {
    */
   async reclaimableMiB(pool = ""): Promise<number> {
     const entries = await onStorage("Cannot inspect the trash", () => this.#o.trash.list());
-    const inPool = entries.filter(({ info }) => info?.files.some((file) => file.pool === pool));
+    const inPool = entries.filter(({ info }) => info?.files.some((file) => takesRoomIn(pool, file)));
     return Math.floor(inPool.reduce((sum, { bytes }) => sum + bytes, 0) / (1 << 20));
   }
 

@@ -72,7 +72,7 @@ export class TpmStates {
     return await this.#withFile(tpm, async (tpm, path) => {
       const state = await this.#local.read(path, STATE_MAX_BYTES);
       if (!state?.length) return true;
-      const stored = await this.cipher?.encrypt(tpm.vm, state) ?? state;
+      const stored = await this.seal(tpm.vm, state);
       const [last, ...older] = await this.#copies(tpm), isMine = last?.host === this.host;
       if (isOwn && !await isOwn()) return false;
       const name = isMine ? last.name : `${(last?.epoch ?? 0) + 1}_${this.host}_${tpm.version}`;
@@ -98,9 +98,38 @@ export class TpmStates {
     });
   }
 
-  /** Gives a VM that is off the state from a backup. */
-  async install(tpm: Tpm | undefined, state: Uint8Array<ArrayBuffer>): Promise<void> {
-    await this.#withFile(tpm, (_, path) => this.#write(path, state));
+  /**
+   * Gives a VM that is off the state from a backup or the trash.
+   * @param state empty for a new TPM
+   * @param keepsOld false if the caller has a copy of the present state
+   */
+  async install(tpm: Tpm | undefined, state: Uint8Array<ArrayBuffer>, keepsOld = true): Promise<void> {
+    await this.#withFile(tpm, async (tpm, path) => {
+      if (state.length > 0) return await this.#write(path, state, keepsOld);
+      for (const { name } of await this.#copies(tpm)) await this.#directory(tpm).remove(name);
+      if (keepsOld) await this.#keepOld(path, await this.#local.read(path, STATE_MAX_BYTES));
+      await this.#local.unlink(path);
+    });
+  }
+
+  /** State in the form in which shared storage may hold it. */
+  async seal(vm: string, state: Uint8Array<ArrayBuffer>): Promise<Uint8Array<ArrayBuffer>> {
+    return await this.cipher?.encrypt(vm, state) ?? state;
+  }
+
+  /** The reverse of {@link seal}. @throws VirtxError conflict: it does not fit the key or the VM */
+  async unseal(vm: string, stored: Uint8Array<ArrayBuffer>): Promise<Uint8Array<ArrayBuffer>> {
+    const state = await this.#opened(vm, stored);
+    if (state) return state;
+    throw new VirtxError("conflict", "it is damaged, or encrypted with a key that this cluster lacks");
+  }
+
+  /** Whether the state under this UUID is that of a VM in the trash, and goes with it. */
+  async isRetired(vm: string): Promise<boolean> {
+    return await onStorage(
+      `Cannot read the TPM state of VM ${vm}`,
+      async () => await this.#deleted.read(vm, STATE_MAX_BYTES) !== undefined,
+    );
   }
 
   /** Whether the VM's previous host has mirrored the state. Hosts of version 0.2.0 make none. */
@@ -156,17 +185,27 @@ export class TpmStates {
     );
   }
 
-  /** Keeps the old state, which may hold the only key of a disk. libvirt sets the owner at the start. */
-  async #write(path: string, state: Uint8Array<ArrayBuffer>): Promise<void> {
+  /** libvirt sets the owner at the start. */
+  async #write(path: string, state: Uint8Array<ArrayBuffer>, keepsOld = true): Promise<void> {
     const files = this.#local, directory = parentOf(path), old = await files.read(path, STATE_MAX_BYTES);
     if (old && Buffer.compare(state, old) === 0) return;
     for (const one of [this.root, parentOf(directory), directory]) {
       if (await files.mkdir(one, 0o711)) await files.setAccess(one, 0o711, undefined); // despite the umask
     }
-    if (old) await files.write(`${directory}.replaced-${crypto.randomUUID().slice(0, 8)}`, old, PRIVATE_FILE);
+    if (keepsOld) await this.#keepOld(path, old);
     await files.write(`${directory}.new`, state, PRIVATE_FILE);
     await files.rename(`${directory}.new`, path);
     await files.syncDirectory(directory);
+  }
+
+  /** Replaced state may hold the only key of a disk. */
+  async #keepOld(path: string, old: Uint8Array<ArrayBuffer> | undefined): Promise<void> {
+    const kept = `${parentOf(path)}.replaced-${crypto.randomUUID().slice(0, 8)}`;
+    if (old) await this.#local.write(kept, old, PRIVATE_FILE);
+  }
+
+  async #opened(vm: string, stored: Uint8Array<ArrayBuffer>): Promise<Uint8Array<ArrayBuffer> | undefined> {
+    return stored[0] === OPENING_BRACE ? await this.cipher?.decrypt(vm, stored) : stored;
   }
 
   /** The latest first. */
@@ -179,8 +218,8 @@ export class TpmStates {
 
   async #readCopy(tpm: Tpm, copy: Copy | undefined): Promise<Uint8Array<ArrayBuffer> | undefined> {
     const stored = copy && await this.#directory(tpm).read(copy.name, STATE_MAX_BYTES);
-    if (stored?.[0] !== OPENING_BRACE) return stored;
-    const state = await this.cipher?.decrypt(tpm.vm, stored);
+    if (stored === undefined) return undefined;
+    const state = await this.#opened(tpm.vm, stored);
     if (state) return state;
     throw new VirtxError(
       "conflict",

@@ -16,8 +16,15 @@ import { nameBelowRoot, splitName } from "./location.ts";
 import type { Pools } from "./pools.ts";
 import { backingName, QCOW2_START_BYTES } from "./formats/qcow2.ts";
 import { entryName, TRASH, TrashClaims } from "./trash_claims.ts";
-import { type Located, type TrashedVolumes, TrashEntries, type TrashEntry } from "./trash_entries.ts";
-import type { TrashInfo } from "./trash_info.ts";
+import { isStateCopy, statePartAt } from "./state_files.ts";
+import {
+  type Located,
+  takesRoomIn,
+  type TrashedVolumes,
+  TrashEntries,
+  type TrashEntry,
+} from "./trash_entries.ts";
+import type { RestoreTarget, TrashInfo } from "./trash_info.ts";
 import { type Removal, type RemovalOutcome, TrashRemoval } from "./trash_removal.ts";
 
 /** The name of a file that is written to read the storage's clock. */
@@ -34,6 +41,8 @@ export interface KnownVms {
   release(vm: string, paths: readonly string[]): Promise<void>;
   /** Which of the files VMs use. */
   used(paths: readonly string[]): Promise<{ has(path: string): boolean }>;
+  /** Takes care of the copies of state that a finished restore has put back. */
+  returned?(info: TrashInfo, copies: readonly string[]): Promise<void>;
 }
 
 export interface TrashOptions {
@@ -113,6 +122,25 @@ export class Trash {
     return await this.#removal.put(removal);
   }
 
+  /** Whether {@link put} would make a new entry for a change, and keep it. */
+  async wouldRecord(id: string): Promise<boolean> {
+    return this.#o.graceMs > 0 && await this.#entries.info(entryName(id)) === undefined;
+  }
+
+  /** Moves a copy of state into an entry that lacks it. @throws VirtxError not_found, conflict */
+  async add(id: string, path: string): Promise<void> {
+    await onStorage(`Cannot add to ${id} of the trash`, () =>
+      this.#claims.borrow(id, async (directory) => {
+        const info = await this.#entries.info(directory);
+        const mark = await this.#images.mark(path);
+        if (info === undefined || mark === undefined) throw new VirtxError("conflict", "a file is missing");
+        const n = Math.max(-1, ...info.files.map((file) => file.n)) + 1;
+        await this.#files.rename(this.#tree.at(nameBelowRoot(path)), this.#tree.at(`${directory}/${n}`));
+        const file = { n, path, sizeBytes: mark.bytes, mark, pool: "" };
+        await this.#entries.rewrite(directory, { ...info, files: [...info.files, file] });
+      }));
+  }
+
   /** All entries, the oldest first. Those of unknown age come before the others. */
   async list(): Promise<TrashEntry[]> {
     return await onStorage("Cannot read the trash", () => this.#entries.all());
@@ -140,7 +168,7 @@ export class Trash {
    */
   async isBusyWith(path: string): Promise<boolean> {
     return (await this.list()).some(({ busy, info }) =>
-      busy && info?.files.some((file) => file.path === path)
+      busy && info?.files.some((file) => placeOf(file.path, info.target) === path)
     );
   }
 
@@ -148,6 +176,7 @@ export class Trash {
    * Restores all files of an entry, or none. Then calls `define` with the paths of all files, and with those
    * paths that had no file before. If that fails, the files return to the trash.
    * @param prepare called before the first file is back, with the paths that have no file
+   * @param target other paths for some files. The callbacks get the info with these
    * @returns the paths of the restored files
    * @throws VirtxError not_found; conflict: a path is taken; what `define` and `prepare` throw
    */
@@ -156,14 +185,17 @@ export class Trash {
     define: (info: TrashInfo, paths: readonly string[], free: readonly string[]) => Promise<void> = () =>
       Promise.resolve(),
     prepare: (info: TrashInfo, free: readonly string[]) => Promise<void> = () => Promise.resolve(),
+    target?: RestoreTarget,
   ): Promise<readonly string[]> {
     return await this.#claiming(id, "restore", async (directory) => {
-      const { info, files } = await this.#entries.whole(id, directory);
+      const { stored, info, files, free } = await this.#restorable(id, directory, target);
       const paths = files.map(({ path }) => path);
-      await prepare(info, await this.#requireFree(files));
+      if (target || stored.target) await this.#entries.rewrite(directory, { ...stored, target });
+      await prepare(info, free);
       const linked: Located[] = [];
       try {
-        for (const file of files) {
+        // The recovery relies on this order: if the disks are back, the copies of state have been too.
+        for (const file of [...files.filter(isCopy), ...files.filter((file) => !isCopy(file))]) {
           if (file.bin) {
             if (await file.bin.restore(file)) linked.push(file);
             continue;
@@ -183,6 +215,29 @@ export class Trash {
       await this.#forget(id, directory, info);
       return paths;
     });
+  }
+
+  /** An entry with the paths to which its files would go, and those of them that have no file. */
+  async #restorable(id: string, directory: string, target: RestoreTarget | undefined) {
+    const { info: stored, files: located } = await this.#entries.whole(id, directory);
+    // Another host may have released the claim of a restore that was interrupted.
+    for (const file of stored.target ? located.filter(({ path }) => !statePartAt(path)) : []) {
+      const earlier = this.#placed(file, stored.target);
+      if (earlier.path === placeOf(file.path, target) || !await this.#entries.isBack(earlier)) continue;
+      const why = `an interrupted restore has put "${file.path}" at "${earlier.path}"; repeat that restore`;
+      throw new VirtxError("conflict", why);
+    }
+    const files = located.map((file) => this.#placed(file, target));
+    const listed = stored.files.map((file) => ({ ...file, path: placeOf(file.path, target) }));
+    const way = stored.xml === undefined
+      ? ""
+      : `, or give the VM another name and free paths: virtx trash restore ${id} --name NAME`;
+    return { stored, info: { ...stored, files: listed }, files, free: await this.#requireFree(files, way) };
+  }
+
+  #placed(file: Located, target: RestoreTarget | undefined): Located {
+    const path = placeOf(file.path, target);
+    return { ...file, path, original: file.bin ? "" : this.#tree.at(imageAt(path).name) };
   }
 
   /** The files of an entry that the trash could not take, and that are still in place. */
@@ -214,9 +269,9 @@ export class Trash {
   }
 
   /** The dry run of {@link restore}, as far as the files go. */
-  async checkRestore(id: string): Promise<void> {
+  async checkRestore(id: string, target?: RestoreTarget): Promise<void> {
     await onStorage(`Cannot restore ${id} of the trash`, async () => {
-      await this.#requireFree((await this.#entries.whole(id, await this.#claims.unclaimed(id))).files);
+      await this.#restorable(id, await this.#claims.unclaimed(id), target);
     });
   }
 
@@ -288,7 +343,7 @@ export class Trash {
       const isTakeable = info !== undefined && !busy && bytes > 0;
       if (!isTakeable || files.some(({ state }) => state === "foreign")) continue;
       if (info.files.some(({ path }) => inNetworkPool(path))) continue; // its volumes would free nothing here
-      if (!info.files.some((file, at) => file.pool === pool && files[at]?.state === "kept")) continue;
+      if (!info.files.some((file, at) => takesRoomIn(pool, file) && files[at]?.state === "kept")) continue;
       if (removed.length > 0 && await enough()) break;
       if (await this.#emptyExpired(id, info, "the trash frees space for a new disk")) removed.push(info.name);
     }
@@ -297,20 +352,21 @@ export class Trash {
 
   /**
    * Makes sure that no other file has one of the paths.
+   * @param way what else the user can do
    * @returns those that have no file at all; an interrupted restore may have put some back
    */
-  async #requireFree(files: readonly Located[]): Promise<readonly string[]> {
+  async #requireFree(files: readonly Located[], way: string): Promise<readonly string[]> {
     const free: string[] = [];
     for (const { path, mark, trashed, original, bin } of files) {
       if (bin) {
         if (await this.#entries.mark(path) === undefined) free.push(path);
-        else if (await bin.find({ path, mark }) !== "named") throw taken(path);
+        else if (await bin.find({ path, mark }) !== "named") throw taken(path, way);
         continue;
       }
       const { directory } = imageAt(path);
       const isFree = (await this.#tree.missing(directory)).length > 0 || !await this.#files.lstat(original);
       if (isFree) free.push(path);
-      else if (!await this.#images.isOne(trashed, original)) throw taken(path);
+      else if (!await this.#images.isOne(trashed, original)) throw taken(path, way);
     }
     return free;
   }
@@ -326,15 +382,20 @@ export class Trash {
   async #end(id: string, directory: string, vms: KnownVms): Promise<boolean> {
     const known = await this.#entries.whole(id, directory).catch(ignoring("conflict"));
     if (known === undefined) return false;
-    const { info, files } = known;
+    const { info } = known;
+    const files = known.files.map((file) => this.#placed(file, info.target));
+    const vm = info.target?.vm ?? info.vm;
     const back: Located[] = [];
     for (const file of files) if (await this.#entries.isBack(file)) back.push(file);
-    const lacksVm = files.length > 0 && info.xml !== undefined && !await vms.isDefined(info.vm);
-    if (lacksVm) await vms.release(info.vm, files.map(({ path }) => path));
-    // All files are back, and the VM is defined, before the first name in the trash is removed.
-    if (back.length === files.length && !lacksVm) {
+    const lacksVm = files.length > 0 && !await isInForce(info, vms);
+    if (lacksVm) await vms.release(vm, files.map(({ path }) => path));
+    // Copies of state are removed as soon as the VM has their content.
+    const needed = info.files.every(isCopy) ? files : files.filter((file) => !isCopy(file));
+    // All files are back, and the VM has them, before the first name in the trash is removed.
+    if (needed.every((file) => back.includes(file)) && !lacksVm) {
       for (const { trashed, bin } of files) if (!bin) await this.#files.unlink(trashed);
       await this.#forget(id, directory, info);
+      await vms.returned?.(info, back.filter(isCopy).map(({ path }) => path));
       return true;
     }
     const used = await vms.used(back.map(({ path }) => path));
@@ -446,8 +507,25 @@ function requireNoForeign(foreign: readonly { readonly path: string }[]): void {
   );
 }
 
-function taken(path: string): VirtxError {
-  return new VirtxError("conflict", `"${path}" exists; move it away first`);
+/** Whether the VM has what an interrupted restore was to give it, if that was more than files. */
+async function isInForce({ vm, xml, files, target }: TrashInfo, vms: KnownVms): Promise<boolean> {
+  if (!target?.isUndo) return xml === undefined || await vms.isDefined(target?.vm ?? vm);
+  if (!await vms.isDefined(vm)) return false;
+  const disks = files.filter((file) => !isCopy(file)).map(({ path }) => placeOf(path, target));
+  const used = await vms.used(disks);
+  return disks.some((path) => used.has(path));
+}
+
+function placeOf(path: string, target: RestoreTarget | undefined): string {
+  return target?.paths[path] ?? path;
+}
+
+function isCopy({ path }: { readonly path: string }): boolean {
+  return isStateCopy(path);
+}
+
+function taken(path: string, way: string): VirtxError {
+  return new VirtxError("conflict", `"${path}" exists; move it away first${way}`);
 }
 
 function causeOf(id: string): string {

@@ -90,6 +90,14 @@ export class TrashClaims {
     });
   }
 
+  /** Like {@link run}, for a task after which the entry still exists. */
+  async borrow(id: string, task: (directory: string) => Promise<void>): Promise<void> {
+    await this.run(id, async (directory) => {
+      await task(directory);
+      await this.#release({ id, directory });
+    });
+  }
+
   /**
    * This host's claims that no task works on: an earlier process was interrupted, or they could not be
    * released.

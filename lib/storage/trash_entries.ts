@@ -11,6 +11,7 @@ import type { NativeTrash } from "./drivers/native.ts";
 import { imageAt, ImageFiles } from "./image_files.ts";
 import { pathOf, splitName } from "./location.ts";
 import type { Pools } from "./pools.ts";
+import { statePartAt } from "./state_files.ts";
 import { entryName, entryOf, TRASH } from "./trash_claims.ts";
 import {
   parseTrashInfo,
@@ -48,6 +49,8 @@ export interface TrashEntry {
   readonly files: readonly { readonly path: string; readonly state: TrashedState }[];
   /** The real paths of its files that are qcow2 images. */
   readonly images?: readonly string[];
+  /** Its files with UEFI variables or TPM state: the real paths by the original ones. */
+  readonly stateFiles?: ReadonlyMap<string, string>;
   /** The space that its files take on the storage. */
   readonly bytes: number;
 }
@@ -262,6 +265,11 @@ export class TrashEntries {
     return parseTrashInfo(content);
   }
 
+  /** Replaces the info of a claimed entry. */
+  async rewrite(directory: string, info: TrashInfo): Promise<void> {
+    await this.#entryFiles(directory).write(INFO, () => renderTrashInfo(info), INFO_MODE);
+  }
+
   /** Removes the rest of an entry whose files are gone. */
   async forget(id: string, directory: string, info: TrashInfo | undefined): Promise<void> {
     const own = this.#entryFiles(directory);
@@ -290,7 +298,17 @@ export class TrashEntries {
       });
       const images = located.filter(({ path, isForeign }) => path.endsWith(".qcow2") && !isForeign);
       const bytes = located.reduce((sum, { bytes }) => sum + bytes, 0);
-      return { id, info, damage: "", busy, files, images: images.map(({ trashed }) => trashed), bytes };
+      const states = located.filter(({ path, isForeign }) => statePartAt(path) && !isForeign);
+      return {
+        id,
+        info,
+        damage: "",
+        busy,
+        files,
+        images: images.map(({ trashed }) => trashed),
+        stateFiles: new Map(states.map(({ path, trashed }) => [path, trashed])),
+        bytes,
+      };
     } catch (error) {
       if (!(error instanceof VirtxError) && errnoCode(error) === undefined) throw error;
       return { id, info: undefined, damage: systemReason(error), busy, files: [], bytes: 0 };
@@ -314,6 +332,14 @@ export class TrashEntries {
   get #files(): Files {
     return this.#tree.files;
   }
+}
+
+/**
+ * Whether purging an entry makes room in a pool. UEFI variables and TPM state do not count: they are small,
+ * and the entry's disks may be in another pool.
+ */
+export function takesRoomIn(pool: string, { path, pool: own }: TrashedFile): boolean {
+  return own === pool && statePartAt(path) === undefined;
 }
 
 /**

@@ -26,6 +26,26 @@ const TrashedFile = z.object({
 }).readonly();
 export type TrashedFile = z.output<typeof TrashedFile>;
 
+/** How a restore differs from a return of all files to their paths. */
+const RestoreTarget = z.object({
+  /** The UUID that a deleted VM gets instead of its own. */
+  vm: z.string().refine(isUuid).optional(),
+  /** Where files go instead, by their original paths. */
+  paths: z.record(z.string(), z.string()).readonly(),
+  /** Set if the restore is only complete once the VM uses the disks. */
+  isUndo: z.literal(true).optional(),
+}).readonly();
+export type RestoreTarget = z.output<typeof RestoreTarget>;
+
+/** The replacement of a VM's disks and state, with the VM's definitions without passwords. */
+const Replacement = z.object({
+  /** `restore` or `undo`. */
+  by: z.string(),
+  oldXml: z.string(),
+  newXml: z.string(),
+}).readonly();
+export type Replacement = z.output<typeof Replacement>;
+
 const TrashInfo = z.object({
   format: z.literal(FORMAT),
   vm: z.string().refine(isUuid),
@@ -38,7 +58,12 @@ const TrashInfo = z.object({
   until: z.int(),
   /** The definition without passwords, if the VM itself was deleted. */
   xml: z.string().optional(),
+  replaced: Replacement.optional(),
+  /** Set if it only has the UEFI variables and TPM state for disks that are outside the trash. */
+  leftover: z.literal(true).optional(),
   files: z.array(TrashedFile).readonly(),
+  /** Written before a restore moves anything, for the recovery. */
+  target: RestoreTarget.optional(),
 }).readonly();
 /** The content of info.json: what is known about the files that one change deleted. */
 export type TrashInfo = z.output<typeof TrashInfo>;

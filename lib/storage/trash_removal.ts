@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { logFailure } from "../diagnostics/defect.ts";
+import { UNTIL_EMPTIED } from "../model/storage/trash.ts";
 import { inNetworkPool } from "../model/storage/disk_ref.ts";
 import type { Mode } from "../model/dry_run.ts";
 import { errorMessage, isInvalid, VirtxError } from "../model/error.ts";
@@ -16,7 +17,7 @@ import { nameBelowRoot, splitName } from "./location.ts";
 import { isDiskFull } from "./disk_full.ts";
 import { entryName } from "./trash_claims.ts";
 import { trashedName, type TrashEntries } from "./trash_entries.ts";
-import type { TrashedFile, TrashInfo } from "./trash_info.ts";
+import type { Replacement, TrashedFile, TrashInfo } from "./trash_info.ts";
 
 /**
  * How long other hosts leave files alone that are to be deleted at once. If the host that moves them is
@@ -35,6 +36,9 @@ export interface Removal {
   readonly host: string;
   /** The VM's definition, if the VM itself is deleted. */
   readonly xml: string | undefined;
+  readonly replaced?: Replacement | undefined;
+  /** Set for the state of disks that are outside the trash. It is kept until somebody empties it. */
+  readonly leftover?: true | undefined;
   /** The files: the path in the definition, and which file that was. Always in the same order. */
   readonly files: readonly { readonly path: string; readonly mark: FileMark }[];
   /** Whether to delete them for good at once. */
@@ -125,7 +129,7 @@ export class TrashRemoval {
     const { id } = removal;
     const failures: string[] = [];
     const { graceMs, log } = this.#o;
-    const isKept = graceMs > 0 && !removal.now;
+    const isKept = removal.leftover ?? (graceMs > 0 && !removal.now);
     // A permanent deletion must work without the trash: it is how a full storage gets room.
     const unlessPermanent = (error: unknown): undefined => {
       if (isKept || errnoCode(error) === undefined) throw error;
@@ -189,14 +193,14 @@ export class TrashRemoval {
 
   /** Creates the entry. */
   async #record(
-    { id, vm, name, host, xml }: Removal,
+    { id, vm, name, host, xml, replaced, leftover }: Removal,
     files: readonly TrashedFile[],
     graceMs: number,
   ): Promise<TrashInfo> {
     const deletedAt = Math.max(await this.#entries.now(), this.#o.clock());
-    const until = deletedAt + graceMs;
-    const definition = xml !== undefined && { xml };
-    const info = await this.#entries.begin(id, { vm, name, host, deletedAt, until, ...definition, files });
+    const until = leftover ? UNTIL_EMPTIED : deletedAt + graceMs;
+    const recorded = { vm, name, host, deletedAt, until, xml, replaced, leftover, files };
+    const info = await this.#entries.begin(id, recorded);
     await this.#o.fault("recorded");
     return info;
   }

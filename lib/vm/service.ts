@@ -156,7 +156,7 @@ export interface VmService extends VmUseCases, MigrationTargetUseCases, AsyncDis
   readonly coldTargets: MigrationUseCases["coldTargets"];
   readonly forTrash: Pick<
     DeletedVmsOptions,
-    "settle" | "users" | "owners" | "damages" | "define" | "openChanges" | "tpm"
+    "settle" | "users" | "owners" | "damages" | "define" | "openChanges" | "storage" | "updates" | "context"
   >;
   /**
    * Settles what an earlier virtxd left half done. Call it once the monitor has started, before the first
@@ -375,7 +375,9 @@ export function createVmService(options: VmServiceOptions): VmService {
     forTrash: {
       owners,
       openChanges,
-      tpm: storage.tpm,
+      storage,
+      updates,
+      context: (firmware) => monitor.context(firmware),
       users: (paths, except = "") => owners.users(paths, except, "any"),
       damages: clones.damages.bind(clones),
       define: creations.redefine.bind(creations),

@@ -26,6 +26,7 @@ const ANSWER_HEADERS = [
   HEADERS.host,
   HEADERS.operation,
   HEADERS.trashUntil,
+  HEADERS.trashUndo,
 ];
 
 /** The longest answer that is passed back, in bytes. */

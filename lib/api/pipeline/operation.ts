@@ -92,7 +92,7 @@ export interface Operation<Query extends z.ZodObject, Body extends z.ZodType> {
    * The data that it is about, if that outlasts its VM: the name of a backup of the VM in the path, or the id
    * of an entry of the trash. Its owner decides for scoped tokens, see TokenGuard.
    */
-  readonly data?: (input: Input<Query, Body>) => { readonly backup: string } | { readonly trash: string };
+  readonly data?: (input: Input<Query, Body>) => { readonly backup: string } | TrashRequest;
   /** The uploads and images that it touches. All but administrators are confined to their own. */
   readonly transfer?: (input: Input<Query, Body>) => Transfer;
   /**
@@ -114,6 +114,15 @@ export interface Operation<Query extends z.ZodObject, Body extends z.ZodType> {
   readonly timeoutClass?: TimeoutClass;
   /** Possible failures beside those that every operation has. */
   readonly failures?: readonly ErrorKind[];
+}
+
+/** See {@link Operation.data}. */
+export interface TrashRequest {
+  readonly trash: string;
+  /** Another name for the deleted VM. */
+  readonly name?: string | undefined;
+  /** Whether an existing VM gets the entry's disks. */
+  readonly isUndo?: boolean;
 }
 
 /** See {@link Operation.transfer}. */

@@ -25,9 +25,10 @@ import { isInScope, matchesPattern, type Scoped, type VmScope } from "../../mode
 import type { Networks } from "../../network/networks.ts";
 import { managedNic } from "../../network/nics.ts";
 import { ALWAYS_RESPONSIVE, type Responsive } from "../../posix/files.ts";
+import { planUndo } from "../../vm/changes/undo_plan.ts";
 import type { StoredData } from "../../vm/ownership/stored_data.ts";
 import { onStorage } from "./on_storage.ts";
-import type { Input, Operation, OperationHandler, Transfer } from "./operation.ts";
+import type { Input, Operation, OperationHandler, Transfer, TrashRequest } from "./operation.ts";
 import { requireReservedKept } from "./reserved_settings.ts";
 import { type DefinedVm, TokenLimits } from "./token_limits.ts";
 import { definitionIn, isVisible, type KnownObjects, outOfScope, withScopeField } from "./token_scope.ts";
@@ -135,7 +136,7 @@ export class TokenGuard {
     }
     const { host, clone_of, ova, uuid: revived } = Object(body) as Partial<VmCreateOptions>;
     const named = data?.(input);
-    if (named && "trash" in named) return await this.#checkTrash(user, scope, named.trash, host || hostUuid);
+    if (named && "trash" in named) return await this.#checkTrash(user, scope, named, host || hostUuid);
     if (named) return void await this.#checkBackup(scope, uuid, named.backup);
 
     const vm = path.startsWith("/vms/{uuid}") ? this.#own(scope, inventory.vm(uuid)) : undefined;
@@ -254,17 +255,36 @@ export class TokenGuard {
     return recorded;
   }
 
-  async #checkTrash(user: User, scope: VmScope, id: string, host: string): Promise<DefinedVm | undefined> {
-    const entry = await this.#ask((data) => data.trashed(id));
+  async #checkTrash(
+    user: User,
+    scope: VmScope,
+    { trash, name, isUndo }: TrashRequest,
+    host: string,
+  ): Promise<DefinedVm | undefined> {
+    const entry = await this.#ask((data) => data.trashed(trash));
     const vm = entry && this.#o.inventory.vm(entry.vm);
     this.#own(scope, vm ?? entry?.owner);
+    if (entry && vm && isUndo) {
+      const { def, disks } = planUndo(await this.#o.definitionOf(vm), entry.replaced);
+      const earlier = allDisks(def).filter(({ path }) => disks.some((disk) => disk.earlier === path));
+      // Disks that the restore left outside the trash may belong to others by now.
+      const kept = await this.#checkDisks(
+        scope,
+        earlier.filter(({ path }) => !entry.sizes.has(path)),
+        vm.host,
+      );
+      return { uuid: vm.uuid, def, sizes: new Map([...entry.sizes, ...kept]), isRestored: true };
+    }
     if (entry?.def === undefined) return undefined;
+    if (name !== undefined) this.#own(scope, { ...entry.def, name, host });
     await this.#checkImages(user, allDisks(entry.def));
     await this.#checkNetworks(user, entry.def);
     // Disks that were not deleted with the VM may belong to others by now.
     const kept = allDisks(entry.def).filter((disk) => !isCd(disk) && !entry.sizes.has(disk.path));
     const sizes = new Map([...entry.sizes, ...await this.#checkDisks(scope, kept, host)]);
-    return { uuid: entry.vm, def: entry.def, sizes, isRestored: true };
+    const def = { ...entry.def, name: name ?? entry.def.name };
+    // Beside a VM with its UUID, a renamed one counts as a new VM.
+    return { uuid: vm && name !== undefined ? "" : entry.vm, def, sizes, isRestored: true };
   }
 
   /** Checks existing disks that a VM on `host` gets. Returns their recorded sizes in MiB. */

@@ -152,6 +152,9 @@ export const DomainNameQuery = z.strictObject({
 /** The query parameter of VmMigrate. */
 export const MigrateQuerySchema = dryRun("only say whether and where it would be possible");
 
+/** The query parameter of TrashUndo. */
+export const TrashUndoQuery = dryRun("only check it, and say what would replace what");
+
 /** The query parameter of VmModernize. */
 export const ModernizeQuerySchema = dryRun(
   "only list the steps and what is in their way, and change nothing",

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import * as z from "../../wire/zod.ts";
+import { TRASH_KINDS } from "../../model/storage/trash.ts";
 import { flag, hostWish, int32, text, timestamp, Uuid } from "../../wire/fields.ts";
 
 /** Deleted VMs and their files as JSON. */
@@ -11,6 +12,8 @@ const TrashedFileSchema = z.object({
   }),
 }).openapi("TrashedFile");
 
+const StateSchema = z.array(z.enum(["variables", "tpm"]));
+
 const TrashedVmSchema = z.object({
   id: Uuid.openapi({ description: "Its id" }),
   vm: text("UUID of the VM; empty: unknown"),
@@ -19,11 +22,18 @@ const TrashedVmSchema = z.object({
   deleted: timestamp("When"),
   until: timestamp("When it may be removed"),
   definition: flag("Whether the VM itself was deleted, so that it can be defined again"),
+  kind: z.enum(TRASH_KINDS).optional().openapi({
+    description:
+      "vm: a deleted VM. disks: removed or moved disks. restore, undo: what a restore in place or " +
+      "its undo has replaced. leftover: UEFI variables and TPM state for disks outside the trash, which do " +
+      "not expire. TrashUndo takes the last three",
+  }),
   custom: z.array(z.object({ name: z.string(), value: z.string() })).optional().openapi({
     description: "The custom fields of that definition",
   }),
   size: int32("Its size on the storage, MiB"),
   files: z.array(TrashedFileSchema),
+  state: StateSchema.optional().openapi({ description: "Whether it has UEFI variables and TPM state" }),
   busy: flag("Whether a host is working on it"),
   damage: text("Why the entry is incomplete, or empty"),
 }).openapi("TrashedVm", { description: "What one change has deleted" });
@@ -47,6 +57,10 @@ export const TrashEmptyQuery = z.strictObject({
 
 export const TrashRestoreOptionsSchema = z.strictObject({
   host: hostWish("Host to define the VM on, or empty for the host that receives the request"),
+  name: text(
+    "Another name for a deleted VM, after which its files get new paths. If a VM has its UUID, it also gets a " +
+      "new UUID and new MAC addresses",
+  ).optional(),
 }).openapi("TrashRestoreOptions");
 
 export const RestoredVmSchema = z.object({
@@ -54,6 +68,18 @@ export const RestoredVmSchema = z.object({
   files: z.array(z.string()).openapi({ description: "The restored files" }),
   warnings: z.array(z.string()).openapi({ description: "What could not be restored as it was" }),
 }).openapi("RestoredVm");
+
+export const TrashUndoSchema = z.object({
+  vm: Uuid,
+  disks: z.array(z.object({
+    id: text("The disk's ID"),
+    present: text("The path that the VM loses; empty: the disk is attached again"),
+    earlier: text("The path that the VM gets; empty: the restore had added the disk"),
+  })),
+  state: StateSchema.openapi({ description: "Whether UEFI variables and TPM state are swapped too" }),
+  entry: text("The new entry with what the VM has lost, which undoes this; empty: none, or a dry run"),
+  warnings: z.array(z.string()),
+}).openapi("TrashUndo");
 
 export const EmptiedTrashSchema = z.object({
   emptied: z.array(Uuid),

@@ -112,10 +112,11 @@ export async function carryOut(
 function resultOf(reply: Reply): unknown {
   const warning = warningIn(reply.headers);
   const until = reply.headers.get(HEADERS.trashUntil);
+  const id = reply.headers.get(HEADERS.trashUndo);
   if (reply.body !== undefined || (warning === "" && until === null)) return reply.body;
   return {
     ...(warning !== "" && { warning }),
-    ...(until !== null && { trash: { until: Number(until) } }),
+    ...(until !== null && { trash: { until: Number(until), ...id && { id, undoes: true } } }),
   };
 }
 

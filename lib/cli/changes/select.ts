@@ -7,11 +7,12 @@ import { type VmItem, vmNames } from "../../client/vms.ts";
 import { operationWord } from "../../client/words.ts";
 import type { TrashedVm } from "../../model/api.gen.ts";
 import { VirtxError } from "../../model/error.ts";
+import { trashKindWords } from "../../model/storage/trash.ts";
 import { isUuid } from "../../model/uuid.ts";
 import type { Context } from "../core/command.ts";
 import type { Input } from "../core/input.ts";
 import { parseSelector } from "./selector.ts";
-import { counted, instant } from "../output/human.ts";
+import { instant } from "../output/human.ts";
 
 /** The VMs that a command is about. */
 export interface Selection {
@@ -90,16 +91,21 @@ export async function selectTrash(
   cluster: Cluster,
   refs: readonly string[],
   items: readonly TrashedVm[],
+  { isRestore = false }: { readonly isRestore?: boolean } = {},
 ): Promise<readonly (TrashedVm & { readonly uuid: string })[]> {
   const vms = await cluster.vms();
   const named = withLatestNames(items, vms).map((item) => ({ ...item, uuid: item.id }));
   const existing = new Set(vms.map(({ uuid }) => uuid));
-  const about = ({ vm, deleted, definition, files }: TrashedVm) => {
-    const what = definition ? "the whole VM" : `${counted(files.length, "file")} of VM`;
-    return `deleted ${instant(deleted)}: ${what} ${vm.slice(0, 8)}${
-      existing.has(vm) ? ", which exists" : ""
+  const about = (entry: TrashedVm) =>
+    `${trashKindWords(entry)}, ${instant(entry.deleted)}; VM ${entry.vm.slice(0, 8)}${
+      existing.has(entry.vm) ? " exists" : ""
     }`;
-  };
+  // The rest of a VM is of no use before the VM is back, and state for kept disks is only meant by its ID.
+  const isSecondary = (entry: TrashedVm) =>
+    !entry.definition &&
+    named.some(({ id, vm, definition }) =>
+      vm === entry.vm && id !== entry.id && (entry.kind === "leftover" || definition && !existing.has(vm))
+    );
   const found = await Array.fromAsync(refs, (ref) => {
     const elsewhere = async () => {
       const renamed = named.find((_, at) => items[at]?.name === ref);
@@ -107,7 +113,11 @@ export async function selectTrash(
       const isVm = vms.some(({ name }) => name === ref) || (await deletedNames(cluster, vms)).includes(ref);
       return isVm ? "that VM has nothing in the trash" : undefined;
     };
-    return cluster.resolve(ref, named, "entry of the trash", { about, elsewhere });
+    const likely = isRestore ? named.filter((entry) => entry.name === ref && !isSecondary(entry)) : [];
+    return cluster.resolve(ref, likely.length === 1 ? likely : named, "entry of the trash", {
+      about,
+      elsewhere,
+    });
   });
   return [...new Set(found)];
 }

@@ -9,6 +9,7 @@ import type { DefinitionIssue } from "../../model/api.gen.ts";
 import { OFF } from "../../model/cluster/desired_state.ts";
 import { VirtxError } from "../../model/error.ts";
 import { withRemovedSettings } from "../../model/definition/settings.ts";
+import { undoCommand } from "../../model/storage/trash.ts";
 import type { Vmdef } from "../../model/vm.ts";
 import type { Context } from "../core/command.ts";
 import { ExitCode } from "../core/exit_code.ts";
@@ -59,6 +60,12 @@ export function updating(
     }),
     begun: "changing",
   };
+}
+
+/** Names the command that undoes a restore in place, if the result of the change has its entry. */
+export function undoOf(result: unknown): string {
+  const { undo, trashUntil = 0 } = notesIn(result);
+  return undo === undefined ? "" : `; to undo that until ${instant(trashUntil)}: ${undoCommand(undo)}`;
 }
 
 /** Says until when deleted disks are kept, if the result of the change has that. */

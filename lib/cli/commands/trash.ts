@@ -14,7 +14,7 @@ export const TRASH_COMMANDS: readonly Command[] = [
     path: ["trash", "list"],
     summary: "List deleted VMs and disks that can be restored",
     description:
-      "UNTIL is the end of an entry's retention, by the storage's clock. If a new disk needs the space, " +
+      "KIND says what put an entry there. UNTIL is the end of an entry's retention, by the storage's clock. If a new disk needs the space, " +
       "entries are deleted earlier, the oldest first.",
     examples: [
       { command: "virtx trash list", summary: "Everything, the oldest first" },
@@ -24,11 +24,13 @@ export const TRASH_COMMANDS: readonly Command[] = [
   },
   {
     path: ["trash", "restore"],
-    summary: "Restore deleted VMs and disks",
+    summary: "Restore deleted VMs and disks, or undo a restore in place",
     description:
-      "All disks of an entry return to their paths. If one of the paths is taken, nothing changes. A " +
-      "deleted VM is defined again, unless a VM with its UUID exists. Host-local UEFI " +
-      "variables are only on the VM's last host.",
+      "A deleted VM is defined again with its disks, UEFI variables and TPM state, unless a VM with its UUID " +
+      "exists. Removed disks return to their paths. If a path is taken, nothing changes.\n\n" +
+      "An entry that a restore in place has made undoes that restore, after a question: the VM, which must " +
+      "be off, gets its earlier disks, UEFI variables and TPM state, and the present ones go to the trash. " +
+      "Without a terminal that needs --yes; otherwise only the files return.",
     arguments: [ENTRIES],
     flags: [
       {
@@ -37,6 +39,14 @@ export const TRASH_COMMANDS: readonly Command[] = [
         kind: "host",
         summary: "Define the VM on this host (default: the one that deleted it, which has its passwords)",
       },
+      {
+        name: "name",
+        value: "<name>",
+        summary: "Give a deleted VM this name and new paths; also a new UUID, if a VM has its own",
+      },
+      { name: "files-only", summary: "Do not undo a restore in place, only bring its old disk files back" },
+      { name: "dry-run", summary: "Only check it, and name each disk that an undo would replace" },
+      YES_FLAG,
     ],
     examples: [{ command: "virtx trash restore web2", summary: "The VM and its disks" }],
     load: () => import("../run/storage/trash_restore.ts"),

@@ -6,6 +6,7 @@ import { LIST, looseFields } from "../../std/fields.ts";
 import { cachePath } from "../config/paths.ts";
 import { openCluster } from "../config/servers.ts";
 import type { Kind } from "../core/command.ts";
+import { trashKindWords } from "../../model/storage/trash.ts";
 import { instant } from "../output/human.ts";
 import type { Candidate } from "./candidates.ts";
 
@@ -92,9 +93,9 @@ async function ask(kind: Kind, o: NameOptions): Promise<readonly Candidate[]> {
         .filter(({ word }) => /^[0-9a-f.:]+$/.test(word)).slice(0, NAMES_MAX);
     }
     if (kind === "trash") {
-      return (await cluster.call("GET /trash")).items.map(({ id, name, deleted }) => ({
-        word: id,
-        about: `${name}, deleted ${instant(deleted)}`,
+      return (await cluster.call("GET /trash")).items.map((entry) => ({
+        word: entry.id,
+        about: `${entry.name}, ${trashKindWords(entry)}, ${instant(entry.deleted)}`,
       }));
     }
     if (kind === "storage") {

@@ -17,6 +17,7 @@ const HEADINGS: Readonly<Record<string, readonly string[]>> = {
   "vm get": VMS,
   "vm log": OPERATIONS,
   "operation list": OPERATIONS,
+  "trash list": ["ID", "VM", "HOST", "DELETED", "UNTIL", "SIZE", "PATHS"],
 };
 
 /**

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { TrashedVm } from "../../model/api.gen.ts";
+import { stateWords, trashKind, trashKindWords, UNTIL_EMPTIED } from "../../model/storage/trash.ts";
 import type { Context } from "../core/command.ts";
 import { amount, instant, instantOrNull } from "../output/human.ts";
 import type { View } from "../output/printer.ts";
@@ -23,8 +24,13 @@ function trashListView(hostName: (uuid: string) => string): View<TrashedVm> {
       { heading: "VM", text: ({ name }) => name === "" ? "-" : name, minWidth: 8 },
       { heading: "HOST", text: ({ host }) => hostName(host), minWidth: 8, spare: 3 },
       { heading: "DELETED", text: ({ deleted }) => instant(deleted), spare: 2 },
-      { heading: "UNTIL", text: ({ until }) => instant(until), spare: 1 },
+      {
+        heading: "UNTIL",
+        text: ({ until }) => until === UNTIL_EMPTIED ? "emptied" : instant(until),
+        spare: 1,
+      },
       { heading: "SIZE", text: ({ size }) => amount(size), right: true, spare: 4 },
+      { heading: "KIND", text: trashKindWords },
       {
         heading: "PATHS",
         text: (item) => item.damage === "" ? pathsOf(item) : item.damage,
@@ -43,6 +49,8 @@ function trashListView(hostName: (uuid: string) => string): View<TrashedVm> {
       deleted: instantOrNull(item.deleted),
       until: instantOrNull(item.until),
       definition: item.definition,
+      kind: trashKind(item),
+      firmware: item.state ?? null,
       size: item.size,
       files: item.files,
       busy: item.busy,
@@ -52,12 +60,16 @@ function trashListView(hostName: (uuid: string) => string): View<TrashedVm> {
 }
 
 /** The paths of the files, and which of them cannot be restored. */
-function pathsOf({ files, busy }: TrashedVm): string {
+function pathsOf({ files, state, busy }: TrashedVm): string {
   const paths = files.map(({ path, state }) => {
     if (state === "kept") return path;
     return `${path} (${state === "missing" ? "gone" : "another file, which nobody deleted"})`;
   });
-  return `${paths.join(", ")}${busy ? " (being restored or emptied)" : ""}`;
+  // The variables of a deleted VM are among its files.
+  const copied = state?.filter((part) => part === "tpm" || !files.some(({ path }) => path.endsWith(".fd")));
+  return `${[...paths, stateWords(copied)].filter(Boolean).join(", ")}${
+    busy ? " (being restored or emptied)" : ""
+  }`;
 }
 
 function isSound({ damage, files }: TrashedVm): boolean {

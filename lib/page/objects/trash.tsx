@@ -3,14 +3,18 @@ import type { JSX } from "preact";
 import { amount, counted } from "../../cli/output/human.ts";
 import { withLatestNames } from "../../client/stored_names.ts";
 import type { TrashedVm } from "../../model/api.gen.ts";
+import { canUndo, stateWords, swapWords, trashKindWords, UNTIL_EMPTIED } from "../../model/storage/trash.ts";
+import { useAnswer } from "../live/answers.ts";
+import { ask } from "../live/api.ts";
 import { call, useListed } from "../live/calls.ts";
 import { cluster } from "../live/store.ts";
 import { Ago } from "../parts/basics.tsx";
 import { flags } from "../parts/flags.ts";
-import { showForm } from "../parts/form_dialog.tsx";
+import { FormDialog, showForm } from "../parts/form_dialog.tsx";
 import { hostChoices } from "../parts/host_choices.ts";
 import { List } from "../parts/list.tsx";
-import { tell } from "../parts/overlays.tsx";
+import { showDialog, tell } from "../parts/overlays.tsx";
+import { capitalised } from "../parts/states.tsx";
 import { confirmed, dateText, twoLines } from "./common.tsx";
 
 export function Trash(): JSX.Element {
@@ -37,20 +41,18 @@ export function Trash(): JSX.Element {
       empty="The trash is empty."
       columns={[
         ["Name", ({ name, damage }) => twoLines(name, damage)],
-        [
-          "Contents",
-          ({ definition, files }) => (definition ? "VM and " : "") + counted(files.length, "file"),
-        ],
+        ["Contents", (entry) => twoLines(capitalised(trashKindWords(entry)), contentsOf(entry))],
         ["Size", ({ size }) => amount(size)],
         ["Deleted", ({ deleted }) => <Ago time={deleted} />],
-        ["Kept until", ({ until }) => dateText(until)],
+        ["Kept until", ({ until }) => until === UNTIL_EMPTIED ? "Emptied" : dateText(until)],
       ]}
       actions={[emptyAll]}
       rowActions={(entry) =>
         entry.busy ? [] : [
+          ...canUndo(entry) ? [{ label: "Undo", may: mayRestore(entry), run: () => undo(entry) }] : [],
           {
-            label: "Restore",
-            may: cluster.mayRestore(entry.vm, { ...entry, custom: entry.custom ?? [] }),
+            label: canUndo(entry) ? "Restore files" : "Restore",
+            may: entry.files.length > 0 && mayRestore(entry),
             run: () => restore(entry),
           },
           confirmed("Delete", `${entry.name} permanently`, {
@@ -65,19 +67,77 @@ export function Trash(): JSX.Element {
   );
 }
 
-function restore({ id, name, host: last, definition }: TrashedVm): void {
+function contentsOf({ files, state }: TrashedVm): string {
+  return [files.length > 0 && counted(files.length, "file"), stateWords(state)].filter(Boolean).join(", ");
+}
+
+function mayRestore(entry: TrashedVm): boolean {
+  return cluster.mayRestore(entry.vm, { ...entry, custom: entry.custom ?? [] });
+}
+
+function restore(entry: TrashedVm): void {
+  const { id, name, host: last, definition } = entry;
   const options = hostChoices();
   showForm({
     title: `Restore ${name}`,
     action: "Restore",
-    initial: { host: cluster.answers(last) ? last : options[0]?.[0] ?? "" },
-    fields: () => [definition && { key: "host", label: "Host", options }],
-    plan: ({ host }) => ({
-      call: call("POST /trash/{uuid}/restore", { uuid: id, body: { host } }),
-      words: ["trash", "restore", id, ...flags({ host: host !== last && cluster.hostName(host) })],
-      effects: ["The disks return to their paths.", definition && "The VM is defined again, and stays off."],
-      done: `${name} was restored.`,
+    initial: { host: cluster.answers(last) ? last : options[0]?.[0] ?? "", name: "" },
+    fields: () => [
+      definition && { key: "host", label: "Host", options },
+      definition && { key: "name", label: "New name", hint: "If another VM has its name or paths by now." },
+    ],
+    plan: ({ host, name: newName }) => ({
+      call: call("POST /trash/{uuid}/restore", { uuid: id, body: { host, name: newName || undefined } }),
+      words: [
+        "trash",
+        "restore",
+        id,
+        ...flags({
+          host: host !== last && cluster.hostName(host),
+          name: newName,
+          "files-only": canUndo(entry),
+        }),
+      ],
+      effects: [
+        newName ? "The disks get paths with the new name." : "The disks return to their paths.",
+        definition ? "The VM is defined again, and stays off." : "No VM is changed.",
+      ],
+      done: `${newName || name} was restored.`,
     }),
     after: ({ result }) => result.warnings.forEach((warning) => tell("warn", warning)),
   });
+}
+
+function undo(entry: TrashedVm): void {
+  showDialog(() => <UndoForm entry={entry} />);
+}
+
+function UndoForm({ entry: { id, name, deleted } }: { readonly entry: TrashedVm }): JSX.Element {
+  const { value: planned, error } = useAnswer(
+    id,
+    (signal) => ask("POST /trash/{uuid}/undo?dry_run=true", { uuid: id, signal }),
+  );
+  return (
+    <FormDialog
+      title={`Undo the change of ${name}`}
+      action="Undo"
+      skipsDryRun
+      plan={() => {
+        if (error !== undefined) throw error;
+        return {
+          call: call("POST /trash/{uuid}/undo", { uuid: id }),
+          words: ["trash", "restore", id],
+          effects: [
+            `${name} gets what it had until ${dateText(deleted)}${
+              planned ? `: ${swapWords(planned).join("; ")}` : ""
+            }.`,
+            "What it has now goes to the trash.",
+            ...planned?.warnings.map((warning) => `${capitalised(warning)}.`) ?? [],
+          ],
+          done: `The change of ${name} was undone.`,
+        };
+      }}
+      after={({ result }) => result.warnings.forEach((warning) => tell("warn", warning))}
+    />
+  );
 }

@@ -30,6 +30,7 @@ import { QemuImg } from "../qemu_img.ts";
 import { PoolRoom } from "../pool_room.ts";
 import { Pools } from "../pools.ts";
 import { Seeds } from "../seed/seeds.ts";
+import { StateCopies } from "../state_copies.ts";
 import { TpmStates } from "../tpm_states.ts";
 import { Trash } from "../trash.ts";
 import { NO_VOLUME_POOLS, type VolumePoolRecords } from "../drivers/lvm/volume_pool_records.ts";
@@ -91,6 +92,7 @@ export class Storage {
   readonly contents: DiskContents = new DiskContents(this);
   readonly variables: FirmwareVariables;
   readonly tpm: TpmStates;
+  readonly states: StateCopies;
   readonly leases: Leases;
   /** The file systems that are mounted below /vms/ds. */
   readonly pools: Pools;
@@ -131,6 +133,7 @@ export class Storage {
     this.reach = new ImageReach(this.#tree, (path) => this.devices.allows(path));
     this.variables = new FirmwareVariables(this.#tree, (point) => fault(`variables.${point}`));
     this.tpm = new TpmStates(tree, options.hostUuid, options.tpmRoot);
+    this.states = new StateCopies(this.#tree, this.variables, this.tpm);
     this.trash = new Trash({
       tree: this.#tree,
       pools: this.pools,

@@ -6,6 +6,7 @@ import { lostLeases } from "../../model/storage/lease_key.ts";
 import type { Change } from "../../registry/change.ts";
 import type { SecretDefinition } from "../../registry/secret_definitions.ts";
 import type { FileMark } from "../../storage/drivers/file_mark.ts";
+import type { MachineState } from "../../storage/state_copies.ts";
 import { disksOf } from "../ownership/registered_disks.ts";
 import type { PlannedDisk } from "./disks.ts";
 
@@ -46,6 +47,8 @@ export interface ChangePlan {
    * one in libvirt, it returns that, with its passwords.
    */
   readonly complete?: () => Promise<string | undefined>;
+  /** See {@link Change.replacedBy}. `state` is what the VM gets together with its new definition. */
+  readonly replaces?: { readonly by: NonNullable<Change["replacedBy"]>; readonly state: MachineState };
   /** Called when libvirt and the registry have the new definition. If it throws, the change is undone. */
   readonly verify?: () => Promise<void>;
 }

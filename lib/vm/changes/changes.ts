@@ -27,6 +27,7 @@ import { provisioned } from "./disks.ts";
 import { LibvirtStep, overtaken } from "./libvirt_step.ts";
 import { nameTaken, requireNone } from "./obstacles.ts";
 import type { SharedDefinitions } from "./shared_definitions.ts";
+import { StateStep } from "./state_step.ts";
 import { type ChangeEnd, UnsettledChanges } from "./unsettled_changes.ts";
 
 /** After an outage of the storage there may be many half-done changes, and one of them may hang. */
@@ -36,7 +37,10 @@ const SETTLED_AT_ONCE = 8;
 export interface ChangesOptions {
   readonly hypervisor: Hypervisor;
   readonly monitor: Pick<HostMonitor, "expectRefresh">;
-  readonly storage: Pick<Storage, "disks" | "files" | "images" | "leases" | "seeds" | "variables">;
+  readonly storage: Pick<
+    Storage,
+    "disks" | "files" | "images" | "leases" | "seeds" | "states" | "trash" | "variables"
+  >;
   readonly shared: SharedDefinitions;
   readonly registry: Registry;
   readonly journal: Journal;
@@ -70,13 +74,15 @@ export interface ChangesOptions {
 export class Changes {
   readonly #o: ChangesOptions;
   readonly #libvirt: LibvirtStep;
+  readonly #state: StateStep;
   readonly #removal: DiskRemoval;
   readonly #unsettled = new UnsettledChanges();
 
   constructor(options: ChangesOptions) {
     this.#o = options;
     this.#libvirt = new LibvirtStep(options);
-    this.#removal = new DiskRemoval(options);
+    this.#state = new StateStep(options);
+    this.#removal = new DiskRemoval({ ...options, state: this.#state });
   }
 
   /** Whether the journal has a change that could not be settled. {@link settleAll} tries again. */
@@ -104,6 +110,7 @@ export class Changes {
       ...(plan.remove.size > 0 && { marks: Object.fromEntries(plan.remove.entries().filter(isMarked)) }),
       ...(plan.removeNow && { now: true }),
       ...(plan.keepsFirmware && { keepsFirmware: true }),
+      ...(plan.replaces && { replacedBy: plan.replaces.by }),
       ...(plan.copies && { copies: plan.copies }),
     };
     if (plan.newXml === undefined) {
@@ -117,6 +124,7 @@ export class Changes {
     let hasFiles = false;
     let isDefined = false;
     let doubt: string | undefined;
+    let uncopied: string | undefined;
     try {
       await this.#faultPoint(prepared, "prepared");
       await this.#take(prepared, plan);
@@ -131,6 +139,10 @@ export class Changes {
       isDefined = plan.copies === "mirror"; // libvirt itself writes the copy into the definition
       const present = await plan.complete?.();
       if (this.#o.clock() - prepared.startedAt > YOUNG_MS / 2) await this.#claimName(plan, prepared.id);
+      if (plan.replaces) {
+        uncopied = await this.#state.replace(prepared, plan.replaces.state);
+        await this.#faultPoint(prepared, "replaced");
+      }
       isDefined = true;
       const defined = await this.#libvirt.define(plan, plan.secret?.newXml ?? plan.newXml, present);
       isDefined = defined !== undefined || plan.copies === "mirror";
@@ -151,10 +163,8 @@ export class Changes {
       // What another host has just created at these paths must stay, also empty directories.
       return await this.#abandon(hasFiles ? prepared : { ...prepared, created: [] }, error, isDefined);
     }
-    return withWarning(
-      await this.#decide(plan.hasGuest ? await this.#markedAgain(prepared) : prepared),
-      doubt,
-    );
+    const outcome = await this.#decide(plan.hasGuest ? await this.#markedAgain(prepared) : prepared);
+    return [doubt, uncopied].reduce(withWarning, outcome);
   }
 
   /**
@@ -346,6 +356,7 @@ export class Changes {
   async #undo(change: Change, others = NOBODY, isDefined = true): Promise<boolean> {
     if (isDefined && !await this.#libvirt.retract(change)) return false;
     await this.#libvirt.resumeMoved(change);
+    await this.#state.putBack(change);
     if (change.oldXml === undefined) await this.#o.registry.remove(change.vm);
     else await this.#register(change.vm);
     if (change.oldXml === undefined && change.copies) await this.#o.storage.variables.removeCopy(change.vm);
@@ -443,7 +454,8 @@ export class Changes {
       !await this.#isUsed(change);
     for (const disk of created) await (isUseless ? storage.disks.undo(disk) : storage.disks.commit(disk));
     if (isUseless) await this.#o.owners.release(vm, gained(change), change.id);
-    const kept = [...isUseless ? [] : created.map(({ path }) => path), ...removed].join(", ");
+    const copies = change.replacedBy ? await storage.states.savedBy(vm, change.id) : [];
+    const kept = [...isUseless ? [] : created.map(({ path }) => path), ...removed, ...copies].join(", ");
     log.warn("gave up a change of a VM that another host has by now", { vm, op, host: holder, kept });
     await this.#forget(change);
   }

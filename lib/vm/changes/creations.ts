@@ -2,7 +2,6 @@
 import type { Logger } from "../../diagnostics/log.ts";
 import { buildDomainXml } from "../../domain_xml/build.ts";
 import { withCloudInstance } from "../../domain_xml/copies/cloud_instance.ts";
-import { tpmOf } from "../../domain_xml/copies/left_behind.ts";
 import { parseDomainXml } from "../../domain_xml/parse.ts";
 import type { ClusterPlatform } from "../../host/cluster_platform.ts";
 import type { HostMonitor } from "../../host/monitor.ts";
@@ -60,7 +59,7 @@ export interface CreationsOptions {
   readonly platform: ClusterPlatform;
   readonly storage: Pick<
     Storage,
-    "appliances" | "backups" | "contents" | "layers" | "paths" | "tpm" | "trash" | "variables"
+    "appliances" | "backups" | "contents" | "layers" | "paths" | "states" | "tpm" | "trash" | "variables"
   >;
   readonly registry: Registry;
   readonly vms: LocalVms;
@@ -111,7 +110,7 @@ export class Creations {
         .stageImport(storage.appliances, { ...more, ova }, plan.provision, control);
       await this.#requireUnused(kept, verb, ova); // staging can take hours
       const context = await platform.context(plan.def.firmware);
-      const restore = await this.#restore(uuid, plan.def);
+      const restore = await this.#restore(uuid, plan.def, control);
       const own = await this.#exported(uuid, plan.def, { ...more, ova });
       const made = original?.plan(uuid, plan.def, context) ?? restore ??
         await this.#inheriting(
@@ -185,12 +184,13 @@ export class Creations {
   }
 
   /** Undefined unless a disk comes from a backup. */
-  async #restore(uuid: string, def: Vmdef): Promise<RestorePlan | undefined> {
+  async #restore(uuid: string, def: Vmdef, control?: OperationControl): Promise<RestorePlan | undefined> {
     const from = restoredFrom(def);
     // A VM that only gets a data disk from a backup is not that machine.
     if (from === undefined || isWritten(def.osdisk) && !def.osdisk.backup) return undefined;
     const context = await this.#o.platform.context(def.firmware);
-    return await (await import("./restoring.ts")).planRestore(this.#o, from, { uuid, def, context });
+    const { planRestore } = await import("./restoring.ts");
+    return await planRestore(this.#o, from, { uuid, def, context }, (message) => control?.warn(message));
   }
 
   async #exported(uuid: string, def: Vmdef, o: Partial<VmCreateOptions>): Promise<RestorePlan | undefined> {
@@ -320,6 +320,7 @@ export class Creations {
    * @param secretXml the definition with its passwords, if they are known
    * @param free the paths that had no file before the disks were restored. If the definition of another VM
    * has such a path, that VM never had the disk, and can no longer start with it.
+   * @param giveState gives the VM its UEFI variables and TPM state, once no other host can define it
    * @returns why the VM is not defined, with the command that defines it; undefined if it is defined
    * @throws VirtxError conflict: another VM has one of the disks, another host has the VM, or the definition
    * belongs to another VM; storage
@@ -329,6 +330,7 @@ export class Creations {
     xml: string,
     secretXml = xml,
     free: readonly string[] = [],
+    giveState?: () => Promise<undefined>,
   ): Promise<string | undefined> {
     const { hypervisor, registry, vms, work, shared, claims, owners, log } = this.#o;
     // Checks only that it is the definition of this VM. Whether it may be used is decided below.
@@ -348,13 +350,14 @@ export class Creations {
       if (refusal !== undefined) {
         // The VM is not defined here, so nothing would keep another VM from starting with one of its disks.
         requireNone(ownDisksInUse(def, definition), verb);
+        await giveState?.();
         await registry.write(uuid, xml, { isTrusted: shared.reachesOut(xml).length === 0 });
         log.warn("a deleted VM is recorded, but not defined", { vm: uuid, name: def.name, reason: refusal });
         return `VM "${def.name}" is not defined again: ${refusal}`;
       }
       await owners.reclaim(uuid, back.map(([, { path }]) => path));
-      await this.#o.storage.tpm.fetch(tpmOf(uuid, xml), "arriving");
-      await this.#define(uuid, { xml, secretXml, def, definition, named, duplicateName: true }, verb);
+      const planned = { xml, secretXml, def, definition, named, duplicateName: true };
+      await this.#define(uuid, { ...planned, complete: giveState }, verb);
       await vms.refresh(uuid);
       log.info("VM defined again", { vm: uuid, name: def.name });
       return undefined;
@@ -385,7 +388,7 @@ export class Creations {
   /** Defines a VM from a definition that virtxd did not make. Its disks exist already. */
   async #define(
     uuid: string,
-    { xml, secretXml, def, definition, duplicateName, named = [] }: {
+    { xml, secretXml, def, definition, duplicateName, named = [], complete }: {
       readonly xml: string;
       readonly secretXml: string;
       readonly def: Vmdef;
@@ -393,6 +396,7 @@ export class Creations {
       readonly duplicateName: boolean | undefined;
       /** Fields of disks whose paths may also be in definitions of other VMs. */
       readonly named?: readonly string[];
+      readonly complete?: ChangePlan["complete"] | undefined;
     },
     verb: string,
     control?: OperationControl,
@@ -405,6 +409,7 @@ export class Creations {
       ...(xml !== secretXml && { secret: { newXml: withNewDevices(this.#o.storage, secretXml) } }),
       provision: [],
       duplicateName,
+      ...complete && { complete },
       remove: new Map(),
       confirm: async () =>
         requireNone(

@@ -1,27 +1,38 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { withoutLeases } from "../../domain_xml/devices/leases.ts";
-import { hasLocalTpm, TPM_LEFT_BEHIND, tpmOf } from "../../domain_xml/copies/left_behind.ts";
+import { tpmOf } from "../../domain_xml/copies/left_behind.ts";
+import { readTree } from "../../domain_xml/copies/snapshots.ts";
+import { withVariablesFile } from "../../domain_xml/copies/variables.ts";
 import { lockedScreensWarning, withholdSecrets } from "../../domain_xml/secrets.ts";
-import { parseDomainXml } from "../../domain_xml/parse.ts";
 import { parseSummary } from "../../domain_xml/summary.ts";
 import { ifReadable } from "../../domain_xml/xml/if_readable.ts";
 import type { Inventory } from "../../cluster/inventory/inventory.ts";
-import { isDefect, logFailure } from "../../diagnostics/defect.ts";
-import type { EmptiedTrash, RestoredVm, TrashedVm } from "../../model/api.gen.ts";
-import { Firmware } from "../../model/enums.ts";
+import { isDefect, logFailure, unlessDefect } from "../../diagnostics/defect.ts";
+import type { EmptiedTrash, RestoredVm, TrashedVm, TrashUndo } from "../../model/api.gen.ts";
+import type { Mode } from "../../model/dry_run.ts";
 import { errorMessage, VirtxError } from "../../model/error.ts";
 import type { Logger } from "../../diagnostics/log.ts";
-import { variablesPath } from "../../model/paths.ts";
+import { VARIABLES_ROOT, variablesPath } from "../../model/paths.ts";
 import { isSnapshotFile } from "../../model/storage/snapshot.ts";
+import { fileOf } from "../../model/storage/snapshot_tree.ts";
+import type { TrashKind } from "../../model/storage/trash.ts";
+import { onStorage } from "../../posix/storage_error.ts";
 import type { Registry } from "../../registry/registry.ts";
 import type { SecretDefinitions } from "../../registry/secret_definitions.ts";
-import type { TpmStates } from "../../storage/tpm_states.ts";
+import type { Storage } from "../../storage/host/storage.ts";
+import type { MachineState } from "../../storage/state_copies.ts";
+import { copyPath, isStateCopy, stateNames, statePartAt } from "../../storage/state_files.ts";
 import type { Trash } from "../../storage/trash.ts";
-import type { TrashInfo } from "../../storage/trash_info.ts";
-import type { TrashUseCases } from "../interfaces/use_cases.ts";
+import type { TrashEntry } from "../../storage/trash_entries.ts";
+import type { RestoreTarget, TrashInfo } from "../../storage/trash_info.ts";
+import type { TrashUseCases, UndeleteOptions } from "../interfaces/use_cases.ts";
 import type { DiskOwners } from "../ownership/disk_owners.ts";
 import type { LinkedClones } from "../ownership/linked_clones.ts";
 import type { Creations } from "./creations.ts";
+import { deletedState } from "./deleted_state.ts";
+import { Generations } from "./generations.ts";
+import { pathsForName, renamedXml, type Renaming } from "./undeleted_vm.ts";
+import type { UndoOptions } from "./undo.ts";
 import { hasLocalVariables } from "./variables.ts";
 
 const HOUR_MS = 3_600_000;
@@ -29,7 +40,9 @@ const HOUR_MS = 3_600_000;
 export interface DeletedVmsOptions {
   readonly hostUuid: string;
   readonly trash: Trash;
-  readonly tpm: Pick<TpmStates, "isMirroredBy" | "sweep">;
+  readonly storage: Pick<Storage, "disks" | "layers" | "states" | "tpm" | "trash" | "variables">;
+  readonly updates: UndoOptions["updates"];
+  readonly context: Renaming["context"];
   readonly inventory: Inventory;
   readonly registry: Registry;
   /** Definitions with passwords of VMs that this host deleted, by entry. */
@@ -52,14 +65,26 @@ export interface DeletedVmsOptions {
   readonly log: Logger;
 }
 
+/** How an entry comes back. */
+interface UndeletePlan {
+  readonly stored: TrashInfo;
+  /** That of its VM. */
+  readonly uuid: string;
+  readonly target: RestoreTarget | undefined;
+  /** Gives the VM's definition its new name, UUID and paths. */
+  readonly edited: (xml: string) => string;
+}
+
 /**
  * The deleted VMs and disks that can be restored from the trash on the shared storage, which all hosts share.
  */
 export class DeletedVms implements TrashUseCases {
   readonly #o: DeletedVmsOptions;
+  readonly #generations: Generations;
 
   constructor(options: DeletedVmsOptions) {
     this.#o = options;
+    this.#generations = new Generations(options.storage);
   }
 
   get hours(): number {
@@ -76,18 +101,31 @@ export class DeletedVms implements TrashUseCases {
       deleted: info?.deletedAt ?? 0,
       until: info?.until ?? 0,
       definition: info?.xml !== undefined,
+      kind: kindOf(info),
       custom: ifReadable(() => info?.xml ? parseSummary(info.xml).custom : undefined),
       size: Math.ceil(bytes / (1 << 20)),
-      files,
+      files: files.filter(({ path, state }) => !isStateCopy(path) || state === "foreign"),
+      state: stateNames(files.filter(({ state }) => state === "kept").map(({ path }) => statePartAt(path))),
       busy,
       damage,
     }));
   }
 
-  async restore(id: string): Promise<RestoredVm> {
-    const { trash, settle, users, owners, define, log } = this.#o;
-    const entry = (await trash.list()).find((candidate) => candidate.id === id);
+  async restore(id: string, options: UndeleteOptions = {}): Promise<RestoredVm> {
+    const { trash, settle, users, owners, define, storage, log } = this.#o;
+    const entries = await trash.list();
+    const entry = entries.find((candidate) => candidate.id === id);
     if (entry?.info !== undefined) await settle(entry.info.vm);
+    const plan = entry?.info && await this.#plan(entry, entry.info, options);
+    const uuid = plan?.uuid ?? "";
+    // Read before the claim, which renames the entry's directory.
+    const own = entry?.info?.xml === undefined
+      ? undefined
+      : await deletedState(storage, { ...entry, info: entry.info }, {
+        entries,
+        host: this.#o.hostUuid,
+        isRenewed: uuid !== entry.info.vm,
+      });
     const warnings: string[] = [];
     let vm = "";
     const attempt = crypto.randomUUID();
@@ -95,55 +133,76 @@ export class DeletedVms implements TrashUseCases {
     // Another VM may name one of the paths. It must not start between the return of the file and the
     // definition.
     const prepare = async (info: TrashInfo, free: readonly string[]) => {
-      if (info.xml === undefined || await this.#hostOf(info) !== undefined) return;
-      reclaimed = free.filter((path) => path !== variablesPath(info.vm) && !isSnapshotFile(path));
-      await owners.reclaim(info.vm, reclaimed, attempt);
+      if (plan === undefined) throw new VirtxError("conflict", "a host has just changed it; try again");
+      if (info.xml === undefined || await this.#hostOf(uuid) !== undefined) return;
+      reclaimed = free.filter((path) => !statePartAt(path) && !isSnapshotFile(path));
+      await owners.reclaim(uuid, reclaimed, attempt);
     };
-    const restoring = trash.restore(id, async (info, back, free) => {
-      const lost = info.files.flatMap(({ path }) =>
-        back.includes(path) || path === variablesPath(info.vm) ? [] : [path]
-      );
-      const loss = `the trash does not have ${lost.join(", ")} any more`;
-      if (lost.length > 0) warnings.push(loss);
-      if (info.xml === undefined) return;
-      const holder = await this.#hostOf(info);
-      if (holder !== undefined) {
-        warnings.push(`VM "${info.name}" is there, on host ${holder}, so it is not defined again`);
-        return;
-      }
-      // Another file may have the path by now, which does not belong to this VM.
-      if (lost.length > 0) {
-        throw new VirtxError("conflict", `${loss}, so VM "${info.name}" cannot be defined again`);
-      }
-      const secretXml = await this.#secretOf(id, info.xml);
-      const others = await users(free, info.vm);
-      const lacksTpm = info.host !== this.#o.hostUuid && hasLocalTpm(info.xml) &&
-        !await this.#o.tpm.isMirroredBy(info.host, tpmOf(info.vm, info.xml));
-      const secret = secretXml && withoutLeases(secretXml);
-      const refusal = await define(info.vm, withoutLeases(info.xml), secret, free);
-      if (refusal === undefined) {
-        vm = info.vm;
-        for (const [path, user] of others) {
-          warnings.push(
-            `disk "${path}" is also in the definition of ${user}, which cannot start with it: remove it there`,
-          );
+    const restoring = trash.restore(
+      id,
+      async (info, back, free) => {
+        const lost = info.files.flatMap(({ path }) => back.includes(path) || statePartAt(path) ? [] : [path]);
+        const loss = `the trash does not have ${lost.join(", ")} any more`;
+        if (lost.length > 0) warnings.push(loss);
+        if (info.xml === undefined || own === undefined || plan === undefined) return;
+        const holder = await this.#hostOf(uuid);
+        if (holder !== undefined) {
+          warnings.push(`VM "${info.name}" is there, on host ${holder}, so it is not defined again`);
+          return;
         }
-      } else warnings.push(refusal);
-      // What is only recorded is on the shared storage, without passwords.
-      const restored = refusal === undefined ? secretXml ?? info.xml : info.xml;
-      const locked = lockedScreensWarning(info.vm, restored);
-      if (locked !== undefined) warnings.push(locked);
-      const isUefi = parseDomainXml(info.xml).def.firmware === Firmware.uefi;
-      const areHere = info.host === this.#o.hostUuid && hasLocalVariables(info.xml);
-      if (isUefi && !back.includes(variablesPath(info.vm))) {
-        const instead = areHere ? "those that this host has kept, if any" : "new ones";
-        warnings.push(`the trash does not have its UEFI variables: the firmware starts with ${instead}`);
-      }
-      if (lacksTpm) warnings.push(TPM_LEFT_BEHIND);
-    }, prepare);
-    const files = await restoring.catch(async (error) => {
+        // Another file may have the path by now, which does not belong to this VM.
+        if (lost.length > 0) {
+          throw new VirtxError("conflict", `${loss}, so VM "${info.name}" cannot be defined again`);
+        }
+        const edited = (xml: string) => {
+          const renamed = plan.edited(withoutLeases(xml));
+          return own.state.uefi && hasLocalVariables(renamed)
+            ? withVariablesFile(renamed, variablesPath(uuid))
+            : renamed;
+        };
+        // Each edit would draw other addresses for a VM with a new UUID.
+        const secretXml = uuid === info.vm ? await this.#secretOf(id, info.xml) : undefined;
+        const xml = edited(info.xml);
+        const others = await users(free, uuid);
+        let isGiven = false;
+        const giveState = async () => {
+          const kept = await this.#giveState(
+            { vm: uuid, name: options.name ?? info.name },
+            xml,
+            own.state,
+            id,
+          );
+          if (kept) warnings.push(kept);
+          isGiven = true;
+          return undefined;
+        };
+        const refusal = await define(uuid, xml, secretXml && edited(secretXml), free, giveState);
+        if (refusal === undefined) {
+          vm = uuid;
+          for (const [path, user] of others) {
+            warnings.push(
+              `disk "${path}" is also in the definition of ${user}, which cannot start with it: remove it there`,
+            );
+          }
+        } else warnings.push(refusal);
+        // What is only recorded is on the shared storage, without passwords.
+        const restored = refusal === undefined ? secretXml ?? info.xml : info.xml;
+        const locked = lockedScreensWarning(uuid, restored);
+        if (locked !== undefined) warnings.push(locked);
+        warnings.push(...own.warnings);
+        if (!isGiven) return;
+        // The VM has the files now, so nothing may fail any more.
+        const used = back.filter((path) => isStateCopy(path) && own.state[statePartAt(path) ?? "uefi"]);
+        await storage.states.remove(used).catch(unlessDefect(log, "cannot remove a copy of state", { vm }));
+        // Any host may register a VM that is only recorded, and takes the state from the mirror.
+        await storage.tpm.publish(tpmOf(uuid, xml)).catch(unlessDefect(log, "cannot mirror a TPM", { vm }));
+      },
+      prepare,
+      plan?.target,
+    );
+    const back = await restoring.catch(async (error) => {
       // If the records stay, they expire soon.
-      await owners.release(entry?.info?.vm ?? "", reclaimed, attempt).catch((failure) =>
+      await owners.release(uuid, reclaimed, attempt).catch((failure) =>
         logFailure(log, "warn", "cannot give back the disks of a VM that is not restored", failure, {
           entry: id,
         })
@@ -151,9 +210,109 @@ export class DeletedVms implements TrashUseCases {
       throw error;
     });
     await this.#forgetSecret(id);
+    const files = back.filter((path) => !isStateCopy(path));
+    if (plan) {
+      warnings.push(...await this.#keepUnused(plan.stored, back.filter(isStateCopy)));
+      warnings.push(...await this.#relink(plan));
+    }
     warnings.push(...await this.#damages(files, entry?.info?.deletedAt ?? 0));
     log.info("restored from the trash", { entry: id, vm: vm || undefined, files: files.join(", ") });
     return { vm, files, warnings };
+  }
+
+  /** Decides under which UUID and paths an entry comes back. @throws VirtxError invalid, duplicate */
+  async #plan({ id }: TrashEntry, info: TrashInfo, { name }: UndeleteOptions): Promise<UndeletePlan> {
+    const { inventory, storage, context } = this.#o;
+    const asItWas = { stored: info, uuid: info.vm, target: undefined, edited: (xml: string) => xml };
+    if (info.xml === undefined) {
+      if (name === undefined) return asItWas;
+      throw new VirtxError("invalid", `Entry ${id} of the trash is no deleted VM, so it takes no name`);
+    }
+    const exists = await this.#hostOf(info.vm) !== undefined;
+    // If the place of its variables is taken, they return as a copy, which replaces that file with care.
+    const variables = { [variablesPath(info.vm)]: copyPath(info.vm, id, "uefi") };
+    const isTaken = await storage.variables.exist(info.vm);
+    if (name === undefined) {
+      return isTaken && !exists ? { ...asItWas, target: { paths: variables } } : asItWas;
+    }
+    const paths = pathsForName(info.files, name);
+    const namesake = [...inventory.vms()].find((other) => other.name === name);
+    if (namesake) {
+      throw new VirtxError("duplicate", `VM ${namesake.uuid} has the name "${name}"; choose another`);
+    }
+    const newUuid = exists ? crypto.randomUUID() : undefined;
+    return {
+      stored: info,
+      uuid: newUuid ?? info.vm,
+      target: { vm: newUuid, paths: { ...paths, ...(isTaken || exists) && variables } },
+      edited: (xml) => renamedXml(xml, { name, paths, newUuid, context }),
+    };
+  }
+
+  /** @returns where the state is that an earlier generation of the VM has left */
+  async #giveState(
+    named: { readonly vm: string; readonly name: string },
+    xml: string,
+    state: MachineState,
+    from: string,
+  ): Promise<string | undefined> {
+    const { tpm } = this.#o.storage;
+    const isRetired = await tpm.isRetired(named.vm);
+    await tpm.fetch(tpmOf(named.vm, xml), "arriving").catch((error) => {
+      // A mirror that cannot be read is of no use, and the entry has its own state.
+      if (!state.tpm2 && !state.tpm12) throw error;
+    });
+    return await this.#generations.takeOver(named, state, { isRetired, from });
+  }
+
+  /** See {@link Generations.keepUnused}. A restore that has ended does not fail because of this. */
+  async #keepUnused(info: TrashInfo, copies: readonly string[]): Promise<readonly string[]> {
+    const kept = await this.#generations.keepUnused(info, copies).catch((error) => {
+      if (isDefect(error)) throw error;
+      return `copies of its firmware state may be left in ${VARIABLES_ROOT}: ${errorMessage(error)}`;
+    });
+    return kept === undefined ? [] : [kept];
+  }
+
+  /** Names the new paths in the headers of moved layers. virtxd never follows these, but other tools do. */
+  async #relink({ stored, target }: UndeletePlan): Promise<readonly string[]> {
+    const tree = ifReadable(() => target && readTree(stored.xml ?? ""));
+    const warnings: string[] = [];
+    for (const [disk, { parents }] of Object.entries(tree?.disks ?? {})) {
+      for (const [id, parent] of Object.entries(parents)) {
+        const layer = target?.paths[fileOf({ disk, id })];
+        const base = target?.paths[fileOf({ disk, id: parent })];
+        if (layer === undefined || base === undefined) continue;
+        await onStorage(`"${layer}" still names its old backing file`, async () => {
+          await this.#o.storage.layers.rebase(layer, base);
+        }).catch((error) => warnings.push(errorMessage(error)));
+      }
+    }
+    return warnings;
+  }
+
+  async hostOf(id: string): Promise<string | undefined> {
+    const { info } = (await this.#o.trash.list()).find((entry) => entry.id === id) ?? {};
+    return info && this.#o.inventory.vm(info.vm)?.host;
+  }
+
+  async undo(id: string, mode: Mode = {}): Promise<TrashUndo> {
+    const { trash, inventory } = this.#o;
+    const entry = (await trash.list()).find((candidate) => candidate.id === id);
+    const cannot = `Cannot undo ${id} of the trash`;
+    if (entry === undefined) throw new VirtxError("no_such_trash_entry", `${cannot}: there is no such entry`);
+    const { info } = entry;
+    if (info && info.xml === undefined && inventory.vm(info.vm) === undefined) {
+      const why = `VM "${info.name}" was deleted; restore it first, or only these files (--files-only)`;
+      throw new VirtxError("conflict", `${cannot}: ${why}`);
+    }
+    const { storage, updates, log } = this.#o;
+    const { disks, states } = storage;
+    return await (await import("./undo.ts")).undo(
+      { storage: { disks, states, trash }, updates, log },
+      entry,
+      mode,
+    );
   }
 
   async empty(id: string, options: { readonly force?: boolean | undefined }): Promise<void> {
@@ -167,8 +326,11 @@ export class DeletedVms implements TrashUseCases {
     this.#o.log.info("the trash is emptied as asked", { entry: id });
   }
 
-  async checkRestore(id: string): Promise<void> {
-    await this.#o.trash.checkRestore(id);
+  async checkRestore(id: string, options: UndeleteOptions = {}): Promise<void> {
+    const entry = (await this.#o.trash.list()).find((candidate) => candidate.id === id);
+    const plan = entry?.info && await this.#plan(entry, entry.info, options);
+    await this.#o.trash.checkRestore(id, plan?.target);
+    if (plan?.stored.xml !== undefined) plan.edited(plan.stored.xml);
   }
 
   async checkEmpty(id: string, { force }: { readonly force?: boolean | undefined }): Promise<void> {
@@ -203,6 +365,11 @@ export class DeletedVms implements TrashUseCases {
       },
       release: (vm, paths) => owners.release(vm, paths),
       used: (paths) => users(paths),
+      returned: async (info, copies) => {
+        for (const reason of await this.#keepUnused(info, copies)) {
+          this.#o.log.warn("an interrupted restore from the trash has left state", { vm: info.vm, reason });
+        }
+      },
     });
   }
 
@@ -219,12 +386,14 @@ export class DeletedVms implements TrashUseCases {
 
   /** If this fails, {@link tidy} repeats it. */
   async #sweepTpms(): Promise<void> {
-    const { tpm, trash, registry, inventory, log } = this.#o;
+    const { storage: { tpm }, trash, registry, inventory, log } = this.#o;
     await tpm.sweep(async (vms) => {
       // The trash comes first: a restored VM is registered before its entry goes.
       const entries = await trash.list(), gone: string[] = [];
       for (const vm of vms) {
-        if (inventory.vm(vm) || entries.some(({ info }) => !info || info.vm === vm)) continue;
+        if (inventory.vm(vm) || entries.some(({ info }) => !info || info.vm === vm && !info.leftover)) {
+          continue;
+        }
         if ((await registry.everywhere(vm)).length === 0) gone.push(vm);
       }
       return gone;
@@ -262,9 +431,15 @@ export class DeletedVms implements TrashUseCases {
    * The name of the host that has a VM according to the registry, or undefined. What is only gossiped may be
    * outdated; defining the VM checks that.
    */
-  async #hostOf({ vm }: TrashInfo): Promise<string | undefined> {
+  async #hostOf(vm: string): Promise<string | undefined> {
     const { inventory, registry } = this.#o;
     const [recorded] = await registry.everywhere(vm);
     return recorded && (inventory.host(recorded.host)?.def.name ?? recorded.host);
   }
+}
+
+function kindOf(info: TrashInfo | undefined): TrashKind {
+  if (info?.xml !== undefined) return "vm";
+  if (info?.replaced) return info.replaced.by === "undo" ? "undo" : "restore";
+  return info?.leftover ? "leftover" : "disks";
 }

@@ -10,10 +10,12 @@ import type { Storage } from "../../storage/host/storage.ts";
 import type { ChangeOutcome } from "../interfaces/use_cases.ts";
 import { endDiskLeases, endUnusedLeases } from "../leases/ended_leases.ts";
 import { nameIn, unleased } from "./change_plan.ts";
+import type { StateStep } from "./state_step.ts";
 
 /** Dependencies of {@link DiskRemoval}. */
 export interface DiskRemovalOptions {
   readonly storage: Pick<Storage, "files" | "disks" | "leases">;
+  readonly state: Pick<StateStep, "forTrash">;
   /** This host's UUID. */
   readonly host: string;
   readonly log: Logger;
@@ -28,14 +30,14 @@ export class DiskRemoval {
   }
 
   /**
-   * Moves the disks that the change removes into the trash, or deletes them. A disk that cannot be removed
-   * does not prevent the end of the change, unless it is a volume.
+   * Moves the disks that the change removes into the trash, with the state that belongs to them, or deletes
+   * them. A disk that cannot be removed does not prevent the end of the change, unless it is a volume.
    * @throws VirtxError storage_unavailable: a volume cannot be deleted now
    */
   async discard(change: Change): Promise<ChangeOutcome> {
-    const { id, vm, oldXml, newXml, removed, marks, now } = change;
-    if (removed.length === 0) return {};
-    if (marks === undefined) {
+    const { id, vm, oldXml, newXml, removed, marks, now, replacedBy: by } = change;
+    if (removed.length === 0 && !by) return {};
+    if (removed.length > 0 && marks === undefined) {
       const paths = removed.join(", ");
       const warning =
         `an earlier version did not record which files are to be deleted, so they stay: ${paths}`;
@@ -43,29 +45,32 @@ export class DiskRemoval {
       return { warning };
     }
     const marked = removed.flatMap((path) => {
-      const mark = marks[path];
+      const mark = marks?.[path];
       return mark === undefined ? [] : [{ path, mark }];
     });
     const files = marked.filter(({ path }) => !supports(path, "destroy"));
     const volumes = marked.filter(({ path }) => supports(path, "destroy"));
     for (const { path, mark } of volumes) await this.#o.storage.disks.destroy(path, mark);
     try {
+      const state = await this.#o.state.forTrash(change, files.length > 0);
+      const replaced = by && oldXml && newXml ? { by, oldXml, newXml } : undefined;
       const { failures: failed, until } = await this.#o.storage.files.discard({
         id,
         vm,
         name: nameIn(oldXml) ?? vm,
         host: this.#o.host,
         xml: newXml === undefined ? oldXml : undefined,
-        files,
+        replaced,
+        files: [...files, ...state.files],
         now: now === true,
       });
       const lost = until === undefined
         ? []
         : volumes.map(({ path }) => `volume "${path}" is deleted permanently`);
-      const failures = [...failed, ...lost];
+      const failures = [...failed, ...lost, ...state.warnings];
       return {
         ...(failures.length > 0 && { warning: failures.join("; ") }),
-        ...(until !== undefined && { trash: { id, until } }),
+        ...(until !== undefined && { trash: { id, until, ...replaced && { undoes: true } } }),
       };
     } catch (error) {
       logFailure(this.#o.log, "warn", "cannot remove a VM's disks", error, { vm });

@@ -8,7 +8,10 @@ import { BACKUP_TPM, BACKUP_XML } from "../../model/storage/backup.ts";
 import { variablesPath } from "../../model/paths.ts";
 import { onStorage } from "../../posix/storage_error.ts";
 import type { BackupPlace, StoredBackup } from "../../storage/backups/backup_store.ts";
+import { requireVariables } from "../../storage/firmware_variables.ts";
 import type { Storage } from "../../storage/host/storage.ts";
+import type { MachineState } from "../../storage/state_copies.ts";
+import { TPM_PARTS } from "../../storage/state_files.ts";
 import { STORED_VARIABLES, storedVmdef } from "../../storage/stored_vmdef.ts";
 import type { OperationControl } from "../operations/operation_handle.ts";
 
@@ -37,21 +40,24 @@ export async function saveMachineState(
   }
 }
 
-/** Gives a VM that is off the UEFI variables and TPM state of a backup whose checksums were compared. */
-export async function restoreMachineState(
-  storage: Parts,
+/** The UEFI variables and TPM state of a backup, as far as a VM with this definition can use them. */
+export async function backedUpState(
+  storage: Pick<Storage, "backups">,
   backup: StoredBackup,
   { uuid, xml }: { readonly uuid: string; readonly xml: string },
-): Promise<void> {
-  await onStorage(`Cannot restore the UEFI variables and TPM state of backup ${backup.name}`, async () => {
-    const store = await storage.backups(), tpm = tpmOf(uuid, xml);
-    // Each firmware has its own kind of variables.
-    const isSameFirmware =
-      !storedVmdef(backup.manifest.vmdef)?.secure_boot === !parseDomainXml(xml).def.secure_boot;
-    if (isSameFirmware && variablesFile(xml) === variablesPath(uuid)) {
-      await storage.variables.restore(uuid, store.file(backup, STORED_VARIABLES));
-    }
-    const state = tpm && await store.readState(backup, BACKUP_TPM[tpm.version]);
-    if (state) await storage.tpm.install(tpm, state);
-  });
+): Promise<MachineState> {
+  return await onStorage(
+    `Cannot read the UEFI variables and TPM state of backup ${backup.name}`,
+    async () => {
+      const store = await storage.backups(), tpm = tpmOf(uuid, xml);
+      // Each firmware has its own kind of variables.
+      const isSameFirmware =
+        !storedVmdef(backup.manifest.vmdef)?.secure_boot === !parseDomainXml(xml).def.secure_boot;
+      const uefi = isSameFirmware && variablesFile(xml) === variablesPath(uuid) &&
+        await store.readState(backup, STORED_VARIABLES);
+      if (uefi) requireVariables(uefi);
+      const state = tpm && await store.readState(backup, BACKUP_TPM[tpm.version]);
+      return { ...uefi && { uefi }, ...state && { [TPM_PARTS[tpm.version]]: state } };
+    },
+  );
 }

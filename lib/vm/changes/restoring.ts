@@ -11,13 +11,15 @@ import { Firmware } from "../../model/enums.ts";
 import { allDisks, isWritten, type Vmdef } from "../../model/vm.ts";
 import { onStorage } from "../../posix/storage_error.ts";
 import type { Storage } from "../../storage/host/storage.ts";
+import type { MachineState } from "../../storage/state_copies.ts";
 import { storedVm } from "../../storage/stored_vmdef.ts";
 import type { ChangePlan } from "./change_plan.ts";
 import type { SharedDefinitions } from "./shared_definitions.ts";
-import { restoreMachineState } from "./machine_state.ts";
+import { Generations } from "./generations.ts";
+import { backedUpState } from "./machine_state.ts";
 
 interface Options {
-  readonly storage: Pick<Storage, "backups" | "variables" | "tpm">;
+  readonly storage: Pick<Storage, "backups" | "states" | "tpm" | "trash" | "variables">;
   readonly shared: Pick<SharedDefinitions, "reach">;
 }
 
@@ -27,11 +29,15 @@ export interface RestorePlan extends Pick<ChangePlan, "copies" | "complete"> {
   readonly warnings: readonly string[];
 }
 
-/** Plans a new VM whose first restored disk is `from`. Changes nothing. */
+/**
+ * Plans a new VM whose first restored disk is `from`. Changes nothing.
+ * @param warn gets the warnings that arise while the plan is carried out
+ */
 export async function planRestore(
   { storage, shared }: Options,
   from: BackedUpDisk,
   { uuid, def, context }: Pick<RestoreTarget, "uuid" | "def" | "context">,
+  warn?: (message: string) => void,
 ): Promise<RestorePlan> {
   return await onStorage(`Cannot restore backup ${from.name}`, async () => {
     const store = await storage.backups(), backup = await store.find(from.vm, from.name);
@@ -66,25 +72,34 @@ export async function planRestore(
       ...def.firmware === Firmware.uefi && !await storage.variables.exist(uuid) &&
         { copies: "files" as const },
       complete: async () => {
+        const state = await backedUpState(storage, backup, { uuid, xml });
+        if (uuid !== from.vm) return void await storage.states.install(uuid, state, { keepsOld: true });
+        const generations = new Generations(storage);
+        const isRetired = await storage.tpm.isRetired(uuid);
         await storage.tpm.fetch(tpm, "arriving");
-        return void await restoreMachineState(storage, backup, { uuid, xml });
+        const warning = await generations.takeOver({ vm: uuid, name: def.name }, state, { isRetired });
+        if (warning) warn?.(warning);
       },
     };
   });
 }
 
 /**
- * After an update, returns the firmware to a backup too, unless a disk that may need the present one stays.
+ * The state that a restore in place gives a VM. It is empty if a disk stays, which may need the present one.
  */
-export async function finishInPlace(
-  storage: Options["storage"],
+export async function stateInPlace(
+  storage: Pick<Storage, "backups">,
   uuid: string,
   def: Vmdef,
   xml: string,
-): Promise<void> {
+): Promise<MachineState> {
   const name = restoredFrom(def)?.name ?? "";
-  if (!allDisks(def).filter(isWritten).every(({ backup }) => backup?.startsWith(`${uuid}/${name}/`))) return;
-  await onStorage(`The disks of VM "${def.name}" are restored`, async () => {
-    await restoreMachineState(storage, await (await storage.backups()).find(uuid, name), { uuid, xml });
-  });
+  const isWhole = allDisks(def).filter(isWritten).every(({ backup }) =>
+    backup?.startsWith(`${uuid}/${name}/`)
+  );
+  if (!isWhole) return {};
+  return await onStorage(
+    `Cannot restore VM "${def.name}"`,
+    async () => await backedUpState(storage, await (await storage.backups()).find(uuid, name), { uuid, xml }),
+  );
 }

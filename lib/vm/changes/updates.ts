@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { logFailure } from "../../diagnostics/defect.ts";
+import { editWithEarlierDisks } from "../../domain_xml/edit/earlier_disks.ts";
 import { editDomainXml } from "../../domain_xml/edit/edit.ts";
 import { tpmOf } from "../../domain_xml/copies/left_behind.ts";
 import { parseDomainXml } from "../../domain_xml/parse.ts";
@@ -33,6 +34,7 @@ import {
 import { isWipedWithVm } from "../../model/wipe.ts";
 import { onStorage } from "../../posix/storage_error.ts";
 import type { Storage } from "../../storage/host/storage.ts";
+import type { MachineState } from "../../storage/state_copies.ts";
 import type { Clock } from "../../std/clock.ts";
 import type { FileMark } from "../../storage/drivers/file_mark.ts";
 import type { PendingChanges } from "../local/pending_changes.ts";
@@ -52,9 +54,10 @@ import type { ChangePlan } from "./change_plan.ts";
 import type { Changes } from "./changes.ts";
 import { CLOUD_INIT_FIELD } from "./cloud_init_warnings.ts";
 import type { DefinitionChecker } from "./definition_check.ts";
-import { type Precondition, requireTag } from "../local/definition_tag.ts";
+import { definitionTag, type Precondition, requireTag } from "../local/definition_tag.ts";
 import { sourceObstacles, sourcesOf, withHostFiles } from "./copies.ts";
 import { unwiped } from "./disks.ts";
+import { Generations } from "./generations.ts";
 import { type DefinitionChange, GuestEdit, type GuestEditOptions } from "./guest_edit.ts";
 import { abandonedDisks, layerObstacles, snapshotFiles, withSourceLayers } from "./layered_disks.ts";
 import { LiveMove } from "./live_move.ts";
@@ -62,6 +65,7 @@ import { leftAsItIs, stepsFor } from "./modernization.ts";
 import { requireNone } from "./obstacles.ts";
 import { OfflineEdit } from "./offline_edit.ts";
 import { onlyWhileOff } from "./only_while_off.ts";
+import type { UndoPlan } from "./undo_plan.ts";
 import { requireValidChange } from "./valid_change.ts";
 import type { Variables } from "./variables.ts";
 
@@ -69,7 +73,10 @@ import type { Variables } from "./variables.ts";
 export interface UpdatesOptions extends GuestEditOptions {
   readonly storage:
     & GuestEditOptions["storage"]
-    & Pick<Storage, "appliances" | "backups" | "contents" | "layers" | "tpm" | "trash" | "variables">;
+    & Pick<
+      Storage,
+      "appliances" | "backups" | "contents" | "layers" | "states" | "tpm" | "trash" | "variables"
+    >;
   readonly monitor: HostMonitor;
   readonly platform: ClusterPlatform;
   readonly pending: Pick<PendingChanges, "forget">;
@@ -146,11 +153,37 @@ export class Updates {
     });
   }
 
+  /**
+   * Plans an undo from the VM's present definition, and makes the checks that do not need the earlier disks
+   * in their places.
+   * @returns the plan, with the precondition for its {@link update}
+   */
+  async checkUndo(
+    uuid: string,
+    planFrom: (def: Vmdef) => Promise<UndoPlan>,
+  ): Promise<UndoPlan & { readonly precondition: Precondition }> {
+    const { hypervisor, vms, work } = this.#o;
+    return await work.onStorage(uuid, "update", async () => {
+      const domain = await vms.require(uuid, "update", OFF);
+      await this.#requireHeld(domain, "update", DRY_RUN);
+      await this.#requireNoSavedMemory(uuid, "update");
+      readable(domain, "update");
+      const { def: old } = showDomain(uuid, await hypervisor.definition(uuid));
+      const plan = await planFrom(old);
+      requireValidChange(plan.def, old);
+      await this.#beginEdit(domain, old, plan.def, undefined, true);
+      await this.#requireTrash(uuid, "update", plan.disks.flatMap(({ present }) => present || []), DRY_RUN);
+      return { ...plan, precondition: (tag) => tag === definitionTag(old) };
+    }, DRY_RUN);
+  }
+
+  /** @param earlierState set for an undo: the state that belongs to the disks of `vmdef` */
   async update(
     uuid: string,
     { vmdef, deletestorage, apply, duplicateName }: VmUpdateOptions & DefinitionPermissions,
     control?: OperationControl,
     precondition?: Precondition,
+    earlierState?: MachineState,
   ): Promise<ChangeOutcome> {
     const { platform, vms, work, holders, claims, checker, changes, log, clock } = this.#o;
     return await work.onStorage(uuid, "update", async () => {
@@ -201,8 +234,10 @@ export class Updates {
       );
       const pruned = (before: string) =>
         abandoned.length === 0 ? before : withTree(before, withoutDisks(readTree(before), abandoned));
+      const editXml = earlierState ? editWithEarlierDisks : editDomainXml;
       const edited = (before: string) =>
-        withNewDevices(this.#o.storage, editDomainXml(pruned(before), plan.def, context), before);
+        withNewDevices(this.#o.storage, editXml(pruned(before), plan.def, context), before);
+      const replaces = hasGuest ? undefined : await this.#replacement(uuid, vmdef, edited(xml), earlierState);
       const outcome = await this.#carryOut(edit, control, {
         plan: {
           op: "update",
@@ -213,6 +248,7 @@ export class Updates {
           provision: withSourceLayers(plan.provision, xml),
           remove: new Map([...remove, ...await this.#marked(layers)]),
           hasGuest,
+          ...replaces && { replaces },
           duplicateName,
           confirm: async () =>
             requireNone(await checker.taken(uuid, vmdef, old, plan, []), `change VM "${old.name}"`),
@@ -220,14 +256,6 @@ export class Updates {
         holdLeases: () => holdEndingLeases(this.#o.storage, loss),
         apply: (change) => changes.apply(change, control),
       });
-      if (!hasGuest && restoredFrom(vmdef)) {
-        await (await import("./restoring.ts")).finishInPlace(
-          this.#o.storage,
-          uuid,
-          vmdef,
-          edited(xml),
-        );
-      }
       for (const { field, message } of checked.warnings) {
         if (field === CLOUD_INIT_FIELD || field === "custom") control?.warn(message);
       }
@@ -241,6 +269,19 @@ export class Updates {
         outcome,
       );
     }, { signal: control?.signal });
+  }
+
+  /** Undefined unless the update is a restore in place, or undoes one. */
+  async #replacement(
+    uuid: string,
+    def: Vmdef,
+    xml: string,
+    earlierState: MachineState | undefined,
+  ): Promise<ChangePlan["replaces"]> {
+    if (earlierState) return { by: "undo", state: earlierState };
+    if (!restoredFrom(def)) return undefined;
+    const { stateInPlace } = await import("./restoring.ts");
+    return { by: "restore", state: await stateInPlace(this.#o.storage, uuid, def, xml) };
   }
 
   /** Chooses how the disks and the guest follow the change. @throws VirtxError why they cannot */
@@ -395,7 +436,7 @@ export class Updates {
         outcome = withWarning(await changes.apply(plan), kept);
         await vms.refresh(uuid);
         const until = plan.keepsFirmware ? "forever" : now ? "now" : kept ? "forever" : "trash";
-        await this.#o.storage.tpm.retire(tpmOf(uuid, domain.xml), until).catch((error) =>
+        await this.#retireTpm(domain, until).catch((error) =>
           logFailure(log, "warn", "cannot remove the TPM state of a deleted VM", error, { vm: uuid })
         );
         log.info("VM deleted", { vm: uuid, name: def.name, storage: deletestorage, ms: clock() - started });
@@ -415,6 +456,15 @@ export class Updates {
       const left = wipe ? unmanagedDevices(def) : deletestorage ? unwiped(allDisks(def)) : undefined;
       return withWarning(outcome ?? {}, left);
     });
+  }
+
+  /** See TpmStates.retire. A TPM that an update has removed has left its state too. */
+  async #retireTpm({ uuid, xml }: DefinedDomain, until: "forever" | "trash" | "now"): Promise<void> {
+    const { storage } = this.#o;
+    const removed = { vm: uuid, version: "2.0" } as const;
+    const tpm = tpmOf(uuid, xml) ?? (await storage.tpm.read(removed) && removed);
+    await storage.tpm.retire(tpm, until);
+    if (tpm && until === "now") await new Generations(storage).reinstate(uuid);
   }
 
   /** The dry run of {@link delete}. Returns a warning of disks that would be kept for another VM. */

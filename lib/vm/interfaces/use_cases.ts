@@ -6,6 +6,7 @@ import type {
   RescanItem,
   RestoredVm,
   TrashedVm,
+  TrashUndo,
 } from "../../model/api.gen.ts";
 import type { Mode } from "../../model/dry_run.ts";
 import type {
@@ -58,8 +59,11 @@ export interface HostUseCases {
 export interface ChangeOutcome {
   /** What differs from the request, such as storage that could not be removed. */
   readonly warning?: string;
-  /** The entry in the trash that holds the deleted files, and until when (UTC milliseconds). */
-  readonly trash?: { readonly id: string; readonly until: number };
+  /**
+   * The entry in the trash that holds the deleted files, and until when (UTC milliseconds). `undoes` is set
+   * if the entry can undo the change.
+   */
+  readonly trash?: { readonly id: string; readonly until: number; readonly undoes?: true };
 }
 
 /** Adds a warning to an outcome. */
@@ -295,6 +299,11 @@ export interface IscsiSessionUseCases {
   logout(node: IscsiNode, mode?: Mode): Promise<void>;
 }
 
+export interface UndeleteOptions {
+  /** Another name for a deleted VM, after which its files get new paths. */
+  readonly name?: string | undefined;
+}
+
 /**
  * The trash: files that were deleted and can be restored. It is on the shared storage, so any host can work
  * on it.
@@ -304,7 +313,11 @@ export interface TrashUseCases {
   readonly hours: number;
   list(): Promise<readonly TrashedVm[]>;
   /** Puts all files back, or none. Defines the VM on this host if it was deleted and no host has it. */
-  restore(id: string): Promise<RestoredVm>;
+  restore(id: string, options?: UndeleteOptions): Promise<RestoredVm>;
+  /** The host that has the VM of an entry, as far as this one knows. */
+  hostOf(id: string): Promise<string | undefined>;
+  /** Gives a VM of this host the disks and state that an entry has of it. What they replace is trashed. */
+  undo(id: string, mode?: Mode): Promise<TrashUndo>;
   /**
    * @param options force: also delete files that virtxd did not put there, and entries that cannot be read
    */
@@ -312,6 +325,6 @@ export interface TrashUseCases {
   /** Empties every entry that needs no force. */
   emptyAll(): Promise<EmptiedTrash>;
   /** The dry runs of {@link restore} and {@link empty}. */
-  checkRestore(id: string): Promise<void>;
+  checkRestore(id: string, options?: UndeleteOptions): Promise<void>;
   checkEmpty(id: string, options: { readonly force?: boolean | undefined }): Promise<void>;
 }

@@ -11,6 +11,7 @@ import type { ClusterObjects } from "../../registry/cluster_objects.ts";
 import { CLUSTER_DEFAULTS } from "../../registry/defaults.ts";
 import type { LastOwner } from "../../registry/ownership.ts";
 import { measureImage, toMiB } from "../../storage/image.ts";
+import type { Replacement } from "../../storage/trash_info.ts";
 import type { Storage } from "../../storage/host/storage.ts";
 import { storedVmdef } from "../../storage/stored_vmdef.ts";
 import type { LastOwners } from "./last_owners.ts";
@@ -25,6 +26,8 @@ export interface StoredDataOptions {
 
 /** What an entry of the trash would bring back. */
 export interface TrashedData {
+  /** Set if a restore in place or its undo has made the entry. */
+  readonly replaced?: Replacement | undefined;
   /** The UUID of its VM. */
   readonly vm: string;
   /** That VM as it was recorded, if it was. */
@@ -134,6 +137,6 @@ export class StoredData {
       return def && { vm, owner: { ...def, host }, def, sizes };
     }
     const last = info.files[0] && await lastOwners.recorded(info.files[0].path);
-    return { vm, owner: last?.vm === vm ? last : undefined, def: undefined, sizes };
+    return { vm, owner: last?.vm === vm ? last : undefined, def: undefined, sizes, replaced: info.replaced };
   }
 }

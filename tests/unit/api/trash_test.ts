@@ -29,6 +29,8 @@ function trashOf(asked: unknown[]): TrashUseCases {
   return {
     checkRestore: () => Promise.resolve(),
     checkEmpty: () => Promise.resolve(),
+    hostOf: () => Promise.resolve(undefined),
+    undo: () => Promise.reject(new VirtxError("conflict", "no restore in place has made it")),
     hours: 24,
     list: () => Promise.resolve([ENTRY]),
     restore(id) {

@@ -93,7 +93,10 @@ Deno.test("a stored name never selects a VM that has another name now", async (t
     await must("vm delete b1 --storage --yes");
     assert.match(await refusal("backup restore b1"), both);
     assert.match(await must("backup list b1"), /2 deleted VMs had this name/);
-    assert.match(await refusal("trash empty b1 --yes"), new RegExp(`the whole VM ${first.slice(0, 8)}`));
+    assert.match(
+      await refusal("trash empty b1 --yes"),
+      new RegExp(`deleted VM, .*; VM ${first.slice(0, 8)}`),
+    );
   });
 
   await t.step("a name in libvirt does not stand in for a deleted VM", async () => {

@@ -384,7 +384,8 @@ Deno.test("a restore that finds one path taken, or whose VM cannot be defined, c
   await make(shared, "new", DATA);
   await assert.rejects(storage.trash.restore(ID), {
     kind: "conflict",
-    message: `Cannot restore ${ID} of the trash: "${DATA}" exists; move it away first`,
+    message:
+      `Cannot restore ${ID} of the trash: "${DATA}" exists; move it away first, or give the VM another name and free paths: virtx trash restore ${ID} --name NAME`,
   });
   assert.deepEqual(await shared.names(), ["web/", "web/deep/", "web/deep/data.raw"]);
   await Deno.remove(shared.at("/vms/ds/web"), { recursive: true });

@@ -3,6 +3,7 @@ import { maySee, visibleHosts } from "../../../model/access/principal.ts";
 import type { TrashUseCases } from "../../../vm/interfaces/use_cases.ts";
 import type { Endpoints } from "../../pipeline/endpoints.ts";
 import { respondEmpty, respondJson } from "../../../http/respond.ts";
+import { TrashUndoQuery } from "../../schema/queries.ts";
 import {
   EmptiedTrashSchema,
   RestoredVmSchema,
@@ -10,6 +11,7 @@ import {
   TrashListQuery,
   TrashListSchema,
   TrashRestoreOptionsSchema,
+  TrashUndoSchema,
 } from "../../schema/trash.ts";
 
 /** Operations on deleted VMs whose storage can still be restored. */
@@ -43,17 +45,44 @@ export function addTrashOperations(endpoints: Endpoints, trash: TrashUseCases): 
     summary: "Restore an entry of the trash",
     description:
       "All files return to their paths. If one of the paths is in use, nothing changes. A deleted VM is" +
-      " defined again unless it exists elsewhere. Its UEFI variables are restored if they were on the " +
-      "shared storage.",
+      " defined again, with its UEFI variables and TPM state, unless it exists elsewhere. No existing VM " +
+      "is changed: see TrashUndo.",
     body: { schema: TrashRestoreOptionsSchema, optional: true, example: { host: "" } },
     answers: { 200: { description: "The entry is restored", schema: RestoredVmSchema } },
     at: ({ body }) => body.host,
     namedHost: ({ body }) => body.host,
-    data: ({ uuid }) => ({ trash: uuid }),
+    data: ({ uuid, body }) => ({ trash: uuid, name: body.name }),
     failures: ["not_found", "conflict", "refused", "storage", "unavailable", "timeout"],
-    dryRun: ({ uuid }) => trash.checkRestore(uuid),
-  }, async ({ uuid }) => {
-    return respondJson(200, await endpoints.onStorage(`restore ${uuid}`, () => trash.restore(uuid)));
+    dryRun: ({ uuid, body: { name } }) => trash.checkRestore(uuid, { name }),
+  }, async ({ uuid, body: { name } }) => {
+    return respondJson(
+      200,
+      await endpoints.onStorage(`restore ${uuid}`, () => trash.restore(uuid, { name })),
+    );
+  });
+
+  const hostOf = (id: string) => endpoints.onStorage("read the trash", () => trash.hostOf(id));
+  endpoints.add({
+    id: "TrashUndo",
+    access: "operator",
+    method: "post",
+    path: "/trash/{uuid}/undo",
+    tag: "Trash",
+    summary: "Undo a restore in place",
+    description:
+      "The VM, which must be off, gets the disks, UEFI variables and TPM state of the entry, all or " +
+      "none. Disks are paired by their IDs. What they replace becomes a new entry, which undoes this.",
+    query: TrashUndoQuery,
+    answers: {
+      200: { description: "What was swapped, or with dry_run what would be", schema: TrashUndoSchema },
+    },
+    at: ({ uuid }) => hostOf(uuid),
+    isFiltered: true, // the entry's VM must be in the token's scope, hosts included
+    data: ({ uuid }) => ({ trash: uuid, isUndo: true }),
+    failures: ["not_found", "conflict", "refused", "storage", "unavailable", "timeout"],
+  }, async ({ uuid, query }) => {
+    const mode = { isDryRun: query.dry_run === "true" };
+    return respondJson(200, await endpoints.onStorage(`undo ${uuid}`, () => trash.undo(uuid, mode)));
   });
 
   endpoints.add({

@@ -51,6 +51,7 @@ const TRASH_HEADERS = {
   "X-VirtX-Trash-Until":
     "Until when the deleted storage can be restored (GET /trash), UTC milliseconds. Missing if " +
     "nothing can",
+  "X-VirtX-Trash-Undo": "After a restore in place: the entry that undoes it (TrashUndo)",
 };
 
 /** Answers to a change that succeeded. */
@@ -415,5 +416,6 @@ function respondCreated(uuid: string): Response {
 function respondChanged({ warning, trash }: ChangeOutcome): Response {
   const response = respondEmpty(warning === undefined ? 204 : 200);
   if (trash !== undefined) response.headers.set(HEADERS.trashUntil, String(trash.until));
+  if (trash?.undoes) response.headers.set(HEADERS.trashUndo, trash.id);
   return addWarning(response, warning);
 }

@@ -2,6 +2,7 @@
 import { chooseIntactBackup } from "../../../client/backups.ts";
 import type { Cluster } from "../../../client/cluster.ts";
 import { backupsOf } from "../../../client/backup_owners.ts";
+import { notesIn } from "../../../client/operations.ts";
 import { ifAnswered } from "../../../client/optional.ts";
 import { requestFor } from "../../../client/routes.ts";
 import type { Backup } from "../../../model/storage/backup.ts";
@@ -14,7 +15,7 @@ import { warningOf } from "../../changes/change.ts";
 import { namedDisk } from "../../changes/disk_names.ts";
 import { pathOfPool } from "../../changes/disk_pools.ts";
 import { confirm } from "../../changes/prompt.ts";
-import { dryRun, updating } from "../../changes/update.ts";
+import { dryRun, undoOf, updating } from "../../changes/update.ts";
 import type { Context } from "../../core/command.ts";
 import { ExitCode } from "../../core/exit_code.ts";
 import type { Input } from "../../core/input.ts";
@@ -82,8 +83,8 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
   const change = {
     ...updating(vm, read, withRestoredDisks(read.def, backup, pool, exclude, only), input, true),
     title: `Restoring ${vm.name}`,
-    done: (result: unknown) => `has the disks of backup ${backup.name}${warningOf(result)}`,
-    details: () => ({ backup: backup.name }),
+    done: (result: unknown) => `has the disks of backup ${backup.name}${warningOf(result)}${undoOf(result)}`,
+    details: (result: unknown) => ({ backup: backup.name, undo: notesIn(result).undo ?? null }),
     begun: "restoring",
   };
   if (input.flag("dry-run")) return await dryRun(context, cluster, change);

@@ -1,12 +1,23 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import type { RestoredVm } from "../../../model/api.gen.ts";
+import type { Cluster } from "../../../client/cluster.ts";
+import type { Named } from "../../../client/resolve.ts";
+import { requestFor } from "../../../client/routes.ts";
+import type { RestoredVm, TrashedVm, TrashUndo } from "../../../model/api.gen.ts";
 import { HostState } from "../../../model/enums.ts";
+import { VirtxError } from "../../../model/error.ts";
+import { canUndo, swapWords, undoCommand } from "../../../model/storage/trash.ts";
 import { doEach } from "../../changes/bulk.ts";
+import type { Outcome } from "../../changes/outcome.ts";
+import { canAsk, confirm } from "../../changes/prompt.ts";
 import { selectTrash } from "../../changes/select.ts";
 import type { Context } from "../../core/command.ts";
-import type { ExitCode } from "../../core/exit_code.ts";
+import { ExitCode } from "../../core/exit_code.ts";
 import type { Input } from "../../core/input.ts";
-import { counted } from "../../output/human.ts";
+import { counted, instant } from "../../output/human.ts";
+import { sanitize } from "../../output/sanitize.ts";
+
+type Entry = TrashedVm & Named;
+type Result = Pick<Outcome, "said" | "details">;
 
 /** `trash restore`. */
 export async function run(context: Context, input: Input): Promise<ExitCode> {
@@ -15,19 +26,98 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
   const given = wanted === undefined ? undefined : (await cluster.findHost(wanted)).uuid;
   // By default a VM is restored on the host that deleted it, because that has its passwords.
   const active = (await cluster.hosts()).filter(({ cstate }) => cstate === HostState.active);
-  const vms = await selectTrash(cluster, input.words("entry"), (await cluster.call("GET /trash")).items);
+  const { items } = await cluster.call("GET /trash");
+  const vms = await selectTrash(cluster, input.words("entry"), items, { isRestore: true });
+  const name = input.string("name");
+  if (name !== undefined && (vms.length > 1 || !vms[0]?.definition)) {
+    throw new VirtxError("invalid", "--name needs one entry, which is a deleted VM");
+  }
+  const undone = vms.filter((entry) => isUndone(context, input, entry));
+  const isDryRun = input.flag("dry-run");
+  for (const entry of isDryRun || input.flag("yes") ? [] : undone) {
+    if (!await confirmUndo(context, cluster, entry)) return ExitCode.refused;
+  }
   return await doEach({ context, input, cluster, vms }, async (vm, { tracker }) => {
     const host = given ?? active.find(({ uuid }) => uuid === vm.host)?.uuid ?? "";
-    const restored = await tracker.request(
+    const result = await tracker.request(
       `Restoring ${vm.name}`,
-      (signal) => cluster.call("POST /trash/{uuid}/restore", { uuid: vm.id, body: { host }, signal }),
+      (signal) =>
+        undone.includes(vm)
+          ? undo(cluster, vm, isDryRun, signal)
+          : restore(cluster, vm, { host, name }, isDryRun, signal),
     );
-    const details = { vmuuid: vm.vm, files: restored.files };
-    return { vm, said: wordsFor(restored), operation: undefined, state: "completed", details };
+    return { vm, ...result, operation: undefined, state: "completed" };
   });
 }
 
-function wordsFor({ vm, files, warnings }: RestoredVm): string {
-  const what = vm === "" ? "" : "defined again, with ";
+/** Scripts for earlier versions only expect the files. They pass none of the flags that ask for an undo. */
+function isUndone(context: Context, input: Input, entry: Entry): boolean {
+  if (!canUndo(entry) || input.flag("files-only")) return false;
+  if (input.flag("yes") || input.flag("dry-run") || canAsk(context) || entry.files.length === 0) return true;
+  context.err.line(
+    sanitize(
+      `warning: without a terminal or --yes, only the files return, and ${entry.name} keeps its disks`,
+    ),
+  );
+  return false;
+}
+
+async function confirmUndo(context: Context, cluster: Cluster, entry: Entry): Promise<boolean> {
+  const plan = await cluster.call("POST /trash/{uuid}/undo?dry_run=true", { uuid: entry.id });
+  for (const line of [...swapWords(plan), ...plan.warnings]) context.err.line(sanitize(`  ${line}`));
+  const question = `Give ${entry.name} what it had until ${
+    instant(entry.deleted)
+  }? What it has now goes to the trash.`;
+  return await confirm(context, sanitize(question), false);
+}
+
+async function undo(cluster: Cluster, entry: Entry, isDryRun: boolean, signal: AbortSignal): Promise<Result> {
+  const route = isDryRun ? "POST /trash/{uuid}/undo?dry_run=true" : "POST /trash/{uuid}/undo";
+  const done = await cluster.call(route, { uuid: entry.id, signal });
+  const { disks, state, warnings } = done;
+  const files = disks.flatMap(({ earlier }) => earlier || []);
+  return {
+    said: [undoWords(done, isDryRun), ...warnings].join("; "),
+    details: { vmuuid: entry.vm, files, disks, firmware: state, undo: done.entry || null },
+  };
+}
+
+function undoWords(done: TrashUndo, isDryRun: boolean): string {
+  const swaps = swapWords(done).join("; ");
+  if (isDryRun) return `would be undone: ${swaps}`;
+  return `undone: ${swaps}${done.entry && `; to redo it: ${undoCommand(done.entry)}`}`;
+}
+
+async function restore(
+  cluster: Cluster,
+  entry: Entry,
+  body: { readonly host: string; readonly name: string | undefined },
+  isDryRun: boolean,
+  signal: AbortSignal,
+): Promise<Result> {
+  const request = { uuid: entry.id, body };
+  try {
+    if (isDryRun) {
+      await cluster.dryRun(requestFor("POST /trash/{uuid}/restore", request));
+      return {
+        said: `would be restored, with ${counted(entry.files.length, "file")}`,
+        details: { vmuuid: entry.vm },
+      };
+    }
+    const restored = await cluster.call("POST /trash/{uuid}/restore", { ...request, signal });
+    return {
+      said: wordsFor(restored, body.name),
+      details: { vmuuid: restored.vm || entry.vm, files: restored.files },
+    };
+  } catch (error) {
+    if (!(error instanceof VirtxError) || !error.issues.some(({ field }) => field === "name")) throw error;
+    throw new VirtxError("invalid", "--name needs a host that is upgraded; choose one with --host", {
+      cause: error,
+    });
+  }
+}
+
+function wordsFor({ vm, files, warnings }: RestoredVm, name: string | undefined): string {
+  const what = vm === "" ? "" : `defined again${name === undefined ? "" : ` as ${name}`}, with `;
   return [`restored: ${what}${counted(files.length, "file")}`, ...warnings].join("; ");
 }

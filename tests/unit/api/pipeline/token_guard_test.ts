@@ -20,6 +20,7 @@ const PLAIN_SETTING = new RegExp(
 /** All other text fields that need no check of their own, by the reason. */
 const UNCHECKED: Readonly<Record<string, RegExp>> = {
   "a host": /^(VmCreate|VmImportOva|VmMigrate|BackupTest|TrashRestore) host$/,
+  "a name, which must be in the scope; its paths must be free": /^TrashRestore name$/,
   "text for the guest":
     /^(VmImportOva environment\.[\w.]+|VmBoot cloud_init\.value|VmGuest(Password|Keys) (user|password|keys))$/,
   "a part of the VM in the path":

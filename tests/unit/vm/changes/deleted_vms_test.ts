@@ -449,7 +449,7 @@ Deno.test("the passwords of a deleted VM stay on its host alone, for as long as 
   }
 });
 
-Deno.test("a TPM's state stays on the host while the deletion can be undone, and another host says that it lacks it", async () => {
+Deno.test("libvirt keeps a TPM's state while the deletion can be undone, and another host warns if the entry lacks it", async () => {
   await using host = await VmHost.start();
   const { vms, host: { hypervisor, monitor } } = host;
   const { tpm, keepTpm, managedSave } = UndefineFlag;
@@ -463,15 +463,17 @@ Deno.test("a TPM's state stays on the host while the deletion can be undone, and
   const xml = (await hypervisor.definition(uuid)).replace("</devices>", `${device}</devices>`);
   await hypervisor.define(xml, xml);
   await monitor.refresh(uuid);
-  const warningsAt = async (restorer: string) => {
+  const warningsAt = async (restorer: string, hasCopy = true) => {
+    if (!hasCopy) host.storage.states.save = () => Promise.reject(new VirtxError("unavailable", "no key"));
     await vms.delete(uuid, { deletestorage: true });
     assert.equal(flags, keepTpm | managedSave);
     const deleted = deletedOf(host, undefined, undefined, restorer);
     return (await deleted.restore((await deleted.list())[0]?.id ?? "")).warnings;
   };
   assert.deepEqual(await warningsAt(monitor.uuid), []);
+  assert.deepEqual(await warningsAt(numberedUuid(9)), []);
   assert.match(
-    (await warningsAt(numberedUuid(9))).join(),
+    (await warningsAt(numberedUuid(9), false)).join(),
     /^the state of its TPM stays on the host that had/,
   );
   await vms.delete(uuid, { deletestorage: true, now: true });

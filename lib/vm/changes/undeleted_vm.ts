@@ -1,0 +1,63 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+/** What a deleted VM becomes when it leaves the trash under another name. */
+import type { DomainContext } from "../../domain_xml/context.ts";
+import { cloneXml } from "../../domain_xml/copies/clone.ts";
+import { withMovedDisks } from "../../domain_xml/copies/moved_disks.ts";
+import { readTree } from "../../domain_xml/copies/snapshots.ts";
+import { editDomainXml } from "../../domain_xml/edit/edit.ts";
+import { parseDomainXml } from "../../domain_xml/parse.ts";
+import { withOwnIdentity } from "../../model/definition/second_vm.ts";
+import { withRemovedSettings } from "../../model/definition/settings.ts";
+import { newNameProblem } from "../../model/definition/validate.ts";
+import type { Firmware } from "../../model/enums.ts";
+import { VirtxError } from "../../model/error.ts";
+import { NAME_MAX } from "../../model/limits.ts";
+import { networkAddress } from "../../model/network_pool.ts";
+import { IMAGES_ROOT, isBelow, VARIABLES_ROOT } from "../../model/paths.ts";
+import { nameProblem } from "../../model/rules.ts";
+import { inNetworkPool } from "../../model/storage/disk_ref.ts";
+import { volumeName } from "../../model/storage/volume.ts";
+import { pathOf, splitName } from "../../storage/location.ts";
+import type { TrashedFile } from "../../storage/trash_info.ts";
+
+/**
+ * The paths of a deleted VM's files for a new name, by the old ones. Each stays in its pool.
+ * @throws VirtxError invalid: no VM or directory can have the name
+ */
+export function pathsForName(files: readonly TrashedFile[], name: string): Readonly<Record<string, string>> {
+  const isDirectory = !name.includes("/") && !name.startsWith(".");
+  const problem = nameProblem(name, NAME_MAX) ?? newNameProblem(name) ??
+    (isDirectory ? undefined : 'must not have a "/" or begin with ".", since it also names a directory');
+  if (problem) throw new VirtxError("invalid", `The name ${JSON.stringify(name)} ${problem}`);
+  const disks = files.filter(({ path }) => !isBelow(path, VARIABLES_ROOT));
+  const areNamesUnique = new Set(disks.map(({ path }) => splitName(path).base)).size === disks.length;
+  const volumes = disks.map(({ path }) => path).filter(inNetworkPool);
+  return Object.fromEntries(disks.map(({ path, pool }) => {
+    if (volumes.includes(path)) {
+      return [path, `${networkAddress(path).poolPath}/${volumeName(name, volumes.indexOf(path))}`];
+    }
+    const root = pool === "" ? IMAGES_ROOT : pathOf(pool);
+    return [path, `${root}/${name}/${areNamesUnique ? splitName(path).base : path.slice(root.length + 1)}`];
+  }));
+}
+
+export interface Renaming {
+  readonly name: string;
+  readonly paths: Readonly<Record<string, string>>;
+  /** Set if another VM has its UUID. It then gets its own addresses too, like a clone. */
+  readonly newUuid: string | undefined;
+  readonly context: (firmware: Firmware) => DomainContext;
+}
+
+/** The definition of a deleted VM with another name and other paths. Its snapshots stay. */
+export function renamedXml(xml: string, { name, paths, newUuid, context }: Renaming): string {
+  const own = newUuid === undefined ? xml : cloneXml(xml, newUuid);
+  const { def } = parseDomainXml(xml);
+  const wanted = newUuid === undefined ? { ...def, name } : withOwnIdentity(def, name);
+  const edited = editDomainXml(
+    own,
+    withRemovedSettings(wanted, parseDomainXml(own).def),
+    context(def.firmware),
+  );
+  return withMovedDisks(edited, readTree(xml), paths);
+}

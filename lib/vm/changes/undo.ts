@@ -1,0 +1,126 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import type { Logger } from "../../diagnostics/log.ts";
+import type { TrashUndo } from "../../model/api.gen.ts";
+import type { Mode } from "../../model/dry_run.ts";
+import { VirtxError } from "../../model/error.ts";
+import { inNetworkPool } from "../../model/storage/disk_ref.ts";
+import type { Storage } from "../../storage/host/storage.ts";
+import { type MachineState, partsOf } from "../../storage/state_copies.ts";
+import { isStateCopy, stateNames } from "../../storage/state_files.ts";
+import type { TrashEntry } from "../../storage/trash_entries.ts";
+import type { TrashInfo } from "../../storage/trash_info.ts";
+import type { ChangeOutcome } from "../interfaces/use_cases.ts";
+import { UnsettledChange } from "../operations/unsettled_change.ts";
+import { planUndo } from "./undo_plan.ts";
+import type { Updates } from "./updates.ts";
+
+/** Dependencies of {@link undo}. */
+export interface UndoOptions {
+  readonly storage: Pick<Storage, "disks" | "states" | "trash">;
+  readonly updates: Pick<Updates, "checkUndo" | "update">;
+  readonly log: Logger;
+}
+
+/**
+ * Gives a VM of this host the disks and state that a restore in place has replaced. The files return as in
+ * any restore from the trash, and one update swaps them in. After a crash, the journal settles that update,
+ * and the trash takes the files back unless the VM has them.
+ * @throws VirtxError conflict
+ */
+export async function undo(o: UndoOptions, entry: TrashEntry, { isDryRun }: Mode): Promise<TrashUndo> {
+  const { storage: { states, trash }, updates, log } = o;
+  const { id, info } = entry;
+  const refuse = (error: unknown): never => {
+    throw VirtxError.wrap(error, `Cannot undo ${id} of the trash`);
+  };
+  if (!info?.replaced && !info?.leftover) {
+    return refuse(new VirtxError("conflict", entry.damage || "no restore in place has made it"));
+  }
+  const paths = await freePaths(o, id, info);
+  const target = { paths, isUndo: true } as const;
+  await trash.checkRestore(id, target);
+  const state = await stateOf(o, entry, info).catch(refuse);
+  const { def, disks, precondition } = await updates.checkUndo(info.vm, async (present) => {
+    try {
+      const plan = planUndo(present, info.replaced, paths);
+      await requireEarlier(o, entry, plan.disks, paths);
+      return plan;
+    } catch (error) {
+      return refuse(error);
+    }
+  });
+  // A host without a trash would delete the present disks for good.
+  const deletestorage = trash.graceMs > 0;
+  const warnings = deletestorage ? [] : ["this host has no trash, so the present disks are only detached"];
+  const told = { vm: info.vm, disks, state: stateNames(partsOf(state).map(([part]) => part)) };
+  if (isDryRun) return { ...told, entry: "", warnings };
+  let outcome: ChangeOutcome = {};
+  const swap = async (_: TrashInfo, back: readonly string[]) => {
+    const options = { vmdef: def, deletestorage };
+    outcome = await updates.update(info.vm, options, undefined, precondition, state).catch((error) => {
+      // The files must stay until it is known whether the VM has them.
+      if (error instanceof UnsettledChange) return error.settled as Promise<ChangeOutcome>;
+      throw error;
+    });
+    // The VM has the files now, so nothing may fail any more.
+    await states.remove(back.filter(isStateCopy)).catch((error) => warnings.push(error.message));
+  };
+  await trash.restore(id, swap, undefined, target);
+  log.info("undid a restore", { entry: id, vm: info.vm, replaced: outcome.trash?.id });
+  if (outcome.warning) warnings.push(outcome.warning);
+  return { ...told, entry: outcome.trash?.id ?? "", warnings };
+}
+
+/** Other paths for the disks whose own have new files. */
+async function freePaths(
+  { storage }: UndoOptions,
+  id: string,
+  { files }: TrashInfo,
+): Promise<Readonly<Record<string, string>>> {
+  const paths: Record<string, string> = {};
+  const suffix = `restored-${id.slice(-4)}`;
+  for (const { path, mark } of files.filter(({ path }) => !isStateCopy(path))) {
+    const found = await storage.disks.mark(path);
+    if (found === undefined || found.inode === mark.inode) continue;
+    paths[path] = inNetworkPool(path)
+      ? path.replace(/(restored-[0-9a-f]{4}\.)?(disk\d+)?$/, `${suffix}.$2`).replace(/\.$/, "")
+      : path.replace(/(\.restored-[0-9a-f]{4})?(\.\w+)$/, `.${suffix}$2`);
+  }
+  return paths;
+}
+
+/** @throws VirtxError conflict: a part is lost, or cannot be decrypted */
+async function stateOf(
+  { storage }: UndoOptions,
+  { stateFiles }: TrashEntry,
+  { vm, files }: TrashInfo,
+): Promise<MachineState> {
+  let state: MachineState = {};
+  for (const { path } of files.filter(({ path }) => isStateCopy(path))) {
+    const file = stateFiles?.get(path);
+    const part = file === undefined ? {} : await storage.states.load(vm, path, file).catch((error) => {
+      throw VirtxError.wrap(error, `its copy ${path} is unusable`);
+    });
+    if (partsOf(part).length === 0) throw lost(path);
+    state = { ...state, ...part };
+  }
+  return state;
+}
+
+/** Makes sure that each earlier disk is in the entry, or has stayed in its place. */
+async function requireEarlier(
+  { storage }: UndoOptions,
+  { files }: TrashEntry,
+  disks: TrashUndo["disks"],
+  paths: Readonly<Record<string, string>>,
+): Promise<void> {
+  for (const { earlier } of disks.filter(({ earlier }) => earlier !== "")) {
+    const file = files.find(({ path }) => (paths[path] ?? path) === earlier);
+    if (file?.state === "kept") continue;
+    if (file?.state === "foreign" || await storage.disks.mark(earlier) === undefined) throw lost(earlier);
+  }
+}
+
+function lost(path: string): VirtxError {
+  return new VirtxError("conflict", `the trash does not have "${path}"; --files-only restores what it has`);
+}
