@@ -38,7 +38,7 @@ export class StackLock implements AsyncDisposable {
   /** @throws VirtxError stack_locked if it is not free in time */
   async take({ err, options, signal }: Context, patienceMs: number): Promise<void> {
     const deadline = performance.now() + patienceMs;
-    const body = { client: `pid ${Deno.pid} on ${Deno.hostname()}`.slice(0, 100) };
+    const body = { client: await clientText() };
     let told = "";
     for (let isLastTry = patienceMs === 0;; isLastTry = performance.now() >= deadline) {
       this.#renewedAt = Date.now();
@@ -102,4 +102,10 @@ export class StackLock implements AsyncDisposable {
       this.#lost.abort(VirtxError.wrap(error, `Stopped: cannot keep the lock of ${this.#what}`));
     }
   }
+}
+
+/** Lets others find this process. The executable has no permission for Deno.hostname(). */
+async function clientText(): Promise<string> {
+  const [machine] = /^[\w.-]{1,64}/m.exec(await Deno.readTextFile("/etc/hostname").catch(() => "")) ?? [];
+  return `pid ${Deno.pid}${machine ? ` on ${machine}` : ""}`;
 }
