@@ -219,7 +219,7 @@ export class AccessControl implements AsyncDisposable {
     }, mode);
   }
 
-  get logins(): Pick<People, "codeFlow" | "renew"> {
+  get logins(): Pick<People, "codeFlow" | "renew" | "useSecret"> {
     return this.#people;
   }
 

@@ -22,6 +22,7 @@ import type {
 } from "../vm/interfaces/use_cases.ts";
 import type { VolumePoolUseCases } from "../vm/interfaces/volume_pools.ts";
 import type { AuditTrail } from "../access/audit_trail.ts";
+import type { OidcSecret } from "../secrets/oidc_secret.ts";
 import type { SessionStore } from "../access/session_store.ts";
 import { addAuditOperations } from "./routes/cluster/audit.ts";
 import { addNetworkOperations } from "./routes/networks.ts";
@@ -174,6 +175,7 @@ export interface ApiOptions extends ServiceOptions {
   readonly origin?: () => string;
   /** Undefined if the cluster is not secured. */
   readonly secrets?: SecretUseCases | undefined;
+  readonly oidcSecret?: OidcSecret | undefined;
   readonly problems?: ProblemUseCases;
   readonly notify?: NotifyUseCases;
   readonly networks?: Networks;
@@ -338,7 +340,7 @@ export function createApp(o: ApiOptions): Api {
   addTokenOperations(endpoints, { access: o.access, signer, clock: o.clock });
   addSessionOperations(endpoints, { sessions, access: o.access, origin: o.origin });
   addPage(endpoints);
-  addOidcOperations(endpoints, { access: o.access, signer });
+  addOidcOperations(endpoints, { access: o.access, secret: o.oidcSecret, signer });
   addSecretOperations(endpoints, { secrets: o.secrets, signer, catchUp });
   if (o.backups) {
     // Jobs came with the version that keeps TPM state in a failover.

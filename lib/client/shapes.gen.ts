@@ -175,7 +175,8 @@ export const SHAPES: Readonly<Record<string, string | Readonly<Record<string, st
   OffsiteBackup: { vm: "string", vmname: "string", name: "string", taken: "number", job: "string", size: "number", snapshot: "string", cluster: "string?", host: "string?", own: "boolean?" },
   OffsiteBackupList: { items: "OffsiteBackup[]" },
   Oidc: { issuer: "string", keys: "string", client: "string", claim: "string", roles: "OidcRoles", groups: "OidcGroup[]?" },
-  OidcClient: { issuer: "string", client: "string" },
+  OidcClient: { issuer: "string", client: "string", claim: "string?", confidential: "boolean?" },
+  OidcDeviceAnswer: { device_code: "string?", user_code: "string?", verification_uri: "string?", verification_url: "string?", expires_in: "number?", interval: "number?", id_token: "string?", access_token: "string?", refresh_token: "string?", error: "string?", error_description: "string?" },
   OidcGroup: { name: "string", role: "Role", scope: "TokenScope" },
   OidcRoles: { viewer: "string[]", operator: "string[]", admin: "string[]" },
   OpenApiAnswer: { openapi: "string" },
@@ -363,6 +364,7 @@ export const ANSWERS: { readonly [Route in keyof api.Routes]?: string } = {
   "POST /session/link": "LoginLink",
   "POST /session/authorize": "LoginAttempt",
   "GET /oidc/client": "OidcClient",
+  "POST /oidc/device": "OidcDeviceAnswer",
   "GET /oidc": "Oidc",
   "GET /secrets": "SecretList",
   "GET /backup-jobs": "BackupJobList",
@@ -397,7 +399,7 @@ export interface Shapes {
   LatestBackup: api.LatestBackup; LatestBackups: api.LatestBackups; Lease: api.Lease; LeaseHost: api.LeaseHost; LeaseKeys: api.LeaseKeys; LeaseList: api.LeaseList; LeaseListTiming: api.LeaseListTiming; LibvirtDomains: api.LibvirtDomains; LibvirtDomainsItem: api.LibvirtDomainsItem; LogLevelOption: api.LogLevelOption; LoginAttempt: api.LoginAttempt; LoginLink: api.LoginLink;
   ManagedNetwork: api.ManagedNetwork; MappingList: api.MappingList; MappingListItem: api.MappingListItem; MigrationInfo: api.MigrationInfo; MigrationInfoProgress: api.MigrationInfoProgress; MigrationState: api.MigrationState; MigrationVerdict: api.MigrationVerdict; MigrationVerdictObstacle: api.MigrationVerdictObstacle; Modernization: api.Modernization; ModernizationStep: api.ModernizationStep;
   NetModel: api.NetModel; NetType: api.NetType; Network: api.Network; NetworkAddresses: api.NetworkAddresses; NetworkAddressesItem: api.NetworkAddressesItem; NetworkCheck: api.NetworkCheck; NetworkCheckFinding: api.NetworkCheckFinding; NetworkList: api.NetworkList; NetworkListAnswer: api.NetworkListAnswer; NetworkObjectListAnswer: api.NetworkObjectListAnswer; NetworkObjectListAnswerItem: api.NetworkObjectListAnswerItem; NetworkUsers: api.NetworkUsers; NetworkUsersItem: api.NetworkUsersItem; NotifyTarget: api.NotifyTarget; NotifyTargetAdded: api.NotifyTargetAdded; NotifyTargetList: api.NotifyTargetList; NotifyTargetObjectListAnswer: api.NotifyTargetObjectListAnswer; NotifyTargetObjectListAnswerItem: api.NotifyTargetObjectListAnswerItem; NotifyTargetTested: api.NotifyTargetTested;
-  OffsiteBackup: api.OffsiteBackup; OffsiteBackupList: api.OffsiteBackupList; Oidc: api.Oidc; OidcClient: api.OidcClient; OidcGroup: api.OidcGroup; OidcRoles: api.OidcRoles; OpenApiAnswer: api.OpenApiAnswer; Operation: api.Operation; OperationList: api.OperationList; OperationListMissingItem: api.OperationListMissingItem; OperationProgress: api.OperationProgress; OvaProposal: api.OvaProposal; OvfProperties: api.OvfProperties; OvfProperty: api.OvfProperty;
+  OffsiteBackup: api.OffsiteBackup; OffsiteBackupList: api.OffsiteBackupList; Oidc: api.Oidc; OidcClient: api.OidcClient; OidcDeviceAnswer: api.OidcDeviceAnswer; OidcGroup: api.OidcGroup; OidcRoles: api.OidcRoles; OpenApiAnswer: api.OpenApiAnswer; Operation: api.Operation; OperationList: api.OperationList; OperationListMissingItem: api.OperationListMissingItem; OperationProgress: api.OperationProgress; OvaProposal: api.OvaProposal; OvfProperties: api.OvfProperties; OvfProperty: api.OvfProperty;
   PendingChange: api.PendingChange; Pool: api.Pool; PoolAnswer: api.PoolAnswer; PoolAnswerMissingItem: api.PoolAnswerMissingItem; PoolAnswerVolume: api.PoolAnswerVolume; PoolAnswerWipe: api.PoolAnswerWipe; PoolCheck: api.PoolCheck; PoolList: api.PoolList; PoolListMissingItem: api.PoolListMissingItem; PoolListPausedItem: api.PoolListPausedItem; PoolOnHost: api.PoolOnHost; PoolVerdict: api.PoolVerdict; PoolVolume: api.PoolVolume; PoolWarning: api.PoolWarning; PoolWipe: api.PoolWipe; Problem: api.Problem; ProblemError: api.ProblemError; ProblemLibvirt: api.ProblemLibvirt; PrometheusTarget: api.PrometheusTarget; PrometheusTargetLabels: api.PrometheusTargetLabels;
   Ranking: api.Ranking; Ready: api.Ready; Rebalancing: api.Rebalancing; RebalancingMove: api.RebalancingMove; Recertification: api.Recertification; Rescan: api.Rescan; RescanItem: api.RescanItem; RestoredVm: api.RestoredVm; Role: api.Role; Runstate: api.Runstate;
   Samples: api.Samples; SecretList: api.SecretList; SecretListItem: api.SecretListItem; SecureCheck: api.SecureCheck; Snapshot: api.Snapshot; SnapshotList: api.SnapshotList; Sparsified: api.Sparsified; StackMembers: api.StackMembers; StackMembersItem: api.StackMembersItem;

@@ -4,6 +4,7 @@ import { requestTpmKey, sendSecretKey } from "../peers/http_renewal.ts";
 import { Registry } from "../registry/registry.ts";
 import { ChapLogins } from "../secrets/chap_logins.ts";
 import { ClusterSecrets } from "../secrets/cluster_secrets.ts";
+import { OidcSecret } from "../secrets/oidc_secret.ts";
 import { SecretService, type SecretServiceOptions } from "../secrets/secret_service.ts";
 import { tpmCipher } from "../secrets/tpm_cipher.ts";
 import type { AccessControl } from "../access/access_control.ts";
@@ -19,6 +20,8 @@ export interface Secrets {
   readonly chap: ChapSecrets;
   /** For the API. Undefined if this host is not secured. */
   readonly service: SecretService | undefined;
+  /** For single sign-on. Likewise. */
+  readonly oidc?: OidcSecret;
   /** For fence devices and cloud-init. Likewise. */
   readonly stored: ClusterSecrets | undefined;
 }
@@ -55,9 +58,13 @@ export function openSecrets(
   );
   const registry = new Registry({ tree, hostUuid });
   const isOut = (host: string) => credentials.isOut(host);
+  const service = new SecretService({ secrets, inventory, registry, search, isOut, clock, log });
+  const oidc = new OidcSecret(secrets, service);
+  access.logins.useSecret((settings) => oidc.reveal(settings));
   return {
     chap: held.use(new ChapLogins({ secrets, libvirt: hypervisor.secrets, log })),
-    service: new SecretService({ secrets, inventory, registry, search, isOut, clock, log }),
+    service,
+    oidc,
     stored: secrets,
   };
 }

@@ -86,6 +86,7 @@ export async function serveApi(
     origin: (): string =>
       originOf(listeners.addresses.slice(0, config.listen.length), inventory.host(hostUuid)?.def.name),
     secrets: parts.secrets.service,
+    oidcSecret: parts.secrets.oidc,
     ha: parts.ha,
     trash: landing.guardTrash(deleted),
     images: {

@@ -218,9 +218,13 @@ export interface NotifyTargetTested { readonly sender: string }
 export interface OffsiteBackup { readonly vm: string; readonly vmname: string; readonly name: string; readonly taken: number; readonly job: string; readonly size: number; readonly snapshot: string; readonly cluster?: string | undefined; readonly host?: string | undefined; readonly own?: boolean | undefined }
 export interface OffsiteBackupList { readonly items: readonly OffsiteBackup[] }
 export interface Oidc { readonly issuer: string; readonly keys: string; readonly client: string; readonly claim: string; readonly roles: OidcRoles; readonly groups?: readonly OidcGroup[] | undefined }
-export interface OidcClient { readonly issuer: string; readonly client: string }
+export interface OidcClient { readonly issuer: string; readonly client: string; readonly claim?: string | undefined; readonly confidential?: boolean | undefined }
+export interface OidcDeviceAnswer { readonly device_code?: string | undefined; readonly user_code?: string | undefined; readonly verification_uri?: string | undefined; readonly verification_url?: string | undefined; readonly expires_in?: number | undefined; readonly interval?: number | undefined; readonly id_token?: string | undefined; readonly access_token?: string | undefined; readonly refresh_token?: string | undefined; readonly error?: string | undefined; readonly error_description?: string | undefined }
+export interface OidcDeviceStep { readonly issuer: string; readonly client: string; readonly step: "begin" | "poll" | "renew"; readonly verifier?: string | undefined; readonly code?: string | undefined }
 export interface OidcGroup { readonly name: string; readonly role: Role; readonly scope: TokenScope }
 export interface OidcGroupOptions { readonly role: Role; readonly scope: TokenScope }
+export interface OidcOptions { readonly issuer: string; readonly keys: string; readonly client: string; readonly claim: string; readonly roles: OidcOptionsRoles; readonly groups?: readonly OidcGroup[] | undefined; readonly client_secret?: string | undefined }
+export interface OidcOptionsRoles { readonly viewer: readonly string[]; readonly operator: readonly string[]; readonly admin: readonly string[] }
 export interface OidcRoles { readonly viewer: readonly string[]; readonly operator: readonly string[]; readonly admin: readonly string[] }
 export interface OpenApiAnswer { readonly openapi: string }
 export interface Operation { readonly op: "VmBoot" | "VmMigrate" | "VmPause" | "VmResume" | "VmShutdown"; readonly ts: number; readonly te: number; readonly status: "started" | "failed" | "completed"; readonly msg: string }
@@ -525,8 +529,9 @@ export interface Routes {
   "POST /session/authorize": { answer: LoginAttempt };
   "POST /session/callback": { body: LoginCallback; answer: unknown };
   "GET /oidc/client": { answer: OidcClient };
+  "POST /oidc/device": { body: OidcDeviceStep; answer: OidcDeviceAnswer };
   "GET /oidc": { answer: Oidc };
-  "PUT /oidc": { body: Oidc; answer: unknown };
+  "PUT /oidc": { body: OidcOptions; answer: unknown };
   "DELETE /oidc": { answer: unknown };
   "PUT /oidc/groups/{name}": { name: string; body: OidcGroupOptions; answer: unknown };
   "DELETE /oidc/groups/{name}": { name: string; answer: unknown };

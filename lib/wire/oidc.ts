@@ -19,8 +19,7 @@ const valuesFor = (role: string) =>
     description: `The values of the claim that give the role ${role}`,
   });
 
-/** See OidcSettings. */
-export const OidcSchema = z.strictObject({
+const SETTINGS = {
   issuer: issuerUrl(
     "The issuer URL of the identity provider, exactly as in its tokens",
     "https://id.example.org/main",
@@ -40,9 +39,47 @@ export const OidcSchema = z.strictObject({
     description:
       "Values that give a role within a scope. If omitted, they are kept unless issuer or claim change",
   }),
-}).openapi("Oidc");
+};
+
+/** See OidcSettings. */
+export const OidcSchema = z.strictObject(SETTINGS).openapi("Oidc");
+
+export const OidcOptionsSchema = z.strictObject({
+  ...SETTINGS,
+  client_secret: z.string().max(1_024).optional().openapi({
+    writeOnly: true,
+    description: "Empty for a public client. If omitted, it is kept unless issuer or client change",
+  }),
+}).openapi("OidcOptions");
 
 export const OidcClientSchema = z.object({
   issuer: text("The issuer URL of the identity provider"),
   client: text("The id that virtx has there"),
+  claim: text("If an ID token lacks this claim, append ~ and the access token to it").optional(),
+  confidential: z.literal(true).optional().openapi({
+    description: "The client has a secret, so the device flow goes through POST /oidc/device",
+  }),
 }).openapi("OidcClient");
+
+export const DeviceRelaySchema = z.strictObject({
+  issuer: text("As in GET /oidc/client when the login began"),
+  client: text("Likewise"),
+  step: z.enum(["begin", "poll", "renew"]),
+  verifier: text("To begin and to poll: the PKCE verifier of this login").max(128).default(""),
+  code: text("To poll: the device code. To renew: the refresh token").max(8_192).default(""),
+}).openapi("OidcDeviceStep");
+
+/** The fields of RFC 8628 §3.2 and §3.5 that the CLI reads. Google says verification_url. */
+export const DeviceAnswerSchema = z.object({
+  device_code: z.string().optional(),
+  user_code: z.string().optional(),
+  verification_uri: z.string().optional(),
+  verification_url: z.string().optional(),
+  expires_in: z.number().optional(),
+  interval: z.number().optional(),
+  id_token: z.string().optional(),
+  access_token: z.string().optional(),
+  refresh_token: z.string().optional(),
+  error: z.string().optional(),
+  error_description: z.string().optional(),
+}).openapi("OidcDeviceAnswer");

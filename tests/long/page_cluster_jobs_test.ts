@@ -338,7 +338,8 @@ Deno.test("an administrator does the cluster-wide jobs in the web UI", async (t)
     await isRefused(/Someone else has changed this/);
     await page.reload();
     await does("Edit green", { "VM quota": "", "Disk quota": "1TiB" });
-    await does("Edit provider", { Viewers: "staff\nDomain Users" });
+    await does("Edit provider", { "Viewers": "staff\nDomain Users", "Client secret": "s3cret" });
+    assert.equal((await api("GET /oidc/client")).confidential, true);
     assert.deepEqual(await api("GET /oidc"), {
       issuer,
       keys,

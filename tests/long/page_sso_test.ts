@@ -2,7 +2,9 @@
 import assert from "node:assert/strict";
 import type { Page } from "playwright-core";
 import { delay } from "../../lib/std/delay.ts";
+import { fingerprintText } from "../../lib/client/authority.ts";
 import { EXECUTABLE } from "../../scripts/executable.ts";
+import { until } from "../../scripts/lab/until.ts";
 import { Browser } from "../lab/support/browser.ts";
 import { runInProcess } from "../support/cli_in_process.ts";
 import { DaemonProcess } from "../support/daemon_process.ts";
@@ -10,7 +12,7 @@ import { freePort } from "../support/free_port.ts";
 import { run } from "../support/run.ts";
 import { SecuredDaemon } from "../support/secured_daemon.ts";
 import { TempDir } from "../support/temp_dir.ts";
-import { PASSWORD, startKeycloak, TOKEN_S } from "./support/keycloak.ts";
+import { CLIENT_SECRET, PASSWORD, startKeycloak, TOKEN_S } from "./support/keycloak.ts";
 
 Deno.test("Chromium signs in by a link and at Keycloak, under the site's own name", async (t) => {
   await using dir = await TempDir.create();
@@ -51,7 +53,53 @@ Deno.test("Chromium signs in by a link and at Keycloak, under the site's own nam
     await other.getByText("This link was used").waitFor();
   });
 
-  await virtx(`oidc set ${keycloak.issuer} --admin ops`);
+  await Deno.writeTextFile(dir.at("secret"), CLIENT_SECRET);
+  for (const client of [`private --secret-file ${dir.at("secret")}`, "virtx"]) {
+    await t.step(
+      `the CLI and the browser log in and renew with the client ${client.split(" ")[0]}`,
+      async () => {
+        await virtx(`oidc set ${keycloak.issuer} --admin ops --client ${client}`);
+        const env = { VIRTX_CONFIG: dir.at("config.toml"), HOME: dir.path };
+        const login = `${EXECUTABLE} login 127.0.0.1:${port} --fingerprint ${
+          fingerprintText(host.authority.certificate)
+        }`;
+        await using terminal = new Deno.Command("script", {
+          args: ["--quiet", "--return", "--flush", "--command", login, dir.at("screen")],
+          env,
+          stdin: "piped",
+          stdout: "null",
+        }).spawn();
+        const screen = () => Deno.readTextFile(dir.at("screen")).catch(() => "");
+        const [, code = "", url = ""] = await until("the code", async () => {
+          assert.doesNotMatch(await screen(), /virtx: /);
+          return /enter the code (\S+):\s+(\S+)\s/.exec(await screen()) ?? undefined;
+        }, 120_000);
+        const page = await person();
+        await page.goto(url);
+        await page.locator("[name=device_user_code]").fill(code);
+        await page.keyboard.press("Enter");
+        await page.locator("#username").fill("ada");
+        await page.locator("#password").fill(PASSWORD);
+        await page.locator("#kc-login").click();
+        await page.locator("[name=accept]").click();
+        assert.equal((await terminal.status).code, 0, await screen());
+        await terminal.stdin.close();
+        await Deno.remove(dir.at("screen"));
+
+        await page.context().clearCookies();
+        await sso(page, "ada");
+        await page.getByText("· admin").waitFor();
+        await page.goto("about:blank");
+        await delay(TOKEN_S * 1_000);
+        assert.equal((await (await page.goto("/whoami"))?.json()).role, "admin");
+        const renewed = await new Deno.Command(EXECUTABLE, { args: ["whoami"], env, stderr: "inherit" })
+          .output();
+        assert.match(new TextDecoder().decode(renewed.stdout), /admin/);
+        await page.close();
+      },
+    );
+  }
+
   await t.step("a user without a role is told so", async () => {
     await sso(other, "eve");
     await other.getByText("Your account has no access").waitFor();

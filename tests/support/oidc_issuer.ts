@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
+import { createHash } from "node:crypto";
 import {
   exportJWK,
   exportSPKI,
@@ -29,6 +30,10 @@ export class OidcIssuer implements AsyncDisposable {
   readonly asked: { readonly path: string; readonly form: Readonly<Record<string, string>> }[] = [];
   /** What /token answers, in turn. After that, nobody has entered the code yet. */
   readonly answers: Fields[] = [];
+  /** What /userinfo answers, by access token. */
+  readonly users = new Map<string, Fields>();
+  /** If set, /device and /token want it as the client secret, by HTTP Basic. */
+  secret: string | undefined;
   readonly #server: Deno.HttpServer<Deno.NetAddr>;
   #key: SigningKey;
   #keys = 1;
@@ -96,6 +101,14 @@ export class OidcIssuer implements AsyncDisposable {
       .sign(this.#key.pair.privateKey);
   }
 
+  /** An answer of /token whose ID token has no groups. /userinfo has them. */
+  async thinGrant(access_token: string, groups: readonly string[], changes: Fields = {}): Promise<Fields> {
+    this.users.set(access_token, { sub: "248", groups });
+    const at_hash = createHash("sha256").update(access_token).digest().subarray(0, 16).toString("base64url");
+    const id_token = await this.token({ groups: undefined, at_hash, ...changes });
+    return { id_token, access_token, token_type: "Bearer", refresh_token: `after ${access_token}` };
+  }
+
   /** A token that somebody signs with the public key as if it were a shared secret. */
   async confusedToken(): Promise<string> {
     const secret = new TextEncoder().encode(await exportSPKI(this.#key.pair.publicKey));
@@ -108,6 +121,10 @@ export class OidcIssuer implements AsyncDisposable {
     const { pathname: path } = new URL(request.url);
     this.asked.push({ path, form: Object.fromEntries(new URLSearchParams(await request.text())) });
     const { url } = this;
+    const credentials = request.headers.get("authorization")?.split(" ")[1] ?? "";
+    if (this.secret && ["/device", "/token"].includes(path) && atob(credentials) !== `virtx:${this.secret}`) {
+      return Response.json({ error: "invalid_client" }, { status: 401 });
+    }
     switch (path) {
       case "/.well-known/openid-configuration":
         return Response.json({
@@ -116,11 +133,16 @@ export class OidcIssuer implements AsyncDisposable {
           authorization_endpoint: `${url}/authorize`,
           token_endpoint: `${url}/token`,
           device_authorization_endpoint: `${url}/device`,
+          userinfo_endpoint: `${url}/userinfo`,
           id_token_signing_alg_values_supported: [ALGORITHM],
           scopes_supported: ["openid", "address", "groups", "offline_access"],
         });
       case "/keys":
         return Response.json({ keys: [this.#key.jwk] });
+      case "/userinfo":
+        return Response.json(this.users.get(credentials) ?? {}, {
+          status: this.users.has(credentials) ? 200 : 401,
+        });
       case "/device":
         return Response.json({
           device_code: "a-device",

@@ -22,6 +22,8 @@ export interface IssuerAnswer {
 export interface IssuerRequest {
   /** Sent by POST. Undefined for a GET. */
   readonly form?: Readonly<Record<string, string>> | undefined;
+  /** The value of that header. */
+  readonly authorization?: string | undefined;
   readonly signal?: AbortSignal | undefined;
   /** The time for the whole answer. */
   readonly timeoutMs?: number;
@@ -33,14 +35,14 @@ export interface IssuerRequest {
  */
 export async function askIssuer(
   url: string,
-  { form, signal, timeoutMs = TIMEOUT_MS }: IssuerRequest = {},
+  { form, authorization, signal, timeoutMs = TIMEOUT_MS }: IssuerRequest = {},
 ): Promise<IssuerAnswer> {
   const what = `Cannot ask the identity provider at ${url}`;
   const limit = AbortSignal.timeout(timeoutMs);
   try {
     using client = await outsideClient(url);
     const response = await fetch(url, {
-      headers: { accept: "application/json" },
+      headers: { accept: "application/json", ...authorization && { authorization } },
       redirect: "manual",
       signal: signal === undefined ? limit : AbortSignal.any([signal, limit]),
       client,

@@ -2,11 +2,12 @@
 import * as oauth from "oauth4webapi";
 import { errorMessage, VirtxError } from "../../model/error.ts";
 import { isIssuerUrl, type OidcSettings, SCOPES } from "../../model/access/oidc.ts";
+import { parseIfJson } from "../../std/json.ts";
 import { askIssuer } from "./ask_issuer.ts";
+import { bearerOf } from "./bearer.ts";
+import { type DeviceStep, formOf, GRANT_MS } from "./device_step.ts";
 
 const METADATA_MS = 300_000;
-/** Codes and refresh tokens work once, so giving up on a slow answer loses the login. */
-const GRANT_MS = 30_000;
 
 /** What a browser session stands for. */
 export interface Credential {
@@ -27,38 +28,47 @@ interface Attempt {
 /** Gives the library the proxy, trust store and limits of all requests to the provider. */
 const TRANSPORT = {
   [oauth.allowInsecureRequests]: true, // isIssuerUrl decides
-  async [oauth.customFetch](url: string, { body }: { body: URLSearchParams | undefined }): Promise<Response> {
+  async [oauth.customFetch](
+    url: string,
+    { body, headers }: { body: URLSearchParams | undefined; headers: Record<string, string> },
+  ): Promise<Response> {
     const { status, text } = await askIssuer(
       secure(url),
-      body && { form: Object.fromEntries(body), timeoutMs: GRANT_MS },
+      body && { form: Object.fromEntries(body), authorization: headers.authorization, timeoutMs: GRANT_MS },
     );
     return new Response(text || null, { status, headers: { "content-type": "application/json" } });
   },
 };
 
 /**
- * The authorization code flow with PKCE, as a public client. People checks the signatures of its ID tokens.
+ * A host as the client of the provider: the authorization code flow with PKCE, and whatever else needs the
+ * provider's metadata or the client secret. People checks the signatures of ID tokens.
  * Methods throw VirtxError: unauthenticated if the provider refuses, unreachable or timeout.
  */
 export class CodeFlow {
   readonly #issuer: string;
   readonly #client: oauth.Client;
+  readonly #claim: string;
+  readonly #secret: () => Promise<string | undefined>;
   #metadata: { readonly server: oauth.AuthorizationServer; readonly until: number } | undefined;
 
-  constructor({ issuer, client }: OidcSettings) {
+  /** @param secret returns the client secret, or undefined for a public client */
+  constructor({ issuer, client, claim }: OidcSettings, secret: () => Promise<string | undefined>) {
+    this.#claim = claim;
+    this.#secret = secret;
     this.#issuer = issuer;
     this.#client = { client_id: client };
   }
 
   async begin(redirectUri: string): Promise<Attempt & { readonly url: string }> {
-    const { authorization_endpoint = "", scopes_supported = SCOPES } = await this.#server();
+    const server = await this.#server();
     const state = oauth.generateRandomState(), nonce = oauth.generateRandomNonce();
-    const verifier = oauth.generateRandomCodeVerifier(), url = new URL(secure(authorization_endpoint));
+    const verifier = oauth.generateRandomCodeVerifier(), url = new URL(secure(server.authorization_endpoint));
     const query = {
       client_id: this.#client.client_id,
       redirect_uri: redirectUri,
       response_type: "code",
-      scope: SCOPES.filter((scope) => scope === "openid" || scopes_supported.includes(scope)).join(" "),
+      scope: scopeAt(server),
       code_challenge: await oauth.calculatePKCECodeChallenge(verifier),
       code_challenge_method: "S256",
       state,
@@ -76,7 +86,7 @@ export class CodeFlow {
       const answer = await oauth.authorizationCodeGrantRequest(
         server,
         client,
-        oauth.None(),
+        await this.#authentication(server),
         code,
         redirectUri,
         verifier,
@@ -99,7 +109,7 @@ export class CodeFlow {
       const answer = await oauth.refreshTokenGrantRequest(
         server,
         client,
-        oauth.None(),
+        await this.#authentication(server),
         renewal.secret,
         TRANSPORT,
       );
@@ -113,9 +123,45 @@ export class CodeFlow {
     }
   }
 
-  #credential({ id_token: token = "", refresh_token: secret }: oauth.TokenEndpointResponse): Credential {
+  /** Sends a step of the CLI's device flow with the client secret. Returns the answer, also a refusal. */
+  async relay(request: DeviceStep): Promise<unknown> {
+    const server = await this.#server();
+    const url = request.step === "begin" ? server.device_authorization_endpoint : server.token_endpoint;
+    const form = new URLSearchParams(formOf(request, scopeAt(server)));
+    const headers = new Headers();
+    await (await this.#authentication(server))(server, this.#client, form, headers);
+    const { text } = await askIssuer(secure(url), {
+      form: Object.fromEntries(form),
+      authorization: headers.get("authorization") ?? undefined,
+      timeoutMs: GRANT_MS,
+    });
+    return parseIfJson(text);
+  }
+
+  /** The claims of a user at the UserInfo endpoint (OpenID Connect Core §5.3). */
+  async userInfo(accessToken: string, subject: string): Promise<Readonly<Record<string, unknown>>> {
+    const url = secure((await this.#server()).userinfo_endpoint);
+    const { status, text, body } = await askIssuer(url, { authorization: `Bearer ${accessToken}` });
+    if (status === 200 && body.text("sub") === subject) return JSON.parse(text);
+    const why = status === 200
+      ? "does not answer with JSON about this user"
+      : `answers with status ${status}`;
+    throw new VirtxError("unauthenticated", `${url} ${why}`);
+  }
+
+  /** The form is preferred, because Dex and Google look only there in the device flow. */
+  async #authentication(server: oauth.AuthorizationServer): Promise<oauth.ClientAuth> {
+    const secret = await this.#secret();
+    if (secret === undefined) return oauth.None();
+    const takesForm = server.token_endpoint_auth_methods_supported?.includes("client_secret_post");
+    return takesForm ? oauth.ClientSecretPost(secret) : oauth.ClientSecretBasic(secret);
+  }
+
+  #credential(
+    { id_token = "", access_token, refresh_token: secret }: oauth.TokenEndpointResponse,
+  ): Credential {
     return {
-      token,
+      token: bearerOf(id_token, access_token, this.#claim),
       renewal: secret ? { issuer: this.#issuer, client: this.#client.client_id, secret } : undefined,
     };
   }
@@ -136,7 +182,11 @@ export class CodeFlow {
   }
 }
 
-function secure(url: string): string {
+function scopeAt({ scopes_supported: supported }: oauth.AuthorizationServer): string {
+  return SCOPES.filter((scope) => scope === "openid" || (supported?.includes(scope) ?? true)).join(" ");
+}
+
+function secure(url: string = ""): string {
   if (isIssuerUrl(url)) return url;
   throw new VirtxError("unreachable", `The identity provider's endpoint "${url}" is not an https URL`);
 }

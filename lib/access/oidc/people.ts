@@ -1,10 +1,12 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
+import { createHash } from "node:crypto";
 import type { Logger } from "../../diagnostics/log.ts";
 import { errorMessage, VirtxError } from "../../model/error.ts";
 import type { OidcSettings } from "../../model/access/oidc.ts";
 import type { User } from "../../model/access/principal.ts";
 import type { Clock } from "../../std/clock.ts";
 import { RateLimit } from "../../std/rate_limit.ts";
+import { tokensIn } from "./bearer.ts";
 import type { CodeFlow, Credential } from "./code_flow.ts";
 import { IssuerKeys } from "./issuer_keys.ts";
 import { personIn } from "./person.ts";
@@ -24,8 +26,6 @@ const REMEMBERED_MAX = 1_000;
 const REFUSALS_LOGGED = 10;
 /** The type of ID tokens, if they have any. Access tokens have others (RFC 9068 §2.1, RFC 8725 §3.11). */
 const ID_TOKEN = /^JWT$/i;
-/** RFC 7515 §3.1. */
-const JWT = /^[\w-]+\.[\w-]+\.[\w-]+$/;
 
 interface Issuer {
   readonly settings: OidcSettings;
@@ -51,6 +51,7 @@ export class People implements Disposable {
   /** By the text of the token, the oldest first. */
   readonly #known = new Map<string, KnownPerson>();
   #issuer: Issuer | undefined;
+  #secretOf: (settings: OidcSettings) => Promise<string | undefined> = () => Promise.resolve(undefined);
 
   constructor({ clock, log }: { readonly clock: Clock; readonly log: Logger }) {
     this.#clock = clock;
@@ -70,6 +71,11 @@ export class People implements Disposable {
       { settings, keys: new IssuerKeys({ url: settings.keys, clock: this.#clock, log: this.#log }) };
   }
 
+  /** Names where the client secret is. The cluster's secrets are opened after the list with the settings. */
+  useSecret(secretOf: (settings: OidcSettings) => Promise<string | undefined>): void {
+    this.#secretOf = secretOf;
+  }
+
   /** Returns the user of a token that {@link learn} has found valid, until it ends. */
   userOf(token: string): User | undefined {
     const known = this.#known.get(token);
@@ -87,8 +93,12 @@ export class People implements Disposable {
 
   /** How browsers log in. Undefined if there is no issuer. */
   async codeFlow(): Promise<CodeFlow | undefined> {
-    const issuer = this.#issuer;
-    return issuer && (issuer.flow ??= new (await import("./code_flow.ts")).CodeFlow(issuer.settings));
+    return this.#issuer && await this.#flowOf(this.#issuer);
+  }
+
+  async #flowOf(issuer: Issuer): Promise<CodeFlow> {
+    const { CodeFlow } = await import("./code_flow.ts");
+    return issuer.flow ??= new CodeFlow(issuer.settings, () => this.#secretOf(issuer.settings));
   }
 
   /** Gets and checks the next ID token. Undefined if the login has ended; the same one during an outage. */
@@ -106,7 +116,7 @@ export class People implements Disposable {
   /** Checks a token. Undefined if there is no need to wait. */
   learn(token: string): Promise<void> | undefined {
     const issuer = this.#issuer;
-    if (issuer === undefined || !JWT.test(token) || this.userOf(token) !== undefined) return undefined;
+    if (issuer === undefined || !tokensIn(token) || this.userOf(token) !== undefined) return undefined;
     return this.#learn(token, issuer);
   }
 
@@ -124,7 +134,9 @@ export class People implements Disposable {
   }
 
   /** @throws errors of the library; VirtxError denied, unavailable */
-  async #check(token: string, { settings, keys }: Issuer): Promise<KnownPerson> {
+  async #check(token: string, issuer: Issuer): Promise<KnownPerson> {
+    const { settings, keys } = issuer;
+    const { idToken = "", accessToken } = tokensIn(token) ?? {};
     const { errors, jwtVerify } = await import("jose");
     const options = {
       algorithms: ALGORITHMS,
@@ -135,7 +147,7 @@ export class People implements Disposable {
       clockTolerance: TOLERANCE_S,
       currentDate: new Date(this.#clock()),
     };
-    const verify = async () => await jwtVerify(token, await keys.current(), options);
+    const verify = async () => await jwtVerify(idToken, await keys.current(), options);
     const { payload: claims, protectedHeader } = await verify().catch(async (error) => {
       if (!(error instanceof errors.JWKSNoMatchingKey)) throw error;
       await keys.refresh(); // the issuer may have a new key
@@ -146,6 +158,22 @@ export class People implements Disposable {
     if (azp !== settings.client) throw new VirtxError("denied", "it was made for another client");
     if (!ID_TOKEN.test(protectedHeader.typ ?? "JWT")) throw new VirtxError("denied", "it is not an ID token");
     const closes = (iat + LIFE_S) * 1_000;
-    return { user: personIn(claims, settings), expires: Math.min(exp * 1_000, closes), closes };
+    const times = { expires: Math.min(exp * 1_000, closes), closes };
+    if (accessToken === undefined || claims[settings.claim] !== undefined) {
+      return { user: personIn(claims, settings), ...times };
+    }
+    // The same user's access token for another client could bring that client's roles.
+    if (claims.at_hash !== hashOfAccessToken(accessToken, protectedHeader.alg)) {
+      const why = `it lacks the claim ${settings.claim}, and has no at_hash of the access token for UserInfo`;
+      throw new VirtxError("denied", why);
+    }
+    const info = await (await this.#flowOf(issuer)).userInfo(accessToken, claims.sub ?? "");
+    return { user: personIn({ ...claims, ...info }, settings), ...times };
   }
+}
+
+/** OpenID Connect Core §3.1.3.6: the left half of the hash that the signature's algorithm uses. */
+function hashOfAccessToken(accessToken: string, algorithm: string): string {
+  const digest = createHash(`sha${/256|384/.exec(algorithm)?.[0] ?? 512}`).update(accessToken).digest();
+  return digest.subarray(0, digest.length / 2).toString("base64url");
 }

@@ -13,8 +13,7 @@ export const OIDC_COMMANDS: readonly Command[] = [
   {
     path: ["oidc", "set"],
     summary: "Set up single sign-on (SSO) with an OpenID Connect identity provider",
-    description:
-      "First register virtx there, as a public client that may use the device flow, with the redirect " +
+    description: "First register virtx there, as a client that may use the device flow, with the redirect " +
       "URI https://HOST:8080/ui/ for each host. From then on the web UI and virtx " +
       "login send users to the identity provider. A claim in its tokens decides the role, and users " +
       "with none of the values get no access. This replaces earlier settings, on all hosts within 5 s. " +
@@ -22,6 +21,14 @@ export const OIDC_COMMANDS: readonly Command[] = [
     arguments: [{ name: "issuer", summary: "Its URL", kind: "word" }],
     flags: [
       { name: "client", value: "<id>", summary: "The client id at the identity provider (default: virtx)" },
+      { name: "secret", summary: "Ask for the client secret, or read it from standard input" },
+      {
+        name: "secret-file",
+        value: "<file>",
+        kind: "file",
+        summary: "Read the client secret from this file",
+      },
+      { name: "public", summary: "Remove the client secret, which otherwise stays for the same client" },
       { name: "claim", value: "<name>", summary: "The claim that decides the role (default: groups)" },
       valueFor("viewer"),
       valueFor("operator"),

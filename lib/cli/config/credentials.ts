@@ -97,7 +97,10 @@ async function readIfAny(path: string): Promise<string | undefined> {
 export async function readRenewal(config: string, profile: string): Promise<Renewal | undefined> {
   const renewal = looseFields(parseIfJson(await readIfAny(credentialPaths(config, profile).renewal) ?? ""));
   const tokens = renewal.text("tokens"), client = renewal.text("client"), secret = renewal.text("secret");
-  return tokens && client && secret ? { tokens, client, secret } : undefined;
+  if (!tokens || !client || !secret) return undefined;
+  const claim = renewal.text("claim");
+  const relayedTo = renewal.text("relayedTo");
+  return { tokens, client, secret, ...claim && { claim }, ...relayedTo && { relayedTo } };
 }
 
 /** Waits until no other command renews the token of a profile, and keeps others from it until disposed. */

@@ -52,7 +52,7 @@ export async function openCluster(o: OpenOptions): Promise<Cluster> {
   const renew = async (refused: Credentials) => {
     if (!o.renews || profile === undefined || refused.token === undefined) return undefined;
     const { renewed } = await import("./renewal.ts");
-    return await renewed(configPath(o.env), profile, refused);
+    return await renewed(configPath(o.env), profile, refused, endpoints);
   };
   return new Cluster(
     new Server({ endpoints, signal: o.signal, headers, credentials, renew, onWarning: o.onWarning }),

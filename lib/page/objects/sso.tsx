@@ -85,18 +85,18 @@ export function Sso(): JSX.Element {
 async function editProvider(): Promise<void> {
   const [old] = await providers(), { issuer = "", keys = "", client = "virtx", claim = "groups" } = old ?? {};
   const [viewer = "", operator = "", admin = ""] = ROLES.map((role) => old?.roles[role].join("\n"));
+  const hasSecret = old !== undefined && (await ask("GET /oidc/client")).confidential === true;
   showForm({
     title: "Single sign-on",
     action: "Save",
     children: (
       <p>
-        Register a public client at your provider, with the redirect URI <code>{location.origin}/ui/</code>
-        {" "}
+        Register a client at your provider, with the redirect URI <code>{location.origin}/ui/</code>{" "}
         and those of the other hosts.
       </p>
     ),
-    initial: { issuer, keys, client, claim, viewer, operator, admin },
-    fields: () => [
+    initial: { issuer, keys, client, claim, viewer, operator, admin, secret: "", isPublic: false as boolean },
+    fields: ({ isPublic }) => [
       // The content security policy keeps the browser from reading the discovery document.
       {
         key: "issuer",
@@ -114,6 +114,14 @@ async function editProvider(): Promise<void> {
       },
       { key: "client", label: "Client ID", isRequired: true, isHalf: true },
       { key: "claim", label: "Role claim", isRequired: true, isHalf: true },
+      !isPublic && {
+        key: "secret",
+        label: "Client secret",
+        type: "password",
+        issue: "client_secret",
+        placeholder: hasSecret ? "Unchanged" : "None, for a public client",
+      },
+      hasSecret && { key: "isPublic", label: "Remove the client secret" },
       ...ROLES.map((key) => ({
         key,
         label: `${capitalised(key)}s`,
@@ -122,16 +130,28 @@ async function editProvider(): Promise<void> {
         placeholder: "Claim values, one per line",
       })),
     ],
-    plan({ viewer, operator, admin, ...v }) {
+    plan({ viewer, operator, admin, secret, isPublic, ...v }) {
+      const client_secret = isPublic ? "" : secret || undefined;
       const roles = { viewer: linesOf(viewer), operator: linesOf(operator), admin: linesOf(admin) };
       if (Object.values(roles).flat().length === 0) throw invalid("admin", "At least one role needs a value");
       return {
-        call: unlessChanged(call("PUT /oidc", { body: { ...v, roles } }), old ? [old] : [], providers),
-        words: ["oidc", "set", v.issuer, ...flags({ client: v.client, claim: v.claim, ...roles })],
+        call: unlessChanged(
+          call("PUT /oidc", { body: { ...v, roles, client_secret } }),
+          old ? [old] : [],
+          providers,
+        ),
+        words: [
+          "oidc",
+          "set",
+          v.issuer,
+          ...flags({ client: v.client, claim: v.claim, ...roles, secret: !!client_secret, public: isPublic }),
+        ],
         effects: [
           "Users with one of these values can sign in. Tokens stay valid.",
           !!old?.groups?.length && (v.issuer !== issuer || v.claim !== claim) &&
           "All scoped groups are removed.",
+          hasSecret && !client_secret && (isPublic || v.issuer !== issuer || v.client !== client) &&
+          "The client secret is removed.",
         ],
         done: "Single sign-on was saved.",
       };

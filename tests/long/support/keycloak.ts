@@ -7,6 +7,8 @@ import { run } from "../../support/run.ts";
 import { TempDir } from "../../support/temp_dir.ts";
 
 export const PASSWORD = "correct-horse";
+/** Of the client "private", which has groups only in UserInfo, as at Okta. */
+export const CLIENT_SECRET = "a secret+with/odd:signs";
 /** How long its ID tokens last. */
 export const TOKEN_S = 20;
 
@@ -80,17 +82,27 @@ function realm(redirectUri: string, users: Readonly<Record<string, string>>): ob
       realmRoles: ["default-roles-site", "offline_access"],
       credentials: [{ type: "password", value: PASSWORD }],
     })),
-    clients: [{
-      clientId: "virtx",
-      publicClient: true,
-      redirectUris: [redirectUri],
-      attributes: { "pkce.code.challenge.method": "S256" },
-      protocolMappers: [{
-        name: "groups",
-        protocol: "openid-connect",
-        protocolMapper: "oidc-group-membership-mapper",
-        config: { "claim.name": "groups", "full.path": "false", "id.token.claim": "true" },
-      }],
+    clients: [
+      { ...client(redirectUri, true), clientId: "virtx", publicClient: true },
+      { ...client(redirectUri, false), clientId: "private", secret: CLIENT_SECRET },
+    ],
+  };
+}
+
+function client(redirectUri: string, hasGroupsInIdToken: boolean): object {
+  return {
+    redirectUris: [redirectUri],
+    attributes: { "pkce.code.challenge.method": "S256", "oauth2.device.authorization.grant.enabled": "true" },
+    protocolMappers: [{
+      name: "groups",
+      protocol: "openid-connect",
+      protocolMapper: "oidc-group-membership-mapper",
+      config: {
+        "claim.name": "groups",
+        "full.path": "false",
+        "id.token.claim": String(hasGroupsInIdToken),
+        "userinfo.token.claim": "true",
+      },
     }],
   };
 }

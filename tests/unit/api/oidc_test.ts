@@ -40,7 +40,11 @@ Deno.test("administrators set the issuer, and everybody can find out where to lo
 
   assert.equal((await call("PUT", "/oidc", settings)).status, 204);
   assert.deepEqual(await (await call("GET", "/oidc")).json(), settings);
-  assert.deepEqual(await (await ask("/oidc/client")).json(), { issuer: issuer.url, client: "virtx" });
+  assert.deepEqual(await (await ask("/oidc/client")).json(), {
+    issuer: issuer.url,
+    client: "virtx",
+    claim: "groups",
+  });
   assert.equal((await ask("/oidc")).status, 401);
   assert.equal((await call("DELETE", "/oidc")).status, 204);
   assert.equal((await ask("/oidc/client")).status, 404);

@@ -36,6 +36,7 @@ const OF_SESSIONS = [
   "SessionRedeem",
   "SessionAuthorize",
   "SessionCallback",
+  "OidcDevice",
 ];
 
 Deno.test("every operation says whom it is meant for: viewers only read, and only hosts do what is between hosts", async () => {
@@ -114,6 +115,7 @@ Deno.test("a change that has no dry run refuses the parameter, before anything i
       "SessionRedeem",
       "SessionAuthorize",
       "SessionCallback",
+      "OidcDevice",
       "FenceDeviceTest",
       "HostJoin",
       "HostCertificatesRenewExpired",

@@ -222,21 +222,25 @@ Deno.test("people log in at the issuer of the cluster by a browser, and stay log
 
   const first = { id_token: await issuer.token(), refresh_token: "a" };
   issuer.answers.push({ error: "authorization_pending" }, first);
-  await using terminal = new Deno.Command("script", {
-    args: [
-      "--quiet",
-      "--return",
-      "--command",
-      [...VIRTXD, "login", host.url, "--fingerprint", fingerprint].join(" "),
-      "/dev/null",
-    ],
-    env: envFor(home),
-    stdin: "piped",
-    stdout: "piped",
-  }).spawn();
-  const shown = await new Response(terminal.stdout).text();
-  await terminal.stdin.close();
-  assert.equal((await terminal.status).code, 0, shown);
+  const logIn = async () => {
+    await using terminal = new Deno.Command("script", {
+      args: [
+        "--quiet",
+        "--return",
+        "--command",
+        [...VIRTXD, "login", host.url, "--fingerprint", fingerprint].join(" "),
+        "/dev/null",
+      ],
+      env: envFor(home),
+      stdin: "piped",
+      stdout: "piped",
+    }).spawn();
+    const shown = await new Response(terminal.stdout).text();
+    await terminal.stdin.close();
+    assert.equal((await terminal.status).code, 0, shown);
+    return shown;
+  };
+  const shown = await logIn();
   assert.match(shown, /enter the code BDWP-HQPK:\s+http:\S+\/enter\s/);
   assert.match(shown, /logged in as ada#248, operator/);
   assert.equal((await virtx("vm pause test")).stdout, "test: paused\n");
@@ -254,6 +258,31 @@ Deno.test("people log in at the issuer of the cluster by a browser, and stay log
   const ended = await virtx("vm list");
   assert.equal(ended.code, 77);
   assert.match(ended.stderr, /does not accept your token: .* virtx login 127/);
+
+  // A client with a secret, which stays on the host, at a provider that has groups only in UserInfo.
+  issuer.secret = "s3cretOfTheClient";
+  await Deno.writeTextFile(home.at("secret"), `${issuer.secret}\n`);
+  const again = `oidc set ${issuer.url} --operator dev --viewer staff`;
+  const withSecret = `${again} --secret-file ${home.at("secret")}`;
+  for (const line of [withSecret, again]) {
+    assert.equal((await onHost(line)).stderr.includes("virtx: "), false);
+  }
+  issuer.answers.push(await issuer.thinGrant("one", ["dev"]));
+  assert.match(await logIn(), /logged in as ada#248, operator/);
+  await expire();
+  issuer.answers.push(await issuer.thinGrant("two", ["staff"]));
+  assert.match((await virtx("whoami")).stdout, /viewer/);
+  assert.equal((await run(["grep", "-rqF", issuer.secret, host.root.path, home.at("credentials")])).code, 1);
+  assert.equal((await onHost("secret list -o name")).stdout, "");
+  for (const line of [`${again} --public`, `${again} --client other`, "oidc remove"]) {
+    await onHost(withSecret);
+    assert.match((await onHost("oidc show")).stdout, /Client secret +set/);
+    assert.equal((await onHost(line)).code, 0);
+    await expire();
+    assert.equal((await virtx("whoami")).code, 77, line);
+    await onHost(again);
+    assert.match((await onHost("oidc show")).stdout, /Client secret +none/, line);
+  }
 
   assert.equal((await onHost("oidc remove")).code, 0);
   assert.equal((await onHost("oidc show")).code, 4);

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
+import { createHash } from "node:crypto";
 import { discoverIssuer, type IssuerMetadata } from "../../../lib/client/issuer.ts";
 import { type DeviceCode, logInByDevice, renewLogin } from "../../../lib/client/issuer_login.ts";
 import { OidcIssuer } from "../../support/oidc_issuer.ts";
@@ -37,11 +38,19 @@ Deno.test("the user enters a code in a browser, while the issuer is asked as oft
   assert.deepEqual(shown, [{ url: `${issuer.url}/enter`, code: "BDWP-HQPK" }]);
   assert.deepEqual(pauses, [1_000, 1_000, 6_000, 6_000]);
   const [, device, first] = issuer.asked;
-  assert.deepEqual(device?.form, { client_id: "virtx", scope: "openid groups offline_access" });
+  const verifier = first?.form.code_verifier ?? "";
+  assert.match(verifier, /^[\w-]{43}$/);
+  assert.deepEqual(device?.form, {
+    client_id: "virtx",
+    scope: "openid groups offline_access",
+    code_challenge: createHash("sha256").update(verifier).digest("base64url"),
+    code_challenge_method: "S256",
+  });
   assert.deepEqual(first?.form, {
     grant_type: "urn:ietf:params:oauth:grant-type:device_code",
     client_id: "virtx",
     device_code: "a-device",
+    code_verifier: verifier,
   });
 });
 

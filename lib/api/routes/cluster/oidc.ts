@@ -1,12 +1,19 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { respondEmpty, respondJson } from "../../../http/respond.ts";
-import type { OidcGroupOptions } from "../../../model/api.gen.ts";
+import type { OidcGroupOptions, OidcOptions } from "../../../model/api.gen.ts";
 import { DRY_RUN, type Mode } from "../../../model/dry_run.ts";
 import { VirtxError } from "../../../model/error.ts";
 import type { OidcSettings } from "../../../model/access/oidc.ts";
-import { ROLES } from "../../../model/access/principal.ts";
+import { nameOf, ROLES } from "../../../model/access/principal.ts";
+import type { OidcSecret } from "../../../secrets/oidc_secret.ts";
 import { byName } from "../../../std/by_name.ts";
-import { OidcClientSchema, OidcSchema } from "../../../wire/oidc.ts";
+import {
+  DeviceAnswerSchema,
+  DeviceRelaySchema,
+  OidcClientSchema,
+  OidcOptionsSchema,
+  OidcSchema,
+} from "../../../wire/oidc.ts";
 import { OidcGroupOptionsSchema } from "../../../wire/tokens.ts";
 import type { Endpoints } from "../../pipeline/endpoints.ts";
 import { type AccessUseCases, requireSecured } from "./tokens.ts";
@@ -17,6 +24,7 @@ export function addOidcOperations(
   o: {
     /** Undefined if the cluster is not secured. */
     readonly access: AccessUseCases | undefined;
+    readonly secret: OidcSecret | undefined;
     /** See addTokenOperations. */
     readonly signer: () => string | undefined;
   },
@@ -24,11 +32,20 @@ export function addOidcOperations(
   const settings = (): OidcSettings => existing(o.access?.oidc);
   const change = (edit: (now: OidcSettings | undefined) => OidcSettings, mode?: Mode): Promise<void> =>
     requireSecured(o.access, "let users log in").changeOidc((now) => checked(edit(now)), mode);
-  const set = (next: OidcSettings, mode?: Mode): Promise<void> =>
+  const setSettings = (next: OidcSettings, mode?: Mode): Promise<void> =>
     change((now) => {
       const groups = now?.issuer === next.issuer && now.claim === next.claim ? now.groups : undefined;
       return { ...groups && { groups }, ...next };
     }, mode);
+  const set = async ({ client_secret: value, ...next }: OidcOptions, by: string, mode: Mode = {}) => {
+    if (value) {
+      await setSettings(next, DRY_RUN);
+      // First, so that the new client never lacks it.
+      await requireSecured(o.secret, "keep a client secret").set(next, value, by, mode);
+    }
+    await setSettings(next, mode);
+    if (!mode.isDryRun) await o.secret?.keepOnly(value === "" ? undefined : next);
+  };
   const setGroup = (name: string, grant: OidcGroupOptions | undefined, mode?: Mode): Promise<void> =>
     change((now) => {
       const { groups = [], ...rest } = existing(now), others = groups.filter((group) => group.name !== name);
@@ -50,8 +67,40 @@ export function addOidcOperations(
     answers: { 200: { description: "The issuer URL and the client id", schema: OidcClientSchema } },
     failures: ["not_found"],
   }, () => {
+    const { issuer, client, claim } = settings();
+    const confidential = o.secret?.has({ issuer, client });
+    return respondJson(200, { issuer, client, claim, ...confidential && { confidential } });
+  });
+
+  endpoints.add({
+    id: "OidcDevice",
+    access: "public",
+    method: "post",
+    path: "/oidc/device",
+    tag: "Tokens",
+    summary: "Send a step of the device flow to the identity provider, with the client secret",
+    readsOnly: true, // otherwise strangers could fill the audit trail
+    body: {
+      schema: DeviceRelaySchema,
+      example: {
+        issuer: "https://id.example.org/main",
+        client: "virtx",
+        step: "renew",
+        code: "r",
+      },
+    },
+    answers: {
+      200: { description: "The provider's answer, also if it refuses", schema: DeviceAnswerSchema },
+    },
+    failures: ["not_found", "unavailable", "unreachable", "timeout"],
+  }, async ({ body }) => {
+    const flow = await o.access?.logins.codeFlow();
     const { issuer, client } = settings();
-    return respondJson(200, { issuer, client });
+    // Another provider must not get the refresh token.
+    const answer = body.issuer === issuer && body.client === client
+      ? await flow?.relay(body)
+      : { error: "invalid_client", error_description: "the cluster has another identity provider now" };
+    return respondJson(200, DeviceAnswerSchema.safeParse(answer).data ?? {});
   });
 
   endpoints.add({
@@ -74,7 +123,7 @@ export function addOidcOperations(
     summary: "Set up single sign-on with an OpenID Connect identity provider",
     description: "This replaces earlier settings, on all hosts within 5 s.",
     body: {
-      schema: OidcSchema,
+      schema: OidcOptionsSchema,
       example: {
         issuer: "https://id.example.org/main",
         keys: "https://id.example.org/main/keys",
@@ -88,9 +137,9 @@ export function addOidcOperations(
     catchUp,
     target: ({ body }) => body.issuer,
     failures: ["unimplemented", "storage", "unavailable", "timeout"],
-    dryRun: ({ body }) => set(body, DRY_RUN),
-  }, async ({ body }) => {
-    await set(body);
+    dryRun: ({ body }) => set(body, "", DRY_RUN),
+  }, async ({ body, exchange: { principal } }) => {
+    await set(body, principal ? nameOf(principal) : "");
     return respondEmpty(204);
   });
 
@@ -109,6 +158,7 @@ export function addOidcOperations(
     dryRun: () => requireSecured(o.access, "remove the identity provider").changeOidc(undefined, DRY_RUN),
   }, async () => {
     await requireSecured(o.access, "remove the identity provider").changeOidc(undefined);
+    await o.secret?.keepOnly(undefined);
     return respondEmpty(204);
   });
 

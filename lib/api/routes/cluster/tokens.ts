@@ -48,7 +48,7 @@ export type AccessUseCases = Pick<
 >;
 
 /** @throws VirtxError unimplemented if the cluster is not secured */
-export function requireSecured(access: AccessUseCases | undefined, what: string): AccessUseCases {
+export function requireSecured<T>(access: T | undefined, what: string): T {
   if (access) return access;
   throw new VirtxError(
     "unimplemented",

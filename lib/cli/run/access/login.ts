@@ -53,7 +53,7 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
   const wantsToken = input.flag("with-token") || !canAsk(context);
   const issuer = identity || wantsToken ? undefined : await issuerOf(context, endpoint, authority);
   const { token, renewal } = issuer
-    ? await logInAt(context, issuer)
+    ? await logInAt(context, issuer, endpoint, authority)
     : { token: identity ? undefined : await readToken(context, endpoint), renewal: undefined };
   const credentials = { authorities: authority, token, identity };
   const { name, role, authorities } = await tryOut(context, endpoint, credentials, issuer?.issuer);
@@ -173,14 +173,21 @@ async function issuerOf(
 }
 
 /** Logs the user in at an issuer. */
-async function logInAt({ err, signal }: Context, { issuer, client }: OidcClient): Promise<IssuerLogin> {
+async function logInAt(
+  { err, signal }: Context,
+  { issuer, client, claim, confidential }: OidcClient,
+  endpoint: string,
+  authorities: string,
+): Promise<IssuerLogin> {
   const { discoverIssuer } = await import("../../../client/issuer.ts");
   const { logInByDevice } = await import("../../../client/issuer_login.ts");
+  const { relayAt } = await import("../../../client/issuer_relay.ts");
+  const relay = confidential ? relayAt([endpoint], authorities) : undefined;
   const show = ({ url, code }: DeviceCode) => {
     err.line(`Open this page in a browser, on any machine, and enter the code ${sanitize(code)}:`);
     err.line(`  ${sanitize(url)}`);
   };
-  return await logInByDevice(await discoverIssuer(issuer, signal), { client, show, signal });
+  return await logInByDevice(await discoverIssuer(issuer, signal), { client, claim, relay, show, signal });
 }
 
 /**

@@ -8,13 +8,19 @@ import { renderDetails } from "../../output/details.ts";
 /** `oidc show`. */
 export async function run({ cluster, printer, out }: Context): Promise<ExitCode> {
   const settings = await (await cluster()).call("GET /oidc");
+  const { confidential = false } = await (await cluster()).call("GET /oidc/client");
   const { issuer, keys, client, claim, roles, groups = [] } = settings;
   await printer.one(
-    { name: () => issuer, record: () => ({ issuer, client, keys, claim, roles, groups }) },
+    { name: () => issuer, record: () => ({ issuer, client, keys, claim, roles, groups, confidential }) },
     settings,
     () =>
       renderDetails([
-        { lines: [["Issuer", issuer], ["Its keys", keys], ["Client id", client]] },
+        {
+          lines: [["Issuer", issuer], ["Its keys", keys], ["Client id", client], [
+            "Client secret",
+            confidential ? "set" : "none",
+          ]],
+        },
         {
           heading: `Roles by the claim ${claim}`,
           lines: [

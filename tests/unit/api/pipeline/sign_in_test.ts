@@ -136,6 +136,23 @@ Deno.test("signing in", async (t) => {
     ]);
   });
 
+  await t.step(
+    "UserInfo gives the groups, but only with the access token of that login and user",
+    async () => {
+      const exp = Math.floor(now / 1_000) + 300;
+      const { id_token } = await issuer.thinGrant("own", ["dev"], { exp });
+      await issuer.thinGrant("for-another-client", ["ops"]);
+      const roleWith = (token: unknown) => role({ authorization: `Bearer ${token}` });
+      assert.equal(await roleWith(`${id_token}~own`), "operator");
+      assert.equal(await roleWith(id_token), undefined);
+      assert.equal(await roleWith(`${id_token}~for-another-client`), undefined);
+      const other = await issuer.thinGrant("bob's", ["ops"], { exp, sub: "bob" });
+      assert.equal(await roleWith(`${other.id_token}~bob's`), undefined);
+      assert.equal(await roleWith(`${await issuer.token({ exp })}~for-another-client`), "operator");
+      assert.equal(issuer.count("/userinfo"), 2);
+    },
+  );
+
   await t.step("a group has its scope and quota", async () => {
     const body = { role: "operator", scope: { name: "blue*", limits: { vms: 1 } } };
     assert.equal((await host.call("PUT", "/oidc/groups/dev", body)).status, 400);

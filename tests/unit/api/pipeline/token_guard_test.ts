@@ -148,7 +148,7 @@ Deno.test("a scoped token reaches only data that it made, that its VMs had, or t
         );
         assert.match(
           line,
-          /^GET | \/(placement\/\w+|session(\/\w+)?|cluster\/(hosts|certificates\/expired))$/,
+          /^GET | \/(placement\/\w+|oidc\/device|session(\/\w+)?|cluster\/(hosts|certificates\/expired))$/,
           "a change without a check",
         );
         continue;

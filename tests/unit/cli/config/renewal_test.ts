@@ -14,7 +14,7 @@ Deno.test("several commands at the same time renew a token once, as its refresh 
   await writeCredentials(config, "lab", old, renewal);
   issuer.answers.push({ id_token: "fresh", refresh_token: "b" });
   const fresh = { authorities: "PEM", token: "fresh" };
-  const all = await Promise.all(Array.from({ length: 3 }, () => renewed(config, "lab", old)));
+  const all = await Promise.all(Array.from({ length: 3 }, () => renewed(config, "lab", old, [])));
   assert.deepEqual(all, [fresh, fresh, fresh]);
   assert.equal(issuer.count("/token"), 1);
   assert.deepEqual(await readCredentials(config, "lab"), fresh);
@@ -23,8 +23,8 @@ Deno.test("several commands at the same time renew a token once, as its refresh 
 
   await writeCredentials(config, "lab", old, renewal);
   issuer.answers.push({ error: "invalid_grant" });
-  assert.equal(await renewed(config, "lab", old), undefined);
+  assert.equal(await renewed(config, "lab", old, []), undefined);
   await writeCredentials(config, "lab", old);
-  assert.equal(await renewed(config, "lab", old), undefined, "the issuer gave no refresh token");
+  assert.equal(await renewed(config, "lab", old, []), undefined, "the issuer gave no refresh token");
   assert.equal(issuer.count("/token"), 2);
 });
