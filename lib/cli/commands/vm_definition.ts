@@ -420,7 +420,7 @@ export const VM_DEFINITION_COMMANDS: readonly Command[] = [
     description: "Reads an OVA, an .ovf or .vmx file or its folder, or a Proxmox backup (.vma). " +
       "Its disks are copied, flags override its settings, and whatever is not imported is listed.\n\n" +
       "The n-th --net connects the n-th NIC; --net from=NAME,bridge=br0 connects all NICs of that former " +
-      "network. MAC addresses and the SMBIOS UUID are kept, unless you make a copy with --name or " +
+      "network. MAC addresses and any SMBIOS UUID are kept, unless you make a copy with --name or " +
       "--new-ids. Checksums are verified; signatures are not.",
     arguments: [{ ...OVA, summary: "A file or folder below /vms/ds, or a local one to upload" }],
     flags: [

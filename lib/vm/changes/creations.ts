@@ -272,6 +272,7 @@ export class Creations {
       path,
       choice,
       isUnused,
+      await this.#o.platform.context(Firmware.bios),
     );
   }
 

@@ -393,7 +393,11 @@ export class DefinitionChecker {
       const isBridge = nettype === NetType.bridge;
       const isTagged = (net.vlan ?? vlanid) !== 0 || Boolean(net.trunk?.length);
       if (isBridge && isTagged && !libvirtAtLeast(context, 11, 0) && context.bridgeKind?.(name) === "linux") {
-        const why = `a VLAN on the Linux bridge "${name}" needs libvirt 11; use Open vSwitch`;
+        const why = `a VLAN on the Linux bridge "${name}" needs libvirt 11 or Open vSwitch. ` +
+          `A managed network needs neither: virtx network create NAME --vlan ${
+            (net.vlan ?? vlanid) || "ID"
+          } ` +
+          `--uplink DEVICE, then --net NAME`;
         return [{ field: `vmdef.nets[${index}].vlan`, message: `it cannot start here: ${why}` }];
       }
       if (isBridge ? monitor.hasBridge(name) : active.includes(name)) return [];

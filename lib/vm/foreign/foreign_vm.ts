@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { NetModel } from "../../model/enums.ts";
+import { DiskDevice, NetModel } from "../../model/enums.ts";
 import type { Loose } from "../../model/definition/normalise.ts";
 import type { ImportedNic, OvfEnvironment } from "../../model/storage/ova.ts";
 import type { Disk, Vmdef } from "../../model/vm.ts";
@@ -14,6 +14,10 @@ export interface ForeignVm {
   readonly nics: readonly ImportedNic[];
   /** Its SMBIOS UUID. */
   readonly uuid?: string | undefined;
+  /** Whether it may be imported without that UUID if another VM has it. Copies of a folder share theirs. */
+  readonly isUuidOptional?: boolean;
+  /** Its architecture, unless that is x86. */
+  readonly arch?: string | undefined;
   readonly environment?: OvfEnvironment | undefined;
   /** Whether virtxd has exported it, and with what. */
   readonly isOwn?: boolean;
@@ -43,6 +47,28 @@ export function topology(cpus: number, coresPerSocket: number): { sockets: numbe
 
 export function guestSystem(description: string): Vmdef["os"] {
   return /(?<!dar)win|longhorn/i.test(description) ? "windows" : undefined;
+}
+
+/** VMware's and VirtualBox's names of guest systems say if they are for ARM: arm-ubuntu-64, Debian_arm64. */
+export function guestArch(system: string): string | undefined {
+  return /(^|[\s_])arm(-|_|32|64|[A-Z])/.test(system) ? "aarch64" : undefined;
+}
+
+/**
+ * Names what a VM tried to boot before its disks. A file cannot ask for network boot: anyone on the network
+ * could answer.
+ * @param order the kinds of its boot devices
+ */
+export function bootLosses(order: readonly string[], disks: readonly ForeignDisk[]): string[] {
+  const diskAt = order.findIndex((kind) => /^(hdd|(hard)?disk)$/i.test(kind));
+  const earlier = diskAt < 0 ? order : order.slice(0, diskAt);
+  const hasCd = disks.some(({ device }) => device === DiskDevice.cdrom);
+  return [
+    ...earlier.some((kind) => /^(ether)?net/i.test(kind))
+      ? ["booting from the network first; --network-boot first keeps it"]
+      : [],
+    ...hasCd && earlier.some((kind) => /^(cd|dvd)/i.test(kind)) ? ["booting from its CD first"] : [],
+  ];
 }
 
 /** A model that virtxd lacks becomes an Intel NIC of its time, for which guests have a driver. */

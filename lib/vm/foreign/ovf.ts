@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 /** Reads OVF descriptors (DMTF DSP0243), with the extensions of VMware, VirtualBox and virtxd. */
-import { trimmedText, type XmlElement } from "../../domain_xml/xml/element.ts";
 import { readXml } from "../../domain_xml/xml/read.ts";
 import { markupOf } from "../../domain_xml/xml/scan.ts";
 import { DiskBus, DiskDevice, Firmware } from "../../model/enums.ts";
@@ -13,23 +12,27 @@ import {
 } from "../../model/storage/ova.ts";
 import { refuse } from "../../storage/formats/slice.ts";
 import {
+  bootLosses,
   byAddress,
   count,
   type ForeignDisk,
   type ForeignVm,
+  guestArch,
   guestSystem,
   nic,
   topology,
 } from "./foreign_vm.ts";
+import { all, type Node, type OvfElement, ovfTree, text, unreadIn, valueOf } from "./ovf_tree.ts";
 import { withOwnSettings } from "./own_export.ts";
+import { type Unread, unreadSettings } from "./unread.ts";
+import { biosUuid } from "./vmware_ids.ts";
 
 /** CIM's resource types. */
 const CPU = 3, MEMORY = 4, ETHERNET = 10, FLOPPY = 14, CDS = [15, 16], DISKS = [17, 31];
 /** Disk controllers and graphics, which are replaced by ours. */
 const REPLACED = [5, 6, 20, 24];
 const ITEMS_MAX = 2_048;
-
-type Node = XmlElement | undefined;
+const ITEMS = ["Item", "StorageItem", "EthernetPortItem"];
 
 /** @throws VirtxError invalid */
 export function readOvf(xml: string, choice: OvaChoice = {}): ForeignVm {
@@ -37,26 +40,29 @@ export function readOvf(xml: string, choice: OvaChoice = {}): ForeignVm {
   const { size, notes } = chooseSize(envelope, choice.size);
   const [hardware] = all(system, "VirtualHardwareSection"), items = itemsOf(hardware, size);
   const ofType = (...types: number[]) => items.filter((item) => types.includes(typeOf(item)));
-  const config = (key: string) =>
-    valueOf(all(hardware, "Config", "ExtraConfig").find((one) => valueOf(one, "key") === key), "value");
+  const configs = all(hardware, "Config", "ExtraConfig");
+  const config = (key: string): string =>
+    configs.filter((one) => valueOf(one, "key") === key).map((one) => valueOf(one, "value"))[0] ?? "";
   // VirtualBox also lists the hardware of its snapshots.
-  const vbox = all(system, "Machine")[0]?.children.find(({ name }) => name === "Hardware");
+  const vbox = all(system, "Machine")[0]?.children.find(({ kind }) => kind === "Hardware");
   const [cpu] = ofType(CPU), [memory] = ofType(MEMORY), [os] = all(system, "OperatingSystemSection");
   if (!memory) notes.push("it declares no memory, and gets 1 GiB unless you pass --memory");
-  const isUefi = /^efi/i.test(config("firmware") || valueOf(all(system, "Firmware")[0], "type"));
-  const known = [CPU, MEMORY, ETHERNET, ...CDS, ...DISKS, ...REPLACED];
-  const dropped = items.filter((item) =>
-    !known.includes(typeOf(item)) && !/vtpm|vmci/.test(text(item, "ResourceSubType")) &&
-    (typeOf(item) !== FLOPPY || text(item, "HostResource"))
-  ).map((item) => `device "${text(item, "ElementName") || text(item, "Caption") || typeOf(item)}"`);
-  if ([cpu, memory].some((item) => all(item, "Reservation", "Limit").some((one) => +trimmedText(one) > 0))) {
-    dropped.push("CPU or memory reservations and limits");
-  }
-  const keys = all(hardware, "ExtraConfig").map((one) => valueOf(one, "key"));
-  if (keys.some((key) => /^guestinfo\./i.test(key))) dropped.push("guestinfo variables");
+  const isUefi = /^efi/i.test(config("firmware") || valueOf(all(vbox, "Firmware")[0], "type"));
+  const dropped = items.filter(isLost).map((item) => `device "${labelOf(item)}"`);
+  const guest = `${valueOf(os, "osType")} ${text(os, "Description")} ${text(os, "OSType")}`;
   const properties = propertiesOf(envelope, system, size);
   const iso = /\biso\b/i.test(valueOf(hardware, "transport"));
-  return withOwnSettings(text(system, "VirtxdDefinition"), choice, {
+  const own = text(system, "VirtxdDefinition");
+  const disks = disksOf(envelope, inBootOrder(system, items), size, dropped);
+  dropped.push(...bootLosses(bootOrderOf(system, vbox), disks));
+  const vm = {
+    uuid: biosUuid(config("uuid"), {
+      hardware: Number(/vmx-(\d+)/.exec(text(hardware, "VirtualSystemType"))?.[1]),
+      hasOldSmbios: /false/i.test(config("acpi.smbiosVersion2.7")),
+      isWindows: guestSystem(guest) === "windows",
+    }),
+    isUuidOptional: true,
+    arch: guestArch(guest),
     def: {
       name: nameOf(system),
       description: text(system, "Annotation"),
@@ -73,15 +79,71 @@ export function readOvf(xml: string, choice: OvaChoice = {}): ForeignVm {
       ),
       tpm: items.some((item) => text(item, "ResourceSubType") === "vmware.vtpm") ||
         valueOf(all(vbox, "TrustedPlatformModule")[0], "type").startsWith("v"),
-      os: guestSystem(`${valueOf(os, "osType")} ${text(os, "Description")} ${text(os, "OSType")}`),
+      os: guestSystem(guest),
     },
-    disks: disksOf(envelope, inBootOrder(system, items), size, dropped),
+    disks,
     nics: nicsOf(ofType(ETHERNET), vbox),
-    dropped,
     notes,
     environment: properties.length > 0 ? { id: valueOf(system, "id"), iso, properties } : undefined,
     hasVariables: all(envelope, "File").some((file) => valueOf(file, "href") === EXPORTED_VARIABLES),
-  });
+  };
+  // VMware also writes the weights that stand for normal shares.
+  const defaultWeights = [[cpu, 1_000 * Number(text(cpu, "VirtualQuantity"))], [
+    memory,
+    10 * vm.def.memory.total,
+  ]] as const;
+  for (const [item, weight] of defaultWeights) {
+    if (Number(all(item, "Weight")[0]?.text) === weight) text(item, "Weight");
+  }
+  const unread = [...unreadSections(envelope, system), ...items.flatMap(unreadOfItem)];
+  return withOwnSettings(own, choice, { ...vm, dropped: [...dropped, ...unreadSettings(unread)] });
+}
+
+/** Whether an item is a device that the VM loses. An empty floppy drive is no loss. */
+function isLost(item: OvfElement): boolean {
+  const type = typeOf(item);
+  const subtype = text(item, "ResourceSubType");
+  if (type === FLOPPY) return text(item, "HostResource") !== "";
+  const isKnown = [CPU, MEMORY, ETHERNET, ...CDS, ...DISKS, ...REPLACED].includes(type);
+  return isKnown ? subtype.includes("nvdimm") : !/vtpm|vmci/.test(subtype);
+}
+
+function unreadOfItem(item: OvfElement): Unread[] {
+  const type = typeOf(item);
+  const isCd = CDS.includes(type);
+  const isKept = isCd ? text(item, "HostResource") !== "" : type !== FLOPPY && !isLost(item);
+  if (!isKept) return [];
+  // Of the other devices, only NICs can be disconnected.
+  return unreadIn(item).filter(({ key }) => isCd || key !== "AutomaticAllocation")
+    .map((setting) => ({ ...setting, device: labelOf(item) }));
+}
+
+/** What was not read of the VM, apart from its items, and of the collections and the envelope around it. */
+function unreadSections(envelope: OvfElement, system: OvfElement): Unread[] {
+  const itemsOfVm = new Set(all(all(system, "VirtualHardwareSection")[0], ...ITEMS));
+  const snapshots = all(system, "Snapshot");
+  const isUnusedAdapter = (node: OvfElement): boolean =>
+    node.kind === "Adapter" && !node.attributes.has("enabled");
+  const isOtherVm = (node: OvfElement): boolean =>
+    ["VirtualSystem", "VirtualSystemCollection"].includes(node.kind) && node !== system &&
+    !all(node, "VirtualSystem").includes(system);
+  return [
+    ...unreadIn(
+      envelope,
+      (node) => itemsOfVm.has(node) || node.kind === "Snapshot" || isOtherVm(node) || isUnusedAdapter(node),
+    ),
+    ...snapshots.map(() => ({ key: "Machine.Snapshot", value: "present" })),
+  ];
+}
+
+/** The kinds of its boot devices, as VMware or VirtualBox lists them. */
+function bootOrderOf(system: OvfElement, vbox: Node): string[] {
+  const position = (entry: Node): number => Number(valueOf(entry, "position"));
+  const entries = all(all(vbox, "Boot")[0], "Order").map((entry) => [position(entry), entry] as const);
+  return [
+    ...all(system, "BootOrderSection").map((entry) => valueOf(entry, "type")),
+    ...entries.sort(([a], [b]) => a - b).map(([, entry]) => valueOf(entry, "device")),
+  ];
 }
 
 /** The JSON of the definition in an export of virtxd. Empty for other descriptors. */
@@ -90,11 +152,11 @@ export function ownDefinition(xml: string): string {
 }
 
 /** A VM's properties, and those of the collections around it, to which its values may refer (§9.5). */
-function propertiesOf(envelope: XmlElement, system: XmlElement, size: string): OvfProperty[] {
+function propertiesOf(envelope: OvfElement, system: OvfElement, size: string): OvfProperty[] {
   const found = new Map<string, OvfProperty>();
-  const leadsThere = (node: XmlElement) => node === system || all(node, "VirtualSystem").includes(system);
+  const leadsThere = (node: OvfElement) => node === system || all(node, "VirtualSystem").includes(system);
   for (let at: Node = envelope; at; at = at.children.find(leadsThere)) {
-    for (const section of at.children.filter((inner) => kindOf(inner) === "ProductSection")) {
+    for (const section of at.children.filter((inner) => inner.kind === "ProductSection")) {
       for (const one of all(section, "Property").filter((one) => valueOf(one, "key"))) {
         const key = [valueOf(section, "class"), valueOf(one, "key"), valueOf(section, "instance")].filter(
           Boolean,
@@ -120,15 +182,15 @@ function defaultOf(property: Node, size: string): string {
   return valueOf(all(property, "Value").find((one) => appliesTo(size, one)) ?? property, "value");
 }
 
-function parse(xml: string): XmlElement {
+function parse(xml: string): OvfElement {
   try {
-    return readXml(xml, /<((?:[\w.-]+:)?Envelope)\b/.exec(markupOf(xml))?.[1] ?? "Envelope");
+    return ovfTree(readXml(xml, /<((?:[\w.-]+:)?Envelope)\b/.exec(markupOf(xml))?.[1] ?? "Envelope"));
   } catch (error) {
     refuse(`its descriptor is not valid OVF: ${errorMessage(error)}`);
   }
 }
 
-function chooseSystem(envelope: XmlElement, wanted: string | undefined): XmlElement {
+function chooseSystem(envelope: OvfElement, wanted: string | undefined): OvfElement {
   const systems = all(envelope, "VirtualSystem"), ids = systems.map((one) => `"${valueOf(one, "id")}"`);
   const [system, other] = systems.filter((one) =>
     !wanted || [valueOf(one, "id"), nameOf(one)].includes(wanted)
@@ -137,7 +199,7 @@ function chooseSystem(envelope: XmlElement, wanted: string | undefined): XmlElem
   refuse(ids.length > 0 ? `choose one of its VMs with --vm: ${ids.join(", ")}` : "its descriptor has no VM");
 }
 
-function chooseSize(envelope: XmlElement, wanted: string | undefined): { size: string; notes: string[] } {
+function chooseSize(envelope: OvfElement, wanted: string | undefined): { size: string; notes: string[] } {
   const sizes = all(all(envelope, "DeploymentOptionSection")[0], "Configuration");
   const ids = sizes.map((one) => valueOf(one, "id")), listed = ids.join(", ") || "none";
   if (wanted && !ids.includes(wanted)) refuse(`it has no deployment size "${wanted}"; it has ${listed}`);
@@ -155,23 +217,25 @@ function appliesTo(size: string, node: Node): boolean {
 }
 
 /** Items with the same InstanceID are combined, and the later one wins (§9.8). */
-function itemsOf(hardware: Node, size: string): XmlElement[] {
-  const listed = all(hardware, "Item", "StorageItem", "EthernetPortItem"),
-    items = new Map<string, XmlElement>();
+function itemsOf(hardware: Node, size: string): OvfElement[] {
+  const listed = all(hardware, ...ITEMS),
+    items = new Map<string, OvfElement>();
   if (listed.length > ITEMS_MAX) refuse("its VM has too many devices");
   for (const [index, item] of listed.entries()) {
     if (!appliesTo(size, item) || /min|max/.test(valueOf(item, "bound"))) continue;
     const id = idOf(item), earlier = items.get(id);
     // Some products reuse an ID for another device.
     const isSame = earlier && valueOf(item, "configuration") && [0, typeOf(earlier)].includes(typeOf(item));
-    if (isSame) items.set(id, { ...item, children: [...item.children, ...earlier.children] });
-    else items.set(earlier || !id ? `#${index}` : id, item);
+    if (isSame) {
+      const kept = earlier.children.filter(({ kind }) => kind.endsWith("Config") || !all(item, kind)[0]);
+      items.set(id, { ...item, children: [...item.children, ...kept] });
+    } else items.set(earlier || !id ? `#${index}` : id, item);
   }
   return [...items.values()];
 }
 
 /** Disks and CDs: VMware's boot devices, then by controller and unit. Kinds of controller stay in order. */
-function inBootOrder(system: XmlElement, items: readonly XmlElement[]): XmlElement[] {
+function inBootOrder(system: OvfElement, items: readonly OvfElement[]): OvfElement[] {
   const drives = items.filter((item) => [...DISKS, ...CDS].includes(typeOf(item)));
   const byId = new Map(items.map((item) => [idOf(item), item]));
   const parentOf = (item: Node) => byId.get(text(item, "Parent"));
@@ -218,16 +282,21 @@ function disksOf(envelope: Node, drives: readonly Node[], size: string, dropped:
   });
 }
 
-function nicsOf(items: readonly XmlElement[], vbox: Node): ImportedNic[] {
+function nicsOf(items: readonly OvfElement[], vbox: Node): ImportedNic[] {
   const adapters = all(vbox, "Adapter").filter((one) => valueOf(one, "enabled") === "true");
   const unit = (item: Node) => Number(text(item, "AddressOnParent"));
-  return items.toSorted((a, b) => unit(a) - unit(b)).map((item, at) =>
-    nic(
-      text(item, "Connection"),
-      valueOf(adapters[at], "type") || text(item, "ResourceSubType"),
-      text(item, "Address") || valueOf(adapters[at], "MACAddress"),
-    )
-  );
+  return items.toSorted((a, b) => unit(a) - unit(b)).map((item, at) => {
+    const [type, mac, cable] = ["type", "MACAddress", "cable"].map((name) => valueOf(adapters[at], name));
+    const isDown = [text(item, "AutomaticAllocation"), cable].some((on = "") => /^(false|0)$/i.test(on));
+    return {
+      ...nic(
+        text(item, "Connection"),
+        type || text(item, "ResourceSubType"),
+        text(item, "Address") || mac || "",
+      ),
+      ...isDown && { link: "down" as const },
+    };
+  });
 }
 
 function amountOf(item: Node, what: string): number {
@@ -246,30 +315,11 @@ function mib(amount: string, unit: string, what: string): number {
   return Math.ceil(count(amount, what) * bytes / 2 ** 20);
 }
 
-/** The outermost descendants with these local names. */
-function all(root: Node, ...names: readonly string[]): XmlElement[] {
-  return root?.children.flatMap((inner) => names.includes(kindOf(inner)) ? [inner] : all(inner, ...names)) ??
-    [];
+function nameOf(system: OvfElement): string {
+  return system.children.find(({ kind }) => kind === "Name")?.text || valueOf(system, "id");
 }
 
-/** OVF 0.9 names sections by their xsi:type. */
-function kindOf(node: XmlElement): string {
-  const name = localName(node.name), isTyped = name === "Section" || name === "Content";
-  return isTyped ? localName(valueOf(node, "type")).replace(/_Type$/, "") : name;
-}
-
-function text(root: Node, ...names: readonly string[]): string {
-  return trimmedText(all(root, ...names)[0]);
-}
-
-function valueOf(node: Node, local: string): string {
-  return [...node?.attributes ?? []].find(([name]) => localName(name) === local)?.[1].trim() ?? "";
-}
-
-function nameOf(system: XmlElement): string {
-  return trimmedText(system.children.find(({ name }) => localName(name) === "Name")) || valueOf(system, "id");
-}
-
-const localName = (name: string): string => name.slice(name.indexOf(":") + 1);
+const labelOf = (item: Node): string =>
+  text(item, "ElementName") || text(item, "Caption") || `${typeOf(item)}`;
 const typeOf = (item: Node): number => Number(text(item, "ResourceType"));
 const idOf = (item: Node): string => text(item, "InstanceID", "InstanceId");

@@ -55,6 +55,7 @@ export function withOwnSettings(
   return {
     ...vm,
     isOwn: true,
+    isUuidOptional: true,
     restoresDomain,
     hasTpmState: Boolean(tpm),
     uuid: isUuid(uuid) ? uuid : undefined,

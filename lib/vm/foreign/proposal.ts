@@ -1,4 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
+import { chipsetOf } from "../../model/cluster/machine_type.ts";
+import type { DomainContext } from "../../domain_xml/context.ts";
 import { DiskBus, DiskDevice, DiskManagement, DiskProvisioning, Firmware } from "../../model/enums.ts";
 import { DESCRIPTION_MAX, DISK_MAX_MIB, NAME_MAX } from "../../model/limits.ts";
 import { normaliseVmdef } from "../../model/definition/normalise.ts";
@@ -31,17 +33,22 @@ export async function propose(
   path: string,
   choice: OvaChoice,
   isUnused: (uuid: string) => Promise<boolean>,
+  host: Pick<DomainContext, "arch" | "machines" | "clusterMachines">,
 ): Promise<OvaProposal> {
   return await onStorage(`Cannot read "${sourceName(path)}"`, async () => {
     await using source = await appliances.open(path);
     const vm = await read(source, choice), { def, nics, environment } = vm;
+    if (vm.arch && vm.arch !== host.arch) refuse(`it is a VM for ${vm.arch}, and this host is ${host.arch}`);
     // An export often returns to the cluster that has its original, or remains of it.
-    const uuid = vm.isOwn && vm.uuid && !await isUnused(vm.uuid) ? undefined : vm.uuid;
+    const uuid = vm.isUuidOptional && vm.uuid && !await isUnused(vm.uuid) ? undefined : vm.uuid;
+    const machines = [...host.clusterMachines ?? host.machines ?? []];
+    const isLacking = def.machine && !vm.isOwn && machines.length > 0 && !machines.includes(def.machine);
+    const machine = isLacking ? chipsetOf(def.machine) : def.machine;
     const name = nameOf(vm);
     const [osdisk = refuse("its VM has no disk"), ...disks] = await disksOf(source, vm, name);
     const vmdef = normaliseVmdef({
       ...def,
-      ...{ name, osdisk, disks },
+      ...{ name, osdisk, disks, machine },
       cpudef: { model: "host-model", ...def.cpudef },
       description: def.description?.replace(/(?![\n\t])\p{Cc}/gu, "").slice(0, DESCRIPTION_MAX) || undefined,
       secure_boot: def.secure_boot || undefined,
@@ -49,7 +56,12 @@ export async function propose(
     });
     const dropped = [
       ...vm.dropped,
-      ...uuid === vm.uuid ? [] : ["UUID, which its original has in this cluster"],
+      ...uuid === vm.uuid
+        ? []
+        : [`UUID, which ${vm.isOwn ? "its original" : "another VM"} has in this cluster`],
+      ...machine === def.machine
+        ? []
+        : [`machine type ${def.machine}, which not all hosts have; it gets their newest ${machine}`],
       ...def.firmware === Firmware.uefi && !vm.hasVariables
         ? ["UEFI variables; the guest may need a new boot entry"]
         : [],

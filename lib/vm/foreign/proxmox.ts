@@ -1,14 +1,17 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { Buffer } from "node:buffer";
 import { unescape } from "node:querystring";
+import { chipsetOf } from "../../model/cluster/machine_type.ts";
 import { DiskBus, Firmware } from "../../model/enums.ts";
 import { SMBIOS_FIELDS } from "../../model/hardware.ts";
 import { isUuid } from "../../model/uuid.ts";
 import { given } from "../../std/given.ts";
-import { byAddress, count, type ForeignDisk, type ForeignVm, nic } from "./foreign_vm.ts";
+import { bootLosses, byAddress, count, type ForeignDisk, type ForeignVm, nic } from "./foreign_vm.ts";
 
 /** Bookkeeping, and devices that every VM of virtxd has. */
-const IMPLIED = /^(meta|digest|parent|lock|agent|tablet|rng0|serial0|hotplug)$/;
+const IMPLIED = /^((meta|digest|parent|lock|agent|tablet|rng0):|serial0:socket$|hotplug:(?!.*(cpu|memory)))/;
+/** The letters of the older `boot: cdn`. */
+const BOOT_LETTERS: Readonly<Record<string, string>> = { c: "disk", d: "cdrom", n: "net" };
 
 /**
  * Reads Proxmox's qemu-server.conf (qm.conf(5)).
@@ -59,6 +62,13 @@ export function readProxmox(text: string, devices: readonly string[]): ForeignVm
       ...net.get("link_down") === "1" && { link: "down" as const },
     };
   });
+  const letters = [...get("boot") || options("boot").get("legacy") || ""];
+  const bootKinds = letters.length > 0
+    ? letters.map((letter) => BOOT_LETTERS[letter] ?? "")
+    : order.map((key) => devices.includes(`drive-${key}`) ? "disk" : key);
+  dropped.push(...bootLosses(bootKinds, disks));
+  reportRest("machine", /^(|type)$/);
+  if (options("tpmstate0").get("version") === "v1.2") dropped.push("TPM version 1.2; it gets a TPM 2.0");
   const smbios = options("smbios1"), uuid = smbios.get("uuid")?.toLowerCase() ?? "";
   const strings = SMBIOS_FIELDS.filter((name) => smbios.has(name)).map((name) => [
     name,
@@ -66,6 +76,18 @@ export function readProxmox(text: string, devices: readonly string[]): ForeignVm
   ]);
   const isUefi = get("bios") === "ovmf", number = (key: string) => count(get(key) || "1", key);
   const comments = lines.filter((line) => /^#(?!qmdump#|vzdump#)/.test(line));
+  const secure_boot = options("efidisk0").get("pre-enrolled-keys") === "1" && isUefi;
+  const arch = get("arch").replace("x86_64", "") || undefined;
+  // Proxmox defaults to i440fx with either firmware, and adds its own revision to QEMU's versions.
+  let machine = (get("machine") || options("machine").get("type") || (arch ? "virt" : "pc")).replace(
+    /(\+pve\d+)?(\.pxe)?$/,
+    "",
+  )
+    .replace(/^pc-(?=\d)/, "pc-i440fx-");
+  if (secure_boot && chipsetOf(machine) === "pc") {
+    dropped.push(`machine type ${machine}; it gets q35, which Secure Boot needs here`);
+    machine = "q35";
+  }
   const def: ForeignVm["def"] = {
     name: get("name"),
     description: comments.map((line) => unescape(line.slice(1))).join("\n"),
@@ -76,16 +98,17 @@ export function readProxmox(text: string, devices: readonly string[]): ForeignVm
     },
     memory: { total: count(get("memory") || options("memory").get("current") || "512", "memory") },
     firmware: isUefi ? Firmware.uefi : Firmware.bios,
-    machine: get("machine").includes("q35") && !isUefi ? "q35" : undefined,
-    secure_boot: options("efidisk0").get("pre-enrolled-keys") === "1" && isUefi,
+    machine: machine === (isUefi ? "q35" : "pc") ? undefined : machine,
+    secure_boot,
     tpm: options("tpmstate0").size > 0,
     os: get("ostype").startsWith("w") ? "windows" : undefined,
     genid: isUuid(get("vmgenid").toLowerCase()) ? get("vmgenid") : "",
     smbios: strings.length > 0 ? Object.fromEntries(strings) : undefined,
   };
   // Only the keys: a value may be a password.
-  const isDefault = (key: string) => values.get(key) === "0" && !/^(acpi|kvm|reboot|localtime)$/.test(key);
-  const rest = [...unread].filter((key) => !IMPLIED.test(key) && !isDefault(key));
+  const isDefault = (key: string) =>
+    values.get(key) === "0" && !/^(acpi|balloon|kvm|reboot|localtime)$/.test(key);
+  const rest = [...unread].filter((key) => !IMPLIED.test(`${key}:${values.get(key)}`) && !isDefault(key));
   if (rest.length > 0) dropped.push(`settings ${rest.join(", ")}`);
-  return { def, disks, nics, uuid: isUuid(uuid) ? uuid : undefined, dropped };
+  return { def, disks, nics, arch, uuid: isUuid(uuid) ? uuid : undefined, dropped };
 }

@@ -127,6 +127,21 @@ Deno.test("a Proxmox backup imports once with its UUID, and a cut one leaves not
   await assert.rejects(imported(host, "a.vma", "two"), /deleted VM.*--new-ids/);
 });
 
+Deno.test("a VMX keeps its UUID while that is free, and a VM for ARM is refused", async () => {
+  await using host = await withFolder();
+  const write = (more: string) => Deno.writeTextFile(host.shared.at("/vms/ds/in/a.vmx"), VMX + more);
+  await write(`uuid.bios = "${PROXMOX_UUID}"`);
+  assert.equal(await imported(host, "in/a.vmx", "mail"), PROXMOX_UUID);
+  const { uuid, warnings } = await host.vms.readOva("/vms/ds/in/a.vmx");
+  assert.deepEqual([uuid, warnings[1]], [
+    undefined,
+    "not imported: UUID, which another VM has in this cluster",
+  ]);
+  const parts = vma("arch: aarch64\nscsi0: a", { "drive-scsi0": new Uint8Array(4_096) });
+  await Deno.writeFile(host.shared.at("/vms/ds/arm.vma"), Buffer.concat(parts));
+  await assert.rejects(host.vms.readOva("/vms/ds/arm.vma"), /it is a VM for aarch64, and this host is/);
+});
+
 Deno.test("--net connects NICs by position or by their former network", () => {
   const nics = ["LAN", "DMZ", "LAN"].map((network, at) => (
     { network, model: NetModel.e1000e, mac: `00:50:56:00:00:0${at}`, vlan: 7 }

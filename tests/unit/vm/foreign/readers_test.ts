@@ -5,7 +5,7 @@ import { DiskBus, Firmware, NetModel } from "../../../../lib/model/enums.ts";
 import { readOvf } from "../../../../lib/vm/foreign/ovf.ts";
 import { readProxmox } from "../../../../lib/vm/foreign/proxmox.ts";
 import { readVmx } from "../../../../lib/vm/foreign/vmx.ts";
-import { item, ovf, PROXMOX, PROXMOX_UUID, VMX } from "../../../support/imports/samples.ts";
+import { APPLIANCE, item, ovf, PROXMOX, PROXMOX_UUID, VMX } from "../../../support/imports/samples.ts";
 import { SMALL_VMDEF } from "../../../support/vmdef_examples.ts";
 
 Deno.test("OVF: sizes, disk addresses, boot order and units decide, not the order of the text", () => {
@@ -102,11 +102,106 @@ Deno.test("a Proxmox configuration is read without its snapshots", () => {
 
 Deno.test("settings that change how a guest runs are not dropped silently", () => {
   const vmx = `${VMX}sched.cpu.min = "0"\nvhv.enable = "TRUE"\nscsi0:0.sharing = "multi-writer"`;
-  assert.equal(readVmx(vmx).dropped[0], "settings scsi0:0.sharing, vhv.enable");
+  assert.equal(readVmx(vmx).dropped[1], "settings scsi0:0.sharing, vhv.enable");
   assert.deepEqual(readProxmox("acpi: 0\nnuma: 0", []).dropped, ["settings acpi"]);
-  const more = item(4, 2, { Reservation: 64 }, 'ovf:configuration="m"') + '<ExtraConfig key="guestinfo.a"/>';
-  assert.deepEqual(readOvf(ovf(more)).dropped, [
-    "CPU or memory reservations and limits",
-    "guestinfo variables",
+  const more = item(4, 2, { ElementName: "RAM", Reservation: 64 }, 'ovf:configuration="m"') +
+    '<ExtraConfig key="guestinfo.a" value="b"/>';
+  assert.deepEqual(readOvf(ovf(more)).dropped, ['settings Reservation of "RAM", guestinfo.a']);
+});
+
+Deno.test("OVF: whatever was not read is listed, unless it is off or does not matter", () => {
+  const config = (key: string, value: string) => `<vmw:Config vmw:key="${key}" vmw:value="${value}"/>`;
+  const xml = ovf(`
+    ${config("nestedHVEnabled", "true")}${config("unheardOf", "secret")}${config("cpuHotAddEnabled", "false")}
+    ${config("tools.afterPowerOn", "true")}<vmw:BootOrderSection vmw:type="net" vmw:instanceId="6"/>
+    ${item(20, 7, { ElementName: "NVDIMM", ResourceSubType: "vmware.nvdimm.device" })}
+    ${item(15, 8, { ElementName: "CD", HostResource: "ovf:/file/cd", AutomaticAllocation: false })}
+    ${item(15, 9, { ElementName: "empty", AutomaticAllocation: false })}
+    ${item(3, 1, { Limit: 5 }, 'ovf:configuration="s"')}${
+    item(3, 1, { Weight: 2000 }, 'ovf:configuration="m"')
+  }`)
+    .replace("<rasd:Connection>", "<rasd:AutomaticAllocation>false</rasd:AutomaticAllocation>$&")
+    .replace("</Envelope>", '<VirtualSystem ovf:id="db"><InstallSection/></VirtualSystem><NewSection/>$&');
+  const { dropped, nics } = readOvf(xml, { vm: "vm" });
+  assert.equal(nics[0]?.link, "down");
+  assert.deepEqual(dropped, [
+    'device "NVDIMM"',
+    "booting from the network first; --network-boot first keeps it",
+    'settings AutomaticAllocation of "CD", NewSection, nestedHVEnabled, unheardOf',
+  ]);
+  assert.deepEqual([readOvf(ovf()).dropped, readOvf(APPLIANCE).dropped], [[], []]);
+});
+
+Deno.test("OVF: VirtualBox's own settings are listed too", () => {
+  const machine = `<vbox:Machine ovf:required="false" version="1.19-linux" name="a" OSType="Debian_64">
+    <ovf:Info>All of it</ovf:Info><Hardware>
+    <CPU count="2" executionCap="50"><PAE enabled="true"/><NestedHWVirt enabled="true"/></CPU>
+    <Memory RAMSize="128"/><Display controller="VMSVGA" VRAMSize="16"/><BIOS><IOAPIC enabled="true"/></BIOS>
+    <Boot><Order position="2" device="HardDisk"/><Order position="1" device="DVD"/></Boot>
+    <Network><Adapter slot="0" enabled="true" cable="false" type="82540EM"><DisabledModes><InternalNetwork
+    name="a"/></DisabledModes><NAT><Forwarding hostport="22"/></NAT></Adapter><Adapter slot="1" type="x"/>
+    </Network><UART><Port slot="0" enabled="false" IRQ="4"/></UART><StorageControllers><StorageController
+    name="SATA" type="AHCI"><AttachedDevice type="HardDisk" port="1"><Image uuid="a"/></AttachedDevice>
+    </StorageController></StorageControllers></Hardware></vbox:Machine>`;
+  const { dropped, nics } = readOvf(ovf().replace("</VirtualSystem>", `${machine}$&`));
+  assert.equal(nics[0]?.link, "down");
+  assert.deepEqual(dropped, [
+    "settings Machine.Hardware.CPU.NestedHWVirt, Machine.Hardware.CPU.executionCap, " +
+    "Machine.Hardware.Network.Adapter.NAT.Forwarding.hostport",
+  ]);
+});
+
+Deno.test("VMX: whatever was not read is listed, unless its device is absent", () => {
+  const { dropped } = readVmx(`${VMX}scsi0:0.mode = "independent-nonpersistent"
+    scsi0:1.sharing = "multi-writer"
+    hypervisor.cpuid.v0 = "FALSE"
+    newDevice0.present = "TRUE"
+    pciBridge4.present = "TRUE"
+    serial0.present = "TRUE"
+    serial0.fileType = "pipe"
+    sched.scsi0:0.throughputCap = "500"
+    bios.bootOrder = "ethernet0,hdd"`);
+  assert.deepEqual(dropped, [
+    "serial0",
+    'mode independent-nonpersistent of scsi0:0; "os.vmdk" now keeps what the guest writes',
+    'CD "/vmfs/volumes/iso/a.iso"',
+    "booting from the network first; --network-boot first keeps it",
+    "settings hypervisor.cpuid.v0, newDevice0.present, sched.scsi0:0.throughputCap",
+  ]);
+  assert.throws(
+    () => readVmx(VMX.replace("os.vmdk", "/vmfs/two/os.vmdk")),
+    /as "os-scsi0-0.vmdk".* as "os-scsi0-0-flat.vmdk".* scsi0:0.fileName = "os-scsi0-0.vmdk"/,
+  );
+});
+
+Deno.test("a VMware guest keeps the UUID that it saw, and its generation ID", () => {
+  const stored = "42010203-0405-0607-0809-0a0b0c0d0e0f", swapped = "03020142-0504-0706-0809-0a0b0c0d0e0f";
+  const vmx = (more: string) =>
+    readVmx(`${VMX}uuid.bios = "42 01 02 03 04 05 06 07-08 09 0A 0b 0c 0d 0e 0f"\n${more}`);
+  assert.equal(vmx('virtualHW.version = "11"').uuid, stored);
+  assert.equal(vmx('virtualHW.version = "13"').uuid, swapped);
+  assert.equal(vmx('virtualHW.version = "13"\nacpi.smbiosVersion2.7 = "FALSE"').uuid, stored);
+  assert.equal(vmx('guestOS = "windows9-64"').uuid, swapped);
+  assert.equal(vmx('vm.genid = "1"\nvm.genidX = "-2"').def.genid, "00000000-0000-0001-ffff-fffffffffffe");
+  assert.equal(readOvf(ovf(`<vmw:Config vmw:key="uuid" vmw:value="${stored}"/>`)).uuid, stored);
+  assert.equal(vmx('guestOS = "arm-ubuntu-64"').arch, "aarch64");
+});
+
+Deno.test("Proxmox: the chipset and its version are kept, and a network boot is named", () => {
+  const read = (...lines: string[]) => readProxmox(["scsi0: a", ...lines].join("\n"), ["drive-scsi0"]);
+  assert.deepEqual(
+    [[], ["bios: ovmf"], ["bios: ovmf", "machine: q35"], ["machine: pc-q35-8.1+pve0"], [
+      "machine: type=pc-7.2",
+    ]]
+      .map((lines) => read(...lines).def.machine),
+    [undefined, "pc", undefined, "pc-q35-8.1", "pc-i440fx-7.2"],
+  );
+  assert.match(read("bios: ovmf", "efidisk0: a,pre-enrolled-keys=1").dropped.join(), /pc; it gets q35/);
+  for (const boot of ["ndca", "legacy=nc", "order=net0;scsi0", "cdn", "order=scsi0;net0"]) {
+    assert.equal(/from the network/.test(read(`boot: ${boot}`).dropped.join()), /(^|=)n/.test(boot), boot);
+  }
+  assert.deepEqual(read("machine: q35,viommu=intel", "serial0: /dev/ttyS0", "hotplug: disk").dropped, [
+    "machine viommu=intel",
+    "settings serial0",
   ]);
 });
