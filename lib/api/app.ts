@@ -93,6 +93,7 @@ import { addOvaOperations } from "./routes/vms/ova.ts";
 import { addBackupJobOperations } from "./routes/vms/backup_jobs.ts";
 import { addBackupTargetOperations, type OffsiteUseCases } from "./routes/vms/backup_targets.ts";
 import { addBackupOperations } from "./routes/vms/backups.ts";
+import { addRestoreOperations } from "./routes/vms/restores.ts";
 import { addSnapshotOperations } from "./routes/vms/snapshots.ts";
 import { addTemplateOperations } from "./routes/vms/templates.ts";
 import type { DiskUseCases } from "../vm/interfaces/disk_use_cases.ts";
@@ -326,6 +327,7 @@ export function createApp(o: ApiOptions): Api {
   for (const add of [addSnapshotOperations, addBackupOperations, addTemplateOperations, addDiskOperations]) {
     if (o.disks) add(endpoints, { disks: o.disks, tracking, inventory });
   }
+  if (o.disks) addRestoreOperations(endpoints, { ...o, disks: o.disks, tracking, definitionOf });
   if (trash) addTrashOperations(endpoints, trash);
   addServiceOperations(endpoints, { ...o, metrics });
   if (o.problems) addProblemOperations(endpoints, o.problems);

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { Extents } from "../model/api.gen.ts";
-import type { Backup } from "../model/storage/backup.ts";
+import { type Backup, latestComplete, requireIntact } from "../model/storage/backup.ts";
 import { VirtxError } from "../model/error.ts";
 import type { BackedUpVm } from "./backup_owners.ts";
 import type { Cluster } from "./cluster.ts";
@@ -24,7 +24,8 @@ export function chooseBackup(backups: readonly Backup[], vm: BackedUpVm, name: s
 /** Names a deleted VM whose name another VM has now, and the command that restores it beside that one. */
 export function earlierVmText(owner: Owner<Backup>, backup?: Backup): string {
   const { uuid, name, backups } = owner;
-  const chosen = backup ?? backups.findLast(({ flaw }) => flaw === "") ?? backups.at(-1);
+  const chosen = backup ?? latestComplete(backups) ?? backups.findLast(({ flaw }) => flaw === "") ??
+    backups.at(-1);
   const copy = `${name.replace(/[^\w.-]+/g, "-")}-${uuid.slice(0, 8)}`;
   return `An earlier VM "${name}" is ${uuid} (${describeOwner(owner)}). To restore it beside the present ` +
     `one:\n  virtx backup restore ${uuid} ${chosen?.name} --name ${copy}`;
@@ -37,13 +38,8 @@ export function chooseIntactBackup(
   name: string | undefined,
 ): Backup {
   const backup = chooseBackup(backups, vm, name);
-  if (backup.flaw === "") return backup;
-  const other = backups.findLast(({ flaw }) => flaw === "");
-  const hint = other ? `; the latest without known damage is ${other.name}` : "";
-  throw new VirtxError(
-    "conflict",
-    `Cannot use backup ${backup.name} of VM "${vm.name}": ${backup.flaw}${hint}`,
-  );
+  requireIntact(backup, backups, vm.name);
+  return backup;
 }
 
 /** The data of a disk in a backup, in order. All that lies between the pieces is zero. */

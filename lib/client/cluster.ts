@@ -176,8 +176,13 @@ export class Cluster {
   }
 
   /** Sends a change as a dry run. */
-  async dryRun({ method, path, body }: ApiRequest): Promise<Reply> {
-    return await this.server.request(method, `${path}${path.includes("?") ? "&" : "?"}dry_run=true`, body);
+  async dryRun({ method, path, body }: ApiRequest, options: RequestOptions = {}): Promise<Reply> {
+    return await this.server.request(
+      method,
+      `${path}${path.includes("?") ? "&" : "?"}dry_run=true`,
+      body,
+      options,
+    );
   }
 
   /**

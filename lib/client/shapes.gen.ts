@@ -214,6 +214,8 @@ export const SHAPES: Readonly<Record<string, string | Readonly<Record<string, st
   Recertification: { phase: "string", waiting: "string[]", signsFrom: "number", fingerprint: "string" },
   Rescan: { items: "RescanItem[]" },
   RescanItem: { path: "string", before: "number", size: "number" },
+  RestoreVerdict: { host: "string", name: "string", fits: "boolean", obstacles: "DefinitionIssue[]", warnings: "DefinitionIssue[]", steps: "EditStep[]?", disks: "RestoredDisk[]", vmdef: "Vmdef", plan: "string" },
+  RestoredDisk: { action: "string", present: "string", saved: "string", path: "string" },
   RestoredVm: { vm: "string", files: "string[]", warnings: "string[]" },
   Role: "string",
   Runstate: "number",
@@ -343,6 +345,8 @@ export const ANSWERS: { readonly [Route in keyof api.Routes]?: string } = {
   "GET /vms/{uuid}/backups/files": "BackupFiles",
   "GET /images/{name}/dependents": "ImageDependents",
   "GET /vms/{uuid}/disks": "DiskUsageList",
+  "POST /vms/{uuid}/restore?dry_run=true": "RestoreVerdict",
+  "POST /vms/{uuid}/backups/restore?dry_run=true": "RestoreVerdict",
   "GET /trash": "TrashList",
   "DELETE /trash": "EmptiedTrash",
   "POST /trash/{uuid}/restore": "RestoredVm",
@@ -401,7 +405,7 @@ export interface Shapes {
   NetModel: api.NetModel; NetType: api.NetType; Network: api.Network; NetworkAddresses: api.NetworkAddresses; NetworkAddressesItem: api.NetworkAddressesItem; NetworkCheck: api.NetworkCheck; NetworkCheckFinding: api.NetworkCheckFinding; NetworkList: api.NetworkList; NetworkListAnswer: api.NetworkListAnswer; NetworkObjectListAnswer: api.NetworkObjectListAnswer; NetworkObjectListAnswerItem: api.NetworkObjectListAnswerItem; NetworkUsers: api.NetworkUsers; NetworkUsersItem: api.NetworkUsersItem; NotifyTarget: api.NotifyTarget; NotifyTargetAdded: api.NotifyTargetAdded; NotifyTargetList: api.NotifyTargetList; NotifyTargetObjectListAnswer: api.NotifyTargetObjectListAnswer; NotifyTargetObjectListAnswerItem: api.NotifyTargetObjectListAnswerItem; NotifyTargetTested: api.NotifyTargetTested;
   OffsiteBackup: api.OffsiteBackup; OffsiteBackupList: api.OffsiteBackupList; Oidc: api.Oidc; OidcClient: api.OidcClient; OidcDeviceAnswer: api.OidcDeviceAnswer; OidcGroup: api.OidcGroup; OidcRoles: api.OidcRoles; OpenApiAnswer: api.OpenApiAnswer; Operation: api.Operation; OperationList: api.OperationList; OperationListMissingItem: api.OperationListMissingItem; OperationProgress: api.OperationProgress; OvaProposal: api.OvaProposal; OvfProperties: api.OvfProperties; OvfProperty: api.OvfProperty;
   PendingChange: api.PendingChange; Pool: api.Pool; PoolAnswer: api.PoolAnswer; PoolAnswerMissingItem: api.PoolAnswerMissingItem; PoolAnswerVolume: api.PoolAnswerVolume; PoolAnswerWipe: api.PoolAnswerWipe; PoolCheck: api.PoolCheck; PoolList: api.PoolList; PoolListMissingItem: api.PoolListMissingItem; PoolListPausedItem: api.PoolListPausedItem; PoolOnHost: api.PoolOnHost; PoolVerdict: api.PoolVerdict; PoolVolume: api.PoolVolume; PoolWarning: api.PoolWarning; PoolWipe: api.PoolWipe; Problem: api.Problem; ProblemError: api.ProblemError; ProblemLibvirt: api.ProblemLibvirt; PrometheusTarget: api.PrometheusTarget; PrometheusTargetLabels: api.PrometheusTargetLabels;
-  Ranking: api.Ranking; Ready: api.Ready; Rebalancing: api.Rebalancing; RebalancingMove: api.RebalancingMove; Recertification: api.Recertification; Rescan: api.Rescan; RescanItem: api.RescanItem; RestoredVm: api.RestoredVm; Role: api.Role; Runstate: api.Runstate;
+  Ranking: api.Ranking; Ready: api.Ready; Rebalancing: api.Rebalancing; RebalancingMove: api.RebalancingMove; Recertification: api.Recertification; Rescan: api.Rescan; RescanItem: api.RescanItem; RestoreVerdict: api.RestoreVerdict; RestoredDisk: api.RestoredDisk; RestoredVm: api.RestoredVm; Role: api.Role; Runstate: api.Runstate;
   Samples: api.Samples; SecretList: api.SecretList; SecretListItem: api.SecretListItem; SecureCheck: api.SecureCheck; Snapshot: api.Snapshot; SnapshotList: api.SnapshotList; Sparsified: api.Sparsified; StackMembers: api.StackMembers; StackMembersItem: api.StackMembersItem;
   Token: api.Token; TokenList: api.TokenList; TokenScope: api.TokenScope; TokenScopeCustom: api.TokenScopeCustom; TokenScopeLimits: api.TokenScopeLimits; TrackedOperation: api.TrackedOperation; TrashList: api.TrashList; TrashUndo: api.TrashUndo; TrashUndoDisk: api.TrashUndoDisk; TrashedFile: api.TrashedFile; TrashedVm: api.TrashedVm; TrashedVmCustomItem: api.TrashedVmCustomItem;
   Upload: api.Upload; UploadedFile: api.UploadedFile; Usage: api.Usage;

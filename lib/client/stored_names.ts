@@ -8,7 +8,7 @@ import { VirtxError } from "../model/error.ts";
 import { exactMatch, type Named } from "./resolve.ts";
 
 /** A name that a VM had at some time. */
-export interface StoredName {
+interface StoredName {
   /** The VM's UUID. */
   readonly vm: string;
   readonly name: string;
@@ -30,7 +30,7 @@ export interface OwnedBackup {
 }
 
 /** The present or last name of each VM, by UUID. */
-export function latestNames(
+function latestNames(
   vms: readonly Named[],
   stored: readonly StoredName[],
 ): ReadonlyMap<string, string> {
@@ -41,7 +41,7 @@ export function latestNames(
   ]);
 }
 
-export function namesInTrash(trash: readonly TrashedVm[]): readonly StoredName[] {
+function namesInTrash(trash: readonly TrashedVm[]): readonly StoredName[] {
   return trash.map(({ vm, name, deleted }) => ({ vm, name, time: deleted }));
 }
 

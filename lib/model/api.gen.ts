@@ -28,6 +28,7 @@ export interface BackupJobSelector { readonly name?: string | undefined; readonl
 export interface BackupJobSelectorCustom { readonly name: string; readonly value: string }
 export interface BackupList { readonly items: readonly Backup[]; readonly missing?: readonly string[] | undefined }
 export interface BackupOptions { readonly pool?: string | undefined; readonly full?: boolean | undefined; readonly exclude?: readonly string[] | undefined; readonly deadline?: number | undefined }
+export interface BackupRestoreOptions { readonly backup: string; readonly disks?: readonly string[] | undefined; readonly exclude?: readonly string[] | undefined; readonly pool?: string | undefined; readonly plan?: string | undefined; readonly name?: string | undefined; readonly host?: string | undefined; readonly nets?: readonly Net[] | undefined; readonly custom?: readonly CustomField[] | undefined; readonly start?: boolean | undefined }
 export interface BackupTarget { readonly keep: BackupTargetKeep; readonly timezone: string; readonly bandwidth: number; readonly appendonly: boolean; readonly verifydays: number; readonly name: string; readonly url: string; readonly id: string; readonly checked: number; readonly problem: string }
 export interface BackupTargetAdded { readonly created: boolean }
 export interface BackupTargetCheckOptions { readonly all?: boolean | undefined; readonly prune?: boolean | undefined }
@@ -70,6 +71,7 @@ export interface ClusterProblemList { readonly items: readonly ClusterProblem[] 
 export interface ClusterProblemSubject { readonly kind: string; readonly name: string; readonly uuid?: string | undefined }
 export type Consistency = "off" | "memory" | "frozen" | "crash";
 export interface Cpuarch { readonly arch: string; readonly vendor: string }
+export interface CustomField { readonly name: string; readonly value?: string | undefined }
 export interface Death { readonly generation: number }
 export interface Defaults { readonly presets: readonly DefaultsPreset[]; readonly catalogue: string; readonly offers?: readonly string[] | undefined }
 export interface DefaultsPreset { readonly name: string; readonly flags: Readonly<Record<string, readonly string[]>> }
@@ -78,6 +80,7 @@ export interface DefinitionVerdict { readonly host: string; readonly name: strin
 export type DiskBus = 0 | 1 | 2 | 3;
 export type DiskDevice = 0 | 1 | 2;
 export type DiskManagement = 0 | 1;
+export interface DiskPair { readonly saved: string; readonly present: string }
 export type DiskProvisioning = 0 | 1 | 2;
 export interface DiskUsage { readonly path: string; readonly size: number; readonly physical: number; readonly snapshots: number }
 export interface DiskUsageList { readonly items: readonly DiskUsage[] }
@@ -193,6 +196,7 @@ export interface MigrationVerdict { readonly host: string; readonly name: string
 export interface MigrationVerdictObstacle { readonly code: string; readonly message: string; readonly soft?: boolean | undefined }
 export interface Modernization { readonly steps: readonly ModernizationStep[]; readonly obstacles: readonly string[]; readonly warnings: readonly string[] }
 export interface ModernizationStep { readonly name: string; readonly what: string }
+export interface Net { readonly id?: string | undefined; readonly label?: string | undefined; readonly name: string; readonly nettype?: NetType | undefined; readonly model?: NetModel | undefined; readonly mac?: string | undefined; readonly link?: "up" | "down" | undefined; readonly vlan?: number | undefined; readonly trunk?: readonly number[] | undefined; readonly mtu?: number | undefined; readonly bandwidth?: number | undefined; readonly queues?: number | undefined; readonly ip?: string | undefined; readonly firewall?: readonly string[] | undefined }
 export type NetModel = 0 | 1 | 2;
 export type NetType = 0 | 1;
 export interface Network { readonly name: string; readonly nettype: NetType }
@@ -269,6 +273,8 @@ export interface RebalancingMove { readonly vm: string; readonly name: string; r
 export interface Recertification { readonly phase: "none" | "trust" | "renew" | "forget"; readonly waiting: readonly string[]; readonly signsFrom: number; readonly fingerprint: string }
 export interface Rescan { readonly items: readonly RescanItem[] }
 export interface RescanItem { readonly path: string; readonly before: number; readonly size: number }
+export interface RestoreVerdict { readonly host: string; readonly name: string; readonly fits: boolean; readonly obstacles: readonly DefinitionIssue[]; readonly warnings: readonly DefinitionIssue[]; readonly steps?: readonly EditStep[] | undefined; readonly disks: readonly RestoredDisk[]; readonly vmdef: Vmdef; readonly plan: string }
+export interface RestoredDisk { readonly action: "replace" | "add" | "keep" | "omit"; readonly present: string; readonly saved: string; readonly path: string }
 export interface RestoredVm { readonly vm: string; readonly files: readonly string[]; readonly warnings: readonly string[] }
 export type Role = "viewer" | "operator" | "admin";
 export type Runstate = 0 | 1 | 2 | 3 | 4 | 5 | 6 | 7 | 8 | 9;
@@ -321,6 +327,7 @@ export interface VmListFieldsCustom { readonly name: string; readonly value: str
 export interface VmListItem { readonly uuid: string; readonly fields: VmListFields }
 export interface VmMigrateOptions { readonly host?: string | undefined; readonly migration_type?: MigrationType | undefined; readonly deadline?: number | undefined; readonly convergence?: readonly ("downtime" | "throttle" | "postcopy" | "giveup")[] | undefined; readonly bandwidth?: number | undefined; readonly connections?: number | undefined; readonly copy_disks?: boolean | undefined }
 export interface VmRegisterOptions { readonly host?: string | undefined }
+export interface VmRestoreOptions { readonly backup: string; readonly disks?: readonly string[] | undefined; readonly exclude?: readonly string[] | undefined; readonly pool?: string | undefined; readonly plan?: string | undefined; readonly pairs?: readonly DiskPair[] | undefined }
 export interface VmRunstate { readonly runstate: Runstate; readonly host: string; readonly reason?: "io_error" | "host_away" | "not_defined" | undefined; readonly why?: string | undefined; readonly since?: number | undefined; readonly next?: "resume" | "leave" | "kill" | undefined; readonly lastrunstate: Runstate; readonly cstate: HostState; readonly seen: number }
 export interface VmShutdownOptions { readonly force?: 0 | 1 | 2 | undefined }
 export interface VmUpdateOptions { readonly vmdef: Vmdef; readonly deletestorage?: boolean | undefined; readonly apply?: "now" | "next" | "now-or-refuse" | undefined }
@@ -497,6 +504,10 @@ export interface Routes {
   "GET /images/{name}/dependents": { name: string; answer: ImageDependents };
   "GET /vms/{uuid}/disks": { uuid: string; answer: DiskUsageList };
   "POST /vms/{uuid}/disks/sparsify": { uuid: string; answer: unknown };
+  "POST /vms/{uuid}/restore": { uuid: string; body: VmRestoreOptions; answer: unknown };
+  "POST /vms/{uuid}/restore?dry_run=true": { uuid: string; body: VmRestoreOptions; answer: RestoreVerdict };
+  "POST /vms/{uuid}/backups/restore": { uuid: string; query?: { duplicate_name?: string }; body: BackupRestoreOptions; answer: unknown };
+  "POST /vms/{uuid}/backups/restore?dry_run=true": { uuid: string; query?: { duplicate_name?: string }; body: BackupRestoreOptions; answer: RestoreVerdict };
   "GET /trash": { query?: { host?: string }; answer: TrashList };
   "DELETE /trash": { answer: EmptiedTrash };
   "POST /trash/{uuid}/restore": { uuid: string; body?: TrashRestoreOptions; answer: RestoredVm };

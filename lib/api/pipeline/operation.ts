@@ -2,6 +2,7 @@
 import type * as z from "zod";
 import type { ErrorKind, FieldIssue } from "../../model/error.ts";
 import type { User } from "../../model/access/principal.ts";
+import type { VmCreateOptions, VmUpdateOptions } from "../../model/vm.ts";
 import type { Deprecation, Exchange } from "./exchange.ts";
 import type { FilterFields } from "../../wire/filter_body.ts";
 import type { TimeoutClass } from "./forwarder.ts";
@@ -93,6 +94,13 @@ export interface Operation<Query extends z.ZodObject, Body extends z.ZodType> {
    * of an entry of the trash. Its owner decides for scoped tokens, see TokenGuard.
    */
   readonly data?: (input: Input<Query, Body>) => { readonly backup: string } | TrashRequest;
+  /**
+   * The create or update that it works out by itself. Scoped tokens are checked as if they had requested
+   * that. The body of one that creates must take `custom`, for the field that such a token needs.
+   */
+  readonly performs?: (
+    input: Input<Query, Body>,
+  ) => Promise<{ readonly create: VmCreateOptions } | { readonly update: VmUpdateOptions }>;
   /** The uploads and images that it touches. All but administrators are confined to their own. */
   readonly transfer?: (input: Input<Query, Body>) => Transfer;
   /**

@@ -31,7 +31,14 @@ import { onStorage } from "./on_storage.ts";
 import type { Input, Operation, OperationHandler, Transfer, TrashRequest } from "./operation.ts";
 import { requireReservedKept } from "./reserved_settings.ts";
 import { type DefinedVm, TokenLimits } from "./token_limits.ts";
-import { definitionIn, isVisible, type KnownObjects, outOfScope, withScopeField } from "./token_scope.ts";
+import {
+  definitionIn,
+  isVisible,
+  type KnownObjects,
+  outOfScope,
+  withScopeField,
+  withScopeFieldInCustom,
+} from "./token_scope.ts";
 import { inOva, isEnvironmentFile, isImportedCd, isImportedFile } from "../../model/storage/ova.ts";
 import { uploadsOf } from "../../storage/images/uploads.ts";
 
@@ -111,6 +118,8 @@ export class TokenGuard {
       throw outOfScope(scope, this.#o);
     }
     if (access === "viewer") return handler(input);
+    const { performs } = operation;
+    if (performs) return this.#asPerformed({ ...operation, performs }, input, handler, user, scope);
     const labelled = withScopeField(operation, input, scope);
     return this.#check(operation, labelled, user, scope).then(async (defined) => {
       const response = await this.#limits.answer(operation, labelled, handler, defined);
@@ -119,6 +128,28 @@ export class TokenGuard {
       const warning = `the custom field "${scope.custom?.name}" is kept: your token needs it`;
       return addWarning(response, isKept ? warning : undefined);
     });
+  }
+
+  /** Checks a request, and then the create or update that it stands for. */
+  async #asPerformed<Query extends z.ZodObject, Body extends z.ZodType>(
+    operation: Operation<Query, Body> & Required<Pick<Operation<Query, Body>, "performs">>,
+    input: Input<Query, Body>,
+    handler: OperationHandler<Query, Body>,
+    user: User,
+    scope: VmScope,
+  ): Promise<Response> {
+    await this.#check(operation, input, user, scope);
+    const first = await operation.performs(input);
+    const labelled = "create" in first ? withScopeFieldInCustom(input, first.create.vmdef, scope) : input;
+    const change = labelled === input ? first : await operation.performs(labelled);
+    const [path, uuid, body] = "create" in change
+      ? ["/vms", "", change.create]
+      : ["/vms/{uuid}", input.uuid, change.update];
+    const { data: _, ...rest } = operation;
+    const performed = { ...rest, path };
+    const asked = { ...input, uuid, body: body as z.output<Body> };
+    const defined = await this.#check(performed, asked, user, scope);
+    return await this.#limits.answer(performed, asked, () => handler(labelled), defined);
   }
 
   /** @returns the VM that the request defines, if any */

@@ -39,11 +39,28 @@ export function withScopeField<Query extends z.ZodObject, Body extends z.ZodType
     ...Object(body),
     vmdef: { ...definitionIn(body), custom: [...def.custom, field] },
   });
-  const body = labelled(input.body), issues = operation.body?.rules?.(body) ?? [];
+  const issues = operation.body?.rules?.(labelled(input.body)) ?? [];
   if (issues.length > 0) throw invalidRequest(issues);
+  return withBody(input, labelled);
+}
+
+/** The same for a request that only adds `custom` fields to a definition which the host works out. */
+export function withScopeFieldInCustom<Query extends z.ZodObject, Body extends z.ZodType>(
+  input: Input<Query, Body>,
+  def: Vmdef,
+  { custom: field }: VmScope,
+): Input<Query, Body> {
+  if (!field || def.custom.some(({ name }) => name === field.name)) return input;
+  return withBody(input, (body) => ({ ...Object(body), custom: [...Object(body).custom ?? [], field] }));
+}
+
+function withBody<Query extends z.ZodObject, Body extends z.ZodType>(
+  input: Input<Query, Body>,
+  changed: (body: unknown) => z.output<Body>,
+): Input<Query, Body> {
   // The bytes are what another host gets.
-  const sent = JSON.stringify(labelled(JSON.parse(new TextDecoder().decode(input.bytes))));
-  return { ...input, body, bytes: new TextEncoder().encode(sent) };
+  const sent = JSON.stringify(changed(JSON.parse(new TextDecoder().decode(input.bytes))));
+  return { ...input, body: changed(input.body), bytes: new TextEncoder().encode(sent) };
 }
 
 /** Whether a request is only about these hosts. */

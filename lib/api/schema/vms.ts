@@ -179,7 +179,7 @@ const CloudInit = z.strictObject({
     `guest as a new instance, but keeps its SSH host keys. An empty object removes it. ${KEPT}`,
 });
 
-const CustomField = z.strictObject({
+export const CustomField = z.strictObject({
   name: text("Name").openapi({ minLength: 1, maxLength: CUSTOM_NAME_MAX }),
   value: text("Value").optional().openapi({ maxLength: CUSTOM_VALUE_MAX }),
 }).openapi("CustomField", { description: "A field of the user's own" });

@@ -12,7 +12,7 @@ import type { Input } from "../core/input.ts";
 import { withFreeNumbers } from "../../model/definition/free_paths.ts";
 import { printDefinition } from "../definition/print.ts";
 import { isForPeople } from "../output/format.ts";
-import { carryOut, type ChangeOptions, isNoWait } from "./change.ts";
+import { carryOut, type Change, type ChangeOptions, isNoWait } from "./change.ts";
 import { hostForNewVm } from "./host_choice.ts";
 import { type Outcome, OUTCOME_VIEW, outcomeLine, outcomeLineWithOperation } from "./outcome.ts";
 import { starting } from "./power.ts";
@@ -61,13 +61,31 @@ export async function createVm(
   });
   const body = { ...wanted, vmdef };
   if (input.flag("dry-run")) return await tryOut(context, cluster, body, input);
-  await using tracker = await Tracker.start(context, cluster, [body.vmdef.name]);
+  return await requestVm(vmdef.name, creating(body, input), { context, cluster, input, chosen });
+}
+
+/**
+ * Sends a request that creates a VM, and prints the outcome.
+ * @param o.isStarted for a request that also starts the VM: reads back whether that has worked
+ */
+export async function requestVm(
+  name: string,
+  request: ApiRequest & Pick<Change, "details">,
+  { context, cluster, input, chosen, isStarted }: {
+    readonly context: Context;
+    readonly cluster: Cluster;
+    readonly input: Input;
+    readonly chosen?: string | undefined;
+    readonly isStarted?: (uuid: string) => Promise<boolean>;
+  },
+): Promise<ExitCode> {
+  await using tracker = await Tracker.start(context, cluster, [name]);
   const options = { context, cluster, tracker, noWait: isNoWait(input) };
-  const created = await create(body, chosen, input, options);
+  const created = await create(name, request, chosen, options);
   let started = false;
   try {
     if (!input.flag("start") || created.state !== "completed") return ExitCode.ok;
-    const code = await start(created, options);
+    const code = await start(created, options, await isStarted?.(created.vm.uuid));
     started = code === ExitCode.ok;
     return code;
   } finally {
@@ -82,36 +100,39 @@ async function tryOut(
   body: VmCreateOptions,
   input: Input,
 ): Promise<ExitCode> {
-  const { printer, options } = context;
   // Finds out whether a host of the prototype answers. It would ignore the parameter for dry runs and create
   // the VM.
   await cluster.vms({ name: body.vmdef.name });
-  const text = await printDefinition(body.vmdef, options.format.kind === "json" ? "json" : "yaml");
-  const out = printer.raw();
-  out.data(out.isTerminal ? out.shown(text) : text);
+  await printDryDefinition(context, body.vmdef);
   return await dryRun(context, cluster, creating(body, input));
 }
 
+/** Prints the definition that a dry run has checked. */
+export async function printDryDefinition({ printer, options }: Context, vmdef: Vmdef): Promise<void> {
+  const text = await printDefinition(vmdef, options.format.kind === "json" ? "json" : "yaml");
+  const out = printer.raw();
+  out.data(out.isTerminal ? out.shown(text) : text);
+}
+
 async function create(
-  body: VmCreateOptions,
+  name: string,
+  request: ApiRequest & Pick<Change, "details">,
   chosen: string | undefined,
-  input: Input,
   options: ChangeOptions,
 ): Promise<Outcome> {
   const { context, tracker } = options;
-  const { vmdef } = body;
   let uuid = "";
   const created = await carryOut({
-    vm: { uuid: "", name: vmdef.name },
-    title: `Creating ${vmdef.name}`,
-    ...creating(body, input),
+    vm: { uuid: "", name },
+    title: `Creating ${name}`,
+    ...request,
     done: (result, warning) => {
       uuid = String(result);
       return `created, ${uuid}${chosen ? `, on ${chosen}` : ""}${warning && `; ${warning}`}`;
     },
     begun: "creating",
   }, options);
-  const outcome = { ...created, vm: { uuid, name: vmdef.name } };
+  const outcome = { ...created, vm: { uuid, name } };
   const { format, quiet } = context.options;
   if (!isForPeople(format)) return outcome;
   if (!quiet) tracker.print(outcomeLineWithOperation(outcome));
@@ -120,14 +141,14 @@ async function create(
 }
 
 /** Starts the new VM, unless Ctrl-C has ended the command. */
-async function start(created: Outcome, options: ChangeOptions): Promise<ExitCode> {
+async function start(created: Outcome, options: ChangeOptions, isStarted = false): Promise<ExitCode> {
   const { context, tracker } = options;
   await tracker.mayBegin(); // after Ctrl-C, the user may still be answering what to do
-  if (tracker.interrupted) {
+  if (tracker.interrupted && !isStarted) {
     tracker.printError(outcomeLine({ ...created, said: "created, and not started" }));
     return ExitCode.interrupted;
   }
-  const started = await carryOut(starting(created.vm), options);
+  const started = isStarted ? { ...created, said: "started" } : await carryOut(starting(created.vm), options);
   if (isForPeople(context.options.format) && !context.options.quiet) tracker.print(outcomeLine(started));
   return ExitCode.ok;
 }

@@ -7,34 +7,15 @@ import type { MigrationVerdict } from "../../model/api.gen.ts";
 import { OFF } from "../../model/cluster/desired_state.ts";
 import { VirtxError } from "../../model/error.ts";
 import { COLD_MIGRATION, type Vmdef } from "../../model/vm.ts";
-import { isRule } from "../../placement/facts.ts";
-import { refusalsOf } from "../../placement/ranking.ts";
+import { chosenHost } from "../../placement/host_choice.ts";
 import { carryOut, type Change, type ChangeOptions } from "./change.ts";
 import { migrating } from "./migration.ts";
 import type { Outcome } from "./outcome.ts";
 
-/** What keeps a VM from starting on a host now, but not from being defined there. */
-const WARNED: readonly string[] = ["memory", "hugepages", "network"];
-
-/**
- * The best host for a new VM. Undefined if there is only one, if the server cannot rank hosts, or if the VM
- * has nowhere to start and no host is forbidden: then the host that answers takes it, and tells what is
- * wrong.
- * @throws VirtxError no_suitable_host
- */
+/** See {@link chosenHost}. Undefined also if the server cannot rank hosts. */
 export async function hostForNewVm(cluster: Cluster, vmdef: Vmdef): Promise<MigrationVerdict | undefined> {
   const ranking = cluster.call("POST /placement/ranking", { body: { vmdef } });
-  const verdicts = (await ifAnswered(ranking))?.items ?? [];
-  if (verdicts.length <= 1) return undefined;
-  if (verdicts[0]?.fits) return verdicts[0];
-  const isForbidden = ({ obstacles }: MigrationVerdict) => obstacles.some((one) => isRule(one) && !one.soft);
-  if (!verdicts.some(isForbidden)) return undefined;
-  const allowed = verdicts.find(({ obstacles }) =>
-    obstacles.every(({ code, soft }) => soft || WARNED.includes(code))
-  );
-  if (allowed) return allowed;
-  const why = `no host can take it: ${refusalsOf(verdicts)}`;
-  throw new VirtxError("no_suitable_host", `Cannot create VM "${vmdef.name}": ${why}`);
+  return chosenHost((await ifAnswered(ranking))?.items ?? [], vmdef.name);
 }
 
 /**

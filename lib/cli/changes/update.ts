@@ -5,7 +5,7 @@ import { ifAnswered } from "../../client/optional.ts";
 import type { Named } from "../../client/resolve.ts";
 import { type ApiRequest, type QueryOf, requestFor } from "../../client/routes.ts";
 import type { VmDetails } from "../../client/vms.ts";
-import type { DefinitionIssue } from "../../model/api.gen.ts";
+import type { DefinitionIssue, DefinitionVerdict } from "../../model/api.gen.ts";
 import { OFF } from "../../model/cluster/desired_state.ts";
 import { VirtxError } from "../../model/error.ts";
 import { withRemovedSettings } from "../../model/definition/settings.ts";
@@ -141,12 +141,21 @@ export function reportUnchanged({ printer }: Context, { name, uuid }: Named, inp
  * @returns ok if it could, otherwise refused
  */
 export async function dryRun(
-  { err, options, printer }: Context,
+  context: Context,
   cluster: Cluster,
   change: ApiRequest & Partial<Pick<Change, "vm" | "details">>,
-  { goesOn = false } = {},
+  options: { readonly goesOn?: boolean } = {},
 ): Promise<ExitCode> {
-  const { name, fits, steps = [], obstacles, warnings } = await cluster.verdictOn(change);
+  return showVerdict(context, await cluster.verdictOn(change), change, options);
+}
+
+/** The same for an answer that is at hand. */
+export function showVerdict(
+  { err, options, printer }: Context,
+  { name, fits, steps = [], obstacles, warnings }: DefinitionVerdict,
+  change: Partial<Pick<Change, "vm" | "details">> = {},
+  { goesOn = false } = {},
+): ExitCode {
   const host = sanitize(name);
   const { colours } = err;
   const show = (issue: DefinitionIssue, mark: string) => err.line(`${mark} ${sanitize(issueText(issue))}`);

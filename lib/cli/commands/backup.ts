@@ -23,7 +23,8 @@ export const BACKUP_COMMANDS: readonly Command[] = [
     description:
       "With --name, it becomes another VM with its own MAC addresses. A VM that was deleted comes back with " +
       "its UUID, addresses and backups. Otherwise the VM must be off, and have no snapshots. It keeps its definition " +
-      "and gets new disk files, and the old ones go to the trash.\n\n" +
+      "and gets new disk files, and the old ones go to the trash. The question and --dry-run " +
+      "show which disk replaces which.\n\n" +
       "Cost: all data is copied. Blocks: in place, the VM cannot start meanwhile.",
     arguments: [OF_VM, LATEST],
     flags: [
@@ -36,7 +37,18 @@ export const BACKUP_COMMANDS: readonly Command[] = [
         summary: "The host of the new VM (default: the best one)",
       },
       EXCLUDE_FLAG,
-      { name: "disk", value: "<disk>", repeat: true, summary: "Restore only this disk: path or file name" },
+      {
+        name: "disk",
+        value: "<disk>",
+        repeat: true,
+        summary: "Restore only this disk: its name, path or file name in the backup",
+      },
+      {
+        name: "pair",
+        value: "<saved=present>",
+        repeat: true,
+        summary: "In place: the disk of the VM that a disk of the backup replaces, or none to add it",
+      },
       {
         name: "net",
         value: "<net>",

@@ -12,7 +12,7 @@ import type { DefinitionFlags } from "./flags.ts";
 import { checkPreset } from "./preset.ts";
 import { definitionTree } from "./print.ts";
 import { invalidDefinition } from "./read.ts";
-import { templateDefinition } from "./restore.ts";
+import { templateDefinition } from "./template.ts";
 
 type Tree = Readonly<Record<string, unknown>>;
 

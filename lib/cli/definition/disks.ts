@@ -1,13 +1,12 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { isNew, newPath } from "../../model/definition/new_paths.ts";
+import { isNew, isPoolPath, newPath } from "../../model/definition/new_paths.ts";
 import { inNetworkPool, needsLease, supports } from "../../model/storage/disk_ref.ts";
 import { DiskBus, DiskDevice, DiskManagement, DiskProvisioning } from "../../model/enums.ts";
 import { AIO_MODES, DISK_CACHES } from "../../model/hardware.ts";
 import { normaliseIscsi } from "../../model/storage/iscsi.ts";
 import { DISK_MAX_MIB, DISK_RATE_MAX } from "../../model/limits.ts";
-import { IMAGES_ROOT, isBelow, SHARED_ROOT } from "../../model/paths.ts";
+import { IMAGES_ROOT } from "../../model/paths.ts";
 import type { Disk } from "../../model/vm.ts";
-import { isVolume } from "../../model/storage/volume.ts";
 import { given as givenOf } from "../../std/given.ts";
 import { readChoice } from "./choices.ts";
 import type { Field } from "./field.ts";
@@ -91,13 +90,7 @@ export function readLimit(
 
 function readPool(field: Field | undefined, path: string | undefined): string | undefined {
   const pool = field?.text();
-  if (
-    pool === undefined ||
-    (path === undefined &&
-      (pool === SHARED_ROOT || isBelow(pool, IMAGES_ROOT) || isVolume(pool) || inNetworkPool(pool)))
-  ) {
-    return pool;
-  }
+  if (pool === undefined || (path === undefined && isPoolPath(pool))) return pool;
   field?.refuse(
     path === undefined
       ? `must be the path of a pool as virtx storage list shows it, such as ${IMAGES_ROOT}/fast`

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import type { Backup } from "../../model/storage/backup.ts";
+import { type Backup, partialText } from "../../model/storage/backup.ts";
 import type { VmDetails } from "../../client/vms.ts";
 import { operationWord, runstateWord } from "../../client/words.ts";
 import type { HaVm } from "../../model/api.gen.ts";
@@ -290,7 +290,9 @@ function operationColumns(now: number) {
 function lastBackup(backups: readonly Backup[], now: number): string {
   const good = backups.findLast(({ flaw }) => flaw === "");
   if (good === undefined) return "all are damaged";
-  return `${good.name}, ${age(good.taken, now)} ago${
-    good === backups.at(-1) ? "" : "; later ones are damaged"
-  }`;
+  return [
+    `${good.name}, ${age(good.taken, now)} ago`,
+    partialText(good, backups),
+    good !== backups.at(-1) && "later ones are damaged",
+  ].filter(Boolean).join("; ");
 }

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 /** Where the new disks of a VM are created. */
 import { DiskDevice } from "../enums.ts";
-import { IMAGES_ROOT, SEEDS_ROOT, SHARED_ROOT } from "../paths.ts";
+import { IMAGES_ROOT, isBelow, SEEDS_ROOT, SHARED_ROOT } from "../paths.ts";
 import { inNetworkPool } from "../storage/disk_ref.ts";
 import { isVolume, volumeName } from "../storage/volume.ts";
 import type { Disk } from "../vm.ts";
@@ -9,6 +9,11 @@ import type { Disk } from "../vm.ts";
 /** Whether a disk without a path is to be created. */
 export function isNew({ size = 0, device = DiskDevice.disk }: Partial<Disk>): boolean {
   return size > 0 && device === DiskDevice.disk;
+}
+
+/** Whether a path has the form of a pool's. */
+export function isPoolPath(path: string): boolean {
+  return path === SHARED_ROOT || isBelow(path, IMAGES_ROOT) || isVolume(path) || inNetworkPool(path);
 }
 
 /** The directory for the files of a VM in the pool with this path. */

@@ -83,7 +83,7 @@ function normaliseDisk(loose: Loose<Disk>): Disk {
   };
 }
 
-function normaliseNet(loose: Loose<Net>): Net {
+export function normaliseNet(loose: Loose<Net>): Net {
   return {
     ...given({ id: loose?.id || undefined, label: loose?.label }),
     name: loose?.name ?? "",
@@ -132,6 +132,6 @@ export function normaliseHardware(loose: Loose<Hardware>): Hardware {
   });
 }
 
-function normaliseField(loose: Loose<CustomField>): CustomField {
+export function normaliseField(loose: Loose<CustomField>): CustomField {
   return { name: loose?.name ?? "", value: loose?.value ?? "" };
 }

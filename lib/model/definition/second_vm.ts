@@ -1,9 +1,11 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 /** What a VM that is made from another one takes over. */
 import { given } from "../../std/given.ts";
-import { DiskManagement, DiskProvisioning } from "../enums.ts";
-import type { CloudInit, Disk, Vmdef } from "../vm.ts";
+import { DiskDevice, DiskManagement, DiskProvisioning } from "../enums.ts";
+import { VirtxError } from "../error.ts";
+import { type CloudInit, type Disk, isWritten, type Vmdef } from "../vm.ts";
 import { unlessEmpty } from "./cloud_init.ts";
+import { newPath } from "./new_paths.ts";
 
 /** A disk as another VM gets it. A read-only one exists, and is not that VM's to delete. */
 export function shared(disk: Disk): Disk {
@@ -23,4 +25,23 @@ export function withOwnIdentity({ cloud_init, ...def }: Vmdef, name: string, own
     nets: def.nets.map(({ ip: _, ...net }) => ({ ...net, mac: "" })),
     genid: def.genid === "" ? "" : "auto",
   };
+}
+
+export function asNewFile(disk: Disk): Disk {
+  return { ...disk, device: DiskDevice.disk, man: DiskManagement.managed, prov: DiskProvisioning.thin };
+}
+
+/** Gives each disk that is written to or restored a new file in the directory of the VM. */
+export function withNewFiles(def: Vmdef, all: readonly Disk[], pool: string | undefined): Vmdef {
+  const taken = new Set<string>();
+  const [osdisk = def.osdisk, ...disks] = all.map((disk) => {
+    if (!isWritten(disk) && disk.backup === undefined) return shared(disk);
+    const path = newPath(disk, def.name, taken, pool);
+    if (path === undefined) {
+      throw new VirtxError("invalid", `No directory can have the name ${JSON.stringify(def.name)}`);
+    }
+    taken.add(path);
+    return { ...disk, path };
+  });
+  return { ...def, osdisk, disks };
 }

@@ -1,12 +1,12 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { BackupDisk, BackupTest } from "../api.gen.ts";
-import type { FieldIssue } from "../error.ts";
+import { type FieldIssue, VirtxError } from "../error.ts";
 import { IMAGES_ROOT, isBelow, SHARED_ROOT } from "../paths.ts";
 import { type Keep, retained } from "./retention.ts";
 import { pathProblem } from "../rules.ts";
 import type { Consistency } from "./snapshot.ts";
 import { isUuid } from "../uuid.ts";
-import type { CustomField, Vmdef } from "../vm.ts";
+import { allDisks, type CustomField, isWritten, type Vmdef } from "../vm.ts";
 
 /** The most backups that a restore has to read: a full one, and the incremental ones after it. */
 export const BACKUP_CHAIN_MAX = 30;
@@ -81,6 +81,37 @@ export function parseBackupId(id: string): BackedUpDisk | undefined {
 /** The first disk that a request restores. A new VM gets the hardware and firmware state of its backup. */
 export function restoredFrom({ osdisk, disks }: Vmdef): BackedUpDisk | undefined {
   return parseBackupId([osdisk, ...disks].find(({ backup }) => backup)?.backup ?? "");
+}
+
+/** The paths of the writable disks that a backup has left out. If there are any, it is partial. */
+export function omittedDisks({ vmdef, disks }: Pick<Backup, "vmdef" | "disks">): readonly string[] {
+  return allDisks(vmdef).filter(isWritten).map(({ path }) => path)
+    .filter((path) => disks.every((saved) => saved.path !== path));
+}
+
+/** The latest backup that has all disks and no known damage. */
+export function latestComplete(backups: readonly Backup[]): Backup | undefined {
+  return backups.findLast((backup) => backup.flaw === "" && omittedDisks(backup).length === 0);
+}
+
+/** What a partial backup lacks, and which one has it all. Undefined for a complete one. */
+export function partialText(backup: Backup, backups: readonly Backup[]): string | undefined {
+  const lacking = omittedDisks(backup);
+  if (lacking.length === 0) return undefined;
+  const complete = latestComplete(backups);
+  const other = complete ? `the latest complete backup is ${complete.name}` : "there is no complete backup";
+  return `partial: it lacks ${lacking.join(" and ")}; ${other}`;
+}
+
+/** @param backups all of its VM @throws VirtxError conflict: it is damaged */
+export function requireIntact(backup: Backup, backups: readonly Backup[], vmName: string): void {
+  if (backup.flaw === "") return;
+  const other = backups.findLast(({ flaw }) => flaw === "");
+  const hint = other ? `; the latest without known damage is ${other.name}` : "";
+  throw new VirtxError(
+    "conflict",
+    `Cannot use backup ${backup.name} of VM "${vmName}": ${backup.flaw}${hint}`,
+  );
 }
 
 /** The custom fields by which a VM is backed up regularly. */

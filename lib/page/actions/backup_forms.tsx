@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 /** What can be done with a backup. Its VM may be deleted. */
 import type { JSX } from "preact";
-import { restoredDefinition, withRestoredDisks } from "../../cli/definition/restore.ts";
-import { portable, withUsableMedia } from "../../cli/definition/restored_devices.ts";
 import type { Backup, BackupTarget } from "../../model/api.gen.ts";
+import { fileName } from "../../model/definition/new_paths.ts";
+import { NO_DISK, uncertainDisks } from "../../model/restore/in_place.ts";
 import { call } from "../live/calls.ts";
 import { cluster } from "../live/store.ts";
 import { vmWords } from "../parts/command_line.tsx";
@@ -12,7 +12,8 @@ import { FormDialog, showForm } from "../parts/form_dialog.tsx";
 import { hostChoices } from "../parts/host_choices.ts";
 import { showDialog } from "../parts/overlays.tsx";
 import { usePoolChoices } from "../parts/pool_choices.ts";
-import { advise, anyHost, creating, readVm, updating } from "./definitions.ts";
+import { anyHost, readVm } from "./definitions.ts";
+import { restoringAsNew, restoringInPlace } from "./restores.ts";
 
 export function vmNameOf({ vm, vmdef }: Backup): string {
   return cluster.vms.get(vm)?.name ?? vmdef.name;
@@ -31,20 +32,45 @@ function timeOf({ taken }: Backup): string {
 /** Replaces the disks of its VM, or brings a deleted VM back. */
 export async function restore(backup: Backup): Promise<void> {
   if (!cluster.vms.has(backup.vm)) return showDialog(() => <NewVmForm backup={backup} isCopy={false} />);
-  const read = await readVm(backup.vm), def = withRestoredDisks(read.def, backup);
-  showForm({
+  const { def } = await readVm(backup.vm);
+  const uncertain = uncertainDisks(def, backup);
+  showForm<Record<string, string>, unknown>({
     title: `Restore ${def.name} in place?`,
     action: "Restore",
     confirmWith: def.name,
-    plan: () => ({
-      call: updating(read, def, true),
-      words: ["backup", "restore", vmWord(backup), backup.name],
-      effects: [
-        `Its disks are replaced by those of ${timeOf(backup)}. It must be off, and have no snapshots.`,
-        "The present disks are deleted, into the trash if that is enabled. Its CPUs, memory and NICs stay.",
-      ],
-      done: `${def.name} was restored.`,
-    }),
+    initial: Object.fromEntries(uncertain.map(({ saved }) => [saved, ""])),
+    fields: () =>
+      uncertain.map(({ saved, candidates }) => ({
+        key: saved,
+        label: `The backup of ${fileName(saved)} replaces`,
+        isRequired: true,
+        options: [["", "Choose a disk"], ...candidates.map((path) => [path, path] as const), [
+          NO_DISK,
+          "None: add it",
+        ]],
+      })),
+    plan: (values) => {
+      const chosen = Object.entries(values);
+      const pairs = chosen.map(([saved, present]) => ({
+        saved,
+        present: present === NO_DISK ? "" : present,
+      }));
+      return {
+        call: restoringInPlace(backup, pairs),
+        words: [
+          "backup",
+          "restore",
+          vmWord(backup),
+          backup.name,
+          ...chosen.flatMap((pair) => ["--pair", pair.join("=")]),
+        ],
+        effects: [
+          `Its disks go back to ${timeOf(backup)}. It must be off, and have no snapshots.`,
+          "The replaced disks are deleted, into the trash if that is enabled. Its CPUs, memory and NICs stay.",
+        ],
+        done: `${def.name} was restored.`,
+      };
+    },
   });
 }
 
@@ -66,14 +92,10 @@ function NewVmForm({ backup, isCopy }: { readonly backup: Backup; readonly isCop
         { key: "start", label: "Start it afterwards" },
       ]}
       plan={({ pool, host, start, ...values }) => {
-        const name = values.name || undefined, whole = restoredDefinition(backup, name, pool || undefined);
+        const name = values.name || undefined;
+        const restored = name ?? backup.vmdef.name;
         return {
-          call: creating(async (warn) => {
-            const def = portable(whole, backup, { name }, warn);
-            const vmdef = await withUsableMedia(def, async () =>
-              (await advise({ vmdef: def, host })).verdict, warn);
-            return { vmdef, host, ...!isCopy && backup.includes && { uuid: backup.vm } };
-          }, start),
+          call: restoringAsNew(backup, { name, pool: pool || undefined, host: host || undefined, start }),
           words: [
             "backup",
             "restore",
@@ -82,10 +104,10 @@ function NewVmForm({ backup, isCopy }: { readonly backup: Backup; readonly isCop
             ...flags({ name, pool, host: host && cluster.hostName(host), start }),
           ],
           effects: [
-            `${whole.name} is created with the hardware and disks of ${timeOf(backup)}.`,
+            `${restored} is created with the hardware and disks of ${timeOf(backup)}.`,
             isCopy ? "It gets new MAC addresses." : "It gets its MAC addresses back.",
           ],
-          done: `${whole.name} was restored.`,
+          done: `${restored} was restored.`,
         };
       }}
     />

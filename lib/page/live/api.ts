@@ -5,7 +5,12 @@ import type { FieldIssue } from "../../model/error.ts";
 /** A request that has failed. The message is a sentence for people. */
 export class ApiError extends Error {
   /** @param status 0 if there was no answer */
-  constructor(message: string, readonly status = 0, readonly issues: readonly FieldIssue[] = []) {
+  constructor(
+    message: string,
+    readonly status = 0,
+    readonly issues: readonly FieldIssue[] = [],
+    readonly code = "",
+  ) {
     super(message);
   }
 }
@@ -35,8 +40,8 @@ export async function request<R extends Route>(
     throw new ApiError(`${location.hostname} does not answer`);
   });
   if (response.ok) return response;
-  const { detail, errors } = await response.json().catch(() => ({}));
-  throw new ApiError(detail ?? `The answer has status ${response.status}`, response.status, errors);
+  const { detail, errors, code } = await response.json().catch(() => ({}));
+  throw new ApiError(detail ?? `The answer has status ${response.status}`, response.status, errors, code);
 }
 
 /** The same for an answer in JSON. It is not checked, since the host runs the version of the page. */

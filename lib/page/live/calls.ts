@@ -23,6 +23,18 @@ export interface Call<Result = unknown> {
   readonly send: (report: (progress: Operation | string) => void) => Promise<Sent<Result>>;
 }
 
+/** A change whose dry run decides what it does. A form sends the very one that it has shown. */
+export interface PlannedCall<Result = unknown> {
+  /** Throws what the change would throw. */
+  readonly preview: (signal: AbortSignal) => Promise<Preview<Result>>;
+}
+
+export interface Preview<Result> extends Pick<Call<Result>, "send"> {
+  /** What will happen, as sentences without a full stop. */
+  readonly steps: readonly string[];
+  readonly warnings: readonly string[];
+}
+
 export interface Sent<Result> {
   readonly result: Result;
   readonly vm?: string;

@@ -5,7 +5,7 @@ import { type FieldIssue, VirtxError } from "../../model/error.ts";
 import { inBackground } from "../../std/background.ts";
 import { useAnswer } from "../live/answers.ts";
 import { ApiError, messageOf } from "../live/api.ts";
-import { type Call, changesMade, type Sent } from "../live/calls.ts";
+import { type Call, changesMade, type PlannedCall, type Preview, type Sent } from "../live/calls.ts";
 import type { Operation } from "../live/messages.ts";
 import { cluster } from "../live/store.ts";
 import { Note, type Parent } from "./basics.tsx";
@@ -21,7 +21,7 @@ const PAUSE_MS = 700;
 
 /** What a form does with its current values. */
 export interface Plan<Result = unknown> {
-  readonly call: Call<Result>;
+  readonly call: Call<Result> | PlannedCall<Result>;
   /** The equivalent command, after `virtx`. Never a secret. */
   readonly words: readonly string[];
   /** Its standard input. */
@@ -89,10 +89,11 @@ export function FormDialog<V extends Values, Result>(props: FormProps<V, Result>
   }
   const missing = fields.filter(({ key, isRequired }) => isRequired && !values[key]);
   const { plan, mistake } = missing.length === 0 ? planned(props.plan, values) : {};
-  const check = props.skipsDryRun || isBusy || failure ? undefined : plan?.call.check;
-  const dryRun = useAnswer<{ warnings?: readonly string[]; refusal?: unknown } | undefined>(
+  const call = plan?.call;
+  const check = checkOf(call, isBusy || props.skipsDryRun, failure !== undefined);
+  const dryRun = useAnswer<Partial<Preview<Result>> & { refusal?: unknown } | undefined>(
     check && [values, plan?.words],
-    async (signal) => await check?.(signal).then((warnings) => ({ warnings }), (refusal) => ({ refusal })),
+    async (signal) => await check?.(signal).catch((refusal) => ({ refusal })),
     { afterMs: fields.length > 0 ? PAUSE_MS : 0 },
   );
   const verdict = dryRun.isOutdated ? undefined : dryRun.value;
@@ -119,15 +120,16 @@ export function FormDialog<V extends Values, Result>(props: FormProps<V, Result>
     />
   );
 
-  const isReady = !isBusy && (confirmWith === undefined || typed.trim() === confirmWith);
+  const send = call && "send" in call ? call.send : verdict?.send;
+  const isReady = !isBusy && (!call || !!send) && (confirmWith === undefined || typed.trim() === confirmWith);
   const submit = async (): Promise<void> => {
     setSubmitted(true);
-    if (!plan || !isReady) return showProblem();
+    if (!plan || !send || !isReady) return showProblem();
     const opened = dialog.value;
     setFailure(undefined);
     setProgress("Working…");
     try {
-      const sent = await plan.call.send(setProgress);
+      const sent = await send(setProgress);
       if (dialog.value === opened) closeDialog();
       if (sent.warning) tell("warn", capitalised(sent.warning));
       if (plan.done) tell("good", plan.done);
@@ -161,6 +163,9 @@ export function FormDialog<V extends Values, Result>(props: FormProps<V, Result>
           <div class="effects" aria-busy={!!check && !verdict}>
             {fields.length > 0 && <h3>What will happen</h3>}
             <p>{plan.effects.filter(Boolean).join(" ")}</p>
+            {verdict?.steps && (
+              <ul>{verdict.steps.map((step) => <li key={step}>{capitalised(step)}</li>)}</ul>
+            )}
           </div>
         )}
         {verdict?.warnings?.map((text) => <Note key={text} tone="warn">{capitalised(text)}</Note>)}
@@ -184,6 +189,18 @@ export function FormDialog<V extends Values, Result>(props: FormProps<V, Result>
       </Form>
     </Dialog>
   );
+}
+
+/** After a failure only a planned call is checked again: it cannot be sent otherwise. */
+function checkOf<Result>(
+  call: Plan<Result>["call"] | undefined,
+  isSkipped: boolean | undefined,
+  hasFailed: boolean,
+): ((signal: AbortSignal) => Promise<Partial<Preview<Result>>>) | undefined {
+  if (call === undefined || isSkipped) return undefined;
+  if ("preview" in call) return call.preview;
+  const { check } = call;
+  return check && !hasFailed ? async (signal) => ({ warnings: await check(signal) }) : undefined;
 }
 
 function planned<V, P>(plan: (values: V) => P, values: V): { plan?: P; mistake?: unknown } {

@@ -4,6 +4,8 @@ import { useState } from "preact/hooks";
 import { amount } from "../../cli/output/human.ts";
 import { CONSISTENCY_WORDS } from "../../cli/views/consistency.ts";
 import type { Backup } from "../../model/api.gen.ts";
+import { fileName } from "../../model/definition/new_paths.ts";
+import { omittedDisks } from "../../model/storage/backup.ts";
 import { ACTIONS, offerOf } from "../actions/actions.tsx";
 import { remove, restore, restoreAsNew, upload, verify, vmNameOf } from "../actions/backup_forms.tsx";
 import { useJson } from "../live/answers.ts";
@@ -61,14 +63,7 @@ export function Backups({ vm }: { readonly vm?: VmRow }): JSX.Element {
             </span>
           </>
         )],
-        ["Kind", ({ disks, consistency }) => (
-          <>
-            {disks.some(({ parent }) => parent)
-              ? "Incremental"
-              : "Full"}
-            <span class="hint">Guest {CONSISTENCY_WORDS[consistency]}</span>
-          </>
-        )],
+        ["Kind", kindOf],
         ["On storage", ({ disks, pool }) => (
           <>
             {amount(disks.reduce((sum, { physical }) => sum + physical, 0))}
@@ -86,6 +81,22 @@ export function Backups({ vm }: { readonly vm?: VmRow }): JSX.Element {
         <Note key={pool} tone="warn">Pool {pool} does not answer; its backups are left out.</Note>
       ))}
     </List>
+  );
+}
+
+function kindOf(backup: Backup): JSX.Element {
+  const omitted = omittedDisks(backup);
+  const isIncremental = backup.disks.some(({ parent }) => parent);
+  return (
+    <>
+      {omitted.length > 0
+        ? <Badge tone="warn" text={isIncremental ? "partial, incremental" : "partial"} />
+        : isIncremental
+        ? "Incremental"
+        : "Full"}
+      {omitted.length > 0 && <span class="hint">Without {omitted.map(fileName).join(", ")}</span>}
+      <span class="hint">Guest {CONSISTENCY_WORDS[backup.consistency]}</span>
+    </>
   );
 }
 

@@ -2,7 +2,7 @@
 import { useLayoutEffect, useState } from "preact/hooks";
 import { diffDefinitions } from "../../cli/definition/diff.ts";
 import { type DefinitionFlags, definitionFromFlags } from "../../cli/definition/flags.ts";
-import { templateDefinition, withLinkedDisks } from "../../cli/definition/restore.ts";
+import { templateDefinition, withLinkedDisks } from "../../cli/definition/template.ts";
 import { similarDefinition, unrepeatableDevices } from "../../cli/definition/similar.ts";
 import { amount } from "../../cli/output/human.ts";
 import { formatSize } from "../../cli/output/units.ts";

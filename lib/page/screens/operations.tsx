@@ -21,7 +21,8 @@ const STATES = ["", "running", "failed", "completed"];
 /** How many are shown at first, and how many more by each click. */
 const PAGE = 50;
 /** Those that can be cancelled at some point. */
-const CANCELLABLE = /^(VmMigrate|VmCreate|VmUpdate|VmBoot|VmBackup|Backup\w+|ImageAdd|StorageWipe)$/;
+const CANCELLABLE =
+  /^(VmMigrate|VmCreate|VmUpdate|VmRestore|VmBoot|VmBackup|Backup\w+|ImageAdd|StorageWipe)$/;
 
 /** What was done in the cluster, and by whom. */
 export function OperationsScreen() {

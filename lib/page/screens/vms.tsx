@@ -74,7 +74,9 @@ export function VmsScreen() {
   const withState = (word: string) => `${search.replace(STATE_FILTER, "")} ${word && `state=${word}`}`.trim();
   const total = cluster.vms.size;
   const count = found.length === total ? counted(total, "VM") : `${found.length} of ${total}`;
-  const creations = cluster.underWay.filter(({ op, vm }) => op === "VmCreate" && !cluster.vms.has(vm));
+  const creations = cluster.underWay.filter(({ op, vm }) =>
+    ["VmCreate", "BackupRestore"].includes(op) && !cluster.vms.has(vm)
+  );
   return (
     <>
       <Heading title="Virtual machines" beside={<span class="muted">{count}</span>}>

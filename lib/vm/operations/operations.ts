@@ -39,6 +39,8 @@ const CANCEL_TIMEOUT_MS = 30_000;
 const CANCELLABLE: readonly string[] = [
   "VmCreate",
   "VmUpdate",
+  "VmRestore",
+  "BackupRestore",
   "VmMigrate",
   "StorageWipe",
   "ImageAdd",

@@ -18,6 +18,7 @@ export function outcomeAfterRestart(
   switch (op) {
     case "VmCreate":
     case "VmImportOva":
+    case "BackupRestore":
       if (domain) return vm;
       throw interrupted(op, "it was undone");
     case "VmDelete":

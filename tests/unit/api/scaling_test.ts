@@ -90,6 +90,7 @@ const LINES = [
   "POST /vms/$lost/guest/time => refused",
   "vm backup mac",
   `POST /vms/$uuid/backups/test?name=$backup {"deadline":1} => conflict`,
+  "backup restore mac --name mac-copy",
   // A second libvirt.
   `POST /vms/$lost/runstate/migrate {"host":"","migration_type":1} => unimplemented`,
   "DELETE /vms/$lost/runstate/migrate => not_migrating",

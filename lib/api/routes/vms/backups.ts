@@ -209,7 +209,7 @@ export function addBackupOperations(
     summary: "Back up a VM",
     description:
       "The VM must run or be off. Of a running guest, only what has changed since the last backup in the pool " +
-      "is copied, where that is known. To restore it, create or update a VM with disks that name it as backup.",
+      "is copied, where that is known. VmRestore and BackupRestore restore it.",
     body: { schema: BackupOptionsSchema, optional: true, example: { full: true } },
     answers: { 201: { description: "The backup is complete", schema: BackupSchema } },
     at: "vm",

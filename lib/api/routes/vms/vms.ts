@@ -47,7 +47,7 @@ const IF_MATCH = {
   },
 };
 
-const TRASH_HEADERS = {
+export const TRASH_HEADERS = {
   "X-VirtX-Trash-Until":
     "Until when the deleted storage can be restored (GET /trash), UTC milliseconds. Missing if " +
     "nothing can",
@@ -407,14 +407,17 @@ export async function answerCreation(
   });
 }
 
-function respondCreated(uuid: string): Response {
+export function respondCreated(uuid: string): Response {
   const response = respondJson(201, uuid);
   response.headers.set("location", `/vms/${uuid}`);
   return response;
 }
 
-function respondChanged({ warning, trash }: ChangeOutcome): Response {
-  const response = respondEmpty(warning === undefined ? 204 : 200);
+export function respondChanged(
+  { warning, trash }: ChangeOutcome,
+  status: number = warning === undefined ? 204 : 200,
+): Response {
+  const response = respondEmpty(status);
   if (trash !== undefined) response.headers.set(HEADERS.trashUntil, String(trash.until));
   if (trash?.undoes) response.headers.set(HEADERS.trashUndo, trash.id);
   return addWarning(response, warning);

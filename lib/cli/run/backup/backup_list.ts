@@ -7,7 +7,7 @@ import { type Directory, directoryOf } from "../../../client/directory.ts";
 import { type Owner, ownerLabels, ownersOf } from "../../../client/stored_names.ts";
 import type { BackupList } from "../../../model/api.gen.ts";
 import { VirtxError } from "../../../model/error.ts";
-import type { Backup } from "../../../model/storage/backup.ts";
+import { type Backup, omittedDisks, partialText } from "../../../model/storage/backup.ts";
 import type { Context } from "../../core/command.ts";
 import { ExitCode } from "../../core/exit_code.ts";
 import type { Input } from "../../core/input.ts";
@@ -79,6 +79,7 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
       vmexists: byUuid.get(backup.vm)?.exists ?? false,
       taken: instantOrNull(backup.taken),
       job: backup.job ?? null,
+      omitted: omittedDisks(backup),
       checksums: backup.checksums ?? false,
       verified: instantOrNull(backup.verified ?? 0),
       test: backup.test ? { ...backup.test, time: instantOrNull(backup.test.time) } : null,
@@ -95,6 +96,11 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
     } else if (checksums === false) {
       context.err.line(sanitize(`Backup ${name} of ${vmName(backup)} has files without checksums.`));
     }
+  }
+  for (const { name, backups } of tells ? owners : []) {
+    const latest = backups.findLast(({ flaw }) => flaw === "");
+    const lack = latest && partialText(latest, backups);
+    if (lack) context.err.line(sanitize(`The latest backup of ${name} is ${lack}.`));
   }
   tellNotes();
   return ExitCode.ok;
@@ -137,6 +143,8 @@ async function ofName(
   }
 }
 
-function kindOf({ flaw, disks }: Backup): string {
-  return flaw !== "" ? "damaged" : disks.some(({ parent }) => parent !== "") ? "incremental" : "full";
+function kindOf(backup: Backup): string {
+  if (backup.flaw !== "") return "damaged";
+  const kind = backup.disks.some(({ parent }) => parent !== "") ? "incremental" : "full";
+  return omittedDisks(backup).length === 0 ? kind : kind === "full" ? "partial" : "partial, incremental";
 }

@@ -9,7 +9,7 @@ import type { Context } from "../../core/command.ts";
 import type { ExitCode } from "../../core/exit_code.ts";
 import type { Input } from "../../core/input.ts";
 import { definitionFromFlags } from "../../definition/flags.ts";
-import { templateDefinition, withLinkedDisks } from "../../definition/restore.ts";
+import { templateDefinition, withLinkedDisks } from "../../definition/template.ts";
 
 /** The definition that --template stands for. */
 async function fromTemplate(context: Context, input: Input): Promise<Vmdef | undefined> {

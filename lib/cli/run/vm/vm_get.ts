@@ -4,6 +4,7 @@ import { guestIfKnown } from "../../../client/guest.ts";
 import { ASIDE_MS, ifKnown } from "../../../client/optional.ts";
 import { pauseReasons } from "../../../client/pause_reasons.ts";
 import { Runstate } from "../../../model/enums.ts";
+import { omittedDisks } from "../../../model/storage/backup.ts";
 import { reachableAddresses } from "../../../model/guest.ts";
 import type { Context } from "../../core/command.ts";
 import { ExitCode } from "../../core/exit_code.ts";
@@ -48,7 +49,14 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
           ...(isCompat(input, "0.1") && { def: vm.def }),
           addresses: addresses ?? null,
           ha: ha ? haVmRecord(ha) : null,
-          lastbackup: backup ? { name: backup.name, taken: instant(backup.taken), pool: backup.pool } : null,
+          lastbackup: backup
+            ? {
+              name: backup.name,
+              taken: instant(backup.taken),
+              pool: backup.pool,
+              omitted: omittedDisks(backup),
+            }
+            : null,
         }),
       },
       details,

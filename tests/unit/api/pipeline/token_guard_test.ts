@@ -13,19 +13,21 @@ const CD = { device: DiskDevice.cdrom, bus: DiskBus.sata };
 /** The text fields of a definition that cannot name stored data. */
 const PLAIN_SETTING = new RegExp(
   "^vmdef\\.(name|description|genid|machine|cpudef\\.model|cpu_pin|cpu_features|(osdisk|disks)\\.serial|" +
-    "nets\\.(name|mac|ip|firewall)|custom\\.(name|value)|smbios\\.\\w+|" +
+    "(osdisk|disks|nets)\\.(id|label)|nets\\.(name|mac|ip|firewall)|custom\\.(name|value)|smbios\\.\\w+|" +
     "cloud_init\\.(user|ssh_keys|packages|address|gateway|dns|extra_addresses|extra_gateway))$",
 );
 
 /** All other text fields that need no check of their own, by the reason. */
 const UNCHECKED: Readonly<Record<string, RegExp>> = {
-  "a host": /^(VmCreate|VmImportOva|VmMigrate|BackupTest|TrashRestore) host$/,
+  "a host": /^(VmCreate|VmImportOva|VmMigrate|BackupTest|BackupRestore|TrashRestore) host$/,
   "a name, which must be in the scope; its paths must be free": /^TrashRestore name$/,
   "text for the guest":
     /^(VmImportOva environment\.[\w.]+|VmBoot cloud_init\.value|VmGuest(Password|Keys) (user|password|keys))$/,
   "a part of the VM in the path":
     /^(VmBoot snapshot|Snapshot\w+ (name|description|exclude)|VmBackup exclude|Backup(Config|Screenshot|Test|Data|Extents|Verify) (name|since))$/,
-  "a pool, in which each VM has its own directory": /^VmBackup pool$/,
+  "a pool, in which each VM has its own directory": /^(VmBackup|VmRestore|BackupRestore) pool$/,
+  "part of a definition that is checked as a whole, see the restores below":
+    /^(Vm|Backup)Restore (backup|disks|exclude|plan|name|(pairs|nets|custom)\.\w+)$/,
   "an upload or an image, see uploads_test.ts":
     /^(Vm\w+ vmdef\.(osdisk|disks)\.image|UploadPut (file|size|offset)|ImageAdd (name|from|checksum)|OvaGet (path|vm|size)|VmImportOva (ova|uuid))$/,
 };
@@ -233,7 +235,37 @@ Deno.test("a scoped token reaches only data that it made, that its VMs had, or t
     await admin.does(`DELETE /vms/${uuid}`);
     const body = defined("red-old", disk(file("back"), { ...NEW, backup: `${uuid}/${name}/0` }));
     await red.isRefused("POST /vms", { ...body, uuid });
+    await red.isRefused(`POST /vms/${uuid}/backups/restore`, { backup: name });
     await red.does("POST /vms?dry_run=true", body);
+  });
+
+  await t.step("a restore counts as the create or update that it performs", async () => {
+    const [asNew, inPlace] = [`POST /vms/${live}/backups/restore`, `POST /vms/${live}/restore`];
+    const backup = backups.get(live);
+    await blue.isRefused(asNew, { backup, name: "blue-copy" });
+    await blue.isRefused(`POST /vms/${own}/restore`, { backup }, /no backup/, 404);
+    await red.isRefused(asNew, { backup, name: "blue-copy" });
+    await red.isRefused(
+      asNew,
+      { backup, name: "red2", nets: [{ name: "vtx.closed", nettype: 1 }] },
+      /network/,
+    );
+    assert.ok((await red.does(`${asNew}?dry_run=true`, { backup, name: "red2" })).fits);
+    assert.ok((await red.does(`${inPlace}?dry_run=true`, { backup })).fits);
+
+    const custom = { name: "team", value: "teal" };
+    const teal = await team("teal", { custom, limits: { vms: 2, disk: 20 } });
+    const vm = await admin.does("POST /vms", defined("lime"));
+    const early = (await admin.does(`POST /vms/${vm}/backups`)).name;
+    await admin.does(`PUT /vms/${vm}`, { vmdef: { ...defined("lime").vmdef, custom: [custom] } });
+    const copying = `POST /vms/${vm}/backups/restore`;
+    await teal.isRefused(copying, { backup: early, name: "lime2", custom: [{ ...custom, value: "red" }] });
+    const copy = await teal.does(copying, { backup: early, name: "lime2" });
+    assert.deepEqual((await admin.does(`GET /vms/${copy}`)).def.custom, [custom]);
+    await teal.isRefused(copying, { backup: early, name: "lime3" }, /limit_exceeded/);
+    const adding = { backup: early, pairs: [{ saved: file("lime"), present: "" }] };
+    await teal.isRefused(`POST /vms/${vm}/restore`, adding, /limit_exceeded/);
+    await teal.does(`POST /vms/${vm}/restore`, { backup: early });
   });
 
   await t.step("the owner gets all of that back", async () => {

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
-import { restoredDefinition, withRestoredDisks } from "../../../../lib/cli/definition/restore.ts";
+import { planInPlace } from "../../../../lib/model/restore/in_place.ts";
+import { planNewVm } from "../../../../lib/model/restore/new_vm.ts";
 import { TpmStates } from "../../../../lib/storage/tpm_states.ts";
 import { runInProcess } from "../../../support/cli_in_process.ts";
 import { DaemonProcess, daemonStorage } from "../../../support/daemon_process.ts";
@@ -40,7 +41,8 @@ Deno.test("a backup brings back the whole machine", async (t) => {
   await setTpm("key");
   const backups = await vms.disks.backups(), backup = await backups.take(uuid, BACKUP);
   const file = (name: string) => shared.at(`/vms/ds/.virtxd/backups/${uuid}/${backup.name}/${name}`);
-  const again = { vmdef: restoredDefinition(backup, undefined), host: "", uuid };
+  const source = { backup, backups: [backup] };
+  const again = { vmdef: planNewVm(source).vmdef, host: "", uuid };
 
   await t.step("without passwords", async () => {
     assert.deepEqual(backup.includes, ["domain.xml", "tpm2.permall"]);
@@ -51,7 +53,7 @@ Deno.test("a backup brings back the whole machine", async (t) => {
   await t.step("in place, the TPM goes back only with all disks", async () => {
     await setTpm("later");
     for (const [exclude, state] of [[["/vms/ds/b.raw"], "later"], [[], "key"]] as const) {
-      const vmdef = withRestoredDisks((await vms.get(uuid)).def, backup, undefined, exclude);
+      const { vmdef } = planInPlace((await vms.get(uuid)).def, source, { exclude });
       await vms.update(uuid, { vmdef, deletestorage: true });
       assert.equal(await tpmOf(uuid), state);
       await vms.tpmMirror.look();
@@ -62,7 +64,7 @@ Deno.test("a backup brings back the whole machine", async (t) => {
 
   await t.step("as a copy, but not twice as itself", async () => {
     await assert.rejects(vms.create(again, uuid), /has the UUID/);
-    const copy = await vms.create({ vmdef: restoredDefinition(backup, "copy"), host: "" });
+    const copy = await vms.create({ vmdef: planNewVm(source, { name: "copy" }).vmdef, host: "" });
     assert.equal(await tpmOf(copy), "key");
     assert.match(await hypervisor.definition(copy), /<sound/);
   });

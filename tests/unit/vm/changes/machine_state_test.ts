@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
-import { restoredDefinition, withRestoredDisks } from "../../../../lib/cli/definition/restore.ts";
 import { silentLogger } from "../../../../lib/diagnostics/log.ts";
+import { planInPlace } from "../../../../lib/model/restore/in_place.ts";
+import { planNewVm } from "../../../../lib/model/restore/new_vm.ts";
 import { buildDomainXml } from "../../../../lib/domain_xml/build.ts";
 import { withVariablesFile } from "../../../../lib/domain_xml/copies/variables.ts";
 import { Firmware } from "../../../../lib/model/enums.ts";
@@ -89,12 +90,12 @@ async function windows(fault?: FaultHook) {
     remove: async (how = {}) => (await vms.delete(uuid, { deletestorage: true, ...how })).trash?.id ?? "",
     async recreate() {
       const vmdef = JSON.parse(
-        JSON.stringify(restoredDefinition(backup, undefined)).replaceAll(".qcow2", ".raw"),
+        JSON.stringify(planNewVm({ backup, backups: [] }).vmdef).replaceAll(".qcow2", ".raw"),
       );
       await vms.create({ vmdef, host: "", uuid }, uuid);
     },
     async restoreInPlace(exclude: readonly string[] = []) {
-      const vmdef = withRestoredDisks((await vms.get(uuid)).def, backup, undefined, exclude);
+      const { vmdef } = planInPlace((await vms.get(uuid)).def, { backup, backups: [] }, { exclude });
       return (await vms.update(uuid, { vmdef, deletestorage: true })).trash?.id ?? "";
     },
     /** Copies of state outside the trash, and TPM state that this host has kept beside the VM's. */
@@ -306,7 +307,7 @@ Deno.test("a restore or an undo that is cut off leaves one whole state, and the 
   };
   let { vms, trash } = await restart();
   const restore = async () => {
-    const vmdef = withRestoredDisks((await vms.get(win.uuid)).def, win.backup);
+    const { vmdef } = planInPlace((await vms.get(win.uuid)).def, { backup: win.backup, backups: [] });
     return (await vms.update(win.uuid, { vmdef, deletestorage: true })).trash?.id ?? "";
   };
   for (const [what, points] of Object.entries(POINTS)) {
