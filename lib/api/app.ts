@@ -70,6 +70,7 @@ import { RequestPipeline } from "./pipeline/request_pipeline.ts";
 import { Routing } from "./pipeline/routing.ts";
 import { addRecertificationOperations, type RecertificationUseCases } from "./routes/cluster/recertifying.ts";
 import { addGuestOperations } from "./routes/vms/guests.ts";
+import { addBatchOperation } from "./routes/vms/batches.ts";
 import { addRunstateOperations } from "./routes/vms/runstates.ts";
 import { addSecretOperations, type SecretUseCases } from "./routes/cluster/secrets.ts";
 import { addSecuringOperations, type SecuringUseCases } from "./routes/cluster/securing.ts";
@@ -265,6 +266,12 @@ export function createApp(o: ApiOptions): Api {
   });
   addVmOperations(endpoints, { vms, tracking, hosts: o.hosts, vmHosts });
   addRunstateOperations(endpoints, { vms, tracking });
+  const stopping = new AbortController();
+  addBatchOperation(endpoints, {
+    tracking,
+    send: (request, connection) => pipeline.fetch(request, connection),
+    stopping: stopping.signal,
+  });
   addGuestOperations(endpoints, { vms, clock: o.clock });
   const isPrototype = (host: string) => cluster?.member(host)?.peer.prototype ?? false;
   addInventoryOperations(endpoints, { ...o, forwarder, memberOf, isPrototype, unsure });
@@ -325,7 +332,7 @@ export function createApp(o: ApiOptions): Api {
   addOvaOperations(endpoints, { vms, tracking, storage, ha: o.ha });
   if (o.images) addImageOperations(endpoints, { images: o.images, tracking, storage });
   for (const add of [addSnapshotOperations, addBackupOperations, addTemplateOperations, addDiskOperations]) {
-    if (o.disks) add(endpoints, { disks: o.disks, tracking, inventory });
+    if (o.disks) add(endpoints, { ...o, disks: o.disks, tracking, workflows: vms.workflows });
   }
   if (o.disks) addRestoreOperations(endpoints, { ...o, disks: o.disks, tracking, definitionOf });
   if (trash) addTrashOperations(endpoints, trash);
@@ -366,7 +373,7 @@ export function createApp(o: ApiOptions): Api {
   const gateway = new ConsoleGateway({ ...o, metrics, routing, forwarder, vmHosts });
   if (o.consoles) addConsoleOperations(endpoints, gateway, o.consoles);
   if (o.screens) addScreenOperations(endpoints, gateway, o.screens);
-  const pipeline = new RequestPipeline({
+  const pipeline: RequestPipeline = new RequestPipeline({
     guard: new BrowserGuard(() => ownNames(o), o.isSiteName),
     authentication,
     auditing: o.audit?.auditing,
@@ -383,6 +390,7 @@ export function createApp(o: ApiOptions): Api {
   return {
     fetch: (request, connection) => pipeline.fetch(request, connection),
     hangUp() {
+      stopping.abort();
       feed[Symbol.dispose]();
       gateway[Symbol.dispose]();
     },

@@ -32,6 +32,8 @@ export const SHAPES: Readonly<Record<string, string | Readonly<Record<string, st
   BackupTest: { time: "number", passed: "boolean", seconds: "number", reason: "string", screenshot: "boolean" },
   BackupTransfer: { snapshot: "string", bytes: "number" },
   BackupVerification: { verified: "string[]", unchecked: "string[]" },
+  BatchOutcome: { uuid: "string", warning: "string?", error: "Problem?" },
+  BatchResult: { items: "BatchOutcome[]" },
   BrokenLease: { holder: "LeaseHost?" },
   CaBackup: { made: "number", current: "boolean" },
   CaHolder: { uuid: "string", name: "string", state: "string" },
@@ -257,6 +259,8 @@ export const SHAPES: Readonly<Record<string, string | Readonly<Record<string, st
   VolumePoolObjectListAnswer: { items: "VolumePoolObjectListAnswerItem[]" },
   VolumePoolObjectListAnswerItem: { name: "string", spec: "unknown{}" },
   Whoami: { name: "string", role: "Role", scope: "TokenScope?" },
+  WorkflowPlan: { steps: "WorkflowStep[]", warnings: "string[]" },
+  WorkflowStep: { action: "string", disk: "string?", what: "string" },
 };
 
 export const ANSWERS: { readonly [Route in keyof api.Routes]?: string } = {
@@ -267,9 +271,11 @@ export const ANSWERS: { readonly [Route in keyof api.Routes]?: string } = {
   "POST /vms/import?dry_run=true": "ImportVerdict",
   "GET /hosts/{uuid}/domains": "LibvirtDomains",
   "POST /vms/{uuid}/modernize?dry_run=true": "Modernization",
+  "POST /vms/{uuid}/runstate/restart?dry_run=true": "WorkflowPlan",
   "POST /vms/{uuid}/runstate/rescan": "Rescan",
   "POST /vms/{uuid}/runstate/migrate?dry_run=true": "MigrationVerdict[]",
   "GET /vms/{uuid}/runstate/migrate": "MigrationInfo",
+  "POST /batches?dry_run=true": "BatchResult",
   "GET /vms/{uuid}/guest": "GuestInfo",
   "GET /hosts/{uuid}/addresses": "GuestAddresses",
   "GET /vms/{uuid}/runstate": "VmRunstate",
@@ -338,6 +344,7 @@ export const ANSWERS: { readonly [Route in keyof api.Routes]?: string } = {
   "GET /uploads/{name}": "Upload",
   "GET /images": "ImageList",
   "GET /vms/{uuid}/snapshots": "SnapshotList",
+  "POST /vms/{uuid}/snapshots/revert?dry_run=true": "WorkflowPlan",
   "GET /backups": "BackupList",
   "GET /vms/{uuid}/backups": "BackupList",
   "GET /backups/latest": "LatestBackups",
@@ -391,7 +398,7 @@ export const ANSWERS: { readonly [Route in keyof api.Routes]?: string } = {
 
 export interface Shapes {
   AllowedDevices: api.AllowedDevices; AuditEntry: api.AuditEntry; AuditList: api.AuditList;
-  Backup: api.Backup; BackupAdoption: api.BackupAdoption; BackupDisk: api.BackupDisk; BackupFiles: api.BackupFiles; BackupFilesystem: api.BackupFilesystem; BackupJob: api.BackupJob; BackupJobKeep: api.BackupJobKeep; BackupJobList: api.BackupJobList; BackupJobListUncoveredItem: api.BackupJobListUncoveredItem; BackupJobObjectListAnswer: api.BackupJobObjectListAnswer; BackupJobObjectListAnswerItem: api.BackupJobObjectListAnswerItem; BackupJobSelector: api.BackupJobSelector; BackupJobSelectorCustom: api.BackupJobSelectorCustom; BackupList: api.BackupList; BackupTarget: api.BackupTarget; BackupTargetAdded: api.BackupTargetAdded; BackupTargetChecked: api.BackupTargetChecked; BackupTargetKeep: api.BackupTargetKeep; BackupTargetList: api.BackupTargetList; BackupTargetObjectListAnswer: api.BackupTargetObjectListAnswer; BackupTargetObjectListAnswerItem: api.BackupTargetObjectListAnswerItem; BackupTest: api.BackupTest; BackupTransfer: api.BackupTransfer; BackupVerification: api.BackupVerification; BrokenLease: api.BrokenLease;
+  Backup: api.Backup; BackupAdoption: api.BackupAdoption; BackupDisk: api.BackupDisk; BackupFiles: api.BackupFiles; BackupFilesystem: api.BackupFilesystem; BackupJob: api.BackupJob; BackupJobKeep: api.BackupJobKeep; BackupJobList: api.BackupJobList; BackupJobListUncoveredItem: api.BackupJobListUncoveredItem; BackupJobObjectListAnswer: api.BackupJobObjectListAnswer; BackupJobObjectListAnswerItem: api.BackupJobObjectListAnswerItem; BackupJobSelector: api.BackupJobSelector; BackupJobSelectorCustom: api.BackupJobSelectorCustom; BackupList: api.BackupList; BackupTarget: api.BackupTarget; BackupTargetAdded: api.BackupTargetAdded; BackupTargetChecked: api.BackupTargetChecked; BackupTargetKeep: api.BackupTargetKeep; BackupTargetList: api.BackupTargetList; BackupTargetObjectListAnswer: api.BackupTargetObjectListAnswer; BackupTargetObjectListAnswerItem: api.BackupTargetObjectListAnswerItem; BackupTest: api.BackupTest; BackupTransfer: api.BackupTransfer; BackupVerification: api.BackupVerification; BatchOutcome: api.BatchOutcome; BatchResult: api.BatchResult; BrokenLease: api.BrokenLease;
   CaBackup: api.CaBackup; CaHolder: api.CaHolder; CaNextExpiry: api.CaNextExpiry; CaProblem: api.CaProblem; CaStatus: api.CaStatus; CapacityPlan: api.CapacityPlan; CapacityPlanHomeles: api.CapacityPlanHomeles; ChapBinding: api.ChapBinding; ClusterCpu: api.ClusterCpu; ClusterCpuHost: api.ClusterCpuHost; ClusterObject: api.ClusterObject; ClusterObjectHost: api.ClusterObjectHost; ClusterProblem: api.ClusterProblem; ClusterProblemHost: api.ClusterProblemHost; ClusterProblemList: api.ClusterProblemList; ClusterProblemSubject: api.ClusterProblemSubject; Consistency: api.Consistency; Cpuarch: api.Cpuarch;
   Death: api.Death; Defaults: api.Defaults; DefaultsPreset: api.DefaultsPreset; DefinitionIssue: api.DefinitionIssue; DefinitionVerdict: api.DefinitionVerdict; DiskBus: api.DiskBus; DiskDevice: api.DiskDevice; DiskManagement: api.DiskManagement; DiskProvisioning: api.DiskProvisioning; DiskUsage: api.DiskUsage; DiskUsageList: api.DiskUsageList; Drain: api.Drain; DrainSettings: api.DrainSettings; DrainVm: api.DrainVm;
   EditStep: api.EditStep; EmptiedTrash: api.EmptiedTrash; EmptiedTrashLeftItem: api.EmptiedTrashLeftItem; ErrorCode: api.ErrorCode; Extent: api.Extent; Extents: api.Extents;
@@ -410,5 +417,5 @@ export interface Shapes {
   Token: api.Token; TokenList: api.TokenList; TokenScope: api.TokenScope; TokenScopeCustom: api.TokenScopeCustom; TokenScopeLimits: api.TokenScopeLimits; TrackedOperation: api.TrackedOperation; TrashList: api.TrashList; TrashUndo: api.TrashUndo; TrashUndoDisk: api.TrashUndoDisk; TrashedFile: api.TrashedFile; TrashedVm: api.TrashedVm; TrashedVmCustomItem: api.TrashedVmCustomItem;
   Upload: api.Upload; UploadedFile: api.UploadedFile; Usage: api.Usage;
   Vm: api.Vm; VmFacts: api.VmFacts; VmList: api.VmList; VmListFields: api.VmListFields; VmListFieldsCustom: api.VmListFieldsCustom; VmListItem: api.VmListItem; VmRunstate: api.VmRunstate; VmUsage: api.VmUsage; Vmruninfo: api.Vmruninfo; Vmstats: api.Vmstats; VmstatsOplog: api.VmstatsOplog; VolumePoolObjectListAnswer: api.VolumePoolObjectListAnswer; VolumePoolObjectListAnswerItem: api.VolumePoolObjectListAnswerItem;
-  Whoami: api.Whoami;
+  Whoami: api.Whoami; WorkflowPlan: api.WorkflowPlan; WorkflowStep: api.WorkflowStep;
 }

@@ -1,25 +1,18 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { onStorage } from "../api/pipeline/on_storage.ts";
 import { logFailure, logPeriodicFailure } from "../diagnostics/defect.ts";
-import { HEADERS } from "../http/headers.ts";
-import { HostState } from "../model/enums.ts";
 import { VirtxError } from "../model/error.ts";
-import { cannotAsk } from "../peers/peer_client.ts";
 import { readIfAny } from "../posix/read_if_any.ts";
 import { Landing } from "../scheduler/landing.ts";
 import { regularly } from "../std/regularly.ts";
-import type { OtherHosts as AskedHosts } from "../vm/interfaces/other_hosts.ts";
 import type { Scheduler } from "../scheduler/scheduler.ts";
 import { inBackground } from "../std/background.ts";
-import { formatUser } from "../wire/principal.ts";
+import { askedHosts } from "./asked_hosts.ts";
 import type { OtherHosts } from "./cluster.ts";
 import type { LocalHost } from "./local_host.ts";
 import type { SharedStorage } from "./shared_storage.ts";
 import type { StartContext } from "./start_context.ts";
 import type { VmManagement } from "./vm_management.ts";
-
-/** The longest answer of another host: it may describe all its VMs. */
-const ANSWER_MAX_BYTES = 16 * 1024 * 1024;
 
 /** How often this host checks whether an upgrade has changed its CPU models or machine types. */
 const PLATFORM_MS = 30_000;
@@ -72,30 +65,4 @@ export function openScheduling(
     held.use(regularly(config.rebalanceInterval, rebalance, failed("cannot plan a rebalancing")));
   }
   return { landing: new Landing(parts), scheduler };
-}
-
-function askedHosts({ cluster, peers }: OtherHosts): AskedHosts {
-  return {
-    get areKnown() {
-      return cluster.unsure === undefined;
-    },
-    isPrototype: (host) => cluster.member(host)?.peer.prototype ?? false,
-    async ask(host, { method, path, body, timeoutMs, by }) {
-      const member = cluster.member(host);
-      if (member?.cstate !== HostState.active) {
-        throw new VirtxError("unreachable", `${cannotAsk(member?.peer ?? host, path)}: it is not active`);
-      }
-      const user = by === undefined ? undefined : formatUser({ kind: "user", name: by, role: "operator" });
-      const headers = user === undefined ? {} : { [HEADERS.principal]: user };
-      // The prototype wants a body with each request.
-      const text = method === "GET" ? undefined : JSON.stringify(body ?? null);
-      const answer = await peers.askJson(
-        member.peer,
-        { method, path, headers, body: text, timeoutMs },
-        ANSWER_MAX_BYTES,
-      );
-      if (by !== undefined && method !== "GET") await cluster.catchUp(host);
-      return answer;
-    },
-  };
 }

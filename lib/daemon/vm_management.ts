@@ -28,6 +28,7 @@ import { KnownHosts } from "../vm/ownership/known_hosts.ts";
 import { LastOwners } from "../vm/ownership/last_owners.ts";
 import { createVmService, type VmService } from "../vm/service.ts";
 import type { Access } from "./access.ts";
+import { askedHosts } from "./asked_hosts.ts";
 import type { OtherHosts } from "./cluster.ts";
 import type { LocalHost } from "./local_host.ts";
 import type { SharedStorage } from "./shared_storage.ts";
@@ -175,6 +176,7 @@ export async function openVms(
       signs: new SignsOfLife(tree),
       rekeyRecords: context.rekeyRecords,
       migrations: new MigrationRecords({ tree, hostUuid, log, seal: seals?.journal, health, fault }),
+      others: askedHosts(parts),
       peers: new MixedPeers({
         peers: new HttpMigrationPeers({ cluster, client: peers }),
         remotes: hypervisor.remotes,
@@ -194,7 +196,7 @@ export async function openVms(
       await identity.renew();
       await files.whileAnswering(vms.recover());
       seals?.recovered();
-      await operations.settle((operation, control) => vms.resumeOperation(operation, control));
+      await operations.settle((...interrupted) => vms.resumeOperation(...interrupted));
     }));
 
   const hosts = held.use(

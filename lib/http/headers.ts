@@ -35,6 +35,8 @@ export const HEADERS = {
   requestId: "x-request-id",
   /** On a forwarded request: the role and the name of its user. See lib/wire/principal.ts. */
   principal: "x-virtx-principal",
+  /** On a forwarded request: its user's token has a limit of vCPUs or memory. */
+  quota: "x-virtx-quota",
   /** On a forwarded request: the addresses of its client, and of the hosts and proxies in between. */
   forwardedFor: "x-forwarded-for",
 } as const;

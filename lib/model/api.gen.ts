@@ -46,6 +46,10 @@ export interface BackupTestOptions { readonly host?: string | undefined; readonl
 export interface BackupTransfer { readonly snapshot: string; readonly bytes: number }
 export interface BackupUploadOptions { readonly target: string; readonly name: string }
 export interface BackupVerification { readonly verified: readonly string[]; readonly unchecked: readonly string[] }
+export interface Batch { readonly route: "POST /vms/{uuid}/runstate/boot" | "DELETE /vms/{uuid}/runstate/boot" | "POST /vms/{uuid}/runstate/restart" | "POST /vms/{uuid}/runstate/reset" | "POST /vms/{uuid}/runstate/pause" | "DELETE /vms/{uuid}/runstate/pause" | "POST /vms/{uuid}/runstate/migrate" | "DELETE /vms/{uuid}"; readonly items: readonly BatchItem[]; readonly parallel?: number | undefined }
+export interface BatchItem { readonly uuid: string; readonly body?: Readonly<Record<string, unknown>> | undefined }
+export interface BatchOutcome { readonly uuid: string; readonly warning?: string | undefined; readonly error?: Problem | undefined }
+export interface BatchResult { readonly items: readonly BatchOutcome[] }
 export interface BrokenLease { readonly holder?: LeaseHost | undefined }
 export interface CaBackup { readonly made: number; readonly current: boolean }
 export interface CaCertificate { readonly certificate: string }
@@ -236,7 +240,7 @@ export interface OperationList { readonly items: readonly TrackedOperation[]; re
 export interface OperationListMissingItem { readonly host: string; readonly name: string; readonly reason: string }
 export interface OperationProgress { readonly total: number; readonly done: number; readonly rate: number; readonly timeleft: number; readonly waitsfor?: string | undefined; readonly target?: string | undefined }
 export interface OvaExportOptions { readonly path: string; readonly tpm_state?: boolean | undefined }
-export interface OvaImportOptions { readonly ova: string; readonly uuid?: string | undefined; readonly environment?: OvfEnvironment | undefined; readonly restore_domain?: boolean | undefined; readonly reset_nvram?: boolean | undefined; readonly vmdef: Vmdef; readonly host?: string | undefined }
+export interface OvaImportOptions { readonly ova: string; readonly uuid?: string | undefined; readonly environment?: OvfEnvironment | undefined; readonly restore_domain?: boolean | undefined; readonly reset_nvram?: boolean | undefined; readonly vmdef: Vmdef; readonly host?: string | undefined; readonly start?: boolean | undefined }
 export interface OvaProposal { readonly restore_domain?: boolean | undefined; readonly vmdef: Vmdef; readonly warnings: readonly string[]; readonly path?: string | undefined; readonly cds?: readonly ImportedCd[] | undefined; readonly nics?: readonly ImportedNic[] | undefined; readonly uuid?: string | undefined; readonly environment?: OvfProperties | undefined }
 export interface OvfEnvironment { readonly id: string; readonly properties: readonly OvfValue[] }
 export interface OvfProperties { readonly id: string; readonly iso: boolean; readonly properties: readonly OvfProperty[] }
@@ -286,13 +290,14 @@ export interface SecureCheck { readonly problems: readonly string[] }
 export interface SecureRequest { readonly token: string; readonly at: string; readonly address: string; readonly hosts: number }
 export interface Snapshot { readonly name: string; readonly description: string; readonly taken: number; readonly parent: string; readonly current: boolean; readonly consistency: Consistency; readonly disks: readonly string[]; readonly physical: number }
 export interface SnapshotList { readonly items: readonly Snapshot[]; readonly unfinished: boolean }
-export interface SnapshotName { readonly name: string }
+export interface SnapshotName { readonly name: string; readonly stop?: boolean | undefined; readonly start?: boolean | undefined; readonly memory?: boolean | undefined }
 export interface SnapshotOptions { readonly name: string; readonly description?: string | undefined; readonly memory?: boolean | undefined; readonly exclude?: readonly string[] | undefined }
 export interface Sparsified { readonly freed: number }
 export interface StackLockOptions { readonly client: string }
 export interface StackMemberOptions { readonly stack: string }
 export interface StackMembers { readonly items: readonly StackMembersItem[] }
 export interface StackMembersItem { readonly name: string; readonly stack: string }
+export interface StopOptions { readonly force?: 0 | 1 | 2 | undefined; readonly force_after?: number | undefined; readonly deadline?: number | undefined }
 export interface StorageAssignment { readonly host: string }
 export interface StorageFenceOptions { readonly fence: boolean; readonly host?: string | undefined }
 export interface StorageWipeOptions { readonly mode: "discard" | "zero"; readonly rate?: number | undefined; readonly partitioned?: boolean | undefined; readonly host?: string | undefined }
@@ -317,20 +322,20 @@ export interface Usage { readonly cpu: number; readonly memory: number; readonly
 export interface Vm { readonly uuid: string; readonly def: Vmdef; readonly machine?: string | undefined; readonly libvirtname?: string | undefined; readonly managedsave?: boolean | undefined; readonly flaw?: string | undefined; readonly guard?: "lease" | "records" | "lost" | undefined; readonly pending?: readonly PendingChange[] | undefined; readonly lastend?: GuestEnd | undefined; readonly runinfo: Vmruninfo; readonly stats: Vmstats; readonly ts: number }
 export interface VmBootOptions { readonly cloud_init?: readonly VmBootOptionsCloudInitItem[] | undefined; readonly once?: "cdrom" | "network" | undefined; readonly snapshot?: string | undefined }
 export interface VmBootOptionsCloudInitItem { readonly name: "ci-userdata" | "ci-metadata" | "ci-networkconfig"; readonly value: string }
-export interface VmCreateOptions { readonly vmdef: Vmdef; readonly host?: string | undefined; readonly clone_of?: string | undefined; readonly uuid?: string | undefined }
-export interface VmDeleteOptions { readonly deletestorage?: boolean | undefined; readonly now?: boolean | undefined; readonly wipe?: "discard" | "zero" | undefined; readonly wiperate?: number | undefined }
+export interface VmCreateOptions { readonly vmdef: Vmdef; readonly host?: string | undefined; readonly clone_of?: string | undefined; readonly uuid?: string | undefined; readonly start?: boolean | undefined }
+export interface VmDeleteOptions { readonly deletestorage?: boolean | undefined; readonly now?: boolean | undefined; readonly wipe?: "discard" | "zero" | undefined; readonly wiperate?: number | undefined; readonly stop?: StopOptions | undefined }
 export interface VmFacts { readonly uuid: string; readonly disksize: number; readonly started?: number | undefined }
 export interface VmImportOptions { readonly host?: string | undefined; readonly vm?: string | undefined; readonly xml?: string | undefined; readonly newids?: boolean | undefined }
 export interface VmList { readonly items: readonly VmListItem[]; readonly next?: string | undefined }
 export interface VmListFields { readonly name: string; readonly host: string; readonly runstate: Runstate; readonly vlanid: number; readonly custom: VmListFieldsCustom; readonly ts: number; readonly lastrunstate: Runstate; readonly cstate: HostState; readonly seen: number; readonly vcpus: number; readonly memory?: number | undefined; readonly managedsave?: boolean | undefined; readonly customs?: readonly VmListFieldsCustom[] | undefined; readonly addresses?: readonly string[] | undefined; readonly otherhosts?: readonly string[] | undefined }
 export interface VmListFieldsCustom { readonly name: string; readonly value: string }
 export interface VmListItem { readonly uuid: string; readonly fields: VmListFields }
-export interface VmMigrateOptions { readonly host?: string | undefined; readonly migration_type?: MigrationType | undefined; readonly deadline?: number | undefined; readonly convergence?: readonly ("downtime" | "throttle" | "postcopy" | "giveup")[] | undefined; readonly bandwidth?: number | undefined; readonly connections?: number | undefined; readonly copy_disks?: boolean | undefined }
+export interface VmMigrateOptions { readonly host?: string | undefined; readonly migration_type?: MigrationType | undefined; readonly deadline?: number | undefined; readonly convergence?: readonly ("downtime" | "throttle" | "postcopy" | "giveup")[] | undefined; readonly bandwidth?: number | undefined; readonly connections?: number | undefined; readonly copy_disks?: boolean | undefined; readonly start?: VmBootOptions | undefined }
 export interface VmRegisterOptions { readonly host?: string | undefined }
 export interface VmRestoreOptions { readonly backup: string; readonly disks?: readonly string[] | undefined; readonly exclude?: readonly string[] | undefined; readonly pool?: string | undefined; readonly plan?: string | undefined; readonly pairs?: readonly DiskPair[] | undefined }
 export interface VmRunstate { readonly runstate: Runstate; readonly host: string; readonly reason?: "io_error" | "host_away" | "not_defined" | undefined; readonly why?: string | undefined; readonly since?: number | undefined; readonly next?: "resume" | "leave" | "kill" | undefined; readonly lastrunstate: Runstate; readonly cstate: HostState; readonly seen: number }
-export interface VmShutdownOptions { readonly force?: 0 | 1 | 2 | undefined }
-export interface VmUpdateOptions { readonly vmdef: Vmdef; readonly deletestorage?: boolean | undefined; readonly apply?: "now" | "next" | "now-or-refuse" | undefined }
+export interface VmShutdownOptions { readonly force?: 0 | 1 | 2 | undefined; readonly force_after?: number | undefined }
+export interface VmUpdateOptions { readonly vmdef: Vmdef; readonly deletestorage?: boolean | undefined; readonly apply?: "now" | "next" | "now-or-refuse" | undefined; readonly restart?: StopOptions | undefined }
 export interface VmUsage { readonly uuid: string; readonly cpu: number; readonly memory: number; readonly read: number; readonly written: number; readonly received: number; readonly sent: number; readonly cpuhistory?: readonly number[] | undefined }
 export interface Vmruninfo { readonly runstate: Runstate; readonly host: string; readonly reason?: "io_error" | "host_away" | "not_defined" | undefined; readonly why?: string | undefined; readonly since?: number | undefined; readonly next?: "resume" | "leave" | "kill" | undefined }
 export interface Vmstats { readonly cpu_utilization: number; readonly mhz_used: number; readonly memory_capacity: number; readonly memory_used: number; readonly disk_capacity: number; readonly disk_allocation: number; readonly disk_physical: number; readonly net_rx_bw: number; readonly net_tx_bw: number; readonly oplog: VmstatsOplog }
@@ -341,6 +346,8 @@ export interface VolumePoolObjectListAnswerItem { readonly name: string; readonl
 export interface WhatIf { readonly lose?: readonly string[] | undefined; readonly loseany?: number | undefined; readonly add?: readonly WhatIfAddItem[] | undefined }
 export interface WhatIfAddItem { readonly count: number; readonly vcpus: number; readonly memory: number }
 export interface Whoami { readonly name: string; readonly role: Role; readonly scope?: TokenScope | undefined }
+export interface WorkflowPlan { readonly steps: readonly WorkflowStep[]; readonly warnings: readonly string[] }
+export interface WorkflowStep { readonly action: string; readonly disk?: string | undefined; readonly what: string }
 
 export interface Routes {
   "POST /vms": { query?: { duplicate_name?: string }; body: VmCreateOptions; answer: unknown };
@@ -358,6 +365,8 @@ export interface Routes {
   "PUT /vms/{uuid}/register": { uuid: string; body?: VmRegisterOptions; answer: unknown };
   "POST /vms/{uuid}/runstate/boot": { uuid: string; body?: VmBootOptions; answer: unknown };
   "DELETE /vms/{uuid}/runstate/boot": { uuid: string; body?: VmShutdownOptions; answer: unknown };
+  "POST /vms/{uuid}/runstate/restart": { uuid: string; body?: StopOptions; answer: unknown };
+  "POST /vms/{uuid}/runstate/restart?dry_run=true": { uuid: string; body?: StopOptions; answer: WorkflowPlan };
   "POST /vms/{uuid}/runstate/pause": { uuid: string; answer: unknown };
   "DELETE /vms/{uuid}/runstate/pause": { uuid: string; answer: unknown };
   "POST /vms/{uuid}/runstate/reset": { uuid: string; answer: unknown };
@@ -368,6 +377,8 @@ export interface Routes {
   "POST /vms/{uuid}/runstate/migrate?dry_run=true": { uuid: string; body: VmMigrateOptions; answer: readonly MigrationVerdict[] };
   "GET /vms/{uuid}/runstate/migrate": { uuid: string; answer: MigrationInfo };
   "DELETE /vms/{uuid}/runstate/migrate": { uuid: string; answer: unknown };
+  "POST /batches": { body: Batch; answer: unknown };
+  "POST /batches?dry_run=true": { body: Batch; answer: BatchResult };
   "GET /vms/{uuid}/guest": { uuid: string; answer: GuestInfo };
   "POST /vms/{uuid}/guest/password": { uuid: string; body: GuestPassword; answer: unknown };
   "POST /vms/{uuid}/guest/sshkeys": { uuid: string; body: GuestKeys; answer: unknown };
@@ -485,6 +496,7 @@ export interface Routes {
   "POST /vms/{uuid}/snapshots": { uuid: string; body: SnapshotOptions; answer: unknown };
   "DELETE /vms/{uuid}/snapshots": { uuid: string; query: { name: string }; answer: unknown };
   "POST /vms/{uuid}/snapshots/revert": { uuid: string; body: SnapshotName; answer: unknown };
+  "POST /vms/{uuid}/snapshots/revert?dry_run=true": { uuid: string; body: SnapshotName; answer: WorkflowPlan };
   "POST /vms/{uuid}/snapshots/forget": { uuid: string; answer: unknown };
   "GET /backups": { query?: { partial?: boolean; deleted?: boolean }; answer: BackupList };
   "GET /vms/{uuid}/backups": { uuid: string; query?: { partial?: boolean }; answer: BackupList };

@@ -4,6 +4,9 @@
 export interface Mode {
   /** Whether it ends after its checks. It then throws what the change would throw, and changes nothing. */
   readonly isDryRun?: boolean | undefined;
+  /** A dry run of a step of a workflow. A guest that still runs is no obstacle: it is stopped first. */
+  readonly isAhead?: boolean | undefined;
 }
 
 export const DRY_RUN: Mode = { isDryRun: true };
+export const AHEAD: Mode = { isDryRun: true, isAhead: true };

@@ -319,6 +319,8 @@ export interface VmBootOptions {
   readonly once?: BootDevice | undefined;
   /** The snapshot from whose memory the guest goes on. The VM must just have been reverted to it. */
   readonly snapshot?: string | undefined;
+  /** Whether the guest must not resume with more CPUs or memory than the definition, which quotas count. */
+  readonly hasQuota?: boolean | undefined;
 }
 
 export const BOOT_DEVICES = ["cdrom", "network"] as const;
@@ -328,6 +330,17 @@ export interface VmShutdownOptions {
   /** 0 asks the agent, or else presses the ACPI power button, 1 sends SIGTERM to QEMU, 2 sends SIGKILL. */
   readonly force: 0 | 1 | 2;
 }
+
+/** How a workflow stops a guest. */
+export interface StopOptions extends VmShutdownOptions {
+  /** After how many seconds a guest that was asked is stopped by force. */
+  readonly force_after?: number | undefined;
+  /** Without that, after how many seconds the workflow fails. */
+  readonly deadline?: number | undefined;
+}
+
+/** The default deadline of a shutdown. Windows may install updates first. */
+export const SHUTDOWN_DEADLINE_S = 3_600;
 
 /**
  * What may be done if the guest writes to its memory faster than it can be sent: allow a longer downtime at

@@ -13,6 +13,7 @@ import type { HostSettingsRecords } from "../registry/host_settings.ts";
 import { methodsOf } from "../std/methods_of.ts";
 import type { Storage } from "../storage/host/storage.ts";
 import type { TrashUseCases, VmUseCases } from "../vm/interfaces/use_cases.ts";
+import type { Workflow } from "../vm/interfaces/workflow.ts";
 
 /** Dependencies of {@link Landing}. */
 export interface LandingOptions {
@@ -47,8 +48,20 @@ export class Landing {
       const vm = inventory.claimsOf(hostUuid).get(uuid);
       if (vm && OFF.includes(vm.runstate)) await this.#admit(`start VM "${vm.name}"`, vm);
     };
+    // Before the first step: afterwards, a refusal would leave a guest off that ran here.
+    const admitWorkflow = async (uuid: string, { start, restart, change }: Workflow<unknown>) => {
+      const vm = inventory.claimsOf(hostUuid).get(uuid);
+      const starts = start ? !change?.places : restart && vm && !OFF.includes(vm.runstate);
+      if (vm && starts) await this.#admit(`start VM "${vm.name}"`, vm);
+    };
     return {
       ...vms,
+      workflows: {
+        plan: (uuid, workflow) =>
+          admitWorkflow(uuid, workflow).then(() => vms.workflows.plan(uuid, workflow)),
+        run: (uuid, workflow, control) =>
+          admitWorkflow(uuid, workflow).then(() => vms.workflows.run(uuid, workflow, control)),
+      },
       create: async (options, ...others) => {
         await this.#admit(`create VM "${options.vmdef.name}"`, { ...options.vmdef, uuid: "" });
         return await vms.create(options, ...others);

@@ -70,7 +70,7 @@ import { MigrationTarget } from "./migration/migration_target.ts";
 import { TargetRanking } from "./migration/target_ranking.ts";
 import { outcomeAfterRestart } from "./operations/outcome_after_restart.ts";
 import { InterruptedOperations } from "./interrupted_operations.ts";
-import type { OperationControl } from "./operations/operation_handle.ts";
+import type { WorkflowControl } from "./operations/operation_handle.ts";
 import type { TrackedOperation } from "./operations/operation_record.ts";
 import { OperationLog } from "./operations/operation_log.ts";
 import { DiskClaims } from "./ownership/claims.ts";
@@ -96,6 +96,10 @@ import { VmTurns } from "./local/turns.ts";
 import type { LunUseCases, MigrationTargetUseCases, VmUseCases } from "./interfaces/use_cases.ts";
 import { VmDetails } from "./vm_details.ts";
 import { VmWork } from "./changes/work.ts";
+import type { OtherHosts } from "./interfaces/other_hosts.ts";
+import { isCheckpoint } from "./workflows/checkpoint.ts";
+import { workflowHost } from "./workflows/this_host.ts";
+import { Workflows } from "./workflows/workflows.ts";
 import type { EndLog } from "./guest/end_log.ts";
 
 /** Dependencies of {@link VmService}. `fault` is called at each named step of a change. */
@@ -129,6 +133,8 @@ export interface VmServiceOptions {
   /** For tests with a GnuTLS that renews its keys after fewer records. */
   readonly rekeyRecords?: number | undefined;
   readonly peers: MigrationPeers;
+  /** Without it, no workflow starts a VM on another host. */
+  readonly others?: OtherHosts | undefined;
   readonly clock: Clock;
   readonly log: Logger;
   readonly health?: Health | undefined;
@@ -165,7 +171,11 @@ export interface VmService extends VmUseCases, MigrationTargetUseCases, AsyncDis
    */
   recover(): Promise<void>;
   /** Finds out how an operation ended that a restart of virtxd interrupted. Call it after {@link recover}. */
-  resumeOperation(operation: TrackedOperation, control: OperationControl): Promise<unknown>;
+  resumeOperation(
+    operation: TrackedOperation,
+    control: WorkflowControl,
+    checkpoint?: unknown,
+  ): Promise<unknown>;
   /** Writes what could not be written while the storage was away, and settles what is half done. */
   storageReturned(): void;
   /** See {@link RegistrySync.signAgain}. */
@@ -303,15 +313,18 @@ export function createVmService(options: VmServiceOptions): VmService {
   const interrupted = new InterruptedOperations({ ...parts, operationLog, registrySync });
   const creations = new Creations({ ...parts, checker, imports, liveClones: disks.liveClones });
   const updates = new Updates({ ...parts, checker, variables });
+  const agents = new Agents(parts);
   const guests = new Guests({
     ...parts,
+    agents,
+    checker,
     operationLog,
     registrySync,
     powerOffs,
     continuing: async (...args) => await (await disks.snapshots()).continuing(...args),
   });
   const rescans = new Rescans({ ...parts, registrySync });
-  const agents = new Agents(parts);
+  const workflows = new Workflows(workflowHost({ ...parts, guests }));
   const addresses = new GuestAddresses({ ...options, agents: agents });
   const registration = new Registration({ ...parts, migrations });
   const ranking = new TargetRanking({ ...options, departures: () => migrations.departures() });
@@ -371,6 +384,7 @@ export function createVmService(options: VmServiceOptions): VmService {
     index,
     lunGuests,
     guests,
+    workflows,
     migrations,
     forTrash: {
       owners,
@@ -388,12 +402,18 @@ export function createVmService(options: VmServiceOptions): VmService {
     },
 
     recover: () => recoverAll(recovery, log),
-    async resumeOperation(operation, control) {
+    async resumeOperation(operation, control, checkpoint) {
       const { op, vm } = operation;
-      wipes.requireUninterrupted(vm);
-      if (op !== "VmMigrate" || !isMigrating(vm)) return outcomeAfterRestart(operation, monitor.domain(vm));
-      control.begun();
-      return await migrationUseCases.attend(vm, control);
+      const outcome = async (before?: string) => {
+        wipes.requireUninterrupted(vm);
+        if (op !== "VmMigrate" || !isMigrating(vm)) {
+          return outcomeAfterRestart(operation, monitor.domain(vm), before);
+        }
+        control.begun();
+        return await migrationUseCases.attend(vm, control);
+      };
+      if (!isCheckpoint(checkpoint)) return await outcome();
+      return await workflows.resume(vm, checkpoint, control, () => outcome(checkpoint.before));
     },
     signAgain: () => registrySync.signAgain(),
     storageReturned() {
@@ -434,7 +454,11 @@ export function createVmService(options: VmServiceOptions): VmService {
     ...methodsOf(registration, "register"),
     ...methodsOf(guests, "pause", "resume", "signal"),
     ...methodsOf(rescans, "rescan"),
-    ...methodsOf(migrationUseCases, "migrate", "coldTargets"),
+    ...methodsOf(migrationUseCases, "coldTargets"),
+    async migrate(uuid, ...others) {
+      workflows.requireNoStop(uuid, "migrate");
+      return await migrationUseCases.migrate(uuid, ...others);
+    },
     create: (request, uuid = crypto.randomUUID(), control) => creations.create(request, uuid, control),
     async delete(uuid, ...others) {
       backupRuns.requireNone(uuid, vms.what(uuid, "delete"));
@@ -445,7 +469,10 @@ export function createVmService(options: VmServiceOptions): VmService {
     named: vms.withLibvirtName.bind(vms),
     recordedHost: (...args) => recordedHost(options, ...args),
     boot: (uuid, how, control) => desired.start(uuid, () => guests.boot(uuid, how, { control })),
-    shutdown: (uuid, how) => desired.stop(uuid, () => guests.shutdown(uuid, how)),
+    shutdown(uuid, how) {
+      workflows.stopRequested(uuid);
+      return desired.stop(uuid, () => guests.shutdown(uuid, how));
+    },
     addresses: addresses.list.bind(addresses),
     guest: agents.info.bind(agents),
     askAgent: agents.run.bind(agents),

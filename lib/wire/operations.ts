@@ -37,7 +37,9 @@ const ProgressSchema = z.object({
 export const TrackedOperationSchema = z.object({
   ...OPERATION_FIELDS,
   error: ProblemSchema.optional().openapi({
-    description: "Why it failed, or what was cancelled",
+    description:
+      "Why it failed, or what was cancelled. In a completed operation, why a step after the change failed, " +
+      "such as the start of a new VM",
   }),
   result: z.unknown().optional().openapi({
     description:

@@ -211,11 +211,11 @@ Deno.test("a guest that does not shut down: what was asked for is told, and how 
   await terminal.shows(/yet; virtx vm stop web1 --force ends it\.\nweb1: asked to shut down\n/);
   assert.equal(await exitCode(terminal), 130);
   await terminal.command("virtx vm restart web1 web2");
-  await terminal.shows(/Shutting web2 down +\d+s/);
+  await terminal.shows(/Restarting web2.*the guest to shut down/);
   await terminal.press("C-c");
   await terminal.shows(/\[w\]ait on\?\s*$/);
-  await terminal.line("l");
-  await terminal.shows(/^web2: asked to shut down, and not started again$[^]*^2 cancelled\.$/m);
+  await terminal.line("c");
+  await terminal.shows(/^web2: .*cancelled; the guest may still shut down$[^]*^2 cancelled\.$/m);
   assert.equal(await exitCode(terminal), 130);
 });
 

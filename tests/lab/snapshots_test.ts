@@ -33,12 +33,32 @@ Deno.test("a guest comes back from its snapshots and its backups", async (t) => 
 
   await step("a snapshot with memory goes on from its instant", async () => {
     await write("good");
-    await guest.run("echo remembered > /run/note");
+    await guest.run(`echo remembered > /run/note; date -s @${Math.floor(Date.now() / 1_000) - 86_400}`);
+    await one.must("virtx vm update web1 --memory 448MiB");
     await one.must("virtx snapshot create web1 good --memory");
     await write("broken");
-    await one.must("virtx snapshot revert web1 good --yes");
+    await one.must("virtx vm update web1 --disk /vms/ds/web1/late.raw,size=8MiB");
+
+    const file = (await one.must("ls /vms/ds/*.memory")).trim();
+    await one.must(`mv ${file} ${file}.away`);
+    assert.match((await one.sh("virtx snapshot revert web1 good --yes")).stderr, /memory file .* is missing/);
+    assert.equal(await guest.run(READ), "broken");
+    await one.must(`mv ${file}.away ${file}`);
+    const plan = await one.sh("virtx snapshot revert web1 good --dry-run");
+    assert.match(
+      plan.stderr,
+      /would revert \S+data.qcow2[^]*would leave \S+late.raw[^]*would resume[^]*pending/,
+    );
+
+    const said = await one.must("virtx snapshot revert web1 good --yes");
+    assert.match(said, /resumed from its memory/);
+    assert.doesNotMatch(said, /clock/);
     await guest.rejoin(two.host);
     assert.equal(await guest.run(`cat /run/note; ${READ}`), "remembered good");
+    assert.match((await guest.pending()).join(), /add disk \S+late.raw.*memory/);
+    // The snapshot was taken with the guest's clock a day behind.
+    assert.ok(Math.abs(Date.now() / 1_000 - Number(await guest.run("date +%s"))) < 3_600);
+    await one.must("virtx vm update web1 --remove-disk /vms/ds/web1/late.raw --storage --memory 384MiB");
   });
 
   await step("the second backup only has the changes, also on another host", async () => {

@@ -92,6 +92,7 @@ backup delete web --all --yes => length=2 0.name
 backup delete web --all --yes => length=0
 snapshot create web a => 0.snapshot=a
 snapshot list web => 0.name=a
+snapshot revert web a --dry-run => 0.snapshot=a 0.steps.0.action=revert 0.steps.0.disk
 snapshot revert web a --yes => 0.snapshot=a
 snapshot delete web a --yes => 0.snapshot=a
 snapshot forget web --yes => 0.uuid

@@ -31,6 +31,7 @@ import type {
   VmUseCases,
 } from "../../lib/vm/interfaces/use_cases.ts";
 import { type AgentTask, NO_REPORT, type VmAddresses } from "../../lib/model/guest.ts";
+import { Workflows } from "../../lib/vm/workflows/workflows.ts";
 import { unwiped } from "../../lib/vm/changes/disks.ts";
 import { requireValidChange } from "../../lib/vm/changes/valid_change.ts";
 
@@ -84,11 +85,31 @@ export class MemoryVms implements VmUseCases {
     signal: (uuid) => this.#check(uuid, Runstate.running),
     rescan: (uuid) => this.#check(uuid, Runstate.running),
     askAgent: (uuid) => this.#check(uuid, Runstate.running),
-    delete: (uuid) => this.#check(uuid, Runstate.poweroff).then(() => this.outcome.warning),
+    delete: (uuid, _options, _precondition, mode) =>
+      (mode?.isAhead ? this.#begin() : this.#check(uuid, Runstate.poweroff)).then(() => this.outcome.warning),
     register: (uuid) => this.#begin().then(() => void this.#find(uuid)),
     exportOva: () => this.readOva(),
     abortMigration: (uuid) => this.#check(uuid, Runstate.migrating),
   };
+
+  /** The real workflows, on these VMs. */
+  readonly workflows = new Workflows({
+    closing: new AbortController().signal,
+    clock: Date.now,
+    what: (uuid, verb) => `${verb} VM "${this.#inventory.vm(uuid)?.name ?? uuid}"`,
+    guestOf: (uuid) => {
+      const vm = this.#inventory.vm(uuid);
+      return vm && (vm.runstate === Runstate.poweroff ? "off" : 1);
+    },
+    hasPending: () => Promise.resolve(false),
+    hold: () => new DisposableStack(),
+    checkStop: (uuid) => Promise.try(() => void this.#require(uuid, Runstate.running)),
+    stop: (uuid, force) => this.shutdown(uuid, { force }),
+    leaveOff: () => Promise.resolve(),
+    checkStart: () => Promise.resolve([]),
+    start: (uuid, options) => this.boot(uuid, options),
+    startElsewhere: (uuid, options) => this.boot(uuid, options),
+  });
 
   constructor(inventory: Inventory, host: string) {
     this.#inventory = inventory;

@@ -40,6 +40,7 @@ export function withDryRun<Query extends z.ZodObject, Body extends z.ZodType>(
       const check = async () => await dryRun(input);
       const needsStorage = operation.failures?.includes("storage");
       const warning = await (needsStorage ? onStorage(storage, "make a dry run", check) : check());
+      if (warning instanceof Response) return warning;
       return addWarning(respondEmpty(204), typeof warning === "string" ? warning : undefined);
     },
   ];

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { ServerWebSocket } from "../../http/accepted_websocket.ts";
+import { HEADERS } from "../../http/headers.ts";
 import type { Principal } from "../../model/access/principal.ts";
 
 /** Why an operation should no longer be used. It stays for two releases: see api.md. */
@@ -95,6 +96,13 @@ export interface Exchange extends Sender {
   failure: Error | undefined;
   /** Set if the operation should no longer be used. */
   deprecation: Deprecation | undefined;
+}
+
+/** Whether the sender's token has a limit of vCPUs or memory. Only the first host knows its scope. */
+export function hasQuota(exchange: Exchange): boolean {
+  const { principal } = exchange;
+  const limits = principal?.kind === "user" ? principal.scope?.limits : undefined;
+  return (limits?.vcpus ?? limits?.memory) !== undefined || hostHeader(exchange, HEADERS.quota) !== null;
 }
 
 /** Returns a header that only other hosts may set. Null if the request comes from anybody else. */

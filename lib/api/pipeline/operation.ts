@@ -81,7 +81,7 @@ export interface Operation<Query extends z.ZodObject, Body extends z.ZodType> {
    */
   readonly isFiltered?: boolean;
   /** Whether it starts a VM, which the limits of a token can prevent. */
-  readonly starts?: boolean;
+  readonly starts?: boolean | ((input: Input<Query, Body>) => boolean);
   /** Whether it takes space that no definition shows. A token with a limit of disk space must not do that. */
   readonly takesSpace?: boolean;
   /**
@@ -110,8 +110,8 @@ export interface Operation<Query extends z.ZodObject, Body extends z.ZodType> {
   readonly catchUp?: () => Promise<void>;
   /**
    * Checks a change instead of the handler, if the request has `dry_run=true`. It throws what the change
-   * would throw. If it returns a text, that is a warning; other results are ignored. Operations whose dry run
-   * has an answer of its own do without it.
+   * would throw. If it returns a text, that is a warning, and a Response is the answer. Other results are
+   * ignored.
    */
   readonly dryRun?: (input: Input<Query, Body>) => unknown;
   /** Whether it is carried out as an operation that can be looked up. See Tracking. */

@@ -95,16 +95,20 @@ export class TokenLimits {
    * @throws VirtxError limit_exceeded; what reading definitions throws
    */
   answer<Query extends z.ZodObject, Body extends z.ZodType>(
-    { starts = false, takesSpace = false, transfer }: Operation<Query, Body>,
+    operation: Operation<Query, Body>,
     input: Input<Query, Body>,
     handler: OperationHandler<Query, Body>,
     defined: DefinedVm | undefined,
   ): Response | Promise<Response> {
+    const { starts = false, takesSpace = false, transfer } = operation;
     const { uuid, body, exchange: { principal: user } } = input;
     if (user?.kind !== "user" || user.scope?.limits === undefined) return handler(input);
     const { name, scope } = user;
     if (takesSpace && scope.limits?.disk !== undefined) throw uncounted("this");
-    if (starts) return this.#require(scope, { user: name, uuid }).then(() => handler(input));
+    if (typeof starts === "function" ? starts(input) : starts) {
+      return this.#require(scope, { user: name, uuid })
+        .then(() => this.answer({ ...operation, starts: false }, input, handler, defined));
+    }
     const moved = transfer?.(input) ?? {};
     if (scope.limits?.disk !== undefined) {
       if (moved.upload || moved.addsImage) {

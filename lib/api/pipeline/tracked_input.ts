@@ -5,7 +5,7 @@ import { HEADERS } from "../../http/headers.ts";
 import { type Preference, readIdempotencyKey, readPreference } from "../../http/preferences.ts";
 import type { Principal } from "../../model/access/principal.ts";
 import type { Precondition } from "../../vm/local/definition_tag.ts";
-import { hostHeader } from "./exchange.ts";
+import { hasQuota, hostHeader } from "./exchange.ts";
 import { readIfMatch } from "./if_match.ts";
 import type { Input } from "./operation.ts";
 import type { Described } from "./purpose.ts";
@@ -29,6 +29,10 @@ export interface Ticket extends Described {
 export interface TrackedInput<Query extends z.ZodObject, Body extends z.ZodType>
   extends Omit<Input<Query, Body>, "request" | "exchange" | "bytes"> {
   readonly principal: Principal | undefined;
+  /** Whether that token has a limit of vCPUs or memory. */
+  readonly hasQuota: boolean;
+  /** The address of the client, or undefined on a unix socket. */
+  readonly client: string | undefined;
   /** From If-Match. */
   readonly precondition: Precondition;
   readonly ticket: Ticket;
@@ -44,6 +48,8 @@ export function detached<Query extends z.ZodObject, Body extends z.ZodType>(
   return {
     ...parsed,
     principal: exchange.principal,
+    hasQuota: hasQuota(exchange),
+    client: exchange.connection.client(),
     precondition: readIfMatch(headers),
     ticket: {
       op: exchange.operation ?? "",

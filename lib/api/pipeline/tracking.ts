@@ -6,7 +6,7 @@ import { settlesWithin } from "../../std/timeout.ts";
 import { ALWAYS_RESPONSIVE, type Responsive } from "../../posix/files.ts";
 import { hostOfId, newIdOfHost } from "../../model/cluster/host_id.ts";
 import { nameOf, type Principal } from "../../model/access/principal.ts";
-import type { OperationControl } from "../../vm/operations/operation_handle.ts";
+import type { WorkflowControl } from "../../vm/operations/operation_handle.ts";
 import type { OperationRun, Operations } from "../../vm/operations/operations.ts";
 import { purposeOf } from "./purpose.ts";
 import type { Ticket } from "./tracked_input.ts";
@@ -25,7 +25,7 @@ export interface TrackedRequest {
 /** A change and its answers. */
 export interface Change<Result> {
   /** Carries out the change. Resolves with plain JSON data. */
-  run(vm: string, control: OperationControl): Promise<Result>;
+  run(vm: string, control: WorkflowControl): Promise<Result>;
   answer(result: Result): Response;
   /**
    * Whether it needs the shared storage. While the storage hangs, the change is not begun. If one has begun,

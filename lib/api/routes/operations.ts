@@ -88,7 +88,7 @@ export function addOperationOperations(endpoints: Endpoints, o: OperationLookup)
     description:
       "A migration (VmMigrate) is aborted, and the VM stays where it is. A VmCreate or VmUpdate can be " +
       "cancelled until all its disks exist, and is undone. A VmBoot can be cancelled while it waits for a " +
-      "storage. The answer comes when the operation has ended. If it cannot be cancelled or has ended already, the answer is 422 with the reason. 504 " +
+      "storage, and any operation while it waits for a guest to shut down. The answer comes when the operation has ended. If it cannot be cancelled or has ended already, the answer is 422 with the reason. 504 " +
       "means that it will end as soon as possible.",
     at: hostOf,
     namedHost: hostOf,

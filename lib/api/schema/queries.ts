@@ -155,6 +155,12 @@ export const MigrateQuerySchema = dryRun("only say whether and where it would be
 /** The query parameter of TrashUndo. */
 export const TrashUndoQuery = dryRun("only check it, and say what would replace what");
 
+/** The query parameter of VmRestart. */
+export const RestartQuerySchema = dryRun("only check it and list its steps").strict();
+
+/** The query parameter of VmBatch. */
+export const BatchQuerySchema = dryRun("send each request as a dry run").strict();
+
 /** The query parameter of VmModernize. */
 export const ModernizeQuerySchema = dryRun(
   "only list the steps and what is in their way, and change nothing",

@@ -2,6 +2,7 @@
 import { NIC_GROUPS_MAX } from "../../model/network.ts";
 import { WipeModeSchema, WipeRateSchema } from "../../wire/luns.ts";
 import { GUARDS } from "../../model/lease.ts";
+import { Force, ForceAfter, StartAfterwards, StopOptionsSchema } from "./workflows.ts";
 import * as z from "../../wire/zod.ts";
 import {
   DiskBus,
@@ -364,6 +365,7 @@ export const VmCreateOptionsSchema = z.strictObject({
     description:
       "For a VM that no longer exists and is restored from its backup: its UUID, which it gets back",
   }),
+  start: StartAfterwards,
 }).openapi("VmCreateOptions") satisfies z.ZodType<model.VmCreateOptions>;
 
 export const VmUpdateOptionsSchema = z.strictObject({
@@ -376,6 +378,7 @@ export const VmUpdateOptionsSchema = z.strictObject({
       "next: at its next start. now-or-refuse: all of it now, or nothing changes. Without this field the " +
       "VM must be off",
   }),
+  restart: StopOptionsSchema.optional(),
 }).openapi("VmUpdateOptions") satisfies z.ZodType<model.VmUpdateOptions>;
 
 export const VmDeleteOptionsSchema = z.strictObject({
@@ -383,6 +386,7 @@ export const VmDeleteOptionsSchema = z.strictObject({
   now: flag("Delete the storage at once instead of moving it to the trash (GET /trash)").default(false),
   wipe: WipeModeSchema.optional(),
   wiperate: WipeRateSchema.optional(),
+  stop: StopOptionsSchema.optional(),
 }).openapi("VmDeleteOptions") satisfies z.ZodType<model.VmDeleteOptions>;
 
 export const VmBootOptionsSchema = z.strictObject({
@@ -398,16 +402,9 @@ export const VmBootOptionsSchema = z.strictObject({
     .optional(),
 }).openapi("VmBootOptions") satisfies z.ZodType<model.VmBootOptions>;
 
-export const VmShutdownOptionsSchema = z.strictObject({
-  force: z.literal([0, 1, 2]).default(0).openapi({
-    type: "integer",
-    format: "int16",
-    enum: [0, 1, 2],
-    "x-enum-varnames": ["ask", "terminate", "kill"],
-    description:
-      "0: ask the guest's agent, or else press the ACPI power button; 1: SIGTERM to QEMU; 2: SIGKILL to QEMU",
-  }),
-}).openapi("VmShutdownOptions") satisfies z.ZodType<model.VmShutdownOptions>;
+export const VmShutdownOptionsSchema = z.strictObject({ force: Force, force_after: ForceAfter }).openapi(
+  "VmShutdownOptions",
+) satisfies z.ZodType<model.VmShutdownOptions>;
 
 /** The measures that cost a guest nothing but a longer pause. */
 const DEFAULT_MEASURES: readonly model.ConvergenceMeasure[] = ["downtime", "throttle"];
@@ -431,6 +428,7 @@ export const VmMigrateOptionsSchema = z.strictObject({
   copy_disks: flag(
     "Copy the disks in local pools to the same paths on the target. The old files go into the trash",
   ).optional(),
+  start: VmBootOptionsSchema.optional(),
 }).openapi("VmMigrateOptions") satisfies z.ZodType<model.VmMigrateOptions>;
 
 export const VmImportOptionsSchema = z.strictObject({

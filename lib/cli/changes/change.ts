@@ -32,6 +32,8 @@ export interface Change extends ApiRequest {
   readonly details?: (result: unknown) => Readonly<Record<string, unknown>>;
   /** The text if the command does not wait: "starting". */
   readonly begun: string;
+  /** Whether the operation has steps after its change, see Outcome.undone. */
+  readonly hasSteps?: boolean | undefined;
   /** What follows after the end of the operation. */
   readonly after?: {
     readonly until: (signal: AbortSignal) => Promise<void>;
@@ -81,9 +83,14 @@ export async function carryOut(
     }
     const followed = reply.status === 202 && operation !== undefined
       ? await tracker.complete(operation, task)
+      : change.hasSteps && operation !== undefined && reply.headers.has("warning")
+      ? await cluster.operation(operation)
       : undefined;
+    const undone = followed?.error;
     const result = followed ? followed.result : resultOf(reply);
-    const warning = followed?.warning || warningIn(reply.headers);
+    const warning = undone
+      ? followed?.warning.replace(undone.message, "").replace(/; $/, "") ?? ""
+      : followed?.warning || warningIn(reply.headers);
     const outcome = {
       vm,
       said: change.done(result, warning),
@@ -92,6 +99,7 @@ export async function carryOut(
         ...change.details?.(result),
       },
       operation,
+      undone,
       state: "completed",
     } as const;
     if (after === undefined) return outcome;

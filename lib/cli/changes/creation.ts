@@ -18,6 +18,7 @@ import { type Outcome, OUTCOME_VIEW, outcomeLine, outcomeLineWithOperation } fro
 import { starting } from "./power.ts";
 import { Tracker } from "./tracker.ts";
 import { definitionQuery, dryRun } from "./update.ts";
+import { tryWorkflow } from "./workflow.ts";
 
 /** @throws VirtxError invalid: a new VM cannot have this name */
 export function requireNewName(name: string): void {
@@ -61,17 +62,20 @@ export async function createVm(
   });
   const body = { ...wanted, vmdef };
   if (input.flag("dry-run")) return await tryOut(context, cluster, body, input);
-  return await requestVm(vmdef.name, creating(body, input), { context, cluster, input, chosen });
+  const withStart = input.flag("start") ? creating(body, input, true) : undefined;
+  return await requestVm(vmdef.name, creating(body, input), { context, cluster, input, chosen, withStart });
 }
 
 /**
  * Sends a request that creates a VM, and prints the outcome.
+ * @param o.withStart the same request with the start, which older hosts refuse
  * @param o.isStarted for a request that also starts the VM: reads back whether that has worked
  */
 export async function requestVm(
   name: string,
   request: ApiRequest & Pick<Change, "details">,
-  { context, cluster, input, chosen, isStarted }: {
+  { context, cluster, input, chosen, withStart, isStarted }: {
+    readonly withStart?: ApiRequest | undefined;
     readonly context: Context;
     readonly cluster: Cluster;
     readonly input: Input;
@@ -81,11 +85,11 @@ export async function requestVm(
 ): Promise<ExitCode> {
   await using tracker = await Tracker.start(context, cluster, [name]);
   const options = { context, cluster, tracker, noWait: isNoWait(input) };
-  const created = await create(name, request, chosen, options);
+  const { created, hasStart } = await create(name, request, withStart, chosen, options);
   let started = false;
   try {
     if (!input.flag("start") || created.state !== "completed") return ExitCode.ok;
-    const code = await start(created, options, await isStarted?.(created.vm.uuid));
+    const code = await start(created, options, hasStart || await isStarted?.(created.vm.uuid));
     started = code === ExitCode.ok;
     return code;
   } finally {
@@ -114,15 +118,17 @@ export async function printDryDefinition({ printer, options }: Context, vmdef: V
   out.data(out.isTerminal ? out.shown(text) : text);
 }
 
+/** @returns hasStart: whether the start was a step of the same operation */
 async function create(
   name: string,
   request: ApiRequest & Pick<Change, "details">,
+  withStart: ApiRequest | undefined,
   chosen: string | undefined,
   options: ChangeOptions,
-): Promise<Outcome> {
+): Promise<{ readonly created: Outcome; readonly hasStart: boolean }> {
   const { context, tracker } = options;
   let uuid = "";
-  const created = await carryOut({
+  const change: Change = {
     vm: { uuid: "", name },
     title: `Creating ${name}`,
     ...request,
@@ -131,29 +137,34 @@ async function create(
       return `created, ${uuid}${chosen ? `, on ${chosen}` : ""}${warning && `; ${warning}`}`;
     },
     begun: "creating",
-  }, options);
-  const outcome = { ...created, vm: { uuid, name } };
+  };
+  const whole = withStart && await tryWorkflow({ ...change, ...withStart }, options);
+  const outcome = { ...whole ?? await carryOut(change, options), vm: { uuid, name } };
+  // The prototype ignores the field, and has no operations.
+  const made = { created: outcome, hasStart: whole?.operation !== undefined };
   const { format, quiet } = context.options;
-  if (!isForPeople(format)) return outcome;
+  if (!isForPeople(format)) return made;
   if (!quiet) tracker.print(outcomeLineWithOperation(outcome));
   else tracker.print(outcome.state === "running" ? outcome.operation ?? "" : uuid);
-  return outcome;
+  return made;
 }
 
-/** Starts the new VM, unless Ctrl-C has ended the command. */
+/** Reports the start of the new VM. On an older host it requests it, unless Ctrl-C has ended the command. */
 async function start(created: Outcome, options: ChangeOptions, isStarted = false): Promise<ExitCode> {
   const { context, tracker } = options;
   await tracker.mayBegin(); // after Ctrl-C, the user may still be answering what to do
-  if (tracker.interrupted && !isStarted) {
+  if (tracker.interrupted && (!isStarted || created.undone)) {
     tracker.printError(outcomeLine({ ...created, said: "created, and not started" }));
     return ExitCode.interrupted;
   }
+  if (created.undone) throw created.undone;
   const started = isStarted ? { ...created, said: "started" } : await carryOut(starting(created.vm), options);
   if (isForPeople(context.options.format) && !context.options.quiet) tracker.print(outcomeLine(started));
   return ExitCode.ok;
 }
 
-function creating({ ova, ...body }: VmCreateOptions, input: Input): ApiRequest {
+function creating({ ova, ...wanted }: VmCreateOptions, input: Input, start?: true): ApiRequest {
+  const body = { ...wanted, start };
   const query = definitionQuery(input);
   return ova === undefined
     ? requestFor("POST /vms", { query, body })

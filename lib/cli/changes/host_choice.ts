@@ -11,6 +11,7 @@ import { chosenHost } from "../../placement/host_choice.ts";
 import { carryOut, type Change, type ChangeOptions } from "./change.ts";
 import { migrating } from "./migration.ts";
 import type { Outcome } from "./outcome.ts";
+import { tryWorkflow } from "./workflow.ts";
 
 /** See {@link chosenHost}. Undefined also if the server cannot rank hosts. */
 export async function hostForNewVm(cluster: Cluster, vmdef: Vmdef): Promise<MigrationVerdict | undefined> {
@@ -29,11 +30,20 @@ export async function startSomewhere(
   { directory, pinned }: { readonly directory: Directory; readonly pinned: string | undefined },
   options: ChangeOptions,
 ): Promise<Outcome> {
-  const move = (host: string) =>
-    carryOut(migrating(vm, { ...COLD_MIGRATION, host }, directory.hostName), { ...options, noWait: false });
-  const startAfter = async ({ said }: Outcome) => {
-    const started = await carryOut(start, options);
-    return { ...started, said: `${said}, and ${started.said}` };
+  const waiting = { ...options, noWait: false };
+  const move = async (host: string) => {
+    const change = migrating(vm, { ...COLD_MIGRATION, host }, directory.hostName);
+    const whole = await tryWorkflow(
+      { ...change, body: { ...Object(change.body), start: start.body ?? {} } },
+      waiting,
+    );
+    // The prototype ignores the field, and has no operations.
+    return { moved: whole ?? await carryOut(change, waiting), hasStart: whole?.operation !== undefined };
+  };
+  const startAfter = async ({ moved, hasStart }: Awaited<ReturnType<typeof move>>) => {
+    if (moved.undone) throw moved.undone;
+    const started = hasStart ? { ...moved, said: start.done(undefined, "") } : await carryOut(start, options);
+    return { ...started, said: `${moved.said}, and ${started.said}` };
   };
   if (!OFF.includes(vm.runstate) || pinned === vm.host) return await carryOut(start, options);
   if (pinned !== undefined) return await startAfter(await move(pinned));

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { Named } from "../../client/resolve.ts";
-import { errorMessage } from "../../model/error.ts";
+import { errorMessage, type VirtxError } from "../../model/error.ts";
 import type { View } from "../output/printer.ts";
 import { sanitize } from "../output/sanitize.ts";
 
@@ -18,6 +18,8 @@ export interface Outcome {
   readonly state: "completed" | "running" | "failed" | "cancelled" | "unknown" | "unbegun";
   /** Why it failed. */
   readonly error?: unknown;
+  /** Why a step after the change failed, such as the start of a new VM. */
+  readonly undone?: VirtxError | undefined;
   /** More fields for programs, such as the name of a new backup. */
   readonly details?: Readonly<Record<string, unknown>>;
 }

@@ -5,10 +5,12 @@ import { requestFor } from "../../client/routes.ts";
 import { waitForState } from "../../client/wait_for_state.ts";
 import { OFF } from "../../model/cluster/desired_state.ts";
 import { VirtxError } from "../../model/error.ts";
-import type { VmBootOptions, VmShutdownOptions } from "../../model/vm.ts";
+import type { StopOptions, VmBootOptions, VmShutdownOptions } from "../../model/vm.ts";
 import type { Input } from "../core/input.ts";
 import { carryOut, type Change, type ChangeOptions } from "./change.ts";
 import type { Outcome } from "./outcome.ts";
+import { tryWorkflow } from "./workflow.ts";
+import { durationOf } from "../output/units.ts";
 
 /** Starts a VM. */
 export function starting(vm: Named, documents: VmBootOptions["cloud_init"] = [], once?: string): Change {
@@ -60,8 +62,41 @@ export function stopping(
   };
 }
 
+const FORCED = "did not shut down, and was stopped by force";
+
 /** Shuts a VM down, and ends its guest if that is not off in time. */
 export async function stopWithin(ms: number, vm: Named, options: ChangeOptions): Promise<Outcome> {
+  const body = { force: 0, force_after: Math.ceil(ms / 1_000) } as const;
+  const stopped = await tryWorkflow({
+    vm,
+    title: `Shutting ${vm.name} down`,
+    ...requestFor("DELETE /vms/{uuid}/runstate/boot", { uuid: vm.uuid, body }),
+    done: (_result, warning) => warning ? FORCED : "stopped",
+    begun: "asked to shut down",
+  }, options);
+  // The prototype ignores the field, and has no operations.
+  return stopped?.operation === undefined ? await stopInSteps(ms, vm, options) : stopped;
+}
+
+/** Stops a guest before another request, for a host that has no workflows. See {@link stopping}. */
+export function stopFirst(
+  vm: Named,
+  { force, force_after }: StopOptions,
+  options: ChangeOptions,
+  otherwise = "",
+): Promise<Outcome> {
+  return force === 0 && force_after !== undefined
+    ? stopInSteps(force_after * 1_000, vm, options)
+    : carryOut(stopping(vm, force, options.cluster, otherwise), { ...options, noWait: false });
+}
+
+/** What --force and --force-after ask for. */
+export function stopOptionsOf(input: Input): StopOptions {
+  const ms = durationOf(input.string("force-after"), "--force-after");
+  return { force: forceOf(input), force_after: ms === undefined ? undefined : Math.ceil(ms / 1_000) };
+}
+
+async function stopInSteps(ms: number, vm: Named, options: ChangeOptions): Promise<Outcome> {
   const asking = stopping(vm, 0, options.cluster);
   const late = AbortSignal.timeout(ms);
   let isOff = true;
@@ -78,7 +113,7 @@ export async function stopWithin(ms: number, vm: Named, options: ChangeOptions):
     });
   if (asked && isOff) return asked;
   const ended = await carryOut(stopping(vm, 1, options.cluster), waiting);
-  return { ...ended, said: "did not shut down, and was stopped by force" };
+  return { ...ended, said: FORCED };
 }
 
 /** The force of a shutdown: how many times --force was given, at most twice. */

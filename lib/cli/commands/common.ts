@@ -50,6 +50,19 @@ export const EXCLUDE_FLAG: Flag = {
   summary: "Exclude this disk (path or file name)",
 };
 
+export const FORCE_FLAG: Flag = {
+  name: "force",
+  short: "f",
+  repeat: true,
+  summary: "Stop QEMU with SIGTERM; given twice, with SIGKILL",
+};
+
+export const FORCE_AFTER_FLAG: Flag = {
+  name: "force-after",
+  value: "<time>",
+  summary: "Stop each guest by force that is not off after this long",
+};
+
 export const YES_FLAG: Flag = { name: "yes", short: "y", summary: "Do not ask for confirmation" };
 
 /** The VM that a command is about. */

@@ -41,10 +41,16 @@ export const SNAPSHOT_COMMANDS: readonly Command[] = [
       "What the VM has written since its last snapshot is lost permanently; take another one first to keep " +
       "it. All snapshots stay, also later ones, and so does the definition.\n\n" +
       "A running guest is powered off and started again. If the snapshot includes memory state, the " +
-      "guest resumes from it.\n\n" +
+      "guest resumes from it with the hardware of that time, and later changes are pending. The host checks " +
+      "all of this before it stops the guest.\n\n" +
       "Cost: no disk is copied. Blocks: nothing afterwards.",
     arguments: [VM, NAME],
-    flags: [{ name: "no-start", summary: "Leave the VM off" }, YES_FLAG],
+    flags: [
+      { name: "no-start", summary: "Leave the VM off" },
+      { name: "no-memory", summary: "Boot the guest even if the snapshot has its memory" },
+      { name: "dry-run", summary: "Only check it, and show what happens to each disk" },
+      YES_FLAG,
+    ],
     examples: [{ command: "virtx snapshot revert web2 before-upgrade --yes", summary: "Without asking" }],
     load: () => import("../run/storage/snapshot_revert.ts"),
   },

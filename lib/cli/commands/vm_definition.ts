@@ -4,7 +4,16 @@ import { WATCHDOG_ACTIONS } from "../../model/guest_watchdog.ts";
 import { IO_ERROR_POLICIES } from "../../model/io_error_policy.ts";
 import { APPLY_MODES } from "../../model/live_edit.ts";
 import type { Argument, Command, Flag } from "../core/command.ts";
-import { EXCLUDE_FLAG, SELECTOR_FLAG, VM, VMS, WAIT_FLAGS, YES_FLAG } from "./common.ts";
+import {
+  EXCLUDE_FLAG,
+  FORCE_AFTER_FLAG,
+  FORCE_FLAG,
+  SELECTOR_FLAG,
+  VM,
+  VMS,
+  WAIT_FLAGS,
+  YES_FLAG,
+} from "./common.ts";
 import { MACHINE_FLAGS } from "./hardware.ts";
 
 const FILE_FLAG: Flag = {
@@ -468,6 +477,8 @@ export const VM_DEFINITION_COMMANDS: readonly Command[] = [
       ...REMOVAL_FLAGS,
       { ...DELETE_STORAGE, summary: "Also delete the managed disks that are removed" },
       APPLY,
+      { name: "restart", summary: "Restart the guest if it cannot take all changes while it runs" },
+      { ...FORCE_AFTER_FLAG, summary: "With --restart: stop it by force if it is not off after this long" },
       DUPLICATE_NAME,
       DRY_RUN,
       { ...YES_FLAG, summary: "Remove what the file leaves out without asking" },
@@ -547,8 +558,8 @@ export const VM_DEFINITION_COMMANDS: readonly Command[] = [
   },
   {
     path: ["vm", "delete"],
-    summary: "Delete stopped VMs",
-    description:
+    summary: "Delete VMs",
+    description: "A VM must be off, unless you use --stop, --force or --force-after. " +
       "Disks and UEFI variables are kept, unless you use --storage. On a terminal you are asked to " +
       "confirm.\n\n" +
       "Deleted disks go to the trash, and their paths are free at once. virtx trash restore brings back " +
@@ -566,6 +577,9 @@ export const VM_DEFINITION_COMMANDS: readonly Command[] = [
         summary: "With --storage: destroy the data on its managed LUNs, as virtx storage wipe does",
       },
       { name: "wipe-rate", value: "<size>", summary: "Rate limit per second: 200MiB" },
+      { name: "stop", summary: "Shut running VMs down first" },
+      FORCE_AFTER_FLAG,
+      FORCE_FLAG,
       SELECTOR_FLAG,
       YES_FLAG,
       { name: "dry-run", summary: "Only show which VMs would be deleted" },

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { Command, Flag } from "../core/command.ts";
-import { SELECTOR_FLAG, VM, VMS, WAIT_FLAGS, YES_FLAG } from "./common.ts";
+import { FORCE_AFTER_FLAG, FORCE_FLAG, SELECTOR_FLAG, VM, VMS, WAIT_FLAGS, YES_FLAG } from "./common.ts";
 
 const PARALLEL: Flag = {
   name: "parallel",
@@ -66,17 +66,8 @@ export const VM_RUN_COMMANDS: readonly Command[] = [
       "stops it without asking. Several VMs stop in the reverse of their --start-order.",
     arguments: [VMS],
     flags: [
-      {
-        name: "force-after",
-        value: "<time>",
-        summary: "Stop each guest by force that is not off after this long",
-      },
-      {
-        name: "force",
-        short: "f",
-        repeat: true,
-        summary: "Stop QEMU with SIGTERM; given twice, with SIGKILL",
-      },
+      FORCE_AFTER_FLAG,
+      FORCE_FLAG,
       ...BULK,
       ...WAIT_FLAGS,
     ],
@@ -90,20 +81,22 @@ export const VM_RUN_COMMANDS: readonly Command[] = [
   {
     path: ["vm", "restart"],
     summary: "Shut VMs down and start them again",
+    description:
+      "The VM's host first checks that it can start, and then does both steps without this client. Pending " +
+      "changes take effect. If the guest has not shut down after an hour, the restart fails. vm stop calls " +
+      "it off.",
     arguments: [VMS],
     flags: [
-      {
-        name: "force",
-        short: "f",
-        repeat: true,
-        summary: "Stop QEMU with SIGTERM; given twice, with SIGKILL",
-      },
+      FORCE_AFTER_FLAG,
+      FORCE_FLAG,
       ...BULK,
+      { name: "dry-run", summary: "Only list the selected VMs, and check that they can start" },
+      ...WAIT_FLAGS,
     ],
     examples: [
       {
-        command: "virtx vm restart web1 --timeout 2m",
-        summary: "Shut it down, wait until it is off, and start it",
+        command: "virtx vm restart web1 --force-after 2m",
+        summary: "Give the guest two minutes to shut down",
       },
       { command: "virtx vm restart web1 --force", summary: "Without asking the guest" },
     ],

@@ -156,28 +156,18 @@ export function switchXml(
   return printXml(element("domainsnapshot", {}, saved, element("disks", {}, parts)));
 }
 
-/**
- * The XML with which a saved memory goes on: the hardware of then, with the files, leases and names of now.
- * @param saved the XML in the memory's file
- */
-export function continuedXml(saved: string, definition: string): string {
-  const document = XmlDocument.parse(saved, "domain");
-  const [then, now] = [document.root, XmlDocument.parse(definition, "domain").root];
-  const replace = (to: XmlNode | undefined, from: XmlNode | undefined, ...names: string[]) => {
-    for (const old of to?.children ?? []) if (names.includes(old.name)) to?.remove(old);
-    for (const fresh of from?.children ?? []) if (names.includes(fresh.name)) to?.append(fresh);
-  };
-  replace(then, now, "title", "description", "metadata");
-  replace(then.child("os"), now.child("os"), "nvram");
-  replace(then.child("devices"), now.child("devices"), "lease");
-  for (const disk of disksIn(then)) {
-    const path = (one: XmlElement) => attribute(one, "device") === "cdrom" ? "" : fileIn(rootElement(one));
-    const present = disksIn(now).find((one) => targetOf(one) === targetOf(disk) && path(one) === path(disk));
-    if (present === undefined) continue;
-    replace(disk, present, "source", "backingStore", "iotune");
-    disk.child("driver")?.set("type", attribute(present.child("driver"), "type"));
-  }
-  return document.print();
+/** Notes what {@link wasReverted} needs to know of a VM before it is reverted to a snapshot. */
+export function beforeRevert(tree: SnapshotTree, snapshot: string): string {
+  const layers = Object.values(tree.disks).flatMap(({ parents }) => Object.keys(parents));
+  return JSON.stringify({ snapshot, current: tree.current, layers });
+}
+
+/** Whether a definition has the new tops of that revert. */
+export function wasReverted(xml: string, before: string): boolean {
+  const { snapshot, current, layers } = JSON.parse(before);
+  const tree = readTree(xml);
+  const hasNewTop = Object.values(tree.disks).some(({ top }) => top !== "" && !layers.includes(top));
+  return tree.current === snapshot && (current !== snapshot || hasNewTop);
 }
 
 function writeChain(disk: XmlNode, [top = "", ...bases]: readonly string[]): void {
@@ -196,7 +186,7 @@ function writeChain(disk: XmlNode, [top = "", ...bases]: readonly string[]): voi
   if (store) disk.insertAfter(disk.child("source"), store);
 }
 
-function disksIn<E extends XmlElement & { readonly children: readonly E[] }>(domain: E): readonly E[] {
+export function disksIn<E extends XmlElement & { readonly children: readonly E[] }>(domain: E): readonly E[] {
   const devices: readonly E[] = domain.children.find(({ name }: E) => name === "devices")?.children ?? [];
   return devices.filter(({ name }) => name === "disk");
 }

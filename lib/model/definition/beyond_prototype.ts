@@ -16,6 +16,8 @@ export function fieldBeyondPrototype(body: unknown): string | undefined {
   const { osdisk, disks, nets } = Object(vmdef);
   const beyond = (known: readonly string[], ...parts: unknown[]) =>
     parts.flat().flatMap((part) => Object.keys(Object(part))).find((name) => !known.includes(name));
-  return ["clone_of", "once", "snapshot"].find((name) => name in others) ??
+  return ["clone_of", "once", "snapshot", "start", "stop", "restart", "force_after"].find((name) =>
+    name in others
+  ) ??
     beyond(OF_VM, vmdef) ?? beyond(OF_DISK, osdisk, disks) ?? beyond(OF_NET, nets);
 }

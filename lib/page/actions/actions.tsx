@@ -2,7 +2,6 @@
 import { OFF } from "../../model/cluster/desired_state.ts";
 import { Runstate } from "../../model/enums.ts";
 import { messageOf } from "../live/api.ts";
-import { carryOut } from "../live/changes.ts";
 import { go } from "../live/location.ts";
 import type { VmRow } from "../live/messages.ts";
 import { cluster } from "../live/store.ts";
@@ -12,7 +11,7 @@ import type { Offer } from "../parts/list.tsx";
 import { showDialog, tell } from "../parts/overlays.tsx";
 import { stateWord } from "../parts/states.tsx";
 import { Confirmation, DeleteDialog, MigrateDialog } from "./dialogs.tsx";
-import { changeEach, restart } from "./requests.ts";
+import { changeEach, SHUTDOWN_S } from "./requests.ts";
 
 /** Something that a user can do with VMs. Buttons, menus, keys and the palette all come from these. */
 export interface Action {
@@ -67,20 +66,14 @@ export const ACTIONS = {
     key: "s",
     command: ["start"],
     states: OFF,
-    run: (vms) =>
-      changeEach(vms, ({ uuid }) => carryOut("POST /vms/{uuid}/runstate/boot", { uuid }), {
-        done: "started",
-      }),
+    run: (vms) => changeEach(vms, "POST /vms/{uuid}/runstate/boot", { done: "started" }),
   },
   resume: {
     label: "Resume",
     icon: "start",
     command: ["resume"],
     states: [paused],
-    run: (vms) =>
-      changeEach(vms, ({ uuid }) => carryOut("DELETE /vms/{uuid}/runstate/pause", { uuid }), {
-        done: "resumed",
-      }),
+    run: (vms) => changeEach(vms, "DELETE /vms/{uuid}/runstate/pause", { done: "resumed" }),
   },
   screen: {
     label: "VNC console",
@@ -100,11 +93,10 @@ export const ACTIONS = {
       "Shut down",
       "The guest is asked to shut down, and decides when it does. If it does not, use Force off.",
       (vms) =>
-        changeEach(
-          vms,
-          ({ uuid }) => carryOut("DELETE /vms/{uuid}/runstate/boot", { uuid, body: { force: 0 } }),
-          { done: "asked to shut down" },
-        ),
+        changeEach(vms, "DELETE /vms/{uuid}/runstate/boot", {
+          body: () => ({ force: 0 as const }),
+          done: "asked to shut down",
+        }),
     ),
   },
   migrate: {
@@ -139,8 +131,12 @@ export const ACTIONS = {
     states: [running],
     run: confirmed(
       "Restart",
-      "The guest is asked to shut down. When it is off, this page starts it again, so keep the page open.",
-      (vms) => changeEach(vms, restart, { done: "restarted", hasSteps: true }),
+      "The guest is asked to shut down. When it is off, its host starts it again, with its pending changes.",
+      (vms) =>
+        changeEach(vms, "POST /vms/{uuid}/runstate/restart", {
+          body: () => ({ deadline: SHUTDOWN_S }),
+          done: "restarted",
+        }),
     ),
   },
   pause: {
@@ -148,10 +144,7 @@ export const ACTIONS = {
     icon: "pause",
     command: ["pause"],
     states: [running],
-    run: (vms) =>
-      changeEach(vms, ({ uuid }) => carryOut("POST /vms/{uuid}/runstate/pause", { uuid }), {
-        done: "paused",
-      }),
+    run: (vms) => changeEach(vms, "POST /vms/{uuid}/runstate/pause", { done: "paused" }),
   },
   snapshot: {
     label: "Take snapshot",
@@ -232,10 +225,7 @@ export const ACTIONS = {
     run: confirmed(
       "Reset",
       "This is like pressing the reset button. What the guest has not written to its disks is lost.",
-      (vms) =>
-        changeEach(vms, ({ uuid }) => carryOut("POST /vms/{uuid}/runstate/reset", { uuid }), {
-          done: "reset",
-        }),
+      (vms) => changeEach(vms, "POST /vms/{uuid}/runstate/reset", { done: "reset" }),
       true,
     ),
   },
@@ -250,11 +240,10 @@ export const ACTIONS = {
       "Force off",
       "This is like pulling the plug. What the guest has not written to its disks is lost.",
       (vms) =>
-        changeEach(
-          vms,
-          ({ uuid }) => carryOut("DELETE /vms/{uuid}/runstate/boot", { uuid, body: { force: 1 } }),
-          { done: "forced off" },
-        ),
+        changeEach(vms, "DELETE /vms/{uuid}/runstate/boot", {
+          body: () => ({ force: 1 as const }),
+          done: "forced off",
+        }),
       true,
     ),
   },

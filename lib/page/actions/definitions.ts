@@ -10,9 +10,11 @@ import type { VmCreateOptions, Vmdef } from "../../model/vm.ts";
 import { type Answer, useAnswer } from "../live/answers.ts";
 import { ApiError, ask, request } from "../live/api.ts";
 import { type Call, call, changesMade } from "../live/calls.ts";
-import { carryOut, until } from "../live/changes.ts";
+import { carryOut, type Outcome, until } from "../live/changes.ts";
+import type { Operation } from "../live/messages.ts";
 import { useObserved } from "../live/observable.ts";
 import { cluster } from "../live/store.ts";
+import { lacksFields } from "./requests.ts";
 
 const HA_MS = 30_000;
 
@@ -100,15 +102,33 @@ export function creating(
     async send(begun) {
       const told: (string | undefined)[] = [];
       const wanted = await describe((text) => told.push(text)), { vmdef, verdict } = await advise(wanted);
-      const { ova, ...body } = { ...wanted, vmdef, host: verdict.host };
-      const { vm, warning } = ova === undefined
-        ? await carryOut("POST /vms", { body, begun })
-        : await carryOut("POST /ova/import", { body: { ...body, ova }, begun });
-      await until(() => cluster.vms.get(vm));
-      // The VM exists, so the form must not invite a second try.
-      const booted = start && await carryOut("POST /vms/{uuid}/runstate/boot", { uuid: vm })
-        .then(({ warning }) => warning, ({ message }: Error) => message);
-      return { vm, result: vm, warning: [...told, warning, booted].filter(Boolean).join("; ") };
+      const { vm, warning } = await create({ ...wanted, vmdef, host: verdict.host }, start, begun);
+      return { vm, result: vm, warning: [...told, warning].filter(Boolean).join("; ") };
     },
   };
+}
+
+/** Creates a VM, and waits until it is listed. A start that fails is a warning: the VM exists by then. */
+export async function create(
+  { ova, ...options }: VmCreateOptions,
+  start: boolean,
+  begun: (operation: Operation) => void,
+): Promise<Outcome> {
+  const send = async (body: typeof options & { readonly start?: true }) => {
+    const created = ova === undefined
+      ? await carryOut("POST /vms", { body, begun })
+      : await carryOut("POST /ova/import", { body: { ...body, ova }, begun });
+    await until(() => cluster.vms.get(created.vm));
+    return created;
+  };
+  if (!start) return await send(options);
+  try {
+    return await send({ ...options, start });
+  } catch (error) {
+    if (!lacksFields(error, "start")) throw error;
+  }
+  const { vm, warning } = await send(options);
+  const booted = await carryOut("POST /vms/{uuid}/runstate/boot", { uuid: vm })
+    .then(({ warning }) => warning, ({ message }: Error) => message);
+  return { vm, warning: [warning, booted].filter(Boolean).join("; ") || undefined };
 }

@@ -5,7 +5,6 @@ import type { MigrationVerdict } from "../../model/api.gen.ts";
 import { Runstate } from "../../model/enums.ts";
 import { allDisks, ownsStorage } from "../../model/vm.ts";
 import { useJson } from "../live/answers.ts";
-import { carryOut } from "../live/changes.ts";
 import { go, place } from "../live/location.ts";
 import type { VmRow } from "../live/messages.ts";
 import { cluster } from "../live/store.ts";
@@ -15,7 +14,7 @@ import { Dialog } from "../parts/dialog.tsx";
 import { Check, DialogButtons, Field, Form } from "../parts/forms.tsx";
 import { closeDialog } from "../parts/overlays.tsx";
 import { capitalised, stateWord } from "../parts/states.tsx";
-import { type Change, changeEach, migrationBody, namesOf } from "./requests.ts";
+import { changeEach, migrationBody, namesOf } from "./requests.ts";
 
 interface Chosen {
   readonly vms: readonly VmRow[];
@@ -66,14 +65,13 @@ export function DeleteDialog({ vms }: Chosen) {
     disks?.length === 1 ? "disk" : `${disks?.length ?? ""} disks`.trim()
   }`;
   const isReady = !withDisks || typed.trim() === names;
-  const remove: Change = async ({ uuid }) => {
-    const outcome = await carryOut("DELETE /vms/{uuid}", { uuid, body: { deletestorage: withDisks } });
-    if (place.value.pathname.startsWith(`/ui/vms/${uuid}`)) go("/ui/vms");
-    return outcome;
-  };
   const submit = () => {
     closeDialog();
-    changeEach(vms, remove, { done: "deleted" });
+    changeEach(vms, "DELETE /vms/{uuid}", {
+      body: () => ({ deletestorage: withDisks }),
+      done: "deleted",
+      after: ({ uuid }) => place.value.pathname.startsWith(`/ui/vms/${uuid}`) && go("/ui/vms"),
+    });
   };
   return (
     <Dialog title={`Delete ${names}?`}>
@@ -120,12 +118,11 @@ export function MigrateDialog({ vms }: Chosen) {
   useLayoutEffect(() => list.current?.querySelector<HTMLElement>(":checked")?.focus(), [verdicts]);
   const submit = () => {
     closeDialog();
-    const migrate: Change = (vm) =>
-      carryOut("POST /vms/{uuid}/runstate/migrate", {
-        uuid: vm.uuid,
-        body: migrationBody(now(vm), target?.host ?? ""),
-      });
-    changeEach(vms, migrate, { done: target ? `migrated to ${target.name}` : "migrated", parallel: 2 });
+    changeEach(vms, "POST /vms/{uuid}/runstate/migrate", {
+      body: (vm) => migrationBody(now(vm), target?.host ?? ""),
+      done: target ? `migrated to ${target.name}` : "migrated",
+      parallel: 2,
+    });
   };
   return (
     <Dialog title={`Migrate ${namesOf(vms)}`}>

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { counted } from "../../cli/output/human.ts";
-import type { VmMigrateOptions } from "../../model/api.gen.ts";
+import type { BodyOf, InputOf, Route } from "../../client/routes.ts";
+import type { Batch, BatchItem, BatchResult, VmMigrateOptions } from "../../model/api.gen.ts";
 import { OFF } from "../../model/cluster/desired_state.ts";
 import { MigrationType } from "../../model/enums.ts";
 import { inBackground } from "../../std/background.ts";
@@ -12,7 +13,7 @@ import { cluster, clusterChange } from "../live/store.ts";
 import { tell } from "../parts/overlays.tsx";
 
 /** How long a restart waits for the guest to shut down. */
-const SHUTDOWN_MS = 300_000;
+export const SHUTDOWN_S = 600;
 
 /** The latest change of each VM that this tab waits for. */
 const awaited = new Map<string, symbol>();
@@ -22,53 +23,114 @@ export function isAwaited(uuid: string): boolean {
   return awaited.has(uuid);
 }
 
-/** Changes one VM. @param isLatest tells whether the user has asked for nothing else of it since */
-export type Change = (vm: VmRow, isLatest: () => boolean) => Promise<Outcome | undefined>;
+type VmRoute = Batch["route"];
 
-/**
- * Changes VMs, and tells the user what has become of it. This tab sends the requests, so the browser warns
- * before it is left while some are to come.
- * @param done how the sentence about them goes on: "started"
- */
-export function changeEach(
+/** How a change of one VM has ended. Neither field is set if the user has asked for something else. */
+interface Ending {
+  readonly outcome?: Pick<Outcome, "warning"> | undefined;
+  readonly error?: unknown;
+}
+
+/** Describes a change of VMs. */
+export interface Changes<R extends VmRoute> {
+  readonly body?: (vm: VmRow) => BodyOf<R>;
+  /** How the sentence about them goes on: "started". */
+  readonly done: string;
+  readonly parallel?: number;
+  /** Called for each VM that was changed. */
+  readonly after?: (vm: VmRow) => void;
+}
+
+/** Changes VMs, and tells the user what has become of it. One request has them all, so the tab may close. */
+export function changeEach<R extends VmRoute>(vms: readonly VmRow[], route: R, o: Changes<R>): void {
+  const mark = Symbol();
+  for (const { uuid } of vms) awaited.set(uuid, mark);
+  clusterChange.set();
+  const isLatest = ({ uuid }: VmRow) => awaited.get(uuid) === mark;
+  inBackground((async () => {
+    const endings = await submit(vms, route, o);
+    // Hosts of earlier versions do not have this route.
+    const old = vms.filter((vm) =>
+      route.endsWith("/restart") && cluster.vms.has(vm.uuid) && Object(endings.get(vm)?.error).status === 404
+    );
+    for (const [vm, ending] of await fromTab(old, (vm) => restartInSteps(vm, isLatest), o)) {
+      endings.set(vm, ending);
+    }
+    for (const vm of vms.filter(isLatest)) awaited.delete(vm.uuid);
+    clusterChange.set();
+    report(endings, o);
+  })());
+}
+
+async function submit<R extends VmRoute>(
   vms: readonly VmRow[],
-  change: Change,
-  { done, parallel = 4, hasSteps = false }: { done: string; parallel?: number; hasSteps?: boolean },
-): void {
+  route: R,
+  o: Changes<R>,
+): Promise<Map<VmRow, Ending>> {
+  const itemOf = (vm: VmRow) => ({ uuid: vm.uuid, body: o.body?.(vm) as BatchItem["body"] });
+  const one = (vm: VmRow) => carryOut<Route>(route, itemOf(vm) as InputOf<Route>);
+  const [first] = vms;
+  if (first && vms.length === 1) return new Map([[first, await endingOf(one(first))]]);
+  try {
+    const { result } = await carryOut("POST /batches", {
+      body: { route, items: vms.map(itemOf), parallel: o.parallel },
+    });
+    const { items } = result as BatchResult;
+    return new Map(vms.map((vm, at) => {
+      const { error, warning } = items[at] ?? {};
+      return [vm, error ? { error: new ApiError(error.detail, error.status) } : { outcome: { warning } }];
+    }));
+  } catch (error) {
+    // A token for other hosts could not follow an operation of the host that serves the page.
+    if (error instanceof ApiError && error.status === 403) return await fromTab(vms, one, o);
+    tell("bad", messageOf(error));
+    return new Map();
+  }
+}
+
+/** Sends the requests from this tab, so the browser warns before it is left. */
+async function fromTab(
+  vms: readonly VmRow[],
+  change: (vm: VmRow) => Promise<Outcome | undefined>,
+  { parallel = 4 }: { readonly parallel?: number },
+): Promise<Map<VmRow, Ending>> {
+  const endings = new Map<VmRow, Ending>();
   const warn = (event: Event) => event.preventDefault();
-  if (hasSteps || vms.length > parallel) addEventListener("beforeunload", warn);
+  addEventListener("beforeunload", warn);
+  await forEachConcurrently(parallel, vms, async (vm) => void endings.set(vm, await endingOf(change(vm))));
+  removeEventListener("beforeunload", warn);
+  return endings;
+}
+
+function endingOf(change: Promise<Outcome | undefined>): Promise<Ending> {
+  return change.then((outcome) => ({ outcome }), (error) => ({ error }));
+}
+
+function report(endings: ReadonlyMap<VmRow, Ending>, { done, after }: Omit<Changes<VmRoute>, "body">): void {
   const failures: string[] = [];
   const changed: VmRow[] = [];
-  const one = async (vm: VmRow) => {
-    const mark = Symbol();
-    awaited.set(vm.uuid, mark);
-    clusterChange.set();
-    try {
-      const outcome = await change(vm, () => awaited.get(vm.uuid) === mark);
-      if (outcome) changed.push(vm);
-      if (outcome?.warning) tell("warn", `${vm.name}: ${outcome.warning}`);
-    } catch (error) {
-      const message = messageOf(error);
-      failures.push(message.includes(vm.name) ? message : `${vm.name}: ${message}`);
-    }
-    if (awaited.get(vm.uuid) === mark) awaited.delete(vm.uuid);
-    clusterChange.set();
-  };
-  inBackground(
-    forEachConcurrently(parallel, vms, one).then(() => {
-      removeEventListener("beforeunload", warn);
-      if (changed.length > 0) {
-        tell("good", `${namesOf(changed)} ${changed.length === 1 ? "was" : "were"} ${done}.`);
-      }
-      const [first] = failures;
-      if (first) {
-        tell(
-          "bad",
-          failures.length === 1 ? first : `${failures.length} VMs have failed. The first: ${first}`,
-        );
-      }
-    }),
-  );
+  for (const [vm, { outcome, error }] of endings) {
+    const message = messageOf(error);
+    if (error) failures.push(message.includes(vm.name) ? message : `${vm.name}: ${message}`);
+    if (outcome) changed.push(vm);
+    if (outcome?.warning) tell("warn", `${vm.name}: ${outcome.warning}`);
+  }
+  for (const vm of changed) after?.(vm);
+  if (changed.length > 0) {
+    tell("good", `${namesOf(changed)} ${changed.length === 1 ? "was" : "were"} ${done}.`);
+  }
+  const [first] = failures;
+  if (first) {
+    tell("bad", failures.length === 1 ? first : `${failures.length} VMs have failed. The first: ${first}`);
+  }
+}
+
+/** Whether a host has refused these fields, and done nothing, because its version does not have them. */
+export function lacksFields(error: unknown, ...fields: readonly string[]): boolean {
+  return error instanceof ApiError &&
+    fields.some((name) =>
+      error.issues.some(({ field }) => field === name) || error.message.endsWith(`know "${name}"`)
+    );
 }
 
 /** "web1", or "3 VMs". */
@@ -76,17 +138,19 @@ export function namesOf(vms: readonly VmRow[]): string {
   return vms.length === 1 ? vms[0]?.name ?? "" : counted(vms.length, "VM");
 }
 
-/** Shuts a VM down, and starts it when it is off, as `virtx vm restart` does. */
-export async function restart({ uuid, name }: VmRow, isLatest: () => boolean): Promise<Outcome | undefined> {
+/** @param isLatest tells whether the user has asked for nothing else of the VM since */
+async function restartInSteps(vm: VmRow, isLatest: (vm: VmRow) => boolean): Promise<Outcome | undefined> {
+  const { uuid, name } = vm;
+  tell("info", `The host of ${name} has an older version, so keep this page open until it has restarted.`);
   await carryOut("DELETE /vms/{uuid}/runstate/boot", { uuid, body: { force: 0 } });
-  const deadline = Date.now() + SHUTDOWN_MS;
-  setTimeout(() => clusterChange.set(), SHUTDOWN_MS + 1_000);
+  const deadline = Date.now() + SHUTDOWN_S * 1_000;
+  setTimeout(() => clusterChange.set(), (SHUTDOWN_S + 1) * 1_000);
   await until(() => {
     if (Date.now() > deadline) throw new ApiError(`${name} has not shut down, so it is not started again.`);
     const runstate = cluster.vms.get(uuid)?.runstate;
-    return !isLatest() || runstate === undefined || OFF.includes(runstate) || undefined;
+    return !isLatest(vm) || runstate === undefined || OFF.includes(runstate) || undefined;
   });
-  return isLatest() ? await carryOut("POST /vms/{uuid}/runstate/boot", { uuid }) : undefined;
+  return isLatest(vm) ? await carryOut("POST /vms/{uuid}/runstate/boot", { uuid }) : undefined;
 }
 
 /** The body of a migration. @param host empty for the best one */

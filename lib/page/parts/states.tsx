@@ -58,6 +58,7 @@ export function operationTitle({ op }: Pick<Operation, "op">): string {
 const TITLES: Readonly<Record<string, string>> = {
   VmUpdate: "Edit",
   VmShutdown: "Shut down",
+  VmBatch: "Change several VMs",
   VmMigrateAbort: "Abort migration",
   VmImportOva: "Import OVA",
   VmExportOva: "Export OVA",

@@ -11,10 +11,8 @@ import { SHARED_ROOT } from "../../model/paths.ts";
 import { type Image, IMAGE_FIELD } from "../../model/storage/image.ts";
 import { vcpus, type Vmdef } from "../../model/vm.ts";
 import { inBackground } from "../../std/background.ts";
-import { ACTIONS } from "../actions/actions.tsx";
-import { advise } from "../actions/definitions.ts";
+import { advise, create as createVm } from "../actions/definitions.ts";
 import { useAnswer, useJson } from "../live/answers.ts";
-import { carryOut, until } from "../live/changes.ts";
 import { go, parameter, place } from "../live/location.ts";
 import { cluster } from "../live/store.ts";
 import { Card, Empty, Heading, Note } from "../parts/basics.tsx";
@@ -142,17 +140,16 @@ function NewVmForm(
       const { verdict, vmdef: advised } = advice.value && !advice.isOutdated
         ? advice.value
         : await advise({ vmdef, host: values.host });
-      const { vm: uuid, warning } = await carryOut("POST /vms", {
-        body: { vmdef: advised, host: verdict.host },
-        begun: ({ vm }) => {
+      const { vm: uuid, warning } = await createVm(
+        { vmdef: advised, host: verdict.host },
+        start,
+        ({ vm }) => {
           cluster.otherNames.set(vm, vmdef.name);
           setSent({ vm, isBusy: true });
         },
-      });
-      const vm = await until(() => cluster.vms.get(uuid));
-      tell(warning ? "warn" : "good", `${vm.name} was created on ${verdict.name}. ${warning ?? ""}`);
+      );
+      tell(warning ? "warn" : "good", `${vmdef.name} was created on ${verdict.name}. ${warning ?? ""}`);
       if (place.value === form) go(`/ui/vms/${uuid}`);
-      if (start) ACTIONS.start.run([vm]);
     } catch (error) {
       if (place.value === form) setSent({ failure: explained(error) });
       else tell("bad", explained(error));

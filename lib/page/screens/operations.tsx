@@ -22,7 +22,7 @@ const STATES = ["", "running", "failed", "completed"];
 const PAGE = 50;
 /** Those that can be cancelled at some point. */
 const CANCELLABLE =
-  /^(VmMigrate|VmCreate|VmUpdate|VmRestore|VmBoot|VmBackup|Backup\w+|ImageAdd|StorageWipe)$/;
+  /^(VmMigrate|VmCreate|VmUpdate|VmRestore|VmBoot|VmRestart|VmBatch|VmBackup|Backup\w+|ImageAdd|StorageWipe)$/;
 
 /** What was done in the cluster, and by whom. */
 export function OperationsScreen() {
@@ -110,14 +110,14 @@ function Row({ operation }: { readonly operation: Operation }) {
   const { id, op, vm, host, by, started, ended, error, warning, progress } = operation;
   const { user } = cluster.link;
   const canCancel = cluster.isLive && cluster.may("operator") && cluster.isUnderWay(operation) &&
-    CANCELLABLE.test(op) && (!user?.scope || by === user.name);
+    (CANCELLABLE.test(op) || !!progress?.waitsfor) && (!user?.scope || by === user.name);
   const cancel = () =>
     void request("DELETE /operations/{uuid}", { uuid: id }).catch((error) => tell("bad", messageOf(error)));
   const remark = error?.detail ?? warning ?? progress?.waitsfor;
   return (
     <tr>
       <th scope="row">
-        {operationTitle(operation)} {/^(Vm|Snapshot)/.test(op) && <VmLink uuid={vm} />}
+        {operationTitle(operation)} {/^(Vm(?!Batch)|Snapshot)/.test(op) && <VmLink uuid={vm} />}
         {targetText(operation)}
         {remark && <p class={operation.state === "failed" ? "problem" : "hint"}>{remark}</p>}
         {error?.errors?.map(({ field, message }) => <p key={field} class="problem">{field} {message}</p>)}

@@ -5,9 +5,8 @@ import { CONSISTENCY_WORDS } from "../../cli/views/consistency.ts";
 import type { Snapshot } from "../../model/api.gen.ts";
 import { ACTIONS, offerOf } from "../actions/actions.tsx";
 import { isOff } from "../actions/definitions.ts";
-import { ask } from "../live/api.ts";
-import { type Call, call, useListed } from "../live/calls.ts";
-import { carryOut } from "../live/changes.ts";
+import { reverting } from "../actions/reverts.ts";
+import { call, useListed } from "../live/calls.ts";
 import type { VmRow } from "../live/messages.ts";
 import { cluster } from "../live/store.ts";
 import { Ago, Note } from "../parts/basics.tsx";
@@ -73,41 +72,30 @@ function branches(all: readonly Snapshot[], parent = "", depth = 0): readonly Br
 }
 
 function revert(vm: VmRow, { name, consistency }: Snapshot): void {
-  const { uuid } = vm, hasMemory = consistency === "memory", hasGuest = !isOff(uuid);
-  const reverting = call("POST /vms/{uuid}/snapshots/revert", { uuid, body: { name } });
-  const steps = (start: boolean): Call => ({
-    check: hasGuest ? undefined : reverting.check,
-    async send(report) {
-      if (hasGuest && !isOff(uuid)) {
-        const { items } = await ask("GET /vms/{uuid}/snapshots", { uuid });
-        if (items.every((one) => one.name !== name)) {
-          throw new Error(`Snapshot ${name} was deleted meanwhile`);
-        }
-        await carryOut("DELETE /vms/{uuid}/runstate/boot", { uuid, body: { force: 1 } });
-      }
-      const sent = await reverting.send(report);
-      if (!start) return sent;
-      return await carryOut("POST /vms/{uuid}/runstate/boot", {
-        uuid,
-        body: hasMemory ? { snapshot: name } : {},
-      })
-        .then(() => sent, ({ message }: Error) => ({ ...sent, warning: message }));
-    },
-  });
+  const hasMemory = consistency === "memory";
+  const hasGuest = !isOff(vm.uuid);
   showForm({
     title: `Revert ${vm.name} to ${name}?`,
     action: "Revert",
     isDangerous: true,
-    initial: { start: hasGuest || hasMemory },
-    fields: () => [(hasGuest || hasMemory) && { key: "start", label: "Start it afterwards" }],
-    plan: ({ start }) => ({
-      call: steps(start),
-      words: ["snapshot", "revert", ...vmWords([vm]), name, ...flags({ "no-start": !start })],
+    initial: { start: hasGuest || hasMemory, memory: hasMemory },
+    fields: ({ start }) => [
+      (hasGuest || hasMemory) && { key: "start", label: "Start it afterwards" },
+      start && hasMemory && { key: "memory", label: "Resume from the saved memory" },
+    ],
+    plan: ({ start, memory }) => ({
+      call: reverting(vm.uuid, { name, stop: hasGuest, start, memory }),
+      words: [
+        "snapshot",
+        "revert",
+        ...vmWords([vm]),
+        name,
+        ...flags({ "no-start": !start, "no-memory": hasMemory && !memory }),
+      ],
       effects: [
         hasGuest && `${vm.name} is forced off.`,
         "What it has written since its last snapshot is lost. All snapshots stay.",
-        start &&
-        `It then ${hasMemory ? "resumes from the saved memory" : "boots"}; keep this page open until then.`,
+        start && `It then ${memory ? "resumes from the saved memory" : "boots"}.`,
       ],
       done: `${vm.name} was reverted to ${name}.`,
     }),

@@ -5,6 +5,7 @@ import { heldDisks } from "../../domain_xml/writable_disks.ts";
 import type { DefinedDomain } from "../../host/local_domains.ts";
 import { isPausedByIoError } from "../../host/runstate.ts";
 import type { Hypervisor } from "../../libvirt/hypervisor.ts";
+import { OFF } from "../../model/cluster/desired_state.ts";
 import type { Mode } from "../../model/dry_run.ts";
 import { orRefusal, VirtxError } from "../../model/error.ts";
 import { vmLeaseKey } from "../../model/storage/lease_key.ts";
@@ -63,6 +64,8 @@ export interface AttachmentsOptions extends ImageLocksOptions {
 /** What the caller adds to a start. */
 export interface Start extends Mode {
   readonly control?: OperationControl | undefined;
+  /** For a dry run ahead: the definition that the VM will have by then. */
+  readonly xml?: string | undefined;
   /** May throw to call the start off. It comes after all waits for leases and locks. */
   readonly lastCheck?: (() => Promise<void>) | undefined;
 }
@@ -87,6 +90,8 @@ export class Attachments {
   ): Promise<void> {
     const o = this.#o, { hypervisor, storage: { reach, layers, variables } } = o;
     const { uuid, xml } = domain, what = o.vms.what(uuid, "start"), cannot = `Cannot ${what}`;
+    // Before a restart, the leases and devices that the start needs are still those of the VM's own guest.
+    const running = how.isAhead === true && !OFF.includes(domain.runstate);
     let chains: ImageChains = new Map();
     await attach([
       { acquire: async () => xml.includes(variablesPath(uuid)) && await variables.prepare() },
@@ -96,16 +101,16 @@ export class Attachments {
       { check: (mode) => o.holders.requireIdle(uuid, "start", mode) },
       { check: () => o.cloneBases.requireNone(domain) },
       { check: () => o.knownDevices.requireSame(domain, "start") },
-      { check: (mode) => o.owners.requireOwn(domain, "start", mode) },
+      { check: (mode) => o.owners.requireOwn(domain, "start", { ...mode, running }) },
       { check: () => onStorage(cannot, () => requireKnownLayers(layers, xml)) },
       { check: (mode) => o.lunHosts.admit(domain, what, mode) },
-      { check: (mode) => o.knownDevices.take(domain, mode) },
-      { check: (mode) => o.poolClients.preflight(domain, cannot, mode) },
+      { check: (mode) => !running && o.knownDevices.take(domain, mode) },
+      { check: (mode) => o.poolClients.preflight(domain, cannot, running ? {} : mode) },
       { acquire: () => o.iscsiLogins.adopt(domain) },
       { check: (mode) => o.networks?.admit(uuid, xml, cannot, mode) },
       { acquire: () => o.poolClients.adopt(domain, cannot) },
       // A real start checks the leases only after it has waited for the lockspace.
-      { check: ({ isDryRun }) => isDryRun && o.guestLeases.requireFree(domain, what) },
+      { check: ({ isDryRun }) => isDryRun && !running && o.guestLeases.requireFree(domain, what) },
       { hold: (rest) => o.guestLeases.start(domain, rest, how.control) },
       seed,
       { hold: (rest) => new ImageLocks(o).around(uuid, rest, how.control) },

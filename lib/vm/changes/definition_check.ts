@@ -35,7 +35,7 @@ import { isExclusive } from "../ownership/registered_disks.ts";
 
 /** Dependencies of {@link DefinitionChecker}. */
 export interface DefinitionCheckerOptions {
-  readonly hypervisor: Pick<Hypervisor, "activeNetworks">;
+  readonly hypervisor: Pick<Hypervisor, "activeNetworks" | "driver">;
   readonly monitor: Pick<HostMonitor, "uuid" | "context" | "domain" | "hasBridge" | "domains">;
   readonly equipment: Pick<Equipment, "lacks">;
   readonly networks?: Networks | undefined;
@@ -265,6 +265,22 @@ export class DefinitionChecker {
       }
     }
     return obstacles;
+  }
+
+  /**
+   * Why a start with this definition would fail on this host, if that is known.
+   * @param guest what runs now. A size with which it does is no reason
+   */
+  async whyNoStart(def: Vmdef, guest: Vmdef | undefined): Promise<string | undefined> {
+    const reasons = (issues: Iterable<FieldIssue>) =>
+      [...issues].flatMap(({ message }) =>
+        /^it (?:cannot|can never) start here: (.*)/.exec(message)?.[1] ?? []
+      );
+    const disproved = guest ? reasons(this.#capacity(guest, 0)) : [];
+    const sizes = reasons(this.#capacity(def, 0)).filter((reason) => !disproved.includes(reason));
+    // Other drivers run guests without their bridges.
+    return sizes[0] ??
+      (this.#o.hypervisor.driver === "QEMU" ? reasons(await this.#networks(def))[0] : undefined);
   }
 
   /** The result in the form of the API. */

@@ -39,7 +39,7 @@ import type { Clock } from "../../std/clock.ts";
 import type { FileMark } from "../../storage/drivers/file_mark.ts";
 import type { PendingChanges } from "../local/pending_changes.ts";
 import { holdEndingLeases } from "../leases/ended_leases.ts";
-import type { LocalVms } from "../local/local_vms.ts";
+import { type LocalVms, offOrAhead } from "../local/local_vms.ts";
 import type { LunWipes } from "../luns/lun_wipes.ts";
 import { deletionWipes, unmanagedDevices, updateWipes } from "../luns/vm_wipes.ts";
 import type { OperationControl } from "../operations/operation_handle.ts";
@@ -472,19 +472,24 @@ export class Updates {
     uuid: string,
     { deletestorage, now, wipe, wiperate }: VmDeleteOptions,
     precondition?: Precondition,
+    mode: Mode = DRY_RUN,
   ): Promise<string | undefined> {
     const { work, owners, wipes } = this.#o;
     return await work.onStorage(uuid, "delete", async () => {
-      const { domain: { xml }, def } = await this.#requireDeletable(
+      const { domain: { xml, runstate }, def } = await this.#requireDeletable(
         uuid,
         deletestorage,
         precondition,
-        DRY_RUN,
+        mode,
       );
       if (deletestorage && !now) await this.#requireTrash(uuid, "delete", removable(allDisks(def)), DRY_RUN);
-      if (wipe) await wipes.check(deletionWipes(uuid, { def, xml }, wipe, wiperate));
+      // A guest has its LUNs open, and holds their leases.
+      if (wipe && OFF.includes(runstate)) {
+        await wipes.check(deletionWipes(uuid, { def, xml }, wipe, wiperate));
+      }
       const own = deletestorage ? allDisks(def).filter(ownsStorage).map(({ path }) => path) : [];
       const kept = [...await owners.users(own, uuid, "any")];
+      snapshotFiles(xml, def, own.filter((path) => kept.every(([other]) => other !== path)));
       return kept.map(([path, user]) => `disk "${path}" is kept: it belongs to ${user}`).join("; ") ||
         undefined;
     }, DRY_RUN);
@@ -507,7 +512,7 @@ export class Updates {
 
   async #requireDeletable(uuid: string, withStorage: boolean, precondition: Precondition, mode: Mode = {}) {
     const { vms, holders } = this.#o;
-    const domain = await vms.require(uuid, "delete", OFF);
+    const domain = await vms.require(uuid, "delete", offOrAhead(mode));
     await holders.requireIdle(uuid, "delete", mode);
     if (withStorage) await holders.requireSole(uuid);
     await this.#requireTag(uuid, precondition, "delete");

@@ -6,8 +6,9 @@ import { showDomain } from "../../domain_xml/show.ts";
 import type { Equipment } from "../../host/equipment.ts";
 import type { DefinedDomain } from "../../host/monitor.ts";
 import type { Hypervisor } from "../../libvirt/hypervisor.ts";
+import { OFF } from "../../model/cluster/desired_state.ts";
 import { VirtxError } from "../../model/error.ts";
-import { isAboutQemu } from "../../model/definition/needs.ts";
+import { isAboutQemu, parseNeed } from "../../model/definition/needs.ts";
 import { serialLogPath } from "../../model/paths.ts";
 
 /** Turns a definition into the XML of one start. */
@@ -28,11 +29,13 @@ export interface Equipped {
  */
 export async function equip(
   { equipment, hypervisor }: { readonly equipment: Equipment; readonly hypervisor: Pick<Hypervisor, "kept"> },
-  { uuid, xml }: DefinedDomain,
+  { uuid, xml, runstate }: DefinedDomain,
   what: string,
 ): Promise<Equipped> {
   // libvirt checks the machine type itself, and knows it for any emulator.
-  const needs = [...needsInXml(xml), ...platformNeedsInXml(xml).filter((need) => !isAboutQemu(need))];
+  const needs = [...needsInXml(xml), ...platformNeedsInXml(xml).filter((need) => !isAboutQemu(need))]
+    // Before a restart, the VM's own guest still has the hugepages.
+    .filter((need) => OFF.includes(runstate) || parseNeed(need).kind !== "pages");
   if (needs.length === 0) return {};
   const { mappings, cloud_init_secret: secret } = showDomain(uuid, xml).def;
   try {

@@ -31,11 +31,14 @@ import type { Storage } from "../../storage/host/storage.ts";
 import type { BackupRuns } from "../local/backup_runs.ts";
 import type { Settlement } from "../changes/settlement.ts";
 import type { DesiredStates } from "./desired_states.ts";
-import { ACTIVE, type LocalVms } from "../local/local_vms.ts";
+import { ACTIVE, type LocalVms, offOrAhead } from "../local/local_vms.ts";
 import type { OperationLog } from "../operations/operation_log.ts";
 import type { RegistrySync } from "../ownership/registry_sync.ts";
 import type { VmHolders } from "../ownership/vm_holders.ts";
 import type { VmWork } from "../changes/work.ts";
+import type { Agents } from "./agents.ts";
+import type { DefinitionChecker } from "../changes/definition_check.ts";
+import { setResumedClock } from "./resumed_clock.ts";
 import type { EndLog } from "./end_log.ts";
 
 /** Dependencies of {@link Guests}. */
@@ -59,13 +62,22 @@ export interface GuestsOptions {
   readonly inventory: Inventory;
   readonly runs: Pick<BackupRuns, "giveWay">;
   /** See Snapshots.continuing. */
-  readonly continuing: (domain: DefinedDomain, snapshot: string) => Promise<Launch>;
+  readonly continuing: (domain: DefinedDomain, options: VmBootOptions, how: Start) => Promise<Resumption>;
+  readonly agents: Pick<Agents, "run">;
+  readonly checker: Pick<DefinitionChecker, "whyNoStart">;
   readonly clock: Clock;
   readonly log: Logger;
 }
 
 /** The call to libvirt that starts a guest. */
 type Launch = () => Promise<void>;
+
+/** A start from the memory of a snapshot. */
+export interface Resumption {
+  /** The XML of the guest. */
+  readonly xml: string;
+  readonly launch: Launch;
+}
 
 const SIGNAL_VERBS = { reset: "reset", nmi: "interrupt", keys: "press keys in" } as const;
 
@@ -84,12 +96,16 @@ export class Guests {
     if (!how.isDryRun && OFF.includes(this.#o.vms.find(uuid, "start").runstate)) {
       await this.#o.runs.giveWay(uuid, { to: "a start", waits: false });
     }
-    await this.#operate("VmBoot", uuid, "start", OFF, (domain) => this.#start(domain, options, how), how);
+    const start = (domain: DefinedDomain) =>
+      this.#start({ ...domain, xml: how.xml ?? domain.xml }, options, how);
+    await this.#operate("VmBoot", uuid, "start", offOrAhead(how), start, how);
+    if (options.snapshot !== undefined && !how.isDryRun) await setResumedClock(this.#o, uuid, how.control);
   }
 
   async #start(domain: DefinedDomain, options: VmBootOptions, how: Start): Promise<void> {
     const { hypervisor, vms, attachments } = this.#o, { uuid } = domain, { control, isDryRun } = how;
-    const continued = await this.#continuing(domain, options);
+    const continued = await this.#continuing(domain, options, how);
+    if (how.isAhead) await this.#requireStartable(domain, continued?.xml ?? domain.xml);
     const once = await this.#bootingOnce(domain, options);
     if (!isDryRun) await vms.endCrashed(domain);
     const { adapt: map, vendorData } = await equip(this.#o, domain, vms.what(uuid, "start"));
@@ -98,7 +114,22 @@ export class Guests {
       const assigned = await this.#o.networks?.assignments(uuid);
       await this.#seed.around(domain, { ...options, vendorData, control, assigned }, rest);
     };
-    await attachments.start(domain, { hold }, continued ?? (() => hypervisor.start(uuid, adapt)), how);
+    await attachments.start(
+      domain,
+      { hold },
+      continued?.launch ?? (() => hypervisor.start(uuid, adapt)),
+      how,
+    );
+  }
+
+  /** Finds what a plain start leaves to libvirt, for workflows that must know it before they stop a guest. */
+  async #requireStartable({ uuid, runstate }: DefinedDomain, xml: string): Promise<void> {
+    const { hypervisor, checker, vms } = this.#o;
+    const live = OFF.includes(runstate) ? undefined : showDomain(uuid, await hypervisor.liveXml(uuid)).def;
+    const why = await hypervisor.isPersistent(uuid)
+      ? await checker.whyNoStart(showDomain(uuid, xml).def, live)
+      : "it has no definition, so it ends with its guest";
+    if (why !== undefined) throw new VirtxError("conflict", `Cannot ${vms.what(uuid, "start")}: ${why}`);
   }
 
   /**
@@ -243,11 +274,16 @@ export class Guests {
   }
 
   /** What starts the guest from the memory of a snapshot, if that is asked for. */
-  async #continuing(domain: DefinedDomain, { snapshot, once }: VmBootOptions): Promise<Launch | undefined> {
+  async #continuing(
+    domain: DefinedDomain,
+    options: VmBootOptions,
+    how: Start,
+  ): Promise<Resumption | undefined> {
+    const { snapshot, once } = options;
     if (snapshot === undefined) return undefined;
-    return await onStorage(`Cannot ${this.#o.vms.what(domain.uuid, "continue")} from "${snapshot}"`, () => {
+    return await onStorage(`Cannot ${this.#o.vms.what(domain.uuid, "resume")} from "${snapshot}"`, () => {
       if (once !== undefined) throw new VirtxError("invalid", `it would not boot from ${once}`);
-      return this.#o.continuing(domain, snapshot);
+      return this.#o.continuing(domain, options, how);
     });
   }
 

@@ -13,6 +13,19 @@ import type { Image } from "../../model/storage/image.ts";
 import type { SnapshotOptions } from "../../model/storage/snapshot.ts";
 import type { GuestFiles } from "../../storage/guestfs/guest_files.ts";
 import type { OperationControl } from "../operations/operation_handle.ts";
+import type { Workflow } from "./workflow.ts";
+
+/** A revert with what comes before and after it. */
+export interface RevertOptions {
+  readonly name: string;
+  /** Whether a running guest is stopped by force first. */
+  readonly stop?: boolean | undefined;
+  readonly start?: boolean | undefined;
+  /** False boots the guest even if the snapshot has its memory. */
+  readonly memory?: boolean | undefined;
+  /** See VmBootOptions. */
+  readonly hasQuota?: boolean | undefined;
+}
 
 /** The snapshots of this host's VMs. A VM must be off or run, unless something else is said. */
 export interface SnapshotUseCases {
@@ -20,12 +33,14 @@ export interface SnapshotUseCases {
   take(uuid: string, options: SnapshotOptions, control?: OperationControl): Promise<void>;
   /** Returns the disks of a VM that is off to a snapshot. What was written after the last one is lost. */
   revert(uuid: string, name: string, control?: OperationControl): Promise<void>;
+  /** The workflow around {@link revert}. It has the dry run. */
+  reverting(uuid: string, options: RevertOptions): Promise<Workflow>;
   /** The snapshot is gone at once. If its files cannot be merged now, it warns, and they are merged later. */
   delete(uuid: string, name: string, control?: OperationControl): Promise<void>;
   /** Drops the list of snapshots after other tools have merged their layers. It deletes no file. */
   forget(uuid: string, control?: OperationControl): Promise<void>;
   /** Their dry runs. */
-  readonly check: Pick<SnapshotUseCases, "take" | "revert" | "delete" | "forget">;
+  readonly check: Pick<SnapshotUseCases, "take" | "delete" | "forget">;
 }
 
 /** The UUID of a VM, or a test of UUIDs. */

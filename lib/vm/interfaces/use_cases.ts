@@ -34,6 +34,7 @@ import type { LunView } from "../../storage/drivers/lun/luns.ts";
 import type { IscsiNode } from "../../storage/drivers/iscsi/open_iscsi.ts";
 import type { Precondition } from "../local/definition_tag.ts";
 import type { CopyStep, DomainStatus, TargetCheck } from "../../wire/migrations.ts";
+import type { WorkflowUseCases } from "./workflow.ts";
 import type { OperationControl } from "../operations/operation_handle.ts";
 
 /** What is known of hosts that are away and of their VMs, and the removal of such a host. */
@@ -88,6 +89,8 @@ export interface BegunMigration {
  */
 export interface VmUseCases {
   readonly check: VmChecks;
+  /** Combines these with a stop before and a start after them. */
+  readonly workflows: WorkflowUseCases;
   /**
    * Provisions, defines and registers a VM. Warns of what may surprise, for example that it cannot start on
    * this host.
@@ -196,7 +199,12 @@ export interface VmChecks {
   signal(uuid: string, signal: GuestSignal): Promise<void>;
   rescan(uuid: string): Promise<void>;
   askAgent(uuid: string, task: AgentTask): Promise<void>;
-  delete(uuid: string, options: VmDeleteOptions, precondition?: Precondition): Promise<string | undefined>;
+  delete(
+    uuid: string,
+    options: VmDeleteOptions,
+    precondition?: Precondition,
+    mode?: Mode,
+  ): Promise<string | undefined>;
   register(uuid: string): Promise<string | undefined>;
   exportOva(uuid: string, path: string): Promise<void>;
   abortMigration(uuid: string): Promise<void>;

@@ -6,7 +6,8 @@ import { libvirtName } from "../../domain_xml/libvirt_name.ts";
 import type { DefinedDomain, HostMonitor, LocalDomain } from "../../host/monitor.ts";
 import { runstateOf } from "../../host/runstate.ts";
 import type { Hypervisor } from "../../libvirt/hypervisor.ts";
-import { type DesiredState, stepTowards } from "../../model/cluster/desired_state.ts";
+import { type DesiredState, OFF, stepTowards } from "../../model/cluster/desired_state.ts";
+import type { Mode } from "../../model/dry_run.ts";
 import { enumName, Runstate } from "../../model/enums.ts";
 import { VirtxError } from "../../model/error.ts";
 import { unknownVm } from "../../model/error_texts.ts";
@@ -33,6 +34,11 @@ export const ACTIVE: readonly Runstate[] = [
   Runstate.pmsuspended,
   Runstate.crashed,
 ];
+
+/** The states in which a step may be checked that needs its VM off. */
+export function offOrAhead({ isAhead }: Mode): readonly Runstate[] {
+  return isAhead ? [Runstate.poweroff, ...ACTIVE] : OFF;
+}
 
 /** Finds the VMs of this host for operations, and refuses an operation with a message that names the VM. */
 export class LocalVms {

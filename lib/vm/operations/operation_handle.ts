@@ -32,6 +32,14 @@ export interface OperationControl {
   warn(text: string): void;
 }
 
+/** What an operation with several steps needs in addition. */
+export interface WorkflowControl extends OperationControl {
+  /** Keeps plain JSON data for the next virtxd, in case this one ends before the operation does. */
+  checkpoint(data: unknown): Promise<void>;
+  /** Reports that the change was made, but a step after it failed. The operation then completes. */
+  leftUndone(error: VirtxError): void;
+}
+
 /**
  * Throws if the operation was cancelled.
  * @param what the operation, for the message: `Cannot create VM "web1"`
@@ -44,14 +52,17 @@ export function unlessCancelled(control: OperationControl | undefined, what: str
 /**
  * A running operation: carried out through {@link OperationControl}, and watched and cancelled from outside.
  */
-export class OperationHandle implements OperationControl {
+export class OperationHandle implements WorkflowControl {
   readonly #cancelled = new AbortController();
   readonly #begun = Promise.withResolvers<void>();
   #source: ProgressSource = () => undefined;
   readonly #warnings: string[] = [];
   #waitsFor: string | undefined;
 
-  constructor() {
+  /** See {@link WorkflowControl.leftUndone}. */
+  undone: VirtxError | undefined;
+
+  constructor(readonly checkpoint: WorkflowControl["checkpoint"] = () => Promise.resolve()) {
     onNotice(this.signal, (notice) => {
       if ("warning" in notice) this.warn(notice.warning);
       else this.#waitsFor = notice.waitsFor;
@@ -77,6 +88,11 @@ export class OperationHandle implements OperationControl {
 
   warn(text: string): void {
     this.#warnings.push(text);
+  }
+
+  leftUndone(error: VirtxError): void {
+    this.undone = error;
+    this.warn(error.message);
   }
 
   /** All warnings in one text, or undefined if there is none. */

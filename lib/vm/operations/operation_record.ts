@@ -20,7 +20,7 @@ const MESSAGE_MAX = 4_000;
  * new object.
  */
 export interface TrackedOperation extends OperationFields {
-  /** Why it failed, or what was cancelled. */
+  /** Why it failed, or what was cancelled. If it completed, why a step after its change failed. */
   readonly error?: OperationFailure | undefined;
   /** Its result as plain JSON data, or undefined if it has none. */
   readonly result?: unknown;
@@ -46,6 +46,8 @@ export interface KeptOperation {
   readonly key: string | undefined;
   /** The fingerprint of the request. Requests with the same key must have the same fingerprint. */
   readonly fingerprint: string | undefined;
+  /** How far a running workflow has come. */
+  readonly checkpoint?: unknown;
 }
 
 /** The final state of an operation that threw this error. */
@@ -77,17 +79,23 @@ const Stored = z.object({
   warning: z.string().optional(),
   key: z.string().optional(),
   fingerprint: z.string().optional(),
+  checkpoint: z.unknown().optional(),
 });
 
 /** An operation as a line of an OperationFile. */
-export function lineOf({ operation, key, fingerprint }: KeptOperation): string {
-  return JSON.stringify({ ...operation, key, fingerprint });
+export function lineOf({ operation, key, fingerprint, checkpoint }: KeptOperation): string {
+  return JSON.stringify({ ...operation, key, fingerprint, checkpoint });
 }
 
 /** Parses a line. Returns undefined if a crash has truncated it. */
 export function parseLine(line: string): KeptOperation | undefined {
   const stored = Stored.safeParse(parseIfJson(line)).data;
   if (!stored) return undefined;
-  const { key, fingerprint, ...operation } = stored;
-  return { operation: Object.freeze(operation), key, fingerprint };
+  const { key, fingerprint, checkpoint, ...operation } = stored;
+  return {
+    operation: Object.freeze(operation),
+    key,
+    fingerprint,
+    ...checkpoint !== undefined && { checkpoint },
+  };
 }

@@ -8,10 +8,10 @@ import { VirtxError } from "../../model/error.ts";
 import type { Logger } from "../../diagnostics/log.ts";
 import { settlesWithin } from "../../std/timeout.ts";
 import {
-  type OperationControl,
   OperationHandle,
   type OperationProgress,
   unlessCancelled,
+  type WorkflowControl,
 } from "./operation_handle.ts";
 import { OperationFile } from "./operation_file.ts";
 import {
@@ -55,6 +55,7 @@ const CANCELLABLE: readonly string[] = [
   "VmTemplate",
   "VmSparsify",
   "SnapshotDelete",
+  "VmBatch",
 ];
 
 /** What is known of an operation when it begins. */
@@ -81,7 +82,7 @@ export interface OperationRun<T> {
 }
 
 /** Carries an operation out. */
-export type OperationWork<T> = (control: OperationControl) => Promise<T>;
+export type OperationWork<T> = (control: WorkflowControl) => Promise<T>;
 
 export interface OperationFilter {
   readonly vm?: string | undefined;
@@ -236,12 +237,14 @@ export class Operations implements Disposable {
    * @param resume returns or throws what the operation itself would have
    */
   async settle(
-    resume: (operation: TrackedOperation, control: OperationControl) => Promise<unknown>,
+    resume: (operation: TrackedOperation, control: WorkflowControl, checkpoint: unknown) => Promise<unknown>,
   ): Promise<void> {
     const interrupted = [...this.#interrupted].flatMap((id) => this.#entries.get(id) ?? []);
     this.#interrupted.clear();
     await Promise.all(interrupted.map(async (entry) => {
-      const { done, goesOn } = runOf(this.#start(entry, (control) => resume(entry.operation, control)));
+      const { done, goesOn } = runOf(
+        this.#start(entry, (control) => resume(entry.operation, control, entry.checkpoint)),
+      );
       await Promise.race([done.catch(() => {}), goesOn]);
       const { id, op, vm } = entry.operation;
       const state = this.#entries.get(id)?.operation.state;
@@ -249,12 +252,16 @@ export class Operations implements Disposable {
     }));
   }
 
-  #start({ operation, key, fingerprint }: KeptOperation, work: OperationWork<unknown>): Entry {
-    const kept = { operation, key, fingerprint };
-    const course = new OperationHandle();
+  #start({ operation, key, fingerprint, checkpoint }: KeptOperation, work: OperationWork<unknown>): Entry {
+    const kept = { operation, key, fingerprint, checkpoint };
+    const course = new OperationHandle(async (checkpoint) => {
+      const reached = { ...entry, checkpoint };
+      this.#entries.set(operation.id, reached);
+      await this.#write(reached);
+    });
     const done = this.#execute(kept, course, work);
     done.catch(() => {}); // whether it fails is kept, even if nobody awaits it
-    const entry = { ...kept, running: { course, done } };
+    const entry: Entry = { ...kept, running: { course, done } };
     this.#put(entry);
     return entry;
   }
@@ -277,7 +284,13 @@ export class Operations implements Disposable {
       await this.#end(kept, failedBy(error));
       throw error;
     }
-    await this.#end(kept, { state: "completed", result, ...(course.warning && { warning: course.warning }) });
+    const { warning, undone } = course;
+    await this.#end(kept, {
+      ...undone && failedBy(undone),
+      state: "completed",
+      result,
+      ...warning && { warning },
+    });
     return result;
   }
 
@@ -368,8 +381,8 @@ export class Operations implements Disposable {
 
 function runOf<T>({ operation, running }: Entry): OperationRun<T> {
   if (running) return { operation, goesOn: running.course.goesOn, done: running.done as Promise<T> };
-  const { error, result } = operation;
-  const done = error ? Promise.reject(toError(error)) : Promise.resolve(result as T);
+  const { state, error, result } = operation;
+  const done = error && state !== "completed" ? Promise.reject(toError(error)) : Promise.resolve(result as T);
   done.catch(() => {}); // as for a running one
   return { operation, goesOn: undefined, done };
 }

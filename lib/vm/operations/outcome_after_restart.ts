@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
+import { wasReverted } from "../../domain_xml/copies/snapshots.ts";
 import { operationsOf } from "../../domain_xml/parse.ts";
 import type { LocalDomain } from "../../host/monitor.ts";
 import { VirtxError } from "../../model/error.ts";
@@ -9,11 +10,13 @@ import type { TrackedOperation } from "./operation_record.ts";
  * (VmService.recover). Returns what the operation would have returned.
  *
  * @param domain the VM, if this host has it
+ * @param before what a workflow has noted of the VM before the change
  * @throws VirtxError why the operation failed; unavailable: it was undone, or its outcome is unknown
  */
 export function outcomeAfterRestart(
   { op, vm, started }: TrackedOperation,
   domain: LocalDomain | undefined,
+  before?: string,
 ): unknown {
   switch (op) {
     case "VmCreate":
@@ -27,6 +30,9 @@ export function outcomeAfterRestart(
     case "VmMigrate":
       if (domain) throw stayed(domain, started);
       return {};
+    case "SnapshotRevert":
+      if (before !== undefined && domain?.xml && wasReverted(domain.xml, before)) return undefined;
+      throw interrupted(op, "see the VM for whether it took effect");
     default:
       throw interrupted(op, "see the VM for whether it took effect");
   }

@@ -1,14 +1,12 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { isDefect, logFailure } from "../../diagnostics/defect.ts";
-import { writtenDisks } from "../../domain_xml/checks/disk_files.ts";
-import { pendingChanges } from "../../domain_xml/live/plan.ts";
 import { markChange } from "../../domain_xml/marks.ts";
-import { chainsIn, continuedXml, readTree, withNewGeneration } from "../../domain_xml/copies/snapshots.ts";
+import { chainsIn, readTree, withNewGeneration } from "../../domain_xml/copies/snapshots.ts";
 import type { DefinedDomain } from "../../host/monitor.ts";
 import type { ClusterPlatform } from "../../host/cluster_platform.ts";
 import type { SnapshotList } from "../../model/api.gen.ts";
 import { OFF } from "../../model/cluster/desired_state.ts";
-import { DRY_RUN, type Mode } from "../../model/dry_run.ts";
+import { AHEAD, DRY_RUN, type Mode } from "../../model/dry_run.ts";
 import { Runstate } from "../../model/enums.ts";
 import { errorMessage, VirtxError } from "../../model/error.ts";
 import { layerId, type SnapshotOptions } from "../../model/storage/snapshot.ts";
@@ -19,11 +17,17 @@ import { regularly } from "../../std/regularly.ts";
 import { imageDisks } from "../changes/layered_disks.ts";
 import type { SharedDefinitions } from "../changes/shared_definitions.ts";
 import type { VmWork } from "../changes/work.ts";
-import type { SnapshotUseCases } from "../interfaces/disk_use_cases.ts";
+import type { VmBootOptions } from "../../model/vm.ts";
+import type { Start } from "../attach/attachments.ts";
+import type { Resumption } from "../guest/guests.ts";
+import { offOrAhead } from "../local/local_vms.ts";
+import type { CheckedChange, Workflow } from "../interfaces/workflow.ts";
+import type { RevertOptions, SnapshotUseCases } from "../interfaces/disk_use_cases.ts";
 import type { VmTurns } from "../local/turns.ts";
 import type { OperationControl } from "../operations/operation_handle.ts";
 import { LayeredVm, type LayeredVmOptions } from "./layered_vm.ts";
-import { requireNative } from "./native.ts";
+import { planResumption } from "./resuming.ts";
+import { checkRevert, disksBeside, layersOf } from "./reverting.ts";
 import { checkSnapshot, takeSnapshot, withNewTops } from "./taking.ts";
 import { ALL, QUICK, Tidying, URGENT } from "./tidying.ts";
 import { alsoAbortedBy } from "../../std/notices.ts";
@@ -87,15 +91,46 @@ export class Snapshots implements SnapshotUseCases {
     });
   }
 
-  async revert(uuid: string, name: string, control?: OperationControl): Promise<void> {
+  async reverting(uuid: string, { name, stop, start, memory, hasQuota }: RevertOptions): Promise<Workflow> {
+    const { vms, hypervisor } = this.#o;
+    vms.find(uuid, "revert");
+    const { id, consistency } = await onStorage(
+      `Cannot ${vms.what(uuid, "revert")}`,
+      async () => find(readTree(await hypervisor.definition(uuid)), name),
+    );
+    const resumes = consistency === "memory" && memory !== false;
+    return {
+      verb: "revert",
+      // Not SIGKILL, so that QEMU closes the files of the disks that stay.
+      stop: stop ? { force: 1 } : undefined,
+      change: {
+        check: () => this.#checkRevert(uuid, name, stop ? AHEAD : DRY_RUN),
+        run: (control) => this.revert(uuid, name, control, id),
+      },
+      start: start ? { cloud_init: [], ...resumes && { snapshot: name, hasQuota } } : undefined,
+    };
+  }
+
+  #checkRevert(uuid: string, name: string, mode: Mode): Promise<CheckedChange> {
+    return this.#change(uuid, "revert", offOrAhead(mode), mode, async (vm) => {
+      const state = await vm.read();
+      return await checkRevert(this.#o, uuid, state, find(state.tree, name));
+    });
+  }
+
+  /** @param id of the snapshot that had the name when the revert was checked */
+  async revert(uuid: string, name: string, control?: OperationControl, id?: string): Promise<void> {
     await this.#change(uuid, "revert", OFF, control, async (vm) => {
-      const { tree, xml } = await new Tidying(this.#o, vm).prepare(QUICK);
+      const state = await new Tidying(this.#o, vm).prepare(QUICK);
+      const { tree, xml } = state;
       const snapshot = find(tree, name);
-      const below = Object.entries(snapshot.layers).map(([disk, id]) => ({ disk, id }));
-      await requireNative(this.#o, uuid, xml, snapshot);
+      if (snapshot.id !== (id ?? snapshot.id)) {
+        throw new VirtxError("conflict", `snapshot "${name}" was replaced meanwhile`);
+      }
+      await checkRevert(this.#o, uuid, state, snapshot);
       let failure: string | undefined;
       try {
-        const reverted = await withNewTops(this.#o, vm, tree, below);
+        const reverted = await withNewTops(this.#o, vm, tree, layersOf(snapshot));
         if (await this.#o.hypervisor.isActive(uuid)) {
           throw new VirtxError("conflict", "other tools have started it meanwhile");
         }
@@ -109,9 +144,7 @@ export class Snapshots implements SnapshotUseCases {
         failure = await this.#tidyOrLeave(vm, QUICK);
       }
       if (failure !== undefined) control?.warn(`the old files are removed later: ${failure}`);
-      const others = writtenDisks(xml).filter((disk) =>
-        !(disk in snapshot.layers) && !snapshot.volumes?.includes(disk)
-      );
+      const others = disksBeside(xml, snapshot);
       if (others.length > 0) control?.warn(`not in the snapshot, and left as they are: ${others.join(", ")}`);
       this.#o.log.info("VM reverted", { vm: uuid, name });
     });
@@ -143,7 +176,6 @@ export class Snapshots implements SnapshotUseCases {
   readonly check: SnapshotUseCases["check"] = {
     take: (uuid, options) =>
       this.#change(uuid, "take a snapshot of", STEADY, DRY_RUN, (vm) => checkSnapshot(this.#o, vm, options)),
-    revert: (uuid, name) => this.#change(uuid, "revert", OFF, DRY_RUN, (vm) => requireSnapshot(vm, name)),
     delete: (uuid, name) =>
       this.#change(uuid, "delete a snapshot of", STEADY, DRY_RUN, (vm) => requireSnapshot(vm, name)),
     forget: (uuid) => this.#change(uuid, "forget the snapshots of", STEADY, DRY_RUN, requireNoLayers),
@@ -175,48 +207,27 @@ export class Snapshots implements SnapshotUseCases {
     }
   }
 
-  /**
-   * Checks that a VM can go on from the memory of a snapshot. Needs the VM's lock.
-   * @returns what starts the guest in that way
-   */
-  async continuing({ uuid, xml }: DefinedDomain, name: string): Promise<() => Promise<void>> {
-    const { hypervisor, storage: { layers }, shared } = this.#o;
-    const refuse = (why: string) =>
-      new VirtxError("conflict", `${why}; without the memory it can be started`);
-    // A later start would resume that one, with disks that have changed.
-    if ((await hypervisor.kept(uuid)).managedSave) {
-      throw new VirtxError("conflict", "it has a managed save image; start it and shut it down first");
-    }
-    const tree = readTree(xml), snapshot = find(tree, name);
-    const file = snapshot.consistency === "memory" && await layers.find(trees.sideFile(snapshot, "memory"));
-    if (!file) throw refuse("the snapshot has no memory");
-    for (const [disk, id] of Object.entries(snapshot.layers)) {
-      const [top = "", below] = chainsIn(xml).get(disk) ?? [];
-      if (below !== trees.fileOf({ disk, id }) || !await layers.isEmpty(top)) {
-        throw new VirtxError("conflict", "its disks are not as in the snapshot; revert it first");
-      }
-    }
-    const saved = await hypervisor.snapshots.savedXml(file);
-    shared.require(continuedXml(saved, xml), { vm: uuid, from: "snapshot", known: xml });
-    const changes = pendingChanges(continuedXml(saved, xml), xml).filter(({ field }) => field !== "genid");
-    if (changes.length > 0) {
-      throw refuse(`its hardware is not that of then (${changes.map(({ what }) => what).join(", ")})`);
-    }
-    return () => hypervisor.snapshots.restore(uuid, file, (definition) => continuedXml(saved, definition));
+  /** See {@link planResumption}. Needs the VM's lock. */
+  continuing(
+    domain: DefinedDomain,
+    { snapshot = "", hasQuota }: VmBootOptions,
+    how: Start,
+  ): Promise<Resumption> {
+    return planResumption(this.#o, domain, find(readTree(domain.xml), snapshot), { ...how, hasQuota });
   }
 
-  async #change(
+  async #change<T>(
     uuid: string,
     verb: string,
     allowed: readonly Runstate[],
     { signal, isDryRun }: Mode & { readonly signal?: AbortSignal } = {},
-    task: (vm: LayeredVm) => Promise<void> | void,
-  ): Promise<void> {
+    task: (vm: LayeredVm) => Promise<T> | T,
+  ): Promise<T> {
     const { vms, work, requireNoBackup } = this.#o;
-    await work.onStorage(uuid, verb, async () => {
+    return await work.onStorage(uuid, verb, async () => {
       requireNoBackup(uuid, vms.what(uuid, verb));
       await using vm = await LayeredVm.open(this.#o, uuid, verb, allowed, { isDryRun });
-      await onStorage(`Cannot ${vms.what(uuid, verb)}`, async () => await task(vm));
+      return await onStorage(`Cannot ${vms.what(uuid, verb)}`, async () => await task(vm));
     }, { signal, isDryRun });
   }
 

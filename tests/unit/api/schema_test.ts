@@ -29,20 +29,23 @@ type Bare<T> = T extends readonly (infer E)[] ? Bare<E>[]
 type Same<A, B> = (<T>() => T extends Bare<A> ? 1 : 2) extends (<T>() => T extends Bare<B> ? 1 : 2) ? true
   : false;
 
+/** The route turns this field into a step of a workflow, so the use case does not get it. */
+type WithoutStep<S extends z.ZodType, Field extends keyof z.input<S>> = Omit<z.input<S>, Field>;
+
 /** Compiles only if each schema, as it is written in JSON, has exactly the fields of its model type. */
 const SAME: readonly true[] = [
   true satisfies Same<z.input<typeof VmdefSchema>, model.Vmdef>,
   true satisfies Same<z.input<typeof VmSchema>, model.Vm>,
   true satisfies Same<z.input<typeof VmruninfoSchema>, model.Vmruninfo>,
   true satisfies Same<
-    z.input<typeof VmCreateOptionsSchema>,
+    WithoutStep<typeof VmCreateOptionsSchema, "start">,
     Omit<model.VmCreateOptions, "ova" | "environment" | "reset_nvram" | "restore_domain">
   >,
-  true satisfies Same<z.input<typeof VmUpdateOptionsSchema>, model.VmUpdateOptions>,
-  true satisfies Same<z.input<typeof VmDeleteOptionsSchema>, model.VmDeleteOptions>,
-  true satisfies Same<z.input<typeof VmBootOptionsSchema>, model.VmBootOptions>,
-  true satisfies Same<z.input<typeof VmShutdownOptionsSchema>, model.VmShutdownOptions>,
-  true satisfies Same<z.input<typeof VmMigrateOptionsSchema>, model.VmMigrateOptions>,
+  true satisfies Same<WithoutStep<typeof VmUpdateOptionsSchema, "restart">, model.VmUpdateOptions>,
+  true satisfies Same<WithoutStep<typeof VmDeleteOptionsSchema, "stop">, model.VmDeleteOptions>,
+  true satisfies Same<z.input<typeof VmBootOptionsSchema>, Omit<model.VmBootOptions, "hasQuota">>,
+  true satisfies Same<z.input<typeof VmShutdownOptionsSchema>, Omit<model.StopOptions, "deadline">>,
+  true satisfies Same<WithoutStep<typeof VmMigrateOptionsSchema, "start">, model.VmMigrateOptions>,
   true satisfies Same<z.input<typeof VmRegisterOptionsSchema>, model.VmRegisterOptions>,
   true satisfies Same<z.input<typeof MigrationInfoSchema>, model.MigrationInfo>,
   true satisfies Same<

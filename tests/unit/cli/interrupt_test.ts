@@ -3,6 +3,7 @@ import assert from "node:assert/strict";
 import { Listeners } from "../../../lib/api/listeners/listen.ts";
 import { Runstate } from "../../../lib/model/enums.ts";
 import { apiFixture, HERE } from "../../support/api_fixture.ts";
+import { withoutWorkflows } from "../../support/older_api.ts";
 import { VIRTXD } from "../../support/program.ts";
 import { TempDir } from "../../support/temp_dir.ts";
 import { numberedUuid } from "../../support/vm_info.ts";
@@ -57,10 +58,13 @@ const QUESTION = "[w]ait on?";
  * @param title of the first change
  * @param waits whether the user chooses to wait. Otherwise the change ends before there is an answer.
  */
-async function interrupt(line: string, title: string, waits: boolean) {
+async function interrupt(line: string, title: string, waits: boolean, isOld = true) {
   await using home = await TempDir.create();
   const { app, vms, inventory } = apiFixture();
-  await using listeners = await Listeners.open(app, [{ hostname: "127.0.0.1", port: 0 }]);
+  await using listeners = await Listeners.open(isOld ? withoutWorkflows(app) : app, [{
+    hostname: "127.0.0.1",
+    port: 0,
+  }]);
   const uuid = await vms.create({ vmdef: { ...SMALL_VMDEF, name: "web1" }, host: HERE });
   await vms.boot(uuid, { cloud_init: [] });
   const gate = Promise.withResolvers<void>();
@@ -77,7 +81,16 @@ async function interrupt(line: string, title: string, waits: boolean) {
 const CREATE = "vm create --name web2 --memory 64MiB --disk size=8MiB --start";
 const RESTART = "vm restart web1 --force";
 
-Deno.test("a user who chooses to wait after Ctrl-C gets the second change, too", async () => {
+Deno.test("Ctrl-C does not come between the steps of a workflow", async () => {
+  const created = await interrupt(CREATE, "Creating web2", false, false);
+  assert.ok(created.shown.includes("web2: started\r\n"), created.shown);
+  assert.deepEqual(created.running, ["web1", "web2"]);
+  const restarted = await interrupt(RESTART, "Restarting web1", false, false);
+  assert.ok(restarted.shown.includes("web1: restarted\r\n"), restarted.shown);
+  assert.deepEqual(restarted.running, ["web1"]);
+});
+
+Deno.test("with an older host, a user who chooses to wait after Ctrl-C gets the second change, too", async () => {
   const created = await interrupt(CREATE, "Creating web2", true);
   assert.ok(created.shown.includes("web2: started\r\n"), created.shown);
   assert.deepEqual([created.code, created.running], [0, ["web1", "web2"]]);
@@ -86,7 +99,7 @@ Deno.test("a user who chooses to wait after Ctrl-C gets the second change, too",
   assert.deepEqual([restarted.code, restarted.running], [0, ["web1"]]);
 });
 
-Deno.test("after Ctrl-C nothing is started unless the user says so, and that is told", async () => {
+Deno.test("with an older host, after Ctrl-C nothing is started unless the user says so, and that is told", async () => {
   const created = await interrupt(CREATE, "Creating web2", false);
   assert.ok(created.shown.includes("web2: created, and not started\r\n"), created.shown);
   assert.deepEqual([created.code, created.running], [130, ["web1"]]);

@@ -13,6 +13,7 @@ import type { Tracking } from "../../pipeline/tracking.ts";
 import { DefinitionQuerySchema } from "../../schema/queries.ts";
 import { VM_CREATE_EXAMPLE } from "../../schema/vm_example.ts";
 import { DefinitionVerdictSchema, Disk, Net, VmdefSchema } from "../../schema/vms.ts";
+import { StartAfterwards } from "../../schema/workflows.ts";
 import { answerCreation, checkNewVmdef } from "./vms.ts";
 
 const EXAMPLE = "/vms/ds/web1.ova";
@@ -140,6 +141,7 @@ export function addOvaOperations(
         reset_nvram: z.boolean().optional().openapi({ description: "Leave out its UEFI variables" }),
         vmdef: VmdefSchema,
         host: hostWish("Host to create it on, or empty for the host that receives the request"),
+        start: StartAfterwards,
       }).openapi("OvaImportOptions"),
       rules: checkNewVmdef,
       example: { ...VM_CREATE_EXAMPLE, ova: EXAMPLE },

@@ -5,13 +5,17 @@ import { validateMigrateOptions } from "../../../model/definition/validate_migra
 import type { VmUseCases } from "../../../vm/interfaces/use_cases.ts";
 import type { Endpoints } from "../../pipeline/endpoints.ts";
 import { respondEmpty, respondJson } from "../../../http/respond.ts";
-import { MigrateQuerySchema } from "../../schema/queries.ts";
+import { MigrateQuerySchema, RestartQuerySchema } from "../../schema/queries.ts";
 import {
   MigrationInfoSchema,
   VmBootOptionsSchema,
   VmMigrateOptionsSchema,
   VmShutdownOptionsSchema,
 } from "../../schema/vms.ts";
+import { checkStop, StopOptionsSchema, WorkflowPlanSchema } from "../../schema/workflows.ts";
+import { nameOf } from "../../../model/access/principal.ts";
+import { MigrationType } from "../../../model/enums.ts";
+import type { OperationControl } from "../../../vm/operations/operation_handle.ts";
 import { MigrationVerdictSchema } from "../../../wire/migrations.ts";
 import type { TrackedRequest, Tracking } from "../../pipeline/tracking.ts";
 import { type GuestSignal, KEY_CODES, KEYS_AT_ONCE_MAX } from "../../../model/keys.ts";
@@ -63,7 +67,7 @@ export function addRunstateOperations(
     dryRun: ({ uuid, body }) => vms.check.boot(uuid, body),
   }, (input) =>
     tracking.answer(input, {
-      run: (uuid, control) => vms.boot(uuid, input.body, control),
+      run: (uuid, control) => vms.boot(uuid, { ...input.body, hasQuota: input.hasQuota }, control),
       needsStorage: input.body.cloud_init.length > 0,
       answer: respondDone,
     }));
@@ -79,17 +83,59 @@ export function addRunstateOperations(
     body: { schema: VmShutdownOptionsSchema, optional: true, example: { force: 0 } },
     answers: {
       202: { description: "The guest was asked (force 0)" },
-      204: { description: "The VM is off (force 1, 2)" },
+      204: { description: "The VM is off (force 1, 2, or force_after)" },
     },
     at: "vm",
     tracked: true,
-    failures: FAILURES,
-    dryRun: ({ uuid, body }) => vms.check.shutdown(uuid, body),
-  }, (input) =>
-    tracking.answer(input, {
-      run: (uuid) => vms.shutdown(uuid, input.body),
-      answer: () => respondEmpty(input.body.force === 0 ? 202 : 204),
-    }));
+    timeoutClass: "storage", // force_after may be long
+    failures: [...FAILURES, "cancelled"],
+    dryRun: ({ uuid, body }) =>
+      body.force_after === undefined
+        ? vms.check.shutdown(uuid, body)
+        : vms.workflows.plan(uuid, { verb: "stop", stop: body }),
+  }, (input) => {
+    const { body } = input;
+    const isWorkflow = body.force_after !== undefined;
+    return tracking.answer(input, {
+      run: (uuid, control) =>
+        isWorkflow
+          ? vms.workflows.run(uuid, { verb: "stop", stop: body }, control)
+          : vms.shutdown(uuid, body),
+      answer: () => respondEmpty(body.force === 0 && !isWorkflow ? 202 : 204),
+    });
+  });
+
+  endpoints.add({
+    id: "VmRestart",
+    access: "operator",
+    method: "post",
+    path: "/vms/{uuid}/runstate/restart",
+    tag: "VMs",
+    summary: "Restart a VM",
+    description:
+      "Checks that the VM can start, stops its guest, and starts it with its pending changes. While it waits " +
+      "for the guest, it can be cancelled, and a VmShutdown or another restart takes its place.",
+    body: { schema: StopOptionsSchema, optional: true, rules: checkStop, example: { force_after: 120 } },
+    answers: {
+      200: { description: "With dry_run: the steps", schema: WorkflowPlanSchema },
+      204: { description: "The VM runs again" },
+    },
+    at: "vm",
+    starts: true,
+    tracked: true,
+    timeoutClass: "storage",
+    failures: [...FAILURES, "cancelled"],
+    query: RestartQuerySchema,
+  }, async (input) => {
+    const workflow = { verb: "restart", stop: input.body, start: { cloud_init: [] } };
+    if (input.query.dry_run === "true") {
+      return respondJson(200, await vms.workflows.plan(input.uuid, workflow));
+    }
+    return await tracking.answer(input, {
+      run: (uuid, control) => vms.workflows.run(uuid, workflow, control),
+      answer: respondDone,
+    });
+  });
 
   endpoints.add({
     id: "VmPause",
@@ -185,11 +231,16 @@ export function addRunstateOperations(
     description:
       "Moves the VM to another host. It must be poweroff or crashed for a cold migration (0), and running or paused for a live one (1). Without a host, " +
       "the least loaded host that can take the VM is chosen. The answer comes when the migration has begun. Its operation ends " +
-      "with it, and shows the progress.",
+      "with it, and shows the progress. With start, the target of a cold migration then starts the VM.",
     query: MigrateQuerySchema,
     body: {
       schema: VmMigrateOptionsSchema,
-      rules: validateMigrateOptions,
+      rules: (body) => [
+        ...validateMigrateOptions(body),
+        ...body.start && (body.migration_type !== MigrationType.cold || body.start.snapshot !== undefined)
+          ? [{ field: "start", message: "needs a cold migration, and cannot resume from a snapshot" }]
+          : [],
+      ],
       example: {
         host: "",
         migration_type: 1,
@@ -206,19 +257,27 @@ export function addRunstateOperations(
     },
     at: "vm",
     namedHost: ({ body }) => body.host || undefined,
+    starts: ({ body }) => body.start !== undefined,
     tracked: true,
     failures: [...FAILURES, "cancelled", "unimplemented"],
   }, async (input) => {
-    const { query, body } = input;
+    const { query, principal, body: { start, ...body } } = input;
     if (query.dry_run === "true") {
       return respondJson(200, await vms.migrationTargets(input.uuid, body));
     }
+    const run = async (control: OperationControl) => {
+      const { ended } = await vms.migrate(input.uuid, body, control);
+      control.begun();
+      return await ended;
+    };
+    const by = principal && nameOf(principal);
     return await tracking.answer(input, {
-      run: async (uuid, control) => {
-        const { ended } = await vms.migrate(uuid, body, control);
-        control.begun();
-        return await ended;
-      },
+      run: (uuid, control) =>
+        vms.workflows.run(
+          uuid,
+          { verb: "migrate", change: { places: "elsewhere", run }, start, by },
+          control,
+        ),
       needsStorage: true,
       answer: () => respondEmpty(202),
       answerBegun: () => respondEmpty(202),

@@ -13,6 +13,9 @@ import type { OperationControl } from "../../../vm/operations/operation_handle.t
 import { flag, int64, text, timestamp } from "../../../wire/fields.ts";
 import * as z from "../../../wire/zod.ts";
 import type { Endpoints } from "../../pipeline/endpoints.ts";
+import { hasQuota } from "../../pipeline/exchange.ts";
+import { StartAfterwards, WorkflowPlanSchema } from "../../schema/workflows.ts";
+import type { WorkflowUseCases } from "../../../vm/interfaces/workflow.ts";
 import type { DiskRouteOptions } from "./disks.ts";
 import type { TrackedRequest } from "../../pipeline/tracking.ts";
 
@@ -27,6 +30,12 @@ export const ExcludeSchema = z.array(text("The path of a disk")).max(EXTRA_DISKS
 
 const Name = text("The name of the snapshot").regex(LABEL, LABEL_RULE);
 const Named = z.strictObject({ name: Name });
+
+const RevertOptionsSchema = Named.extend({
+  stop: flag("Stop a running guest by force first").optional(),
+  start: StartAfterwards,
+  memory: flag("false: boot the guest even if the snapshot has its memory").optional(),
+}).openapi("SnapshotName");
 
 const SnapshotListSchema = z.object({
   items: z.array(
@@ -57,9 +66,9 @@ const SnapshotOptionsSchema = z.strictObject({
 /** Operations on the snapshots of a VM. */
 export function addSnapshotOperations(
   endpoints: Endpoints,
-  o: DiskRouteOptions,
+  o: DiskRouteOptions & { readonly workflows: WorkflowUseCases },
 ): void {
-  const { disks, tracking } = o;
+  const { disks, tracking, workflows } = o;
   const failures = [
     "conflict",
     "refused",
@@ -122,13 +131,31 @@ export function addSnapshotOperations(
       path: "/vms/{uuid}/snapshots/revert",
       summary: "Revert a VM to a snapshot",
       description:
-        "The VM must be off. What it has written since its last snapshot is lost. Its definition and all " +
-        "snapshots stay. VmBoot can then resume from the snapshot's memory state.",
-      body: { schema: Named.openapi("SnapshotName"), example: { name: "before-upgrade" } },
-      answers: { 204: { description: "Its disks are those of the snapshot" } },
-      dryRun: async ({ uuid, body }) => (await disks.snapshots()).check.revert(uuid, body.name),
+        "Without stop, the VM must be off. What it has written since its last snapshot is lost. Its " +
+        "definition and all snapshots stay. A start resumes from the snapshot's memory, if it has any, with " +
+        "the hardware of that time. All of this is checked before the guest is stopped.",
+      body: { schema: RevertOptionsSchema, example: { name: "before-upgrade", stop: true, start: true } },
+      answers: {
+        200: { description: "With dry_run, and stop or start: the steps", schema: WorkflowPlanSchema },
+        204: { description: "Its disks are those of the snapshot" },
+      },
+      starts: ({ body }) => body.start === true,
+      async dryRun({ uuid, body, exchange }) {
+        const options = { ...body, hasQuota: hasQuota(exchange) };
+        const plan = await workflows.plan(uuid, await (await disks.snapshots()).reverting(uuid, options));
+        // Clients that know neither field expect 204.
+        return (body.stop ?? body.start) === undefined ? undefined : respondJson(200, plan);
+      },
     },
-    (input) => change(input, (snapshots, uuid, control) => snapshots.revert(uuid, input.body.name, control)),
+    (input) =>
+      tracking.answer(input, {
+        async run(uuid, control) {
+          const options = { ...input.body, hasQuota: input.hasQuota };
+          await workflows.run(uuid, await (await disks.snapshots()).reverting(uuid, options), control);
+        },
+        needsStorage: true,
+        answer: () => respondEmpty(204),
+      }),
   );
 
   endpoints.add(

@@ -6,7 +6,7 @@ import { newNameProblem, validateVmdef } from "../../../model/definition/validat
 import type { VmCreateOptions, Vmdef } from "../../../model/vm.ts";
 import { importedUuid } from "../../../vm/changes/imports.ts";
 import type { ChangeOutcome, HostUseCases, VmUseCases } from "../../../vm/interfaces/use_cases.ts";
-import { definitionTag } from "../../../vm/local/definition_tag.ts";
+import { definitionTag, type Precondition } from "../../../vm/local/definition_tag.ts";
 import type { Endpoints } from "../../pipeline/endpoints.ts";
 import { entityTag, readIfMatch } from "../../pipeline/if_match.ts";
 import type { Answer } from "../../pipeline/operation.ts";
@@ -34,6 +34,9 @@ import {
   VmUpdateOptionsSchema,
   XML_MAX,
 } from "../../schema/vms.ts";
+import { checkStop } from "../../schema/workflows.ts";
+import { AHEAD } from "../../../model/dry_run.ts";
+import type { Workflow } from "../../../vm/interfaces/workflow.ts";
 import type { TrackedRequest, Tracking } from "../../pipeline/tracking.ts";
 import type { VmHosts } from "../../pipeline/vm_hosts.ts";
 import { VM_CREATE_EXAMPLE } from "../../schema/vm_example.ts";
@@ -80,6 +83,21 @@ export function addVmOperations(
   },
 ): void {
   const { vms, tracking, hosts, vmHosts } = o;
+  const deletion = (
+    uuid: string,
+    { stop, ...options }: z.output<typeof VmDeleteOptionsSchema>,
+    precondition: Precondition,
+  ): Workflow<ChangeOutcome> => ({
+    verb: "delete",
+    stop,
+    change: {
+      async check() {
+        const warning = await vms.check.delete(uuid, options, precondition, stop && AHEAD);
+        return { warnings: warning === undefined ? [] : [warning] };
+      },
+      run: (control) => vms.delete(uuid, options, precondition, control),
+    },
+  });
 
   endpoints.add({
     id: "VmCreate",
@@ -223,11 +241,13 @@ export function addVmOperations(
       summary: "Replace the definition of a VM",
       description:
         "The VM must be off, unless the request has apply. If a guest fails to take a change, nothing changes. " +
-        "What the VM has already may stay, even where no other VM could get it: see VmGet.",
+        "What the VM has already may stay, even where no other VM could get it: see VmGet. With restart, " +
+        "a guest that cannot take all of it is then restarted as by VmRestart.",
       headers: IF_MATCH,
       query: DefinitionQuerySchema,
       body: {
         schema: VmUpdateOptionsSchema,
+        rules: ({ restart }) => checkStop(restart, "restart."),
         example: { vmdef: VM_CREATE_EXAMPLE.vmdef, deletestorage: false },
       },
       answers: {
@@ -241,6 +261,7 @@ export function addVmOperations(
         },
       },
       at: "vm",
+      starts: ({ body }) => body.restart !== undefined,
       tracked: true,
       timeoutClass: "storage",
       failures: [
@@ -256,12 +277,18 @@ export function addVmOperations(
     },
     async (input) => {
       const { precondition } = input;
-      const options = { ...input.body, ...permissionsOf(input.query) };
+      const { restart, ...options } = { ...input.body, ...permissionsOf(input.query) };
+      const workflow: Workflow<ChangeOutcome> = {
+        verb: "restart",
+        change: { run: (control) => vms.update(input.uuid, options, control, precondition) },
+        restart,
+      };
       if (input.query.dry_run === "true") {
+        if (restart) await vms.workflows.plan(input.uuid, workflow);
         return respondJson(200, await vms.checkUpdate(input.uuid, options, precondition));
       }
       return await tracking.answer(input, {
-        run: (uuid, control) => vms.update(uuid, options, control, precondition),
+        run: (uuid, control) => vms.workflows.run(uuid, workflow, control),
         needsStorage: true,
         answer: respondChanged,
       });
@@ -277,7 +304,7 @@ export function addVmOperations(
       tag: "VMs",
       summary: "Delete a VM",
       description:
-        `${OFF} Without a body its storage is kept. Storage that is deleted waits in the trash (GET /trash) for a while. ` +
+        `${OFF} With stop, its guest is stopped first, unless the deletion would be refused. Without a body its storage is kept. Storage that is deleted waits in the trash (GET /trash) for a while. ` +
         "With wipe, its managed block devices are wiped once it is deleted; that can be cancelled.",
       headers: IF_MATCH,
       body: {
@@ -291,11 +318,13 @@ export function addVmOperations(
       tracked: true,
       timeoutClass: "storage",
       failures: ["stale", "cancelled", "conflict", "refused", "unavailable", "timeout", "storage"],
-      dryRun: ({ uuid, body, request }) => vms.check.delete(uuid, body, readIfMatch(request.headers)),
+      dryRun: async ({ uuid, body, request }) =>
+        (await vms.workflows.plan(uuid, deletion(uuid, body, readIfMatch(request.headers)))).warnings[0],
     },
     (input) =>
       tracking.answer(input, {
-        run: (uuid, control) => vms.delete(uuid, input.body, input.precondition, control),
+        run: (uuid, control) =>
+          vms.workflows.run(uuid, deletion(uuid, input.body, input.precondition), control),
         needsStorage: true,
         answer: respondChanged,
       }),
@@ -375,10 +404,12 @@ export function checkNewVmdef({ vmdef }: { readonly vmdef: Vmdef }): readonly Fi
 }
 
 function checkDelete(
-  { deletestorage, wipe, wiperate }: z.output<typeof VmDeleteOptionsSchema>,
+  { deletestorage, wipe, wiperate, stop }: z.output<typeof VmDeleteOptionsSchema>,
 ): readonly FieldIssue[] {
   if (wipe !== undefined && !deletestorage) return [{ field: "wipe", message: "needs deletestorage" }];
-  return wiperate !== undefined && wipe === undefined ? [{ field: "wiperate", message: "needs wipe" }] : [];
+  return wiperate !== undefined && wipe === undefined
+    ? [{ field: "wiperate", message: "needs wipe" }]
+    : checkStop(stop, "stop.");
 }
 
 function checkImport({ vm, xml, newids }: z.output<typeof VmImportOptionsSchema>): readonly FieldIssue[] {
@@ -394,14 +425,19 @@ function checkImport({ vm, xml, newids }: z.output<typeof VmImportOptionsSchema>
 export async function answerCreation(
   { vms, tracking }: { readonly vms: VmUseCases; readonly tracking: Tracking },
   input: TrackedRequest & {
-    readonly body: VmCreateOptions;
+    readonly body: VmCreateOptions & { readonly start?: boolean | undefined };
     readonly query: z.output<typeof DefinitionQuerySchema>;
   },
 ): Promise<Response> {
-  const options = { ...input.body, ...permissionsOf(input.query) };
+  const { start, ...options } = { ...input.body, ...permissionsOf(input.query) };
   if (input.query.dry_run === "true") return respondJson(200, await vms.checkCreate(options));
   return await tracking.answer(input, {
-    run: (uuid, control) => vms.create(options, uuid, control),
+    run: (uuid, control) =>
+      vms.workflows.run(uuid, {
+        verb: "create",
+        change: { places: "here", run: (control) => vms.create(options, uuid, control) },
+        start: start ? { cloud_init: [] } : undefined,
+      }, control),
     needsStorage: true,
     answer: respondCreated,
   });

@@ -1,17 +1,22 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { findVm } from "../../../client/directory.ts";
-import { requestFor } from "../../../client/routes.ts";
+import type { Named } from "../../../client/resolve.ts";
+import { type BodyOf, requestFor } from "../../../client/routes.ts";
 import { OFF } from "../../../model/cluster/desired_state.ts";
 import { VirtxError } from "../../../model/error.ts";
 import { didYouMean } from "../../../model/suggest.ts";
 import { doEach } from "../../changes/bulk.ts";
-import { carryOut } from "../../changes/change.ts";
-import { starting, stopping } from "../../changes/power.ts";
+import { carryOut, type Change } from "../../changes/change.ts";
+import { OUTCOME_VIEW } from "../../changes/outcome.ts";
+import { starting, stopFirst } from "../../changes/power.ts";
 import { confirm } from "../../changes/prompt.ts";
+import { lacksWorkflow, showPlan, tryWorkflow } from "../../changes/workflow.ts";
 import type { Context } from "../../core/command.ts";
 import { ExitCode } from "../../core/exit_code.ts";
 import type { Input } from "../../core/input.ts";
 import { sanitize } from "../../output/sanitize.ts";
+
+type Body = BodyOf<"POST /vms/{uuid}/snapshots/revert">;
 
 /** `snapshot revert`. */
 export async function run(context: Context, input: Input): Promise<ExitCode> {
@@ -27,34 +32,59 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
     );
   }
   const hasGuest = !OFF.includes((await cluster.vm(vm.uuid)).runstate);
+  const hasMemory = snapshot.consistency === "memory";
+  const start = !input.flag("no-start") && (hasGuest || hasMemory);
+  const resumes = start && hasMemory && !input.flag("no-memory");
+  // A guest that starts while the user is asked is not ended.
+  const body = { name, stop: hasGuest, start, ...hasMemory && !resumes && { memory: false } };
+  if (input.flag("dry-run")) return await tryOut(context, vm, body);
   const question =
     `${hasGuest ? `End ${vm.name} at once, and revert it` : `Revert ${vm.name}`} to ${name}? ` +
     "What it has written since its last snapshot is lost.";
   if (!await confirm(context, sanitize(question), input.flag("yes"))) return ExitCode.refused;
-  return await doEach({ context, input, cluster, vms: [vm] }, async (_, options) => {
-    if (hasGuest) await carryOut(stopping(vm, 1, cluster), options); // so QEMU closes the files of other disks
-    let warned = "";
-    const reverted = await carryOut({
-      vm,
-      title: `Reverting ${vm.name}`,
-      ...requestFor("POST /vms/{uuid}/snapshots/revert", { uuid: vm.uuid, body: { name } }),
-      done: (_result, warning) => `reverted to ${name}${warned = warning && `; ${warning}`}`,
-      details: () => ({ snapshot: name }),
-      begun: "reverting",
-    }, options);
-    const hasMemory = snapshot.consistency === "memory";
-    if (input.flag("no-start") || !(hasGuest || hasMemory)) return reverted;
-    const done = () =>
-      `reverted to ${name}, and ${hasMemory ? "goes on from its memory" : "started"}${warned}`;
-    const details = () => ({ ...reverted.details });
-    return await carryOut(
-      { ...starting(vm), ...hasMemory && { body: { snapshot: name } }, done, details },
-      options,
-    )
-      .catch((error) => {
-        throw error instanceof VirtxError
-          ? VirtxError.wrap(error, `VM "${vm.name}" is reverted, and off`)
-          : error;
-      });
+  const then = (warning: string) =>
+    !start
+      ? ""
+      : resumes && !warning.includes("without its memory")
+      ? ", and resumed from its memory"
+      : ", and started";
+  const reverting = (body: Body, then: (warning: string) => string): Change => ({
+    vm,
+    title: `Reverting ${vm.name}`,
+    ...requestFor("POST /vms/{uuid}/snapshots/revert", { uuid: vm.uuid, body }),
+    done: (_result, warning) => `reverted to ${name}${then(warning)}${warning && `; ${warning}`}`,
+    details: () => ({ snapshot: name }),
+    begun: "reverting",
   });
+  const leftOff = (error: unknown) =>
+    error instanceof VirtxError ? VirtxError.wrap(error, `VM "${vm.name}" is reverted, and off`) : error;
+  return await doEach({ context, input, cluster, vms: [vm] }, async (_, options) => {
+    const outcome = await tryWorkflow(reverting(body, then), options);
+    if (outcome?.undone) throw leftOff(outcome.undone);
+    if (outcome) return outcome;
+    if (hasGuest) await stopFirst(vm, { force: 1 }, options);
+    const reverted = await carryOut(reverting({ name }, then), options);
+    if (!start) return reverted;
+    await carryOut({ ...starting(vm), ...resumes && { body: { snapshot: name } } }, options)
+      .catch((error) => Promise.reject(leftOff(error)));
+    return reverted;
+  });
+}
+
+async function tryOut(context: Context, vm: Named, body: Body): Promise<ExitCode> {
+  const cluster = await context.cluster();
+  const plan = await cluster.call("POST /vms/{uuid}/snapshots/revert?dry_run=true", { uuid: vm.uuid, body })
+    .catch((error) => {
+      if (!lacksWorkflow(error)) throw error;
+      throw new VirtxError(
+        "unimplemented",
+        `The host of VM "${vm.name}" is too old for --dry-run; upgrade it`,
+      );
+    });
+  showPlan(context, vm.name, plan);
+  const details = { snapshot: body.name, dryrun: true, ...plan };
+  const outcome = { vm, said: "would be reverted", operation: undefined, state: "unbegun", details } as const;
+  context.printer.collect(OUTCOME_VIEW, [outcome]);
+  if (!context.options.quiet) context.err.line("Nothing was done.");
+  return ExitCode.ok;
 }

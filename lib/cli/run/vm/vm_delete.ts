@@ -5,16 +5,19 @@ import { ifAnswered } from "../../../client/optional.ts";
 import { type BodyOf, requestFor } from "../../../client/routes.ts";
 import type { VmItem } from "../../../client/vms.ts";
 import { warningIn } from "../../../http/warning.ts";
+import { OFF } from "../../../model/cluster/desired_state.ts";
 import { VirtxError } from "../../../model/error.ts";
-import { allDisks, type Disk, isWritten, ownsStorage } from "../../../model/vm.ts";
+import { allDisks, type Disk, isWritten, ownsStorage, type StopOptions } from "../../../model/vm.ts";
 import { isVolume } from "../../../model/storage/volume.ts";
 import { isWipedWithVm } from "../../../model/wipe.ts";
 import { forEachConcurrently } from "../../../std/concurrently.ts";
-import { changeEach } from "../../changes/bulk.ts";
-import { warningOf } from "../../changes/change.ts";
+import { doEach } from "../../changes/bulk.ts";
+import { carryOut, type Change, warningOf } from "../../changes/change.ts";
+import { stopFirst, stopOptionsOf } from "../../changes/power.ts";
 import { confirm } from "../../changes/prompt.ts";
 import { selectVms } from "../../changes/select.ts";
 import { trashOf } from "../../changes/update.ts";
+import { lacksWorkflow, tryWorkflow } from "../../changes/workflow.ts";
 import type { Context } from "../../core/command.ts";
 import { ExitCode } from "../../core/exit_code.ts";
 import type { Input } from "../../core/input.ts";
@@ -42,6 +45,8 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
   if (wiperate !== undefined && wipe === undefined) {
     throw new VirtxError("invalid", "--wipe-rate needs --wipe");
   }
+  const stops = input.flag("stop") || input.count("force") > 0 || input.string("force-after") !== undefined;
+  const stop = stops ? stopOptionsOf(input) : undefined;
   const { cluster, vms, directory: { hostName } } = await selectVms(context, input);
   if (vms.length === 0) return ExitCode.ok;
   const now = input.flag("now");
@@ -52,7 +57,7 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
     const view = vmListView({ hostName, now: context.now() });
     const record = (vm: VmItem) => ({ ...view.record(vm), ...fates.get(vm.uuid) });
     await context.printer.list({ ...view, record }, vms);
-    return await tryOut(context, vms, fates, { deletestorage, wipe, wiperate, ...now && { now } });
+    return await tryOut(context, vms, fates, { deletestorage, wipe, wiperate, stop, ...now && { now } });
   }
   const yes = input.flag("yes");
   const hosts = deletestorage && (now || !yes) ? [...new Set(vms.map(({ host }) => host))] : [];
@@ -62,17 +67,19 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
   const hasVolumes = deletestorage &&
     vms.some(({ uuid }) => fates.get(uuid)?.deleteddisks.some(isVolume) ?? true);
   const keptHours = now ? 0 : Math.min(...hours.values());
-  const question = `Delete ${nameList(vms)}${deletestorage ? disksOf(vms, keptHours) : ""}${
-    hasVolumes && keptHours > 0 ? ", except for volumes" : ""
-  }${wipe === undefined ? "" : ", and wipe the LUNs permanently"}?`;
+  const question = `${stop ? "Stop and delete" : "Delete"} ${nameList(vms)}${
+    deletestorage ? disksOf(vms, keptHours) : ""
+  }${hasVolumes && keptHours > 0 ? ", except for volumes" : ""}${
+    wipe === undefined ? "" : ", and wipe the LUNs permanently"
+  }?`;
   if (!await confirm(context, question, yes)) return ExitCode.refused;
-  return await changeEach({ context, input, cluster, vms }, (vm) => ({
+  const deleting = (vm: VmItem, stop?: StopOptions): Change => ({
     vm,
     title: `Deleting ${vm.name}`,
     ...requestFor("DELETE /vms/{uuid}", {
       uuid: vm.uuid,
       // Earlier versions refuse this field. They have no trash, so the disks are removed at once anyway.
-      body: { deletestorage, wipe, wiperate, ...(now && (hours.get(vm.host) ?? 0) > 0 && { now }) },
+      body: { deletestorage, wipe, wiperate, stop, ...(now && (hours.get(vm.host) ?? 0) > 0 && { now }) },
     }),
     done: (result) =>
       `deleted${trashOf(result, "its disks can be restored")}${keptOf(fates.get(vm.uuid))}${
@@ -83,7 +90,15 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
       trashuntil: instantOrNull(notesIn(result).trashUntil ?? 0),
     }),
     begun: "deleting",
-  }));
+  });
+  return await doEach({ context, input, cluster, vms }, async (vm, options) => {
+    if (stop && !OFF.includes(vm.runstate)) {
+      const deleted = await tryWorkflow(deleting(vm, stop), options);
+      if (deleted) return deleted;
+      await stopFirst(vm, stop, options, ", so it is not deleted");
+    }
+    return await carryOut(deleting(vm), options);
+  });
 }
 
 /** The paths of the disks that go with a VM, and of the writable ones that stay. */
@@ -122,12 +137,13 @@ async function tryOut(
 ): Promise<ExitCode> {
   const cluster = await context.cluster();
   let code: ExitCode = ExitCode.ok;
-  for (const { uuid, name } of vms) {
+  for (const { uuid, name, runstate } of vms) {
     const say = (text: string) => context.err.line(sanitize(`${name}: ${text}`));
     const fate = context.options.quiet ? undefined : fates.get(uuid);
+    if (fate && body?.stop && !OFF.includes(runstate)) say("would stop its guest");
     for (const path of fate?.deleteddisks ?? []) say(`would delete ${path}`);
     for (const path of fate?.keptdisks ?? []) say(`would keep ${path}`);
-    if (!body?.deletestorage) continue;
+    if (!body?.deletestorage && !body?.stop) continue;
     try {
       // A host of the prototype has no tags. It would ignore dry_run and delete the VM.
       if (!(await cluster.vm(uuid)).tag) continue;
@@ -136,6 +152,7 @@ async function tryOut(
       if (warning !== "") say(warning);
     } catch (error) {
       if (!(error instanceof VirtxError)) throw error;
+      if (lacksWorkflow(error)) continue;
       say(`would be refused: ${error.message}`);
       code = ExitCode.refused;
     }

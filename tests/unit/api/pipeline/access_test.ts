@@ -267,15 +267,21 @@ Deno.test("a token for other VMs is good for no operation that changes one", asy
       if (path.startsWith("/stack-locks/")) continue; // a scope has its own: see unattended_test.ts
       count++;
       const id = path.startsWith("/operations/") ? created.headers.get("x-virtx-operation") : vm;
-      const example = requestBody?.content["application/json"]?.example;
+      const example = operationId === "VmBatch"
+        ? { route: "DELETE /vms/{uuid}", items: [{ uuid: vm }] }
+        : requestBody?.content["application/json"]?.example;
       const request = new Request(`http://virt1${path.replace(/\{\w+\}/, id)}${QUERIES[operationId] ?? ""}`, {
         method: method.toUpperCase(),
         headers,
         ...(example !== undefined && { body: JSON.stringify(example) }),
       });
       const response = await app.fetch(request, from());
-      const { detail } = await response.json();
-      assert.deepEqual([operationId, response.status], [operationId, 403], detail);
+      const answer = await response.json();
+      // A batch has the refusal for each of its VMs.
+      const { status, detail } = operationId === "VmBatch"
+        ? answer.items[0].error
+        : { ...answer, status: response.status };
+      assert.deepEqual([operationId, status], [operationId, 403], detail);
       assert.match(detail, /your token is for the VMs with name other\*/);
     }
   }

@@ -1,0 +1,90 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+/** Resumes a guest from the memory of a snapshot. */
+import { resumedXml } from "../../domain_xml/copies/resumed.ts";
+import { chainsIn } from "../../domain_xml/copies/snapshots.ts";
+import { pendingChanges } from "../../domain_xml/live/plan.ts";
+import { showDomain } from "../../domain_xml/show.ts";
+import type { DefinedDomain } from "../../host/monitor.ts";
+import { VirtxError } from "../../model/error.ts";
+import * as trees from "../../model/storage/snapshot_tree.ts";
+import { vcpus } from "../../model/vm.ts";
+import type { Start } from "../attach/attachments.ts";
+import type { SharedDefinitions } from "../changes/shared_definitions.ts";
+import type { Resumption } from "../guest/guests.ts";
+import type { LayeredVmOptions } from "./layered_vm.ts";
+
+type Options = Pick<LayeredVmOptions, "hypervisor" | "storage"> & {
+  readonly shared: Pick<SharedDefinitions, "require">;
+};
+
+/**
+ * Checks that a VM can resume from a snapshot. The guest gets the hardware that it had then, and what the
+ * definition has beyond that is pending. The errors only give the reason.
+ * @param hasQuota see VmBootOptions
+ */
+export async function planResumption(
+  o: Options,
+  { uuid, xml }: DefinedDomain,
+  snapshot: trees.SnapshotRecord,
+  { hasQuota, isAhead, control }: Start & { readonly hasQuota?: boolean | undefined },
+): Promise<Resumption> {
+  const { hypervisor, storage: { layers } } = o;
+  // A later start would resume that one, with disks that have changed.
+  if ((await hypervisor.kept(uuid)).managedSave) {
+    throw new VirtxError("conflict", "it has a managed save image; start it and shut it down first");
+  }
+  const { file, saved, resumed } = await readMemory(o, uuid, xml, snapshot, hasQuota).catch((error) => {
+    if (!(error instanceof VirtxError) || !["conflict", "refused"].includes(error.kind)) throw error;
+    const message = `${error.message}; it can boot without its memory (--no-memory)`;
+    throw new VirtxError(error.code, message, { cause: error });
+  });
+  for (const [disk, id] of isAhead ? [] : Object.entries(snapshot.layers)) {
+    const [top = "", below] = chainsIn(xml).get(disk) ?? [];
+    if (below !== trees.fileOf({ disk, id }) || !await layers.isEmpty(top)) {
+      throw new VirtxError("conflict", "its disks are not as in the snapshot; revert it first");
+    }
+  }
+  const warnOfPending = (guest: string) => {
+    const pending = pendingChanges(guest, xml).filter(({ field }) => field !== "genid").map(({ what }) =>
+      what
+    );
+    if (pending.length === 0) return;
+    control?.warn(
+      `the guest has the hardware of the snapshot; pending until its next start: ${pending.join(", ")}`,
+    );
+  };
+  if (isAhead) warnOfPending(resumed);
+  return {
+    xml: resumed,
+    async launch() {
+      await hypervisor.snapshots.restore(uuid, file, (definition) => resumedXml(saved, definition));
+      warnOfPending(await hypervisor.liveXml(uuid).catch(() => resumed));
+    },
+  };
+}
+
+async function readMemory(
+  { hypervisor, storage: { layers }, shared }: Options,
+  uuid: string,
+  xml: string,
+  snapshot: trees.SnapshotRecord,
+  hasQuota: boolean | undefined,
+): Promise<{ readonly file: string; readonly saved: string; readonly resumed: string }> {
+  if (snapshot.consistency !== "memory") throw new VirtxError("conflict", "the snapshot has no memory");
+  const path = trees.sideFile(snapshot, "memory");
+  const file = await layers.find(path);
+  if (!file) throw new VirtxError("conflict", `its memory file "${path}" is missing`);
+  const saved = await hypervisor.snapshots.savedXml(file);
+  const resumed = resumedXml(saved, xml);
+  shared.require(resumed, { vm: uuid, from: "snapshot", known: xml });
+  const then = showDomain(uuid, resumed).def;
+  const now = showDomain(uuid, xml).def;
+  if (hasQuota && (then.memory.total > now.memory.total || vcpus(then.cpudef) > vcpus(now.cpudef))) {
+    const had = `${vcpus(then.cpudef)} vCPUs and ${then.memory.total} MiB`;
+    throw new VirtxError(
+      "conflict",
+      `it had ${had} then, and your token's limits count less; raise them in the VM first`,
+    );
+  }
+  return { file, saved, resumed };
+}
