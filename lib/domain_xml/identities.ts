@@ -54,7 +54,11 @@ export function readIdentities(domain: XmlElement): Identities {
       const isTaken = [...found.values()].some((other) => other.id === id || other.label === label);
       if (entry === undefined || !DEVICE_ID.test(id) || isTaken) continue;
       entries.delete(entry);
-      found.set(node, { id, ...LABEL.test(label) && { label } });
+      found.set(node, {
+        id,
+        ...LABEL.test(label) && { label },
+        ...given({ origin: attribute(entry, "origin") }),
+      });
     }
   }
   const vm = trimmedText(child(domain, "uuid")), ids = new Set([...found.values()].map(({ id }) => id));
@@ -83,8 +87,8 @@ export function writeIdentities(domain: XmlNode, wanted: Identities, before: Ide
   // With another epoch, a later device in the place of one that is gone derives another ID.
   const epoch = digest(trimmedText(child(domain, "uuid")), attribute(record, "epoch") ?? "", seed);
   const entries = nodes.flatMap((node, position) => {
-    const { id = addedId(epoch, String(position)), label } = wanted.get(node) ?? {};
-    if (node.name === "disk") return [diskEntry(node, { id, label })];
+    const { id = addedId(epoch, String(position)), label, origin } = wanted.get(node) ?? {};
+    if (node.name === "disk") return [diskEntry(node, { id, label, origin })];
     if (label !== undefined) requireMac(domain, node);
     // Its ID follows from the address that libvirt chooses.
     return macIn(node) === "" ? [] : [element("device", { id, label, key: digest(keyOf(node)) })];
@@ -95,7 +99,10 @@ export function writeIdentities(domain: XmlNode, wanted: Identities, before: Ide
 /** The identities that a definition asks for. `disks` are the elements of its disks, in its order. */
 export function identitiesIn(def: Vmdef, domain: XmlElement, disks: readonly XmlElement[]): Identities {
   const pairs = (nodes: readonly XmlElement[], devices: readonly Identity[]) =>
-    nodes.map((node, at) => [node, { id: devices[at]?.id, label: devices[at]?.label }] as const);
+    nodes.map((node, at) => {
+      const { id, label, origin } = devices[at] ?? {};
+      return [node, { id, label, origin }] as const;
+    });
   const nics = children(child(domain, "devices"), "interface");
   // The placeholder for a missing OS disk has no element.
   return new Map([

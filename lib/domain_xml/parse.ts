@@ -101,7 +101,8 @@ const DISK_PARTS: Parts = new Map([[
 ]]);
 
 /**
- * Only the disks, the OS disk first, without their identities, and several times faster than {@link parseDomainXml}.
+ * Only the disks, the OS disk first and without identities. It is several times faster than
+ * {@link parseDomainXml}.
  * @throws VirtxError `internal` if the document is not well-formed or not a `<domain>`
  */
 export function parseAllDisks(xml: string): readonly Disk[] {

@@ -33,6 +33,8 @@ export const HEADERS = {
   insecure: "x-virtx-insecure",
   /** On a request and its answer: its name in the logs of all hosts that handle it. */
   requestId: "x-request-id",
+  /** On a request of another host: it accepts the IDs and labels of devices in a definition. */
+  identities: "x-virtx-identities",
   /** On a forwarded request: the role and the name of its user. See lib/wire/principal.ts. */
   principal: "x-virtx-principal",
   /** On a forwarded request: its user's token has a limit of vCPUs or memory. */

@@ -50,6 +50,8 @@ export interface Disk {
   readonly id?: string | undefined;
   /** The user's name for it, which files and flags call `name`. A setting. */
   readonly label?: string | undefined;
+  /** The image from which it was made, if that is known. Like the ID, only a host writes it. */
+  readonly origin?: string | undefined;
   /** Below /vms/ds, where the extension decides the format, a block device below /dev, or `iscsi://…`. */
   readonly path: string;
   readonly device: DiskDevice;

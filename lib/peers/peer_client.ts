@@ -203,5 +203,6 @@ export class PeerClient implements Disposable {
 function headersOf(request: PeerRequest): Headers {
   const headers = new Headers(request.headers);
   headers.set(HEADERS.loop, "1");
+  headers.set(HEADERS.identities, "1");
   return headers;
 }

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { plainImageProblem } from "../domain_xml/checks/disk_files.ts";
-import { parseAllDisks } from "../domain_xml/parse.ts";
+import { parseAllDisks, parseDomainXml } from "../domain_xml/parse.ts";
 import { readTree } from "../domain_xml/copies/snapshots.ts";
 import type { DiskUsage } from "../model/api.gen.ts";
 import { OFF } from "../model/cluster/desired_state.ts";
@@ -16,6 +16,8 @@ import type { DiskSpaceUseCases } from "./interfaces/disk_use_cases.ts";
 import { type OperationControl, unlessCancelled } from "./operations/operation_handle.ts";
 import { LayeredVm } from "./snapshots/layered_vm.ts";
 import type { SnapshotsOptions } from "./snapshots/snapshots.ts";
+import { allDisks } from "../model/vm.ts";
+import { given } from "../std/given.ts";
 
 /** Tells what the disks of this host's VMs take on the storage, and gives back what they do not need. */
 export class DiskSpace implements DiskSpaceUseCases {
@@ -27,13 +29,19 @@ export class DiskSpace implements DiskSpaceUseCases {
     const xml = vms.find(uuid, verb).xml ?? await vms.askDefinition(uuid, verb);
     return await onStorage(`Cannot ${vms.what(uuid, verb)}`, () => {
       const tree = readTree(xml);
-      const disks = parseAllDisks(xml).filter(({ path, device }) =>
+      const disks = allDisks(parseDomainXml(xml).def).filter(({ path, device }) =>
         path !== "" && device !== DiskDevice.cdrom
       );
-      return Promise.all(disks.map(async ({ path }) => {
+      return Promise.all(disks.map(async ({ path, id, label }) => {
         const { capacity = 0, allocation = 0 } = await storage.disks.measure(path).catch(unlessUnknown) ?? {};
         const snapshots = await this.#physicalMiB(filesOfDisk(tree, path));
-        return { path, size: toMiB(capacity), physical: toMiB(allocation) + snapshots, snapshots };
+        return {
+          path,
+          ...given({ id, label }),
+          size: toMiB(capacity),
+          physical: toMiB(allocation) + snapshots,
+          snapshots,
+        };
       }));
     });
   }

@@ -27,7 +27,11 @@ const SHORTHANDS: readonly (readonly [RegExp, (schema: Json) => Json])[] = [
   [/^vm\.(cpus|cpu_pin)$/, or("integer")],
   [/^vm\.memory$/, or("string", "integer")],
   [/^vm\.ha$/, or("boolean")],
-  [/^vm\.(osdisk|disks\[\])$/, (disk) => or("string")(plus({ pool: text("The path of a pool") })(disk))],
+  [
+    /^vm\.(osdisk|disks\[\])$/,
+    (disk) =>
+      or("string")(plus({ name: text("A name of your choice"), pool: text("The path of a pool") })(disk)),
+  ],
   [/^vm\..*\.bus$/, (bus) => ({ ...bus, enum: [bus.enum, "virtio"].flat() })],
   [
     /^vm\.nets\[\]$/,

@@ -20,9 +20,10 @@ const NOTES: Readonly<Record<string, string>> = {
   memory: "`memory: 2GiB` is short for `memory: {size: 2GiB}`.",
   disks: "A disk with a `size` is created and managed by virtxd; give it a `path`, a `pool` (the pool's " +
     "path) or neither. A disk without a size must exist, and can be written as just its path. " +
-    "An `.iso` is a CD-ROM. Without `osdisk`, the first disk that is not a CD-ROM is the OS disk.",
-  nets:
-    "`managed: lan`, `bridge: br0` or `network: default` is short for `name` and `type`. The default model is virtio.",
+    "An `.iso` is a CD-ROM. Without `osdisk`, the first disk that is not a CD-ROM is the OS disk. " +
+    "Files write `label` as `name`; see [Names and IDs](../vms/create.md#names-and-ids).",
+  nets: "`managed: lan`, `bridge: br0` or `network: default` is short for `name` and `type`. Beside one of " +
+    "them, `name` is the NIC's `label`. The default model is virtio.",
   custom: "Custom fields can also be one table: `custom: {team: web}`.",
 };
 

@@ -3,6 +3,7 @@ import assert from "node:assert/strict";
 import { NetModel, NetType } from "../../lib/model/enums.ts";
 import type { Net, Vm, Vmdef } from "../../lib/model/vm.ts";
 import type { LabHost } from "../../scripts/lab/host.ts";
+import { until } from "../../scripts/lab/until.ts";
 import { disk, SMALL_VMDEF } from "../support/vmdef_examples.ts";
 import { LabDaemon } from "./support/lab_daemon.ts";
 import { borrowLab } from "./support/shared_lab.ts";
@@ -68,7 +69,12 @@ Deno.test("an update changes what its user changed, and nothing that others have
     const before = await definition(host, uuid);
     await daemon.json("PUT", `/vms/${uuid}`, { vmdef: change(def), deletestorage: false });
     const after = await definition(host, uuid);
-    return { gone: missing(before, after), new: missing(after, before) };
+    // The record of identities is virtxd's own. What counts is that the devices keep theirs.
+    const { def: now } = await daemon.json<Vm>("GET", `/vms/${uuid}`);
+    const ids = ({ osdisk, nets }: Vmdef) => [osdisk.id ?? assert.fail("no ID"), nets.at(-1)?.id];
+    assert.deepEqual(ids(now), ids(def));
+    const others = (lines: string[]) => lines.filter((line) => !/data-identities|<device id=/.test(line));
+    return { gone: others(missing(before, after)), new: others(missing(after, before)) };
   };
 
   for (const firmware of [0, 1] as const) {
@@ -109,6 +115,19 @@ Deno.test("an update changes what its user changed, and nothing that others have
       assert.deepEqual(gone.filter((line) => !allowed.test(line)), []);
       const { def } = await daemon.json<Vm>("GET", `/vms/${uuid}`);
       assert.deepEqual([def.name, def.cpudef.cores, def.disks.length], ["own2", 2, 1]);
+    });
+
+    await t.step(`${what}: a disk that virsh attaches in the place of another has its own ID`, async () => {
+      const data = async () => (await daemon.json<Vm>("GET", `/vms/${uuid}`)).def.disks[0];
+      const { id, path } = await data() ?? assert.fail();
+      await host.exec(["virsh", "detach-disk", uuid, path, "--config"]);
+      await host.exec(["virsh", "attach-disk", uuid, path, "sdb", "--subdriver", "qcow2", "--config"]);
+      await until(
+        "another ID",
+        async () => [id, undefined].includes((await data())?.id) ? undefined : true,
+        30_000,
+      );
+      await host.exec(["rm", path]); // it is unmanaged now
     });
     await daemon.json("DELETE", `/vms/${uuid}`, { deletestorage: true });
   }

@@ -10,7 +10,8 @@ import { maySee } from "../../model/access/principal.ts";
 import { inBackground } from "../../std/background.ts";
 import type { Exchange } from "./exchange.ts";
 import { fieldBeyondPrototype } from "../../model/definition/beyond_prototype.ts";
-import { parseIfJson } from "../../std/json.ts";
+import { requestWithoutIds } from "../../model/definition/identity.ts";
+import { isSameData, parseIfJson } from "../../std/json.ts";
 import { ForwardTargets, type ForwardTargetsOptions } from "./forward_target.ts";
 import { type ForwardedAnswer, forwardedHeaders, readForwardedAnswer } from "./forwarded_messages.ts";
 import { purposeOf, UUID_IN_PATH } from "./purpose.ts";
@@ -63,10 +64,17 @@ export class Forwarder {
    * timeout; denied if the user may see nothing of the host
    */
   async send(uuid: string, request: ForwardedRequest): Promise<ForwardedAnswer> {
-    const { exchange, bytes, timeoutClass, tracked } = request;
+    const answer = await this.#sendOnce(uuid, request);
+    // A program repeats the IDs that it has read from a newer host. An older one refuses before it acts.
+    return refusesIds(answer) ? await this.#sendOnce(uuid, withoutIds(request)) : answer;
+  }
+
+  async #sendOnce(uuid: string, asked: ForwardedRequest): Promise<ForwardedAnswer> {
+    const { exchange, timeoutClass, tracked } = asked;
     requireVisible(exchange, uuid);
     const what = purposeOf(exchange, this.#o.inventory);
     const { peer, client } = this.#targets.require(uuid, what, exchange.principal);
+    const request = peer.prototype ? withoutIds(asked) : asked, { bytes } = request;
     if (peer.prototype) requireKnownToPrototype(request, peer, what);
     const { pathname, search } = new URL(exchange.request.url);
     // the prototype knows no other spelling
@@ -169,6 +177,19 @@ export class Forwarder {
 function requireVisible({ principal }: Pick<Exchange, "principal">, host: string): void {
   if (maySee(principal, host)) return;
   throw new VirtxError("denied", `This is not allowed: your token is not for host ${host}`);
+}
+
+function refusesIds({ status, bytes }: ForwardedAnswer): boolean {
+  if (status !== 400) return false;
+  const { errors } = Object(parseIfJson(new TextDecoder().decode(bytes)));
+  return Array.isArray(errors) && errors.some((issue) => /^vmdef\..*\.id$/.test(issue?.field));
+}
+
+function withoutIds(request: ForwardedRequest): ForwardedRequest {
+  const body = parseIfJson(new TextDecoder().decode(request.bytes)), plain = requestWithoutIds(body);
+  return isSameData(plain, body)
+    ? request
+    : { ...request, bytes: new TextEncoder().encode(JSON.stringify(plain)) };
 }
 
 /**

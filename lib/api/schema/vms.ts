@@ -97,6 +97,7 @@ const IDENTITY = {
 
 export const Disk = z.strictObject({
   ...IDENTITY,
+  origin: text("The image from which it was made, if that is known. Ignored in requests").optional(),
   path: text(
     "An image below /vms/ds (.qcow2, .raw, .iso), a block device below /dev, or iscsi://portal[:port]/target/lun",
   )

@@ -4,13 +4,18 @@ import type { Named } from "../../client/resolve.ts";
 import { VirtxError } from "../../model/error.ts";
 import { allDisks, type Disk, type Vmdef } from "../../model/vm.ts";
 import type { Input } from "../core/input.ts";
+import { namesOfDisk } from "../definition/device_names.ts";
 import { fileName } from "../../model/definition/new_paths.ts";
 
-/** The disk of a VM with this path or file name. @throws VirtxError invalid */
+/** The disk of a VM with this name, path, ID or file name. @throws VirtxError invalid */
 export function namedDisk(def: Vmdef, name: string): Disk {
-  const [disk, other] = allDisks(def).filter(({ path }) => path === name || fileName(path) === name);
+  const keyed = allDisks(def).filter((disk) => namesOfDisk(disk).includes(name));
+  const [disk, other] = keyed.length > 0
+    ? keyed
+    : allDisks(def).filter(({ path }) => fileName(path) === name);
   if (disk !== undefined && other === undefined) return disk;
-  const paths = allDisks(def).map(({ path }) => path).filter((path) => path !== "").join(", ");
+  const paths = allDisks(def).filter(({ path }) => path !== "")
+    .map(({ path, label }) => label ? `${path} (${label})` : path).join(", ");
   throw new VirtxError("invalid", `Name one of the disks of ${def.name} by its path: ${paths}`);
 }
 

@@ -47,7 +47,7 @@ export const EXCLUDE_FLAG: Flag = {
   name: "exclude",
   value: "<disk>",
   repeat: true,
-  summary: "Exclude this disk (path or file name)",
+  summary: "Exclude this disk (name, path, file name or ID)",
 };
 
 export const FORCE_FLAG: Flag = {

@@ -69,9 +69,9 @@ const DEFINITION_FLAGS: readonly Flag[] = [
     value: "<disk>",
     repeat: true,
     summary:
-      "size=20GiB creates a disk, path=/vms/ds/x.qcow2 uses an existing one; also: pool=fast, bus=, device=cdrom, " +
-      "prov=thick, iops=500, bandwidth=100MiB, discard=yes, cache=writeback, aio=native, detect_zeroes=yes, " +
-      "iothread=no, serial=, image=, readonly=yes (to share it with other VMs)",
+      "size=20GiB creates a disk, path=/vms/ds/x.qcow2 uses an existing one; also: name=data, pool=fast, " +
+      "bus=, device=cdrom, prov=thick, iops=500, bandwidth=100MiB, discard=yes, cache=writeback, " +
+      "aio=native, detect_zeroes=yes, iothread=no, serial=, image=, readonly=yes (to share it with other VMs)",
   },
   {
     name: "cdrom",
@@ -82,8 +82,8 @@ const DEFINITION_FLAGS: readonly Flag[] = [
     name: "net",
     value: "<net>",
     repeat: true,
-    summary: "A NIC: a managed network's name, bridge=br0 or network=default (libvirt); also: model=e1000, " +
-      "mac=52:54:00:…, link=down, vlan=10, trunk=20+30, mtu=9000, bandwidth=100MiB, queues=4, " +
+    summary: "A NIC: a managed network's name, bridge=br0 or network=default (libvirt); also: name=lan, " +
+      "model=e1000, mac=52:54:00:…, link=down, vlan=10, trunk=20+30, mtu=9000, bandwidth=100MiB, queues=4, " +
       "ip=10.1.0.5, firewall=web+ssh",
   },
   { name: "vlan", value: "<id>", summary: "VLAN id of the NICs without one of their own, or none" },
@@ -175,12 +175,17 @@ export const NEW_VM_FLAGS: readonly Flag[] = [
 
 /** Flags that take something from a VM. */
 const REMOVAL_FLAGS: readonly Flag[] = [
-  { name: "remove-disk", value: "<path>", repeat: true, summary: "Detach this disk from the VM" },
+  {
+    name: "remove-disk",
+    value: "<disk>",
+    repeat: true,
+    summary: "Detach the disk with this name, path or ID",
+  },
   {
     name: "remove-net",
-    value: "<mac>",
+    value: "<nic>",
     repeat: true,
-    summary: "Remove the NIC with this MAC address, bridge or network",
+    summary: "Remove the NIC with this name, MAC address, ID, bridge or network",
   },
   { name: "remove-custom", value: "<name>", repeat: true, summary: "Remove this custom field" },
   { name: "no-tpm", summary: "Remove its TPM; the keys in it may be lost permanently" },
@@ -328,7 +333,7 @@ export const VM_DEFINITION_COMMANDS: readonly Command[] = [
       "file. Afterwards the old file goes to the trash, if virtxd manages it.",
     arguments: [
       VM,
-      { name: "disk", summary: "Its path, or the name of its file", kind: "word" },
+      { name: "disk", summary: "Its name, path, file name or ID", kind: "word" },
       { name: "to", summary: "A pool, or a new path that ends with .qcow2 or .raw", kind: "storage" },
     ],
     flags: [{ name: "keep", summary: "Keep the old file" }, DRY_RUN, ...WAIT_FLAGS],

@@ -130,6 +130,7 @@ const DISKS: Kind<Disk> = {
   same: [(a, b) => a.path === b.path],
   label: ({ path }) => path || "(empty drive)",
   words: ({ size, device, bus, man, prov, iops, bandwidth, discard, serial, image, source, ...others }) => ({
+    ...(others.label && { "name": others.label }),
     ...(others.path !== "" && { "size": size === 0 ? "size of the image" : formatSize(size) }),
     "device": wordOf(DiskDevice, device),
     "bus": wordOf(DiskBus, bus),
@@ -148,10 +149,12 @@ const NETS: Kind<Net> = {
   same: [
     (a, b) => a.mac === b.mac && a.name === b.name && a.nettype === b.nettype && a.model === b.model,
     (a, b) => a.mac === b.mac && a.mac !== "",
+    (a, b) => Boolean(a.label) && a.label === b.label,
     (a, b) => a.name === b.name && a.nettype === b.nettype,
   ],
   label: ({ mac, name }) => mac || name,
   words: ({ name, nettype, model, mac, link, ...settings }) => ({
+    ...(settings.label && { "name": settings.label }),
     "connection": `${wordOf(NetType, nettype)} ${name}`,
     "model": wordOf(NetModel, model),
     "mac": mac || "chosen by libvirt",

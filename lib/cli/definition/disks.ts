@@ -23,6 +23,9 @@ export interface DiskDraft {
 
 /** The keys of a disk, with their names in the API. */
 const DISK_KEYS = {
+  name: ["label"],
+  id: [],
+  origin: [],
   path: [],
   pool: [],
   size: [],
@@ -62,6 +65,8 @@ export function readDisk(field: Field): DiskDraft {
   return {
     pool: readPool(table?.get("pool"), path),
     given: givenOf({
+      label: table?.get("name")?.text(),
+      id: table?.get("id")?.text() || undefined,
       ...{ path: path && normaliseIscsi(path), size, device, bus, man, prov, iops, bandwidth },
       discard: table?.get("discard")?.flag(),
       readonly: table?.get("readonly")?.flag(),
@@ -121,6 +126,7 @@ export function completeDisk(given: Partial<Disk> & { readonly path: string }): 
   const usual = file || inNetworkPool(path) ? DiskProvisioning.thin : DiskProvisioning.thick;
   const prov = given.prov ?? (made ? usual : DiskProvisioning.none);
   return {
+    ...givenOf({ id: given.id, label: given.label || undefined }),
     path,
     device,
     bus: given.bus ?? BUS_FOR[device],

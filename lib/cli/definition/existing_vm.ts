@@ -1,20 +1,27 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { DiskDevice, DiskManagement, DiskProvisioning } from "../../model/enums.ts";
+import { DiskManagement, DiskProvisioning } from "../../model/enums.ts";
 import { IMAGE_FIELD } from "../../model/storage/image.ts";
 import { isBelow } from "../../model/paths.ts";
-import { stemOf } from "../../model/definition/identity.ts";
-import { matchDevices } from "../../model/definition/readings.ts";
+import { type Identity, wasAdded } from "../../model/definition/identity.ts";
+import { matchDevices, readingOf } from "../../model/definition/readings.ts";
+import { NET_KEYS, netEvidence } from "../../model/definition/same_devices.ts";
 import { withKeptSettings } from "../../model/definition/settings.ts";
 import { STACK_FIELD } from "../../model/stack.ts";
-import { allDisks, type Disk, type Net, ownsStorage, type Vmdef } from "../../model/vm.ts";
+import { allDisks, type Disk, type Net, type Vmdef } from "../../model/vm.ts";
 import { withOwnIdentity } from "../../model/definition/second_vm.ts";
-import { completeDisk, type DiskDraft } from "./disks.ts";
+import { given as givenOf } from "../../std/given.ts";
+import { keysOfNet } from "./device_names.ts";
+import type { DiskDraft } from "./disks.ts";
+import { existingDisks } from "./existing_disks.ts";
+import type { Field } from "./field.ts";
 
 /** The flags that decide which devices a file means. */
 interface MatchFlags {
   readonly name?: string | undefined;
   readonly removeDisk?: readonly string[] | undefined;
   readonly removeNet?: readonly string[] | undefined;
+  /** The file is the VM's whole definition, which the user has changed in an editor. */
+  readonly isEdit?: boolean;
 }
 
 /**
@@ -39,44 +46,19 @@ export class ExistingVm {
    * @param fileName the VM name in the file
    */
   disks(drafts: readonly DiskDraft[], fileName: string | undefined): readonly DiskDraft[] {
-    const old = allDisks(this.#old);
-    const found = new Map(drafts.map((draft) => [draft, old.find(({ path }) => path === draft.given.path)]));
-    const unclaimed = () =>
-      old.filter((disk) =>
-        ownsStorage(disk) && ![...found.values()].includes(disk) &&
-        !this.#flags.removeDisk?.includes(disk.path) &&
-        drafts.every(({ given }) => given.source !== disk.path)
-      );
-    // A copy of a current disk is a request of its own: a move, or a restore.
-    const open = () =>
-      drafts.filter((draft) =>
-        !found.get(draft) && wouldCreate(draft) && old.every(({ path }) => path !== draft.given.source)
-      );
-    // A move to another pool and a restore change the path, but keep the file's name.
-    for (const draft of open()) {
-      const { path, serial } = draft.given;
-      const [same, another] = unclaimed().filter((disk) =>
-        path === undefined ? serial && disk.serial === serial : stemOf(disk.path) === stemOf(path)
-      );
-      if (another === undefined) found.set(draft, same);
-    }
-    const unnamed = () => open().filter(({ given }) => given.path === undefined || this.#isCopyOf(fileName));
-    const [first] = drafts;
-    if (first && unnamed()[0] === first && unclaimed()[0] === old[0]) found.set(first, old[0]);
-    // Sizes tell which entry was inserted or deleted. Once a size has changed too, only the order is left.
-    const [wanted, left] = [unnamed(), unclaimed()];
-    const bySize = matchDevices<Partial<Disk>>(left, wanted.map(({ given }) => given), [
-      (a, b) => a.size === b.size,
-    ]);
-    const isClear = bySize.filter((at) => at >= 0).length === Math.min(wanted.length, left.length);
-    for (const [at, draft] of wanted.entries()) found.set(draft, left[isClear ? bySize[at] ?? -1 : at]);
+    const found = existingDisks(allDisks(this.#old), drafts, {
+      removed: this.#flags.removeDisk ?? [],
+      isCopy: this.#isCopyOf(fileName),
+      isEdit: this.#flags.isEdit ?? false,
+    });
     return drafts.map((draft) => this.#resolved(draft, found.get(draft)));
   }
 
   #resolved(draft: DiskDraft, disk: Disk | undefined): DiskDraft {
-    if (disk === undefined) return draft;
+    if (disk === undefined || this.#flags.isEdit && draft.given.path !== undefined) return draft;
     // These only say where the first content came from.
-    const { image: _image, source: _source, linked: _linked, backup: _backup, ...given } = draft.given;
+    const { image, source: _source, linked: _linked, backup: _backup, ...given } = draft.given;
+    if (image !== undefined) this.#noteImage(disk, image);
     const { path } = disk, place = given.path ?? draft.pool ?? path;
     if (given.path !== path) this.namesItsDisks = false;
     if (place !== path && !isBelow(path, place)) {
@@ -84,13 +66,22 @@ export class ExistingVm {
     }
     const man = given.man ?? disk.man;
     const prov = given.prov || (man === DiskManagement.managed ? disk.prov : DiskProvisioning.none);
-    return { ...draft, given: { ...given, path, man, prov, size: given.size || disk.size } };
+    const kept = { label: this.#keptLabel(disk), ...given.path === undefined && { device: disk.device } };
+    return {
+      ...draft,
+      given: { ...givenOf(kept), ...given, path, man, prov, size: given.size || disk.size },
+    };
   }
 
-  /** Completes everything but the disks, in the form in which the host reports it. */
-  complete(file: Vmdef, fileName: string | undefined): Vmdef {
+  /**
+   * Completes everything but the disks, in the form in which the host reports it.
+   * @param netFields where the file has its NICs
+   */
+  complete(file: Vmdef, fileName: string | undefined, netFields: readonly Field[]): Vmdef {
     const old = this.#old;
     const def = withKeptSettings(this.#isCopyOf(fileName) ? this.#asCopy(file) : file);
+    const nets = this.#nets(def.nets, file.nets, netFields);
+    if (this.#flags.isEdit) return { ...file, nets };
     const custom = [...def.custom];
     for (const [at, field] of old.custom.entries()) {
       const isOrigin = field.name === IMAGE_FIELD || field.name === STACK_FIELD;
@@ -98,7 +89,7 @@ export class ExistingVm {
     }
     return {
       ...def,
-      nets: this.#nets(def),
+      nets,
       genid: def.genid === "auto" ? old.genid || "auto" : def.genid,
       custom,
       // A description that repeats the name is stored as none.
@@ -116,26 +107,52 @@ export class ExistingVm {
     return withOwnIdentity(file, file.name, this.#old.cloud_init);
   }
 
-  #nets({ nets, vlanid }: Vmdef): readonly Net[] {
+  /** @param written the NICs with the IDs and the empty names that the file has */
+  #nets(nets: readonly Net[], written: readonly Net[], fields: readonly Field[]): readonly Net[] {
     const gone = this.#old.nets.length > nets.length ? this.#flags.removeNet ?? [] : [];
-    const old = this.#old.nets.filter(({ mac }) => gone.every((one) => one.toLowerCase() !== mac));
-    const isOnSameNetwork = (before: Net, after: Net) =>
-      after.mac === "" && before.name === after.name && before.nettype === after.nettype;
-    const isTwin = (before: Net, after: Net) =>
-      isOnSameNetwork(before, after) && before.model === after.model &&
-      (before.vlan ?? vlanid) === (after.vlan ?? vlanid);
-    const found = matchDevices(old, nets, [
-      (before, after) => before.mac === after.mac,
-      (before, after, at, index) => old.length === nets.length && at === index && isTwin(before, after),
-      isTwin,
-      isOnSameNetwork,
-      (_before, after, at, index) => after.mac === "" && at === index,
-    ]);
-    return nets.map((net, at) => ({ ...net, mac: old[found[at] ?? -1]?.mac ?? net.mac }));
+    const old = this.#old.nets.filter((net) => !keysOfNet(net).some((key) => gone.includes(key)));
+    const entries = nets.map((net, at): Net => ({ ...net, id: written[at]?.id }));
+    const keyed = matchDevices(old, entries, NET_KEYS);
+    // An address that the VM lacks is a new NIC, or replaces the one in its place.
+    const isReplacing = (at: number): boolean =>
+      old.length === nets.length && keyed[at] === -1 && nets[at]?.mac !== "";
+    const reading = readingOf(
+      old.filter((_, at) => !keyed.includes(at) && !isReplacing(at)),
+      entries.filter(({ mac }, at) => keyed[at] === -1 && mac === ""),
+      netEvidence(old, entries),
+    );
+    if ("doubt" in reading) {
+      const keys = reading.doubt.devices.map(({ mac, name, label }) =>
+        `"mac: ${mac}" (${label ?? `on ${name}`})`
+      );
+      for (const entry of reading.doubt.entries) {
+        fields[entries.indexOf(entry)]?.refuse(
+          `is ambiguous: add ${keys.join(" or ")} to the entry that means that NIC`,
+        );
+      }
+      return nets;
+    }
+    return entries.map((entry, at) => {
+      const before = old[keyed[at] ?? -1] ?? reading.pairs.get(entry), { id: _, label: __, ...net } = entry;
+      const label = written[at]?.label ?? this.#keptLabel(before, nets);
+      return { ...label && { label }, ...net, mac: net.mac || (before?.mac ?? "") };
+    });
   }
-}
 
-function wouldCreate({ given }: DiskDraft): boolean {
-  const { size, prov, device } = completeDisk({ path: "", size: given.image ? 1 : 0, ...given });
-  return size > 0 && prov !== DiskProvisioning.none && device === DiskDevice.disk;
+  /** A file that does not name a device leaves its name alone. In an editor, the user has deleted it. */
+  #keptLabel(device: Identity | undefined, others: readonly Identity[] = []): string | undefined {
+    return this.#flags.isEdit || others.some(({ label }) => label === device?.label)
+      ? undefined
+      : device?.label;
+  }
+
+  /** Earlier versions recorded only the image of the OS disk, and only with --image. */
+  #noteImage(disk: Disk, image: string): void {
+    const { osdisk, custom } = this.#old;
+    const origin = disk.origin ??
+      (disk === osdisk ? custom.find(({ name }) => name === IMAGE_FIELD)?.value : undefined);
+    if (origin === image || origin === undefined && !wasAdded(disk)) return;
+    const made = origin === undefined ? "exists already" : `was made from ${origin}`;
+    this.notes.add(`The image ${image} is ignored: disk ${disk.path} ${made}, and keeps its content.`);
+  }
 }

@@ -3,7 +3,6 @@ import { DiskDevice, Firmware } from "../../model/enums.ts";
 import { VirtxError } from "../../model/error.ts";
 import { IMAGE_FIELD, imageNameProblem, isoPath } from "../../model/storage/image.ts";
 import { MEMORY_MAX_MIB } from "../../model/limits.ts";
-import { networkOf } from "../../model/network.ts";
 import { normaliseCloudInit } from "../../model/definition/normalise.ts";
 import { Issues } from "../../model/rules.ts";
 import { didYouMean } from "../../model/suggest.ts";
@@ -11,6 +10,7 @@ import {
   allDisks,
   type CloudInit,
   type CustomField,
+  type Disk,
   isProvisioned,
   type Net,
   vcpus,
@@ -28,6 +28,7 @@ import {
   osDiskFirst,
   readDisk,
 } from "./disks.ts";
+import { namesOfDisk, namesOfNet } from "./device_names.ts";
 import { Field } from "./field.ts";
 import { diskPairs, netPairs, numeric, pairs } from "./flag_values.ts";
 import { HARDWARE_FLAGS, type HardwareFlags, hardwareFromFlags } from "./hardware.ts";
@@ -82,9 +83,9 @@ export interface DefinitionFlags {
   readonly customFlags?: ReadonlyMap<string, string> | undefined;
   /** Paths that new disks cannot have, besides those of the VM. */
   readonly taken?: ReadonlySet<string> | undefined;
-  /** Paths of disks to remove. */
+  /** Names, paths or IDs of disks to remove. */
   readonly removeDisk?: readonly string[] | undefined;
-  /** MAC addresses, bridges or networks of interfaces to remove. */
+  /** Names, MAC addresses, IDs, bridges or networks of interfaces to remove. */
   readonly removeNet?: readonly string[] | undefined;
   /** Names of custom fields to remove. */
   readonly removeCustom?: readonly string[] | undefined;
@@ -92,7 +93,7 @@ export interface DefinitionFlags {
 
 /**
  * Creates a definition from flags, or changes `base` by them. Flags for disks, interfaces and custom fields
- * change the one with the same path, MAC address or name, or add a new one.
+ * change the one with the same path, MAC address, ID or name, or add a new one.
  *
  * @param old the current definition of a VM that is changed. Its devices can have properties that new ones
  * cannot.
@@ -132,6 +133,27 @@ const FLAG_OF: Readonly<Record<string, string>> = {
   "nets": "--net",
   "custom": "--custom",
 };
+
+/** A --disk without a path means the disk with its ID or name. Another name is that of a new disk. */
+function withPathOfNamed(draft: DiskDraft, disks: readonly Disk[]): DiskDraft {
+  const { given, pool, field } = draft, { path, id, label, size, image } = given;
+  if (path !== undefined || id === undefined && !label) return draft;
+  const disk = disks.find((one) => id === undefined ? one.label === label : one.id === id);
+  if (disk === undefined) {
+    const hint = didYouMean(label ?? "", disks.flatMap((one) => one.label ?? []));
+    if (id !== undefined) field.refuse(`has the id ${JSON.stringify(id)}, which no disk of the VM has`);
+    else if (size === undefined && image === undefined && disks.length > 0) {
+      field.refuse(
+        `names ${JSON.stringify(label)}, which the VM does not have${hint || "; a new disk needs a size"}`,
+      );
+    }
+    return draft;
+  }
+  if (pool !== undefined) {
+    field.refuse(`names ${disk.path}, which only virtx vm move-disk puts in another pool`);
+  }
+  return { ...draft, given: { ...given, path: disk.path } };
+}
 
 class FlagReader {
   readonly #flags: DefinitionFlags;
@@ -259,7 +281,8 @@ class FlagReader {
   #disks(vmName: string): Pick<Vmdef, "osdisk" | "disks"> {
     const { removeDisk } = this.#flags;
     const base = this.#base === undefined ? [] : allDisks(this.#base);
-    const drafts = this.#drafts();
+    const staying = this.#without("--remove-disk", base, removeDisk, namesOfDisk);
+    const drafts = this.#drafts().map((draft) => withPathOfNamed(draft, staying));
     const changes = new Map<string, DiskDraft>();
     for (const draft of drafts) {
       const { path } = draft.given;
@@ -267,18 +290,18 @@ class FlagReader {
       if (changes.has(path)) draft.field.refuse(`names ${path}, and so does another one`);
       changes.set(path, draft);
     }
-    const kept = this.#without("--remove-disk", base, removeDisk, (disk) => [disk.path])
-      .map((disk): NamedDisk => {
-        const change = changes.get(disk.path);
-        return { disk: { ...disk, ...change?.given }, naming: change?.naming ?? (() => disk.path) };
-      });
+    const kept = staying.map((disk): NamedDisk => {
+      const change = changes.get(disk.path);
+      const { id: _, ...changed } = change?.given ?? {};
+      return { disk: { ...disk, ...changed }, naming: change?.naming ?? (() => disk.path) };
+    });
     const known = new Set(kept.map(({ disk }) => disk.path));
     const added = completeDisks(
       drafts.filter(({ given }) => given.path === undefined || !known.has(given.path)),
       vmName,
       [...base.map(({ path }) => path), ...this.#flags.taken ?? []],
     );
-    const keepsOsDisk = this.#base !== undefined && !removeDisk?.includes(this.#base.osdisk.path);
+    const keepsOsDisk = this.#base !== undefined && staying.includes(this.#base.osdisk);
     const listed = this.#withMedium([...kept, ...added]);
     const all = keepsOsDisk ? listed : osDiskFirst(listed);
     for (const [position, { naming }] of all.entries()) {
@@ -331,12 +354,12 @@ class FlagReader {
       "--remove-net",
       this.#base?.nets ?? [],
       removeNet,
-      (net) => [net.mac, net.name, net.mac.toUpperCase(), networkOf(net) ?? net.name],
+      namesOfNet,
     )
       .map((net) => ({ net, naming: (key = "name") => `${net.name} ${key}` }));
     for (const field of this.#fields("--net", net, netPairs)) {
       const read = readNet(field, false, nets.map(({ net }) => net));
-      const same = nets.findIndex(({ net }) => net.mac !== "" && net.mac === read.net.mac);
+      const same = nets.findIndex(({ net }) => net === read.meant);
       if (same === -1) nets.push(read);
       else nets[same] = read;
     }

@@ -15,6 +15,8 @@ const NET_KEYS = {
   network: [],
   managed: [],
   name: [],
+  label: [],
+  id: [],
   type: ["nettype"],
   model: [],
   mac: [],
@@ -29,28 +31,46 @@ const NET_KEYS = {
 } as const;
 
 /**
- * Reads an interface: `{bridge: br0}`, `{network: default}`, or the API's name and type.
+ * Reads an interface: `{bridge: br0}`, `{network: default}`, or the API's name and type. Without a type,
+ * `name` is that of the interface itself.
  *
  * @param sparse whether it is in the API's format, in which a name without a type is that of a network
- * @param known existing interfaces. One with the same MAC address provides the missing properties.
+ * @param known existing interfaces. The one with the same MAC address, ID or name is `meant`, and provides
+ * the missing properties.
  */
-export function readNet(field: Field, sparse: boolean, known: readonly Net[]): { net: Net; naming: Naming } {
+export function readNet(
+  field: Field,
+  sparse: boolean,
+  known: readonly Net[],
+): { net: Net; naming: Naming; meant: Net | undefined } {
   const table = field.table(NET_KEYS, "a table such as {bridge: br0} or {network: default}");
   const mac = macOf(table?.get("mac")?.text() ?? "").toLowerCase();
   const model = table?.get("model")?.word(NetModel);
   const type = table?.get("type")?.word(NetType);
-  const given = (["bridge", "network", "managed", "name"] as const).filter((key) =>
-    table?.get(key) !== undefined
-  );
+  const places = (["bridge", "network", "managed"] as const).filter((key) => table?.get(key) !== undefined);
+  const isNameOfNetwork = table?.get("name") !== undefined &&
+    (type !== undefined || sparse && places.length === 0 || table.get("label") !== undefined);
+  const given = isNameOfNetwork ? [...places, "name" as const] : places;
+  const labelKey = isNameOfNetwork || table?.get("name") === undefined ? "label" : "name";
+  const label = table?.get(labelKey)?.text(), id = table?.get("id")?.text() || undefined;
   const [key] = given;
   const text = key && table?.get(key)?.text(), isManaged = key === "managed" && text !== undefined;
   if (isManaged && !NETWORK_NAME.test(text)) table?.get(key)?.refuse(NETWORK_NAME_RULE);
   const name = isManaged ? bridgeOf(text) : text;
-  const meant = mac === "" ? undefined : known.find((net) => net.mac === mac);
+  const meant = known.find((net) => mac !== "" && net.mac === mac) ??
+    known.find((net) => id && net.id === id) ??
+    known.find((net) => label && net.label === label);
   if (!field.faulty) {
     const typed = type !== undefined;
-    if (given.length > 1 || key === undefined && meant === undefined) {
+    if (key === undefined && meant === undefined && labelKey === "name") {
+      const unknown = known.length > 0 ? `; the VM has no NIC named ${JSON.stringify(label)}` : "";
+      field.refuse(`must say whether the name is that of a bridge or of a network${unknown}`);
+    } else if (given.length > 1 || key === undefined && meant === undefined) {
       field.refuse("must name either a bridge or a network");
+    } else if (id !== undefined && known.length > 0 && meant?.id !== id) {
+      field.refuse(
+        `has the id ${JSON.stringify(id)}, which ${meant ? "is not that NIC's" : "no NIC of the VM has"}`,
+      );
     } else if (key === "name" && !typed && !sparse) {
       field.refuse("must say whether the name is that of a bridge or of a network");
     } else if (key !== "name" && typed) field.refuse("must have a type only beside a name");
@@ -66,11 +86,13 @@ export function readNet(field: Field, sparse: boolean, known: readonly Net[]): {
   const firewall = table?.get("firewall")?.items()?.map((group) => group.text() ?? "") ?? meant?.firewall;
   const naming = table?.naming ?? field.naming;
   return {
+    meant,
     net: {
+      ...givenOf({ id: meant?.id ?? id, label: label ?? meant?.label }),
       name: name ?? meant?.name ?? "",
       nettype: key === undefined && meant ? meant.nettype : type ?? TYPES[key ?? "name"],
       model: model ?? meant?.model ?? NetModel.virtio,
-      mac,
+      mac: mac || (meant?.mac ?? ""),
       ...(link === "down" && { link }),
       ...givenOf({
         vlan: count("vlan"),
@@ -82,7 +104,7 @@ export function readNet(field: Field, sparse: boolean, known: readonly Net[]): {
         firewall: firewall?.length ? firewall : undefined,
       }),
     },
-    naming: (wanted) => naming(wanted === "name" ? key : wanted),
+    naming: (wanted) => naming(wanted === "name" ? key : wanted === "label" ? labelKey : wanted),
   };
 }
 

@@ -95,6 +95,7 @@ function diskTree(disk: Disk): unknown {
   const { path, size, device, bus, man, prov } = disk;
   const implied = completeDisk({ path, size, device, bus, man });
   return {
+    ...(disk.label && { name: disk.label }),
     path,
     ...(size !== 0 && { size: sizeText(size) }),
     ...(device !== completeDisk({ path }).device || device !== DiskDevice.disk
@@ -122,6 +123,7 @@ function netTree(net: Net): unknown {
   const { name, nettype, model, mac, link, vlan, trunk, mtu, bandwidth, queues, ip, firewall } = net;
   const managed = networkOf(net);
   return {
+    ...(net.label && { name: net.label }),
     ...(managed ? { managed } : nettype === NetType.bridge ? { bridge: name } : { network: name }),
     model: wordOf(NetModel, model),
     ...(mac !== "" && { mac }),

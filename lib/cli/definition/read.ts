@@ -140,13 +140,14 @@ class Reader {
       ?.text();
     const name = (existing && given) ?? own ?? fallback ?? "";
     const description = table.get("description")?.text();
+    const netFields = table.get("nets")?.items() ?? [];
     const def: Vmdef = {
       name,
       cpudef: this.#cpus(),
       memory: this.#memory(),
       numa: { placement: this.#numa() },
       ...this.#disks(name, own),
-      nets: this.#nets(),
+      nets: this.#nets(netFields),
       vlanid: table.get("vlan")?.count() ?? 0,
       firmware: table.get("firmware")?.word(Firmware) ?? Firmware.bios,
       genid: table.get("genid")?.text()?.toLowerCase() ?? "",
@@ -165,7 +166,7 @@ class Reader {
       ...readHardware((key) => table.get(key)),
       custom: this.#custom(),
     };
-    return existing?.complete(def, own) ?? def;
+    return existing?.complete(def, own, netFields) ?? def;
   }
 
   #required(key: Key): Field | undefined {
@@ -215,8 +216,8 @@ class Reader {
     return table?.get("placement")?.flag() ?? false;
   }
 
-  #nets(): Vmdef["nets"] {
-    return (this.#table.get("nets")?.items() ?? []).map((item, index) => {
+  #nets(fields: readonly Field[]): Vmdef["nets"] {
+    return fields.map((item, index) => {
       const { net, naming } = readNet(item, this.#sparse, []);
       this.#names.add(`nets[${index}]`, naming);
       return net;

@@ -2,7 +2,8 @@
 /** What a definition file takes away from a VM by leaving it out. */
 import { DiskDevice } from "../../model/enums.ts";
 import { matchDisks, matchNets } from "../../model/definition/same_devices.ts";
-import { allDisks, type Net, ownsStorage, type Vmdef } from "../../model/vm.ts";
+import { allDisks, ownsStorage, type Vmdef } from "../../model/vm.ts";
+import { keysOfNet, namesOfDisk, namesOfNet } from "./device_names.ts";
 import type { DefinitionFlags } from "./flags.ts";
 
 export interface Removal {
@@ -26,12 +27,12 @@ export function unnamedRemovals(
   const losesData = allDisks(def).some((disk, at) =>
     diskAt[at] === -1 && ownsStorage(disk) && disk.size > 0 && (disk.source ?? disk.backup) === undefined
   );
-  const disks = allDisks(old).filter(({ path, device }, at) =>
-    !anyDisk && !diskAt.includes(at) && path !== "" && device !== DiskDevice.cdrom &&
-    !flags.removeDisk?.includes(path)
+  const disks = allDisks(old).filter((disk, at) =>
+    !anyDisk && !diskAt.includes(at) && disk.path !== "" && disk.device !== DiskDevice.cdrom &&
+    !flags.removeDisk?.some((name) => namesOfDisk(disk).includes(name))
   );
   const nets = old.nets.filter((net, at) =>
-    !netAt.includes(at) && !flags.removeNet?.some((name) => namesOf(net).includes(name))
+    !netAt.includes(at) && !flags.removeNet?.some((name) => namesOfNet(net).includes(name))
   );
   const custom = old.custom.filter(({ name }) =>
     def.custom.every((field) => field.name !== name) && !flags.removeCustom?.includes(name)
@@ -53,14 +54,17 @@ export function unnamedRemovals(
 export function withoutDoneRemovals(flags: DefinitionFlags, old: Vmdef, file: Vmdef): DefinitionFlags {
   const left = (named: readonly string[] | undefined, namesIn: (def: Vmdef) => readonly string[]) =>
     named?.filter((name) => namesIn(file).includes(name) || !namesIn(old).includes(name));
+  // The file may give the name to a new device.
+  const paths = flags.removeDisk?.map((name) =>
+    allDisks(old).find((disk) => namesOfDisk(disk).includes(name))?.path || name
+  );
+  const macs = flags.removeNet?.map((name) =>
+    old.nets.find((net) => keysOfNet(net).includes(name))?.mac ?? name
+  );
   return {
     ...flags,
-    removeDisk: left(flags.removeDisk, (def) => allDisks(def).map(({ path }) => path)),
-    removeNet: left(flags.removeNet, ({ nets }) => nets.flatMap(namesOf)),
+    removeDisk: left(paths, (def) => allDisks(def).flatMap(namesOfDisk)),
+    removeNet: left(macs, ({ nets }) => nets.flatMap(namesOfNet)),
     removeCustom: left(flags.removeCustom, ({ custom }) => custom.map(({ name }) => name)),
   };
-}
-
-function namesOf({ mac, name }: Net): readonly string[] {
-  return [mac, mac.toUpperCase(), name];
 }

@@ -30,6 +30,7 @@ import type { Column } from "../output/table.ts";
 import { formatSize } from "../output/units.ts";
 import { haLines } from "./ha_status.ts";
 import { runstateStyle } from "./states.ts";
+import { identityColumns } from "./identity_columns.ts";
 
 /** What follows the state, by its reason. */
 const REASON_WORDS: ReadonlyMap<string, string> = new Map([
@@ -133,7 +134,13 @@ export async function vmText(
     {
       heading: "Disks",
       table: await printer.table(
-        { columns: withSettings(DISK_COLUMNS, allDisks(def), diskSettings) },
+        {
+          columns: withSettings(
+            [...DISK_COLUMNS, ...identityColumns(allDisks(def), "NAME")],
+            allDisks(def),
+            diskSettings,
+          ),
+        },
         allDisks(def),
         INDENT,
       ),
@@ -143,7 +150,13 @@ export async function vmText(
     parts.push({
       heading: "Networks",
       table: await printer.table(
-        { columns: withSettings(NET_COLUMNS, def.nets, netSettings) },
+        {
+          columns: withSettings(
+            [...NET_COLUMNS, ...identityColumns(def.nets, "NIC NAME")],
+            def.nets,
+            netSettings,
+          ),
+        },
         def.nets,
         INDENT,
       ),
@@ -192,6 +205,11 @@ export function vmRecord(
     hostuuid: vm.host,
     guard: vm.guard || null,
     def: definitionTree(vm.def),
+    // Not in `def`, which scripts give to other VMs and to older clients.
+    devices: [
+      ...allDisks(vm.def).map(({ id = null, label = null, path }) => ({ id, name: label, path })),
+      ...vm.def.nets.map(({ id = null, label = null, mac }) => ({ id, name: label, mac })),
+    ],
     pending: vm.pending ?? null,
     stats,
     operations: oplog.items.map(({ op, ts, te, status, msg }) => ({

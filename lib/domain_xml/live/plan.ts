@@ -11,6 +11,7 @@ import { fieldDifferences, onlineCount } from "./fields.ts";
 import { changedInterface, interfacesOf, lostInterface, newInterface } from "./interfaces.ts";
 import { currentMiB, hasOtherMemory, MEMORY, otherMemory } from "./memory.ts";
 import { Slots } from "./slots.ts";
+import { allDisks } from "../../model/vm.ts";
 
 /**
  * The steps by which a guest follows a change of its definition, in their order: removals come first. Other
@@ -25,8 +26,19 @@ export function planEdit(live: string, before: string, after: string): readonly 
   const touched = new Set(Array.from(differences(old, wanted), ({ key }) => key));
   const steps = [...differences(readMachine(live), wanted, touched)];
   // Only the definition has them.
-  if (isDeepStrictEqual(old.def.custom, wanted.def.custom)) return steps;
-  return [...steps, { key: "custom", field: "custom", what: "change the custom fields", remedy: [] }];
+  if (!isDeepStrictEqual(old.def.custom, wanted.def.custom)) {
+    steps.push({ key: "custom", field: "custom", what: "change the custom fields", remedy: [] });
+  }
+  const devices = ({ def }: Machine) => ({ disks: allDisks(def), nets: def.nets });
+  for (const [field, kind] of [["disks", "disks"], ["nets", "NICs"]] as const) {
+    const isRenamed = devices(old)[field].some(({ id, label }) =>
+      devices(wanted)[field].some((one) => one.id === id && one.label !== label)
+    );
+    if (isRenamed) {
+      steps.push({ key: `names of ${field}`, field, what: `change the names of ${kind}`, remedy: [] });
+    }
+  }
+  return steps;
 }
 
 /** What the next start of a guest changes. Throws as {@link planEdit}. */

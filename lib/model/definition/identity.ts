@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 /** The IDs and labels of disks and NICs. domain_xml/identities.ts records them. */
 import type { DiskManagement } from "../enums.ts";
-import type { Disk, Net, Vmdef } from "../vm.ts";
+import type { Disk, Vmdef } from "../vm.ts";
 
-export type Identity = Pick<Disk | Net, "id" | "label">;
+export type Identity = Pick<Disk, "id" | "label" | "origin">;
 
 export const DEVICE_ID = /^[0-9a-z]{1,32}$/;
 
@@ -11,8 +11,11 @@ export const DEVICE_ID = /^[0-9a-z]{1,32}$/;
 export const LABEL = /^[A-Za-z][\w-]{0,31}$/;
 export const LABEL_RULE = "must be a letter followed by at most 31 of A-Z a-z 0-9 _ -";
 
-/** An ID begins with a letter, or YAML might read it as a number. The letter says where it came from. */
-const ADDED = "a", FOUND = "f";
+/** The first letter of an ID says where it came from. No hex digit, or it might pass for a MAC address. */
+const ADDED = "n", FOUND = "p";
+
+/** The fields that only hosts write. */
+export const RECORDED_FIELDS: readonly string[] = ["id", "origin"];
 
 /** The ID of a device that virtxd adds to a VM. `parts` must never repeat within that VM. */
 export function addedId(...parts: readonly string[]): string {
@@ -39,20 +42,20 @@ export function stemOf(path: string): string {
   return path.replace(/.*\//, "").replace(/(\.restored-[0-9a-f]{4})?\.[^.]+$/, "");
 }
 
-/** A definition without the IDs of its devices. */
+/** A definition without the IDs and origins of its devices. */
 export function withoutIds<Def extends Vmdef>(def: Def): Def {
-  return without(def, ["id"]);
+  return without(def, RECORDED_FIELDS);
 }
 
 /** A definition as earlier versions know it: without IDs and labels. */
 export function withoutIdentities<Def extends Vmdef>(def: Def): Def {
-  return without(def, ["id", "label"]);
+  return without(def, [...RECORDED_FIELDS, "label"]);
 }
 
 /** The body of a request without IDs, which earlier versions refuse. It may be any JSON. */
 export function requestWithoutIds(body: unknown): unknown {
   const { vmdef } = Object(body);
-  return isObject(vmdef) ? { ...Object(body), vmdef: without(vmdef, ["id"]) } : body;
+  return isObject(vmdef) ? { ...Object(body), vmdef: without(vmdef, RECORDED_FIELDS) } : body;
 }
 
 function without<Def extends object>(def: Def, fields: readonly string[]): Def {

@@ -60,7 +60,7 @@ export function normaliseVmdef(loose: Loose<Vmdef>): Vmdef {
 
 function normaliseDisk(loose: Loose<Disk>): Disk {
   return {
-    ...given({ id: loose?.id || undefined, label: loose?.label }),
+    ...given({ id: loose?.id || undefined, label: loose?.label, origin: loose?.origin || undefined }),
     path: normaliseIscsi(loose?.path ?? ""),
     device: loose?.device ?? 0,
     bus: loose?.bus ?? 0,

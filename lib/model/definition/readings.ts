@@ -102,10 +102,10 @@ function oneForOne<T>(
   const resized = [...pairs].filter(([entry, device]) => resizes(device, entry));
   if (found.every((at, index) => at === index) || resized.length === 0) return { pairs };
   // The order has changed, so it no longer tells which one is resized.
-  const doubted = devices.filter((one) => resized.some(([, device]) => !resizes(one, device)));
-  return doubted.length === 1
-    ? { pairs }
-    : { doubt: { entries: resized.map(([entry]) => entry), devices: doubted } };
+  const changed = [...pairs].filter(([entry, device]) => !agrees(device, entry));
+  const doubted = devices.filter((one) => changed.some(([, device]) => !resizes(one, device)));
+  if (doubted.length === 1) return { pairs };
+  return { doubt: { entries: changed.map(([entry]) => entry), devices: doubted } };
 }
 
 /** The reading in which devices are added or removed. */

@@ -42,8 +42,14 @@ export function matchNets(old: readonly Net[], wanted: readonly Net[]): number[]
 /** The interfaces without an address of which it is not clear which old one they are, if one is removed. */
 export function doubtAboutNets(old: readonly Net[], wanted: readonly Net[]): Doubt<Net> | undefined {
   const reading = readingOfNets(old, wanted), found = matchNets(old, wanted);
-  const isAtStake = (net: Net): boolean => !found.includes(old.indexOf(net));
-  return "doubt" in reading && reading.doubt.devices.some(isAtStake) ? reading.doubt : undefined;
+  if ("pairs" in reading) return undefined;
+  // An entry for another network keeps nothing of the interface whose place it takes.
+  const all = reading.doubt.devices;
+  const entries = reading.doubt.entries.filter((entry) =>
+    all.some((net) => isOnSameNetwork(net, entry) && !found.includes(old.indexOf(net)))
+  );
+  const devices = all.filter((net) => entries.some((entry) => isOnSameNetwork(net, entry)));
+  return devices.length > 1 ? { entries, devices } : undefined;
 }
 
 /** As {@link matchNets}, without guesses: no interface must get the VLAN of one that was removed. */

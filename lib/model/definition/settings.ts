@@ -8,7 +8,7 @@
 import { isSameData } from "../../std/json.ts";
 import { NEUTRAL_HARDWARE } from "../hardware.ts";
 import { networkOf } from "../network.ts";
-import { DEVICE_ID, type Identity } from "./identity.ts";
+import { DEVICE_ID, type Identity, RECORDED_FIELDS } from "./identity.ts";
 import { matchDisks, matchNets, surelySameNets } from "./same_devices.ts";
 import { allDisks, type Disk, type Net, vcpus, type Vmdef } from "../vm.ts";
 
@@ -76,22 +76,28 @@ function identified(def: Vmdef, request: Vmdef, old?: Vmdef): Pick<Vmdef, "osdis
   const stayingNets = matchNets(oldNets, request.nets)
     .map((at, index) => request.nets[index]?.mac === "" || at === sure[index] ? oldNets[at] : undefined);
   const taken = new Set([...stayingDisks, ...stayingNets].map((device) => device?.id));
-  function identify<Device extends Identity & Pick<Disk, "backup">>(
+  function identify<Device extends Identity & Pick<Disk, "backup" | "image">>(
     devices: readonly Device[],
     asked: readonly Identity[],
     staying: readonly (Identity | undefined)[],
   ): Device[] {
-    // A label that is asked for outranks one that is merely kept, and an original outranks a copy of its entry.
+    // A label that is asked for outranks one that is merely kept, and an entry outranks its copy.
     const claim = (at: number): number =>
       asked[at]?.label ? staying[at]?.label === asked[at].label ? 2 : 1 : 0;
-    return devices.map(({ id: wished, label, ...rest }, at) => {
+    return devices.map(({ id: wished, label, origin: _, ...rest }, at) => {
       const id = staying[at]?.id ??
         (rest.backup && DEVICE_ID.test(wished ?? "") && !taken.has(wished) ? wished : undefined);
       taken.add(id);
+      const origin = staying[at] ? staying[at].origin : rest.image;
       const isOutranked = devices.some((other, index) =>
         other.label === label && (claim(index) - claim(at) || at - index) > 0
       );
-      return { ...id && { id }, ...label && !isOutranked && { label }, ...rest } as Device;
+      return {
+        ...id && { id },
+        ...label && !isOutranked && { label },
+        ...origin && { origin },
+        ...rest,
+      } as Device;
     });
   }
   const [osdisk = def.osdisk, ...disks] = identify(allDisks(def), allDisks(request), stayingDisks);
@@ -110,7 +116,7 @@ export function withRemovedSettings(def: Vmdef, old: Vmdef): Vmdef {
 /** A disk or an interface with only the fields that all versions know. */
 export function withoutSettings<Device extends Disk | Net>(device: Device): Device {
   return Object.fromEntries(
-    Object.entries(device).filter(([name]) => name !== "id" && !isDeviceSetting(name)),
+    Object.entries(device).filter(([name]) => !RECORDED_FIELDS.includes(name) && !isDeviceSetting(name)),
   ) as Device;
 }
 

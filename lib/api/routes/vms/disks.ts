@@ -9,6 +9,8 @@ import type { Tracking } from "../../pipeline/tracking.ts";
 
 const DiskUsageSchema = z.object({
   path: text("The path of the disk"),
+  id: text("As in Disk").optional(),
+  label: text("As in Disk").optional(),
   size: int64("MiB that the guest sees; 0 if the disk cannot be measured"),
   physical: int64("MiB on the storage, with the files of its snapshots, and without a linked image"),
   snapshots: int64("MiB of that in the files that snapshots have added"),

@@ -8,6 +8,7 @@ import { importedUuid } from "../../../vm/changes/imports.ts";
 import type { ChangeOutcome, HostUseCases, VmUseCases } from "../../../vm/interfaces/use_cases.ts";
 import { definitionTag, type Precondition } from "../../../vm/local/definition_tag.ts";
 import type { Endpoints } from "../../pipeline/endpoints.ts";
+import { hostHeader } from "../../pipeline/exchange.ts";
 import { entityTag, readIfMatch } from "../../pipeline/if_match.ts";
 import type { Answer } from "../../pipeline/operation.ts";
 import { HEADERS } from "../../../http/headers.ts";
@@ -40,6 +41,7 @@ import type { Workflow } from "../../../vm/interfaces/workflow.ts";
 import type { TrackedRequest, Tracking } from "../../pipeline/tracking.ts";
 import type { VmHosts } from "../../pipeline/vm_hosts.ts";
 import { VM_CREATE_EXAMPLE } from "../../schema/vm_example.ts";
+import { withoutIdentities } from "../../../model/definition/identity.ts";
 
 const OFF = "The VM must be off: poweroff or crashed.";
 
@@ -162,9 +164,12 @@ export function addVmOperations(
     },
     at: ({ uuid, exchange }) => hosts?.hasAway(uuid) ? undefined : vmHosts.find(uuid, exchange),
     failures: ["refused", "unavailable", "timeout", "storage"],
-  }, async ({ uuid }) => {
+  }, async ({ uuid, exchange }) => {
     const vm = hosts?.hasAway(uuid) ? await hosts.getAway(uuid) : await vms.get(uuid);
-    const response = respondJson(200, vm);
+    // An older host would refuse this definition when its client sends it back.
+    const isForOlderHost = hostHeader(exchange, HEADERS.loop) !== null &&
+      hostHeader(exchange, HEADERS.identities) === null;
+    const response = respondJson(200, isForOlderHost ? { ...vm, def: withoutIdentities(vm.def) } : vm);
     response.headers.set("etag", entityTag(definitionTag(vm.def)));
     return response;
   });

@@ -8,6 +8,7 @@ import { ExitCode } from "../../core/exit_code.ts";
 import type { Input } from "../../core/input.ts";
 import { amount } from "../../output/human.ts";
 import { sanitize } from "../../output/sanitize.ts";
+import { identityColumns } from "../../views/identity_columns.ts";
 
 /** VMs that are measured at a time. */
 const PARALLEL = 8;
@@ -38,6 +39,7 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
       { heading: "SIZE", text: ({ size }) => known(size), right: true },
       { heading: "ON STORAGE", text: ({ physical }) => known(physical), right: true },
       { heading: "IN SNAPSHOTS", text: ({ snapshots }) => known(snapshots), right: true, spare: 1 },
+      ...identityColumns(disks, "NAME"),
     ],
     record: (disk) => ({ ...disk }),
   }, disks.sort((a, b) => b.physical - a.physical || a.path.localeCompare(b.path)));

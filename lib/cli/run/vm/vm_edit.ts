@@ -21,6 +21,7 @@ import type { Context } from "../../core/command.ts";
 import { ExitCode } from "../../core/exit_code.ts";
 import { reportFailure } from "../../core/failure.ts";
 import type { Input } from "../../core/input.ts";
+import { ExistingVm } from "../../definition/existing_vm.ts";
 import type { Format } from "../../definition/format.ts";
 import { parseDefinition } from "../../definition/parse.ts";
 import { printDefinition } from "../../definition/print.ts";
@@ -36,7 +37,12 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
     const parse = (text: string) =>
       withFreePaths(
         { cluster, input, vm, read },
-        (taken) => parseDefinition(text, format, "what you wrote", { taken, old: read.def }),
+        (taken) =>
+          parseDefinition(text, format, "what you wrote", {
+            taken,
+            old: read.def,
+            existing: new ExistingVm(read.def, { isEdit: true }),
+          }),
       );
     const after = await edited(context, read.def, format, parse);
     if (after === undefined || !showDifferences(context, read.def, after)) {

@@ -242,6 +242,39 @@ Deno.test("a host of the prototype gets no request with a field that it would ig
   assert.match((await problem(response)).detail, /runs openSUSE\/virtx, which does not know "image"/);
 });
 
+const IDENTIFIED = { ...SMALL_VMDEF, osdisk: { ...SMALL_VMDEF.osdisk, id: "n1" } };
+
+for (const prototype of [false, true]) {
+  Deno.test(`${prototype ? "the prototype" : "an older host"} takes a definition that a program has read with IDs`, async () => {
+    await using cluster = await ApiCluster.start(2);
+    const accepted: unknown[] = [];
+    await using host = await strangeHost(cluster, async (request) => {
+      const { vmdef } = await request.json();
+      if (!prototype && "id" in vmdef.osdisk) {
+        const errors = [{ field: "vmdef.osdisk.id", message: "is not known" }];
+        return Response.json({ errors }, {
+          status: 400,
+          headers: { "content-type": "application/problem+json" },
+        });
+      }
+      accepted.push(vmdef);
+      return new Response(null, { status: 204 });
+    }, { prototype });
+    const response = await host.a.send("PUT", `/vms/${host.vm}`, { vmdef: IDENTIFIED });
+    assert.deepEqual([response.status, await response.text(), accepted], [204, "", [SMALL_VMDEF]]);
+  });
+}
+
+Deno.test("an older host passes on a definition without the IDs that it would refuse to take back", async () => {
+  await using cluster = await ApiCluster.start(2);
+  const [a, b] = [cluster.host(0), cluster.host(1)];
+  const uuid = await (await b.send("POST", "/vms", { vmdef: IDENTIFIED, host: b.uuid })).json();
+  cluster.gossip();
+  const read = async (host: ApiHost, headers = {}) =>
+    (await (await host.send("GET", `/vms/${uuid}`, undefined, { headers })).json()).def;
+  assert.deepEqual([await read(a), await read(b, { "x-virtx-loop": "1" })], [IDENTIFIED, SMALL_VMDEF]);
+});
+
 Deno.test("a host of the prototype is asked itself what it has, as nothing else knows", async () => {
   await using cluster = await ApiCluster.start(2);
   let asked = "";

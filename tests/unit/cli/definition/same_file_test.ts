@@ -134,6 +134,52 @@ Deno.test("vm update with a file", async (t) => {
     assert.deepEqual((await defOf("wired")).nets.map(({ firewall }) => firewall), [["ssh"], undefined]);
   });
 
+  await t.step("named devices keep their IDs wherever their VM goes", async () => {
+    const text = (image: string) =>
+      `name: kept\nmemory: 64MiB\nnets: [{name: lan, bridge: br0}]\n` +
+      `disks: [{name: os, size: 1MiB, image: ${image}}, {name: data, size: 2MiB}]`;
+    await must(`vm create ${write(text("base"))}`);
+    const recorded = async (vm: string): Promise<Vmdef> => {
+      const { uuid } = JSON.parse(await must(`vm get ${vm} -o json`));
+      return (await (await fetch(`${server}/vms/${uuid}`)).json()).def;
+    };
+    const identities = async (vm: string) => {
+      const def = await recorded(vm);
+      return [...allDisks(def), ...def.nets].map(({ id, label }) => `${label} ${id}`);
+    };
+    const before = await identities("kept"), { osdisk, disks: [data] } = await recorded("kept");
+    for (const field of setFields(await recorded("kept"))) covered.add(field);
+    await unchanged(`kept ${write(JSON.stringify(await recorded("kept")), "api.json")}`);
+    assert.match(await must(`vm update kept ${write(text("v2"))}`), /image v2 is ignored: .* made from base/);
+    for (const line of ["vm get kept", "vm disks kept"]) {
+      assert.match(await must(line), new RegExp(`disk1.qcow2 .* data +${data?.id}`));
+    }
+    const { devices } = JSON.parse(await must("vm get kept -o json"));
+    assert.deepEqual(devices[1], { id: data?.id, name: "data", path: data?.path });
+    await must("vm delete kept --storage --yes");
+    await must("trash restore kept");
+    assert.deepEqual(await identities("kept"), before);
+    await must("vm backup kept");
+    const [backup] = JSON.parse(await must("backup list kept -o json"));
+    assert.deepEqual(backup.disks.map(({ id }: { id: string }) => id), [osdisk.id, data?.id]);
+    for (
+      const line of [
+        "vm move-disk kept data /vms/ds/elsewhere/other.qcow2",
+        "vm update kept --disk name=data,size=3MiB --net name=lan,link=down",
+        "backup restore kept --disk os --yes",
+        "vm delete kept --storage --now --yes",
+        "backup restore kept",
+      ]
+    ) {
+      await must(line);
+      if (!line.startsWith("vm delete")) assert.deepEqual(await identities("kept"), before, line);
+    }
+    await must("vm update kept --remove-disk data --storage --yes");
+    await must(`vm update kept ${write(text("base"))}`);
+    const [now] = (await recorded("kept")).disks;
+    assert.deepEqual([now?.path, now?.label, now?.id === data?.id], [data?.path, "data", false]);
+  });
+
   await t.step("those files had every field of the API's definition", () => {
     const merged = (fields: Iterable<string>) =>
       new Set([...fields].map((one) => one.replace("osdisk", "disks")));
@@ -163,8 +209,13 @@ Deno.test("vm update with a file", async (t) => {
         `--remove-net ${before.nets[0]?.mac} --remove-custom tier`,
     );
     assert.deepEqual((await defOf("app")).nets, before.nets.slice(1));
+    const unclear = await virtx(`vm update app ${file("app", [3, 4, 5])} --yes`);
+    assert.equal(unclear.code, 64);
+    assert.match(unclear.text, /disks\[1\] is ambiguous: add "path: \S+disk2.qcow2" \(3 MiB\)/);
+    assert.equal(await disksOf("app"), "disk0=1 disk2=3");
     // disk1.qcow2 is still on the storage, so new disks skip that name.
-    await must(`vm update app ${file("app", [3, 4, 5])} --yes`);
+    const disks = "disks: [size: 3MiB, {size: 4MiB, path: /vms/ds/app/disk2.qcow2}, size: 5MiB]";
+    await must(`vm update app ${write(`memory: 64MiB\n${disks}`)} --yes`);
     await must("vm update app --disk size=6MiB");
     assert.equal(await disksOf("app"), "disk0=3 disk2=4 disk3=5 disk4=6");
   });
