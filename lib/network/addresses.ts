@@ -76,11 +76,13 @@ export class Addresses {
   /**
    * @param isGone whether a VM surely does not exist any more
    * @param ofHosts the hosts' cluster addresses, which no guest gets
+   * @param nameOf the name of a VM, if it is known
    */
   constructor(
     store: ObjectStore,
     private readonly isGone: (vm: string) => Promise<boolean>,
     private readonly ofHosts: () => readonly string[],
+    private readonly nameOf: (vm: string) => string | undefined = () => undefined,
   ) {
     this.#blocks = new ClusterObjects(ADDRESSES, store);
     this.#known = this.#blocks.cached;
@@ -112,15 +114,17 @@ export class Addresses {
     const of = `of network "${network.name}"`;
     const isFree = async ({ vm }: Claim): Promise<boolean> => vm === "" || await this.isGone(vm);
     const reserved = reservedIn(network, this.ofHosts());
+    const holder = ({ vm }: Claim): string =>
+      this.nameOf(vm) ? `VM "${this.nameOf(vm)}" (${vm})` : `VM ${vm}`;
     const own = claims.find((claim) => claim.mac === mac);
     if (own && own.vm !== vm && !await isFree(own)) {
-      throw new VirtxError("conflict", `VM ${own.vm} ${of} has the MAC address ${mac}`);
+      throw new VirtxError("conflict", `${holder(own)} ${of} has the MAC address ${mac}`);
     }
     if (ip) {
       const index = fixedIndex(network, ip, this.ofHosts()), other = byIndex.get(index);
       // A NIC without a MAC address is only being checked, and may be the one that has the claim.
       if (!other || other.mac === mac || !mac && other.vm === vm || await isFree(other)) return index;
-      throw new VirtxError("conflict", `address ${ip} ${of} belongs to VM ${other.vm}`);
+      throw new VirtxError("conflict", `address ${ip} ${of} belongs to ${holder(other)}`);
     }
     if (own) return own.index;
     const [first, last] = rangeOf(network) ?? [1, 0];

@@ -72,6 +72,7 @@ export class HostNetworks implements AsyncDisposable {
       options.store,
       async (vm) => !inventory.vm(vm) && !options.isUnsure() && (await registry.everywhere(vm)).length === 0,
       () => [...inventory.hosts()].flatMap(({ uuid }) => options.cluster.member(uuid)?.peer.address ?? []),
+      (vm) => inventory.vm(vm)?.name,
     );
     const onFailure = (error: unknown): void => logPeriodicFailure(log, "cannot update the networks", error);
     const job = (task: () => unknown, everyMs: number): Job =>

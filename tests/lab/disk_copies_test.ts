@@ -8,8 +8,9 @@ import { installServingGuest } from "./support/lab_daemon.ts";
 import { ServingGuest } from "./support/serving_guest.ts";
 import { TestLab } from "./support/test_lab.ts";
 import { Writer } from "./support/writer.ts";
+import { publicKey } from "../support/ssh_keys.ts";
 
-const KEY = "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIGt0ZXN0 me@desk";
+const KEY = `${publicKey()} me@desk`;
 
 Deno.test("disks are made from images, moved, cloned and exported with all their data", async (t) => {
   const step = dependentSteps(t);
@@ -97,7 +98,7 @@ Deno.test("disks are made from images, moved, cloned and exported with all their
       await one.must(
         "virtx vm create --name c --host virt1 --memory 64MiB --disk 1MiB --net bridge=br0 --address 192.0.2.5/24",
       ),
-      /also has 192.0.2.5 /,
+      /VM "\w+" \(\S+\) also has 192.0.2.5 /,
     );
     assert.doesNotMatch(await one.must("virtx vm update c --vlan 7"), /also has|cloud-init/);
     assert.doesNotMatch(

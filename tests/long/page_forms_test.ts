@@ -2,12 +2,14 @@
 import assert from "node:assert/strict";
 import { CliHost } from "../lab/support/cli_host.ts";
 import { button, pageLab, sees } from "../lab/support/page_lab.ts";
+import { publicKey } from "../support/ssh_keys.ts";
 
 Deno.test("forms keep what they do not show", async (t) => {
   await using lab = await pageLab();
   const host = await CliHost.set(lab.cluster);
   await host.must(
-    "printf 'ssh-rsa AAAA ann\\nssh-rsa BBBB bob\\n' > keys; virtx vm create --name shop1 --memory 128MiB " +
+    `printf '${publicKey()} ann\\n${publicKey("B")} bob\\n' > keys; ` +
+      "virtx vm create --name shop1 --memory 128MiB " +
       "--os windows --cpus sockets=2 --image tiny-linux --disk size=64MiB,bus=sata --disk size=8MiB " +
       "--net bridge=br0,model=e1000,vlan=20 --net bridge=br0 --custom tier=web --ssh-key keys " +
       "--package vim --description 'Shop front end\nOwner: web team'",

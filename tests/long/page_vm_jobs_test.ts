@@ -15,8 +15,9 @@ import { ServingGuest } from "../lab/support/serving_guest.ts";
 import { emptyIso } from "../support/imports/samples.ts";
 import { TempDir } from "../support/temp_dir.ts";
 import { seededRandom } from "../support/virtual_time.ts";
+import { publicKey } from "../support/ssh_keys.ts";
 
-const FAST = "/vms/ds/fast", KEY = "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIGt0ZXN0 me@desk";
+const FAST = "/vms/ds/fast", KEY = `${publicKey()} me@desk`;
 
 Deno.test("an administrator does the jobs of a VM in a browser", async (t) => {
   await using lab = await pageLab(2, true);

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import fc from "fast-check";
+import { publicKey } from "./ssh_keys.ts";
 
 type Table = Record<string, unknown>;
 
@@ -70,7 +71,7 @@ const anySettings = withOneOf(
     description: ["", "NAME", " Shop <&>\n\tGrüße\n", " "],
     tpm: SWITCH,
     network_boot: ["first", "last", "none"],
-    cloud_init: [{}, { user: "me", ssh_keys: ["ssh-ed25519 AAAA me@desk "], packages: ["vim", "git"] }, {
+    cloud_init: [{}, { user: "me", ssh_keys: [`${publicKey()} me@desk `], packages: ["vim", "git"] }, {
       address: "192.0.2.5/24",
       gateway: "192.0.2.1",
       extra_addresses: ["2001:db8::5/64"],

@@ -2,6 +2,7 @@
 import { presetFlags } from "../../client/defaults.ts";
 import { BACKUP_FIELDS } from "../../model/storage/backup.ts";
 import type { Preset } from "../../model/definition/defaults.ts";
+import { damagedKeyProblem } from "../../model/definition/ssh_key.ts";
 import { VirtxError } from "../../model/error.ts";
 import { START_FIELDS } from "../../model/definition/start_order.ts";
 import type { CloudInit, Vmdef } from "../../model/vm.ts";
@@ -85,6 +86,12 @@ async function keysIn(
     const message = `${JSON.stringify(file)} contains no SSH key`;
     if (losesAll && !isOld) throw new VirtxError("invalid", `${message}; --ssh-key none removes all keys`);
     err.line(sanitize(`warning: ${message}`));
+  }
+  // The rules for definitions cannot tell the new keys of a copy from those of its original.
+  for (const [at, file] of files.entries()) {
+    const gained = keys[at]?.filter((key) => !old?.cloud_init?.ssh_keys?.includes(key));
+    const problem = gained?.map(damagedKeyProblem).find(Boolean);
+    if (problem) throw new VirtxError("invalid", `Cannot use ${JSON.stringify(file)}: ${problem}`);
   }
   return keys.flat();
 }

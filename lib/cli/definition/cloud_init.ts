@@ -22,7 +22,8 @@ export function readCloudInit(field: Field | undefined): CloudInit | undefined {
   const list = (key: keyof typeof KEYS) => table?.get(key)?.items()?.map((item) => item.text());
   return unlessEmpty(normaliseCloudInit({
     user: text("user"),
-    ssh_keys: list("ssh_keys"),
+    // A YAML block ends with a line break, and may hold a whole authorized_keys file.
+    ssh_keys: list("ssh_keys")?.flatMap((keys) => keys?.match(/[^\r\n]+/g) ?? keys),
     packages: list("packages"),
     address: text("address"),
     gateway: text("gateway"),

@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
+import type { FieldIssue } from "../error.ts";
 import { type Issues, textProblem } from "../rules.ts";
-import type { CloudInit, Vmdef } from "../vm.ts";
+import { allDisks, type CloudInit, type Vmdef } from "../vm.ts";
+import { damagedKeyProblem } from "./ssh_key.ts";
 
 /** The cloud-init instance that a VM last booted as. */
 export interface CloudInstance {
@@ -57,6 +59,14 @@ export function validateCloudInit(issues: Issues, { cloud_init = {}, nets }: Vmd
     "must be of another IP version than the first gateway",
   );
   check(nets.length > 0 || address === undefined, "address", "needs a NIC");
+}
+
+/** The damaged keys that a VM would gain. Those that it has stay valid, also in a copy or a restored VM. */
+export function damagedKeys(def: Vmdef, old: Vmdef | undefined): readonly FieldIssue[] {
+  if (!old && allDisks(def).some(({ backup, source }) => backup || source)) return [];
+  const gained = def.cloud_init?.ssh_keys?.filter((key) => !old?.cloud_init?.ssh_keys?.includes(key)) ?? [];
+  return gained.flatMap((key) => damagedKeyProblem(key) ?? [])
+    .map((problem) => ({ field: "cloud_init.ssh_keys", message: `must be whole keys: ${problem}` }));
 }
 
 /** The addresses of the first NIC, each with its prefix length. */

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { createHash } from "node:crypto";
 import { parseBackupId } from "../storage/backup.ts";
-import { type CloudInstance, gatewaysOf, isOutsideSubnets, staticAddresses } from "./cloud_init.ts";
+import { type CloudInstance, family, gatewaysOf, isOutsideSubnets, staticAddresses } from "./cloud_init.ts";
 import { type Assignment, networkOf } from "../network.ts";
 import type { CloudInit, CloudInitName, Net, Vmdef } from "../vm.ts";
 
@@ -82,36 +82,59 @@ function ethernet(settings: CloudInit, macaddress: string) {
   };
 }
 
-/** cloud-init's "Networking config Version 2". */
+/** The lowest metric wins. The first NIC needs one too: the default of dhcpcd is over 1000. */
+function routeMetric(position: number): number {
+  return position === 0 ? 100 : 200 + position;
+}
+
+/**
+ * cloud-init's "Networking config Version 2". It is applied once per instance, so a guest that has booted
+ * keeps its network when only this function changes.
+ */
 function networkConfig(settings: CloudInit, nets: readonly Net[], assigned: readonly Assignment[]): string {
-  const ethernets = nets.flatMap(({ mac }, at) => {
-    const given = assigned.find((one) => one.mac === mac), isFirst = at === 0;
+  /** The IP versions that surely have a default route. Whether DHCP gives one is not known. */
+  const routed = new Set<number>();
+  const ethernets = nets.map(({ mac, link }, at) => {
+    const given = assigned.find((one) => one.mac === mac);
+    const isFirst = at === 0;
+    const own = { ...given && !given.hasDhcp && fixedSettings(given), ...isFirst && settings };
+    const [gateway, extra_gateway] = gatewaysOf(own).filter((via) => !routed.has(family(via)));
+    for (const via of link === "down" ? [] : gatewaysOf(own)) routed.add(family(via));
+    const isDhcp = own.address === undefined;
+    const hasDhcp6 = given?.hasDhcp && given.addresses.length > 1;
+    const overrides = nets.length > 1 && (isDhcp || hasDhcp6)
+      ? { "route-metric": routeMetric(at) }
+      : undefined;
     // Without netplan, old versions of cloud-init take the key for the name of the device.
-    const key = isFirst && !isPlainDhcp(settings) ? "first" : `eth${at}`;
-    if (given === undefined) return isFirst ? [[key, nicConfig(settings, mac)]] : [];
-    const { addresses: [address, ...extra_addresses], hasDhcp, dns, mtu } = given;
-    // Only the first NIC gets default routes.
-    const [gateway, extra_gateway] = isFirst ? given.gateways : [];
-    const fixed = { address, extra_addresses, gateway, extra_gateway, ...dns.length > 0 && { dns } };
-    return [[key, {
-      ...nicConfig({ ...!hasDhcp && fixed, ...isFirst && settings }, mac),
-      ...hasDhcp && extra_addresses.length > 0 && { dhcp6: true },
-      ...hasDhcp && !isFirst && { "dhcp4-overrides": { "route-metric": 200 + at } },
-      mtu,
-    }]];
+    return [isFirst && !isPlainDhcp(settings) ? "first" : `eth${at}`, {
+      ...nicConfig({ ...own, gateway, extra_gateway }, mac, isFirst ? undefined : routeMetric(at)),
+      "dhcp4-overrides": overrides,
+      // netplan refuses overrides that differ between the IP versions.
+      ...hasDhcp6 && { "dhcp6": true, "dhcp6-overrides": overrides },
+      // The boot must not wait for a network that has no DHCP server.
+      ...!isFirst && isDhcp && { optional: true },
+      "mtu": given?.mtu,
+    }];
   });
   return json({ version: 2, ethernets: Object.fromEntries(ethernets) });
 }
 
-function nicConfig(settings: CloudInit, mac: string): object {
+function fixedSettings({ addresses: [address, ...extra_addresses], gateways, dns }: Assignment): CloudInit {
+  const [gateway, extra_gateway] = gateways;
+  return { address, extra_addresses, gateway, extra_gateway, ...dns.length > 0 && { dns } };
+}
+
+function nicConfig(settings: CloudInit, mac: string, metric: number | undefined): object {
   const chosen = ethernet(settings, mac);
   return {
     ...chosen,
     // systemd-networkd derives the client ID from /etc/machine-id, which a copy shares with its original.
     ...settings.address === undefined && { "dhcp-identifier": "mac" },
-    routes: chosen.routes?.map((route) =>
-      isOutsideSubnets(route.via, settings) ? { ...route, "on-link": true } : route
-    ),
+    routes: chosen.routes?.map((route) => ({
+      ...route,
+      metric,
+      ...isOutsideSubnets(route.via, settings) && { "on-link": true },
+    })),
   };
 }
 

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { isSameData } from "../../std/json.ts";
 import { backupRuleProblem } from "../storage/backup.ts";
-import { family, validateCloudInit } from "./cloud_init.ts";
+import { damagedKeys, family, validateCloudInit } from "./cloud_init.ts";
 import { DiskDevice, Firmware, NetModel, NetType } from "../enums.ts";
 import type { FieldIssue } from "../error.ts";
 import { HARDWARE_FIELDS } from "../hardware.ts";
@@ -45,6 +45,10 @@ import { allDisks, type CustomField, type Disk, type Net, vcpus, type Vmdef } fr
  * What stays the same is therefore not checked.
  */
 export function validateVmdef(def: Vmdef, old?: Vmdef): readonly FieldIssue[] {
+  return [...changedIssues(def, old), ...damagedKeys(def, old)];
+}
+
+function changedIssues(def: Vmdef, old: Vmdef | undefined): readonly FieldIssue[] {
   const issues = issuesOf(def);
   if (old === undefined || issues.length === 0) return issues;
   const disks = stayingItems(allDisks(def).map(unsized), allDisks(old).map(unsized));

@@ -69,9 +69,12 @@ async function addressConflicts(
     if (other === vm || !xml.includes("data-cloud-init")) return;
     // Parsing is slow, and an IPv4 address has only one spelling.
     if (!wanted.some(([, address]) => address.includes(":") || xml.includes(`${address}/`))) return;
-    const used = addressesByPlace(showDomain(other, xml).def);
+    const { def: theirs } = showDomain(other, xml);
+    const used = addressesByPlace(theirs);
     for (const [place, address] of wanted) {
-      if (used.has(place)) conflicts.set(place, `VM ${other} also has ${address} on this network`);
+      if (used.has(place)) {
+        conflicts.set(place, `VM "${theirs.name}" (${other}) also has ${address} on this network`);
+      }
     }
   };
   for (const { uuid, xml } of monitor.domains()) compare(uuid, xml);

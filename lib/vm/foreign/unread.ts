@@ -16,29 +16,33 @@ export interface Unread {
  */
 const IRRELEVANT = {
   "the structure of the file, and texts for people": `
-    ^encoding$ ^config.version ^virtualHW guestOSAltName guestOS.detailed ^xmlns schemaLocation required$ lang$
-    msgid$ buildId$ ^version$ Info$ ^Caption ^ElementName ^Description ^InstanceID ^configuration ^bound
-    ^*Units ^References ^DiskSection ^NetworkSection ^DeploymentOptionSection ^Strings ^EulaSection
+    ^encoding$ ^config.version ^virtualHW guestOSAltName guestOS.detailed ^xmlns schemaLocation required$
+    lang$ msgid$ buildId$ ^version$ Info$ ^Caption ^ElementName ^Description ^InstanceID ^configuration
+    ^bound ^*Units ^References ^DiskSection ^NetworkSection ^DeploymentOptionSection ^Strings ^EulaSection
     ^ProductSection ^AnnotationSection ^OperatingSystemSection VirtualHardwareSection.System ^Name$ ^id$
     ^VirtualHardwareSection.transport ^Machine.(version|uuid|name|OSType|Description|Groups) displayName`,
   "the former hypervisor's files and records": `
-    ^nvram NVRAM ^extendedConfigFile ^workingDir ^log ^vmxstats ^migrate ^vmotion ^checkpoint ^snapshot ^replay
-    ^cleanShutdown ^softPowerOff ^uuid.(location|action) ^vc.uuid ^viv ^vm.(createDate|lastPowerRequest*)
-    ^(host|guest|user)CPUID ^featMask ^evcCompatibilityMode ^monitor.phys_bits_used ^numa.autosize ^sched.swap
-    ^vmware.tools ^deploymentPlatform ^inVMTeam ^encryption ^vtpm ^policy redo$ shares.shares$ sched.cpu.units
+    ^nvram NVRAM ^extendedConfigFile ^workingDir ^log ^vmxstats ^migrate ^vmotion ^checkpoint ^snapshot
+    ^replay ^cleanShutdown ^softPowerOff ^uuid.(location|action) ^vc.uuid ^viv
+    ^vm.(createDate|lastPowerRequest*) ^(host|guest|user)CPUID ^featMask ^evcCompatibilityMode
+    ^monitor.phys_bits_used ^numa.autosize ^sched.swap ^vmware.tools ^deploymentPlatform ^inVMTeam
+    ^encryption ^vtpm ^policy redo$ shares.shares$ sched.cpu.units
     ^Machine.(snapshotFolder|lastStateChange|current*|aborted|ExtraData|MediaRegistry) Hardware.version`,
   "its user interface and guest tools": `
-    ^gui ^msg ^mks ^RemoteDisplay ^tools* ^isolation ^powerType ^powerOpInfo ^time.synchronize ^hgfs ^unity
-    ^proxyApps ^guest.commands ^guestInfo.(vmtools|appInfo|detailed|driver) ^vmci* allowGuest*Control
-    Hardware.(RemoteDisplay|VideoCapture|Recording|Clipboard|DragAndDrop|GuestProperties|Frontend) Logo BootMenu`,
+    ^gui ^msg ^mks ^RemoteDisplay ^tools* ^isolation ^powerType ^powerOpInfo ^time.synchronize ^hgfs
+    ^unity ^proxyApps ^guest.commands ^guestInfo.(vmtools|appInfo|detailed|driver) ^vmci*
+    allowGuest*Control
+    Hardware.(RemoteDisplay|VideoCapture|Recording|Clipboard|DragAndDrop|GuestProperties|Frontend) Logo
+    BootMenu`,
   "the mainboard, controllers and graphics, which ours replace": `
     ^pciBridgeN ^hpetN ^ehci ^svga ^chipset ^motherboardLayout ^usb(_xhci)?:N *pciSlotNumber slotInfo
     ^(ide|nvme|sata|scsi)N.(present|virtualDev|sasWWID) ^BusNumber ^Address ^AddressOnParent ^Parent
     ^ResourceSubType useAutoDetect videoRamSizeInKB graphicsMemorySizeInKB use3dRenderer
     Hardware.(Chipset|HID|HPET|Paravirt|IO|USB|AudioAdapter) Display.(controller|VRAMSize) (IO|X2)?APIC
-    ^HostResource.(bus*|capacity) ^sgxInfo.flcMode
-    CPU.(count|PAE|LongMode|HardwareVirt*) Memory.RAMSize SmbiosUuidLittleEndian AutoSerialNumGen
-    StorageController.(name|type|PortCount|useHostIOCache|Bootable|IDE*) AttachedDevice.(type|port|device|Image)`,
+    ^HostResource.(bus*|capacity) ^sgxInfo.flcMode CPU.(count|PAE|LongMode|HardwareVirt*) Memory.RAMSize
+    SmbiosUuidLittleEndian AutoSerialNumGen
+    StorageController.(name|type|PortCount|useHostIOCache|Bootable|IDE*)
+    AttachedDevice.(type|port|device|Image)`,
   "how a NIC was attached, which --net decides": `
     ^ethernetN.(connectionType|vnet|dvs|pvnID|bsdName|linkStatePropagation|generatedAddress*) wakeOn* upt*
     ^Connection.(ipAddressingMode|primary*) ^IpAssignmentSection

@@ -119,6 +119,7 @@ function elsewhereProblem(drive: string, path: string): string {
   const stem = path.replace(/^.*[\\/]|\.vmdk$/gi, "");
   const renamed = `${stem}-${drive.replace(":", "-")}`;
   return `disk "${path}" is outside its folder, where another disk may have its name. Copy it there as ` +
-    `"${renamed}.vmdk". If it has an extent such as "${stem}-flat.vmdk", copy that as "${renamed}-flat.vmdk" ` +
-    `and change its name in the text of "${renamed}.vmdk". Then set ${drive}.fileName = "${renamed}.vmdk"`;
+    `"${renamed}.vmdk". If it has an extent such as "${stem}-flat.vmdk", copy that as ` +
+    `"${renamed}-flat.vmdk" and change its name in the text of "${renamed}.vmdk". ` +
+    `Then set ${drive}.fileName = "${renamed}.vmdk"`;
 }

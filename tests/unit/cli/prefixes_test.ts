@@ -10,6 +10,7 @@ import { Server } from "../../../lib/client/server.ts";
 import { VirtxError } from "../../../lib/model/error.ts";
 import { commandNamed, replaced, runInProcess } from "../../support/cli_in_process.ts";
 import { SecuredDaemon } from "../../support/secured_daemon.ts";
+import { publicKey } from "../../support/ssh_keys.ts";
 
 /** The only commands that may request a change for a prefix without asking. */
 const HARMLESS: readonly string[] = [
@@ -80,7 +81,7 @@ const WORDS: Readonly<Record<string, string>> = {
 Deno.test("no command harms an object that was only named by a prefix", async (t) => {
   await using daemon = await SecuredDaemon.start();
   const file = daemon.root.at("line.ova"); // imports go by the extension
-  await Deno.writeTextFile(file, "ssh-ed25519 AAAA\n");
+  await Deno.writeTextFile(file, `${publicKey()}\n`);
   const env = {
     VIRTX_API_SERVER: `unix:${daemon.socket}`,
     HOME: daemon.root.path,

@@ -11,6 +11,7 @@ import { withRemovedSettings } from "../../../lib/model/definition/settings.ts";
 import type { Vmdef } from "../../../lib/model/vm.ts";
 import { disk, SMALL_VMDEF } from "../../support/vmdef_examples.ts";
 import { parseWithoutIds } from "../../support/without_ids.ts";
+import { publicKey } from "../../support/ssh_keys.ts";
 
 const UUID = "6b1f9bfe-6e3e-4f0e-9f3e-000000000011";
 const KVM: DomainContext = {
@@ -37,7 +38,7 @@ const FULL: Vmdef = {
   nets: [{ ...NET, link: "down", vlan: 5, trunk: [6, 7], mtu: 9000, bandwidth: 10, queues: 2 }],
   tpm: true,
   network_boot: "first",
-  cloud_init: { user: "me", ssh_keys: ["ssh-rsa AAAA <me>"], address: "192.0.2.9/24", dns: ["192.0.2.1"] },
+  cloud_init: { user: "me", ssh_keys: [`${publicKey()} <me>`], address: "192.0.2.9/24", dns: ["192.0.2.1"] },
 };
 
 const read = (xml: string) => parseWithoutIds(xml).def;

@@ -71,7 +71,7 @@ Deno.test("managed networks on one host, with the real agent", { ignore: Deno.ui
     await refused("network delete lan", /used by db, web/);
     await refused("firewall delete web", /used by web/);
     await refused("firewall update web --in icmp:8", /need the protocol tcp or udp/);
-    await refused(`${CREATE} new --net lan,ip=198.51.100.9`, /belongs to VM/);
+    await refused(`${CREATE} new --net lan,ip=198.51.100.9`, /belongs to VM "\w+" \(/);
     await refused(`${CREATE} new --net lan,firewall=typo`, /no firewall group "typo"/);
     await refused(`${CREATE} new --net bridge=br0,firewall=db`, /needs a managed network/);
     await refused(`${CREATE} new --net br0`, /use bridge=br0/);

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { respondEmpty, respondJson } from "../../../http/respond.ts";
+import { damagedKeyProblem } from "../../../model/definition/ssh_key.ts";
 import type { ErrorKind } from "../../../model/error.ts";
 import { ADDRESS_SOURCES, type AgentTask } from "../../../model/guest.ts";
 import { textProblem } from "../../../model/rules.ts";
@@ -105,7 +106,18 @@ export function addGuestOperations(
     path: "/vms/{uuid}/guest/sshkeys",
     summary: "Add or remove SSH keys in a VM",
     description: NEEDS_AGENT,
-    body: { schema: KeysSchema, example: { user: "root", keys: ["ssh-ed25519 AAAAC3Nza… me@example.org"] } },
+    body: {
+      schema: KeysSchema,
+      example: {
+        user: "root",
+        keys: [
+          "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA me@example.org",
+        ],
+      },
+      rules: ({ keys, remove }) =>
+        keys.flatMap((key) => !remove && damagedKeyProblem(key) || [])
+          .map((problem) => ({ field: "keys", message: `must be whole keys: ${problem}` })),
+    },
     answers,
     dryRun: ({ uuid, body }) => vms.check.askAgent(uuid, { kind: "sshkeys", ...body }),
   }, ({ uuid, body }) => run(uuid, { kind: "sshkeys", ...body }));
