@@ -24,10 +24,13 @@ import type { Storage } from "../../storage/host/storage.ts";
 import { requireRolledBack } from "../changes/layered_disks.ts";
 import { disksOf } from "../ownership/registered_disks.ts";
 import { redefine } from "../ownership/redefine.ts";
+import { evictionFault, type EvictionSources } from "./eviction_fault.ts";
 
 export interface PoolClientsOptions {
   readonly hypervisor: Hypervisor;
-  readonly monitor: Pick<HostMonitor, "domains">;
+  readonly monitor: Pick<HostMonitor, "domains" | "uuid">;
+  readonly inventory: EvictionSources["inventory"];
+  readonly vmRecords: EvictionSources["vmRecords"];
   readonly storage: Pick<Storage, "disks" | "leases" | "network">;
   readonly health?: Health | undefined;
   readonly log: Logger;
@@ -159,7 +162,7 @@ export class PoolClients {
     const { health } = this.#o, evicted = await (await this.#fence(pool)).evicted(pool);
     for (const use of this.#usesIn(pool)) {
       const reason = evictionOf(use, evicted);
-      if (reason) health?.report(keyOf(use), { code: "disk_evicted", subject: `vm:${use.vm}`, reason });
+      if (reason) health?.report(keyOf(use), await evictionFault(this.#o, use.vm, reason));
       else health?.clear(keyOf(use));
     }
   }

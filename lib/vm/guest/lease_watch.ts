@@ -42,9 +42,14 @@ export async function watchLease(o: LeaseWatchOptions): Promise<void> {
   const guests = left === undefined ? [] : [...monitor.domains()]
     .filter((domain) => isActive(domain) && domain.runstate !== Runstate.paused && isGuarded(domain.xml))
     .map(({ uuid }) => uuid);
-  if (!left || guests.length === 0) health.clear("lease expiry");
+  // It lasts until vm_lease_lost takes over. Otherwise the expiry would be notified as a resolution.
+  const wasCounting = health.conditions.some(({ code }) => code === "lease_expiring");
+  const doomed = left ? guests : guests.filter((vm) => wasCounting && !waiting.includes(vm));
+  if (doomed.length === 0) health.clear("lease expiry");
   else {
-    const reason = `sanlock kills ${named(guests)} in ${left} s unless it can renew the host's lease on /vms`;
+    const reason = left
+      ? `sanlock kills ${named(doomed)} in ${left} s unless it can renew the host's lease on /vms`
+      : `the host's lease on /vms has expired, so sanlock is killing ${named(doomed)}`;
     const isNew = health.report("lease expiry", { code: "lease_expiring", reason });
     if (isNew) log.warn("the host's lease is expiring", { reason });
   }

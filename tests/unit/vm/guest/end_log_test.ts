@@ -188,7 +188,8 @@ Deno.test("the countdown and the lost guests are problems while they last, also 
   };
   assert.match(await problemsAt(42), /^lease_expiring: sanlock kills VM "web" in 42 s.*$/);
   assert.equal(await problemsAt(), "");
-  await scene.lease(0);
+  await scene.lease(1);
+  assert.match(await problemsAt(0), /^lease_expiring: .* has expired, so sanlock is killing VM "web"$/);
   await scene.event(LifecycleEvent.stopped, StoppedDetail.failed);
   assert.match(await problemsAt(0), /^vm_lease_lost: .* VM "web"$/);
   await scene.event(LifecycleEvent.started, 0);
