@@ -94,6 +94,11 @@ export function startWatchers(
   const backUp = () =>
     vms.disks.backUp(track).catch((error) => logPeriodicFailure(log, "cannot run a backup job", error));
   every(15_000, "make the scheduled backups", () => inBackground(backUp()));
+  every(
+    15_000,
+    "look for missed backups",
+    () => vms.disks.reportBackupGaps(comparing.unsure() !== undefined),
+  );
   every(60_000, "maintain the backup targets", () => vms.disks.maintainTargets(track));
   every(60_000, "verify backups", () => vms.disks.verifyBackups(track));
   const reportDamage = async () => await comparing.refusal() ?? await vms.disks.reportDamagedBackups(health);

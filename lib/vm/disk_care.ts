@@ -77,6 +77,9 @@ export class DiskCare implements DiskUseCases {
   readonly drills = once(async () =>
     new (await import("./backups/drills.ts")).Drills({ ...this.#o, store: await this.#o.storage.backups() })
   );
+  readonly #gaps = once(async () =>
+    new (await import("./backups/gaps.ts")).BackupGaps({ ...this.#o, store: await this.#o.storage.backups() })
+  );
   readonly #schedule = once(async () => {
     const [backups, store] = [await this.backups(), await this.#o.storage.backups()];
     return new (await import("./backups/schedule.ts")).BackupSchedule({
@@ -126,6 +129,17 @@ export class DiskCare implements DiskUseCases {
     }
     if (plans.length + jobs.size > 0) this.#planner ??= await this.#schedule();
     if (!work.isClosing) await this.#planner?.look(plans, track);
+  }
+
+  /**
+   * Reports the backups that do not happen. It is apart from {@link backUp}, which may be what hangs.
+   * @param isUnsure whether the inventory may lack the VMs of other hosts
+   */
+  async reportBackupGaps(isUnsure = false): Promise<void> {
+    if (this.#planner === undefined) return;
+    const gaps = await this.#gaps();
+    gaps.reportLate(this.#planner.status);
+    await gaps.reportUncovered(this.#o.backupServices.backupJobs.cached.values(), isUnsure);
   }
 
   /** The state of this host's scheduled backups. */

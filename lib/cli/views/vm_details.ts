@@ -65,6 +65,8 @@ export async function vmText(
     readonly ha?: HaVm | undefined;
     readonly addresses?: readonly string[] | undefined;
     readonly backups?: readonly Backup[] | undefined;
+    /** Why `backups` may lack some. */
+    readonly backupsUnknown?: string | undefined;
   },
 ): Promise<string> {
   const { def, stats } = vm;
@@ -104,7 +106,9 @@ export async function vmText(
           ] as const,
         ],
         ...o.ha ? haLines(o.ha, now) : [],
-        ...o.backups?.length ? [["Last backup", lastBackup(o.backups, now)] as const] : [],
+        ...o.backups?.length || o.backupsUnknown
+          ? [["Last backup", lastBackup(o.backups ?? [], now, o.backupsUnknown)] as const]
+          : [],
         ["CPUs", cpuText(def.cpudef)],
         ["Memory", memoryText(def.memory)],
         [
@@ -305,7 +309,10 @@ function operationColumns(now: number) {
   ];
 }
 
-function lastBackup(backups: readonly Backup[], now: number): string {
+function lastBackup(backups: readonly Backup[], now: number, unknown?: string): string {
+  if (unknown !== undefined) {
+    return backups.length === 0 ? `unknown: ${unknown}` : `${lastBackup(backups, now)}; but ${unknown}`;
+  }
   const good = backups.findLast(({ flaw }) => flaw === "");
   if (good === undefined) return "all are damaged";
   return [

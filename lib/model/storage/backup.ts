@@ -127,7 +127,7 @@ export const BACKUP_FIELDS = {
   test: "virtx.backup-test",
 } as const;
 
-/** The custom field by which a VM accepts that the backups of its encrypted disks are plain: `yes` or `no`. */
+/** The custom field by which a VM accepts plain backups of its encrypted disks: `yes` or `no`. */
 export const BACKUP_PLAIN_FIELD = "virtx.backup-plain";
 
 export function allowsPlainBackups(custom: readonly CustomField[]): boolean {

@@ -5,7 +5,7 @@
  */
 import { BACKUP_NAME } from "./backup.ts";
 
-/** Names continue from one that is at most this far ahead. Hosts' clocks differ, and a second has one name. */
+/** Names continue from one that is at most this far ahead. Clocks differ, and a second has one name. */
 const AHEAD_MS = 600_000;
 
 /** The name of a backup at this time, in UTC milliseconds. */

@@ -45,6 +45,8 @@ export function Backups({ vm }: { readonly vm?: VmRow }): JSX.Element {
       id={({ pool, vm, name }) => `${pool} ${vm} ${name}`}
       empty={waits
         ? "Listing all backups takes a while. Each VM has its own on its Backups tab."
+        : value?.missing?.length
+        ? "No backups in the other pools."
         : "No backups yet."}
       columns={[
         !vm && ["VM", (backup) =>
@@ -78,7 +80,9 @@ export function Backups({ vm }: { readonly vm?: VmRow }): JSX.Element {
       rowActions={offers}
     >
       {value?.missing?.map((pool) => (
-        <Note key={pool} tone="warn">Pool {pool} does not answer; its backups are left out.</Note>
+        <Note key={pool} tone="warn">
+          Pool {pool} does not answer on this host; its backups are left out.
+        </Note>
       ))}
     </List>
   );

@@ -107,7 +107,7 @@ interface BackupFile {
 export interface BackupStoreOptions {
   /** /vms/ds */
   readonly tree: Tree;
-  readonly pools: Pick<Pools, "mounted" | "requireRight" | "isLocal">;
+  readonly pools: Pick<Pools, "mounted" | "requireRight" | "isLocal" | "recorded">;
   readonly qemuImg: QemuImg;
   readonly alerts: BackupAlerts;
   readonly log: Logger;
@@ -163,6 +163,22 @@ export class BackupStore {
       const backup = BACKUP_NAME.test(name) ? await this.read({ pool, vm, name }) : undefined;
       if (backup?.damaged.length === 0) return backup;
     }
+  }
+
+  /**
+   * The pools that may have backups which this host cannot see: it has not mounted them, or each host has its
+   * own file system there.
+   * @param used pools to which backups go, and whether another host makes those
+   */
+  async outOfSight(
+    used: readonly { readonly pool: string; readonly isElsewhere: boolean }[],
+  ): Promise<string[]> {
+    const { pools } = this.#o, mounted = this.#pools;
+    const local = used.filter(({ pool, isElsewhere }) => isElsewhere && pools.isLocal(`${pool}/backup`));
+    const known = [...await pools.recorded(), ...used.map(({ pool }) => pool)];
+    return [
+      ...new Set([...known.filter((pool) => !mounted.includes(pool)), ...local.map(({ pool }) => pool)]),
+    ];
   }
 
   /** Sorts the pools by whether they answer. */

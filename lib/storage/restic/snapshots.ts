@@ -88,7 +88,7 @@ export async function listSnapshots(restic: Pick<Restic, "read">, vm?: string): 
 }
 
 /**
- * Deletes snapshots, and makes sure that they are gone: restic 0.17 and 0.18 exit with 0 if the server refuses.
+ * Deletes snapshots, and confirms it: restic 0.17 and 0.18 exit with 0 if the server refuses.
  * @param vm if they all belong to it
  */
 export async function forgetSnapshots(

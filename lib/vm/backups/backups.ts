@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import * as z from "zod";
+import type { Inventory } from "../../cluster/inventory/inventory.ts";
 import { isDefect, logFailure } from "../../diagnostics/defect.ts";
 import { storableDefinition } from "../../domain_xml/copies/cloud_instance.ts";
 import { isEncrypted, layersOver, writtenDisks } from "../../domain_xml/checks/disk_files.ts";
@@ -14,6 +15,7 @@ import {
   BACKUP_PLAIN_FIELD,
   BACKUP_XML,
   type BackupOptions,
+  backupRuleOf,
   describeDamage,
 } from "../../model/storage/backup.ts";
 import { OFF } from "../../model/cluster/desired_state.ts";
@@ -49,12 +51,14 @@ import { endGuestBackup, type PlannedBackupDisk } from "./guest_backup.ts";
 import { alsoAbortedBy } from "../../std/notices.ts";
 import { saveMachineState } from "../changes/machine_state.ts";
 import { beginLiveBackup, endNativeBackup } from "./native_backup.ts";
+import { vmsOfJob } from "./plans.ts";
 import { BackupRoom } from "./room.ts";
 
 /** Dependencies of {@link Backups}. Fault points: `backup.` and `marked`, `begun`, `copied`, `finished`. */
 export type BackupsOptions = OriginalOptions & FreezeOptions & {
   readonly storage: Pick<Storage, "backups" | "disks" | "tpm">;
   readonly store: BackupStore;
+  readonly inventory: Inventory;
   readonly runs: BackupRuns;
   readonly backupServices: BackupObjects;
   /** One lock per VM. */
@@ -121,6 +125,21 @@ export class Backups implements BackupUseCases {
     });
   }
 
+  async outOfSight(vm?: BackupOwners): Promise<readonly string[]> {
+    const { store, inventory, monitor, backupServices } = this.#o;
+    const entry = typeof vm === "string" ? inventory.vm(vm) : undefined;
+    const hosts = entry ? [entry.host] : Array.from(inventory.hosts(), ({ uuid }) => uuid);
+    const isElsewhere = hosts.some((host) => host !== monitor.uuid);
+    const jobs = [...backupServices.backupJobs.cached.values()].filter((job) =>
+      !entry || vmsOfJob(inventory, job, entry.host).some(({ uuid }) => uuid === entry.uuid)
+    );
+    const rules = [...jobs, backupRuleOf(entry?.custom ?? []) ?? []].flat();
+    return await onStorage(
+      "Cannot list the backups",
+      () => store.outOfSight(rules.map(({ pool }) => ({ pool, isElsewhere }))),
+    );
+  }
+
   async latest(vms: readonly string[]): Promise<LatestBackups> {
     const { store, clock } = this.#o;
     return await onStorage("Cannot list the backups", async () => {
@@ -129,7 +148,7 @@ export class Backups implements BackupUseCases {
         const found = await Promise.all(answering.map((pool) => store.latest(vm, pool, clock())));
         items.push({ vm, taken: oldestFirst(found.flatMap((one) => one ?? [])).at(-1)?.manifest.taken ?? 0 });
       }
-      return { items, missing };
+      return { items, missing: [...new Set([...missing, ...await this.outOfSight()])] };
     });
   }
 

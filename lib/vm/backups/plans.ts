@@ -21,10 +21,17 @@ export interface PlanStatus extends BackupPlan {
   readonly uploaded?: number | undefined;
   /** 1 if there is a later one. */
   readonly behind?: number | undefined;
+  /** What a backup that is due is doing: it waits for a slot of `maxhosts` or for its turn, or it runs. */
+  readonly stage?: "slot" | "queue" | "running" | undefined;
 }
 
 export function jobOf({ rule }: BackupPlan): StoredJob | undefined {
   return "schedule" in rule ? rule : undefined;
+}
+
+/** Identifies a plan. */
+export function keyOf(plan: BackupPlan): string {
+  return `${plan.vm} ${jobOf(plan)?.name ?? ""}`.trim();
 }
 
 /** The VMs that a job backs up, on one host or on all. */

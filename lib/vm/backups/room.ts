@@ -8,7 +8,7 @@ import type { BackupPlace, BackupStore } from "../../storage/backups/backup_stor
 
 /** How often the pool's free space is checked during a copy. */
 const WATCH_MS = 2_000;
-/** A copy is given up once less than this share of its reservation is free. It began with a quarter to spare. */
+/** A copy ends once less than this share of its reservation is free. It began with a quarter to spare. */
 const FLOOR_SHARE = 1 / 16;
 
 export interface BackupRoomOptions {

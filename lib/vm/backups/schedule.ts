@@ -20,7 +20,7 @@ import type { BackupStore, StoredBackup } from "../../storage/backups/backup_sto
 import type { DrillUseCases } from "../interfaces/disk_use_cases.ts";
 import type { Backups } from "./backups.ts";
 import type { Offsite } from "./offsite.ts";
-import { type BackupPlan, jobOf, type PlanStatus, type Track } from "./plans.ts";
+import { type BackupPlan, jobOf, keyOf, type PlanStatus, type Track } from "./plans.ts";
 
 /** How long after a failure the next attempt comes, at most. */
 const RETRY_MS = 900_000;
@@ -54,6 +54,8 @@ type PlanState = { -readonly [K in keyof PlanStatus]: PlanStatus[K] } & {
   ran: number;
   /** The backup to upload next. */
   pending?: string | undefined;
+  /** The rule by which it was found due, as JSON. */
+  dueBy?: string;
 };
 
 type Kind = "backup" | "upload" | "verification" | "drill";
@@ -86,7 +88,7 @@ export class BackupSchedule {
    */
   async look(plans: readonly BackupPlan[], track: Track): Promise<void> {
     this.#plans = new Map(plans.map((plan) => {
-      const key = `${plan.vm} ${jobOf(plan)?.name ?? ""}`.trim();
+      const key = keyOf(plan);
       return [key, Object.assign(this.#plans.get(key) ?? { key, joined: this.#lastLook, ran: 0 }, plan)];
     }));
     this.#lastLook = this.#o.clock();
@@ -191,16 +193,25 @@ export class BackupSchedule {
   async #backUpAll(plans: readonly PlanState[], track: Track): Promise<void> {
     const due: PlanState[] = [];
     for (const plan of plans) {
-      await this.#unlessQuiet("backup", plan, async () => await this.#survey(plan) ?? void due.push(plan));
+      const rule = JSON.stringify(plan.rule);
+      // A host may wait hours for a slot, and must not read all of its backups at each look.
+      if (plan.stage === "slot" && plan.dueBy === rule) due.push(plan);
+      else {
+        plan.stage = undefined;
+        plan.dueBy = rule;
+        await this.#unlessQuiet("backup", plan, async () => await this.#survey(plan) ?? void due.push(plan));
+      }
     }
     const job = due[0] && jobOf(due[0]);
     await using slot = job?.maxhosts ? await this.#takeSlot(job.name, job.maxhosts) : null;
+    for (const plan of due) plan.stage = slot === undefined ? "slot" : "queue";
     if (slot === undefined) return;
     await forEachConcurrently(job?.parallel ?? 1, due, (plan) =>
       this.#vms.run(plan.vm, async () => {
         if (this.#plans.get(plan.key) !== plan) return; // the VM or the job has gone meanwhile
         await this.#unlessQuiet("backup", plan, async () => {
-          await this.#backUp(plan, track);
+          plan.stage = "running";
+          await this.#backUp(plan, track).finally(() => plan.stage = undefined);
           await this.#survey(plan); // the upload does not depend on pruning
           await this.#prune(plan, track);
           return await this.#survey(plan) ?? 0;

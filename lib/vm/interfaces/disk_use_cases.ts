@@ -54,6 +54,8 @@ export interface BackupUseCases {
   listPartly(
     vm?: BackupOwners,
   ): Promise<{ readonly items: readonly Backup[]; readonly missing: readonly string[] }>;
+  /** The pools whose backups, of one VM or of any, this host cannot list although nothing hangs. */
+  outOfSight(vm?: BackupOwners): Promise<readonly string[]>;
   /** When each VM was last backed up. Far cheaper than {@link list}. */
   latest(vms: readonly string[]): Promise<LatestBackups>;
   take(uuid: string, options: BackupOptions, control?: OperationControl): Promise<Backup>;

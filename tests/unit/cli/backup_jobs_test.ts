@@ -34,4 +34,13 @@ Deno.test("a job that could not work is refused, and VMs without a job are liste
     assert.equal((await virtx(`backup job set night ${flags}`)).stderr, "");
     assert.equal(/^web$/m.test((await virtx("backup job uncovered -o name")).stdout), isListed, flags);
   }
+
+  const schedule = "--custom virtx.backup-every=1d --custom virtx.backup-pool=/vms/ds/nas";
+  assert.equal((await virtx(`vm update web ${schedule}`)).code, 0);
+  const unread = "/vms/ds/nas does not answer on this host";
+  assert.match((await virtx("vm get web")).stdout, new RegExp(`Last backup:? +unknown: pool ${unread}`));
+  assert.match(
+    (await virtx("backup list web")).stderr,
+    new RegExp(`${unread}.*\\nNo backups in the other pools`),
+  );
 });

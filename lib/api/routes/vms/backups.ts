@@ -93,7 +93,7 @@ const BackupSchema = z.object({
 
 const BackupListSchema = z.object({
   items: z.array(BackupSchema),
-  missing: z.array(text("A hung pool that `partial` has left out")).optional(),
+  missing: z.array(text("A pool that this host lacks, or a hung one that `partial` has left out")).optional(),
 }).openapi("BackupList");
 
 const BackupOptionsSchema = z.strictObject({
@@ -117,7 +117,7 @@ const ExtentsSchema = z.object({
 
 const LatestSchema = z.object({
   items: z.array(z.object({ vm: Uuid, taken: timestamp("0 if it has none") }).openapi("LatestBackup")),
-  missing: z.array(text("A hung pool, which was skipped")),
+  missing: z.array(text("A pool that hangs or that this host lacks")),
 }).openapi("LatestBackups");
 
 const LatestQuery = z.strictObject({
@@ -145,8 +145,9 @@ export function addBackupOperations(
       async (all) =>
         partial === "true" ? await all.listPartly(vm) : { items: await all.list(vm), missing: undefined },
     );
+    const unseen = await use("list backups", (all) => all.outOfSight(vm));
     return respondJson(200, {
-      missing,
+      missing: unseen.length > 0 ? [...new Set([...missing ?? [], ...unseen])] : missing,
       items: found.filter(({ vm }) => maySee(user, o.inventory.vm(vm)?.host ?? "")),
     });
   };

@@ -22,9 +22,11 @@ type Suffices = (part: BackupList) => boolean;
 /** `backup list`. */
 export async function run(context: Context, input: Input): Promise<ExitCode> {
   const [cluster, vm] = [await context.cluster(), input.argument("vm")];
+  const unread = new Set<string>();
   const warn = ({ missing = [] }: BackupList): boolean => {
-    for (const pool of missing) {
-      context.err.line(sanitize(`Pool ${pool} does not answer; its backups are left out.`));
+    for (const pool of missing.filter((pool) => !unread.has(pool))) {
+      unread.add(pool);
+      context.err.line(sanitize(`Pool ${pool} does not answer on this host; its backups are left out.`));
     }
     return true;
   };
@@ -40,7 +42,11 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
   };
   if (backups.length === 0 && tells) {
     context.err.line(
-      notes.length > 0 ? sanitize(`${vm} has no backups.`) : "No backups. virtx vm backup makes one.",
+      unread.size > 0
+        ? "No backups in the other pools."
+        : notes.length > 0
+        ? sanitize(`${vm} has no backups.`)
+        : "No backups. virtx vm backup makes one.",
     );
     tellNotes();
     return ExitCode.ok;

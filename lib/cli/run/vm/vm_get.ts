@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
+import { backupsIfKnown } from "../../../client/backup_lists.ts";
 import { findVm } from "../../../client/directory.ts";
 import { guestIfKnown } from "../../../client/guest.ts";
 import { ASIDE_MS, ifKnown } from "../../../client/optional.ts";
@@ -37,9 +38,9 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
       cluster.vm(item.uuid),
       ifKnown(cluster.call("GET /vms/{uuid}/ha", { uuid: item.uuid, timeoutMs: ASIDE_MS })),
       item.runstate === Runstate.running ? guestIfKnown(cluster, item.uuid) : undefined,
-      ifKnown(cluster.call("GET /vms/{uuid}/backups", { uuid: item.uuid, timeoutMs: ASIDE_MS })),
+      backupsIfKnown(cluster, item.uuid),
     ]);
-    const backup = backups?.items.findLast(({ flaw }) => flaw === "");
+    const backup = backups.items.findLast(({ flaw }) => flaw === "");
     const addresses = guest && reachableAddresses(guest.interfaces, details.def.nets.map(({ mac }) => mac));
     await printer.one(
       {
@@ -57,10 +58,20 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
               omitted: omittedDisks(backup),
             }
             : null,
+          backupsunknown: backups.unknown ?? null,
         }),
       },
       details,
-      (vm) => vmText(vm, { hostName, now, printer, ha, addresses, backups: backups?.items }),
+      (vm) =>
+        vmText(vm, {
+          hostName,
+          now,
+          printer,
+          ha,
+          addresses,
+          backups: backups.items,
+          backupsUnknown: backups.unknown,
+        }),
     );
   }
   return ExitCode.ok;

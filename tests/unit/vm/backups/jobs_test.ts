@@ -1,8 +1,10 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
+import { Runstate } from "../../../../lib/model/enums.ts";
 import { VirtxError } from "../../../../lib/model/error.ts";
 import { WorkSlots } from "../../../../lib/registry/work_slots.ts";
 import type { Track } from "../../../../lib/vm/backups/plans.ts";
+import { replaced } from "../../../support/cli_in_process.ts";
 import { jobSite, track } from "./job_site.ts";
 
 Deno.test("jobs and a VM's own schedule run when due, and each prunes only its own backups", async () => {
@@ -132,4 +134,80 @@ Deno.test("a backup from a clock in the future is pruned in its turn, and later 
   assert.deepEqual(await after(24), ["20360101", "20260102"]);
   assert.equal((await site.backups.latest([vm])).items[0]?.taken, site.now());
   assert.deepEqual(await after(24), ["20260102", "20260103"]);
+});
+
+Deno.test("a job without VMs and a VM that has left its job are problems", async () => {
+  await using site = await jobSite();
+  const after = async (hours: number, isUnsure = false): Promise<string> => {
+    site.pass(hours);
+    await site.disks.backUp(track);
+    await site.disks.reportBackupGaps(isUnsure);
+    return site.problems();
+  };
+  await site.setJob("prod", { selector: { name: "prd" } });
+  assert.equal(await after(0), "", "the cluster has no VMs yet");
+  const vm = await site.create("prod-web"), { vms } = site.host;
+  await site.create("prod-db");
+  await site.create("never");
+  assert.equal(await after(0, true), "", "other hosts may have some");
+  assert.equal(await after(0), 'backup job "prod" covers no VM');
+  await site.setJob("prod", { selector: { name: "prod" } });
+  assert.equal(await after(24), "");
+  await site.setJob("prod", { selector: { name: "prod", runstate: Runstate.running } });
+  assert.equal(await after(24), "", "it is meant to skip VMs that are off");
+
+  await site.setJob("prod", { selector: { name: "prod" } });
+  await site.write("prod-web");
+  await after(0);
+  await vms.update(vm, { vmdef: { ...(await vms.get(vm)).def, name: "web" }, deletestorage: false });
+  assert.equal(await after(1), "", "it has missed no run yet");
+  const dropped =
+    /^it no longer matches backup job "prod", which last backed it up at 2026-01-03 12:00 UTC, [^,]*$/;
+  assert.match(await after(24), dropped);
+  const store = await site.host.storage.backups();
+  {
+    using _ = replaced(store, "list", () => Promise.reject(new VirtxError("storage_unavailable", "hung")));
+    site.pass(1);
+    await site.disks.reportBackupGaps();
+    assert.match(site.problems(), dropped, "unknown is not resolved");
+  }
+  await site.setJob("prod", { exclude: [vm] });
+  assert.equal(await after(0), "");
+  using _ = replaced(store, "probe", () => assert.fail("at rest, no storage is read"));
+  await site.disks.reportBackupGaps();
+});
+
+Deno.test("a backup that waits for a slot for ever is late", async () => {
+  await using site = await jobSite();
+  await site.create("web");
+  await site.setJob("all", { maxhosts: 1 });
+  const after = async (hours: number): Promise<string> => {
+    site.pass(hours);
+    await site.disks.backUp(track);
+    await site.disks.reportBackupGaps();
+    return site.problems();
+  };
+  await after(0);
+  {
+    await using _held = await new WorkSlots(site.host.shared.tree, "other").take("backup job all 0");
+    assert.equal(await after(19.9), "");
+    using _ = replaced(
+      await site.host.storage.backups(),
+      "list",
+      () => assert.fail("waiting reads no backups"),
+    );
+    assert.match(await after(0.1), /^the backup of job "all" was due at 2026-01-02 02:00 UTC; .*--max-hosts/);
+  }
+  assert.equal(await after(0), "");
+});
+
+Deno.test("a pool that this host lacks is unknown, not empty", async () => {
+  await using site = await jobSite();
+  const web = await site.create("web"), db = await site.create("db");
+  await site.setJob("web", { selector: { name: "web" }, pool: "/vms/ds/nas" });
+  assert.deepEqual([await site.backups.outOfSight(web), await site.backups.outOfSight(db)], [
+    ["/vms/ds/nas"],
+    [],
+  ]);
+  assert.deepEqual((await site.backups.latest([web])).missing, ["/vms/ds/nas"]);
 });
