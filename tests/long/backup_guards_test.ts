@@ -6,7 +6,7 @@ import { FAST_POLLING, TestLab } from "../lab/support/test_lab.ts";
 
 const DISK = "/vms/ds/secret.qcow2", SECRET = "11111111-2222-4333-8444-555555555555";
 
-Deno.test("a running guest's backup neither decrypts a disk unasked nor fills its pool", async (t) => {
+Deno.test("a running guest's backup never decrypts a disk, fills its pool or stops unnoticed", async (t) => {
   await using lab = await TestLab.up({ hosts: 1, timeScale: FAST_POLLING });
   await lab.host(1).exec([
     "sh",
@@ -81,5 +81,15 @@ Deno.test("a running guest's backup neither decrypts a disk unasked nor fills it
     assert.match(await desk.must(`virtx ${backUp} && virtx backup list db`), /incremental/);
     await write("36M");
     await refused(backUp, /needs up to 3\d MiB, and only 2\d MiB are free/);
+  });
+
+  await t.step("a rename that takes the only VM out of its job is reported", async () => {
+    await desk.must("virtx backup job set dbs --selector name=db --schedule '0 0 29 2 *'");
+    await desk.must("virtx backup job run dbs");
+    await desk.shows("virtx backup list db -o wide", /job dbs/);
+    await desk.shows("virtx vm update db --name pg && virtx backup job run dbs && echo done", /done/);
+    await desk.shows("virtx problem list", /^(?=[^]*backup_job_empty)(?=[^]*backup_uncovered +.*pg)/);
+    await desk.must("virtx backup job set dbs --selector name=pg");
+    await desk.shows("virtx problem list", /^(?![^]*backup_(job_empty|uncovered))/);
   });
 });
