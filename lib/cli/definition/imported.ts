@@ -79,6 +79,7 @@ function connect(
       // A managed network decides the VLAN and the MTU.
       ...table.managed &&
         { vlan: undefined, mtu: undefined, firewall: firewall?.join("+"), ...keepsIds && { ip } },
+      ...table.name !== undefined && { label: undefined },
       ...table,
     };
   });

@@ -1,10 +1,11 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { VirtxError } from "../../model/error.ts";
 import type { Net, Vmdef } from "../../model/vm.ts";
+import { namesOfNet } from "./device_names.ts";
 import { definitionFromFlags } from "./flags.ts";
 
 /**
- * Applies each --net to the NICs that it stands for, by `from=` or else by position, as an import does.
+ * Applies each --net to the NICs that it stands for, by a key, by `from=` or else by position, as an import does.
  * @param def a new VM with the MAC addresses of the backup
  */
 export function reconnectedNets(
@@ -13,11 +14,16 @@ export function reconnectedNets(
   removeNet: readonly string[],
 ): readonly Net[] {
   const fromOf = (flag: string): string | undefined => /(?:^|,)from=([^,]*)/.exec(flag)?.[1];
-  const unnamed = def.nets.filter(({ name, mac }) =>
-    ![...flags.map(fromOf), ...removeNet].some((one) => one === name || one === mac)
+  const keyedBy = (flag: string): Net | undefined => {
+    const keys = [...flag.matchAll(/(?:^|,)(?:name|label|id)=([^,]+)/g)].map(([, key]) => key);
+    return def.nets.find(({ label, id }) => keys.some((key) => key === label || key === id));
+  };
+  const unnamed = def.nets.filter((net) =>
+    ![...flags.map(fromOf), ...removeNet].some((one) => one && namesOfNet(net).includes(one)) &&
+    !flags.some((flag) => keyedBy(flag) === net)
   );
   const net = flags.flatMap((flag) => {
-    if (/(^|,)mac=/.test(flag)) return [flag];
+    if (/(^|,)mac=/.test(flag) || fromOf(flag) === undefined && keyedBy(flag)) return [flag];
     const from = fromOf(flag), rest = flag.split(",").filter((pair) => !pair.startsWith("from="));
     const nics = from === undefined ? unnamed.splice(0, 1) : def.nets.filter(({ name }) => name === from);
     if (nics.length > 0) return nics.map(({ mac }) => [...rest, `mac=${mac}`].join());

@@ -7,6 +7,7 @@ import { ExistingVm } from "../../../../lib/cli/definition/existing_vm.ts";
 import { definitionFromFlags } from "../../../../lib/cli/definition/flags.ts";
 import { definitionTree } from "../../../../lib/cli/definition/print.ts";
 import { readDefinition } from "../../../../lib/cli/definition/read.ts";
+import { reconnectedNets } from "../../../../lib/cli/definition/restored_nets.ts";
 import { VirtxError } from "../../../../lib/model/error.ts";
 import { allDisks, type Vmdef } from "../../../../lib/model/vm.ts";
 
@@ -211,6 +212,15 @@ Deno.test("flags and arguments select a device by its name or ID", () => {
       text,
     );
   }
+});
+
+Deno.test("a restore connects or removes a NIC by its name", () => {
+  const old = vmOf([8], [{ bridge: "br0", name: "wan" }, { bridge: "br0", name: "lan" }]);
+  const nets = (flags: string[], removed: string[] = []) =>
+    reconnectedNets(old, flags, removed).map(({ label, name }) => `${label} ${name}`);
+  assert.deepEqual(nets(["name=lan,bridge=br1"]), ["wan br0", "lan br1"]);
+  assert.deepEqual(nets(["name=wan,bridge=br1", "bridge=br2"]), ["wan br1", "lan br2"]);
+  assert.deepEqual(nets(["bridge=br1"], ["wan"]), ["lan br1"]);
 });
 
 type Plain = { size: number; discard: boolean };
