@@ -70,7 +70,12 @@ export class Expansion {
   valueOf(document: Document): unknown {
     // Unknown tags are only warnings for the library.
     const [mistake] = [...document.errors, ...document.warnings];
-    if (mistake !== undefined) throw new SyntaxMistake(placeAt(this.#text, mistake.pos[0]), inWords(mistake));
+    if (mistake !== undefined) {
+      const [offset] = mistake.pos;
+      const line = this.#text.slice(this.#text.lastIndexOf("\n", offset) + 1);
+      const words = /^ *\t/.test(line) ? "Tabs are not allowed as indentation" : inWords(mistake);
+      throw new SyntaxMistake(placeAt(this.#text, offset), words);
+    }
     this.#anchors.clear();
     return this.#expand(document.contents).value;
   }

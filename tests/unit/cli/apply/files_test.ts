@@ -72,6 +72,7 @@ Deno.test("merge keys and anchors serve thousands of objects, but not a billion 
       [`a: &a ${"x".repeat(100_000)}\nb: [${Array(700).fill("*a")}]`, /more than 64 MB/],
       [`a0: &a0 x\n${chain.join("")}`, /nested too deeply/],
       ["a: &a {b: 1}\n---\n<<: *a\n", /^a.yaml:3:5: \*a has no anchor .* one list/],
+      ["- kind: network\n\tname: lan\n", /^a.yaml:2:\d: Tabs are not allowed/],
       ["<<: [1]\n", /must be followed by a table/],
     ] as const
   ) assert.match(read(text).mistakes.join(), expected);

@@ -1,7 +1,9 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 /** What a pipeline relies on: the lock, the check of the whole, the trash and ownership. */
 import assert from "node:assert/strict";
+import { StackLock } from "../../../../lib/cli/apply/lock.ts";
 import { ApiClient } from "../../../../lib/http/client.ts";
+import { replaced } from "../../../support/cli_in_process.ts";
 import { run } from "../../../support/run.ts";
 import { SecuredDaemon } from "../../../support/secured_daemon.ts";
 import { applying, stack, vm } from "./support/applying.ts";
@@ -28,6 +30,16 @@ Deno.test("apply, unattended", async (t) => {
     assert.equal(stderr.match(/^ {2}\S/gm)?.length, expected.length, stderr);
   };
 
+  const ageLocks = (): void => {
+    const locks = root.at(".virtxd/stack-locks");
+    for (const key of Deno.readDirSync(locks)) {
+      for (const { name } of Deno.readDirSync(`${locks}/${key.name}`)) {
+        const then = new Date(Date.now() - 21_000);
+        Deno.utimeSync(`${locks}/${key.name}/${name}`, then, then);
+      }
+    }
+  };
+
   await t.step(
     "a second apply waits for the lock, names its holder, and takes it once it has expired",
     async () => {
@@ -41,13 +53,7 @@ Deno.test("apply, unattended", async (t) => {
       await apply([stack("idle")], "--lock-timeout 0s");
 
       await api.request("PUT", path);
-      const locks = root.at(".virtxd/stack-locks");
-      for (const key of Deno.readDirSync(locks)) {
-        for (const { name } of Deno.readDirSync(`${locks}/${key.name}`)) {
-          const then = new Date(Date.now() - 21_000);
-          Deno.utimeSync(`${locks}/${key.name}/${name}`, then, then);
-        }
-      }
+      ageLocks();
       assert.equal(await converge(files, "--lock-timeout 0s"), "create firewall/busy");
       await assert.rejects(api.request("PUT", path), { code: "stack_locked" });
 
@@ -62,6 +68,22 @@ Deno.test("apply, unattended", async (t) => {
       );
     },
   );
+
+  await t.step("a run that has lost its lock stops", async () => {
+    const file = root.at("lost.yaml");
+    await Deno.writeTextFile(file, [stack("lost"), group("first"), vm("second")].join("---\n"));
+    // The client is suspended once it has printed its plan, and another one takes the lock meanwhile.
+    const { now } = Date;
+    const { confirm } = StackLock.prototype;
+    using _ = replaced(StackLock.prototype, "confirm", async function (this: StackLock) {
+      ageLocks();
+      await api.request("POST", `/stack-locks/${crypto.randomUUID()}?stack=lost`, { client: "next" });
+      using _ = replaced(Date, "now", () => now() + 21_000);
+      await confirm.call(this);
+    });
+    assert.match((await virtx(`apply ${file}`, 5)).stderr, /Stopped: cannot keep the lock of stack "lost"/);
+    assert.deepEqual([await names("firewall list"), await names("vm list -l name=second")], ["busy", ""]);
+  });
 
   await t.step("a team cannot lock others out of their stack", async () => {
     const headers = { authorization: `Bearer ${await signIn("red", "operator -l custom.team=red")}` };
