@@ -121,8 +121,8 @@ function merged(base: Tree, own: Tree): Tree {
 }
 
 /**
- * The file's disks amend those of the base in order, so that `[{size: 40GiB}]` does not replace a template's
- * system by an empty disk. Further and existing disks follow, and a CD replaces the base's.
+ * The file's disks amend those of the base, by name or in order, so that `[{size: 40GiB}]` does not replace a
+ * template's system by an empty disk. Further and existing disks follow, and a CD replaces the base's.
  */
 function mergedDisks(base: readonly unknown[], own: readonly unknown[]): readonly unknown[] {
   const pathOf = (disk: unknown): unknown => isTable(disk) ? disk.path : disk;
@@ -132,8 +132,16 @@ function mergedDisks(base: readonly unknown[], own: readonly unknown[]): readonl
     isTable(disk) && !isCd(disk) && (!disk.path || Boolean(disk.size ?? disk.image));
   const kept = base.filter((disk) => !isCd(disk) || !own.some(isCd));
   const places = kept.flatMap((disk, at) => isNew(disk) && !disk.path ? at : []);
+  const nameAt = (at: number): unknown => Object(kept[at]).name;
+  const names = own.map((disk) => Object(disk).name).filter(Boolean);
+  const open = places.filter((at) => !names.includes(nameAt(at)));
+  /** A disk with another name is another disk. */
+  const placeOf = ({ name }: Tree): number | undefined => {
+    const named = name ? places.find((at) => nameAt(at) === name) : undefined;
+    return named ?? (name && nameAt(open[0] ?? -1) ? undefined : open.shift());
+  };
   for (const disk of own) {
-    const at = isNew(disk) ? places.shift() : undefined;
+    const at = isNew(disk) ? placeOf(disk) : undefined;
     if (at === undefined) kept.push(disk);
     else kept[at] = { ...Object(kept[at]), ...pathOf(disk) ? { pool: null } : {}, ...Object(disk) };
   }
