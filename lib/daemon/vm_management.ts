@@ -31,6 +31,8 @@ import type { Access } from "./access.ts";
 import { askedHosts } from "./asked_hosts.ts";
 import type { OtherHosts } from "./cluster.ts";
 import type { LocalHost } from "./local_host.ts";
+import { supports } from "../model/storage/disk_ref.ts";
+import { withMeasuredSizes } from "../vm/vm_details.ts";
 import type { SharedStorage } from "./shared_storage.ts";
 import type { StartContext } from "./start_context.ts";
 import { step } from "./start_failure.ts";
@@ -209,6 +211,7 @@ export async function openVms(
       registry,
       self: hostUuid,
       refusal: (depth) => storage.refusal(depth),
+      sized: (def) => withMeasuredSizes(def, { storage, log }, ({ path }) => supports(path, "copy")),
       // Its clock must stay the real one, which it compares with the ages of files.
       timers: { now: systemTimers.now, after: context.timeScale.timers.after },
       log,

@@ -56,7 +56,7 @@ export class VmDetails {
     const [guard, pending, sized] = await Promise.all([
       this.#o.guestLeases.guardOf(domain),
       this.#o.pending.of(domain),
-      this.#sized(def),
+      withMeasuredSizes(def, this.#o),
     ]);
     return {
       uuid,
@@ -90,25 +90,32 @@ export class VmDetails {
       throw error;
     }
   }
+}
 
-  /** The definition with the current sizes of its images, or 0 where the size cannot be read now. */
-  async #sized(def: Vmdef): Promise<Vmdef> {
-    const { storage, log } = this.#o;
-    const sized = async (disk: Disk): Promise<Disk> => {
-      const seen = storage.iscsi.lastSeen(disk.path); // a login for each request would flood the target
-      if (seen !== undefined) return { ...disk, size: seen.sizeMiB };
-      let { size } = disk;
-      const looked = storage.disks.inspect(disk).then(({ sizeMiB }) => {
-        size = sizeMiB;
-      }).catch((error) => {
-        logFailure(log, "debug", "cannot inspect disk", error, { path: disk.path });
-      });
-      await settlesWithin(SIZE_TIMEOUT_MS, looked);
-      return { ...disk, size };
-    };
-    const [osdisk, ...disks] = await Promise.all(allDisks(def).map(sized));
-    return { ...def, osdisk: osdisk ?? def.osdisk, disks };
-  }
+/**
+ * The definition with the current sizes of its images, or 0 where the size cannot be read now.
+ * @param isVisible whether this host sees the same disk at that path as the VM's host
+ */
+export async function withMeasuredSizes(
+  def: Vmdef,
+  { storage, log }: Pick<VmDetailsOptions, "storage" | "log">,
+  isVisible: (disk: Disk) => boolean = () => true,
+): Promise<Vmdef> {
+  const sized = async (disk: Disk): Promise<Disk> => {
+    if (!isVisible(disk)) return disk;
+    const seen = storage.iscsi.lastSeen(disk.path); // a login for each request would flood the target
+    if (seen !== undefined) return { ...disk, size: seen.sizeMiB };
+    let { size } = disk;
+    const looked = storage.disks.inspect(disk).then(({ sizeMiB }) => {
+      size = sizeMiB;
+    }).catch((error) => {
+      logFailure(log, "debug", "cannot inspect disk", error, { path: disk.path });
+    });
+    await settlesWithin(SIZE_TIMEOUT_MS, looked);
+    return { ...disk, size };
+  };
+  const [osdisk, ...disks] = await Promise.all(allDisks(def).map(sized));
+  return { ...def, osdisk: osdisk ?? def.osdisk, disks };
 }
 
 /** The readable part of a VM's definition. Without a definition, what libvirt reports otherwise. */

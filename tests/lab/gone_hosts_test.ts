@@ -111,9 +111,8 @@ Deno.test("a host that Serf forgets stays with its VMs until it is removed", asy
   await step("apply skips its changed VMs, and applies the rest", async () => {
     const vm = (name: string, more = {}) => ({ name, memory: "64MiB", disks: [{ size: "8MiB" }], ...more });
     const exported = JSON.parse(await desk.must("virtx export --kind vm -o json"));
-    const [same, changed] = exported.map((one: { disks: object[] }) => (
-      { ...one, disks: [{ ...one.disks[0], size: "8MiB" }] }
-    ));
+    const [same, changed] = exported;
+    assert.equal(same.disks[0].size, "8MiB");
     const apply = async (...objects: object[]) => {
       const { code, stdout, stderr } = await desk.sh(
         `echo '${JSON.stringify(objects)}' | virtx apply - -o json`,
@@ -122,6 +121,7 @@ Deno.test("a host that Serf forgets stays with its VMs until it is removed", asy
       return [code, ...steps.map(({ name, state }) => `${name} ${state}`)];
     };
     assert.deepEqual(await apply(same, changed), [0]);
+    assert.deepEqual(await apply({ ...same, disks: [{ size: "9MiB" }] }), [1, `${same.name} skipped`]);
     assert.deepEqual(
       await apply(
         { kind: "firewall", name: "ssh", in: ["tcp:22"] },

@@ -58,7 +58,7 @@ Deno.test("apply converges in one run, as every host sees it", async (t) => {
   });
 
   await t.step("the pruned VM comes back running and protected", async () => {
-    const [{ vm: uuid }] = JSON.parse(await one.must("virtx trash list -o json"));
+    const [{ vmuuid: uuid }] = JSON.parse(await one.must("virtx trash list -o json"));
     const disks = [{ size: "2MiB" }, { size: "3MiB" }];
     await converge(vm("a", { disks }), vm("b", { disks: [{ size: "2MiB" }], state: "stopped", ha: false }));
     assert.equal(await one.must("virtx vm list -l state=running -o 'template={uuid}'"), `${uuid}\n`);

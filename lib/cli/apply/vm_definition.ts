@@ -164,7 +164,7 @@ export async function planUpdate(
   };
 }
 
-/** Only a VM's host measures its disks, so while that is away, they count as unchanged. */
+/** Disks that only the VM's own host can measure count as unchanged while that is away. */
 function withSizesOf(old: Vmdef, def: Vmdef): Vmdef {
   const [osdisk = def.osdisk, ...disks] = allDisks(def).map((disk) => {
     const same = allDisks(old).find(({ path }) => path === disk.path);

@@ -102,7 +102,9 @@ export function openVms(site: Site): OpenKind {
         return { action: "update", uuid: now.uuid, host: now.host, changes: [], phases: {} };
       });
       if (step.action !== "none") return { ...step, skipped: why };
-      site.warn(`${why}, so the disk sizes of its VMs are not compared`);
+      if (allDisks(now.def).some((disk) => ownsStorage(disk) && disk.size === 0)) {
+        site.warn(`${why}, so not all disk sizes of its VMs are compared`);
+      }
       return step;
     };
     const step = await (now ? now.reason === "host_away" ? planAway(now) : planExisting(now) : planMissing())

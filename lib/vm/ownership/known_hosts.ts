@@ -50,6 +50,8 @@ export interface KnownHostsOptions {
   readonly self: string;
   /** Why the storage cannot be used, or undefined if it can. */
   readonly refusal: (depth?: CheckDepth) => Promise<VirtxError | undefined>;
+  /** Adds the sizes of those disks that this host can measure. */
+  readonly sized?: (def: Vm["def"]) => Promise<Vm["def"]>;
   readonly timers: Timers;
   readonly log: Logger;
 }
@@ -131,7 +133,8 @@ export class KnownHosts implements HostUseCases, Disposable {
   async getAway(vm: string): Promise<Vm> {
     const host = this.#o.inventory.vm(vm)?.host;
     if (host === undefined) throw unknownVm(vm, "get");
-    return await this.#vms.get(host, vm, "host_away");
+    const found = await this.#vms.get(host, vm, "host_away");
+    return { ...found, def: await this.#o.sized?.(found.def) ?? found.def };
   }
 
   async remove(host: string, { force, isDryRun }: Mode & { readonly force: boolean }): Promise<void> {
