@@ -23,7 +23,7 @@ import type {
 import type { DiskUseCases } from "./interfaces/disk_use_cases.ts";
 import type { ChangeOutcome, VmUseCases } from "./interfaces/use_cases.ts";
 import { definitionTag, type Precondition } from "./local/definition_tag.ts";
-import type { OperationControl } from "./operations/operation_handle.ts";
+import type { OperationControl, WorkflowControl } from "./operations/operation_handle.ts";
 
 interface RestoreRequest {
   /** The name of the backup. */
@@ -45,7 +45,7 @@ export interface RestoreVerdict extends DefinitionVerdict {
 }
 
 export interface RestoresOptions {
-  readonly vms: Pick<VmUseCases, "get" | "create" | "checkCreate" | "update" | "checkUpdate" | "boot">;
+  readonly vms: Pick<VmUseCases, "get" | "create" | "checkCreate" | "update" | "checkUpdate" | "workflows">;
   readonly disks: Pick<DiskUseCases, "backups">;
 }
 
@@ -103,18 +103,20 @@ export class Restores {
   }
 
   /** @param uuid for the new VM: `vm` itself, unless the request has a name */
-  async newVm(vm: string, request: NewVmRequest, uuid: string, control?: OperationControl): Promise<string> {
+  async newVm(vm: string, request: NewVmRequest, uuid: string, control: WorkflowControl): Promise<string> {
     const { vms } = this.#o;
-    const { planned, creation } = await this.#planNewVm(vm, request);
-    await vms.create(creation, uuid, control);
-    tellNotes(planned, request, control);
-    if (!request.start) return uuid;
-    await vms.boot(uuid, { cloud_init: [] }, control).catch((error) => {
-      // The VM exists, so the answer must not invite a second try.
-      if (!(error instanceof VirtxError)) throw error;
-      control?.warn(`it is not started: ${error.message}`);
-    });
-    return uuid;
+    const run = async () => {
+      const { planned, creation } = await this.#planNewVm(vm, request);
+      await vms.create(creation, uuid, control);
+      tellNotes(planned, request, control);
+      return uuid;
+    };
+    const start = request.start ? { cloud_init: [] } : undefined;
+    return await vms.workflows.run(
+      uuid,
+      { verb: "restore", change: { places: "here", run }, start },
+      control,
+    );
   }
 
   async #planInPlace(

@@ -69,18 +69,16 @@ export async function createVm(
 /**
  * Sends a request that creates a VM, and prints the outcome.
  * @param o.withStart the same request with the start, which older hosts refuse
- * @param o.isStarted for a request that also starts the VM: reads back whether that has worked
  */
 export async function requestVm(
   name: string,
   request: ApiRequest & Pick<Change, "details">,
-  { context, cluster, input, chosen, withStart, isStarted }: {
+  { context, cluster, input, chosen, withStart }: {
     readonly withStart?: ApiRequest | undefined;
     readonly context: Context;
     readonly cluster: Cluster;
     readonly input: Input;
     readonly chosen?: string | undefined;
-    readonly isStarted?: (uuid: string) => Promise<boolean>;
   },
 ): Promise<ExitCode> {
   await using tracker = await Tracker.start(context, cluster, [name]);
@@ -89,7 +87,7 @@ export async function requestVm(
   let started = false;
   try {
     if (!input.flag("start") || created.state !== "completed") return ExitCode.ok;
-    const code = await start(created, options, hasStart || await isStarted?.(created.vm.uuid));
+    const code = await start(created, options, hasStart);
     started = code === ExitCode.ok;
     return code;
   } finally {
@@ -150,15 +148,15 @@ async function create(
 }
 
 /** Reports the start of the new VM. On an older host it requests it, unless Ctrl-C has ended the command. */
-async function start(created: Outcome, options: ChangeOptions, isStarted = false): Promise<ExitCode> {
+async function start(created: Outcome, options: ChangeOptions, hasStart: boolean): Promise<ExitCode> {
   const { context, tracker } = options;
   await tracker.mayBegin(); // after Ctrl-C, the user may still be answering what to do
-  if (tracker.interrupted && (!isStarted || created.undone)) {
+  if (tracker.interrupted && (!hasStart || created.undone)) {
     tracker.printError(outcomeLine({ ...created, said: "created, and not started" }));
     return ExitCode.interrupted;
   }
   if (created.undone) throw created.undone;
-  const started = isStarted ? { ...created, said: "started" } : await carryOut(starting(created.vm), options);
+  const started = hasStart ? { ...created, said: "started" } : await carryOut(starting(created.vm), options);
   if (isForPeople(context.options.format) && !context.options.quiet) tracker.print(outcomeLine(started));
   return ExitCode.ok;
 }

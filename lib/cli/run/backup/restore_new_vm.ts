@@ -3,7 +3,6 @@ import type { Cluster } from "../../../client/cluster.ts";
 import type { Directory } from "../../../client/directory.ts";
 import { ifAnswered } from "../../../client/optional.ts";
 import { requestFor } from "../../../client/routes.ts";
-import { OFF } from "../../../model/cluster/desired_state.ts";
 import { isInvalid } from "../../../model/error.ts";
 import { fittedToHost, type NewVmChoice, planNewVm } from "../../../model/restore/new_vm.ts";
 import type { Backup } from "../../../model/storage/backup.ts";
@@ -45,15 +44,13 @@ export async function restoreAsNewVm(restore: Restore, directory: Directory): Pr
   }
   showNotes(context, shown);
   const details = () => ({ backup: backup.name, ...shown });
-  return await requestVm(verdict.vmdef.name, {
-    ...restoring({ host: verdict.host, plan: verdict.plan }),
-    details,
-  }, {
+  const request = restoring({ host: verdict.host, plan: verdict.plan });
+  return await requestVm(verdict.vmdef.name, { ...request, details }, {
     context,
     cluster,
     input,
     chosen: host === undefined && directory.hosts.length > 1 ? verdict.name : undefined,
-    isStarted: async (uuid) => !OFF.includes((await cluster.whereabouts(uuid)).runstate),
+    withStart: request,
   });
 }
 
