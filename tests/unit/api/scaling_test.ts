@@ -76,6 +76,7 @@ const LINES = [
   "vm register $lost --host $host --yes",
   "vm start $lost",
   "POST /vms/$lost/runstate/nmi",
+  `POST /batches {"route":"POST /vms/{uuid}/runstate/reset","items":[{"uuid":"$lost"}]}`,
   "vm rescan $lost",
   "POST /cluster/migrations/$lost",
   `DELETE /cluster/migrations/${numberedUuid(1)}`,
