@@ -4,6 +4,7 @@ import type { Api } from "../../lib/api/listeners/api.ts";
 import { Inventory } from "../../lib/cluster/inventory/inventory.ts";
 import { type LogFields, type Logger, type LogLevel, silentLogger } from "../../lib/diagnostics/log.ts";
 import { Operations } from "../../lib/vm/operations/operations.ts";
+import { documented } from "./documented_answers.ts";
 import { MemoryVms } from "./memory_vms.ts";
 import { hostEntry, numberedUuid } from "./vm_info.ts";
 
@@ -70,12 +71,16 @@ export function apiFixture(overrides: Partial<ApiOptions> = {}): ApiFixture {
     ...overrides,
   });
   const call: ApiFixture["call"] = async (method, path, body, headers = {}) =>
-    await app.fetch(
-      new Request(`http://localhost:8080${path}`, {
-        method,
-        headers: { ...(body !== undefined && { "content-type": "application/json" }), ...headers },
-        ...(body !== undefined && { body: JSON.stringify(body) }),
-      }),
+    await documented(
+      method,
+      path,
+      await app.fetch(
+        new Request(`http://localhost:8080${path}`, {
+          method,
+          headers: { ...(body !== undefined && { "content-type": "application/json" }), ...headers },
+          ...(body !== undefined && { body: JSON.stringify(body) }),
+        }),
+      ),
     );
   return { app, vms, operations, inventory, lines, call };
 }

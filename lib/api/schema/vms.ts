@@ -36,6 +36,7 @@ import { IO_ERROR_POLICIES } from "../../model/io_error_policy.ts";
 import { APPLY_MODES } from "../../model/live_edit.ts";
 import { normaliseVmdef } from "../../model/definition/normalise.ts";
 import { RECORDED_OPERATIONS } from "../../model/operation.ts";
+import { diskPathSchema } from "../../model/storage/disk_ref.ts";
 import * as model from "../../model/vm.ts";
 import { HostStateSchema } from "../../wire/hosts.ts";
 import {
@@ -63,6 +64,10 @@ const RunstateSchema = enumeration("Runstate", "State of a VM", Runstate);
 
 /** See model/definition/settings.ts. */
 const KEPT = "An update without this field keeps it";
+
+/** Only bounds the work for a request. The model limits what a VM gains, not what other tools gave it. */
+const DEVICES_MAX = 1_024;
+const upTo = (limit: number): string => `At most ${limit}, unless the VM already has more`;
 
 const Cpudef = z.strictObject({
   model: text(
@@ -98,10 +103,7 @@ const IDENTITY = {
 export const Disk = z.strictObject({
   ...IDENTITY,
   origin: text("The image from which it was made, if that is known. Ignored in requests").optional(),
-  path: text(
-    "An image below /vms/ds (.qcow2, .raw, .iso), a block device below /dev, or iscsi://portal[:port]/target/lun",
-  )
-    .openapi({ pattern: "^(/vms/ds/|/dev/|iscsi://)", example: "/vms/ds/web1/root.qcow2" }),
+  path: z.string().openapi({ ...diskPathSchema(), example: "/vms/ds/web1/root.qcow2" }),
   device: enumeration("DiskDevice", "What the guest sees", DiskDevice).optional(),
   bus: enumeration("DiskBus", "What a disk is attached to", DiskBus).optional(),
   man: enumeration("DiskManagement", "Whether virtxd creates and deletes the storage", DiskManagement)
@@ -197,8 +199,8 @@ export const VmdefSchema = z.strictObject({
   }),
   numa: z.strictObject({ placement: flag("Let numad place the guest").optional() }).optional(),
   osdisk: Disk,
-  disks: list(Disk, EXTRA_DISKS_MAX, "Disks beside the OS disk"),
-  nets: list(Net, NETS_MAX, "NICs"),
+  disks: list(Disk, DEVICES_MAX, `Disks beside the OS disk. ${upTo(EXTRA_DISKS_MAX)}`),
+  nets: list(Net, DEVICES_MAX, `NICs. ${upTo(NETS_MAX)}`),
   vlanid: int16("VLAN id; 0: none", VLAN_MAX).optional(),
   firmware: enumeration("Firmware", "bios is machine type pc, uefi is q35", Firmware).optional(),
   genid: text('Generation id; empty: none; "auto": generated; else a UUID').toLowerCase().optional(),

@@ -3,7 +3,7 @@ import { iscsiProblem, isIscsi } from "./iscsi.ts";
 import { networkVolumeProblem } from "../network_pool.ts";
 import { DEVICES_ROOT, IMAGES_ROOT, isBelow } from "../paths.ts";
 import { pathProblem } from "../rules.ts";
-import { isVolume } from "./volume.ts";
+import { isVolume, volumePoolPath } from "./volume.ts";
 
 /** The kinds of disk that have a driver (adding-a-driver.md). */
 export type DriverKind = "file" | "lun" | "iscsi" | "lvm" | "rbd";
@@ -74,6 +74,27 @@ const TRAITS: Readonly<Record<DiskRef["kind"], DiskTraits>> = {
   hostFile: { ...FILE, ...UNMANAGED },
   foreign: { ...UNMANAGED, medium: "network", identity: "unknown", lock: "unknown", access: "direct" },
 };
+
+/** How the paths of each kind begin, as a regular expression, and what users read about them. */
+const FORMS: Readonly<Record<DiskRef["kind"], { readonly start: string; readonly text: string }>> = {
+  file: { start: `${IMAGES_ROOT}/`, text: `an image below ${IMAGES_ROOT} (.qcow2, .raw, .iso)` },
+  lvm: { start: volumePoolPath("").replace(".", "\\."), text: `${volumePoolPath("POOL")}/VOLUME` },
+  lun: { start: `${DEVICES_ROOT}/`, text: `a block device below ${DEVICES_ROOT}` },
+  iscsi: { start: "iscsi://", text: "iscsi://portal[:port]/target/lun" },
+  rbd: { start: "rbd://", text: "rbd://POOL/VOLUME" },
+  hostFile: { start: "/", text: "another file of its host" },
+  foreign: { start: "[^/]+:", text: "KIND:NAME" },
+};
+
+/** The disk paths of requests and answers, for the API's schema. */
+export function diskPathSchema(): { readonly pattern: string; readonly description: string } {
+  const { hostFile, foreign, ...driven } = FORMS;
+  return {
+    pattern: `^(${Object.values(FORMS).map(({ start }) => start).join("|")}|$)`,
+    description: `One of: ${Object.values(driven).map(({ text }) => text).join("; ")}. Empty: a CD-ROM ` +
+      `drive without a medium. A VM can keep what another tool gave it: ${hostFile.text}, or ${foreign.text}`,
+  };
+}
 
 /** Parses any disk path of a definition, valid or not. */
 export function diskRef(path: string): DiskRef {
