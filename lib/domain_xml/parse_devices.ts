@@ -31,6 +31,15 @@ export function parseDisks(devices: XmlElement | undefined): [Disk, ...Disk[]] {
 }
 
 /**
+ * Finds the disk of each element by its path, if it has one. Other tools can give a VM several disks with one
+ * path. Those are taken in order.
+ */
+export function disksOfElements(nodes: readonly XmlElement[], disks: readonly Disk[]): (Disk | undefined)[] {
+  const byPath = Map.groupBy(disks.filter(({ path }) => path !== ""), ({ path }) => path);
+  return nodes.map((node) => byPath.get(sourcePath(node))?.shift());
+}
+
+/**
  * The devices that are disks in the model, the OS disk first. That is the disk that boots first, or else the
  * first that is not a CD-ROM. Seeds and floppies are not part of the model.
  */

@@ -4,6 +4,7 @@ import { isKeptNet } from "../model/definition/kept.ts";
 import { allDisks, type Disk, type Vmdef } from "../model/vm.ts";
 import { writeNetworkBoot } from "./boot_order.ts";
 import { writeCloudInit } from "./cloud_init.ts";
+import { isSameData } from "../std/json.ts";
 import type { DomainContext } from "./context.ts";
 import type { XmlNode } from "./xml/document.ts";
 import { refusal } from "./editing.ts";
@@ -15,7 +16,14 @@ import { writeManagedNics } from "./managed_nics.ts";
 import { writeMaxMemory } from "./max_memory.ts";
 import { readNetSettings, writeNetSettings, writePort } from "./devices/net_settings.ts";
 import { hasForeignCpuList, readOnlineCpus, writeOnlineCpus } from "./online_cpus.ts";
-import { diskElements, isReadOnly, MIB, parseCaching, parseLimits, sourcePath } from "./parse_devices.ts";
+import {
+  diskElements,
+  disksOfElements,
+  isReadOnly,
+  MIB,
+  parseCaching,
+  parseLimits,
+} from "./parse_devices.ts";
 import { shownName } from "./summary.ts";
 import { writeThreadSettings } from "./threadless.ts";
 import { writeTpm } from "./trusted_boot.ts";
@@ -26,7 +34,7 @@ import { writeTpm } from "./trusted_boot.ts";
  * @param def has no neutral values
  * @throws VirtxError conflict: that would remove settings of other tools
  */
-export function writeSettings(domain: XmlNode, def: Vmdef, context: DomainContext): void {
+export function writeSettings(domain: XmlNode, def: Vmdef, context: DomainContext, old?: Vmdef): void {
   writeGuestSystem(domain, def.os, context);
   if (readDescription(domain) !== def.description) {
     domain.put(domain.child("description"), element("description", {}, def.description ?? shownName(domain)));
@@ -37,17 +45,21 @@ export function writeSettings(domain: XmlNode, def: Vmdef, context: DomainContex
     }
     writeOnlineCpus(domain, def.cpudef.online);
   }
-  writeMaxMemory(domain, def);
+  // A NUMA cell and an IOMMU change the guest's hardware, so only a change of its size may add them.
+  const isResized = !isSameData([def.memory, def.cpudef], [old?.memory, old?.cpudef]);
+  if (isResized) writeMaxMemory(domain, def);
   writeCloudInit(domain, def.cloud_init);
   writeNetworkBoot(domain, def);
   const devices = domain.child("devices") ?? domain.append(element("devices"));
   writeMachine(domain, def, context);
-  writeInterruptRemapping(domain, devices, def);
+  if (isResized) writeInterruptRemapping(domain, devices, def);
   writeTpm(devices, def.tpm ?? false, context);
   writeHardware(domain, devices, def);
   writeThreadSettings(domain, allDisks(def));
-  for (const node of diskElements(devices.children)) {
-    const disk = allDisks(def).find(({ path }) => path !== "" && path === sourcePath(node));
+  const nodes = diskElements(devices.children);
+  const disks = disksOfElements(nodes, allDisks(def));
+  for (const [at, node] of nodes.entries()) {
+    const disk = disks[at];
     if (disk !== undefined) writeDiskSettings(node, disk);
   }
   writeManagedNics(domain, def.nets);

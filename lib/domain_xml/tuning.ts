@@ -12,7 +12,7 @@ import type { XmlNode } from "./xml/document.ts";
 import { attribute, child, children, descend, element, integer, type XmlElement } from "./xml/element.ts";
 import { writeEnlightenments } from "./guest_system.ts";
 import { localChildren, metadataEntry, putMetadata } from "./metadata.ts";
-import { diskElements, sourcePath } from "./parse_devices.ts";
+import { diskElements, disksOfElements } from "./parse_devices.ts";
 
 const NAMESPACE = "virtxd-tuning";
 /** Each queue costs a thread on the host. oVirt stops here as well. */
@@ -65,11 +65,12 @@ export function needsIoUring(domain: XmlElement): boolean {
 export function writeTuning(domain: XmlNode, def: Vmdef, context: DomainContext, old?: Vmdef): void {
   const queues = old ? defaultQueues(domain) : Math.min(vcpus(def.cpudef), DEFAULT_QUEUES_MAX);
   const hasDefaults = queues !== undefined, devices = domain.child("devices")?.children ?? [];
-  for (const node of diskElements(devices)) {
-    const [disk, before] = [def, old].map((one) =>
-      one && allDisks(one).find(({ path }) => path !== "" && path === sourcePath(node))
-    );
-    if (disk) writeAio(node, disk, before, hasDefaults ? context.aioModes : undefined);
+  const nodes = diskElements(devices);
+  const disks = disksOfElements(nodes, allDisks(def));
+  const oldDisks = disksOfElements(nodes, old ? allDisks(old) : []);
+  for (const [at, node] of nodes.entries()) {
+    const disk = disks[at];
+    if (disk) writeAio(node, disk, oldDisks[at], hasDefaults ? context.aioModes : undefined);
   }
   for (const [at, node] of devices.filter(({ name }) => name === "interface").entries()) {
     const net = def.nets[at], count = net?.queues ?? (net && hasQueues(net) ? queues : 1) ?? 1;

@@ -52,7 +52,7 @@ export function editDomainXml(xml: string, request: Vmdef, context: DomainContex
   editNets(edit);
   editWatchdog(edit);
   editMetadata(edit);
-  writeSettings(domain, to, context);
+  writeSettings(domain, to, context, from);
   writeTuning(domain, to, context, from);
   keepDiskOrder(edit, parseDomainXml(document.print()).def);
   writeIdentities(domain, identitiesIn(to, domain, disks), identities, context.seed);

@@ -11,7 +11,8 @@ import { hasForeignCpuList, writeOnlineCpus } from "../online_cpus.ts";
 /** Changes the number, model and topology of the processors. */
 export function editCpu({ domain, from, to, context }: Edit): void {
   const [before, wanted] = [cpuElement(from, context), cpuElement(to, context)];
-  editAddressWidth(domain, addressBitsOf(to), before, wanted);
+  const isResized = from.memory.total !== to.memory.total || from.memory.max !== to.memory.max;
+  editAddressWidth(domain, isResized && addressBitsOf(to) > DEFAULT_ADDRESS_BITS, before, wanted);
   if (printXml(before) === printXml(wanted)) return;
   editCount(
     domain,
@@ -34,12 +35,12 @@ export function editCpu({ domain, from, to, context }: Edit): void {
   }
 }
 
-/** A VM without an address width only gets one if QEMU's default is too small. */
-function editAddressWidth(domain: XmlNode, bits: number, before: XmlElement, wanted: XmlElement): void {
+/** A VM without an address width only gets one if its memory changes, and outgrows QEMU's default. */
+function editAddressWidth(domain: XmlNode, outgrows: boolean, before: XmlElement, wanted: XmlElement): void {
   const present = domain.child("cpu")?.child("maxphysaddr");
   const isOutdated = present
     ? differ(before, wanted, "maxphysaddr")
-    : bits > DEFAULT_ADDRESS_BITS && child(wanted, "maxphysaddr") !== undefined;
+    : outgrows && child(wanted, "maxphysaddr") !== undefined;
   if (isOutdated) replace(domain.child("cpu") ?? domain.append(element("cpu")), "maxphysaddr", wanted);
 }
 

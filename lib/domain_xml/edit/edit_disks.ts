@@ -64,12 +64,12 @@ export function keepDiskOrder({ devices, to }: Edit, told: Vmdef): void {
   const nodes = diskElements(devices.children);
   const letters = nodes.map((node) => targetOf(node).slice(2));
   if (new Set(letters).size !== nodes.length || letters.some((letter) => !/^[a-z]$/.test(letter))) return;
-  const wanted = allDisks(to).map(({ path }) => path);
+  const positions = Map.groupBy(allDisks(to).keys(), (at) => allDisks(to)[at]?.path);
   for (const [at, node] of nodes.entries()) {
-    const path = allDisks(told)[at]?.path ?? "";
+    const position = positions.get(allDisks(told)[at]?.path ?? "")?.shift() ?? -1;
     const target = node.child("target");
     const prefix = attribute(target, "dev")?.slice(0, 2) ?? "sd";
-    target?.set("dev", prefix + String.fromCharCode("a".charCodeAt(0) + wanted.indexOf(path)));
+    target?.set("dev", prefix + String.fromCharCode("a".charCodeAt(0) + position));
   }
 }
 

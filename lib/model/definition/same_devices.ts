@@ -15,6 +15,8 @@ export function matchDisks(old: readonly Disk[], wanted: readonly Disk[]): numbe
   return matchDevices(old, wanted, [
     (before, after) =>
       isDrive(before) && isDrive(after) && Boolean(after.label) && before.label === after.label,
+    // Other tools can give a VM several disks with one path.
+    (before, after) => before.path === after.path && after.id !== undefined && before.id === after.id,
     (before, after) => before.path === after.path,
     (before, after) => before.path === after.source,
     (before, after) => isDrive(before) && isDrive(after) && before.bus === after.bus,

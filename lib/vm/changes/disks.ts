@@ -65,14 +65,15 @@ export async function planDisks(
     readonly misnamed: readonly FieldIssue[];
   }
 > {
-  const before = new Map(old === undefined ? [] : allDisks(old).map((disk) => [disk.path, disk]));
+  // Other tools can give a VM several disks with one path.
+  const before = Map.groupBy(old === undefined ? [] : allDisks(old), ({ path }) => path);
   const provision: PlannedDisk[] = [];
   const obstacles: DefinitionObstacle[] = [];
   const misnamed: FieldIssue[] = [];
   const disks: Disk[] = [];
   for (const [field, disk] of namedDisks(def)) {
-    const kept = before.get(disk.path);
-    before.delete(disk.path);
+    const namesakes = before.get(disk.path) ?? [];
+    const kept = namesakes.find((one) => staysAsItIs({ ...disk, size: 0 }, one)) ?? namesakes[0];
     if (disk.path === "") {
       disks.push(disk);
       continue;
@@ -128,10 +129,11 @@ export async function planDisks(
     }
   }
   const [osdisk, ...rest] = disks;
+  for (const { path } of disks) before.delete(path);
   const plan = {
     def: { ...def, osdisk: osdisk ?? def.osdisk, disks: rest },
     provision,
-    dropped: [...before.values()].filter(ownsStorage),
+    dropped: [...before.values()].flatMap((namesakes) => namesakes.find(ownsStorage) ?? []),
   };
   return { plan, obstacles, misnamed };
 }

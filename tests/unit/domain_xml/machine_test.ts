@@ -61,6 +61,8 @@ Deno.test("a VM that grows gets wider addresses and interrupt remapping", () => 
   const large = edit(small, { memory: TIB, cpudef: { ...SMALL_VMDEF.cpudef, cores: 256 } });
   assert.match(large, /<ioapic driver=.qemu.*<maxphysaddr mode=.emulate. bits=.42.*eim=.on/s);
   assert.equal(edit(large, {}), large);
+  const foreign = large.replace(/<maxphysaddr[^>]*>|<iommu.*<\/iommu>/gs, "");
+  assert.doesNotMatch(edit(foreign, { description: "only a note" }), /maxphysaddr|iommu/);
 });
 
 Deno.test("a guest with a PCI device gets the host's address width, unless another tool has limited it", () => {

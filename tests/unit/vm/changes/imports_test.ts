@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
+import { VmdefSchema } from "../../../../lib/api/schema/vms.ts";
 import { VirtxError } from "../../../../lib/model/error.ts";
-import type { VmImportOptions } from "../../../../lib/model/vm.ts";
+import type { Vmdef, VmImportOptions } from "../../../../lib/model/vm.ts";
 import { importedUuid } from "../../../../lib/vm/changes/imports.ts";
 import { diskAt } from "../../../support/shared_storage.ts";
 import { numberedUuid } from "../../../support/vm_info.ts";
@@ -74,6 +75,43 @@ Deno.test("a domain of libvirt's is adopted as it is: recorded with its disks, a
   assert.match(again.changes.join("\n"), /^nothing of what is recorded/);
   assert.equal(await vms.import(HERE, UUID), UUID);
   await assert.rejects(vms.import({ ...HERE, vm: numberedUuid(41) }, numberedUuid(41)), /Cannot .*41/);
+});
+
+Deno.test("an update leaves alone what virtxd would not give a new VM", async () => {
+  await using host = await withDisk();
+  const { hypervisor, monitor } = host.host;
+  const nvme = (slot: number) =>
+    `<disk type='nvme'><source type='pci' namespace='1'><address bus='1' slot='${slot}'/></source>
+    <target dev='vdb${"abcdefghijklmnopqrstuvwxyz"[slot]}' bus='virtio'/><serial>s${slot}</serial></disk>`;
+  const again = `<disk type='file'><driver name='qemu' type='raw' cache='writeback'/><source file='${DISK}'/>
+    <target dev='sdc' bus='scsi'/><readonly/></disk>`;
+  const nic = "<interface type='network'><source network='default'/></interface>";
+  const devices = again + Array.from({ length: 22 }, (_, slot) => nvme(slot)).join("") + nic.repeat(8);
+  await hypervisor.define(
+    xmlOf({ devices }).replace("<vcpu>", "<maxMemory slots='2' unit='TiB'>8</maxMemory>$&"),
+  );
+  await monitor.refresh(UUID);
+  await host.vms.import(HERE, UUID);
+  const hardware = async () =>
+    (await hypervisor.definition(UUID)).replace(/\s*<metadata>.*<\/metadata>/s, "");
+  const update = async (change: (def: Vmdef) => Partial<Vmdef>) => {
+    const { def } = await host.vms.get(UUID);
+    await host.vms.update(UUID, {
+      vmdef: VmdefSchema.parse({ ...def, ...change(def) }),
+      deletestorage: false,
+    });
+  };
+  const before = await hardware(), custom = [{ name: "note", value: "1" }];
+  await update(() => ({ custom }));
+  assert.deepEqual([(await host.vms.get(UUID)).def.custom, await hardware()], [custom, before]);
+  await assert.rejects(
+    update(({ nets }) => ({
+      nets: [...nets, ...nets.slice(0, 1).map((net) => ({ ...net, id: undefined, mac: "" }))],
+    })),
+    refused("vmdef.nets", /at most 8/),
+  );
+  await update(({ disks }) => ({ disks: disks.filter(({ serial }) => serial !== "s0") }));
+  assert.equal(await hardware(), before.replace(/\s*<disk type='nvme'.*?<\/disk>/s, ""));
 });
 
 Deno.test("a domain whose disk another VM has is not adopted", async () => {
