@@ -55,7 +55,10 @@ const REVIEWED: Readonly<Record<string, readonly [calls: number, why: string]>> 
   "storage/pools.ts": [2, "its own records"],
   "storage/drivers/file/file_driver.ts": [1, "passes a removal to the trash"],
   "storage/restic/restic.ts": [2, "its own key files"],
-  "storage/restic/staging.ts": [3, "its own downloads; a verified copy replaces the same, damaged backup"],
+  "storage/restic/staging.ts": [
+    4,
+    "its own downloads and mark; a verified copy replaces the same, damaged backup",
+  ],
   "storage/trash.ts": [
     7,
     "second names, a copy that joins its entry, and entries that are expired or emptied",

@@ -142,6 +142,9 @@ const LINES = [
   "notify add ops $hook",
   "notify test ops",
   "notify delete ops",
+  "backup target add far $dir/far --password-file $dir/password",
+  // Another cluster's backups.
+  "POST /backup-targets/far/adopt {} => no_such_backup",
   "backup job set night --selector name=none --schedule 2:30",
   "backup job run night",
   "backup job delete night",
