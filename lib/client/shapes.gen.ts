@@ -133,7 +133,7 @@ export const SHAPES: Readonly<Record<string, string | Readonly<Record<string, st
   IssuedToken: { id: "string", name: "string", role: "Role", created: "number", expires: "number", by: "string", scope: "TokenScope?", certificate: "string?", token: "string?" },
   JoinAnswer: { certificate: "string", trusted: "string", qemu: "JoinAnswerQemu", serfKeys: "string[]", members: "string[]" },
   JoinAnswerQemu: { certificate: "string", trusted: "string" },
-  LatestBackup: { vm: "string", taken: "number" },
+  LatestBackup: { vm: "string", taken: "number", partial: "boolean?" },
   LatestBackups: { items: "LatestBackup[]", missing: "string[]" },
   Lease: { key: "string", vm: "string?", holder: "LeaseHost?", flaw: "string?" },
   LeaseHost: { id: "number", uuid: "string?", generation: "number", state: "string" },

@@ -173,7 +173,7 @@ export interface JoinAnswerQemu { readonly certificate: string; readonly trusted
 export interface JoinRequest { readonly secret: string; readonly name: string; readonly certificate: CertificateRequest; readonly earlier?: string | undefined }
 export interface KeyPress { readonly keys: readonly ("0" | "1" | "2" | "3" | "4" | "5" | "6" | "7" | "8" | "9" | "esc" | "minus" | "equal" | "backspace" | "tab" | "q" | "w" | "e" | "r" | "t" | "y" | "u" | "i" | "o" | "p" | "enter" | "ctrl" | "a" | "s" | "d" | "f" | "g" | "h" | "j" | "k" | "l" | "shift" | "backslash" | "z" | "x" | "c" | "v" | "b" | "n" | "m" | "comma" | "dot" | "slash" | "alt" | "space" | "capslock" | "f1" | "f2" | "f3" | "f4" | "f5" | "f6" | "f7" | "f8" | "f9" | "f10" | "f11" | "f12" | "sysrq" | "altgr" | "home" | "up" | "pageup" | "left" | "right" | "end" | "down" | "pagedown" | "insert" | "delete" | "meta")[] }
 export interface LateRenewal { readonly request: CertificateRequest; readonly earlier: string; readonly proof: string }
-export interface LatestBackup { readonly vm: string; readonly taken: number }
+export interface LatestBackup { readonly vm: string; readonly taken: number; readonly partial?: boolean | undefined }
 export interface LatestBackups { readonly items: readonly LatestBackup[]; readonly missing: readonly string[] }
 export interface Lease { readonly key: string; readonly vm?: string | undefined; readonly holder?: LeaseHost | undefined; readonly flaw?: string | undefined }
 export interface LeaseBreakOptions { readonly hostisoff?: string | undefined }

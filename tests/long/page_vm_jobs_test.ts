@@ -118,6 +118,7 @@ Deno.test("an administrator does the jobs of a VM in a browser", async (t) => {
     await vm.must("vm kill --yes");
     await sees(page, /^Off$/);
     await ui.press(/^Restore mail/);
+    await sees(page, /qcow2 is replaced by the backup of /);
     await ui.submit({ "Type “mail” to confirm": "mail" }, "restore");
     await vm.check("in place", moment);
     await vm.must("vm delete --storage --now --yes");

@@ -84,7 +84,9 @@ export function restoredFrom({ osdisk, disks }: Vmdef): BackedUpDisk | undefined
 }
 
 /** The paths of the writable disks that a backup has left out. If there are any, it is partial. */
-export function omittedDisks({ vmdef, disks }: Pick<Backup, "vmdef" | "disks">): readonly string[] {
+export function omittedDisks(
+  { vmdef, disks }: { readonly vmdef: Vmdef; readonly disks: readonly Pick<BackupDisk, "path">[] },
+): readonly string[] {
   return allDisks(vmdef).filter(isWritten).map(({ path }) => path)
     .filter((path) => disks.every((saved) => saved.path !== path));
 }

@@ -63,11 +63,15 @@ export function VmGrid({ vms, chosen, choose, cursor, setCursor }: VmGridProps) 
     useJson("GET /backups/latest", asked ? { query: { vms: asked } } : undefined, BACKUP_TIMING).value;
   const factsOf = ({ uuid, host, runstate }: VmRow) => {
     const { disksize, started } = figures(host)?.vms?.find((one) => one.uuid === uuid) ?? {};
-    const taken = backups?.items.find(({ vm }) => vm === uuid)?.taken;
+    const { taken, partial } = backups?.items.find(({ vm }) => vm === uuid) ?? {};
     return {
       disks: disksize ? amount(disksize) : "–",
       uptime: started && runstate !== Runstate.poweroff ? since(started) : "–",
-      backup: taken ? `${since(taken)} ago` : taken === 0 && !backups?.missing.length ? "None" : "–",
+      backup: taken
+        ? `${since(taken)}${partial ? ", partial" : " ago"}`
+        : taken === 0 && !backups?.missing.length
+        ? "None"
+        : "–",
     };
   };
   const addressOf = ({ uuid, host, runstate }: VmRow) =>

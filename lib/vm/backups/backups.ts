@@ -17,6 +17,7 @@ import {
   type BackupOptions,
   backupRuleOf,
   describeDamage,
+  omittedDisks,
 } from "../../model/storage/backup.ts";
 import { OFF } from "../../model/cluster/desired_state.ts";
 import { withoutIds } from "../../model/definition/identity.ts";
@@ -42,6 +43,7 @@ import {
 import type { GuestFiles } from "../../storage/guestfs/guest_files.ts";
 import { toMiB } from "../../storage/image.ts";
 import type { Storage } from "../../storage/host/storage.ts";
+import { storedVmdef } from "../../storage/stored_vmdef.ts";
 import { Original, type OriginalOptions } from "../changes/clones.ts";
 import type { FreezeOptions } from "../guest/freezes.ts";
 import type { BackupOwners, BackupUseCases } from "../interfaces/disk_use_cases.ts";
@@ -146,7 +148,10 @@ export class Backups implements BackupUseCases {
       const { answering, hung: missing } = await store.probe(), items: LatestBackup[] = [];
       for (const vm of vms) {
         const found = await Promise.all(answering.map((pool) => store.latest(vm, pool, clock())));
-        items.push({ vm, taken: oldestFirst(found.flatMap((one) => one ?? [])).at(-1)?.manifest.taken ?? 0 });
+        const manifest = oldestFirst(found.flatMap((one) => one ?? [])).at(-1)?.manifest;
+        const vmdef = storedVmdef(manifest?.vmdef);
+        const isPartial = manifest && vmdef && omittedDisks({ vmdef, disks: manifest.disks }).length > 0;
+        items.push({ vm, taken: manifest?.taken ?? 0, ...isPartial && { partial: true } });
       }
       return { items, missing: [...new Set([...missing, ...await this.outOfSight()])] };
     });

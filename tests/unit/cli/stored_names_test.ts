@@ -53,6 +53,7 @@ Deno.test("a stored name never selects a VM that has another name now", async (t
 
   await t.step("a deleted VM goes by its last name", async () => {
     await must("vm delete prod --storage --yes");
+    assert.match(await must("backup restore prod --dry-run"), /prod comes back as pg/);
     assert.equal(await must("backup list prod -o name"), saved);
     assert.match(await refusal("backup delete pg --all --yes"), /has no backups/);
   });

@@ -116,7 +116,13 @@ const ExtentsSchema = z.object({
 }).openapi("Extents");
 
 const LatestSchema = z.object({
-  items: z.array(z.object({ vm: Uuid, taken: timestamp("0 if it has none") }).openapi("LatestBackup")),
+  items: z.array(
+    z.object({
+      vm: Uuid,
+      taken: timestamp("0 if it has none"),
+      partial: flag("Whether it has left disks out").optional(),
+    }).openapi("LatestBackup"),
+  ),
   missing: z.array(text("A pool that hangs or that this host lacks")),
 }).openapi("LatestBackups");
 

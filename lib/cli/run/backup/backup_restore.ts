@@ -8,6 +8,7 @@ import { pathOfPool } from "../../changes/disk_pools.ts";
 import type { Context } from "../../core/command.ts";
 import type { ExitCode } from "../../core/exit_code.ts";
 import type { Input } from "../../core/input.ts";
+import { sanitize } from "../../output/sanitize.ts";
 import { restoreAsNewVm } from "./restore_new_vm.ts";
 import { restoreInPlace } from "./restore_in_place.ts";
 
@@ -36,6 +37,11 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
         `Cannot restore VM "${name}": another VM has that name now.\n` +
           `${earlierVmText({ uuid: vm.uuid, name, exists, backups }, backup)}\n` +
           "For its own UUID and addresses, rename the present VM first, or use --allow-duplicate-name",
+      );
+    }
+    if (!isCopy && name !== vm.name) {
+      context.err.line(
+        sanitize(`warning: ${vm.name} comes back as ${name}, its name at the time of the backup`),
       );
     }
     return await restoreAsNewVm(restore, directory);
