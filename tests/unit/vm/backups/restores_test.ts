@@ -101,6 +101,14 @@ Deno.test("a restore is one operation that does what its dry run has shown", asy
     );
   });
 
+  await t.step("--pair says which disk a disk of the backup replaces", async () => {
+    const [, , newer] = await disksOf("two");
+    const line = `backup restore two ${backup} --disk disk1.qcow2 --yes --pair`;
+    assert.equal((await virtx(`${line} disk1.qcow2`)).code, 64);
+    await must(`${line} disk1.qcow2=${newer?.path}`);
+    await onDisks("read", "two", 1, 2, 2);
+  });
+
   await t.step("a running VM keeps its disks", async () => {
     await must("vm start two");
     assert.match(
