@@ -5,7 +5,8 @@ import { namesOfNet } from "./device_names.ts";
 import { definitionFromFlags } from "./flags.ts";
 
 /**
- * Applies each --net to the NICs that it stands for, by a key, by `from=` or else by position, as an import does.
+ * Applies each --net to the NICs that it stands for, by a key, by `from=` or else by position, as an import
+ * does.
  * @param def a new VM with the MAC addresses of the backup
  */
 export function reconnectedNets(
