@@ -67,7 +67,10 @@ export function workflowHost(o: WorkflowHostOptions): WorkflowHost {
       // Nothing can be checked of a QEMU that hangs, and a restart by force is the way out of that.
       if (isKilled && hangs(hypervisor, vm)) return [];
       const control = new OperationHandle();
-      await guests.boot(vm, options, { ...AHEAD, xml, control });
+      await guests.boot(vm, options, { ...AHEAD, xml, control }).catch((error) => {
+        const isStuck = error instanceof VirtxError && (error.code === "vm_busy" || error.kind === "timeout");
+        if (!isKilled || !isStuck) throw error;
+      });
       return control.warning === undefined ? [] : [control.warning];
     },
     start: (vm, options, control, check) =>
