@@ -25,6 +25,8 @@ const UNCHECKED: Readonly<Record<string, RegExp>> = {
     /^(VmImportOva environment\.[\w.]+|VmBoot cloud_init\.value|VmGuest(Password|Keys) (user|password|keys))$/,
   "a part of the VM in the path":
     /^(VmBoot snapshot|Snapshot\w+ (name|description|exclude)|VmBackup exclude|Backup(Config|Screenshot|Test|Data|Extents|Verify) (name|since))$/,
+  "the start of the VM in the path": /^VmMigrate start\.(cloud_init\.value|snapshot)$/,
+  "a request that is checked by itself": /^VmBatch items\.uuid$/,
   "a pool, in which each VM has its own directory": /^(VmBackup|VmRestore|BackupRestore) pool$/,
   "part of a definition that is checked as a whole, see the restores below":
     /^(Vm|Backup)Restore (backup|disks|exclude|plan|name|(pairs|nets|custom)\.\w+)$/,
@@ -163,6 +165,16 @@ Deno.test("a scoped token reaches only data that it made, that its VMs had, or t
           : line === "GET /ova"
           ? "?path=/vms/ds/red.ova"
           : "";
+        if (line === "POST /batches") {
+          for (const route of schemas.Batch.properties.route.enum) {
+            const { items: [{ error }] } = await blue.does(line, {
+              route,
+              items: [{ uuid, body: route.endsWith("migrate") ? { host: "" } : undefined }],
+            });
+            assert.equal(error.code, "denied", route);
+          }
+          continue;
+        }
         await blue.isRefused(
           line.replace(/\{\w+\}/, uuid) + search,
           json?.example,
