@@ -100,8 +100,10 @@ Deno.test("no command harms an object that was only named by a prefix", async (t
   for (
     const line of [
       "vm template web10 golden",
-      "vm backup web10",
-      "snapshot create web10 x",
+      // A restore is only requested if its dry run passes, so the snapshot is of another disk.
+      "vm update web10 --disk /vms/ds/other.qcow2,size=1MiB",
+      "vm backup web10 --exclude other.qcow2",
+      "snapshot create web10 x --exclude web10.qcow2",
       "vm delete old10 -s -y",
     ]
   ) {
@@ -184,7 +186,7 @@ Deno.test("no command harms an object that was only named by a prefix", async (t
       using _ = replaced(commandNamed("vm delete"), "load", () => Promise.resolve({ run }));
       assert.deepEqual(await violations(commandNamed("vm delete")), [
         "vm delete web1",
-        ...isOwnMatch ? ["vm delete web1 --yes"] : [],
+        ...isOwnMatch ? ["vm delete web1 --force", "vm delete web1 --yes"] : [],
         "declined: vm delete web1",
       ]);
     }
