@@ -298,6 +298,12 @@ test("data: the trash restores an image with its snapshots, never over another, 
   assert.deepEqual(await storage.trash.restore(id), [path]);
   assert.deepEqual(await native.snapshots.list(path), ["kept"]);
   await deleteDisk(storage, path, first.mark);
+  const renamed = `${path}.renamed`;
+  assert.deepEqual(await storage.trash.restore(id, undefined, undefined, { paths: { [path]: renamed } }), [
+    renamed,
+  ]);
+  assert.deepEqual(await native.snapshots.list(renamed), ["kept"]);
+  await deleteDisk(storage, renamed, first.mark);
   await storage.trash.empty(id);
   assert.equal(await native.trash.find(first), undefined);
 });

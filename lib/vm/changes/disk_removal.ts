@@ -67,10 +67,12 @@ export class DiskRemoval {
       const lost = until === undefined
         ? []
         : volumes.map(({ path }) => `volume "${path}" is deleted permanently`);
+      // A restore of a lost disk leaves nothing to go back to.
+      const undoes = replaced !== undefined && marked.length === removed.length;
       const failures = [...failed, ...lost, ...state.warnings];
       return {
         ...(failures.length > 0 && { warning: failures.join("; ") }),
-        ...(until !== undefined && { trash: { id, until, ...replaced && { undoes: true } } }),
+        ...(until !== undefined && { trash: { id, until, ...undoes && { undoes } } }),
       };
     } catch (error) {
       logFailure(this.#o.log, "warn", "cannot remove a VM's disks", error, { vm });

@@ -52,7 +52,12 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
 
 /** Scripts for earlier versions only expect the files. They pass none of the flags that ask for an undo. */
 function isUndone(context: Context, input: Input, entry: Entry): boolean {
-  if (!canUndo(entry) || input.flag("files-only")) return false;
+  if (entry.definition || input.flag("files-only")) return false;
+  if (entry.kind === undefined && input.flag("yes")) {
+    const why = "the host that answers is not upgraded; ask another (--server), or use --files-only";
+    throw new VirtxError("conflict", `Cannot undo ${entry.id} of the trash: ${why}`);
+  }
+  if (!canUndo(entry)) return false;
   if (input.flag("yes") || input.flag("dry-run") || canAsk(context) || entry.files.length === 0) return true;
   context.err.line(
     sanitize(

@@ -313,6 +313,25 @@ Deno.test("a scoped token reaches only data that it made, that its VMs had, or t
     await blue.isRefused("POST /vms", defined("blue2", disk("/vms/ds/.iso/../tools.iso", CD)), /path/, 400);
   });
 
+  await t.step("only its team undoes a restore, and a new name must be in the scope", async () => {
+    const { vmdef } = defined("red-undo");
+    const vm: string = await red.does("POST /vms", { vmdef, host: "" });
+    const { name } = await red.does(`POST /vms/${vm}/backups`);
+    const osdisk = {
+      ...vmdef.osdisk,
+      path: file("red-again"),
+      source: vmdef.osdisk.path,
+      backup: `${vm}/${name}/0`,
+    };
+    await red.does(`PUT /vms/${vm}`, { vmdef: { ...vmdef, osdisk }, deletestorage: true });
+    const undoing = (await restoring(vm)).replace(/restore$/, "undo");
+    await blue.isRefused(undoing);
+    await admin.does(`DELETE /trash/${(await red.does(undoing)).entry}`);
+    await red.does(`DELETE /vms/${vm}`, { deletestorage: true });
+    await red.isRefused(await restoring(vm), { name: "blue-stolen" });
+    await red.does(await restoring(vm), { name: "red-renamed" });
+  });
+
   await t.step("a claim ends when the disk goes to another team, or is replaced", async () => {
     const kept = disk(file("kept"));
     const trashed = await red.does("POST /vms", defined("red3", kept));

@@ -189,6 +189,21 @@ Deno.test("each generation of a VM has its own state in the trash", async (t) =>
     assert.match((await trash.restore(id)).warnings.join(), /does not have its TPM state.*recovery key/);
   });
 
+  await t.step("variables that were on the host come back on the shared storage", async () => {
+    const { hypervisor, monitor } = win.host;
+    const [xml, local] = [await hypervisor.definition(uuid), "/var/lib/libvirt/qemu/nvram/win_VARS.fd"];
+    await hypervisor.define(withVariablesFile(xml, local), xml);
+    await monitor.refresh(uuid);
+    await storage.variables.removeCopy(uuid);
+    const { read } = storage.variables;
+    storage.variables.read = (path) => Promise.resolve(bytes(VARIABLES_HEAD + path));
+    const id = await win.remove();
+    storage.variables.read = read;
+    assert.deepEqual((await trash.restore(id)).warnings, []);
+    assert.equal((await win.read())[2], local);
+    assert.ok((await hypervisor.definition(uuid)).includes(variablesPath(uuid)));
+  });
+
   await t.step("nothing outlasts its entry", async () => {
     await win.write("last");
     await win.remove();
