@@ -129,6 +129,10 @@ export async function create(
   }
   const { vm, warning } = await send(options);
   const booted = await carryOut("POST /vms/{uuid}/runstate/boot", { uuid: vm })
-    .then(({ warning }) => warning, ({ message }: Error) => message);
-  return { vm, warning: [warning, booted].filter(Boolean).join("; ") || undefined };
+    .catch(({ message }: Error) => ({ warning: message, isUndone: true }));
+  return {
+    vm,
+    isUndone: booted.isUndone === true,
+    warning: [warning, booted.warning].filter(Boolean).join("; ") || undefined,
+  };
 }

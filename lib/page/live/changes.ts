@@ -10,6 +10,8 @@ export interface Outcome {
   /** The UUID of the VM. */
   readonly vm: string;
   readonly warning: string | undefined;
+  /** Whether a step after the change failed, such as a start. The warning says why. */
+  readonly isUndone?: boolean;
   /** The result of the operation, or the answer of a change that has none. */
   readonly result?: unknown;
 }
@@ -51,7 +53,12 @@ export async function carryOut<R extends Route>(
   if (state !== "completed") {
     throw new ApiError(error?.detail ?? `It was ${state}`, error?.status, error?.errors);
   }
-  return { vm, result, warning: [Object(result).warning, warning].filter(Boolean).join("; ") || undefined };
+  return {
+    vm,
+    result,
+    isUndone: error !== undefined,
+    warning: [Object(result).warning, warning].filter(Boolean).join("; ") || undefined,
+  };
 }
 
 function unknownOutcome(why: string): ApiError {

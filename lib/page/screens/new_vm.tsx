@@ -140,7 +140,7 @@ function NewVmForm(
       const { verdict, vmdef: advised } = advice.value && !advice.isOutdated
         ? advice.value
         : await advise({ vmdef, host: values.host });
-      const { vm: uuid, warning } = await createVm(
+      const { vm: uuid, warning, isUndone } = await createVm(
         { vmdef: advised, host: verdict.host },
         start,
         ({ vm }) => {
@@ -150,6 +150,7 @@ function NewVmForm(
       );
       tell(warning ? "warn" : "good", `${vmdef.name} was created on ${verdict.name}. ${warning ?? ""}`);
       if (place.value === form) go(`/ui/vms/${uuid}`);
+      if (start && !isUndone) tell("good", `${vmdef.name} was started.`);
     } catch (error) {
       if (place.value === form) setSent({ failure: explained(error) });
       else tell("bad", explained(error));
