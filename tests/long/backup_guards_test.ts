@@ -84,10 +84,11 @@ Deno.test("a running guest's backup never decrypts a disk, fills its pool or sto
   });
 
   await t.step("a rename that takes the only VM out of its job is reported", async () => {
-    await desk.must("virtx backup job set dbs --selector name=db --schedule '0 0 29 2 *'");
+    await desk.must("virtx vm create --name shop --cpu-model maximum --memory 64MiB --disk size=1MiB");
+    await desk.must("virtx backup job set dbs --selector name=shop --schedule '0 0 29 2 *'");
     await desk.must("virtx backup job run dbs");
-    await desk.shows("virtx backup list db -o wide", /job dbs/);
-    await desk.shows("virtx vm update db --name pg && virtx backup job run dbs && echo done", /done/);
+    await desk.shows("virtx backup list shop -o wide", /job dbs/);
+    await desk.shows("virtx vm update shop --name pg && virtx backup job run dbs && echo done", /done/);
     await desk.shows("virtx problem list", /^(?=[^]*backup_job_empty)(?=[^]*backup_uncovered +.*pg)/);
     await desk.must("virtx backup job set dbs --selector name=pg");
     await desk.shows("virtx problem list", /^(?![^]*backup_(job_empty|uncovered))/);
