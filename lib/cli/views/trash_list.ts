@@ -30,7 +30,6 @@ function trashListView(hostName: (uuid: string) => string): View<TrashedVm> {
         spare: 1,
       },
       { heading: "SIZE", text: ({ size }) => amount(size), right: true, spare: 4 },
-      { heading: "KIND", text: trashKindWords },
       {
         heading: "PATHS",
         text: (item) => item.damage === "" ? pathsOf(item) : item.damage,
@@ -38,6 +37,8 @@ function trashListView(hostName: (uuid: string) => string): View<TrashedVm> {
         minWidth: 12,
         wraps: true,
       },
+      // Last, because scripts count the columns before it.
+      { heading: "KIND", text: trashKindWords },
     ],
     record: (item) => ({
       id: item.id,
