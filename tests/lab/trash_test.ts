@@ -55,8 +55,8 @@ async function isRestored(cluster: LabCluster): Promise<void> {
   assert.match(said, /^data: deleted; its disks can be restored until \d{4}-\d\d-\d\dT/);
   assert.ok(!await isThere(two, "/vms/ds/data"), "the path is free, and its directory is gone");
   const listed = await (await CliHost.set(cluster, 2)).must("virtx trash list");
-  assert.match(listed, /^ID +VM +HOST +DELETED +UNTIL +SIZE +KIND +PATHS/);
-  assert.match(listed, new RegExp(`data +virt1 +\\d{4}-.* 8 MiB +deleted VM +${PATH}`));
+  assert.match(listed, /^ID +VM +HOST +DELETED +UNTIL +SIZE +PATHS +KIND/);
+  assert.match(listed, new RegExp(`data +virt1 +\\d{4}-.* 8 MiB +${PATH} +deleted VM`));
   const [entry] = JSON.parse(await desk.must("virtx trash list -o json"));
   assert.deepEqual([entry.vm, entry.vmuuid, entry.definition], ["data", uuid, true]);
 
