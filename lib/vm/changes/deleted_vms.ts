@@ -235,7 +235,8 @@ export class DeletedVms implements TrashUseCases {
     if (name === undefined) {
       return isTaken && !exists ? { ...asItWas, target: { paths: variables } } : asItWas;
     }
-    const paths = pathsForName(info.files, name);
+    const isFile = async (path: string): Promise<boolean> => await storage.disks.mark(path) !== undefined;
+    const paths = await pathsForName(info, { name, entry: id }, isFile);
     const namesake = [...inventory.vms()].find((other) => other.name === name);
     if (namesake) {
       throw new VirtxError("duplicate", `VM ${namesake.uuid} has the name "${name}"; choose another`);

@@ -18,17 +18,36 @@ import { nameProblem } from "../../model/rules.ts";
 import { inNetworkPool } from "../../model/storage/disk_ref.ts";
 import { volumeName } from "../../model/storage/volume.ts";
 import { pathOf, splitName } from "../../storage/location.ts";
-import type { TrashedFile } from "../../storage/trash_info.ts";
+import type { TrashedFile, TrashInfo } from "../../storage/trash_info.ts";
+
+type Paths = Readonly<Record<string, string>>;
 
 /**
- * The paths of a deleted VM's files for a new name, by the old ones. Each stays in its pool.
+ * The paths of a deleted VM's files for a new name, by the old ones. Each stays in its pool. If an
+ * earlier VM of that name has left files in the way, the directory gets the start of the entry's ID.
  * @throws VirtxError invalid: no VM or directory can have the name
  */
-export function pathsForName(files: readonly TrashedFile[], name: string): Readonly<Record<string, string>> {
+export async function pathsForName(
+  { files, target }: Pick<TrashInfo, "files" | "target">,
+  { name, entry }: { readonly name: string; readonly entry: string },
+  exists: (path: string) => Promise<boolean>,
+): Promise<Paths> {
   const isDirectory = !name.includes("/") && !name.startsWith(".");
   const problem = nameProblem(name, NAME_MAX) ?? newNameProblem(name) ??
     (isDirectory ? undefined : 'must not have a "/" or begin with ".", since it also names a directory');
   if (problem) throw new VirtxError("invalid", `The name ${JSON.stringify(name)} ${problem}`);
+  const usual = pathsIn(name, files);
+  const apart = pathsIn(`${name.slice(0, NAME_MAX - 9)}-${entry.slice(0, 8)}`, files);
+  // An interrupted restore has put its own files there.
+  const begun = [usual, apart].find((paths) =>
+    Object.entries(paths).some(([from, to]) => target?.paths[from] === to)
+  );
+  if (begun) return begun;
+  const taken = await Promise.all(Object.values(usual).map(exists));
+  return taken.includes(true) ? apart : usual;
+}
+
+function pathsIn(name: string, files: readonly TrashedFile[]): Paths {
   const disks = files.filter(({ path }) => !isBelow(path, VARIABLES_ROOT));
   const areNamesUnique = new Set(disks.map(({ path }) => splitName(path).base)).size === disks.length;
   const volumes = disks.map(({ path }) => path).filter(inNetworkPool);
@@ -43,7 +62,7 @@ export function pathsForName(files: readonly TrashedFile[], name: string): Reado
 
 export interface Renaming {
   readonly name: string;
-  readonly paths: Readonly<Record<string, string>>;
+  readonly paths: Paths;
   /** Set if another VM has its UUID. It then gets its own addresses too, like a clone. */
   readonly newUuid: string | undefined;
   readonly context: (firmware: Firmware) => DomainContext;

@@ -233,6 +233,18 @@ Deno.test("a deleted VM comes back under another name beside its successor", asy
   assert.deepEqual([await trash.list(), win.strays()], [[], []]);
 });
 
+Deno.test("files that an earlier VM of the new name has left are no obstacle", async () => {
+  await using win = await windows();
+  await win.write("first");
+  const id = await win.remove();
+  const left = win.shared.at("/vms/ds/old/disk1.raw");
+  Deno.mkdirSync(win.shared.at("/vms/ds/old"));
+  Deno.writeTextFileSync(left, "another's");
+  const { vm, files } = await win.trash.restore(id, { name: "old" });
+  assert.deepEqual(files.slice(0, 2), [0, 1].map((n) => `/vms/ds/old-${id.slice(0, 8)}/disk${n}.raw`));
+  assert.deepEqual([await win.read(vm), Deno.readTextFileSync(left)], [all("first"), "another's"]);
+});
+
 Deno.test("a restore in place is undone as a whole", async (t) => {
   await using win = await windows();
   const { trash, uuid, vms } = win;
