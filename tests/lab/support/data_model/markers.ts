@@ -1,0 +1,85 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+/** Writes and reads markers with libvirt's and QEMU's own tools, so that the product cannot vouch for itself. */
+import type { CliHost } from "../cli_host.ts";
+import { DESK } from "../cli_host.ts";
+import { mark, markOf } from "../variables_mark.ts";
+import { describeDisk, type ModelVm } from "./model.ts";
+
+const SECTOR_BYTES = 512;
+const VARIABLES_TEMPLATE = "/usr/share/OVMF/OVMF_VARS_4M.fd";
+
+/** A VM as libvirt has it. */
+export interface Domain {
+  readonly uuid: string;
+  readonly name: string;
+  readonly isRunning: boolean;
+  /** The files that the guest writes to, in its order. */
+  readonly disks: readonly { readonly file: string; readonly alias: string }[];
+  readonly variablesFile: string | undefined;
+  readonly tpmFile: string | undefined;
+}
+
+export async function readDomains(desk: CliHost): Promise<readonly Domain[]> {
+  const all = await desk.must(`virsh -q "version; $(virsh list --all --uuid | sed -n 's/..*/dumpxml &;/p')"`);
+  return (all.match(/^<domain [^]*?^<\/domain>/gm) ?? []).map((xml) => {
+    const first = (pattern: RegExp, text = xml) => pattern.exec(text)?.[1];
+    const uuid = first(/<uuid>(.*)</) ?? "";
+    return {
+      uuid,
+      name: first(/<title>(.*)</) ?? "",
+      isRunning: /^<domain [^>]*id=/.test(xml),
+      disks: (xml.match(/<disk [^]*?<\/disk>/g) ?? []).map((disk) => ({
+        file: first(/<source file='([^']+)'/, disk) ?? "",
+        alias: first(/<alias name='([^']+)'/, disk) ?? "",
+      })),
+      variablesFile: first(/<nvram[^>]*>([^<]+)</),
+      tpmFile: xml.includes("<tpm ") ? `/var/lib/libvirt/swtpm/${uuid}/tpm2/tpm2-00.permall` : undefined,
+    };
+  });
+}
+
+/** Gives each disk, the variables and the TPM of a VM the marker that the model has for it. */
+export async function writeMarkers(desk: CliHost, domain: Domain, vm: ModelVm): Promise<void> {
+  const lines = domain.disks.flatMap(({ file, alias }, at) => {
+    const write = `write -s ${DESK}/marker 0 ${SECTOR_BYTES}`;
+    const monitor = (command: string) =>
+      `qemu-monitor-command ${vm.uuid} --hmp ` +
+      `'qemu-io -d /machine/peripheral/${alias}/virtio-backend \\"${command}\\"'`;
+    return [
+      `echo ${vm.disks[at]?.marker} > marker`,
+      domain.isRunning
+        ? `virsh -q "${monitor(write)}; ${monitor("flush")}"`
+        : `qemu-io -c '${write}' ${file}`,
+    ];
+  });
+  const { variablesFile, tpmFile } = domain;
+  // These VMs never start, and the product treats both files as opaque.
+  if (variablesFile) lines.push(`test -e ${variablesFile} || cp ${VARIABLES_TEMPLATE} ${variablesFile}`);
+  if (tpmFile) lines.push(`echo ${vm.tpm} > marker`, `install -D -m 600 marker ${tpmFile}`);
+  await desk.must(`set -e; ${lines.join("\n")}`);
+  if (variablesFile) await mark(desk.host, variablesFile, `${vm.variables}\n`);
+}
+
+/** Describes what the guest would find on each of these disks. */
+export async function readDisks(
+  desk: CliHost,
+  files: readonly string[],
+): Promise<ReadonlyMap<string, string>> {
+  const read = (file: string) =>
+    `qemu-img convert -U -O raw ${file} flat; read -r -n 16 marker < flat; echo $(stat -c %s flat) $marker`;
+  const { stdout, stderr } = await desk.sh(files.map((file) => `: > flat; ${read(file)}`).join("\n"));
+  if (stderr !== "") throw new Error(stderr);
+  const lines = stdout.split("\n");
+  return new Map(files.map((file, at) => {
+    const [bytes, marker = ""] = lines[at]?.split(" ") ?? [];
+    return [file, describeDisk({ marker, sizeMiB: Number(bytes) / 2 ** 20 })];
+  }));
+}
+
+export async function readVariables(desk: CliHost, { variablesFile }: Domain): Promise<string | undefined> {
+  return variablesFile && (await markOf(desk.host, variablesFile)).split("\n")[0];
+}
+
+export async function readTpm(desk: CliHost, { tpmFile }: Domain): Promise<string | undefined> {
+  return tpmFile && (await desk.host.run(["cat", tpmFile])).stdout.trim();
+}

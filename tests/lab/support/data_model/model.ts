@@ -1,0 +1,146 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+/**
+ * What a user may expect of the data: which marker each disk, variables file and TPM holds, and what can
+ * still be recovered. Every write uses a new marker, so data in the wrong place never looks right.
+ */
+
+export interface ModelDisk {
+  /** The model's own identity of the disk. The product never sees it, except as a name in a stack's file. */
+  readonly key: number;
+  marker: string;
+  sizeMiB: number;
+}
+
+/** What belongs together in a backup or a trash entry. Only UEFI VMs have variables and a TPM. */
+export interface MachineState {
+  disks: ModelDisk[];
+  variables?: string | undefined;
+  tpm?: string | undefined;
+}
+
+export interface ModelVm extends MachineState {
+  readonly uuid: string;
+  name: string;
+  isRunning: boolean;
+  snapshots: Map<string, MachineState & { readonly hasMemory: boolean }>;
+  /** Set if the stack's file declares it. */
+  declared?: { hasDiskNames: boolean } | undefined;
+}
+
+export interface ModelBackup extends MachineState {
+  readonly name: string;
+  readonly vm: string;
+  /** The VM's name and the paths of the saved disks at that time. */
+  readonly vmName: string;
+  readonly paths: readonly string[];
+}
+
+export type TrashEntry =
+  | { readonly id: string; readonly kind: "deleted"; readonly vm: ModelVm }
+  | { readonly id: string; readonly kind: "removed"; readonly disk: ModelDisk }
+  | {
+    readonly id: string;
+    readonly kind: "replaced";
+    readonly uuid: string;
+    readonly state: MachineState;
+    /** The keys of the disks that the restore has attached. */
+    readonly added: readonly number[];
+  };
+
+/** The form in which the model and the host are compared. */
+export interface Summary {
+  readonly vms: Readonly<Record<string, VmSummary>>;
+  readonly keptFiles: Readonly<Record<string, string>>;
+  readonly backups: readonly string[];
+  readonly trash: readonly string[];
+}
+
+export interface VmSummary {
+  readonly name: string;
+  readonly isRunning: boolean;
+  readonly disks: readonly string[];
+  readonly variables: string | undefined;
+  readonly tpm: string | undefined;
+  readonly snapshots: readonly string[];
+}
+
+export class Model {
+  vms: ModelVm[] = [];
+  backups: ModelBackup[] = [];
+  trash: TrashEntry[] = [];
+  /** Disks that belong to no VM, by path. */
+  readonly keptFiles = new Map<string, ModelDisk>();
+  /** The last name of every VM that has existed, by UUID. */
+  readonly lastNames = new Map<string, string>();
+  #counter = 0;
+
+  nextNumber(): number {
+    return ++this.#counter;
+  }
+
+  newMarker(): string {
+    return `m${this.nextNumber()}`;
+  }
+
+  newDisk(sizeMiB: number): ModelDisk {
+    return { key: this.nextNumber(), marker: "", sizeMiB };
+  }
+
+  add(vm: ModelVm): void {
+    this.vms.push(vm);
+    this.lastNames.set(vm.uuid, vm.name);
+  }
+
+  remove(vm: ModelVm): void {
+    this.vms = this.vms.filter((other) => other !== vm);
+  }
+
+  find(uuid: string): ModelVm | undefined {
+    return this.vms.find((vm) => vm.uuid === uuid);
+  }
+
+  isTaken(name: string): boolean {
+    return this.vms.some((vm) => vm.name === name);
+  }
+
+  /** The UUIDs of the deleted VMs that this name could mean. */
+  deletedVmsNamed(name: string): readonly string[] {
+    const byLastName = [...this.lastNames].filter(([, last]) => last === name).map(([uuid]) => uuid);
+    const byBackup = this.backups.filter(({ vmName }) => vmName === name).map(({ vm }) => vm);
+    const inTrash = this.deleted().filter(({ vm }) => vm.name === name).map(({ vm }) => vm.uuid);
+    const isRecoverable = (uuid: string) =>
+      this.backups.some(({ vm }) => vm === uuid) || this.deleted().some(({ vm }) => vm.uuid === uuid);
+    const all = new Set([...byLastName, ...byBackup, ...inTrash]);
+    return [...all].filter((uuid) => !this.find(uuid) && isRecoverable(uuid));
+  }
+
+  deleted(): readonly (TrashEntry & { kind: "deleted" })[] {
+    return this.trash.filter((entry) => entry.kind === "deleted");
+  }
+
+  summary(): Summary {
+    const vms = this.vms.map((vm): [string, VmSummary] => [vm.uuid, {
+      name: vm.name,
+      isRunning: vm.isRunning,
+      disks: vm.disks.map(describeDisk),
+      variables: vm.variables,
+      tpm: vm.tpm,
+      snapshots: [...vm.snapshots.keys()].sort(),
+    }]);
+    return {
+      vms: Object.fromEntries(vms),
+      keptFiles: Object.fromEntries([...this.keptFiles].map(([path, disk]) => [path, describeDisk(disk)])),
+      backups: this.backups.map(({ vm, name }) => `${vm}/${name}`).sort(),
+      trash: this.trash.map(({ id }) => id).sort(),
+    };
+  }
+}
+
+export function describeDisk({ marker, sizeMiB }: Omit<ModelDisk, "key">): string {
+  return `${marker || "empty"}, ${sizeMiB} MiB`;
+}
+
+/** A copy that later writes do not reach. */
+export function stateOf({ disks, variables, tpm }: MachineState): MachineState {
+  return structuredClone({ disks, variables, tpm });
+}

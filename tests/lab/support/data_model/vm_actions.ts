@@ -1,0 +1,202 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+/** A VM's life by hand: creation, names, disks, snapshots, deletion and the trash. */
+import assert from "node:assert/strict";
+import { until } from "../../../../scripts/lab/until.ts";
+import { action, canRun, freeNames, manualVms, MAX_DISKS, MAX_SIZE_MIB, powerOff } from "./action.ts";
+import { type ModelVm, stateOf, type TrashEntry } from "./model.ts";
+import type { World } from "./world.ts";
+
+const MAX_SNAPSHOTS = 2;
+/** Older entries are emptied, so that the end of the walk can recover all that are left. */
+const MAX_TRASH = 3;
+
+const withoutSnapshots = (world: World) => manualVms(world).filter(({ snapshots }) => snapshots.size === 0);
+const snapshotsOf = ({ model }: World) =>
+  model.vms.flatMap((vm) => [...vm.snapshots].map(([name, state]) => ({ vm, name, state })));
+
+async function create(world: World, name: string, hasTpm: boolean): Promise<void> {
+  const disks = [world.model.newDisk(1), world.model.newDisk(world.pick([1, 2]))];
+  const isRunning = !hasTpm && world.chance(0.5);
+  const flags = [
+    ...disks.map(({ sizeMiB }) => `--disk size=${sizeMiB}MiB`),
+    ...hasTpm ? ["--firmware uefi --tpm"] : [],
+    ...isRunning ? ["--start"] : [],
+  ];
+  await world.runWorkflow(`vm create --name ${name} --cpu-model maximum --memory 64MiB ${flags.join(" ")}`);
+  await world.write(await world.adopt(name, { disks }, isRunning));
+}
+
+export async function moveToTrash(world: World, vm: ModelVm): Promise<TrashEntry & { kind: "deleted" }> {
+  await powerOff(world, vm);
+  await world.write(vm);
+  await world.runWorkflow(`vm delete ${vm.name} --storage --yes`);
+  world.model.remove(vm);
+  const entry = { id: await world.newTrashEntry(), kind: "deleted", vm } as const;
+  world.model.trash.push(entry);
+  return entry;
+}
+
+export async function deleteForGood(world: World, vm: ModelVm): Promise<void> {
+  await powerOff(world, vm);
+  await world.runWorkflow(`vm delete ${vm.name} --storage --now --yes`);
+  world.model.remove(vm);
+}
+
+export async function removeKeptFiles({ desk, model, history }: World): Promise<void> {
+  const line = `rm -f ${[...model.keptFiles.keys()].join(" ")}`;
+  history.push(line);
+  await desk.must(line);
+  model.keptFiles.clear();
+}
+
+/** Only a file in one of its paths may keep a deleted VM in the trash. */
+export async function undelete(world: World, entry: TrashEntry & { kind: "deleted" }): Promise<void> {
+  const { model } = world;
+  const listed = await world.trash();
+  const paths = listed.find(({ id }) => id === entry.id)?.files.map(({ path }) => path) ?? [];
+  const isBlocked = (await world.desk.sh(`ls ${paths.join(" ")}`)).stdout !== "";
+  const isOnlyOne = listed.filter(({ name }) => name === entry.vm.name).length === 1;
+  const args = `trash restore ${isOnlyOne ? entry.vm.name : entry.id}`;
+  if (!isBlocked) await world.runWorkflow(args);
+  else if (await world.attempt(args)) return;
+  model.trash = model.trash.filter((other) => other !== entry);
+  model.add(entry.vm);
+}
+
+export const VM_ACTIONS = {
+  create: action(freeNames, (world, name) => create(world, name, false)),
+  createWithTpm: action(freeNames, (world, name) => create(world, name, true)),
+
+  rename: action((world) => freeNames(world).length > 0 ? manualVms(world) : [], async (world, vm) => {
+    const name = world.pick(freeNames(world));
+    await powerOff(world, vm);
+    await world.runWorkflow(`vm update ${vm.name} --name ${name}`);
+    vm.name = name;
+    world.model.lastNames.set(vm.uuid, name);
+  }),
+
+  start: action(({ model }) => model.vms.filter((vm) => canRun(vm) && !vm.isRunning), async (world, vm) => {
+    await world.runWorkflow(`vm start ${vm.name}`);
+    vm.isRunning = true;
+  }),
+
+  restart: action(({ model }) => model.vms.filter(({ isRunning }) => isRunning), async (world, vm) => {
+    // The firmware ignores the power button.
+    await world.runWorkflow(`vm restart ${vm.name} --force-after 1s`);
+  }),
+
+  clone: action(
+    (world) => freeNames(world).length > 0 ? manualVms(world).filter(canRun) : [],
+    async (world, vm) => {
+      const name = world.pick(freeNames(world));
+      await world.runWorkflow(`vm clone ${vm.name} ${name} --start`);
+      const clone = await world.adopt(name, stateOf(vm), true);
+      await world.verify();
+      await world.write(clone);
+    },
+  ),
+
+  addDisk: action(
+    (world) => manualVms(world).filter(({ disks }) => disks.length < MAX_DISKS),
+    async (world, vm) => {
+      const disk = world.model.newDisk(world.pick([1, 2]));
+      await powerOff(world, vm);
+      await world.runWorkflow(`vm update ${vm.name} --disk size=${disk.sizeMiB}MiB`);
+      vm.disks.push(disk);
+      await world.verify();
+      await world.write(vm);
+    },
+  ),
+
+  growDisk: action(
+    (world) =>
+      withoutSnapshots(world).flatMap((vm) =>
+        vm.disks.filter(({ sizeMiB }) => sizeMiB < MAX_SIZE_MIB).map((disk) => ({ vm, disk }))
+      ),
+    async (world, { vm, disk }) => {
+      const path = (await world.paths(vm))[vm.disks.indexOf(disk)];
+      await world.runWorkflow(`vm update ${vm.name} --disk path=${path},size=${++disk.sizeMiB}MiB`);
+    },
+  ),
+
+  removeDisk: action(
+    (world) => withoutSnapshots(world).flatMap((vm) => vm.disks.slice(1).map((disk) => ({ vm, disk }))),
+    async (world, { vm, disk }) => {
+      const path = (await world.paths(vm))[vm.disks.indexOf(disk)] ?? "";
+      const isDeleted = world.chance(0.7);
+      await powerOff(world, vm);
+      await world.runWorkflow(`vm update ${vm.name} --remove-disk ${path}${isDeleted ? " --storage" : ""}`);
+      vm.disks = vm.disks.filter((other) => other !== disk);
+      if (isDeleted) world.model.trash.push({ id: await world.newTrashEntry(), kind: "removed", disk });
+      else world.model.keptFiles.set(path, disk);
+    },
+  ),
+
+  snapshot: action(
+    (world) => manualVms(world).filter(({ snapshots }) => snapshots.size < MAX_SNAPSHOTS),
+    async (world, vm) => {
+      const name = `s${world.model.nextNumber()}`;
+      const memory = vm.isRunning && world.chance(0.5) ? " --memory" : "";
+      await world.runWorkflow(`snapshot create ${vm.name} ${name}${memory}`);
+      vm.snapshots.set(name, { ...stateOf(vm), hasMemory: memory !== "" });
+      await world.write(vm);
+    },
+  ),
+
+  // The TPM and newer disks are in no snapshot, and stay as they are.
+  revert: action(snapshotsOf, async (world, { vm, name, state }) => {
+    await world.runWorkflow(`snapshot revert ${vm.name} ${name} --yes`);
+    vm.disks = vm.disks.map((disk) => ({ ...state.disks.find(({ key }) => key === disk.key) ?? disk }));
+    vm.variables = state.variables;
+    vm.isRunning ||= state.hasMemory;
+  }),
+
+  deleteSnapshot: action(snapshotsOf, async (world, { vm, name }) => {
+    await world.runWorkflow(`snapshot delete ${vm.name} ${name} --yes`);
+    await until("the merge", async () => !(await world.snapshots(vm.uuid)).unfinished || undefined);
+    vm.snapshots.delete(name);
+  }),
+
+  delete: action(manualVms, async (world, vm) => void await moveToTrash(world, vm)),
+
+  deleteForGood: action(manualVms, deleteForGood),
+
+  // The first file stays in the way, so the disks of the next VM with this name get other file names.
+  deleteKeepingDisk: action((world) => withoutSnapshots(world).filter(canRun), async (world, vm) => {
+    const [first = "", ...others] = await world.paths(vm);
+    await powerOff(world, vm);
+    await world.runWorkflow(`vm delete ${vm.name} --yes`);
+    world.history.push(`rm ${others.join(" ")}`);
+    if (others.length > 0) await world.desk.must(`rm ${others.join(" ")}`);
+    world.model.remove(vm);
+    assert.ok(vm.disks[0]);
+    world.model.keptFiles.set(first, vm.disks[0]);
+  }),
+
+  removeKeptFiles: action(({ model }) => model.keptFiles.size > 1 ? [model] : [], removeKeptFiles),
+
+  undelete: action(
+    ({ model }) =>
+      model.deleted().filter(({ vm }) => !vm.declared && !model.find(vm.uuid) && !model.isTaken(vm.name)),
+    undelete,
+  ),
+
+  // Its name, its paths and even its UUID may be another VM's by now.
+  undeleteUnderAnotherName: action(
+    (world) => freeNames(world).length > 0 ? world.model.deleted().filter(({ vm }) => !vm.declared) : [],
+    async (world, entry) => {
+      const name = world.pick(freeNames(world));
+      const isUuidFree = !world.model.find(entry.vm.uuid);
+      await world.runWorkflow(`trash restore ${entry.id} --name ${name}`);
+      world.model.trash = world.model.trash.filter((other) => other !== entry);
+      const vm = await world.adopt(name, stateOf(entry.vm));
+      vm.snapshots = entry.vm.snapshots;
+      assert.equal(vm.uuid === entry.vm.uuid, isUuidFree);
+    },
+  ),
+
+  emptyTrash: action(({ model }) => model.trash.slice(0, -MAX_TRASH), async (world, entry) => {
+    await world.runWorkflow(`trash empty ${entry.id} --yes`);
+    world.model.trash = world.model.trash.filter((other) => other !== entry);
+  }),
+};

@@ -1,0 +1,135 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import assert from "node:assert/strict";
+import { ExitCode } from "../../../../lib/cli/core/exit_code.ts";
+import type { TrashList } from "../../../../lib/model/api.gen.ts";
+import type { Backup } from "../../../../lib/model/storage/backup.ts";
+import { allDisks, type Vmdef } from "../../../../lib/model/vm.ts";
+import type { CliHost } from "../cli_host.ts";
+import type { LabDaemon } from "../lab_daemon.ts";
+import { runAndKill } from "./dying_client.ts";
+import { readDisks, readDomains, readTpm, readVariables, writeMarkers } from "./markers.ts";
+import { type MachineState, Model, type ModelVm, type Summary, type VmSummary } from "./model.ts";
+
+const REFUSALS: readonly number[] = [ExitCode.refused, ExitCode.notFound, ExitCode.conflict, ExitCode.usage];
+
+/** A lab host, and the model that it must agree with. */
+export class World {
+  readonly model = new Model();
+  /** The commands so far, for the report of a failure. */
+  readonly history: string[] = [];
+  killedClients = 0;
+
+  /** @param killRate the share of workflows whose client is killed half-way */
+  constructor(
+    readonly desk: CliHost,
+    readonly daemon: LabDaemon,
+    readonly random: () => number,
+    private readonly killRate: number,
+  ) {}
+
+  chance(share: number): boolean {
+    return this.random() < share;
+  }
+
+  pick<T>(among: readonly T[]): T {
+    assert.ok(among.length > 0);
+    return among[Math.floor(this.random() * among.length)] as T;
+  }
+
+  /** Runs `virtx`, which must succeed. */
+  async run(args: string): Promise<void> {
+    this.history.push(`virtx ${args}`);
+    await this.desk.must(`virtx ${args}`);
+  }
+
+  /** As `run`, but the client may be killed half-way. The server must finish without it. */
+  async runWorkflow(args: string): Promise<void> {
+    if (!this.chance(this.killRate)) return await this.run(args);
+    this.history.push(`virtx ${args}   # killed half-way`);
+    if (await runAndKill(this.desk, this.daemon, `virtx ${args}`)) this.killedClients++;
+  }
+
+  /** Runs `virtx`, which may refuse. Returns the refusal. */
+  async attempt(args: string): Promise<string | undefined> {
+    const { code, stdout, stderr } = await this.desk.sh(`virtx ${args}`);
+    this.history.push(`virtx ${args}   # exit code ${code}`);
+    assert.ok(code === 0 || REFUSALS.includes(code), `exit code ${code}: ${stderr}`);
+    return code === 0 ? undefined : stderr + stdout;
+  }
+
+  /** Stands in for the guest: gives every part of the VM a new marker. */
+  async write(vm: ModelVm): Promise<void> {
+    const domain = (await readDomains(this.desk)).find(({ uuid }) => uuid === vm.uuid);
+    assert.equal(domain?.disks.length, vm.disks.length, `the disks of ${vm.name}`);
+    for (const disk of vm.disks) disk.marker = this.model.newMarker();
+    vm.variables = domain.variablesFile && this.model.newMarker();
+    vm.tpm = domain.tpmFile && this.model.newMarker();
+    this.history.push(`# ${vm.name} writes ${vm.disks.map(({ marker }) => marker).join(" ")}`);
+    await writeMarkers(this.desk, domain, vm);
+  }
+
+  /** Adds the one VM that libvirt has and the model lacks. */
+  async adopt(name: string, state: MachineState, isRunning = false): Promise<ModelVm> {
+    const [domain, another] = (await readDomains(this.desk)).filter(({ uuid }) => !this.model.find(uuid));
+    assert.ok(domain && !another, `one new VM ${name}`);
+    const vm = { ...state, uuid: domain.uuid, name, isRunning, snapshots: new Map() };
+    this.model.add(vm);
+    return vm;
+  }
+
+  /** The ID of the one trash entry that the model lacks. */
+  async newTrashEntry(): Promise<string> {
+    const added = (await this.trash()).filter(({ id }) => this.model.trash.every((known) => known.id !== id));
+    assert.equal(added.length, 1, "what one command removes goes into one trash entry");
+    return added[0]?.id ?? "";
+  }
+
+  async trash(): Promise<TrashList["items"]> {
+    return (await this.daemon.json<TrashList>("GET", "/trash")).items;
+  }
+
+  async backups(): Promise<readonly Backup[]> {
+    return (await this.daemon.json<{ items: Backup[] }>("GET", "/backups")).items;
+  }
+
+  /** The paths by which a user names the VM's disks. */
+  async paths({ uuid }: ModelVm): Promise<readonly string[]> {
+    const { def } = await this.daemon.json<{ def: Vmdef }>("GET", `/vms/${uuid}`);
+    return allDisks(def).map(({ path }) => path);
+  }
+
+  async snapshots(uuid: string): Promise<{ items: { name: string }[]; unfinished: boolean }> {
+    return await this.daemon.json("GET", `/vms/${uuid}/snapshots`);
+  }
+
+  async observe(): Promise<Summary> {
+    const domains = await readDomains(this.desk);
+    const kept = [...this.model.keptFiles.keys()];
+    const disks = await readDisks(this.desk, [
+      ...domains.flatMap((d) => d.disks.map(({ file }) => file)),
+      ...kept,
+    ]);
+    const vms: Record<string, VmSummary> = {};
+    for (const domain of domains) {
+      vms[domain.uuid] = {
+        name: domain.name,
+        isRunning: domain.isRunning,
+        disks: domain.disks.map(({ file }) => disks.get(file) ?? ""),
+        variables: await readVariables(this.desk, domain),
+        tpm: await readTpm(this.desk, domain),
+        snapshots: (await this.snapshots(domain.uuid)).items.map(({ name }) => name).sort(),
+      };
+    }
+    const intact = (await this.trash()).filter(({ files }) => files.every(({ state }) => state === "kept"));
+    return {
+      vms,
+      keptFiles: Object.fromEntries(kept.map((path) => [path, disks.get(path) ?? ""])),
+      backups: (await this.backups()).map(({ vm, name }) => `${vm}/${name}`).sort(),
+      trash: intact.map(({ id }) => id).sort(),
+    };
+  }
+
+  async verify(): Promise<void> {
+    assert.deepEqual(await this.observe(), this.model.summary());
+  }
+}
