@@ -8,6 +8,7 @@ import type { LabHost } from "../../../scripts/lab/host.ts";
 import { HostProcess } from "../../../scripts/lab/host_process.ts";
 import { until } from "../../../scripts/lab/until.ts";
 import { silentProgress } from "../../../scripts/progress.ts";
+import { documented, requireDocumented } from "../../support/documented_answers.ts";
 import { isCertified } from "./secured_hosts.ts";
 
 export const IMAGE_CACHE = fileURLToPath(new URL("../../../.lab/cache", import.meta.url));
@@ -25,6 +26,17 @@ export interface LabDaemonOptions {
   /** Additional flags. */
   readonly args?: readonly string[];
   readonly env?: Readonly<Record<string, string>>;
+}
+
+/** Checks each answer against the OpenAPI document. */
+class CheckedClient extends ApiClient {
+  override async request(...args: Parameters<ApiClient["request"]>): ReturnType<ApiClient["request"]> {
+    const reply = await super.request(...args);
+    if (reply.body !== undefined) {
+      requireDocumented(args[0], args[1], reply.status, JSON.stringify(reply.body));
+    }
+    return reply;
+  }
 }
 
 /**
@@ -48,9 +60,11 @@ export class LabDaemon implements AsyncDisposable {
     readonly process: HostProcess,
     /** The unix socket of a secured host, by its path on the machine. */
     readonly socket: string | undefined,
+    /** Other versions have other OpenAPI documents. */
+    private readonly isThisVersion: boolean,
   ) {
     this.endpoint = socket === undefined ? urlOf(host) : `unix:${socket}`;
-    this.api = new ApiClient({ address: this.endpoint });
+    this.api = new (isThisVersion ? CheckedClient : ApiClient)({ address: this.endpoint });
     if (socket === undefined) return;
     this.#client = Deno.createHttpClient({ proxy: { transport: "unix", path: socket } });
   }
@@ -83,7 +97,12 @@ export class LabDaemon implements AsyncDisposable {
       ],
       { log: "virtxd", ...(options.env && { env: options.env }) },
     );
-    return new LabDaemon(host, process, isSecured ? await host.path(SOCKET) : undefined);
+    return new LabDaemon(
+      host,
+      process,
+      isSecured ? await host.path(SOCKET) : undefined,
+      executable === EXECUTABLE,
+    );
   }
 
   /** The URL of its API, if the host is not secured. */
@@ -95,7 +114,8 @@ export class LabDaemon implements AsyncDisposable {
   /** Asks the API like fetch(). @param path with its query */
   async fetch(path: string, options: RequestInit = {}): Promise<Response> {
     const base = this.#client === undefined ? urlOf(this.host) : "http://localhost";
-    return await fetch(base + path, { ...options, ...(this.#client && { client: this.#client }) });
+    const response = await fetch(base + path, { ...options, ...(this.#client && { client: this.#client }) });
+    return this.isThisVersion ? await documented(options.method ?? "GET", path, response) : response;
   }
 
   /**
