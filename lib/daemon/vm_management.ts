@@ -163,7 +163,8 @@ export async function openVms(
         ...parts.objects,
         slots: new WorkSlots(tree, hostUuid),
         identity: async () => {
-          const { id } = storage, made = await files.lstat(tree.at(ID_FILE));
+          const { id } = storage;
+          const made = await files.lstat(tree.at(ID_FILE));
           if (!id || !made) throw new VirtxError("storage_unavailable", "/vms is not identified yet");
           return { id, since: made.modifiedAt, host: inventory.host(hostUuid)?.def.name ?? "" };
         },

@@ -69,7 +69,8 @@ async function findIsos(
   vms: readonly string[],
 ): Promise<string[]> {
   const skipped = new Set([SEEDS_ROOT, ...vms.map((name) => `${IMAGES_ROOT}/${name}`)]);
-  const queue = [IMAGES_ROOT], isos: string[] = [];
+  const queue = [IMAGES_ROOT];
+  const isos: string[] = [];
   for (const directory of queue) {
     const inside = (names: readonly string[]): string[] =>
       names.filter((name) => !name.startsWith(".")).sort().map((name) => `${directory}/${name}`);

@@ -44,9 +44,11 @@ export function hasIdentities(domain: XmlElement): boolean {
 
 /** Each disk and NIC has an ID. Live XML has the record of the guest's start, so read the definition. */
 export function readIdentities(domain: XmlElement): Identities {
-  const record = metadataEntry(domain, NAMESPACE), epoch = attribute(record, "epoch") ?? "";
+  const record = metadataEntry(domain, NAMESPACE);
+  const epoch = attribute(record, "epoch") ?? "";
   const entries = new Set(record ? localChildren(record, "device") : []);
-  const nodes = devicesOf(domain), found = new Map<XmlElement, Identity>();
+  const nodes = devicesOf(domain);
+  const found = new Map<XmlElement, Identity>();
   for (const fits of entries.size === 0 ? [] : [isAsRecorded, wasMoved]) {
     for (const node of nodes.filter((node) => !found.has(node))) {
       const entry = [...entries].find((one) => fits(one, node));
@@ -61,7 +63,8 @@ export function readIdentities(domain: XmlElement): Identities {
       });
     }
   }
-  const vm = trimmedText(child(domain, "uuid")), ids = new Set([...found.values()].map(({ id }) => id));
+  const vm = trimmedText(child(domain, "uuid"));
+  const ids = new Set([...found.values()].map(({ id }) => id));
   for (const node of nodes.filter((node) => !found.has(node))) {
     let id = foundDiskId(vm, epoch, keyOf(node), parseDiskAlias(aliasOf(node)).man);
     while (ids.has(id)) id = foundId(id); // other tools can attach a file twice
@@ -77,10 +80,12 @@ export function readIdentities(domain: XmlElement): Identities {
  * @param seed see DomainContext
  */
 export function writeIdentities(domain: XmlNode, wanted: Identities, before: Identities, seed = ""): void {
-  const nodes = devicesOf(domain), present = readIdentities(domain);
+  const nodes = devicesOf(domain);
+  const present = readIdentities(domain);
   const isRecorded = (node: XmlElement): boolean =>
     isSameData(present.get(node), given({ ...wanted.get(node) }));
-  const record = metadataEntry(domain, NAMESPACE), kept = new Set([...wanted.values()].map(({ id }) => id));
+  const record = metadataEntry(domain, NAMESPACE);
+  const kept = new Set([...wanted.values()].map(({ id }) => id));
   const formerIds = [...record?.children ?? []].map((entry) => attribute(entry, "id"));
   const isAnyGone = [...formerIds, ...[...before.values()].map(({ id }) => id)].some((id) => !kept.has(id));
   if (!isAnyGone && nodes.every(isRecorded)) return;

@@ -121,7 +121,8 @@ export class Addresses {
       throw new VirtxError("conflict", `${holder(own)} ${of} has the MAC address ${mac}`);
     }
     if (ip) {
-      const index = fixedIndex(network, ip, this.ofHosts()), other = byIndex.get(index);
+      const index = fixedIndex(network, ip, this.ofHosts());
+      const other = byIndex.get(index);
       // A NIC without a MAC address is only being checked, and may be the one that has the claim.
       if (!other || other.mac === mac || !mac && other.vm === vm || await isFree(other)) return index;
       throw new VirtxError("conflict", `address ${ip} ${of} belongs to ${holder(other)}`);

@@ -4,7 +4,8 @@ import { CliHost } from "../lab/support/cli_host.ts";
 import { LabCluster } from "../lab/support/lab_cluster.ts";
 import { FAST_POLLING, TestLab } from "../lab/support/test_lab.ts";
 
-const DISK = "/vms/ds/secret.qcow2", SECRET = "11111111-2222-4333-8444-555555555555";
+const DISK = "/vms/ds/secret.qcow2";
+const SECRET = "11111111-2222-4333-8444-555555555555";
 
 Deno.test("a running guest's backup never decrypts a disk, fills its pool or stops unnoticed", async (t) => {
   await using lab = await TestLab.up({ hosts: 1, timeScale: FAST_POLLING });

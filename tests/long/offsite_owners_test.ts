@@ -12,13 +12,19 @@ import { TempDir } from "../support/temp_dir.ts";
 import { SMALL_VMDEF } from "../support/vmdef_examples.ts";
 import { track } from "../unit/vm/backups/job_site.ts";
 
-const target = "far", pool = "/vms", password = "correct horse", vm = crypto.randomUUID();
+const target = "far";
+const pool = "/vms";
+const password = "correct horse";
+const vm = crypto.randomUUID();
 
 /** A cluster's storage and targets. It has no libvirt, of which a process can open only one. */
 async function cluster(url: string) {
   let now = Date.parse("2026-01-01T12:00Z");
-  const shared = await SharedStorage.create(), storage = shared.storage(), store = await storage.backups();
-  const services = backupServices(shared, "virt1"), health = new Health();
+  const shared = await SharedStorage.create();
+  const storage = shared.storage();
+  const store = await storage.backups();
+  const services = backupServices(shared, "virt1");
+  const health = new Health();
   const offsite = new Offsite(
     {
       ...{ store, storage, health, backupServices: services, clock: () => now, log: silentLogger },
@@ -41,8 +47,8 @@ async function cluster(url: string) {
     /** Makes a backup after so many hours, and uploads it. */
     async upload(hours: number): Promise<string> {
       now += Math.round(hours * 3_600_000);
-      const place = await store.plan(vm, pool, now),
-        disk = { path: "/vms/ds/web.raw", bytes: 1 << 20, why: "" };
+      const place = await store.plan(vm, pool, now);
+      const disk = { path: "/vms/ds/web.raw", bytes: 1 << 20, why: "" };
       await store.createImage(place, 0, disk.bytes);
       await store.finish(place, {
         ...{
@@ -110,7 +116,8 @@ Deno.test("a cluster deletes only what it has written or adopted", async (t) => 
 Deno.test("snapshots of older versions are pruned only by the cluster that can vouch for them", async () => {
   await using dir = await TempDir.create();
   await using a = await cluster(dir.at("repo"));
-  const first = await a.upload(0), second = await a.upload(24);
+  const first = await a.upload(0);
+  const second = await a.upload(24);
   await a.delete(first);
   await a.untag();
 
@@ -130,7 +137,8 @@ Deno.test("snapshots of older versions are pruned only by the cluster that can v
 Deno.test("a backup from a clock in the future does not displace later ones in a target", async () => {
   await using dir = await TempDir.create();
   await using a = await cluster(dir.at("repo"));
-  const year = 365 * 24, future = await a.upload(year);
+  const year = 365 * 24;
+  const future = await a.upload(year);
   await a.upload(24 - year);
   assert.equal(await a.listed(), "01 own, 02 own");
   await a.delete(future);

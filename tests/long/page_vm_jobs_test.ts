@@ -17,7 +17,8 @@ import { TempDir } from "../support/temp_dir.ts";
 import { seededRandom } from "../support/virtual_time.ts";
 import { publicKey } from "../support/ssh_keys.ts";
 
-const FAST = "/vms/ds/fast", KEY = `${publicKey()} me@desk`;
+const FAST = "/vms/ds/fast";
+const KEY = `${publicKey()} me@desk`;
 
 Deno.test("an administrator does the jobs of a VM in a browser", async (t) => {
   await using lab = await pageLab(2, true);

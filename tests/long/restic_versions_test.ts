@@ -18,7 +18,8 @@ const FILES = [
 for (const suite of ["bookworm", "trixie", "sid"]) {
   Deno.test(`off-site backups work with the restic of ${suite}`, async (t) => {
     await ensureOnly(silentProgress, ["restic"]);
-    const restic = await debianRestic(suite), version = (await must([restic, "version"])).split(" ")[1];
+    const restic = await debianRestic(suite);
+    const version = (await must([restic, "version"])).split(" ")[1];
     // virtxd runs restic only from its usual path, so the tests get a mount namespace of their own.
     const replacing = ["unshare", "--mount", "sh", "-c", `mount --bind "$0" ${RESTIC} && exec "$@"`, restic];
     assert.equal((await must([...replacing, RESTIC, "version"])).split(" ")[1], version);

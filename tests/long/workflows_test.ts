@@ -16,7 +16,8 @@ Deno.test("workflows check first, and end without their client", async (t) => {
   const guest = async (uuid: string, cli = one) => (await cli.must(`virsh domid ${uuid}`)).trim();
 
   await t.step("a restart is refused if the start would fail, and the guest runs on", async () => {
-    const vm = await create("plain"), before = await guest(vm);
+    const vm = await create("plain");
+    const before = await guest(vm);
     await two.must("virtx vm update plain --net bridge=nowhere,mac=52:54:00:00:00:09 --apply next");
     assert.match((await two.sh("virtx vm restart plain --force")).stderr, /no bridge "nowhere"/);
     assert.equal(await guest(vm), before);
@@ -26,7 +27,8 @@ Deno.test("workflows check first, and end without their client", async (t) => {
   });
 
   await t.step("a restart outlasts a kill of virtxd", async () => {
-    const vm = await create("deaf"), before = await guest(vm);
+    const vm = await create("deaf");
+    const before = await guest(vm);
     const id = (await two.must("virtx vm restart deaf --no-wait -q")).trim();
     await two.shows(`virtx operation get ${id}`, /the guest to shut down/);
     await cluster.killDaemon(1);
@@ -37,7 +39,8 @@ Deno.test("workflows check first, and end without their client", async (t) => {
   });
 
   await t.step("a QEMU that hangs is restarted by force", async () => {
-    const vm = await create("hung"), before = await guest(vm);
+    const vm = await create("hung");
+    const before = await guest(vm);
     await one.must(`kill -STOP $(cat /run/libvirt/qemu/$(virsh domname ${vm}).pid)`);
     await two.must("virtx vm restart hung --force --force");
     assert.ok(!["-", before].includes(await guest(vm)));
@@ -71,8 +74,8 @@ Deno.test("workflows check first, and end without their client", async (t) => {
   });
 
   await t.step("a batch reaches the VMs of another host", async () => {
-    const vms = [await create("a"), await create("b")],
-      before = await Promise.all(vms.map((vm) => guest(vm)));
+    const vms = [await create("a"), await create("b")];
+    const before = await Promise.all(vms.map((vm) => guest(vm)));
     const { items } = await cluster.daemon(2).json<{ items: { warning: string }[] }>("POST", "/batches", {
       route: "POST /vms/{uuid}/runstate/restart",
       items: vms.map((uuid) => ({ uuid, body: { force_after: 2 } })),

@@ -7,7 +7,8 @@ import type { SharedStorage } from "./shared_storage.ts";
 
 /** Jobs and targets for a host without a CA. Its secrets stay in memory. */
 export function backupServices({ tree, libc, root }: SharedStorage, host: string): BackupServices {
-  const values = new Map<string, string>(), identity = { id: crypto.randomUUID(), since: 0, host: "virt1" };
+  const values = new Map<string, string>();
+  const identity = { id: crypto.randomUUID(), since: 0, host: "virt1" };
   return {
     backupJobs: new ClusterObjects(BACKUP_JOBS, { tree }),
     backupTargets: new ClusterObjects(BACKUP_TARGETS, { tree }),

@@ -63,7 +63,8 @@ export class CodeFlow {
   async begin(redirectUri: string): Promise<Attempt & { readonly url: string }> {
     const server = await this.#server();
     const state = oauth.generateRandomState(), nonce = oauth.generateRandomNonce();
-    const verifier = oauth.generateRandomCodeVerifier(), url = new URL(secure(server.authorization_endpoint));
+    const verifier = oauth.generateRandomCodeVerifier();
+    const url = new URL(secure(server.authorization_endpoint));
     const query = {
       client_id: this.#client.client_id,
       redirect_uri: redirectUri,

@@ -74,7 +74,8 @@ export class Forwarder {
     requireVisible(exchange, uuid);
     const what = purposeOf(exchange, this.#o.inventory);
     const { peer, client } = this.#targets.require(uuid, what, exchange.principal);
-    const request = peer.prototype ? withoutIds(asked) : asked, { bytes } = request;
+    const request = peer.prototype ? withoutIds(asked) : asked;
+    const { bytes } = request;
     if (peer.prototype) requireKnownToPrototype(request, peer, what);
     const { pathname, search } = new URL(exchange.request.url);
     // the prototype knows no other spelling
@@ -186,7 +187,8 @@ function refusesIds({ status, bytes }: ForwardedAnswer): boolean {
 }
 
 function withoutIds(request: ForwardedRequest): ForwardedRequest {
-  const body = parseIfJson(new TextDecoder().decode(request.bytes)), plain = requestWithoutIds(body);
+  const body = parseIfJson(new TextDecoder().decode(request.bytes));
+  const plain = requestWithoutIds(body);
   return isSameData(plain, body)
     ? request
     : { ...request, bytes: new TextEncoder().encode(JSON.stringify(plain)) };

@@ -33,7 +33,8 @@ export interface Declaration {
 }
 
 export function declaredIn(entries: readonly Entry[], input: Input, mistakes: string[]): Declaration {
-  const found = new Map<string, Declared>(), kinds = ["stack", ...KINDS.map(({ name }) => name)];
+  const found = new Map<string, Declared>();
+  const kinds = ["stack", ...KINDS.map(({ name }) => name)];
   for (const { value, at } of entries) {
     const issues = new Issues();
     if (!new Field(issues, "", value).isTable) {
@@ -43,7 +44,8 @@ export function declaredIn(entries: readonly Entry[], input: Input, mistakes: st
     const { kind: word = "vm", name: text, $schema: _, ...fields } = value as Fields;
     const kind = readChoice(new Field(issues, "kind", word), kinds) ?? "";
     const name = new Field(issues, "name", text).text();
-    const key = kind === "stack" ? kind : `${kind}/${name}`, first = found.get(key);
+    const key = kind === "stack" ? kind : `${kind}/${name}`;
+    const first = found.get(key);
     issues.check(!/^\.{0,2}$/.test(name ?? "-"), "name", "must not be empty, or only dots");
     if (kind === "stack") {
       issues.check(!name || LABEL.test(name), "name", LABEL_RULE);

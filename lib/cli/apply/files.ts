@@ -38,7 +38,8 @@ export async function readEntries(paths: readonly string[], mistakes: string[]):
 
   function filesAt(path: string, isNamed: boolean): string[] {
     try {
-      const { isDirectory, dev, ino } = Deno.statSync(path), id = `${dev}:${ino}`;
+      const { isDirectory, dev, ino } = Deno.statSync(path);
+      const id = `${dev}:${ino}`;
       const isWanted = isDirectory || isNamed || /\.(ya?ml|toml|(?<!schema\.)json)$/i.test(path);
       if (!isWanted && !EXPECTED.test(path)) ignored.push(path);
       if (!isWanted || seen.has(id)) return [];

@@ -69,7 +69,8 @@ export function openVms(site: Site): OpenKind {
   }
 
   async function plan(name: string, fields: Fields): Promise<Step> {
-    const issues = new Issues(), wanted = readVmState(fields, issues);
+    const issues = new Issues();
+    const wanted = readVmState(fields, issues);
     const { state: _state, ha: _ha, host: _host, ...written } = fields;
     const pinned = directory.hosts.find(({ name, uuid }) => wanted.host === name || wanted.host === uuid)
       ?.uuid;
@@ -169,7 +170,9 @@ export function openVms(site: Site): OpenKind {
   }
 
   async function planDeletion(name: string): Promise<Step> {
-    const now = await details(name), { uuid, def, host, runstate } = now, vm = { uuid, name };
+    const now = await details(name);
+    const { uuid, def, host, runstate } = now;
+    const vm = { uuid, name };
     const common = {
       action: "delete",
       uuid,

@@ -41,7 +41,8 @@ export function existingDisks(
       !found.has(draft) && !draft.field.faulty && old.every(({ path }) => path !== draft.given.source)
     );
   for (const draft of drafts) {
-    const { path, label } = draft.given, disk = old.find((one) => path !== "" && one.path === path);
+    const { path, label } = draft.given;
+    const disk = old.find((one) => path !== "" && one.path === path);
     const named = staying.find((one) => label && one.label === label);
     if (disk && named && disk !== named && named.device !== DiskDevice.cdrom && !isEdit) {
       draft.field.refuse(
@@ -88,7 +89,8 @@ export function existingDisks(
 
 /** The first entry is the OS disk, unless it looks as if that was deleted from the file. */
 function afterOsDisk(disks: readonly Entry[], entries: readonly Entry[]): Reading<Entry> {
-  const [osdisk, ...others] = disks, [first, ...rest] = entries;
+  const [osdisk, ...others] = disks;
+  const [first, ...rest] = entries;
   if (osdisk === undefined || first === undefined) return { pairs: new Map() };
   const canBeOther = rest.length < others.length && !agrees(osdisk, first);
   const rivals = others.filter((disk) => canBeOther && agrees(disk, first));

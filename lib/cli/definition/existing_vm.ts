@@ -133,7 +133,8 @@ export class ExistingVm {
       return nets;
     }
     return entries.map((entry, at) => {
-      const before = old[keyed[at] ?? -1] ?? reading.pairs.get(entry), { id: _, label: __, ...net } = entry;
+      const before = old[keyed[at] ?? -1] ?? reading.pairs.get(entry);
+      const { id: _, label: __, ...net } = entry;
       const label = written[at]?.label ?? this.#keptLabel(before, nets);
       return { ...label && { label }, ...net, mac: net.mac || (before?.mac ?? "") };
     });

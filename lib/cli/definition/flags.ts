@@ -136,7 +136,8 @@ const FLAG_OF: Readonly<Record<string, string>> = {
 
 /** A --disk without a path means the disk with its ID or name. Another name is that of a new disk. */
 function withPathOfNamed(draft: DiskDraft, disks: readonly Disk[]): DiskDraft {
-  const { given, pool, field } = draft, { path, id, label, size, image } = given;
+  const { given, pool, field } = draft;
+  const { path, id, label, size, image } = given;
   if (path !== undefined || id === undefined && !label) return draft;
   const disk = disks.find((one) => id === undefined ? one.label === label : one.id === id);
   if (disk === undefined) {

@@ -52,7 +52,8 @@ export function readNet(
     (type !== undefined || sparse && places.length === 0 || table.get("label") !== undefined);
   const given = isNameOfNetwork ? [...places, "name" as const] : places;
   const labelKey = isNameOfNetwork || table?.get("name") === undefined ? "label" : "name";
-  const label = table?.get(labelKey)?.text(), id = table?.get("id")?.text() || undefined;
+  const label = table?.get(labelKey)?.text();
+  const id = table?.get("id")?.text() || undefined;
   const [key] = given;
   const text = key && table?.get(key)?.text(), isManaged = key === "managed" && text !== undefined;
   if (isManaged && !NETWORK_NAME.test(text)) table?.get(key)?.refuse(NETWORK_NAME_RULE);

@@ -16,7 +16,8 @@ type Exported = Fields & { readonly kind: string; readonly name: string };
 
 /** `export`. */
 export async function run(context: Context, input: Input): Promise<ExitCode> {
-  const { printer, err } = context, target = input.argument("directory");
+  const { printer, err } = context;
+  const target = input.argument("directory");
   let code: ExitCode = ExitCode.ok;
   const warn = (text: string): void => {
     err.line(sanitize(text));

@@ -63,7 +63,8 @@ function relocated(saved: string, { uuid, def, files, context }: RestoreTarget):
     variablesFile(own) ? withVariablesFile(own, variablesPath(uuid)) : own,
     "domain",
   );
-  const devices = document.root.child("devices"), identities = readIdentities(document.root);
+  const devices = document.root.child("devices");
+  const identities = readIdentities(document.root);
   const attached = allDisks(def).map(({ path }) => path).filter((path) =>
     ![...files.values()].includes(path)
   );

@@ -12,7 +12,8 @@ export const LABEL = /^[A-Za-z][\w-]{0,31}$/;
 export const LABEL_RULE = "must be a letter followed by at most 31 of A-Z a-z 0-9 _ -";
 
 /** The first letter of an ID says where it came from. No hex digit, or it might pass for a MAC address. */
-const ADDED = "n", FOUND = "p";
+const ADDED = "n";
+const FOUND = "p";
 
 /** The fields that only hosts write. */
 export const RECORDED_FIELDS: readonly string[] = ["id", "origin"];
@@ -78,7 +79,8 @@ function isObject(value: unknown): value is object {
 /** 44 bits of cyrb53, because browsers have no synchronous SHA. Stored IDs depend on it: never change it. */
 export function digest(...parts: readonly string[]): string {
   const text = parts.join("\n");
-  let low = 0xdeadbeef, high = 0x41c6ce57;
+  let low = 0xdeadbeef;
+  let high = 0x41c6ce57;
   for (let at = 0; at < text.length; at++) {
     low = Math.imul(low ^ text.charCodeAt(at), 2654435761);
     high = Math.imul(high ^ text.charCodeAt(at), 1597334677);

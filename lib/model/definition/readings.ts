@@ -128,7 +128,8 @@ function withOthers<T extends Identity>(
     // Whoever deletes an entry with a name means the device with that name.
     const unnamed = all.filter(({ label }) => !label);
     const twins = unnamed.length === rivals.length ? unnamed : all;
-    const chosen = rivals.slice(0, twins.length), isChoice = rivals.length > twins.length;
+    const chosen = rivals.slice(0, twins.length);
+    const isChoice = rivals.length > twins.length;
     if (twins.length > rivals.length || isChoice && chosen.some(({ label }) => label)) {
       return { doubt: { entries: rivals, devices: twins } };
     }

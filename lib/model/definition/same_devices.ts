@@ -43,7 +43,8 @@ export function matchNets(old: readonly Net[], wanted: readonly Net[]): number[]
 
 /** The interfaces without an address of which it is not clear which old one they are, if one is removed. */
 export function doubtAboutNets(old: readonly Net[], wanted: readonly Net[]): Doubt<Net> | undefined {
-  const reading = readingOfNets(old, wanted), found = matchNets(old, wanted);
+  const reading = readingOfNets(old, wanted);
+  const found = matchNets(old, wanted);
   if ("pairs" in reading) return undefined;
   // An entry for another network keeps nothing of the interface whose place it takes.
   const all = reading.doubt.devices;

@@ -44,7 +44,8 @@ export function pairDisks<Saved extends SavedDisk>(
   backup: SavedVm<Saved>,
   def: Vmdef,
 ): readonly DiskPairing<Saved>[] {
-  const then = allDisks(backup.vmdef), now = allDisks(def).filter(isWritten);
+  const then = allDisks(backup.vmdef);
+  const now = allDisks(def).filter(isWritten);
   const hasIds = [then, now].every((disks) => disks.some(({ id }) => id !== undefined));
   const pairs = hasIds ? pairsById(backup, allDisks(def)) : pairsWithoutIds(backup, def);
   const free = now.filter((disk) => [...pairs.values()].every((pair) => pair.disk !== disk));
@@ -93,7 +94,8 @@ function pairsById(backup: SavedVm, now: readonly Disk[]): ReadonlyMap<string, P
 }
 
 function pairsWithoutIds(backup: SavedVm, def: Vmdef): ReadonlyMap<string, Pair> {
-  const then = disksOfThen(backup), now = allDisks(def).filter(isWritten);
+  const then = disksOfThen(backup);
+  const now = allDisks(def).filter(isWritten);
   const pairs = new Map<string, Pair>();
   type Then = (typeof then)[number];
   const pairBy = (by: Pair["by"], fits: (saved: Then, disk: Disk) => boolean): void => {

@@ -61,7 +61,8 @@ export function withKeptSettings(request: Vmdef, old?: Vmdef): Vmdef {
     old,
     (wanted, before, neutral) => isSameData(wanted ?? before, neutral) ? undefined : wanted ?? before,
   );
-  const def = { ...chosen, ...identified(chosen, request, old) }, { cpudef } = def;
+  const def = { ...chosen, ...identified(chosen, request, old) };
+  const { cpudef } = def;
   return cpudef.online
     ? { ...def, cpudef: { ...cpudef, online: Math.min(cpudef.online, vcpus(cpudef)) } }
     : def;

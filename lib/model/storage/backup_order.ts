@@ -38,7 +38,8 @@ export function nextName(
     .reduce((latest, name) => Math.max(latest, timeOf(name) + 1_000), now);
   const taken = new Set([...names, ...followed]);
   while (taken.has(nameAt(time))) time += 1_000;
-  const name = nameAt(time), follows = names.filter((other) => timeOf(other) > time).sort();
+  const name = nameAt(time);
+  const follows = names.filter((other) => timeOf(other) > time).sort();
   return { name, ...follows.length > 0 && { follows } };
 }
 
@@ -49,7 +50,8 @@ export function inOrder<B extends { readonly vm: string; readonly name: string }
 ): B[] {
   const byName = backups.toSorted((a, b) => a.name < b.name ? -1 : Number(a.name > b.name));
   if (!byName.some(follows)) return byName;
-  const waiting = Map.groupBy(byName, ({ vm, name }) => `${vm} ${name}`), ordered: B[] = [];
+  const waiting = Map.groupBy(byName, ({ vm, name }) => `${vm} ${name}`);
+  const ordered: B[] = [];
   const place = (vm: string, name: string): void => {
     const found = waiting.get(`${vm} ${name}`) ?? [];
     waiting.delete(`${vm} ${name}`);

@@ -173,7 +173,8 @@ export class BackupStore {
   async outOfSight(
     used: readonly { readonly pool: string; readonly isElsewhere: boolean }[],
   ): Promise<string[]> {
-    const { pools } = this.#o, mounted = this.#pools;
+    const { pools } = this.#o;
+    const mounted = this.#pools;
     const local = used.filter(({ pool, isElsewhere }) => isElsewhere && pools.isLocal(`${pool}/backup`));
     const known = [...await pools.recorded(), ...used.map(({ pool }) => pool)];
     return [

@@ -45,8 +45,8 @@ export class Ownership {
     snapshots: readonly BackupSnapshot[],
     mode: Mode = {},
   ): Promise<ReadonlySet<BackupSnapshot>> {
-    const { id, since } = await this.#identity(),
-      own = new Set(snapshots.filter((one) => one.cluster === id));
+    const { id, since } = await this.#identity();
+    const own = new Set(snapshots.filter((one) => one.cluster === id));
     if (own.size === snapshots.length) return own;
     const adopted = await this.#adopted(repository);
     for (const one of snapshots) if (adopted.has(one.snapshot.slice(0, ID_LENGTH))) own.add(one);
@@ -54,7 +54,8 @@ export class Ownership {
     const others = Map.groupBy(snapshots.filter((one) => !own.has(one)), ({ vm }) => vm);
     const open = [...others].filter(([, group]) => group.some(({ cluster }) => cluster === ""));
     if (open.length === 0) return own;
-    const { answering, hung } = await this.#store.probe(), known = await this.#store.vms(answering);
+    const { answering, hung } = await this.#store.probe();
+    const known = await this.#store.vms(answering);
     const proven: BackupSnapshot[] = [];
     await forEachConcurrently(READERS, open.filter(([vm]) => known.has(vm)), async ([vm, group]) => {
       const local = await this.#store.list(vm, answering);
@@ -63,9 +64,9 @@ export class Ownership {
         one.cluster === "" &&
         sent.some(({ name, manifest }) => name === one.name && manifest.taken === one.taken);
       // The latest upload vouches for those before it, unless there is any sign of a second writer.
-      const latest = group.at(-1),
-        isSole = !hasFetched && hung.length === 0 &&
-          group.every(({ cluster }) => cluster === "") && latest !== undefined && isSent(latest);
+      const latest = group.at(-1);
+      const isSole = !hasFetched && hung.length === 0 &&
+        group.every(({ cluster }) => cluster === "") && latest !== undefined && isSent(latest);
       proven.push(...group.filter((one) => isSent(one) || isSole && one.taken >= since));
     });
     if (proven.length > 0 && !mode.isDryRun) {
@@ -103,8 +104,8 @@ export class Ownership {
     repository: string,
     backups: readonly StoredBackup[],
   ): Promise<{ readonly sent: readonly StoredBackup[]; readonly hasFetched: boolean }> {
-    const marked = backups.filter(({ uploaded }) => uploaded?.includes(repository)),
-      sent: StoredBackup[] = [];
+    const marked = backups.filter(({ uploaded }) => uploaded?.includes(repository));
+    const sent: StoredBackup[] = [];
     for (const backup of marked) {
       const has = (name: string) => this.#store.tree.files.lstat(this.#store.file(backup, name));
       // Older versions do not mark what they fetch. But only an upload verifies a backup in its place.

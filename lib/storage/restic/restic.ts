@@ -109,7 +109,9 @@ export class Restic {
     const abort = (): void => stop.resolve(reasonOf(signal, said.at(-1)));
     signal.addEventListener("abort", abort);
     held.defer(() => signal.removeEventListener("abort", abort));
-    let before = -Infinity, harmless = 0, configTries = 0;
+    let before = -Infinity;
+    let harmless = 0;
+    let configTries = 0;
     held.use(regularly(stallMs, () => {
       const read = Number(/rchar: (\d+)/.exec(this.#o.libc.readKernelFile(`/proc/${child.pid}/io`))?.[1]);
       if (read - before < STALL_BYTES) {
@@ -156,7 +158,8 @@ export class Restic {
 
 /** The exit code decides if it names a cause. Otherwise only the words tell. */
 function failureOf(lines: readonly string[], code = 1): ResticError {
-  const text = [...new Set(lines)].join("; "), why = EXIT_CODES[code];
+  const text = [...new Set(lines)].join("; ");
+  const why = EXIT_CODES[code];
   if (why === "missing") return missing();
   if (why === "password" || /wrong password/.test(text)) {
     return new ResticError("password", "the repository password is wrong");

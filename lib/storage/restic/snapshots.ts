@@ -102,7 +102,8 @@ export async function forgetSnapshots(
       throw error instanceof ResticError && error.why === "denied" ? refusedDeletion(error.message) : error;
     });
   }
-  const { backups, waste } = await listSnapshots(restic, vm), wanted = new Set(ids);
+  const { backups, waste } = await listSnapshots(restic, vm);
+  const wanted = new Set(ids);
   const left = [...backups, ...waste].filter(({ snapshot }) => wanted.has(snapshot));
   if (left.length > 0) throw refusedDeletion(`${left.length} of ${ids.length} snapshots are still there`);
 }

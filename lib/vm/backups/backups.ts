@@ -351,7 +351,8 @@ export class Backups implements BackupUseCases {
     if (manifest.checksums?.[BACKUP_XML] === undefined) return false; // it lacks the TPM state, too
     if (manifest.stamp === undefined || await this.#o.hypervisor.isActive(vm)) return false;
     const { stamp, xml } = await Original.read(this.#o, vm, "back up");
-    const def = storableDefinition(xml), saved = JSON.stringify(manifest.vmdef);
+    const def = storableDefinition(xml);
+    const saved = JSON.stringify(manifest.vmdef);
     return stamp === manifest.stamp && [def, withoutIds(def)].some((one) => JSON.stringify(one) === saved);
   }
 
@@ -385,7 +386,8 @@ export class Backups implements BackupUseCases {
         await this.close(uuid, abandoned);
         const xml = original?.xml ?? await hypervisor.liveXml(uuid);
         const paths = this.#chosenDisks(uuid, xml, request.exclude, control);
-        const earlier = await store.list(uuid, [request.pool]), previous = earlier.at(-1);
+        const earlier = await store.list(uuid, [request.pool]);
+        const previous = earlier.at(-1);
         const place = await store.plan(uuid, request.pool, clock(), earlier);
         const stages = original ? [] : paths.map((path) => store.poolOf(path));
         const mark = {
@@ -419,7 +421,8 @@ export class Backups implements BackupUseCases {
       await fault?.("backup.begun");
       await this.#room.watching(place, begun.ended, signal);
       await fault?.("backup.copied");
-      const { consistency } = begun, vmdef = storableDefinition(xml);
+      const { consistency } = begun;
+      const vmdef = storableDefinition(xml);
       const disks = begun.disks.map((disk) => ({
         ...disk,
         id: allDisks(vmdef).find(({ path }) => path === disk.path)?.id,

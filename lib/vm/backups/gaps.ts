@@ -13,7 +13,8 @@ import type { StoredJob } from "../../wire/backup_jobs.ts";
 import { jobOf, keyOf, type PlanStatus, vmsOfJob } from "./plans.ts";
 
 /** A backup is late once the next one is due too, but within these bounds. The upper one is the alert's. */
-const LATE_MIN_MS = 900_000, LATE_MAX_MS = 6 * 3_600_000;
+const LATE_MIN_MS = 900_000;
+const LATE_MAX_MS = 6 * 3_600_000;
 const UPLOAD_LATE_MS = 86_400_000;
 /** How often the backups of a VM that has left its job are read again. Somebody may have deleted them. */
 const REREAD_MS = 900_000;
@@ -69,7 +70,9 @@ export class BackupGaps {
 
   /** Reports this host's backups and uploads that are late. */
   reportLate(plans: Iterable<PlanStatus>): void {
-    const now = this.#o.clock(), watched = new Map<string, Watched>(), faults = new Map<string, Fault>();
+    const now = this.#o.clock();
+    const watched = new Map<string, Watched>();
+    const faults = new Map<string, Fault>();
     const runs = new Map<string, number>();
     const next = (plan: PlanStatus, after: number): number => {
       const { rule } = plan;
@@ -77,7 +80,9 @@ export class BackupGaps {
       return runs.getOrInsertComputed(`${rule.name} ${after}`, () => nextRun(rule, after));
     };
     for (const plan of plans) {
-      const key = keyOf(plan), known = this.#watched.get(key) ?? { seen: now }, job = jobOf(plan);
+      const key = keyOf(plan);
+      const known = this.#watched.get(key) ?? { seen: now };
+      const job = jobOf(plan);
       watched.set(key, known);
       known.seen = Math.min(known.seen, now);
       const report = (what: string, reason: string): void =>
@@ -123,7 +128,8 @@ export class BackupGaps {
         ...job,
         selector: { ...job.selector, runstate: undefined, lastrunstate: undefined },
       }));
-    const covered = new Set<string>(), empty = new Map<string, Fault>();
+    const covered = new Set<string>();
+    const empty = new Map<string, Fault>();
     for (const job of jobs) {
       const own = vmsOfJob(inventory, job, monitor.uuid);
       for (const { uuid } of own) covered.add(uuid);
@@ -149,7 +155,8 @@ export class BackupGaps {
   }
 
   #dropped({ uuid }: VmEntry, job: StoredJob): [string, Fault][] {
-    const last = this.#histories.get(`${uuid} ${job.pool}`)?.jobs.get(job.name), now = this.#o.clock();
+    const last = this.#histories.get(`${uuid} ${job.pool}`)?.jobs.get(job.name);
+    const now = this.#o.clock();
     if (last === undefined || job.exclude.includes(uuid)) return [];
     if (last <= now && now < Math.min(nextRun(job, last), job.requested > last ? job.requested : Infinity)) {
       return [];
@@ -162,7 +169,8 @@ export class BackupGaps {
 
   /** What is known of a pool stays as it is while that does not answer. */
   async #read(vms: readonly VmEntry[], pools: ReadonlySet<string>): Promise<void> {
-    const { store, clock } = this.#o, now = clock();
+    const { store, clock } = this.#o;
+    const now = clock();
     const wanted = new Set(vms.flatMap(({ uuid }) => Array.from(pools, (pool) => `${uuid} ${pool}`)));
     for (const key of this.#histories.keys()) if (!wanted.has(key)) this.#histories.delete(key);
     for (const pool of pools) {
@@ -183,7 +191,9 @@ export class BackupGaps {
 
   /** Replaces the faults of a code. */
   #report(code: ProblemCode, faults: ReadonlyMap<string, Fault>): void {
-    const { health } = this.#o, all = [...faults], named = new Map(all.slice(0, NAMED_MAX));
+    const { health } = this.#o;
+    const all = [...faults];
+    const named = new Map(all.slice(0, NAMED_MAX));
     if (all.length > NAMED_MAX) {
       const reason = `${all.length - NAMED_MAX} more than are listed, such as: ${all[NAMED_MAX]?.[1].reason}`;
       named.set("more", { code, reason });

@@ -213,7 +213,8 @@ export class Offsite {
     { vm, name, pool, manifest }: StoredBackup,
     snapshots: readonly BackupSnapshot[],
   ): Promise<string> {
-    const { store, clock } = this.#o, { follows = [] } = manifest;
+    const { store, clock } = this.#o;
+    const { follows = [] } = manifest;
     const later = snapshots.filter((one) => one.name > name);
     if (follows.length === 0 && !later.some((one) => isAhead(one.name, clock()))) return "";
     const local = (await store.list(vm, [pool])).map(({ name, manifest: { taken } }) => ({ name, taken }));

@@ -63,8 +63,10 @@ export class BackupRoom {
     copy: (signal: AbortSignal) => Promise<void>,
     signal: AbortSignal,
   ): Promise<void> {
-    const { requireFree, watchMs = WATCH_MS } = this.#o, full = new AbortController();
-    const stop = alsoAbortedBy(signal, full.signal), copied = awaitedLater(copy(stop));
+    const { requireFree, watchMs = WATCH_MS } = this.#o;
+    const full = new AbortController();
+    const stop = alsoAbortedBy(signal, full.signal);
+    const copied = awaitedLater(copy(stop));
     while (!stop.aborted && !await settlesWithin(watchMs, copied)) {
       const floor = Math.ceil(FLOOR_SHARE * (this.#reserved.get(vm)?.mib ?? 0));
       // The copy itself notices a pool that fails in another way.

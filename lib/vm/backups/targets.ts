@@ -130,7 +130,8 @@ export class Targets {
       if (twin) throw new VirtxError("conflict", `that repository is target "${twin.name}" already`);
       if (mode.isDryRun) return { created: !found };
       if (!found) await restic.run(["init"]);
-      const id = found ?? await repositoryId(restic), stored = await store({});
+      const id = found ?? await repositoryId(restic);
+      const stored = await store({});
       // The first maintenance can wait a day. It would lock the repository during a recovery.
       await using slot = await slots.take(slotOf({ id }), ({ note }) => note === undefined);
       if (slot) slot.note = { ...NoteSchema.parse({}), maintained: clock() };
@@ -207,7 +208,8 @@ export class Targets {
     signal?: AbortSignal,
     mode: Mode = {},
   ): Promise<Snapshots & { readonly own: ReadonlySet<BackupSnapshot> }> {
-    const { target, restic } = await this.open(name, signal), listed = await listSnapshots(restic, vm);
+    const { target, restic } = await this.open(name, signal);
+    const listed = await listSnapshots(restic, vm);
     return { ...listed, own: await this.#ownership.own(target.id, listed.backups, mode) };
   }
 
@@ -244,10 +246,12 @@ export class Targets {
   /** Deletes a backup from a target. The next prune frees its space. */
   async forget(name: string, vm: string, backup: string, mode: Mode = {}): Promise<void> {
     await onStorage(`Cannot delete backup ${backup} from target "${name}"`, async () => {
-      const signal = AbortSignal.timeout(CONNECT_MS), { target, restic } = await this.open(name, signal);
+      const signal = AbortSignal.timeout(CONNECT_MS);
+      const { target, restic } = await this.open(name, signal);
       requireDeletable(target);
       const { backups, own } = await this.snapshots(name, vm, signal, mode);
-      const found = backups.filter((one) => one.name === backup), [first] = found;
+      const found = backups.filter((one) => one.name === backup);
+      const [first] = found;
       if (first === undefined) throw new VirtxError("no_such_backup", "it is not there");
       const ids = found.filter((one) => own.has(one)).map(({ snapshot }) => snapshot);
       if (ids.length === 0) {
@@ -292,7 +296,8 @@ export class Targets {
     const isDue = ({ note, idleMs }: SlotState): boolean =>
       Math.abs(clock() - NoteSchema.parse(note).maintained) >= DAY_MS && idleMs >= RETRY_MS;
     for (const [name, target] of cached) {
-      const state = await slots.read(slotOf(target)), { error, others } = NoteSchema.parse(state.note);
+      const state = await slots.read(slotOf(target));
+      const { error, others } = NoteSchema.parse(state.note);
       const reason = `the maintenance of backup target "${name}" has failed: ${error}`;
       this.#reported.add(name);
       if (error) {

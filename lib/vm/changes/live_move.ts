@@ -54,7 +54,8 @@ export class LiveMove {
   ): Promise<LiveMove> {
     const disk = allDisks(def).find(({ source }) => source !== undefined) ?? def.osdisk;
     const { source = "" } = disk;
-    const live = await o.hypervisor.liveXml(domain.uuid), target = guestTarget(live, source);
+    const live = await o.hypervisor.liveXml(domain.uuid);
+    const target = guestTarget(live, source);
     // The definition has been checked, but it may differ from the guest.
     if (isEncrypted(live, source)) {
       throw new VirtxError("conflict", `Cannot change VM "${old.name}": disk "${source}" is encrypted`);

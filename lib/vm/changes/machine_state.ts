@@ -49,7 +49,8 @@ export async function backedUpState(
   return await onStorage(
     `Cannot read the UEFI variables and TPM state of backup ${backup.name}`,
     async () => {
-      const store = await storage.backups(), tpm = tpmOf(uuid, xml);
+      const store = await storage.backups();
+      const tpm = tpmOf(uuid, xml);
       // Each firmware has its own kind of variables.
       const isSameFirmware =
         !storedVmdef(backup.manifest.vmdef)?.secure_boot === !parseDomainXml(xml).def.secure_boot;

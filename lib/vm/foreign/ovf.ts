@@ -218,8 +218,8 @@ function appliesTo(size: string, node: Node): boolean {
 
 /** Items with the same InstanceID are combined, and the later one wins (§9.8). */
 function itemsOf(hardware: Node, size: string): OvfElement[] {
-  const listed = all(hardware, ...ITEMS),
-    items = new Map<string, OvfElement>();
+  const listed = all(hardware, ...ITEMS);
+  const items = new Map<string, OvfElement>();
   if (listed.length > ITEMS_MAX) refuse("its VM has too many devices");
   for (const [index, item] of listed.entries()) {
     if (!appliesTo(size, item) || /min|max/.test(valueOf(item, "bound"))) continue;

@@ -73,7 +73,8 @@ export class NameClaims {
 
   /** Frees some obsolete records, and removes those that have been free for long. */
   async sweep(): Promise<void> {
-    const { nameRecords } = this.#o, keys = await nameRecords.keys();
+    const { nameRecords } = this.#o;
+    const keys = await nameRecords.keys();
     const first = Math.floor(Math.random() * keys.length);
     for (const key of [...keys.slice(first), ...keys.slice(0, first)].slice(0, SWEPT)) {
       await nameRecords.update(key, async (now) => {

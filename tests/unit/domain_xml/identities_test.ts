@@ -11,7 +11,8 @@ import { requireValidChange } from "../../../lib/vm/changes/valid_change.ts";
 import { fixture } from "../../support/fixtures.ts";
 import { SMALL_VMDEF } from "../../support/vmdef_examples.ts";
 
-const VM = "6b1f9bfe-6e3e-4f0e-9f3e-000000000001", OTHER = "6b1f9bfe-6e3e-4f0e-9f3e-000000000002";
+const VM = "6b1f9bfe-6e3e-4f0e-9f3e-000000000001";
+const OTHER = "6b1f9bfe-6e3e-4f0e-9f3e-000000000002";
 const HOST: DomainContext = {
   arch: "x86_64",
   domainType: "qemu",
@@ -155,7 +156,9 @@ Deno.test("the record does not outlast a disk that virsh or an earlier version r
 });
 
 Deno.test("an entry that a program copies, or whose path it changes, is another device", () => {
-  const def = read(NEW), [data] = def.disks, [lan] = def.nets;
+  const def = read(NEW);
+  const [data] = def.disks;
+  const [lan] = def.nets;
   const copied = {
     ...def,
     disks: [{ ...data, path: pathOf("c") }, data],

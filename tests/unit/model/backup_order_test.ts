@@ -3,7 +3,8 @@ import assert from "node:assert/strict";
 import fc from "fast-check";
 import { inOrder, nameAt, nextName } from "../../../lib/model/storage/backup_order.ts";
 
-const NOW = Date.parse("2026-01-01T12:00Z"), HOUR_MS = 3_600_000;
+const NOW = Date.parse("2026-01-01T12:00Z");
+const HOUR_MS = 3_600_000;
 
 Deno.test("backups keep their order whatever the clocks say, also after some are deleted", () => {
   const step = fc.record({

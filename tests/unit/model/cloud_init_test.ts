@@ -90,7 +90,8 @@ Deno.test("a key that is cut off anywhere is refused, unless the VM has it alrea
       assert.match(validateVmdef(told({ ssh_keys: [key.slice(0, end)] }))[0]?.message ?? "", /is cut off/);
     }
   }
-  const cut = publicKey().slice(0, -4), old = told({ ssh_keys: [cut] });
+  const cut = publicKey().slice(0, -4);
+  const old = told({ ssh_keys: [cut] });
   assert.deepEqual(validateVmdef(told({ user: "me", ssh_keys: [publicKey(), cut] }), old), []);
   assert.equal(validateVmdef(told({ ssh_keys: [cut, cut.slice(0, -4)] }), old).length, 1);
   const copy = { ...old, osdisk: { ...old.osdisk, source: "/vms/ds/a.qcow2" } };

@@ -80,8 +80,8 @@ export async function fetchBackups(context: Context, input: Input): Promise<Exit
   const vms = [...Map.groupBy(backups, ({ vm }) => vm).values()].flatMap((group) => {
     const latest = latestOffsite(group);
     if (latest === undefined) return [];
-    const { vm: uuid, vmname: name, cluster, snapshot } = latest,
-      later = group.slice(group.indexOf(latest) + 1);
+    const { vm: uuid, vmname: name, cluster, snapshot } = latest;
+    const later = group.slice(group.indexOf(latest) + 1);
     if (later.length > 0) {
       const others = `later backups of ${name} are not this cluster's (${countByWriter(later)})`;
       context.err.line(sanitize(`Warning: ${others}; --writer chooses those.`));
@@ -134,7 +134,8 @@ export async function forget(context: Context, input: Input): Promise<ExitCode> 
 
 /** `backup target adopt`. */
 export async function adopt(context: Context, input: Input): Promise<ExitCode> {
-  const cluster = await context.cluster(), name = input.required("target");
+  const cluster = await context.cluster();
+  const name = input.required("target");
   const others = (await namedBackups(context, input, "adopt")).backups.filter(({ own }) => !own);
   let adopted = 0;
   if (others.length > 0) {
@@ -159,7 +160,9 @@ async function namedBackups(
   input: Input,
   purpose: Purpose,
 ): Promise<{ readonly backups: readonly OffsiteBackup[]; readonly labels: ReadonlyMap<string, string> }> {
-  const name = input.required("target"), ref = input.argument("vm"), writer = input.string("writer");
+  const name = input.required("target");
+  const ref = input.argument("vm");
+  const writer = input.string("writer");
   const names = [...input.words("backup"), ...input.strings("backup")];
   const cluster = await context.cluster();
   const { items: all } = await cluster.call("GET /backup-targets/{name}/backups", { name, timeoutMs });

@@ -41,7 +41,8 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
     const what = "with empty disks, MAC addresses and a generation id of its own";
     if (!context.options.quiet) context.err.line(`${name} is made like ${from}, ${what}.`);
   };
-  const template = await fromTemplate(context, input), read = await definitionReader(input, context);
+  const template = await fromTemplate(context, input);
+  const read = await definitionReader(input, context);
   const file = template ?? await read?.({ name, copied });
   const preset = input.string("preset");
   if (preset !== undefined && file !== undefined) {

@@ -57,7 +57,8 @@ function reading(old: Vmdef, disks: Entry[], nets?: Nic[], flags = {}): number[]
   }
 }
 
-const trim = { size: 16, discard: true }, slow = { size: 16, iops: 500 };
+const trim = { size: 16, discard: true };
+const slow = { size: 16, iops: 500 };
 const named = (name: string, size = 16) => ({ name, size });
 
 Deno.test("a file with one reading needs no keys", () => {
@@ -124,7 +125,8 @@ Deno.test("each key settles it, and keys that contradict each other are refused"
 });
 
 Deno.test("names that are added to a file are only recorded, and stay if a file lacks them", () => {
-  const nets = [{ bridge: "br0" }, { bridge: "br0" }], old = vmOf([8, 16, 16], nets);
+  const nets = [{ bridge: "br0" }, { bridge: "br0" }];
+  const old = vmOf([8, 16, 16], nets);
   const def = updated(
     old,
     [named("os", 8), named("a"), named("b")],
@@ -147,7 +149,9 @@ Deno.test("names that are added to a file are only recorded, and stay if a file 
 });
 
 Deno.test("NICs are read by the same rules", () => {
-  const br0 = { bridge: "br0" }, br1 = { bridge: "br1" }, small = { ...br0, mtu: 1400 };
+  const br0 = { bridge: "br0" };
+  const br1 = { bridge: "br1" };
+  const small = { ...br0, mtu: 1400 };
   const cases: [Nic[], Nic[], number[] | undefined][] = [
     [[{ ...br0, link: "down" }, small], [small], [1]],
     [[br0, br1], [br1, small], [1, 0]],
@@ -166,7 +170,8 @@ Deno.test("NICs are read by the same rules", () => {
 });
 
 Deno.test("in an editor, an entry without its path is that disk only if nothing else has changed", () => {
-  const old = vmOf([8, 16]), os = { path: old.osdisk.path, size: 8 };
+  const old = vmOf([8, 16]);
+  const os = { path: old.osdisk.path, size: 8 };
   const edit = (entry: Entry) => reading(old, [os, entry], undefined, { isEdit: true });
   assert.deepEqual([edit(16), edit(32), edit(4)], [[0, 1], undefined, [0, -1]]);
   assert.deepEqual(edit({ path: "/vms/ds/other/disk1.qcow2", size: 16 }), [0, -1]);
@@ -247,10 +252,13 @@ function bestReadings(disks: Plain[], entries: Plain[]): number[][] {
 
 Deno.test("whatever is accepted has exactly one reading, and paths make any file acceptable", () => {
   const plain = fc.record({ size: fc.constantFrom(8, 16, 32), discard: fc.boolean() });
-  const list = fc.array(plain, { maxLength: 4 }), seen = { accepted: 0, refused: 0 };
+  const list = fc.array(plain, { maxLength: 4 });
+  const seen = { accepted: 0, refused: 0 };
   fc.assert(
     fc.property(list, list, (disks, entries) => {
-      const old = vmOf([4, ...disks]), readings = bestReadings(disks, entries), [best = []] = readings;
+      const old = vmOf([4, ...disks]);
+      const readings = bestReadings(disks, entries);
+      const [best = []] = readings;
       const found = reading(old, [4, ...entries])?.slice(1).map((at) => Math.max(-1, at - 1));
       seen[found ? "accepted" : "refused"]++;
       const keyed = entries.map((entry, index) => ({

@@ -147,7 +147,8 @@ Deno.test("vm update with a file", async (t) => {
       const def = await recorded(vm);
       return [...allDisks(def), ...def.nets].map(({ id, label }) => `${label} ${id}`);
     };
-    const before = await identities("kept"), { osdisk, disks: [data] } = await recorded("kept");
+    const before = await identities("kept");
+    const { osdisk, disks: [data] } = await recorded("kept");
     for (const field of setFields(await recorded("kept"))) covered.add(field);
     await unchanged(`kept ${write(JSON.stringify(await recorded("kept")), "api.json")}`);
     assert.match(await must(`vm update kept ${write(text("v2"))}`), /image v2 is ignored: .* made from base/);

@@ -2,7 +2,8 @@
 import assert from "node:assert/strict";
 import { isEncrypted, plainImageProblem } from "../../../../lib/domain_xml/checks/disk_files.ts";
 
-const LUKS = "<encryption format='luks'/>", PATH = "/vms/ds/a.qcow2";
+const LUKS = "<encryption format='luks'/>";
+const PATH = "/vms/ds/a.qcow2";
 
 Deno.test("a disk counts as encrypted wherever its XML says so", () => {
   const base = (inner: string) =>

@@ -121,7 +121,8 @@ Deno.test("a job whose pool cannot be read counts as due", async () => {
 
 Deno.test("a backup from a clock in the future is pruned in its turn, and later ones have their own dates", async () => {
   await using site = await jobSite();
-  const vm = await site.create("web"), decade = 3_652 * 24;
+  const vm = await site.create("web");
+  const decade = 3_652 * 24;
   await site.setJob("all");
   const after = async (hours: number): Promise<string[]> => {
     site.pass(hours);
@@ -146,7 +147,8 @@ Deno.test("a job without VMs and a VM that has left its job are problems", async
   };
   await site.setJob("prod", { selector: { name: "prd" } });
   assert.equal(await after(0), "", "the cluster has no VMs yet");
-  const vm = await site.create("prod-web"), { vms } = site.host;
+  const vm = await site.create("prod-web");
+  const { vms } = site.host;
   await site.create("prod-db");
   await site.create("never");
   assert.equal(await after(0, true), "", "other hosts may have some");
@@ -203,7 +205,8 @@ Deno.test("a backup that waits for a slot for ever is late", async () => {
 
 Deno.test("a pool that this host lacks is unknown, not empty", async () => {
   await using site = await jobSite();
-  const web = await site.create("web"), db = await site.create("db");
+  const web = await site.create("web");
+  const db = await site.create("db");
   await site.setJob("web", { selector: { name: "web" }, pool: "/vms/ds/nas" });
   assert.deepEqual([await site.backups.outOfSight(web), await site.backups.outOfSight(db)], [
     ["/vms/ds/nas"],

@@ -102,7 +102,8 @@ Deno.test("backups at the same time share the free space, and one ends before ot
     mib <= free ? Promise.resolve() : Promise.reject(new VirtxError("no_space", "full"));
   const room = new BackupRoom({ store, requireFree, watchMs: 1 });
   const placeOf = (n: number) => ({ pool: "/vms", vm: numberedUuid(n), name: "20260101-000000" });
-  const first = placeOf(1), second = placeOf(2);
+  const first = placeOf(1);
+  const second = placeOf(2);
   await Promise.all([
     room.reserve(first, 6),
     assert.rejects(room.reserve(second, 6), /other backups are about to write 6 MiB to .vms: full/),

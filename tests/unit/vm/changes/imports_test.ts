@@ -101,7 +101,8 @@ Deno.test("an update leaves alone what virtxd would not give a new VM", async ()
       deletestorage: false,
     });
   };
-  const before = await hardware(), custom = [{ name: "note", value: "1" }];
+  const before = await hardware();
+  const custom = [{ name: "note", value: "1" }];
   await update(() => ({ custom }));
   assert.deepEqual([(await host.vms.get(UUID)).def.custom, await hardware()], [custom, before]);
   await assert.rejects(

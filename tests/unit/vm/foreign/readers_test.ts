@@ -175,7 +175,8 @@ Deno.test("VMX: whatever was not read is listed, unless its device is absent", (
 });
 
 Deno.test("a VMware guest keeps the UUID that it saw, and its generation ID", () => {
-  const stored = "42010203-0405-0607-0809-0a0b0c0d0e0f", swapped = "03020142-0504-0706-0809-0a0b0c0d0e0f";
+  const stored = "42010203-0405-0607-0809-0a0b0c0d0e0f";
+  const swapped = "03020142-0504-0706-0809-0a0b0c0d0e0f";
   const vmx = (more: string) =>
     readVmx(`${VMX}uuid.bios = "42 01 02 03 04 05 06 07-08 09 0A 0b 0c 0d 0e 0f"\n${more}`);
   assert.equal(vmx('virtualHW.version = "11"').uuid, stored);

@@ -76,7 +76,8 @@ Deno.test("of several hosts that claim a name at once, one gets it", async () =>
 
 Deno.test("another host's claim counts before gossip tells of its VM, and ends with the VM's name", async () => {
   await using host = await VmHost.start();
-  const request = { vmdef: named("web"), host: "" }, other = await rival(host);
+  const request = { vmdef: named("web"), host: "" };
+  const other = await rival(host);
   await other.take("web");
   await assert.rejects(host.vms.create(request), /is just getting that name/);
   assert.match((await host.vms.checkCreate(request)).obstacles[0]?.message ?? "", /is just getting/);
@@ -95,7 +96,8 @@ Deno.test("another host's claim counts before gossip tells of its VM, and ends w
 
 Deno.test("a dead host's claim expires, and that of a long change on a live host does not", async () => {
   await using host = await VmHost.start();
-  const { inventory } = host.host, request = { vmdef: named("web"), host: "" };
+  const { inventory } = host.host;
+  const request = { vmdef: named("web"), host: "" };
   inventory.putHost(hostEntry({ uuid: OTHER_HOST }));
   await (await rival(host)).take("web");
   await age(host, "web", 3_000 * MINUTE_MS);

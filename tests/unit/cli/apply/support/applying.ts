@@ -11,7 +11,8 @@ export const stack = (name: string): string => `kind: stack\nname: ${name}\n`;
 
 /** The client, in this process, against a daemon. */
 export function applying(daemon: SecuredDaemon) {
-  const { root } = daemon, env = { VIRTX_API_SERVER: `unix:${daemon.socket}`, HOME: root.path };
+  const { root } = daemon;
+  const env = { VIRTX_API_SERVER: `unix:${daemon.socket}`, HOME: root.path };
   const virtx = async (line: string, expected = 0): Promise<{ stdout: string; stderr: string }> => {
     const { code, stdout, stderr } = await runInProcess(line, { env });
     assert.equal(code, expected, `${line}: ${stderr}${stdout}`);
