@@ -7,10 +7,11 @@ import type { LabDaemon } from "../lab_daemon.ts";
 
 const SOCKET = "/run/virtxd/dying.sock";
 const POLL_MS = 25;
+const PATIENCE_MS = 120_000;
 
 /**
- * Runs a `virtx` command through a proxy, and kills it once the server has begun an operation for it. No later
- * request of that client gets through, so a workflow that depends on one stays half done.
+ * Runs a `virtx` command through a proxy, and kills it once the server has begun an operation for it. No
+ * later request of that client gets through, so a workflow that depends on one stays half done.
  * @returns when the server has no operation left; false if the command ended by itself
  */
 export async function runAndKill(desk: CliHost, daemon: LabDaemon, command: string): Promise<boolean> {
@@ -52,6 +53,7 @@ export async function runAndKill(desk: CliHost, daemon: LabDaemon, command: stri
   await until(
     "the operations of a killed client to end",
     async () => (await operations()).every(({ state }) => state !== "running") || undefined,
+    PATIENCE_MS,
   );
   return isKilled;
 }

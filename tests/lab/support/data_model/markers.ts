@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-/** Writes and reads markers with libvirt's and QEMU's own tools, so that the product cannot vouch for itself. */
+/** Writes and reads markers with libvirt's and QEMU's tools, so that the product cannot vouch for itself. */
 import type { CliHost } from "../cli_host.ts";
 import { DESK } from "../cli_host.ts";
 import { mark, markOf } from "../variables_mark.ts";

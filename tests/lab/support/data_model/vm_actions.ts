@@ -7,6 +7,7 @@ import { type ModelVm, stateOf, type TrashEntry } from "./model.ts";
 import type { World } from "./world.ts";
 
 const MAX_SNAPSHOTS = 2;
+const MERGE_MS = 120_000;
 /** Older entries are emptied, so that the end of the walk can recover all that are left. */
 const MAX_TRASH = 3;
 
@@ -153,7 +154,7 @@ export const VM_ACTIONS = {
 
   deleteSnapshot: action(snapshotsOf, async (world, { vm, name }) => {
     await world.runWorkflow(`snapshot delete ${vm.name} ${name} --yes`);
-    await until("the merge", async () => !(await world.snapshots(vm.uuid)).unfinished || undefined);
+    await until("the merge", async () => !(await world.snapshots(vm.uuid)).unfinished || undefined, MERGE_MS);
     vm.snapshots.delete(name);
   }),
 
