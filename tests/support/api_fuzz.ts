@@ -1,10 +1,14 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
 import fc from "fast-check";
+import type { OperationList, TrackedOperation } from "../../lib/model/api.gen.ts";
 import { type DrawnRequest, drawnRequest, KNOWN, type OpenApiDocument } from "./openapi_arbitrary.ts";
 
 /** If a request takes longer than this, something hangs. */
 const PATIENCE_MS = 60_000;
+
+/** How often a request without an answer is checked for waiting for a guest. */
+const LOOK_MS = 200;
 
 /** The statuses that are allowed for any request, whatever its operation declares. */
 const ALWAYS = ["400", "403", "404", "405", "413", "415"];
@@ -20,6 +24,8 @@ export interface FuzzOptions {
   /** Changes requests that would have too much effect. Undefined omits the request. */
   readonly tame?: (request: DrawnRequest) => DrawnRequest | undefined;
 }
+
+type Api = Pick<FuzzOptions, "send" | "base">;
 
 /** The number of answers with each status. */
 export type FuzzTally = Map<number, number>;
@@ -45,6 +51,7 @@ export async function fuzzApi(o: FuzzOptions): Promise<FuzzTally> {
     }
   });
   await fc.assert(property, { numRuns: o.runs });
+  await cancelWaitsForGuests(o); // those of requests that were answered at once
   return tally;
 }
 
@@ -66,12 +73,42 @@ async function answered(
     headers,
     ...(body !== undefined && { body }),
   });
-  const { promise: tooLate, reject } = Promise.withResolvers<never>();
-  const timer = setTimeout(() => reject(new Error(`no answer within ${PATIENCE_MS} ms`)), PATIENCE_MS);
+  return await answerTo(request, o);
+}
+
+/**
+ * Sends a request, and throws if it hangs. A request may wait as long as it says for a guest that ignores its
+ * shutdown, so such a wait is cancelled, as a user would. The answer is then due like any other.
+ */
+export async function answerTo(request: Request, api: Api): Promise<Response> {
+  const answer = Promise.resolve(api.send(request));
+  const end = performance.now() + PATIENCE_MS;
+  while (performance.now() < end) {
+    const response = await within(LOOK_MS, answer);
+    if (response) return response;
+    await within(end - performance.now(), cancelWaitsForGuests(api));
+  }
+  throw new Error(`no answer within ${PATIENCE_MS} ms`);
+}
+
+/** Returns undefined if the promise takes longer. */
+async function within<T>(ms: number, promise: Promise<T>): Promise<T | undefined> {
+  const { promise: tooLate, resolve } = Promise.withResolvers<undefined>();
+  const timer = setTimeout(() => resolve(undefined), ms);
   try {
-    return await Promise.race([o.send(request), tooLate]);
+    return await Promise.race([promise, tooLate]);
   } finally {
     clearTimeout(timer);
+  }
+}
+
+async function cancelWaitsForGuests({ send, base }: Api): Promise<void> {
+  const call = async (method: string, path: string) =>
+    await (await send(new Request(`${base}/operations${path}`, { method }))).json();
+  const { items }: OperationList = await call("GET", "?state=running&limit=1000");
+  for (const { id } of items) {
+    const { progress }: TrackedOperation = await call("GET", `/${id}`);
+    if (progress?.waitsfor === "the guest to shut down") await call("DELETE", `/${id}`);
   }
 }
 

@@ -70,6 +70,8 @@ export class MemoryVms implements VmUseCases {
   /** The reason why the list of definitions is incomplete. */
   flaw: string | undefined;
   obstacle: Error | undefined;
+  /** Whether the guests differ from their definitions. */
+  hasPending = false;
   /** The verdict on definitions that are only checked. */
   verdict: DefinitionVerdict;
   /** Operations wait for this promise, so that a test can delay them. */
@@ -101,7 +103,7 @@ export class MemoryVms implements VmUseCases {
       const vm = this.#inventory.vm(uuid);
       return vm && (vm.runstate === Runstate.poweroff ? "off" : 1);
     },
-    hasPending: () => Promise.resolve(false),
+    hasPending: () => Promise.resolve(this.hasPending),
     hold: () => new DisposableStack(),
     checkStop: (uuid) => Promise.try(() => void this.#require(uuid, Runstate.running)),
     stop: (uuid, force) => this.shutdown(uuid, { force }),
