@@ -122,6 +122,7 @@ vm kill --selector name=nothing => length=0
 vm delete copy --dry-run => 0.name=copy
 vm delete copy ova --storage --yes => 0.trashuntil
 trash list => 0.vmname 0.vmuuid
+trash restore copy --dry-run => 0.vmuuid
 trash restore copy => 0.vmuuid 0.files.0
 trash empty --all --yes => 0.uuid
 trash empty --all --yes => length=0

@@ -47,11 +47,12 @@ export const BROKEN_RULES: readonly BrokenRule[] = [
       {
         file: "lib/vm/changes/updates.ts",
         find: 'import { editDomainXml } from "../../domain_xml/edit/edit.ts";',
-        put: 'import { buildDomainXml } from "../../domain_xml/build.ts";',
+        put: 'import { editDomainXml } from "../../domain_xml/edit/edit.ts";\n' +
+          'import { buildDomainXml } from "../../domain_xml/build.ts";',
       },
       {
         file: "lib/vm/changes/updates.ts",
-        find: "editDomainXml(pruned(before), plan.def, context)",
+        find: "editXml(pruned(before), plan.def, context)",
         put: "buildDomainXml(uuid, plan.def, context)",
       },
     ],

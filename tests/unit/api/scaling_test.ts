@@ -92,6 +92,8 @@ const LINES = [
   "vm backup mac",
   `POST /vms/$uuid/backups/test?name=$backup {"deadline":1} => conflict`,
   "backup restore mac --name mac-copy",
+  "backup restore mac --yes",
+  "trash restore mac --yes",
   // A second libvirt.
   `POST /vms/$lost/runstate/migrate {"host":"","migration_type":1} => unimplemented`,
   "DELETE /vms/$lost/runstate/migrate => not_migrating",

@@ -182,7 +182,7 @@ Deno.test("a token for another host is good for no operation that shows or chang
   const stored = {
     problems: { list: () => [problem] },
     trash: { list },
-    disks: { backups: () => ({ list, latest: (items: string[]) => ({ items }) }) },
+    disks: { backups: () => ({ list, outOfSight: () => [], latest: (items: string[]) => ({ items }) }) },
   } as unknown as typeof ALL_PARTS;
   const { app, call } = apiFixture({ ...ALL_PARTS, ...stored, access });
   const created = await call("POST", "/vms", { vmdef: SMALL_VMDEF, host: "" });

@@ -21,6 +21,9 @@ const PLAIN_SETTING = new RegExp(
 const UNCHECKED: Readonly<Record<string, RegExp>> = {
   "a host": /^(VmCreate|VmImportOva|VmMigrate|BackupTest|BackupRestore|TrashRestore) host$/,
   "a name, which must be in the scope; its paths must be free": /^TrashRestore name$/,
+  "ignored in requests, see the step on origins below": /^Vm\w+ vmdef\.(osdisk|disks)\.origin$/,
+  "a lock, which grants nothing, and words about its holder":
+    /^Stack(Lock client|(Lock|LockRenew|Unlock) stack)$/,
   "text for the guest":
     /^(VmImportOva environment\.[\w.]+|VmBoot cloud_init\.value|VmGuest(Password|Keys) (user|password|keys))$/,
   "a part of the VM in the path":
@@ -237,6 +240,21 @@ Deno.test("a scoped token reaches only data that it made, that its VMs had, or t
     for (const path of ["/dev/\0", "/vms/ds/x/../kept.qcow2", "iscsi://", "kept"]) {
       await blue.isRefused(...attaching(disk(path)));
     }
+  });
+
+  await t.step("a request cannot set the origin of a disk", async () => {
+    const origin = file("red");
+    const { vmdef } = defined("blue-origin");
+    const uuid = await blue.does("POST /vms", { vmdef: { ...vmdef, osdisk: { ...vmdef.osdisk, origin } } });
+    const created = (await blue.does(`GET /vms/${uuid}`)).def;
+    assert.equal(created.osdisk.origin, undefined);
+    const disks = [disk(file("blue-origin2"), { ...NEW, origin })];
+    await blue.does(`PUT /vms/${uuid}`, {
+      vmdef: { ...created, osdisk: { ...created.osdisk, origin }, disks },
+    });
+    const updated = (await blue.does(`GET /vms/${uuid}`)).def;
+    assert.deepEqual([updated.osdisk.origin, updated.disks[0].origin], [undefined, undefined]);
+    await admin.does(`DELETE /vms/${uuid}`);
   });
 
   await t.step("an old backup does not give a former owner the VM's UUID", async () => {
