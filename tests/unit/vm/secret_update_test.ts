@@ -69,9 +69,11 @@ class LockedVm implements AsyncDisposable {
 
 Deno.test("an update keeps passwords, which are never on shared storage, and on this host for root alone", async () => {
   await using vm = await LockedVm.start();
-  const before = (await vm.secret()).split("\n");
+  // A new disk begins a new epoch of device IDs.
+  const lines = async () => (await vm.secret()).replace(/ epoch="\w+"/, "").split("\n");
+  const before = await lines();
   assert.equal(await vm.update(), undefined);
-  const after = (await vm.secret()).split("\n");
+  const after = await lines();
   const gone = before.filter((line) => !after.includes(line));
   assert.deepEqual(gone.filter((line) => !/title|description|iothreads/.test(line)), []);
   assert.match(after.join("\n"), new RegExp(`passwd='${PASSWORD}'`));

@@ -49,28 +49,28 @@ Deno.test("a restore leaves out excluded disks, and the others keep their data",
 });
 
 Deno.test("disks are paired by their IDs, whatever their files are called", () => {
-  const saved = [disk(A, { id: "asystem" }), disk(B, { id: "adata", label: "data" })];
-  const shifted = [disk(B, { id: "asystem" }), disk(C, { id: "adata" })];
+  const saved = [disk(A, { id: "nsystem" }), disk(B, { id: "ndata", label: "data" })];
+  const shifted = [disk(B, { id: "nsystem" }), disk(C, { id: "ndata" })];
   assert.deepEqual(places(shifted, saved), ["0", "1"]);
   assert.deepEqual(places(shifted, saved, { disks: ["data"] }), [undefined, "1"]);
   const { notes } = planInPlace(vmOf(shifted), sourceOf(saved), { disks: ["disk1.qcow2"] });
   assert.match(notes.join(), /the VM's disk1.qcow2 is another disk/);
 
-  const replaced = [disk(A, { id: "asystem" }), disk(B, { id: "anewer" })];
+  const replaced = [disk(A, { id: "nsystem" }), disk(B, { id: "nnewer" })];
   const plan = planInPlace(vmOf(replaced), sourceOf(saved));
   assert.deepEqual(allDisks(plan.vmdef).map(({ id, source }) => [id, source]), [
-    ["asystem", A],
-    ["anewer", undefined],
-    ["adata", undefined],
+    ["nsystem", A],
+    ["nnewer", undefined],
+    ["ndata", undefined],
   ]);
   assert.match(plan.notes.join(), /disk1.qcow2 is not in backup .* keeps its present data/);
 });
 
 Deno.test("a system disk that comes back boots first, unless the VM has a newer disk", () => {
-  const saved = [disk(A, { id: "asystem" }), disk(B, { id: "adata" })];
-  assert.deepEqual(places([disk(B, { id: "adata" })], saved), ["0", "1"]);
+  const saved = [disk(A, { id: "nsystem" }), disk(B, { id: "ndata" })];
+  assert.deepEqual(places([disk(B, { id: "ndata" })], saved), ["0", "1"]);
   const { vmdef, notes } = planInPlace(
-    vmOf([disk(C, { id: "anew" }), disk(B, { id: "adata" })]),
+    vmOf([disk(C, { id: "nnew" }), disk(B, { id: "ndata" })]),
     sourceOf(saved),
   );
   assert.equal(vmdef.osdisk.path, C);

@@ -159,7 +159,7 @@ Deno.test("a disk that another host's VM shares or only reads is not deleted, an
       assert.notEqual(definition, xml);
       await registry.write(theirs, definition);
       const create = (readonly: boolean) =>
-        vms.create({ vmdef: { ...WEB, osdisk: { ...FOUND, readonly } }, host: "" });
+        vms.create({ vmdef: { ...WEB, name: "mine", osdisk: { ...FOUND, readonly } }, host: "" });
       if (use === "shareable") await assert.rejects(create(true), /is written by VM "web"/);
       else {
         await assert.rejects(create(false), /is read by VM "web"/);
