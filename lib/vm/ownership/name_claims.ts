@@ -51,8 +51,11 @@ export class NameClaims {
 
   /** The same, including the claims on the storage. It claims nothing. */
   async refusal(name: string, vm: string): Promise<string | undefined> {
-    return this.knownRefusal(name, vm) ??
-      await this.#claimedByOther(name, vm, await this.#o.nameRecords.read(nameKey(name)));
+    const { nameRecords } = this.#o;
+    const known = this.knownRefusal(name, vm);
+    // A full read writes to get past NFS caches, which a dry run must not do for a name that was never used.
+    if (known !== undefined || await nameRecords.glance(nameKey(name)) === 0) return known;
+    return await this.#claimedByOther(name, vm, await nameRecords.read(nameKey(name)));
   }
 
   /**
