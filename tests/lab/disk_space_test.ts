@@ -22,7 +22,9 @@ Deno.test("the space of disks", async (t) => {
     await cli.must(`qemu-io ${fill} /vms/ds/z/a.layer-*`);
     const usage = async () => JSON.parse(await cli.must("virtx vm disks z -o json"));
     const [before] = await usage();
-    assert.deepEqual(before, { vm: "z", path: "/vms/ds/z/a.qcow2", size: 64, physical: 42, snapshots: 21 });
+    const { id, ...figures } = before;
+    assert.match(id, /^n[0-9a-f]{11}$/);
+    assert.deepEqual(figures, { vm: "z", path: "/vms/ds/z/a.qcow2", size: 64, physical: 42, snapshots: 21 });
     const sums = await cli.must("md5sum /vms/ds/z/*");
 
     // A probe with qemu-img would take a lock too, and qemu-io could then fail to open the image.
