@@ -132,6 +132,8 @@ Deno.test("a host that Serf forgets stays with its VMs until it is removed", asy
       ),
       [1, "ssh completed", `${changed.name} skipped`, "pinned skipped", "job completed"],
     );
+    // A job without VMs is a problem, and later steps expect none.
+    await desk.must("virtx backup job delete job");
   });
 
   await step("those who start afresh know it, too", async () => {
