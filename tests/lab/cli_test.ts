@@ -141,7 +141,7 @@ Deno.test("the command line shows a cluster to a person", async (t) => {
       // Requests that are not answered yet would be told as operations that continue.
       await until("both guests to be asked", async () => {
         const done = await desk.must("virtx operation list --state completed -o 'template={vm}'");
-        return (done.match(/idle/g) ?? []).length >= 2 * names.length + 2 || undefined;
+        return (done.match(/idle/g) ?? []).length >= names.length + 2 || undefined;
       }, PATIENCE_MS);
       await terminal.press("C-c");
       await seen(terminal, line, /Stopped: 2 in progress, 2 not begun\. Nothing more is begun\.\n.*all\?/);
@@ -155,8 +155,8 @@ Deno.test("the command line shows a cluster to a person", async (t) => {
       assert.match(await desk.must("virtx vm kill --selector name=idle --yes"), /(idle\d: killed\n){4}/);
       assert.equal(
         stops.match(/idle/g)?.length,
-        2 * names.length + 2,
-        "created, started, and two asked to stop",
+        names.length + 2,
+        "one operation each to create and start, and two asked to stop",
       );
       await desk.must("virtx vm delete --selector name=idle --storage --yes");
     },
