@@ -190,7 +190,7 @@ export const CustomField = z.strictObject({
 
 /** A definition in a request. Missing fields get their defaults, and so do those that Go writes as null. */
 export const VmdefSchema = z.strictObject({
-  name: text("Name; need not be unique").openapi({ minLength: 1, maxLength: NAME_MAX, example: "web1" }),
+  name: text(`Name; need not be unique. ${newText(NAME_MAX)}`).openapi({ minLength: 1, example: "web1" }),
   cpudef: Cpudef,
   memory: z.strictObject({
     total: int32("MiB", MEMORY_MAX_MIB, 1),
@@ -219,9 +219,7 @@ export const VmdefSchema = z.strictObject({
   os: z.enum(model.GUEST_SYSTEMS).optional().openapi({
     description: `The guest OS. windows gets local time, Hyper-V enlightenments and a USB tablet. ${KEPT}`,
   }),
-  description: text(`Free text; empty: none. ${KEPT}`).optional().openapi({
-    maxLength: DESCRIPTION_MAX,
-  }),
+  description: text(`Free text; empty: none. ${newText(DESCRIPTION_MAX)} ${KEPT}`).optional(),
   tpm: flag(`An emulated TPM 2.0. ${KEPT}`).optional(),
   secure_boot: flag(`With uefi: only signed systems boot. It cannot be changed later. ${KEPT}`).optional(),
   network_boot: z.enum(model.NETWORK_BOOTS).optional().openapi({
@@ -503,3 +501,8 @@ export const ImportVerdictSchema = DefinitionVerdictSchema.extend({
   keeps: z.array(text("What stays as it is")),
   changes: z.array(text("What is done")),
 }).openapi("ImportVerdict") satisfies z.ZodType<model.ImportVerdict>;
+
+/** Not a `maxLength`, because answers have the longer texts that other tools give a VM. */
+function newText(max: number): string {
+  return `A new one has at most ${max} characters.`;
+}
