@@ -26,7 +26,7 @@ if ("WorkerGlobalScope" in globalThis) {
   const { serveProbe } = await import("./lib/iscsi/probe.ts");
   await serveProbe();
 } else if (Deno.args[0] === "--network-agent") {
-  const { serveAgent } = await import("./lib/network/agent/agent.ts");
+  const { serveAgent } = await import("./lib/features/networks/server/agent/agent.ts");
   await serveAgent();
   Deno.exit(0);
 } else if (Deno.args[0] === "--self-test") {

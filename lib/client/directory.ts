@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { HostState } from "../model/enums.ts";
 import { isNotFound, VirtxError } from "../model/error.ts";
-import { listBackups } from "./backup_lists.ts";
+import { listBackups } from "../features/backups/client/backup_lists.ts";
 import type { Cluster } from "./cluster.ts";
 import { type HostItem, hostNames } from "./hosts.ts";
 import { exactMatch } from "./resolve.ts";

@@ -7,7 +7,7 @@ import { enumName, HostState, Runstate } from "../model/enums.ts";
 import type { MigrationInfo } from "../model/vm.ts";
 import { Sockets } from "../posix/sockets.ts";
 import { Job } from "../std/regularly.ts";
-import { jobOf, type PlanStatus } from "../vm/backups/plans.ts";
+import { jobOf, type PlanStatus } from "../features/backups/server/plans.ts";
 import type { OtherHosts } from "./cluster.ts";
 import type { LocalHost } from "./local_host.ts";
 import { footingsOf } from "./own_faults.ts";

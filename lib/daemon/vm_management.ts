@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { ClusterPlatform } from "../host/cluster_platform.ts";
 import { Equipment } from "../host/equipment.ts";
-import { Networks } from "../network/networks.ts";
+import { Networks } from "../features/networks/server/networks.ts";
 import { HttpMigrationPeers } from "../peers/http_migrations.ts";
 import { unlessMissing } from "../posix/unless_missing.ts";
 import { baseRecords } from "../registry/base_record.ts";

@@ -3,7 +3,7 @@ import { logPeriodicFailure } from "../diagnostics/defect.ts";
 import { newIdOfHost } from "../model/cluster/host_id.ts";
 import { inBackground } from "../std/background.ts";
 import { regularly } from "../std/regularly.ts";
-import type { Track } from "../vm/backups/schedule.ts";
+import type { Track } from "../features/backups/server/schedule.ts";
 import { IdleDisks } from "../host/idle_disks.ts";
 import { SerialLogs } from "../host/serial_logs.ts";
 import { IoRecovery } from "../vm/guest/io_recovery.ts";

@@ -7,7 +7,7 @@ import { DEFAULT_CONFIG_PATH } from "../daemon/settings.ts";
 import { STATE_DIRECTORY } from "../daemon/start_context.ts";
 import { HostState } from "../model/enums.ts";
 import { errorMessage, VirtxError } from "../model/error.ts";
-import { AGENT_SERVICE } from "../network/agent_paths.ts";
+import { AGENT_SERVICE } from "../model/network_agent.ts";
 import { AuthorityFile } from "../pki/authority_file.ts";
 import { NO_HOLDER } from "../pki/ca_state.ts";
 import { LibvirtFiles } from "../pki/libvirt_files.ts";

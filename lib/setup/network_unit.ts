@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { AGENT_SERVICE } from "../network/agent_paths.ts";
+import { AGENT_SERVICE } from "../model/network_agent.ts";
 import { readIfAny } from "../posix/read_if_any.ts";
 import { READABLE } from "./changed_files.ts";
 import { hardening, isOurUnit, PACKAGED_NAMES, UNIT_MARK } from "./service_unit.ts";

@@ -13,11 +13,11 @@ import type { CustomField } from "../model/vm.ts";
 import type { Registry } from "../registry/registry.ts";
 import { inBackground } from "../std/background.ts";
 import { once } from "../std/once.ts";
-import type { BackupsOptions } from "./backups/backups.ts";
-import type { DrillsOptions } from "./backups/drills.ts";
-import { type BackupPlan, type PlanStatus, type Track, vmsOfJob } from "./backups/plans.ts";
-import type { BackupSchedule } from "./backups/schedule.ts";
-import type { BackupServices } from "./backups/targets.ts";
+import type { BackupsOptions } from "../features/backups/server/backups.ts";
+import type { DrillsOptions } from "../features/backups/server/drills.ts";
+import { type BackupPlan, type PlanStatus, type Track, vmsOfJob } from "../features/backups/server/plans.ts";
+import type { BackupSchedule } from "../features/backups/server/schedule.ts";
+import type { BackupServices } from "../features/backups/server/targets.ts";
 import type { Changes } from "./changes/changes.ts";
 import { thaw } from "./guest/freezes.ts";
 import type { DiskUseCases } from "./interfaces/disk_use_cases.ts";
@@ -68,21 +68,30 @@ export class DiskCare implements DiskUseCases {
   readonly templates = once(async () => new (await import("./changes/templates.ts")).Templates(this.#o));
   readonly space = once(async () => new (await import("./disk_space.ts")).DiskSpace(this.#o));
   readonly backups = once(async () =>
-    new (await import("./backups/backups.ts")).Backups({ ...this.#o, store: await this.#o.storage.backups() })
+    new (await import("../features/backups/server/backups.ts")).Backups({
+      ...this.#o,
+      store: await this.#o.storage.backups(),
+    })
   );
   readonly offsite = once(async () => {
     const store = await this.#o.storage.backups();
-    return new (await import("./backups/offsite.ts")).Offsite({ ...this.#o, store });
+    return new (await import("../features/backups/server/offsite.ts")).Offsite({ ...this.#o, store });
   });
   readonly drills = once(async () =>
-    new (await import("./backups/drills.ts")).Drills({ ...this.#o, store: await this.#o.storage.backups() })
+    new (await import("../features/backups/server/drills.ts")).Drills({
+      ...this.#o,
+      store: await this.#o.storage.backups(),
+    })
   );
   readonly #gaps = once(async () =>
-    new (await import("./backups/gaps.ts")).BackupGaps({ ...this.#o, store: await this.#o.storage.backups() })
+    new (await import("../features/backups/server/gaps.ts")).BackupGaps({
+      ...this.#o,
+      store: await this.#o.storage.backups(),
+    })
   );
   readonly #schedule = once(async () => {
     const [backups, store] = [await this.backups(), await this.#o.storage.backups()];
-    return new (await import("./backups/schedule.ts")).BackupSchedule({
+    return new (await import("../features/backups/server/schedule.ts")).BackupSchedule({
       ...this.#o,
       backups,
       store,

@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { dnsmasqConfig } from "../../lib/network/agent/dnsmasq.ts";
-import { floodCommands } from "../../lib/network/agent/devices.ts";
-import { ruleset } from "../../lib/network/agent/ruleset.ts";
-import { hostPlan } from "../../lib/network/host_plan.ts";
-import { PlanSchema } from "../../lib/network/plan.ts";
-import type { Firewall } from "../../lib/wire/networks.ts";
+import { dnsmasqConfig } from "../../lib/features/networks/server/agent/dnsmasq.ts";
+import { floodCommands } from "../../lib/features/networks/server/agent/devices.ts";
+import { ruleset } from "../../lib/features/networks/server/agent/ruleset.ts";
+import { hostPlan } from "../../lib/features/networks/server/host_plan.ts";
+import { PlanSchema } from "../../lib/features/networks/server/plan.ts";
+import type { Firewall } from "../../lib/features/networks/schema/networks.ts";
 import { TestLab } from "../../tests/lab/support/test_lab.ts";
 import { CREATE, Desk } from "../../tests/long/support/desk.ts";
 import { setUpForNetworks } from "../../tests/long/support/network_lab.ts";

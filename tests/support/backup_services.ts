@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { BACKUP_JOBS, BACKUP_TARGETS } from "../../lib/registry/backup_objects.ts";
+import { BACKUP_JOBS, BACKUP_TARGETS } from "../../lib/features/backups/server/objects.ts";
 import { ClusterObjects } from "../../lib/registry/cluster_objects.ts";
 import { WorkSlots } from "../../lib/registry/work_slots.ts";
-import type { BackupServices } from "../../lib/vm/backups/targets.ts";
+import type { BackupServices } from "../../lib/features/backups/server/targets.ts";
 import type { SharedStorage } from "./shared_storage.ts";
 
 /** Jobs and targets for a host without a CA. Its secrets stay in memory. */

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { X509Certificate } from "node:crypto";
-import { IPMITOOL } from "../../lib/fence/ipmi.ts";
+import { IPMITOOL } from "../../lib/features/ha/server/fence/ipmi.ts";
 import { awaitedLater } from "../../lib/std/background.ts";
 import { run } from "../../scripts/command.ts";
 import { until } from "../../scripts/lab/until.ts";

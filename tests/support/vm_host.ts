@@ -24,7 +24,7 @@ import { SignsOfLife } from "../../lib/registry/signs_of_life.ts";
 import type { Storage, StorageOptions } from "../../lib/storage/host/storage.ts";
 import type { MigrationPeers } from "../../lib/vm/interfaces/migration_peers.ts";
 import { createVmService, type VmService } from "../../lib/vm/service.ts";
-import type { BackupServices } from "../../lib/vm/backups/targets.ts";
+import type { BackupServices } from "../../lib/features/backups/server/targets.ts";
 import { backupServices } from "./backup_services.ts";
 import { MonitoredHost } from "./monitored_host.ts";
 import { SharedStorage } from "./shared_storage.ts";

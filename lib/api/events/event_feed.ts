@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { Inventory } from "../../cluster/inventory/inventory.ts";
-import type { HaUseCases } from "../../ha/use_cases.ts";
+import type { HaUseCases } from "../../features/ha/server/use_cases.ts";
 import { VirtxError } from "../../model/error.ts";
 import { Job } from "../../std/regularly.ts";
 import type { Operations } from "../../vm/operations/operations.ts";

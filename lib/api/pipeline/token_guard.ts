@@ -22,8 +22,8 @@ import {
   type Vmdef,
 } from "../../model/vm.ts";
 import { isInScope, matchesPattern, type Scoped, type VmScope } from "../../model/access/vm_scope.ts";
-import type { Networks } from "../../network/networks.ts";
-import { managedNic } from "../../network/nics.ts";
+import type { Networks } from "../../features/networks/server/networks.ts";
+import { managedNic } from "../../host/nics.ts";
 import { ALWAYS_RESPONSIVE, type Responsive } from "../../posix/files.ts";
 import { planUndo } from "../../vm/changes/undo_plan.ts";
 import type { StoredData } from "../../vm/ownership/stored_data.ts";
@@ -221,7 +221,10 @@ export class TokenGuard {
       }
       // The rest of the subnet belongs to other machines.
       const ip = managedNic(withKeptSettings(def, before), at)?.ip;
-      if (ip && network.range && !(await import("../../network/addresses.ts")).isInRange(network, ip)) {
+      if (
+        ip && network.range &&
+        !(await import("../../features/networks/server/addresses.ts")).isInRange(network, ip)
+      ) {
         throw new VirtxError(
           "denied",
           `This is not allowed: ${ip} is outside the range of network "${name}"`,

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { BACKUP_JOB } from "./backup_jobs.ts";
+import { BACKUP_JOB } from "../../features/backups/cli/apply.ts";
 import type { Kind } from "./kind.ts";
-import { FIREWALL, NETWORK } from "./networks.ts";
+import { FIREWALL, NETWORK } from "../../features/networks/cli/apply.ts";
 import { clusterObject, namedObject } from "./objects.ts";
 import { PRESET } from "./presets.ts";
 import { IMAGE, POOL } from "./storage.ts";

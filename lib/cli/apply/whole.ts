@@ -6,7 +6,7 @@ import { allDisks, isWritten, type Vmdef } from "../../model/vm.ts";
 import { listed } from "../../std/listed.ts";
 import type { Declaration, Planned, Refuse } from "./declared.ts";
 import { idOf, type Site } from "./kind.ts";
-import { tagsKept } from "./networks.ts";
+import { tagsKept } from "../../features/networks/cli/apply.ts";
 
 /** @returns the pruned VMs that have to go first, because others get their addresses */
 export async function checkWhole(
@@ -33,7 +33,14 @@ export async function checkWhole(
     await checkUnused(step, vms, flawed, site, refuse);
   }
   const hasNetworks = steps.some(({ kind, vm }) => kind === "network" || vm?.def?.nets.some(networkOf));
-  if (hasNetworks) await (await import("./network_state.ts")).checkNetworks(steps, flawed, site, refuse);
+  if (hasNetworks) {
+    await (await import("../../features/networks/cli/network_state.ts")).checkNetworks(
+      steps,
+      flawed,
+      site,
+      refuse,
+    );
+  }
   return new Set(vms.flatMap(({ after }) => after.filter(({ action }) => action === "delete")));
 }
 

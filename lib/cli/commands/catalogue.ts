@@ -5,7 +5,7 @@ import { CLUSTER_COMMANDS, EVENT_COMMANDS } from "./cluster.ts";
 import { COMMON_FLAGS } from "./common.ts";
 import { withDryRun } from "./dry_run.ts";
 import { CONFIG_COMMANDS, GENERAL_COMMANDS } from "./general.ts";
-import { HA_COMMANDS } from "./ha.ts";
+import { HA_COMMANDS } from "../../features/ha/cli/commands.ts";
 import { HOST_COMMANDS } from "./host.ts";
 import { IMAGE_COMMANDS } from "./image.ts";
 import { LEASE_COMMANDS } from "./lease.ts";
@@ -14,14 +14,14 @@ import {
   HOST_MAINTENANCE_COMMANDS,
   PLACEMENT_COMMANDS,
 } from "./maintenance.ts";
-import { FIREWALL_COMMANDS, NETWORK_COMMANDS } from "./network.ts";
+import { FIREWALL_COMMANDS, NETWORK_COMMANDS } from "../../features/networks/cli/commands.ts";
 import { OIDC_COMMANDS } from "./oidc.ts";
 import { OPERATION_COMMANDS } from "./operation.ts";
 import { PRESET_COMMANDS } from "./preset.ts";
 import { NOTIFY_COMMANDS, PROBLEM_COMMANDS } from "./problem.ts";
 import { SECRET_COMMANDS } from "./secret.ts";
-import { BACKUP_COMMANDS } from "./backup.ts";
-import { BACKUP_JOB_COMMANDS } from "./backup_jobs.ts";
+import { BACKUP_COMMANDS } from "../../features/backups/cli/commands.ts";
+import { BACKUP_JOB_COMMANDS } from "../../features/backups/cli/job_commands.ts";
 import { SNAPSHOT_COMMANDS } from "./snapshot.ts";
 import { STORAGE_COMMANDS } from "./storage.ts";
 import { TOKEN_COMMANDS } from "./token.ts";

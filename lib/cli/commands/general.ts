@@ -168,7 +168,7 @@ export const GENERAL_COMMANDS: readonly Command[] = [
         summary: "One of two hosts loses its power",
       },
     ],
-    load: () => import("../run/simulate.ts"),
+    load: () => import("../../features/ha/cli/simulate.ts"),
   },
   {
     path: ["completion"],

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { Command } from "../core/command.ts";
 import { HOST, YES_FLAG } from "./common.ts";
-import { FENCING_COMMANDS } from "./fencing.ts";
+import { FENCING_COMMANDS } from "../../features/ha/cli/fence_commands.ts";
 import { MAPPING_COMMANDS } from "./hardware.ts";
 
 export const HOST_COMMANDS: readonly Command[] = [

@@ -181,7 +181,7 @@ export const STORAGE_COMMANDS: readonly Command[] = [
       "was frozen while another one took its VM over. It is not for LUNs that guests share or reserve themselves.",
     arguments: [LUN, { name: "state", summary: "on or off", kind: "word", choices: ["on", "off"] }],
     examples: [{ command: "virtx storage fence 600a098038303053 on", summary: "Beside the lease" }],
-    load: () => import("../run/storage/storage_fence.ts"),
+    load: () => import("../../features/ha/cli/storage_fence.ts"),
   },
   {
     path: ["storage", "wipe"],

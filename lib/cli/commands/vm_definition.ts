@@ -322,7 +322,7 @@ export const VM_DEFINITION_COMMANDS: readonly Command[] = [
       ...WAIT_FLAGS,
     ],
     examples: [{ command: "virtx vm backup web2", summary: "Into the main pool" }],
-    load: () => import("../run/vm/vm_backup.ts"),
+    load: () => import("../../features/backups/cli/vm_backup.ts"),
   },
   {
     path: ["vm", "move-disk"],

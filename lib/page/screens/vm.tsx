@@ -31,7 +31,7 @@ const DEFINITION_MS = 30_000;
 
 const Disks = lazy(async () => (await import("./vm_disks.tsx")).Disks);
 const Snapshots = lazy(async () => (await import("./vm_snapshots.tsx")).Snapshots);
-export const Backups = lazy(async () => (await import("./backups.tsx")).Backups);
+export const Backups = lazy(async () => (await import("../../features/backups/web/backups.tsx")).Backups);
 
 /** One VM: its state and actions, and a tab. */
 export function VmScreen({ uuid, tab }: { readonly uuid: string; readonly tab: string }) {

@@ -11,7 +11,7 @@ import { orRefusal, VirtxError } from "../../model/error.ts";
 import { vmLeaseKey } from "../../model/storage/lease_key.ts";
 import { variablesPath } from "../../model/paths.ts";
 import type { MigrationVerdict } from "../../model/vm.ts";
-import type { Networks } from "../../network/networks.ts";
+import type { Networks } from "../../features/networks/server/networks.ts";
 import { onStorage } from "../../posix/storage_error.ts";
 import type { RecordedDefinition } from "../../registry/registry.ts";
 import type { Storage } from "../../storage/host/storage.ts";

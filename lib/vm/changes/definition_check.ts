@@ -18,7 +18,7 @@ import { fieldOfNeed, needsIn } from "../../model/definition/needs.ts";
 import { networkOf } from "../../model/network.ts";
 import { didYouMean } from "../../model/suggest.ts";
 import { allDisks, type DefinitionVerdict, namedDisks, vcpus, type Vmdef } from "../../model/vm.ts";
-import type { Networks } from "../../network/networks.ts";
+import type { Networks } from "../../features/networks/server/networks.ts";
 import type { DefinitionIndex } from "../ownership/definition_index.ts";
 import type { DiskPool } from "../../storage/drivers/driver.ts";
 import { namesOverlap } from "../../storage/drivers/lun/block_devices.ts";

@@ -15,7 +15,7 @@ import { GUEST_LEASES_MAX } from "../../model/lease.ts";
 import { leaseKey } from "../../model/storage/lease_key.ts";
 import type { ApplyMode, EditStep } from "../../model/live_edit.ts";
 import { allDisks, ownsStorage, type Vmdef } from "../../model/vm.ts";
-import type { Networks } from "../../network/networks.ts";
+import type { Networks } from "../../features/networks/server/networks.ts";
 import type { Storage } from "../../storage/host/storage.ts";
 import { readyToOpen } from "../ownership/kept_owners.ts";
 import { type ChangeOutcome, withWarning } from "../interfaces/use_cases.ts";

@@ -7,7 +7,7 @@ import type { GuestInfo } from "../../model/api.gen.ts";
 import { Runstate } from "../../model/enums.ts";
 import { VirtxError } from "../../model/error.ts";
 import { type AgentReport, type AgentTask, NO_REPORT } from "../../model/guest.ts";
-import type { Networks } from "../../network/networks.ts";
+import type { Networks } from "../../features/networks/server/networks.ts";
 import { SingleFlight } from "../../std/single_flight.ts";
 import type { LocalVms } from "../local/local_vms.ts";
 

@@ -29,7 +29,7 @@ export interface DesiredStatesOptions {
 
 /**
  * Records what people want of VMs with high availability, when they start, stop or delete them. What happens
- * without virtxd, as by virsh or inside the guest, is noticed by lib/ha.
+ * without virtxd, as by virsh or inside the guest, is noticed by HA.
  */
 export class DesiredStates {
   readonly #o: DesiredStatesOptions;
@@ -145,7 +145,7 @@ export class DesiredStates {
     for (const vm of [...this.#unrecorded]) if (!this.#underWay.has(vm)) await this.#recordStop(vm);
   }
 
-  /** Ends the high availability of a VM that was deleted. If that fails, lib/ha notices that it is gone. */
+  /** Ends the high availability of a VM that was deleted. If that fails, HA notices that it is gone. */
   async deleted(vm: string): Promise<void> {
     await this.#logged(vm, (records) => records.change(vm, (record) => ({ ...record, isDisabled: true })));
   }

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { diskRef } from "../../model/storage/disk_ref.ts";
 import type { Mode } from "../../model/dry_run.ts";
-import type { Networks } from "../../network/networks.ts";
+import type { Networks } from "../../features/networks/server/networks.ts";
 import type { Attachments, Start } from "../attach/attachments.ts";
 import type { Equipment } from "../../host/equipment.ts";
 import { adaptingAll, equip, equipConsoles } from "./equipping.ts";

@@ -11,7 +11,7 @@ import type { BackedUpDisk, Backup, BackupOptions } from "../../model/storage/ba
 import type { Mode } from "../../model/dry_run.ts";
 import type { Image } from "../../model/storage/image.ts";
 import type { SnapshotOptions } from "../../model/storage/snapshot.ts";
-import type { GuestFiles } from "../../storage/guestfs/guest_files.ts";
+import type { GuestFiles } from "../../features/backups/server/guestfs/guest_files.ts";
 import type { OperationControl } from "../operations/operation_handle.ts";
 import type { Workflow } from "./workflow.ts";
 

@@ -20,7 +20,7 @@ import { isKeptNet } from "../../model/definition/kept.ts";
 import { installedGnutls, rekeysSafely } from "../../libvirt/migration/gnutls.ts";
 import { seedPath } from "../../model/paths.ts";
 import { COPIES_NEED, isAboutQemu, TPM_NEED } from "../../model/definition/needs.ts";
-import { managedNicsIn } from "../../network/nics.ts";
+import { managedNicsIn } from "../../host/nics.ts";
 import { allDisks, isWritten, type LocalDisk, vcpus } from "../../model/vm.ts";
 import { readIfAny } from "../../posix/read_if_any.ts";
 import type { Storage } from "../../storage/host/storage.ts";

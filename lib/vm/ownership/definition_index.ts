@@ -9,7 +9,7 @@ import { diskRef, needsLease } from "../../model/storage/disk_ref.ts";
 import { HostState, Runstate } from "../../model/enums.ts";
 import { VirtxError } from "../../model/error.ts";
 import { isUuid } from "../../model/uuid.ts";
-import { networkIdsIn } from "../../network/nics.ts";
+import { networkIdsIn } from "../../host/nics.ts";
 import type { RecordedDefinition, Registry } from "../../registry/registry.ts";
 import { forEachConcurrently } from "../../std/concurrently.ts";
 import { isSameData } from "../../std/json.ts";

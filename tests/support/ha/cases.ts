@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { readScenario } from "../../../lib/cli/simulation/read_scenario.ts";
-import type { Scenario } from "../../../lib/ha/simulate/scenario.ts";
+import { readScenario } from "../../../lib/features/ha/cli/simulation/read_scenario.ts";
+import type { Scenario } from "../../../lib/features/ha/model/simulate/scenario.ts";
 
 /** A scenario with a name, and where each VM must be at its end. */
 export interface Case {

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { silentLogger } from "../../../lib/diagnostics/log.ts";
 import { Metrics } from "../../../lib/diagnostics/metrics.ts";
-import { HaLoop } from "../../../lib/ha/loop.ts";
+import { HaLoop } from "../../../lib/features/ha/server/loop.ts";
 import { HostState, Runstate } from "../../../lib/model/enums.ts";
 import { DEFAULT_OWNER_POLICY, type HaVmState } from "../../../lib/model/cluster/ha.ts";
 import { firstRecord } from "../../../lib/model/cluster/ha_record.ts";

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
-import type { step } from "../../../lib/ha/decide/step.ts";
+import type { step } from "../../../lib/features/ha/model/decide/step.ts";
 
 /** A rule of the decision core, broken by replacing a text in one of its files. */
 export type Mutant = readonly [fault: string, file: string, text: string, replacement: string];
@@ -151,7 +151,7 @@ export const MUTANTS: readonly Mutant[] = [
   ["all VMs start at once", "step", "free-- <= 0", "false"],
 ];
 
-const CORE = new URL("../../../lib/ha/decide/", import.meta.url);
+const CORE = new URL("../../../lib/features/ha/model/decide/", import.meta.url);
 
 /** Loads a copy of the core with the fault. It fails if the core no longer has the text exactly once. */
 export async function mutated(

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { DEFAULT_HA_SETTINGS } from "../../../lib/ha/decide/types.ts";
-import type { Invariant } from "../../../lib/ha/simulate/invariants.ts";
+import { DEFAULT_HA_SETTINGS } from "../../../lib/features/ha/model/decide/types.ts";
+import type { Invariant } from "../../../lib/features/ha/model/simulate/invariants.ts";
 import {
   type EventKind,
   HOST_EVENTS,
@@ -8,8 +8,8 @@ import {
   type Scenario,
   type ScenarioEvent,
   VM_EVENTS,
-} from "../../../lib/ha/simulate/scenario.ts";
-import { type Outcome, simulate } from "../../../lib/ha/simulate/simulate.ts";
+} from "../../../lib/features/ha/model/simulate/scenario.ts";
+import { type Outcome, simulate } from "../../../lib/features/ha/model/simulate/simulate.ts";
 import { DEFAULT_HA_POLICY } from "../../../lib/model/cluster/ha_record.ts";
 import { deadAfterS } from "../../../lib/model/lease.ts";
 import { NO_RULES } from "../../../lib/model/placement_rules.ts";

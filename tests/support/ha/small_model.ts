@@ -1,12 +1,12 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { step } from "../../../lib/ha/decide/step.ts";
+import { step } from "../../../lib/features/ha/model/decide/step.ts";
 import {
   type Action,
   DEFAULT_HA_SETTINGS,
   type Guest,
   INITIAL_STATE,
   type Observation,
-} from "../../../lib/ha/decide/types.ts";
+} from "../../../lib/features/ha/model/decide/types.ts";
 import {
   DEFAULT_HA_POLICY,
   firstRecord,

@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
-import { parseRule } from "../../../lib/cli/changes/firewall_rules.ts";
-import { blockingTables } from "../../../lib/doctor/network_advice.ts";
+import { parseRule } from "../../../lib/features/networks/cli/firewall_rules.ts";
+import { blockingTables } from "../../../lib/features/networks/doctor/network_advice.ts";
 import { tapOf } from "../../../lib/domain_xml/managed_nics.ts";
-import type { Plan, Port } from "../../../lib/network/plan.ts";
+import type { Plan, Port } from "../../../lib/features/networks/server/plan.ts";
 import { until } from "../../../scripts/lab/until.ts";
 import { paths } from "./paths.ts";
 import { network, port, UUIDS, type WiredHosts } from "./wired_hosts.ts";

@@ -1,11 +1,11 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { tapOf } from "../../../lib/domain_xml/managed_nics.ts";
 import { bridgeOf } from "../../../lib/model/network.ts";
-import { agentPaths } from "../../../lib/network/agent_paths.ts";
-import { judge } from "../../../lib/network/check.ts";
-import { EMPTY_PLAN, type Plan, type Port, subnetsOf } from "../../../lib/network/plan.ts";
-import { type NetworkRequest, newNetwork } from "../../../lib/network/settings.ts";
-import type { Network } from "../../../lib/wire/networks.ts";
+import { agentPaths } from "../../../lib/model/network_agent.ts";
+import { judge } from "../../../lib/features/networks/server/check.ts";
+import { EMPTY_PLAN, type Plan, type Port, subnetsOf } from "../../../lib/features/networks/server/plan.ts";
+import { type NetworkRequest, newNetwork } from "../../../lib/features/networks/server/settings.ts";
+import type { Network } from "../../../lib/features/networks/schema/networks.ts";
 import { must } from "../../../scripts/command.ts";
 import { Realm } from "../../../scripts/lab/realm.ts";
 import { VIRTXD } from "../program.ts";

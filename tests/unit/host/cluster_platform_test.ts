@@ -2,8 +2,8 @@
 /** Unequal hosts. libvirt's test driver has the real definitions of CPU models. */
 import assert from "node:assert/strict";
 import { buildDomainXml, type DomainContext, parseDomainCapabilities } from "../../../lib/domain_xml/mod.ts";
-import { lacking } from "../../../lib/ha/observe/fitness.ts";
-import type { HaParts } from "../../../lib/ha/observe/parts.ts";
+import { lacking } from "../../../lib/features/ha/server/observe/fitness.ts";
+import type { HaParts } from "../../../lib/features/ha/server/observe/parts.ts";
 import { ClusterPlatform } from "../../../lib/host/cluster_platform.ts";
 import { Equipment } from "../../../lib/host/equipment.ts";
 import { placementHost } from "../../../lib/placement/from_inventory.ts";

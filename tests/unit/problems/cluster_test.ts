@@ -6,12 +6,12 @@ import { type Fault, Health } from "../../../lib/diagnostics/health.ts";
 import { silentLogger as log } from "../../../lib/diagnostics/log.ts";
 import { type ErrorKind, VirtxError } from "../../../lib/model/error.ts";
 import { LocalProblems } from "../../../lib/problems/local_problems.ts";
-import type { Batch } from "../../../lib/problems/notify/message.ts";
-import { Notifier } from "../../../lib/problems/notify/notifier.ts";
+import type { Batch } from "../../../lib/features/notifications/server/message.ts";
+import { Notifier } from "../../../lib/features/notifications/server/notifier.ts";
 import { ProblemList } from "../../../lib/problems/problem_list.ts";
 import { ByteReader, ByteWriter } from "../../../lib/wire/bytes.ts";
 import { HostReportSchema, NO_FAULTS, readReport, writeReport } from "../../../lib/wire/host_report.ts";
-import type { NotifyTarget } from "../../../lib/wire/notify.ts";
+import type { NotifyTarget } from "../../../lib/features/notifications/schema/targets.ts";
 import { seededRandom } from "../../support/virtual_time.ts";
 
 const FULL: Fault = { code: "pool_full", subject: "pool:/vms", reason: "full" };

@@ -54,9 +54,9 @@ Deno.test("a feature affects the tests of the executable that name it, and the c
   const sources = new Map([
     ["lib/vm/backups/job.ts", ""],
     ["lib/vm/create.ts", 'import "./backups/job.ts";'],
-    ["lib/page/objects/firewalls.tsx", ""],
+    ["lib/features/networks/web/firewalls.tsx", ""],
     ["lib/vm/shared.ts", ""],
-    ["tests/lab/backups_test.ts", ""],
+    ["tests/lab/features/backups/backups_test.ts", ""],
     ["tests/lab/life_test.ts", "client.createBackup(); hasHappened();"],
     ["tests/lab/page_test.ts", ""],
     ["tests/long/all_test.ts", 'import "../lab/life_test.ts";'],
@@ -64,7 +64,7 @@ Deno.test("a feature affects the tests of the executable that name it, and the c
   ]);
   const names = (path: string) => testsOf([path], sources).map((test) => /(\w+)_test/.exec(test)?.[1]);
   assert.deepEqual(names("lib/vm/backups/job.ts"), ["backups", "life", "all", "create"]);
-  assert.deepEqual(names("lib/page/objects/firewalls.tsx"), ["page"]);
+  assert.deepEqual(names("lib/features/networks/web/firewalls.tsx"), ["page"]);
   assert.deepEqual(names("lib/vm/shared.ts"), ["backups", "life", "page", "all"]);
   assert.deepEqual(new Dependencies(sources).withImporters(["lib/vm/backups/job.ts", "README.md"]), [
     "lib/vm/backups/job.ts",

@@ -45,7 +45,7 @@ Deno.test("resuming a shard leaves out what has passed, and takes nothing from o
 
 Deno.test("only a suite gets the whole check, and only what needs the build gets one", () => {
   assert.deepEqual(plan("lab").steps, ["build", "guests", "check"]);
-  assert.deepEqual(plan("tests/lab/ha_test.ts").steps, ["build", "guests", "types"]);
+  assert.deepEqual(plan("tests/lab/features/ha/ha_test.ts").steps, ["build", "guests", "types"]);
   assert.deepEqual(plan("unit/main_test.ts").steps, ["build", "types"]);
   assert.deepEqual(plan("unit/scripts/junit_test.ts").steps, ["types"]);
 });

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import type { HaUseCases } from "../../../ha/use_cases.ts";
+import type { HaUseCases } from "../../../features/ha/server/use_cases.ts";
 import { respondEmpty, respondJson } from "../../../http/respond.ts";
 import { ENVIRONMENT_CD, isTransferPath, type OvaProposal } from "../../../model/storage/ova.ts";
 import { isOwn } from "../../../model/paths.ts";

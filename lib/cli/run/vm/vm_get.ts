@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { backupsIfKnown } from "../../../client/backup_lists.ts";
+import { backupsIfKnown } from "../../../features/backups/client/backup_lists.ts";
 import { findVm } from "../../../client/directory.ts";
 import { guestIfKnown } from "../../../client/guest.ts";
 import { ASIDE_MS, ifKnown } from "../../../client/optional.ts";

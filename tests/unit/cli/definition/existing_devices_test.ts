@@ -7,7 +7,7 @@ import { ExistingVm } from "../../../../lib/cli/definition/existing_vm.ts";
 import { definitionFromFlags } from "../../../../lib/cli/definition/flags.ts";
 import { definitionTree } from "../../../../lib/cli/definition/print.ts";
 import { readDefinition } from "../../../../lib/cli/definition/read.ts";
-import { reconnectedNets } from "../../../../lib/cli/definition/restored_nets.ts";
+import { reconnectedNets } from "../../../../lib/features/backups/cli/restored_nets.ts";
 import { VirtxError } from "../../../../lib/model/error.ts";
 import { allDisks, type Vmdef } from "../../../../lib/model/vm.ts";
 

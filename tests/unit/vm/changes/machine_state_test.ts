@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
 import { silentLogger } from "../../../../lib/diagnostics/log.ts";
-import { planInPlace } from "../../../../lib/model/restore/in_place.ts";
-import { planNewVm } from "../../../../lib/model/restore/new_vm.ts";
+import { planInPlace } from "../../../../lib/features/backups/model/restore/in_place.ts";
+import { planNewVm } from "../../../../lib/features/backups/model/restore/new_vm.ts";
 import { buildDomainXml } from "../../../../lib/domain_xml/build.ts";
 import { withVariablesFile } from "../../../../lib/domain_xml/copies/variables.ts";
 import { Firmware } from "../../../../lib/model/enums.ts";

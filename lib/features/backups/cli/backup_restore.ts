@@ -1,0 +1,60 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import { backupsOf } from "../client/backup_owners.ts";
+import { chooseIntactBackup, earlierVmText } from "../client/backups.ts";
+import { directoryOf } from "../../../client/directory.ts";
+import { HostState } from "../../../model/enums.ts";
+import { VirtxError } from "../../../model/error.ts";
+import { pathOfPool } from "../../../cli/changes/disk_pools.ts";
+import type { Context } from "../../../cli/core/command.ts";
+import type { ExitCode } from "../../../cli/core/exit_code.ts";
+import type { Input } from "../../../cli/core/input.ts";
+import { sanitize } from "../../../cli/output/sanitize.ts";
+import { restoreAsNewVm } from "./restore_new_vm.ts";
+import { restoreInPlace } from "./restore_in_place.ts";
+
+/** `backup restore`. */
+export async function run(context: Context, input: Input): Promise<ExitCode> {
+  const cluster = await context.cluster();
+  const directory = await directoryOf(cluster);
+  const names = [input.argument("backup")];
+  const { vm, exists, backups } = await backupsOf(cluster, input.required("vm"), { names }, directory);
+  const backup = chooseIntactBackup(backups, vm, input.argument("backup"));
+  const pool = input.string("pool");
+  const choice = {
+    disks: input.strings("disk"),
+    exclude: input.strings("exclude"),
+    pool: pool === undefined ? undefined : await pathOfPool(pool, cluster, "--pool"),
+  };
+  const restore = { context, input, cluster, source: { backup, backups }, choice };
+  const isCopy = input.string("name") !== undefined;
+  if (isCopy || !exists) {
+    if (input.flag("pair")) throw new VirtxError("invalid", "--pair is for a restore in place");
+    const { name } = backup.vmdef;
+    const isTaken = !isCopy && directory.vms.some((other) => other.name === name);
+    if (isTaken && !input.flag("allow-duplicate-name") && !input.flag("dry-run")) {
+      throw new VirtxError(
+        "duplicate",
+        `Cannot restore VM "${name}": another VM has that name now.\n` +
+          `${earlierVmText({ uuid: vm.uuid, name, exists, backups }, backup)}\n` +
+          "For its own UUID and addresses, rename the present VM first, or use --allow-duplicate-name",
+      );
+    }
+    if (!isCopy && name !== vm.name) {
+      context.err.line(
+        sanitize(`warning: ${vm.name} comes back as ${name}, its name at the time of the backup`),
+      );
+    }
+    return await restoreAsNewVm(restore, directory);
+  }
+  if ("cstate" in vm && vm.cstate !== HostState.active) {
+    throw new VirtxError(
+      "host_unavailable",
+      `Cannot restore VM "${vm.name}": its host is unreachable, and may still run it. Once that host is off, take ` +
+        `the VM over (virtx vm register ${vm.uuid} --host HOST) and restore again; or make a copy (--name)`,
+    );
+  }
+  if (input.strings("net").length + input.strings("remove-net").length > 0) {
+    throw new VirtxError("invalid", "A restore in place keeps the VM's NICs; use --name, or virtx vm update");
+  }
+  return await restoreInPlace(restore, vm);
+}

@@ -1,0 +1,45 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import { chooseBackup } from "../client/backups.ts";
+import { listBackups } from "../client/backup_lists.ts";
+import { backupsOf, nameInBackup, trashOf } from "../client/backup_owners.ts";
+import type { Cluster } from "../../../client/cluster.ts";
+import { readAs } from "../../../client/read.ts";
+import type { Named } from "../../../client/resolve.ts";
+import { requestFor } from "../../../client/routes.ts";
+import { ownersOf } from "../../../client/stored_names.ts";
+import { VirtxError } from "../../../model/error.ts";
+import { changeEach } from "../../../cli/changes/bulk.ts";
+import type { Context } from "../../../cli/core/command.ts";
+import type { ExitCode } from "../../../cli/core/exit_code.ts";
+import type { Input } from "../../../cli/core/input.ts";
+import { counted } from "../../../cli/output/human.ts";
+
+/** `backup verify`. */
+export async function run(context: Context, input: Input): Promise<ExitCode> {
+  const [cluster, ref, name] = [await context.cluster(), input.argument("vm"), input.string("backup")];
+  if (name !== undefined && ref === undefined) throw new VirtxError("invalid", "--backup needs a VM");
+  const one = ref === undefined ? undefined : await backupsOf(cluster, ref, { names: [name] });
+  if (one) chooseBackup(one.backups, one.vm, name);
+  const vms = one ? [one.vm] : await allOwners(cluster);
+  if (vms.length === 0 && !context.options.quiet) context.err.line("No backups.");
+  return await changeEach({ context, input, cluster, vms, parallel: 1 }, (vm) => ({
+    vm,
+    title: `Verifying the backups of ${vm.name}`,
+    ...requestFor("POST /vms/{uuid}/backups/verify", { uuid: vm.uuid, query: { name } }),
+    done: (result) => {
+      const { verified, unchecked } = readAs("BackupVerification", result);
+      const rest = unchecked.length > 0 ? `; without checksums: ${unchecked.join(", ")}` : "";
+      return `${counted(verified.length, "backup")} verified${rest}`;
+    },
+    details: (result) =>
+      result === undefined
+        ? { verified: null, unchecked: null }
+        : { ...readAs("BackupVerification", result) },
+    begun: "verifying",
+  }));
+}
+
+async function allOwners(cluster: Cluster): Promise<readonly Named[]> {
+  const [backups, vms, trash] = await Promise.all([listBackups(cluster), cluster.vms(), trashOf(cluster)]);
+  return ownersOf(backups, nameInBackup, { vms, trash }).filter(({ backups }) => backups.length > 0);
+}

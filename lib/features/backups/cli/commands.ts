@@ -1,0 +1,155 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import type { Argument, Command } from "../../../cli/core/command.ts";
+import { EXCLUDE_FLAG, VM, WAIT_FLAGS, YES_FLAG } from "../../../cli/commands/common.ts";
+import { DUPLICATE_NAME } from "../../../cli/commands/vm_definition.ts";
+
+const OF_VM: Argument = { ...VM, summary: "Name or UUID, even of a deleted VM" };
+const BACKUP: Argument = { name: "backup", summary: "The backup name, from backup list", kind: "word" };
+const LATEST: Argument = { ...BACKUP, summary: "The backup name (default: the latest)", optional: true };
+
+/** The command that makes a backup is `vm backup`. */
+export const BACKUP_COMMANDS: readonly Command[] = [
+  {
+    path: ["backup", "list"],
+    summary: "List the backups of one VM or of all",
+    description: "virtx vm backup makes one. vm update --backup-every makes them regularly.",
+    arguments: [{ ...OF_VM, optional: true }],
+    examples: [{ command: "virtx backup list", summary: "All backups, the oldest first" }],
+    load: () => import("./backup_list.ts"),
+  },
+  {
+    path: ["backup", "restore"],
+    summary: "Restore a backup as a new VM, or in place",
+    description:
+      "With --name, it becomes another VM with its own MAC addresses. A VM that was deleted comes back with " +
+      "its UUID, addresses and backups. Otherwise the VM must be off, and have no snapshots. It keeps its definition " +
+      "and gets new disk files, and the old ones go to the trash. The question and --dry-run " +
+      "show which disk replaces which.\n\n" +
+      "Cost: all data is copied. Blocks: in place, the VM cannot start meanwhile.",
+    arguments: [OF_VM, LATEST],
+    flags: [
+      { name: "name", value: "<name>", summary: "The name of the new VM" },
+      { name: "pool", value: "<pool>", kind: "storage", summary: "Put its disks in this file or Ceph pool" },
+      {
+        name: "host",
+        value: "<host>",
+        kind: "host",
+        summary: "The host of the new VM (default: the best one)",
+      },
+      EXCLUDE_FLAG,
+      {
+        name: "disk",
+        value: "<disk>",
+        repeat: true,
+        summary: "Restore only this disk: its name, path or file name in the backup",
+      },
+      {
+        name: "pair",
+        value: "<saved=present>",
+        repeat: true,
+        summary: "In place: the disk of the VM that a disk of the backup replaces, or none to add it",
+      },
+      {
+        name: "net",
+        value: "<net>",
+        repeat: true,
+        summary: "Connect a NIC of the new VM elsewhere: bridge=br1, by position or with from=br0",
+      },
+      {
+        name: "remove-net",
+        value: "<net>",
+        repeat: true,
+        summary: "Leave out a NIC: MAC address, bridge or network",
+      },
+      DUPLICATE_NAME,
+      { name: "start", summary: "Start the new VM" },
+      { name: "dry-run", summary: "Validate the request without changing anything" },
+      YES_FLAG,
+      ...WAIT_FLAGS,
+    ],
+    examples: [{
+      command: "virtx backup restore web2 --name web8",
+      summary: "The latest one, as a second VM",
+    }],
+    load: () => import("./backup_restore.ts"),
+  },
+  {
+    path: ["backup", "download"],
+    summary: "Download a backup to this machine",
+    description:
+      "The new directory gets the definition as vm.yaml and domain.xml, a sparse raw image of each disk, " +
+      "the UEFI variables and, for administrators, the TPM state. Only the parts with data are sent.",
+    arguments: [OF_VM, { name: "directory", summary: "It must not exist", kind: "file" }, LATEST],
+    examples: [{ command: "virtx backup download web2 web2-backup", summary: "The latest one" }],
+    load: () => import("./backup_download.ts"),
+  },
+  {
+    path: ["backup", "verify"],
+    summary: "Compare backups with their checksums",
+    description:
+      "Fails if a backup is damaged, and names those that depend on it. vm update --backup-verify " +
+      "schedules it.\n\nCost: the backups and their bases are read once.",
+    arguments: [{ ...OF_VM, optional: true }],
+    flags: [
+      { name: "backup", value: "<name>", summary: "Only this backup of the VM, and its bases" },
+      ...WAIT_FLAGS,
+    ],
+    examples: [{ command: "virtx backup verify web2", summary: "All backups of one VM" }],
+    load: () => import("./backup_verify.ts"),
+  },
+  {
+    path: ["backup", "test"],
+    summary: "Test that a backup boots",
+    description:
+      "Boots it on throw-away overlays without a network, waits for the guest agent, and records the result " +
+      "with a screenshot. vm update --backup-test schedules it.\n\nCost: the backup is read once, and " +
+      "the host needs the VM's memory.",
+    arguments: [OF_VM, LATEST],
+    flags: [
+      { name: "host", value: "<host>", kind: "host", summary: "Boot it there (default: the VM's host)" },
+      { name: "deadline", value: "<time>", summary: "How long to wait for the agent (default: 10m)" },
+      ...WAIT_FLAGS,
+    ],
+    examples: [{ command: "virtx backup test web2", summary: "The latest one" }],
+    load: () => import("./backup_drill.ts"),
+  },
+  {
+    path: ["backup", "screenshot"],
+    summary: "Save the screenshot from a backup's test",
+    arguments: [OF_VM, { name: "file", summary: "A new PNG file", kind: "file" }, LATEST],
+    examples: [{ command: "virtx backup screenshot web2 web2.png", summary: "See why the test failed" }],
+    load: () => import("./backup_screenshot.ts"),
+  },
+  {
+    path: ["backup", "files"],
+    summary: "List or fetch single files in a backup",
+    description: "The host needs guestfish. It never mounts the guest's file systems itself.",
+    arguments: [OF_VM, {
+      name: "path",
+      summary: "A path in the guest (default: /)",
+      kind: "word",
+      optional: true,
+    }],
+    flags: [
+      { name: "backup", value: "<name>", summary: "The backup name (default: the latest)" },
+      { name: "filesystem", value: "<device>", summary: "Read only this file system, such as /dev/sdb1" },
+      {
+        name: "to",
+        value: "<file>",
+        kind: "file",
+        summary: "Fetch it into a new file, or - for standard output; a directory as tar",
+      },
+    ],
+    examples: [{ command: "virtx backup files web2 /etc/fstab --to fstab", summary: "Fetch one file" }],
+    load: () => import("./backup_files.ts"),
+  },
+  {
+    path: ["backup", "delete"],
+    summary: "Delete backups permanently",
+    description: "The base of an incremental backup can only be deleted with it or after it.",
+    arguments: [OF_VM, { ...BACKUP, many: true, optional: true }],
+    flags: [{ name: "all", summary: "All backups of the VM" }, YES_FLAG],
+    examples: [{ command: "virtx backup delete web2 --all --yes", summary: "Without asking" }],
+    load: () => import("./backup_delete.ts"),
+  },
+];

@@ -1,0 +1,93 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import { notesIn } from "../../../client/operations.ts";
+import type { Named } from "../../../client/resolve.ts";
+import { requestFor } from "../../../client/routes.ts";
+import type { DefinitionVerdict } from "../../../model/api.gen.ts";
+import { VirtxError } from "../../../model/error.ts";
+import { NO_DISK, planInPlace, type StatedPair } from "../model/restore/in_place.ts";
+import { diskSteps, NOTE_FIELD } from "../model/restore/plan.ts";
+import { changeEach, doEach } from "../../../cli/changes/bulk.ts";
+import { type Change, warningOf } from "../../../cli/changes/change.ts";
+import { confirm } from "../../../cli/changes/prompt.ts";
+import { showVerdict, undoOf, updating } from "../../../cli/changes/update.ts";
+import { ExitCode } from "../../../cli/core/exit_code.ts";
+import { sanitize } from "../../../cli/output/sanitize.ts";
+import { planOnHost, type Restore, type Shown, shownIn, showNotes, showSteps } from "./restore_plans.ts";
+
+interface Planned extends Shown {
+  readonly request: Pick<Change, "method" | "path" | "body" | "ifMatch">;
+  /** Undefined if an older host has not been asked. */
+  readonly verdict?: DefinitionVerdict;
+}
+
+/** Shows which disk replaces which, asks, and has the host do exactly that. */
+export async function restoreInPlace(restore: Restore, vm: Named): Promise<ExitCode> {
+  const { context, input, cluster, source: { backup } } = restore;
+  const bulk = { context, input, cluster, vms: [vm] };
+  const pairs = input.strings("pair").map(readPair);
+  let planned: Planned;
+  try {
+    planned = await plan(restore, vm, pairs);
+  } catch (error) {
+    if (input.flag("dry-run")) throw error;
+    // Programs get the same document as for a refusal of the restore itself.
+    return await doEach(bulk, () => Promise.reject(error));
+  }
+  const { request, disks, notes } = planned;
+  const change: Change = {
+    ...request,
+    vm,
+    title: `Restoring ${vm.name}`,
+    done(result, warning) {
+      const isWhole = disks.every(({ action }) => action === "replace" || action === "add");
+      // An immediate answer has all warnings in its result, an operation only some.
+      const more = warningOf(result).includes(warning) ? "" : `; ${warning}`;
+      return `has ${isWhole ? "the" : "some"} disks of backup ${backup.name}${warningOf(result)}${more}` +
+        undoOf(result);
+    },
+    details: (result) => ({ backup: backup.name, undo: notesIn(result).undo ?? null, disks, notes }),
+    begun: "restoring",
+  };
+  const isAsked = !input.flag("yes") && !input.flag("dry-run");
+  if (isAsked || !context.options.quiet) showSteps(context, planned);
+  if (input.flag("dry-run") || isAsked && planned.verdict?.fits === false) {
+    const verdict = planned.verdict ?? await cluster.verdictOn(change);
+    const own = planned.verdict ? [] : notes.map((message) => ({ field: NOTE_FIELD, message }));
+    return showVerdict(context, { ...verdict, warnings: [...own, ...verdict.warnings] }, change);
+  }
+  showNotes(context, planned);
+  const question = sanitize(`Restore ${vm.name} from backup ${backup.name} as listed above?`);
+  if (!await confirm(context, question, input.flag("yes"))) return ExitCode.refused;
+  return await changeEach(bulk, () => change);
+}
+
+async function plan(
+  { cluster, input, source, choice }: Restore,
+  vm: Named,
+  pairs: readonly StatedPair[],
+): Promise<Planned> {
+  const restoring = (plan?: string) =>
+    requestFor("POST /vms/{uuid}/restore", {
+      uuid: vm.uuid,
+      body: { backup: source.backup.name, ...choice, pairs, plan },
+    });
+  const verdict = await planOnHost(cluster, restoring());
+  if (verdict) return { ...shownIn(verdict), verdict, request: restoring(verdict.plan) };
+  const read = await cluster.vm(vm.uuid);
+  const { vmdef, notes } = planInPlace(read.def, source, { ...choice, pairs });
+  return { disks: diskSteps(vmdef, source.backup), notes, request: updating(vm, read, vmdef, input, true) };
+}
+
+/** @throws VirtxError invalid */
+function readPair(text: string): StatedPair {
+  const [, saved, present] = /^([^=]+)=(.+)$/.exec(text) ?? [];
+  if (saved !== undefined && present !== undefined) {
+    return { saved, present: present === NO_DISK ? "" : present };
+  }
+  throw new VirtxError(
+    "invalid",
+    `--pair must be a disk of the backup, "=", and a disk of the VM or ${NO_DISK}; not ${
+      JSON.stringify(text)
+    }`,
+  );
+}

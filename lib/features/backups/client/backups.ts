@@ -1,0 +1,68 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import type { Extents } from "../../../model/api.gen.ts";
+import { type Backup, latestComplete, requireIntact } from "../../../model/storage/backup.ts";
+import { VirtxError } from "../../../model/error.ts";
+import type { BackedUpVm } from "./backup_owners.ts";
+import type { Cluster } from "../../../client/cluster.ts";
+import { requestFor } from "../../../client/routes.ts";
+import { describeOwner, type Owner } from "../../../client/stored_names.ts";
+
+/** The backup with a name, or the latest one. @throws VirtxError no_such_backup */
+export function chooseBackup(backups: readonly Backup[], vm: BackedUpVm, name: string | undefined): Backup {
+  const isMeant = (backup: Backup): boolean => name === undefined || backup.name === name;
+  const found = backups.findLast(isMeant);
+  if (found !== undefined) return found;
+  const which = name === undefined ? "no backup" : `no backup ${name}`;
+  const others = (vm.earlier ?? []).flatMap((owner) => {
+    const backup = owner.backups.findLast(isMeant);
+    return backup ? `\n${earlierVmText(owner, backup)}` : [];
+  });
+  const hint = others.length > 0 ? `.${others.join("")}` : "; virtx backup list shows all";
+  throw new VirtxError("no_such_backup", `VM "${vm.name}" has ${which}${hint}`);
+}
+
+/** Names a deleted VM whose name another VM has now, and the command that restores it beside that one. */
+export function earlierVmText(owner: Owner<Backup>, backup?: Backup): string {
+  const { uuid, name, backups } = owner;
+  const chosen = backup ?? latestComplete(backups) ?? backups.findLast(({ flaw }) => flaw === "") ??
+    backups.at(-1);
+  const copy = `${name.replace(/[^\w.-]+/g, "-")}-${uuid.slice(0, 8)}`;
+  return `An earlier VM "${name}" is ${uuid} (${describeOwner(owner)}). To restore it beside the present ` +
+    `one:\n  virtx backup restore ${uuid} ${chosen?.name} --name ${copy}`;
+}
+
+/** The same for a restore or download. @throws VirtxError conflict: it is damaged */
+export function chooseIntactBackup(
+  backups: readonly Backup[],
+  vm: BackedUpVm,
+  name: string | undefined,
+): Backup {
+  const backup = chooseBackup(backups, vm, name);
+  requireIntact(backup, backups, vm.name);
+  return backup;
+}
+
+/** The data of a disk in a backup, in order. All that lies between the pieces is zero. */
+export async function* backupData(
+  cluster: Cluster,
+  { vm, name }: Backup,
+  disk: number,
+): AsyncGenerator<{ readonly offset: number; readonly bytes: Uint8Array<ArrayBuffer> }> {
+  const { path } = requestFor("GET /vms/{uuid}/backups/data", { uuid: vm, query: { name, disk } });
+  for (let next: number | undefined = 0; next !== undefined;) {
+    const extents: Extents = await cluster.call("GET /vms/{uuid}/backups/extents", {
+      uuid: vm,
+      query: { name, disk, offset: next },
+    });
+    for (const { offset: first, length } of extents.items) {
+      for (let offset = first; offset < first + length;) {
+        const headers = { range: `bytes=${offset}-${first + length - 1}` };
+        const bytes = await cluster.server.follow(path, (response) => response.bytes(), { headers });
+        if (bytes.length === 0) throw new VirtxError("unreachable", "The server sends no data of the backup");
+        yield { offset, bytes };
+        offset += bytes.length;
+      }
+    }
+    next = extents.next;
+  }
+}

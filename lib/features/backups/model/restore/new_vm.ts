@@ -1,0 +1,125 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+/** Plans a restore that creates a VM: a deleted one again, or a copy. */
+import { withFreeNumbers } from "../../../../model/definition/free_paths.ts";
+import { isKeptDisk, isKeptNet } from "../../../../model/definition/kept.ts";
+import { withNewFiles, withOwnIdentity } from "../../../../model/definition/second_vm.ts";
+import { START_FIELDS, startRuleOf } from "../../../../model/definition/start_order.ts";
+import { DiskDevice, DiskManagement, DiskProvisioning } from "../../../../model/enums.ts";
+import type { FieldIssue } from "../../../../model/error.ts";
+import { BACKUP_FIELDS, backupRuleOf } from "../../../../model/storage/backup.ts";
+import {
+  allDisks,
+  type CustomField,
+  type Disk,
+  isTag,
+  isWritten,
+  namedDisks,
+  type Net,
+  type Vmdef,
+} from "../../../../model/vm.ts";
+import {
+  type DiskChoice,
+  disksOfThen,
+  excludedPaths,
+  partialNotes,
+  restoredDisk,
+  type RestorePlan,
+  type RestoreSource,
+} from "./plan.ts";
+
+export interface NewVmChoice extends DiskChoice {
+  /** Makes it a copy. Without it, the deleted VM gets its name and its addresses back. */
+  readonly name?: string | undefined;
+  /** Instead of the NICs in the backup. A copy gets new addresses for those that have the backup's. */
+  readonly nets?: readonly Net[] | undefined;
+  /** Added to those in the backup, or in their place. */
+  readonly custom?: readonly CustomField[] | undefined;
+}
+
+/** A VM with the disks of a backup, without what only virsh can give a VM. @throws VirtxError invalid */
+export function planNewVm(source: RestoreSource, choice: NewVmChoice = {}): RestorePlan {
+  const { backup } = source;
+  const { vmdef } = backup;
+  const { name, nets = vmdef.nets, custom: added = [] } = choice;
+  const excluded = excludedPaths(backup, choice);
+  const disks = disksOfThen(backup).filter(({ path }) => !excluded.includes(path)).flatMap((disk) => {
+    const saved = backup.disks.find(({ path }) => path === disk.path);
+    return saved ? restoredDisk(disk, backup, saved) : isWritten(disk) ? [] : disk;
+  });
+  // The disks have gone back in time.
+  const own = name === undefined ? { ...vmdef, genid: vmdef.genid && "auto" } : withOwnIdentity(vmdef, name);
+  const whole = withNewFiles(own, disks, choice.pool);
+  const local = allDisks(whole).filter(isKeptDisk).map(({ path }) => path);
+  const inherited = vmdef.custom.filter((field) =>
+    added.every(({ name }) => name !== field.name) &&
+    (name === undefined || field.name !== START_FIELDS.autostart)
+  );
+  return {
+    vmdef: {
+      ...withoutMedia(whole, local),
+      nets: nets.filter((net) => !isKeptNet(net)).map((net) =>
+        name === undefined ? net : forCopy(net, vmdef.nets)
+      ),
+      custom: [...inherited, ...added],
+    },
+    notes: [
+      ...partialNotes(source, choice),
+      ...local.map((path) => `${path} is left out: it is in no pool`),
+      ...nets.filter(isKeptNet).map(({ name }) =>
+        `the NIC on ${name} is left out; --net connects it elsewhere`
+      ),
+      ...name === undefined ? [] : copyNotes(vmdef.custom, [...inherited, ...added]),
+    ],
+  };
+}
+
+/**
+ * Adapts a plan to its host: leaves out the CDs and shared disks that it cannot attach, since a backup has
+ * only their paths, and renumbers the new files whose paths are taken.
+ * @param obstaclesTo makes a dry run of the create
+ */
+export async function fittedToHost(
+  { vmdef, notes }: RestorePlan,
+  obstaclesTo: (vmdef: Vmdef) => Promise<readonly FieldIssue[]>,
+): Promise<RestorePlan> {
+  const media = namedDisks(vmdef).filter(([, { path, backup }]) => path !== "" && !backup);
+  const obstacles = media.length === 0 ? [] : await obstaclesTo(vmdef);
+  const missing = media.flatMap(([name, { path }]) => {
+    const obstacle = obstacles.find(({ field }) => field === `${name}.path`);
+    return obstacle ? { path, why: obstacle.message } : [];
+  });
+  return {
+    vmdef: await withFreeNumbers(withoutMedia(vmdef, missing.map(({ path }) => path)), [], obstaclesTo),
+    notes: [...notes, ...missing.map(({ path, why }) => `${path} is left out: ${why}`)],
+  };
+}
+
+function forCopy(net: Net, originals: readonly Net[]): Net {
+  const original = originals.find(({ mac }) => mac === net.mac);
+  const { ip, ...others } = net;
+  return original ? { ...ip === original.ip ? others : net, mac: "" } : net;
+}
+
+/** A copy is often only made to look at a file, but schedules, jobs and firewalls treat it like any VM. */
+function copyNotes(before: readonly CustomField[], kept: readonly CustomField[]): readonly string[] {
+  const every = backupRuleOf(kept) && kept.find(({ name }) => name === BACKUP_FIELDS.every)?.value;
+  const tags = kept.filter(isTag).map(({ name, value }) => `${name}=${value}`);
+  const lostAutostart = startRuleOf(before).autostart && !startRuleOf(kept).autostart;
+  return [
+    ...lostAutostart ? ["unlike the original, the copy does not start when its host boots"] : [],
+    ...every ? [`the copy keeps the backup schedule: every ${every}`] : [],
+    ...tags.length > 0
+      ? [`the copy keeps the tags that jobs and firewalls select by: ${tags.join(", ")}`]
+      : [],
+  ];
+}
+
+/** Ejects or detaches the CDs and shared disks with these paths. */
+function withoutMedia(def: Vmdef, paths: readonly string[]): Vmdef {
+  const [osdisk = def.osdisk, ...disks] = allDisks(def).flatMap((disk): Disk[] => {
+    if (!paths.includes(disk.path)) return [disk];
+    const empty = { path: "", man: DiskManagement.unmanaged, prov: DiskProvisioning.none, size: 0 };
+    return disk.device === DiskDevice.cdrom ? [{ ...disk, ...empty }] : [];
+  });
+  return { ...def, osdisk, disks };
+}

@@ -1,0 +1,149 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+/**
+ * What a restore does, as the definition for a create or an update. Hosts plan with it, and so do clients
+ * whose host is too old for that.
+ */
+import type { BackupDisk } from "../../../../model/api.gen.ts";
+import { fileName } from "../../../../model/definition/new_paths.ts";
+import { savedDiskId } from "../../../../model/definition/saved_disks.ts";
+import { asNewFile } from "../../../../model/definition/second_vm.ts";
+import { DiskBus, DiskDevice, DiskManagement, DiskProvisioning } from "../../../../model/enums.ts";
+import { VirtxError } from "../../../../model/error.ts";
+import { type Backup, omittedDisks, parseBackupId, partialText } from "../../../../model/storage/backup.ts";
+import { allDisks, type Disk, isWritten, type Vmdef } from "../../../../model/vm.ts";
+
+/** The backup to restore, and all backups of its VM. */
+export interface RestoreSource {
+  readonly backup: Backup;
+  readonly backups: readonly Backup[];
+}
+
+/** What both kinds of restore take. Disks are named as in the backup, see {@link namedDisk}. */
+export interface DiskChoice {
+  /** Only these. Empty: all. */
+  readonly disks?: readonly string[] | undefined;
+  readonly exclude?: readonly string[] | undefined;
+  /** The path of the pool for the new files. */
+  readonly pool?: string | undefined;
+}
+
+export interface RestorePlan {
+  readonly vmdef: Vmdef;
+  /** What may surprise the user. */
+  readonly notes: readonly string[];
+}
+
+/** The field of those warnings in a dry run that are {@link RestorePlan.notes}. */
+export const NOTE_FIELD = "backup";
+
+export const DISK_ACTIONS = ["replace", "add", "keep", "omit"] as const;
+
+/** What happens to one disk. Paths that do not apply are empty. */
+export interface DiskStep {
+  readonly action: (typeof DISK_ACTIONS)[number];
+  /** The file that the VM has now. */
+  readonly present: string;
+  /** The disk of the backup. */
+  readonly saved: string;
+  /** The new file. */
+  readonly path: string;
+}
+
+/** Reads the steps off the definition that is requested, so they cannot differ from it. */
+export function diskSteps(vmdef: Vmdef, backup: Backup): readonly DiskStep[] {
+  const steps = allDisks(vmdef).flatMap((disk): DiskStep[] => {
+    const saved = backup.disks[parseBackupId(disk.backup ?? "")?.disk ?? -1]?.path;
+    if (saved === undefined) {
+      return isWritten(disk) ? [{ action: "keep", present: disk.path, saved: "", path: "" }] : [];
+    }
+    return [{ action: disk.source ? "replace" : "add", present: disk.source ?? "", saved, path: disk.path }];
+  });
+  const unused = backup.disks.filter(({ path }) => steps.every(({ saved }) => saved !== path));
+  return [
+    ...steps,
+    ...unused.map(({ path }): DiskStep => ({ action: "omit", present: "", saved: path, path: "" })),
+  ];
+}
+
+export function stepText({ action, present, saved, path }: DiskStep): string {
+  switch (action) {
+    case "replace":
+      return `${present} is replaced by the backup of ${saved}`;
+    case "add":
+      return `${path} is created from the backup of ${saved}`;
+    case "keep":
+      return `${present} stays as it is`;
+    case "omit":
+      return `the backup of ${saved} is not restored`;
+  }
+}
+
+/** The disks of the VM at the time of a backup, with those that other tools had only given to its guest. */
+export function disksOfThen({ vmdef, disks }: Backup): readonly Disk[] {
+  const defined = allDisks(vmdef);
+  const others = disks.filter(({ path }) => defined.every((disk) => disk.path !== path));
+  const unmanaged = { man: DiskManagement.unmanaged, prov: DiskProvisioning.none, size: 0 };
+  return [
+    ...defined,
+    ...others.map(({ path }) => ({ path, device: DiskDevice.disk, bus: DiskBus.virtioBlk, ...unmanaged })),
+  ];
+}
+
+/** The disks with this path, name, ID or file name: by the first of these that any disk has. */
+export function disksCalled(ref: string, disks: readonly Disk[]): readonly Disk[] {
+  const keys = [
+    (disk: Disk) => [disk.path],
+    (disk: Disk) => [disk.label, disk.id],
+    (disk: Disk) => [fileName(disk.path)],
+  ];
+  return keys.map((keysOf) => disks.filter((disk) => ref !== "" && keysOf(disk).includes(ref)))
+    .find((found) => found.length > 0) ?? [];
+}
+
+/** @param owner for the message: `backup 20261226-153000` @throws VirtxError invalid */
+export function namedDisk(ref: string, disks: readonly Disk[], owner: string): Disk {
+  const [disk, other] = disksCalled(ref, disks);
+  if (disk !== undefined && other === undefined) return disk;
+  const paths = disks.map(({ path }) => path).filter((path) => path !== "").join(", ");
+  const why = disk === undefined ? "is none" : "fits several";
+  throw new VirtxError(
+    "invalid",
+    `${JSON.stringify(ref)} ${why} of the disks of ${owner}; use a path: ${paths}`,
+  );
+}
+
+/** The path of a disk in a backup that has its data. @throws VirtxError invalid */
+export function savedPath(ref: string, backup: Backup): string {
+  const { path } = namedDisk(ref, disksOfThen(backup), `backup ${backup.name}`);
+  if (backup.disks.some((saved) => saved.path === path)) return path;
+  throw new VirtxError("invalid", `Backup ${backup.name} has no data of disk ${path}`);
+}
+
+/** The paths of the disks and media that a choice leaves out. @throws VirtxError invalid */
+export function excludedPaths(backup: Backup, { disks = [], exclude = [] }: DiskChoice): readonly string[] {
+  const saved = backup.disks.map(({ path }) => path);
+  const only = disks.map((ref) => savedPath(ref, backup));
+  const excluded = [
+    ...exclude.map((ref) => namedDisk(ref, disksOfThen(backup), `backup ${backup.name}`).path),
+    ...saved.filter((path) => only.length > 0 && !only.includes(path)),
+  ];
+  if (saved.some((path) => !excluded.includes(path))) return excluded;
+  throw new VirtxError("invalid", "--exclude leaves no disk to restore");
+}
+
+/** A disk's settings, with the content and the ID of a disk in a backup. */
+export function restoredDisk(disk: Disk, backup: Backup, saved: BackupDisk): Disk {
+  return {
+    ...asNewFile(disk),
+    id: savedDiskId(backup, saved),
+    size: Math.ceil(saved.bytes / 2 ** 20),
+    backup: `${backup.vm}/${backup.name}/${backup.disks.indexOf(saved)}`,
+  };
+}
+
+/** Warns of the disks that a backup has left out, unless the user does not want them anyway. */
+export function partialNotes({ backup, backups }: RestoreSource, choice: DiskChoice): readonly string[] {
+  const excluded = excludedPaths(backup, choice);
+  if (choice.disks?.length || omittedDisks(backup).every((path) => excluded.includes(path))) return [];
+  return [`backup ${backup.name} is ${partialText(backup, backups)}`];
+}

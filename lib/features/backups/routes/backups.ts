@@ -1,0 +1,462 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import type { Inventory } from "../../../cluster/inventory/inventory.ts";
+import { BYTES_TYPE, respond, respondEmpty, respondJson } from "../../../http/respond.ts";
+import {
+  type Backup,
+  BACKUP_DEADLINE_S,
+  BACKUP_NAME,
+  type BackupOptions,
+  CONFIG_FILES,
+  DRILL_DEADLINE_S,
+  DRILL_PICTURE,
+  LATEST_BACKUPS_MAX,
+  TPM_FILES,
+} from "../../../model/storage/backup.ts";
+import { DRY_RUN } from "../../../model/dry_run.ts";
+import { VirtxError } from "../../../model/error.ts";
+import { EXTRA_DISKS_MAX } from "../../../model/limits.ts";
+import { SHARED_ROOT } from "../../../model/paths.ts";
+import { maySee, type Principal } from "../../../model/access/principal.ts";
+import { isUuid } from "../../../model/uuid.ts";
+import { onStorage } from "../../../posix/storage_error.ts";
+import type { BackupOwners, BackupUseCases } from "../../../vm/interfaces/disk_use_cases.ts";
+import { flag, hostWish, int32, int64, text, timestamp, Uuid } from "../../../wire/fields.ts";
+import * as z from "../../../wire/zod.ts";
+import type { Endpoints } from "../../../api/pipeline/endpoints.ts";
+import type { DiskRouteOptions } from "../../../api/routes/vms/disks.ts";
+import { integer } from "../../../api/schema/queries.ts";
+import { VmdefSchema } from "../../../api/schema/vms.ts";
+import { ConsistencySchema, ExcludeSchema } from "../../../api/routes/vms/snapshots.ts";
+
+/** The most that one request reads. It is held in memory. */
+const RANGE_MAX_BYTES = 8 << 20;
+
+const Name = text("The name of the backup").regex(BACKUP_NAME, "must be like 20261226-153000");
+const DiskQuery = z.strictObject({
+  name: Name,
+  disk: integer("The position of the disk; without it 0, the first", 0, EXTRA_DISKS_MAX),
+});
+
+const TestSchema = z.object({
+  time: timestamp("When it ended"),
+  passed: flag("Whether the guest agent answered"),
+  seconds: int32("How long the guest ran"),
+  reason: text("Why it failed, or empty"),
+  screenshot: flag("Whether BackupScreenshot has the guest's last screen"),
+}).openapi("BackupTest");
+
+const FileQuery = z.strictObject({
+  name: Name,
+  path: text("A path in the guest").max(1_024).regex(/^\/[^\0]*$/, "must begin with /, also for Windows"),
+  filesystem: text("The device to mount as /; by default the guest's own mounts").min(1).optional(),
+});
+
+const FilesSchema = z.object({
+  items: z.array(
+    z.object({
+      name: text("Its name in the directory"),
+      type: z.enum(["file", "directory", "link", "other"]).openapi({ description: "What it is" }),
+      bytes: int64("Its size"),
+      modified: timestamp("When it was last written"),
+    }).openapi("GuestFile"),
+  ),
+  filesystems: z.array(
+    z.object({ device: text("Such as /dev/sda1"), type: text("Such as ext4") }).openapi("BackupFilesystem"),
+  ),
+}).openapi("BackupFiles");
+
+const BackupSchema = z.object({
+  vm: Uuid,
+  name: text("Its time in UTC"),
+  pool: text("The path of its pool"),
+  taken: timestamp("The instant that it shows"),
+  consistency: ConsistencySchema,
+  scheduled: flag("Whether a job or the VM's schedule has made it, and deletes it again"),
+  job: text("The job that made it").optional(),
+  vmdef: VmdefSchema,
+  disks: z.array(
+    z.object({
+      path: text("The path that it had in the VM"),
+      id: text("Its ID in the VM. Missing in backups of earlier versions").optional(),
+      bytes: int64("The size that the guest saw"),
+      physical: int64("MiB that it takes in this backup"),
+      parent: text("The backup since which it only has the changes; empty if it is complete"),
+      why: text("Why it is complete, or empty"),
+    }).openapi("BackupDisk"),
+  ),
+  flaw: text("Why it cannot be restored; empty if no damage is known"),
+  checksums: flag("Whether it and its bases have checksums").optional(),
+  verified: timestamp("When it was last verified; 0 if never").optional(),
+  includes: z.array(text("A file beside the disks, for BackupConfig or BackupTpm")).optional(),
+  test: TestSchema.optional(),
+}).openapi("Backup") satisfies z.ZodType<Backup>;
+
+const BackupListSchema = z.object({
+  items: z.array(BackupSchema),
+  missing: z.array(text("A pool that this host lacks, or a hung one that `partial` has left out")).optional(),
+}).openapi("BackupList");
+
+const BackupOptionsSchema = z.strictObject({
+  pool: text("The path of a file pool").default(SHARED_ROOT),
+  full: flag("Copy everything, not only what has changed").default(false),
+  exclude: ExcludeSchema,
+  deadline: int32("How many seconds a migration waits for it, before it is given up", 86_400).default(
+    BACKUP_DEADLINE_S,
+  ),
+}).openapi("BackupOptions") satisfies z.ZodType<BackupOptions>;
+
+const VerificationSchema = z.object({
+  verified: z.array(text("A backup that matches its checksums")),
+  unchecked: z.array(text("A backup with files that lack checksums; only their lengths were compared")),
+}).openapi("BackupVerification");
+
+const ExtentsSchema = z.object({
+  items: z.array(z.object({ offset: int64("Bytes"), length: int64("Bytes") }).openapi("Extent")),
+  next: int64("The offset for the next request; absent after the last").optional(),
+}).openapi("Extents");
+
+const LatestSchema = z.object({
+  items: z.array(
+    z.object({
+      vm: Uuid,
+      taken: timestamp("0 if it has none"),
+      partial: flag("Whether it has left disks out").optional(),
+    }).openapi("LatestBackup"),
+  ),
+  missing: z.array(text("A pool that hangs or that this host lacks")),
+}).openapi("LatestBackups");
+
+const LatestQuery = z.strictObject({
+  vms: z.string().refine(
+    (list) => list.split(",").every((vm, at) => at < LATEST_BACKUPS_MAX && isUuid(vm)),
+    `must be up to ${LATEST_BACKUPS_MAX} UUIDs, separated by commas`,
+  ).optional().openapi({ description: `Up to ${LATEST_BACKUPS_MAX} UUIDs, separated by commas` }),
+});
+
+/** Operations on backups. Only a new one needs the VM's host: any host reads them, also if the VM is gone. */
+export function addBackupOperations(
+  endpoints: Endpoints,
+  o: DiskRouteOptions & { readonly inventory: Pick<Inventory, "vm"> },
+): void {
+  const { disks, tracking } = o;
+  const common = {
+    tag: "Backups",
+    failures: ["not_found", "conflict", "storage", "unavailable", "timeout"],
+  } as const;
+  const use = <T>(what: string, task: (backups: BackupUseCases) => Promise<T>) =>
+    endpoints.onStorage(what, async () => await task(await disks.backups()));
+  const list = async (user: Principal | undefined, partial: string | undefined, vm?: BackupOwners) => {
+    const { items: found, missing } = await use(
+      "list backups",
+      async (all) =>
+        partial === "true" ? await all.listPartly(vm) : { items: await all.list(vm), missing: undefined },
+    );
+    const unseen = await use("list backups", (all) => all.outOfSight(vm));
+    return respondJson(200, {
+      missing: unseen.length > 0 ? [...new Set([...missing ?? [], ...unseen])] : missing,
+      items: found.filter(({ vm }) => maySee(user, o.inventory.vm(vm)?.host ?? "")),
+    });
+  };
+  const listing = {
+    ...common,
+    access: "viewer",
+    method: "get",
+    query: z.strictObject({
+      partial: z.enum(["true", "false"]).optional().openapi({
+        description: "true: skip hung pools instead of failing",
+      }),
+    }),
+    answers: { 200: { description: "The oldest first", schema: BackupListSchema } },
+  } as const;
+
+  endpoints.add(
+    {
+      ...listing,
+      id: "BackupList",
+      path: "/backups",
+      summary: "List all backups",
+      isFiltered: true,
+      query: listing.query.extend({
+        deleted: z.enum(["true", "false"]).optional().openapi({
+          description: "true: only those of VMs that no host has",
+        }),
+      }),
+    },
+    ({ exchange, query }) =>
+      list(
+        exchange.principal,
+        query.partial,
+        query.deleted === "true" ? (vm) => !o.inventory.vm(vm) : undefined,
+      ),
+  );
+  endpoints.add(
+    { ...listing, id: "VmBackupList", path: "/vms/{uuid}/backups", summary: "List the backups of a VM" },
+    ({ uuid, exchange, query }) => list(exchange.principal, query.partial, uuid),
+  );
+  endpoints.add({
+    ...listing,
+    id: "BackupLatest",
+    path: "/backups/latest",
+    summary: "Get the time of the latest backup of some VMs",
+    description: "It skips backups whose own files are known to be damaged, but does not check their bases.",
+    query: LatestQuery,
+    answers: { 200: { description: "One item for each VM", schema: LatestSchema } },
+    isFiltered: true,
+  }, async ({ exchange: { principal }, query }) => {
+    const vms = query.vms?.split(",").filter((vm) => maySee(principal, o.inventory.vm(vm)?.host ?? "")) ?? [];
+    return respondJson(200, await use("list backups", (all) => all.latest(vms)));
+  });
+
+  endpoints.add({
+    ...common,
+    id: "VmBackup",
+    access: "operator",
+    method: "post",
+    path: "/vms/{uuid}/backups",
+    summary: "Back up a VM",
+    description:
+      "The VM must run or be off. Of a running guest, only what has changed since the last backup in the pool " +
+      "is copied, where that is known. VmRestore and BackupRestore restore it.",
+    body: { schema: BackupOptionsSchema, optional: true, example: { full: true } },
+    answers: { 201: { description: "The backup is complete", schema: BackupSchema } },
+    at: "vm",
+    tracked: true,
+    takesSpace: true,
+    timeoutClass: "storage",
+    failures: [...common.failures, "refused", "cancelled"],
+    dryRun: async ({ uuid, body }) => (await disks.backups()).checkTake(uuid, body),
+  }, (input) =>
+    tracking.answer(input, {
+      run: async (uuid, control) => await (await disks.backups()).take(uuid, input.body, control),
+      needsStorage: true,
+      answer: (backup) => respondJson(201, backup),
+    }));
+
+  endpoints.add({
+    ...common,
+    id: "BackupVerify",
+    data: ({ query }) => ({ backup: query.name ?? "" }),
+    access: "operator",
+    method: "post",
+    path: "/vms/{uuid}/backups/verify",
+    summary: "Verify the backups of a VM",
+    description:
+      "Compares one backup and its bases, or all backups, with their checksums. Damage is recorded, and " +
+      "answered with 409.",
+    query: z.strictObject({ name: Name.optional() }),
+    answers: { 200: { description: "No damage was found", schema: VerificationSchema } },
+    tracked: true,
+    failures: [...common.failures, "cancelled"],
+    dryRun: async ({ uuid, query }) => (await disks.backups()).checkVerify(uuid, query.name),
+  }, (input) =>
+    tracking.answer(input, {
+      run: async (uuid, control) => await (await disks.backups()).verify(uuid, input.query.name, control),
+      needsStorage: true,
+      answer: (result) => respondJson(200, result),
+    }));
+
+  endpoints.add({
+    ...common,
+    id: "BackupDelete",
+    access: "admin",
+    method: "delete",
+    path: "/vms/{uuid}/backups",
+    summary: "Delete a backup of a VM",
+    description: "Deletion is permanent. No other backup may build on it.",
+    query: z.strictObject({ name: Name }),
+    answers: { 204: { description: "It is deleted" } },
+    dryRun: async ({ uuid, query }) => (await disks.backups()).delete(uuid, query.name, DRY_RUN),
+  }, async ({ uuid, query }) => {
+    await use("delete a backup", (backups) => backups.delete(uuid, query.name));
+    return respondEmpty(204);
+  });
+
+  endpoints.add(
+    {
+      ...common,
+      id: "BackupExtents",
+      data: ({ query }) => ({ backup: query.name }),
+      access: "operator",
+      method: "get",
+      path: "/vms/{uuid}/backups/extents",
+      summary: "List the data or the changes of a disk in a backup of a VM",
+      description:
+        "Without since, all outside the extents is zero. With it, all outside them is as in that backup.",
+      query: DiskQuery.extend({
+        since: Name.optional(),
+        offset: integer("Start offset, in bytes", 0, Number.MAX_SAFE_INTEGER).optional(),
+      }),
+      answers: { 200: { description: "In order", schema: ExtentsSchema } },
+    },
+    async ({ uuid: vm, query: { offset = 0, since, name, disk = 0 } }) =>
+      respondJson(
+        200,
+        await use("read a backup", (backups) => backups.extents({ vm, name, disk }, offset, since)),
+      ),
+  );
+
+  endpoints.add({
+    ...common,
+    id: "BackupTest",
+    data: ({ query }) => ({ backup: query.name }),
+    access: "operator",
+    method: "post",
+    path: "/vms/{uuid}/backups/test",
+    summary: "Test that a backup of a VM boots",
+    description:
+      "Verifies the backup, boots it on throw-away overlays without a network, and waits for the guest " +
+      "agent. The result is recorded in the backup. A failure is answered with 409.",
+    query: z.strictObject({ name: Name }),
+    body: {
+      schema: z.strictObject({
+        host: hostWish("The host that boots it; empty: that of the VM, or else this one"),
+        deadline: int32("How many seconds to wait for the agent", 3_600).min(1).default(DRILL_DEADLINE_S),
+      }).openapi("BackupTestOptions"),
+      optional: true,
+      example: { deadline: 120 },
+    },
+    answers: { 200: { description: "It has passed", schema: TestSchema } },
+    at: ({ uuid, body }) => body.host || (o.inventory.vm(uuid)?.host ?? ""),
+    namedHost: ({ uuid, body }) => body.host || (o.inventory.vm(uuid)?.host ?? ""),
+    tracked: true,
+    timeoutClass: "storage",
+    failures: [...common.failures, "cancelled"],
+    dryRun: async ({ uuid, query }) => (await disks.drills()).check(uuid, query.name),
+  }, (input) =>
+    tracking.answer(input, {
+      run: async (uuid, control) =>
+        (await disks.drills()).run(uuid, input.query.name, input.body.deadline, control),
+      needsStorage: true,
+      answer: (test) => respondJson(200, test),
+    }));
+
+  const binary = z.string().openapi({ format: "binary" });
+  endpoints.add(
+    {
+      ...common,
+      id: "BackupScreenshot",
+      data: ({ query }) => ({ backup: query.name }),
+      access: "operator",
+      method: "get",
+      path: "/vms/{uuid}/backups/screenshot",
+      summary: "Get the screenshot from the test of a backup of a VM",
+      query: z.strictObject({ name: Name }),
+      answers: { 200: { description: "The guest's last screen", type: "image/png", schema: binary } },
+    },
+    async ({ uuid, query }) =>
+      respond(
+        200,
+        await use("read a backup", (backups) => backups.readState(uuid, query.name, DRILL_PICTURE)),
+        "image/png",
+      ),
+  );
+
+  // Only for administrators: the appliance that parses the guest's file systems runs as root.
+  const browsing = { ...common, access: "admin", method: "get", query: FileQuery } as const;
+  endpoints.add(
+    {
+      ...browsing,
+      id: "BackupFileList",
+      path: "/vms/{uuid}/backups/files",
+      summary: "List the guest's files in a backup of a VM",
+      description: "This host needs guestfish. Its appliance boots for each request.",
+      answers: { 200: { description: "The entries of a directory, or one file", schema: FilesSchema } },
+    },
+    ({ uuid, query: { name, path, filesystem }, request }) =>
+      onStorage(`Cannot list the files of backup ${name}`, async () => {
+        await using files = await (await disks.backups()).browse(uuid, name, filesystem, request.signal);
+        return respondJson(200, await files.list(path));
+      }),
+  );
+  endpoints.add(
+    {
+      ...browsing,
+      id: "BackupFileGet",
+      path: "/vms/{uuid}/backups/file",
+      summary: "Fetch a guest's file from a backup of a VM",
+      description: "A directory is sent as a tar archive. A read error breaks the connection.",
+      answers: { 200: { description: "The content", type: BYTES_TYPE, schema: binary } },
+    },
+    ({ uuid, query: { name, path, filesystem }, request }) =>
+      onStorage(`Cannot fetch a file from backup ${name}`, async () => {
+        await using held = new AsyncDisposableStack();
+        const files = held.use(await (await disks.backups()).browse(uuid, name, filesystem, request.signal));
+        const body = await files.fetch(path);
+        held.move();
+        return respond(200, body, BYTES_TYPE);
+      }),
+  );
+
+  const stateRoutes = [
+    ["BackupConfig", "config", "operator", "the domain XML or UEFI variables", CONFIG_FILES],
+    // It holds the keys of encrypted disks.
+    ["BackupTpm", "tpm", "admin", "the TPM state", TPM_FILES],
+  ] as const;
+  for (const [id, part, access, what, files] of stateRoutes) {
+    endpoints.add(
+      {
+        ...common,
+        id,
+        ...access === "operator" &&
+          { data: ({ query }: { query: { name: string } }) => ({ backup: query.name }) },
+        access,
+        method: "get",
+        path: `/vms/{uuid}/backups/${part}`,
+        summary: `Read ${what} in a backup of a VM`,
+        query: z.strictObject({
+          name: Name,
+          file: z.enum(files).openapi({ description: "One of the backup's includes" }),
+        }),
+        answers: {
+          200: {
+            description: "The file",
+            type: BYTES_TYPE,
+            schema: z.string().openapi({ format: "binary" }),
+          },
+        },
+      },
+      async ({ uuid, query: { name, file } }) =>
+        respond(
+          200,
+          await use("read a backup", (backups) => backups.readState(uuid, name, file)),
+          BYTES_TYPE,
+        ),
+    );
+  }
+
+  endpoints.add({
+    ...common,
+    id: "BackupData",
+    data: ({ query }) => ({ backup: query.name }),
+    access: "operator",
+    method: "get",
+    path: "/vms/{uuid}/backups/data",
+    summary: "Read a disk in a backup of a VM",
+    description: `The bytes as the guest saw them, at most ${
+      RANGE_MAX_BYTES >> 20
+    } MiB at a time (RFC 9110 §14).`,
+    query: DiskQuery,
+    headers: { range: { description: "One range", example: "bytes=0-1048575" } },
+    answers: {
+      206: {
+        description: "The range, or its beginning",
+        type: BYTES_TYPE,
+        schema: z.string().openapi({ format: "binary" }),
+        headers: { "content-range": "The bytes that are sent, and the size of the disk" },
+      },
+    },
+  }, async ({ uuid: vm, query: { name, disk = 0 }, request }) => {
+    const [, first, last] = /^bytes=(\d{1,15})-(\d{0,15})$/.exec(request.headers.get("range") ?? "") ?? [];
+    const offset = Number(first), length = Math.min(RANGE_MAX_BYTES, Number(last || Infinity) + 1 - offset);
+    if (!(length > 0)) {
+      throw new VirtxError("invalid", "The request needs a header such as Range: bytes=0-1048575");
+    }
+    const { bytes, size } = await use(
+      "read a backup",
+      (backups) => backups.read({ vm, name, disk }, { offset, length }),
+    );
+    const response = respond(206, bytes, BYTES_TYPE);
+    response.headers.set("content-range", `bytes ${offset}-${offset + bytes.length - 1}/${size}`);
+    return response;
+  });
+}

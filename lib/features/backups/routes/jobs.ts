@@ -1,0 +1,146 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import type { Inventory } from "../../../cluster/inventory/inventory.ts";
+import { invalidRequest } from "../../../http/body.ts";
+import { respondJson } from "../../../http/respond.ts";
+import {
+  BACKUP_FIELDS,
+  backupRuleOf,
+  backupRuleProblem,
+  DEFAULT_KEEP,
+} from "../../../model/storage/backup.ts";
+import { JOB_DEFAULTS } from "../model/backup_job.ts";
+import { VirtxError } from "../../../model/error.ts";
+import { SHARED_ROOT } from "../../../model/paths.ts";
+import { LABEL, LABEL_RULE } from "../../../model/placement_rules.ts";
+import { isTimeZone, keepTotal } from "../../../model/storage/retention.ts";
+import type { BackupObjects } from "../server/objects.ts";
+import { byName } from "../../../std/by_name.ts";
+import type { Clock } from "../../../std/clock.ts";
+import { vmsOfJob } from "../server/plans.ts";
+import {
+  JobSettingsSchema,
+  KeepSchema,
+  SelectorSchema,
+  type StoredJob,
+  StoredJobSchema,
+} from "../schema/jobs.ts";
+import { int32, text, timestamp, Uuid } from "../../../wire/fields.ts";
+import * as z from "../../../wire/zod.ts";
+import type { Endpoints } from "../../../api/pipeline/endpoints.ts";
+import { addObjectChange } from "../../../api/pipeline/object_change.ts";
+
+/** Strict, because a misspelt key would delete backups. */
+export const RETENTION_FIELDS = {
+  keep: KeepSchema.strict(),
+  timezone: text("An IANA time zone").refine(isTimeZone, "must be a time zone such as Europe/Berlin"),
+};
+
+const OptionsSchema = JobSettingsSchema.extend({ ...RETENTION_FIELDS, selector: SelectorSchema.strict() })
+  .partial().strict().openapi("BackupJobOptions");
+
+const ListSchema = z.object({
+  items: z.array(
+    StoredJobSchema.extend({ vms: int32("How many VMs it covers"), next: timestamp("Its next run") })
+      .openapi("BackupJob"),
+  ),
+  uncovered: z.array(z.object({ uuid: Uuid, name: text("Its name") }))
+    .openapi({ description: "The VMs with neither a job nor a schedule of their own" }),
+}).openapi("BackupJobList");
+
+/** Operations on backup jobs. Any host answers. */
+export function addBackupJobOperations(
+  endpoints: Endpoints,
+  { backupJobs, backupTargets, inventory, clock, runsJobs }: BackupObjects & {
+    readonly inventory: Inventory;
+    readonly clock: Clock;
+    /** False for a host of an older version. */
+    readonly runsJobs: (host: string) => boolean;
+  },
+): void {
+  const changing = {
+    objects: backupJobs,
+    nameIn: ({ name }: { readonly name: string }): string => name,
+    tag: "Backups",
+    path: "/backup-jobs/{name}",
+    failures: ["not_found"],
+  } as const;
+
+  endpoints.add({
+    id: "BackupJobList",
+    access: "viewer",
+    method: "get",
+    path: "/backup-jobs",
+    tag: "Backups",
+    summary: "List the backup jobs, and the VMs that none covers",
+    answers: { 200: { description: "Sorted by name", schema: ListSchema } },
+    failures: ["conflict", "storage", "unavailable", "timeout"],
+  }, async () => {
+    const jobs = await endpoints.onStorage("list the backup jobs", () => backupJobs.all());
+    const { nextRun } = await import("../../../model/storage/calendar.ts"), covered = new Set<string>();
+    const items = Array.from(jobs.values(), (job) => {
+      const vms = vmsOfJob(inventory, job).filter(({ host }) => runsJobs(host));
+      for (const { uuid } of vms) covered.add(uuid);
+      return { ...job, vms: vms.length, next: job.enabled ? nextRun(job, clock()) : 0 };
+    });
+    const uncovered = [...inventory.vms()].filter(({ uuid, custom }) =>
+      !covered.has(uuid) && !backupRuleOf(custom)
+    )
+      .map(({ uuid, name }) => ({ uuid, name }));
+    return respondJson(200, { items: items.sort(byName), uncovered: uncovered.sort(byName) });
+  });
+
+  addObjectChange(endpoints, {
+    ...changing,
+    id: "BackupJobSet",
+    method: "put",
+    summary: "Create or change a backup job",
+    description: "Omitted fields keep their values, also within keep. A new job needs selector and schedule.",
+    body: { schema: OptionsSchema, example: { selector: {}, schedule: "02:30", keep: { daily: 7 } } },
+    async check({ name, body: { schedule, pool = SHARED_ROOT, target } }) {
+      if (!LABEL.test(name)) throw invalidRequest([{ field: "name", message: LABEL_RULE }]);
+      const message = backupRuleProblem({ name: BACKUP_FIELDS.pool, value: pool });
+      if (message) throw invalidRequest([{ field: "pool", message }]);
+      if (schedule !== undefined) {
+        (await import("../../../model/storage/calendar.ts")).nextRun({ schedule, timezone: "UTC" }, clock());
+      }
+      if (target && !await backupTargets.of(target)) {
+        throw new VirtxError("not_found", `There is no backup target "${target}"`);
+      }
+    },
+  }, (now, { name, body }) => {
+    const keep = now || body.keep ? { ...now?.keep, ...body.keep } : { last: DEFAULT_KEEP };
+    const job = { ...JOB_DEFAULTS, requested: 0, ...now, ...body, name, keep } as StoredJob;
+    if (!job.selector || !job.schedule) {
+      throw new VirtxError("invalid", "A new backup job needs a schedule, and a selector or all VMs");
+    }
+    if (keepTotal(keep) === 0) throw new VirtxError("invalid", "A backup job must keep at least one backup");
+    const isSame = (["schedule", "timezone", "enabled"] as const).every((key) => job[key] === now?.[key]);
+    return isSame ? job : { ...job, since: clock() };
+  });
+
+  addObjectChange(endpoints, {
+    ...changing,
+    id: "BackupJobRun",
+    method: "post",
+    path: "/backup-jobs/{name}/run",
+    summary: "Request an extra run of a backup job",
+    description: "Hosts start it within 30 seconds. Each backup is an operation.",
+  }, (now, { name }) => {
+    const job = existing(now, name);
+    if (!job.enabled) throw new VirtxError("conflict", `Backup job "${name}" is disabled`);
+    return { ...job, requested: clock() };
+  });
+
+  addObjectChange(endpoints, {
+    ...changing,
+    id: "BackupJobDelete",
+    method: "delete",
+    summary: "Delete a backup job",
+    description: "Its backups stay, and are no longer pruned.",
+  }, (now, { name }) => void existing(now, name));
+}
+
+function existing(job: StoredJob | undefined, name: string): StoredJob {
+  if (job === undefined) throw new VirtxError("not_found", `There is no backup job "${name}"`);
+  return job;
+}

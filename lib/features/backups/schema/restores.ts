@@ -1,0 +1,68 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import { isPoolPath } from "../../../model/definition/new_paths.ts";
+import { normaliseField, normaliseNet } from "../../../model/definition/normalise.ts";
+import { CUSTOM_FIELDS_MAX, EXTRA_DISKS_MAX, NETS_MAX } from "../../../model/limits.ts";
+import { DISK_ACTIONS } from "../model/restore/plan.ts";
+import { BACKUP_NAME } from "../../../model/storage/backup.ts";
+import { flag, hostWish, text } from "../../../wire/fields.ts";
+import * as z from "../../../wire/zod.ts";
+import { DefinitionQuerySchema } from "../../../api/schema/queries.ts";
+import { CustomField, DefinitionVerdictSchema, Net, VmdefSchema } from "../../../api/schema/vms.ts";
+
+const DISKS_MAX = EXTRA_DISKS_MAX + 1;
+const SavedDisk = text("A disk of the backup: its path, name, ID or file name at that time");
+
+const COMMON = {
+  backup: text("The name of the backup").regex(BACKUP_NAME, "must be like 20261226-153000"),
+  disks: z.array(SavedDisk).max(DISKS_MAX).optional().openapi({ description: "Only these; by default all" }),
+  exclude: z.array(SavedDisk).max(DISKS_MAX).optional().openapi({ description: "Not these" }),
+  pool: text("The path of the pool for the new disks").refine(isPoolPath, "must be the path of a pool")
+    .optional(),
+  plan: text("From the dry run").regex(/^[0-9a-f]{32}$/, "must be that of a dry run").optional(),
+};
+
+export const RestoreQuerySchema = DefinitionQuerySchema.pick({ dry_run: true });
+
+export const VmRestoreOptionsSchema = z.strictObject({
+  ...COMMON,
+  pairs: z.array(
+    z.strictObject({
+      saved: SavedDisk,
+      present: text("The disk of the VM that it replaces; empty: it is added"),
+    }).openapi("DiskPair"),
+  ).max(DISKS_MAX).optional().openapi({ description: "Decides which disk is which, instead of their IDs" }),
+}).openapi("VmRestoreOptions");
+
+export const BackupRestoreOptionsSchema = z.strictObject({
+  ...COMMON,
+  name: text("The name of the copy").optional(),
+  host: hostWish("").unwrap().optional().openapi({
+    description: "Its host, by default the best one; empty: the one that receives the request",
+  }),
+  nets: z.array(Net).max(NETS_MAX).transform((nets) => nets.map(normaliseNet)).optional().openapi({
+    description: "Instead of the backup's NICs. A copy gets new MAC addresses for those of the backup",
+  }),
+  custom: z.array(CustomField).max(CUSTOM_FIELDS_MAX).transform((all) => all.map(normaliseField)).optional()
+    .openapi({
+      description: "Custom fields to add or change",
+    }),
+  start: flag("Start it afterwards. If only that fails, it is a warning").default(false),
+}).openapi("BackupRestoreOptions");
+
+const DiskSteps = z.array(
+  z.object({
+    action: z.enum(DISK_ACTIONS).openapi({
+      description: "saved replaces present, saved is added, present is kept, or saved is omitted",
+    }),
+    present: text("The file that the VM has before, or empty"),
+    saved: text("The path of the disk in the backup, or empty"),
+    path: text("The new file, or empty"),
+  }).openapi("RestoredDisk"),
+);
+
+export const RestoreVerdictSchema = z.object({
+  ...DefinitionVerdictSchema.shape,
+  disks: DiskSteps,
+  vmdef: VmdefSchema,
+  plan: text("Identifies all this, for the restore itself"),
+}).openapi("RestoreVerdict");

@@ -1,0 +1,504 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import * as z from "zod";
+import type { Inventory } from "../../../cluster/inventory/inventory.ts";
+import { isDefect, logFailure } from "../../../diagnostics/defect.ts";
+import { storableDefinition } from "../../../domain_xml/copies/cloud_instance.ts";
+import { isEncrypted, layersOver, writtenDisks } from "../../../domain_xml/checks/disk_files.ts";
+import { markChange, readMark } from "../../../domain_xml/marks.ts";
+import type { BackupVerification, Extent, LatestBackup, LatestBackups } from "../../../model/api.gen.ts";
+import {
+  allowsPlainBackups,
+  type BackedUpDisk,
+  type Backup,
+  BACKUP_CHAIN_MAX,
+  BACKUP_NAME,
+  BACKUP_PLAIN_FIELD,
+  BACKUP_XML,
+  type BackupOptions,
+  backupRuleOf,
+  describeDamage,
+  omittedDisks,
+} from "../../../model/storage/backup.ts";
+import { OFF } from "../../../model/cluster/desired_state.ts";
+import { withoutIds } from "../../../model/definition/identity.ts";
+import { DRY_RUN, type Mode } from "../../../model/dry_run.ts";
+import { Runstate } from "../../../model/enums.ts";
+import { isHung, VirtxError } from "../../../model/error.ts";
+import { IMAGES_ROOT, SHARED_ROOT } from "../../../model/paths.ts";
+import { isUuid } from "../../../model/uuid.ts";
+import { allDisks } from "../../../model/vm.ts";
+import { onStorage } from "../../../posix/storage_error.ts";
+import type { BackupObjects } from "./objects.ts";
+import { inBackground } from "../../../std/background.ts";
+import type { Clock } from "../../../std/clock.ts";
+import { parseIfJson } from "../../../std/json.ts";
+import type { KeyedMutex } from "../../../std/mutex.ts";
+import {
+  type BackupPlace,
+  type BackupStore,
+  type NewBackupImage,
+  oldestFirst,
+  type StoredBackup,
+} from "../../../storage/backups/backup_store.ts";
+import type { GuestFiles } from "./guestfs/guest_files.ts";
+import { toMiB } from "../../../storage/image.ts";
+import type { Storage } from "../../../storage/host/storage.ts";
+import { storedVmdef } from "../../../storage/stored_vmdef.ts";
+import { Original, type OriginalOptions } from "../../../vm/changes/clones.ts";
+import type { FreezeOptions } from "../../../vm/guest/freezes.ts";
+import type { BackupOwners, BackupUseCases } from "../../../vm/interfaces/disk_use_cases.ts";
+import type { OperationControl } from "../../../vm/operations/operation_handle.ts";
+import type { BackupRuns } from "../../../vm/local/backup_runs.ts";
+import { endGuestBackup, type PlannedBackupDisk } from "./guest_backup.ts";
+import { alsoAbortedBy } from "../../../std/notices.ts";
+import { saveMachineState } from "../../../vm/changes/machine_state.ts";
+import { beginLiveBackup, endNativeBackup } from "./native_backup.ts";
+import { vmsOfJob } from "./plans.ts";
+import { BackupRoom } from "./reservation.ts";
+
+/** Dependencies of {@link Backups}. Fault points: `backup.` and `marked`, `begun`, `copied`, `finished`. */
+export type BackupsOptions = OriginalOptions & FreezeOptions & {
+  readonly storage: Pick<Storage, "backups" | "disks" | "tpm">;
+  readonly store: BackupStore;
+  readonly inventory: Inventory;
+  readonly runs: BackupRuns;
+  readonly backupServices: BackupObjects;
+  /** One lock per VM. */
+  readonly locks: KeyedMutex;
+  readonly clock: Clock;
+};
+
+/** A schedule makes shorter chains, because it can only delete a chain as a whole. */
+type Request = BackupOptions & {
+  readonly chainMax?: number;
+  readonly scheduled?: boolean;
+  readonly job?: string | undefined;
+  readonly bandwidthMiB?: number | undefined;
+  readonly isOffsite?: boolean;
+  readonly mustStage?: boolean | undefined;
+};
+
+/** What the definition of a VM says of a backup that has begun. */
+const Mark = z.object({
+  pool: z.string(),
+  name: z.string().regex(BACKUP_NAME),
+  id: z.string().refine(isUuid),
+  previous: z.string().refine(isUuid).optional(),
+  /** The pool of each disk, where it may be staged. */
+  stages: z.array(z.string()).default([]),
+  /** Earlier backups that failed in pools which still hang. */
+  abandoned: z.array(z.object({ pool: z.string(), name: z.string().regex(BACKUP_NAME) })).default([]),
+});
+
+/** How much of a disk one list of extents covers. */
+const WINDOW_BYTES = 16 * 2 ** 30;
+
+/** Each libguestfs appliance can take over a GiB. */
+const BROWSING_MAX = 2;
+
+/** The use cases for backups. */
+export class Backups implements BackupUseCases {
+  readonly #o: BackupsOptions;
+  readonly #room: BackupRoom;
+  #browsing = 0;
+
+  constructor(options: BackupsOptions) {
+    this.#o = options;
+    this.#room = new BackupRoom({
+      store: options.store,
+      requireFree: (mib, pool) =>
+        options.storage.layers.requireRoom(`${pool === SHARED_ROOT ? IMAGES_ROOT : pool}/backup`, mib),
+    });
+  }
+
+  async list(vm?: BackupOwners): Promise<readonly Backup[]> {
+    const { store } = this.#o;
+    return await onStorage("Cannot list the backups", async () => store.describe(await store.list(vm)));
+  }
+
+  async listPartly(vm?: BackupOwners): ReturnType<BackupUseCases["listPartly"]> {
+    const { store } = this.#o;
+    return await onStorage("Cannot list the backups", async () => {
+      const { answering, hung: missing } = await store.probe(), found: (readonly StoredBackup[])[] = [];
+      for (const pool of answering) {
+        await store.list(vm, [pool]).then((all) => found.push(all), () => missing.push(pool));
+      }
+      return { items: await store.describe(oldestFirst(found.flat())), missing };
+    });
+  }
+
+  async outOfSight(vm?: BackupOwners): Promise<readonly string[]> {
+    const { store, inventory, monitor, backupServices } = this.#o;
+    const entry = typeof vm === "string" ? inventory.vm(vm) : undefined;
+    const hosts = entry ? [entry.host] : Array.from(inventory.hosts(), ({ uuid }) => uuid);
+    const isElsewhere = hosts.some((host) => host !== monitor.uuid);
+    const jobs = [...backupServices.backupJobs.cached.values()].filter((job) =>
+      !entry || vmsOfJob(inventory, job, entry.host).some(({ uuid }) => uuid === entry.uuid)
+    );
+    const rules = [...jobs, backupRuleOf(entry?.custom ?? []) ?? []].flat();
+    return await onStorage(
+      "Cannot list the backups",
+      () => store.outOfSight(rules.map(({ pool }) => ({ pool, isElsewhere }))),
+    );
+  }
+
+  async latest(vms: readonly string[]): Promise<LatestBackups> {
+    const { store, clock } = this.#o;
+    return await onStorage("Cannot list the backups", async () => {
+      const { answering, hung: missing } = await store.probe(), items: LatestBackup[] = [];
+      for (const vm of vms) {
+        const found = await Promise.all(answering.map((pool) => store.latest(vm, pool, clock())));
+        const manifest = oldestFirst(found.flatMap((one) => one ?? [])).at(-1)?.manifest;
+        const vmdef = storedVmdef(manifest?.vmdef);
+        const isPartial = manifest && vmdef && omittedDisks({ vmdef, disks: manifest.disks }).length > 0;
+        items.push({ vm, taken: manifest?.taken ?? 0, ...isPartial && { partial: true } });
+      }
+      return { items, missing: [...new Set([...missing, ...await this.outOfSight()])] };
+    });
+  }
+
+  async take(uuid: string, request: Request, control?: OperationControl): Promise<Backup> {
+    const { vms, work, runs, store, locks, log } = this.#o;
+    const what = vms.what(uuid, "back up");
+    runs.requireNone(uuid, what);
+    const run = async (stopped: AbortSignal) => {
+      try {
+        const signal = alsoAbortedBy(control?.signal, stopped, work.closing);
+        return await this.#copy(uuid, request, signal, control);
+      } finally {
+        this.#room.release(uuid);
+        await locks.run(uuid, () => this.close(uuid)).catch((error) =>
+          logFailure(log, "warn", "cannot tidy up after a backup yet", error, { vm: uuid })
+        );
+      }
+    };
+    const { pool, name } = await work.awaited(runs.run(uuid, 1_000 * request.deadline, run));
+    log.info("VM backed up", { vm: uuid, pool, name });
+    const made = (await store.review(uuid, pool)).find((one) => one.name === name);
+    if (made === undefined) {
+      throw new VirtxError("conflict", `Cannot ${what}: the backup was deleted at once`);
+    }
+    return made;
+  }
+
+  async checkTake(uuid: string, { pool, exclude }: BackupOptions): Promise<void> {
+    const { hypervisor, vms, work, runs, store, holders, clock } = this.#o;
+    const verb = "back up", what = vms.what(uuid, verb);
+    runs.requireNone(uuid, what);
+    const original = await hypervisor.isActive(uuid)
+      ? undefined
+      : await Original.read(this.#o, uuid, verb, true);
+    await work.onStorage(uuid, verb, async () => {
+      await vms.require(uuid, verb, original ? OFF : [Runstate.running]);
+      await holders.require(uuid, verb, DRY_RUN);
+      await onStorage(`Cannot ${what}`, async () => {
+        const paths = this.#chosenDisks(uuid, original?.xml ?? await hypervisor.liveXml(uuid), exclude);
+        const place = await store.plan(uuid, pool, clock());
+        // Only QEMU can tell how much of a guest's disks it would copy.
+        if (original) await this.#room.require(uuid, sizeOf(await original.contents(paths)), place.pool);
+      });
+    }, DRY_RUN);
+  }
+
+  /**
+   * Ends what the mark of a backup stands for, and removes it. Needs the VM's lock. May be repeated.
+   * @param abandoned collects what is left in hung pools, for the next mark. Without it, they are an error
+   */
+  async close(uuid: string, abandoned?: Pick<BackupPlace, "pool" | "name">[]): Promise<void> {
+    const { hypervisor, store, vms } = this.#o;
+    const text = readMark(
+      await hypervisor.definitionWithSecrets(uuid).catch(() => vms.find(uuid, "get").xml),
+      "backup",
+    );
+    if (text === undefined) return;
+    const mark = Mark.safeParse(parseIfJson(text)).data;
+    if (mark !== undefined) {
+      // If the pool hangs, the worst outcome of a wrong guess is that the next backup is full.
+      const { answering } = await store.probe([mark.pool]);
+      const isComplete = (await store.list(uuid, answering)).some(({ manifest }) => manifest.id === mark.id);
+      await endGuestBackup(this.#o, uuid, mark, isComplete);
+      await store.discardStages({ vm: uuid, pool: mark.pool }, mark.stages);
+      for (const { pool, name } of [mark, ...mark.abandoned]) {
+        await store.discard({ vm: uuid, pool, name }).catch((error) => {
+          if (!abandoned || !isHung(error)) throw error;
+          abandoned.push({ pool, name });
+        });
+      }
+      await endNativeBackup(this.#o, uuid, mark.pool, isComplete ? mark.id : mark.previous);
+      if (abandoned?.length) return;
+    }
+    await hypervisor.setMetadata(uuid, markChange("backup", undefined));
+    await vms.refresh(uuid);
+  }
+
+  async delete(vm: string, name: string, mode: Mode = {}): Promise<void> {
+    const { store, runs, vms, log } = this.#o;
+    const what = vms.what(vm, `delete backup ${name} of`);
+    runs.requireNone(vm, what);
+    await onStorage(`Cannot ${what}`, async () => store.delete(await store.find(vm, name), mode));
+    if (!mode.isDryRun) log.info("backup deleted", { vm, name });
+  }
+
+  async verify(vm: string, name?: string, control?: OperationControl): Promise<BackupVerification> {
+    const chosen = await this.checkVerify(vm, name);
+    const all = await onStorage(
+      `Cannot ${this.#o.vms.what(vm, "verify the backups of")}`,
+      () => this.scrub(vm, chosen, control),
+    );
+    const results = all.filter((one) =>
+      chosen.some(({ pool, name }) => pool === one.pool && name === one.name)
+    );
+    if (results.some(({ flaw }) => flaw !== "")) {
+      throw new VirtxError("conflict", `Verification failed: ${describeDamage(all)}`);
+    }
+    const names = (has: boolean) =>
+      results.filter(({ checksums }) => checksums === has).map(({ name }) => name);
+    return { verified: names(true), unchecked: names(false) };
+  }
+
+  async checkVerify(vm: string, name?: string): Promise<readonly BackupPlace[]> {
+    const { store, vms } = this.#o;
+    return await onStorage(`Cannot ${vms.what(vm, "verify the backups of")}`, async () => {
+      const chosen = name === undefined ? await store.list(vm) : [await store.find(vm, name)];
+      if (chosen.length === 0) throw new VirtxError("no_such_backup", "it has none");
+      return chosen;
+    });
+  }
+
+  /** Verifies backups and their bases, each file once. Returns all backups of the VM in their pools. */
+  async scrub(
+    vm: string,
+    chosen: readonly BackupPlace[],
+    control?: OperationControl,
+  ): Promise<readonly Backup[]> {
+    const { store, work, clock } = this.#o, results: Backup[] = [];
+    const signal = alsoAbortedBy(control?.signal, work.closing);
+    let done = 0, total = 0;
+    control?.follow(() => ({ done: toMiB(done), total: toMiB(total), rate: 0, timeleft: 0 }));
+    for (const [pool, places] of Map.groupBy(chosen, ({ pool }) => pool)) {
+      const names = new Set(places.map(({ name }) => name)), needed: StoredBackup[] = [];
+      for (const backup of (await store.list(vm, [pool])).toReversed()) {
+        if (!names.has(backup.name)) continue;
+        needed.unshift(backup);
+        for (const { parent } of backup.manifest.disks) if (parent) names.add(parent.name);
+        for (const { length } of Object.values(backup.manifest.checksums ?? {})) total += length;
+      }
+      const fresh = await store.verify(needed, clock(), { signal, onRead: (bytes) => done += bytes });
+      results.push(...await store.review(vm, pool, fresh));
+    }
+    return results;
+  }
+
+  async extents(disk: BackedUpDisk, offset: number, since?: string) {
+    return await this.#withDisk(disk, async (backup, { path, bytes }) => {
+      const length = Math.max(0, Math.min(WINDOW_BYTES, bytes - offset));
+      const items = await this.#o.store.extents(backup, path, { offset, length }, since);
+      return { items, ...offset + length < bytes && { next: offset + length } };
+    });
+  }
+
+  async read(disk: BackedUpDisk, { offset, length }: Extent) {
+    return await this.#withDisk(disk, async (backup, { path, bytes: size }) => {
+      const range = { offset, length: Math.min(length, size - offset) };
+      if (range.length <= 0) throw new VirtxError("invalid", `the disk has only ${size} bytes`);
+      return { bytes: await this.#o.store.bytes(backup, path, range), size };
+    });
+  }
+
+  async browse(
+    vm: string,
+    name: string,
+    filesystem: string | undefined,
+    signal: AbortSignal,
+  ): Promise<GuestFiles> {
+    const { store, work } = this.#o, backup = await store.find(vm, name), images: string[] = [];
+    for (const { path } of backup.manifest.disks) {
+      images.push(...(await store.images(backup, path)).slice(0, 1));
+    }
+    const guestfs = await import("./guestfs/guest_files.ts");
+    if (this.#browsing >= BROWSING_MAX) {
+      throw new VirtxError("overloaded", `this host has ${BROWSING_MAX} backups open already`, {
+        retryAfterS: 10,
+      });
+    }
+    const files = new guestfs.GuestFiles(), stop = alsoAbortedBy(signal, work.closing);
+    this.#browsing++;
+    inBackground(files.ended.then(() => this.#browsing--));
+    const close = (): void => inBackground(files[Symbol.asyncDispose]());
+    stop.addEventListener("abort", close);
+    try {
+      await files.mount(images, filesystem);
+      return files;
+    } catch (error) {
+      await files[Symbol.asyncDispose]();
+      throw error;
+    } finally {
+      stop.removeEventListener("abort", close);
+    }
+  }
+
+  async readState(vm: string, name: string, file: string): Promise<Uint8Array<ArrayBuffer>> {
+    const { store, vms } = this.#o;
+    return await onStorage(`Cannot ${vms.what(vm, `read backup ${name} of`)}`, async () => {
+      const content = await store.readState(await store.find(vm, name), file);
+      if (content === undefined) throw new VirtxError("not_found", `it has no ${file}`);
+      return content;
+    });
+  }
+
+  /** Whether a VM is off, and neither its disks nor its settings have changed since a backup. */
+  async isUnchangedSince({ vm, manifest }: StoredBackup): Promise<boolean> {
+    if (manifest.checksums?.[BACKUP_XML] === undefined) return false; // it lacks the TPM state, too
+    if (manifest.stamp === undefined || await this.#o.hypervisor.isActive(vm)) return false;
+    const { stamp, xml } = await Original.read(this.#o, vm, "back up");
+    const def = storableDefinition(xml);
+    const saved = JSON.stringify(manifest.vmdef);
+    return stamp === manifest.stamp && [def, withoutIds(def)].some((one) => JSON.stringify(one) === saved);
+  }
+
+  async #withDisk<T>(
+    { vm, name, disk }: BackedUpDisk,
+    task: (backup: StoredBackup, disk: PlannedBackupDisk) => Promise<T>,
+  ): Promise<T> {
+    return await onStorage(`Cannot ${this.#o.vms.what(vm, `read backup ${name} of`)}`, async () => {
+      const backup = await this.#o.store.find(vm, name);
+      const found = backup.manifest.disks[disk];
+      if (found === undefined) throw new VirtxError("invalid", `it has no disk ${disk}`);
+      return await task(backup, found);
+    });
+  }
+
+  async #copy(
+    uuid: string,
+    request: Request,
+    signal: AbortSignal,
+    control?: OperationControl,
+  ): Promise<StoredBackup> {
+    const { hypervisor, storage, store, vms, work, holders, clock, fault } = this.#o;
+    const verb = "back up", cannot = `Cannot ${vms.what(uuid, verb)}`;
+    const original = await hypervisor.isActive(uuid) ? undefined : await Original.read(this.#o, uuid, verb);
+    const id = crypto.randomUUID();
+    const { place, xml, begun } = await work.onStorage(uuid, verb, async () => {
+      await vms.require(uuid, verb, original ? OFF : [Runstate.running]);
+      await holders.require(uuid, verb);
+      return await onStorage(cannot, async () => {
+        const abandoned: Pick<BackupPlace, "pool" | "name">[] = [];
+        await this.close(uuid, abandoned);
+        const xml = original?.xml ?? await hypervisor.liveXml(uuid);
+        const paths = this.#chosenDisks(uuid, xml, request.exclude, control);
+        const earlier = await store.list(uuid, [request.pool]);
+        const previous = earlier.at(-1);
+        const place = await store.plan(uuid, request.pool, clock(), earlier);
+        const stages = original ? [] : paths.map((path) => store.poolOf(path));
+        const mark = {
+          pool: place.pool,
+          name: place.name,
+          id,
+          stages,
+          abandoned,
+          previous: previous?.manifest.id,
+        };
+        await hypervisor.setMetadata(uuid, markChange("backup", JSON.stringify(mark)));
+        await vms.refresh(uuid);
+        await fault?.("backup.marked");
+        const chainMax = request.full ? 1 : Math.min(request.chainMax ?? Infinity, BACKUP_CHAIN_MAX);
+        const requireRoom = (mib: number, pool: string) =>
+          pool === place.pool ? this.#room.reserve(place, mib) : this.#room.require(uuid, mib, pool);
+        const dataMiB = (disk: PlannedBackupDisk) => this.#dataMiB(xml, disk);
+        const plan = { place, id, live: xml, paths, previous, chainMax, requireRoom, dataMiB };
+        const { bandwidthMiB, isOffsite = this.#o.backupServices.backupTargets.cached.size > 0 } = request;
+        const begun = original
+          ? await this.#beginOffline(original, place, paths, bandwidthMiB)
+          : await beginLiveBackup(this.#o, { ...request, ...plan, isOffsite }, control);
+        // A guest has a CPU of its host in the place of host-model.
+        const definition = await hypervisor.definition(uuid);
+        await saveMachineState(storage, place, definition, original === undefined, control);
+        return { place, begun, xml: definition };
+      });
+    }, { signal });
+    const taken = clock();
+    return await onStorage(cannot, async () => {
+      await fault?.("backup.begun");
+      await this.#room.watching(place, begun.ended, signal);
+      await fault?.("backup.copied");
+      const { consistency } = begun;
+      const vmdef = storableDefinition(xml);
+      const disks = begun.disks.map((disk) => ({
+        ...disk,
+        id: allDisks(vmdef).find(({ path }) => path === disk.path)?.id,
+      }));
+      const manifest = { id, taken, consistency, scheduled: request.scheduled ?? false, vmdef, disks };
+      const backup = await store.finish(
+        place,
+        { ...manifest, follows: place.follows, job: request.job, stamp: original?.stamp },
+        signal,
+      );
+      await fault?.("backup.finished");
+      return backup;
+    });
+  }
+
+  /** The disks that a backup copies. Every kind of backup, and its dry run, gets them from here. */
+  #chosenDisks(
+    uuid: string,
+    xml: string,
+    exclude: readonly string[],
+    control?: OperationControl,
+  ): readonly string[] {
+    const all = writtenDisks(xml);
+    const unknown = exclude.find((path) => !all.includes(path));
+    if (unknown !== undefined) throw new VirtxError("invalid", `it has no disk "${unknown}" to leave out`);
+    const paths = all.filter((path) => !exclude.includes(path));
+    if (paths.length === 0) throw new VirtxError("conflict", "the backup would have no disk");
+    for (const path of paths.filter((path) => isEncrypted(xml, path))) {
+      const risk = `disk "${path}" is encrypted, but its backup is not`;
+      if (!allowsPlainBackups(this.#o.monitor.domain(uuid)?.summary.custom ?? [])) {
+        const accept = `virtx vm update --custom ${BACKUP_PLAIN_FIELD}=yes`;
+        const choice = `leave it out (--exclude), or accept that for the running guest with ${accept}`;
+        throw new VirtxError("conflict", `${risk}; ${choice}`);
+      }
+      control?.warn(risk);
+    }
+    return paths;
+  }
+
+  /** A LUN counts with all of its size, and so does an image that cannot be measured. */
+  async #dataMiB(live: string, { path, bytes }: PlannedBackupDisk): Promise<number> {
+    const content = await this.#o.storage.layers.content([...layersOver(live, path), path]).catch((error) => {
+      if (isDefect(error)) throw error;
+    });
+    return content?.physicalMiB ?? toMiB(bytes);
+  }
+
+  async #beginOffline(
+    original: Original,
+    place: BackupPlace,
+    paths: readonly string[],
+    bandwidthMiB?: number,
+  ) {
+    const { store } = this.#o;
+    const contents = await original.contents(paths);
+    await this.#room.reserve(place, sizeOf(contents));
+    const images: NewBackupImage[] = [];
+    for (const [index, { bytes }] of contents.entries()) {
+      images.push(await store.createImage(place, index, bytes));
+    }
+    const disks = paths.map((path, index) => ({
+      path,
+      bytes: contents[index]?.bytes ?? 0,
+      why: "the VM was off",
+    }));
+    const ended = async (signal: AbortSignal) => {
+      for (const [index, content] of contents.entries()) {
+        await images[index]?.fill(content, signal, bandwidthMiB);
+      }
+      await original.requireUnchanged();
+    };
+    return { disks, consistency: "off" as const, ended };
+  }
+}
+
+/** MiB. */
+function sizeOf(contents: readonly { readonly physicalMiB: number }[]): number {
+  return contents.reduce((sum, { physicalMiB }) => sum + physicalMiB, 0);
+}

@@ -1,0 +1,169 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import type { Inventory } from "../../../cluster/inventory/inventory.ts";
+import { isDefect } from "../../../diagnostics/defect.ts";
+import { drillXml } from "./drill_domain.ts";
+import { guestUser } from "../../../domain_xml/checks/image_owners.ts";
+import { tpmOf } from "../../../domain_xml/copies/left_behind.ts";
+import { restoredXml } from "../../../domain_xml/copies/restore.ts";
+import { hasConnectedAgent } from "../../../domain_xml/devices/standard_devices.ts";
+import { ignoreNotFound } from "../../../libvirt/ignore_not_found.ts";
+import type { BackupTest } from "../../../model/api.gen.ts";
+import { BACKUP_TPM, BACKUP_XML } from "../../../model/storage/backup.ts";
+import { drillFailure, newDrillUuid } from "../../../model/storage/drill.ts";
+import { DiskDevice } from "../../../model/enums.ts";
+import { orRefusal, VirtxError } from "../../../model/error.ts";
+import { isKeptNet } from "../../../model/definition/kept.ts";
+import { IMAGES_ROOT } from "../../../model/paths.ts";
+import { allDisks, type Vmdef } from "../../../model/vm.ts";
+import { onStorage } from "../../../posix/storage_error.ts";
+import { delay } from "../../../std/delay.ts";
+import { alsoAbortedBy } from "../../../std/notices.ts";
+import { Semaphore } from "../../../std/semaphore.ts";
+import type { StoredBackup } from "../../../storage/backups/backup_store.ts";
+import { STORED_VARIABLES, storedVmdef } from "../../../storage/stored_vmdef.ts";
+import type { DrillUseCases } from "../../../vm/interfaces/disk_use_cases.ts";
+import type { OperationControl } from "../../../vm/operations/operation_handle.ts";
+import type { Storage } from "../../../storage/host/storage.ts";
+import type { BackupsOptions } from "./backups.ts";
+
+/** Dependencies of {@link Drills}. */
+export type DrillsOptions =
+  & Pick<
+    BackupsOptions,
+    "hypervisor" | "monitor" | "storage" | "store" | "shared" | "vms" | "work" | "clock" | "log"
+  >
+  & {
+    readonly storage: Pick<Storage, "workshop">;
+    readonly inventory: Pick<Inventory, "host">;
+  };
+
+const POLL_MS = 1_000;
+
+/** Boots backups to prove that they work, one at a time. */
+export class Drills implements DrillUseCases {
+  readonly #turn = new Semaphore(1);
+
+  constructor(private readonly o: DrillsOptions) {}
+
+  async run(vm: string, name: string, deadlineS: number, control?: OperationControl): Promise<BackupTest> {
+    const { vms, work, log } = this.o, signal = alsoAbortedBy(control?.signal, work.closing);
+    const drill = async (): Promise<BackupTest> =>
+      await this.#drill(await this.#find(vm, name), deadlineS, signal, control);
+    const test = await onStorage(
+      `Cannot ${vms.what(vm, `test backup ${name} of`)}`,
+      () =>
+        work.awaited(this.#turn.run(drill, signal)).catch((error) => {
+          throw signal.aborted ? new VirtxError("cancelled", "it was cancelled", { cause: error }) : error;
+        }),
+    );
+    log.info("backup tested", { vm, name, ...test });
+    if (!test.passed) throw drillFailure(name, test);
+    return test;
+  }
+
+  async check(vm: string, name: string): Promise<void> {
+    await onStorage(`Cannot ${this.o.vms.what(vm, `test backup ${name} of`)}`, () => this.#find(vm, name));
+  }
+
+  /** Ends the guest of a drill, also one that an earlier virtxd has left. */
+  async end(uuid: string): Promise<void> {
+    const { hypervisor, storage } = this.o;
+    if (await hypervisor.isActive(uuid).catch(ignoreNotFound)) {
+      await hypervisor.destroy(uuid, { graceful: false }).catch(ignoreNotFound);
+    }
+    await storage.tpm.dropDrill(uuid);
+  }
+
+  async #find(vm: string, name: string): Promise<StoredBackup & { readonly def: Vmdef }> {
+    const { store } = this.o, backup = await store.find(vm, name), def = storedVmdef(backup.manifest.vmdef);
+    for (const { path } of backup.manifest.disks) await store.chain(backup, path);
+    if (def === undefined) throw new VirtxError("conflict", "its manifest is damaged");
+    this.#requireMemory(def);
+    return { ...backup, def };
+  }
+
+  #requireMemory({ memory }: Vmdef): void {
+    const { inventory, monitor } = this.o;
+    const free = Math.max(0, inventory.host(monitor.uuid)?.resources.memory.availablevms ?? 0);
+    if (memory.total <= free) return;
+    throw new VirtxError(
+      "conflict",
+      `it needs ${memory.total} MiB, and this host has ${free} MiB left; choose another (--host)`,
+    );
+  }
+
+  async #drill(
+    backup: StoredBackup & { readonly def: Vmdef },
+    deadlineS: number,
+    signal: AbortSignal,
+    control?: OperationControl,
+  ): Promise<BackupTest> {
+    const { hypervisor, monitor, storage, store, shared, clock } = this.o;
+    const uuid = newDrillUuid(), { disks } = backup.manifest;
+    for (const { path } of disks) await (await store.content(backup, path)).verify?.(signal);
+    await using held = new AsyncDisposableStack();
+    const bench = held.use(await storage.workshop.open()),
+      group = guestUser(await hypervisor.capabilities())?.gid;
+    // The XML is checked with paths that a VM may have. The overlays replace them afterwards.
+    const files = new Map<string, string>(), chains = new Map<string, readonly string[]>();
+    for (const [index, disk] of disks.entries()) {
+      const path = `${IMAGES_ROOT}/${uuid}/${index}.qcow2`, file = await bench.file(`${index}.qcow2`);
+      files.set(disk.path, path);
+      chains.set(path, await store.overlay(backup, disk, { file, group, held }));
+    }
+    const saved = await store.readState(backup, BACKUP_XML), def = withFiles(backup.def, files);
+    const target = { uuid, def, files, context: monitor.context(def.firmware), reach: shared.reach };
+    const { xml, warnings } = restoredXml(saved && new TextDecoder().decode(saved), target);
+    for (const warning of warnings) control?.warn(warning);
+    held.defer(() => this.end(uuid));
+    const variables = await store.readState(backup, STORED_VARIABLES), tpm = tpmOf(uuid, xml);
+    if (variables) await bench.file(STORED_VARIABLES, variables);
+    const state = tpm && await store.readState(backup, BACKUP_TPM[tpm.version]);
+    if (state) await storage.tpm.install(tpm, state);
+    this.#requireMemory(def); // the checksums can take hours
+
+    const began = performance.now();
+    const reason = await this.#boot(
+      uuid,
+      drillXml(xml, chains, `${bench.directory}/${STORED_VARIABLES}`),
+      deadlineS,
+      signal,
+    );
+    const seconds = Math.ceil((performance.now() - began) / 1_000);
+    const picture = await hypervisor.screens.picture(uuid).catch((error) => {
+      if (isDefect(error)) throw error; // otherwise it has ended, or has no display
+      return undefined;
+    });
+    const test = { time: clock(), passed: reason === "", seconds, reason, screenshot: picture !== undefined };
+    await store.recordTest(backup, test, picture);
+    return test;
+  }
+
+  /** Returns why the guest did not come up, or "". */
+  async #boot(uuid: string, xml: string, deadlineS: number, signal: AbortSignal): Promise<string> {
+    const { hypervisor } = this.o;
+    const refusal = await orRefusal(hypervisor.startTransient(xml));
+    if (refusal instanceof VirtxError) {
+      return refusal.kind === "refused" ? refusal.message : Promise.reject(refusal);
+    }
+    for (const end = performance.now() + 1_000 * deadlineS; performance.now() < end;) {
+      await delay(POLL_MS, signal);
+      const live = await hypervisor.liveXml(uuid).catch(ignoreNotFound);
+      if (live === undefined) return "the guest powered off or crashed";
+      if (
+        hasConnectedAgent(live) && !(await orRefusal(hypervisor.agents.report(uuid)) instanceof VirtxError)
+      ) return "";
+    }
+    return `its guest agent did not answer within ${deadlineS} s`;
+  }
+}
+
+/** A definition with only the disks of the backup, at new paths. */
+function withFiles(def: Vmdef, files: ReadonlyMap<string, string>): Vmdef {
+  const [osdisk = def.osdisk, ...disks] = allDisks(def).flatMap((disk) => {
+    const path = files.get(disk.path);
+    return path ? [{ ...disk, path, device: DiskDevice.disk }] : [];
+  });
+  const nets = def.nets.filter((net) => !isKeptNet(net));
+  return { ...def, genid: def.genid && "auto", osdisk, disks, nets };
+}

@@ -1,0 +1,213 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+/** Has QEMU copy the disks of a running guest into a backup. The errors only give the reason. */
+import {
+  backupXml,
+  type CopiedDisk,
+  type GuestDisk,
+  guestDisks,
+} from "../../../domain_xml/copies/backups.ts";
+import { libvirtName } from "../../../domain_xml/libvirt_name.ts";
+import { JobOperation, JobType } from "../../../libvirt/bindings/constants.ts";
+import { patientPoll } from "../../../libvirt/calls/job_poll.ts";
+import type { Hypervisor } from "../../../libvirt/hypervisor.ts";
+import { layersOver } from "../../../domain_xml/checks/disk_files.ts";
+import { VirtxError } from "../../../model/error.ts";
+import { delay } from "../../../std/delay.ts";
+import type { Manifest } from "../../../storage/backups/backup_manifest.ts";
+import type {
+  BackupPlace,
+  BackupStore,
+  NewBackupImage,
+  StoredBackup,
+} from "../../../storage/backups/backup_store.ts";
+import { type FreezeOptions, whileFrozen } from "../../../vm/guest/freezes.ts";
+import type { OperationControl } from "../../../vm/operations/operation_handle.ts";
+import { planStages, type StagedDisk, type StagingRules } from "./staging.ts";
+
+/** How often libvirt is asked whether the copy is ready: soon at first, because most are small. */
+const FIRST_LOOK_MS = 20, LOOK_MS = 250;
+/** How often the free space beside the stages is checked. */
+const RESERVE_MS = 5_000;
+/** The least bytes per second of a limited disk, so that a small one beside a huge one still advances. */
+const SLOWEST = 2 ** 20;
+
+type Options = FreezeOptions & { readonly hypervisor: Hypervisor; readonly store: BackupStore };
+
+/** A disk as the manifest will have it, before its file is measured. */
+export type PlannedBackupDisk = Omit<Manifest["disks"][number], "length" | "physical">;
+
+type Source = StagedDisk & Omit<CopiedDisk, "file"> & { readonly base: string | undefined };
+
+/** What is to be copied. */
+export interface GuestBackupPlan extends StagingRules {
+  readonly place: BackupPlace;
+  readonly id: string;
+  readonly live: string;
+  readonly paths: readonly string[];
+  /** The latest backup in the pool. */
+  readonly previous: StoredBackup | undefined;
+  /** The most backups in a chain. 1 asks for a full backup. */
+  readonly chainMax: number;
+  /** MiB/s for all disks together. */
+  readonly bandwidthMiB?: number | undefined;
+  /** Runs `begin` at the instant that the backup shows. Default: with the file systems frozen. */
+  readonly atInstant?: (begin: () => Promise<void>) => ReturnType<typeof whileFrozen>;
+  readonly dataMiB: (disk: PlannedBackupDisk) => Promise<number>;
+}
+
+/** The name of the checkpoint that begins with a backup. */
+function checkpointOf(id: string): string {
+  return `virtxd-${id}`;
+}
+
+/** Begins the job. Needs the VM's lock. @returns `ended` waits for the job, and needs no lock */
+export async function beginGuestBackup(o: Options, plan: GuestBackupPlan, control?: OperationControl) {
+  const { hypervisor, store } = o;
+  const { place, id, live, paths, previous } = plan;
+  const disks: PlannedBackupDisk[] = [], sources: Source[] = [];
+  for (const path of paths) {
+    const disk = guestDisks(live).find((one) => one.path === path);
+    if (disk === undefined) throw new VirtxError("conflict", `the guest lacks disk "${path}"`);
+    const bytes = await hypervisor.diskCapacity(place.vm, disk.target);
+    const { why = "", base } = await baseOf(
+      o,
+      plan,
+      disk,
+      bytes,
+      (id) => hypervisor.backups.hasTracked(place.vm, checkpointOf(id), disk.target),
+    );
+    const parent = base === undefined
+      ? undefined
+      : previous && { name: previous.name, id: previous.manifest.id };
+    const planned = { path, bytes, parent, why, tracked: disk.tracked };
+    const since = parent && checkpointOf(parent.id), pool = store.poolOf(path);
+    const changed = since ? await hypervisor.backups.changedBytes(place.vm, since, disk.target) : undefined;
+    // The bitmap also has what the guest has discarded, which takes no space.
+    const mib = Math.min(await plan.dataMiB(planned), (changed ?? Infinity) / 2 ** 20);
+    disks.push(planned);
+    sources.push({ ...disk, pool, bytes, mib, base, since, isFull: !parent });
+  }
+  const { stages, requireReserve } = await planStages(sources, plan, (text) => control?.warn(text));
+  const copied: (Source & NewBackupImage)[] = [];
+  for (const [index, disk] of sources.entries()) {
+    copied.push({ ...disk, ...await store.createImage(place, index, disk.bytes, disk.base, stages[index]) });
+  }
+  const checkpoint = { name: checkpointOf(id), disks: trackedTargets(copied) };
+  const [since] = copied.flatMap(({ since: name, target: disk }) => name ? [{ name, disk }] : []);
+  const begin = () => hypervisor.backups.begin(place.vm, backupXml(copied), checkpoint, since);
+  const pid = hypervisor.qemuPid(place.vm, libvirtName(live));
+  const consistency = await (plan.atInstant?.(begin) ?? whileFrozen(o, place.vm, begin, control));
+  const ended = async (signal: AbortSignal) => {
+    const share = (plan.bandwidthMiB ?? 0) * 2 ** 20 / disks.reduce((sum, { bytes }) => sum + bytes, 0);
+    for (const { target, bytes } of share > 0 ? copied : []) {
+      await hypervisor.backups.limit(place.vm, target, Math.max(SLOWEST, share * bytes));
+    }
+    await store.guard(
+      place,
+      (signal) => jobEnded(hypervisor, place.vm, signal, control, requireReserve),
+      signal,
+    );
+    const job = await hypervisor.migrations.completed(place.vm);
+    const isSameGuest = hypervisor.qemuPid(place.vm, libvirtName(live)) === pid;
+    if (isSameGuest && job?.operation === JobOperation.backup && job.type === JobType.completed) {
+      for (const disk of copied) await disk.unstage(signal, plan.bandwidthMiB);
+      return;
+    }
+    throw new VirtxError(
+      "storage",
+      `QEMU has stopped copying: ${job?.error ?? "the guest or its job has ended"}`,
+    );
+  };
+  return { disks, consistency, ended };
+}
+
+/**
+ * Ends the job, if it still runs. Of the checkpoints of this backup and the previous one, only the bitmaps of
+ * the latest complete one stay. Needs the VM's lock.
+ */
+export async function endGuestBackup(
+  { hypervisor }: Pick<Options, "hypervisor">,
+  uuid: string,
+  { id, previous }: { readonly id: string; readonly previous?: string | undefined },
+  isComplete: boolean,
+): Promise<void> {
+  const isActive = await hypervisor.isActive(uuid);
+  if (isActive && (await hypervisor.job(uuid))?.operation === JobOperation.backup) {
+    await hypervisor.migrations.abort(uuid);
+    await jobEnded(hypervisor, uuid, AbortSignal.timeout(60_000));
+  }
+  const targets = isActive ? trackedTargets(guestDisks(await hypervisor.liveXml(uuid))) : [];
+  await hypervisor.backups.drop(uuid, checkpointOf(id), isComplete ? [] : targets);
+  if (previous) await hypervisor.backups.drop(uuid, checkpointOf(previous), isComplete ? targets : []);
+}
+
+/**
+ * The file on which the copy of a disk builds, or why it has to be complete.
+ * @param knowsChanges since the backup with this id
+ */
+export async function baseOf(
+  { store }: Options,
+  { place, live, previous, chainMax }: GuestBackupPlan,
+  { path, tracked }: Omit<GuestDisk, "target">,
+  bytes: number,
+  knowsChanges: (id: string) => Promise<boolean>,
+): Promise<{ readonly why?: string; readonly base?: string }> {
+  const before = previous?.manifest.disks.find((disk) => disk.path === path);
+  if (chainMax === 1) return { why: "that was asked for" };
+  if (tracked === undefined) return { why: "only qcow2 files record their changes" };
+  if (previous === undefined || before === undefined) return { why: "there is no backup to build on" };
+  // Older hosts, and whoever restores by hand, rely on the names of a chain being in order.
+  if (previous.name > place.name) return { why: `backup ${previous.name} is dated in the future` };
+  if (before.tracked === undefined) return { why: "its changes were not recorded after the last backup" };
+  if (before.bytes !== bytes) return { why: "its size has changed" };
+  // The first part of the bitmap has gone with that file, and libvirt would not notice it.
+  if (![...layersOver(live, path), path].includes(before.tracked)) {
+    return { why: "a snapshot was deleted or reverted" };
+  }
+  try {
+    const chain = await store.chain(previous, path);
+    if (chain.length >= chainMax) return { why: `the last ${chain.length} backups build on each other` };
+    return await knowsChanges(previous.manifest.id)
+      ? { base: chain[0]?.file ?? "" }
+      : { why: "its record of changes is lost, as after a crash or a snapshot" };
+  } catch (error) {
+    if (error instanceof VirtxError && error.kind === "conflict") return { why: error.message };
+    throw error;
+  }
+}
+
+async function jobEnded(
+  hypervisor: Hypervisor,
+  uuid: string,
+  signal: AbortSignal,
+  control?: OperationControl,
+  check?: () => Promise<void>,
+) {
+  const poll = patientPoll(hypervisor, async () => {
+    const job = await hypervisor.job(uuid).catch(async (error) => {
+      throw await hypervisor.isActive(uuid) ? error : new VirtxError("conflict", "the guest has ended");
+    });
+    if (job?.operation !== JobOperation.backup) return "ended";
+    const [done = 0, total = 0] = [job.dataProcessed, job.dataTotal].map((bytes = 0) =>
+      Math.ceil(bytes / 2 ** 20)
+    );
+    control?.follow(() => ({ done, total, rate: 0, timeleft: 0 }));
+  });
+  for (let ms = FIRST_LOOK_MS, checked = performance.now();; ms = Math.min(2 * ms, LOOK_MS)) {
+    if (await poll() === "ended") return;
+    if (signal.aborted) {
+      throw signal.reason instanceof VirtxError
+        ? signal.reason
+        : new VirtxError("timeout", "its job does not end");
+    }
+    if (performance.now() - checked >= RESERVE_MS) {
+      await check?.();
+      checked = performance.now();
+    }
+    await delay(ms);
+  }
+}
+
+function trackedTargets(disks: readonly GuestDisk[]): readonly string[] {
+  return disks.filter(({ tracked }) => tracked !== undefined).map(({ target }) => target);
+}

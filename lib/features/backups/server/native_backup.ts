@@ -1,0 +1,86 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import { plainImageProblem } from "../../../domain_xml/checks/disk_files.ts";
+import { inNetworkPool } from "../../../model/storage/disk_ref.ts";
+import { poolId } from "../../../model/storage/pool.ts";
+import type { Storage } from "../../../storage/host/storage.ts";
+import { rangesMiB } from "../../../storage/range_copy.ts";
+import { networkVolumes } from "../../../vm/attach/pool_clients.ts";
+import { whileStill } from "../../../vm/guest/freezes.ts";
+import type { OperationControl } from "../../../vm/operations/operation_handle.ts";
+import { BACKUP_SNAPSHOT, takeNative } from "../../../vm/snapshots/native.ts";
+import { baseOf, beginGuestBackup, type GuestBackupPlan, type PlannedBackupDisk } from "./guest_backup.ts";
+
+type Options = Parameters<typeof beginGuestBackup>[0] & { readonly storage: Pick<Storage, "disks"> };
+
+/**
+ * Like beginGuestBackup, but volumes of network pools are read from their snapshots. So the guest never
+ * waits for the backup's pool, and increments outlast crashes and migrations. They come last in the backup.
+ */
+export async function beginLiveBackup(
+  o: Options,
+  plan: GuestBackupPlan,
+  control?: OperationControl,
+): ReturnType<typeof beginGuestBackup> {
+  const { place, live, previous, bandwidthMiB } = plan, name = snapshotOf(place.pool, plan.id);
+  const volumes = plan.paths.filter((path) => inNetworkPool(path) && !plainImageProblem(live, path));
+  if (volumes.length === 0) return await beginGuestBackup(o, plan, control);
+  const paths = plan.paths.filter((path) => !volumes.includes(path));
+  const atInstant = (begin?: () => Promise<void>) =>
+    whileStill(o, place.vm, plan.paths.length, async () => {
+      await takeNative(o, volumes, name);
+      await begin?.();
+    }, control);
+  const files = paths.length > 0
+    ? await beginGuestBackup(o, { ...plan, paths, atInstant }, control)
+    : undefined;
+  const consistency = files?.consistency ?? await atInstant();
+  const disks: PlannedBackupDisk[] = [...files?.disks ?? []], copies = files ? [files.ended] : [];
+  for (const path of volumes) {
+    const native = await o.storage.disks.native(path), { snapshots } = native;
+    const content = await snapshots.content(path, name), disk = { path, bytes: content.bytes, tracked: path };
+    const hasSnapshot = async (id: string) =>
+      (await snapshots.list(path)).includes(snapshotOf(place.pool, id));
+    const { why = "", base } = await baseOf(o, plan, disk, disk.bytes, hasSnapshot);
+    const parent = base === undefined
+      ? undefined
+      : previous && { name: previous.name, id: previous.manifest.id };
+    const image = await o.store.createImage(place, disks.length, disk.bytes, base);
+    disks.push({ ...disk, parent, why });
+    copies.push(async (signal) => {
+      const { physicalMiB } = await native.content(path);
+      if (parent) {
+        // Listed twice, because those of a large disk may not fit in memory.
+        const changes = () => snapshots.changes(path, snapshotOf(place.pool, parent.id), name);
+        await plan.requireRoom(Math.min(physicalMiB, await rangesMiB(changes(), signal)), place.pool);
+        return await image.fillRanges(content, changes(), signal, bandwidthMiB);
+      }
+      await plan.requireRoom(physicalMiB, place.pool);
+      await image.fill({ ...content, physicalMiB }, signal, bandwidthMiB);
+    });
+  }
+  const ended = async (signal: AbortSignal): Promise<void> => {
+    for (const copy of copies) await copy(signal);
+  };
+  return { disks, consistency, ended };
+}
+
+/** Deletes the snapshots for a backup pool, except that of the backup with the id `kept`. May be repeated. */
+export async function endNativeBackup(
+  { hypervisor, storage }: Options,
+  uuid: string,
+  pool: string,
+  kept = "",
+): Promise<void> {
+  for (const path of networkVolumes(await hypervisor.definition(uuid))) {
+    const { snapshots } = await storage.disks.native(path);
+    for (const name of await snapshots.list(path)) {
+      if (name.startsWith(snapshotOf(pool, "")) && name !== snapshotOf(pool, kept)) {
+        await snapshots.delete(path, name);
+      }
+    }
+  }
+}
+
+function snapshotOf(pool: string, id: string): string {
+  return `${BACKUP_SNAPSHOT}${poolId(pool).slice(0, 8)}-${id}`;
+}

@@ -1,0 +1,335 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import { basename } from "node:path/posix";
+import * as z from "zod";
+import type { Health } from "../../../diagnostics/health.ts";
+import type { BackupTransfer, OffsiteBackup } from "../../../model/api.gen.ts";
+import { type Backup, BACKUP_NAME } from "../../../model/storage/backup.ts";
+import { isAhead } from "../../../model/storage/backup_order.ts";
+import type { Mode } from "../../../model/dry_run.ts";
+import { VirtxError } from "../../../model/error.ts";
+import { IMAGES_ROOT, SHARED_ROOT } from "../../../model/paths.ts";
+import { onStorage } from "../../../posix/storage_error.ts";
+import { parseIfJson } from "../../../std/json.ts";
+import { KeyedMutex } from "../../../std/mutex.ts";
+import { alsoAbortedBy } from "../../../std/notices.ts";
+import {
+  type BackupPlace,
+  DAMAGED,
+  directoryOf,
+  FETCHED,
+  MANIFEST,
+  type StoredBackup,
+  UPLOADED,
+  VERIFIED,
+} from "../../../storage/backups/backup_store.ts";
+import { toMiB } from "../../../storage/image.ts";
+import { type Restic, ResticError } from "./restic/restic.ts";
+import { type BackupSnapshot, listSnapshots, tagsOf } from "./restic/snapshots.ts";
+import { Staging } from "./restic/staging.ts";
+import type { StoredTarget } from "../schema/targets.ts";
+import type { OperationControl } from "../../../vm/operations/operation_handle.ts";
+import type { BackupsOptions } from "./backups.ts";
+import { type BackupServices, Targets } from "./targets.ts";
+
+/** `uploading.<repository ID>` outlives an upload that was interrupted. */
+const UPLOADING = "uploading.";
+/** Files in a backup's directory that change later, and only concern this copy. */
+const LOCAL_FILES = [`${UPLOADED}*`, `${UPLOADING}*`, `*${DAMAGED}`, VERIFIED, FETCHED, "drill.*", ".*"];
+
+/** The lines of `restic backup --json`. */
+const StatusSchema = z.object({ total_bytes: z.number(), bytes_done: z.number() });
+const SummarySchema = z.object({ snapshot_id: z.hex().min(8), data_added: z.number() });
+
+type Options = Pick<BackupsOptions, "store" | "storage" | "work" | "vms" | "clock" | "log"> & {
+  readonly backupServices: BackupServices;
+  readonly monitor: { readonly uuid: string };
+  readonly health?: Health | undefined;
+};
+
+interface Transfer {
+  readonly target: string;
+  readonly vm: string;
+  readonly name: string;
+}
+
+/** A backup, and the backups that it needs with itself last. */
+interface Chain {
+  readonly backup: Backup;
+  readonly links: readonly StoredBackup[];
+}
+
+/** Copies finished backups between pools and restic repositories. Guests are not involved. */
+export class Offsite {
+  readonly targets: Targets;
+  readonly #o: Options;
+  readonly #staging: Staging;
+  readonly #running = new Set<Transfer>();
+  readonly #locks = new KeyedMutex();
+
+  constructor(options: Options) {
+    this.#o = options;
+    this.targets = new Targets({ ...options, ...options.backupServices, closing: options.work.closing });
+    this.#staging = new Staging(options.store.tree, options.monitor.uuid);
+  }
+
+  /** The names of a VM's backups that this host is transferring. */
+  transferring(vm: string): readonly string[] {
+    return [...this.#running].filter((one) => one.vm === vm).map(({ name }) => name);
+  }
+
+  async list(target: string, signal?: AbortSignal): Promise<readonly OffsiteBackup[]> {
+    return await onStorage(`Cannot list backup target "${target}"`, async () => {
+      const { backups, own } = await this.targets.snapshots(target, undefined, signal);
+      return backups.map((one) => {
+        const { paths: _paths, follows: _follows, ...backup } = one;
+        return { ...backup, own: own.has(one) };
+      });
+    });
+  }
+
+  /** Makes a backup with its chain one snapshot. May be repeated. */
+  async upload(
+    transfer: Transfer,
+    control?: OperationControl,
+    { isDryRun }: Mode = {},
+  ): Promise<BackupTransfer> {
+    const { store, log } = this.#o, { vm, name } = transfer;
+    return await this.#transfer("upload", transfer, control, async (target, restic, snapshots, signal) => {
+      const place = await store.find(vm, name), chain = await this.#chainOf(place);
+      const { id: cluster, host } = await this.#o.backupServices.identity();
+      // Another cluster may have a backup of the same name, or prune its copy of this one.
+      const same = snapshots.filter((one) =>
+        one.name === name && one.taken === place.manifest.taken && [cluster, ""].includes(one.cluster)
+      );
+      let result = { snapshot: same.at(-1)?.snapshot ?? "", bytes: 0 };
+      if (isDryRun) return result;
+      // An interrupted upload may have left a snapshot that lacks files.
+      const isResumed = await store.tree.files.lstat(store.file(place, UPLOADING + target.id));
+      if (result.snapshot === "" || isResumed) {
+        const paths = chain.links.map((link) => this.#pathOf(link));
+        const shared = (one: BackupSnapshot): number =>
+          one.paths.filter((path) => paths.includes(path)).length;
+        // restic skips the files that its parent has. It would look for one with the very same paths.
+        const parent = snapshots.filter(shared).sort((a, b) => shared(a) - shared(b)).at(-1);
+        await this.#verify(chain, target, parent, signal);
+        // restic indexes its data only every ten minutes, and would send the rest again.
+        if (!target.appendonly && isResumed) {
+          await restic.run(["rebuild-index"]).catch(unlessRefused);
+        }
+        await this.#mark(place, UPLOADING + target.id);
+        const options = [
+          ...parent ? ["--parent", parent.snapshot] : ["--force"],
+          `--limit-upload=${1_024 * target.bandwidth}`,
+        ];
+        const origin = { cluster, host, follows: await this.#followed(place, snapshots) };
+        result = await this.#send(restic, chain, origin, options, control);
+        for (const one of same) await disown(restic, { vm, cluster }, one.snapshot);
+        log.info("backup uploaded", { ...transfer, ...result });
+      }
+      await this.#mark(place, UPLOADED + target.id);
+      await store.removeState(place, UPLOADING + target.id);
+      return result;
+    });
+  }
+
+  /** Copies the backups of a chain that a pool lacks, or has damaged. May be repeated. */
+  async fetch(
+    transfer: Transfer & { readonly pool: string; readonly snapshot?: string | undefined },
+    control?: OperationControl,
+    { isDryRun }: Mode = {},
+  ): Promise<BackupTransfer> {
+    const { store, storage, clock, log } = this.#o, { vm, name } = transfer;
+    return await this.#transfer("fetch", transfer, control, async (target, restic, snapshots, signal) => {
+      const named = snapshots.filter((one) =>
+        one.name === name && one.snapshot.startsWith(transfer.snapshot ?? "")
+      );
+      const { id } = await this.#o.backupServices.identity();
+      const found = named.findLast(({ cluster }) => cluster === id) ?? named.at(-1);
+      if (found === undefined) throw new VirtxError("no_such_backup", "it is not there");
+      if (found.cluster !== id && named.some(({ taken }) => taken !== found.taken)) {
+        throw new VirtxError("conflict", "several clusters have written a backup of that name; choose one");
+      }
+      // A restore finds a backup by its name, so it must not be in two pools.
+      const { pool } = await store.find(vm, name).catch(() => transfer), { snapshot } = found;
+      await store.plan(vm, pool, clock());
+      const local = await store.list(vm, [pool]);
+      const sound = (await store.describe(local)).filter(({ flaw }) => flaw === "");
+      if (sound.some((one) => one.name === name && one.taken !== found.taken)) {
+        throw new VirtxError("conflict", `the pool has another backup named ${name}`);
+      }
+      const paths = found.paths.filter((path) => BACKUP_NAME.test(basename(path))).sort();
+      const kept = sound.filter((one) => paths.some((path) => basename(path) === one.name));
+      const wanted = paths.filter((path) => !kept.some((one) => one.name === basename(path)));
+      const mib = wanted.length > 0 ? Math.max(0, found.size - sizeOf(kept)) : 0;
+      await using staged = isDryRun || wanted.length === 0 ? undefined : await this.#staging.open(pool);
+      await storage.layers.requireRoom(`${pool === SHARED_ROOT ? IMAGES_ROOT : pool}/backup`, mib);
+      if (isDryRun) return { snapshot, bytes: 0 };
+      if (staged) {
+        const only = wanted.map((path) => `--include=${vm}/${basename(path)}`);
+        // Without a lock, because a lost cluster may have left one, and the key may be read-only.
+        await restic.run(["restore", "--no-lock", snapshot, "--target", store.tree.at(staged.name), ...only]);
+        for (const path of wanted) {
+          const place = { vm, pool, name: basename(path) };
+          const replaced = local.find((one) => one.name === place.name && !one.damaged.includes(MANIFEST));
+          await this.#staging.install(staged.name + path, place, replaced?.manifest.id, signal);
+          await this.#mark(place, UPLOADED + target.id);
+        }
+      }
+      await store.review(vm, pool);
+      await this.#chainOf({ vm, pool, name });
+      log.info("backup fetched", { ...transfer, pool, snapshot });
+      return { snapshot, bytes: mib * 2 ** 20 };
+    });
+  }
+
+  async #transfer(
+    verb: "upload" | "fetch",
+    transfer: Transfer,
+    control: OperationControl | undefined,
+    task: (
+      target: StoredTarget,
+      restic: Restic,
+      snapshots: readonly BackupSnapshot[],
+      signal: AbortSignal,
+    ) => Promise<BackupTransfer>,
+  ): Promise<BackupTransfer> {
+    const { vms, work } = this.#o,
+      { vm, name } = transfer,
+      signal = alsoAbortedBy(control?.signal, work.closing);
+    const where = `${verb === "upload" ? "to" : "from"} target "${transfer.target}"`;
+    const run = async (): Promise<BackupTransfer> => {
+      const { target, restic } = await this.targets.open(transfer.target, signal);
+      return await task(target, restic, (await listSnapshots(restic, vm)).backups, signal);
+    };
+    this.#running.add(transfer);
+    return await onStorage(
+      `Cannot ${vms.what(vm, `${verb} backup ${name} of`)} ${where}`,
+      () => work.awaited(this.#locks.run(`${vm} ${where}`, run)),
+    ).finally(() => this.#running.delete(transfer));
+  }
+
+  /** The tag `follows`. The target may have backups from a wrong clock that the pool no longer has. */
+  async #followed(
+    { vm, name, pool, manifest }: StoredBackup,
+    snapshots: readonly BackupSnapshot[],
+  ): Promise<string> {
+    const { store, clock } = this.#o;
+    const { follows = [] } = manifest;
+    const later = snapshots.filter((one) => one.name > name);
+    if (follows.length === 0 && !later.some((one) => isAhead(one.name, clock()))) return "";
+    const local = (await store.list(vm, [pool])).map(({ name, manifest: { taken } }) => ({ name, taken }));
+    const gone = later.filter((one) =>
+      isAhead(one.name, clock()) && !local.some(({ name }) => name === one.name)
+    );
+    const earlier = [...[...local, ...later].filter((one) => follows.includes(one.name)), ...gone];
+    return [...new Set(earlier.map(({ taken }) => taken))].join(".");
+  }
+
+  /** @throws VirtxError conflict: it cannot be restored */
+  async #chainOf({ vm, pool, name }: BackupPlace): Promise<Chain> {
+    const { store } = this.#o, names = new Set([name]), links: StoredBackup[] = [];
+    for (const link of (await store.list(vm, [pool])).toReversed()) {
+      if (!names.has(link.name)) continue;
+      links.unshift(link);
+      for (const { parent } of link.manifest.disks) if (parent) names.add(parent.name);
+    }
+    const backup = (await store.describe(links)).at(-1);
+    if (backup?.flaw !== "") throw new VirtxError("conflict", backup?.flaw ?? "it is gone");
+    return { backup, links };
+  }
+
+  /** Verifies what restic is going to read, so that a damaged backup never displaces a good one there. */
+  async #verify(
+    { backup, links }: Chain,
+    target: StoredTarget,
+    parent: BackupSnapshot | undefined,
+    signal: AbortSignal,
+  ): Promise<void> {
+    const { store, clock } = this.#o, fresh: StoredBackup[] = [];
+    for (const link of links) {
+      const [sent = 0, ...written] = await Array.fromAsync(
+        [UPLOADED + target.id, ...Object.keys(link.manifest.checksums ?? {})],
+        async (name) => (await store.tree.files.lstat(store.file(link, name)))?.modifiedAt,
+      );
+      const isSkipped = parent?.paths.includes(this.#pathOf(link)) &&
+        written.every((time = Infinity) => time < sent);
+      if (!isSkipped) fresh.push(link);
+    }
+    const all = await store.review(backup.vm, backup.pool, await store.verify(fresh, clock(), { signal }));
+    const flaw = all.find(({ name }) => name === backup.name)?.flaw;
+    if (flaw) throw new VirtxError("conflict", flaw);
+  }
+
+  async #send(
+    restic: Restic,
+    { backup, links }: Chain,
+    origin: Pick<BackupSnapshot, "cluster" | "host" | "follows">,
+    options: readonly string[],
+    control: OperationControl | undefined,
+  ): Promise<BackupTransfer> {
+    const { vm, name, taken, job = "", vmdef } = backup;
+    const tags = tagsOf({
+      vm,
+      vmname: vmdef.name,
+      name,
+      job,
+      taken,
+      size: sizeOf(links.map((one) => one.manifest)),
+      ...origin,
+    });
+    const files = [
+      ...LOCAL_FILES.map((file) => `--exclude=backups/${vm}/*/${file}`),
+      ...links.map((link) => this.#pathOf(link)),
+    ];
+    let summary: z.infer<typeof SummarySchema> | undefined, status = { total_bytes: 0, bytes_done: 0 };
+    control?.follow(() => ({
+      done: toMiB(status.bytes_done),
+      total: toMiB(status.total_bytes),
+      rate: 0,
+      timeleft: 0,
+    }));
+    try {
+      // Inodes differ between the hosts of some shared file systems.
+      await restic.run(["backup", "--json", "--ignore-inode", ...options, ...tags, ...files], (line) => {
+        const message = parseIfJson(line.slice(Math.max(0, line.indexOf("{"))));
+        status = StatusSchema.safeParse(message).data ?? status;
+        summary ??= SummarySchema.safeParse(message).data;
+      });
+      await this.#chainOf(backup); // restic ignores files that were deleted before it came to them
+      if (summary === undefined) throw new VirtxError("storage", "restic has reported no snapshot");
+      return { snapshot: summary.snapshot_id, bytes: summary.data_added };
+    } catch (error) {
+      // restic saves a snapshot even if files were unreadable.
+      if (summary) {
+        await disown(restic, { vm, cluster: origin.cluster }, summary.snapshot_id).catch(unlessRefused);
+      }
+      throw error;
+    }
+  }
+
+  #pathOf(place: BackupPlace): string {
+    return this.#o.store.tree.at(directoryOf(place));
+  }
+
+  async #mark(place: BackupPlace, name: string): Promise<void> {
+    await this.#o.store.writeState(place, name, new Uint8Array());
+  }
+}
+
+/** Marks a snapshot as incomplete. Unlike forget, that needs no exclusive lock and no right to delete. */
+async function disown(
+  restic: Restic,
+  origin: Pick<BackupSnapshot, "vm" | "cluster">,
+  incomplete: string,
+): Promise<void> {
+  await restic.run(["backup", "--force", ...tagsOf({ ...origin, incomplete }), "/dev/null"]);
+}
+
+/** MiB. */
+function sizeOf(backups: readonly { readonly disks: readonly { readonly physical: number }[] }[]): number {
+  return backups.flatMap(({ disks }) => disks).reduce((sum, { physical }) => sum + physical, 0);
+}
+
+function unlessRefused(error: unknown): void {
+  if (!(error instanceof ResticError)) throw error;
+}

@@ -1,0 +1,54 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import type { Inventory, VmEntry } from "../../../cluster/inventory/inventory.ts";
+import { searchVms } from "../../../cluster/inventory/search.ts";
+import type { BackupRule } from "../../../model/storage/backup.ts";
+import type { StoredJob } from "../schema/jobs.ts";
+import type { OperationControl } from "../../../vm/operations/operation_handle.ts";
+
+/** Why a VM is backed up regularly: by its own schedule, or by a job. */
+export interface BackupPlan {
+  readonly vm: string;
+  readonly rule: BackupRule | StoredJob;
+}
+
+/** What the scheduler knows about the backups of a plan. Times are UTC milliseconds; 0 is never. */
+export interface PlanStatus extends BackupPlan {
+  /** When the next backup is due. It stays in the past until one succeeds. */
+  readonly due?: number | undefined;
+  /** The latest backup in its pool without known damage. */
+  readonly good?: number | undefined;
+  /** The latest backup of the job that its target has. */
+  readonly uploaded?: number | undefined;
+  /** 1 if there is a later one. */
+  readonly behind?: number | undefined;
+  /** What a backup that is due is doing: it waits for a slot of `maxhosts` or for its turn, or it runs. */
+  readonly stage?: "slot" | "queue" | "running" | undefined;
+}
+
+export function jobOf({ rule }: BackupPlan): StoredJob | undefined {
+  return "schedule" in rule ? rule : undefined;
+}
+
+/** Identifies a plan. */
+export function keyOf(plan: BackupPlan): string {
+  return `${plan.vm} ${jobOf(plan)?.name ?? ""}`.trim();
+}
+
+/** The VMs that a job backs up, on one host or on all. */
+export function vmsOfJob(inventory: Inventory, job: StoredJob, host?: string): readonly VmEntry[] {
+  const { selector, enabled } = job, excluded = new Set(job.exclude);
+  if (!enabled) return [];
+  const { items } = searchVms(inventory, {
+    ...selector,
+    host,
+    hosts: selector.host ? [selector.host] : undefined,
+  });
+  return items.filter(({ uuid }) => !excluded.has(uuid));
+}
+
+/** Carries work out as an operation that people can see and cancel. */
+export type Track = (
+  op: "VmBackup" | "BackupUpload" | "BackupTargetCheck" | "BackupVerify" | "BackupTest",
+  vm: string,
+  work: (control: OperationControl) => Promise<unknown>,
+) => Promise<unknown>;

@@ -1,0 +1,324 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import { isDefect, logFailure } from "../../../diagnostics/defect.ts";
+import type { Health } from "../../../diagnostics/health.ts";
+import type { Logger } from "../../../diagnostics/log.ts";
+import {
+  type Backup,
+  BACKUP_DEADLINE_S,
+  type BackupRule,
+  DRILL_DEADLINE_S,
+  expiredBackups,
+} from "../../../model/storage/backup.ts";
+import { drillFailure } from "../../../model/storage/drill.ts";
+import { errorMessage } from "../../../model/error.ts";
+import { type Keep, keepTotal } from "../../../model/storage/retention.ts";
+import type { HeldSlot, WorkSlots } from "../../../registry/work_slots.ts";
+import { forEachConcurrently } from "../../../std/concurrently.ts";
+import { KeyedMutex } from "../../../std/mutex.ts";
+import type { Clock } from "../../../std/clock.ts";
+import type { BackupStore, StoredBackup } from "../../../storage/backups/backup_store.ts";
+import type { DrillUseCases } from "../../../vm/interfaces/disk_use_cases.ts";
+import type { Backups } from "./backups.ts";
+import type { Offsite } from "./offsite.ts";
+import { type BackupPlan, jobOf, keyOf, type PlanStatus, type Track } from "./plans.ts";
+
+/** How long after a failure the next attempt comes, at most. */
+const RETRY_MS = 900_000;
+/** How many of a job's slots a waiting host tries at each look. */
+const SLOT_TRIES = 4;
+
+/** Dependencies of {@link BackupSchedule}. */
+export interface BackupScheduleOptions {
+  readonly backups: Pick<Backups, "take" | "delete" | "isUnchangedSince" | "scrub">;
+  readonly store: Pick<BackupStore, "list" | "describe" | "probe">;
+  readonly slots: WorkSlots;
+  readonly offsite: () => Promise<Offsite>;
+  readonly clock: Clock;
+  readonly log: Logger;
+  readonly health?: Health | undefined;
+}
+
+export type { Track };
+
+/** A VM's rule, and before when nothing is due by that. */
+interface Quiet {
+  readonly rule: string;
+  readonly until: number;
+}
+
+type PlanState = { -readonly [K in keyof PlanStatus]: PlanStatus[K] } & {
+  readonly key: string;
+  /** The last look without this plan. A new VM has not missed the runs before that. */
+  joined: number;
+  /** When it last ran here. That makes no backup of an unchanged VM. */
+  ran: number;
+  /** The backup to upload next. */
+  pending?: string | undefined;
+  /** The rule by which it was found due, as JSON. */
+  dueBy?: string;
+};
+
+type Kind = "backup" | "upload" | "verification" | "drill";
+
+/**
+ * Backs up, uploads and verifies the VMs of this host, by jobs and by their own rules. The backups themselves
+ * tell what is due, so the schedule follows a VM to any host.
+ */
+export class BackupSchedule {
+  readonly #o: BackupScheduleOptions;
+  /** By kind and key, which is also the cause in Health. */
+  readonly #quiet = new Map<string, Quiet>();
+  #plans = new Map<string, PlanState>();
+  #lastLook = 0;
+  readonly #lanes = new KeyedMutex();
+  readonly #vms = new KeyedMutex();
+
+  constructor(options: BackupScheduleOptions) {
+    this.#o = options;
+  }
+
+  get status(): Iterable<PlanStatus> {
+    return this.#plans.values();
+  }
+
+  /**
+   * Makes and uploads the backups that are due. Calls may overlap: each job and each target has its own lane,
+   * so that a slow one delays no other.
+   * @param plans all of this host
+   */
+  async look(plans: readonly BackupPlan[], track: Track): Promise<void> {
+    this.#plans = new Map(plans.map((plan) => {
+      const key = keyOf(plan);
+      return [key, Object.assign(this.#plans.get(key) ?? { key, joined: this.#lastLook, ran: 0 }, plan)];
+    }));
+    this.#lastLook = this.#o.clock();
+    this.#forget("backup", (key) => this.#plans.has(key));
+    this.#forget("upload", (key) => this.#plans.get(key)?.pending !== undefined);
+    const inLanes = (by: "name" | "target", run: (plans: readonly PlanState[]) => Promise<void>) =>
+      [...Map.groupBy(this.#plans.values(), (plan) => `${by} ${jobOf(plan)?.[by] ?? ""}`)]
+        .filter(([lane]) => !this.#lanes.isLocked(lane))
+        .map(([lane, plans]) => this.#lanes.run(lane, () => run(plans)));
+    await Promise.all([
+      ...inLanes("name", (plans) => this.#backUpAll(plans, track)),
+      ...inLanes("target", (plans) => this.#uploadAll(plans, track)),
+    ]);
+  }
+
+  /** Verifies the backups that are due. */
+  async verify(rules: ReadonlyMap<string, Pick<BackupRule, "everyMs">>, track: Track): Promise<void> {
+    const { backups, store, clock } = this.#o;
+    await this.#runDue("verification", rules, async (vm, { everyMs }) => {
+      const all = await store.describe(await store.list(vm, (await store.probe()).answering)), now = clock();
+      const times = all.map(({ verified, taken }) => verified || taken);
+      if (times.every((time) => Math.abs(now - time) < everyMs)) return Math.min(now, ...times) + everyMs;
+      // All at once, so that shared bases are read once per interval.
+      await track("BackupVerify", vm, async (control) => void await backups.scrub(vm, all, control));
+      return clock() + everyMs;
+    });
+  }
+
+  /** Boots the latest backup of each VM that is due. A failure is reported until a drill passes. */
+  async test(
+    rules: ReadonlyMap<string, Pick<BackupRule, "everyMs">>,
+    track: Track,
+    drills: () => Promise<Pick<DrillUseCases, "run">>,
+  ): Promise<void> {
+    const { store, clock } = this.#o;
+    await this.#runDue("drill", rules, async (vm, { everyMs }) => {
+      const all = await store.describe(await store.list(vm, (await store.probe()).answering)), now = clock();
+      const latest = all.findLast(({ flaw }) => flaw === ""), last = all.findLast(({ test }) => test);
+      if (latest === undefined) return now + Math.min(everyMs, RETRY_MS);
+      if (last?.test && Math.abs(now - last.test.time) < everyMs) {
+        if (last.test.passed) return Math.min(now, last.test.time) + everyMs;
+        if (last === latest) throw drillFailure(last.name, last.test);
+      }
+      await track(
+        "BackupTest",
+        vm,
+        async (control) => (await drills()).run(vm, latest.name, DRILL_DEADLINE_S, control),
+      );
+      return clock() + everyMs;
+    });
+  }
+
+  /** @param run returns when it is due again */
+  async #runDue<Rule extends Pick<BackupRule, "everyMs">>(
+    kind: Kind,
+    rules: ReadonlyMap<string, Rule>,
+    run: (vm: string, rule: Rule) => Promise<number>,
+  ): Promise<void> {
+    this.#forget(kind, (vm) => rules.has(vm));
+    for (const [vm, rule] of rules) await this.#unlessQuiet(kind, { key: vm, vm, rule }, () => run(vm, rule));
+  }
+
+  #forget(kind: Kind, stays: (key: string) => boolean): void {
+    for (const cause of this.#quiet.keys()) {
+      if (!cause.startsWith(`${kind} `) || stays(cause.slice(kind.length + 1))) continue;
+      this.#quiet.delete(cause);
+      this.#o.health?.clear(cause);
+    }
+  }
+
+  /**
+   * Reports and retries a failure. @param run returns when it is due again, or undefined if it is still due
+   */
+  async #unlessQuiet(
+    kind: Kind,
+    { key, vm, rule }: { key: string; vm: string; rule: { everyMs?: number; name?: string } },
+    run: () => Promise<number | undefined>,
+  ): Promise<void> {
+    const { clock, health, log } = this.#o, { everyMs = RETRY_MS, name: job } = rule;
+    const cause = `${kind} ${key}`, quiet = this.#quiet.get(cause), text = JSON.stringify(rule);
+    const leftMs = quiet?.rule === text ? quiet.until - clock() : 0;
+    if (leftMs > 0 && leftMs <= everyMs) return; // the clock may have been set back
+    try {
+      const until = await run();
+      if (until === undefined) return;
+      this.#quiet.set(cause, { rule: text, until });
+      health?.clear(cause);
+    } catch (error) {
+      if (isDefect(error)) throw error;
+      this.#quiet.set(cause, { rule: text, until: clock() + Math.min(RETRY_MS, everyMs) });
+      const reason = `a scheduled ${kind}${job ? ` of job "${job}"` : ""} has failed: ${errorMessage(error)}`;
+      health?.report(cause, {
+        code: kind === "upload" ? "backup_upload_failed" : "backup_failed",
+        subject: `vm:${vm}`,
+        reason,
+      });
+      logFailure(log, "warn", `a scheduled ${kind} has failed`, error, { vm, job });
+    }
+  }
+
+  /** @param plans those of one job, or all VMs' own */
+  async #backUpAll(plans: readonly PlanState[], track: Track): Promise<void> {
+    const due: PlanState[] = [];
+    for (const plan of plans) {
+      const rule = JSON.stringify(plan.rule);
+      // A host may wait hours for a slot, and must not read all of its backups at each look.
+      if (plan.stage === "slot" && plan.dueBy === rule) due.push(plan);
+      else {
+        plan.stage = undefined;
+        plan.dueBy = rule;
+        await this.#unlessQuiet("backup", plan, async () => await this.#survey(plan) ?? void due.push(plan));
+      }
+    }
+    const job = due[0] && jobOf(due[0]);
+    await using slot = job?.maxhosts ? await this.#takeSlot(job.name, job.maxhosts) : null;
+    for (const plan of due) plan.stage = slot === undefined ? "slot" : "queue";
+    if (slot === undefined) return;
+    await forEachConcurrently(job?.parallel ?? 1, due, (plan) =>
+      this.#vms.run(plan.vm, async () => {
+        if (this.#plans.get(plan.key) !== plan) return; // the VM or the job has gone meanwhile
+        await this.#unlessQuiet("backup", plan, async () => {
+          plan.stage = "running";
+          await this.#backUp(plan, track).finally(() => plan.stage = undefined);
+          await this.#survey(plan); // the upload does not depend on pruning
+          await this.#prune(plan, track);
+          return await this.#survey(plan) ?? 0;
+        });
+      }));
+  }
+
+  async #takeSlot(job: string, count: number): Promise<HeldSlot | undefined> {
+    const first = Math.floor(Math.random() * count);
+    for (let tried = 0; tried < Math.min(count, SLOT_TRIES); tried++) {
+      const slot = await this.#o.slots.take(`backup job ${job} ${(first + tried) % count}`);
+      if (slot) return slot;
+    }
+  }
+
+  /** One backup per VM, so that no backlog delays the latest backup of another VM. */
+  async #uploadAll(plans: readonly PlanState[], track: Track): Promise<void> {
+    for (const plan of plans) {
+      const { vm, key } = plan, target = jobOf(plan)?.target;
+      if (!target || !plan.pending || this.#plans.get(key) !== plan) continue;
+      await this.#unlessQuiet("upload", plan, async () => {
+        const offsite = await this.#o.offsite();
+        if (await offsite.targets.isInMaintenance(target)) return undefined;
+        await this.#survey(plan);
+        const name = plan.pending;
+        if (name) await track("BackupUpload", vm, (control) => offsite.upload({ target, vm, name }, control));
+        await this.#survey(plan);
+        return 0;
+      });
+    }
+  }
+
+  /** Updates a plan's status from its pool. Returns when to look again, or undefined if a backup is due. */
+  async #survey(plan: PlanState): Promise<number | undefined> {
+    const { clock, offsite } = this.#o, { rule } = plan, target = jobOf(plan)?.target;
+    plan.due ??= clock(); // so that the alert also fires if the pool cannot be read
+    const { all, own, sound } = await this.#backupsOf(plan), now = clock();
+    // A backup from the future, by a wrong clock, must not suspend the schedule.
+    const horizon = now + ("everyMs" in rule ? rule.everyMs : RETRY_MS);
+    plan.joined = Math.min(plan.joined, now);
+    const times = [plan.ran, own.at(-1)?.manifest.taken ?? 0];
+    const last = Math.max(0, ...times.filter((time) => time < horizon));
+    if ("everyMs" in rule) plan.due = last ? last + rule.everyMs : Math.min(plan.due, now);
+    else {
+      const { nextRun } = await import("../../../model/storage/calendar.ts"), after = last || plan.joined;
+      const next = nextRun(rule, Math.max(after, rule.since < horizon ? rule.since : 0));
+      plan.due = rule.requested > after ? Math.min(next, rule.requested) : next;
+    }
+    plan.good = all.findLast(({ flaw }) => flaw === "")?.taken ?? 0;
+    const id = target ? await (await offsite()).targets.idOf(target) : undefined;
+    const isUploaded = ({ uploaded }: StoredBackup): boolean => id === undefined || !!uploaded?.includes(id);
+    const latest = sound.findLastIndex(isUploaded);
+    plan.pending = sound.findLast((backup) => !isUploaded(backup))?.name;
+    plan.uploaded = target ? sound[latest]?.manifest.taken ?? plan.uploaded ?? 0 : undefined;
+    plan.behind = target ? Number(latest < sound.length - 1) : undefined;
+    return plan.due > now ? Math.min(plan.due, now + RETRY_MS) : undefined;
+  }
+
+  /** The VM's backups in the plan's pool, the plan's own among them, and those of these without damage. */
+  async #backupsOf(
+    plan: BackupPlan,
+  ): Promise<{ all: readonly Backup[]; own: readonly StoredBackup[]; sound: readonly StoredBackup[] }> {
+    const { store } = this.#o, job = jobOf(plan)?.name;
+    const stored = await store.list(plan.vm, [plan.rule.pool]), all = await store.describe(stored);
+    const own = stored.filter(({ manifest }) => job ? manifest.job === job : manifest.scheduled);
+    const damaged = new Set(all.filter(({ flaw }) => flaw !== "").map(({ name }) => name));
+    return { all, own, sound: own.filter(({ name }) => !damaged.has(name)) };
+  }
+
+  async #backUp(plan: PlanState, track: Track): Promise<void> {
+    const { backups, clock } = this.#o, { vm, rule: { pool } } = plan, job = jobOf(plan);
+    const now = clock(), { own, sound } = await this.#backupsOf(plan), last = own.at(-1);
+    if (last === undefined || last !== sound.at(-1) || !await backups.isUnchangedSince(last)) {
+      const options = { pool, full: false, exclude: [], deadline: BACKUP_DEADLINE_S };
+      // Older hosts would prune a job's backups by the VM's own rule if they were marked as scheduled.
+      const origin = { scheduled: !job, job: job?.name, isOffsite: !!job?.target };
+      const limits = {
+        chainMax: keepTotal(keepOf(plan)),
+        bandwidthMiB: job?.bandwidth,
+        mustStage: job && !job.allowstall,
+      };
+      await track(
+        "VmBackup",
+        vm,
+        async (control) => void await backups.take(vm, { ...options, ...origin, ...limits }, control),
+      );
+    }
+    plan.ran = now;
+  }
+
+  async #prune(plan: BackupPlan, track: Track): Promise<void> {
+    const { backups, offsite } = this.#o, { vm } = plan, job = jobOf(plan);
+    const rule = { keep: keepOf(plan), job: job?.name, timezone: job?.timezone };
+    let { all, own } = await this.#backupsOf(plan);
+    const latest = own.at(-1);
+    if (latest === undefined || expiredBackups(all, rule).length === 0) return;
+    // Nothing is pruned until the latest backup has been read back intact.
+    await track("BackupVerify", vm, async (control) => {
+      all = await backups.scrub(vm, [latest], control);
+    });
+    if (!all.some(({ name, flaw }) => name === latest.name && flaw === "")) return;
+    // On a line that is slower than retention, no upload would ever finish.
+    const busy = job?.target ? (await offsite()).transferring(vm) : [];
+    for (const { name } of expiredBackups(all, rule, busy)) await backups.delete(vm, name);
+  }
+}
+
+function keepOf({ rule: { keep } }: BackupPlan): Keep {
+  return typeof keep === "number" ? { last: keep } : keep;
+}

@@ -1,0 +1,414 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import * as z from "zod";
+import { isDefect, logFailure } from "../../../diagnostics/defect.ts";
+import type { Health } from "../../../diagnostics/health.ts";
+import type { Logger } from "../../../diagnostics/log.ts";
+import type { Mode } from "../../../model/dry_run.ts";
+import { errorMessage, ignoring, VirtxError } from "../../../model/error.ts";
+import { countByWriter, isWrittenBy, writerOf } from "../model/offsite_writers.ts";
+import { TARGET_SECRET } from "../../../model/access/secret.ts";
+import { installCommand } from "../../../posix/distribution.ts";
+import { onStorage } from "../../../posix/storage_error.ts";
+import { unlessMissing } from "../../../posix/unless_missing.ts";
+import type { BackupObjects } from "./objects.ts";
+import type { HeldSlot, SlotState, WorkSlots } from "../../../registry/work_slots.ts";
+import type { ClusterSecrets } from "../../../secrets/cluster_secrets.ts";
+import type { SecretService } from "../../../secrets/secret_service.ts";
+import { byName } from "../../../std/by_name.ts";
+import type { Clock } from "../../../std/clock.ts";
+import { parseIfJson } from "../../../std/json.ts";
+import { alsoAbortedBy } from "../../../std/notices.ts";
+import { RESTIC, Restic, ResticError, type ResticOptions } from "./restic/restic.ts";
+import type { BackupStore } from "../../../storage/backups/backup_store.ts";
+import { type ClusterIdentity, Ownership } from "./restic/ownership.ts";
+import {
+  type BackupSnapshot,
+  expiredSnapshots,
+  forgetSnapshots,
+  listSnapshots,
+  type Snapshots,
+} from "./restic/snapshots.ts";
+import {
+  type StoredTarget,
+  StoredTargetSchema,
+  type TargetLogin,
+  TargetLoginSchema,
+} from "../schema/targets.ts";
+import type { Track } from "./plans.ts";
+
+const DAY_MS = 86_400_000, RETRY_MS = 3_600_000, CONNECT_MS = 120_000;
+/** A host without restic's cache downloads every snapshot's record. */
+const LIST_MS = 900_000;
+const DEFAULTS = { keep: {}, timezone: "UTC", bandwidth: 0, appendonly: false, verifydays: 30 } as const;
+
+/** What the maintenance of a target leaves in its slot. */
+const NoteSchema = z.object({
+  /** When all of it last succeeded, and when a check did. */
+  maintained: z.number(),
+  checked: z.number(),
+  /** Counts the checks that passed. It chooses the part of the data to read, so damage is found again. */
+  round: z.number(),
+  error: z.string(),
+  /** Set while damage that a check of all data has found is not repaired. */
+  all: z.boolean().optional(),
+  /** The snapshots that retention has left alone, as they are not this cluster's. In words. */
+  others: z.string().optional(),
+}).catch({ maintained: 0, checked: 0, round: 0, error: "" });
+
+/** What jobs and targets need of the cluster. */
+export interface BackupServices extends BackupObjects {
+  readonly slots: WorkSlots;
+  readonly identity: () => Promise<ClusterIdentity>;
+  /** Both are undefined unless the cluster is secured. */
+  readonly secrets: {
+    readonly stored: Pick<ClusterSecrets, "refresh" | "reveal"> | undefined;
+    readonly service: Pick<SecretService, "set" | "delete"> | undefined;
+  };
+  readonly restic: Omit<ResticOptions, "login" | "signal">;
+}
+
+export interface TargetsOptions extends BackupServices {
+  readonly store: BackupStore;
+  readonly closing: AbortSignal;
+  readonly clock: Clock;
+  readonly log: Logger;
+  readonly health?: Health | undefined;
+}
+
+interface Maintenance {
+  /** Read all data, not only the day's part. */
+  readonly all: boolean;
+  /** Then apply retention, and free the space. */
+  readonly prune: boolean;
+}
+
+/** The cluster's restic repositories: their credentials, checks and retention. */
+export class Targets {
+  readonly #o: TargetsOptions;
+  readonly #ownership: Ownership;
+  readonly #reported = new Set<string>();
+  /** When to look next whether a repository's snapshots of older versions are recorded. */
+  readonly #claimAt = new Map<string, number>();
+
+  constructor(options: TargetsOptions) {
+    this.#o = options;
+    this.#ownership = new Ownership(options.store, options.identity);
+  }
+
+  async list(): Promise<readonly (StoredTarget & { readonly checked: number; readonly problem: string })[]> {
+    const { backupTargets, slots } = this.#o;
+    return await Promise.all(
+      [...(await backupTargets.all()).values()].sort(byName).map(async (target) => {
+        const { checked, error } = NoteSchema.parse((await slots.read(slotOf(target))).note);
+        return { ...target, checked, problem: error };
+      }),
+    );
+  }
+
+  /** Opens or creates a repository, and stores its login. An existing target keeps its other settings. */
+  async add(
+    name: string,
+    login: TargetLogin,
+    settings: object,
+    by: string,
+    mode: Mode = {},
+  ): Promise<{ readonly created: boolean; readonly warning?: string | undefined }> {
+    const { backupTargets, secrets: { service }, slots, clock } = this.#o;
+    return await onStorage(`Cannot add backup target "${name}"`, async () => {
+      if (!service) throw unsecured();
+      const store = (mode: Mode) => service.set(TARGET_SECRET + name, {}, JSON.stringify(login), by, mode);
+      await store({ isDryRun: true });
+      const restic = this.#restic(login, AbortSignal.timeout(CONNECT_MS)), all = await backupTargets.all();
+      const found = await repositoryId(restic).catch((error) => {
+        if (!(error instanceof ResticError && error.why === "missing")) throw error;
+      });
+      // The cluster may have the only copy of the old password.
+      if (all.has(name) && all.get(name)?.id !== found) {
+        throw new VirtxError("conflict", "it exists with another repository; remove it first");
+      }
+      const twin = all.values().find((other) => other.id === found && other.name !== name);
+      if (twin) throw new VirtxError("conflict", `that repository is target "${twin.name}" already`);
+      if (mode.isDryRun) return { created: !found };
+      if (!found) await restic.run(["init"]);
+      const id = found ?? await repositoryId(restic);
+      const stored = await store({});
+      // The first maintenance can wait a day. It would lock the repository during a recovery.
+      await using slot = await slots.take(slotOf({ id }), ({ note }) => note === undefined);
+      if (slot) slot.note = { ...NoteSchema.parse({}), maintained: clock() };
+      await backupTargets.change(
+        name,
+        (now) => ({ ...DEFAULTS, ...now, ...settings, name, url: login.url, id }),
+      );
+      const others = found && await this.#othersWarning(name);
+      return { created: !found, warning: [stored, others].filter(Boolean).join("; ") || undefined };
+    });
+  }
+
+  /** The target works by now, so a listing that fails is only a warning too. */
+  async #othersWarning(name: string): Promise<string | undefined> {
+    try {
+      const { backups, own } = await this.snapshots(name, undefined, AbortSignal.timeout(CONNECT_MS));
+      const others = backups.filter((one) => !own.has(one));
+      if (others.length === 0) return undefined;
+      return `the repository has backups that are not this cluster's (${countByWriter(others)}); ` +
+        "they can be fetched, but are only pruned or deleted after virtx backup target adopt";
+    } catch (error) {
+      if (isDefect(error)) throw error;
+      return `it is not known whether the repository has other clusters' backups: ${errorMessage(error)}`;
+    }
+  }
+
+  /** Leaves the repository as it is. */
+  async remove(name: string, mode: Mode = {}): Promise<void> {
+    const { backupJobs, backupTargets, secrets } = this.#o;
+    await onStorage(`Cannot remove backup target "${name}"`, async () => {
+      if (!(await backupTargets.find(name)).flaw) await this.find(name);
+      const job = (await backupJobs.all()).values().find(({ target }) => target === name);
+      if (job) throw new VirtxError("conflict", `backup job "${job.name}" uses it`);
+      await secrets.service?.delete(TARGET_SECRET + name, true, mode).catch(ignoring("not_found"));
+      await backupTargets.change(name, () => undefined, mode);
+    });
+  }
+
+  /** @throws VirtxError not_found */
+  async find(name: string): Promise<StoredTarget> {
+    const target = await this.#o.backupTargets.of(name);
+    if (target === undefined) throw new VirtxError("not_found", `there is no backup target "${name}"`);
+    return target;
+  }
+
+  /** The ID of its repository. Empty if there is no such target. */
+  async idOf(name: string): Promise<string> {
+    return (await this.#o.backupTargets.of(name))?.id ?? "";
+  }
+
+  async open(
+    name: string,
+    signal?: AbortSignal,
+  ): Promise<{ readonly target: StoredTarget; readonly restic: Restic }> {
+    const target = await this.find(name), { stored } = this.#o.secrets;
+    if (!stored) throw unsecured();
+    await stored.refresh();
+    const secret = await stored.reveal((items) => items.find((item) => item.name === TARGET_SECRET + name));
+    const login = TargetLoginSchema.safeParse(parseIfJson(secret?.value ?? "")).data;
+    if (login?.url !== target.url) {
+      throw new VirtxError("conflict", "its credentials are missing; run virtx backup target add again");
+    }
+    return { target, restic: this.#restic(login, signal) };
+  }
+
+  async isInMaintenance(name: string): Promise<boolean> {
+    return (await this.#o.slots.read(slotOf(await this.find(name)))).isTaken;
+  }
+
+  /** The snapshots of one VM or of all, and which of them this cluster may delete. */
+  async snapshots(
+    name: string,
+    vm?: string,
+    signal?: AbortSignal,
+    mode: Mode = {},
+  ): Promise<Snapshots & { readonly own: ReadonlySet<BackupSnapshot> }> {
+    const { target, restic } = await this.open(name, signal);
+    const listed = await listSnapshots(restic, vm);
+    return { ...listed, own: await this.#ownership.own(target.id, listed.backups, mode) };
+  }
+
+  /**
+   * Makes the backups that others have written so far this cluster's own. Returns their number.
+   * @param chosen without a writer or a VM, those of all
+   */
+  async adopt(
+    name: string,
+    { writer, vm }: { readonly writer?: string | undefined; readonly vm?: string | undefined },
+    mode: Mode = {},
+  ): Promise<{ readonly adopted: number }> {
+    return await onStorage(`Cannot adopt backups in target "${name}"`, async () => {
+      const target = await this.find(name);
+      const { backups, own } = await this.snapshots(name, vm, AbortSignal.timeout(LIST_MS), mode);
+      const chosen = backups.filter((one) => writer === undefined || isWrittenBy(one, writer));
+      if (chosen.length === 0) throw new VirtxError("no_such_backup", "it has no such backups");
+      const adopted = chosen.filter((one) => !own.has(one));
+      if (mode.isDryRun || adopted.length === 0) return { adopted: adopted.length };
+      await this.#ownership.adopt(target.id, adopted);
+      this.#o.log.info("off-site backups adopted", { target: name, writer, vm, count: adopted.length });
+      // Otherwise the problem would stay until the next maintenance.
+      await using slot = vm === undefined ? await this.#o.slots.take(slotOf(target)) : undefined;
+      if (slot) {
+        const left = backups.filter((one) =>
+          !own.has(one) && writer !== undefined && !isWrittenBy(one, writer)
+        );
+        slot.note = { ...NoteSchema.parse(slot.note), others: countByWriter(left) };
+      }
+      return { adopted: adopted.length };
+    });
+  }
+
+  /** Deletes a backup from a target. The next prune frees its space. */
+  async forget(name: string, vm: string, backup: string, mode: Mode = {}): Promise<void> {
+    await onStorage(`Cannot delete backup ${backup} from target "${name}"`, async () => {
+      const signal = AbortSignal.timeout(CONNECT_MS);
+      const { target, restic } = await this.open(name, signal);
+      requireDeletable(target);
+      const { backups, own } = await this.snapshots(name, vm, signal, mode);
+      const found = backups.filter((one) => one.name === backup);
+      const [first] = found;
+      if (first === undefined) throw new VirtxError("no_such_backup", "it is not there");
+      const ids = found.filter((one) => own.has(one)).map(({ snapshot }) => snapshot);
+      if (ids.length === 0) {
+        const todo = `virtx backup target adopt ${name} ${vm} --writer ${writerOf(first)}`;
+        throw new VirtxError("conflict", `it is not this cluster's; if its writer is gone, run ${todo}`);
+      }
+      if (!mode.isDryRun) await forgetSnapshots(restic, ids, vm);
+    });
+  }
+
+  /** Checks a target now. Returns how many snapshots retention has removed. */
+  async check(
+    name: string,
+    wanted: Maintenance,
+    signal?: AbortSignal,
+    mode: Mode = {},
+  ): Promise<{ readonly removed: number }> {
+    return await onStorage(`Cannot check backup target "${name}"`, async () => {
+      const target = await this.find(name);
+      if (wanted.prune) requireDeletable(target);
+      if (mode.isDryRun) return { removed: 0 };
+      await using slot = await this.#o.slots.take(slotOf(target));
+      if (!slot) throw new VirtxError("conflict", "a host is checking or pruning it already");
+      return await this.#maintain(name, slot, wanted, signal);
+    });
+  }
+
+  /** Does the daily maintenance of the targets that no other host has taken, and reports their problems. */
+  async look(track: Track): Promise<void> {
+    const { backupTargets: { cached }, slots, clock, health, log } = this.#o;
+    for (const name of this.#reported) {
+      if (cached.has(name)) continue;
+      this.#reported.delete(name);
+      health?.clear(`backup target ${name}`);
+      health?.clear(`others in ${name}`);
+    }
+    if (cached.size > 0 && !await unlessMissing(Deno.stat(RESTIC))) {
+      const reason = `off-site backups need restic; ${installCommand(["restic"])}`;
+      return void health?.report("restic", { code: "restic_missing", reason });
+    }
+    health?.clear("restic");
+    const isDue = ({ note, idleMs }: SlotState): boolean =>
+      Math.abs(clock() - NoteSchema.parse(note).maintained) >= DAY_MS && idleMs >= RETRY_MS;
+    for (const [name, target] of cached) {
+      const state = await slots.read(slotOf(target));
+      const { error, others } = NoteSchema.parse(state.note);
+      const reason = `the maintenance of backup target "${name}" has failed: ${error}`;
+      this.#reported.add(name);
+      if (error) {
+        health?.report(`backup target ${name}`, { code: "backup_target_failed", subject: "cluster", reason });
+      } else health?.clear(`backup target ${name}`);
+      if (others) {
+        health?.report(`others in ${name}`, {
+          code: "backup_target_shared",
+          subject: `object:backup-targets/${name}`,
+          reason: `retention leaves backups alone that are not this cluster's: ${others}`,
+        });
+      } else health?.clear(`others in ${name}`);
+      await this.#claimOnce(target);
+      await using slot = isDue(state) ? await slots.take(slotOf(target), isDue) : undefined;
+      if (!slot) continue;
+      await track(
+        "BackupTargetCheck",
+        crypto.randomUUID(),
+        ({ signal }) => this.#maintain(name, slot, { all: false, prune: true }, signal),
+      )
+        .catch((error) =>
+          logFailure(log, "warn", "cannot maintain a backup target", error, { target: name })
+        );
+    }
+  }
+
+  /** Records what older versions have uploaded, before jobs prune the backups that vouch for it. */
+  async #claimOnce({ name, id }: StoredTarget): Promise<void> {
+    if (performance.now() < (this.#claimAt.get(id) ?? 0)) return;
+    this.#claimAt.set(id, performance.now() + RETRY_MS);
+    try {
+      if (!await this.#ownership.hasRecord(id)) {
+        await this.snapshots(name, undefined, AbortSignal.timeout(LIST_MS));
+        await this.#ownership.adopt(id, []);
+      }
+      this.#claimAt.set(id, Infinity);
+    } catch (error) {
+      logFailure(this.#o.log, "warn", "cannot list a backup target", error, { target: name });
+    }
+  }
+
+  async #maintain(
+    name: string,
+    slot: HeldSlot,
+    wanted: Maintenance,
+    signal: AbortSignal | undefined,
+  ): Promise<{ readonly removed: number }> {
+    const { clock, log } = this.#o, note = slot.note = { ...NoteSchema.parse(slot.note) };
+    const all = wanted.all || note.all;
+    try {
+      const { target, restic } = await this.open(name, signal), { verifydays: days, keep, timezone } = target;
+      if (await repositoryId(restic) !== target.id) {
+        throw new VirtxError("conflict", "its repository was replaced; remove the target and add it again");
+      }
+      const part = days > 0 ? [`--read-data-subset=${note.round % days + 1}/${days}`] : [];
+      // First, so that nothing is deleted from a damaged repository.
+      await restic.run(["check", ...all ? ["--read-data"] : part]).catch((error) => {
+        if (/contains errors/.test(errorMessage(error))) note.all = all;
+        throw error;
+      });
+      Object.assign(note, { checked: clock(), round: note.round + 1, error: "", all: false });
+      let expired: readonly string[] = [];
+      if (wanted.prune && !target.appendonly) {
+        const { backups, waste, own } = await this.snapshots(name, undefined, signal);
+        note.others = countByWriter(backups.filter((one) => !own.has(one)));
+        const { id } = await this.#o.identity();
+        const writers = new Set(own.values().map(({ vm, cluster }) => `${vm} ${cluster}`));
+        expired = [
+          ...waste.filter(({ vm, cluster }) => cluster === id || writers.has(`${vm} ${cluster}`))
+            .map(({ snapshot }) => snapshot),
+          ...expiredSnapshots(backups.filter((one) => own.has(one)), keep, timezone),
+        ];
+        await forgetSnapshots(restic, expired);
+        await restic.run(["prune"]);
+      }
+      if (wanted.prune) note.maintained = clock();
+      log.info("backup target checked", { target: name, removed: expired.length });
+      return { removed: expired.length };
+    } catch (error) {
+      // An upload locks the repository. That is only a problem if it never leaves a gap.
+      const isBusy = error instanceof ResticError && error.why === "locked" &&
+        clock() - note.maintained < 3 * DAY_MS;
+      if (!isBusy && !signal?.aborted && !this.#o.closing.aborted) note.error = errorMessage(error);
+      throw error;
+    }
+  }
+
+  #restic(login: TargetLogin, signal: AbortSignal | undefined): Restic {
+    return new Restic({ ...this.#o.restic, login, signal: alsoAbortedBy(signal, this.#o.closing) });
+  }
+}
+
+async function repositoryId(restic: Restic): Promise<string> {
+  const config = StoredTargetSchema.pick({ id: true }).safeParse(
+    parseIfJson(await restic.read("cat", "config")),
+  );
+  if (!config.success) throw new VirtxError("storage", "the repository's configuration is not understood");
+  return config.data.id;
+}
+
+function slotOf({ id }: Pick<StoredTarget, "id">): string {
+  return `backup target ${id}`;
+}
+
+function requireDeletable({ appendonly }: StoredTarget): void {
+  if (appendonly) {
+    throw new VirtxError("conflict", "it is append-only; run restic forget with other credentials");
+  }
+}
+
+function unsecured(): VirtxError {
+  const todo = "run virtx cluster secure, or virtxd init on a single host";
+  return new VirtxError("unimplemented", `only a secured cluster can keep its password; ${todo}`);
+}

@@ -1,0 +1,179 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+/** What can be done with a backup. Its VM may be deleted. */
+import type { JSX } from "preact";
+import type { Backup, BackupTarget } from "../../../model/api.gen.ts";
+import { fileName } from "../../../model/definition/new_paths.ts";
+import { NO_DISK, uncertainDisks } from "../model/restore/in_place.ts";
+import { call } from "../../../page/live/calls.ts";
+import { cluster } from "../../../page/live/store.ts";
+import { vmWords } from "../../../page/parts/command_line.tsx";
+import { flags } from "../../../page/parts/flags.ts";
+import { FormDialog, showForm } from "../../../page/parts/form_dialog.tsx";
+import { hostChoices } from "../../../page/parts/host_choices.ts";
+import { showDialog } from "../../../page/parts/overlays.tsx";
+import { usePoolChoices } from "../../../page/parts/pool_choices.ts";
+import { anyHost, readVm } from "../../../page/actions/definitions.ts";
+import { restoringAsNew, restoringInPlace } from "./restores.ts";
+
+export function vmNameOf({ vm, vmdef }: Backup): string {
+  return cluster.vms.get(vm)?.name ?? vmdef.name;
+}
+
+/** Another VM may have the name of a deleted one. */
+function vmWord({ vm }: Backup): string {
+  const row = cluster.vms.get(vm);
+  return (row && vmWords([row])[0]) ?? vm;
+}
+
+function timeOf({ taken }: Backup): string {
+  return new Date(taken).toLocaleString();
+}
+
+/** Replaces the disks of its VM, or brings a deleted VM back. */
+export async function restore(backup: Backup): Promise<void> {
+  if (!cluster.vms.has(backup.vm)) return showDialog(() => <NewVmForm backup={backup} isCopy={false} />);
+  const { def } = await readVm(backup.vm);
+  const uncertain = uncertainDisks(def, backup);
+  showForm<Record<string, string>, unknown>({
+    title: `Restore ${def.name} in place?`,
+    action: "Restore",
+    confirmWith: def.name,
+    initial: Object.fromEntries(uncertain.map(({ saved }) => [saved, ""])),
+    fields: () =>
+      uncertain.map(({ saved, candidates }) => ({
+        key: saved,
+        label: `The backup of ${fileName(saved)} replaces`,
+        isRequired: true,
+        options: [["", "Choose a disk"], ...candidates.map((path) => [path, path] as const), [
+          NO_DISK,
+          "None: add it",
+        ]],
+      })),
+    plan: (values) => {
+      const chosen = Object.entries(values);
+      const pairs = chosen.map(([saved, present]) => ({
+        saved,
+        present: present === NO_DISK ? "" : present,
+      }));
+      return {
+        call: restoringInPlace(backup, pairs),
+        words: [
+          "backup",
+          "restore",
+          vmWord(backup),
+          backup.name,
+          ...chosen.flatMap((pair) => ["--pair", pair.join("=")]),
+        ],
+        effects: [
+          `Its disks go back to ${timeOf(backup)}. It must be off, and have no snapshots.`,
+          "The replaced disks are deleted, into the trash if that is enabled. Its CPUs, memory and NICs stay.",
+        ],
+        done: `${def.name} was restored.`,
+      };
+    },
+  });
+}
+
+export function restoreAsNew(backup: Backup): void {
+  showDialog(() => <NewVmForm backup={backup} isCopy />);
+}
+
+function NewVmForm({ backup, isCopy }: { readonly backup: Backup; readonly isCopy: boolean }): JSX.Element {
+  const pools = usePoolChoices(anyHost(), "copy"), old = vmNameOf(backup);
+  return (
+    <FormDialog
+      title={isCopy ? `Restore ${old} as a new VM` : `Restore the deleted VM ${old}`}
+      action="Restore"
+      initial={{ name: "", pool: "", host: "", start: false as boolean }}
+      fields={() => [
+        isCopy && { key: "name", label: "Name of the new VM", isRequired: true },
+        { key: "pool", label: "Pool", options: [["", "Default"], ...pools], isHalf: true },
+        { key: "host", label: "Host", options: hostChoices("The best one"), isHalf: true },
+        { key: "start", label: "Start it afterwards" },
+      ]}
+      plan={({ pool, host, start, ...values }) => {
+        const name = values.name || undefined;
+        const restored = name ?? backup.vmdef.name;
+        return {
+          call: restoringAsNew(backup, { name, pool: pool || undefined, host: host || undefined, start }),
+          words: [
+            "backup",
+            "restore",
+            vmWord(backup),
+            backup.name,
+            ...flags({ name, pool, host: host && cluster.hostName(host), start }),
+          ],
+          effects: [
+            `${restored} is created with the hardware and disks of ${timeOf(backup)}.`,
+            isCopy ? "It gets new MAC addresses." : "It gets its MAC addresses back.",
+          ],
+          done: `${restored} was restored.`,
+        };
+      }}
+    />
+  );
+}
+
+export function verify(backup: Backup): void {
+  const { vm: uuid, name } = backup, query = { name };
+  showForm({
+    title: `Verify backup ${name}`,
+    action: "Verify",
+    initial: { how: "read" },
+    fields:
+      () => [{ key: "how", label: "Method", options: [["read", "Compare checksums"], ["boot", "Boot it"]] }],
+    plan: ({ how }) =>
+      how === "read"
+        ? {
+          call: call("POST /vms/{uuid}/backups/verify", { uuid, query }),
+          words: ["backup", "verify", vmWord(backup), "--backup", name],
+          effects: [
+            "The backup and those that it builds on are read in full, and compared with their checksums.",
+          ],
+          done: backup.checksums
+            ? `Backup ${name} is intact.`
+            : "No damage was found, but some files have no checksums.",
+        }
+        : {
+          call: call("POST /vms/{uuid}/backups/test", { uuid, query }),
+          words: ["backup", "test", vmWord(backup), name],
+          effects: [
+            "A temporary guest boots from the backup, cut off from the network. The backup is not changed.",
+            "The test passes when its guest agent answers, and fails after 10 minutes.",
+          ],
+          done: `Backup ${name} has booted.`,
+        },
+  });
+}
+
+export function upload(backup: Backup, targets: readonly BackupTarget[]): void {
+  const { vm: uuid, name } = backup;
+  showForm({
+    title: `Upload backup ${name}`,
+    action: "Upload",
+    skipsDryRun: true,
+    initial: { target: targets[0]?.name ?? "" },
+    fields: () => [{ key: "target", label: "Target", options: targets.map(({ name }) => [name, name]) }],
+    plan: ({ target }) => ({
+      call: call("POST /vms/{uuid}/backups/upload", { uuid, body: { target, name } }),
+      words: ["backup", "target", "upload", target, vmWord(backup), name],
+      effects: [`The backup and those that it builds on are encrypted and copied to ${target}.`],
+      done: `Backup ${name} was uploaded.`,
+    }),
+  });
+}
+
+export function remove(backup: Backup): void {
+  const { vm: uuid, name } = backup;
+  showForm({
+    title: `Delete backup ${name} of ${vmNameOf(backup)}?`,
+    action: "Delete backup",
+    isDangerous: true,
+    plan: () => ({
+      call: call("DELETE /vms/{uuid}/backups", { uuid, query: { name } }),
+      words: ["backup", "delete", vmWord(backup), name],
+      effects: ["It is deleted permanently. Off-site copies stay."],
+      done: `Backup ${name} was deleted.`,
+    }),
+  });
+}

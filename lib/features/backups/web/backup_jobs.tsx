@@ -1,0 +1,169 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import type { JSX } from "preact";
+import { keepText } from "../cli/backup_flags.ts";
+import { parseSelector } from "../../../cli/changes/selector.ts";
+import { selectorText, storedSelector } from "../../../cli/changes/stored_selector.ts";
+import { counted, nameList } from "../../../cli/output/human.ts";
+import type { BackupJob } from "../../../model/api.gen.ts";
+import { JOB_DEFAULTS } from "../model/backup_job.ts";
+import { ask } from "../../../page/live/api.ts";
+import { call, readTagged, useListed } from "../../../page/live/calls.ts";
+import { cluster } from "../../../page/live/store.ts";
+import { Note } from "../../../page/parts/basics.tsx";
+import { flags } from "../../../page/parts/flags.ts";
+import { showForm } from "../../../page/parts/form_dialog.tsx";
+import { List, type Offer } from "../../../page/parts/list.tsx";
+import { Badge } from "../../../page/parts/states.tsx";
+import { linesOf } from "../../../page/parts/tags.tsx";
+import { confirmed, dateText, twoLines, unlessTaken } from "../../../page/objects/common.tsx";
+import { filePools } from "../../../page/objects/pools.tsx";
+import { retentionChange, retentionEffect, retentionFields, retentionValues } from "./retention.ts";
+import { changed, countIn, NAME, orNone, parsed, uuidOf } from "../../../page/objects/values.ts";
+
+export const ADD_JOB: Offer = { label: "Add backup job", may: "admin", run: () => edit() };
+
+export function BackupJobs(): JSX.Element {
+  const { value, error } = useListed("GET /backup-jobs", {});
+  return (
+    <List
+      title="Backup jobs"
+      rows={value?.items}
+      error={error}
+      name={({ name }) => name}
+      empty="No jobs yet. A job backs up VMs on a schedule."
+      columns={[
+        ["Name", ({ name }) => name],
+        ["VMs", ({ vms, selector, exclude }) =>
+          twoLines(
+            vms,
+            (filtersOf(selector) || "All") + (exclude.length > 0 ? ` except ${exclude.length}` : ""),
+          )],
+        ["Schedule", ({ schedule, timezone }) => twoLines(schedule, timezone)],
+        ["Next run", ({ next }) =>
+          next ? twoLines(dateText(next), "Your time") : <Badge tone="off" text="Disabled" />],
+        ["Keeps", keepText],
+        ["Stored in", ({ pool, target }) =>
+          twoLines(pool, target && `and off-site in ${target}`)],
+      ]}
+      actions={[ADD_JOB]}
+      rowActions={({ name, vms, enabled }) => [
+        confirmed("Run", `${name} now`, {
+          may: enabled && "admin",
+          call: call("POST /backup-jobs/{name}/run", { name }),
+          words: ["backup", "job", "run", name],
+          effects: [`The job backs up ${counted(vms, "VM")}, and applies its retention.`],
+          done: `${name} starts within 30 seconds. See Operations.`,
+        }),
+        { label: "Edit", may: "admin", run: () => edit(name) },
+        confirmed("Delete", `job ${name}`, {
+          isDangerous: true,
+          call: call("DELETE /backup-jobs/{name}", { name }),
+          words: ["backup", "job", "delete", name],
+          effects: ["Its backups stay, and are no longer pruned."],
+          done: `Job ${name} was deleted.`,
+        }),
+      ]}
+    >
+      {!!value?.uncovered.length && <Note tone="warn">No job backs up {nameList(value.uncovered)}.</Note>}
+    </List>
+  );
+}
+
+function filtersOf(selector: BackupJob["selector"]): string {
+  const host = cluster.hosts.get(selector.host ?? "")?.name ?? selector.host;
+  return selectorText({ ...selector, host }).replace(/^all$/, "");
+}
+
+async function edit(old?: string): Promise<void> {
+  const read = old ? await readTagged("GET /objects/backup-jobs/{name}", { name: old }) : undefined;
+  const job = { ...JOB_DEFAULTS, ...read?.value.spec as Partial<BackupJob> };
+  const [pools, targets] = await Promise.all([filePools(job.pool), ask("GET /backup-targets")]);
+  const before = {
+    ...retentionValues(job),
+    name: old ?? "",
+    selector: filtersOf(job.selector ?? {}),
+    exclude: job.exclude.map((uuid) => cluster.vms.get(uuid)?.name ?? uuid).join("\n"),
+    schedule: job.schedule ?? "",
+    pool: job.pool,
+    target: job.target,
+    parallel: `${job.parallel}`,
+    enabled: job.enabled,
+  };
+  const timezone = new Intl.DateTimeFormat().resolvedOptions().timeZone;
+  showForm({
+    title: old ? `Edit job ${old}` : "Add a backup job",
+    action: old ? "Save" : "Add job",
+    initial: old ? before : { ...before, schedule: "02:30", timezone, daily: "7" },
+    fields: () => [
+      !old && NAME,
+      {
+        key: "selector",
+        label: "VMs",
+        isHalf: !old,
+        placeholder: "All",
+        hint: "A selector, such as custom.env=prod",
+      },
+      {
+        key: "schedule",
+        label: "Schedule",
+        isRequired: true,
+        isHalf: true,
+        hint: "02:30, mon-fri 21:00, or five cron fields",
+      },
+      ...retentionFields(),
+      { key: "pool", label: "Pool", isHalf: true, options: pools },
+      {
+        key: "target",
+        label: "Off-site target",
+        isHalf: true,
+        options: [["", "None"], ...targets.items.map(({ name }) => [name, name] as const)],
+      },
+      { key: "parallel", label: "Parallel backups per host", isHalf: true, isAdvanced: true },
+      { key: "exclude", label: "Excluded VMs", rows: 2, hint: "One per line", isAdvanced: true },
+      { key: "enabled", label: "Enabled", isAdvanced: !old },
+    ],
+    plan(v) {
+      const edits = { ...!old && { selector: "" }, ...changed(before, v) }, shared = retentionChange(edits);
+      const { name } = v,
+        { schedule, pool, target, enabled, selector } = edits,
+        parallel = countIn(edits, "parallel", 1);
+      const body = {
+        ...shared.body,
+        schedule,
+        pool,
+        target,
+        enabled,
+        parallel,
+        selector: parsed(
+          edits,
+          "selector",
+          (text) =>
+            text ? storedSelector(parseSelector(text, (ref) => uuidOf(ref, "host"), "The selector")) : {},
+        ),
+        exclude: parsed(edits, "exclude", (text) => linesOf(text).map((ref) => uuidOf(ref, "VM"))),
+      };
+      const change = call("PUT /backup-jobs/{name}", { name, body }, read?.etag);
+      const own = flags({
+        all: selector === "",
+        selector,
+        exclude: orNone(parsed(edits, "exclude", linesOf)),
+        schedule,
+        pool,
+        target: orNone(target),
+        parallel,
+        enable: enabled,
+        disable: enabled === false,
+      });
+      return {
+        call: old ? change : unlessTaken(change, name, async () => (await ask("GET /backup-jobs")).items),
+        words: ["backup", "job", "set", name, ...own, ...shared.words],
+        effects: !v.enabled ? ["The job does not run."] : [
+          `${v.selector ? "Matching" : "All"} VMs, including future ones, are backed up to ${v.pool}.`,
+          v.target && `Each backup is also uploaded to ${v.target}.`,
+          retentionEffect(v),
+        ],
+        done: `Job ${name} was saved.`,
+      };
+    },
+  });
+}

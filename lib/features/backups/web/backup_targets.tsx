@@ -1,0 +1,258 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import type { JSX } from "preact";
+import { keepText } from "../cli/backup_flags.ts";
+import { amount } from "../../../cli/output/human.ts";
+import type { BackupTarget, BackupTargetSettings, OffsiteBackup } from "../../../model/api.gen.ts";
+import { SHARED_ROOT } from "../../../model/paths.ts";
+import { writerOf, writerText } from "../model/offsite_writers.ts";
+import { ask } from "../../../page/live/api.ts";
+import { call, readTagged, useListed } from "../../../page/live/calls.ts";
+import { parameter, setParameter } from "../../../page/live/location.ts";
+import { cluster } from "../../../page/live/store.ts";
+import { Ago } from "../../../page/parts/basics.tsx";
+import { flags } from "../../../page/parts/flags.ts";
+import { type Plan, showForm } from "../../../page/parts/form_dialog.tsx";
+import type { FieldSpec } from "../../../page/parts/form_field.tsx";
+import { List, type Offer } from "../../../page/parts/list.tsx";
+import { Badge, capitalised } from "../../../page/parts/states.tsx";
+import { confirmed, dateText, reveal, twoLines, unlessTaken } from "../../../page/objects/common.tsx";
+import { filePools } from "../../../page/objects/pools.tsx";
+import { retentionChange, retentionEffect, retentionFields, retentionValues } from "./retention.ts";
+import { changed, invalid, NAME } from "../../../page/objects/values.ts";
+
+/** Each listing runs restic against the remote repository. */
+const OFFSITE_MS = 3_600_000;
+
+export const ADD_TARGET: Offer = { label: "Add backup target", may: "admin", run: () => edit() };
+
+export function BackupTargets(): JSX.Element {
+  const { value, error } = useListed("GET /backup-targets", {});
+  const opened = value?.items.find(({ name }) => name === parameter("target"));
+  return (
+    <>
+      <List
+        title="Off-site targets"
+        rows={value?.items}
+        error={error}
+        name={({ name }) => name}
+        empty="No targets yet. A target keeps encrypted copies of backups outside the cluster."
+        columns={[
+          ["Name", ({ name, url }) => twoLines(name, url)],
+          ["Keeps", (target) => target.appendonly ? "Append-only" : capitalised(keepText(target))],
+          ["Last check", ({ checked, problem }) =>
+            problem
+              ? twoLines(<Badge tone="bad" text="Failed" />, problem)
+              : checked
+              ? <Ago time={checked} />
+              : "Never"],
+        ]}
+        actions={[ADD_TARGET]}
+        rowActions={({ name }) => [
+          {
+            label: "Browse",
+            may: "admin",
+            run: () =>
+              setParameter("target", name),
+          },
+          confirmed("Check", name, {
+            call: call("POST /backup-targets/{name}/check", { name }),
+            skipsDryRun: true,
+            words: ["backup", "target", "check", name],
+            effects: [
+              "A host checks the repository, and reads back part of its data. Uploads wait meanwhile.",
+            ],
+            done: `No damage was found in ${name}.`,
+          }),
+          {
+            label: "Edit",
+            may: "admin",
+            run: () =>
+              edit(name),
+          },
+          confirmed("Remove", `target ${name}`, {
+            confirmWith: name,
+            call: call("DELETE /backup-targets/{name}", { name }),
+            words: ["backup", "target", "remove", name],
+            effects: ["The repository stays, but can then only be read with your copy of its password."],
+            done: `Target ${name} was removed.`,
+          }),
+        ]}
+      />
+      {opened && (
+        <div key={opened.name} ref={reveal}>
+          <OffsiteBackups {...opened} />
+        </div>
+      )}
+    </>
+  );
+}
+
+function OffsiteBackups({ name: target, appendonly }: BackupTarget): JSX.Element {
+  const { value, error } = useListed("GET /backup-targets/{name}/backups", { name: target }, OFFSITE_MS);
+  return (
+    <List
+      title={`Backups in ${target}`}
+      rows={value?.items.map((one) => ({ ...one, vmname: cluster.vms.get(one.vm)?.name ?? one.vmname }))
+        .toReversed()}
+      error={error}
+      name={({ vmname, name }) => `${vmname} ${name}`}
+      id={({ snapshot }) => snapshot}
+      empty="No backups yet. Choose this target in a backup job."
+      columns={[
+        ["VM", ({ vm, vmname }) => twoLines(vmname, cluster.vms.has(vm) ? "" : `Deleted, ${vm.slice(0, 8)}`)],
+        ["Taken", ({ taken }) => dateText(taken)],
+        ["Size", ({ size }) => amount(size)],
+        ["Job", ({ job }) => job],
+        ["Writer", writerText],
+      ]}
+      rowActions={(backup) => [
+        {
+          label: "Fetch",
+          may: "admin",
+          run: () => fetchBackup(target, backup),
+        },
+        confirmed("Adopt", `the backups of writer ${writerOf(backup)}`, {
+          may: backup.own === false && "admin",
+          confirmWith: writerOf(backup),
+          skipsDryRun: true,
+          call: call("POST /backup-targets/{name}/adopt", {
+            name: target,
+            body: { writer: writerOf(backup) },
+          }),
+          words: ["backup", "target", "adopt", target, ...flags({ writer: writerOf(backup) })],
+          effects: [
+            `The retention of ${target} then deletes all of this writer's backups in their turn.`,
+            "Never adopt those of a cluster that still needs them.",
+          ],
+          done: "The backups were adopted.",
+        }),
+        confirmed("Delete", `backup ${backup.name} of ${backup.vmname}`, {
+          may: !appendonly && backup.own !== false && "admin",
+          confirmWith: backup.vmname,
+          skipsDryRun: true,
+          call: call("DELETE /backup-targets/{name}/backups", {
+            name: target,
+            query: { vm: backup.vm, backup: backup.name },
+          }),
+          words: ["backup", "target", "forget", target, backup.vm, backup.name],
+          effects: [`The copy in ${target} is deleted permanently.`],
+          done: "The off-site backup was deleted.",
+        }),
+      ]}
+    />
+  );
+}
+
+async function fetchBackup(
+  target: string,
+  { vm, vmname, name, cluster, snapshot }: OffsiteBackup,
+): Promise<void> {
+  const options = await filePools();
+  showForm({
+    title: `Fetch backup ${name} of ${vmname}`,
+    action: "Fetch",
+    skipsDryRun: true,
+    initial: { pool: SHARED_ROOT },
+    fields: () => [{ key: "pool", label: "Pool", options }],
+    plan: ({ pool }) => ({
+      call: call("POST /vms/{uuid}/backups/fetch", {
+        uuid: vm,
+        body: { target, name, pool, snapshot: cluster ? snapshot : undefined },
+      }),
+      words: [
+        "backup",
+        "target",
+        "fetch",
+        target,
+        vm,
+        ...flags({ backup: name, pool, writer: cluster && writerOf({ cluster }) || undefined }),
+      ],
+      effects: ["The backup is downloaded and verified. Then you can restore it like any other."],
+      done: `The backup of ${vmname} is now in the Backups tab.`,
+    }),
+  });
+}
+
+const NO_LOGIN = { url: "", password: "", again: "", user: "", key: "", trust: "", region: "" };
+
+function loginFields(url: string): readonly FieldSpec<typeof NO_LOGIN>[] {
+  const scheme = url.trim().split(":")[0], isS3 = scheme === "s3", isHttp = isS3 || scheme === "rest";
+  const password = { type: "password", isRequired: true, isHalf: true } as const;
+  const fields: readonly (FieldSpec<typeof NO_LOGIN> | false)[] = [
+    {
+      key: "url",
+      label: "Repository",
+      isRequired: true,
+      hint: "s3:https://host/bucket, sftp:user@host:/path, rest:https://host/path, or a directory",
+    },
+    isHttp && { key: "user", label: isS3 ? "Access key ID" : "User", isHalf: true },
+    isHttp && { key: "key", label: isS3 ? "Secret key" : "Password", type: "password", isHalf: true },
+    isHttp && { key: "trust", label: "CA certificate", rows: 2, isAdvanced: true },
+    isS3 && { key: "region", label: "Region", isAdvanced: true },
+    scheme === "sftp" && { key: "key", label: "Private SSH key", rows: 2 },
+    scheme === "sftp" && { key: "trust", label: "Host key", rows: 2, hint: "A line of known_hosts" },
+    { key: "password", label: "Encryption password", ...password },
+    { key: "again", label: "Repeat the password", ...password },
+  ];
+  return fields.flatMap((field) => field ? { ...field, issue: `login.${field.key}` } : []);
+}
+
+async function edit(old?: string): Promise<void> {
+  const read = old ? await readTagged("GET /objects/backup-targets/{name}", { name: old }) : undefined;
+  const target: BackupTargetSettings = read?.value.spec ?? {};
+  const before = {
+    ...NO_LOGIN,
+    ...retentionValues(target),
+    name: old ?? "",
+    appendonly: !!target.appendonly,
+  };
+  showForm({
+    title: old ? `Edit target ${old}` : "Add an off-site target",
+    action: old ? "Save" : "Add target",
+    skipsDryRun: !old,
+    initial: before,
+    fields: ({ url }) => [
+      ...old ? [] : [{ ...NAME, isHalf: false }, ...loginFields(url)],
+      ...retentionFields().map((field) => ({ ...field, isAdvanced: !field.isSmall })),
+      { key: "appendonly", label: "Append-only: never delete or prune there" },
+    ],
+    plan(v): Plan {
+      const edits = changed(before, v), shared = retentionChange(edits), { appendonly } = edits;
+      const { name, url, password } = v, settings = { ...shared.body, appendonly };
+      const words = [
+        ...shared.words,
+        ...flags({ "append-only": appendonly, "no-append-only": appendonly === false }),
+      ];
+      const kept = !v.appendonly && retentionEffect(v) || "All backups are kept.",
+        done = `Target ${name} was saved.`;
+      if (old) {
+        const change = call("PUT /backup-targets/{name}/settings", { name, body: settings }, read?.etag);
+        return { call: change, words: ["backup", "target", "set", name, ...words], effects: [kept], done };
+      }
+      if (password !== v.again) throw invalid("again", "The passwords differ");
+      const [user, key, trust, region] = [v.user, v.key, v.trust, v.region].map((text) =>
+        text.trim() || undefined
+      );
+      const add = call("PUT /backup-targets/{name}", {
+        name,
+        body: { login: { url, password, user, key, trust, region }, settings },
+      });
+      const login = flags({
+        user,
+        region,
+        "key-file": key && "KEY_FILE",
+        "trust-file": trust && "TRUST_FILE",
+      });
+      return {
+        call: unlessTaken(add, name, async () => (await ask("GET /backup-targets")).items),
+        words: ["backup", "target", "add", name, url, ...login, ...words],
+        effects: [
+          "The restic repository is opened or created.",
+          kept,
+          "Keep the password outside the cluster: nothing can be restored without it.",
+        ],
+        done,
+      };
+    },
+  });
+}

@@ -1,0 +1,48 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import type { FenceDevice } from "../../../model/cluster/fence.ts";
+import type { View } from "../../../cli/output/printer.ts";
+
+/** Fence devices as `host fence list` prints them. `name` is that of the host. */
+export const FENCE_DEVICE_VIEW: View<FenceDevice & { readonly name: string }> = {
+  name: ({ name }) => name,
+  columns: [
+    { heading: "HOST", text: ({ name }) => name, minWidth: 6 },
+    { heading: "DEVICE", text: ({ address }) => address, minWidth: 20 },
+    { heading: "USER", text: ({ user }) => user, minWidth: 5, spare: 1 },
+    {
+      heading: "CERTIFICATE",
+      text: ({ fingerprint, authority }) => fingerprint ? "pinned" : authority ? "by authority" : "-",
+      spare: 2,
+    },
+    { heading: "AFTER FENCING", text: ({ poweron }) => poweron ? "power on" : "stay off" },
+  ],
+  record: ({ name, host, address, user, system, fingerprint = null, authority = null, poweron }) => ({
+    host: name,
+    uuid: host,
+    address,
+    user,
+    system,
+    fingerprint,
+    authority,
+    poweron,
+  }),
+};
+
+/** What a host has got from the device of another: the state of the power, or a problem. */
+export interface FenceTest {
+  readonly name: string;
+  readonly from: string;
+  readonly power?: string;
+  readonly problem?: string;
+}
+
+/** Results as `host fence test` prints them. */
+export const FENCE_TEST_VIEW: View<FenceTest> = {
+  name: ({ name }) => name,
+  columns: [
+    { heading: "HOST", text: ({ name }) => name, minWidth: 6 },
+    { heading: "ASKED BY", text: ({ from }) => from, minWidth: 6 },
+    { heading: "RESULT", text: ({ power, problem }) => problem ?? `ok, power is ${power}` },
+  ],
+  record: ({ name, from, power = null, problem = null }) => ({ host: name, from, power, problem }),
+};

@@ -1,0 +1,164 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import type * as z from "zod";
+import type { FenceDevices } from "../server/fence/devices.ts";
+import { respondEmpty, respondJson } from "../../../http/respond.ts";
+import { addWarning } from "../../../http/warning.ts";
+import { DRY_RUN, type Mode } from "../../../model/dry_run.ts";
+import { VirtxError } from "../../../model/error.ts";
+import { nameOf } from "../../../model/access/principal.ts";
+import { onStorage } from "../../../posix/storage_error.ts";
+import type { Endpoints } from "../../../api/pipeline/endpoints.ts";
+import {
+  DeathSchema,
+  FenceDeviceListSchema,
+  FenceDeviceOptionsSchema,
+  fenceDeviceRules,
+  FenceTestQuery,
+  FenceTestSchema,
+} from "../schema/fencing.ts";
+
+/** What the operations below need. The messages of errors only give the reason. */
+export interface FencingUseCases {
+  /** Undefined if the cluster is not secured. */
+  readonly devices: Pick<FenceDevices, "list" | "set" | "remove" | "test"> | undefined;
+  /** See fence/confirmation.ts. */
+  confirmDead(host: string, by: string, mode?: Mode): Promise<number>;
+  isKnown(host: string): boolean;
+  nameOf(host: string): string;
+}
+
+/** Operations that prove that a host is dead: an administrator's word, and fence devices. */
+export function addFencingOperations(
+  endpoints: Endpoints,
+  o: {
+    readonly fencing: FencingUseCases;
+    /** See addSecretOperations. */
+    readonly signer: () => string | undefined;
+    readonly catchUp: () => Promise<void>;
+  },
+): void {
+  const { fencing, signer: at, catchUp } = o;
+  const path = "/hosts/{uuid}/fence-device";
+  const failures = ["not_found", "conflict", "storage", "unavailable", "timeout"] as const;
+  const deviceFailures = [...failures, "unimplemented", "unreachable"] as const;
+  const withDevices = <T>(
+    verb: string,
+    host: string,
+    work: (devices: NonNullable<FencingUseCases["devices"]>) => Promise<T>,
+  ) =>
+    onStorage(`Cannot ${verb} the fence device of host ${fencing.nameOf(host)}`, () => {
+      if (fencing.devices) return work(fencing.devices);
+      const why = "this cluster is not secured, so it cannot keep passwords; virtx cluster secure secures it";
+      throw new VirtxError("unimplemented", why);
+    });
+  const confirmDead = (host: string, by: string, mode?: Mode) =>
+    onStorage(`Cannot confirm that host ${fencing.nameOf(host)} is dead`, () => {
+      if (!fencing.isKnown(host)) throw new VirtxError("no_such_host", "there is no such host");
+      return fencing.confirmDead(host, by, mode);
+    });
+  const setDevice = (
+    host: string,
+    { password, system = host, poweron = false, ...rest }: z.output<typeof FenceDeviceOptionsSchema>,
+    by: string,
+    mode?: Mode,
+  ) =>
+    withDevices(
+      "set",
+      host,
+      (devices) => devices.set({ host, system, poweron, ...rest }, password, by, mode),
+    );
+
+  endpoints.add({
+    id: "HostConfirmDead",
+    access: "admin",
+    method: "post",
+    path: "/hosts/{uuid}/confirm-dead",
+    tag: "Hosts",
+    summary: "Confirm that a host is powered off (manual fencing)",
+    description:
+      "Its leases become free at once, and other hosts start its VMs that have high availability. If the " +
+      "host is not off, two guests may destroy a disk. It is refused while the host answers or renews " +
+      "its leases, and stops counting when the host comes back. The answer may take three times the " +
+      "io_timeout of the leases.",
+    answers: { 200: { description: "The host's leases are free", schema: DeathSchema } },
+    failures,
+    dryRun: ({ uuid }) => confirmDead(uuid, "", DRY_RUN),
+  }, async ({ uuid, exchange: { principal } }) => {
+    return respondJson(200, { generation: await confirmDead(uuid, principal ? nameOf(principal) : "") });
+  });
+
+  endpoints.add({
+    id: "FenceDeviceList",
+    access: "admin",
+    method: "get",
+    path: "/fence-devices",
+    tag: "Hosts",
+    summary: "List the fence devices, without their passwords",
+    answers: { 200: { description: "One for each host that has one", schema: FenceDeviceListSchema } },
+  }, async () => respondJson(200, { items: await fencing.devices?.list() ?? [] }));
+
+  endpoints.add(
+    {
+      id: "FenceDeviceSet",
+      access: "admin",
+      method: "put",
+      path,
+      tag: "Hosts",
+      summary: "Set or replace the fence device of a host",
+      description:
+        "The device is asked first, and must report the UUID of the host's machine. The password is stored " +
+        "encrypted, and cannot be read back.",
+      body: {
+        schema: FenceDeviceOptionsSchema,
+        rules: fenceDeviceRules,
+        example: { address: "ipmi://192.0.2.12", user: "virtx", password: "correct-horse-16" },
+      },
+      answers: {
+        204: { description: "It is stored", headers: { Warning: "Which hosts lack the password" } },
+      },
+      at,
+      catchUp,
+      target: ({ uuid, body }) => `${fencing.nameOf(uuid)} (${uuid}) at ${body.address}`,
+      failures: deviceFailures,
+      dryRun: ({ uuid, body }) => setDevice(uuid, body, "", DRY_RUN),
+    },
+    async ({ uuid, body, exchange: { principal } }) => {
+      const warning = await setDevice(uuid, body, principal ? nameOf(principal) : "");
+      return addWarning(respondEmpty(204), warning);
+    },
+  );
+
+  endpoints.add({
+    id: "FenceDeviceRemove",
+    access: "admin",
+    method: "delete",
+    path,
+    tag: "Hosts",
+    summary: "Forget the fence device of a host",
+    answers: { 204: { description: "The cluster does not have it any more" } },
+    at,
+    catchUp,
+    failures: [...failures, "unimplemented"],
+    dryRun: ({ uuid }) => withDevices("remove", uuid, (devices) => devices.remove(uuid, DRY_RUN)),
+  }, async ({ uuid }) => {
+    await withDevices("remove", uuid, (devices) => devices.remove(uuid));
+    return respondEmpty(204);
+  });
+
+  endpoints.add({
+    id: "FenceDeviceTest",
+    access: "admin",
+    method: "post",
+    path: `${path}/test`,
+    tag: "Hosts",
+    summary: "Ask the fence device of a host for the state of the power",
+    description: "Nothing is switched. It fails if the device belongs to another machine.",
+    query: FenceTestQuery,
+    readsOnly: true,
+    at: ({ query: { from } }) => from,
+    answers: { 200: { description: "The device works", schema: FenceTestSchema } },
+    failures: deviceFailures,
+  }, async ({ uuid }) => {
+    return respondJson(200, { power: await withDevices("use", uuid, (devices) => devices.test(uuid)) });
+  });
+}

@@ -1,0 +1,106 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import { OFF } from "../../../model/cluster/desired_state.ts";
+import type { Mode } from "../../../model/dry_run.ts";
+import { VirtxError } from "../../../model/error.ts";
+import { DEFAULT_OWNER_POLICY, type HaPolicyChange, type OwnerPolicy } from "../../../model/cluster/ha.ts";
+import { firstRecord } from "../../../model/cluster/ha_record.ts";
+import { onStorage } from "../../../posix/storage_error.ts";
+import type { StoredHaRecord } from "../../../registry/ha_records.ts";
+import { declinesLeases, planLeases } from "../../../vm/leases/lease_plan.ts";
+import { unfitness } from "./observe/fitness.ts";
+import { type HaParts, hostName, tooOld, vmName } from "./observe/parts.ts";
+
+/** Obstacles to a migration that a restart does not have: it needs no way between the two hosts. */
+const ONLY_FOR_MIGRATIONS: readonly string[] = ["libvirt", "disk_host"];
+
+/** See HaUseCases.enable. */
+export async function enable(
+  parts: HaParts,
+  vm: string,
+  change: HaPolicyChange,
+  mode: Mode = {},
+): Promise<string | undefined> {
+  const { self, records, restarts, storage: { leases }, monitor, log } = parts;
+  const verb = `enable high availability for VM "${vmName(parts, vm)}"`;
+  await restarts.requireOwn(vm, verb, mode);
+  const { xml, runstate } = await monitor.refresh(vm) ?? {};
+  if (xml === undefined || runstate === undefined) {
+    throw new VirtxError("vm_busy", `Cannot ${verb}: libvirt does not report its definition now; try again`);
+  }
+  const isOff = OFF.includes(runstate);
+  const given = Object.fromEntries(Object.entries(change).filter(([, value]) => value !== undefined));
+  const policyAfter = (record: StoredHaRecord | undefined): OwnerPolicy => ({
+    ...record === undefined || record.isDisabled ? DEFAULT_OWNER_POLICY : record.policy,
+    ...given,
+  });
+  const policy = policyAfter((await records.read(vm))?.value);
+  const reasons = await onStorage(
+    `Cannot ${verb}`,
+    () => objections(parts, { uuid: vm, xml, isOff }, policy),
+  );
+  if (reasons.length > 0) {
+    throw new VirtxError("ha_unfit", `Cannot ${verb}: ${reasons.join("; ")}`);
+  }
+  const warning = [
+    isOff && "it stays off until it is started",
+    policy.acceptsNoWatchdog && "without a watchdog it can run twice if sanlock is killed",
+  ].filter(Boolean).join("; ") || undefined;
+  if (mode.isDryRun) return warning;
+  // sanlock tells nothing right after a join. With 0 the guest is adopted at the next look.
+  const hostGeneration = (await leases.knownHosts()).find(({ uuid }) => uuid === self)?.generation ?? 0;
+  await records.put(vm, (record) => {
+    const policy = policyAfter(record);
+    if (record !== undefined && !record.isDisabled) {
+      // A guest that has ignored the request to stop is wanted again.
+      const desired = isOff ? record.desired : "running";
+      return { ...record, policy, desired, unfit: undefined, crashes: 0, lostHosts: [] };
+    }
+    const first = firstRecord({ host: self, hostGeneration }, isOff ? "stopped" : "running", policy);
+    const formerHosts = record?.formerHosts.filter((host) => host !== self) ?? [];
+    return { ...first, policy, formerHosts, phase: isOff ? "released" : "running" };
+  });
+  log.info("VM has high availability", { vm, policy: JSON.stringify(policy) });
+  return warning;
+}
+
+/** All reasons why the VM could not be restarted safely. */
+async function objections(
+  parts: HaParts,
+  domain: { readonly uuid: string; readonly xml: string; readonly isOff: boolean },
+  policy: OwnerPolicy,
+): Promise<readonly string[]> {
+  const { self, storage, hypervisor, restarts } = parts;
+  const { uuid, xml, isOff } = domain;
+  const objection = await storage.leases.objection();
+  if (objection !== undefined) return [`host ${hostName(parts, self)} cannot use leases: ${objection}`];
+  const reasons = await unfitness(parts, domain, policy);
+  if (reasons.length === 0 && policy.class === "anywhere") {
+    reasons.push(...await withoutTarget(parts, domain));
+  }
+  if (planLeases(uuid, xml, storage).keys.length === 0) {
+    reasons.push("it gets no lease, because none of its disks is on shared storage");
+  } else if (!isOff && ["lost", "records"].includes(await restarts.guardOf(uuid) ?? "")) {
+    const first = declinesLeases(uuid, xml) ? "set --lease yes, " : "";
+    reasons.push(`its guest runs without a lease (${first}stop it and start it again)`);
+  }
+  if ((await hypervisor.kept(uuid)).autostart) {
+    reasons.push(`libvirt would start it with its host, too (virsh autostart --disable ${uuid})`);
+  }
+  return reasons;
+}
+
+/** Why no other host can take the VM, in one text. None if one can. */
+async function withoutTarget(
+  parts: HaParts,
+  { uuid, xml }: { readonly uuid: string; readonly xml: string },
+): Promise<readonly string[]> {
+  const refusals = (await parts.restarts.targets(uuid, xml)).map(({ host, name, obstacles }) => {
+    const hard = obstacles.filter(({ code, soft }) => !soft && !ONLY_FOR_MIGRATIONS.includes(code));
+    return [tooOld(parts, host) ?? [], hard.map(({ message }) => message)].flat().map((why) =>
+      `${name}: ${why}`
+    );
+  });
+  if (refusals.some((reasons) => reasons.length === 0)) return [];
+  const why = refusals.flat().join(", ") || "there is none";
+  return [`no other host can take it (${why}); --class home restarts it on its own host only`];
+}

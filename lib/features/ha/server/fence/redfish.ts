@@ -1,0 +1,138 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import { sendRequest } from "../../../../http/node_messages.ts";
+import { readBytes } from "../../../../http/read_bytes.ts";
+import { VirtxError } from "../../../../model/error.ts";
+import { type FenceDevice, isSystem, type PowerState } from "../../../../model/cluster/fence.ts";
+import { isUuid } from "../../../../model/uuid.ts";
+import { reasonOf } from "../../../../posix/reason.ts";
+import { formatAddress, type SocketAddress } from "../../../../std/address.ts";
+import { parseIfJson } from "../../../../std/json.ts";
+import { nodeHttps } from "../../../../std/node_network.ts";
+import { connectToDevice } from "../../../../pki/device_tls.ts";
+import { otherMachine } from "./other_machine.ts";
+
+const SYSTEMS = "/redfish/v1/Systems";
+/** For one request. Some controllers take seconds. */
+const TIMEOUT_MS = 10_000;
+const ANSWER_MAX_BYTES = 1 << 20;
+/** More machines than a chassis has. */
+const SYSTEMS_MAX = 64;
+const REDIRECTS_MAX = 3;
+/** The device names the paths of its resources. The password goes nowhere else. */
+const OWN_PATH = /^\/redfish\/[!-~]{1,500}$/;
+
+/** A PowerSwitch by Redfish (DMTF DSP0266; the schema ComputerSystem), with basic authentication. */
+export class Redfish {
+  readonly #at: SocketAddress;
+  readonly #device: FenceDevice;
+  readonly #password: string;
+  /** The path of the machine, once it was found. */
+  #path: string | undefined;
+
+  constructor(at: SocketAddress, device: FenceDevice, password: string) {
+    this.#at = at;
+    this.#device = device;
+    this.#password = password;
+  }
+
+  async state(): Promise<PowerState> {
+    const state = valueAt(await this.#system(), "PowerState");
+    if (typeof state !== "string") {
+      throw new VirtxError("conflict", "it does not report the state of the power");
+    }
+    return state === "Off" ? "off" : state === "On" ? "on" : "changing";
+  }
+
+  async turn(to: "on" | "off"): Promise<void> {
+    const target = valueAt(await this.#system(), "Actions", "#ComputerSystem.Reset", "target");
+    if (!isOwnPath(target)) throw new VirtxError("conflict", "it offers no action to switch the power");
+    await this.#request("POST", target, { ResetType: to === "on" ? "On" : "ForceOff" });
+  }
+
+  /** Reads the machine that has the UUID. A chassis has several, and may give their paths to others. */
+  async #system(): Promise<unknown> {
+    const told: string[] = [];
+    const paths = this.#path === undefined ? await this.#members() : [this.#path];
+    this.#path = undefined;
+    for (const path of paths) {
+      const system = await this.#request("GET", path);
+      const uuid = valueAt(system, "UUID");
+      if (typeof uuid !== "string" || !isUuid(uuid.toLowerCase())) continue;
+      if (isSystem(uuid, this.#device.system)) {
+        this.#path = path;
+        return system;
+      }
+      told.push(uuid.toLowerCase());
+    }
+    throw otherMachine(told, this.#device.system);
+  }
+
+  async #members(): Promise<readonly string[]> {
+    const members = valueAt(await this.#request("GET", SYSTEMS), "Members");
+    const paths = Array.isArray(members) ? members.map((member) => valueAt(member, "@odata.id")) : [];
+    return paths.filter(isOwnPath).slice(0, SYSTEMS_MAX);
+  }
+
+  /** Returns the JSON of the answer, if it has any. Follows redirects within the device's Redfish service. */
+  async #request(method: string, path: string, body?: unknown, redirects: number = 0): Promise<unknown> {
+    const limit = new AbortController();
+    const late = new VirtxError("timeout", `it has not answered within ${TIMEOUT_MS / 1_000} s`);
+    const timer = setTimeout(() => limit.abort(late), TIMEOUT_MS);
+    using held = new DisposableStack();
+    held.defer(() => clearTimeout(timer));
+    try {
+      const socket = await connectToDevice(this.#at, this.#device, limit.signal);
+      held.defer(() => socket.destroy());
+      const login = Buffer.from(`${this.#device.user}:${this.#password}`).toString("base64");
+      const url = `https://${formatAddress(this.#at)}${path}`;
+      const request = nodeHttps().request(url, {
+        method,
+        headers: {
+          authorization: `Basic ${login}`,
+          accept: "application/json",
+          "OData-Version": "4.0",
+          ...(body !== undefined && { "content-type": "application/json" }),
+        },
+        createConnection: () => socket,
+      });
+      const text = body === undefined ? undefined : JSON.stringify(body);
+      const answer = await sendRequest(request, text, limit.signal);
+      const next = redirects < REDIRECTS_MAX ? redirectedPath(answer, url) : undefined;
+      if (next !== undefined) {
+        held.dispose(); // some controllers serve one connection at a time
+        return await this.#request(method, next, body, redirects + 1);
+      }
+      if (!answer.ok) throw refusal(answer.status, `${method} ${path}`);
+      return parseIfJson(
+        await readBytes(answer.body, ANSWER_MAX_BYTES, () => {
+          throw new VirtxError("conflict", `its answer to ${method} ${path} is too long`);
+        }),
+      );
+    } catch (error) {
+      if (limit.signal.aborted) throw late;
+      throw error instanceof VirtxError ? error : new VirtxError("unreachable", reasonOf(error));
+    }
+  }
+}
+
+/** The device's own words are left out: they could repeat the password. */
+function refusal(status: number, request: string): VirtxError {
+  if (status === 401) return new VirtxError("conflict", "it does not accept the user and the password");
+  const hint = status === 403 ? "; the user needs the role Operator" : "";
+  return new VirtxError("conflict", `it answers ${request} with the status ${status}${hint}`);
+}
+
+/** iLO and others redirect to a trailing slash. After a 303 the request must not be repeated. */
+function redirectedPath({ status, headers }: Response, from: string): string | undefined {
+  const location = [301, 302, 307, 308].includes(status) ? headers.get("location") : null;
+  const to = location === null ? null : URL.parse(location, from);
+  return to?.origin === new URL(from).origin && isOwnPath(to.pathname) ? to.pathname + to.search : undefined;
+}
+
+function isOwnPath(value: unknown): value is string {
+  return typeof value === "string" && OWN_PATH.test(value);
+}
+
+function valueAt(json: unknown, ...names: readonly string[]): unknown {
+  return names.reduce((at, name) => typeof at === "object" && at ? Reflect.get(at, name) : undefined, json);
+}

@@ -1,0 +1,77 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import type { FencingUseCases } from "../routes/fencing.ts";
+import { FenceDevices } from "./fence/devices.ts";
+import type { Presence } from "./fence/ports.ts";
+import { HostState } from "../../../model/enums.ts";
+import { HttpPeers } from "../../../peers/http_peers.ts";
+import type { Registry } from "../../../registry/registry.ts";
+import { inBackground } from "../../../std/background.ts";
+import { once } from "../../../std/once.ts";
+import { systemTimers } from "../../../std/timers.ts";
+import type { Access } from "../../../daemon/access.ts";
+import type { OtherHosts } from "../../../daemon/cluster.ts";
+import type { LocalHost } from "../../../daemon/local_host.ts";
+import type { SharedStorage } from "../../../daemon/shared_storage.ts";
+import type { StartContext } from "../../../daemon/start_context.ts";
+
+/** How long a host may take to show that it lives. Every proof of death waits that long. */
+const PROBE_MS = 1_000;
+
+/**
+ * Constructs the proofs of death other than an expired lease. Nothing is watched until the cluster has a
+ * fence device.
+ * @param isWanted see FencerOptions
+ */
+export function openFencing(
+  held: AsyncDisposableStack,
+  { log, metrics, health }: StartContext,
+  parts: LocalHost & OtherHosts & SharedStorage & Access & { readonly registry: Registry },
+  isWanted: (host: string, blindMs?: number) => boolean,
+): FencingUseCases {
+  const { hostUuid: self, inventory, storage: { leases }, secrets: { stored, service } } = parts;
+  const presence = presenceOf(parts);
+  const hosts = () => Array.from(inventory.hosts(), ({ uuid }) => uuid);
+  const pool = once(async () =>
+    new (await import("./fence/pool_fence.ts")).PoolFence({ ...parts, self, presence, health, log })
+  );
+  const devices = stored && service && new FenceDevices({ secrets: stored, service, hosts, presence, pool });
+  if (devices !== undefined) {
+    const fencers = held.use(new DisposableStack());
+    let isStarted = false;
+    const start = async () => {
+      if (isStarted || devices.all.length === 0) return;
+      isStarted = true;
+      const { Fencer } = await import("./fence/fencer.ts");
+      if (fencers.disposed) return;
+      fencers.use(
+        new Fencer({ leases, devices, pool, presence, isWanted, self, timers: systemTimers, metrics, log }),
+      );
+    };
+    held.use(devices.watch(() => inBackground(start())));
+    inBackground(start());
+  }
+  return {
+    devices,
+    nameOf: presence.nameOf,
+    isKnown: (host) => inventory.host(host) !== undefined,
+    async confirmDead(host, by, mode) {
+      const { confirmDead } = await import("./fence/confirmation.ts");
+      return await confirmDead({ leases, presence, self, log }, host, by, mode);
+    },
+  };
+}
+
+function presenceOf({ hostUuid, inventory, cluster, peers }: LocalHost & OtherHosts): Presence {
+  const client = new HttpPeers(peers);
+  return {
+    mayBeActive: (host) =>
+      cluster.staleSince !== undefined || cluster.member(host)?.cstate === HostState.active,
+    async answers(host) {
+      if (host === hostUuid) return true;
+      const peer = cluster.member(host)?.peer;
+      if (peer === undefined) return false;
+      return await client.probe(peer, AbortSignal.timeout(PROBE_MS)).then(() => true, () => false);
+    },
+    nameOf: (host) => inventory.host(host)?.def.name ?? host,
+  };
+}

@@ -1,0 +1,94 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import { hasPinnedTpm, tpmVersion } from "../../../../domain_xml/copies/left_behind.ts";
+import { needsInXml, platformNeedsInXml } from "../../../../domain_xml/checks/needs.ts";
+import { parsePlatform } from "../../../../domain_xml/platform.ts";
+import { showDomain } from "../../../../domain_xml/show.ts";
+import { localVariables } from "../../../../domain_xml/copies/variables.ts";
+import { usesWatchdog } from "../../../../lease/watchdog.ts";
+import { diskRef } from "../../../../model/storage/disk_ref.ts";
+import { NetType } from "../../../../model/enums.ts";
+import { errorMessage, VirtxError } from "../../../../model/error.ts";
+import type { OwnerPolicy } from "../../../../model/cluster/ha.ts";
+import { isKeptNet } from "../../../../model/definition/kept.ts";
+import { allDisks } from "../../../../model/vm.ts";
+import { isSharedDisk } from "../../../../vm/leases/lease_plan.ts";
+import { type HaParts, hostName, vmName } from "./parts.ts";
+
+/**
+ * Why no other host may restart a VM of this host, each with what to do about it. Another host could not
+ * start all of it, or could not be sure that it has ended here.
+ * @param options.wasFit whether other hosts could restart it until now
+ * @throws VirtxError unavailable: sanlock does not answer
+ */
+export async function unfitness(
+  parts: HaParts,
+  { uuid, xml }: { readonly uuid: string; readonly xml: string },
+  policy: OwnerPolicy,
+  { hasWatchdog = usesWatchdog, wasFit = false } = {},
+): Promise<string[]> {
+  if (policy.class === "home") return [];
+  const here = `host ${hostName(parts, parts.self)}`;
+  const reasons: string[] = [];
+  if (!policy.acceptsNoWatchdog && !await hasWatchdog()) {
+    reasons.push(
+      `sanlock on ${here} has no watchdog, so the VM could run twice if sanlock is killed (set one up, see ` +
+        "virtxd doctor, or give --accept-no-watchdog)",
+    );
+  }
+  // A LUN that this host has lost shows no world-wide name any more. That is when the VM needs another host.
+  const isLost = (path: string) =>
+    wasFit && diskRef(path).medium === "block" && !parts.storage.paths.identifyDevice(path);
+  const local = diskPaths(uuid, xml).filter((path) => !isSharedDisk(path, parts.storage) && !isLost(path));
+  for (const path of local) reasons.push(`its disk "${path}" is on ${here} only (move it to /vms/ds)`);
+  // The kernel of a host that was cut off writes its cache later, when another guest has the disk.
+  for (const { path, cache } of allDisks(showDomain(uuid, xml).def)) {
+    if (cache === "writeback") {
+      reasons.push(`${here} caches writes to its disk "${path}" (give it cache=none)`);
+    }
+  }
+  const variables = localVariables(xml);
+  if (variables !== undefined) {
+    const command = `virtx vm modernize ${vmName(parts, uuid)}`;
+    reasons.push(`its UEFI variables are on ${here} only (stop it, and move them by ${command})`);
+  }
+  if (hasPinnedTpm(xml)) reasons.push(`the state of its TPM is on ${here} only (give --class home)`);
+  const outdated = tpmVersion(xml) &&
+    Iterator.from(parts.inventory.hosts()).find(({ uuid }) => parts.cluster.member(uuid)?.peer.dropsTpm);
+  if (outdated) {
+    reasons.push(
+      `host ${outdated.def.name} would restart it with an empty TPM (upgrade it, or give --class home)`,
+    );
+  }
+  for (const what of parsePlatform(xml).bound) reasons.push(`it has ${what} (give --class home)`);
+  return reasons;
+}
+
+/** What this host lacks to start a VM of another one: disks, networks, objects of libvirt, or equipment. */
+export async function lacking(
+  { storage, monitor, hypervisor, equipment }: HaParts,
+  { uuid, xml }: { readonly uuid: string; readonly xml: string },
+): Promise<string | undefined> {
+  const { objects, networkDisks, volumes } = parsePlatform(xml);
+  try {
+    for (const { name, nettype } of showDomain(uuid, xml).def.nets.filter((net) => !isKeptNet(net))) {
+      if (nettype === NetType.network) {
+        if (!(await hypervisor.activeNetworks()).includes(name)) return `it has no active network "${name}"`;
+      } else if (!monitor.hasBridge(name, { orSwitch: true })) return `it has no bridge "${name}"`;
+    }
+    for (const object of objects) await hypervisor.requireObject(object);
+    // A login to an iSCSI target is left to the start: repeated every few seconds, it would flood the target.
+    const isSeen = (path: string) =>
+      diskRef(path).access !== "login" && !networkDisks.includes(path) && !volumes.has(path);
+    for (const path of diskPaths(uuid, xml).filter(isSeen)) {
+      await storage.disks.identify(path, { atGlance: true });
+    }
+    return (await equipment.lacks([...needsInXml(xml), ...platformNeedsInXml(xml)], uuid))[0]?.message;
+  } catch (error) {
+    if (error instanceof VirtxError) return errorMessage(error);
+    throw error;
+  }
+}
+
+function diskPaths(uuid: string, xml: string): readonly string[] {
+  return allDisks(showDomain(uuid, xml).def).map(({ path }) => path).filter((path) => path !== "");
+}

@@ -1,0 +1,212 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import type { Fault } from "../../../diagnostics/health.ts";
+import {
+  DEFAULT_OWNER_POLICY,
+  type HaEvent,
+  type HaState,
+  type HaStatus,
+  type HaVmState,
+  type OwnerPolicy,
+} from "../../../model/cluster/ha.ts";
+import { HA_HOST_STATES, HA_VM_STATES, type Verdict } from "../model/status.ts";
+import { deadAfterS } from "../../../model/lease.ts";
+import type { State } from "../model/decide/types.ts";
+import type { Sight } from "./observe/observer.ts";
+import { type HaParts, hostName, tooOld, vmName } from "./observe/parts.ts";
+import { byName } from "../../../std/by_name.ts";
+
+/** The states of VMs that need an administrator. */
+const ALARMING: readonly string[] = ["blocked", "unprotected"];
+/** The states that are no news in the log. */
+const CALM: readonly string[] = ["active", "running", "stopped", "maintenance"];
+
+/** Tells people what high availability sees: in its status, in events, the log, /readyz and /metrics. */
+export class Report {
+  readonly #o: HaParts;
+  readonly #emit: (event: HaEvent) => void;
+  #status: HaStatus = { hosts: [], vms: [] };
+  /** The causes that this has reported to Health. */
+  #causes: ReadonlySet<string> = new Set();
+
+  constructor(parts: HaParts, emit: (event: HaEvent) => void) {
+    this.#o = parts;
+    this.#emit = emit;
+    const { metrics } = parts;
+    const counted = (states: readonly string[], items: readonly HaState[]) =>
+      states.map((state) => ({
+        labels: { state },
+        value: items.filter((item) => item.state === state).length,
+      }));
+    metrics.gauge(
+      "virtxd_ha_hosts",
+      "Hosts by their state, as high availability on this host judges them.",
+      () => counted(HA_HOST_STATES, this.#status.hosts),
+    );
+    metrics.gauge(
+      "virtxd_ha_vms",
+      "VMs with high availability by their state, as this host sees them.",
+      () => counted(HA_VM_STATES, this.#status.vms),
+    );
+    metrics.gauge("virtxd_ha_frozen", "1 while no VM is restarted.", () => Number(!!this.#status.freeze));
+  }
+
+  get status(): HaStatus {
+    return this.#status;
+  }
+
+  /**
+   * Takes the result of a step.
+   * @param failure why this host could not start a VM
+   */
+  take(sight: Sight, state: State, failure: (vm: string) => string | undefined): void {
+    const { freeze, objection, observation: { timing, member } } = sight;
+    const before = this.#status;
+    const vms = [...this.#vms(sight, state, failure)].sort(byName);
+    const hosts = Array.from(state.hosts, ([uuid, told]) => this.#shown(uuid, hostName(this.#o, uuid), told));
+    this.#status = {
+      freeze,
+      objection: vms.length > 0 ? objection : undefined,
+      deadafter: member && deadAfterS(timing),
+      hosts: vms.length > 0 ? hosts.sort(byName) : [],
+      vms,
+    };
+    this.#announce("host", before.hosts, this.#status.hosts);
+    this.#announce("vm", before.vms, vms);
+    this.#reportFaults();
+  }
+
+  *#vms(
+    { found, unreadable }: Sight,
+    state: State,
+    failure: (vm: string) => string | undefined,
+  ): Generator<HaVmState> {
+    const old = new Map(this.#status.vms.map((vm) => [vm.uuid, vm]));
+    for (const [uuid, { value: record, flaw }] of found) {
+      const name = vmName(this.#o, uuid), shownOn = this.#o.inventory.vm(uuid)?.host;
+      const unprotected = (why: string, next: string) => {
+        const since = old.get(uuid)?.state === "unprotected" ? old.get(uuid)?.since : undefined;
+        return { uuid, name, state: "unprotected", since: since ?? this.#o.clock(), why, next };
+      };
+      const told = state.vms.get(uuid);
+      if (flaw !== undefined) {
+        const shown = unprotected(flaw, `it is not restarted until virtx ha enable ${name}`);
+        yield { ...shown, host: shownOn ?? this.#o.self, desired: "stopped", policy: DEFAULT_OWNER_POLICY };
+      }
+      if (record === undefined || told === undefined) continue;
+      const { desired, policy, restarted, unfit } = record;
+      const failed = told.state === "waiting" || told.state === "blocked" ? failure(uuid) : undefined;
+      const isStopping = told.state === "unprotected" && desired === "stopped";
+      const next = isStopping
+        ? { what: `it stays off once it has ended; virtx ha enable ${name} takes that back` }
+        : told.next;
+      const damage = desired === "running" ? unreadable.get(uuid) : undefined;
+      const outdated = told.state === "running" ? tooOld(this.#o, record.host) : undefined;
+      const shown = damage !== undefined
+        ? this.#shown(uuid, name, {
+          ...told,
+          state: "blocked",
+          why: damage,
+          next: { what: "it is not restarted until that can be read" },
+        })
+        : told.state === "running" && unfit !== undefined
+        ? unprotected(unfit, "no other host restarts it")
+        : this.#shown(uuid, name, {
+          ...told,
+          ...next && { next },
+          why: [
+            told.why,
+            failed ?? [],
+            outdated ? `${outdated}, and does not report if this one has ended` : [],
+            reduced(told, policy),
+          ].flat().join("; "),
+        });
+      yield {
+        ...shown,
+        host: desired === "stopped" ? shownOn ?? record.host : record.host,
+        desired,
+        policy,
+        restarted,
+      };
+    }
+  }
+
+  /** Converts the times of the monotonic clock. */
+  #shown(
+    uuid: string,
+    name: string,
+    { state, why, next, since }: Verdict<string> & { readonly since: number },
+  ): HaState {
+    const now = performance.now();
+    const nextin = next?.at === undefined ? undefined : Math.max(0, Math.ceil((next.at - now) / 1_000));
+    return {
+      uuid,
+      name,
+      state,
+      since: Math.round(this.#o.clock() - now + since),
+      why,
+      next: next?.what ?? "",
+      nextin,
+    };
+  }
+
+  #announce(of: HaEvent["of"], before: readonly HaState[], after: readonly (HaState | HaVmState)[]): void {
+    const old = new Map(before.map(({ uuid, state }) => [uuid, state]));
+    for (const item of after) {
+      const { uuid, name, state, since, why, next, nextin } = item;
+      if (old.get(uuid) === state || (!old.has(uuid) && CALM.includes(state))) continue;
+      this.#emit({
+        of,
+        host: "host" in item ? item.host : uuid,
+        uuid,
+        name,
+        state,
+        since,
+        why,
+        next,
+        nextin,
+      });
+      const level = CALM.includes(state) || (of === "vm" && !ALARMING.includes(state)) ? "info" : "warn";
+      this.#o.log[level](`high availability: a ${of === "vm" ? "VM" : of} is ${state}`, {
+        [of]: uuid,
+        name,
+        why,
+      });
+    }
+  }
+
+  #reportFaults(): void {
+    const { self, health } = this.#o;
+    const { freeze, vms } = this.#status;
+    const causes = new Set<string>();
+    const report = (cause: string, fault: Fault) => {
+      causes.add(cause);
+      health.report(cause, fault);
+    };
+    if (freeze && vms.length > 0) {
+      report("HA freeze", {
+        code: "ha_frozen",
+        subject: "cluster",
+        reason: "high availability is frozen; virtx ha thaw ends that",
+      });
+    }
+    for (const { uuid, name, state, why, host } of vms) {
+      // The host of a VM that is blocked may be dead, so all hosts report that.
+      const isWanted = state === "blocked" || host === self;
+      if (ALARMING.includes(state) && isWanted) {
+        const code = state === "blocked" ? "ha_blocked" : "ha_unprotected";
+        report(`HA of VM ${uuid}`, {
+          code,
+          subject: `vm:${uuid}`,
+          reason: `VM "${name}" is ${state}: ${why}`,
+        });
+      }
+    }
+    for (const cause of this.#causes) if (!causes.has(cause)) health.clear(cause);
+    this.#causes = causes;
+  }
+}
+
+/** A reminder that the owner has accepted less safety. */
+function reduced({ state }: Verdict<string>, { acceptsNoWatchdog }: OwnerPolicy): readonly string[] {
+  return state === "running" && acceptsNoWatchdog ? ["reduced safety: no watchdog is required"] : [];
+}

@@ -1,0 +1,111 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import { VirtxError } from "../../../../model/error.ts";
+import { bridgeOf } from "../../../../model/network.ts";
+import { spawnTool } from "../../../../posix/run_tool.ts";
+import { bracketed } from "../../../../std/address.ts";
+import { awaitedLater } from "../../../../std/background.ts";
+import { isSameData } from "../../../../std/json.ts";
+import { GATEWAY_INDEX, type Plan, type Port, subnetsOf } from "../plan.ts";
+import { TOOLS } from "../tools.ts";
+
+/** The options of a dnsmasq, and the lines of its two files. */
+export type DnsmasqConfig = Readonly<Record<"options" | "leases" | "names", readonly string[]>>;
+
+/** DHCP for this host's guests, and the names of all. @param routesIpv6 whether the host forwards IPv6 */
+export function dnsmasqConfig(
+  network: Plan["networks"][number],
+  ports: readonly Port[],
+  routesIpv6: boolean,
+): DnsmasqConfig {
+  const { name, mtu, nat, dns } = network, subnets = subnetsOf(network), [v4, v6] = subnets;
+  const bridge = bridgeOf(name), domain = `${name}.internal`;
+  return {
+    options: [
+      ...["conf-file=/dev/null", "keep-in-foreground", "log-facility=-", "pid-file", "no-hosts", "no-ping"],
+      ...[
+        "quiet-dhcp",
+        "quiet-dhcp6",
+        "quiet-ra",
+        "bind-dynamic",
+        "except-interface=lo",
+        `interface=${bridge}`,
+      ],
+      ...[
+        "dhcp-authoritative",
+        "leasefile-ro",
+        "dhcp-ignore-names",
+        "dhcp-lease-max=131072",
+        "domain-needed",
+      ],
+      ...[`domain=${domain}`, `local=/${domain}/`, `dhcp-option=option:domain-search,${domain}`],
+      ...[`dhcp-range=${v4?.at(0)},static,12h`, `dhcp-option=option:mtu,${mtu}`],
+      ...nat ? [] : ["dhcp-option=option:router"],
+      ...nat && dns.length === 0 ? [] : ["no-resolv", ...dns.map((server) => `server=${server}`)],
+      ...v6
+        ? [
+          ...["enable-ra", `dhcp-range=${v6.at(0)},static,64,12h`],
+          `dhcp-option=option6:dns-server,[${v6.at(GATEWAY_INDEX)}]`,
+          `ra-param=${bridge},mtu:${mtu},600,${nat && routesIpv6 ? 9_000 : 0}`,
+        ]
+        : [],
+    ],
+    leases: ports.flatMap(({ network, mac, index }) =>
+      network === name && index ? [[mac, ...subnets.map((subnet) => bracketed(subnet.at(index)))].join()] : []
+    ),
+    names: network.names.flatMap(([index, label]) =>
+      subnets.map((subnet) => `${subnet.at(index)} ${label}.${domain} ${label}`)
+    ),
+  };
+}
+
+/** The dnsmasq of one overlay. */
+export class Dnsmasq implements AsyncDisposable {
+  #running: { readonly child: Deno.ChildProcess; readonly ended: Promise<string> } | undefined;
+  #config: DnsmasqConfig | undefined;
+
+  /** @param stem the start of its files' paths, in a directory that the user nobody can read */
+  constructor(private readonly stem: string) {}
+
+  /** Starts, reloads or restarts it as needed. @throws VirtxError */
+  async serve(config: DnsmasqConfig): Promise<void> {
+    const old = this.#config;
+    if (this.#running && isSameData(old, config)) return;
+    for (const file of ["leases", "names"] as const) {
+      await Deno.writeTextFile(`${this.stem}.new`, config[file].join("\n") + "\n", { mode: 0o644 });
+      await Deno.rename(`${this.stem}.new`, `${this.stem}.${file}`);
+    }
+    // A reload keeps leases in memory, and would withhold an address from its next owner.
+    const canReload = isSameData(old?.options, config.options) &&
+      new Set(old?.leases).isSubsetOf(new Set(config.leases));
+    if (!canReload) await this[Symbol.asyncDispose]();
+    this.#config = config;
+    if (this.#running) return this.#running.child.kill("SIGHUP");
+
+    const options = [
+      ...config.options,
+      `dhcp-hostsfile=${this.stem}.leases`,
+      `addn-hosts=${this.stem}.names`,
+    ];
+    const child = spawnTool(TOOLS.dnsmasq, options.map((option) => `--${option}`));
+    const started = Promise.withResolvers<undefined>();
+    const follow = async (): Promise<string> => {
+      let last = "";
+      for await (const text of child.stderr.pipeThrough(new TextDecoderStream())) {
+        last = (last + text).slice(-4_096);
+        if (last.includes("started, version")) started.resolve(undefined);
+      }
+      this.#running = undefined;
+      await child.status;
+      return last.trim();
+    };
+    this.#running = { child, ended: awaitedLater(follow()) };
+    const failure = await Promise.race([started.promise, this.#running.ended]);
+    if (failure !== undefined) throw new VirtxError("conflict", failure || "dnsmasq does not start");
+  }
+
+  async [Symbol.asyncDispose](): Promise<void> {
+    const running = this.#running;
+    await running?.child[Symbol.asyncDispose]();
+    await running?.ended;
+  }
+}

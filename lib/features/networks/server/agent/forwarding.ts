@@ -1,0 +1,45 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import { BRIDGE_PREFIX, bridgeOf } from "../../../../model/network.ts";
+import type { Network } from "../../schema/networks.ts";
+import { output, TOOLS } from "../tools.ts";
+
+const IPV4 = "net.ipv4.ip_forward", IPV6 = `${keyOf("all")}.forwarding`;
+
+/** Turns on the forwarding that NAT needs. Returns whether guests can leave by IPv6. */
+export async function enableForwarding({ name, subnet6 }: Network): Promise<boolean> {
+  const bridge = `${keyOf(bridgeOf(name))}.forwarding`, now = await sysctl(IPV4, IPV6, bridge);
+  if (now.get(IPV4) === "0") await sysctl(`${IPV4}=1`);
+  if (!subnet6 || !now.has(bridge)) return false;
+  if (!/^default/m.test(await output(TOOLS.ip, "-6", "route", "show", "default"))) return false;
+  // Guests drop a default route whose gateway does not call itself a router.
+  const off = [IPV6, bridge].filter((key) => now.get(key) === "0");
+  if (off.length > 0) await enableIpv6(off);
+  return true;
+}
+
+/**
+ * Setting any of these keys deletes the routes from router advertisements, except where accept_ra is 2. "all"
+ * also makes each device a router, which ignores further ones. NAT does not need that, so it is undone.
+ */
+async function enableIpv6(keys: readonly string[]): Promise<void> {
+  const now = await sysctl("--all", "--pattern", "^net.ipv6.conf.*[.](forwarding|accept_ra)$");
+  const theirs = (setting: string, value: string): readonly string[] =>
+    [...now.keys()].filter((key) =>
+      key.endsWith(setting) && now.get(key) === value && key !== IPV6 && !key.startsWith(keyOf(BRIDGE_PREFIX))
+    );
+  const listening = theirs(".accept_ra", "1"), hosts = theirs(".forwarding", "0");
+  // The host keeps its routes wherever this is interrupted.
+  for (const [some, value] of [[listening, 2], [keys, 1], [hosts, 0], [listening, 1]] as const) {
+    if (some.length > 0) await sysctl(...some.map((key) => `${key}=${value}`));
+  }
+}
+
+function keyOf(device: string): string {
+  return `net.ipv6.conf.${device.replaceAll(".", "/")}`;
+}
+
+/** Unknown keys are ignored, because taps come and go. */
+async function sysctl(...args: string[]): Promise<ReadonlyMap<string, string>> {
+  const lines = (await output(TOOLS.sysctl, "--ignore", ...args)).matchAll(/^(\S+) = (.*)$/gm);
+  return new Map(lines.map(([, key = "", value = ""]) => [key, value]));
+}

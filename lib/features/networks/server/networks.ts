@@ -1,0 +1,72 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import { unlessDefect } from "../../../diagnostics/defect.ts";
+import type { Mode } from "../../../model/dry_run.ts";
+import { VirtxError } from "../../../model/error.ts";
+import { type Assignment, networkOf } from "../../../model/network.ts";
+import type { Vmdef } from "../../../model/vm.ts";
+import type { NetworkObjects } from "./objects.ts";
+import { inBackground } from "../../../std/background.ts";
+import type { Administration, AskHosts } from "./administration.ts";
+import { agentPaths } from "../../../model/network_agent.ts";
+import type { HostNetworks, HostNetworksOptions } from "./host_networks.ts";
+import { managedNicsIn } from "../../../host/nics.ts";
+
+/** The way into managed networks. Their code is only loaded on hosts of a cluster that has one. */
+export class Networks implements AsyncDisposable {
+  #host: Promise<HostNetworks> | undefined;
+
+  constructor(private readonly o: HostNetworksOptions) {}
+
+  get objects(): NetworkObjects {
+    return this.o;
+  }
+
+  /** Begins to follow the networks if there are any. @param isStart also if the agent may have old ones */
+  wake(isStart: boolean = false): void {
+    const { networks, testRoot, log } = this.o;
+    if (this.#host || networks.cached.size === 0 && !(isStart && exists(agentPaths(testRoot).socket))) {
+      return;
+    }
+    inBackground(this.host().catch(unlessDefect(log, "cannot follow the networks")));
+  }
+
+  host(): Promise<HostNetworks> {
+    return this.#host ??= import("./host_networks.ts").then(({ HostNetworks }) => new HostNetworks(this.o));
+  }
+
+  async administration(ask: AskHosts): Promise<Administration> {
+    const { Administration } = await import("./administration.ts");
+    return new Administration(this.o, (await this.host()).addresses, ask);
+  }
+
+  /** See {@link HostNetworks.obstacles}. */
+  async obstacles(vm: string, def: Vmdef, old?: Vmdef): ReturnType<HostNetworks["obstacles"]> {
+    return def.nets.some(networkOf) ? await (await this.host()).obstacles(vm, def, old) : [];
+  }
+
+  /** See {@link HostNetworks.admit}. @param cannot how an error begins */
+  async admit(vm: string, xml: string, cannot: string, mode?: Mode): Promise<void> {
+    if (managedNicsIn(xml).length === 0) return;
+    await (await this.host()).admit(vm, xml, mode).catch((error) => {
+      throw VirtxError.wrap(error, cannot);
+    });
+  }
+
+  async assignments(vm: string): Promise<readonly Assignment[]> {
+    return (await this.#host)?.assignments(vm) ?? [];
+  }
+
+  async [Symbol.asyncDispose](): Promise<void> {
+    await (await this.#host)?.[Symbol.asyncDispose]();
+  }
+}
+
+/** As existsSync of node:fs, which would take 10 ms of each start to load. */
+function exists(path: string): boolean {
+  try {
+    Deno.statSync(path);
+    return true;
+  } catch {
+    return false;
+  }
+}

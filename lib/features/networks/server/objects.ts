@@ -1,0 +1,27 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import { type Firewall, FirewallSchema, type Network, NetworkSchema } from "../schema/networks.ts";
+import { naming } from "../../backups/server/objects.ts";
+import type { ClusterObjects, ObjectKind } from "../../../registry/cluster_objects.ts";
+
+export const NETWORKS: ObjectKind<Network | undefined> = {
+  name: "networks",
+  called: "the networks",
+  schema: NetworkSchema,
+  absent: undefined,
+  naming,
+  isPolled: true,
+};
+
+export const FIREWALLS: ObjectKind<Firewall | undefined> = {
+  name: "firewalls",
+  called: "the firewall groups",
+  schema: FirewallSchema,
+  absent: undefined,
+  naming,
+  isPolled: true,
+};
+
+export type NetworkObjects = {
+  readonly networks: ClusterObjects<Network | undefined>;
+  readonly firewalls: ClusterObjects<Firewall | undefined>;
+};

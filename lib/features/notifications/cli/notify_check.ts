@@ -1,0 +1,15 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import type { Context } from "../../../cli/core/command.ts";
+import { ExitCode } from "../../../cli/core/exit_code.ts";
+import type { Input } from "../../../cli/core/input.ts";
+
+/** `notify test`. */
+export async function run({ cluster, printer }: Context, input: Input): Promise<ExitCode> {
+  const name = input.required("name");
+  const { sender } = await (await cluster()).call("POST /notify/targets/{name}/test", {
+    name,
+    timeoutMs: 60_000,
+  });
+  printer.done({ name, sender }, `${name}: accepted a test notification from ${sender}`);
+  return ExitCode.ok;
+}

@@ -1,0 +1,115 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import { respondEmpty, respondJson } from "../../../http/respond.ts";
+import { DRY_RUN } from "../../../model/dry_run.ts";
+import { nameOf } from "../../../model/access/principal.ts";
+import type { Targets } from "../server/targets.ts";
+import { text } from "../../../wire/fields.ts";
+import {
+  hasSecret,
+  type Ledger,
+  LEDGER_PATH,
+  LedgerSchema,
+  NotifyOptionsSchema,
+  NotifyTargetSchema,
+} from "../schema/targets.ts";
+import * as z from "../../../wire/zod.ts";
+import type { Endpoints } from "../../../api/pipeline/endpoints.ts";
+
+export interface NotifyUseCases {
+  targets(): Promise<Targets>;
+  /** The hosts that send, in order of precedence. */
+  senders(): readonly { readonly uuid: string; readonly name: string }[];
+  ledger(target: string): Promise<Ledger>;
+}
+
+const ListSchema = z.object({
+  items: z.array(NotifyTargetSchema),
+  senders: z.array(z.string()).describe("The host that sends now, and its standbys"),
+}).openapi("NotifyTargetList");
+const AddedSchema = z.object({ key: text("A webhook's signing key. It is shown only once").optional() })
+  .openapi("NotifyTargetAdded");
+const TestedSchema = z.object({ sender: text("The host that sent it") }).openapi("NotifyTargetTested");
+
+/** @param signer the host that changes secrets */
+export function addNotifyOperations(
+  endpoints: Endpoints,
+  { targets, senders, ledger }: NotifyUseCases,
+  signer: () => string | undefined,
+): void {
+  const common = { access: "admin", tag: "Service" } as const, path = "/notify/targets";
+  const failures = ["conflict", "storage", "unavailable", "timeout"] as const;
+  const change = <T>(work: (targets: Targets) => Promise<T>) =>
+    endpoints.onStorage("change the notification targets", () => targets().then(work));
+
+  endpoints.add(
+    {
+      ...common,
+      id: "NotifyList",
+      method: "get",
+      path,
+      summary: "List the notification targets",
+      answers: { 200: { description: "Without passwords and keys", schema: ListSchema } },
+    },
+    async () =>
+      respondJson(200, { items: await (await targets()).list(), senders: senders().map(({ name }) => name) }),
+  );
+
+  endpoints.add(
+    {
+      ...common,
+      id: "NotifyAdd",
+      method: "post",
+      path,
+      summary: "Add a mail or webhook target for notifications",
+      body: {
+        schema: NotifyOptionsSchema,
+        example: { name: "ops", url: "smtp://localhost", to: ["ops@example.org"] },
+      },
+      answers: { 201: { description: "It is added", schema: AddedSchema } },
+      at: ({ body }) => hasSecret(body) ? signer() : undefined,
+      target: ({ body }) => body.name,
+      failures: ["duplicate", "unimplemented", ...failures],
+      dryRun: ({ body }) => change((all) => all.add(body, "", DRY_RUN)),
+    },
+    async ({ body, exchange: { principal } }) =>
+      respondJson(201, { key: await change((all) => all.add(body, principal ? nameOf(principal) : "")) }),
+  );
+
+  endpoints.add({
+    ...common,
+    id: "NotifyDelete",
+    method: "delete",
+    path: `${path}/{name}`,
+    summary: "Delete a notification target and its queue",
+    answers: { 204: { description: "It is deleted" } },
+    at: async ({ name }) =>
+      (await (await targets()).list()).some((it) => it.name === name && hasSecret(it)) ? signer() : undefined,
+    failures: ["not_found", ...failures],
+    dryRun: ({ name }) => change((all) => all.delete(name, DRY_RUN)),
+  }, async ({ name }) => {
+    await change((all) => all.delete(name));
+    return respondEmpty(204);
+  });
+
+  endpoints.add({
+    ...common,
+    id: "NotifyTest",
+    method: "post",
+    path: `${path}/{name}/test`,
+    summary: "Send a test notification",
+    answers: { 200: { description: "The receiver accepted it", schema: TestedSchema } },
+    at: () => senders()[0]?.uuid,
+    failures: ["not_found", "conflict"],
+    dryRun: async ({ name }) => await (await targets()).get(name),
+  }, async ({ name }) => respondJson(200, { sender: await (await targets()).test(name) }));
+
+  endpoints.add({
+    id: "NotifyLedger",
+    access: "peer",
+    method: "get",
+    path: `${LEDGER_PATH}/{uuid}`,
+    tag: "Between hosts",
+    summary: "Report which notifications have reached a target",
+    answers: { 200: { description: "The latest of each problem", schema: LedgerSchema } },
+  }, async ({ uuid }) => respondJson(200, await ledger(uuid)));
+}

@@ -1,0 +1,73 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import { X509Certificate } from "node:crypto";
+import { once } from "node:events";
+import type { PeerCertificate } from "node:tls";
+import { createTransport } from "nodemailer";
+import { trustedAuthorities } from "../../../posix/outside_client.ts";
+import { isIP, nodeNet, nodeTls } from "../../../std/node_network.ts";
+import type { NotifyTarget } from "../schema/targets.ts";
+import { type Batch, mailText, summaryOf } from "./message.ts";
+
+/** Sends one mail. Returns a warning if the server refused some of the recipients. */
+export async function sendMail(
+  { url, to, from, user, plaintext = false, ca }: NotifyTarget,
+  batch: Batch,
+  { sender, secret, signal }: {
+    readonly sender: string;
+    readonly secret: string;
+    readonly signal: AbortSignal;
+  },
+): Promise<string | undefined> {
+  const server = new URL(url), secure = server.protocol === "smtps:";
+  const host = server.hostname.replace(/^\[|\]$/g, "");
+  const port = Number(server.port || (secure ? 465 : plaintext ? 25 : 587));
+  const trusted = await trustedAuthorities(ca);
+  // Our own socket uses the system's resolver, and can be aborted.
+  const connection = nodeNet().connect({ host, port }).on("error", () => {});
+  try {
+    await once(connection, "connect", { signal });
+    const sending = createTransport({
+      connection,
+      host,
+      port,
+      secure,
+      name: heloName(sender, connection.localAddress ?? ""),
+      requireTLS: !plaintext,
+      ignoreTLS: plaintext,
+      tls: { ...trusted.length > 0 && { ca: trusted }, checkServerIdentity: identityCheck(ca) },
+      ...user !== undefined && { auth: { user, pass: secret } },
+    }).sendMail({
+      from: { name: "virtxd", address: from ?? to[0] ?? "" },
+      to: to.map((address) => ({ name: "", address })),
+      subject: literal(summaryOf(batch)),
+      text: mailText(batch, sender),
+      headers: { "Auto-Submitted": "auto-generated" },
+    });
+    const aborted = once(signal, "abort").then(() => Promise.reject(signal.reason));
+    const { rejected } = await Promise.race([sending, aborted]);
+    return rejected.length > 0 ? `the mail server refused ${rejected.join(", ")}` : undefined;
+  } finally {
+    connection.destroy();
+  }
+}
+
+/** RFC 5321 §2.3.5 and §4.1.3: a fully qualified name, or else the address of this end of the connection. */
+function heloName(hostName: string, address: string): string {
+  if (/^([a-z\d]([a-z\d-]*[a-z\d])?\.)+[a-z]([a-z\d-]*[a-z\d])?$/i.test(hostName)) return hostName;
+  return isIP(address) === 6 ? `[IPv6:${address.replace(/%.*/, "")}]` : `[${address}]`;
+}
+
+/** A server that shows the very certificate which the user has given is the right one, whatever its names. */
+function identityCheck(
+  given: string | undefined,
+): (name: string, shown: PeerCertificate) => Error | undefined {
+  return (name, shown) =>
+    given !== undefined && new X509Certificate(given).raw.equals(shown.raw)
+      ? undefined
+      : nodeTls().checkServerIdentity(name, shown);
+}
+
+/** Mail readers would decode a name that looks like an encoded word (RFC 2047). */
+function literal(subject: string): string {
+  return subject.replaceAll("=?", "= ?");
+}

@@ -1,0 +1,165 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import { logFailure, unlessDefect } from "../../../diagnostics/defect.ts";
+import type { Health } from "../../../diagnostics/health.ts";
+import type { Logger } from "../../../diagnostics/log.ts";
+import { errorMessage } from "../../../model/error.ts";
+import { inBackground } from "../../../std/background.ts";
+import type { Clock } from "../../../std/clock.ts";
+import { Coalescer } from "../../../std/coalescer.ts";
+import { parseIfJson } from "../../../std/json.ts";
+import type { Timers } from "../../../std/timers.ts";
+import type { Ledger, NotifyTarget } from "../schema/targets.ts";
+import * as z from "../../../wire/zod.ts";
+import type { Snapshot } from "../../../problems/problem_list.ts";
+import type { Batch } from "./message.ts";
+import { entryOf, Outbox, StoredOutbox } from "./outbox.ts";
+
+/** How long a notice waits for others, and the pause between two messages. */
+const GROUP_MS = 3_000, PAUSE_MS = 15_000;
+/** How long a sender leaves a notice to the one before it. Longer than a pause and a delivery. */
+const STANDBY_MS = 60_000;
+const RETRY_MS = 4_000, RETRY_MAX_MS = 120_000;
+const BATCH_MAX = 100;
+
+export interface NotifierOptions {
+  readonly self: string;
+  readonly targets: () => Iterable<NotifyTarget>;
+  /** The hosts that send, in order of precedence. */
+  readonly senders: () => readonly string[];
+  readonly snapshot: () => Promise<Snapshot>;
+  readonly ledgerOf: (host: string, target: string) => Promise<Ledger>;
+  /** Resolves with a warning if only some recipients got it. */
+  readonly send: (target: NotifyTarget, batch: Batch) => Promise<string | undefined>;
+  /** What `save` was last given. */
+  readonly stored: string | undefined;
+  readonly save: (text: string) => Promise<void>;
+  readonly clock: Clock;
+  readonly timers: Pick<Timers, "now">;
+  readonly health: Health;
+  readonly log: Logger;
+}
+
+interface Channel {
+  readonly outbox: Outbox;
+  notBefore: number;
+  failures: number;
+  /** The senders when their ledgers were last fetched. */
+  senders?: string;
+  delivery?: Promise<void> | undefined;
+}
+
+/** Decides when this host sends which notifications. A target that hangs delays no other. */
+export class Notifier implements AsyncDisposable {
+  readonly #o: NotifierOptions;
+  readonly #channels = new Map<string, Channel>();
+  readonly #stored: Record<string, z.output<typeof StoredOutbox>>;
+  readonly #saves = new Coalescer<void>(() => this.#save());
+
+  constructor(options: NotifierOptions) {
+    this.#o = options;
+    const { data } = z.record(z.string(), StoredOutbox).safeParse(parseIfJson(options.stored ?? "{}"));
+    if (!data) options.log.warn("the notification queue is damaged, and starts empty");
+    this.#stored = data ?? {};
+  }
+
+  async [Symbol.asyncDispose](): Promise<void> {
+    await Promise.all(this.#channels.values().map(({ delivery }) => delivery));
+  }
+
+  /** What this host knows to have reached the target with this ID. */
+  ledger(target: string): Ledger {
+    return (this.#channels.get(target)?.outbox ?? this.#stored[target])?.delivered ?? [];
+  }
+
+  /** Queues what has changed, and starts the deliveries that are due. */
+  async step(): Promise<void> {
+    const { self, senders, clock, timers, health } = this.#o;
+    const targets = new Map(Array.from(this.#o.targets(), (target) => [target.id, target]));
+    for (const id of this.#channels.keys()) {
+      if (!targets.has(id) && this.#channels.delete(id)) health.clear(id);
+    }
+    for (const [id, target] of targets) {
+      if (this.#channels.has(id)) continue;
+      const outbox = new Outbox(target, timers.now(), this.#stored[id]);
+      this.#channels.set(id, { outbox, notBefore: 0, failures: 0 });
+      delete this.#stored[id];
+    }
+    const channels = [...this.#channels.values()], order = senders(), isSender = order.includes(self);
+    if (channels.some(({ outbox }) => isSender || outbox.hasOpen)) {
+      const snapshot = await this.#o.snapshot();
+      for (const { outbox } of channels) {
+        outbox.observe(snapshot, { now: timers.now(), time: clock(), isSender });
+      }
+      await this.#saves.run();
+    }
+    for (const channel of channels) {
+      if (channel.delivery || timers.now() < channel.notBefore) continue;
+      // A host that has just become a sender learns what is open, so that it can report the end.
+      if (!this.#hasWaited(channel, GROUP_MS) && !(isSender && channel.senders !== order.join())) continue;
+      channel.senders = order.join();
+      inBackground(channel.delivery = this.#deliver(channel).finally(() => channel.delivery = undefined));
+    }
+  }
+
+  #hasWaited({ outbox: { queue: [oldest] } }: Channel, ms: number): boolean {
+    return oldest !== undefined && this.#o.timers.now() - oldest.at >= ms;
+  }
+
+  async #deliver(channel: Channel): Promise<void> {
+    const { self, senders, ledgerOf, send, timers, log } = this.#o;
+    const { outbox } = channel, { target } = outbox;
+    // A standby asks early, because a sender that has died can no longer say what it delivered.
+    await Promise.all(
+      senders().filter((host) => host !== self).map((host) =>
+        ledgerOf(host, target.id)
+          .then(
+            (ledger) => outbox.acknowledge(ledger),
+            unlessDefect(log, "cannot ask what a host has notified"),
+          )
+      ),
+    );
+    let pauseMs = 0;
+    if (this.#hasWaited(channel, GROUP_MS + [...senders(), self].indexOf(self) * STANDBY_MS)) {
+      const notices = outbox.queue.slice(0, BATCH_MAX), { dropped } = outbox;
+      try {
+        this.#report(target, await send(target, { notices, dropped }));
+        log.info("notification sent", { target: target.name, notices: notices.length });
+        outbox.dropped -= dropped;
+        outbox.acknowledge(notices.map(entryOf));
+        channel.failures = 0;
+        if (notices.length < BATCH_MAX) pauseMs = PAUSE_MS;
+      } catch (error) {
+        logFailure(log, "warn", "cannot send a notification", error, { target: target.name });
+        pauseMs = Math.min(RETRY_MS * 2 ** channel.failures++, RETRY_MAX_MS);
+        if (channel.failures > 1) this.#report(target, errorMessage(error));
+      }
+    } else if (outbox.queue.length === 0) {
+      channel.failures = 0;
+      this.#report(target, undefined);
+    }
+    channel.notBefore = timers.now() + pauseMs;
+    await this.#saves.run();
+  }
+
+  #report({ id, name }: NotifyTarget, reason: string | undefined): void {
+    const { health } = this.#o;
+    if (reason === undefined || !this.#channels.has(id)) health.clear(id);
+    else health.report(id, { code: "notification_failing", subject: `object:notify/${name}`, reason });
+  }
+
+  /** Never fails: a full disk is something to notify about. */
+  async #save(): Promise<void> {
+    const { save, health } = this.#o;
+    const outboxes = Array.from(this.#channels.values(), ({ outbox }) => outbox);
+    if (!outboxes.some(({ isDirty }) => isDirty)) return;
+    for (const outbox of outboxes) outbox.isDirty = false;
+    try {
+      await save(JSON.stringify(Object.fromEntries(outboxes.map((outbox) => [outbox.target.id, outbox]))));
+      health.clear("notification queue");
+    } catch (error) {
+      for (const outbox of outboxes) outbox.isDirty = true;
+      const reason = `the notification queue cannot be saved: ${errorMessage(error)}`;
+      health.report("notification queue", { code: "state_unwritable", reason });
+    }
+  }
+}

@@ -1,0 +1,134 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import type { JSX } from "preact";
+import { call, useListed } from "../../../page/live/calls.ts";
+import { flags } from "../../../page/parts/flags.ts";
+import { showForm } from "../../../page/parts/form_dialog.tsx";
+import { List, type Offer } from "../../../page/parts/list.tsx";
+import { confirmed, showSecret, twoLines } from "../../../page/objects/common.tsx";
+import { itemsOf, NAME } from "../../../page/objects/values.ts";
+
+const SEVERITIES = { critical: "Critical only", warning: "Warnings and critical", info: "Everything" };
+
+const FORMATS = { generic: "Generic JSON", slack: "Slack", teams: "Teams", discord: "Discord", ntfy: "ntfy" };
+
+export const ADD_NOTIFICATION: Offer = { label: "Add notification target", may: "admin", run: add };
+
+export function Notifications(): JSX.Element {
+  const { value, error } = useListed("GET /notify/targets", {});
+  return (
+    <List
+      title="Notification targets"
+      rows={value?.items}
+      error={error}
+      name={({ name }) => name}
+      empty="Nobody is notified of problems. Add a mail address or a webhook."
+      columns={[
+        ["Name", ({ name, url }) => twoLines(name, url)],
+        ["Recipients", ({ to, format }) => to.join(", ") || (format ? FORMATS[format] : "Webhook")],
+        ["Sends", ({ severity, only, except }) =>
+          twoLines(
+            SEVERITIES[severity],
+            [...only, ...except.map((code) => `not ${code}`)].join(", "),
+          )],
+      ]}
+      actions={[ADD_NOTIFICATION]}
+      rowActions={({ name }) => [
+        confirmed("Test", name, {
+          call: call("POST /notify/targets/{name}/test", { name }),
+          words: ["notify", "test", name],
+          effects: ["A host sends a test notification."],
+          done: `${name} accepted the test notification.`,
+        }),
+        confirmed("Delete", `target ${name}`, {
+          isDangerous: true,
+          call: call("DELETE /notify/targets/{name}", { name }),
+          words: ["notify", "delete", name],
+          effects: ["It gets no more notifications. Queued ones are discarded."],
+          done: `Target ${name} was deleted.`,
+        }),
+      ]}
+    />
+  );
+}
+
+function add(): void {
+  showForm({
+    title: "Add a notification target",
+    action: "Add target",
+    initial: {
+      name: "",
+      kind: "mail",
+      url: "",
+      to: "",
+      from: "",
+      user: "",
+      password: "",
+      ca: "",
+      format: "",
+      severity: "warning",
+      only: "",
+      except: "",
+      plaintext: false as boolean,
+    },
+    fields({ kind }) {
+      const isMail = kind === "mail",
+        codes = { isHalf: true, isAdvanced: true, hint: "Comma-separated, such as backup_*" };
+      return [
+        NAME,
+        { key: "kind", label: "Type", isHalf: true, options: [["mail", "Mail"], ["webhook", "Webhook"]] },
+        {
+          key: "url",
+          label: isMail ? "Mail server" : "URL",
+          isRequired: true,
+          hint: isMail && "smtp://host for STARTTLS on port 587, or smtps://host for TLS on port 465",
+        },
+        isMail &&
+        { key: "to", label: "Recipients", isRequired: true, isHalf: true, placeholder: "Comma-separated" },
+        isMail && { key: "from", label: "Sender", isHalf: true, placeholder: "The first recipient" },
+        isMail && { key: "user", label: "User", isHalf: true, placeholder: "Optional" },
+        isMail && { key: "password", label: "Password", type: "password", isHalf: true },
+        !isMail &&
+        { key: "format", label: "Format", options: [["", "By the URL"], ...Object.entries(FORMATS)] },
+        { key: "severity", label: "Send", options: Object.entries(SEVERITIES) },
+        { key: "only", label: "Only these problem codes", ...codes },
+        { key: "except", label: "Except these codes", ...codes },
+        {
+          key: "ca",
+          label: "CA certificate",
+          rows: 2,
+          isAdvanced: true,
+          hint: "The receiver's private CA, or its self-signed certificate",
+        },
+        isMail && { key: "plaintext", label: "Send without TLS, to a local relay", isAdvanced: true },
+      ];
+    },
+    plan({ name, url, severity, plaintext, ...v }) {
+      const [from, user, password, ca] = [v.from, v.user, v.password, v.ca].map((text) => text || undefined);
+      const same = {
+        to: itemsOf(v.to),
+        from,
+        user,
+        severity,
+        plaintext,
+        format: (v.kind === "webhook" && v.format || undefined) as keyof typeof FORMATS | undefined,
+        only: itemsOf(v.only),
+        except: itemsOf(v.except),
+      };
+      return {
+        call: call("POST /notify/targets", { body: { name, url, password, ca, ...same } }),
+        // The URL of a webhook often is its credential.
+        words: [
+          "notify",
+          "add",
+          name,
+          v.kind === "mail" ? url : "URL",
+          ...flags({ ...same, trust: ca && "CA_FILE" }),
+        ],
+        effects: [`Problems, failovers and failed backups are sent to ${v.to || "the webhook"}.`],
+        done: `Target ${name} was added.`,
+      };
+    },
+    after: ({ result: { key } }, { name }) =>
+      key && showSecret(`Signing key of ${name}`, key, "The receiver can verify each request with it."),
+  });
+}

@@ -1,0 +1,200 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+/** Backups of a VM that migrates, restarts and crashes, compared with what it had at their instants. */
+import assert from "node:assert/strict";
+import { QEMU_CONF, startLibvirtd } from "../../../../scripts/lab/services.ts";
+import { CliHost } from "../../../lab/support/cli_host.ts";
+import { BLOCK_BYTES, type Content, KnownVm } from "../../../lab/support/known_vm.ts";
+import { LabCluster } from "../../../lab/support/lab_cluster.ts";
+import { Lun } from "../../../lab/support/lun.ts";
+import { TestLab } from "../../../lab/support/test_lab.ts";
+import { dependentSteps } from "../../../support/dependent_steps.ts";
+import { seededRandom } from "../../../support/virtual_time.ts";
+
+Deno.test("each backup has the data of its instant", async (t) => {
+  const step = dependentSteps(t);
+  await using lab = await TestLab.up({ hosts: 2 });
+  await using cluster = await LabCluster.start(lab);
+  const vm = await KnownVm.start(cluster, seededRandom(1));
+  const root = `/vms/ds/.virtxd/backups/${vm.uuid}`;
+  const moments = new Map<string, Content>();
+  let atSnapshot = vm.content;
+  /** Returns why the copy of the qcow2 disk is complete. Empty if it only has the changes. */
+  const backUp = async () => {
+    await vm.must("vm backup");
+    const { name = "", disks = [] } = (await vm.backups()).at(-1) ?? {};
+    moments.set(name, vm.content);
+    await vm.requireFiles([0, 1].map((n) => `${root}/${name}/disk${n}.qcow2`), vm.content, name);
+    return disks[0]?.why ?? "?";
+  };
+  const restart = () => vm.desk.must(`${vm.line("vm kill --yes")} && ${vm.line("vm start")}`);
+  const haltAt = async (point: string) => {
+    await cluster.startDaemon(vm.at, { env: { VIRTX_TEST_STOP_AT: point } });
+    await vm.must("vm backup --no-wait");
+    await cluster.daemon(vm.at).says("halted at a fault point");
+  };
+
+  await step("ten backups only have the changes, whatever comes between them", async () => {
+    await vm.write(20);
+    assert.match(await backUp(), /no backup to build on/);
+    const between = [() => vm.migrate(), restart, () => cluster.startDaemon(vm.at), () => Promise.resolve()];
+    for (let n = 0; n < 10; n++) {
+      await vm.write();
+      if (n === 5) atSnapshot = vm.content;
+      await (n === 5 ? vm.must("snapshot create a") : between[n % between.length]?.());
+      await vm.write();
+      assert.equal(await backUp(), "", `backup ${n}`);
+      assert.ok(await vm.ownBytes(`$(ls -d ${root}/* | tail -n 1)/disk0.qcow2`) <= 6 * BLOCK_BYTES);
+    }
+  });
+
+  await step(
+    "after a crash, a merge, a revert or a lost file the next one is complete, and says why",
+    async () => {
+      await vm.write();
+      await vm.must("snapshot revert a --yes");
+      vm.content = atSnapshot;
+      assert.match(await backUp(), /reverted|is lost/);
+      await vm.write();
+      await vm.must("snapshot delete a --yes");
+      assert.match(await backUp(), /snapshot was deleted/);
+      await vm.write();
+      await vm.desk.must(`kill -9 $(cat /run/libvirt/qemu/${vm.uuid}.pid)`);
+      await vm.desk.shows(`${vm.line("vm start")} && echo started`, /started/);
+      assert.match(await backUp(), /is lost/);
+      const lost = [...moments.keys()].at(-1) ?? "";
+      moments.delete(lost);
+      await vm.desk.must(`rm ${root}/${lost}/disk0.qcow2`);
+      assert.match(await backUp(), /missing or damaged/);
+      assert.match(await vm.must("backup list"), /damaged/);
+      await vm.must(`backup delete ${lost} --yes`);
+    },
+  );
+
+  for (const point of ["marked", "begun", "copied", "finished"]) {
+    await step(`a kill at ${point} leaves nothing half done, and the chain goes on`, async () => {
+      await vm.write();
+      await haltAt(`backup.${point}`);
+      if (point === "finished") moments.set((await vm.backups()).at(-1)?.name ?? "", vm.content);
+      await vm.write();
+      await cluster.killDaemon(vm.at);
+      await cluster.startDaemon(vm.at);
+      await vm.desk.shows(`ls ${root} | wc -l`, new RegExp(`^${moments.size}$`, "m"));
+      await vm.migrate();
+      assert.equal(await backUp(), "");
+    });
+  }
+
+  await step("each is restored block by block, as a new VM and over HTTP", async () => {
+    for (const [name, content] of moments) {
+      await vm.must(`backup restore ${name} --name copy --host virt${vm.at}`);
+      const copy = await vm.copy("copy", content);
+      await copy.check(name);
+      await copy.must("vm delete --storage --now --yes");
+      await vm.must(`backup download ${name}.d ${name}`);
+      await vm.requireFiles([0, 1].map((n) => `${name}.d/disk${n}.raw`), content, name);
+    }
+  });
+
+  await step("one is restored in place, and a VM that is off is backed up", async () => {
+    const [[name, content] = ["", []]] = moments;
+    assert.match((await vm.desk.sh(vm.line(`backup restore ${name} --yes`))).stderr, /running|off/);
+    await vm.must("vm kill --yes");
+    await vm.must(`backup restore ${name} --yes`);
+    vm.content = content;
+    await vm.check("in place");
+    assert.match(await backUp(), /was off/);
+    await vm.must("vm start");
+  });
+
+  await step("a schedule makes backups, and keeps its number", async () => {
+    await vm.must("vm update --backup-every 1m --backup-keep 1");
+    const scheduled = async () => (await vm.backups()).filter(({ scheduled }) => scheduled);
+    await vm.desk.shows(vm.line("backup list -o json"), /"scheduled": ?true/);
+    const [{ name = "" } = {}] = await scheduled();
+    await vm.desk.shows(`test -e ${root}/${name} || echo gone`, /gone/);
+    assert.equal((await scheduled()).length, 1);
+  });
+});
+
+Deno.test("a slow backup gives way to a migration, a drain and a power-off", async () => {
+  await using lab = await TestLab.up({ hosts: 2 });
+  await using cluster = await LabCluster.start(lab);
+  const [one, two] = [await CliHost.set(cluster, 1), await CliHost.set(cluster, 2)];
+  await one.must("yes | head -c 1G > /vms/ds/big.raw");
+  const flags = "--host virt1 --cpu-model maximum --memory 64MiB --disk path=/vms/ds/big.raw --start -q";
+  const uuid = (await one.must(`virtx vm create --name big ${flags}`)).trim();
+  const qmp = `virsh qemu-monitor-command ${uuid}`;
+  const slowDown = `until job=$(${qmp} query-block-jobs | grep -o 'backup-vda[^"]*'); do :; done; ` +
+    `${qmp} block-job-set-speed '"device":"'$job'"' '"speed":65536'`;
+  for (
+    const [desk, other] of [
+      [one, "vm migrate big --host virt2"],
+      [two, "host drain virt2 --yes"],
+      [one, "vm kill big --yes"],
+    ] as const
+  ) {
+    const backup = desk.sh("virtx vm backup big --deadline 2s");
+    await desk.must(`${slowDown}; virtx ${other}`);
+    assert.match((await backup).stderr, /given way to a migration|has ended/);
+    await desk.shows("ls /vms/ds/.virtxd/backups | wc -l", /^0/);
+  }
+});
+
+Deno.test("a QEMU that is not root reaches layers, backups and templates", async () => {
+  await using lab = await TestLab.up({ hosts: 1 });
+  const host = lab.host(1);
+  // libvirt probes QEMU again at each call if KVM works for root but not for QEMU's user. So this host has
+  // no KVM, and a cache of its own.
+  const hideKvm = "install -m 600 /dev/null /run/no-kvm && mount --bind /run/no-kvm /dev/kvm";
+  await host.exec(["sh", "-c", `[ ! -e /dev/kvm ] || { ${hideKvm}; }`]);
+  await host.exec(["mount", "-t", "tmpfs", "own", "/var/cache/libvirt/qemu/capabilities"]);
+  const stdin = QEMU_CONF.replace(/^(user|group|dynamic_ownership|remember_owner) .*$/gm, "");
+  await host.exec(["tee", "/etc/libvirt/qemu.conf"], { stdin });
+  await host.stopDaemon("libvirtd");
+  await startLibvirtd(host);
+  await host.exec(["install", "-d", "-m", "700", "/vms/ds/.virtxd"]);
+  await using cluster = await LabCluster.start(lab);
+  const vm = await KnownVm.start(cluster, seededRandom(2));
+  assert.doesNotMatch(await vm.desk.must(`stat -c %U /proc/$(cat /run/libvirt/qemu/${vm.uuid}.pid)`), /root/);
+  const atSnapshot = vm.content;
+  await vm.must("snapshot create a --memory");
+  for (const line of ["snapshot create b", "vm backup", "vm backup"]) {
+    await vm.write();
+    await vm.must(line);
+  }
+  await vm.must("snapshot revert a --yes");
+  vm.content = atSnapshot;
+  await vm.flatten();
+  await vm.must("vm kill --yes");
+  await vm.must("vm template base");
+  await vm.desk.must("virtx vm create --name linked --template base --linked --start");
+  const linked = await vm.copy("linked");
+  await linked.write();
+  await linked.check("the linked disks");
+});
+
+Deno.test("the LUN of a running guest is backed up, and comes back as a file", async () => {
+  await using lun = await Lun.create(8, "naa.600140500000000000000000000000b0");
+  await using lab = await TestLab.up({ hosts: 1 });
+  const args = ["--block-devices", "/dev/mapper/*"];
+  await using cluster = await LabCluster.start(lab, { args });
+  const desk = await CliHost.set(cluster);
+  await lun.fill();
+  await lun.map(desk.host, "/dev/mapper/data");
+  await lun.assign(cluster, 1);
+  await desk.must(
+    "virtx vm create --name db --cpu-model maximum --memory 64MiB --disk path=/dev/mapper/data --start",
+  );
+  assert.match((await desk.sh("virtx snapshot create db a")).stderr, /is no file/);
+  for (const point of ["marked", "begun", "copied"]) {
+    await cluster.startDaemon(1, { args, env: { VIRTX_TEST_STOP_AT: `backup.${point}` } });
+    await desk.must("virtx vm backup db --no-wait");
+    await cluster.daemon(1).says("halted at a fault point");
+    await cluster.killDaemon(1);
+    await cluster.startDaemon(1, { args });
+    await desk.shows("find /vms/ds/.virtxd/backups -type f | wc -l", /^0/);
+  }
+  await desk.shows("virtx vm backup db && echo done", /done/);
+  await desk.must("virtx backup restore db --name copy");
+  await desk.must("qemu-img compare -U /dev/mapper/data /vms/ds/copy/*");
+});

@@ -1,0 +1,221 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import assert from "node:assert/strict";
+import { HostProcess } from "../../../../scripts/lab/host_process.ts";
+import { until } from "../../../../scripts/lab/until.ts";
+import { CliHost } from "../../../lab/support/cli_host.ts";
+import { LabCluster } from "../../../lab/support/lab_cluster.ts";
+import { installServingGuest } from "../../../lab/support/lab_daemon.ts";
+import { ServingGuest } from "../../../lab/support/serving_guest.ts";
+import { TestLab } from "../../../lab/support/test_lab.ts";
+import { CREATE } from "../../support/desk.ts";
+import { HaLab } from "../../support/ha_lab.ts";
+import { confinedAgent, setUpForNetworks } from "../../support/network_lab.ts";
+import { versionBefore } from "../../support/version_before.ts";
+
+/** Configures a guest's NIC with nothing but what DHCP tells it. */
+async function lease(guest: ServingGuest, device: string = "eth0"): Promise<void> {
+  const script = [
+    "#!/bin/sh",
+    "ip link set $interface up; test $1 = bound || exit 0",
+    "ip link set $interface mtu $mtu; ip address add $ip/$mask dev $interface",
+    "echo nameserver $dns >/etc/resolv.conf; echo search $domain >>/etc/resolv.conf",
+  ];
+  await guest.run(`(${script.map((line) => `echo '${line}'`).join("; ")}) >/run/lease; chmod +x /run/lease`);
+  await guest.shows(`udhcpc -nqf -i ${device} -O mtu -s /run/lease`, /lease of 10\./);
+}
+
+async function addressOf(cli: CliHost, vm: string): Promise<string> {
+  const { addresses } = JSON.parse(await cli.must("virtx network get lan -o json"));
+  return addresses.find(({ name }: { name: string }) => name === vm).addresses[0];
+}
+
+function connect(host: string, port: number): string {
+  return `nc -w 3 ${host} ${port} -e true 2>/dev/null && echo open || echo closed`;
+}
+
+Deno.test("guests on a managed network, across two hosts", async (t) => {
+  await using lab = await TestLab.up({ hosts: 2, bare: true });
+  await setUpForNetworks(lab);
+  const cluster = LabCluster.running(lab),
+    one = await CliHost.set(cluster, 1),
+    two = await CliHost.set(cluster, 2);
+  assert.notEqual((await one.sh("systemctl is-active virtxd-network")).code, 0);
+  assert.equal((await one.sh("virtx network create lan")).stderr, "");
+  await two.must("virtx firewall create db --in tcp:22 --tag role=db");
+  for (const [name, flags] of [["web", "--host virt1"], ["db", "--host virt2 --custom role=db"]]) {
+    await installServingGuest(one.host, `/vms/ds/${name}.qcow2`);
+    await one.must(`virtx vm create --name ${name} ${flags} --cpu-model maximum --memory 256MiB --net lan \
+      --disk path=/vms/ds/${name}.qcow2,man=managed --user root --start`);
+  }
+  await using web = await ServingGuest.find(one, "web");
+  await using db = await ServingGuest.find(two, "db");
+  const address = await addressOf(one, "db");
+
+  await t.step("they get their addresses, and find each other by name", async () => {
+    for (const guest of [web, db]) await lease(guest);
+    assert.ok((await db.run("ip address")).includes(`${address}/24`));
+    await db.shows("ping -c 1 -s 1400 web", /1 packets received/);
+    await web.shows(connect("db.lan.internal", 22), /open/);
+  });
+
+  await t.step("they are blocked as the rules say", async () => {
+    await db.run("httpd -p 80 -h /run");
+    assert.equal(await web.run(connect("db", 80)), "closed");
+    await one.must("virtx firewall update db --in tcp:80");
+    assert.equal(await web.run(connect("db", 80)), "open");
+    await one.must("virtx firewall update db --remove-in tcp:80");
+    assert.equal(await web.run(connect("db", 80)), "closed");
+  });
+
+  await t.step("vm ssh goes by the VM's host", async () => {
+    for (const [cli, jump] of [[one, `-J ${two.host.address} `], [two, ""]] as const) {
+      await cli.must(`mkdir -p bin; printf '#!/bin/sh\\necho "$@"' >bin/ssh; chmod +x bin/ssh`);
+      assert.ok(
+        (await cli.must("PATH=$PWD/bin:$PATH virtx vm ssh db")).endsWith(`-l root ${jump}-- ${address}\n`),
+      );
+    }
+    assert.match(await two.must(`head -n 1 </dev/tcp/${address}/22`), /^SSH-2/);
+  });
+
+  await t.step("a TCP connection and the rules last through live migrations", async () => {
+    await web.run("mkfifo /run/said && (setsid nc -l -p 7 <>/run/said >/dev/null 2>&1 &)");
+    await web.shows("netstat -ltn", /:7 /);
+    await db.run("mkfifo /run/quiet && (setsid nc web 7 <>/run/quiet >/run/heard 2>&1 &)");
+    for (const [round, to] of [undefined, one, two].entries()) {
+      if (to) {
+        await one.must(`virtx vm migrate db --host ${to.host.name}`);
+        await db.follow(to.host);
+      }
+      await web.run(`echo round-${round} >/run/said`);
+      await db.shows("cat /run/heard", new RegExp(`round-${round}`));
+      assert.equal(await web.run(connect("db", 80)), "closed");
+    }
+    await lease(db);
+    assert.equal(await addressOf(two, "db"), address);
+  });
+
+  await t.step("a running guest gets a group and a NIC", async () => {
+    const mac = await web.run("cat /sys/class/net/eth0/address");
+    await one.must(`virtx firewall create shut && virtx vm update web --net mac=${mac},firewall=shut`);
+    await db.shows(connect("web", 22), /closed/);
+    await one.must("virtx network create back --subnet 10.9.0.0/24 --no-nat");
+    await one.must("virtx vm update db --net back,ip=10.9.0.9 --apply now-or-refuse");
+    await lease(db, "eth1");
+    assert.match(await db.run("ip address"), /10\.9\.0\.9/);
+    assert.deepEqual([await web.pending(), await db.pending()], [[], []]);
+    assert.match((await one.sh("virtx network delete back")).stderr, /it is used by db/);
+  });
+
+  await t.step("a check names a blocked port, and no VM goes where its network is missing", async () => {
+    assert.equal(await one.must("virtx network check lan"), "lan: works on 2 hosts\n");
+    await two.must("iptables -I INPUT -p udp --dport 4789 -j DROP");
+    const { code, stdout } = await one.sh("virtx network check lan");
+    await two.must("iptables -D INPUT 1");
+    assert.equal(code, 1);
+    assert.match(stdout, /^FROM.*\nvirt1 +virt2 .*UDP port 4789 is blocked.*\n$/);
+    await two.must("ip link add br7 up type bridge");
+    assert.match(
+      (await one.sh("virtx network create side --bridge br7")).stderr,
+      /on virt1, there is no device br7/,
+    );
+    await one.must(`virtx network create side --bridge virt2=br7 && ${CREATE} edge --net side --start`);
+    assert.match((await one.sh("virtx vm migrate edge --host virt1")).stderr, /no uplink on this host/);
+    await one.must("virtx network update side --bridge virt1=br0 && virtx vm migrate edge --host virt1");
+    await one.must("virtx vm kill edge --yes");
+  });
+
+  await t.step("traffic, DHCP and DNS go on without virtxd", async () => {
+    for (const cli of [one, two]) await cli.must("systemctl stop virtxd");
+    await lease(web);
+    assert.equal(await web.run(`${connect("db", 22)}; ${connect("db", 80)}`), "open closed");
+    for (const cli of [one, two]) await cli.must("systemctl start virtxd");
+  });
+
+  await t.step("after a power failure the network is there for autostart", async () => {
+    await two.shows("virtx vm update db --custom virtx.autostart=yes && echo done", /done/);
+    await two.host.crash();
+    await lab.lab.boot(two.host);
+    await two.shows("virtx vm get db -o 'template={state}'", /running/);
+    await db.follow(two.host);
+    await lease(db);
+    await db.run("httpd -p 80 -h /run");
+    await web.shows(`${connect(address, 22)}; ${connect(address, 80)}`, /open closed/);
+  });
+});
+
+Deno.test("HA restarts a VM with its address and its rules, on a host with a confined agent", async () => {
+  await using ha = await HaLab.up({ hosts: 2, writers: [], watchdog: false });
+  await using _lost = await HostProcess.spawn(ha.host(2), ["virtxd", "--network-agent"], { log: "agent" });
+  await using _confined = await confinedAgent(ha.host(1));
+  const cli = await CliHost.set(ha.cluster, 1);
+  await cli.must("virtx network create lan && virtx firewall create db --in tcp:5432");
+  await cli.shows("virtx network check lan", /works on 2/);
+  await cli.must(`${CREATE} db --host virt2 --net lan,firewall=db --start`);
+  const uuid = (await cli.must("virtx vm get db -o 'template={uuid}'")).trim(),
+    address = await addressOf(cli, "db");
+  await ha.protect(uuid);
+  assert.doesNotMatch(await cli.must("nft list table bridge virtxd"), /dport 5432/);
+  await ha.host(2).crash();
+  const first = "ip link show master vtx.lan | grep -q vtn- && nft list table bridge virtxd";
+  const rules = await until(
+    "the restart",
+    async () => (await cli.sh(first)).stdout || undefined,
+    600_000,
+    500,
+  );
+  assert.ok(rules.includes("dport 5432") && rules.includes(`ip saddr ${address} accept`), rules);
+  await cli.shows("virtx vm guest get db", new RegExp(address));
+
+  using _hung = ha.hang(1);
+  await cli.must("nft flush ruleset");
+  await cli.shows("nft list ruleset", /dport 5432/);
+});
+
+Deno.test("a host of 0.2.0 never runs a VM without its rules", async (t) => {
+  const before = { executable: await versionBefore("db10169b") };
+  await using lab = await TestLab.up({ hosts: 2 });
+  await using cluster = await LabCluster.start(lab, before);
+  await cluster.startDaemon(1);
+  await cluster.complete();
+  await using held = new AsyncDisposableStack();
+  held.use(await HostProcess.spawn(cluster.host(1), ["virtxd", "--network-agent"], { log: "agent" }));
+  const one = await CliHost.set(cluster, 1), old = await CliHost.set(cluster, 2);
+  const refused = async (cli: CliHost, line: string, why: RegExp): Promise<void> => {
+    const { code, stderr } = await cli.sh(line);
+    assert.match(code === 0 ? `${line} passes` : stderr, why);
+  };
+  const isFiltered = async (): Promise<void> => {
+    const tap = (await one.must("ls /sys/class/net/vtx.lan/brif | grep -v vtu")).trim();
+    assert.match(await one.must("nft list chain bridge virtxd to-guest"), RegExp(`"${tap}" : jump`));
+  };
+  await one.shows("ls /run/virtxd-network/private", /^socket$/m);
+  assert.match((await one.sh("virtx network create lan")).stderr, /not in force on virt2/);
+  await one.must(`virtx firewall create db --in tcp:5432 && ${CREATE} db --net lan,firewall=db --start`);
+  await cluster.agreed();
+
+  await t.step("the VM does not move there, whoever is asked", async () => {
+    for (const cli of [one, old]) await refused(cli, "virtx vm migrate db --host virt2", /lan"/);
+    await one.must("virtx vm kill db --yes");
+    await cluster.agreed();
+    for (const cli of [one, old]) await refused(cli, "virtx vm migrate db --host virt2", /lan"/);
+  });
+
+  await t.step("a VM that is created there does not start", async () => {
+    await refused(one, `${CREATE} lost --host virt2 --net lan,firewall=db`, /firewall/);
+    await refused(old, `${CREATE} stray --host virt2 --net bridge=vtx.lan --start`, /vtx.lan/);
+    assert.equal((await old.must("virsh list --name")).trim(), "");
+  });
+
+  await t.step("an update by its client keeps the groups", async () => {
+    await old.must("virtx vm update db --memory 96MiB && virtx vm start db");
+    await isFiltered();
+  });
+
+  await t.step("after a downgrade the last rules stay in force", async () => {
+    await held.disposeAsync();
+    await cluster.startDaemon(1, before);
+    await cluster.complete();
+    await one.must("virtx vm kill db --yes && virtx vm update db --memory 64MiB && virtx vm start db");
+    await isFiltered();
+  });
+});

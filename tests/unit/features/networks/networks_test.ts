@@ -1,0 +1,180 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import assert from "node:assert/strict";
+import { ClusterObjects } from "../../../../lib/registry/cluster_objects.ts";
+import { FIREWALLS } from "../../../../lib/features/networks/server/objects.ts";
+import { must } from "../../../../scripts/command.ts";
+import { Realm } from "../../../../scripts/lab/realm.ts";
+import { until } from "../../../../scripts/lab/until.ts";
+import { runInProcess } from "../../../support/cli_in_process.ts";
+import { dependentSteps } from "../../../support/dependent_steps.ts";
+import { localTree } from "../../../support/local_tree.ts";
+import { VIRTXD } from "../../../support/program.ts";
+import { SecuredDaemon } from "../../../support/secured_daemon.ts";
+
+const CREATE = "vm create --memory 64MiB --disk size=1MiB --name";
+
+Deno.test("managed networks on one host, with the real agent", { ignore: Deno.uid() !== 0 }, async (t) => {
+  const step = dependentSteps(t);
+  await using host = await SecuredDaemon.start();
+  await using held = new AsyncDisposableStack();
+  // The agent gets a network namespace of its own, so that it changes nothing on this machine.
+  const realm = held.adopt(await Realm.start(`agent-${crypto.randomUUID()}`, ["net"]), (one) => one.end());
+  const inside = (script: string): Promise<string> =>
+    must(realm.enter(["net", "pid"], ["sh", "-ec", script]));
+  const admin = { VIRTX_API_SERVER: `unix:${host.socket}`, HOME: host.root.path };
+  const virtx = async (line: string, env: Record<string, string> = admin): Promise<string> => {
+    const { code, stdout, stderr } = await runInProcess(line, { env });
+    assert.equal(code, 0, `${line}: ${stderr}`);
+    return stdout + stderr;
+  };
+  const refused = async (line: string, why: RegExp, env: Record<string, string> = admin): Promise<void> => {
+    const { code, stderr } = await runInProcess(line, { env });
+    assert.match(code === 0 ? `${line} passes` : stderr.replace(/\s+/g, " "), why);
+  };
+  const shows = (ask: () => Promise<string>, pattern: RegExp): Promise<unknown> =>
+    until(`${pattern}`, async () => pattern.test(await ask().catch(String)) || undefined, 60_000, 300);
+  const rules = (): Promise<string> => inside("nft list ruleset");
+
+  await step("without the agent no guest starts", async () => {
+    assert.match(await virtx("network create lan --subnet 198.51.100.0/24"), /Warning: not in force on/);
+    await virtx(`${CREATE} web --net lan`);
+    await refused("vm start web", /needs the network "lan", but the service virtxd-network does not answer/);
+    await inside(`ip link set lo up; chmod 755 ${host.root.path}
+      VIRTX_TEST_ROOT=${host.root.path} ${VIRTXD.join(" ")} --network-agent >/dev/null 2>&1 &`);
+    await shows(() => virtx("network check lan"), /works on 1 host/);
+  });
+
+  await step(
+    "a start puts addresses and rules in force, and shows them without a guest agent",
+    async () => {
+      await virtx("firewall create db --in tcp:5432");
+      await virtx(`${CREATE} db --net lan,ip=198.51.100.9,firewall=db --start`);
+      assert.match(await rules(), /dport 5432[^]*ip saddr 198.51.100.9 accept/);
+      assert.match(await virtx("vm export db"), /managed: lan[^]*ip: "?198.51.100.9[^]*firewall/);
+      await shows(() => virtx("vm list --addresses"), /db .*198.51.100.9/);
+      await virtx("firewall create web --in tcp:443 --tag role=web");
+      await virtx("vm update web --custom role=web");
+      await shows(rules, /dport 443/);
+    },
+  );
+
+  await step("refusals change nothing", async () => {
+    const before = await virtx("network list -o json");
+    await refused("network create lan", /it exists/);
+    await refused("network create Lan", /at most 11 of a-z/);
+    await refused("network create two --subnet 198.51.0.0/16", /overlaps 198.51.100.0\/24 of network "lan"/);
+    await refused("network create two --vlan 20 --uplink eno99", /there is no device eno99/);
+    await refused("network create two --bridge lo", /lo is not a Linux bridge/);
+    await refused("network create two --bridge nobody=br0", /there is no host "nobody"/);
+    await refused("network create two --mtu 500", /mtu.*1280/);
+    await refused("network update lan --mtu 1300", /used by db, web/);
+    await refused("network delete lan", /used by db, web/);
+    await refused("firewall delete web", /used by web/);
+    await refused("firewall update web --in icmp:8", /need the protocol tcp or udp/);
+    await refused(`${CREATE} new --net lan,ip=198.51.100.9`, /belongs to VM "\w+" \(/);
+    await refused(`${CREATE} new --net lan,firewall=typo`, /no firewall group "typo"/);
+    await refused(`${CREATE} new --net bridge=br0,firewall=db`, /needs a managed network/);
+    await refused(`${CREATE} new --net br0`, /use bridge=br0/);
+    assert.equal(await virtx("network list -o json"), before);
+  });
+
+  await step("a clone gets its own address, and a restored VM its old one", async () => {
+    await shows(() => virtx("network get lan"), /web .* 198.51.100.2\b/);
+    for (const line of ["vm backup web", "vm delete web --storage --yes", "vm kill db --yes"]) {
+      await virtx(line);
+    }
+    for (const line of ["vm clone db copy", "vm start copy", "backup restore web --yes", "vm start web"]) {
+      await virtx(line);
+    }
+    assert.match(await virtx("network get lan"), /web .*100.2\b.*\n +copy .*100.3\b.*\n +db .*100.9\b/);
+    assert.match(await virtx("vm get copy"), /firewall db/);
+  });
+
+  await step("copies, renames, reverts and the trash keep groups, and share no address", async () => {
+    for (const line of ["vm backup db", "backup restore db --name twin", "vm start twin"]) await virtx(line);
+    assert.match(await virtx("network get lan"), /twin .*100.4\b/);
+    for (
+      const line of [
+        "vm kill twin --yes",
+        "snapshot create twin one",
+        "vm update twin --name other",
+        "snapshot revert other one --yes",
+        "vm delete other --storage --yes",
+        "trash restore other",
+        "vm start other",
+      ]
+    ) await virtx(line);
+    assert.match(await virtx("vm get other"), /firewall db/);
+    await shows(() => Deno.readTextFile(host.root.at("virtxd-network/lan.names")), /100.4 other.lan/);
+    for (const line of ["vm kill other --yes", "vm delete other --storage --yes"]) await virtx(line);
+  });
+
+  await step("an import says that it leaves groups out", async () => {
+    await virtx("vm export-ova db /vms/ds/db.ova");
+    assert.match(
+      await virtx("vm import-ova /vms/ds/db.ova --name new --net lan"),
+      /firewall\s+groups/,
+    );
+    await virtx("vm delete new --yes");
+  });
+
+  await step("a scoped token uses only the networks given to it", async () => {
+    const [token = ""] = /vx\w_\S+/.exec(await virtx("token create blue --role operator --vms blue*")) ?? [];
+    const blue = { VIRTX_CONFIG: host.root.at("config.toml"), VIRTX_PROFILE: "blue" };
+    await Deno.writeTextFile(blue.VIRTX_CONFIG, `[profiles.blue]\nservers = ["${host.url}"]\n`);
+    await Deno.mkdir(host.root.at("credentials"));
+    await Deno.writeTextFile(host.root.at("credentials/blue.pem"), host.authority.certificate);
+    await Deno.writeTextFile(host.root.at("credentials/blue.token"), token, { mode: 0o600 });
+    for (const net of ["lan", "bridge=vtx.lan"]) {
+      await refused(`${CREATE} blue --net ${net}`, /not given to/, blue);
+    }
+    await virtx("network update lan --user blue --range 198.51.100.2-198.51.100.99");
+    for (const flags of ["lan,ip=198.51.100.200", "lan --address 198.51.100.200/24"]) {
+      await refused(`${CREATE} blue --net ${flags}`, /outside the range/, blue);
+    }
+    await virtx(`${CREATE} blue --net lan,ip=198.51.100.99`, blue);
+    await virtx("network update lan --user none");
+    await virtx("vm update blue --memory 96MiB", blue);
+    await refused("vm update blue --net lan", /not given to/, blue);
+    await refused("vm clone blue blue2", /not given to/, blue);
+    await virtx("vm update blue --remove-net lan", blue);
+  });
+
+  await step("no guest starts while a group that may be its own is rejected", async () => {
+    const unsigned = new ClusterObjects(FIREWALLS, { tree: localTree(host.root.path) });
+    await unsigned.change("lost", () => ({ name: "lost", rules: [], tags: ["role=db"] }));
+    await refused("vm start db", /a firewall group cannot be read: firewalls\/lost/);
+    for (const line of ["firewall create lost", "vm start db", "vm kill db --yes"]) await virtx(line);
+  });
+
+  await step("apply passes a guest's address on only if it stops that guest", async () => {
+    const file = host.root.at("pair.json");
+    const write = (...vms: (readonly [last: number, state: string])[]): Promise<void> =>
+      Deno.writeTextFile(
+        file,
+        JSON.stringify(vms.map(([last, state], at) => ({
+          name: `pair${at}`,
+          state,
+          memory: "64MiB",
+          disks: [{ size: "1MiB" }],
+          nets: [{ managed: "lan", ip: `198.51.100.${last}` }],
+        }))),
+      );
+    await write([50, "running"], [51, "stopped"]);
+    await virtx(`apply ${file}`);
+    await shows(() => virtx("network get lan"), /pair0 .*100.50\b.*\n +pair1 .*100.51\b/);
+    await write([51, "running"], [50, "running"]);
+    await refused(`apply ${file}`, /Nothing was changed: .* of VM pair0, which keeps it while it runs/);
+    await write([51, "stopped"], [50, "running"]);
+    await virtx(`apply ${file}`);
+    await shows(() => virtx("network get lan"), /pair1 .*100.50\b.*\n +pair0 .*100.51\b/);
+    for (const line of ["vm kill pair1 --yes", "vm delete pair0 pair1 --yes"]) await virtx(line);
+  });
+
+  await step("deleting the last network leaves nothing on the host", async () => {
+    await virtx("vm kill web copy --yes");
+    await virtx("vm delete web db copy --yes");
+    await virtx("network delete lan");
+    assert.doesNotMatch(await inside("nft list ruleset; ip link; ss -lnu"), /virtxd|vtx|:67/);
+  });
+});
