@@ -6,7 +6,7 @@ import pageConfig from "../../lib/page/deno.json" with { type: "json" };
 import type { Types } from "./types.ts";
 
 /** The code for browsers, which has their types instead of Deno's. */
-const PAGE = "lib/page";
+const PAGE = /^lib\/(page|features\/[^/]+\/web)\//;
 
 /** A program of TypeScript's compiler, and the project's files in it. */
 export interface Program {
@@ -56,7 +56,7 @@ export function loadProgram(root: string, types: Types, { isPage = false } = {})
       if (fault) unresolved.push(`${importer.slice(root.length + 1)}: ${fault}`);
       return found;
     });
-  const belongs = (path: string) => isOurs(path) && path.startsWith(`${root}/${PAGE}/`) === isPage;
+  const belongs = (path: string) => isOurs(path) && PAGE.test(path.slice(root.length + 1)) === isPage;
   const ours = SOURCES.flatMap((directory) => ts.sys.readDirectory(`${root}/${directory}`, [".ts", ".tsx"]));
   const rootNames = [...isPage ? [] : [types.deno, `${root}/main.ts`], ...ours.filter(belongs)];
   const program = ts.createProgram({ rootNames, options, host });
