@@ -2,7 +2,7 @@
 /**
  * Ceph as the fence device of whole hosts. Each fault hits the host with the most guests, while the previous
  * victim rejoins the lockspace. VIRTX_TEST_FAULTS and VIRTX_TEST_VMS change the numbers, and no fault begins
- * after the date in VIRTX_TEST_UNTIL.
+ * after the date in VIRTX_TEST_UNTIL. With one VM, the target for the printed failover time is 30 s.
  */
 import assert from "node:assert/strict";
 import { forEachConcurrently } from "../../../../lib/std/concurrently.ts";
