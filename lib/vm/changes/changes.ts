@@ -1,4 +1,33 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
+/**
+ * The state machine of a create, update or delete. The boxes are the phases of the change's journal record.
+ * Every other state is an end, at which the record is removed.
+ *
+ * ```text
+ *   create, update                                                delete
+ *         |                                                         |
+ *         v          disks, libvirt and registry have the change,   v
+ *   +------------+   or it can no longer be reverted          +-------------+
+ *   |  prepared  |------------------------------------------->|  committed  |
+ *   +------------+                                            +-------------+
+ *      |      |                                                 |    |    |
+ *      |      |      recovery finds that another host           |    |    | libvirt refuses
+ *      |      |      holds the VM                               |    |    | a delete
+ *      |      +------------------> given up <-------------------+    |    v
+ *      |                                                             |  called off
+ *      | a step fails, the client cancels,     old disks are removed |
+ *      | or recovery finds the record          and records released  |
+ *      v                                                             v
+ *    undone                                                       finished
+ * ```
+ *
+ * While prepared, a change claims the VM, its name and its disks (../ownership/), creates the new disks, and
+ * writes the definition to libvirt and then to the registry. Old disks go only once it is committed.
+ *
+ * If virtxd dies, or undoing or finishing fails, the record keeps its phase and the change is "unsettled".
+ * Recovery (settlement.ts) takes it from there: at startup, every few seconds, and before the next operation
+ * on the VM. Meanwhile unsettled_changes.ts keeps the result pending for the client.
+ */
 import { logFailure, unlessDefect } from "../../diagnostics/defect.ts";
 import type { Logger } from "../../diagnostics/log.ts";
 import type { HostMonitor } from "../../host/monitor.ts";

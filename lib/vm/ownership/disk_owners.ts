@@ -1,4 +1,25 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
+/**
+ * Which VM owns a disk: the states of its record on the shared storage. Only the arrows with a method name
+ * write, by compare-and-set. Readers derive the rest from the record's age, the journal and the definitions.
+ *
+ * ```text
+ *   +------+   take    +-------+   YOUNG_MS pass, with evidence    +--------+
+ *   | free |---------->| young |---------------------------------->| backed |
+ *   +------+           +-------+<----------------------------------+--------+
+ *      ^                 ^   |          hold, by its VM              |    ^
+ *      |           take, |   | YOUNG_MS pass,           the evidence |    | it is
+ *   release,  by another |   | without evidence              is gone |    | back
+ *   by its VM,        VM |   v                                       |    |
+ *   from any state     +-------+<------------------------------------+    |
+ *                      | stale |------------------------------------------+
+ *                      +-------+
+ * ```
+ *
+ * A young or backed record keeps other VMs out. Evidence is the record's change in the journal of a host
+ * that has not been removed, or a definition of its VM with the disk. `reclaim`, for a disk that returns from
+ * the trash, accepts only the former. A wipe's record is backed while it runs, and an LVM pool's always.
+ */
 import type { DiskUse } from "../../domain_xml/writable_disks.ts";
 import type { DefinedDomain, HostMonitor } from "../../host/monitor.ts";
 import { needsLease } from "../../model/storage/disk_ref.ts";

@@ -1,4 +1,23 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
+/**
+ * Which VM has a name: the states of its claim on the shared storage. Only `take` and `sweep` write. Readers
+ * derive the rest from the journal and the registry.
+ *
+ * ```text
+ *   +------+   take    +------+   no longer open, and the VM is registered with the name   +------------+
+ *   | free |---------->| open |----------------------------------------------------------->| registered |
+ *   +------+           +------+                                                            +------------+
+ *      ^                ^    | the change is undone, or its host is down                         |
+ *      |           take |    | and the claim is older than YOUNG_MS                              |
+ *      |                |    v                                                                   |
+ *      |   sweep      +--------+                 the VM is renamed or deleted                    |
+ *      +--------------| lapsed |<----------------------------------------------------------------+
+ *                     +--------+
+ * ```
+ *
+ * An open or registered claim keeps other VMs from the name. `sweep` frees claims after OBSOLETE_MS,
+ * registered ones too: by then the inventory of every host has the name.
+ */
 import type { Inventory } from "../../cluster/inventory/inventory.ts";
 import { parseSummary } from "../../domain_xml/summary.ts";
 import { ifReadable } from "../../domain_xml/xml/if_readable.ts";

@@ -1,4 +1,26 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
+/**
+ * Which host holds a VM: the states of its record on the shared storage. Each arrow is a compare-and-set, so
+ * of two hosts that try at once, the loser checks again against the winner's record.
+ *
+ * ```text
+ *   +-----------+   A: take, require, insist   +-----------+   migrated from A to B       +-----------+
+ *   |           |----------------------------->|           |   B: take, require, insist   |           |
+ *   | no holder |                              | held by A |----------------------------->| held by B |
+ *   |           |<-----------------------------|           |<-----------------------------|           |
+ *   +-----------+   A: release, giveBack       +-----------+   B: giveBack                +-----------+
+ * ```
+ *
+ * Before B replaces A, it asks what A's libvirt has. If A is active but does not answer, B refuses.
+ *
+ * - `take` (create, takeover): B lacks the VM. No host may report having it, and if A answers, its record
+ *   must be older than YOUNG_MS, since A may be about to define the VM. `giveBack` undoes it.
+ * - `require` (before an operation): B has the VM. A must lack it, or be down without a registered copy.
+ * - `insist` (`vm register`): B has the VM. A may have it too, but no guest of it.
+ *
+ * `release` follows a delete or an undone create. A record does not stop a guest on an unreachable host:
+ * that is left to leases and image locks. disk_owners.ts and name_claims.ts have the other two records.
+ */
 import type { Inventory } from "../../cluster/inventory/inventory.ts";
 import type { HostMonitor } from "../../host/monitor.ts";
 import type { Hypervisor } from "../../libvirt/hypervisor.ts";
