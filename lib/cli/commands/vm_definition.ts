@@ -569,8 +569,7 @@ export const VM_DEFINITION_COMMANDS: readonly Command[] = [
       "confirm.\n\n" +
       "Deleted disks go to the trash, and their paths are free at once. virtx trash restore brings back " +
       "the VM with its disks. The trash keeps them for a day, unless the host is configured otherwise, " +
-      "or until a new disk needs the space. UEFI variables that are not on the shared storage are " +
-      "deleted permanently.",
+      "or until a new disk needs the space. Its UEFI variables and TPM state go to the trash with them.",
     arguments: [VMS],
     flags: [
       DELETE_STORAGE,
