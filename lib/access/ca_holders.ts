@@ -135,7 +135,7 @@ export class CaHolders {
 
   #isOld(host: string): boolean {
     const peer = this.#o.cluster.member(host)?.peer;
-    return peer !== undefined && !peer.canHold;
+    return peer !== undefined && !peer.capabilities.has("shared_ca");
   }
 
   #hasKey(host: string): boolean {

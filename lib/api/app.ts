@@ -45,6 +45,7 @@ import type { HaUseCases } from "../features/ha/server/use_cases.ts";
 import { addHostOperations } from "./routes/cluster/hosts.ts";
 import { type PeerClient, peerUrl } from "../peers/peer_client.ts";
 import type { Api } from "./listeners/api.ts";
+import { ownCapabilities } from "../model/cluster/capabilities.ts";
 import type { MemberOf } from "./lists/list_items.ts";
 import { addInventoryOperations } from "./routes/inventory.ts";
 import { addDefaultsOperations, type DefaultsUseCases } from "./routes/defaults.ts";
@@ -112,6 +113,8 @@ const CHANGE_MS = 300_000;
 
 /** Dependencies of the API. */
 export interface ApiOptions extends ServiceOptions {
+  /** The capabilities that this host's features declare. */
+  readonly capabilities?: readonly string[];
   readonly vms: VmUseCases;
   readonly compat?: TokenGuardOptions["compat"];
   /** Without it, no host is ranked or drained. */
@@ -222,17 +225,23 @@ export function createApp(o: ApiOptions): Api {
   const forwarder = new Forwarder({ inventory, others, unsure, timeoutsMs });
   const routing = new Routing({ hostUuid, forwarder, unsure });
   const vmHosts = new VmHosts({ ...o, isSecured: o.access !== undefined });
+  const own = o.capabilities && ownCapabilities(o.capabilities, { isSecured: o.access !== undefined });
   const memberOf: MemberOf = (host) => {
     const peer = cluster?.member(host)?.peer;
     const version = host === hostUuid ? o.version : peer?.version;
+    const capabilities = host === hostUuid ? own : peer?.capabilities;
     return {
       api: peer ? peerUrl(peer) : "",
       ...(peer?.storage !== undefined && { storage: peer.storage }),
       ...(version !== undefined && { version }),
+      ...(capabilities && { capabilities: [...capabilities] }),
       ...(peer?.isSigner && { signer: true }),
       ...(cluster && !peer && host !== hostUuid && { gone: true }),
-      ...(o.access && peer && !peer.signs && host !== hostUuid && { unsigned: true }),
-      ...(peer?.prototype ? { runs: "prototype" } : peer?.earlier && { runs: "earlier" }),
+      ...(o.access && peer && !peer.capabilities.has("signed_definitions") && host !== hostUuid &&
+        { unsigned: true }),
+      ...(peer?.prototype
+        ? { runs: "prototype" }
+        : peer && !peer.capabilities.has("ownership_records") && { runs: "earlier" }),
     };
   };
   const sessions = new Sessions(o.clock, o.sessions);
@@ -352,10 +361,9 @@ export function createApp(o: ApiOptions): Api {
   addOidcOperations(endpoints, { access: o.access, secret: o.oidcSecret, signer });
   addSecretOperations(endpoints, { secrets: o.secrets, signer, catchUp });
   if (o.backups) {
-    // Jobs came with the version that keeps TPM state in a failover.
     const runsJobs = (host: string): boolean => {
       const peer = cluster?.member(host)?.peer;
-      return !peer || (!!peer.restarts && !peer.dropsTpm);
+      return !peer || peer.capabilities.has("backup_jobs");
     };
     addBackupJobOperations(endpoints, { ...o.backups, inventory, runsJobs, clock: o.clock });
     addBackupTargetOperations(endpoints, { ...o.backups, tracking, signer, catchUp });

@@ -207,7 +207,7 @@ export class Recertification {
       // They do not re-sign their VMs, which could then not fail over.
       const old = this.#o.ca.state?.urgent
         ? []
-        : this.#o.others().filter(({ peer }) => peer && !peer.canHold);
+        : this.#o.others().filter(({ peer }) => peer && !peer.capabilities.has("shared_ca"));
       return [
         ...obstacles.map(({ reason }) => reason),
         ...old.map(({ name }) => `${name} has to be upgraded`),
@@ -236,7 +236,7 @@ export class Recertification {
     // Check this first: a newcomer that has joined by now is among the hosts that are asked next.
     if (this.#o.hasNewcomer()) obstacles.push({ reason: "a host is just joining", isLasting: false });
     const others = this.#o.others();
-    const second = others.find(({ peer }) => peer?.isSigner && !peer.canHold);
+    const second = others.find(({ peer }) => peer?.isSigner && !peer.capabilities.has("shared_ca"));
     if (second !== undefined) {
       // An earlier version does not follow the phases, and hosts get their certificates from either.
       const reason = `${second.name} has the cluster CA as well, and has to be upgraded or removed`;

@@ -26,7 +26,8 @@ export class Signers {
 
   /** The active ones in the order in which to try them, which is the same on all hosts. */
   get ranked(): readonly Peer[] {
-    const cost = ({ uuid, canHold }: Peer) => (this.isImpaired(uuid) ? 2 : 0) + (canHold ? 0 : 1);
+    const cost = ({ uuid, capabilities }: Peer) =>
+      (this.isImpaired(uuid) ? 2 : 0) + (capabilities.has("shared_ca") ? 0 : 1);
     return this.#active().toSorted((a, b) => cost(a) - cost(b));
   }
 
@@ -67,7 +68,8 @@ export class Signers {
     return [...this.#o.cluster.hosts()]
       .filter(({ peer, cstate }) => peer.isSigner && cstate === HostState.active)
       .map(({ peer }) => peer)
-      .filter((peer) => seniority(peer) >= 0 || !peer.canHold) // earlier versions do not list themselves
+      // Earlier versions do not list themselves.
+      .filter((peer) => seniority(peer) >= 0 || !peer.capabilities.has("shared_ca"))
       .sort((a, b) => seniority(a) - seniority(b) || (a.uuid < b.uuid ? -1 : 1));
   }
 }

@@ -85,6 +85,7 @@ export class Daemon {
     const context: StartContext = {
       config,
       version,
+      capabilities: ["ha", "ha_tpm", "backup_jobs", "networks", "notifications"],
       directories,
       credentials,
       clientAuthorities: await openClientAuthorities(config, credentials),

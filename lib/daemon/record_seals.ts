@@ -44,7 +44,10 @@ export async function openRecordSeals(
     credentials,
     clock,
     seen: seenDefinitions,
-    isRequired: () => [...cluster.hosts()].every(({ peer }) => peer.signs || peer.uuid === hostUuid),
+    isRequired: () =>
+      [...cluster.hosts()].every(({ peer }) =>
+        peer.capabilities.has("signed_definitions") || peer.uuid === hostUuid
+      ),
   };
   return {
     definitions: new RecordSeal({ ...ofAllHosts, kind: "definition" }),

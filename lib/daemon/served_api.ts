@@ -152,6 +152,7 @@ export async function serveApi(
     peers,
     storage: files,
     version,
+    capabilities: context.capabilities,
     stale: () => monitor.staleSince,
     storageMiB: () => room.mib(),
     readiness: () => readiness(parts, health),

@@ -59,7 +59,7 @@ export async function requestLateRenewal(
   const renewal = lateRenewal(request, expired);
   const answer = await tryEach(to, async (peer) => {
     const what = cannotAsk(peer, "a certificate");
-    if (peer.canHold) {
+    if (peer.capabilities.has("shared_ca")) {
       return await postPublic(peerUrl(peer) + LATE_RENEWAL_PATH, expired.trusted, renewal, what);
     }
     throw new VirtxError("unavailable", `${what}: upgrade it, or join again with virtx host invite`);

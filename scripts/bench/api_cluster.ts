@@ -71,7 +71,14 @@ async function joining(): Promise<BenchRow[]> {
   const { app } = apiFixture({ cluster, peers: client });
   await using listeners = await Listeners.open(app, [{ hostname: "127.0.0.1", port: 0 }]);
   const port = Number(new URL(listeners.addresses[0] ?? "").port);
-  const peer = { uuid: numberedUuid(1), name: "virt1", address: "127.0.0.1", port, prototype: false };
+  const peer = {
+    uuid: numberedUuid(1),
+    name: "virt1",
+    address: "127.0.0.1",
+    port,
+    prototype: false,
+    capabilities: new Set<string>(),
+  };
   const wants = states.map(({ uuid }) => ({ uuid, since: undefined }));
   using watch = new StallWatch();
   watch.takeLongest();

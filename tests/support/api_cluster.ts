@@ -103,6 +103,7 @@ export class ApiCluster implements AsyncDisposable {
         port: Number(new URL(url).port),
         ...(hostUrl !== undefined && { hostPort: Number(new URL(hostUrl).port) }),
         prototype: false,
+        capabilities: new Set(["ownership_records"]),
       };
       members.set(uuid, { peer, cstate: HostState.active });
       hosts.push({

@@ -127,7 +127,14 @@ export async function hostConversation(): Promise<readonly Said[]> {
     }
     return new Response(response.status === 204 ? null : answered, response);
   });
-  const peer = { uuid: HERE, name: "virt1", address: "127.0.0.1", port: server.addr.port, prototype: false };
+  const peer = {
+    uuid: HERE,
+    name: "virt1",
+    address: "127.0.0.1",
+    port: server.addr.port,
+    prototype: false,
+    capabilities: new Set<string>(),
+  };
   const { signal } = new AbortController();
   const peers = new HttpPeers(client);
   await peers.vector(peer, "0".repeat(16), signal);

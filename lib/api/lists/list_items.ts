@@ -12,6 +12,7 @@ export interface MemberFacts {
   readonly version?: string;
   /** Set if Serf no longer knows the host. */
   readonly gone?: boolean;
+  readonly capabilities?: readonly string[];
   /** Set if it has the cluster's authority. */
   readonly signer?: boolean;
   /** Set if it does not sign the definitions of its VMs, although the cluster is secure. */

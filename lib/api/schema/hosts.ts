@@ -25,6 +25,10 @@ const seen = timestamp("The last heartbeat, by the clock of the answering host")
 const api = text("URL of its API for other hosts, or empty if unknown");
 const storage = text("The id of its shared storage. Missing if unknown").optional();
 const version = text("Version of virtxd on the host. Missing if unknown").optional();
+const capabilities = z.array(z.string()).optional().openapi({
+  description: "What the host can do, such as backup_jobs. Only names that the answering host knows are " +
+    "listed. Missing if unknown",
+});
 const runs = z.enum(["prototype", "earlier"]).optional().openapi({
   description:
     "Set if the host runs openSUSE/virtx or an earlier version of virtxd, which ignore the trash and the " +
@@ -44,7 +48,7 @@ const unsigned = flag(
     "is one, all hosts take definitions without a signature from the shared storage",
 ).optional();
 
-const standing = { seen, api, storage, version, gone, signer, unsigned, runs };
+const standing = { seen, api, storage, version, capabilities, gone, signer, unsigned, runs };
 
 /** A host, and what the answering host knows of it. */
 export const HostAnswerSchema = HostSchema.extend({

@@ -4,6 +4,8 @@ import type { Logger } from "../../diagnostics/log.ts";
 import type { ToldStorage } from "../../model/storage/told_storage.ts";
 import { isUuid } from "../../model/uuid.ts";
 import { CLUSTER_PROTOCOL } from "../../model/cluster/versions.ts";
+import { CORE_CAPABILITIES, ownCapabilities } from "../../model/cluster/capabilities.ts";
+import { capabilityTag, CapabilityTagReader } from "./capability_tag.ts";
 import type { Member, Peer } from "./ports.ts";
 
 /** The tags of a host's Serf agent. The prototype only sets `uuid`. */
@@ -12,6 +14,8 @@ export const TAGS = {
   uuid: "uuid",
   /** The version of the protocol, see {@link CLUSTER_PROTOCOL}. */
   protocol: "virtxd",
+  /** What it can do, see capability_tag.ts. Releases up to 0.3 read `signs`, `ca` and `ha` instead. */
+  capabilities: "caps",
   /** The port of the API. */
   api: "api",
   /** The port for other hosts, which use mutual TLS there. Only secured hosts have it. */
@@ -83,10 +87,13 @@ export class Members {
   readonly #hosts = new Map<string, HostMember>();
   /** The node names of the refused members. */
   readonly #refused = new Set<string>();
+  readonly #capabilityTags: CapabilityTagReader;
   #alive = 0;
 
-  constructor(log: Logger) {
+  constructor(log: Logger, featureCapabilities: readonly string[] = []) {
     this.#log = log;
+    const core = CORE_CAPABILITIES.map(({ name }) => name);
+    this.#capabilityTags = new CapabilityTagReader([...core, ...featureCapabilities]);
   }
 
   /** The number of live members, hosts or not, among which Serf spreads events. */
@@ -201,8 +208,11 @@ export class Members {
     const uuid = known?.get(TAGS.uuid);
     if (known === undefined || uuid === undefined) return undefined;
     const cstate = CLUSTER_STATES[member.status];
-    if (member.tags === known) return { peer: peerOf(uuid, member), cstate };
-    const peer = peerOf(uuid, { ...member, tags: known });
+    const release = releaseOf(known.get(TAGS.protocol), known.get(TAGS.version));
+    const capabilities = this.#capabilityTags.read(known.get(TAGS.capabilities), release) ??
+      legacyCapabilities(known);
+    if (member.tags === known) return { peer: peerOf(uuid, member, capabilities), cstate };
+    const peer = peerOf(uuid, { ...member, tags: known }, capabilities);
     return { peer, cstate: cstate === HostState.active ? HostState.failed : cstate };
   }
 
@@ -223,12 +233,14 @@ export class Members {
 export function ownTags(
   standing: Standing,
   uuid: string,
-  { apiPort, hostPort, isSigner = false, expired, version }: {
+  { apiPort, hostPort, isSigner = false, expired, version, capabilities = [] }: {
     readonly apiPort: number;
     readonly hostPort?: number | undefined;
     readonly isSigner?: boolean | undefined;
     readonly expired?: number | undefined;
     readonly version: string;
+    /** Those of its features. */
+    readonly capabilities?: readonly string[];
   },
   storage: string | undefined,
 ): Readonly<Record<string, string>> {
@@ -239,6 +251,10 @@ export function ownTags(
     [TAGS.protocol]: String(CLUSTER_PROTOCOL),
     [TAGS.api]: String(apiPort),
     [TAGS.version]: version,
+    [TAGS.capabilities]: capabilityTag(
+      ownCapabilities(capabilities, { isSecured: hostPort !== undefined }),
+      releaseOf(String(CLUSTER_PROTOCOL), version),
+    ),
     [TAGS.ha]: "2",
     ...(hostPort !== undefined && { [TAGS.hosts]: String(hostPort), [TAGS.signs]: "1", [TAGS.ca]: "1" }),
     ...(expired !== undefined && { [TAGS.expired]: String(expired) }),
@@ -265,7 +281,24 @@ export function twinOf(members: Iterable<Member>, own: Member, uuid: string): Me
   );
 }
 
-function peerOf(uuid: string, { name, address, tags }: Member): Peer {
+/** Includes the protocol, because a release that sets no version tag inherits the one before. */
+function releaseOf(protocol = "", version = ""): string {
+  return `${protocol} ${version}`;
+}
+
+/** The capabilities of releases up to 0.3, which announce none. New names never belong here. */
+function legacyCapabilities(tags: Member["tags"]): ReadonlySet<string> {
+  const ha = Number(tags.get(TAGS.ha)); // 1 in release 0.2, and 2 in 0.3
+  return new Set([
+    ...Number(tags.get(TAGS.protocol)) >= 2 ? ["host_watch", "ownership_records"] : [],
+    ...tags.has(TAGS.signs) ? ["signed_definitions"] : [],
+    ...tags.has(TAGS.ca) ? ["shared_ca"] : [],
+    ...ha >= 1 ? ["ha"] : [],
+    ...ha >= 2 ? ["backup_jobs", "ha_tpm", "networks", "notifications"] : [],
+  ].sort());
+}
+
+function peerOf(uuid: string, { name, address, tags }: Member, capabilities: ReadonlySet<string>): Peer {
   const port = portOf(tags.get(TAGS.api));
   const hostPort = portOf(tags.get(TAGS.hosts));
   const storage = tags.get(TAGS.storage);
@@ -277,17 +310,13 @@ function peerOf(uuid: string, { name, address, tags }: Member): Peer {
     address,
     port: port ?? API_PORT,
     ...(hostPort !== undefined && { hostPort }),
-    ...(tags.has(TAGS.signs) && { signs: true }),
     ...(tags.has(TAGS.signer) && { isSigner: true }),
-    ...(tags.has(TAGS.ca) && { canHold: true }),
     ...(/^\d{1,14}$/.test(expired) && { expired: Number(expired) }),
-    ...(tags.has(TAGS.ha) && { restarts: true }),
-    ...(tags.get(TAGS.ha) === "1" && { dropsTpm: true }),
+    capabilities,
     prototype: !tags.has(TAGS.protocol),
     ...(tags.get(TAGS.api) === "0" && { closed: true }),
     ...(storage !== undefined && isUuid(storage) && { storage }),
     ...(version !== undefined && { version }),
-    ...(Number(tags.get(TAGS.protocol) ?? CLUSTER_PROTOCOL) < CLUSTER_PROTOCOL && { earlier: true }),
   };
 }
 
@@ -301,9 +330,8 @@ function sameHost(a: HostMember | undefined, b: HostMember | undefined): boolean
   if (!a || !b) return a === b;
   return a.cstate === b.cstate && a.peer.name === b.peer.name && a.peer.address === b.peer.address &&
     a.peer.port === b.peer.port && a.peer.hostPort === b.peer.hostPort &&
-    a.peer.signs === b.peer.signs && a.peer.isSigner === b.peer.isSigner &&
-    a.peer.prototype === b.peer.prototype && a.peer.dropsTpm === b.peer.dropsTpm &&
-    a.peer.canHold === b.peer.canHold && a.peer.expired === b.peer.expired &&
-    a.peer.earlier === b.peer.earlier && a.peer.restarts === b.peer.restarts &&
+    a.peer.isSigner === b.peer.isSigner && a.peer.prototype === b.peer.prototype &&
+    a.peer.expired === b.peer.expired && a.peer.capabilities.size === b.peer.capabilities.size &&
+    a.peer.capabilities.isSubsetOf(b.peer.capabilities) &&
     a.peer.storage === b.peer.storage && a.peer.version === b.peer.version && a.peer.closed === b.peer.closed;
 }

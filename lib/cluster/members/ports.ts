@@ -31,25 +31,14 @@ export interface Peer {
   readonly port: number;
   /** The port where it serves other hosts by mutual TLS. Undefined if it is not secured. */
   readonly hostPort?: number | undefined;
-  /** Whether it signs the definitions that it records on the shared storage. */
-  readonly signs?: boolean | undefined;
   /** Whether it has the cluster's authority. */
   readonly isSigner?: boolean | undefined;
-  /** Whether its version can be one of several holders of the CA. */
-  readonly canHold?: boolean | undefined;
   /** When its certificate expired, in UTC milliseconds. Undefined while that is valid. */
   readonly expired?: number | undefined;
   /** Whether it runs the Go prototype, which answers none of the requests below. */
   readonly prototype: boolean;
-  /**
-   * Whether it runs an earlier version, which ignores the records on shared storage and the trash, and does
-   * not watch other hosts.
-   */
-  readonly earlier?: boolean | undefined;
-  /** Whether its version restarts VMs with high availability. */
-  readonly restarts?: boolean | undefined;
-  /** Whether it would restart them with an empty TPM. */
-  readonly dropsTpm?: boolean | undefined;
+  /** What it can do, by name: see model/cluster/capabilities.ts. */
+  readonly capabilities: ReadonlySet<string>;
   /** Whether it listens on no address that others can reach. */
   readonly closed?: boolean | undefined;
   /** The id of its storage. Hosts of earlier versions do not send it. */

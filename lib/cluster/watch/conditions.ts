@@ -243,8 +243,8 @@ export class Conditions implements Disposable {
   }
 
   /** Whether a host watches others. Hosts of the prototype and of earlier versions do not. */
-  watches({ peer: { uuid, prototype, earlier } }: HostMember): boolean {
-    return uuid === this.#o.self || (!prototype && !earlier && this.#hasASay(uuid));
+  watches({ peer: { uuid, capabilities } }: HostMember): boolean {
+    return uuid === this.#o.self || (capabilities.has("host_watch") && this.#hasASay(uuid));
   }
 
   #show(uuid: string, after: readonly HostCondition[]): void {

@@ -70,7 +70,13 @@ export async function askAsHost(from: LabHost, to: LabHost, request: PeerRequest
   const credentials = await new CredentialStore(`${from.disk}${PKI}`).read();
   if (credentials === undefined) throw new Error(`Host ${from.name} is not certified`);
   using client = new PeerClient({ credentials: new CurrentCredentials(credentials) });
-  const peer = { ...to.record, port: 8080, hostPort: SETTINGS.hostPort.default, prototype: false };
+  const peer = {
+    ...to.record,
+    port: 8080,
+    hostPort: SETTINGS.hostPort.default,
+    prototype: false,
+    capabilities: new Set<string>(),
+  };
   return await client.askJson(peer, request);
 }
 

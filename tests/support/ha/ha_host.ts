@@ -58,7 +58,14 @@ export class HaHost implements AsyncDisposable {
       knownHosts: { value: () => Promise.resolve(hosts()) },
     });
     const member = (uuid: string) => ({
-      peer: { uuid, name: "other", address: "", port: 0, prototype: false, restarts: this.otherRestarts },
+      peer: {
+        uuid,
+        name: "other",
+        address: "",
+        port: 0,
+        prototype: false,
+        capabilities: new Set(this.otherRestarts ? ["ha", "ha_tpm"] : []),
+      },
       cstate: this.otherLease === "live" ? HostState.active : HostState.failed,
     });
     const parts = {

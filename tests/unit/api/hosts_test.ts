@@ -97,7 +97,10 @@ Deno.test("a secure cluster tells which hosts of an earlier version do not sign 
   const [secured, signing, earlier] = [cluster.host(0), cluster.host(1), cluster.host(2)];
   const member = cluster.members.get(signing.uuid);
   assert.ok(member);
-  cluster.members.set(signing.uuid, { ...member, peer: { ...member.peer, signs: true } });
+  cluster.members.set(signing.uuid, {
+    ...member,
+    peer: { ...member.peer, capabilities: new Set(["signed_definitions"]) },
+  });
   const unsigned = async ({ send }: typeof secured) => {
     const { items } = await (await send("GET", "/hosts")).json();
     return items.filter(({ fields }: { fields: { unsigned?: boolean } }) => fields.unsigned)
@@ -105,6 +108,17 @@ Deno.test("a secure cluster tells which hosts of an earlier version do not sign 
   };
   assert.deepEqual(await unsigned(secured), [earlier.uuid]);
   assert.deepEqual(await unsigned(earlier), []); // nobody signs in an insecure cluster
+});
+
+Deno.test("hosts are listed with their capabilities", async () => {
+  await using cluster = await ApiCluster.start(2, () => ({ capabilities: ["sample"] }));
+  const { send, uuid } = cluster.host(0);
+  const { items } = await (await send("GET", "/hosts")).json();
+  const listed = (host: string) =>
+    items.find((item: { uuid: string }) => item.uuid === host).fields.capabilities;
+  assert.deepEqual(listed(uuid), ["host_watch", "ownership_records", "sample"]);
+  assert.deepEqual(listed(cluster.host(1).uuid), ["ownership_records"]);
+  assert.deepEqual((await (await send("GET", `/hosts/${uuid}`)).json()).capabilities, listed(uuid));
 });
 
 Deno.test("an active host is removed by force in a secure cluster: its certificate ends first", async () => {

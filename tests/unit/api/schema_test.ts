@@ -56,6 +56,7 @@ const SAME: readonly true[] = [
       | "api"
       | "storage"
       | "version"
+      | "capabilities"
       | "gone"
       | "signer"
       | "unsigned"

@@ -139,7 +139,7 @@ Deno.test("the status of a cluster says what does not hold until all hosts are u
   const [here, there] = [cluster.host(0), cluster.host(1)];
   const member = cluster.members.get(there.uuid);
   assert.ok(member);
-  cluster.members.set(there.uuid, { ...member, peer: { ...member.peer, earlier: true } });
+  cluster.members.set(there.uuid, { ...member, peer: { ...member.peer, capabilities: new Set() } });
   const { stdout } = await clientOf(here.url, home.path)("cluster status");
   const told = stdout.replaceAll(/\s+/g, " ");
   assert.match(

@@ -373,7 +373,7 @@ Deno.test("that a host runs another version now is news to those who list the ho
   await two.agent.setTags({ virtxd: "1" });
   await sim.time.until(
     () => {
-      if (one.cluster?.member(two.uuid)?.peer.earlier) return true;
+      if (one.cluster?.member(two.uuid)?.peer.capabilities.has("ownership_records") === false) return true;
       before = one.inventory.hostTable.version;
       return false;
     },

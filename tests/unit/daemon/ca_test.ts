@@ -16,7 +16,15 @@ Deno.test("a host that was removed does not get what is for the one with the aut
   const held = new CurrentCredentials(credentials);
   const removed = numberedUuid(8);
   const members: readonly HostMember[] = [removed, HOST].map((uuid) => ({
-    peer: { uuid, name: uuid, address: "192.0.2.1", port: 8080, prototype: false, isSigner: true },
+    peer: {
+      uuid,
+      name: uuid,
+      address: "192.0.2.1",
+      port: 8080,
+      prototype: false,
+      capabilities: new Set<string>(),
+      isSigner: true,
+    },
     cstate: HostState.active,
   }));
   const member = (uuid: string) => members.find(({ peer }) => peer.uuid === uuid);

@@ -14,7 +14,14 @@ Deno.test("every host takes part in a new authority, also one that Serf has forg
   const member = (number: number, cstate: HostState): HostMember => {
     const uuid = numberedUuid(number);
     return {
-      peer: { uuid, name: `virt${number}`, address: "192.0.2.1", port: 8080, prototype: false },
+      peer: {
+        uuid,
+        name: `virt${number}`,
+        address: "192.0.2.1",
+        port: 8080,
+        prototype: false,
+        capabilities: new Set<string>(),
+      },
       cstate,
     };
   };

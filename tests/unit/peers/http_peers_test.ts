@@ -68,7 +68,14 @@ async function peer(serve: ApiFixture["app"] | Deno.ServeHandler) {
     const listeners = stack.use(await Listeners.open(serve, [{ hostname: "127.0.0.1", port: 0 }]));
     port = Number(new URL(listeners.addresses[0] ?? "").port);
   }
-  const there: Peer = { uuid: numberedUuid(1), name: "virt1", address: "127.0.0.1", port, prototype: false };
+  const there: Peer = {
+    uuid: numberedUuid(1),
+    name: "virt1",
+    address: "127.0.0.1",
+    port,
+    prototype: false,
+    capabilities: new Set<string>(),
+  };
   return { there, peers: new HttpPeers(client), [Symbol.asyncDispose]: () => stack.disposeAsync() };
 }
 
@@ -168,7 +175,13 @@ Deno.test("a peer that is not there, refuses, lies or breaks off is told apart",
     );
   assert.equal(await kindOf(breaking), "invalid");
   const gone = Deno.listen({ hostname: "127.0.0.1", port: 0 });
-  const there = { uuid: numberedUuid(1), name: "virt1", address: "127.0.0.1", prototype: false };
+  const there = {
+    uuid: numberedUuid(1),
+    name: "virt1",
+    address: "127.0.0.1",
+    prototype: false,
+    capabilities: new Set<string>(),
+  };
   gone.close();
   using client = new PeerClient();
   await assert.rejects(

@@ -4,7 +4,14 @@ import { HttpPeers } from "../../../lib/peers/http_peers.ts";
 import { PeerClient, peerUrl } from "../../../lib/peers/peer_client.ts";
 import { numberedUuid } from "../../support/vm_info.ts";
 
-const PEER = { uuid: numberedUuid(1), name: "virt1", address: "127.0.0.1", port: 8080, prototype: false };
+const PEER = {
+  uuid: numberedUuid(1),
+  name: "virt1",
+  address: "127.0.0.1",
+  port: 8080,
+  prototype: false,
+  capabilities: new Set<string>(),
+};
 
 Deno.test("every request to another host says that it comes from a host, so that it is not forwarded again", async () => {
   const seen: string[] = [];

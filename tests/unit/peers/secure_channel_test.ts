@@ -93,6 +93,7 @@ class Scene implements Disposable {
       port: 8080,
       hostPort: this.#port,
       prototype: false,
+      capabilities: new Set<string>(),
     };
     const body = method === "GET" ? undefined : "{}";
     return await client.ask(peer, { method, path, body, ...o }, (response) => response.text());
@@ -162,7 +163,10 @@ async function assertUnmasked(scene: Scene, chain: string, which: string): Promi
   assert.ok(typeof address === "object" && address !== null);
   const peer = { uuid: THERE, name: "virt2", address: HOSTNAME, port: 80, hostPort: address.port };
   for (const method of ["GET", "POST"]) {
-    const asking = scene.client.askJson({ ...peer, prototype: false }, { method, path: "/" });
+    const asking = scene.client.askJson({ ...peer, prototype: false, capabilities: new Set<string>() }, {
+      method,
+      path: "/",
+    });
     await assert.rejects(asking, { kind: "unreachable", message: /its certificate/ }, which);
   }
 }
@@ -234,7 +238,10 @@ Deno.test("answers that are none are told as such, and end the request", async (
   for (const [text, message] of Object.entries(nonsense)) {
     answer = text;
     for (const method of ["GET", "POST"]) {
-      const asking = scene.client.askJson({ ...peer, prototype: false }, { method, path: "/" });
+      const asking = scene.client.askJson({ ...peer, prototype: false, capabilities: new Set<string>() }, {
+        method,
+        path: "/",
+      });
       await assert.rejects(asking, (error) => {
         assert.ok(error instanceof VirtxError && error.kind === "unreachable", String(error));
         assert.match(error.message, message, text);
@@ -253,7 +260,14 @@ Deno.test("long bodies and answers arrive whole", async () => {
 
 Deno.test("a host that is not secured is refused by one that is, and the other way round", async () => {
   using scene = await Scene.start();
-  const plain = { uuid: THERE, name: "virt2", address: HOSTNAME, port: 8080, prototype: false };
+  const plain = {
+    uuid: THERE,
+    name: "virt2",
+    address: HOSTNAME,
+    port: 8080,
+    prototype: false,
+    capabilities: new Set<string>(),
+  };
   const request = { path: "/a" };
   await assert.rejects(scene.client.askJson(plain, request), {
     kind: "unreachable",

@@ -30,7 +30,10 @@ function member(
   address: string,
   cstate: HostState = HostState.active,
 ): HostMember {
-  return { peer: { uuid, name, address, port: 8080, prototype: false }, cstate };
+  return {
+    peer: { uuid, name, address, port: 8080, prototype: false, capabilities: new Set<string>() },
+    cstate,
+  };
 }
 
 /** A secured host that admits others, behind TLS on a port of its own. */
@@ -314,7 +317,12 @@ Deno.test("an expired certificate is renewed, but only for its own host while th
     const aged = async (days: number, o: Parameters<typeof securedHost>[0] = { authority: all.authority }) =>
       (await securedHost({ host: NEW, now: Date.now() - days * 86_400_000, ...o })).credentials;
     const own = await aged(90), keys = newKeys();
-    const holder = { ...member(HOST, "virt1", "127.0.0.1").peer, port, hostPort: 1, canHold: true };
+    const holder = {
+      ...member(HOST, "virt1", "127.0.0.1").peer,
+      port,
+      hostPort: 1,
+      capabilities: new Set(["shared_ca"]),
+    };
     const renew = (by = own, address = "127.0.0.2", to = holder) => {
       const request = requestCertificates(
         { host: NEW, names: ["virt2"], addresses: [address] },
@@ -338,7 +346,10 @@ Deno.test("an expired certificate is renewed, but only for its own host while th
     await assert.rejects(renew(older), /a later one/);
     await assert.rejects(renew(await aged(1)), /check the clocks/);
     await assert.rejects(renew(own, "127.0.0.9"), /another address/);
-    await assert.rejects(renew(own, "127.0.0.2", { ...holder, canHold: false }), /upgrade it/);
+    await assert.rejects(
+      renew(own, "127.0.0.2", { ...holder, capabilities: new Set<string>() }),
+      /upgrade it/,
+    );
     removed.set(NEW, Date.now() - 86_400_000);
     await assert.rejects(renew(), /was removed from the cluster/);
     removed.clear();

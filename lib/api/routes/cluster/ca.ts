@@ -31,7 +31,8 @@ export interface CaUseCases {
 export function addCaOperations(endpoints: Endpoints, ca: CaUseCases, catchUp: () => Promise<void>): void {
   const at = () => {
     const host = ca.signers.any();
-    const old = host && ca.signers.ranked.find(({ uuid, canHold }) => uuid === host && !canHold);
+    const old = host &&
+      ca.signers.ranked.find(({ uuid, capabilities }) => uuid === host && !capabilities.has("shared_ca"));
     if (old) throw new VirtxError("conflict", `Cannot do that yet: upgrade the CA holder ${old.name} first`);
     return host;
   };

@@ -50,7 +50,15 @@ export class CaHost {
 
   get member(): HostMember {
     const { uuid, name, isSigner, canHold } = this;
-    const peer = { uuid, name, isSigner, canHold, address: "127.0.0.1", port: 8080, prototype: false };
+    const peer = {
+      uuid,
+      name,
+      isSigner,
+      address: "127.0.0.1",
+      port: 8080,
+      prototype: false,
+      capabilities: new Set(canHold ? ["shared_ca"] : []),
+    };
     return { peer, cstate: this.isUp ? HostState.active : HostState.failed };
   }
 

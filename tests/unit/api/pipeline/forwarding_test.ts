@@ -166,6 +166,7 @@ async function strangeHost(
     address: "127.0.0.1",
     port: server.addr.port,
     prototype: false,
+    capabilities: new Set<string>(),
   };
   cluster.members.set(b.uuid, { peer: { ...peer, ...o }, cstate: HostState.active });
   const vm = numberedUuid(7);
@@ -786,10 +787,10 @@ Deno.test("lists tell which hosts run what does not heed all that is on shared s
   };
   const peer = cluster.members.get(b.uuid)?.peer;
   assert.ok(peer);
-  const is = (part: { prototype?: boolean; earlier?: boolean }) =>
+  const is = (part: { prototype?: boolean; capabilities?: Set<string> }) =>
     cluster.members.set(b.uuid, { peer: { ...peer, ...part }, cstate: HostState.active });
   assert.equal(await runs(), undefined);
-  is({ earlier: true });
+  is({ capabilities: new Set() });
   assert.equal(await runs(), "earlier");
   is({ prototype: true });
   assert.equal(await runs(), "prototype");

@@ -1,5 +1,9 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
+import fc from "fast-check";
+import { pack } from "msgpackr/pack";
+import { CAPABILITIES_MAX } from "../../../../lib/cluster/members/capability_tag.ts";
+import { CORE_CAPABILITIES } from "../../../../lib/model/cluster/capabilities.ts";
 import {
   type HostMember,
   Members,
@@ -41,7 +45,14 @@ Deno.test("members that are hosts become peers; other members only count", () =>
   ]);
   assert.deepEqual(changes.map(({ uuid }) => uuid).sort(), [A, B]);
   assert.deepEqual(members.host(A), {
-    peer: { uuid: A, name: "virt1", address: "10.0.0.7", port: 9090, prototype: false },
+    peer: {
+      uuid: A,
+      name: "virt1",
+      address: "10.0.0.7",
+      port: 9090,
+      prototype: false,
+      capabilities: new Set(["host_watch", "ownership_records"]),
+    },
     cstate: HostState.active,
   });
   assert.deepEqual(members.host(B)?.peer, {
@@ -50,6 +61,7 @@ Deno.test("members that are hosts become peers; other members only count", () =>
     address: "10.0.0.1",
     port: 8080,
     prototype: true,
+    capabilities: new Set(),
   });
   assert.equal(members.alive, 4);
 });
@@ -59,7 +71,7 @@ Deno.test("hosts of earlier versions, which do not heed what is recorded on shar
   const tagged = (version: string) => new Map([[TAGS.uuid, A], [TAGS.protocol, version]]);
   for (const [version, earlier] of [["1", true], ["2", undefined], ["3", undefined], ["1", true]] as const) {
     members.update([member("virt1", A, { tags: tagged(version) })]);
-    assert.equal(members.host(A)?.peer.earlier, earlier);
+    assert.equal(members.host(A)?.peer.capabilities.has("ownership_records"), !earlier);
   }
 });
 
@@ -171,9 +183,15 @@ Deno.test("a secured host announces its port for other hosts, and the end of tha
       tags: new Map(Object.entries(ownTags("host", A, { apiPort: 80, hostPort, version: "1" }, undefined))),
     });
   members.replace([running(8443)]);
-  assert.deepEqual([members.host(A)?.peer.hostPort, members.host(A)?.peer.signs], [8443, true]);
+  assert.deepEqual([
+    members.host(A)?.peer.hostPort,
+    members.host(A)?.peer.capabilities.has("signed_definitions"),
+  ], [8443, true]);
   assert.deepEqual(members.update([running(undefined)]).map(({ uuid }) => uuid), [A]);
-  assert.deepEqual([members.host(A)?.peer.hostPort, members.host(A)?.peer.signs], [undefined, undefined]);
+  assert.deepEqual([
+    members.host(A)?.peer.hostPort,
+    members.host(A)?.peer.capabilities.has("signed_definitions"),
+  ], [undefined, false]);
 });
 
 Deno.test("the host with the cluster's authority is known by a tag", () => {
@@ -206,4 +224,65 @@ Deno.test("a host whose agent is started anew has failed until it has its tags a
   members.forget([other]);
   assert.deepEqual(told(members.forget([bare])), [["virt2 3", undefined]]);
   assert.deepEqual(told(members.update([bare])), []);
+});
+
+function announcing(capabilities: readonly string[]): Readonly<Record<string, string>> {
+  return ownTags("host", A, { apiPort: 80, version: "0.4.0", capabilities }, undefined);
+}
+
+function withTags(tags: Readonly<Record<string, string>>): Member {
+  return member("virt1", A, { tags: new Map(Object.entries({ uuid: A, ...tags })) });
+}
+
+function capabilitiesIn(tags: Readonly<Record<string, string>>, known: readonly string[] = []): string {
+  const members = new Members(silentLogger, known);
+  members.replace([withTags(tags)]);
+  return [...members.host(A)?.peer.capabilities ?? ["no host"]].join(" ");
+}
+
+Deno.test("a host has the capabilities that it announces, as far as the reader knows them", () => {
+  assert.equal(announcing(["ha"]).caps, "yyPYhpOH2CEpinpO");
+  assert.equal(
+    capabilitiesIn(announcing(["sample", "future"]), ["sample", "ha"]),
+    "host_watch ownership_records sample",
+  );
+  const members = new Members(silentLogger, ["one", "two"]);
+  members.replace([withTags(announcing(["one"]))]);
+  assert.equal(members.update([withTags(announcing(["one"]))]).length, 0);
+  assert.equal(members.update([withTags(announcing(["two"]))]).length, 1);
+  assert.throws(() => announcing(["name_1072", "name_1489"]), /have the same hash/);
+});
+
+Deno.test("the capabilities of older releases follow from their tags, also after a downgrade", () => {
+  assert.equal(capabilitiesIn({}), "");
+  assert.equal(capabilitiesIn({ virtxd: "1" }), "");
+  assert.equal(
+    capabilitiesIn({ virtxd: "2", ha: "1", signs: "1" }),
+    "ha host_watch ownership_records signed_definitions",
+  );
+  const third = "backup_jobs ha ha_tpm host_watch networks notifications ownership_records";
+  assert.equal(capabilitiesIn({ virtxd: "2", ha: "2", ca: "1" }), `${third} shared_ca`);
+  assert.equal(capabilitiesIn({ ...announcing(["sample"]), version: "0.3.0" }, ["sample"]), third);
+});
+
+Deno.test("unknown text in the tag gives a host no capability", () => {
+  const tags = announcing([]);
+  const property = fc.property(fc.string({ unit: "binary" }), (text) => {
+    assert.equal(capabilitiesIn({ ...tags, caps: tags.caps + text }, ["ha"]), "host_watch ownership_records");
+  });
+  fc.assert(property, { seed: 1 });
+});
+
+Deno.test("the most capabilities fit into Serf's 512 bytes, beside the longest other tags", () => {
+  const length = CAPABILITIES_MAX - CORE_CAPABILITIES.length;
+  const capabilities = Array.from({ length }, (_, at) => `a_capability_with_a_long_name_${at}`);
+  const longest = { apiPort: 65535, hostPort: 65535, isSigner: true, expired: 1e13, version: "v".repeat(50) };
+  const tags = ownTags("host", A, { ...longest, capabilities }, B);
+  assert.deepEqual(Object.values(TAGS).filter((name) => !(name in tags)), [TAGS.twin]);
+  // Serf adds a magic byte, and its MessagePack has no str 8: long strings take one byte more.
+  const long = Object.values(tags).filter(({ length }) => length >= 32);
+  assert.ok(1 + pack(tags).length + long.length <= 512);
+  assert.equal(capabilitiesIn(tags, capabilities).split(" ").length, CAPABILITIES_MAX);
+  const tooMany = { ...longest, capabilities: [...capabilities, "another"] };
+  assert.throws(() => ownTags("host", A, tooMany, B), /64 capabilities, not 65/);
 });

@@ -29,7 +29,14 @@ class Fixture implements Disposable {
   constructor(peers: number) {
     for (let number = 0; number < peers; number++) {
       const uuid = numberedUuid(number);
-      this.peers.push({ uuid, name: `virt${number}`, address: "", port: 8080, prototype: false });
+      this.peers.push({
+        uuid,
+        name: `virt${number}`,
+        address: "",
+        port: 8080,
+        prototype: false,
+        capabilities: new Set<string>(),
+      });
     }
     const port: PeerPort = {
       vector: () => Promise.reject(new Error("nobody asks for it")),

@@ -45,7 +45,14 @@ class World implements AsyncDisposable {
     const registry = new Registry({ tree, hostUuid: self });
     inventory.putHost(hostEntry({ uuid: self, def: { ...hostEntry().def, name } }));
     const serf = (uuid: string, name: string, cstate: HostState | undefined) => {
-      const peer = { uuid, name, address: "192.0.2.1", port: 8080, prototype: false };
+      const peer = {
+        uuid,
+        name,
+        address: "192.0.2.1",
+        port: 8080,
+        prototype: false,
+        capabilities: new Set<string>(),
+      };
       if (cstate === undefined) {
         members.delete(uuid);
         told.delete(uuid);

@@ -53,7 +53,10 @@ export async function unfitness(
   }
   if (hasPinnedTpm(xml)) reasons.push(`the state of its TPM is on ${here} only (give --class home)`);
   const outdated = tpmVersion(xml) &&
-    Iterator.from(parts.inventory.hosts()).find(({ uuid }) => parts.cluster.member(uuid)?.peer.dropsTpm);
+    Iterator.from(parts.inventory.hosts()).find(({ uuid }) => {
+      const capabilities = parts.cluster.member(uuid)?.peer.capabilities;
+      return capabilities?.has("ha") && !capabilities.has("ha_tpm");
+    });
   if (outdated) {
     reasons.push(
       `host ${outdated.def.name} would restart it with an empty TPM (upgrade it, or give --class home)`,

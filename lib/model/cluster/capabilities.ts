@@ -1,0 +1,27 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+/**
+ * What hosts of different versions can do, by name, like the API extensions of Incus. Ask
+ * `peer.capabilities.has(name)` instead of comparing versions. A released name keeps its meaning and is never
+ * reused. Features declare their own names. protocol.md lists them all.
+ */
+
+/** The capabilities of the core. */
+export const CORE_CAPABILITIES: readonly { readonly name: string; readonly securedOnly?: true }[] = [
+  // It watches other hosts, and reports their faults.
+  { name: "host_watch" },
+  // It obeys the owners of VMs and disks, and the trash, on the shared storage.
+  { name: "ownership_records" },
+  // It can be one of several holders of the CA.
+  { name: "shared_ca", securedOnly: true },
+  // It signs the definitions that it records on the shared storage.
+  { name: "signed_definitions", securedOnly: true },
+];
+
+/** The capabilities of this host: the core's, and those that its features declare. */
+export function ownCapabilities(
+  ofFeatures: readonly string[],
+  { isSecured }: { readonly isSecured: boolean },
+): ReadonlySet<string> {
+  const core = CORE_CAPABILITIES.filter(({ securedOnly }) => isSecured || !securedOnly);
+  return new Set([...core.map(({ name }) => name), ...ofFeatures].sort());
+}
