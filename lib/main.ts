@@ -59,8 +59,11 @@ async function serve(args: readonly string[], version: string): Promise<number> 
 }
 
 async function client(args: readonly string[], program: string, version: string): Promise<number> {
-  const { runClient } = await import("./cli/main.ts");
-  return await runClient({ args, program, version, secureCluster });
+  const [{ runClient }, { CLI_FEATURES }] = await Promise.all([
+    import("./cli/main.ts"),
+    import("./features/cli.ts"),
+  ]);
+  return await runClient({ args, program, version, features: CLI_FEATURES, secureCluster });
 }
 
 async function secureCluster(out: Terminal, signal: AbortSignal): Promise<void> {

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { Cluster } from "../client/cluster.ts";
 import { prefixGuard } from "./changes/prefix_policy.ts";
-import { CATALOGUE } from "./commands/catalogue.ts";
-import type { Command, Context } from "./core/command.ts";
+import { catalogueOf } from "./commands/catalogue.ts";
+import type { Catalogue, Command, Context } from "./core/command.ts";
 import { compatHeadings, isCompat, withCompat } from "./core/compat.ts";
 import { ExitCode } from "./core/exit_code.ts";
 import { reportFailure, reportMistake } from "./core/failure.ts";
@@ -14,6 +14,7 @@ import { sanitize } from "./output/sanitize.ts";
 import { OutputClosed, type Terminal, terminalOf } from "./output/terminal.ts";
 import { parseDuration } from "./output/units.ts";
 import { parse } from "./parse/parse.ts";
+import type { CliFeature } from "./extension/feature.ts";
 
 /** How the client was called. */
 export interface Call {
@@ -21,6 +22,7 @@ export interface Call {
   /** "virtx", or "virtxd" if it was called by the daemon's name. */
   readonly program: string;
   readonly version: string;
+  readonly features: readonly CliFeature[];
   /** Makes the insecure cluster of this host a secure one, or undoes that when the signal is aborted. */
   readonly secureCluster: (out: Terminal, signal: AbortSignal) => Promise<void>;
 }
@@ -28,13 +30,14 @@ export interface Call {
 /** Runs a command of the client. Returns the exit code. */
 export async function runClient(call: Call): Promise<ExitCode> {
   const { args, program, version } = call;
-  if (args[0] === "complete" && args[1] === "--") return await complete(call);
-  const request = parse(args, CATALOGUE);
+  const catalogue = catalogueOf(call.features);
+  if (args[0] === "complete" && args[1] === "--") return await complete(call, catalogue);
+  const request = parse(args, catalogue);
   switch (request.kind) {
     case "help": {
       const { help } = await import("./help/help.ts");
       const out = terminalOf(Deno.stdout, wantsColour(args));
-      out.write(help(request.about, { catalogue: CATALOGUE, program, out }));
+      out.write(help(request.about, { catalogue, program, out }));
       return finish(ExitCode.ok, out, call);
     }
     case "version": {
@@ -46,21 +49,21 @@ export async function runClient(call: Call): Promise<ExitCode> {
     case "mistake":
       return reportMistake(request, program, terminalOf(Deno.stderr, wantsColour(args)));
     case "run":
-      return await run(request.command, request.input, call);
+      return await run(request.command, request.input, call, catalogue);
   }
 }
 
 /** Answers the completion scripts of the shells; see completion/scripts.ts. */
-async function complete({ args, version }: Call): Promise<ExitCode> {
+async function complete({ args, version }: Call, catalogue: Catalogue): Promise<ExitCode> {
   const { answer } = await import("./completion/answer.ts");
   const env = (name: string) => Deno.env.get(name);
   const timeoutMs = 150; // the user is waiting
-  const options = { catalogue: CATALOGUE, env, version, now: Date.now(), timeoutMs };
+  const options = { catalogue, env, version, now: Date.now(), timeoutMs };
   terminalOf(Deno.stdout, false).data(await answer(args.slice(2), options));
   return ExitCode.ok;
 }
 
-async function run(command: Command, given: Input, call: Call): Promise<ExitCode> {
+async function run(command: Command, given: Input, call: Call, catalogue: Catalogue): Promise<ExitCode> {
   const colour = wantsColour(call.args);
   const out = terminalOf(Deno.stdout, colour);
   const err = terminalOf(Deno.stderr, colour);
@@ -78,7 +81,8 @@ async function run(command: Command, given: Input, call: Call): Promise<ExitCode
     const context: Context = {
       program: call.program,
       version: call.version,
-      catalogue: CATALOGUE,
+      catalogue,
+      vmDetailSources: call.features.flatMap(({ vmDetails }) => vmDetails ?? []),
       out: prose,
       err,
       printer,
@@ -128,7 +132,7 @@ async function learn(cluster: Cluster, input: Input): Promise<void> {
 async function connect(
   command: Command,
   input: Input,
-  { program, version }: Call,
+  { program, version, features }: Call,
   { signal, resources, err }: {
     readonly signal: AbortSignal;
     readonly resources: AsyncDisposableStack;
@@ -145,6 +149,7 @@ async function connect(
     renews: true,
     isCompat: isCompat(input, "0.1"),
     guard: prefixGuard(command, input, { err, signal }),
+    deletedVmSources: features.flatMap(({ deletedVms }) => deletedVms ?? []),
     onWarning: (text) => err.line(err.colours.paint(`${program}: ${sanitize(text)}`, "yellow")),
   });
   resources.use(cluster.server);

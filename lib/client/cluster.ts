@@ -35,12 +35,19 @@ export interface Fault {
   readonly elsewhere: boolean;
 }
 
+/** Lists deleted VMs that have left something outside the trash. It may include existing ones. */
+export type DeletedVmSource = (cluster: Cluster, timeoutMs: number) => Promise<readonly Named[]>;
+
 /** The typed client of a virtxd cluster. Failures are VirtxErrors. */
 export class Cluster {
   readonly #guard: PrefixGuard | undefined;
 
   /** @param guard decides on prefixes of names. Without it, only exact names are found */
-  constructor(readonly server: Server, guard?: PrefixGuard) {
+  constructor(
+    readonly server: Server,
+    guard?: PrefixGuard,
+    readonly deletedVmSources: readonly DeletedVmSource[] = [],
+  ) {
     this.#guard = guard;
   }
 

@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { HostState } from "../model/enums.ts";
 import { isNotFound, VirtxError } from "../model/error.ts";
-import { listBackups } from "../features/backups/client/backup_lists.ts";
 import type { Cluster } from "./cluster.ts";
 import { type HostItem, hostNames } from "./hosts.ts";
 import { exactMatch } from "./resolve.ts";
@@ -68,16 +67,16 @@ export async function directoryOf(cluster: Cluster): Promise<Directory> {
   return { vms, hosts, hostName, vm, exactVm, host: (ref) => cluster.findHost(ref, hosts), requireComplete };
 }
 
-/** The names of deleted VMs that have backups or are in the trash, as far as the server can list those. */
+/** The names of deleted VMs in the trash or known to a feature, as far as the server can list those. */
 export async function deletedNames(cluster: Cluster, vms: readonly VmItem[]): Promise<readonly string[]> {
   const options = { timeoutMs: DELETED_LOOKUP_MS };
   const none = (error: unknown) => error instanceof VirtxError ? [] : Promise.reject(error);
-  const [trash, backups] = await Promise.all([
+  const [trash, ...others] = await Promise.all([
     cluster.call("GET /trash", options).then(({ items }) => items, none),
-    listBackups(cluster, { ...options, deleted: true, suffices: () => true }).catch(none),
+    ...cluster.deletedVmSources.map((list) => list(cluster, DELETED_LOOKUP_MS).catch(none)),
   ]);
   const existing = new Set(vms.map(({ uuid }) => uuid));
-  return [...trash, ...backups.map(({ vm, vmdef }) => ({ vm, name: vmdef.name }))]
+  return [...trash, ...others.flat().map(({ uuid, name }) => ({ vm: uuid, name }))]
     .filter(({ vm, name }) => name !== "" && !existing.has(vm)).map(({ name }) => name);
 }
 

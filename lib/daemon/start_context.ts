@@ -3,7 +3,7 @@ import type { SecuringUseCases } from "../api/routes/cluster/securing.ts";
 import type { Health } from "../diagnostics/health.ts";
 import type { Logger } from "../diagnostics/log.ts";
 import type { Metrics } from "../diagnostics/metrics.ts";
-import { SHARED_ROOT } from "../model/paths.ts";
+import { SHARED_ROOT, STATE_DIRECTORY } from "../model/paths.ts";
 import type { CurrentCredentials } from "../pki/current_credentials.ts";
 import type { TrustedAuthorities } from "../pki/trusted_authorities.ts";
 import type { Clock } from "../std/clock.ts";
@@ -13,8 +13,6 @@ import type { Config } from "./settings.ts";
 
 /** Until the next boot. */
 const RUN_DIRECTORY = "/run/virtxd";
-/** Lasting. lib/serve/serve_help.ts lists the files in it. */
-export const STATE_DIRECTORY = "/var/lib/virtxd";
 
 /** The directories in which the daemon keeps its files. */
 export class Directories {

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { PoolItem } from "../client/storage.ts";
-import { IMAGES_ROOT, isBelow, SHARED_ROOT } from "../model/paths.ts";
+import { IMAGES_ROOT, isBelow, SHARED_ROOT, STATE_DIRECTORY } from "../model/paths.ts";
 import type { Libc } from "../posix/libc.ts";
 import {
   isForSeveralHosts,
@@ -15,7 +15,6 @@ import {
 import type { Problem } from "../setup/problems.ts";
 import { mountFlaws } from "../storage/mount_flaws.ts";
 import { leaseWarnings } from "../storage/nfs_client.ts";
-import { STATE_DIRECTORY } from "../daemon/start_context.ts";
 
 const MIB = 1 << 20;
 /** With less free space, changes fail soon. */

@@ -16,6 +16,9 @@ export const SEEDS_ROOT = "/vms/ds/ci";
  */
 export const OWN_DIRECTORY = ".virtxd";
 
+/** The daemon's persistent state, on the host itself. lib/serve/serve_help.ts lists the files in it. */
+export const STATE_DIRECTORY = "/var/lib/virtxd";
+
 /** Block devices. */
 export const DEVICES_ROOT = "/dev";
 

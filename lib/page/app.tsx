@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import type { ComponentChildren } from "preact";
+import type { ComponentChildren, FunctionComponent } from "preact";
 import { useLayoutEffect, useRef, useState } from "preact/hooks";
 import { messageOf, request } from "./live/api.ts";
 import { go, place } from "./live/location.ts";
@@ -11,25 +11,45 @@ import { useKeys } from "./parts/keys.ts";
 import { lazy, loadStyles } from "./parts/lazy.tsx";
 import { closeDialog, Overlays, showDialog, tell } from "./parts/overlays.tsx";
 import { ClusterScreen } from "./screens/cluster.tsx";
-import { FURTHER_SECTIONS, maySee } from "./parts/sections.ts";
+import { furtherSections, maySee } from "./parts/sections.ts";
+import type { SiteMap, WebFeature, WithSiteMap } from "./parts/feature.ts";
 
 /** The first screen is small. The others come after it, and together, since they share most of their code. */
 const others = async () =>
   (await Promise.all([import("./others.ts"), loadStyles("others.css"), loadStyles("objects.css")]))[0];
 const Login = lazy(async () => (await others()).Login);
 const Vms = lazy(async () => (await others()).VmsScreen);
-const Vm = lazy(async () => (await others()).VmScreen);
+const Vm = lazyWithSiteMap(async () => (await others()).VmScreen);
 const NewVm = lazy(async () => (await others()).NewVmScreen);
 const Hosts = lazy(async () => (await others()).HostsScreen);
 const Host = lazy(async () => (await others()).HostScreen);
 const Operations = lazy(async () => (await others()).OperationsScreen);
 const Problems = lazy(async () => (await others()).Problems);
-const Backups = lazy(async () => (await others()).Backups);
-const Section = lazy(async () => (await others()).SectionScreen);
-const More = lazy(async () => (await others()).MoreScreen);
+const Section = lazyWithSiteMap(async () => (await others()).SectionScreen);
+const More = lazyWithSiteMap<object>(async () => (await others()).MoreScreen);
 const Console = lazy(async () => (await others()).ConsoleScreen);
-const Palette = lazy(async () => (await others()).Palette);
+const Palette = lazyWithSiteMap<object>(async () => (await others()).Palette);
 const Shortcuts = lazy(async () => (await others()).Shortcuts);
+
+interface WithFeatures {
+  readonly features: readonly WebFeature[];
+}
+
+async function loadSiteMap(features: readonly WebFeature[]): Promise<SiteMap> {
+  const [{ siteMapOf }, ...tabs] = await Promise.all([others(), ...features.map(({ load }) => load())]);
+  return siteMapOf(furtherSections(features), tabs);
+}
+
+/** A lazy component that also waits for the tabs of the features. */
+function lazyWithSiteMap<Props extends object>(
+  load: () => Promise<FunctionComponent<WithSiteMap & Props>>,
+): FunctionComponent<WithFeatures & Props> {
+  return lazy<WithFeatures & Props>(async ({ features }) => {
+    const siteMap = await loadSiteMap(features);
+    const Loaded = await load();
+    return (props) => <Loaded {...props} siteMap={siteMap} />;
+  });
+}
 
 const SECTIONS = [
   { path: "", title: "Cluster", icon: "cluster" },
@@ -39,7 +59,7 @@ const SECTIONS = [
 ] as const;
 
 /** The whole page. It is drawn again whenever the cluster or the URL changes. */
-export function App() {
+export function App({ features }: WithFeatures) {
   useObserved(clusterChange);
   const [section = "", uuid = "", tab = ""] = useObserved(place).pathname.split("/").slice(2);
   const { state } = cluster.link;
@@ -52,22 +72,29 @@ export function App() {
         ? <Login />
         : isConsole
         ? <Console uuid={uuid} kind={tab} notes={<LinkNotes />} />
-        : <Shell section={section}>{screenAt(section, uuid, tab)}</Shell>}
+        : <Shell section={section} features={features}>{screenAt(section, uuid, tab, features)}</Shell>}
       <Overlays />
     </div>
   );
 }
 
-function screenAt(section: string, uuid: string, tab: string): ComponentChildren {
+function screenAt(
+  section: string,
+  uuid: string,
+  tab: string,
+  features: readonly WebFeature[],
+): ComponentChildren {
   if (cluster.hosts.size === 0 && !cluster.isLive) return <Heading title="No connection" />;
   if (section === "") return <ClusterScreen Problems={Problems} />;
-  const further = FURTHER_SECTIONS.find(({ path }) => path === section);
-  if (further) return <Section section={further} tab={uuid} Backups={Backups} />;
-  if (section === "more") return <More />;
+  const further = furtherSections(features).find(({ path }) => path === section);
+  if (further) return <Section section={further} tab={uuid} features={features} />;
+  if (section === "more") return <More features={features} />;
   if (section === "operations") return <Operations />;
   if (section === "hosts") return uuid === "" ? <Hosts /> : <Host key={uuid} uuid={uuid} />;
   if (section === "vms" && uuid === "new") return <NewVm />;
-  if (section === "vms") return uuid === "" ? <Vms /> : <Vm key={uuid} uuid={uuid} tab={tab} />;
+  if (section === "vms") {
+    return uuid === "" ? <Vms /> : <Vm key={uuid} uuid={uuid} tab={tab} features={features} />;
+  }
   return (
     <>
       <Heading title="Not found" />
@@ -78,7 +105,7 @@ function screenAt(section: string, uuid: string, tab: string): ComponentChildren
   );
 }
 
-function Shell({ section, children }: Parent & { readonly section: string }) {
+function Shell({ section, features, children }: Parent & WithFeatures & { readonly section: string }) {
   const main = useRef<HTMLElement>(null);
   const { pathname } = place.value;
   const [first] = useState(place.value);
@@ -88,8 +115,8 @@ function Shell({ section, children }: Parent & { readonly section: string }) {
     if (place.value !== first && !main.current?.contains(document.activeElement)) main.current?.focus();
   }, [pathname]);
   // Afterwards, all screens work while the host is away. One that fails to load says so itself.
-  useLayoutEffect(() => void setTimeout(() => void others().catch(() => {}), 1_000), []);
-  const palette = () => showDialog(() => <Palette />);
+  useLayoutEffect(() => void setTimeout(() => void loadSiteMap(features).catch(() => {}), 1_000), []);
+  const palette = () => showDialog(() => <Palette features={features} />);
   const shortcuts = () => showDialog(() => <Shortcuts />);
   const search = () => {
     const input = document.getElementById("search");
@@ -138,7 +165,7 @@ function Shell({ section, children }: Parent & { readonly section: string }) {
         )}
       </header>
       <nav aria-label="Main navigation">
-        {[...SECTIONS, ...FURTHER_SECTIONS.filter(maySee)].map(({ path, title, icon }, at) => (
+        {[...SECTIONS, ...furtherSections(features).filter(maySee)].map(({ path, title, icon }, at) => (
           <a
             key={path}
             class={at < SECTIONS.length ? "" : "minor"}

@@ -3,10 +3,10 @@
 export { Palette, Shortcuts } from "./actions/palette.tsx";
 export { ConsoleScreen } from "./consoles/console.tsx";
 export { Login } from "./login.tsx";
-export { MoreScreen, SectionScreen } from "./objects/tabs.tsx";
+export { MoreScreen, SectionScreen, siteMapOf } from "./objects/tabs.tsx";
 export { HostScreen, HostsScreen } from "./screens/hosts.tsx";
 export { NewVmScreen } from "./screens/new_vm.tsx";
 export { OperationsScreen } from "./screens/operations.tsx";
 export { Problems } from "./screens/problems.tsx";
-export { Backups, VmScreen } from "./screens/vm.tsx";
+export { VmScreen } from "./screens/vm.tsx";
 export { VmsScreen } from "./screens/vms.tsx";

@@ -3,7 +3,20 @@ import { render } from "preact";
 import { App } from "./app.tsx";
 import { followLinks } from "./live/location.ts";
 import { connect } from "./live/store.ts";
+import { BACKUPS_WEB } from "../features/backups/web/index.ts";
+import { NETWORKS_WEB } from "../features/networks/web/index.ts";
+import { HA_WEB } from "../features/ha/web/index.ts";
+import { NOTIFICATIONS_WEB } from "../features/notifications/web/index.ts";
+import type { WebFeature } from "./parts/feature.ts";
+
+/** The features of the web UI, in the order of the navigation. */
+const FEATURES: readonly WebFeature[] = [
+  BACKUPS_WEB,
+  NETWORKS_WEB,
+  HA_WEB,
+  NOTIFICATIONS_WEB,
+];
 
 connect();
 followLinks();
-render(<App />, document.body);
+render(<App features={FEATURES} />, document.body);

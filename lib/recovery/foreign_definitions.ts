@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { loadConfig } from "../daemon/config.ts";
-import { STATE_DIRECTORY } from "../daemon/start_context.ts";
 import { silentLogger } from "../diagnostics/log.ts";
 import { parseCapabilities } from "../domain_xml/host/capabilities.ts";
 import { ifReadable } from "../domain_xml/xml/if_readable.ts";
@@ -14,6 +13,7 @@ import { RecordSeal } from "../registry/record_seal.ts";
 import { Registry } from "../registry/registry.ts";
 import { SeenNumbers } from "../registry/seen_numbers.ts";
 import { systemClock } from "../std/clock.ts";
+import { STATE_DIRECTORY } from "../model/paths.ts";
 
 /** The programs with which libvirt runs guests on this host. */
 async function localEmulators(): Promise<readonly string[]> {

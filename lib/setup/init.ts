@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { AccessDirectory } from "../access/access_directory.ts";
 import { wasRemoved } from "../access/removal.ts";
-import { STATE_DIRECTORY } from "../daemon/start_context.ts";
 import { VirtxError } from "../model/error.ts";
 import type { Authority } from "../pki/authority.ts";
 import type { Backup } from "../pki/backup.ts";
@@ -36,6 +35,7 @@ import { joinAddresses, SERF_FILES } from "./serf_settings.ts";
 import type { SetupOptions } from "./setup_arguments.ts";
 import { allOrNothing, type SetupTools } from "./setup_tools.ts";
 import { onSharedStorage } from "./shared_files.ts";
+import { STATE_DIRECTORY } from "../model/paths.ts";
 
 /**
  * `virtxd init`: begins a secure cluster with this host. Can be repeated: what is there stays.

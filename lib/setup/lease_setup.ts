@@ -1,5 +1,4 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { STATE_DIRECTORY } from "../daemon/start_context.ts";
 import { HostSetup } from "../lease/host_setup.ts";
 import { VirtxError } from "../model/error.ts";
 import { runInForeground } from "../posix/foreground.ts";
@@ -20,6 +19,7 @@ import {
 } from "./sanlock_units.ts";
 import type { SetupTools } from "./setup_tools.ts";
 import type { Systemd } from "./systemd.ts";
+import { STATE_DIRECTORY } from "../model/paths.ts";
 
 /** How long sanlock and wdmd may take to start. */
 const START_MS = 60_000;

@@ -4,7 +4,6 @@ import { Cluster } from "../client/cluster.ts";
 import { DEFAULT_ENDPOINTS } from "../client/endpoint.ts";
 import { Server } from "../client/server.ts";
 import { DEFAULT_CONFIG_PATH } from "../daemon/settings.ts";
-import { STATE_DIRECTORY } from "../daemon/start_context.ts";
 import { HostState } from "../model/enums.ts";
 import { errorMessage, VirtxError } from "../model/error.ts";
 import { AGENT_SERVICE } from "../model/network_agent.ts";
@@ -24,6 +23,7 @@ import type { Report } from "./report.ts";
 import { SERF_UNIT_PATH } from "./serf_unit.ts";
 import { isOurUnit, UNIT_PATH } from "./service_unit.ts";
 import { allOrNothing, type SetupTools } from "./setup_tools.ts";
+import { STATE_DIRECTORY } from "../model/paths.ts";
 
 /** How long the cluster may take to answer. */
 const TIMEOUT_MS = 60_000;

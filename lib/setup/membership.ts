@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { DEFAULT_CONFIG_PATH, DEFAULT_SOCKET_GROUP } from "../daemon/settings.ts";
-import { STATE_DIRECTORY } from "../daemon/start_context.ts";
 import { ignoring, VirtxError } from "../model/error.ts";
 import { readIfAny } from "../posix/read_if_any.ts";
 import { type Credentials, CredentialStore } from "../pki/credentials.ts";
@@ -15,6 +14,7 @@ import { SERF_UNIT_PATH } from "./serf_unit.ts";
 import { isOurUnit, PACKAGED_UNIT_PATH, UNIT_PATH } from "./service_unit.ts";
 import type { SetupTools } from "./setup_tools.ts";
 import type { Systemd } from "./systemd.ts";
+import { STATE_DIRECTORY } from "../model/paths.ts";
 
 /** The host's credentials and, on one host, the cluster's authority. */
 export const PKI_DIRECTORY = `${STATE_DIRECTORY}/pki`;

@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { errorMessage } from "../model/error.ts";
-import { STATE_DIRECTORY } from "../daemon/start_context.ts";
 import { readIfAny } from "../posix/read_if_any.ts";
 import { unlessMissing } from "../posix/unless_missing.ts";
 import { KEYRING_FILE } from "../serf/keyring.ts";
@@ -8,6 +7,7 @@ import { bracketed, unbracketed } from "../std/address.ts";
 import { looseFields } from "../std/fields.ts";
 import { parseIfJson } from "../std/json.ts";
 import type { Problem } from "./problems.ts";
+import { STATE_DIRECTORY } from "../model/paths.ts";
 
 /** The agent of Debian's package reads all JSON files in this directory. */
 const DIRECTORY = "/etc/serf";

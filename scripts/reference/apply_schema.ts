@@ -1,9 +1,12 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 /** Derives the JSON Schema of each kind of `virtx apply` from the API's, with the spellings of files. */
 import { type OpenApiDocument, referenceTo, resolved, type Schema } from "../../lib/api/docs/openapi.ts";
-import { KINDS } from "../../lib/cli/apply/kinds.ts";
+import { kindsOf } from "../../lib/cli/apply/kinds.ts";
 import { hyphenated } from "../../lib/model/words.ts";
 import { FILE_KEYS } from "./vm_definition.ts";
+import { CLI_FEATURES } from "../../lib/features/cli.ts";
+
+const KINDS = await kindsOf(CLI_FEATURES);
 
 type Json = Readonly<Record<string, unknown>> & { readonly properties?: Readonly<Record<string, Json>> };
 

@@ -1,12 +1,12 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
 import { CONSOLE_CLOSE } from "../../lib/http/console_protocol.ts";
-import { CATALOGUE } from "../../lib/cli/commands/catalogue.ts";
 import { until, within } from "../../scripts/lab/until.ts";
 import { dependentSteps } from "../support/dependent_steps.ts";
 import { refusal } from "../support/libvirt_connections.ts";
 import { Scene, User } from "./support/console_scene.ts";
 import { LabTerminal } from "./support/lab_terminal.ts";
+import { CATALOGUE } from "../support/cli_catalogue.ts";
 
 /** Lines of 6 bytes that make 24 KiB, which an emulated guest prints in some seconds. */
 const LINES = 4_096;

@@ -1,12 +1,12 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
 import type { Command } from "../../lib/cli/core/command.ts";
-import { CATALOGUE } from "../../lib/cli/commands/catalogue.ts";
 import type { CommandOutput } from "../../scripts/command.ts";
 import { installButtonGuest } from "../lab/support/button_guest.ts";
 import { CliHost } from "../lab/support/cli_host.ts";
 import { LabCluster } from "../lab/support/lab_cluster.ts";
 import { TestLab } from "../lab/support/test_lab.ts";
+import { CATALOGUE } from "../support/cli_catalogue.ts";
 
 /**
  * What has to be so before an example of a command is run: lines that may fail where it is so already; BOOT

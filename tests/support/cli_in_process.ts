@@ -1,8 +1,9 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
-import { CATALOGUE } from "../../lib/cli/commands/catalogue.ts";
 import type { Command } from "../../lib/cli/core/command.ts";
 import { runClient } from "../../lib/cli/main.ts";
+import { CATALOGUE } from "./cli_catalogue.ts";
+import { CLI_FEATURES } from "../../lib/features/cli.ts";
 
 /** Replaces a property until disposed. */
 export function replaced<T extends object, K extends keyof T>(object: T, key: K, value: T[K]): Disposable {
@@ -47,7 +48,13 @@ export async function runInProcess(
   held.use(replaced(Deno.env, "get", (name) => env[name]));
   const secureCluster = () => assert.fail("needs a real host");
   return {
-    code: await runClient({ args: line.split(" "), program: "virtx", version: "test", secureCluster }),
+    code: await runClient({
+      args: line.split(" "),
+      program: "virtx",
+      version: "test",
+      features: CLI_FEATURES,
+      secureCluster,
+    }),
     ...output,
   };
 }

@@ -2,13 +2,13 @@
 import assert from "node:assert/strict";
 import { existsSync } from "node:fs";
 import { dirname, join } from "node:path";
-import { CATALOGUE } from "../../lib/cli/commands/catalogue.ts";
 import { parse } from "../../lib/cli/parse/parse.ts";
 import { parseDoctorArguments } from "../../lib/doctor/doctor.ts";
 import { parseServeArguments } from "../../lib/serve/serve_arguments.ts";
 import { parseSetupArguments, type SetupCommand } from "../../lib/setup/setup_arguments.ts";
 import { ROOT } from "../../scripts/paths.ts";
 import { MANUAL, prose, readPages, shellBlocks } from "../support/manual.ts";
+import { CATALOGUE } from "../support/cli_catalogue.ts";
 
 const PAGES = readPages();
 const INDEX = `${MANUAL}/README.md`;

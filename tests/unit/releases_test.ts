@@ -2,7 +2,6 @@
 /** What earlier releases accepted still works. If this fails, fix the product: recordings never change. */
 import assert from "node:assert/strict";
 import type { OpenApiDocument } from "../../lib/api/docs/openapi.ts";
-import { CATALOGUE } from "../../lib/cli/commands/catalogue.ts";
 import type { Command, Flag } from "../../lib/cli/core/command.ts";
 import { ExitCode } from "../../lib/cli/core/exit_code.ts";
 import { describeConfig, loadConfig } from "../../lib/daemon/config.ts";
@@ -17,6 +16,7 @@ import { covers } from "../support/releases/session.ts";
 import type { RecordedSetting } from "../support/releases/settings.ts";
 import { lostValues, shapeOf } from "../support/releases/shape.ts";
 import { TempDir } from "../support/temp_dir.ts";
+import { CATALOGUE } from "../support/cli_catalogue.ts";
 
 for (const [release, lines] of recordings<CommandLines>("commands.json")) {
   Deno.test(`the routes and schemas of ${release} remain`, () => {

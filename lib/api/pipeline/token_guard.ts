@@ -223,7 +223,7 @@ export class TokenGuard {
       const ip = managedNic(withKeptSettings(def, before), at)?.ip;
       if (
         ip && network.range &&
-        !(await import("../../features/networks/server/addresses.ts")).isInRange(network, ip)
+        !(await import("../../features/networks/model/addresses.ts")).isInRange(network, ip)
       ) {
         throw new VirtxError(
           "denied",

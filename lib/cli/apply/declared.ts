@@ -5,36 +5,26 @@ import type { Input } from "../core/input.ts";
 import { readChoice } from "../definition/choices.ts";
 import { Field } from "../definition/field.ts";
 import type { Entry } from "./files.ts";
-import type { Fields, Step } from "./kind.ts";
-import { KINDS } from "./kinds.ts";
-
-/** An object in a file. One that is pruned has no place there. */
-export interface Declared {
-  readonly kind: string;
-  readonly name: string;
-  readonly fields: Fields;
-  readonly at?: Entry["at"];
-}
-
-export type Planned = Declared & Step & {
-  /** The steps without which it must not run. */
-  readonly after: Planned[];
-};
-
-/** Reports what is wrong with a field of an object, or with the whole if `field` is empty. */
-export type Refuse = (one: Declared, field: string, message: string) => void;
+import type { Declared, Fields, Kind } from "./kind.ts";
 
 /** What the files say. */
 export interface Declaration {
+  /** All that they could declare. */
+  readonly kinds: readonly Kind[];
   readonly objects: readonly Declared[];
   readonly stack: string | undefined;
   /** Whether they are all of their stack, as far as one can tell. */
   readonly isWholeStack: boolean;
 }
 
-export function declaredIn(entries: readonly Entry[], input: Input, mistakes: string[]): Declaration {
+export function declaredIn(
+  entries: readonly Entry[],
+  kinds: readonly Kind[],
+  input: Input,
+  mistakes: string[],
+): Declaration {
   const found = new Map<string, Declared>();
-  const kinds = ["stack", ...KINDS.map(({ name }) => name)];
+  const kindNames = ["stack", ...kinds.map(({ name }) => name)];
   for (const { value, at } of entries) {
     const issues = new Issues();
     if (!new Field(issues, "", value).isTable) {
@@ -42,7 +32,7 @@ export function declaredIn(entries: readonly Entry[], input: Input, mistakes: st
       continue;
     }
     const { kind: word = "vm", name: text, $schema: _, ...fields } = value as Fields;
-    const kind = readChoice(new Field(issues, "kind", word), kinds) ?? "";
+    const kind = readChoice(new Field(issues, "kind", word), kindNames) ?? "";
     const name = new Field(issues, "name", text).text();
     const key = kind === "stack" ? kind : `${kind}/${name}`;
     const first = found.get(key);
@@ -66,5 +56,5 @@ export function declaredIn(entries: readonly Entry[], input: Input, mistakes: st
     mistakes.push('--adopt needs --stack, or a document with "kind: stack" and a name');
   }
   found.delete("stack");
-  return { objects: [...found.values()], stack, isWholeStack: own !== undefined };
+  return { kinds, objects: [...found.values()], stack, isWholeStack: own !== undefined };
 }

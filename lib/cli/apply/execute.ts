@@ -9,8 +9,7 @@ import { ExitCode } from "../core/exit_code.ts";
 import { shortFailure } from "../core/failure.ts";
 import { Printer } from "../output/printer.ts";
 import { sanitize } from "../output/sanitize.ts";
-import type { Planned } from "./declared.ts";
-import { idOf, PHASES, type Site } from "./kind.ts";
+import { idOf, PHASES, type Planned, type Site } from "./kind.ts";
 import type { StackLock } from "./lock.ts";
 import { LOG_MS } from "./meter.ts";
 

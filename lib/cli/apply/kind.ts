@@ -10,6 +10,7 @@ import type { Context } from "../core/command.ts";
 import type { Input } from "../core/input.ts";
 import type { Difference } from "../definition/diff.ts";
 import { Outages } from "./outages.ts";
+import type { Entry } from "./files.ts";
 
 /** An object as files write it, without its kind and name. */
 export type Fields = Readonly<Record<string, unknown>>;
@@ -124,6 +125,16 @@ export interface Kind {
   /** The route whose body has its fields, for the JSON Schema. */
   readonly put?: string;
   readonly open: (site: Site) => OpenKind;
+  /**
+   * Checks the state after the steps of all kinds, even if the files have no object of this one.
+   * @param flawed the declared objects that have a mistake, and so no step
+   */
+  readonly checkState?: (
+    steps: readonly Planned[],
+    flawed: ReadonlySet<string>,
+    site: Site,
+    refuse: Refuse,
+  ) => Promise<void>;
 }
 
 export const READS_AT_ONCE = 8;
@@ -170,3 +181,19 @@ export function diffFields(before: unknown, after: unknown, field = ""): Differe
   const isSame = !isItem && (before || undefined) === (after || undefined);
   return isSame ? [] : [{ field, before: text(before), after: text(after) }];
 }
+
+/** An object in a file. One that is pruned has no place there. */
+export interface Declared {
+  readonly kind: string;
+  readonly name: string;
+  readonly fields: Fields;
+  readonly at?: Entry["at"];
+}
+
+export type Planned = Declared & Step & {
+  /** The steps without which it must not run. */
+  readonly after: Planned[];
+};
+
+/** Reports what is wrong with a field of an object, or with the whole if `field` is empty. */
+export type Refuse = (one: Declared, field: string, message: string) => void;

@@ -2,9 +2,16 @@
 import { isAway, VirtxError } from "../../model/error.ts";
 import { forEachConcurrently } from "../../std/concurrently.ts";
 import { listed } from "../../std/listed.ts";
-import type { Declaration, Declared, Planned, Refuse } from "./declared.ts";
-import { idOf, READS_AT_ONCE, type Site, type Step } from "./kind.ts";
-import { KINDS } from "./kinds.ts";
+import type { Declaration } from "./declared.ts";
+import {
+  type Declared,
+  idOf,
+  type Planned,
+  READS_AT_ONCE,
+  type Refuse,
+  type Site,
+  type Step,
+} from "./kind.ts";
 import type { Meter } from "./meter.ts";
 import { checkWhole } from "./whole.ts";
 
@@ -48,7 +55,7 @@ export async function plan(
   const groups = new Map<string, Planned[]>();
   const deletions: Planned[][] = [];
   const undeclared: Declared[][] = [];
-  const kinds = KINDS.map(({ name, open }) => ({ kind: name, objects: open(site) }));
+  const kinds = declaration.kinds.map(({ name, open }) => ({ kind: name, objects: open(site) }));
   for (const { kind, objects } of kinds) {
     const own = declaration.objects.filter((one) => one.kind === kind);
     meter.begin(`Comparing ${kind}s`, own.length);

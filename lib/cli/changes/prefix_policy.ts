@@ -7,41 +7,11 @@ import type { Input } from "../core/input.ts";
 import { sanitize } from "../output/sanitize.ts";
 import { canAsk, confirm } from "./prompt.ts";
 
-/** Commands that lose no data or setting and stop no guest, even on the wrong object. */
-const HARMLESS: Readonly<Record<string, readonly string[]>> = {
-  vm: [
-    ...["list", "get", "disks", "export", "watch", "top", "wait", "log", "guest get", "screenshot", "screen"],
-    ...["create", "clone", "template", "backup", "export-ova", "import-ova", "dump", "console"],
-    ...["start", "resume", "migrate", "rescan", "sparsify", "guest set-time", "guest trim"],
-  ],
-  host: ["get", "top", "fence test", "mapping list"],
-  placement: ["explain"],
-  ha: ["enable"],
-  operation: ["list", "get", "wait"],
-  storage: ["list", "get", "check", "iscsi discover", "iscsi login", "iscsi rescan"],
-  snapshot: ["list", "create"],
-  backup: ["list", "download", "verify", "test", "screenshot", "files"],
-  trash: ["restore"],
-  event: ["tail"],
-  plan: [""],
-  audit: [""],
-};
-
-/** Commands that always ask before they do harm, so a prefix needs no second question. */
-const CONFIRMING: typeof HARMLESS = {
-  vm: ["delete", "kill", "reset"],
-  host: ["remove", "confirm-dead"],
-  ha: ["evict"],
-  snapshot: ["revert", "delete", "forget"],
-  backup: ["restore", "delete"],
-  trash: ["empty"],
-};
-
 /**
  * Commands that take a prefix under --compat even with --yes or --force, as in that version. Those that
  * delete or overwrite disks are left out.
  */
-const COMPAT: Readonly<Record<string, typeof HARMLESS>> = {
+const COMPAT: Readonly<Record<string, Readonly<Record<string, readonly string[]>>>> = {
   "0.1": {
     vm: ["stop", "restart", "kill", "pause", "console", "update", "edit", "register"],
     operation: ["cancel"],
@@ -51,10 +21,10 @@ const COMPAT: Readonly<Record<string, typeof HARMLESS>> = {
 
 /**
  * How a command treats a name that only matches as a prefix. Undefined if it needs full names. A command that
- * is not listed above counts as destructive: it asks on a terminal, and refuses in a script.
+ * declares no `safety` counts as destructive: it asks on a terminal, and refuses in a script.
  */
 export function prefixGuard(
-  { path: [noun = "", ...words] }: Pick<Command, "path">,
+  { path: [noun = "", ...words], safety }: Pick<Command, "path" | "safety">,
   input: Input,
   context: Pick<Context, "err" | "signal">,
 ): PrefixGuard | undefined {
@@ -64,10 +34,10 @@ export function prefixGuard(
   if (isOldWay && !input.flag("storage")) return announce;
   if (input.flag("yes") || input.flag("force")) return undefined;
 
-  const isHarmless = HARMLESS[noun]?.includes(verb) || input.flag("dry-run") ||
+  const isHarmless = safety === "harmless" || input.flag("dry-run") ||
     (noun === "host" && verb === "drain" && input.flag("status"));
   if (isHarmless) return () => {};
-  if (CONFIRMING[noun]?.includes(verb)) return announce;
+  if (safety === "confirming") return announce;
   if (isCompat(input, "0.2") && !input.flag("storage")) return announce;
   if (!canAsk(context)) return undefined;
   return async (match) => {

@@ -1,8 +1,9 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { Command } from "../core/command.ts";
 import { SELECTOR_FLAG, YES_FLAG } from "./common.ts";
+import type { CliFeature } from "../extension/feature.ts";
 
-export const APPLY_COMMANDS: readonly Command[] = [
+export const applyCommands = (features: readonly CliFeature[]): readonly Command[] => [
   {
     path: ["apply"],
     summary: "Make the cluster match files",
@@ -40,7 +41,10 @@ export const APPLY_COMMANDS: readonly Command[] = [
       { command: "virtx export | virtx apply - --dry-run", summary: "An export has no differences" },
       { command: "virtx apply site.yaml", summary: "Create or correct what the file declares" },
     ],
-    load: () => import("../run/apply.ts"),
+    async load() {
+      const { run } = await import("../run/apply.ts");
+      return { run: (context, input) => run(context, input, features) };
+    },
   },
   {
     path: ["export"],
@@ -62,7 +66,10 @@ export const APPLY_COMMANDS: readonly Command[] = [
       { command: "virtx export cluster", summary: "Everything, into the directory cluster" },
       { command: "virtx export --selector name=web", summary: "Print some VMs" },
     ],
-    load: () => import("../run/export.ts"),
+    async load() {
+      const { run } = await import("../run/export.ts");
+      return { run: (context, input) => run(context, input, features) };
+    },
   },
   {
     path: ["schema"],

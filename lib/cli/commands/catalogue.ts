@@ -1,11 +1,10 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import type { Catalogue, Noun } from "../core/command.ts";
+import type { Catalogue, Command, Noun } from "../core/command.ts";
 import { CA_COMMANDS } from "./ca.ts";
 import { CLUSTER_COMMANDS, EVENT_COMMANDS } from "./cluster.ts";
 import { COMMON_FLAGS } from "./common.ts";
 import { withDryRun } from "./dry_run.ts";
-import { CONFIG_COMMANDS, GENERAL_COMMANDS } from "./general.ts";
-import { HA_COMMANDS } from "../../features/ha/cli/commands.ts";
+import { CONFIG_COMMANDS, generalCommands } from "./general.ts";
 import { HOST_COMMANDS } from "./host.ts";
 import { IMAGE_COMMANDS } from "./image.ts";
 import { LEASE_COMMANDS } from "./lease.ts";
@@ -14,19 +13,18 @@ import {
   HOST_MAINTENANCE_COMMANDS,
   PLACEMENT_COMMANDS,
 } from "./maintenance.ts";
-import { FIREWALL_COMMANDS, NETWORK_COMMANDS } from "../../features/networks/cli/commands.ts";
 import { OIDC_COMMANDS } from "./oidc.ts";
 import { OPERATION_COMMANDS } from "./operation.ts";
 import { PRESET_COMMANDS } from "./preset.ts";
-import { NOTIFY_COMMANDS, PROBLEM_COMMANDS } from "./problem.ts";
+import { PROBLEM_COMMANDS } from "./problem.ts";
 import { SECRET_COMMANDS } from "./secret.ts";
-import { BACKUP_COMMANDS } from "../../features/backups/cli/commands.ts";
-import { BACKUP_JOB_COMMANDS } from "../../features/backups/cli/job_commands.ts";
 import { SNAPSHOT_COMMANDS } from "./snapshot.ts";
 import { STORAGE_COMMANDS } from "./storage.ts";
 import { TOKEN_COMMANDS } from "./token.ts";
 import { TRASH_COMMANDS } from "./trash.ts";
 import { VM_COMMANDS } from "./vm.ts";
+import type { CliFeature } from "../extension/feature.ts";
+import { inserted } from "../../std/inserted.ts";
 
 const NOUNS: readonly Noun[] = [
   {
@@ -41,11 +39,6 @@ const NOUNS: readonly Noun[] = [
   },
   { name: "placement", summary: "Which hosts can run a VM, and why", commands: PLACEMENT_COMMANDS },
   {
-    name: "ha",
-    summary: "High availability: automatic failover and restart of VMs",
-    commands: HA_COMMANDS.map(withDryRun),
-  },
-  {
     name: "operation",
     summary: "Tasks and their results",
     commands: OPERATION_COMMANDS,
@@ -55,17 +48,10 @@ const NOUNS: readonly Noun[] = [
     summary: "Storage pools and LUNs: capacity, health and usage",
     commands: STORAGE_COMMANDS,
   },
-  { name: "network", summary: "Managed networks: overlays, VLANs and bridges", commands: NETWORK_COMMANDS },
-  { name: "firewall", summary: "Firewall groups for VMs on managed networks", commands: FIREWALL_COMMANDS },
   {
     name: "snapshot",
     summary: "VM snapshots and rollback",
     commands: SNAPSHOT_COMMANDS,
-  },
-  {
-    name: "backup",
-    summary: "VM backups; make one with backup create or vm backup",
-    commands: [...BACKUP_COMMANDS, ...BACKUP_JOB_COMMANDS],
   },
   { name: "image", summary: "Disk images and templates", commands: IMAGE_COMMANDS },
   { name: "preset", summary: "Named flags for new VMs", commands: PRESET_COMMANDS },
@@ -83,7 +69,6 @@ const NOUNS: readonly Noun[] = [
   { name: "token", summary: "API tokens, with roles, scopes and quotas", commands: TOKEN_COMMANDS },
   { name: "ca", summary: "The cluster's certificate authority", commands: CA_COMMANDS },
   { name: "problem", summary: "What is wrong in the cluster", commands: PROBLEM_COMMANDS },
-  { name: "notify", summary: "Notifications by mail and webhook", commands: NOTIFY_COMMANDS },
   { name: "event", summary: "Live cluster events", commands: EVENT_COMMANDS },
   {
     name: "cluster",
@@ -102,9 +87,19 @@ const NOUNS: readonly Noun[] = [
   },
 ];
 
-export const CATALOGUE: Catalogue = {
-  nouns: NOUNS,
-  general: GENERAL_COMMANDS,
-  all: [...NOUNS.flatMap(({ commands }) => commands), ...GENERAL_COMMANDS],
-  commonFlags: COMMON_FLAGS,
-};
+/** The commands of the core and of the features. */
+export function catalogueOf(features: readonly CliFeature[]): Catalogue {
+  const additions = Map.groupBy(
+    features.flatMap(({ commands = [] }) => commands),
+    ({ path }) => path.length > 1 ? path[0] : "",
+  );
+  const extended = (noun: string, commands: readonly Command[]): readonly Command[] =>
+    inserted(commands, additions.get(noun) ?? [], ({ path }) => path.join(" "));
+  const nouns = inserted(NOUNS, features.flatMap(({ nouns = [] }) => nouns), ({ name }) => name)
+    .map((noun) => ({ ...noun, commands: extended(noun.name, noun.commands) }));
+  const unknown = additions.keys().find((noun) => noun !== "" && !nouns.some(({ name }) => name === noun));
+  if (unknown) throw new Error(`There is no command group "${unknown}"`);
+  const general = extended("", generalCommands(features));
+  const all = [...nouns.flatMap(({ commands }) => commands), ...general];
+  return { nouns, general, all, commonFlags: COMMON_FLAGS };
+}

@@ -85,6 +85,7 @@ export const CLUSTER_COMMANDS: readonly Command[] = [
   },
   {
     path: ["cluster", "recertify"],
+    synonyms: ["cluster rotate-ca"],
     summary: "Rotate the cluster CA and all host certificates",
     description:
       "For a CA key that may be compromised. VMs and requests are not interrupted. The hosts first " +
@@ -111,6 +112,7 @@ export const CLUSTER_COMMANDS: readonly Command[] = [
 export const EVENT_COMMANDS: readonly Command[] = [
   {
     path: ["event", "tail"],
+    safety: "harmless",
     summary: "Follow cluster events",
     description:
       "Prints one line for each change of a host, a VM or an operation, until Ctrl-C. If the server " +

@@ -1,11 +1,13 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { Command } from "../core/command.ts";
-import { APPLY_COMMANDS } from "./apply.ts";
+import { applyCommands } from "./apply.ts";
 import { PLAN_COMMAND } from "./maintenance.ts";
+import type { CliFeature } from "../extension/feature.ts";
 
 export const CONFIG_COMMANDS: readonly Command[] = [
   {
     path: ["config", "show"],
+    synonyms: ["config list"],
     summary: "Show the profiles, and the server that would be asked",
     description:
       "Profiles are in ~/.config/virtx/config.toml (or in the file that VIRTX_CONFIG names). The " +
@@ -47,11 +49,12 @@ export const CONFIG_COMMANDS: readonly Command[] = [
 ];
 
 /** Commands that are named by one word. */
-export const GENERAL_COMMANDS: readonly Command[] = [
-  ...APPLY_COMMANDS,
+export const generalCommands = (features: readonly CliFeature[]): readonly Command[] => [
+  ...applyCommands(features),
   PLAN_COMMAND,
   {
     path: ["audit"],
+    safety: "harmless",
     summary: "Show the audit log: who changed what, and who was denied",
     description:
       "Each host records every change, with the user, the address and the result, and every request that " +
@@ -144,33 +147,6 @@ export const GENERAL_COMMANDS: readonly Command[] = [
     load: () => import("../run/access/whoami.ts"),
   },
   {
-    path: ["simulate"],
-    summary: "Show what high availability would do after faults",
-    description:
-      "It runs the code that decides on each host against a model of sanlock, in virtual time. It needs no " +
-      "cluster, and changes nothing. A scenario in YAML has hosts, VMs and events, such as power-cut, " +
-      "network-cut and storage-cut. The timeline marks these with >. A start takes 3 s in the model, and " +
-      "the boot of the guest is not counted. Exits with 1 if a safety guarantee is violated, as without " +
-      "a watchdog.",
-    arguments: [{
-      name: "file",
-      summary: "The scenario, or - for standard input",
-      kind: "file",
-      optional: true,
-    }],
-    flags: [{ name: "example", summary: "Print a scenario that explains all fields and events" }],
-    examples: [
-      { command: "virtx simulate --example > faults.yaml", summary: "A scenario to edit" },
-      { command: "virtx simulate faults.yaml", summary: "What happens when" },
-      {
-        command:
-          "echo '{hosts: [a, b], vms: [{name: db, host: a}], events: [{at: 5s, what: power-cut, host: a}]}' | virtx simulate -",
-        summary: "One of two hosts loses its power",
-      },
-    ],
-    load: () => import("../../features/ha/cli/simulate.ts"),
-  },
-  {
     path: ["completion"],
     summary: "Print a shell completion script",
     description: "Install it for your shell:\n\n" +
@@ -204,6 +180,7 @@ export const GENERAL_COMMANDS: readonly Command[] = [
   },
   {
     path: ["licences"],
+    synonyms: ["licenses"],
     summary: "Print the licences of everything in this executable",
     examples: [{ command: "virtx licences | more", summary: "Read them" }],
     load: () => import("../run/licences.ts"),

@@ -83,6 +83,7 @@ export const MAPPING_COMMANDS: readonly Command[] = [
   },
   {
     path: ["host", "mapping", "list"],
+    safety: "harmless",
     summary: "List the resource mappings for passthrough",
     arguments: [{ ...HOST, optional: true, summary: "Only those of this host" }],
     examples: [{ command: "virtx host mapping list", summary: "Those of all active hosts" }],
@@ -90,6 +91,7 @@ export const MAPPING_COMMANDS: readonly Command[] = [
   },
   {
     path: ["host", "mapping", "delete"],
+    synonyms: ["host mapping remove"],
     summary: "Remove a resource mapping",
     description: "Running guests keep it.",
     arguments: [HOST, NAME],

@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { Command } from "../core/command.ts";
 import { HOST, YES_FLAG } from "./common.ts";
-import { FENCING_COMMANDS } from "../../features/ha/cli/fence_commands.ts";
 import { MAPPING_COMMANDS } from "./hardware.ts";
 
 export const HOST_COMMANDS: readonly Command[] = [
@@ -39,6 +38,7 @@ export const HOST_COMMANDS: readonly Command[] = [
   },
   {
     path: ["host", "get"],
+    safety: "harmless",
     summary: "Show everything about a host",
     description: "Shows its hardware and state, the use of its memory and CPUs, and its VMs.",
     arguments: [HOST],
@@ -50,6 +50,7 @@ export const HOST_COMMANDS: readonly Command[] = [
   },
   {
     path: ["host", "top"],
+    safety: "harmless",
     summary: "Watch the resource use of hosts and VMs",
     description:
       "On a terminal, updates in place until Ctrl-C; to a pipe, prints once. With a host, shows its " +
@@ -85,6 +86,7 @@ export const HOST_COMMANDS: readonly Command[] = [
   },
   {
     path: ["host", "remove"],
+    safety: "confirming",
     summary: "Remove a host that will not come back",
     description:
       "An unreachable host stays in all lists with its VMs until you remove it, even if Serf has forgotten " +
@@ -115,6 +117,5 @@ export const HOST_COMMANDS: readonly Command[] = [
     ],
     load: () => import("../run/host/host_remove.ts"),
   },
-  ...FENCING_COMMANDS,
   ...MAPPING_COMMANDS,
 ];

@@ -13,6 +13,7 @@ export const IMAGE_COMMANDS: readonly Command[] = [
   },
   {
     path: ["image", "add"],
+    synonyms: ["image import"],
     summary: "Add an image from a URL or a file",
     description:
       "It may be qcow2, raw, VMDK, VDI, VHD, VHDX, or an OVA with one disk, also compressed with gzip, " +
@@ -50,6 +51,7 @@ export const IMAGE_COMMANDS: readonly Command[] = [
   },
   {
     path: ["image", "delete"],
+    synonyms: ["image remove"],
     summary: "Delete an image permanently",
     description:
       "VMs with copies of it keep them. It is refused while a disk is linked to it, even from the trash.",

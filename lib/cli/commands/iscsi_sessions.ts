@@ -20,6 +20,7 @@ const load = (verb: "login" | "rescan" | "logout") => async () =>
 export const ISCSI_SESSION_COMMANDS: readonly Command[] = [
   {
     path: ["storage", "iscsi", "login"],
+    safety: "harmless",
     summary: "Log all hosts in to an iSCSI target (kernel initiator)",
     description:
       "Its LUNs then are block devices of the hosts, also after a boot; virtx storage allow gives them to " +
@@ -32,6 +33,7 @@ export const ISCSI_SESSION_COMMANDS: readonly Command[] = [
   },
   {
     path: ["storage", "iscsi", "rescan"],
+    safety: "harmless",
     summary: "Rescan iSCSI sessions on all hosts for new and resized LUNs",
     flags: [HOSTS],
     examples: [{ command: "virtx storage iscsi rescan", summary: "After a LUN was added or enlarged" }],

@@ -148,6 +148,7 @@ export const CLUSTER_MAINTENANCE_COMMANDS: readonly Command[] = [
 export const PLACEMENT_COMMANDS: readonly Command[] = [
   {
     path: ["placement", "explain"],
+    safety: "harmless",
     summary: "Rank the hosts for a VM, and explain why others are excluded",
     description:
       "Checks memory, CPUs, networks, storage, maintenance and the VM's rules. vm migrate --dry-run also " +
@@ -165,6 +166,7 @@ export const PLACEMENT_COMMANDS: readonly Command[] = [
 
 export const PLAN_COMMAND: Command = {
   path: ["plan"],
+  safety: "harmless",
   summary: "Show what would not fit if hosts were lost, or VMs added",
   description:
     "Changes nothing. Without flags it tries the loss of each host (N+1). VMs that are off keep their " +

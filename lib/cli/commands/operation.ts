@@ -5,6 +5,7 @@ import { OPERATION } from "./common.ts";
 export const OPERATION_COMMANDS: readonly Command[] = [
   {
     path: ["operation", "list"],
+    safety: "harmless",
     summary: "List operations and their results",
     description:
       "Operations are kept for a day. All hosts are asked, and those that do not answer are named.",
@@ -27,6 +28,7 @@ export const OPERATION_COMMANDS: readonly Command[] = [
   },
   {
     path: ["operation", "get"],
+    safety: "harmless",
     summary: "Show everything about an operation",
     arguments: [OPERATION],
     examples: [
@@ -36,6 +38,7 @@ export const OPERATION_COMMANDS: readonly Command[] = [
   },
   {
     path: ["operation", "wait"],
+    safety: "harmless",
     summary: "Wait until operations have ended, and show their results",
     arguments: [{ ...OPERATION, many: true, summary: "Their ids, or unique prefixes of them" }],
     examples: [

@@ -26,6 +26,7 @@ export const PRESET_COMMANDS: readonly Command[] = [
   },
   {
     path: ["preset", "delete"],
+    synonyms: ["preset remove"],
     summary: "Delete a preset",
     arguments: [{ name: "name", summary: "Its name", kind: "preset" }],
     examples: [{ command: "virtx preset delete small", summary: "Its VMs stay as they are" }],

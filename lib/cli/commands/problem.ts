@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { Command } from "../core/command.ts";
 
-const SEVERITY = { name: "severity", value: "<level>", choices: ["critical", "warning", "info"] };
+export const SEVERITY = { name: "severity", value: "<level>", choices: ["critical", "warning", "info"] };
 
 export const PROBLEM_COMMANDS: readonly Command[] = [
   {
@@ -11,74 +11,5 @@ export const PROBLEM_COMMANDS: readonly Command[] = [
     flags: [{ ...SEVERITY, summary: "Only this severity and worse" }],
     examples: [{ command: "virtx problem list", summary: "The worst first" }],
     load: () => import("../run/problem_list.ts"),
-  },
-];
-
-export const NOTIFY_COMMANDS: readonly Command[] = [
-  {
-    path: ["notify", "add"],
-    summary: "Send problems, failovers and failed backups by mail or to a webhook",
-    description:
-      "smtp:// requires STARTTLS (port 587), and smtps:// uses TLS (port 465). An https:// or http:// " +
-      "URL is a webhook, whose signing key is printed once.",
-    arguments: [
-      { name: "name", summary: "A name for the target", kind: "word" },
-      { name: "url", summary: "The mail server or the webhook", kind: "word" },
-    ],
-    flags: [
-      { name: "to", value: "<address>", repeat: true, summary: "A mail recipient" },
-      { name: "from", value: "<address>", summary: "The mail sender (default: the first recipient)" },
-      { name: "user", value: "<name>", summary: "The SMTP login; asks for the password" },
-      { name: "file", value: "<file>", kind: "file", summary: "Read the password from this file" },
-      { name: "plaintext", summary: "Send mail without TLS, to a local relay (port 25)" },
-      {
-        name: "trust",
-        value: "<file>",
-        kind: "file",
-        summary: "The receiver's private CA, or its self-signed certificate",
-      },
-      {
-        name: "format",
-        value: "<format>",
-        choices: ["generic", "slack", "teams", "discord", "ntfy"],
-        summary: "The body of a webhook (default: generic, except at the URLs of Slack and Discord)",
-      },
-      { ...SEVERITY, summary: "Only this severity and worse (default: warning)" },
-      {
-        name: "only",
-        value: "<code>",
-        repeat: true,
-        summary: "Only these problem codes, such as 'backup_*'",
-      },
-      { name: "except", value: "<code>", repeat: true, summary: "Not these problem codes" },
-    ],
-    examples: [
-      { command: "virtx notify add ops smtp://mail.example.org --to ops@example.org", summary: "By mail" },
-      {
-        command: "virtx notify add pager https://example.org/hook --severity critical",
-        summary: "To a webhook",
-      },
-    ],
-    load: () => import("../../features/notifications/cli/notify_add.ts"),
-  },
-  {
-    path: ["notify", "list"],
-    summary: "List the notification targets",
-    examples: [{ command: "virtx notify list", summary: "With their filters" }],
-    load: () => import("../../features/notifications/cli/notify_list.ts"),
-  },
-  {
-    path: ["notify", "test"],
-    summary: "Send a test notification",
-    arguments: [{ name: "name", summary: "The target", kind: "word" }],
-    examples: [{ command: "virtx notify test ops", summary: "Fails unless the receiver accepts it" }],
-    load: () => import("../../features/notifications/cli/notify_check.ts"),
-  },
-  {
-    path: ["notify", "delete"],
-    summary: "Delete notification targets",
-    arguments: [{ name: "name", summary: "The targets", kind: "word", many: true }],
-    examples: [{ command: "virtx notify delete ops", summary: "Also discards its queue" }],
-    load: () => import("../../features/notifications/cli/notify_delete.ts"),
   },
 ];

@@ -52,6 +52,7 @@ export const SECRET_COMMANDS: readonly Command[] = [
   },
   {
     path: ["secret", "delete"],
+    synonyms: ["secret remove"],
     summary: "Delete secrets",
     description: "A secret that VMs use is deleted only with --force. Running guests keep its value.",
     arguments: [{ name: "secret", summary: "Names", kind: "word", many: true }],

@@ -7,6 +7,7 @@ const NAME: Argument = { name: "name", summary: "The name of the snapshot", kind
 export const SNAPSHOT_COMMANDS: readonly Command[] = [
   {
     path: ["snapshot", "list"],
+    safety: "harmless",
     summary: "List the snapshots of a VM",
     description: "A star marks the parent of the VM's current state.",
     arguments: [VM],
@@ -15,6 +16,8 @@ export const SNAPSHOT_COMMANDS: readonly Command[] = [
   },
   {
     path: ["snapshot", "create"],
+    synonyms: ["vm snapshot"],
+    safety: "harmless",
     summary: "Take a snapshot of a running or stopped VM",
     description:
       "It has the VM's disk files and UEFI variables, but not its definition. A guest with an agent is " +
@@ -36,6 +39,8 @@ export const SNAPSHOT_COMMANDS: readonly Command[] = [
   },
   {
     path: ["snapshot", "revert"],
+    synonyms: ["snapshot rollback", "snapshot restore"],
+    safety: "confirming",
     summary: "Roll a VM back to a snapshot",
     description:
       "What the VM has written since its last snapshot is lost permanently; take another one first to keep " +
@@ -56,6 +61,8 @@ export const SNAPSHOT_COMMANDS: readonly Command[] = [
   },
   {
     path: ["snapshot", "delete"],
+    synonyms: ["snapshot remove"],
+    safety: "confirming",
     summary: "Delete a snapshot, even while its VM runs",
     description: "The VM and its other snapshots keep their data.\n\n" +
       "Cost: what was written after the snapshot is merged into its files, which needs up to that much " +
@@ -68,6 +75,7 @@ export const SNAPSHOT_COMMANDS: readonly Command[] = [
   },
   {
     path: ["snapshot", "forget"],
+    safety: "confirming",
     summary: "Discard the metadata of snapshots that were modified externally",
     description:
       "If virsh has merged or removed the overlays of a disk, virtxd no longer touches the VM's snapshots. " +

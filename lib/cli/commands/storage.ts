@@ -11,11 +11,12 @@ const DEVICES: Argument = {
   many: true,
 };
 
-const LUN: Argument = { name: "lun", summary: "Its WWN, path or UUID", kind: "storage" };
+export const LUN: Argument = { name: "lun", summary: "Its WWN, path or UUID", kind: "storage" };
 
 export const STORAGE_COMMANDS: readonly Command[] = [
   {
     path: ["storage", "list"],
+    safety: "harmless",
     summary: "List storage pools and LUNs",
     description:
       "Pools are the storage at /vms, each file system that is mounted below /vms/ds, and LUNs that were " +
@@ -34,6 +35,7 @@ export const STORAGE_COMMANDS: readonly Command[] = [
   },
   {
     path: ["storage", "get"],
+    safety: "harmless",
     summary: "Show everything about a pool or a LUN",
     description: "Shows how each host sees it, which VMs have disks there, and harmful mount options.",
     arguments: [{
@@ -81,6 +83,7 @@ export const STORAGE_COMMANDS: readonly Command[] = [
   },
   {
     path: ["storage", "check"],
+    safety: "harmless",
     summary: "Check on every host that the file pools work, and are shared",
     description:
       "Each host writes a small file, reads it back and locks it. Then it has to find the files and the locks " +
@@ -174,16 +177,6 @@ export const STORAGE_COMMANDS: readonly Command[] = [
     load: () => import("../run/storage/storage_assign.ts"),
   },
   {
-    path: ["storage", "fence"],
-    summary: "Fence a LUN with SCSI reservations, so that only its guest's host can write",
-    description:
-      "This uses persistent reservations, and works from the next start of the VM on. It stops a host that " +
-      "was frozen while another one took its VM over. It is not for LUNs that guests share or reserve themselves.",
-    arguments: [LUN, { name: "state", summary: "on or off", kind: "word", choices: ["on", "off"] }],
-    examples: [{ command: "virtx storage fence 600a098038303053 on", summary: "Beside the lease" }],
-    load: () => import("../../features/ha/cli/storage_fence.ts"),
-  },
-  {
     path: ["storage", "wipe"],
     summary: "Destroy all data on a LUN",
     description:
@@ -212,6 +205,7 @@ export const STORAGE_COMMANDS: readonly Command[] = [
   },
   {
     path: ["storage", "iscsi", "discover"],
+    safety: "harmless",
     summary: "List the LUNs of an iSCSI portal, and the VMs that have them",
     description:
       "A host logs in to the portal and to each of its targets, and changes nothing there. PATH is what " +

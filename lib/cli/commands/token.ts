@@ -89,6 +89,7 @@ export const TOKEN_COMMANDS: readonly Command[] = [
   },
   {
     path: ["token", "revoke"],
+    synonyms: ["token delete", "token remove"],
     summary: "Revoke tokens",
     description: "Within 5 s all hosts reject its users and close their consoles.",
     arguments: [{ name: "token", summary: "Names or ids", kind: "token", many: true }],

@@ -24,6 +24,7 @@ export const TRASH_COMMANDS: readonly Command[] = [
   },
   {
     path: ["trash", "restore"],
+    safety: "harmless",
     summary: "Restore deleted VMs and disks, or undo a restore in place",
     description:
       "A deleted VM is defined again with its disks, UEFI variables and TPM state, unless a VM with its UUID " +
@@ -53,6 +54,7 @@ export const TRASH_COMMANDS: readonly Command[] = [
   },
   {
     path: ["trash", "empty"],
+    safety: "confirming",
     summary: "Permanently delete entries from the trash",
     description:
       "On a terminal you are asked to confirm. If the trash holds a different file than the one that " +

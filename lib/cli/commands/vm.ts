@@ -10,6 +10,7 @@ import { VM_RUN_COMMANDS } from "./vm_run.ts";
 const VM_VIEW_COMMANDS: readonly Command[] = [
   {
     path: ["vm", "list"],
+    safety: "harmless",
     summary: "List the VMs of the cluster",
     description:
       "Works with any server, even while some hosts are unreachable. If the host of a VM is unreachable, " +
@@ -70,6 +71,7 @@ const VM_VIEW_COMMANDS: readonly Command[] = [
   },
   {
     path: ["vm", "get"],
+    safety: "harmless",
     summary: "Show everything about a VM",
     description:
       "Shows its definition, state and metrics, and the last operation of each kind. -o json and -o yaml " +
@@ -93,6 +95,7 @@ const VM_VIEW_COMMANDS: readonly Command[] = [
   },
   {
     path: ["vm", "watch"],
+    safety: "harmless",
     summary: "Follow the states of VMs",
     description:
       "On a terminal, updates the list in place until Ctrl-C. To a pipe, or with -o json, prints one " +
@@ -106,6 +109,7 @@ const VM_VIEW_COMMANDS: readonly Command[] = [
   },
   {
     path: ["vm", "top"],
+    safety: "harmless",
     summary: "Watch the CPU, memory, disk and network usage of guests",
     description:
       "Shows all guests, the busiest first, or the last hour of one VM. 100 % is one whole CPU. Hosts measure " +
@@ -130,6 +134,7 @@ const VM_VIEW_COMMANDS: readonly Command[] = [
   },
   {
     path: ["vm", "wait"],
+    safety: "harmless",
     summary: "Wait until VMs are in a state",
     description: "Exits with 75 if that takes longer than --timeout.",
     arguments: [{ ...VM, many: true }],
@@ -149,6 +154,8 @@ const VM_VIEW_COMMANDS: readonly Command[] = [
   },
   {
     path: ["vm", "log"],
+    synonyms: ["vm logs"],
+    safety: "harmless",
     summary: "Show the operations on a VM",
     description: "Shows the operations of the last day from all hosts, the latest first.",
     arguments: [VM],
@@ -167,7 +174,6 @@ const ORDER: readonly string[] = [
   "edit",
   "clone",
   "template",
-  "backup",
   "disks",
   "move-disk",
   "sparsify",

@@ -4,16 +4,7 @@ import { WATCHDOG_ACTIONS } from "../../model/guest_watchdog.ts";
 import { IO_ERROR_POLICIES } from "../../model/io_error_policy.ts";
 import { APPLY_MODES } from "../../model/live_edit.ts";
 import type { Argument, Command, Flag } from "../core/command.ts";
-import {
-  EXCLUDE_FLAG,
-  FORCE_AFTER_FLAG,
-  FORCE_FLAG,
-  SELECTOR_FLAG,
-  VM,
-  VMS,
-  WAIT_FLAGS,
-  YES_FLAG,
-} from "./common.ts";
+import { FORCE_AFTER_FLAG, FORCE_FLAG, SELECTOR_FLAG, VM, VMS, WAIT_FLAGS, YES_FLAG } from "./common.ts";
 import { MACHINE_FLAGS } from "./hardware.ts";
 
 const FILE_FLAG: Flag = {
@@ -213,6 +204,7 @@ const APPLY: Flag = {
 export const VM_DEFINITION_COMMANDS: readonly Command[] = [
   {
     path: ["vm", "create"],
+    safety: "harmless",
     summary: "Create a VM from flags or a definition",
     description:
       "A name, memory and a disk are enough. A definition can also come from a JSON, YAML or TOML " +
@@ -268,6 +260,7 @@ export const VM_DEFINITION_COMMANDS: readonly Command[] = [
   },
   {
     path: ["vm", "clone"],
+    safety: "harmless",
     summary: "Clone a running or stopped VM, with its disks",
     description:
       "The clone is made on the same host, and does not depend on the original. It has the same hardware and " +
@@ -289,6 +282,7 @@ export const VM_DEFINITION_COMMANDS: readonly Command[] = [
   },
   {
     path: ["vm", "template"],
+    safety: "harmless",
     summary: "Create a template from a stopped VM",
     description:
       "A template is an image with all disks of the VM, its definition and its UEFI variables. It never " +
@@ -299,30 +293,6 @@ export const VM_DEFINITION_COMMANDS: readonly Command[] = [
     flags: WAIT_FLAGS,
     examples: [{ command: "virtx vm template web2 web", summary: "Then: vm create --template web --linked" }],
     load: () => import("../run/vm/vm_template.ts"),
-  },
-  {
-    path: ["vm", "backup"],
-    summary: "Back up running or stopped VMs",
-    description:
-      "A backup has the disks at one instant, the definition and the UEFI variables. A guest with an agent " +
-      "is frozen for that instant. Use a pool on other hardware than the disks. virtx backup lists and " +
-      "restores them.\n\n" +
-      "Cost: backups of a running guest's qcow2 files are incremental, based on the last one in the " +
-      "pool. Otherwise a full backup is made, and the reason is shown. The guest writes more slowly " +
-      "meanwhile. A backup to another pool is staged in the disk's own.\n\n" +
-      "Blocks: snapshots and changes of disks meanwhile. A migration or a drain waits until the " +
-      "deadline, and then ends the backup. A stop, or the start of a VM that was off, ends it at once.",
-    arguments: [VMS],
-    flags: [
-      { name: "pool", value: "<pool>", kind: "storage", summary: "The target file pool (default: /vms)" },
-      { name: "full", summary: "Copy everything" },
-      EXCLUDE_FLAG,
-      { name: "deadline", value: "<time>", summary: "How long a migration waits for it (default: 1m)" },
-      SELECTOR_FLAG,
-      ...WAIT_FLAGS,
-    ],
-    examples: [{ command: "virtx vm backup web2", summary: "Into the main pool" }],
-    load: () => import("../../features/backups/cli/vm_backup.ts"),
   },
   {
     path: ["vm", "move-disk"],
@@ -345,6 +315,7 @@ export const VM_DEFINITION_COMMANDS: readonly Command[] = [
   },
   {
     path: ["vm", "disks"],
+    safety: "harmless",
     summary: "Show the storage usage of VM disks",
     description: "The largest come first. Without a name or a selector, the disks of all VMs are measured.",
     arguments: [VMS],
@@ -354,6 +325,7 @@ export const VM_DEFINITION_COMMANDS: readonly Command[] = [
   },
   {
     path: ["vm", "sparsify"],
+    safety: "harmless",
     summary: "Reclaim zeroed space in thin disks",
     description:
       "The VM must be off. All data of its disks is read once, and no further space is needed. It blocks " +
@@ -418,6 +390,7 @@ export const VM_DEFINITION_COMMANDS: readonly Command[] = [
   },
   {
     path: ["vm", "export-ova"],
+    safety: "harmless",
     summary: "Export a stopped VM and its disks to an OVA",
     description: "The file has the disks, CDs, UEFI variables and settings. It lacks snapshots.",
     arguments: [VM, OVA],
@@ -430,6 +403,7 @@ export const VM_DEFINITION_COMMANDS: readonly Command[] = [
   },
   {
     path: ["vm", "import-ova"],
+    safety: "harmless",
     summary: "Import a VM from VMware, VirtualBox, Proxmox or an OVA",
     description: "Reads an OVA, an .ovf or .vmx file or its folder, or a Proxmox backup (.vma). " +
       "Its disks are copied, flags override its settings, and whatever is not imported is listed.\n\n" +
@@ -541,6 +515,7 @@ export const VM_DEFINITION_COMMANDS: readonly Command[] = [
   },
   {
     path: ["vm", "export"],
+    safety: "harmless",
     summary: "Print the definition of a VM, as vm create takes it",
     description:
       "The definition is complete except for the content of the disks. Keep it, or create the VM again " +
@@ -563,6 +538,7 @@ export const VM_DEFINITION_COMMANDS: readonly Command[] = [
   },
   {
     path: ["vm", "delete"],
+    safety: "confirming",
     summary: "Delete VMs",
     description: "A VM must be off, unless you use --stop, --force or --force-after. " +
       "Disks and UEFI variables are kept, unless you use --storage. On a terminal you are asked to " +

@@ -41,6 +41,7 @@ export const VM_GUEST_COMMANDS: readonly Command[] = [
   },
   {
     path: ["vm", "guest", "get"],
+    safety: "harmless",
     summary: "Show the addresses, OS, users and file systems of a guest",
     description:
       "qemu-guest-agent in the guest reports them. Without it, you see the addresses that the host has " +
@@ -79,6 +80,7 @@ export const VM_GUEST_COMMANDS: readonly Command[] = [
   },
   {
     path: ["vm", "guest", "set-time"],
+    safety: "harmless",
     summary: "Set the clock of a guest to that of its host",
     description: `A guest's clock is behind after a long pause. ${NEEDS_AGENT}`,
     arguments: [VM],
@@ -87,6 +89,7 @@ export const VM_GUEST_COMMANDS: readonly Command[] = [
   },
   {
     path: ["vm", "guest", "trim"],
+    safety: "harmless",
     summary: "Trim a guest's file systems to reclaim storage space",
     description: `This only works for disks with discard=yes. ${NEEDS_AGENT}`,
     arguments: [VM],

@@ -17,6 +17,7 @@ const { short: _short, ...MIGRATE_SELECTOR } = SELECTOR_FLAG;
 export const VM_RUN_COMMANDS: readonly Command[] = [
   {
     path: ["vm", "start"],
+    safety: "harmless",
     summary: "Start VMs",
     description:
       "A VM starts on its host. If that host is in maintenance, lacks the memory, or is forbidden by the " +
@@ -59,6 +60,7 @@ export const VM_RUN_COMMANDS: readonly Command[] = [
   },
   {
     path: ["vm", "stop"],
+    synonyms: ["vm shutdown"],
     summary: "Shut VMs down",
     description:
       "Asks the guest to shut down, by its agent and its power button (ACPI), and waits until it is off. A " +
@@ -104,6 +106,7 @@ export const VM_RUN_COMMANDS: readonly Command[] = [
   },
   {
     path: ["vm", "kill"],
+    safety: "confirming",
     summary: "Stop VMs at once, like a power failure",
     description: "Sends SIGKILL to QEMU. Data that the guest has not written to its disks yet is lost.",
     arguments: [VMS],
@@ -113,6 +116,7 @@ export const VM_RUN_COMMANDS: readonly Command[] = [
   },
   {
     path: ["vm", "dump"],
+    safety: "harmless",
     summary: "Dump a guest's memory to a file on its host",
     description:
       "The guest is paused meanwhile. The file is an ELF core for crash or gdb, in /var/lib/virtxd/dumps. It has " +
@@ -125,6 +129,7 @@ export const VM_RUN_COMMANDS: readonly Command[] = [
   },
   {
     path: ["vm", "reset"],
+    safety: "confirming",
     summary: "Reset VMs at once, like their reset button",
     description:
       "Data that the guest has not written to its disks yet is lost. vm restart asks the guest first.",
@@ -163,6 +168,7 @@ export const VM_RUN_COMMANDS: readonly Command[] = [
   },
   {
     path: ["vm", "resume"],
+    safety: "harmless",
     summary: "Resume paused VMs",
     arguments: [VMS],
     flags: BULK,
@@ -171,6 +177,7 @@ export const VM_RUN_COMMANDS: readonly Command[] = [
   },
   {
     path: ["vm", "rescan"],
+    safety: "harmless",
     summary: "Notify a running VM that its LUNs were resized",
     description:
       "First enlarge the LUN on its storage system. This works for iSCSI disks, and for block devices " +
@@ -181,6 +188,7 @@ export const VM_RUN_COMMANDS: readonly Command[] = [
   },
   {
     path: ["vm", "migrate"],
+    safety: "harmless",
     summary: "Migrate VMs to another host",
     description:
       "A running VM keeps running while it moves (live migration). Of a VM that is off, only the " +
@@ -233,6 +241,7 @@ export const VM_RUN_COMMANDS: readonly Command[] = [
   },
   {
     path: ["vm", "console"],
+    safety: "harmless",
     summary: "Use the serial console of a VM",
     description:
       "Connects your terminal to the guest's serial console, on whichever host the VM is. ^] (Ctrl and " +
@@ -265,6 +274,8 @@ export const VM_RUN_COMMANDS: readonly Command[] = [
   },
   {
     path: ["vm", "screen"],
+    synonyms: ["vm vnc"],
+    safety: "harmless",
     summary: "Forward a VM's VNC console to a local port",
     description:
       "Prints the address, and passes viewers on to the VM's host until Ctrl-C. Only programs of your own " +
@@ -280,6 +291,7 @@ export const VM_RUN_COMMANDS: readonly Command[] = [
   },
   {
     path: ["vm", "screenshot"],
+    safety: "harmless",
     summary: "Save a screenshot of a VM",
     arguments: [VM, { name: "file", summary: "A new PNG file, or - for standard output", kind: "file" }],
     examples: [{ command: "virtx vm screenshot web1 web1.png", summary: "See why web1 does not boot" }],

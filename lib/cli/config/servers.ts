@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { Cluster } from "../../client/cluster.ts";
+import { Cluster, type DeletedVmSource } from "../../client/cluster.ts";
 import { type Credentials, schemeFor } from "../../client/credentials.ts";
 import { DEFAULT_ENDPOINTS, parseEndpoints } from "../../client/endpoint.ts";
 import type { PrefixGuard } from "../../client/resolve.ts";
@@ -27,6 +27,7 @@ export interface OpenOptions extends ChoiceOptions {
   readonly renews?: boolean;
   /** See Cluster. */
   readonly guard?: PrefixGuard | undefined;
+  readonly deletedVmSources?: readonly DeletedVmSource[];
 }
 
 /** The servers to ask, and what decided it. */
@@ -57,6 +58,7 @@ export async function openCluster(o: OpenOptions): Promise<Cluster> {
   return new Cluster(
     new Server({ endpoints, signal: o.signal, headers, credentials, renew, onWarning: o.onWarning }),
     o.guard,
+    o.deletedVmSources,
   );
 }
 

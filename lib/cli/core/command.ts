@@ -6,6 +6,7 @@ import type { Terminal } from "../output/terminal.ts";
 import type { ExitCode } from "./exit_code.ts";
 import type { Input } from "./input.ts";
 import type { Interrupts } from "./interrupts.ts";
+import type { VmDetailSource } from "./extra_details.ts";
 
 /** What an argument or the value of a flag names. Completion offers the existing ones. */
 export type Kind =
@@ -66,6 +67,13 @@ export interface Example {
 export interface Command {
   /** The words that name it: ["vm", "list"]. */
   readonly path: readonly string[];
+  /** Other names that run it. Guesses that could mean something else are only suggested: parse/foreign.ts. */
+  readonly synonyms?: readonly string[];
+  /**
+   * Why it may take a prefix for a name. "harmless": it loses no data or setting and stops no guest, even on
+   * the wrong object. "confirming": it always asks before it does harm. By default it counts as destructive.
+   */
+  readonly safety?: "harmless" | "confirming";
   /** One line that begins with a verb, without a full stop. */
   readonly summary: string;
   /** Paragraphs. */
@@ -119,6 +127,7 @@ export interface Context {
   readonly program: string;
   readonly version: string;
   readonly catalogue: Catalogue;
+  readonly vmDetailSources: readonly VmDetailSource[];
   /** For prose. It is standard error if -o asks for data: only the printer writes that. */
   readonly out: Terminal;
   readonly err: Terminal;

@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { errorMessage } from "../../model/error.ts";
 import { listed } from "../../std/listed.ts";
-import { declaredIn, type Planned } from "../apply/declared.ts";
+import { declaredIn } from "../apply/declared.ts";
 import { execute, type Progress } from "../apply/execute.ts";
 import { readEntries } from "../apply/files.ts";
-import { idOf, openSite, type Site } from "../apply/kind.ts";
+import { idOf, openSite, type Planned, type Site } from "../apply/kind.ts";
 import { StackLock } from "../apply/lock.ts";
 import { Meter } from "../apply/meter.ts";
 import { plan } from "../apply/plan.ts";
@@ -15,17 +15,23 @@ import { ExitCode } from "../core/exit_code.ts";
 import type { Input } from "../core/input.ts";
 import { sanitize } from "../output/sanitize.ts";
 import { durationOf } from "../output/units.ts";
+import { kindsOf } from "../apply/kinds.ts";
+import type { CliFeature } from "../extension/feature.ts";
 
 const MARKS = { create: "+", restore: "+", update: "~", delete: "-" } as const;
 const LOCK_TIMEOUT_MS = 600_000;
 
 /** `apply`. */
-export async function run(context: Context, input: Input): Promise<ExitCode> {
+export async function run(
+  context: Context,
+  input: Input,
+  features: readonly CliFeature[],
+): Promise<ExitCode> {
   const { err, options: { quiet } } = context;
   const patienceMs = durationOf(input.string("lock-timeout"), "--lock-timeout") ?? LOCK_TIMEOUT_MS;
   const mistakes: string[] = [];
   const { entries, ignored } = await readEntries(input.words("path"), mistakes);
-  const declaration = declaredIn(entries, input, mistakes);
+  const declaration = declaredIn(entries, await kindsOf(features), input, mistakes);
   // They wait until no progress is on the screen.
   const warnings = new Set<string>();
   if (ignored.length > 0) warnings.add(`ignored, since not .yaml, .json or .toml: ${listed(ignored, 20)}`);

@@ -2,8 +2,8 @@
 import { VirtxError } from "../../model/error.ts";
 import { UserFiles } from "../../posix/user_files.ts";
 import { forEachConcurrently } from "../../std/concurrently.ts";
-import { type Fields, openSite, READS_AT_ONCE, type Site } from "../apply/kind.ts";
-import { KINDS } from "../apply/kinds.ts";
+import { type Fields, type Kind, openSite, READS_AT_ONCE, type Site } from "../apply/kind.ts";
+import { kindsOf } from "../apply/kinds.ts";
 import { selectorQuery } from "../changes/select.ts";
 import type { Context } from "../core/command.ts";
 import { ExitCode } from "../core/exit_code.ts";
@@ -11,11 +11,16 @@ import type { Input } from "../core/input.ts";
 import { printYaml } from "../definition/print_yaml.ts";
 import { isForPeople } from "../output/format.ts";
 import { sanitize, sanitizeLines } from "../output/sanitize.ts";
+import type { CliFeature } from "../extension/feature.ts";
 
 type Exported = Fields & { readonly kind: string; readonly name: string };
 
 /** `export`. */
-export async function run(context: Context, input: Input): Promise<ExitCode> {
+export async function run(
+  context: Context,
+  input: Input,
+  features: readonly CliFeature[],
+): Promise<ExitCode> {
   const { printer, err } = context;
   const target = input.argument("directory");
   let code: ExitCode = ExitCode.ok;
@@ -23,7 +28,7 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
     err.line(sanitize(text));
     code = ExitCode.refused;
   };
-  const objects = await exported(await openSite(context, input, warn));
+  const objects = await exported(await openSite(context, input, warn), await kindsOf(features));
   if (target !== undefined) {
     using files = UserFiles.open();
     files.createDirectory(target);
@@ -45,8 +50,8 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
   return code;
 }
 
-async function exported(site: Site): Promise<Exported[]> {
-  const { cluster, input, warn } = site, known = KINDS.map(({ name }) => name);
+async function exported(site: Site, allKinds: readonly Kind[]): Promise<Exported[]> {
+  const { cluster, input, warn } = site, known = allKinds.map(({ name }) => name);
   const kinds = input.flag("kind") ? input.strings("kind") : input.flag("selector") ? ["vm"] : known;
   if (kinds.some((kind) => !known.includes(kind))) {
     throw new VirtxError("invalid", `--kind must be one of ${known.join(", ")}`);
@@ -54,7 +59,7 @@ async function exported(site: Site): Promise<Exported[]> {
   const { items, incomplete } = await cluster.vmList(await selectorQuery(cluster, input));
   if (incomplete !== undefined && kinds.includes("vm")) warn(`VMs may be missing: ${incomplete}`);
   const selected = new Set(items.map(({ name }) => name)), found: Exported[][] = [];
-  for (const { name: kind, open } of KINDS.filter(({ name }) => kinds.includes(name))) {
+  for (const { name: kind, open } of allKinds.filter(({ name }) => kinds.includes(name))) {
     const objects = open(site), first = found.length;
     const names = (await objects.names()).filter((name) => kind !== "vm" || selected.has(name));
     await forEachConcurrently(READS_AT_ONCE, names.entries(), async ([at, name]) => {

@@ -1,8 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { type Backup, partialText } from "../../model/storage/backup.ts";
 import type { VmDetails } from "../../client/vms.ts";
 import { operationWord, runstateWord } from "../../client/words.ts";
-import type { HaVm } from "../../model/api.gen.ts";
 import {
   DiskBus,
   DiskDevice,
@@ -23,12 +21,11 @@ import { cloudInitText } from "../definition/cloud_init.ts";
 import { cachingWords, netSettingWords } from "../definition/diff.ts";
 import { hardwareWords } from "../definition/hardware.ts";
 import { definitionTree } from "../definition/print.ts";
-import { type DetailSection, INDENT, renderDetails } from "../output/details.ts";
+import { type DetailLine, type DetailSection, INDENT, renderDetails } from "../output/details.ts";
 import { age, amount, elapsed, frequency, instant, instantOrNull, percent, rate } from "../output/human.ts";
 import type { Printer } from "../output/printer.ts";
 import type { Column } from "../output/table.ts";
 import { formatSize } from "../output/units.ts";
-import { haLines } from "./ha_status.ts";
 import { runstateStyle } from "./states.ts";
 import { identityColumns } from "./identity_columns.ts";
 
@@ -62,11 +59,9 @@ export async function vmText(
     readonly hostName: (uuid: string) => string;
     readonly now: number;
     readonly printer: Printer;
-    readonly ha?: HaVm | undefined;
     readonly addresses?: readonly string[] | undefined;
-    readonly backups?: readonly Backup[] | undefined;
-    /** Why `backups` may lack some. */
-    readonly backupsUnknown?: string | undefined;
+    /** What the features add. */
+    readonly extraLines: readonly DetailLine[];
   },
 ): Promise<string> {
   const { def, stats } = vm;
@@ -105,10 +100,7 @@ export async function vmText(
             vm.guard === "lost" ? "red" : undefined,
           ] as const,
         ],
-        ...o.ha ? haLines(o.ha, now) : [],
-        ...o.backups?.length || o.backupsUnknown
-          ? [["Last backup", lastBackup(o.backups ?? [], now, o.backupsUnknown)] as const]
-          : [],
+        ...o.extraLines,
         ["CPUs", cpuText(def.cpudef)],
         ["Memory", memoryText(def.memory)],
         [
@@ -307,17 +299,4 @@ function operationColumns(now: number) {
     },
     { heading: "MESSAGE", text: ({ msg }: Operation) => msg, minWidth: 10, wraps: true },
   ];
-}
-
-function lastBackup(backups: readonly Backup[], now: number, unknown?: string): string {
-  if (unknown !== undefined) {
-    return backups.length === 0 ? `unknown: ${unknown}` : `${lastBackup(backups, now)}; but ${unknown}`;
-  }
-  const good = backups.findLast(({ flaw }) => flaw === "");
-  if (good === undefined) return "all are damaged";
-  return [
-    `${good.name}, ${age(good.taken, now)} ago`,
-    partialText(good, backups),
-    good !== backups.at(-1) && "later ones are damaged",
-  ].filter(Boolean).join("; ");
 }

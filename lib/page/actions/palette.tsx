@@ -11,8 +11,9 @@ import { Icon, type IconName } from "../parts/icon.tsx";
 import { areKeysOn, switchKeys } from "../parts/keys.ts";
 import { isOffered, take } from "../parts/list.tsx";
 import { closeDialog } from "../parts/overlays.tsx";
-import { FURTHER_SECTIONS, type Section } from "../parts/sections.ts";
+import type { Section } from "../parts/sections.ts";
 import { ALL_ACTIONS, commandOf, perform, targetsOf } from "./actions.tsx";
+import type { SiteMap, WithSiteMap } from "../parts/feature.ts";
 
 const SHOWN_MAX = 9;
 
@@ -31,7 +32,7 @@ function link(icon: IconName, title: string, path: string, ...words: readonly st
 }
 
 /** All that can be done: first with the VM on the screen, then going somewhere, then with any VM. */
-function* entries(words: readonly string[]): Generator<Entry> {
+function* entries(words: readonly string[], siteMap: SiteMap): Generator<Entry> {
   const shown = cluster.vms.get(place.value.pathname.split("/")[3] ?? "");
   if (shown) yield* actionsOf(shown);
   if (cluster.may("operator")) yield link("plus", "New VM", "vms/new", "vm", "create");
@@ -49,7 +50,7 @@ function* entries(words: readonly string[]): Generator<Entry> {
     yield { ...link("plus", "Import a VM", "vms?import=1", "vm", "import-ova"), keywords: "OVA VMDK disk" };
   }
   yield link("alert", "Problems", "", "problem", "list");
-  for (const section of FURTHER_SECTIONS) yield* entriesOf(section);
+  for (const section of siteMap.sections) yield* entriesOf(section, siteMap);
   // 10,000 VMs have too many actions to try them all at each key.
   const ofName = words.filter((word) => !ALL_ACTIONS.some(({ label }) => label.toLowerCase().includes(word)));
   for (const vm of cluster.vmsByName) {
@@ -57,8 +58,8 @@ function* entries(words: readonly string[]): Generator<Entry> {
   }
 }
 
-function* entriesOf(section: Section): Generator<Entry> {
-  for (const { path, title, command, keywords, forms = [] } of tabsOf(section)) {
+function* entriesOf(section: Section, siteMap: SiteMap): Generator<Entry> {
+  for (const { path, title, command, keywords, forms = [] } of tabsOf(section, siteMap)) {
     const name = title === section.title ? title : `${section.title}: ${title}`;
     const screen = link(section.icon, name, path, ...command.split(" "));
     yield { ...screen, keywords };
@@ -90,17 +91,17 @@ function* actionsOf(vm: VmRow): Generator<Entry> {
   }
 }
 
-function find(text: string): readonly Entry[] {
+function find(text: string, siteMap: SiteMap): readonly Entry[] {
   const words = text.toLowerCase().split(/\s+/);
   const isWanted = ({ title, keywords = "" }: Entry) =>
     words.every((word) => `${title} ${keywords}`.toLowerCase().includes(word));
-  return entries(words).filter(isWanted).take(SHOWN_MAX).toArray();
+  return entries(words, siteMap).filter(isWanted).take(SHOWN_MAX).toArray();
 }
 
 /** Finds VMs, hosts and actions by a few letters, and teaches their commands. */
-export function Palette() {
+export function Palette({ siteMap }: WithSiteMap) {
   // What was found stays until the user types again. News must not change what Enter does.
-  const [{ text, found, at }, setState] = useState(() => ({ text: "", found: find(""), at: 0 }));
+  const [{ text, found, at }, setState] = useState(() => ({ text: "", found: find("", siteMap), at: 0 }));
   useLayoutEffect(() => document.getElementById(`entry-${at}`)?.scrollIntoView({ block: "nearest" }), [at]);
   const choose = (entry: Entry | undefined) => {
     if (entry === undefined) return;
@@ -127,7 +128,8 @@ export function Palette() {
         autocomplete="off"
         autocapitalize="off"
         value={text}
-        onInput={({ currentTarget: { value } }) => setState({ text: value, found: find(value), at: 0 })}
+        onInput={({ currentTarget: { value } }) =>
+          setState({ text: value, found: find(value, siteMap), at: 0 })}
         onKeyDown={pressed}
       />
       <div id="entries" role="listbox" aria-label="Results" hidden={found.length === 0}>

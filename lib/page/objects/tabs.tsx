@@ -1,19 +1,12 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import type { FunctionComponent, JSX } from "preact";
+import type { JSX } from "preact";
 import { Empty, Heading } from "../parts/basics.tsx";
 import { Icon } from "../parts/icon.tsx";
-import type { Offer } from "../parts/list.tsx";
-import { FURTHER_SECTIONS, maySee, type Need, type Section } from "../parts/sections.ts";
+import { maySee, type Section } from "../parts/sections.ts";
 import { Audit } from "./audit.tsx";
-import { ADD_JOB, BackupJobs } from "../../features/backups/web/backup_jobs.tsx";
-import { ADD_TARGET, BackupTargets } from "../../features/backups/web/backup_targets.tsx";
 import { twoLines } from "./common.tsx";
-import { ADD_FIREWALL, Firewalls } from "../../features/networks/web/firewalls.tsx";
-import { FREEZE, HighAvailability } from "../../features/ha/web/ha.tsx";
 import { ADD_IMAGE, Images, UPLOAD_IMAGE } from "./images.tsx";
 import { ISCSI } from "./luns.tsx";
-import { ADD_NETWORK, Networks } from "../../features/networks/web/networks.tsx";
-import { ADD_NOTIFICATION, Notifications } from "../../features/notifications/web/notifications.tsx";
 import { OFFER_FILES, OfferedFiles } from "./offers.tsx";
 import { ADD_POOL, ALLOW_LUNS, Pools } from "./pools.tsx";
 import { ADD_PRESET, Presets } from "./presets.tsx";
@@ -21,26 +14,8 @@ import { ADD_SECRET, Secrets } from "./secrets.tsx";
 import { SET_SSO, Sso } from "./sso.tsx";
 import { ADD_TOKEN, Tokens } from "./tokens.tsx";
 import { Trash } from "./trash.tsx";
-
-/** Passed in, because screens/ imports this directory. */
-interface Lent {
-  readonly Backups: FunctionComponent;
-}
-
-/** A cluster-wide screen. Its section's tabs, "More" and the palette all come from these. */
-interface Tab {
-  /** SECTION/TAB */
-  readonly path: string;
-  readonly title: string;
-  readonly Screen: FunctionComponent<Lent>;
-  /** The command that shows the same. */
-  readonly command: string;
-  /** Other words by which the palette finds it. */
-  readonly keywords: string;
-  readonly needs?: Need;
-  /** Forms that the palette opens, by their commands. */
-  readonly forms?: readonly (readonly [Offer, string])[];
-}
+import type { FeatureTabs, SiteMap, Tab, WithSiteMap } from "../parts/feature.ts";
+import { inserted } from "../../std/inserted.ts";
 
 const TABS: readonly Tab[] = [
   {
@@ -75,55 +50,6 @@ const TABS: readonly Tab[] = [
     forms: [[OFFER_FILES, "storage offer"]],
   },
   {
-    path: "ha/status",
-    title: "Status and fencing",
-    Screen: HighAvailability,
-    command: "ha status",
-    keywords: "HA failover freeze thaw fence BMC IPMI Redfish",
-    forms: [[FREEZE, "ha freeze"]],
-  },
-  {
-    path: "backups/list",
-    title: "Backups",
-    Screen: ({ Backups }) => <Backups />,
-    command: "backup list",
-    keywords: "restore verify deleted",
-  },
-  {
-    path: "backups/jobs",
-    title: "Jobs",
-    Screen: BackupJobs,
-    command: "backup job list",
-    keywords: "schedules retention run",
-    needs: "all hosts",
-    forms: [[ADD_JOB, "backup job set"]],
-  },
-  {
-    path: "backups/targets",
-    title: "Off-site targets",
-    Screen: BackupTargets,
-    command: "backup target list",
-    keywords: "offsite restic S3 SFTP fetch",
-    needs: "admin",
-    forms: [[ADD_TARGET, "backup target add"]],
-  },
-  {
-    path: "networks/list",
-    title: "Networks",
-    Screen: Networks,
-    command: "network list",
-    keywords: "VLANs bridges overlays subnets addresses",
-    forms: [[ADD_NETWORK, "network create"]],
-  },
-  {
-    path: "networks/firewall",
-    title: "Firewall",
-    Screen: Firewalls,
-    command: "firewall list",
-    keywords: "security groups rules ports",
-    forms: [[ADD_FIREWALL, "firewall create"]],
-  },
-  {
     path: "access/tokens",
     title: "Tokens",
     Screen: Tokens,
@@ -140,15 +66,6 @@ const TABS: readonly Tab[] = [
     forms: [[SET_SSO, "oidc set"]],
   },
   { path: "access/audit", title: "Audit log", Screen: Audit, command: "audit", keywords: "history" },
-  {
-    path: "settings/notifications",
-    title: "Notifications",
-    Screen: Notifications,
-    command: "notify list",
-    keywords: "notify alerts email SMTP webhooks",
-    needs: "admin",
-    forms: [[ADD_NOTIFICATION, "notify add"]],
-  },
   {
     path: "settings/presets",
     title: "Presets",
@@ -168,15 +85,24 @@ const TABS: readonly Tab[] = [
   },
 ];
 
+export function siteMapOf(sections: readonly Section[], features: readonly FeatureTabs[]): SiteMap {
+  return {
+    sections,
+    tabs: inserted(TABS, features.flatMap(({ tabs = [] }) => tabs), ({ path }) => path),
+    vmTabs: features.flatMap(({ vmTabs = [] }) => vmTabs),
+  };
+}
+
 /** The tabs of a section that the user may see. */
-export function tabsOf(section: Section): readonly Tab[] {
-  return TABS.filter((tab) => tab.path.startsWith(`${section.path}/`) && maySee(section) && maySee(tab));
+export function tabsOf(section: Section, { tabs }: SiteMap): readonly Tab[] {
+  return tabs.filter((tab) => tab.path.startsWith(`${section.path}/`) && maySee(section) && maySee(tab));
 }
 
 export function SectionScreen(
-  { section, tab, Backups }: Lent & { readonly section: Section; readonly tab: string },
+  { section, tab, siteMap }: WithSiteMap & { readonly section: Section; readonly tab: string },
 ): JSX.Element {
-  const tabs = tabsOf(section), shown = tabs.find(({ path }) => !tab || path === `${section.path}/${tab}`);
+  const tabs = tabsOf(section, siteMap),
+    shown = tabs.find(({ path }) => !tab || path === `${section.path}/${tab}`);
   return (
     <>
       <Heading title={section.title} />
@@ -190,22 +116,24 @@ export function SectionScreen(
         </nav>
       )}
       {shown
-        ? <shown.Screen Backups={Backups} />
+        ? <shown.Screen />
         : <Empty icon="search" title="This page does not exist, or you have no access to it" />}
     </>
   );
 }
 
 /** What does not fit into a phone's navigation bar. */
-export function MoreScreen(): JSX.Element {
+export function MoreScreen({ siteMap }: WithSiteMap): JSX.Element {
   return (
     <>
       <Heading title="More" />
       <div class="card sections">
-        {FURTHER_SECTIONS.filter(maySee).map((section) => (
+        {siteMap.sections.filter(maySee).map((section) => (
           <a key={section.path} href={`/ui/${section.path}`}>
             <Icon name={section.icon} />
-            <span>{twoLines(section.title, tabsOf(section).map(({ title }) => title).join(" · "))}</span>
+            <span>
+              {twoLines(section.title, tabsOf(section, siteMap).map(({ title }) => title).join(" · "))}
+            </span>
           </a>
         ))}
       </div>

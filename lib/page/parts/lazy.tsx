@@ -6,7 +6,7 @@ import { Note } from "./basics.tsx";
 
 /** A component whose code is loaded when it is first shown. */
 export function lazy<Props extends object>(
-  load: () => Promise<FunctionComponent<Props>>,
+  load: (firstProps: Props) => Promise<FunctionComponent<Props>>,
 ): FunctionComponent<Props> {
   let Loaded: FunctionComponent<Props> | undefined;
   return (props) => {
@@ -14,7 +14,7 @@ export function lazy<Props extends object>(
     const [hasFailed, setFailed] = useState(false);
     useLayoutEffect(() => {
       if (Loaded) return;
-      load().then((component) => {
+      load(props).then((component) => {
         Loaded = component;
         setLoaded(true);
       }, () => setFailed(true));

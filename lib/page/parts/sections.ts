@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { cluster } from "../live/store.ts";
 import type { IconName } from "./icon.tsx";
+import { inserted, type Positioned } from "../../std/inserted.ts";
 
 /** "all hosts" excludes users who are limited to some hosts. */
 export type Need = "admin" | "all hosts";
@@ -14,14 +15,17 @@ export interface Section {
 }
 
 /** Phones have these under "More". Their screens are in objects/tabs.tsx. */
-export const FURTHER_SECTIONS: readonly Section[] = [
+const FURTHER_SECTIONS: readonly Section[] = [
   { path: "storage", title: "Storage", icon: "storage" },
-  { path: "backups", title: "Backups", icon: "archive" },
-  { path: "networks", title: "Networks", icon: "network", needs: "all hosts" },
-  { path: "ha", title: "High availability", icon: "shield", needs: "all hosts" },
   { path: "access", title: "Access", icon: "lock", needs: "admin" },
   { path: "settings", title: "Settings", icon: "settings" },
 ];
+
+export function furtherSections(
+  features: readonly { readonly sections?: readonly Positioned<Section>[] }[],
+): readonly Section[] {
+  return inserted(FURTHER_SECTIONS, features.flatMap(({ sections = [] }) => sections), ({ path }) => path);
+}
 
 export function maySee({ needs }: { readonly needs?: Need }): boolean {
   return needs === "admin" ? cluster.may(needs) : !needs || !cluster.link.user?.scope?.hosts;

@@ -24,6 +24,7 @@ import { EditForm } from "./edit.tsx";
 import { Charts, Facts } from "./facts.tsx";
 import { nicTitle } from "./form_parts.tsx";
 import { OperationTable } from "./operations.tsx";
+import type { WithSiteMap } from "../parts/feature.ts";
 
 const THUMBNAIL_MS = 5_000;
 /** Changes by other tools, such as virsh, are no operations and may change nothing in the list. */
@@ -31,10 +32,11 @@ const DEFINITION_MS = 30_000;
 
 const Disks = lazy(async () => (await import("./vm_disks.tsx")).Disks);
 const Snapshots = lazy(async () => (await import("./vm_snapshots.tsx")).Snapshots);
-export const Backups = lazy(async () => (await import("../../features/backups/web/backups.tsx")).Backups);
 
 /** One VM: its state and actions, and a tab. */
-export function VmScreen({ uuid, tab }: { readonly uuid: string; readonly tab: string }) {
+export function VmScreen(
+  { uuid, tab, siteMap }: WithSiteMap & { readonly uuid: string; readonly tab: string },
+) {
   const vm = cluster.vms.get(uuid);
   const lastEnded = cluster.latest.find((one) => one.vm === uuid && one.ended > 0)?.id;
   const { value, error } = useAnswer(vm && [vm, lastEnded], (signal) => readVm(uuid, signal), {
@@ -53,7 +55,15 @@ export function VmScreen({ uuid, tab }: { readonly uuid: string; readonly tab: s
     );
   }
   const activity = activityOf(uuid) ?? (isAwaited(uuid) && "Waiting");
-  const tabs = ["", ...cluster.mayOperate(vm) ? ["edit"] : [], "disks", "snapshots", "backups", "operations"];
+  const tabs = [
+    { path: "", title: "Overview" },
+    ...cluster.mayOperate(vm) ? [{ path: "edit", title: "Edit" }] : [],
+    { path: "disks", title: "Disks" },
+    { path: "snapshots", title: "Snapshots" },
+    ...siteMap.vmTabs,
+    { path: "operations", title: "Operations" },
+  ];
+  const featureTab = siteMap.vmTabs.find(({ path }) => path === tab);
   return (
     <>
       <Heading
@@ -72,13 +82,13 @@ export function VmScreen({ uuid, tab }: { readonly uuid: string; readonly tab: s
         <ActionButtons vms={[vm]} />
       </Heading>
       <nav class="tabs many" aria-label="This VM">
-        {tabs.map((path) => (
+        {tabs.map(({ path, title }) => (
           <a
             key={path}
             href={`/ui/vms/${uuid}${path && `/${path}`}`}
             aria-current={path === tab ? "page" : undefined}
           >
-            {capitalised(path || "overview")}
+            {title}
           </a>
         ))}
       </nav>
@@ -99,8 +109,8 @@ export function VmScreen({ uuid, tab }: { readonly uuid: string; readonly tab: s
         ? value && <Disks vm={vm} read={value} />
         : tab === "snapshots"
         ? <Snapshots vm={vm} />
-        : tab === "backups"
-        ? <Backups vm={vm} />
+        : featureTab
+        ? <featureTab.Screen vm={vm} />
         : tab === "edit" && cluster.mayOperate(vm)
         ? <EditForm vm={vm} latest={value} />
         : value && <Overview row={vm} vm={value} />}

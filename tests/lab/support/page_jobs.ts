@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
 import type { Page } from "playwright-core";
-import { CATALOGUE } from "../../../lib/cli/commands/catalogue.ts";
 import { parse } from "../../../lib/cli/parse/parse.ts";
 import { must } from "../../../scripts/command.ts";
 import type { Browser } from "./browser.ts";
+import { CATALOGUE } from "../../support/cli_catalogue.ts";
 
 /** Values by their fields' exact labels. A choice takes an option's value or text, and a file its path. */
 type Entries = Readonly<Record<string, string | boolean>>;

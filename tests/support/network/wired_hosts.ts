@@ -3,12 +3,14 @@ import { tapOf } from "../../../lib/domain_xml/managed_nics.ts";
 import { bridgeOf } from "../../../lib/model/network.ts";
 import { agentPaths } from "../../../lib/model/network_agent.ts";
 import { judge } from "../../../lib/features/networks/server/check.ts";
-import { EMPTY_PLAN, type Plan, type Port, subnetsOf } from "../../../lib/features/networks/server/plan.ts";
-import { type NetworkRequest, newNetwork } from "../../../lib/features/networks/server/settings.ts";
+import { EMPTY_PLAN, type Plan, type Port } from "../../../lib/features/networks/server/plan.ts";
+import { newNetwork } from "../../../lib/features/networks/server/settings.ts";
 import type { Network } from "../../../lib/features/networks/schema/networks.ts";
 import { must } from "../../../scripts/command.ts";
 import { Realm } from "../../../scripts/lab/realm.ts";
 import { VIRTXD } from "../program.ts";
+import { subnetsOf } from "../../../lib/features/networks/model/addresses.ts";
+import type { NetworkRequest } from "../../../lib/features/networks/model/settings.ts";
 
 /** A root shell on a machine whose /run and network are the test's. */
 export interface Machine extends AsyncDisposable {

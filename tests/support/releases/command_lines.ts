@@ -24,10 +24,11 @@ export async function recordCommandLines(source: string, executable: string): Pr
   const load = (...paths: string[]) =>
     import(paths.map((path) => `${source}/lib/cli/${path}`).find(existsSync) ?? paths.join());
   const table = await load("commands/catalogue.ts", "commands/table.ts");
-  const commands: readonly Command[] = table.CATALOGUE?.all ?? table.allCommands();
+  const catalogue = table.catalogueOf?.((await load("../features/cli.ts")).CLI_FEATURES) ?? table.CATALOGUE;
+  const commands: readonly Command[] = catalogue?.all ?? table.allCommands();
   const aliases: readonly Alias[] = (await load("parse/aliases.ts", "commands/aliases.ts")).ALIASES;
   const parser = await load("parse/parse.ts", "parse.ts");
-  const isAccepted = (line: string) => parser.parse(line.split(" "), table.CATALOGUE).kind === "run";
+  const isAccepted = (line: string) => parser.parse(line.split(" "), catalogue).kind === "run";
   return {
     client: Object.fromEntries(commands.flatMap(formsOf)),
     common: (await load("commands/common.ts")).COMMON_FLAGS.flatMap(spellingsOf),

@@ -2,10 +2,10 @@
 import assert from "node:assert/strict";
 import { guestUser } from "../../../lib/cli/changes/guest_user.ts";
 import { prefixGuard } from "../../../lib/cli/changes/prefix_policy.ts";
-import { CATALOGUE } from "../../../lib/cli/commands/catalogue.ts";
 import { compatHeadings, withCompat } from "../../../lib/cli/core/compat.ts";
 import { terminalOf } from "../../../lib/cli/output/terminal.ts";
 import { parse, type Request } from "../../../lib/cli/parse/parse.ts";
+import { CATALOGUE } from "../../support/cli_catalogue.ts";
 
 function parsed(line: string): Extract<Request, { kind: "run" }> {
   const request = parse(line.split(" "), CATALOGUE);

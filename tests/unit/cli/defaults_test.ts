@@ -3,7 +3,6 @@
 import assert from "node:assert/strict";
 import { createHash } from "node:crypto";
 import { Listeners } from "../../../lib/api/listeners/listen.ts";
-import { CATALOGUE } from "../../../lib/cli/commands/catalogue.ts";
 import { answer } from "../../../lib/cli/completion/answer.ts";
 import { offeredImages } from "../../../lib/client/simplestreams.ts";
 import { ClusterObjects } from "../../../lib/registry/cluster_objects.ts";
@@ -13,6 +12,7 @@ import { apiFixture } from "../../support/api_fixture.ts";
 import { VIRTXD } from "../../support/program.ts";
 import { SharedStorage } from "../../support/shared_storage.ts";
 import { SMALL_VMDEF } from "../../support/vmdef_examples.ts";
+import { CATALOGUE } from "../../support/cli_catalogue.ts";
 
 async function served() {
   await using held = new AsyncDisposableStack();

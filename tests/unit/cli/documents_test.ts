@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 /** -o json and -o yaml over the whole command table. tests/long/cli_documents_test.ts has the lab part. */
 import assert from "node:assert/strict";
-import { CATALOGUE } from "../../../lib/cli/commands/catalogue.ts";
 import type { Runner } from "../../../lib/cli/core/command.ts";
 import { ApiClient } from "../../../lib/http/client.ts";
 import { until } from "../../../scripts/lab/until.ts";
@@ -18,6 +17,7 @@ import {
 import { commandNamed, replaced, runInProcess } from "../../support/cli_in_process.ts";
 import { OidcIssuer } from "../../support/oidc_issuer.ts";
 import { SecuredDaemon } from "../../support/secured_daemon.ts";
+import { CATALOGUE } from "../../support/cli_catalogue.ts";
 
 /** Commands without a case, and why. */
 const EXCEPTIONS: Readonly<Record<string, string>> = {

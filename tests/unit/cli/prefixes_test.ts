@@ -2,7 +2,6 @@
 /** The rule for prefixes, over the whole command table, against a daemon on libvirt's test driver. */
 import assert from "node:assert/strict";
 import { prefixGuard } from "../../../lib/cli/changes/prefix_policy.ts";
-import { CATALOGUE } from "../../../lib/cli/commands/catalogue.ts";
 import type { Command, Runner } from "../../../lib/cli/core/command.ts";
 import { Input } from "../../../lib/cli/core/input.ts";
 import { terminalOf } from "../../../lib/cli/output/terminal.ts";
@@ -11,6 +10,7 @@ import { VirtxError } from "../../../lib/model/error.ts";
 import { commandNamed, replaced, runInProcess } from "../../support/cli_in_process.ts";
 import { SecuredDaemon } from "../../support/secured_daemon.ts";
 import { publicKey } from "../../support/ssh_keys.ts";
+import { CATALOGUE } from "../../support/cli_catalogue.ts";
 
 /** The only commands that may request a change for a prefix without asking. */
 const HARMLESS: readonly string[] = [

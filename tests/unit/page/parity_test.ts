@@ -74,9 +74,12 @@ function assertParity(sources: readonly string[], exceptions: Exceptions): void 
 }
 
 Deno.test("the web UI can make every change", async () => {
-  assertParity(await sourcesFrom(["page/page.tsx"], /^page\//), NOT_IN_WEB_UI);
+  assertParity(await sourcesFrom(["page/page.tsx"], /^(page|features\/\w+\/web)\//), NOT_IN_WEB_UI);
 });
 
 Deno.test("the command line can make every change", async () => {
-  assertParity(await sourcesFrom(["main.ts"], /^(main.ts|cli|client|setup|recovery)/), NOT_IN_CLI);
+  assertParity(
+    await sourcesFrom(["main.ts"], /^(main.ts|(features\/(\w+\/)?)?(cli|client)|setup|recovery)/),
+    NOT_IN_CLI,
+  );
 });

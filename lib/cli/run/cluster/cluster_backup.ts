@@ -1,5 +1,4 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { STATE_DIRECTORY } from "../../../daemon/start_context.ts";
 import { errorMessage, isNotFound, VirtxError } from "../../../model/error.ts";
 import { AuthorityFile } from "../../../pki/authority_file.ts";
 import { parseRotation } from "../../../pki/authority_rotation.ts";
@@ -13,6 +12,7 @@ import type { Context } from "../../core/command.ts";
 import { ExitCode } from "../../core/exit_code.ts";
 import type { Input } from "../../core/input.ts";
 import { sanitize } from "../../output/sanitize.ts";
+import { STATE_DIRECTORY } from "../../../model/paths.ts";
 
 const PKI = `${STATE_DIRECTORY}/pki`;
 /** A passphrase that is shorter can be guessed by whoever gets the file. */

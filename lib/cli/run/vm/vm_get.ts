@@ -1,18 +1,13 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { backupsIfKnown } from "../../../features/backups/client/backup_lists.ts";
 import { findVm } from "../../../client/directory.ts";
 import { guestIfKnown } from "../../../client/guest.ts";
-import { ASIDE_MS, ifKnown } from "../../../client/optional.ts";
 import { pauseReasons } from "../../../client/pause_reasons.ts";
 import { Runstate } from "../../../model/enums.ts";
-import { omittedDisks } from "../../../model/storage/backup.ts";
 import { reachableAddresses } from "../../../model/guest.ts";
 import type { Context } from "../../core/command.ts";
 import { ExitCode } from "../../core/exit_code.ts";
 import { isCompat } from "../../core/compat.ts";
 import type { Input } from "../../core/input.ts";
-import { instant } from "../../output/human.ts";
-import { haVmRecord } from "../../views/ha_status.ts";
 import { printMigration } from "../../views/migration.ts";
 import { vmRecord, vmText } from "../../views/vm_details.ts";
 import { vmListView } from "../../views/vm_list.ts";
@@ -34,13 +29,11 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
       hostName,
     );
   } else {
-    const [details, ha, guest, backups] = await Promise.all([
+    const [details, guest, extras] = await Promise.all([
       cluster.vm(item.uuid),
-      ifKnown(cluster.call("GET /vms/{uuid}/ha", { uuid: item.uuid, timeoutMs: ASIDE_MS })),
       item.runstate === Runstate.running ? guestIfKnown(cluster, item.uuid) : undefined,
-      backupsIfKnown(cluster, item.uuid),
+      Promise.all(context.vmDetailSources.map((read) => read(cluster, item.uuid, now))),
     ]);
-    const backup = backups.items.findLast(({ flaw }) => flaw === "");
     const addresses = guest && reachableAddresses(guest.interfaces, details.def.nets.map(({ mac }) => mac));
     await printer.one(
       {
@@ -49,29 +42,12 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
           ...vmRecord(vm, hostName),
           ...(isCompat(input, "0.1") && { def: vm.def }),
           addresses: addresses ?? null,
-          ha: ha ? haVmRecord(ha) : null,
-          lastbackup: backup
-            ? {
-              name: backup.name,
-              taken: instant(backup.taken),
-              pool: backup.pool,
-              omitted: omittedDisks(backup),
-            }
-            : null,
-          backupsunknown: backups.unknown ?? null,
+          ...Object.fromEntries(extras.flatMap(({ record }) => Object.entries(record))),
         }),
       },
       details,
       (vm) =>
-        vmText(vm, {
-          hostName,
-          now,
-          printer,
-          ha,
-          addresses,
-          backups: backups.items,
-          backupsUnknown: backups.unknown,
-        }),
+        vmText(vm, { hostName, now, printer, addresses, extraLines: extras.flatMap(({ lines }) => lines) }),
     );
   }
   return ExitCode.ok;

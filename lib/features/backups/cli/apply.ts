@@ -5,16 +5,17 @@ import { DEFAULT_KEEP } from "../../../model/storage/backup.ts";
 import { JOB_DEFAULTS } from "../model/backup_job.ts";
 import { isAway, VirtxError } from "../../../model/error.ts";
 import { isUuid } from "../../../model/uuid.ts";
-import { selectorOf, selectorText } from "../../../cli/changes/stored_selector.ts";
-import { type Fields, type Need, requireNone, type Site } from "../../../cli/apply/kind.ts";
+import { selectorOf, selectorText } from "./stored_selector.ts";
+import { type Fields, type Kind, type Need, requireNone, type Site } from "../../../cli/apply/kind.ts";
 import { newPoolOf } from "../../../cli/apply/storage.ts";
+import { clusterObject } from "../../../cli/apply/objects.ts";
 
 type Selection = Pick<BackupJob, "selector" | "exclude">;
 
 /** The API keeps what a request leaves out. */
 const KEEP_NONE = { last: 0, daily: 0, weekly: 0, monthly: 0, yearly: 0 };
 
-export const BACKUP_JOB = {
+const BACKUP_JOB = {
   async list(site: Site): Promise<readonly { readonly name: string }[]> {
     return (await site.cluster.call("GET /backup-jobs")).items.map((job) => ({
       ...job,
@@ -81,3 +82,5 @@ async function withUuids({ selector, exclude }: Fields, { directory, newVms }: S
     }),
   };
 }
+
+export const KINDS: readonly Kind[] = [clusterObject("backup-job", "/backup-jobs", BACKUP_JOB)];

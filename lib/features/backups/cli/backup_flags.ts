@@ -1,5 +1,4 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { VirtxError } from "../../../model/error.ts";
 import { type Keep, KEEP_PERIODS } from "../../../model/storage/retention.ts";
 import type { Input } from "../../../cli/core/input.ts";
 import { countOf, sizeOf } from "../../../cli/output/units.ts";
@@ -15,12 +14,6 @@ export function sharedSettings(
     timezone: input.string("timezone"),
     bandwidth: sizeOf(input.string("bandwidth")?.replace(/\/s$/, ""), "--bandwidth"),
   };
-}
-
-/** True for the first of two flags, false for the second. */
-export function eitherFlag(input: Input, on: string, off: string): boolean | undefined {
-  if (input.flag(on) && input.flag(off)) throw new VirtxError("invalid", `Use --${on} or --${off}, not both`);
-  return input.flag(on) || (input.flag(off) ? false : undefined);
 }
 
 export function keepText({ keep }: { readonly keep: Keep }): string {

@@ -1,15 +1,16 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { directoryOf, findVm } from "../../../client/directory.ts";
 import type { BackupJob } from "../../../model/api.gen.ts";
-import { eitherFlag, keepText, sharedSettings } from "./backup_flags.ts";
+import { keepText, sharedSettings } from "./backup_flags.ts";
 import { pathOfPool } from "../../../cli/changes/disk_pools.ts";
-import { selectorOf, selectorText } from "../../../cli/changes/stored_selector.ts";
+import { selectorOf, selectorText } from "./stored_selector.ts";
 import type { Context } from "../../../cli/core/command.ts";
 import { ExitCode } from "../../../cli/core/exit_code.ts";
 import type { Input } from "../../../cli/core/input.ts";
 import { isForPeople } from "../../../cli/output/format.ts";
 import { counted, instant, instantOrNull } from "../../../cli/output/human.ts";
 import { countOf } from "../../../cli/output/units.ts";
+import { eitherFlag } from "../../../cli/changes/either_flag.ts";
 
 /** `backup job set`. */
 export async function set(context: Context, input: Input): Promise<ExitCode> {

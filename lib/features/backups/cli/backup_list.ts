@@ -4,7 +4,6 @@ import { backupsOf, earlierVms, nameInBackup, trashOf } from "../client/backup_o
 import { earlierVmText } from "../client/backups.ts";
 import type { Cluster } from "../../../client/cluster.ts";
 import { type Directory, directoryOf } from "../../../client/directory.ts";
-import { type Owner, ownerLabels, ownersOf } from "../../../client/stored_names.ts";
 import type { BackupList } from "../../../model/api.gen.ts";
 import { VirtxError } from "../../../model/error.ts";
 import { type Backup, omittedDisks, partialText } from "../../../model/storage/backup.ts";
@@ -16,6 +15,7 @@ import { isForPeople } from "../../../cli/output/format.ts";
 import { amount, instant, instantOrNull } from "../../../cli/output/human.ts";
 import { sanitize } from "../../../cli/output/sanitize.ts";
 import { CONSISTENCY_WORDS } from "../../../cli/views/consistency.ts";
+import { type Owner, ownerLabels, ownersOf } from "../client/owner_names.ts";
 
 type Suffices = (part: BackupList) => boolean;
 

@@ -3,13 +3,6 @@ import { chooseIntactBackup } from "../client/backups.ts";
 import { backupsOf, trashOf } from "../client/backup_owners.ts";
 import { readAs } from "../../../client/read.ts";
 import { requestFor } from "../../../client/routes.ts";
-import {
-  exactOwner,
-  type Owner,
-  ownerLabels,
-  ownersOf,
-  refuseFormerName,
-} from "../../../client/stored_names.ts";
 import type { OffsiteBackup } from "../../../model/api.gen.ts";
 import { VirtxError } from "../../../model/error.ts";
 import { isUuid } from "../../../model/uuid.ts";
@@ -23,6 +16,7 @@ import { ExitCode } from "../../../cli/core/exit_code.ts";
 import type { Input } from "../../../cli/core/input.ts";
 import { amount, counted, instant, instantOrNull } from "../../../cli/output/human.ts";
 import { sanitize } from "../../../cli/output/sanitize.ts";
+import { exactOwner, type Owner, ownerLabels, ownersOf, refuseFormerName } from "../client/owner_names.ts";
 
 /** A host without restic's cache downloads every snapshot's record. */
 const timeoutMs = 900_000;

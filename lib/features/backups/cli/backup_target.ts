@@ -4,7 +4,7 @@ import { requestFor } from "../../../client/routes.ts";
 import { warningIn } from "../../../http/warning.ts";
 import type { BackupTargetSettings } from "../../../model/api.gen.ts";
 import { VirtxError } from "../../../model/error.ts";
-import { eitherFlag, keepText, sharedSettings } from "./backup_flags.ts";
+import { keepText, sharedSettings } from "./backup_flags.ts";
 import { changeEach } from "../../../cli/changes/bulk.ts";
 import { readPassword } from "../../../cli/changes/password_input.ts";
 import { confirm, readSecret } from "../../../cli/changes/prompt.ts";
@@ -15,6 +15,7 @@ import type { Input } from "../../../cli/core/input.ts";
 import { counted, instant, instantOrNull } from "../../../cli/output/human.ts";
 import { sanitize } from "../../../cli/output/sanitize.ts";
 import { countOf } from "../../../cli/output/units.ts";
+import { eitherFlag } from "../../../cli/changes/either_flag.ts";
 
 /** `backup target add`. */
 export async function add(context: Context, input: Input): Promise<ExitCode> {

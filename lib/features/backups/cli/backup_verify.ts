@@ -6,13 +6,13 @@ import type { Cluster } from "../../../client/cluster.ts";
 import { readAs } from "../../../client/read.ts";
 import type { Named } from "../../../client/resolve.ts";
 import { requestFor } from "../../../client/routes.ts";
-import { ownersOf } from "../../../client/stored_names.ts";
 import { VirtxError } from "../../../model/error.ts";
 import { changeEach } from "../../../cli/changes/bulk.ts";
 import type { Context } from "../../../cli/core/command.ts";
 import type { ExitCode } from "../../../cli/core/exit_code.ts";
 import type { Input } from "../../../cli/core/input.ts";
 import { counted } from "../../../cli/output/human.ts";
+import { ownersOf } from "../client/owner_names.ts";
 
 /** `backup verify`. */
 export async function run(context: Context, input: Input): Promise<ExitCode> {

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { Argument, Command } from "../../../cli/core/command.ts";
-import { EXCLUDE_FLAG, VM, WAIT_FLAGS, YES_FLAG } from "../../../cli/commands/common.ts";
+import { EXCLUDE_FLAG, SELECTOR_FLAG, VM, VMS, WAIT_FLAGS, YES_FLAG } from "../../../cli/commands/common.ts";
 import { DUPLICATE_NAME } from "../../../cli/commands/vm_definition.ts";
 
 const OF_VM: Argument = { ...VM, summary: "Name or UUID, even of a deleted VM" };
@@ -11,6 +11,7 @@ const LATEST: Argument = { ...BACKUP, summary: "The backup name (default: the la
 export const BACKUP_COMMANDS: readonly Command[] = [
   {
     path: ["backup", "list"],
+    safety: "harmless",
     summary: "List the backups of one VM or of all",
     description: "virtx vm backup makes one. vm update --backup-every makes them regularly.",
     arguments: [{ ...OF_VM, optional: true }],
@@ -19,6 +20,7 @@ export const BACKUP_COMMANDS: readonly Command[] = [
   },
   {
     path: ["backup", "restore"],
+    safety: "confirming",
     summary: "Restore a backup as a new VM, or in place",
     description:
       "With --name, it becomes another VM with its own MAC addresses. A VM that was deleted comes back with " +
@@ -75,6 +77,7 @@ export const BACKUP_COMMANDS: readonly Command[] = [
   },
   {
     path: ["backup", "download"],
+    safety: "harmless",
     summary: "Download a backup to this machine",
     description:
       "The new directory gets the definition as vm.yaml and domain.xml, a sparse raw image of each disk, " +
@@ -85,6 +88,7 @@ export const BACKUP_COMMANDS: readonly Command[] = [
   },
   {
     path: ["backup", "verify"],
+    safety: "harmless",
     summary: "Compare backups with their checksums",
     description:
       "Fails if a backup is damaged, and names those that depend on it. vm update --backup-verify " +
@@ -99,6 +103,7 @@ export const BACKUP_COMMANDS: readonly Command[] = [
   },
   {
     path: ["backup", "test"],
+    safety: "harmless",
     summary: "Test that a backup boots",
     description:
       "Boots it on throw-away overlays without a network, waits for the guest agent, and records the result " +
@@ -115,6 +120,7 @@ export const BACKUP_COMMANDS: readonly Command[] = [
   },
   {
     path: ["backup", "screenshot"],
+    safety: "harmless",
     summary: "Save the screenshot from a backup's test",
     arguments: [OF_VM, { name: "file", summary: "A new PNG file", kind: "file" }, LATEST],
     examples: [{ command: "virtx backup screenshot web2 web2.png", summary: "See why the test failed" }],
@@ -122,6 +128,7 @@ export const BACKUP_COMMANDS: readonly Command[] = [
   },
   {
     path: ["backup", "files"],
+    safety: "harmless",
     summary: "List or fetch single files in a backup",
     description: "The host needs guestfish. It never mounts the guest's file systems itself.",
     arguments: [OF_VM, {
@@ -145,6 +152,8 @@ export const BACKUP_COMMANDS: readonly Command[] = [
   },
   {
     path: ["backup", "delete"],
+    synonyms: ["backup remove"],
+    safety: "confirming",
     summary: "Delete backups permanently",
     description: "The base of an incremental backup can only be deleted with it or after it.",
     arguments: [OF_VM, { ...BACKUP, many: true, optional: true }],
@@ -153,3 +162,30 @@ export const BACKUP_COMMANDS: readonly Command[] = [
     load: () => import("./backup_delete.ts"),
   },
 ];
+
+export const VM_BACKUP_COMMAND: Command = {
+  path: ["vm", "backup"],
+  synonyms: ["backup create"],
+  safety: "harmless",
+  summary: "Back up running or stopped VMs",
+  description:
+    "A backup has the disks at one instant, the definition and the UEFI variables. A guest with an agent " +
+    "is frozen for that instant. Use a pool on other hardware than the disks. virtx backup lists and " +
+    "restores them.\n\n" +
+    "Cost: backups of a running guest's qcow2 files are incremental, based on the last one in the " +
+    "pool. Otherwise a full backup is made, and the reason is shown. The guest writes more slowly " +
+    "meanwhile. A backup to another pool is staged in the disk's own.\n\n" +
+    "Blocks: snapshots and changes of disks meanwhile. A migration or a drain waits until the " +
+    "deadline, and then ends the backup. A stop, or the start of a VM that was off, ends it at once.",
+  arguments: [VMS],
+  flags: [
+    { name: "pool", value: "<pool>", kind: "storage", summary: "The target file pool (default: /vms)" },
+    { name: "full", summary: "Copy everything" },
+    EXCLUDE_FLAG,
+    { name: "deadline", value: "<time>", summary: "How long a migration waits for it (default: 1m)" },
+    SELECTOR_FLAG,
+    ...WAIT_FLAGS,
+  ],
+  examples: [{ command: "virtx vm backup web2", summary: "Into the main pool" }],
+  load: () => import("./vm_backup.ts"),
+};

@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { BackupList } from "../../../model/api.gen.ts";
-import { isHung, isInvalid, VirtxError } from "../../../model/error.ts";
+import { isHung, isInvalid } from "../../../model/error.ts";
 import type { Backup } from "../../../model/storage/backup.ts";
 import type { Cluster } from "../../../client/cluster.ts";
-import { ASIDE_MS } from "../../../client/optional.ts";
+import type { Named } from "../../../client/resolve.ts";
 
 /** Which backups are listed. By default all. */
 export interface BackupFilter {
@@ -45,24 +45,8 @@ export async function listBackups(
   return items;
 }
 
-/** A VM's backups as far as the server tells them soon, and why there may be others. */
-export async function backupsIfKnown(
-  cluster: Cluster,
-  uuid: string,
-): Promise<{ readonly items: readonly Backup[]; readonly unknown?: string | undefined }> {
-  try {
-    const { items, missing = [] } = await cluster.call("GET /vms/{uuid}/backups", {
-      uuid,
-      timeoutMs: ASIDE_MS,
-    });
-    return {
-      items,
-      unknown: missing.map((pool) => `pool ${pool} does not answer on this host`).join("; ") || undefined,
-    };
-  } catch (error) {
-    if (!(error instanceof VirtxError) || error.kind === "internal") throw error;
-    // A server without backups has none.
-    const hasNone = error.kind === "not_found" || error.kind === "unimplemented";
-    return { items: [], unknown: hasNone ? undefined : error.message };
-  }
+/** The deleted VMs that have backups, under each name that those record. Older hosts add existing VMs. */
+export async function deletedVms(cluster: Cluster, timeoutMs: number): Promise<readonly Named[]> {
+  const backups = await listBackups(cluster, { timeoutMs, deleted: true, suffices: () => true });
+  return backups.map(({ vm, vmdef }) => ({ uuid: vm, name: vmdef.name }));
 }

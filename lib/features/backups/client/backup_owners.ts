@@ -9,7 +9,7 @@ import type { Cluster } from "../../../client/cluster.ts";
 import { DELETED_LOOKUP_MS, type Directory, directoryOf } from "../../../client/directory.ts";
 import { ifAnswered } from "../../../client/optional.ts";
 import type { Named } from "../../../client/resolve.ts";
-import { exactOwner, type Owner, ownersOf, refuseFormerName } from "../../../client/stored_names.ts";
+import { exactOwner, type Owner, ownersOf, refuseFormerName } from "./owner_names.ts";
 
 /** What a command needs of a VM's backups. */
 export interface BackupNeeds {

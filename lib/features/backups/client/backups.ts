@@ -5,7 +5,7 @@ import { VirtxError } from "../../../model/error.ts";
 import type { BackedUpVm } from "./backup_owners.ts";
 import type { Cluster } from "../../../client/cluster.ts";
 import { requestFor } from "../../../client/routes.ts";
-import { describeOwner, type Owner } from "../../../client/stored_names.ts";
+import { describeOwner, type Owner } from "./owner_names.ts";
 
 /** The backup with a name, or the latest one. @throws VirtxError no_such_backup */
 export function chooseBackup(backups: readonly Backup[], vm: BackedUpVm, name: string | undefined): Backup {

@@ -2,7 +2,7 @@
 import type { JSX } from "preact";
 import { keepText } from "../cli/backup_flags.ts";
 import { parseSelector } from "../../../cli/changes/selector.ts";
-import { selectorText, storedSelector } from "../../../cli/changes/stored_selector.ts";
+import { selectorText, storedSelector } from "../cli/stored_selector.ts";
 import { counted, nameList } from "../../../cli/output/human.ts";
 import type { BackupJob } from "../../../model/api.gen.ts";
 import { JOB_DEFAULTS } from "../model/backup_job.ts";

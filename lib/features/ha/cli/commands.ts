@@ -14,6 +14,7 @@ export const HA_COMMANDS: readonly Command[] = [
   },
   {
     path: ["ha", "enable"],
+    safety: "harmless",
     summary: "Enable failover: restart VMs after a crash or a host failure",
     description:
       "This needs leases (virtxd init --leases), a watchdog, and another host that reaches all the VM's " +
@@ -64,6 +65,7 @@ export const HA_COMMANDS: readonly Command[] = [
   },
   {
     path: ["ha", "evict"],
+    safety: "confirming",
     summary: "Shut down an isolated host's guests, so that they fail over",
     description:
       "A host that has only lost its network keeps its guests, although nobody may reach them. This asks " +
@@ -104,3 +106,31 @@ export const HA_COMMANDS: readonly Command[] = [
     load: () => import("./ha_thaw.ts"),
   },
 ];
+
+export const SIMULATE_COMMAND: Command = {
+  path: ["simulate"],
+  summary: "Show what high availability would do after faults",
+  description:
+    "It runs the code that decides on each host against a model of sanlock, in virtual time. It needs no " +
+    "cluster, and changes nothing. A scenario in YAML has hosts, VMs and events, such as power-cut, " +
+    "network-cut and storage-cut. The timeline marks these with >. A start takes 3 s in the model, and " +
+    "the boot of the guest is not counted. Exits with 1 if a safety guarantee is violated, as without " +
+    "a watchdog.",
+  arguments: [{
+    name: "file",
+    summary: "The scenario, or - for standard input",
+    kind: "file",
+    optional: true,
+  }],
+  flags: [{ name: "example", summary: "Print a scenario that explains all fields and events" }],
+  examples: [
+    { command: "virtx simulate --example > faults.yaml", summary: "A scenario to edit" },
+    { command: "virtx simulate faults.yaml", summary: "What happens when" },
+    {
+      command:
+        "echo '{hosts: [a, b], vms: [{name: db, host: a}], events: [{at: 5s, what: power-cut, host: a}]}' | virtx simulate -",
+      summary: "One of two hosts loses its power",
+    },
+  ],
+  load: () => import("./simulate.ts"),
+};

@@ -1,11 +1,13 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { Command } from "../../../cli/core/command.ts";
 import { HOST, YES_FLAG } from "../../../cli/commands/common.ts";
+import { LUN } from "../../../cli/commands/storage.ts";
 
 /** The commands below `virtx host` that prove that a host is dead. */
 export const FENCING_COMMANDS: readonly Command[] = [
   {
     path: ["host", "confirm-dead"],
+    safety: "confirming",
     summary: "Confirm that a host is powered off (manual fencing)",
     description:
       "Its leases become free at once, so its VMs need not wait until they expire. Those with high " +
@@ -71,6 +73,7 @@ export const FENCING_COMMANDS: readonly Command[] = [
   },
   {
     path: ["host", "fence", "test"],
+    safety: "harmless",
     summary: "Check that the other hosts can use a host's fence device",
     description:
       "Each other active host asks the device for the machine's UUID and the state of its power. " +
@@ -87,3 +90,14 @@ export const FENCING_COMMANDS: readonly Command[] = [
     load: () => import("./host_fence_remove.ts"),
   },
 ];
+
+export const STORAGE_FENCE_COMMAND: Command = {
+  path: ["storage", "fence"],
+  summary: "Fence a LUN with SCSI reservations, so that only its guest's host can write",
+  description:
+    "This uses persistent reservations, and works from the next start of the VM on. It stops a host that " +
+    "was frozen while another one took its VM over. It is not for LUNs that guests share or reserve themselves.",
+  arguments: [LUN, { name: "state", summary: "on or off", kind: "word", choices: ["on", "off"] }],
+  examples: [{ command: "virtx storage fence 600a098038303053 on", summary: "Beside the lease" }],
+  load: () => import("./storage_fence.ts"),
+};

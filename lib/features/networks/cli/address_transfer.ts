@@ -4,8 +4,6 @@ import { ifAnswered } from "../../../client/optional.ts";
 import { OFF } from "../../../model/cluster/desired_state.ts";
 import { Subnet } from "../../../model/definition/subnet.ts";
 import { VirtxError } from "../../../model/error.ts";
-import { rangeOf, reservedIn } from "../server/addresses.ts";
-import type { Holder } from "../server/administration.ts";
 import { managedNic } from "../../../host/nics.ts";
 import { once } from "../../../std/once.ts";
 import type { ManagedNic, Network } from "../schema/networks.ts";
@@ -13,9 +11,9 @@ import { carryOut, type ChangeOptions } from "../../../cli/changes/change.ts";
 import type { Outcome } from "../../../cli/changes/outcome.ts";
 import { updating } from "../../../cli/changes/update.ts";
 import { diffDefinitions } from "../../../cli/definition/diff.ts";
-import type { Planned, Refuse } from "../../../cli/apply/declared.ts";
-import { idOf, type Phase, type Site } from "../../../cli/apply/kind.ts";
+import { idOf, type Phase, type Planned, type Refuse, type Site } from "../../../cli/apply/kind.ts";
 import { settle } from "../../../cli/apply/settle.ts";
+import { type Holder, rangeOf, reservedIn } from "../model/addresses.ts";
 
 /** A managed NIC as a file has it. */
 export interface WantedNic extends ManagedNic {

@@ -2,11 +2,13 @@
 import { requestFor } from "../../../client/routes.ts";
 import { VirtxError } from "../../../model/error.ts";
 import { given } from "../../../std/given.ts";
-import type { Fields, Site } from "../../../cli/apply/kind.ts";
-import type { ObjectApi } from "../../../cli/apply/objects.ts";
+import type { Fields, Kind, Site } from "../../../cli/apply/kind.ts";
+import { clusterObject, type ObjectApi } from "../../../cli/apply/objects.ts";
 import { readRules } from "./apply_rules.ts";
+import type { Positioned } from "../../../std/inserted.ts";
+import { checkState, tagsKept } from "./apply_checks.ts";
 
-export const NETWORK: Partial<ObjectApi> = {
+const NETWORK: Partial<ObjectApi> = {
   complete: ({ driver = "overlay", ...fields }, _, { mtu, subnet, subnet6 } = {}) => ({
     driver,
     nat: driver === "overlay",
@@ -16,7 +18,7 @@ export const NETWORK: Partial<ObjectApi> = {
   }),
 };
 
-export const FIREWALL: Partial<ObjectApi> = {
+const FIREWALL: Partial<ObjectApi> = {
   async complete(fields, site, now): Promise<Fields> {
     const rules = readRules(fields).map(({ rule }) => rule);
     const isDescribed = [rules, now?.rules].flat().some((rule) => Object(rule).description);
@@ -49,12 +51,6 @@ export const FIREWALL: Partial<ObjectApi> = {
   },
 };
 
-/** The tags of the groups in the files. */
-export function tagsKept({ planned }: Site): ReadonlySet<string> {
-  const groups = planned.entries().filter(([id]) => id.startsWith("firewall/"));
-  return new Set(groups.flatMap(([, { wanted }]) => [wanted?.tags ?? []].flat().map(String)));
-}
-
 /** Older hosts refuse the field. */
 async function storesDescriptions({ cluster }: Site): Promise<boolean> {
   const rules = [{ direction: "in", protocol: "any", description: "" }];
@@ -66,3 +62,8 @@ async function storesDescriptions({ cluster }: Site): Promise<boolean> {
     return error.kind !== "invalid";
   }
 }
+
+export const KINDS: readonly Positioned<Kind>[] = [
+  { ...clusterObject("network", "/networks", NETWORK), checkState, before: "preset" },
+  { ...clusterObject("firewall", "/firewalls", FIREWALL), before: "preset" },
+];

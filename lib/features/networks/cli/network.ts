@@ -2,7 +2,6 @@
 import type { BodyOf } from "../../../client/routes.ts";
 import type { ManagedNetwork } from "../../../model/api.gen.ts";
 import { VirtxError } from "../../../model/error.ts";
-import { eitherFlag } from "../../backups/cli/backup_flags.ts";
 import { ifUnchanged, reportChange } from "./network_change.ts";
 import type { Context } from "../../../cli/core/command.ts";
 import { ExitCode } from "../../../cli/core/exit_code.ts";
@@ -11,6 +10,7 @@ import { INDENT, renderDetails } from "../../../cli/output/details.ts";
 import { isForPeople } from "../../../cli/output/format.ts";
 import { counted } from "../../../cli/output/human.ts";
 import { countOf } from "../../../cli/output/units.ts";
+import { eitherFlag } from "../../../cli/changes/either_flag.ts";
 
 /** `network create`. */
 export async function create(context: Context, input: Input): Promise<ExitCode> {

@@ -3,13 +3,12 @@
 import { ifAnswered } from "../../../client/optional.ts";
 import { VirtxError } from "../../../model/error.ts";
 import { didYouMean } from "../../../model/suggest.ts";
-import { fixedIndex } from "../server/addresses.ts";
 import { managedNic } from "../../../host/nics.ts";
-import { clash, contradiction, newNetwork } from "../server/settings.ts";
 import { type Network, NetworkSettingsSchema } from "../schema/networks.ts";
-import type { Planned, Refuse } from "../../../cli/apply/declared.ts";
 import { planAddresses, type WantedNic } from "./address_transfer.ts";
-import { isAwaited, type Site } from "../../../cli/apply/kind.ts";
+import { isAwaited, type Planned, type Refuse, type Site } from "../../../cli/apply/kind.ts";
+import { fixedIndex } from "../model/addresses.ts";
+import { clash, contradiction, withDefaults } from "../model/settings.ts";
 
 /** @param flawed the declared objects that have no step */
 export async function checkNetworks(
@@ -80,7 +79,7 @@ function desiredNetworks(
     const { data } = NetworkSettingsSchema.partial().safeParse(step.wanted);
     const now = networks.get(step.name);
     if (data === undefined) continue; // its dry run says why
-    const network = newNetwork(step.name, { ...now, ...data }, [], []);
+    const network = withDefaults(step.name, { ...now, ...data });
     if (contradiction(network, now)) continue;
     const chosen = now ? network : { ...network, id: -added.length, subnet: data.subnet ?? "" };
     networks.set(step.name, chosen);

@@ -1,13 +1,12 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import * as z from "zod";
 import { VirtxError } from "../../../model/error.ts";
-import { Subnet } from "../../../model/definition/subnet.ts";
 import { naming } from "../../backups/server/objects.ts";
 import { ClusterObjects, type ObjectKind, type ObjectStore } from "../../../registry/cluster_objects.ts";
 import { isSameData } from "../../../std/json.ts";
 import { KeyedMutex } from "../../../std/mutex.ts";
 import { Mac, type ManagedNic, type Network } from "../schema/networks.ts";
-import { GATEWAY_INDEX, subnetsOf } from "./plan.ts";
+import { fixedIndex, rangeOf, reservedIn } from "../model/addresses.ts";
 
 /** Addresses per object: 10,000 NICs are 40 objects for each host to follow. */
 const BLOCK = 256;
@@ -28,44 +27,6 @@ const ADDRESSES: ObjectKind<Block | undefined> = {
   naming,
   isPolled: true,
 };
-
-/** The first and last offset that a network assigns by itself. Undefined if its range is invalid. */
-export function rangeOf(
-  { subnet, range }: Pick<Network, "subnet" | "range">,
-): readonly [number, number] | undefined {
-  const v4 = new Subnet(subnet), most = Number(v4.size) - 2;
-  if (range === "") return [1, most];
-  const [first = 0, last = 0, ...more] = range.split("-").map((address) => v4.indexOf(address));
-  return first > 0 && first <= last && last <= most && more.length === 0 ? [first, last] : undefined;
-}
-
-/** Whether a network may assign an address by itself. */
-export function isInRange(network: Network, address: string): boolean {
-  const [first, last] = network.subnet && rangeOf(network) || [1, 0];
-  return subnetsOf(network).map((subnet) => subnet.indexOf(address) ?? 0).some((at) =>
-    at >= first && at <= last
-  );
-}
-
-/** The offsets that no guest gets. @param ofHosts the hosts' cluster addresses */
-export function reservedIn(
-  network: Network,
-  ofHosts: readonly string[] = [],
-): readonly (number | undefined)[] {
-  const subnets = subnetsOf(network);
-  return network.driver === "overlay" ? [GATEWAY_INDEX] : [...network.gateways, ...network.dns, ...ofHosts]
-    .flatMap((address) => subnets.map((subnet) => subnet.indexOf(address)));
-}
-
-/** The offset of a fixed address. @throws VirtxError invalid: no guest can have it */
-export function fixedIndex(network: Network, ip: string, ofHosts?: readonly string[]): number {
-  const { name, subnet } = network;
-  if (!subnet) throw new VirtxError("invalid", `network "${name}" has no subnet, so it assigns no addresses`);
-  const v4 = new Subnet(subnet);
-  const index = v4.indexOf(ip) ?? 0;
-  if (index >= 1 && index <= v4.size - 2n && !reservedIn(network, ofHosts).includes(index)) return index;
-  throw new VirtxError("invalid", `${ip} is not an address for guests of network "${name}" (${v4})`);
-}
 
 /** Gives each address to one NIC in the cluster, by compare-and-set on the shared storage. */
 export class Addresses {

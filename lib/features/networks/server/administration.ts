@@ -12,15 +12,10 @@ import { type Finding, judge } from "./check.ts";
 import { FactsSchema, misfit } from "./facts.ts";
 import type { HostNetworksOptions } from "./host_networks.ts";
 import { networkIdsIn } from "../../../host/nics.ts";
-import { onHost, subnetsOf } from "./plan.ts";
-import {
-  clash,
-  contradiction,
-  type NetworkRequest,
-  newNetwork,
-  type Site,
-  takenAddress,
-} from "./settings.ts";
+import { onHost } from "./plan.ts";
+import { newNetwork, type Site, takenAddress } from "./settings.ts";
+import { type Holder, subnetsOf } from "../model/addresses.ts";
+import { clash, contradiction, type NetworkRequest } from "../model/settings.ts";
 
 const FINDINGS_MAX = 2_000;
 
@@ -33,14 +28,6 @@ export interface Change extends Mode {
   readonly precondition?: ((tag: string) => boolean) | undefined;
   /** Refuses to replace an object. */
   readonly mustBeNew?: boolean;
-}
-
-/** An assigned address. */
-export interface Holder {
-  readonly vm: string;
-  readonly name: string;
-  readonly mac: string;
-  readonly addresses: readonly string[];
 }
 
 /** A VM that needs a network or a firewall group. */

@@ -3,8 +3,9 @@ import * as z from "zod";
 import { bridgeOf } from "../../../model/network.ts";
 import { Subnet } from "../../../model/definition/subnet.ts";
 import type { Network } from "../schema/networks.ts";
-import { DEVICE_GROUP, PEER_PREFIX, subnetsOf, UPLINK_PREFIX } from "./plan.ts";
+import { DEVICE_GROUP, PEER_PREFIX, UPLINK_PREFIX } from "./plan.ts";
 import { output, TOOLS } from "./tools.ts";
+import { subnetsOf } from "../model/addresses.ts";
 
 /** The fields of `ip -json -details address` that matter here. */
 const LinkSchema = z.object({

@@ -22,12 +22,13 @@ import { isSameData } from "../../../std/json.ts";
 import { Job } from "../../../std/regularly.ts";
 import type { Storage } from "../../../storage/host/storage.ts";
 import type { ManagedNic, Network, NetworkStep } from "../schema/networks.ts";
-import { Addresses, type Claim, fixedIndex } from "./addresses.ts";
+import { Addresses, type Claim } from "./addresses.ts";
 import { AgentClient } from "./agent_client.ts";
 import { readFacts } from "./facts.ts";
 import { hostPlan, type Tenant } from "./host_plan.ts";
 import { managedNic, managedNicsIn } from "../../../host/nics.ts";
-import { onHost, subnetsOf } from "./plan.ts";
+import { onHost } from "./plan.ts";
+import { fixedIndex, subnetsOf } from "../model/addresses.ts";
 
 const LOOK_MS = 15_000, GATHER_MS = 500;
 /** How long a migrated guest's TCP connections are picked up in mid-stream. */

@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import * as z from "zod";
-import { Subnet } from "../../../model/definition/subnet.ts";
 import {
   Address,
   GroupName,
@@ -19,8 +18,6 @@ export const UPLINK_PREFIX = "vtu.", PEER_PREFIX = "vtp.";
 export const VXLAN_PORT = 4_789;
 /** IEEE 802's "local experimental" EtherType. */
 export const PROBE_TYPE = 0x88b5;
-/** An overlay's gateway is the same on every host. */
-export const GATEWAY_INDEX = 1, GATEWAY_LINK_LOCAL = "fe80::1";
 
 const Index = z.int().min(1).max(65_534);
 
@@ -62,11 +59,6 @@ export const EMPTY_PLAN: Plan = {
   groups: [],
   ports: [],
 };
-
-/** IPv4 first. A NIC has the same offset in both. */
-export function subnetsOf({ subnet, subnet6 }: Pick<Network, "subnet" | "subnet6">): readonly Subnet[] {
-  return [subnet, subnet6].filter(Boolean).map((text) => new Subnet(text));
-}
 
 /** A network with the uplink of one host, or undefined if that host is left out. */
 export function onHost(network: Network, hostName: string): Network | undefined {

@@ -1,15 +1,10 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { randomBytes, randomInt } from "node:crypto";
 import { VirtxError } from "../../../model/error.ts";
-import { Subnet } from "../../../model/definition/subnet.ts";
-import { given } from "../../../std/given.ts";
-import type { Network, NetworkSettings } from "../schema/networks.ts";
-import { isInRange, rangeOf } from "./addresses.ts";
+import type { Network } from "../schema/networks.ts";
 import { clashingRoute, type Facts, hasIpv6, largestMtu } from "./facts.ts";
-import { onHost, subnetsOf } from "./plan.ts";
-
-/** The fields of a request. Those that it omits keep their values. */
-export type NetworkRequest = { readonly [Key in keyof NetworkSettings]?: NetworkSettings[Key] | undefined };
+import { onHost } from "./plan.ts";
+import { isInRange } from "../model/addresses.ts";
+import { clash, type NetworkRequest, withDefaults } from "../model/settings.ts";
 
 /** A host that has told its facts. */
 export interface Site {
@@ -19,8 +14,6 @@ export interface Site {
   readonly facts: Facts;
 }
 
-const UNUSABLE = ["0.0.0.0/8", "127.0.0.0/8", "169.254.0.0/16", "224.0.0.0/3", "::/8", "fe00::/7"];
-
 /** A new network, with defaults that suit all hosts. @throws VirtxError conflict */
 export function newNetwork(
   name: string,
@@ -29,30 +22,9 @@ export function newNetwork(
   others: readonly Network[],
 ): Network {
   const isOverlay = (request.driver ?? "overlay") === "overlay";
-  const getsIpv6 = isOverlay && sites.every(({ facts }) => hasIpv6(facts));
+  const supportsIpv6 = sites.every(({ facts }) => hasIpv6(facts));
   for (let attempt = 0; attempt < 200; attempt++) {
-    const start = attempt < 100 ? `10.${randomInt(128, 240)}` : `172.${randomInt(20, 32)}`;
-    const local = `fd${randomBytes(5).toString("hex")}`.replace(/.{4}/g, "$&:"); // RFC 4193
-    const network: Network = {
-      name,
-      id: randomInt(4_096, 2 ** 24),
-      driver: "overlay",
-      uplink: "",
-      uplinks: {},
-      vlan: 0,
-      mtu: isOverlay ? 1_450 : 1_500,
-      subnet: isOverlay ? `${start}.${randomInt(256)}.0/24` : "",
-      subnet6: getsIpv6 ? `${new Subnet(`${local}:/64`)}` : "",
-      range: "",
-      gateways: [],
-      dns: [],
-      nat: isOverlay,
-      reach: [],
-      guard: true,
-      users: [],
-      isolated: [],
-      ...given(request),
-    };
+    const network = withDefaults(name, request, { supportsIpv6, attempt });
     const chosen = { ...network, subnet6: "" };
     const isTaken = isOverlay && request.subnet === undefined &&
       (clash(chosen, others) || sites.some(({ facts }) => clashingRoute(chosen, facts)));
@@ -67,37 +39,6 @@ export function newNetwork(
   throw new VirtxError("conflict", "the hosts have routes to all private subnets that were tried; name one");
 }
 
-/** Why a network's fields do not go together. */
-export function contradiction(network: Network, old?: Network): string | undefined {
-  const { driver, vlan, subnet, subnet6, range, gateways, dns, nat, reach } = network;
-  const isOverlay = driver === "overlay", v4 = Subnet.parse(subnet), v6 = Subnet.parse(subnet6);
-  const fixed = (["driver", "vlan", "subnet", "subnet6"] as const).find((key) =>
-    old && old[key] !== network[key]
-  );
-  if (fixed) return `its ${fixed} cannot be changed; create another network`;
-  const uplinks = [...network.uplink ? [network.uplink] : [], ...Object.values(network.uplinks)];
-  if (isOverlay && uplinks.length > 0) return "an overlay has no uplink";
-  if (!isOverlay && !uplinks.some(Boolean)) return `the ${driver} driver needs an uplink`;
-  if ((driver === "vlan") !== (vlan > 0)) return "the vlan driver, and no other, needs a VLAN ID";
-  if (!isOverlay && (nat || reach.length > 0)) return "only an overlay has NAT";
-  if (isOverlay && gateways.length > 0) return "the gateway of an overlay is always its first address";
-  if (!v4) {
-    const needsOne = isOverlay || v6 || range || gateways.length + dns.length > 0;
-    return needsOne ? "it needs an IPv4 subnet" : undefined;
-  }
-  if (v4.family !== 4 || v4.prefix < 16 || v4.prefix > 29) return "subnet must be IPv4, from /16 to /29";
-  if (v6 && (v6.family !== 6 || v6.prefix !== 64)) return "subnet6 must be an IPv6 /64";
-  const subnets = subnetsOf(network);
-  const special = subnets.find((one) => UNUSABLE.some((text) => one.overlaps(new Subnet(text))));
-  if (special) return `${special} is reserved for special purposes`;
-  if (!rangeOf(network)) return `range must be FIRST-LAST, two host addresses of ${v4}`;
-  const onLink = [...subnets, ...v6 ? [new Subnet("fe80::/64")] : []];
-  const outside = gateways.find((gateway) => !onLink.some((one) => one.indexOf(gateway)));
-  if (outside) return `gateway ${outside} is not in its subnets`;
-  const isTwice = new Set(gateways.map((gateway) => gateway.includes(":"))).size < gateways.length;
-  return isTwice ? "it can have only one gateway per IP version" : undefined;
-}
-
 /** Why a network would give a guest an address of this host. */
 export function takenAddress(network: Network, { links }: Facts): string | undefined {
   const { driver, gateways, dns } = network;
@@ -105,18 +46,4 @@ export function takenAddress(network: Network, { links }: Facts): string | undef
     links.flatMap(({ addr_info }) => addr_info.flatMap(({ local }) => local ?? []))
       .find((address) => isInRange(network, address) && ![...gateways, ...dns].includes(address));
   return taken ? `a guest could get the host's address ${taken}; choose a range without it` : undefined;
-}
-
-/** Why a network cannot exist beside the others. */
-export function clash(network: Network, all: Iterable<Network>): string | undefined {
-  for (const other of all) {
-    if (other.name === network.name) continue;
-    const shared = subnetsOf(other).find((theirs) => subnetsOf(network).some((own) => own.overlaps(theirs)));
-    if (shared) return `its subnet overlaps ${shared} of network "${other.name}"`;
-    if (other.id === network.id) return `network "${other.name}" has the same ID; try again`;
-    if (network.vlan > 0 && other.vlan === network.vlan && other.uplink && other.uplink === network.uplink) {
-      return `network "${other.name}" has VLAN ${other.vlan} on ${other.uplink}`;
-    }
-  }
-  return undefined;
 }

@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
 import { Listeners } from "../../../../lib/api/listeners/listen.ts";
-import { CATALOGUE } from "../../../../lib/cli/commands/catalogue.ts";
 import { answer } from "../../../../lib/cli/completion/answer.ts";
 import { completionScript } from "../../../../lib/cli/completion/scripts.ts";
 import { ApiClient } from "../../../../lib/http/client.ts";
@@ -10,6 +9,7 @@ import { apiFixture } from "../../../support/api_fixture.ts";
 import { VIRTXD } from "../../../support/program.ts";
 import { TempDir } from "../../../support/temp_dir.ts";
 import { SMALL_VMDEF } from "../../../support/vmdef_examples.ts";
+import { CATALOGUE } from "../../../support/cli_catalogue.ts";
 
 /** What is offered for a line whose last word is being written. */
 async function words(line: string, env: Record<string, string> = {}, now = 1_000_000): Promise<string[]> {

@@ -10,6 +10,7 @@ import { runClient } from "../../../../lib/cli/main.ts";
 import { allDisks, type Vmdef } from "../../../../lib/model/vm.ts";
 import { DaemonProcess, daemonStorage } from "../../../support/daemon_process.ts";
 import { anyDefinitionFile } from "../../../support/definition_file_arbitrary.ts";
+import { CLI_FEATURES } from "../../../../lib/features/cli.ts";
 
 /** Runs the client in this process, which is much faster than starting it hundreds of times. */
 async function client(args: readonly string[]): Promise<{ code: number; text: string }> {
@@ -21,7 +22,13 @@ async function client(args: readonly string[]): Promise<{ code: number; text: st
     stream.isTerminal = () => false;
     stream.writeSync = (bytes) => (text += new TextDecoder().decode(bytes), bytes.length);
   }
-  const code = await runClient({ args, program: "virtx", version: "0", secureCluster: () => assert.fail() });
+  const code = await runClient({
+    args,
+    program: "virtx",
+    version: "0",
+    features: CLI_FEATURES,
+    secureCluster: () => assert.fail(),
+  });
   return { code, text };
 }
 

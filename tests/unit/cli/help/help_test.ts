@@ -1,11 +1,12 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
-import { CATALOGUE } from "../../../../lib/cli/commands/catalogue.ts";
 import { help } from "../../../../lib/cli/help/help.ts";
 import { manPage } from "../../../../lib/cli/help/man.ts";
 import { referencePage } from "../../../../lib/cli/help/reference.ts";
 import { Terminal } from "../../../../lib/cli/output/terminal.ts";
 import { run } from "../../../../scripts/command.ts";
+import { CATALOGUE } from "../../../support/cli_catalogue.ts";
+import { catalogueOf } from "../../../../lib/cli/commands/catalogue.ts";
 
 /** A terminal with this number of columns. Undefined: a pipe. */
 function terminal(columns: number | undefined): Terminal {
@@ -85,4 +86,15 @@ Deno.test("the reference page has a section for every command, with its examples
     assert.ok(page.includes(`### ${path.join(" ")}\n`));
     for (const { command } of examples) assert.ok(page.includes(command));
   }
+});
+
+Deno.test("a feature's commands take their positions, and a wrong position is refused", () => {
+  const command = { path: ["vm", "greet"], summary: "Greet a VM", examples: [], load: () => assert.fail() };
+  const namesWith = (more: { readonly before?: string; readonly path?: readonly string[] }) =>
+    catalogueOf([{ commands: [{ ...command, ...more }] }]).all.map(({ path }) => path.join(" "));
+  assert.match(namesWith({ before: "vm get" }).join(), /vm list,vm greet,vm get,/);
+  assert.equal(namesWith({ path: ["greet"] }).at(-1), "greet");
+  assert.throws(() => namesWith({ before: "vm gte" }), /cannot precede "vm gte"/);
+  assert.throws(() => namesWith({ path: ["vm", "get"] }), /declared twice/);
+  assert.throws(() => namesWith({ path: ["mv", "greet"] }), /no command group "mv"/);
 });

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
-import { CATALOGUE } from "../../../../lib/cli/commands/catalogue.ts";
 import type { Input } from "../../../../lib/cli/core/input.ts";
 import { parse as parseWith } from "../../../../lib/cli/parse/parse.ts";
+import { CATALOGUE } from "../../../support/cli_catalogue.ts";
 
 const parse = (args: readonly string[]) => parseWith(args, CATALOGUE);
 

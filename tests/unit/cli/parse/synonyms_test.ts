@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
-import { CATALOGUE } from "../../../../lib/cli/commands/catalogue.ts";
 import { complete } from "../../../../lib/cli/completion/candidates.ts";
 import { parse } from "../../../../lib/cli/parse/parse.ts";
 import { synonymsOf } from "../../../../lib/cli/parse/synonyms.ts";
+import { CATALOGUE } from "../../../support/cli_catalogue.ts";
 
 Deno.test("an alias runs its command with the same arguments", () => {
   const cases: readonly (readonly [line: string, command: string, ...vms: string[]])[] = [

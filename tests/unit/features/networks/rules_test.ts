@@ -8,11 +8,11 @@ import { Subnet } from "../../../../lib/model/definition/subnet.ts";
 import { judge } from "../../../../lib/features/networks/server/check.ts";
 import { hostPlan } from "../../../../lib/features/networks/server/host_plan.ts";
 import { EMPTY_PLAN, PlanSchema } from "../../../../lib/features/networks/server/plan.ts";
-import { contradiction, type NetworkRequest } from "../../../../lib/features/networks/server/settings.ts";
 import { planSeed } from "../../../../lib/vm/guest/seed_plan.ts";
 import { GroupName, NetworkSchema, RuleSchema } from "../../../../lib/features/networks/schema/networks.ts";
 import { network } from "../../../support/network/wired_hosts.ts";
 import { SMALL_VMDEF } from "../../../support/vmdef_examples.ts";
+import { contradiction, type NetworkRequest } from "../../../../lib/features/networks/model/settings.ts";
 
 const SEEDED = { seed: 1, numRuns: 200 };
 const MAC = "52:54:00:00:00:01";

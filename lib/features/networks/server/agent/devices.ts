@@ -13,16 +13,8 @@ import {
   linkNamed,
   misfit,
 } from "../facts.ts";
-import {
-  DEVICE_GROUP,
-  GATEWAY_INDEX,
-  GATEWAY_LINK_LOCAL,
-  PEER_PREFIX,
-  type Plan,
-  subnetsOf,
-  UPLINK_PREFIX,
-  VXLAN_PORT,
-} from "../plan.ts";
+import { DEVICE_GROUP, PEER_PREFIX, type Plan, UPLINK_PREFIX, VXLAN_PORT } from "../plan.ts";
+import { GATEWAY_INDEX, GATEWAY_LINK_LOCAL, subnetsOf } from "../../model/addresses.ts";
 
 /** A bridge without a fixed address takes the lowest one of its ports. */
 const HIGHEST_MAC = "fe:ff:ff:ff:ff:ff";

@@ -5,8 +5,9 @@ import { spawnTool } from "../../../../posix/run_tool.ts";
 import { bracketed } from "../../../../std/address.ts";
 import { awaitedLater } from "../../../../std/background.ts";
 import { isSameData } from "../../../../std/json.ts";
-import { GATEWAY_INDEX, type Plan, type Port, subnetsOf } from "../plan.ts";
+import type { Plan, Port } from "../plan.ts";
 import { TOOLS } from "../tools.ts";
+import { GATEWAY_INDEX, subnetsOf } from "../../model/addresses.ts";
 
 /** The options of a dnsmasq, and the lines of its two files. */
 export type DnsmasqConfig = Readonly<Record<"options" | "leases" | "names", readonly string[]>>;

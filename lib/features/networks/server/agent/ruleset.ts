@@ -4,16 +4,8 @@ import { addressBits } from "../../../../model/definition/cloud_init.ts";
 import { BRIDGE_PREFIX, bridgeOf } from "../../../../model/network.ts";
 import { Subnet } from "../../../../model/definition/subnet.ts";
 import type { Network, Rule } from "../../schema/networks.ts";
-import {
-  GATEWAY_INDEX,
-  GATEWAY_LINK_LOCAL,
-  type Plan,
-  type Port,
-  PROBE_TYPE,
-  subnetsOf,
-  UPLINK_PREFIX,
-  VXLAN_PORT,
-} from "../plan.ts";
+import { type Plan, type Port, PROBE_TYPE, UPLINK_PREFIX, VXLAN_PORT } from "../plan.ts";
+import { GATEWAY_INDEX, GATEWAY_LINK_LOCAL, subnetsOf } from "../../model/addresses.ts";
 
 /**
  * How bridged packets get their connection state. Without nf_conntrack_bridge, br_netfilter shows them to the

@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import type { BackupJob } from "../../model/api.gen.ts";
-import { enumName, Runstate } from "../../model/enums.ts";
-import { VirtxError } from "../../model/error.ts";
-import { countOf } from "../output/units.ts";
-import { parseSelector } from "./selector.ts";
+import type { BackupJob } from "../../../model/api.gen.ts";
+import { enumName, Runstate } from "../../../model/enums.ts";
+import { VirtxError } from "../../../model/error.ts";
+import { countOf } from "../../../cli/output/units.ts";
+import { parseSelector } from "../../../cli/changes/selector.ts";
 
 /** A selector as the API stores it. */
 export async function selectorOf(

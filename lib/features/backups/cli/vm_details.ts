@@ -1,0 +1,62 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import type { Cluster } from "../../../client/cluster.ts";
+import { ASIDE_MS } from "../../../client/optional.ts";
+import { VirtxError } from "../../../model/error.ts";
+import { age, instant } from "../../../cli/output/human.ts";
+import { type Backup, omittedDisks, partialText } from "../../../model/storage/backup.ts";
+import type { ExtraDetails } from "../../../cli/core/extra_details.ts";
+
+/** A VM's last backup, for `vm get`. */
+export async function backupDetails(cluster: Cluster, uuid: string, now: number): Promise<ExtraDetails> {
+  const { items, unknown } = await backupsIfKnown(cluster, uuid);
+  const backup = items.findLast(({ flaw }) => flaw === "");
+  return {
+    record: {
+      lastbackup: backup
+        ? {
+          name: backup.name,
+          taken: instant(backup.taken),
+          pool: backup.pool,
+          omitted: omittedDisks(backup),
+        }
+        : null,
+      backupsunknown: unknown ?? null,
+    },
+    lines: items.length > 0 || unknown ? [["Last backup", lastBackup(items, now, unknown)]] : [],
+  };
+}
+
+function lastBackup(backups: readonly Backup[], now: number, unknown?: string): string {
+  if (unknown !== undefined) {
+    return backups.length === 0 ? `unknown: ${unknown}` : `${lastBackup(backups, now)}; but ${unknown}`;
+  }
+  const good = backups.findLast(({ flaw }) => flaw === "");
+  if (good === undefined) return "all are damaged";
+  return [
+    `${good.name}, ${age(good.taken, now)} ago`,
+    partialText(good, backups),
+    good !== backups.at(-1) && "later ones are damaged",
+  ].filter(Boolean).join("; ");
+}
+
+/** A VM's backups as far as the server tells them soon, and why there may be others. */
+async function backupsIfKnown(
+  cluster: Cluster,
+  uuid: string,
+): Promise<{ readonly items: readonly Backup[]; readonly unknown?: string | undefined }> {
+  try {
+    const { items, missing = [] } = await cluster.call("GET /vms/{uuid}/backups", {
+      uuid,
+      timeoutMs: ASIDE_MS,
+    });
+    return {
+      items,
+      unknown: missing.map((pool) => `pool ${pool} does not answer on this host`).join("; ") || undefined,
+    };
+  } catch (error) {
+    if (!(error instanceof VirtxError) || error.kind === "internal") throw error;
+    // A server without backups has none.
+    const hasNone = error.kind === "not_found" || error.kind === "unimplemented";
+    return { items: [], unknown: hasNone ? undefined : error.message };
+  }
+}

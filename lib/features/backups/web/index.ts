@@ -1,0 +1,7 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import type { WebFeature } from "../../../page/parts/feature.ts";
+
+export const BACKUPS_WEB: WebFeature = {
+  sections: [{ path: "backups", title: "Backups", icon: "archive", before: "access" }],
+  load: async () => (await import("./tabs.ts")).TABS,
+};

@@ -1,0 +1,38 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import type { FeatureTabs } from "../../../page/parts/feature.ts";
+import { lazy } from "../../../page/parts/lazy.tsx";
+import { ADD_JOB, BackupJobs } from "./backup_jobs.tsx";
+import { ADD_TARGET, BackupTargets } from "./backup_targets.tsx";
+
+const Backups = lazy(async () => (await import("./backups.tsx")).Backups);
+
+export const TABS: FeatureTabs = {
+  tabs: [
+    {
+      path: "backups/list",
+      title: "Backups",
+      Screen: Backups,
+      command: "backup list",
+      keywords: "restore verify deleted",
+    },
+    {
+      path: "backups/jobs",
+      title: "Jobs",
+      Screen: BackupJobs,
+      command: "backup job list",
+      keywords: "schedules retention run",
+      needs: "all hosts",
+      forms: [[ADD_JOB, "backup job set"]],
+    },
+    {
+      path: "backups/targets",
+      title: "Off-site targets",
+      Screen: BackupTargets,
+      command: "backup target list",
+      keywords: "offsite restic S3 SFTP fetch",
+      needs: "admin",
+      forms: [[ADD_TARGET, "backup target add"]],
+    },
+  ],
+  vmTabs: [{ path: "backups", title: "Backups", Screen: Backups }],
+};

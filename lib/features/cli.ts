@@ -1,0 +1,14 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import type { CliFeature } from "../cli/extension/feature.ts";
+import { BACKUPS_CLI } from "./backups/cli.ts";
+import { HA_CLI } from "./ha/cli.ts";
+import { NETWORKS_CLI } from "./networks/cli.ts";
+import { NOTIFICATIONS_CLI } from "./notifications/cli.ts";
+
+/** The features of the CLI, in the order of their lines in `vm get`. */
+export const CLI_FEATURES: readonly CliFeature[] = [
+  HA_CLI,
+  BACKUPS_CLI,
+  NETWORKS_CLI,
+  NOTIFICATIONS_CLI,
+];

@@ -1,0 +1,12 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import { NOTIFY_COMMANDS } from "./cli/commands.ts";
+import type { CliFeature } from "../../cli/extension/feature.ts";
+
+export const NOTIFICATIONS_CLI: CliFeature = {
+  nouns: [{
+    name: "notify",
+    summary: "Notifications by mail and webhook",
+    commands: NOTIFY_COMMANDS,
+    before: "event",
+  }],
+};

@@ -1,0 +1,72 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import type { Command } from "../../../cli/core/command.ts";
+import { SEVERITY } from "../../../cli/commands/problem.ts";
+
+export const NOTIFY_COMMANDS: readonly Command[] = [
+  {
+    path: ["notify", "add"],
+    summary: "Send problems, failovers and failed backups by mail or to a webhook",
+    description:
+      "smtp:// requires STARTTLS (port 587), and smtps:// uses TLS (port 465). An https:// or http:// " +
+      "URL is a webhook, whose signing key is printed once.",
+    arguments: [
+      { name: "name", summary: "A name for the target", kind: "word" },
+      { name: "url", summary: "The mail server or the webhook", kind: "word" },
+    ],
+    flags: [
+      { name: "to", value: "<address>", repeat: true, summary: "A mail recipient" },
+      { name: "from", value: "<address>", summary: "The mail sender (default: the first recipient)" },
+      { name: "user", value: "<name>", summary: "The SMTP login; asks for the password" },
+      { name: "file", value: "<file>", kind: "file", summary: "Read the password from this file" },
+      { name: "plaintext", summary: "Send mail without TLS, to a local relay (port 25)" },
+      {
+        name: "trust",
+        value: "<file>",
+        kind: "file",
+        summary: "The receiver's private CA, or its self-signed certificate",
+      },
+      {
+        name: "format",
+        value: "<format>",
+        choices: ["generic", "slack", "teams", "discord", "ntfy"],
+        summary: "The body of a webhook (default: generic, except at the URLs of Slack and Discord)",
+      },
+      { ...SEVERITY, summary: "Only this severity and worse (default: warning)" },
+      {
+        name: "only",
+        value: "<code>",
+        repeat: true,
+        summary: "Only these problem codes, such as 'backup_*'",
+      },
+      { name: "except", value: "<code>", repeat: true, summary: "Not these problem codes" },
+    ],
+    examples: [
+      { command: "virtx notify add ops smtp://mail.example.org --to ops@example.org", summary: "By mail" },
+      {
+        command: "virtx notify add pager https://example.org/hook --severity critical",
+        summary: "To a webhook",
+      },
+    ],
+    load: () => import("./notify_add.ts"),
+  },
+  {
+    path: ["notify", "list"],
+    summary: "List the notification targets",
+    examples: [{ command: "virtx notify list", summary: "With their filters" }],
+    load: () => import("./notify_list.ts"),
+  },
+  {
+    path: ["notify", "test"],
+    summary: "Send a test notification",
+    arguments: [{ name: "name", summary: "The target", kind: "word" }],
+    examples: [{ command: "virtx notify test ops", summary: "Fails unless the receiver accepts it" }],
+    load: () => import("./notify_check.ts"),
+  },
+  {
+    path: ["notify", "delete"],
+    summary: "Delete notification targets",
+    arguments: [{ name: "name", summary: "The targets", kind: "word", many: true }],
+    examples: [{ command: "virtx notify delete ops", summary: "Also discards its queue" }],
+    load: () => import("./notify_delete.ts"),
+  },
+];

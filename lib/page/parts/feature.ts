@@ -1,0 +1,53 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import type { FunctionComponent } from "preact";
+import type { Positioned } from "../../std/inserted.ts";
+import type { VmRow } from "../live/messages.ts";
+import type { Offer } from "./list.tsx";
+import type { Need, Section } from "./sections.ts";
+
+/** What a feature adds to the web UI. The first screen loads this, so it imports its screens on demand. */
+export interface WebFeature {
+  /** Entries of the main navigation. Here and for tabs, `before` names a path. */
+  readonly sections?: readonly Positioned<Section>[];
+  readonly load: () => Promise<FeatureTabs>;
+}
+
+export interface FeatureTabs {
+  /** Tabs in its own sections or in the core's. */
+  readonly tabs?: readonly Positioned<Tab>[];
+  /** They precede a VM's operations. */
+  readonly vmTabs?: readonly VmTab[];
+}
+
+/** A cluster-wide screen. Its section's tabs, "More" and the palette all come from these. */
+export interface Tab {
+  /** SECTION/TAB */
+  readonly path: string;
+  readonly title: string;
+  readonly Screen: FunctionComponent;
+  /** The command that shows the same. */
+  readonly command: string;
+  /** Other words by which the palette finds it. */
+  readonly keywords: string;
+  readonly needs?: Need;
+  /** Forms that the palette opens, by their commands. */
+  readonly forms?: readonly (readonly [Offer, string])[];
+}
+
+export interface VmTab {
+  /** The last part of its URL. */
+  readonly path: string;
+  readonly title: string;
+  readonly Screen: FunctionComponent<{ readonly vm: VmRow }>;
+}
+
+/** The sections and their tabs, of the core and the features together, and the features' VM tabs. */
+export interface SiteMap {
+  readonly sections: readonly Section[];
+  readonly tabs: readonly Tab[];
+  readonly vmTabs: readonly VmTab[];
+}
+
+export interface WithSiteMap {
+  readonly siteMap: SiteMap;
+}
