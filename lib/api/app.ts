@@ -4,7 +4,6 @@ import type { GossipKeys } from "../cluster/gossip_keys.ts";
 import { HostState } from "../model/enums.ts";
 import { VirtxError } from "../model/error.ts";
 import type { Inventory, VmEntry } from "../cluster/inventory/inventory.ts";
-import type { Networks } from "../features/networks/server/networks.ts";
 import type { Clock } from "../std/clock.ts";
 import type { Logger } from "../diagnostics/log.ts";
 import { Metrics } from "../diagnostics/metrics.ts";
@@ -24,8 +23,9 @@ import type { VolumePoolUseCases } from "../vm/interfaces/volume_pools.ts";
 import type { AuditTrail } from "../access/audit_trail.ts";
 import type { OidcSecret } from "../secrets/oidc_secret.ts";
 import type { SessionStore } from "../access/session_store.ts";
+import type { ApiPorts } from "./pipeline/feature_ports.ts";
+import type { RouteContext } from "./route_context.ts";
 import { addAuditOperations } from "./routes/cluster/audit.ts";
-import { addNetworkOperations } from "../features/networks/routes/networks.ts";
 import { addNetworkPoolOperations } from "./routes/storage/network_pools.ts";
 import { addPoolCheckOperations, type PoolChecking } from "./routes/storage/pool_checks.ts";
 import { addCaOperations, type CaUseCases } from "./routes/cluster/ca.ts";
@@ -40,8 +40,6 @@ import { Endpoints } from "./pipeline/endpoints.ts";
 import { EventFeed } from "./events/event_feed.ts";
 import { addEventOperations } from "./routes/events.ts";
 import { type BodyOptions, BodyReader } from "../http/body.ts";
-import { addHaOperations } from "../features/ha/routes/ha.ts";
-import type { HaUseCases } from "../features/ha/server/use_cases.ts";
 import { addHostOperations } from "./routes/cluster/hosts.ts";
 import { type PeerClient, peerUrl } from "../peers/peer_client.ts";
 import type { Api } from "./listeners/api.ts";
@@ -77,7 +75,6 @@ import { addSecretOperations, type SecretUseCases } from "./routes/cluster/secre
 import { addSecuringOperations, type SecuringUseCases } from "./routes/cluster/securing.ts";
 import { addServiceOperations, type ServiceOptions } from "./routes/service.ts";
 import { addProblemOperations, type ProblemUseCases } from "./routes/problems.ts";
-import { addNotifyOperations, type NotifyUseCases } from "../features/notifications/routes/targets.ts";
 import { addPage } from "./routes/page.ts";
 import { addSessionOperations } from "./routes/cluster/sessions.ts";
 import { Sessions } from "./pipeline/sessions.ts";
@@ -89,13 +86,8 @@ import type { StoredData } from "../vm/ownership/stored_data.ts";
 import { Tracking } from "./pipeline/tracking.ts";
 import { discreet } from "./pipeline/unsure.ts";
 import { addLeaseOperations, type LeaseUseCases } from "./routes/leases.ts";
-import { addFencingOperations, type FencingUseCases } from "../features/ha/routes/fencing.ts";
 import { addImageOperations, type ImageUseCases } from "./routes/vms/images.ts";
 import { addOvaOperations } from "./routes/vms/ova.ts";
-import { addBackupJobOperations } from "../features/backups/routes/jobs.ts";
-import { addBackupTargetOperations, type OffsiteUseCases } from "../features/backups/routes/targets.ts";
-import { addBackupOperations } from "../features/backups/routes/backups.ts";
-import { addRestoreOperations } from "../features/backups/routes/restores.ts";
 import { addSnapshotOperations } from "./routes/vms/snapshots.ts";
 import { addTemplateOperations } from "./routes/vms/templates.ts";
 import type { DiskUseCases } from "../vm/interfaces/disk_use_cases.ts";
@@ -121,16 +113,13 @@ export interface ApiOptions extends ServiceOptions {
   readonly scheduling?: SchedulingUseCases;
   /** Without it, no lease is shown or broken. */
   readonly leases?: LeaseUseCases;
-  /** Without it, only an expired lease proves that a host is dead. */
-  readonly fencing?: FencingUseCases;
-  /** Without it, no VM can get high availability. */
-  readonly ha?: HaUseCases;
+  /** Each adds the routes of a feature. */
+  readonly features?: readonly ((api: RouteContext) => void)[];
+  readonly ports?: ApiPorts;
   /** Without it, there are no images to make VMs from. */
   readonly images?: ImageUseCases;
-  /** Snapshots, backups and templates. */
+  /** Snapshots and templates. */
   readonly disks?: DiskUseCases;
-  /** Without it, there are no backup jobs and targets. */
-  readonly backups?: OffsiteUseCases;
   /** Without it, data that has no VM is closed to scoped tokens. */
   readonly data?: StoredData;
   /** Without it, deleted VMs cannot be restored. */
@@ -182,8 +171,6 @@ export interface ApiOptions extends ServiceOptions {
   readonly secrets?: SecretUseCases | undefined;
   readonly oidcSecret?: OidcSecret | undefined;
   readonly problems?: ProblemUseCases;
-  readonly notify?: NotifyUseCases;
-  readonly networks?: Networks;
   /** Without it, nothing is recorded. */
   readonly audit?: { readonly trail: AuditTrail; readonly auditing: Auditing };
   /** The operations of this host. */
@@ -257,7 +244,7 @@ export function createApp(o: ApiOptions): Api {
   const endpoints = new Endpoints({
     routing,
     vmHosts,
-    guard: new TokenGuard({ ...o, definitionOf }),
+    guard: new TokenGuard({ ...o, networks: o.ports?.networks, definitionOf }),
     bodies: new BodyReader(o.bodies),
     authentication,
     auditing: o.audit?.auditing,
@@ -269,7 +256,7 @@ export function createApp(o: ApiOptions): Api {
     hostUuid,
     memberOf,
     operations,
-    ha: o.ha,
+    watchHa: o.ports?.watchHa,
     relayTo: others &&
       ((listener) => new OperationRelay({ inventory, others, hostUuid, listener, log: o.log })),
   });
@@ -329,7 +316,6 @@ export function createApp(o: ApiOptions): Api {
   }
   if (o.defaults) addDefaultsOperations(endpoints, o.defaults);
   for (const kind of o.objects ?? []) addObjectOperations(endpoints, kind, { ...o, forwarder });
-  if (o.networks) addNetworkOperations(endpoints, { ...o, networks: o.networks, forwarder });
   if (o.stacks) addStackOperations(endpoints, o.stacks);
   if (o.dump) addDumpOperation(endpoints, o.dump, tracking);
   if (o.usage) addUsageOperations(endpoints, { usage: o.usage, inventory });
@@ -337,17 +323,14 @@ export function createApp(o: ApiOptions): Api {
   if (o.iscsiSessions) addIscsiSessionOperations(endpoints, o.iscsiSessions);
   addDeviceOperations(endpoints, { access: o.access, signer });
   if (o.leases) addLeaseOperations(endpoints, o.leases);
-  if (o.ha) addHaOperations(endpoints, o.ha);
-  addOvaOperations(endpoints, { vms, tracking, storage, ha: o.ha });
+  addOvaOperations(endpoints, { vms, tracking, storage, haPolicyOf: o.ports?.haPolicyOf });
   if (o.images) addImageOperations(endpoints, { images: o.images, tracking, storage });
-  for (const add of [addSnapshotOperations, addBackupOperations, addTemplateOperations, addDiskOperations]) {
+  for (const add of [addSnapshotOperations, addTemplateOperations, addDiskOperations]) {
     if (o.disks) add(endpoints, { ...o, disks: o.disks, tracking, workflows: vms.workflows });
   }
-  if (o.disks) addRestoreOperations(endpoints, { ...o, disks: o.disks, tracking, definitionOf });
   if (trash) addTrashOperations(endpoints, trash);
   addServiceOperations(endpoints, { ...o, metrics });
   if (o.problems) addProblemOperations(endpoints, o.problems);
-  if (o.notify) addNotifyOperations(endpoints, o.notify, signer);
   addDiscoveryOperation(endpoints, { inventory, hostUuid, memberOf });
   metrics.gauge(
     "virtxd_event_streams",
@@ -360,15 +343,6 @@ export function createApp(o: ApiOptions): Api {
   addPage(endpoints);
   addOidcOperations(endpoints, { access: o.access, secret: o.oidcSecret, signer });
   addSecretOperations(endpoints, { secrets: o.secrets, signer, catchUp });
-  if (o.backups) {
-    const runsJobs = (host: string): boolean => {
-      const peer = cluster?.member(host)?.peer;
-      return !peer || peer.capabilities.has("backup_jobs");
-    };
-    addBackupJobOperations(endpoints, { ...o.backups, inventory, runsJobs, clock: o.clock });
-    addBackupTargetOperations(endpoints, { ...o.backups, tracking, signer, catchUp });
-  }
-  if (o.fencing) addFencingOperations(endpoints, { fencing: o.fencing, signer, catchUp });
   if (cluster) addClusterOperations(endpoints, cluster);
   if (o.admission) addJoinOperations(endpoints, o.admission, o.gossipKeys, firstSigner);
   if (o.ca) addCaOperations(endpoints, o.ca, catchUp);
@@ -381,6 +355,11 @@ export function createApp(o: ApiOptions): Api {
   const gateway = new ConsoleGateway({ ...o, metrics, routing, forwarder, vmHosts });
   if (o.consoles) addConsoleOperations(endpoints, gateway, o.consoles);
   if (o.screens) addScreenOperations(endpoints, gateway, o.screens);
+  const api: RouteContext = {
+    endpoints, tracking, forwarder, gateway, inventory, hostUuid, clock: o.clock, log: o.log, vms, scheduling: o.scheduling, definitionOf,
+    peerOf: (host) => cluster?.member(host)?.peer, signer, catchUp,
+  };
+  for (const addRoutes of o.features ?? []) addRoutes(api);
   const pipeline: RequestPipeline = new RequestPipeline({
     guard: new BrowserGuard(() => ownNames(o), o.isSiteName),
     authentication,

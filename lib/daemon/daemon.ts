@@ -13,12 +13,13 @@ import { openAdmission } from "./admission.ts";
 import { libvirtCertificates, openCertificates } from "./certificates.ts";
 import { openCluster } from "./cluster.ts";
 import { openClientAuthorities, openCredentials, requireOwn } from "./credentials.ts";
-import { openFencing } from "../features/ha/server/fencing.ts";
+import type { ServerFeature } from "./feature.ts";
 import { openGossipKeys } from "./gossip_keys.ts";
-import { openHa } from "../features/ha/server.ts";
 import { addHostMetrics } from "./host_metrics.ts";
 import { openHost } from "./local_host.ts";
 import type { LogThreshold } from "./log.ts";
+import { openFeatures, type OpenFeatures } from "./open_features.ts";
+import { openProblems } from "./problems.ts";
 import { readiness } from "./readiness.ts";
 import type { Config } from "./settings.ts";
 import { openStorage } from "./shared_storage.ts";
@@ -26,7 +27,7 @@ import { Directories, type StartContext } from "./start_context.ts";
 import { step } from "./start_failure.ts";
 import { haltingFault, type TestHooks } from "./test_hooks.ts";
 import { serveApi } from "./served_api.ts";
-import { openVms, type VmManagement } from "./vm_management.ts";
+import { recoverVms, openVms, type VmManagement } from "./vm_management.ts";
 import { startWatchers } from "./watchers.ts";
 
 /** How long it may take to release libvirt and the storage when all work is done. */
@@ -41,6 +42,7 @@ export interface DaemonOptions {
   readonly health: Health;
   /** All parts add their figures here, and /metrics shows them. */
   readonly metrics: Metrics;
+  readonly features: readonly ServerFeature[];
   readonly hooks: TestHooks;
   /** Makes this host a member of a secure cluster. */
   readonly securing?: SecuringUseCases | undefined;
@@ -54,7 +56,7 @@ export class Daemon {
   readonly readiness: () => Readiness;
   readonly #listeners: Listeners;
   readonly #vms: AsyncDisposable;
-  readonly #ha: Disposable;
+  readonly #features: OpenFeatures;
   /** All resources, in the order in which they were acquired. */
   readonly #held: AsyncDisposableStack;
 
@@ -62,13 +64,13 @@ export class Daemon {
     readiness: () => Readiness,
     listeners: Listeners,
     vms: AsyncDisposable,
-    ha: Disposable,
+    features: OpenFeatures,
     held: AsyncDisposableStack,
   ) {
     this.readiness = readiness;
     this.#listeners = listeners;
     this.#vms = vms;
-    this.#ha = ha;
+    this.#features = features;
     this.#held = held;
   }
 
@@ -120,17 +122,20 @@ export class Daemon {
       ...storage,
       ...access,
     });
+    const services = { ...host, ...others, ...storage, ...access, ...management };
+    const core = { ...services, problems: openProblems(held, context, services) };
+    const features = openFeatures(held, context, core, options.features);
+    await recoverVms(context, core);
     signal.throwIfAborted();
-    addHostMetrics(held, context, { ...host, ...others, ...storage, ...management });
-    const admission = openAdmission(context, { ...host, ...others, ...access });
-    const gossipKeys = openGossipKeys(context, { ...host, ...others, ...management, ...access, admission });
-    const ha = held.use(openHa(context, { ...host, ...others, ...storage, ...management }));
-    const parts = { ...host, ...others, ...storage, ...management, ...access, ha, admission, gossipKeys };
+    features.enter("recovered");
+    addHostMetrics(held, context, core);
+    const admission = openAdmission(context, core);
+    const gossipKeys = openGossipKeys(context, { ...core, admission });
+    const parts = { ...core, admission, gossipKeys };
     const certificates = credentials && admission && access.ca &&
       openCertificates(context, { ...parts, credentials, libvirt, admission, ca: access.ca });
-    const fencing = openFencing(held, context, parts, (host, blindMs) => ha.wantsFence(host, blindMs));
     const listeners = held.use(
-      await serveApi(held, context, { ...parts, certificates, fencing }, options.logLevel),
+      await serveApi(held, context, { ...parts, certificates, features }, options.logLevel),
     );
     await step(
       "the Serf agent is there, but does not answer as expected; see its own log",
@@ -138,9 +143,9 @@ export class Daemon {
     );
     if (config.serfRpc !== null) parts.hosts.start();
     startWatchers(held, context, parts);
-    ha.start();
+    features.enter("started");
     if (certificates) held.use(certificates.keep());
-    return new Daemon(() => readiness(parts, health), listeners, parts.vms, ha, held.move());
+    return new Daemon(() => readiness(parts, health), listeners, parts.vms, features, held.move());
   }
 
   /** The addresses at which requests are served, with the ports that the system chose. */
@@ -155,7 +160,7 @@ export class Daemon {
    */
   async stop(timeoutMs: number): Promise<boolean> {
     const deadline = performance.now() + timeoutMs;
-    this.#ha[Symbol.dispose](); // a VM that it claimed now would wait for the next virtxd
+    this.#features.enter("stopping");
     const answered = await this.#listeners.close(timeoutMs);
     const ending = this.#vms[Symbol.asyncDispose]();
     if (!await settlesWithin(Math.max(0, deadline - performance.now()), ending)) return false;

@@ -7,7 +7,6 @@ import { enumName, HostState, Runstate } from "../model/enums.ts";
 import type { MigrationInfo } from "../model/vm.ts";
 import { Sockets } from "../posix/sockets.ts";
 import { Job } from "../std/regularly.ts";
-import { jobOf, type PlanStatus } from "../features/backups/server/plans.ts";
 import type { OtherHosts } from "./cluster.ts";
 import type { LocalHost } from "./local_host.ts";
 import { footingsOf } from "./own_faults.ts";
@@ -53,7 +52,6 @@ export function addHostMetrics(
   addOperations(held, context, parts);
   addResources(context, parts);
   addVms(context, parts);
-  addBackups(context, parts);
   addPools(context, parts);
   addProcess(held, context);
   addStalls(held, context);
@@ -212,32 +210,6 @@ function addVms({ metrics, config }: StartContext, { monitor, vms }: LocalHost &
   ]);
 }
 
-function addBackups({ metrics }: StartContext, { monitor, vms }: LocalHost & VmManagement): void {
-  const plans = function* (): Generator<Labelled<PlanStatus>> {
-    for (const plan of vms.disks.backupPlans) {
-      const vm = monitor.domain(plan.vm);
-      if (vm) yield [labelsText({ ...vmLabels(vm), backup_job: jobOf(plan)?.name ?? "" }), plan];
-    }
-  };
-  metrics.table("virtxd_backup", plans, [
-    [
-      "last_good_timestamp_seconds",
-      "Time of a scheduled VM's latest undamaged backup; 0 if none",
-      ({ good }) => good && good / 1000,
-    ],
-    [
-      "due_timestamp_seconds",
-      "When its next backup is due; in the past until that succeeds",
-      ({ due }) => due && due / 1000,
-    ],
-    [
-      "offsite_timestamp_seconds",
-      "Time of the latest backup that its job has uploaded; 0 if none",
-      ({ uploaded }) => uploaded && uploaded / 1000,
-    ],
-    ["offsite_behind", "Whether its job's latest backup still has to be uploaded", ({ behind }) => behind],
-  ]);
-}
 
 function addPools({ metrics }: StartContext, { poolWatch, vms }: SharedStorage & VmManagement): void {
   const pools = () =>

@@ -7,6 +7,7 @@ import { Health } from "../diagnostics/health.ts";
 import { Metrics } from "../diagnostics/metrics.ts";
 import { Daemon, type DaemonOptions } from "./daemon.ts";
 import { Defects } from "./defects.ts";
+import type { ServerFeature } from "./feature.ts";
 import { isReadByJournal, journalFormat } from "./journal.ts";
 import { createLogger, jsonFormat, type LogFormat, LogThreshold, textFormat } from "./log.ts";
 import { LogWriter } from "./log_writer.ts";
@@ -36,6 +37,7 @@ const SIGNALLED = { SIGINT: 130, SIGTERM: 143 } as const;
 export async function runDaemon(
   config: Config,
   version: string,
+ features: readonly ServerFeature[],
   securing?: SecuringUseCases,
 ): Promise<ErrorKind | undefined> {
   const logLevel = new LogThreshold(config.logLevel);
@@ -93,7 +95,7 @@ export async function runDaemon(
   try {
     return await serve({
       config,
-      version,
+      version, features,
       log,
       logLevel,
       health,

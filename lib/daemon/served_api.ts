@@ -3,7 +3,6 @@ import { AuditTrail } from "../access/audit_trail.ts";
 import { SessionStore } from "../access/session_store.ts";
 import { createApp } from "../api/app.ts";
 import { Listeners } from "../api/listeners/listen.ts";
-import type { FencingUseCases } from "../features/ha/routes/fencing.ts";
 import type { SocketAddress } from "../std/address.ts";
 import { Auditing } from "../api/pipeline/auditing.ts";
 import { libvirtName } from "../domain_xml/libvirt_name.ts";
@@ -19,15 +18,11 @@ import { StoredData } from "../vm/ownership/stored_data.ts";
 import { IscsiSessions } from "../vm/luns/iscsi_sessions.ts";
 import type { Admission } from "../cluster/admission.ts";
 import type { GossipKeys } from "../cluster/gossip_keys.ts";
-import type { HaUseCases } from "../features/ha/server/use_cases.ts";
-import type { Access } from "./access.ts";
 import type { Certificates } from "./certificates.ts";
-import type { OtherHosts } from "./cluster.ts";
 import { withDuplicateNames } from "./compat.ts";
-import type { LocalHost } from "./local_host.ts";
+import type { Core } from "./feature.ts";
 import type { LogThreshold } from "./log.ts";
-import { openNotifications } from "../features/notifications/server.ts";
-import { openProblems } from "./problems.ts";
+import type { OpenFeatures } from "./open_features.ts";
 import { readiness } from "./readiness.ts";
 import { openScheduling } from "./scheduling.ts";
 import type { Config } from "./settings.ts";
@@ -36,15 +31,13 @@ import { openSiteCertificate } from "./site_certificate.ts";
 import { socketGroup } from "./socket_group.ts";
 import type { StartContext } from "./start_context.ts";
 import { step } from "./start_failure.ts";
-import type { VmManagement } from "./vm_management.ts";
 
 /** Serves the API at the configured addresses. @throws StartFailure */
 export async function serveApi(
   held: AsyncDisposableStack,
   context: StartContext,
-  parts: LocalHost & OtherHosts & SharedStorage & VmManagement & Access & {
-    readonly fencing: FencingUseCases;
-    readonly ha: HaUseCases;
+  parts: Core & {
+    readonly features: OpenFeatures;
     readonly admission: Admission | undefined;
     readonly gossipKeys: GossipKeys | undefined;
     readonly certificates: Certificates | undefined;
@@ -53,7 +46,7 @@ export async function serveApi(
 ): Promise<Listeners> {
   const { config, version, directories, credentials, clock, log, health, metrics } = context;
   const { hostUuid, hypervisor, monitor, inventory, cluster, peers } = parts;
-  const { files, storage, vms, hosts, operations, deleted } = parts;
+  const { files, storage, vms, hosts, operations, deleted, problems } = parts;
   const room = new StorageRoom(() => storage.room.freeMiB(), clock);
   const trail = held.use(
     await step(
@@ -65,7 +58,6 @@ export async function serveApi(
     new Auditing({ trail, required: config.auditRequired, operations, health, metrics, log }),
   );
   const { landing, scheduler } = openScheduling(held, context, parts);
-  const problems = openProblems(held, context, parts);
   const isOpen = credentials === undefined && config.listen.length > 0;
   const { defaults, volumePools, hostSettings } = parts.objects;
   const site = await openSiteCertificate(held, context);
@@ -87,7 +79,8 @@ export async function serveApi(
       originOf(listeners.addresses.slice(0, config.listen.length), inventory.host(hostUuid)?.def.name),
     secrets: parts.secrets.service,
     oidcSecret: parts.secrets.oidc,
-    ha: parts.ha,
+    features: parts.features.routes,
+    ports: parts.features.apiPorts,
     trash: landing.guardTrash(deleted),
     images: {
       uploads: storage.images.uploads,
@@ -98,24 +91,12 @@ export async function serveApi(
         storage.images.delete(name, (paths) => vms.owners.users(paths, "", "any"), mode),
     },
     disks: vms.disks,
-    backups: { ...parts.objects, offsite: vms.disks.offsite },
     leases: storage.leases,
-    fencing: parts.fencing,
     pools: new LocalPools({ watch: parts.poolWatch, monitor, storage: parts.storage }),
     defaults,
-    networks: parts.networks,
     objects: [
-      {
-        id: "NetworkObject",
-        objects: parts.objects.networks,
-        problemOf: async (name) => await (await parts.networks.host()).whyNot(name),
-      },
-      { id: "FirewallObject", objects: parts.objects.firewalls },
       { id: "VolumePoolObject", objects: volumePools, ...methodsOf(vms.volumePools.watch, "problemOf") },
-      { id: "BackupJobObject", objects: parts.objects.backupJobs },
-      { id: "BackupTargetObject", objects: parts.objects.backupTargets },
       { id: "HostSettingsObject", objects: hostSettings },
-      { id: "NotifyTargetObject", objects: parts.objects.notifyTargets },
     ],
     data: new StoredData({ storage, files, defaults, lastOwners: parts.lastOwners }),
     dump: (uuid, mode) =>
@@ -158,7 +139,6 @@ export async function serveApi(
     readiness: () => readiness(parts, health),
     problems,
     beforeScrape: () => problems.merged.update(1_000),
-    notify: openNotifications(held, context, parts, problems),
     isInsecure: isOpen,
     isSiteName: (name) => site?.pairFor(name) !== undefined,
     logLevel,

@@ -8,14 +8,12 @@ import { MOUNTS_FILE, mountsParser } from "../posix/mounts.ts";
 import { RemoteFiles } from "../posix/remote_files.ts";
 import { LookingFiles, ThriftyWorker } from "../posix/thrifty_worker.ts";
 import { Tree } from "../posix/tree.ts";
-import { BACKUP_JOBS, BACKUP_TARGETS, type BackupObjects } from "../features/backups/server/objects.ts";
-import { ClusterObjects, type ObjectStore } from "../registry/cluster_objects.ts";
+import type { ClusterObjects, ObjectStore } from "../registry/cluster_objects.ts";
 import { DEFAULTS } from "../registry/defaults.ts";
 import { HOST_SETTINGS, type HostSettingsRecords } from "../registry/host_settings.ts";
 import { machineRecords } from "../registry/machine_record.ts";
-import { FIREWALLS, type NetworkObjects, NETWORKS } from "../features/networks/server/objects.ts";
-import { NOTIFY_TARGETS } from "../features/notifications/server/objects.ts";
 import { ObjectCache } from "../registry/object_cache.ts";
+import { ObjectKinds } from "../registry/object_kinds.ts";
 import { StackLocks } from "../registry/stack_locks.ts";
 import { STACKS } from "../registry/stacks.ts";
 import { VOLUME_POOLS, volumePoolRecords } from "../registry/volume_pool_record.ts";
@@ -50,10 +48,10 @@ export interface SharedStorage {
   readonly seals: RecordSeals | undefined;
   readonly store: ObjectStore;
   readonly stackLocks: StackLocks;
-  /** Every kind of cluster object. */
-  readonly objects: BackupObjects & NetworkObjects & {
+  readonly kinds: ObjectKinds;
+  /** The core's own cluster objects. */
+  readonly objects: {
     readonly volumePools: ClusterObjects<typeof VOLUME_POOLS.absent>;
-    readonly notifyTargets: ClusterObjects<typeof NOTIFY_TARGETS.absent>;
     readonly hostSettings: HostSettingsRecords;
     readonly stacks: ClusterObjects<typeof STACKS.absent>;
     readonly defaults: ClusterObjects<Defaults>;
@@ -121,16 +119,12 @@ export async function openStorage(
   const seals = await openRecordSeals(held, context, host);
   const cache = held.use(await ObjectCache.open(directories.stateFile(hostUuid, "objects.json"), log));
   const store = { tree, seal: seals?.objects, cache, health };
+  const kinds = new ObjectKinds(store);
   const objects = {
-    backupJobs: new ClusterObjects(BACKUP_JOBS, store),
-    backupTargets: new ClusterObjects(BACKUP_TARGETS, store),
-    volumePools: new ClusterObjects(VOLUME_POOLS, store),
-    notifyTargets: new ClusterObjects(NOTIFY_TARGETS, store),
-    networks: new ClusterObjects(NETWORKS, store),
-    firewalls: new ClusterObjects(FIREWALLS, store),
-    hostSettings: new ClusterObjects(HOST_SETTINGS, store),
-    stacks: new ClusterObjects(STACKS, store),
-    defaults: new ClusterObjects(DEFAULTS, store),
+    volumePools: kinds.of(VOLUME_POOLS),
+    hostSettings: kinds.of(HOST_SETTINGS),
+    stacks: kinds.of(STACKS),
+    defaults: kinds.of(DEFAULTS),
   };
   const storage = new Storage({
     libc,
@@ -166,7 +160,7 @@ export async function openStorage(
     }),
   );
   const stackLocks = new StackLocks(tree);
-  return { files, tree, mount, identity, recovery, storage, poolWatch, seals, store, stackLocks, objects };
+  return { files, tree, mount, identity, recovery, storage, poolWatch, seals, store, stackLocks, kinds, objects };
 }
 
 /** Fails if there is no storage on a host that never had one. Otherwise StorageMount knows what to expect. */

@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { ClusterPlatform } from "../host/cluster_platform.ts";
 import { Equipment } from "../host/equipment.ts";
-import { Networks } from "../features/networks/server/networks.ts";
 import { HttpMigrationPeers } from "../peers/http_migrations.ts";
 import { unlessMissing } from "../posix/unless_missing.ts";
 import { baseRecords } from "../registry/base_record.ts";
@@ -18,10 +17,10 @@ import { platformRecords } from "../registry/platform_record.ts";
 import { Registry } from "../registry/registry.ts";
 import { SecretDefinitions } from "../registry/secret_definitions.ts";
 import { SignsOfLife } from "../registry/signs_of_life.ts";
-import { WorkSlots } from "../registry/work_slots.ts";
 import { systemTimers } from "../std/timers.ts";
 import { DeletedVms } from "../vm/changes/deleted_vms.ts";
 import { Autostart } from "../vm/guest/autostart.ts";
+import { VmHooks } from "../vm/interfaces/hooks.ts";
 import { MixedPeers } from "../vm/migration/mixed_peers.ts";
 import { Operations } from "../vm/operations/operations.ts";
 import { KnownHosts } from "../vm/ownership/known_hosts.ts";
@@ -36,8 +35,6 @@ import { withMeasuredSizes } from "../vm/vm_details.ts";
 import type { SharedStorage } from "./shared_storage.ts";
 import type { StartContext } from "./start_context.ts";
 import { step } from "./start_failure.ts";
-import { VirtxError } from "../model/error.ts";
-import { ID_FILE } from "../storage/storage_id.ts";
 import { END_OPERATION } from "../model/guest_end.ts";
 import { newIdOfHost } from "../model/cluster/host_id.ts";
 import { EndLog } from "../vm/guest/end_log.ts";
@@ -46,7 +43,7 @@ import { EndLog } from "../vm/guest/end_log.ts";
 export interface VmManagement {
   readonly vms: VmService;
   readonly equipment: Equipment;
-  readonly networks: Networks;
+  readonly hooks: VmHooks;
   readonly platform: ClusterPlatform;
   readonly operations: Operations;
   readonly hosts: KnownHosts;
@@ -62,8 +59,7 @@ export interface VmManagement {
 }
 
 /**
- * Constructs the use cases, and settles what the previous virtxd left unfinished: now, or when the storage is
- * back.
+ * Constructs the use cases. They can be used after {@link recoverVms}.
  * @throws StartFailure
  */
 export async function openVms(
@@ -73,7 +69,7 @@ export async function openVms(
 ): Promise<VmManagement> {
   const { directories, clock, log, health, fault } = context;
   const { hostUuid, hypervisor, monitor, inventory, cluster, peers } = parts;
-  const { files, tree, mount, identity, recovery, storage, seals, objects: { hostSettings } } = parts;
+  const { files, tree, mount, storage, seals, objects: { hostSettings } } = parts;
   const due = `${directories.run}/${hostUuid}.autostart`;
   let hasBooted = false;
   const operations = held.use(
@@ -94,22 +90,9 @@ export async function openVms(
   const records = hostRecords(tree);
   const bases = baseRecords({ tree, log });
   const trashSecrets = new SecretDefinitions(directories.stateFile(hostUuid, "trash-secrets"));
-  let isUnsure = (): boolean => true;
-  const { testRoot } = directories;
-  const networks = held.use(
-    new Networks({
-      ...parts,
-      ...parts.objects,
-      registry,
-      search: (id, isVm) => vms.index.search({ ids: [id], isVm }),
-      isUnsure: () => isUnsure(),
-      testRoot,
-      health,
-      log,
-    }),
-  );
+  const hooks = new VmHooks();
   const equipment = new Equipment({
-    whyNoNetwork: async (name, vm) => await (await networks.host()).whyNot(name, vm),
+    whyNoNetwork: async (name, vm) => await hooks.networks?.whyNot(name, vm),
     libc: parts.libc,
     hypervisor,
     monitor,
@@ -140,7 +123,7 @@ export async function openVms(
     createVmService({
       ends,
       equipment,
-      networks,
+      hooks,
       platform,
       hypervisor,
       monitor,
@@ -159,22 +142,6 @@ export async function openVms(
       baseRecords: bases,
       lunRecords: lunRecords(tree),
       haRecords,
-      backupServices: {
-        ...parts.objects,
-        slots: new WorkSlots(tree, hostUuid),
-        identity: async () => {
-          const { id } = storage;
-          const made = await files.lstat(tree.at(ID_FILE));
-          if (!id || !made) throw new VirtxError("storage_unavailable", "/vms is not identified yet");
-          return { id, since: made.modifiedAt, host: inventory.host(hostUuid)?.def.name ?? "" };
-        },
-        secrets: parts.secrets,
-        restic: {
-          libc: parts.libc,
-          cache: directories.stateFile(hostUuid, "restic"),
-          scratch: `${directories.run}/${hostUuid}.restic`,
-        },
-      },
       wipesLuns: context.config.wipeLuns,
       signs: new SignsOfLife(tree),
       rekeyRecords: context.rekeyRecords,
@@ -194,13 +161,6 @@ export async function openVms(
   );
   held.use(files.onReturn(() => vms.storageReturned()));
   held.use(mount.onReturn(() => vms.storageReturned()));
-  await step(`can ${directories.shared} be read and written?`, () =>
-    recovery.begin(async () => {
-      await identity.renew();
-      await files.whileAnswering(vms.recover());
-      seals?.recovered();
-      await operations.settle((...interrupted) => vms.resumeOperation(...interrupted));
-    }));
 
   const hosts = held.use(
     new KnownHosts({
@@ -218,7 +178,6 @@ export async function openVms(
       log,
     }),
   );
-  isUnsure = () => (cluster.unsure ?? hosts.unsure) !== undefined;
   const deleted = new DeletedVms({
     hostUuid,
     trash: storage.trash,
@@ -250,7 +209,7 @@ export async function openVms(
   return {
     vms,
     equipment,
-    networks,
+    hooks,
     platform,
     operations,
     hosts,
@@ -263,4 +222,21 @@ export async function openVms(
     haRecords,
     ownership: [disks, holders, haRecords, detached, vms.nameClaims],
   };
+}
+
+/**
+ * Settles what the previous virtxd left unfinished: now, or when the storage is back.
+ * @throws StartFailure
+ */
+export async function recoverVms(
+  { directories }: StartContext,
+  { recovery, identity, files, seals, vms, operations }: SharedStorage & VmManagement,
+): Promise<void> {
+  await step(`can ${directories.shared} be read and written?`, () =>
+    recovery.begin(async () => {
+      await identity.renew();
+      await files.whileAnswering(vms.recover());
+      seals?.recovered();
+      await operations.settle((...interrupted) => vms.resumeOperation(...interrupted));
+    }));
 }

@@ -1,9 +1,4 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { logPeriodicFailure } from "../diagnostics/defect.ts";
-import { newIdOfHost } from "../model/cluster/host_id.ts";
-import { inBackground } from "../std/background.ts";
-import { regularly } from "../std/regularly.ts";
-import type { Track } from "../features/backups/server/schedule.ts";
 import { IdleDisks } from "../host/idle_disks.ts";
 import { SerialLogs } from "../host/serial_logs.ts";
 import { IoRecovery } from "../vm/guest/io_recovery.ts";
@@ -17,6 +12,7 @@ import type { OtherHosts } from "./cluster.ts";
 import type { LocalHost } from "./local_host.ts";
 import { keepMemoryLow } from "./memory.ts";
 import { followFaults, footingsOf } from "./own_faults.ts";
+import { periodicJobs } from "./periodic_jobs.ts";
 import type { SharedStorage } from "./shared_storage.ts";
 import type { StartContext } from "./start_context.ts";
 import { keepStorageTidy } from "./tidy_storage.ts";
@@ -36,7 +32,6 @@ export function startWatchers(
   held.use(followFaults(footingsOf(parts), (faults) => cluster.tellFaults(faults)));
   held.use(keepStorageTidy({ storage, deleted, records: [...ownership, parts.stackLocks], timers, log }));
   held.use(keepMemoryLow(libc));
-  parts.networks.wake(true);
   parts.autostart.start();
   held.use(new IdleDisks({ monitor, storage, log }));
   held.use(
@@ -49,8 +44,6 @@ export function startWatchers(
       log,
     }),
   );
-  const track: Track = (op, vm, work) =>
-    parts.operations.run({ id: newIdOfHost(monitor.uuid), op, vm, by: "schedule" }, work).done;
   const comparing = {
     inventory,
     monitor,
@@ -77,10 +70,7 @@ export function startWatchers(
   });
   const tidyLogs = () => new SerialLogs().tidy((uuid) => monitor.domain(uuid) !== undefined, clock());
 
-  const every = (ms: number, what: string, task: () => unknown) =>
-    held.use(
-      regularly(timeScale.period(ms), task, (error) => logPeriodicFailure(log, `cannot ${what}`, error)),
-    );
+  const every = periodicJobs(held, { timeScale, log });
   every(1_000, "mirror TPM state", () => vms.tpmMirror.look());
   const isStorageAway = () => parts.files.refusal() !== undefined;
   const leaseWatch = { ...parts, leases: storage.leases, isStorageAway, health, log };
@@ -89,31 +79,17 @@ export function startWatchers(
   every(SIGN_MS, "show other hosts by the storage that this one lives", () => vms.lunGuests.tell());
   every(15_000, "tell other hosts which disks are backing files", () => vms.cloneBases.tell());
   every(15_000, "update the index of the registry", () => vms.index.publish());
-  every(15_000, "look for unfinished work on disks", () => vms.disks.look());
-  // Not awaited, so that a long backup or upload does not delay other jobs.
-  const backUp = () =>
-    vms.disks.backUp(track).catch((error) => logPeriodicFailure(log, "cannot run a backup job", error));
-  every(15_000, "make the scheduled backups", () => inBackground(backUp()));
-  every(
-    15_000,
-    "look for missed backups",
-    () => vms.disks.reportBackupGaps(comparing.unsure() !== undefined),
-  );
-  every(60_000, "maintain the backup targets", () => vms.disks.maintainTargets(track));
-  every(60_000, "verify backups", () => vms.disks.verifyBackups(track));
-  const reportDamage = async () => await comparing.refusal() ?? await vms.disks.reportDamagedBackups(health);
-  every(15_000, "look for damaged backups", reportDamage);
+  every(15_000, "look for unfinished work on disks", () => vms.diskRecovery.resumeAll());
   every(15_000, "compare the registry with libvirt", () => undefinedVms.look());
   every(15_000, "compare the registry with those of other hosts", () => doubleFiles.look());
   every(5_000, "compare the VMs with the host's memory", () => monitor.reportMemory(health));
   every(60_000, "look for the disks of all VMs", () => missingDisks.look());
   if (parts.hypervisor.driver === "QEMU") every(60_000, "limit the logs of serial consoles", tidyLogs);
   // The other kinds have no signatures to renew, and are cached when they are read.
-  for (const objects of Object.values(parts.objects).filter(({ kind }) => !kind.allowsUnsigned)) {
+  for (const objects of parts.kinds.all.filter(({ kind }) => !kind.allowsUnsigned)) {
     const refresh = async () => await storage.refusal({ atGlance: true }) ?? await objects.refresh();
     every(15_000, `refresh ${objects.kind.called}`, refresh).run();
   }
-  every(5_000, "follow the networks", () => parts.networks.wake());
   // No hurry: definitions protect disks as well, unless two hosts want one disk at the same instant.
   every(300_000, "record the disks of VMs", () => unrecordedDisks.look());
 }

@@ -7,7 +7,7 @@ export interface Recoverable {
   /** For the log. */
   readonly name: string;
   /** Must be idempotent: after a failure, all parts run again. */
-  readonly recover: () => Promise<void> | void;
+  readonly recover: () => Promise<unknown> | void;
   /** Set if later parts and requests do not depend on it. Its failure is only logged. */
   readonly isOptional?: boolean;
 }

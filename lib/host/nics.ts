@@ -3,7 +3,7 @@ import { showDomain } from "../domain_xml/show.ts";
 import { staticAddresses } from "../model/definition/cloud_init.ts";
 import { BRIDGE_PREFIX, networkOf } from "../model/network.ts";
 import type { Vmdef } from "../model/vm.ts";
-import type { ManagedNic } from "../features/networks/schema/networks.ts";
+import type { ManagedNic } from "../wire/nics.ts";
 
 /** A VM's NIC, if it is on a managed network. A static address for cloud-init counts as its `ip`. */
 export function managedNic({ nets, cloud_init = {} }: Vmdef, at: number): ManagedNic | undefined {

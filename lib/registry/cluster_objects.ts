@@ -35,6 +35,12 @@ export interface ObjectKind<Spec> {
   readonly isPolled?: boolean;
 }
 
+/** The `naming` of kinds whose objects have a `name`. */
+export const BY_NAME = {
+  keyOf: (name: string): string => createHash("md5").update(name).digest("hex"),
+  nameOf: ({ name }: { readonly name: string }): string => name,
+};
+
 /** What all kinds share on one host. */
 export interface ObjectStore {
   /** The shared storage, /vms. */

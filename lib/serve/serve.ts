@@ -37,7 +37,8 @@ export async function serve(args: readonly string[], version: string): Promise<E
         (await import("./runtime.ts")).prepareRuntime();
         const { runDaemon } = await import("../daemon/run.ts");
         const { remoteSetup } = await import("../setup/remote_setup.ts");
-        const failure = await runDaemon(config.values, version, remoteSetup);
+        const { SERVER_FEATURES } = await import("../features/server.ts");
+        const failure = await runDaemon(config.values, version, SERVER_FEATURES, remoteSetup);
         return failure === undefined ? ExitCode.ok : exitCodeOf(failure);
       });
   }

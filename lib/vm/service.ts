@@ -8,7 +8,6 @@ import type { Equipment } from "../host/equipment.ts";
 import type { HostMonitor } from "../host/monitor.ts";
 import type { Hypervisor } from "../libvirt/hypervisor.ts";
 import { DRY_RUN, type Mode } from "../model/dry_run.ts";
-import type { Networks } from "../features/networks/server/networks.ts";
 import type { BaseRecords } from "../registry/base_record.ts";
 import type { HaRecords } from "../registry/ha_records.ts";
 import type { HostRecords } from "../registry/host_record.ts";
@@ -37,10 +36,11 @@ import { Settlement } from "./changes/settlement.ts";
 import { SharedDefinitions } from "./changes/shared_definitions.ts";
 import { Updates } from "./changes/updates.ts";
 import { Variables } from "./changes/variables.ts";
+import { DiskRecovery } from "./disk_recovery.ts";
+import { DiskServices } from "./disk_services.ts";
 import { TpmMirror } from "./guest/tpm_mirror.ts";
+import type { VmHooks } from "./interfaces/hooks.ts";
 import { BackupRuns } from "./local/backup_runs.ts";
-import type { BackupServices } from "../features/backups/server/targets.ts";
-import { DiskCare } from "./disk_care.ts";
 import { GuestAddresses } from "./guest/addresses.ts";
 import { Agents } from "./guest/agents.ts";
 import type { DumpPlace } from "./guest/core_dump.ts";
@@ -107,7 +107,7 @@ export interface VmServiceOptions {
   readonly hypervisor: Hypervisor;
   readonly monitor: HostMonitor;
   readonly equipment: Equipment;
-  readonly networks?: Networks | undefined;
+  readonly hooks: VmHooks;
   readonly platform: ClusterPlatform;
   readonly inventory: Inventory;
   readonly storage: Storage;
@@ -116,7 +116,6 @@ export interface VmServiceOptions {
   readonly secrets: SecretDefinitions;
   readonly trashSecrets: SecretDefinitions;
   readonly diskRecords: DiskRecords;
-  readonly backupServices: BackupServices;
   readonly lastOwners?: LastOwners | undefined;
   readonly vmRecords: VmRecords;
   readonly nameRecords: NameRecords;
@@ -144,13 +143,27 @@ export interface VmServiceOptions {
 /** How long an operation waits for earlier ones on the same VM. */
 const TURN_TIMEOUT_MS = 60_000;
 
+/** What features build their own operations on VMs from. */
+interface VmPrimitives {
+  readonly vms: LocalVms;
+  readonly work: VmWork;
+  /** One lock per VM. */
+  readonly locks: KeyedMutex;
+  readonly runs: BackupRuns;
+  readonly holders: VmHolders;
+  readonly owners: DiskOwners;
+  readonly shared: SharedDefinitions;
+}
+
 /** The use cases for the VMs of this host, and the parts that other services need. */
 export interface VmService extends VmUseCases, MigrationTargetUseCases, AsyncDisposable {
   readonly luns: LunUseCases;
   readonly volumePools: VolumePoolService;
   readonly networkPools: NetworkPoolService;
   readonly restarts: Restarts;
-  readonly disks: DiskCare;
+  readonly disks: DiskServices;
+  readonly diskRecovery: Pick<DiskRecovery, "resumeAll">;
+  readonly primitives: VmPrimitives;
   readonly tpmMirror: TpmMirror;
   readonly owners: Pick<DiskOwners, "users" | "unrecorded">;
   readonly nameClaims: Pick<NameClaims, "sweep">;
@@ -238,7 +251,7 @@ export function createVmService(options: VmServiceOptions): VmService {
     changes,
     vms,
     locks,
-    snapshots: (vm) => disks.settle(vm),
+    snapshots: (vm) => diskRecovery.settle(vm),
   });
   const turns = new VmTurns(locks, TURN_TIMEOUT_MS);
   const work = new VmWork({ ...options, vms, settlement, turns });
@@ -282,7 +295,8 @@ export function createVmService(options: VmServiceOptions): VmService {
   };
   const rekeying = new Rekeying(options.rekeyRecords);
   const parts = { ...basics, attachments: new Attachments(basics), rekeying };
-  const disks: DiskCare = new DiskCare({ ...parts, turns });
+  const disks = new DiskServices({ ...parts, turns });
+  const diskRecovery: DiskRecovery = new DiskRecovery({ ...parts, snapshots: disks.snapshots });
 
   const operationLog = new OperationLog(options);
   const variables = new Variables(options);
@@ -350,12 +364,12 @@ export function createVmService(options: VmServiceOptions): VmService {
   const openChanges = async () => (await journal.list()).map(({ id }) => id);
 
   // Each part relies on those before it.
-  const recovery: readonly Recoverable[] = [
+  const recovery = (): readonly Recoverable[] => [
     { name: "active volumes", recover: () => guestVolumes.recover() },
     { name: "registry files", recover: () => registry.sweep() },
     { name: "journal files", recover: () => journal.sweep() },
     { name: "expired uploads", recover: () => storage.images.uploads.sweep(), isOptional: true },
-    { name: "restore drills", recover: () => disks.endDrills(), isOptional: true },
+    ...options.hooks.recoverySteps,
     { name: "unfinished files", recover: () => storage.workshop.sweep(), isOptional: true },
     { name: "changes", recover: () => settlement.settleAll() },
     { name: "secrets of changes", recover: async () => await secrets.sweep(new Set(await openChanges())) },
@@ -368,7 +382,7 @@ export function createVmService(options: VmServiceOptions): VmService {
     { name: "operations", recover: () => interrupted.close() },
     { name: "live disks", recover: () => liveDisks.start() },
     { name: "registry", recover: () => registrySync.start() },
-    { name: "snapshots and backups", recover: () => disks.look() },
+    { name: "snapshots and backups", recover: () => diskRecovery.resumeAll() },
   ];
 
   return {
@@ -377,6 +391,8 @@ export function createVmService(options: VmServiceOptions): VmService {
     networkPools,
     restarts,
     disks,
+    diskRecovery,
+    primitives: { vms, work, locks, runs: backupRuns, holders, owners, shared },
     tpmMirror: new TpmMirror(parts),
     owners,
     nameClaims,
@@ -401,7 +417,7 @@ export function createVmService(options: VmServiceOptions): VmService {
       },
     },
 
-    recover: () => recoverAll(recovery, log),
+    recover: () => recoverAll(recovery(), log),
     async resumeOperation(operation, control, checkpoint) {
       const { op, vm } = operation;
       const outcome = async (before?: string) => {

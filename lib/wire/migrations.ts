@@ -7,7 +7,7 @@ import type { MigrationVerdict } from "../model/vm.ts";
 import { isUnicastAddress } from "../std/address.ts";
 import { parse } from "./check.ts";
 import { flag, text, Uuid, UUID_RULE } from "./fields.ts";
-import { ManagedNicSchema } from "../features/networks/schema/networks.ts";
+import { ManagedNicSchema } from "./nics.ts";
 import * as z from "./zod.ts";
 
 /** Messages between the two hosts of a migration. */

@@ -5,9 +5,7 @@ import type { ServedKind } from "../../lib/api/routes/objects.ts";
 import type { ImageUseCases } from "../../lib/api/routes/vms/images.ts";
 import type { AuditTrail } from "../../lib/access/audit_trail.ts";
 import type { ApiOptions } from "../../lib/api/app.ts";
-import type { FencingUseCases } from "../../lib/features/ha/routes/fencing.ts";
 import type { LeaseUseCases } from "../../lib/api/routes/leases.ts";
-import type { NotifyUseCases } from "../../lib/features/notifications/routes/targets.ts";
 import type { ProblemUseCases } from "../../lib/api/routes/problems.ts";
 import type { SchedulingUseCases } from "../../lib/api/routes/placement.ts";
 import type { RecertificationUseCases } from "../../lib/api/routes/cluster/recertifying.ts";
@@ -15,13 +13,10 @@ import type { SecuringUseCases } from "../../lib/api/routes/cluster/securing.ts"
 import type { Auditing } from "../../lib/api/pipeline/auditing.ts";
 import type { NetworkPoolUseCases } from "../../lib/api/routes/storage/storage.ts";
 import type { Admission } from "../../lib/cluster/admission.ts";
-import type { HaUseCases } from "../../lib/features/ha/server/use_cases.ts";
-import type { OffsiteUseCases } from "../../lib/features/backups/routes/targets.ts";
-import type { Networks } from "../../lib/features/networks/server/networks.ts";
-import { BACKUP_JOBS, BACKUP_TARGETS } from "../../lib/features/backups/server/objects.ts";
+import { featureRoutes } from "../../lib/daemon/open_features.ts";
+import { SERVER_FEATURES } from "../../lib/features/server.ts";
 import { HOST_SETTINGS } from "../../lib/registry/host_settings.ts";
-import { FIREWALLS, NETWORKS } from "../../lib/features/networks/server/objects.ts";
-import { NOTIFY_TARGETS } from "../../lib/features/notifications/server/objects.ts";
+import type { ObjectKinds } from "../../lib/registry/object_kinds.ts";
 import { VOLUME_POOLS } from "../../lib/registry/volume_pool_record.ts";
 import type { ConsoleUseCases } from "../../lib/vm/guest/consoles.ts";
 import type { ScreenUseCases } from "../../lib/vm/guest/screens.ts";
@@ -38,16 +33,27 @@ import type {
 } from "../../lib/vm/interfaces/use_cases.ts";
 import type { VolumePoolUseCases } from "../../lib/vm/interfaces/volume_pools.ts";
 
+/**
+ * The routes of all features, without their services.
+ * @param members what the test needs of any feature's service
+ */
+export function featureSurfaces(members: object = {}) {
+  const service = {
+    targets: () => Promise.resolve({ list: () => [] }),
+    senders: () => [],
+    ha: {},
+    fencing: {},
+    ...members,
+  };
+  const kinds = { of: (kind: unknown) => ({ kind }) } as unknown as ObjectKinds;
+  return SERVER_FEATURES.map((feature) => featureRoutes(feature, service, kinds));
+}
+
 /** The parts that add operations to the API, for tests of its surface. No operation is carried out. */
 export const ALL_PARTS = {
   problems: { list: () => Promise.resolve([]) } as unknown as ProblemUseCases,
-  notify: {
-    targets: () => Promise.resolve({ list: () => [] }),
-    senders: () => [],
-  } as unknown as NotifyUseCases,
+  features: featureSurfaces(),
   leases: {} as LeaseUseCases,
-  fencing: {} as FencingUseCases,
-  ha: { watch: () => new DisposableStack() } as unknown as HaUseCases,
   scheduling: {
     hostSettings: { all: () => Promise.resolve(new Map()) },
     platform: { cpu: () => Promise.resolve({ hosts: [], skipped: [] }) },
@@ -55,7 +61,6 @@ export const ALL_PARTS = {
   trash: {} as TrashUseCases,
   images: {} as ImageUseCases,
   disks: {} as DiskUseCases,
-  backups: {} as OffsiteUseCases,
   pools: {} as PoolUseCases,
   iscsiSessions: {} as IscsiSessionUseCases,
   luns: {} as LunUseCases,
@@ -64,15 +69,9 @@ export const ALL_PARTS = {
   poolProbe: () => Promise.reject(new Error("no pool is checked")),
   mappings: () => Promise.reject(new Error("no mapping is read")),
   defaults: {} as DefaultsUseCases,
-  networks: {} as Networks,
   objects: [
-    { id: "NetworkObject", objects: { kind: NETWORKS } },
-    { id: "FirewallObject", objects: { kind: FIREWALLS } },
     { id: "VolumePoolObject", objects: { kind: VOLUME_POOLS } },
-    { id: "BackupJobObject", objects: { kind: BACKUP_JOBS } },
-    { id: "BackupTargetObject", objects: { kind: BACKUP_TARGETS } },
     { id: "HostSettingsObject", objects: { kind: HOST_SETTINGS } },
-    { id: "NotifyTargetObject", objects: { kind: NOTIFY_TARGETS } },
   ] as unknown as ServedKind[],
   dump: () => Promise.reject(new Error("no guest is dumped")),
   hosts: {} as HostUseCases,

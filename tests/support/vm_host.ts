@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
+import { BackupService } from "../../lib/features/backups/server/service.ts";
 import { ClusterObjects } from "../../lib/registry/cluster_objects.ts";
 import { systemClock } from "../../lib/std/clock.ts";
 import type { FaultHook } from "../../lib/std/fault.ts";
@@ -22,6 +23,7 @@ import type { RecordSeal } from "../../lib/registry/record_seal.ts";
 import { Registry } from "../../lib/registry/registry.ts";
 import { SignsOfLife } from "../../lib/registry/signs_of_life.ts";
 import type { Storage, StorageOptions } from "../../lib/storage/host/storage.ts";
+import { VmHooks } from "../../lib/vm/interfaces/hooks.ts";
 import type { MigrationPeers } from "../../lib/vm/interfaces/migration_peers.ts";
 import { createVmService, type VmService } from "../../lib/vm/service.ts";
 import type { BackupServices } from "../../lib/features/backups/server/targets.ts";
@@ -30,6 +32,8 @@ import { MonitoredHost } from "./monitored_host.ts";
 import { SharedStorage } from "./shared_storage.ts";
 import { TempDir } from "./temp_dir.ts";
 import { TestDriverHost } from "./test_driver.ts";
+
+type VmsWithBackups = VmService & { readonly backupService: BackupService };
 
 /** For a host without a cluster. */
 const NO_PEERS: MigrationPeers = {
@@ -64,8 +68,8 @@ export class VmHost implements AsyncDisposable {
     readonly migrations: MigrationRecords,
     readonly equipment: Equipment,
     readonly backupServices: BackupServices,
-    readonly vms: VmService,
-    readonly startVms: () => VmService,
+    readonly vms: VmsWithBackups,
+    readonly startVms: () => VmsWithBackups,
     readonly resources: AsyncDisposableStack,
   ) {}
 
@@ -107,8 +111,10 @@ export class VmHost implements AsyncDisposable {
       clock: Date.now,
     });
     const forBackups = backupServices(shared, monitor.uuid);
-    const startVms = () =>
-      createVmService({
+    const clock = more.clock ?? systemClock;
+    const startVms = () => {
+ const hooks = new VmHooks();
+ const vms = createVmService({
         equipment,
         platform,
         hypervisor,
@@ -120,7 +126,7 @@ export class VmHost implements AsyncDisposable {
         secrets,
         trashSecrets,
         diskRecords: records,
-        backupServices: forBackups,
+        hooks,
         vmRecords: holders,
         nameRecords: nameRecords(shared.tree),
         hostRecords: hostRecords(shared.tree),
@@ -133,10 +139,15 @@ export class VmHost implements AsyncDisposable {
         peers,
         health: more.health,
         wipesLuns: more.wipesLuns,
-        clock: more.clock ?? systemClock,
+        clock,
         log,
         fault,
       });
+      const backupService = new BackupService({ ...vms.primitives, backupServices: forBackups, health: more.health,
+        ...{ hypervisor, monitor, inventory, storage, clock, log, fault } });
+      backupService.registerRecovery(hooks);
+      return { ...vms, backupService };
+    };
     const vms = resources.use(startVms());
     return new VmHost(
       host,
@@ -158,7 +169,7 @@ export class VmHost implements AsyncDisposable {
   }
 
   /** Restarts the use cases, like a restart of virtxd, with recovery. */
-  async restart(): Promise<VmService> {
+  async restart(): Promise<VmsWithBackups> {
     await this.vms[Symbol.asyncDispose]();
     const next = this.startVms();
     await next.recover();

@@ -21,20 +21,18 @@ const LAYERS: readonly string[] = [
   "access",
   "secrets",
   "host",
-  "network",
   "vm",
-  "ha",
   "scheduler",
   "http",
   "client",
   "peers",
-  "fence",
   "problems",
   "api",
   "daemon",
   "cli",
   "page",
   "setup",
+  "features",
   "recovery",
   "doctor",
   "serve",
@@ -44,6 +42,8 @@ const LAYERS: readonly string[] = [
 /** Types count, too, and so do modules that are loaded later. */
 const IMPORT = /(?:\bfrom|\bimport)\s*\(?\s*"(\.[^"]+)"/g;
 
+const PAGE_ENTRY = "lib/page/page.tsx";
+
 const ROOT = new URL("../../", import.meta.url);
 
 interface Import {
@@ -52,10 +52,12 @@ interface Import {
 }
 
 /** All imports between the project's files below lib/. Paths are relative to the project. */
-async function importsOfLib(): Promise<readonly Import[]> {
+async function importsOfLib({ withTypes = true } = {}): Promise<readonly Import[]> {
   const imports: Import[] = [];
   for await (const url of sources(new URL("lib/", ROOT))) {
-    for (const [, specifier = ""] of (await Deno.readTextFile(url)).matchAll(IMPORT)) {
+    const source = await Deno.readTextFile(url);
+    const text = withTypes ? source : source.replaceAll(/^(import|export) type [^;]+;/gm, "");
+    for (const [, specifier = ""] of text.matchAll(IMPORT)) {
       imports.push({ file: pathOf(url), target: pathOf(new URL(specifier, url)) });
     }
   }
@@ -107,11 +109,44 @@ Deno.test("imports point one way: from each layer to those below it", async () =
   for (const { file, target } of await importsOfLib()) {
     assert.notEqual(rank(file), -1, `${file} is in none of the layers`);
     if (!target.startsWith("lib/")) wrong.push(`${file} imports ${target}, which is outside lib/`);
-    else if (rank(target) > rank(file)) {
+    else if (rank(target) > rank(file) && !(file === PAGE_ENTRY && layerOf(target) === "features")) {
       wrong.push(`${file} may not import ${target}, which is in a higher layer`);
     }
   }
   assert.deepEqual(wrong, []);
+});
+
+/** The files that put the program together. All others learn of features only through what these hand them. */
+const COMPOSITION_ROOTS = ["lib/main.ts", "lib/serve/serve.ts", "lib/doctor/diagnosis.ts", PAGE_ENTRY];
+
+function featureOf(path: string): string | undefined {
+  return /^lib\/features\/([^/]+)\//.exec(path)?.[1];
+}
+
+Deno.test("the core imports no feature, and no feature imports another", async () => {
+  const wrong = (await importsOfLib()).filter(({ file, target }) => {
+    if (layerOf(target) !== "features" || COMPOSITION_ROOTS.includes(file)) return false;
+    const isList = directoryOf(file) === "lib/features";
+    return !isList && (featureOf(file) === undefined || featureOf(file) !== featureOf(target));
+  });
+  assert.deepEqual(wrong, []);
+});
+
+Deno.test("the CLI and the web UI load no server code", async () => {
+  const server = /^lib\/(api|daemon|vm|registry|libvirt|features\/([^/]+\/)?(server|routes))[/.]/;
+  const imports = Map.groupBy(await importsOfLib({ withTypes: false }), ({ file }) => file);
+  const reached = new Set(["lib/cli/main.ts", "lib/features/cli.ts", PAGE_ENTRY]);
+  const wrong: Import[] = [];
+  for (const file of reached) {
+    for (const edge of imports.get(file) ?? []) {
+      if (server.test(edge.target)) wrong.push(edge);
+      else reached.add(edge.target);
+    }
+  }
+  assert.deepEqual(wrong, []);
+  for (const side of ["cli", "web"]) {
+    assert.ok(reached.values().some((file) => file.startsWith(`lib/features/backups/${side}/`)), side);
+  }
 });
 
 Deno.test("no files import each other in a circle", async () => {
@@ -129,10 +164,9 @@ Deno.test("no directories of a layer import each other in a circle", async () =>
 Deno.test("commands and screens name a route instead of building a request", async () => {
   const byHand = /server\.request\(|method: "[A-Z]+",|\bfetch\(["`]/;
   const found: string[] = [];
-  for (const directory of ["cli", "page/actions", "page/consoles", "page/objects", "page/screens"]) {
-    for await (const url of sources(new URL(`lib/${directory}/`, ROOT))) {
-      if (byHand.test(await Deno.readTextFile(url))) found.push(pathOf(url));
-    }
+  const clients = /^lib\/(cli|page\/(actions|consoles|objects|screens)|features\/[^/]+\/(cli|web))\//;
+ for await (const url of sources(new URL("lib/", ROOT))) {
+      if (clients.test(pathOf(url)) && byHand.test(await Deno.readTextFile(url))) found.push(pathOf(url));
   }
   assert.deepEqual(found, [], "use Cluster.call or requestFor");
 });

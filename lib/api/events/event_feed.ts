@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { Inventory } from "../../cluster/inventory/inventory.ts";
-import type { HaUseCases } from "../../features/ha/server/use_cases.ts";
 import { VirtxError } from "../../model/error.ts";
 import { Job } from "../../std/regularly.ts";
 import type { Operations } from "../../vm/operations/operations.ts";
 import type { MemberOf } from "../lists/list_items.ts";
+import type { ApiPorts } from "../pipeline/feature_ports.ts";
 import { EventLog } from "./event_log.ts";
 import {
   type EventFilter,
@@ -78,7 +78,7 @@ export class EventFeed implements Disposable {
       readonly operations: Operations;
       /** The UUID of this host. */
       readonly hostUuid: string;
-      readonly ha?: Pick<HaUseCases, "watch"> | undefined;
+      readonly watchHa?: ApiPorts["watchHa"];
       readonly relayTo?: RelayMaker | undefined;
     },
   ) {
@@ -97,7 +97,7 @@ export class EventFeed implements Disposable {
         tell: (operation, progress) => this.#push(progressEvent(operation, progress)),
       }),
     );
-    this.#held.use(o.ha?.watch((event) => this.#push(haEvent(event))));
+    this.#held.use(o.watchHa?.((event) => this.#push(haEvent(event))));
   }
 
   /** How many streams are open. */

@@ -22,11 +22,11 @@ import {
   type Vmdef,
 } from "../../model/vm.ts";
 import { isInScope, matchesPattern, type Scoped, type VmScope } from "../../model/access/vm_scope.ts";
-import type { Networks } from "../../features/networks/server/networks.ts";
 import { managedNic } from "../../host/nics.ts";
 import { ALWAYS_RESPONSIVE, type Responsive } from "../../posix/files.ts";
 import { planUndo } from "../../vm/changes/undo_plan.ts";
 import type { StoredData } from "../../vm/ownership/stored_data.ts";
+import type { NetworkPermissions } from "./feature_ports.ts";
 import { onStorage } from "./on_storage.ts";
 import type { Input, Operation, OperationHandler, Transfer, TrashRequest } from "./operation.ts";
 import { requireReservedKept } from "./reserved_settings.ts";
@@ -49,7 +49,7 @@ export interface TokenGuardOptions extends KnownObjects {
   /** Without it, data that has no VM is closed to scoped tokens. */
   readonly data?: StoredData | undefined;
   readonly storage?: Responsive | undefined;
-  readonly networks?: Pick<Networks, "objects">;
+  readonly networks?: NetworkPermissions | undefined;
   /** With 0.2, files that nobody owns are open to scoped tokens, and only managed disks count for quotas. */
   readonly compat?: CompatVersion | null | undefined;
 }
@@ -211,7 +211,7 @@ export class TokenGuard {
         old = before?.nets.find((one) => one.mac === net.mac && networkOf(one) === name);
       if (!name || old && (net.ip ?? old.ip) === old.ip && !(at === 0 && isReaddressed)) continue;
       const network = networks &&
-        await onStorage(storage, "check what your token may use", () => networks.objects.networks.of(name));
+        await onStorage(storage, "check what your token may use", () => networks.permissionsOf(name));
       // Users may choose their own names at an identity provider.
       const who = user.group === undefined ? user.name : `group:${user.group}`;
       if (!network?.users.some((pattern) => matchesPattern(who, pattern))) {
@@ -221,10 +221,7 @@ export class TokenGuard {
       }
       // The rest of the subnet belongs to other machines.
       const ip = managedNic(withKeptSettings(def, before), at)?.ip;
-      if (
-        ip && network.range &&
-        !(await import("../../features/networks/model/addresses.ts")).isInRange(network, ip)
-      ) {
+      if (ip && !network.allowsAddress(ip)) {
         throw new VirtxError(
           "denied",
           `This is not allowed: ${ip} is outside the range of network "${name}"`,

@@ -1,71 +1,19 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import type { NotifyUseCases } from "./routes/targets.ts";
-import { logPeriodicFailure } from "../../diagnostics/defect.ts";
-import { replacePrivateFile } from "../../posix/private_file.ts";
-import { readIfAny } from "../../posix/read_if_any.ts";
-import type { Notifier } from "./server/notifier.ts";
-import { once } from "../../std/once.ts";
-import { regularly } from "../../std/regularly.ts";
-import { parse } from "../../wire/check.ts";
-import { LEDGER_PATH, LedgerSchema } from "./schema/targets.ts";
-import type { Access } from "../../daemon/access.ts";
-import type { OtherHosts } from "../../daemon/cluster.ts";
-import type { LocalHost } from "../../daemon/local_host.ts";
-import type { Problems } from "../../daemon/problems.ts";
-import type { SharedStorage } from "../../daemon/shared_storage.ts";
-import type { StartContext } from "../../daemon/start_context.ts";
+/**
+ * Notifications: tells administrators by mail or webhook when a problem begins and ends.
+ *
+ * A target is a cluster object, and its password a cluster secret (server/targets.ts). Up to three hosts
+ * follow the core's problem list. server/notifier.ts decides which of them sends, and outbox.ts what each
+ * target has not been told yet. message.ts and formats.ts word it; mail.ts and webhook.ts deliver it.
+ */
+import type { ServerFeature } from "../../daemon/feature.ts";
+import { addNotifyOperations } from "./routes/targets.ts";
+import { NOTIFY_TARGETS } from "./server/objects.ts";
+import { openNotifications, type NotifyUseCases } from "./server/service.ts";
 
-const STEP_MS = 2_000, SENDERS = 3;
-
-/** Sends notifications. Their code is loaded once the cluster has a target. */
-export function openNotifications(
-  held: AsyncDisposableStack,
-  { directories, credentials, clock, timeScale, health, log }: StartContext,
-  parts: LocalHost & OtherHosts & SharedStorage & Access,
-  { merged, hosts, ask }: Problems,
-): NotifyUseCases {
-  const { hostUuid: self, inventory, cluster, storage, secrets, objects: { notifyTargets: objects } } = parts;
-  const stop = new AbortController();
-  const senders = () =>
-    hosts().filter(({ down, digest }) => !down && digest !== undefined)
-      .sort((a, b) => a.uuid < b.uuid ? -1 : 1).slice(0, SENDERS);
-  const targets = once(async () => {
-    const { Targets } = await import("./server/targets.ts");
-    const host = { uuid: self, name: inventory.host(self)?.def.name ?? self };
-    const refusal = () => storage.refusal({ atGlance: true });
-    return new Targets({ objects, secrets, refusal, host, signal: stop.signal, clock });
-  });
-  let notifier: Promise<Notifier> | undefined;
-  const load = async () => {
-    const { Notifier } = await import("./server/notifier.ts");
-    const file = directories.stateFile(self, "notifications.json");
-    return new Notifier({
-      self,
-      targets: () => objects.cached.values(),
-      senders: () => senders().map(({ uuid }) => uuid),
-      snapshot: () => merged.update(STEP_MS / 2).then(() => merged.snapshot()),
-      ledgerOf: async (host, id) =>
-        parse(LedgerSchema, await ask(host, `${LEDGER_PATH}/${id}`), "its answer"),
-      send: async (target, batch) => await (await targets()).send(target, batch),
-      stored: await readIfAny(file).catch(() => ""),
-      save: (text) => replacePrivateFile(file, text),
-      clock,
-      timers: timeScale.timers,
-      health,
-      log,
-    });
-  };
-  const ifUsed = () => notifier ??= objects.cached.size > 0 ? load() : undefined;
-  const steps = regularly(timeScale.period(STEP_MS), async () => {
-    // A starting or removed host has a wrong picture of the others.
-    if (!ifUsed() || !cluster.caughtUp || credentials?.isRevoked(credentials.current)) return;
-    await (await notifier)?.step();
-  }, (error) => logPeriodicFailure(log, "cannot send notifications", error));
-  held.defer(async () => {
-    steps[Symbol.dispose]();
-    stop.abort();
-    await steps.idle;
-    await (await notifier)?.[Symbol.asyncDispose]();
-  });
-  return { targets, senders, ledger: async (id) => (await ifUsed())?.ledger(id) ?? [] };
-}
+export const notificationsFeature: ServerFeature<NotifyUseCases> = {
+  capabilities: ["notifications"],
+  objectKinds: [{ id: "NotifyTargetObject", kind: NOTIFY_TARGETS }],
+  open: openNotifications,
+  addRoutes: ({ endpoints, signer }, service) => addNotifyOperations(endpoints, service, signer),
+};

@@ -11,12 +11,12 @@ import { orRefusal, VirtxError } from "../../model/error.ts";
 import { vmLeaseKey } from "../../model/storage/lease_key.ts";
 import { variablesPath } from "../../model/paths.ts";
 import type { MigrationVerdict } from "../../model/vm.ts";
-import type { Networks } from "../../features/networks/server/networks.ts";
 import { onStorage } from "../../posix/storage_error.ts";
 import type { RecordedDefinition } from "../../registry/registry.ts";
 import type { Storage } from "../../storage/host/storage.ts";
 import type { TargetCheck } from "../../wire/migrations.ts";
 import { requireKnownLayers } from "../changes/layered_disks.ts";
+import type { VmHooks } from "../interfaces/hooks.ts";
 import type { GuestLeases } from "../leases/guest_leases.ts";
 import { holdForTakeOver, requireUnlocked } from "../leases/take_over.ts";
 import type { GuestVolumes } from "../luns/guest_volumes.ts";
@@ -58,7 +58,7 @@ export interface AttachmentsOptions extends ImageLocksOptions {
   readonly fences: LunFences;
   readonly guestVolumes: GuestVolumes;
   readonly guestLeases: GuestLeases;
-  readonly networks?: Networks | undefined;
+  readonly hooks: VmHooks;
 }
 
 /** What the caller adds to a start. */
@@ -107,7 +107,7 @@ export class Attachments {
       { check: (mode) => !running && o.knownDevices.take(domain, mode) },
       { check: (mode) => o.poolClients.preflight(domain, cannot, running ? {} : mode) },
       { acquire: () => o.iscsiLogins.adopt(domain) },
-      { check: (mode) => o.networks?.admit(uuid, xml, cannot, mode) },
+      ...o.hooks.attachSteps.map((step) => ({ check: (mode?: Mode) => step(uuid, xml, cannot, mode) })),
       { acquire: () => o.poolClients.adopt(domain, cannot) },
       // A real start checks the leases only after it has waited for the lockspace.
       { check: ({ isDryRun }) => isDryRun && !running && o.guestLeases.requireFree(domain, what) },
@@ -213,7 +213,7 @@ export class Attachments {
         "network",
         async () =>
           request.follows && request.nics &&
-          await (await o.networks?.host())?.receive(request.vm, request.nics),
+          await o.hooks.networks?.receive(request.vm, request.nics),
       ),
       step("away", () => o.iscsiLogins.provide(paths)),
       step("away", () => o.storage.network.provide(paths)),

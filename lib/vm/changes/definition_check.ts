@@ -18,7 +18,7 @@ import { fieldOfNeed, needsIn } from "../../model/definition/needs.ts";
 import { networkOf } from "../../model/network.ts";
 import { didYouMean } from "../../model/suggest.ts";
 import { allDisks, type DefinitionVerdict, namedDisks, vcpus, type Vmdef } from "../../model/vm.ts";
-import type { Networks } from "../../features/networks/server/networks.ts";
+import type { VmHooks } from "../interfaces/hooks.ts";
 import type { DefinitionIndex } from "../ownership/definition_index.ts";
 import type { DiskPool } from "../../storage/drivers/driver.ts";
 import { namesOverlap } from "../../storage/drivers/lun/block_devices.ts";
@@ -38,7 +38,7 @@ export interface DefinitionCheckerOptions {
   readonly hypervisor: Pick<Hypervisor, "activeNetworks" | "driver">;
   readonly monitor: Pick<HostMonitor, "uuid" | "context" | "domain" | "hasBridge" | "domains">;
   readonly equipment: Pick<Equipment, "lacks">;
-  readonly networks?: Networks | undefined;
+  readonly hooks: VmHooks;
   readonly inventory: Pick<Inventory, "host" | "vm" | "vms">;
   readonly index: Pick<DefinitionIndex, "search">;
   readonly storage: Pick<Storage, "disks" | "contents" | "files" | "paths" | "pools">;
@@ -139,7 +139,7 @@ export class DefinitionChecker {
         ...isRestored ? [] : doubledLuns(this.#o.storage, def, gainedDisks(def, old, plan)),
         ...rooms.flatMap(({ obstacles }) => obstacles),
         ...this.#platform(def, old),
-        ...!isRestored && await this.#o.networks?.obstacles(vm, def, old) || [],
+        ...!isRestored && await this.#o.hooks.networks?.obstacles(vm, def, old) || [],
         ...isRestored ? [] : this.#machine(vm, def, old),
       ],
       misnamed,

@@ -15,8 +15,8 @@ import { GUEST_LEASES_MAX } from "../../model/lease.ts";
 import { leaseKey } from "../../model/storage/lease_key.ts";
 import type { ApplyMode, EditStep } from "../../model/live_edit.ts";
 import { allDisks, ownsStorage, type Vmdef } from "../../model/vm.ts";
-import type { Networks } from "../../features/networks/server/networks.ts";
 import type { Storage } from "../../storage/host/storage.ts";
+import type { VmHooks } from "../interfaces/hooks.ts";
 import { readyToOpen } from "../ownership/kept_owners.ts";
 import { type ChangeOutcome, withWarning } from "../interfaces/use_cases.ts";
 import { endUnusedLeases } from "../leases/ended_leases.ts";
@@ -28,7 +28,7 @@ import { type DefinitionObstacle, requireNone } from "./obstacles.ts";
 /** Dependencies of {@link GuestEdit}. */
 export interface GuestEditOptions extends GuestStepsOptions {
   readonly hypervisor: Hypervisor;
-  readonly networks?: Networks | undefined;
+  readonly hooks: VmHooks;
   readonly storage: Pick<Storage, "disks" | "leases" | "network" | "paths" | "reach">;
   readonly attachments: {
     hotplug(
@@ -202,7 +202,7 @@ export class GuestEdit {
     mode?: Mode,
   ): Promise<string> {
     if (steps.some(({ field, isRemoval }) => field === "nets" && !isRemoval)) {
-      await this.#o.networks?.admit(this.#domain.uuid, xml, `Cannot ${this.#what}`, mode);
+      await this.#o.hooks.networks?.admit(this.#domain.uuid, xml, `Cannot ${this.#what}`, mode);
     }
     const paths = gainedFiles(steps);
     if (paths.length === 0) return xml;

@@ -7,13 +7,13 @@ import type { GuestInfo } from "../../model/api.gen.ts";
 import { Runstate } from "../../model/enums.ts";
 import { VirtxError } from "../../model/error.ts";
 import { type AgentReport, type AgentTask, NO_REPORT } from "../../model/guest.ts";
-import type { Networks } from "../../features/networks/server/networks.ts";
 import { SingleFlight } from "../../std/single_flight.ts";
+import type { VmHooks } from "../interfaces/hooks.ts";
 import type { LocalVms } from "../local/local_vms.ts";
 
 /** Dependencies of {@link Agents}. */
 export interface AgentsOptions {
-  readonly networks?: Networks | undefined;
+  readonly hooks: VmHooks;
   readonly hypervisor: Pick<Hypervisor, "agents" | "liveXml">;
   readonly vms: Pick<LocalVms, "require" | "what">;
   readonly log: Logger;
@@ -91,7 +91,7 @@ export class Agents {
       },
     );
     if (told.interfaces.length > 0) return { ...told, source: "agent" };
-    const assigned = (await this.#o.networks?.assignments(uuid) ?? []).map(({ mac, addresses }) => (
+    const assigned = (await this.#o.hooks.networks?.assignments(uuid) ?? []).map(({ mac, addresses }) => (
       { name: "", mac, addresses: addresses.map((cidr) => cidr.replace(/\/.*/, "")) }
     ));
     for (const source of ["arp", "dhcp"] as const) {

@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { diskRef } from "../../model/storage/disk_ref.ts";
 import type { Mode } from "../../model/dry_run.ts";
-import type { Networks } from "../../features/networks/server/networks.ts";
 import type { Attachments, Start } from "../attach/attachments.ts";
 import type { Equipment } from "../../host/equipment.ts";
+import type { VmHooks } from "../interfaces/hooks.ts";
 import { adaptingAll, equip, equipConsoles } from "./equipping.ts";
 import type { PowerOffs } from "./power_off.ts";
 import { type PauseRule, ruleFor } from "./io_pause_rule.ts";
@@ -57,7 +57,7 @@ export interface GuestsOptions {
   readonly operationLog: OperationLog;
   readonly registrySync: RegistrySync;
   readonly powerOffs: PowerOffs;
-  readonly networks?: Networks | undefined;
+  readonly hooks: VmHooks;
   readonly ends?: Pick<EndLog, "of" | "expecting" | "cancelRestart" | "hasQemu" | "showIfGone"> | undefined;
   readonly inventory: Inventory;
   readonly runs: Pick<BackupRuns, "giveWay">;
@@ -111,7 +111,7 @@ export class Guests {
     const { adapt: map, vendorData } = await equip(this.#o, domain, vms.what(uuid, "start"));
     const adapt = isDryRun ? undefined : adaptingAll(once, map, await equipConsoles(hypervisor, uuid));
     const hold = async (rest: Launch) => {
-      const assigned = await this.#o.networks?.assignments(uuid);
+      const assigned = await this.#o.hooks.networks?.assignments(uuid);
       await this.#seed.around(domain, { ...options, vendorData, control, assigned }, rest);
     };
     await attachments.start(

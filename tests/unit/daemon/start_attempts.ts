@@ -10,6 +10,7 @@ import { StartFailure } from "../../../lib/daemon/start_failure.ts";
 import { Health } from "../../../lib/diagnostics/health.ts";
 import { silentLogger } from "../../../lib/diagnostics/log.ts";
 import { Metrics } from "../../../lib/diagnostics/metrics.ts";
+import { SERVER_FEATURES } from "../../../lib/features/server.ts";
 
 const DEFAULTS = Object.fromEntries(SETTING_NAMES.map((name) => [name, SETTINGS[name].default])) as Config;
 
@@ -18,6 +19,7 @@ const print = (line: string) => Deno.stdout.writeSync(new TextEncoder().encode(`
 async function attempt(root: string, config: Partial<Config>, signal = new AbortController().signal) {
   try {
     const daemon = await Daemon.start({
+features: SERVER_FEATURES,
       config: {
         ...DEFAULTS,
         libvirtUri: "test:///default",

@@ -1,5 +1,4 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import type { HaUseCases } from "../../../features/ha/server/use_cases.ts";
 import { respondEmpty, respondJson } from "../../../http/respond.ts";
 import { ENVIRONMENT_CD, isTransferPath, type OvaProposal } from "../../../model/storage/ova.ts";
 import { isOwn } from "../../../model/paths.ts";
@@ -8,6 +7,7 @@ import type { VmUseCases } from "../../../vm/interfaces/use_cases.ts";
 import { hostWish, text, Uuid } from "../../../wire/fields.ts";
 import * as z from "../../../wire/zod.ts";
 import type { Endpoints } from "../../pipeline/endpoints.ts";
+import type { ApiPorts } from "../../pipeline/feature_ports.ts";
 import { onStorage } from "../../pipeline/on_storage.ts";
 import type { Tracking } from "../../pipeline/tracking.ts";
 import { DefinitionQuerySchema } from "../../schema/queries.ts";
@@ -74,7 +74,7 @@ export function addOvaOperations(
     readonly vms: VmUseCases;
     readonly tracking: Tracking;
     readonly storage?: Responsive | undefined;
-    readonly ha?: HaUseCases | undefined;
+    readonly haPolicyOf?: ApiPorts["haPolicyOf"];
   },
 ): void {
   const { vms, tracking, storage = ALWAYS_RESPONSIVE } = o;
@@ -180,7 +180,7 @@ export function addOvaOperations(
   }, (input) =>
     tracking.answer(input, {
       run: async (uuid, control) => {
-        const ha = (await o.ha?.glance(uuid))?.vms.find((vm) => vm.uuid === uuid)?.policy;
+        const ha = await o.haPolicyOf?.(uuid);
         await vms.exportOva(uuid, { ...input.body, ha }, control);
       },
       needsStorage: true,

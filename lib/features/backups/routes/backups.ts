@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
+import type { Tracking } from "../../../api/pipeline/tracking.ts";
 import type { Inventory } from "../../../cluster/inventory/inventory.ts";
 import { BYTES_TYPE, respond, respondEmpty, respondJson } from "../../../http/respond.ts";
 import {
@@ -19,14 +20,13 @@ import { SHARED_ROOT } from "../../../model/paths.ts";
 import { maySee, type Principal } from "../../../model/access/principal.ts";
 import { isUuid } from "../../../model/uuid.ts";
 import { onStorage } from "../../../posix/storage_error.ts";
-import type { BackupOwners, BackupUseCases } from "../../../vm/interfaces/disk_use_cases.ts";
 import { flag, hostWish, int32, int64, text, timestamp, Uuid } from "../../../wire/fields.ts";
 import * as z from "../../../wire/zod.ts";
 import type { Endpoints } from "../../../api/pipeline/endpoints.ts";
-import type { DiskRouteOptions } from "../../../api/routes/vms/disks.ts";
 import { integer } from "../../../api/schema/queries.ts";
 import { VmdefSchema } from "../../../api/schema/vms.ts";
 import { ConsistencySchema, ExcludeSchema } from "../../../api/routes/vms/snapshots.ts";
+import type { LazyBackups, BackupUseCases, BackupOwners } from "../server/use_cases.ts";
 
 /** The most that one request reads. It is held in memory. */
 const RANGE_MAX_BYTES = 8 << 20;
@@ -136,15 +136,15 @@ const LatestQuery = z.strictObject({
 /** Operations on backups. Only a new one needs the VM's host: any host reads them, also if the VM is gone. */
 export function addBackupOperations(
   endpoints: Endpoints,
-  o: DiskRouteOptions & { readonly inventory: Pick<Inventory, "vm"> },
+  o: { readonly service: LazyBackups; readonly tracking: Tracking; readonly inventory: Pick<Inventory, "vm"> },
 ): void {
-  const { disks, tracking } = o;
+  const { service, tracking } = o;
   const common = {
     tag: "Backups",
     failures: ["not_found", "conflict", "storage", "unavailable", "timeout"],
   } as const;
   const use = <T>(what: string, task: (backups: BackupUseCases) => Promise<T>) =>
-    endpoints.onStorage(what, async () => await task(await disks.backups()));
+    endpoints.onStorage(what, async () => await task(await service.backups()));
   const list = async (user: Principal | undefined, partial: string | undefined, vm?: BackupOwners) => {
     const { items: found, missing } = await use(
       "list backups",
@@ -224,10 +224,10 @@ export function addBackupOperations(
     takesSpace: true,
     timeoutClass: "storage",
     failures: [...common.failures, "refused", "cancelled"],
-    dryRun: async ({ uuid, body }) => (await disks.backups()).checkTake(uuid, body),
+    dryRun: async ({ uuid, body }) => (await service.backups()).checkTake(uuid, body),
   }, (input) =>
     tracking.answer(input, {
-      run: async (uuid, control) => await (await disks.backups()).take(uuid, input.body, control),
+      run: async (uuid, control) => await (await service.backups()).take(uuid, input.body, control),
       needsStorage: true,
       answer: (backup) => respondJson(201, backup),
     }));
@@ -247,10 +247,10 @@ export function addBackupOperations(
     answers: { 200: { description: "No damage was found", schema: VerificationSchema } },
     tracked: true,
     failures: [...common.failures, "cancelled"],
-    dryRun: async ({ uuid, query }) => (await disks.backups()).checkVerify(uuid, query.name),
+    dryRun: async ({ uuid, query }) => (await service.backups()).checkVerify(uuid, query.name),
   }, (input) =>
     tracking.answer(input, {
-      run: async (uuid, control) => await (await disks.backups()).verify(uuid, input.query.name, control),
+      run: async (uuid, control) => await (await service.backups()).verify(uuid, input.query.name, control),
       needsStorage: true,
       answer: (result) => respondJson(200, result),
     }));
@@ -265,7 +265,7 @@ export function addBackupOperations(
     description: "Deletion is permanent. No other backup may build on it.",
     query: z.strictObject({ name: Name }),
     answers: { 204: { description: "It is deleted" } },
-    dryRun: async ({ uuid, query }) => (await disks.backups()).delete(uuid, query.name, DRY_RUN),
+    dryRun: async ({ uuid, query }) => (await service.backups()).delete(uuid, query.name, DRY_RUN),
   }, async ({ uuid, query }) => {
     await use("delete a backup", (backups) => backups.delete(uuid, query.name));
     return respondEmpty(204);
@@ -321,11 +321,11 @@ export function addBackupOperations(
     tracked: true,
     timeoutClass: "storage",
     failures: [...common.failures, "cancelled"],
-    dryRun: async ({ uuid, query }) => (await disks.drills()).check(uuid, query.name),
+    dryRun: async ({ uuid, query }) => (await service.drills()).check(uuid, query.name),
   }, (input) =>
     tracking.answer(input, {
       run: async (uuid, control) =>
-        (await disks.drills()).run(uuid, input.query.name, input.body.deadline, control),
+        (await service.drills()).run(uuid, input.query.name, input.body.deadline, control),
       needsStorage: true,
       answer: (test) => respondJson(200, test),
     }));
@@ -364,7 +364,7 @@ export function addBackupOperations(
     },
     ({ uuid, query: { name, path, filesystem }, request }) =>
       onStorage(`Cannot list the files of backup ${name}`, async () => {
-        await using files = await (await disks.backups()).browse(uuid, name, filesystem, request.signal);
+        await using files = await (await service.backups()).browse(uuid, name, filesystem, request.signal);
         return respondJson(200, await files.list(path));
       }),
   );
@@ -380,7 +380,7 @@ export function addBackupOperations(
     ({ uuid, query: { name, path, filesystem }, request }) =>
       onStorage(`Cannot fetch a file from backup ${name}`, async () => {
         await using held = new AsyncDisposableStack();
-        const files = held.use(await (await disks.backups()).browse(uuid, name, filesystem, request.signal));
+        const files = held.use(await (await service.backups()).browse(uuid, name, filesystem, request.signal));
         const body = await files.fetch(path);
         held.move();
         return respond(200, body, BYTES_TYPE);

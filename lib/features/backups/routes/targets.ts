@@ -23,7 +23,7 @@ import { addObjectChange } from "../../../api/pipeline/object_change.ts";
 import type { Tracking } from "../../../api/pipeline/tracking.ts";
 import { RETENTION_FIELDS } from "./jobs.ts";
 
-export interface OffsiteUseCases extends BackupObjects {
+interface OffsiteUseCases extends BackupObjects {
   readonly offsite: () => Promise<Offsite>;
 }
 

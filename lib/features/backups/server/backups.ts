@@ -46,7 +46,6 @@ import type { Storage } from "../../../storage/host/storage.ts";
 import { storedVmdef } from "../../../storage/stored_vmdef.ts";
 import { Original, type OriginalOptions } from "../../../vm/changes/clones.ts";
 import type { FreezeOptions } from "../../../vm/guest/freezes.ts";
-import type { BackupOwners, BackupUseCases } from "../../../vm/interfaces/disk_use_cases.ts";
 import type { OperationControl } from "../../../vm/operations/operation_handle.ts";
 import type { BackupRuns } from "../../../vm/local/backup_runs.ts";
 import { endGuestBackup, type PlannedBackupDisk } from "./guest_backup.ts";
@@ -54,7 +53,8 @@ import { alsoAbortedBy } from "../../../std/notices.ts";
 import { saveMachineState } from "../../../vm/changes/machine_state.ts";
 import { beginLiveBackup, endNativeBackup } from "./native_backup.ts";
 import { vmsOfJob } from "./plans.ts";
-import { BackupRoom } from "./reservation.ts";
+import { SpaceReservations } from "./reservation.ts";
+import type { BackupUseCases, BackupOwners } from "./use_cases.ts";
 
 /** Dependencies of {@link Backups}. Fault points: `backup.` and `marked`, `begun`, `copied`, `finished`. */
 export type BackupsOptions = OriginalOptions & FreezeOptions & {
@@ -99,12 +99,12 @@ const BROWSING_MAX = 2;
 /** The use cases for backups. */
 export class Backups implements BackupUseCases {
   readonly #o: BackupsOptions;
-  readonly #room: BackupRoom;
+  readonly #room: SpaceReservations;
   #browsing = 0;
 
   constructor(options: BackupsOptions) {
     this.#o = options;
-    this.#room = new BackupRoom({
+    this.#room = new SpaceReservations({
       store: options.store,
       requireFree: (mib, pool) =>
         options.storage.layers.requireRoom(`${pool === SHARED_ROOT ? IMAGES_ROOT : pool}/backup`, mib),

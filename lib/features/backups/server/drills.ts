@@ -21,10 +21,10 @@ import { alsoAbortedBy } from "../../../std/notices.ts";
 import { Semaphore } from "../../../std/semaphore.ts";
 import type { StoredBackup } from "../../../storage/backups/backup_store.ts";
 import { STORED_VARIABLES, storedVmdef } from "../../../storage/stored_vmdef.ts";
-import type { DrillUseCases } from "../../../vm/interfaces/disk_use_cases.ts";
 import type { OperationControl } from "../../../vm/operations/operation_handle.ts";
 import type { Storage } from "../../../storage/host/storage.ts";
 import type { BackupsOptions } from "./backups.ts";
+import type { DrillUseCases } from "./use_cases.ts";
 
 /** Dependencies of {@link Drills}. */
 export type DrillsOptions =

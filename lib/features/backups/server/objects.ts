@@ -1,21 +1,14 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { createHash } from "node:crypto";
 import { type StoredJob, StoredJobSchema } from "../schema/jobs.ts";
 import { type StoredTarget, StoredTargetSchema } from "../schema/targets.ts";
-import type { ClusterObjects, ObjectKind } from "../../../registry/cluster_objects.ts";
-
-/** For kinds whose objects have a `name`. */
-export const naming = {
-  keyOf: (name: string): string => createHash("md5").update(name).digest("hex"),
-  nameOf: ({ name }: { readonly name: string }): string => name,
-};
+import { BY_NAME, type ClusterObjects, type ObjectKind } from "../../../registry/cluster_objects.ts";
 
 export const BACKUP_JOBS: ObjectKind<StoredJob | undefined> = {
   name: "backup-jobs",
   called: "the backup jobs",
   schema: StoredJobSchema,
   absent: undefined,
-  naming,
+  naming: BY_NAME,
   isPolled: true,
 };
 
@@ -24,7 +17,7 @@ export const BACKUP_TARGETS: ObjectKind<StoredTarget | undefined> = {
   called: "the backup targets",
   schema: StoredTargetSchema,
   absent: undefined,
-  naming,
+  naming: BY_NAME,
   isPolled: true,
 };
 

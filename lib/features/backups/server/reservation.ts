@@ -11,7 +11,7 @@ const WATCH_MS = 2_000;
 /** A copy ends once less than this share of its reservation is free. It began with a quarter to spare. */
 const FLOOR_SHARE = 1 / 16;
 
-export interface BackupRoomOptions {
+export interface SpaceReservationsOptions {
   readonly store: Pick<BackupStore, "writtenMiB">;
   /** @throws VirtxError no_space */
   readonly requireFree: (mib: number, pool: string) => Promise<void>;
@@ -22,13 +22,13 @@ export interface BackupRoomOptions {
  * Keeps backups from filling a pool, which would pause its guests. The backups of this host reserve their
  * space. Guests and other hosts cannot be made to, so the free space is also watched.
  */
-export class BackupRoom {
-  readonly #o: BackupRoomOptions;
+export class SpaceReservations {
+  readonly #o: SpaceReservationsOptions;
   /** The size in MiB that each running backup may reach, by its VM. */
   readonly #reserved = new Map<string, { readonly place: BackupPlace; readonly mib: number }>();
   readonly #pools = new KeyedMutex();
 
-  constructor(options: BackupRoomOptions) {
+  constructor(options: SpaceReservationsOptions) {
     this.#o = options;
   }
 

@@ -20,10 +20,10 @@ import type {
   Vmdef,
   VmUpdateOptions,
 } from "../../../model/vm.ts";
-import type { DiskUseCases } from "../../../vm/interfaces/disk_use_cases.ts";
 import type { ChangeOutcome, VmUseCases } from "../../../vm/interfaces/use_cases.ts";
 import { definitionTag, type Precondition } from "../../../vm/local/definition_tag.ts";
 import type { OperationControl, WorkflowControl } from "../../../vm/operations/operation_handle.ts";
+import type { LazyBackups } from "./use_cases.ts";
 
 interface RestoreRequest {
   /** The name of the backup. */
@@ -46,7 +46,7 @@ export interface RestoreVerdict extends DefinitionVerdict {
 
 export interface RestoresOptions {
   readonly vms: Pick<VmUseCases, "get" | "create" | "checkCreate" | "update" | "checkUpdate" | "workflows">;
-  readonly disks: Pick<DiskUseCases, "backups">;
+  readonly service: Pick<LazyBackups, "backups">;
 }
 
 interface Planned extends RestorePlan {
@@ -69,7 +69,7 @@ export class Restores {
 
   /** @throws VirtxError no_such_backup; conflict: it is damaged; storage */
   async source(vm: string, name: string): Promise<RestoreSource> {
-    const all = await this.#o.disks.backups();
+    const all = await this.#o.service.backups();
     const named = (backups: RestoreSource["backups"]) => backups.findLast((backup) => backup.name === name);
     // A pool that hangs only matters if the backup may be in it. The full list then fails with the reason.
     const { items, missing } = await all.listPartly(vm);

@@ -17,10 +17,10 @@ import { forEachConcurrently } from "../../../std/concurrently.ts";
 import { KeyedMutex } from "../../../std/mutex.ts";
 import type { Clock } from "../../../std/clock.ts";
 import type { BackupStore, StoredBackup } from "../../../storage/backups/backup_store.ts";
-import type { DrillUseCases } from "../../../vm/interfaces/disk_use_cases.ts";
 import type { Backups } from "./backups.ts";
 import type { Offsite } from "./offsite.ts";
 import { type BackupPlan, jobOf, keyOf, type PlanStatus, type Track } from "./plans.ts";
+import type { DrillUseCases } from "./use_cases.ts";
 
 /** How long after a failure the next attempt comes, at most. */
 const RETRY_MS = 900_000;

@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type * as z from "zod";
-import type { FenceDevices } from "../server/fence/devices.ts";
 import { respondEmpty, respondJson } from "../../../http/respond.ts";
 import { addWarning } from "../../../http/warning.ts";
 import { DRY_RUN, type Mode } from "../../../model/dry_run.ts";
@@ -16,16 +15,8 @@ import {
   FenceTestQuery,
   FenceTestSchema,
 } from "../schema/fencing.ts";
+import type { FencingUseCases } from "../server/use_cases.ts";
 
-/** What the operations below need. The messages of errors only give the reason. */
-export interface FencingUseCases {
-  /** Undefined if the cluster is not secured. */
-  readonly devices: Pick<FenceDevices, "list" | "set" | "remove" | "test"> | undefined;
-  /** See fence/confirmation.ts. */
-  confirmDead(host: string, by: string, mode?: Mode): Promise<number>;
-  isKnown(host: string): boolean;
-  nameOf(host: string): string;
-}
 
 /** Operations that prove that a host is dead: an administrator's word, and fence devices. */
 export function addFencingOperations(

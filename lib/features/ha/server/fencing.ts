@@ -1,18 +1,13 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import type { FencingUseCases } from "../routes/fencing.ts";
+import type { FeatureHost, Core } from "../../../daemon/feature.ts";
 import { FenceDevices } from "./fence/devices.ts";
 import type { Presence } from "./fence/ports.ts";
 import { HostState } from "../../../model/enums.ts";
 import { HttpPeers } from "../../../peers/http_peers.ts";
-import type { Registry } from "../../../registry/registry.ts";
 import { inBackground } from "../../../std/background.ts";
 import { once } from "../../../std/once.ts";
 import { systemTimers } from "../../../std/timers.ts";
-import type { Access } from "../../../daemon/access.ts";
-import type { OtherHosts } from "../../../daemon/cluster.ts";
-import type { LocalHost } from "../../../daemon/local_host.ts";
-import type { SharedStorage } from "../../../daemon/shared_storage.ts";
-import type { StartContext } from "../../../daemon/start_context.ts";
+import type { FencingUseCases } from "./use_cases.ts";
 
 /** How long a host may take to show that it lives. Every proof of death waits that long. */
 const PROBE_MS = 1_000;
@@ -23,20 +18,18 @@ const PROBE_MS = 1_000;
  * @param isWanted see FencerOptions
  */
 export function openFencing(
-  held: AsyncDisposableStack,
-  { log, metrics, health }: StartContext,
-  parts: LocalHost & OtherHosts & SharedStorage & Access & { readonly registry: Registry },
+  { core, context: { log, metrics, health }, resources, on }: FeatureHost,
   isWanted: (host: string, blindMs?: number) => boolean,
 ): FencingUseCases {
-  const { hostUuid: self, inventory, storage: { leases }, secrets: { stored, service } } = parts;
-  const presence = presenceOf(parts);
+  const { hostUuid: self, inventory, storage: { leases }, secrets: { stored, service } } = core;
+  const presence = presenceOf(core);
   const hosts = () => Array.from(inventory.hosts(), ({ uuid }) => uuid);
   const pool = once(async () =>
-    new (await import("./fence/pool_fence.ts")).PoolFence({ ...parts, self, presence, health, log })
+    new (await import("./fence/pool_fence.ts")).PoolFence({ ...core, self, presence, health, log })
   );
   const devices = stored && service && new FenceDevices({ secrets: stored, service, hosts, presence, pool });
   if (devices !== undefined) {
-    const fencers = held.use(new DisposableStack());
+    const fencers = resources.use(new DisposableStack());
     let isStarted = false;
     const start = async () => {
       if (isStarted || devices.all.length === 0) return;
@@ -47,8 +40,10 @@ export function openFencing(
         new Fencer({ leases, devices, pool, presence, isWanted, self, timers: systemTimers, metrics, log }),
       );
     };
-    held.use(devices.watch(() => inBackground(start())));
+    on("recovered", () => {
+    resources.use(devices.watch(() => inBackground(start())));
     inBackground(start());
+});
   }
   return {
     devices,
@@ -61,7 +56,7 @@ export function openFencing(
   };
 }
 
-function presenceOf({ hostUuid, inventory, cluster, peers }: LocalHost & OtherHosts): Presence {
+function presenceOf({ hostUuid, inventory, cluster, peers }: Core): Presence {
   const client = new HttpPeers(peers);
   return {
     mayBeActive: (host) =>

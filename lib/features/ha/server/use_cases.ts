@@ -2,6 +2,7 @@
 import type { HaFreeze } from "../../../model/api.gen.ts";
 import type { Mode } from "../../../model/dry_run.ts";
 import type { EvictedVm, HaEvent, HaPolicyChange, HaStatus } from "../../../model/cluster/ha.ts";
+import type { FenceDevices } from "./fence/devices.ts";
 
 /** An administrator's request to an isolated host. `seconds` is how long its guests have to shut down. */
 export interface EvictionOrder {
@@ -37,4 +38,14 @@ export interface HaUseCases {
   evict(order: EvictionOrder, mode?: Mode): Promise<readonly EvictedVm[]>;
   /** Calls the watcher whenever a host or a VM enters a state, until disposed. */
   watch(watcher: (event: HaEvent) => void): Disposable;
+}
+
+/** What the operations below need. The messages of errors only give the reason. */
+export interface FencingUseCases {
+  /** Undefined if the cluster is not secured. */
+  readonly devices: Pick<FenceDevices, "list" | "set" | "remove" | "test"> | undefined;
+  /** See fence/confirmation.ts. */
+  confirmDead(host: string, by: string, mode?: Mode): Promise<number>;
+  isKnown(host: string): boolean;
+  nameOf(host: string): string;
 }

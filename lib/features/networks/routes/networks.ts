@@ -5,21 +5,13 @@ import { respondEmpty, respondJson } from "../../../http/respond.ts";
 import { addWarning } from "../../../http/warning.ts";
 import { orRefusal, VirtxError } from "../../../model/error.ts";
 import { bridgeOf } from "../../../model/network.ts";
+import { NetworkName } from "../../../wire/nics.ts";
 import type { Administration, AskHosts, Change } from "../server/administration.ts";
 import type { Networks } from "../server/networks.ts";
 import { tagOf } from "../../../registry/cluster_objects.ts";
 import { byName } from "../../../std/by_name.ts";
 import { flag, int32, text, Uuid } from "../../../wire/fields.ts";
-import {
-  DescribedRuleSchema,
-  FirewallSchema,
-  GroupName,
-  type Network,
-  NetworkName,
-  NetworkSchema,
-  NetworkSettingsSchema,
-  NetworkStepSchema,
-} from "../schema/networks.ts";
+import { DescribedRuleSchema, FirewallSchema, GroupName, type Network, NetworkSchema, NetworkSettingsSchema, NetworkStepSchema } from "../schema/networks.ts";
 import * as z from "../../../wire/zod.ts";
 import { askHosts } from "../../../api/pipeline/ask_hosts.ts";
 import type { Endpoints } from "../../../api/pipeline/endpoints.ts";

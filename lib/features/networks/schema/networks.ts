@@ -1,23 +1,16 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { family } from "../../../model/definition/cloud_init.ts";
 import { MTU_MAX, VLAN_MAX } from "../../../model/limits.ts";
-import {
-  GROUP_NAME,
-  GROUP_NAME_RULE,
-  NETWORK_NAME,
-  NETWORK_NAME_RULE,
-  NIC_GROUPS_MAX,
-} from "../../../model/network.ts";
+import { GROUP_NAME, GROUP_NAME_RULE } from "../../../model/network.ts";
 import { Subnet } from "../../../model/definition/subnet.ts";
 import { flag, int32, text, Uuid } from "../../../wire/fields.ts";
+import { NetworkName } from "../../../wire/nics.ts";
 import * as z from "../../../wire/zod.ts";
 
-// These are the only kinds of text that reach ip, nft and dnsmasq.
-export const NetworkName = z.string().regex(NETWORK_NAME, NETWORK_NAME_RULE);
+// With NetworkName and Mac, these are the only kinds of text that reach ip, nft and dnsmasq.
 // Patterns are published, and validators in Go or Rust have no lookahead. So exceptions are refinements.
 export const GroupName = z.string().regex(/^[a-z][a-z\d-]{0,31}$/, { error: GROUP_NAME_RULE, abort: true })
   .refine((name) => GROUP_NAME.test(name), GROUP_NAME_RULE);
-export const Mac = z.string().regex(/^[\da-f]{2}(:[\da-f]{2}){5}$/);
 export const Address = z.string().refine((text) => family(text) !== 0, "must be an IP address");
 const Device = z.string().regex(/^(\w[\w.-]{0,14})?$/, "must be a network device of the host")
   .refine((name) => !/^vt[xup]\./.test(name), "must not be a device of a managed network");
@@ -84,15 +77,6 @@ export const FirewallSchema = z.object({
     .describe("It also applies to VMs with one of these custom fields, as name=value"),
 });
 export type Firewall = z.DataOf<typeof FirewallSchema>;
-
-/** A NIC on a managed network, as its definition has it. */
-export const ManagedNicSchema = z.object({
-  network: NetworkName,
-  mac: Mac,
-  ip: z.string().optional(),
-  firewall: z.array(z.string()).max(NIC_GROUPS_MAX),
-});
-export type ManagedNic = z.DataOf<typeof ManagedNicSchema>;
 
 /** What one host asks of all. The last three are the phases of a check. */
 export const NetworkStepSchema = z.object({

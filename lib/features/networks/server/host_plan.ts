@@ -2,7 +2,8 @@
 import { GROUP_NAME } from "../../../model/network.ts";
 import type { CustomField } from "../../../model/vm.ts";
 import { byName } from "../../../std/by_name.ts";
-import type { Firewall, ManagedNic, Network } from "../schema/networks.ts";
+import type { ManagedNic } from "../../../wire/nics.ts";
+import type { Firewall, Network } from "../schema/networks.ts";
 import type { Claim } from "./addresses.ts";
 import type { Plan, Port } from "./plan.ts";
 

@@ -1,9 +1,12 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
+import type { NetworkPermissions } from "../../../api/pipeline/feature_ports.ts";
 import { unlessDefect } from "../../../diagnostics/defect.ts";
 import type { Mode } from "../../../model/dry_run.ts";
 import { VirtxError } from "../../../model/error.ts";
 import { type Assignment, networkOf } from "../../../model/network.ts";
 import type { Vmdef } from "../../../model/vm.ts";
+import type { ManagedNetworks } from "../../../vm/interfaces/hooks.ts";
+import type { ManagedNic } from "../../../wire/nics.ts";
 import type { NetworkObjects } from "./objects.ts";
 import { inBackground } from "../../../std/background.ts";
 import type { Administration, AskHosts } from "./administration.ts";
@@ -12,7 +15,7 @@ import type { HostNetworks, HostNetworksOptions } from "./host_networks.ts";
 import { managedNicsIn } from "../../../host/nics.ts";
 
 /** The way into managed networks. Their code is only loaded on hosts of a cluster that has one. */
-export class Networks implements AsyncDisposable {
+export class Networks implements ManagedNetworks, NetworkPermissions, AsyncDisposable {
   #host: Promise<HostNetworks> | undefined;
 
   constructor(private readonly o: HostNetworksOptions) {}
@@ -50,6 +53,21 @@ export class Networks implements AsyncDisposable {
     await (await this.host()).admit(vm, xml, mode).catch((error) => {
       throw VirtxError.wrap(error, cannot);
     });
+  }
+
+  async whyNot(network: string, vm?: string): Promise<string | undefined> {
+    return await (await this.host()).whyNot(network, vm);
+  }
+
+  async receive(vm: string, nics: readonly ManagedNic[]): Promise<void> {
+    await (await this.host()).receive(vm, nics);
+  }
+
+  async permissionsOf(name: string): ReturnType<NetworkPermissions["permissionsOf"]> {
+    const network = await this.o.networks.of(name);
+    if (!network) return undefined;
+    const { isInRange } = await import("../model/addresses.ts");
+    return { users: network.users, allowsAddress: (address) => !network.range || isInRange(network, address) };
   }
 
   async assignments(vm: string): Promise<readonly Assignment[]> {

@@ -1,14 +1,13 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { type Firewall, FirewallSchema, type Network, NetworkSchema } from "../schema/networks.ts";
-import { naming } from "../../backups/server/objects.ts";
-import type { ClusterObjects, ObjectKind } from "../../../registry/cluster_objects.ts";
+import { BY_NAME, type ClusterObjects, type ObjectKind } from "../../../registry/cluster_objects.ts";
 
 export const NETWORKS: ObjectKind<Network | undefined> = {
   name: "networks",
   called: "the networks",
   schema: NetworkSchema,
   absent: undefined,
-  naming,
+  naming: BY_NAME,
   isPolled: true,
 };
 
@@ -17,7 +16,7 @@ export const FIREWALLS: ObjectKind<Firewall | undefined> = {
   called: "the firewall groups",
   schema: FirewallSchema,
   absent: undefined,
-  naming,
+  naming: BY_NAME,
   isPolled: true,
 };
 

@@ -1,14 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import * as z from "zod";
-import {
-  Address,
-  GroupName,
-  Mac,
-  type Network,
-  NetworkName,
-  NetworkSchema,
-  RuleSchema,
-} from "../schema/networks.ts";
+import { NetworkName, Mac } from "../../../wire/nics.ts";
+import { Address, GroupName, type Network, NetworkSchema, RuleSchema } from "../schema/networks.ts";
 import type { DataOf } from "../../../wire/zod.ts";
 
 /** The device group of all that the agent creates. It touches no others, except its guests' taps. */

@@ -2,25 +2,13 @@
 import { respondEmpty, respondJson } from "../../../http/respond.ts";
 import { DRY_RUN } from "../../../model/dry_run.ts";
 import { nameOf } from "../../../model/access/principal.ts";
+import type { NotifyUseCases } from "../server/service.ts";
 import type { Targets } from "../server/targets.ts";
 import { text } from "../../../wire/fields.ts";
-import {
-  hasSecret,
-  type Ledger,
-  LEDGER_PATH,
-  LedgerSchema,
-  NotifyOptionsSchema,
-  NotifyTargetSchema,
-} from "../schema/targets.ts";
+import { hasSecret, LEDGER_PATH, LedgerSchema, NotifyOptionsSchema, NotifyTargetSchema } from "../schema/targets.ts";
 import * as z from "../../../wire/zod.ts";
 import type { Endpoints } from "../../../api/pipeline/endpoints.ts";
 
-export interface NotifyUseCases {
-  targets(): Promise<Targets>;
-  /** The hosts that send, in order of precedence. */
-  senders(): readonly { readonly uuid: string; readonly name: string }[];
-  ledger(target: string): Promise<Ledger>;
-}
 
 const ListSchema = z.object({
   items: z.array(NotifyTargetSchema),

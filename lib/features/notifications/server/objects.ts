@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { createHash } from "node:crypto";
 import { type NotifyTarget, NotifyTargetSchema } from "../schema/targets.ts";
-import type { ObjectKind } from "../../../registry/cluster_objects.ts";
+import { BY_NAME, type ObjectKind } from "../../../registry/cluster_objects.ts";
 
 /** Where notifications go. */
 export const NOTIFY_TARGETS: ObjectKind<NotifyTarget | undefined> = {
@@ -9,5 +8,5 @@ export const NOTIFY_TARGETS: ObjectKind<NotifyTarget | undefined> = {
   called: "the notification targets",
   schema: NotifyTargetSchema,
   absent: undefined,
-  naming: { keyOf: (name) => createHash("md5").update(name).digest("hex"), nameOf: ({ name }) => name },
+  naming: BY_NAME,
 };

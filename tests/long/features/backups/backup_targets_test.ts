@@ -19,7 +19,7 @@ const hostname = "127.0.0.1", password = "correct horse", target = "far", pool =
 
 async function start(...packages: readonly string[]) {
   await ensureOnly(silentProgress, ["restic", ...packages]);
-  const site = await jobSite(), offsite = await site.disks.offsite(), vm = await site.create("web");
+  const site = await jobSite(), offsite = await site.backupService.offsite(), vm = await site.create("web");
   return {
     ...site,
     vm,

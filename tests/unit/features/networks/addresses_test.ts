@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { Addresses } from "../../../../lib/features/networks/server/addresses.ts";
 import { takenAddress } from "../../../../lib/features/networks/server/settings.ts";
-import type { ManagedNic } from "../../../../lib/features/networks/schema/networks.ts";
+import type { ManagedNic } from "../../../../lib/wire/nics.ts";
 import { localTree } from "../../../support/local_tree.ts";
 import { network } from "../../../support/network/wired_hosts.ts";
 import { TempDir } from "../../../support/temp_dir.ts";

@@ -76,7 +76,7 @@ Deno.test("a layer is not copied alone if the definition does not name the files
   await define((xml) => xml.replace(/<backingStore[^]*<\/backingStore>/, ""));
   const vmdef = named("web", { ...COPY, source: top });
   await assert.rejects(vms.update(vm, { vmdef, deletestorage: true }), /it has a backing file/);
-  await assert.rejects((await vms.disks.backups()).take(vm, BACKUP), /it has a backing file/);
+  await assert.rejects((await vms.backupService.backups()).take(vm, BACKUP), /it has a backing file/);
   await assert.rejects((await vms.disks.templates()).make(vm, "web"), /it has a backing file/);
 });
 
@@ -147,7 +147,7 @@ Deno.test("the backup of a guest is not begun if it would fill the pool", async 
   storage.room.freeMiB = () => Promise.resolve(1);
   hypervisor.diskCapacity = () => Promise.resolve(4 << 20);
   hypervisor.backups.begin = () => Promise.reject(new VirtxError("refused", "it was begun"));
-  await assert.rejects((await vms.disks.backups()).take(vm, BACKUP), { code: "no_space" });
+  await assert.rejects((await vms.backupService.backups()).take(vm, BACKUP), { code: "no_space" });
 });
 
 Deno.test("an image stays while a disk in the trash is linked to it", async () => {

@@ -75,7 +75,7 @@ async function windows(fault?: FaultHook) {
       log: silentLogger,
     });
   await write("saved");
-  const backup = await (await vms.disks.backups()).take(uuid, BACKUP);
+  const backup = await (await vms.backupService.backups()).take(uuid, BACKUP);
   const resources = held.move();
   return {
     ...host,

@@ -19,8 +19,8 @@ Deno.test("a drill whose guest has no agent", async (t) => {
   const memory = { ...SMALL_VMDEF.memory, total: 64 }, osdisk = diskAt("/vms/ds/web.raw", { size: 1 });
   const vm = await vms.create({ vmdef: { ...SMALL_VMDEF, memory, nets, osdisk }, host: "" });
   const [backups, drills, store] = [
-    await vms.disks.backups(),
-    await vms.disks.drills(),
+    await vms.backupService.backups(),
+    await vms.backupService.drills(),
     await storage.backups(),
   ];
   const { name } = await backups.take(vm, BACKUP), before = await host.state();
@@ -40,7 +40,7 @@ Deno.test("a drill whose guest has no agent", async (t) => {
     await hypervisor.startTransient(xml);
     await monitor.sample();
     assert.deepEqual(Array.from(monitor.domains(), ({ uuid }) => uuid), [vm]);
-    await vms.disks.endDrills();
+    await vms.backupService.endDrills();
     assert.deepEqual(await host.state(), before);
   });
 
@@ -49,7 +49,7 @@ Deno.test("a drill whose guest has no agent", async (t) => {
     const health = new Health(), tested: string[] = [];
     const schedule = new BackupSchedule({
       slots: host.backupServices.slots,
-      offsite: vms.disks.offsite,
+      offsite: vms.backupService.offsite,
       backups,
       store,
       health,

@@ -34,9 +34,9 @@ export async function jobSite() {
     clock: () => now,
     health,
   });
-  const { vms, shared, backupServices: services } = host, backups = await vms.disks.backups();
+  const { vms, shared, backupServices: services } = host, backups = await vms.backupService.backups();
   return {
-    ...{ host, services, backups, disks: vms.disks, now: () => now },
+    ...{ host, services, backups, backupService: vms.backupService, now: () => now },
     pass: (hours: number): number => now += hours * 3_600_000,
     problems: (): string => health.conditions.map(({ reason }) => reason).join(),
     create: (name: string, custom: { name: string; value: string }[] = []): Promise<string> =>

@@ -9,11 +9,11 @@ import { jobSite, track } from "./job_site.ts";
 
 Deno.test("jobs and a VM's own schedule run when due, and each prunes only its own backups", async () => {
   await using site = await jobSite();
-  const { disks, list, setJob } = site;
+  const { backupService, list, setJob } = site;
   const after = async (hours: number): Promise<void> => {
     site.pass(hours);
     await site.write("web");
-    await disks.backUp(track);
+    await backupService.backUp(track);
   };
   const web = await site.create("web", [{ name: "virtx.backup-every", value: "3d" }, {
     name: "virtx.backup-keep",
@@ -37,14 +37,14 @@ Deno.test("jobs and a VM's own schedule run when due, and each prunes only its o
   assert.equal(await list(web), "01 manual, 02 fri, 03 all, 06 all, 06 own", "missed runs are made up once");
   assert.equal(await list(late), "03 all", "it has not changed");
   assert.equal(await list(left), "");
-  assert.ok([...disks.backupPlans].every(({ due = 0, good }) => due > site.now() && good));
+  assert.ok([...backupService.backupPlans].every(({ due = 0, good }) => due > site.now() && good));
 
   await setJob("fri", { requested: site.now() });
   for (const hours of [0, 1]) await after(hours);
   assert.match(await list(web), /06 all, 06 fri, 06 own/);
   await using restarted = await site.host.restart();
   site.pass(24);
-  await restarted.disks.backUp(track);
+  await restarted.backupService.backUp(track);
   assert.equal(await list(web), "01 manual, 02 fri, 06 all, 06 fri, 06 own, 07 all");
 });
 
@@ -54,15 +54,15 @@ Deno.test("a failing job stays overdue and reported until it succeeds", async ()
   await site.setJob("all", { pool: "/vms/ds/gone" });
   for (const hours of [24, 0, 24]) {
     site.pass(hours);
-    await site.disks.backUp(track);
+    await site.backupService.backUp(track);
     assert.match(site.problems(), /job "all".*"web".*no file pool/);
-    assert.deepEqual([...site.disks.backupPlans].map(({ due, good }) => [due, good]), [[
+    assert.deepEqual([...site.backupService.backupPlans].map(({ due, good }) => [due, good]), [[
       Date.parse("2026-01-02T02:00Z"),
       0,
     ]]);
   }
   await site.setJob("all", { pool: "/vms" });
-  await site.disks.backUp(track);
+  await site.backupService.backUp(track);
   assert.equal(site.problems(), "");
 });
 
@@ -74,7 +74,7 @@ Deno.test("a job keeps its limits of concurrency, and does not hold up another j
   site.pass(24);
   {
     await using _held = await other.take(slot);
-    await site.disks.backUp(track);
+    await site.backupService.backUp(track);
     assert.deepEqual(await site.backups.list(), []);
   }
   const [full, go] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()];
@@ -84,10 +84,10 @@ Deno.test("a job keeps its limits of concurrency, and does not hold up another j
     await go.promise;
     return await track(...args);
   };
-  const slow = site.disks.backUp(held);
+  const slow = site.backupService.backUp(held);
   await full.promise;
   await site.setJob("quick", { selector: { name: "b" }, requested: site.pass(1) });
-  await site.disks.backUp(track);
+  await site.backupService.backUp(track);
   assert.deepEqual(await Array.fromAsync(vms, site.list), ["", "", "", "02 quick"]);
   assert.deepEqual([begun, await other.take(slot)], [2, undefined]);
   go.resolve();
@@ -104,7 +104,7 @@ Deno.test("a VM that is off is backed up again if only its settings have changed
       await vms.update(vm, { vmdef: { ...(await vms.get(vm)).def, name: "www" }, deletestorage: false });
     }
     site.pass(24);
-    await site.disks.backUp(track);
+    await site.backupService.backUp(track);
   }
   assert.equal(await site.list(vm), "02 all, 04 all");
 });
@@ -115,8 +115,8 @@ Deno.test("a job whose pool cannot be read counts as due", async () => {
   (await site.host.storage.backups()).list = () =>
     Promise.reject(new VirtxError("storage_unavailable", "hung"));
   await site.setJob("all");
-  await site.disks.backUp(track);
-  assert.equal([...site.disks.backupPlans][0]?.due, site.now());
+  await site.backupService.backUp(track);
+  assert.equal([...site.backupService.backupPlans][0]?.due, site.now());
 });
 
 Deno.test("a backup from a clock in the future is pruned in its turn, and later ones have their own dates", async () => {
@@ -127,7 +127,7 @@ Deno.test("a backup from a clock in the future is pruned in its turn, and later 
   const after = async (hours: number): Promise<string[]> => {
     site.pass(hours);
     await site.write("web");
-    await site.disks.backUp(track);
+    await site.backupService.backUp(track);
     return (await site.backups.list(vm)).map(({ name }) => name.slice(0, 8));
   };
   assert.deepEqual(await after(decade), ["20360101"]);
@@ -141,8 +141,8 @@ Deno.test("a job without VMs and a VM that has left its job are problems", async
   await using site = await jobSite();
   const after = async (hours: number, isUnsure = false): Promise<string> => {
     site.pass(hours);
-    await site.disks.backUp(track);
-    await site.disks.reportBackupGaps(isUnsure);
+    await site.backupService.backUp(track);
+    await site.backupService.reportBackupGaps(isUnsure);
     return site.problems();
   };
   await site.setJob("prod", { selector: { name: "prd" } });
@@ -170,13 +170,13 @@ Deno.test("a job without VMs and a VM that has left its job are problems", async
   {
     using _ = replaced(store, "list", () => Promise.reject(new VirtxError("storage_unavailable", "hung")));
     site.pass(1);
-    await site.disks.reportBackupGaps();
+    await site.backupService.reportBackupGaps();
     assert.match(site.problems(), dropped, "unknown is not resolved");
   }
   await site.setJob("prod", { exclude: [vm] });
   assert.equal(await after(0), "");
   using _ = replaced(store, "probe", () => assert.fail("at rest, no storage is read"));
-  await site.disks.reportBackupGaps();
+  await site.backupService.reportBackupGaps();
 });
 
 Deno.test("a backup that waits for a slot for ever is late", async () => {
@@ -185,8 +185,8 @@ Deno.test("a backup that waits for a slot for ever is late", async () => {
   await site.setJob("all", { maxhosts: 1 });
   const after = async (hours: number): Promise<string> => {
     site.pass(hours);
-    await site.disks.backUp(track);
-    await site.disks.reportBackupGaps();
+    await site.backupService.backUp(track);
+    await site.backupService.reportBackupGaps();
     return site.problems();
   };
   await after(0);

@@ -7,7 +7,7 @@ import { SMALL_VMDEF } from "../../../../support/vmdef_examples.ts";
 Deno.test("a damaged or unfinished backup is not a VM's latest one", async () => {
   await using host = await VmHost.start();
   const vmdef = { ...SMALL_VMDEF, osdisk: diskAt("/vms/ds/a.raw", { size: 1 }) };
-  const vm = await host.vms.create({ vmdef, host: "" }), backups = await host.vms.disks.backups();
+  const vm = await host.vms.create({ vmdef, host: "" }), backups = await host.vms.backupService.backups();
   const take = () => backups.take(vm, { pool: "/vms", full: false, exclude: [], deadline: 1 });
   const requireLatest = async (taken: number): Promise<void> =>
     assert.deepEqual(await backups.latest([vm]), { items: [{ vm, taken }], missing: [] });

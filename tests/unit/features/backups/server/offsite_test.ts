@@ -20,7 +20,7 @@ Deno.test("backups reach a restic repository, and come back from it alone", asyn
   await using dir = await TempDir.create();
   await using site = await jobSite();
   const login = { url: dir.at("repo"), password: "correct horse" }, { root, tree } = site.host.shared;
-  const offsite = await site.disks.offsite(),
+  const offsite = await site.backupService.offsite(),
     { targets } = offsite,
     store = await site.host.storage.backups();
   const vm = await site.create("web"), base = "20260102-120000", child = "20260102-120001";
@@ -33,13 +33,13 @@ Deno.test("backups reach a restic repository, and come back from it alone", asyn
     await site.setJob("all", { target });
     site.pass(24);
     await Deno.rename(login.url, dir.at("away"));
-    for (const _ of ["backup", "upload"]) await site.disks.backUp(track);
+    for (const _ of ["backup", "upload"]) await site.backupService.backUp(track);
     assert.match(site.problems(), /upload of job "all".*"web" to target "far": there is no repository/);
-    assert.equal([...site.disks.backupPlans][0]?.behind, 1);
+    assert.equal([...site.backupService.backupPlans][0]?.behind, 1);
     await Deno.rename(dir.at("away"), login.url);
     site.pass(1);
-    await site.disks.backUp(track);
-    assert.deepEqual([site.problems(), [...site.disks.backupPlans][0]?.behind], ["", 0]);
+    await site.backupService.backUp(track);
+    assert.deepEqual([site.problems(), [...site.backupService.backupPlans][0]?.behind], ["", 0]);
     await assert.rejects(targets.remove(target), /job "all" uses it/);
   });
 
@@ -80,7 +80,7 @@ Deno.test("backups reach a restic repository, and come back from it alone", asyn
       `backup target ${await targets.idOf(target)}`,
     );
     await assert.rejects(targets.check(target, { all: false, prune: true }), /already/);
-    await site.disks.maintainTargets(track);
+    await site.backupService.maintainTargets(track);
     assert.equal((await targets.list())[0]?.checked, 0);
     await run(
       "find",
@@ -94,13 +94,13 @@ Deno.test("backups reach a restic repository, and come back from it alone", asyn
       "{}",
       "+",
     );
-    await site.disks.maintainTargets(track);
+    await site.backupService.maintainTargets(track);
     assert.deepEqual(await names(), [child]);
   });
 
   await site[Symbol.asyncDispose]();
   await using fresh = await jobSite();
-  const there = await fresh.disks.offsite();
+  const there = await fresh.backupService.offsite();
 
   await step("another cluster needs only the URL and the password", async () => {
     await assert.rejects(
@@ -127,7 +127,7 @@ Deno.test("backups reach a restic repository, and come back from it alone", asyn
     );
     await flip(packs[0] ?? "");
     await assert.rejects(there.targets.check(target, { all: true, prune: false }), /contains errors/);
-    await fresh.disks.maintainTargets(track);
+    await fresh.backupService.maintainTargets(track);
     assert.match(fresh.problems(), /target "far".*contains errors/);
   });
 });

@@ -39,7 +39,7 @@ Deno.test("a backup brings back the whole machine", async (t) => {
   const setTpm = (text: string) => storage.tpm.install(tpm, new TextEncoder().encode(text));
   const tpmOf = (vm: string) => Deno.readTextFile(storage.tpm.path({ ...tpm, vm }));
   await setTpm("key");
-  const backups = await vms.disks.backups(), backup = await backups.take(uuid, BACKUP);
+  const backups = await vms.backupService.backups(), backup = await backups.take(uuid, BACKUP);
   const file = (name: string) => shared.at(`/vms/ds/.virtxd/backups/${uuid}/${backup.name}/${name}`);
   const source = { backup, backups: [backup] };
   const again = { vmdef: planNewVm(source).vmdef, host: "", uuid };

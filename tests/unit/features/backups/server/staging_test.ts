@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
 import { VirtxError } from "../../../../../lib/model/error.ts";
-import { BackupRoom } from "../../../../../lib/features/backups/server/reservation.ts";
+import { SpaceReservations } from "../../../../../lib/features/backups/server/reservation.ts";
 import { planStages, type StagedDisk } from "../../../../../lib/features/backups/server/staging.ts";
 import { run } from "../../../../support/run.ts";
 import { SharedStorage } from "../../../../support/shared_storage.ts";
@@ -100,7 +100,7 @@ Deno.test("backups at the same time share the free space, and one ends before ot
   let free = 10;
   const requireFree = (mib: number): Promise<void> =>
     mib <= free ? Promise.resolve() : Promise.reject(new VirtxError("no_space", "full"));
-  const room = new BackupRoom({ store, requireFree, watchMs: 1 });
+  const room = new SpaceReservations({ store, requireFree, watchMs: 1 });
   const placeOf = (n: number) => ({ pool: "/vms", vm: numberedUuid(n), name: "20260101-000000" });
   const first = placeOf(1);
   const second = placeOf(2);

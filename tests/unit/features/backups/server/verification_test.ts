@@ -26,11 +26,11 @@ async function start() {
   const vm = await vms.create({ vmdef, host: "" });
   const io = (path: string, command: string) => run("qemu-io", "-f", "raw", "-c", command, shared.at(path));
   await io(DISK, "write -P 1 0 1M");
-  const [backups, store] = [await vms.disks.backups(), await storage.backups()], health = new Health();
+  const [backups, store] = [await vms.backupService.backups(), await storage.backups()], health = new Health();
   const path = (name: string, file: string) => store.file({ vm, pool: "/vms", name }, file);
   return {
     ...{ vm, backups, store, shared, io, path },
-    scheduling: { slots: host.backupServices.slots, offsite: vms.disks.offsite },
+    scheduling: { slots: host.backupServices.slots, offsite: vms.backupService.offsite },
     take: async () => (await backups.take(vm, BACKUP)).name,
     afterBackup: (task: () => Promise<void>) => onFinished = task,
     /** Adds an incremental backup with UEFI variables. */
@@ -51,7 +51,7 @@ async function start() {
     },
     download: (name: string) => backups.read({ vm, name, disk: 0 }, { offset: 0, length: 4 << 20 }),
     async alert() {
-      await vms.disks.reportDamagedBackups(health);
+      await vms.backupService.reportDamagedBackups(health);
       return health.conditions.map(({ reason }) => reason).join();
     },
     [Symbol.asyncDispose]: () => host[Symbol.asyncDispose](),

@@ -1,0 +1,36 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import type { VmEntry } from "../cluster/inventory/claims.ts";
+import type { Inventory } from "../cluster/inventory/inventory.ts";
+import type { Peer } from "../cluster/members/ports.ts";
+import type { Logger } from "../diagnostics/log.ts";
+import type { Vmdef } from "../model/vm.ts";
+import type { Clock } from "../std/clock.ts";
+import type { VmUseCases } from "../vm/interfaces/use_cases.ts";
+import type { ConsoleGateway } from "./console/console_gateway.ts";
+import type { Endpoints } from "./pipeline/endpoints.ts";
+import type { Forwarder } from "./pipeline/forwarder.ts";
+import type { Tracking } from "./pipeline/tracking.ts";
+import type { SchedulingUseCases } from "./routes/placement.ts";
+
+/** What a group of routes gets from the API. */
+export interface RouteContext {
+  readonly endpoints: Endpoints;
+  readonly tracking: Tracking;
+  readonly forwarder: Forwarder;
+  readonly gateway: ConsoleGateway;
+  readonly inventory: Inventory;
+  readonly hostUuid: string;
+  readonly clock: Clock;
+  readonly log: Logger;
+  /** This host's VMs, behind its admission control. */
+  readonly vms: VmUseCases;
+  readonly scheduling: SchedulingUseCases | undefined;
+  /** Reads the definition of any VM, from its host if that is up. */
+  readonly definitionOf: (vm: VmEntry) => Promise<Vmdef>;
+  /** Undefined for a host that Serf does not know. */
+  readonly peerOf: (host: string) => Peer | undefined;
+  /** A host that holds the CA, and so can change secrets. */
+  readonly signer: () => string | undefined;
+  /** Rereads the access list after another host has changed it. */
+  readonly catchUp: () => Promise<void>;
+}

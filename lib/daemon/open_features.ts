@@ -1,0 +1,55 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import type { ApiPorts } from "../api/pipeline/feature_ports.ts";
+import type { RouteContext } from "../api/route_context.ts";
+import { addObjectOperations } from "../api/routes/objects.ts";
+import type { ObjectKinds } from "../registry/object_kinds.ts";
+import type { ServerFeature, Phase, FeatureHost, Core } from "./feature.ts";
+import { periodicJobs } from "./periodic_jobs.ts";
+import type { StartContext } from "./start_context.ts";
+
+/** The features of a running daemon. */
+export interface OpenFeatures {
+  readonly routes: readonly ((api: RouteContext) => void)[];
+  readonly apiPorts: ApiPorts;
+  /** Calls the listeners of a phase, in the order of the features. */
+  enter(phase: Phase): void;
+}
+
+/** Lets each feature register itself. */
+export function openFeatures(
+  held: AsyncDisposableStack,
+  context: StartContext,
+  core: Core,
+  features: readonly ServerFeature[],
+): OpenFeatures {
+  const listeners: Record<Phase, (() => void)[]> = { recovered: [], started: [], stopping: [] };
+  const every = periodicJobs(held, context);
+  const host: FeatureHost = {
+    context,
+    core,
+    apiPorts: {},
+    resources: held,
+    every: (periodMs, what, job) => listeners.started.push(() => every(periodMs, what, job)),
+    on: (phase, listener) => listeners[phase].push(listener),
+  };
+  return {
+    routes: features.map((feature) => featureRoutes(feature, feature.open(host), core.kinds)),
+    apiPorts: host.apiPorts,
+    enter: (phase) => listeners[phase].forEach((listener) => listener()),
+  };
+}
+
+/** A feature's own routes, and those of its object kinds. */
+export function featureRoutes(
+  feature: ServerFeature,
+  service: unknown,
+  kinds: Pick<ObjectKinds, "of">,
+): (api: RouteContext) => void {
+  return (api) => {
+    for (const { id, kind, problemOf } of feature.objectKinds ?? []) {
+      const status = problemOf && { problemOf: (name: string) => problemOf(service, name) };
+      addObjectOperations(api.endpoints, { id, objects: kinds.of(kind), ...status }, api);
+    }
+    feature.addRoutes(api, service);
+  };
+}

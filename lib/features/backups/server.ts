@@ -1,0 +1,95 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+/**
+ * Backups: full and incremental copies of a VM, their schedules, off-site copies, restores and drills.
+ *
+ * server/backups.ts takes a backup, by QEMU's dirty bitmaps (guest_backup.ts) or the storage's own snapshots
+ * (native_backup.ts). schedule.ts runs the jobs for this host's VMs, and gaps.ts reports those that are late.
+ * offsite.ts and targets.ts drive restic. model/restore/ plans a restore, and server/restores.ts runs it as
+ * a create or an update. That is why the store itself, storage/backups/, belongs to the core.
+ */
+import type { ServerFeature, FeatureHost } from "../../daemon/feature.ts";
+import { logPeriodicFailure } from "../../diagnostics/defect.ts";
+import { newIdOfHost } from "../../model/cluster/host_id.ts";
+import { VirtxError } from "../../model/error.ts";
+import { WorkSlots } from "../../registry/work_slots.ts";
+import { inBackground } from "../../std/background.ts";
+import { ID_FILE } from "../../storage/storage_id.ts";
+import { addBackupOperations } from "./routes/backups.ts";
+import { addBackupJobOperations } from "./routes/jobs.ts";
+import { addRestoreOperations } from "./routes/restores.ts";
+import { addBackupTargetOperations } from "./routes/targets.ts";
+import { addBackupMetrics } from "./server/metrics.ts";
+import { BACKUP_TARGETS, BACKUP_JOBS } from "./server/objects.ts";
+import type { Track } from "./server/plans.ts";
+import { BackupService } from "./server/service.ts";
+import type { BackupServices } from "./server/targets.ts";
+
+export const backupsFeature: ServerFeature<BackupService> = {
+  capabilities: ["backup_jobs"],
+  objectKinds: [
+    { id: "BackupJobObject", kind: BACKUP_JOBS },
+    { id: "BackupTargetObject", kind: BACKUP_TARGETS },
+  ],
+
+  open(host) {
+    const { hypervisor, monitor, inventory, storage, vms, hooks } = host.core;
+    const { clock, log, health, metrics, fault } = host.context;
+    const service = new BackupService({
+      ...vms.primitives,
+      backupServices: clusterServices(host),
+      hypervisor, monitor, inventory, storage, clock, log, health, fault,
+    });
+    service.registerRecovery(hooks);
+    addBackupMetrics(metrics, monitor, service);
+    registerJobs(host, service);
+    return service;
+  },
+
+  addRoutes(api, service) {
+    const { endpoints, tracking, inventory, vms, scheduling, definitionOf, signer, catchUp, clock } = api;
+    const { objects, offsite } = service;
+    const runsJobs = (host: string): boolean => api.peerOf(host)?.capabilities.has("backup_jobs") ?? true;
+    addBackupOperations(endpoints, { service, tracking, inventory });
+    addRestoreOperations(endpoints, { service, vms, tracking, inventory, definitionOf, scheduling });
+    addBackupJobOperations(endpoints, { ...objects, inventory, runsJobs, clock });
+    addBackupTargetOperations(endpoints, { ...objects, offsite, tracking, signer, catchUp });
+  },
+};
+
+function clusterServices({ core, context: { directories } }: FeatureHost): BackupServices {
+  const { hostUuid, kinds, tree, files, storage, inventory } = core;
+  return {
+    backupJobs: kinds.of(BACKUP_JOBS),
+    backupTargets: kinds.of(BACKUP_TARGETS),
+    slots: new WorkSlots(tree, hostUuid),
+    async identity() {
+      const { id } = storage;
+      const idFile = await files.lstat(tree.at(ID_FILE));
+      if (!id || !idFile) throw new VirtxError("storage_unavailable", "/vms is not identified yet");
+      return { id, since: idFile.modifiedAt, host: inventory.host(hostUuid)?.def.name ?? "" };
+    },
+    secrets: core.secrets,
+    restic: {
+      libc: core.libc,
+      cache: directories.stateFile(hostUuid, "restic"),
+      scratch: `${directories.run}/${hostUuid}.restic`,
+    },
+  };
+}
+
+function registerJobs({ core, context: { log, health }, every }: FeatureHost, service: BackupService): void {
+  const { hostUuid, operations, cluster, hosts, storage } = core;
+  const track: Track = (op, vm, work) =>
+    operations.run({ id: newIdOfHost(hostUuid), op, vm, by: "schedule" }, work).done;
+  const logFailure = (error: unknown): void => logPeriodicFailure(log, "cannot run a backup job", error);
+  const isUnsure = (): boolean => (cluster.unsure ?? hosts.unsure) !== undefined;
+
+  // Not awaited, so that a long backup or upload does not delay other jobs.
+  every(15_000, "make the scheduled backups", () => inBackground(service.backUp(track).catch(logFailure)));
+  every(15_000, "look for missed backups", () => service.reportBackupGaps(isUnsure()));
+  every(60_000, "maintain the backup targets", () => service.maintainTargets(track));
+  every(60_000, "verify backups", () => service.verifyBackups(track));
+  every(15_000, "look for damaged backups", async () => {
+    if (await storage.refusal({ atGlance: true }) === undefined) await service.reportDamagedBackups(health);
+  });
+}

@@ -1,0 +1,146 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import type { Health } from "../../../diagnostics/health.ts";
+import { readMark } from "../../../domain_xml/marks.ts";
+import { intervalOf, backupRuleOf } from "../../../model/storage/backup.ts";
+import { isDrill } from "../../../model/storage/drill.ts";
+import type { CustomField } from "../../../model/vm.ts";
+import { once } from "../../../std/once.ts";
+import type { Storage } from "../../../storage/host/storage.ts";
+import type { VmHooks } from "../../../vm/interfaces/hooks.ts";
+import type { BackupsOptions } from "./backups.ts";
+import type { DrillsOptions } from "./drills.ts";
+import type { BackupObjects } from "./objects.ts";
+import { vmsOfJob, type Track, type PlanStatus, type BackupPlan } from "./plans.ts";
+import { BackupSchedule } from "./schedule.ts";
+import type { BackupServices } from "./targets.ts";
+import type { LazyBackups } from "./use_cases.ts";
+
+type BackupServiceOptions = Omit<BackupsOptions & DrillsOptions, "store"> & {
+  readonly storage: Pick<Storage, "backupAlerts">;
+  readonly backupServices: BackupServices;
+  readonly health?: Health | undefined;
+};
+
+/** Backups on this host: runs their periodic work, and loads each part when it is first needed. */
+export class BackupService implements LazyBackups {
+  readonly #o: BackupServiceOptions;
+  #hasScheduled = false;
+  #hadTargets = false;
+  #planner: BackupSchedule | undefined;
+
+  constructor(options: BackupServiceOptions) {
+    this.#o = options;
+  }
+
+  get objects(): BackupObjects {
+    return this.#o.backupServices;
+  }
+
+  readonly #parts = once(async () => ({ ...this.#o, store: await this.#o.storage.backups() }));
+  readonly backups = once(async () => new (await import("./backups.ts")).Backups(await this.#parts()));
+  readonly offsite = once(async () => new (await import("./offsite.ts")).Offsite(await this.#parts()));
+  readonly drills = once(async () => new (await import("./drills.ts")).Drills(await this.#parts()));
+  readonly #gaps = once(async () => new (await import("./gaps.ts")).BackupGaps(await this.#parts()));
+  readonly #schedule = once(async () => {
+    const { BackupSchedule } = await import("./schedule.ts");
+    const { store, backupServices: { slots }, clock, log, health } = await this.#parts();
+    const backups = await this.backups();
+    return new BackupSchedule({ backups, store, slots, offsite: this.offsite, clock, log, health });
+  });
+
+  /** Has the core end the restore drills and backups that a crash has interrupted. */
+  registerRecovery(hooks: VmHooks): void {
+    const { work, runs } = this.#o;
+    hooks.recoverySteps.push({ name: "restore drills", recover: () => this.endDrills(), isOptional: true });
+    hooks.diskCleanups.push({
+      isNeeded: (xml) => readMark(xml, "backup") !== undefined,
+      run: async (vm) => {
+        const backups = await this.backups();
+        await work.onStorage(vm, "end the backup of", async () => runs.has(vm) || await backups.close(vm));
+      },
+    });
+  }
+
+  /** Makes the backups that are due. */
+  async backUp(track: Track): Promise<void> {
+    const { backupServices, inventory, monitor, work } = this.#o;
+    const jobs = backupServices.backupJobs.cached;
+    const plans: BackupPlan[] = Array.from(this.#rules(backupRuleOf) ?? [], ([vm, rule]) => ({ vm, rule }));
+    for (const rule of jobs.values()) {
+      plans.push(...vmsOfJob(inventory, rule, monitor.uuid).map(({ uuid }) => ({ vm: uuid, rule })));
+    }
+    if (plans.length + jobs.size > 0) this.#planner ??= await this.#schedule();
+    if (!work.isClosing) await this.#planner?.look(plans, track);
+  }
+
+  /**
+   * Reports the backups that do not happen. It is apart from {@link backUp}, which may be what hangs.
+   * @param isUnsure whether the inventory may lack the VMs of other hosts
+   */
+  async reportBackupGaps(isUnsure = false): Promise<void> {
+    if (this.#planner === undefined) return;
+    const gaps = await this.#gaps();
+    gaps.reportLate(this.#planner.status);
+    await gaps.reportUncovered(this.#o.backupServices.backupJobs.cached.values(), isUnsure);
+  }
+
+  /** The state of this host's scheduled backups. */
+  get backupPlans(): Iterable<PlanStatus> {
+    return this.#planner?.status ?? [];
+  }
+
+  /** Checks and prunes the off-site targets that are due. */
+  async maintainTargets(track: Track): Promise<void> {
+    const { backupServices, work } = this.#o;
+    this.#hadTargets ||= backupServices.backupTargets.cached.size > 0;
+    if (this.#hadTargets && !work.isClosing) await work.awaited((await this.offsite()).targets.look(track));
+  }
+
+  /** Verifies and tests the backups that are due. */
+  async verifyBackups(track: Track): Promise<void> {
+    const [verified, tested] = (["verify", "test"] as const).map((field) =>
+      this.#rules((custom) => {
+        const everyMs = intervalOf(custom, field);
+        return everyMs === undefined ? undefined : { everyMs };
+      })
+    );
+    if (verified) await (await this.#schedule()).verify(verified, track);
+    if (tested) await (await this.#schedule()).test(tested, track, this.drills);
+  }
+
+  /** Ends the guests of restore drills that a crash has left. */
+  async endDrills(): Promise<void> {
+    for (const { uuid, persistent } of await this.#o.hypervisor.domains()) {
+      if (isDrill(uuid) && !persistent) await (await this.drills()).end(uuid);
+    }
+  }
+
+  /** Reports the damage that any host has found. */
+  async reportDamagedBackups(health: Health): Promise<void> {
+    const { storage } = this.#o;
+    const { alerts, more } = await storage.backupAlerts.read();
+    const reasons = alerts.map(({ reason }) => reason);
+    if (more > 0) reasons.push(`${more} more VMs have damaged backups; see virtx backup list`);
+    if (reasons.length === 0) health.clear("damaged backups");
+    else {
+health.report("damaged backups", {
+        code: "backup_damaged",
+        subject: "cluster",
+        reason: reasons.join("; "),
+      });
+}
+    for (const alert of alerts) await (await storage.backups()).reviewIfGone(alert);
+  }
+
+  /** The rules of this host's VMs. Undefined if the schedule need not run. */
+  #rules<Rule>(ruleOf: (custom: readonly CustomField[]) => Rule | undefined): Map<string, Rule> | undefined {
+    const rules = new Map<string, Rule>();
+    for (const { uuid, summary } of this.#o.monitor.domains()) {
+      const rule = ruleOf(summary.custom);
+      if (rule !== undefined) rules.set(uuid, rule);
+    }
+    this.#hasScheduled ||= rules.size > 0;
+    return this.#hasScheduled && !this.#o.work.isClosing ? rules : undefined;
+  }
+
+}

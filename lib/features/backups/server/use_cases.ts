@@ -1,0 +1,60 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import type { BackupTest, BackupVerification, Extent, LatestBackups } from "../../../model/api.gen.ts";
+import type { Mode } from "../../../model/dry_run.ts";
+import type { Backup, BackupOptions, BackedUpDisk } from "../../../model/storage/backup.ts";
+import type { OperationControl } from "../../../vm/operations/operation_handle.ts";
+import type { GuestFiles } from "./guestfs/guest_files.ts";
+
+/** The UUID of a VM, or a test of UUIDs. */
+export type BackupOwners = string | ((uuid: string) => boolean);
+
+/** Backups. Only {@link take} needs the VM's host. */
+export interface BackupUseCases {
+  /** Those of one VM, or of all, also of VMs that are deleted. The oldest first. */
+  list(vm?: BackupOwners): Promise<readonly Backup[]>;
+  /** The same without the pools that hang, which are `missing`. */
+  listPartly(
+    vm?: BackupOwners,
+  ): Promise<{ readonly items: readonly Backup[]; readonly missing: readonly string[] }>;
+  /** The pools whose backups, of one VM or of any, this host cannot list although nothing hangs. */
+  outOfSight(vm?: BackupOwners): Promise<readonly string[]>;
+  /** When each VM was last backed up. Far cheaper than {@link list}. */
+  latest(vms: readonly string[]): Promise<LatestBackups>;
+  take(uuid: string, options: BackupOptions, control?: OperationControl): Promise<Backup>;
+  /** The dry run of {@link take}. */
+  checkTake(uuid: string, options: BackupOptions): Promise<void>;
+  delete(vm: string, name: string, mode?: Mode): Promise<void>;
+  /** Verifies one backup with its bases, or all. @throws VirtxError conflict: one is damaged */
+  verify(vm: string, name?: string, control?: OperationControl): Promise<BackupVerification>;
+  /** The dry run of {@link verify}. */
+  checkVerify(vm: string, name?: string): Promise<unknown>;
+  /** The domain XML, UEFI variables or TPM state in a backup, by file name. */
+  readState(vm: string, name: string, file: string): Promise<Uint8Array<ArrayBuffer>>;
+  /** Opens the file systems in a backup. The errors only give the reason. */
+  browse(vm: string, name: string, filesystem: string | undefined, signal: AbortSignal): Promise<GuestFiles>;
+  /** What has data from an offset on, or has changed since another backup. `next` is where to go on. */
+  extents(
+    disk: BackedUpDisk,
+    offset: number,
+    since?: string,
+  ): Promise<{ readonly items: readonly Extent[]; readonly next?: number }>;
+  /** A range, or as much of it as the disk has, with the size of the disk. */
+  read(
+    disk: BackedUpDisk,
+    range: Extent,
+  ): Promise<{ readonly bytes: Uint8Array<ArrayBuffer>; readonly size: number }>;
+}
+
+/** Restore drills. Any host that has the backup's pool can run one. */
+export interface DrillUseCases {
+  /** Boots a backup, and records the result. @throws VirtxError conflict: the guest did not come up */
+  run(vm: string, name: string, deadlineS: number, control?: OperationControl): Promise<BackupTest>;
+  /** The dry run. */
+  check(vm: string, name: string): Promise<void>;
+}
+
+/** Their code is loaded by the first call. */
+export interface LazyBackups {
+  backups(): Promise<BackupUseCases>;
+  drills(): Promise<DrillUseCases>;
+}

@@ -1,0 +1,78 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import type { FeatureHost } from "../../../daemon/feature.ts";
+import { logPeriodicFailure } from "../../../diagnostics/defect.ts";
+import { replacePrivateFile } from "../../../posix/private_file.ts";
+import { readIfAny } from "../../../posix/read_if_any.ts";
+import type { Notifier } from "./notifier.ts";
+import { once } from "../../../std/once.ts";
+import { regularly } from "../../../std/regularly.ts";
+import { parse } from "../../../wire/check.ts";
+import { type Ledger, LEDGER_PATH, LedgerSchema } from "../schema/targets.ts";
+import { NOTIFY_TARGETS } from "./objects.ts";
+import { Targets } from "./targets.ts";
+
+const STEP_MS = 2_000;
+const SENDERS = 3;
+
+export interface NotifyUseCases {
+  targets(): Promise<Targets>;
+  /** The hosts that send, in order of precedence. */
+  senders(): readonly { readonly uuid: string; readonly name: string }[];
+  ledger(target: string): Promise<Ledger>;
+}
+
+/** Sends notifications. Their code is loaded once the cluster has a target. */
+export function openNotifications(
+  { context, core, resources, on }: FeatureHost,
+): NotifyUseCases {
+  const { directories, credentials, clock, timeScale, health, log } = context;
+  const { hostUuid: self, inventory, cluster, storage, secrets } = core;
+  const { merged, hosts, ask } = core.problems;
+  const objects = core.kinds.of(NOTIFY_TARGETS);
+  const stop = new AbortController();
+  const senders = () =>
+    hosts().filter(({ down, digest }) => !down && digest !== undefined)
+      .sort((a, b) => a.uuid < b.uuid ? -1 : 1).slice(0, SENDERS);
+  const targets = once(async () => {
+    const { Targets } = await import("./targets.ts");
+    const host = { uuid: self, name: inventory.host(self)?.def.name ?? self };
+    const refusal = () => storage.refusal({ atGlance: true });
+    return new Targets({ objects, secrets, refusal, host, signal: stop.signal, clock });
+  });
+  let notifier: Promise<Notifier> | undefined;
+  const load = async () => {
+    const { Notifier } = await import("./notifier.ts");
+    const file = directories.stateFile(self, "notifications.json");
+    return new Notifier({
+      self,
+      targets: () => objects.cached.values(),
+      senders: () => senders().map(({ uuid }) => uuid),
+      snapshot: () => merged.update(STEP_MS / 2).then(() => merged.snapshot()),
+      ledgerOf: async (host, id) =>
+        parse(LedgerSchema, await ask(host, `${LEDGER_PATH}/${id}`), "its answer"),
+      send: async (target, batch) => await (await targets()).send(target, batch),
+      stored: await readIfAny(file).catch(() => ""),
+      save: (text) => replacePrivateFile(file, text),
+      clock,
+      timers: timeScale.timers,
+      health,
+      log,
+    });
+  };
+  const ifUsed = () => notifier ??= objects.cached.size > 0 ? load() : undefined;
+  let isRecovered = false;
+  on("recovered", () => isRecovered = true);
+  const steps = regularly(timeScale.period(STEP_MS), async () => {
+    // A starting or removed host has a wrong picture of the others.
+    if (!isRecovered || !ifUsed() || !cluster.caughtUp) return;
+ if ( credentials?.isRevoked(credentials.current)) return;
+    await (await notifier)?.step();
+  }, (error) => logPeriodicFailure(log, "cannot send notifications", error));
+  resources.defer(async () => {
+    steps[Symbol.dispose]();
+    stop.abort();
+    await steps.idle;
+    await (await notifier)?.[Symbol.asyncDispose]();
+  });
+  return { targets, senders, ledger: async (id) => (await ifUsed())?.ledger(id) ?? [] };
+}

@@ -1,0 +1,14 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import type { ServerFeature } from "../daemon/feature.ts";
+import { backupsFeature } from "./backups/server.ts";
+import { haFeature } from "./ha/server.ts";
+import { networksFeature } from "./networks/server.ts";
+import { notificationsFeature } from "./notifications/server.ts";
+
+/** The daemon's features, in the order in which they are opened and started. */
+export const SERVER_FEATURES: readonly ServerFeature[] = [
+  notificationsFeature,
+  backupsFeature,
+  networksFeature,
+  haFeature,
+];

@@ -1,0 +1,105 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import { isDefect, logFailure } from "../diagnostics/defect.ts";
+import type { Health } from "../diagnostics/health.ts";
+import type { DomainSummary } from "../domain_xml/mod.ts";
+import { readMark } from "../domain_xml/marks.ts";
+import { mayBeUnfinished } from "../domain_xml/copies/snapshots.ts";
+import type { HostMonitor, LocalDomain } from "../host/monitor.ts";
+import { errorMessage, VirtxError } from "../model/error.ts";
+import { inBackground } from "../std/background.ts";
+import type { KeyedMutex } from "../std/mutex.ts";
+import type { VmWork } from "./changes/work.ts";
+import { type FreezeOptions, thaw } from "./guest/freezes.ts";
+import type { VmHooks } from "./interfaces/hooks.ts";
+import type { BackupRuns } from "./local/backup_runs.ts";
+import type { LocalVms } from "./local/local_vms.ts";
+import type { Snapshots } from "./snapshots/snapshots.ts";
+
+interface DiskRecoveryOptions extends FreezeOptions {
+  readonly monitor: Pick<HostMonitor, "domain" | "domains">;
+  readonly vms: Pick<LocalVms, "refresh">;
+  readonly work: VmWork;
+  readonly locks: KeyedMutex;
+  readonly runs: BackupRuns;
+  readonly snapshots: () => Promise<Snapshots>;
+  readonly hooks: VmHooks;
+  readonly health?: Health | undefined;
+}
+
+/** How long after a failure unfinished work is tried again. A merge may take long before it fails. */
+const RETRY_MS = 60_000;
+/** These say nothing about the work: the VM is busy, or in another state for now. */
+const PASSING: readonly string[] = ["cancelled", "vm_busy", "wrong_state", "shutting_down", "no_such_vm"];
+
+/** Ends work on disks that a crash has interrupted, here or on the host that had the VM. */
+export class DiskRecovery {
+  readonly #o: DiskRecoveryOptions;
+  /** Definitions without such work. A summary stays the same object until its definition changes. */
+  readonly #clean = new WeakSet<DomainSummary>();
+  readonly #busy = new Set<string>();
+  /** When the work on a VM has failed last, on the monotonic clock. */
+  readonly #failed = new Map<string, number>();
+
+  constructor(options: DiskRecoveryOptions) {
+    this.#o = options;
+  }
+
+  /** See Snapshots.settle. */
+  async settle(uuid: string): Promise<void> {
+    if (mayBeUnfinished(this.#o.monitor.domain(uuid)?.xml)) await (await this.#o.snapshots()).settle(uuid);
+  }
+
+  /** Begins the work that is left on each VM, in the background. */
+  resumeAll(): void {
+    const { monitor, locks, runs, work, hooks, health } = this.#o;
+    const open = new Set<string>();
+    for (const domain of monitor.domains()) {
+      const { uuid, xml, summary } = domain;
+      if (xml === undefined || this.#clean.has(summary)) continue;
+      if (
+        !mayBeUnfinished(xml) && readMark(xml, "frozen") === undefined &&
+        !hooks.diskCleanups.some((cleanup) => cleanup.isNeeded(xml))
+      ) {
+        this.#clean.add(summary);
+        continue;
+      }
+      open.add(uuid);
+      const isDue = performance.now() - (this.#failed.get(uuid) ?? -Infinity) >= RETRY_MS;
+      const isFree = !this.#busy.has(uuid) && !locks.isLocked(uuid) && !runs.has(uuid) && !work.isClosing;
+      if (isDue && isFree) inBackground(work.awaited(this.#finish(domain)));
+    }
+    for (const vm of this.#failed.keys()) {
+      if (!open.has(vm) && this.#failed.delete(vm)) health?.clear(`disks ${vm}`);
+    }
+  }
+
+  async #finish({ uuid, xml }: LocalDomain): Promise<void> {
+    const { vms, work, hooks, health, log } = this.#o;
+    this.#busy.add(uuid);
+    try {
+      if (readMark(xml, "frozen") !== undefined) {
+        await work.exclusively(uuid, "thaw", () => thaw(this.#o, uuid));
+      }
+      for (const cleanup of hooks.diskCleanups) {
+        if (cleanup.isNeeded(xml)) await cleanup.run(uuid);
+      }
+      if (mayBeUnfinished(xml)) await (await this.#o.snapshots()).tidy(uuid);
+      await vms.refresh(uuid);
+    } catch (error) {
+      if (isDefect(error)) throw error;
+      if (error instanceof VirtxError && PASSING.includes(error.code)) return;
+      this.#failed.set(uuid, performance.now());
+      if (
+        health?.report(`disks ${uuid}`, {
+          code: "disk_work_stuck",
+          subject: `vm:${uuid}`,
+          reason: errorMessage(error),
+        }) ?? true
+      ) {
+        logFailure(log, "warn", "cannot finish the work on the disks of a VM yet", error, { vm: uuid });
+      }
+    } finally {
+      this.#busy.delete(uuid);
+    }
+  }
+}

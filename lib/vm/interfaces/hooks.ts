@@ -1,0 +1,45 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import type { Recoverable } from "../../diagnostics/recoverable.ts";
+import type { Mode } from "../../model/dry_run.ts";
+import type { FieldIssue } from "../../model/error.ts";
+import type { ErrorCode } from "../../model/error_codes.ts";
+import type { Assignment } from "../../model/network.ts";
+import type { Vmdef } from "../../model/vm.ts";
+import type { ManagedNic } from "../../wire/nics.ts";
+
+/** What VMs need from managed networks. */
+export interface ManagedNetworks {
+  /** Why a VM cannot get the new or changed NICs of a definition. */
+  obstacles(vm: string, def: Vmdef, old?: Vmdef): Promise<readonly (FieldIssue & { code: ErrorCode })[]>;
+  /** Why a network does not work on this host. */
+  whyNot(network: string, vm?: string): Promise<string | undefined>;
+  /** Puts addresses and rules in force for a running guest that gets NICs. */
+  admit: AttachStep;
+  /** The same for a guest that migrates to this host. */
+  receive(vm: string, nics: readonly ManagedNic[]): Promise<void>;
+  /** The addresses of a VM's NICs. */
+  assignments(vm: string): Promise<readonly Assignment[]>;
+}
+
+/**
+ * Prepares this host for a guest with this domain XML, or throws to refuse it. A dry run only checks.
+ * @param cannot how an error message begins
+ */
+type AttachStep = (vm: string, xml: string, cannot: string, mode?: Mode) => Promise<void>;
+
+/** Ends work on a VM's disks that a crash has interrupted, on this host or on the VM's previous one. */
+interface DiskCleanup {
+  /** Whether the domain XML has the mark of such work. */
+  isNeeded(xml: string | undefined): boolean;
+  run(vm: string): Promise<void>;
+}
+
+/** Where features take part in a VM's life cycle. They fill it in before recovery begins. */
+export class VmHooks {
+  /** Run before each start of a guest. */
+  readonly attachSteps: AttachStep[] = [];
+  /** Run when the daemon starts, before temporary files are removed and the journal is replayed. */
+  readonly recoverySteps: Recoverable[] = [];
+  readonly diskCleanups: DiskCleanup[] = [];
+  networks: ManagedNetworks | undefined;
+}
