@@ -18,7 +18,7 @@ import { openGossipKeys } from "./gossip_keys.ts";
 import { addHostMetrics } from "./host_metrics.ts";
 import { openHost } from "./local_host.ts";
 import type { LogThreshold } from "./log.ts";
-import { openFeatures, type OpenFeatures } from "./open_features.ts";
+import { type OpenFeatures, openFeatures } from "./open_features.ts";
 import { openProblems } from "./problems.ts";
 import { readiness } from "./readiness.ts";
 import type { Config } from "./settings.ts";
@@ -27,7 +27,7 @@ import { Directories, type StartContext } from "./start_context.ts";
 import { step } from "./start_failure.ts";
 import { haltingFault, type TestHooks } from "./test_hooks.ts";
 import { serveApi } from "./served_api.ts";
-import { recoverVms, openVms, type VmManagement } from "./vm_management.ts";
+import { openVms, recoverVms, type VmManagement } from "./vm_management.ts";
 import { startWatchers } from "./watchers.ts";
 
 /** How long it may take to release libvirt and the storage when all work is done. */

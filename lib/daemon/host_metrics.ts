@@ -210,7 +210,6 @@ function addVms({ metrics, config }: StartContext, { monitor, vms }: LocalHost &
   ]);
 }
 
-
 function addPools({ metrics }: StartContext, { poolWatch, vms }: SharedStorage & VmManagement): void {
   const pools = () =>
     [...poolWatch.list(), ...vms.networkPools.known].map((pool) =>

@@ -3,7 +3,7 @@ import type { ApiPorts } from "../api/pipeline/feature_ports.ts";
 import type { RouteContext } from "../api/route_context.ts";
 import { addObjectOperations } from "../api/routes/objects.ts";
 import type { ObjectKinds } from "../registry/object_kinds.ts";
-import type { ServerFeature, Phase, FeatureHost, Core } from "./feature.ts";
+import type { Core, FeatureHost, Phase, ServerFeature } from "./feature.ts";
 import { periodicJobs } from "./periodic_jobs.ts";
 import type { StartContext } from "./start_context.ts";
 

@@ -37,7 +37,7 @@ const SIGNALLED = { SIGINT: 130, SIGTERM: 143 } as const;
 export async function runDaemon(
   config: Config,
   version: string,
- features: readonly ServerFeature[],
+  features: readonly ServerFeature[],
   securing?: SecuringUseCases,
 ): Promise<ErrorKind | undefined> {
   const logLevel = new LogThreshold(config.logLevel);
@@ -95,7 +95,8 @@ export async function runDaemon(
   try {
     return await serve({
       config,
-      version, features,
+      version,
+      features,
       log,
       logLevel,
       health,

@@ -160,7 +160,20 @@ export async function openStorage(
     }),
   );
   const stackLocks = new StackLocks(tree);
-  return { files, tree, mount, identity, recovery, storage, poolWatch, seals, store, stackLocks, kinds, objects };
+  return {
+    files,
+    tree,
+    mount,
+    identity,
+    recovery,
+    storage,
+    poolWatch,
+    seals,
+    store,
+    stackLocks,
+    kinds,
+    objects,
+  };
 }
 
 /** Fails if there is no storage on a host that never had one. Otherwise StorageMount knows what to expect. */

@@ -25,7 +25,7 @@ import { MixedPeers } from "../vm/migration/mixed_peers.ts";
 import { Operations } from "../vm/operations/operations.ts";
 import { KnownHosts } from "../vm/ownership/known_hosts.ts";
 import { LastOwners } from "../vm/ownership/last_owners.ts";
-import { createVmService, type VmService } from "../vm/service.ts";
+import { createVmService, type VmService } from "../vm/service/service.ts";
 import type { Access } from "./access.ts";
 import { askedHosts } from "./asked_hosts.ts";
 import type { OtherHosts } from "./cluster.ts";

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { type ObjectStore, type ObjectKind, ClusterObjects } from "./cluster_objects.ts";
+import { ClusterObjects, type ObjectKind, type ObjectStore } from "./cluster_objects.ts";
 
 /** The kinds of cluster object that a host uses. Each has one instance, and so one cache and one lock. */
 export class ObjectKinds {

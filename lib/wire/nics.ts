@@ -13,4 +13,3 @@ export const ManagedNicSchema = z.object({
   firewall: z.array(z.string()).max(NIC_GROUPS_MAX),
 });
 export type ManagedNic = z.DataOf<typeof ManagedNicSchema>;
-

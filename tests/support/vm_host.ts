@@ -25,7 +25,7 @@ import { SignsOfLife } from "../../lib/registry/signs_of_life.ts";
 import type { Storage, StorageOptions } from "../../lib/storage/host/storage.ts";
 import { VmHooks } from "../../lib/vm/interfaces/hooks.ts";
 import type { MigrationPeers } from "../../lib/vm/interfaces/migration_peers.ts";
-import { createVmService, type VmService } from "../../lib/vm/service.ts";
+import { createVmService, type VmService } from "../../lib/vm/service/service.ts";
 import type { BackupServices } from "../../lib/features/backups/server/targets.ts";
 import { backupServices } from "./backup_services.ts";
 import { MonitoredHost } from "./monitored_host.ts";
@@ -113,8 +113,8 @@ export class VmHost implements AsyncDisposable {
     const forBackups = backupServices(shared, monitor.uuid);
     const clock = more.clock ?? systemClock;
     const startVms = () => {
- const hooks = new VmHooks();
- const vms = createVmService({
+      const hooks = new VmHooks();
+      const vms = createVmService({
         equipment,
         platform,
         hypervisor,
@@ -143,8 +143,12 @@ export class VmHost implements AsyncDisposable {
         log,
         fault,
       });
-      const backupService = new BackupService({ ...vms.primitives, backupServices: forBackups, health: more.health,
-        ...{ hypervisor, monitor, inventory, storage, clock, log, fault } });
+      const backupService = new BackupService({
+        ...vms.primitives,
+        backupServices: forBackups,
+        health: more.health,
+        ...{ hypervisor, monitor, inventory, storage, clock, log, fault },
+      });
       backupService.registerRecovery(hooks);
       return { ...vms, backupService };
     };

@@ -165,8 +165,8 @@ Deno.test("commands and screens name a route instead of building a request", asy
   const byHand = /server\.request\(|method: "[A-Z]+",|\bfetch\(["`]/;
   const found: string[] = [];
   const clients = /^lib\/(cli|page\/(actions|consoles|objects|screens)|features\/[^/]+\/(cli|web))\//;
- for await (const url of sources(new URL("lib/", ROOT))) {
-      if (clients.test(pathOf(url)) && byHand.test(await Deno.readTextFile(url))) found.push(pathOf(url));
+  for await (const url of sources(new URL("lib/", ROOT))) {
+    if (clients.test(pathOf(url)) && byHand.test(await Deno.readTextFile(url))) found.push(pathOf(url));
   }
   assert.deepEqual(found, [], "use Cluster.call or requestFor");
 });

@@ -40,7 +40,7 @@ export function addInventoryOperations(
     /** Free space on the shared storage in MiB, or undefined if unknown. */
     readonly storageMiB?: (() => Promise<number | undefined>) | undefined;
     readonly hostUuid: string;
-    readonly leases?: Pick<LeaseUseCases, "idOf">;
+    readonly leases?: Pick<LeaseUseCases, "idOf"> | undefined;
     readonly clock: Clock;
   },
 ): void {

@@ -7,7 +7,7 @@
  * offsite.ts and targets.ts drive restic. model/restore/ plans a restore, and server/restores.ts runs it as
  * a create or an update. That is why the store itself, storage/backups/, belongs to the core.
  */
-import type { ServerFeature, FeatureHost } from "../../daemon/feature.ts";
+import type { FeatureHost, ServerFeature } from "../../daemon/feature.ts";
 import { logPeriodicFailure } from "../../diagnostics/defect.ts";
 import { newIdOfHost } from "../../model/cluster/host_id.ts";
 import { VirtxError } from "../../model/error.ts";
@@ -19,7 +19,7 @@ import { addBackupJobOperations } from "./routes/jobs.ts";
 import { addRestoreOperations } from "./routes/restores.ts";
 import { addBackupTargetOperations } from "./routes/targets.ts";
 import { addBackupMetrics } from "./server/metrics.ts";
-import { BACKUP_TARGETS, BACKUP_JOBS } from "./server/objects.ts";
+import { BACKUP_JOBS, BACKUP_TARGETS } from "./server/objects.ts";
 import type { Track } from "./server/plans.ts";
 import { BackupService } from "./server/service.ts";
 import type { BackupServices } from "./server/targets.ts";
@@ -37,7 +37,14 @@ export const backupsFeature: ServerFeature<BackupService> = {
     const service = new BackupService({
       ...vms.primitives,
       backupServices: clusterServices(host),
-      hypervisor, monitor, inventory, storage, clock, log, health, fault,
+      hypervisor,
+      monitor,
+      inventory,
+      storage,
+      clock,
+      log,
+      health,
+      fault,
     });
     service.registerRecovery(hooks);
     addBackupMetrics(metrics, monitor, service);

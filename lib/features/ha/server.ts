@@ -7,12 +7,12 @@
  * lease, or one from server/fence/: a BMC, Ceph's blocklist or an administrator. Leases and the records of
  * desired states belong to the core, because every start and stop must honour them.
  */
-import type { ServerFeature, FeatureHost } from "../../daemon/feature.ts";
+import type { FeatureHost, ServerFeature } from "../../daemon/feature.ts";
 import { addFencingOperations } from "./routes/fencing.ts";
 import { addHaOperations } from "./routes/ha.ts";
 import { openFencing } from "./server/fencing.ts";
 import { HaService } from "./server/service.ts";
-import type { HaUseCases, FencingUseCases } from "./server/use_cases.ts";
+import type { FencingUseCases, HaUseCases } from "./server/use_cases.ts";
 
 export const haFeature: ServerFeature<{ readonly ha: HaUseCases; readonly fencing: FencingUseCases }> = {
   capabilities: ["ha", "ha_tpm"],
@@ -21,7 +21,8 @@ export const haFeature: ServerFeature<{ readonly ha: HaUseCases; readonly fencin
     const ha = host.resources.use(createHaService(host));
     const fencing = openFencing(host, (target, blindMs) => ha.wantsFence(target, blindMs));
     host.apiPorts.watchHa = (watcher) => ha.watch(watcher);
-    host.apiPorts.haPolicyOf = async (vm) => (await ha.glance(vm)).vms.find(({ uuid }) => uuid === vm)?.policy;
+    host.apiPorts.haPolicyOf = async (vm) =>
+      (await ha.glance(vm)).vms.find(({ uuid }) => uuid === vm)?.policy;
     host.on("started", () => ha.start());
     // A VM that it claimed now would wait for the next virtxd.
     host.on("stopping", () => ha[Symbol.dispose]());

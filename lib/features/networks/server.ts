@@ -10,7 +10,7 @@
 import type { ServerFeature } from "../../daemon/feature.ts";
 import { addNetworkOperations } from "./routes/networks.ts";
 import { Networks } from "./server/networks.ts";
-import { NETWORKS, FIREWALLS } from "./server/objects.ts";
+import { FIREWALLS, NETWORKS } from "./server/objects.ts";
 
 export const networksFeature: ServerFeature<Networks> = {
   capabilities: ["networks"],
@@ -30,7 +30,13 @@ export const networksFeature: ServerFeature<Networks> = {
       testRoot: context.directories.testRoot,
       health: context.health,
       log: context.log,
-      store, libc, monitor, inventory, cluster, registry, storage,
+      store,
+      libc,
+      monitor,
+      inventory,
+      cluster,
+      registry,
+      storage,
     });
     hooks.networks = networks;
     hooks.attachSteps.push((vm, xml, cannot, mode) => networks.admit(vm, xml, cannot, mode));

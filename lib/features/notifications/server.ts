@@ -9,7 +9,7 @@
 import type { ServerFeature } from "../../daemon/feature.ts";
 import { addNotifyOperations } from "./routes/targets.ts";
 import { NOTIFY_TARGETS } from "./server/objects.ts";
-import { openNotifications, type NotifyUseCases } from "./server/service.ts";
+import { type NotifyUseCases, openNotifications } from "./server/service.ts";
 
 export const notificationsFeature: ServerFeature<NotifyUseCases> = {
   capabilities: ["notifications"],

@@ -10,7 +10,7 @@ import type { Clock } from "../../std/clock.ts";
 import { delay } from "../../std/delay.ts";
 import type { OperationControl } from "../../vm/operations/operation_handle.ts";
 import type { Operations } from "../../vm/operations/operations.ts";
-import type { VmService } from "../../vm/service.ts";
+import type { VmService } from "../../vm/service/service.ts";
 import type { OtherHosts } from "../../vm/interfaces/other_hosts.ts";
 import type { DrainedHost, OwnVm } from "./ports.ts";
 

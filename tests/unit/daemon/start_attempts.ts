@@ -19,7 +19,7 @@ const print = (line: string) => Deno.stdout.writeSync(new TextEncoder().encode(`
 async function attempt(root: string, config: Partial<Config>, signal = new AbortController().signal) {
   try {
     const daemon = await Daemon.start({
-features: SERVER_FEATURES,
+      features: SERVER_FEATURES,
       config: {
         ...DEFAULTS,
         libvirtUri: "test:///default",

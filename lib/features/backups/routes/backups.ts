@@ -26,7 +26,7 @@ import type { Endpoints } from "../../../api/pipeline/endpoints.ts";
 import { integer } from "../../../api/schema/queries.ts";
 import { VmdefSchema } from "../../../api/schema/vms.ts";
 import { ConsistencySchema, ExcludeSchema } from "../../../api/routes/vms/snapshots.ts";
-import type { LazyBackups, BackupUseCases, BackupOwners } from "../server/use_cases.ts";
+import type { BackupOwners, BackupUseCases, LazyBackups } from "../server/use_cases.ts";
 
 /** The most that one request reads. It is held in memory. */
 const RANGE_MAX_BYTES = 8 << 20;
@@ -136,7 +136,11 @@ const LatestQuery = z.strictObject({
 /** Operations on backups. Only a new one needs the VM's host: any host reads them, also if the VM is gone. */
 export function addBackupOperations(
   endpoints: Endpoints,
-  o: { readonly service: LazyBackups; readonly tracking: Tracking; readonly inventory: Pick<Inventory, "vm"> },
+  o: {
+    readonly service: LazyBackups;
+    readonly tracking: Tracking;
+    readonly inventory: Pick<Inventory, "vm">;
+  },
 ): void {
   const { service, tracking } = o;
   const common = {
@@ -380,7 +384,9 @@ export function addBackupOperations(
     ({ uuid, query: { name, path, filesystem }, request }) =>
       onStorage(`Cannot fetch a file from backup ${name}`, async () => {
         await using held = new AsyncDisposableStack();
-        const files = held.use(await (await service.backups()).browse(uuid, name, filesystem, request.signal));
+        const files = held.use(
+          await (await service.backups()).browse(uuid, name, filesystem, request.signal),
+        );
         const body = await files.fetch(path);
         held.move();
         return respond(200, body, BYTES_TYPE);

@@ -54,7 +54,7 @@ import { saveMachineState } from "../../../vm/changes/machine_state.ts";
 import { beginLiveBackup, endNativeBackup } from "./native_backup.ts";
 import { vmsOfJob } from "./plans.ts";
 import { SpaceReservations } from "./reservation.ts";
-import type { BackupUseCases, BackupOwners } from "./use_cases.ts";
+import type { BackupOwners, BackupUseCases } from "./use_cases.ts";
 
 /** Dependencies of {@link Backups}. Fault points: `backup.` and `marked`, `begun`, `copied`, `finished`. */
 export type BackupsOptions = OriginalOptions & FreezeOptions & {

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { labelsText, type Metrics, type Labelled } from "../../../diagnostics/metrics.ts";
+import { type Labelled, labelsText, type Metrics } from "../../../diagnostics/metrics.ts";
 import type { HostMonitor } from "../../../host/monitor.ts";
 import { vmLabels } from "../../../host/vm_metrics.ts";
 import { jobOf, type PlanStatus } from "./plans.ts";

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { Health } from "../../../diagnostics/health.ts";
 import { readMark } from "../../../domain_xml/marks.ts";
-import { intervalOf, backupRuleOf } from "../../../model/storage/backup.ts";
+import { backupRuleOf, intervalOf } from "../../../model/storage/backup.ts";
 import { isDrill } from "../../../model/storage/drill.ts";
 import type { CustomField } from "../../../model/vm.ts";
 import { once } from "../../../std/once.ts";
@@ -10,7 +10,7 @@ import type { VmHooks } from "../../../vm/interfaces/hooks.ts";
 import type { BackupsOptions } from "./backups.ts";
 import type { DrillsOptions } from "./drills.ts";
 import type { BackupObjects } from "./objects.ts";
-import { vmsOfJob, type Track, type PlanStatus, type BackupPlan } from "./plans.ts";
+import { type BackupPlan, type PlanStatus, type Track, vmsOfJob } from "./plans.ts";
 import { BackupSchedule } from "./schedule.ts";
 import type { BackupServices } from "./targets.ts";
 import type { LazyBackups } from "./use_cases.ts";
@@ -123,12 +123,12 @@ export class BackupService implements LazyBackups {
     if (more > 0) reasons.push(`${more} more VMs have damaged backups; see virtx backup list`);
     if (reasons.length === 0) health.clear("damaged backups");
     else {
-health.report("damaged backups", {
+      health.report("damaged backups", {
         code: "backup_damaged",
         subject: "cluster",
         reason: reasons.join("; "),
       });
-}
+    }
     for (const alert of alerts) await (await storage.backups()).reviewIfGone(alert);
   }
 
@@ -142,5 +142,4 @@ health.report("damaged backups", {
     this.#hasScheduled ||= rules.size > 0;
     return this.#hasScheduled && !this.#o.work.isClosing ? rules : undefined;
   }
-
 }

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { BackupTest, BackupVerification, Extent, LatestBackups } from "../../../model/api.gen.ts";
 import type { Mode } from "../../../model/dry_run.ts";
-import type { Backup, BackupOptions, BackedUpDisk } from "../../../model/storage/backup.ts";
+import type { BackedUpDisk, Backup, BackupOptions } from "../../../model/storage/backup.ts";
 import type { OperationControl } from "../../../vm/operations/operation_handle.ts";
 import type { GuestFiles } from "./guestfs/guest_files.ts";
 

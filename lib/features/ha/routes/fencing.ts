@@ -17,7 +17,6 @@ import {
 } from "../schema/fencing.ts";
 import type { FencingUseCases } from "../server/use_cases.ts";
 
-
 /** Operations that prove that a host is dead: an administrator's word, and fence devices. */
 export function addFencingOperations(
   endpoints: Endpoints,

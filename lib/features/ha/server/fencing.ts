@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import type { FeatureHost, Core } from "../../../daemon/feature.ts";
+import type { Core, FeatureHost } from "../../../daemon/feature.ts";
 import { FenceDevices } from "./fence/devices.ts";
 import type { Presence } from "./fence/ports.ts";
 import { HostState } from "../../../model/enums.ts";
@@ -41,9 +41,9 @@ export function openFencing(
       );
     };
     on("recovered", () => {
-    resources.use(devices.watch(() => inBackground(start())));
-    inBackground(start());
-});
+      resources.use(devices.watch(() => inBackground(start())));
+      inBackground(start());
+    });
   }
   return {
     devices,

@@ -11,7 +11,15 @@ import type { Networks } from "../server/networks.ts";
 import { tagOf } from "../../../registry/cluster_objects.ts";
 import { byName } from "../../../std/by_name.ts";
 import { flag, int32, text, Uuid } from "../../../wire/fields.ts";
-import { DescribedRuleSchema, FirewallSchema, GroupName, type Network, NetworkSchema, NetworkSettingsSchema, NetworkStepSchema } from "../schema/networks.ts";
+import {
+  DescribedRuleSchema,
+  FirewallSchema,
+  GroupName,
+  type Network,
+  NetworkSchema,
+  NetworkSettingsSchema,
+  NetworkStepSchema,
+} from "../schema/networks.ts";
 import * as z from "../../../wire/zod.ts";
 import { askHosts } from "../../../api/pipeline/ask_hosts.ts";
 import type { Endpoints } from "../../../api/pipeline/endpoints.ts";

@@ -4,7 +4,7 @@ import { VirtxError } from "../../../model/error.ts";
 import { BY_NAME, ClusterObjects, type ObjectKind, type ObjectStore } from "../../../registry/cluster_objects.ts";
 import { isSameData } from "../../../std/json.ts";
 import { KeyedMutex } from "../../../std/mutex.ts";
-import { type ManagedNic, Mac } from "../../../wire/nics.ts";
+import { Mac, type ManagedNic } from "../../../wire/nics.ts";
 import { type Network } from "../schema/networks.ts";
 import { fixedIndex, rangeOf, reservedIn } from "../model/addresses.ts";
 

@@ -5,10 +5,15 @@ import { nameOf } from "../../../model/access/principal.ts";
 import type { NotifyUseCases } from "../server/service.ts";
 import type { Targets } from "../server/targets.ts";
 import { text } from "../../../wire/fields.ts";
-import { hasSecret, LEDGER_PATH, LedgerSchema, NotifyOptionsSchema, NotifyTargetSchema } from "../schema/targets.ts";
+import {
+  hasSecret,
+  LEDGER_PATH,
+  LedgerSchema,
+  NotifyOptionsSchema,
+  NotifyTargetSchema,
+} from "../schema/targets.ts";
 import * as z from "../../../wire/zod.ts";
 import type { Endpoints } from "../../../api/pipeline/endpoints.ts";
-
 
 const ListSchema = z.object({
   items: z.array(NotifyTargetSchema),

@@ -65,7 +65,7 @@ export function openNotifications(
   const steps = regularly(timeScale.period(STEP_MS), async () => {
     // A starting or removed host has a wrong picture of the others.
     if (!isRecovered || !ifUsed() || !cluster.caughtUp) return;
- if ( credentials?.isRevoked(credentials.current)) return;
+    if (credentials?.isRevoked(credentials.current)) return;
     await (await notifier)?.step();
   }, (error) => logPeriodicFailure(log, "cannot send notifications", error));
   resources.defer(async () => {

@@ -5,7 +5,7 @@ import type { Exchange } from "../../../../lib/api/pipeline/exchange.ts";
 import { forwardedHeaders } from "../../../../lib/api/pipeline/forwarded_messages.ts";
 import type { HostUseCases } from "../../../../lib/vm/interfaces/use_cases.ts";
 import { ANYONE, LOCAL_USER, type Principal } from "../../../../lib/model/access/principal.ts";
-import { featureSurfaces, ALL_PARTS } from "../../../support/all_parts.ts";
+import { ALL_PARTS, featureSurfaces } from "../../../support/all_parts.ts";
 import { ApiCluster } from "../../../support/api_cluster.ts";
 import { apiFixture, HERE } from "../../../support/api_fixture.ts";
 import { golden } from "../../../support/fixtures.ts";
@@ -182,7 +182,9 @@ Deno.test("a token for another host is good for no operation that shows or chang
   const stored = {
     problems: { list: () => [problem] },
     trash: { list },
-    features: featureSurfaces({ backups: () => ({ list, outOfSight: () => [], latest: (items: string[]) => ({ items }) }) }),
+    features: featureSurfaces({
+      backups: () => ({ list, outOfSight: () => [], latest: (items: string[]) => ({ items }) }),
+    }),
   } as unknown as typeof ALL_PARTS;
   const { app, call } = apiFixture({ ...ALL_PARTS, ...stored, access });
   const created = await call("POST", "/vms", { vmdef: SMALL_VMDEF, host: "" });

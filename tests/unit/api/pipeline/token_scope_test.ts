@@ -121,7 +121,9 @@ async function withTokenForHost(scope: VmScope = {}) {
   await using held = new AsyncDisposableStack();
   const hosts = held.use(await AccessHosts.create());
   const { access } = held.use(await hosts.open({ isSigner: true }));
-  const cluster = held.use(await ApiCluster.start(2, { access, disks: ALL_PARTS.disks, features: ALL_PARTS.features }));
+  const cluster = held.use(
+    await ApiCluster.start(2, { access, disks: ALL_PARTS.disks, features: ALL_PARTS.features }),
+  );
   const [a, b] = [cluster.host(0), cluster.host(1)];
   const vms: string[] = [];
   for (const [at, host] of [a, b].entries()) {

@@ -10,7 +10,7 @@ import { VirtxError } from "../../../../lib/model/error.ts";
 import { silentLogger } from "../../../../lib/diagnostics/log.ts";
 import { Registry } from "../../../../lib/registry/registry.ts";
 import { DeletedVms } from "../../../../lib/vm/changes/deleted_vms.ts";
-import type { VmService } from "../../../../lib/vm/service.ts";
+import type { VmService } from "../../../../lib/vm/service/service.ts";
 import type { FaultHook } from "../../../../lib/std/fault.ts";
 import { UnsettledChange } from "../../../../lib/vm/operations/unsettled_change.ts";
 import { writeLease } from "../../../support/sanlock_lease.ts";

@@ -5,7 +5,7 @@ import { Listeners } from "../../../../lib/api/listeners/listen.ts";
 import { silentLogger } from "../../../../lib/diagnostics/log.ts";
 import { VirtxError } from "../../../../lib/model/error.ts";
 import { Operations } from "../../../../lib/vm/operations/operations.ts";
-import type { VmService } from "../../../../lib/vm/service.ts";
+import type { VmService } from "../../../../lib/vm/service/service.ts";
 import { until } from "../../../../scripts/lab/until.ts";
 import { apiFixture } from "../../../support/api_fixture.ts";
 import { replaced, runInProcess } from "../../../support/cli_in_process.ts";

@@ -26,7 +26,8 @@ async function start() {
   const vm = await vms.create({ vmdef, host: "" });
   const io = (path: string, command: string) => run("qemu-io", "-f", "raw", "-c", command, shared.at(path));
   await io(DISK, "write -P 1 0 1M");
-  const [backups, store] = [await vms.backupService.backups(), await storage.backups()], health = new Health();
+  const [backups, store] = [await vms.backupService.backups(), await storage.backups()],
+    health = new Health();
   const path = (name: string, file: string) => store.file({ vm, pool: "/vms", name }, file);
   return {
     ...{ vm, backups, store, shared, io, path },

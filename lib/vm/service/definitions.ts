@@ -1,0 +1,107 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import { Creations } from "../changes/creations.ts";
+import { DefinitionChecker } from "../changes/definition_check.ts";
+import { Imports } from "../changes/imports.ts";
+import { Updates } from "../changes/updates.ts";
+import { RegisteredVms } from "../ownership/registered_vms.ts";
+import { VmDetails } from "../vm_details.ts";
+import type { DeviceParts } from "./devices.ts";
+import type { JournalingParts } from "./journaling.ts";
+import type { LocalParts } from "./local.ts";
+import type { VmServiceOptions } from "./options.ts";
+import type { OwnershipParts } from "./ownership.ts";
+
+/** What creates, reads, updates and deletes VMs. */
+export interface DefinitionParts {
+  readonly checker: DefinitionChecker;
+  readonly details: VmDetails;
+  readonly creations: Creations;
+  readonly updates: Updates;
+}
+
+export function createDefinitionParts(
+  options: VmServiceOptions,
+  local: LocalParts,
+  ownership: OwnershipParts,
+  journaling: JournalingParts,
+  devices: DeviceParts,
+): DefinitionParts {
+  const { hypervisor, monitor, equipment, hooks, platform, inventory, storage, registry, ends } = options;
+  const { wipesLuns, clock, log, fault } = options;
+  const { vms, runs, pending, variables } = local;
+  const { claims, index, diskUsers, owners, holders, nameClaims } = ownership;
+  const { shared, changes, work, disks } = journaling;
+  const { wipes, guestLeases, attachments } = devices;
+
+  const checker = new DefinitionChecker({
+    hypervisor,
+    monitor,
+    equipment,
+    hooks,
+    inventory,
+    index,
+    storage,
+    owners,
+    wipesLuns,
+    diskUsers,
+    nameClaims,
+  });
+  const imports = new Imports({ hypervisor, monitor, inventory, registry, shared, claims, owners, checker });
+  const details = new VmDetails({
+    hypervisor,
+    monitor,
+    storage,
+    vms,
+    guestLeases,
+    pending,
+    ends,
+    log,
+    registeredVms: new RegisteredVms({ inventory, registry }),
+  });
+  const creations = new Creations({
+    hypervisor,
+    monitor,
+    platform,
+    storage,
+    registry,
+    vms,
+    work,
+    changes,
+    claims,
+    shared,
+    owners,
+    holders,
+    wipes,
+    wipesLuns,
+    clock,
+    log,
+    checker,
+    imports,
+    liveClones: disks.liveClones,
+  });
+  const updates = new Updates({
+    storage,
+    monitor,
+    platform,
+    pending,
+    vms,
+    work,
+    changes,
+    claims,
+    owners,
+    holders,
+    wipes,
+    wipesLuns,
+    requireNoBackup: runs.requireNone,
+    clock,
+    hypervisor,
+    hooks,
+    attachments,
+    log,
+    inventory,
+    fault,
+    checker,
+    variables,
+  });
+  return { checker, details, creations, updates };
+}

@@ -1,0 +1,129 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import { GuestAddresses } from "../guest/addresses.ts";
+import { Agents } from "../guest/agents.ts";
+import { Guests } from "../guest/guests.ts";
+import { Rescans } from "../guest/rescans.ts";
+import { TpmMirror } from "../guest/tpm_mirror.ts";
+import { InterruptedOperations } from "../interrupted_operations.ts";
+import { Registration } from "../registration.ts";
+import { Restarts } from "../restarts.ts";
+import { workflowHost } from "../workflows/this_host.ts";
+import { Workflows } from "../workflows/workflows.ts";
+import type { DefinitionParts } from "./definitions.ts";
+import type { DeviceParts } from "./devices.ts";
+import type { JournalingParts } from "./journaling.ts";
+import type { LocalParts } from "./local.ts";
+import type { MigrationParts } from "./migration.ts";
+import type { VmServiceOptions } from "./options.ts";
+import type { OwnershipParts } from "./ownership.ts";
+
+/** What starts, stops and talks to guests, also after a failover. */
+export interface GuestParts {
+  readonly interrupted: InterruptedOperations;
+  readonly agents: Agents;
+  readonly guests: Guests;
+  readonly rescans: Rescans;
+  readonly workflows: Workflows;
+  readonly addresses: GuestAddresses;
+  readonly registration: Registration;
+  readonly restarts: Restarts;
+  readonly tpmMirror: TpmMirror;
+}
+
+export function createGuestParts(
+  options: VmServiceOptions,
+  local: LocalParts,
+  ownership: OwnershipParts,
+  journaling: JournalingParts,
+  devices: DeviceParts,
+  definitions: DefinitionParts,
+  migration: MigrationParts,
+): GuestParts {
+  const { hypervisor, monitor, equipment, hooks, inventory, storage, registry, vmRecords, ends } = options;
+  const { others, clock, log, health, fault } = options;
+  const { vms, locks, runs, desired, operationLog } = local;
+  const { holders, lunGuests, knownDevices } = ownership;
+  const { shared, settlement, work, disks } = journaling;
+  const { iscsiLogins, guestLeases, attachments } = devices;
+  const { checker } = definitions;
+  const { migrations, registrySync, powerOffs, planner, migrationUseCases } = migration;
+
+  const interrupted = new InterruptedOperations({
+    hypervisor,
+    storage,
+    monitor,
+    inventory,
+    work,
+    locks,
+    log,
+    operationLog,
+    registrySync,
+  });
+  const agents = new Agents({ hooks, hypervisor, vms, log });
+  const guests = new Guests({
+    hypervisor,
+    monitor,
+    equipment,
+    storage,
+    vms,
+    work,
+    settlement,
+    attachments,
+    holders,
+    vmRecords,
+    desired,
+    hooks,
+    ends,
+    inventory,
+    runs,
+    clock,
+    log,
+    agents,
+    checker,
+    operationLog,
+    registrySync,
+    powerOffs,
+    continuing: async (...args) => await (await disks.snapshots()).continuing(...args),
+  });
+  const rescans = new Rescans({ hypervisor, storage, vms, work, iscsiLogins, knownDevices, registrySync });
+  const workflows = new Workflows(
+    workflowHost({ hypervisor, monitor, inventory, vms, work, desired, others, clock, fault, guests }),
+  );
+  const addresses = new GuestAddresses({ monitor, clock, log, agents });
+  const registration = new Registration({
+    hypervisor,
+    monitor,
+    storage,
+    registry,
+    vmRecords,
+    vms,
+    work,
+    shared,
+    attachments,
+    holders,
+    lunGuests,
+    log,
+    migrations,
+  });
+  const restarts = new Restarts({
+    hypervisor,
+    monitor,
+    registry,
+    vmRecords,
+    migrations: options.migrations,
+    vms,
+    work,
+    holders,
+    guestLeases,
+    desired,
+    log,
+    fault,
+    guests,
+    registration,
+    departures: migrations,
+    planner,
+    isInUse: (vm) => locks.isLocked(vm) || powerOffs.isUnderWay(vm) || migrationUseCases.isLeaving(vm),
+  });
+  const tpmMirror = new TpmMirror({ monitor, storage, vmRecords, locks, health });
+  return { interrupted, agents, guests, rescans, workflows, addresses, registration, restarts, tpmMirror };
+}

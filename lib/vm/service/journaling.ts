@@ -1,0 +1,97 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import { Changes } from "../changes/changes.ts";
+import { Settlement } from "../changes/settlement.ts";
+import { SharedDefinitions } from "../changes/shared_definitions.ts";
+import { VmWork } from "../changes/work.ts";
+import { DiskRecovery } from "../disk_recovery.ts";
+import { DiskServices } from "../disk_services.ts";
+import type { LocalParts } from "./local.ts";
+import type { VmServiceOptions } from "./options.ts";
+import type { OwnershipParts } from "./ownership.ts";
+
+/** What makes a change to a VM or its disks finish or roll back, even after a crash. */
+export interface JournalingParts {
+  readonly shared: SharedDefinitions;
+  readonly changes: Changes;
+  readonly settlement: Settlement;
+  readonly work: VmWork;
+  readonly disks: DiskServices;
+  readonly diskRecovery: DiskRecovery;
+}
+
+export function createJournalingParts(
+  options: VmServiceOptions,
+  local: LocalParts,
+  ownership: OwnershipParts,
+): JournalingParts {
+  const { hypervisor, monitor, hooks, platform, inventory, storage, registry, journal, secrets } = options;
+  const { trashSecrets, lastOwners, clock, log, health, fault } = options;
+  const { vms, locks, turns, runs, hostName, desired } = local;
+  const { index, owners, holders, cloneBases, nameClaims } = ownership;
+
+  const shared = new SharedDefinitions({ monitor, storage, hostName });
+  const changes = new Changes({
+    hypervisor,
+    monitor,
+    storage,
+    registry,
+    journal,
+    secrets,
+    trashSecrets,
+    lastOwners,
+    clock,
+    log,
+    fault,
+    shared,
+    host: monitor.uuid,
+    owners,
+    holders,
+    nameClaims,
+  });
+  const settlement = new Settlement({
+    storage,
+    log,
+    changes,
+    vms,
+    locks,
+    snapshots: (vm) => diskRecovery.settle(vm),
+  });
+  const work = new VmWork({ hypervisor, monitor, inventory, storage, vms, settlement, turns });
+  const disks = new DiskServices({
+    platform,
+    work,
+    shared,
+    requireNoBackup: runs.requireNone,
+    clock,
+    hypervisor,
+    monitor,
+    storage,
+    registry,
+    vms,
+    holders,
+    owners,
+    cloneBases,
+    desired,
+    log,
+    fault,
+    changes,
+    index,
+    runs,
+    locks,
+    turns,
+  });
+  const diskRecovery: DiskRecovery = new DiskRecovery({
+    monitor,
+    vms,
+    work,
+    locks,
+    runs,
+    hooks,
+    health,
+    hypervisor,
+    log,
+    fault,
+    snapshots: disks.snapshots,
+  });
+  return { shared, changes, settlement, work, disks, diskRecovery };
+}

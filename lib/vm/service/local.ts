@@ -1,0 +1,45 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import { KeyedMutex } from "../../std/mutex.ts";
+import { Variables } from "../changes/variables.ts";
+import { DesiredStates } from "../guest/desired_states.ts";
+import { BackupRuns } from "../local/backup_runs.ts";
+import { LocalVms } from "../local/local_vms.ts";
+import { PendingChanges } from "../local/pending_changes.ts";
+import { VmTurns } from "../local/turns.ts";
+import { OperationLog } from "../operations/operation_log.ts";
+import type { VmServiceOptions } from "./options.ts";
+
+/** How long an operation waits for earlier ones on the same VM. */
+const TURN_TIMEOUT_MS = 60_000;
+
+/** This host's VMs, and the locks that order the operations on each. */
+export interface LocalParts {
+  readonly vms: LocalVms;
+  readonly locks: KeyedMutex;
+  readonly locked: (vm: string, task: () => Promise<void>) => Promise<void>;
+  readonly turns: VmTurns;
+  readonly runs: BackupRuns;
+  readonly vmName: (vm: string) => string;
+  readonly hostName: (uuid: string) => string;
+  readonly desired: DesiredStates;
+  readonly pending: PendingChanges;
+  readonly operationLog: OperationLog;
+  readonly variables: Variables;
+}
+
+export function createLocalParts(options: VmServiceOptions, isLeaving: (vm: string) => boolean): LocalParts {
+  const { hypervisor, monitor, inventory, storage, vmRecords, haRecords, clock, log } = options;
+
+  const vms = new LocalVms({ hypervisor, monitor, inventory, log, isLeaving });
+  const locks = new KeyedMutex();
+  const locked = (vm: string, task: () => Promise<void>): Promise<void> => locks.run(vm, task);
+  const turns = new VmTurns(locks, TURN_TIMEOUT_MS);
+  const runs = new BackupRuns();
+  const vmName = (vm: string): string => vms.nameOf(vm);
+  const hostName = (uuid: string): string => inventory.host(uuid)?.def.name ?? uuid;
+  const desired = new DesiredStates({ haRecords, vmRecords, monitor, storage, clock, log, vms });
+  const pending = new PendingChanges({ hypervisor, log });
+  const operationLog = new OperationLog({ hypervisor, clock, log });
+  const variables = new Variables({ hypervisor, storage, log });
+  return { vms, locks, locked, turns, runs, vmName, hostName, desired, pending, operationLog, variables };
+}

@@ -1,0 +1,295 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import { type Recoverable, recoverAll } from "../../diagnostics/recoverable.ts";
+import { DRY_RUN, type Mode } from "../../model/dry_run.ts";
+import { methodsOf } from "../../std/methods_of.ts";
+import type { KeyedMutex } from "../../std/mutex.ts";
+import type { DeletedVmsOptions } from "../changes/deleted_vms.ts";
+import type { SharedDefinitions } from "../changes/shared_definitions.ts";
+import type { VmWork } from "../changes/work.ts";
+import type { DiskRecovery } from "../disk_recovery.ts";
+import type { DiskServices } from "../disk_services.ts";
+import type { DumpPlace } from "../guest/core_dump.ts";
+import type { Guests } from "../guest/guests.ts";
+import type { TpmMirror } from "../guest/tpm_mirror.ts";
+import type { LunUseCases, MigrationTargetUseCases, VmUseCases } from "../interfaces/use_cases.ts";
+import type { BackupRuns } from "../local/backup_runs.ts";
+import type { LocalVms } from "../local/local_vms.ts";
+import type { VolumePoolService } from "../luns/volume_pool_service.ts";
+import type { MigrationUseCases } from "../migration/migration_use_cases.ts";
+import type { Migrations } from "../migration/migrations.ts";
+import type { NetworkPoolService } from "../network_pools.ts";
+import type { WorkflowControl } from "../operations/operation_handle.ts";
+import type { TrackedOperation } from "../operations/operation_record.ts";
+import { outcomeAfterRestart } from "../operations/outcome_after_restart.ts";
+import type { CloneBases } from "../ownership/clone_bases.ts";
+import type { DefinitionIndex } from "../ownership/definition_index.ts";
+import type { DiskOwners } from "../ownership/disk_owners.ts";
+import type { LunGuests } from "../ownership/lun_guests.ts";
+import type { NameClaims } from "../ownership/name_claims.ts";
+import { recordedHost } from "../ownership/recorded_host.ts";
+import { disksOf } from "../ownership/registered_disks.ts";
+import type { RegistrySync } from "../ownership/registry_sync.ts";
+import type { VmHolders } from "../ownership/vm_holders.ts";
+import type { Restarts } from "../restarts.ts";
+import { isCheckpoint } from "../workflows/checkpoint.ts";
+import { createDefinitionParts } from "./definitions.ts";
+import { createDeviceParts } from "./devices.ts";
+import { createGuestParts } from "./guests.ts";
+import { createJournalingParts } from "./journaling.ts";
+import { createLocalParts } from "./local.ts";
+import { createMigrationParts } from "./migration.ts";
+import type { VmServiceOptions } from "./options.ts";
+import { createOwnershipParts } from "./ownership.ts";
+
+/** What features build their own operations on VMs from. */
+interface VmPrimitives {
+  readonly vms: LocalVms;
+  readonly work: VmWork;
+  /** One lock per VM. */
+  readonly locks: KeyedMutex;
+  readonly runs: BackupRuns;
+  readonly holders: VmHolders;
+  readonly owners: DiskOwners;
+  readonly shared: SharedDefinitions;
+}
+
+/** The use cases for the VMs of this host, and the parts that other services need. */
+export interface VmService extends VmUseCases, MigrationTargetUseCases, AsyncDisposable {
+  readonly luns: LunUseCases;
+  readonly volumePools: VolumePoolService;
+  readonly networkPools: NetworkPoolService;
+  readonly restarts: Restarts;
+  readonly disks: DiskServices;
+  readonly diskRecovery: Pick<DiskRecovery, "resumeAll">;
+  readonly primitives: VmPrimitives;
+  readonly tpmMirror: TpmMirror;
+  readonly owners: Pick<DiskOwners, "users" | "unrecorded">;
+  readonly nameClaims: Pick<NameClaims, "sweep">;
+  readonly cloneBases: Pick<CloneBases, "tell">;
+  readonly index: DefinitionIndex;
+  readonly lunGuests: Pick<LunGuests, "tell">;
+  readonly guests: Pick<Guests, "recover" | "boot">;
+  readonly migrations: Pick<Migrations, "departures" | "isUnderWay" | "info">;
+  readonly coldTargets: MigrationUseCases["coldTargets"];
+  readonly forTrash: Pick<
+    DeletedVmsOptions,
+    "settle" | "users" | "owners" | "damages" | "define" | "openChanges" | "storage" | "updates" | "context"
+  >;
+  /**
+   * Settles what an earlier virtxd left half done. Call it once the monitor has started, before the first
+   * request. If the storage is missing then, call it when the storage is back; until then nothing may be
+   * changed that needs the storage. It can be repeated if it fails.
+   */
+  recover(): Promise<void>;
+  /** Finds out how an operation ended that a restart of virtxd interrupted. Call it after {@link recover}. */
+  resumeOperation(
+    operation: TrackedOperation,
+    control: WorkflowControl,
+    checkpoint?: unknown,
+  ): Promise<unknown>;
+  /** Writes what could not be written while the storage was away, and settles what is half done. */
+  storageReturned(): void;
+  /** See {@link RegistrySync.signAgain}. */
+  signAgain(): Promise<readonly string[]>;
+  /** Whether a change or a migration of the VM is still open on this host. */
+  isOpen(vm: string): Promise<boolean>;
+  /** Which of these devices a VM of this host has, or this host wipes: a description of that, by path. */
+  deviceUsers(paths: readonly string[]): Promise<ReadonlyMap<string, string>>;
+  /**
+   * Records disks as those of a VM of this host, unless it has lost them in the meantime.
+   * @returns the disks that other VMs have, each with a description of its VM
+   */
+  recordDisks(vm: string, paths: readonly string[]): Promise<ReadonlyMap<string, string>>;
+  /** See dumpCore. */
+  dump(uuid: string, place: DumpPlace, mode?: Mode): Promise<string>;
+}
+
+/**
+ * Wires the parts that carry out the use cases. They share one lock per VM: operations on one VM run one
+ * after the other, except for a forced power-off, which waits for nothing. Disposing the result refuses new
+ * operations, and waits for those that are running.
+ */
+export function createVmService(options: VmServiceOptions): VmService {
+  const isMigrating = (vm: string): boolean => migration.migrations.isUnderWay(vm);
+  const local = createLocalParts(options, isMigrating);
+  const ownership = createOwnershipParts(options, local);
+  const journaling = createJournalingParts(options, local, ownership);
+  const devices = createDeviceParts(options, local, ownership, journaling);
+  const definitions = createDefinitionParts(options, local, ownership, journaling, devices);
+  const migration = createMigrationParts(options, local, ownership, journaling, devices);
+  const running = createGuestParts(options, local, ownership, journaling, devices, definitions, migration);
+
+  const { hypervisor, monitor, storage, registry, journal, secrets, clock, log } = options;
+  const { vms, locks, runs, desired } = local;
+  const { localDisks, clones, index, owners, holders, lunGuests, cloneBases, nameClaims } = ownership;
+  const { liveDisks } = ownership;
+  const { shared, settlement, work, disks, diskRecovery } = journaling;
+  const { wipes, luns, volumePools, guestVolumes, poolClients, networkPools } = devices;
+  const { details, creations, updates } = definitions;
+  const { migrations, registrySync, migrationUseCases, target, arrivalGuard } = migration;
+  const { interrupted, agents, guests, rescans, workflows, addresses, registration, restarts } = running;
+  const { tpmMirror } = running;
+
+  const openChanges = async () => (await journal.list()).map(({ id }) => id);
+
+  // Each part relies on those before it.
+  const recovery = (): readonly Recoverable[] => [
+    { name: "active volumes", recover: () => guestVolumes.recover() },
+    { name: "registry files", recover: () => registry.sweep() },
+    { name: "journal files", recover: () => journal.sweep() },
+    { name: "expired uploads", recover: () => storage.images.uploads.sweep(), isOptional: true },
+    ...options.hooks.recoverySteps,
+    { name: "unfinished files", recover: () => storage.workshop.sweep(), isOptional: true },
+    { name: "changes", recover: () => settlement.settleAll() },
+    { name: "secrets of changes", recover: async () => await secrets.sweep(new Set(await openChanges())) },
+    { name: "wipes", recover: () => wipes.recover() },
+    { name: "LVM pools", recover: () => volumePools.watch.start() },
+    { name: "guests of network pools", recover: () => poolClients.recover() },
+    { name: "network pools", recover: () => networkPools.start() },
+    { name: "migrations", recover: () => migrations.recover() },
+    { name: "arriving guests", recover: () => arrivalGuard.start() },
+    { name: "operations", recover: () => interrupted.close() },
+    { name: "live disks", recover: () => liveDisks.start() },
+    { name: "registry", recover: () => registrySync.start() },
+    { name: "snapshots and backups", recover: () => diskRecovery.resumeAll() },
+  ];
+
+  return {
+    luns,
+    volumePools,
+    networkPools,
+    restarts,
+    disks,
+    diskRecovery,
+    primitives: { vms, work, locks, runs, holders, owners, shared },
+    tpmMirror,
+    owners,
+    nameClaims,
+    cloneBases,
+    index,
+    lunGuests,
+    guests,
+    workflows,
+    migrations,
+    forTrash: {
+      owners,
+      openChanges,
+      storage,
+      updates,
+      context: (firmware) => monitor.context(firmware),
+      users: (paths, except = "") => owners.users(paths, except, "any"),
+      damages: clones.damages.bind(clones),
+      define: creations.redefine.bind(creations),
+      async settle(uuid) {
+        const verb = "recover the interrupted change of";
+        await work.exclusively(uuid, verb, () => settlement.settle(uuid, verb));
+      },
+    },
+
+    recover: () => recoverAll(recovery(), log),
+    async resumeOperation(operation, control, checkpoint) {
+      const { op, vm } = operation;
+      const outcome = async (before?: string) => {
+        wipes.requireUninterrupted(vm);
+        if (op !== "VmMigrate" || !isMigrating(vm)) {
+          return outcomeAfterRestart(operation, monitor.domain(vm), before);
+        }
+        control.begun();
+        return await migrationUseCases.attend(vm, control);
+      };
+      if (!isCheckpoint(checkpoint)) return await outcome();
+      return await workflows.resume(vm, checkpoint, control, () => outcome(checkpoint.before));
+    },
+    signAgain: () => registrySync.signAgain(),
+    storageReturned() {
+      registrySync.recheck();
+      settlement.retryLater();
+    },
+    async [Symbol.asyncDispose]() {
+      const ended = work[Symbol.asyncDispose]();
+      for (const part of [wipes, volumePools.watch, networkPools, settlement, interrupted]) {
+        part[Symbol.dispose]();
+      }
+      await ended;
+      for (const part of [liveDisks, registrySync, arrivalGuard, migrations]) {
+        await part[Symbol.asyncDispose]();
+      }
+    },
+
+    isOpen: async (vm) => isMigrating(vm) || (await journal.list()).some((change) => change.vm === vm),
+    async deviceUsers(paths) {
+      const wiped = await storage.paths.sameFiles(paths, wipes.paths);
+      const ofVolumes = await guestVolumes.users(paths);
+      const users = await localDisks.users(paths, "", "any");
+      return new Map([...wiped.map(({ path }) => [path, "a wipe"] as const), ...ofVolumes, ...users]);
+    },
+    recordDisks: (vm, paths) =>
+      locks.run(vm, async () => {
+        const has = disksOf(monitor.domain(vm)?.xml ?? "") ?? [];
+        return await owners.hold(vm, paths.filter((path) => has.includes(path)));
+      }),
+
+    // Few hosts ever need these two, so their code is loaded late.
+    dump: async (...args) =>
+      await (await import("../guest/core_dump.ts")).dumpCore(
+        { hypervisor, clock, log, guests, vms, work },
+        ...args,
+      ),
+
+    ...methodsOf(creations, "checkCreate", "readOva", "exportOva", "import", "checkImport"),
+    ...methodsOf(updates, "update", "checkUpdate", "modernize"),
+    ...methodsOf(details, "get"),
+    ...methodsOf(registration, "register"),
+    ...methodsOf(guests, "pause", "resume", "signal"),
+    ...methodsOf(rescans, "rescan"),
+    ...methodsOf(migrationUseCases, "coldTargets"),
+    async migrate(uuid, ...others) {
+      workflows.requireNoStop(uuid, "migrate");
+      return await migrationUseCases.migrate(uuid, ...others);
+    },
+    create: (request, uuid = crypto.randomUUID(), control) => creations.create(request, uuid, control),
+    async delete(uuid, ...others) {
+      runs.requireNone(uuid, vms.what(uuid, "delete"));
+      const outcome = await updates.delete(uuid, ...others);
+      await desired.deleted(uuid);
+      return outcome;
+    },
+    named: vms.withLibvirtName.bind(vms),
+    recordedHost: (...args) => recordedHost(options, ...args),
+    boot: (uuid, how, control) => desired.start(uuid, () => guests.boot(uuid, how, { control })),
+    shutdown(uuid, how) {
+      workflows.stopRequested(uuid);
+      return desired.stop(uuid, () => guests.shutdown(uuid, how));
+    },
+    addresses: addresses.list.bind(addresses),
+    guest: agents.info.bind(agents),
+    askAgent: agents.run.bind(agents),
+    migrationTargets: migrationUseCases.targets.bind(migrationUseCases),
+    migration: migrationUseCases.info.bind(migrationUseCases),
+    abortMigration: migrationUseCases.abort.bind(migrationUseCases),
+
+    check: {
+      boot: (uuid, how) => guests.boot(uuid, how, DRY_RUN),
+      shutdown: (uuid, options) => desired.checkStop(uuid, () => guests.shutdown(uuid, options, DRY_RUN)),
+      pause: (uuid) => guests.pause(uuid, DRY_RUN),
+      resume: (uuid) => guests.resume(uuid, DRY_RUN),
+      signal: (uuid, signal) => guests.signal(uuid, signal, DRY_RUN),
+      rescan: async (uuid) => void await rescans.rescan(uuid, DRY_RUN),
+      askAgent: (...args) => agents.check(...args),
+      delete: async (uuid, ...others) => {
+        runs.requireNone(uuid, vms.what(uuid, "delete"));
+        return await updates.checkDelete(uuid, ...others);
+      },
+      register: (uuid) => registration.check(uuid),
+      exportOva: (uuid, path) => creations.exportOva(uuid, { path }, undefined, DRY_RUN),
+      abortMigration: (uuid) => migrationUseCases.abort(uuid, DRY_RUN),
+    },
+
+    checkTarget: target.check.bind(target),
+    lookAt: target.look.bind(target),
+    resumeArrived: (uuid) => work.exclusively(uuid, "resume", () => target.resume(uuid)),
+    discardLeftover: (uuid) => work.exclusively(uuid, "discard", () => target.discard(uuid)),
+    arrivingDisks: (uuid, step) =>
+      work.exclusively(uuid, `${step} the disks of`, () => target.copies(uuid, step)),
+  };
+}
