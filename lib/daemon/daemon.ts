@@ -87,7 +87,7 @@ export class Daemon {
     const context: StartContext = {
       config,
       version,
-      capabilities: ["ha", "ha_tpm", "backup_jobs", "networks", "notifications"],
+      capabilities: options.features.flatMap((feature) => feature.capabilities),
       directories,
       credentials,
       clientAuthorities: await openClientAuthorities(config, credentials),

@@ -3,7 +3,7 @@ import { onStorage } from "../api/pipeline/on_storage.ts";
 import { logFailure, logPeriodicFailure } from "../diagnostics/defect.ts";
 import { VirtxError } from "../model/error.ts";
 import { readIfAny } from "../posix/read_if_any.ts";
-import { Landing } from "../scheduler/landing.ts";
+import { AdmissionControl } from "../scheduler/admission_control.ts";
 import { regularly } from "../std/regularly.ts";
 import type { Scheduler } from "../scheduler/scheduler.ts";
 import { inBackground } from "../std/background.ts";
@@ -19,7 +19,7 @@ const PLATFORM_MS = 30_000;
 
 /** Placement, plans and maintenance. */
 export interface Scheduling {
-  readonly landing: Landing;
+  readonly admissionControl: AdmissionControl;
   /** Loads the code when it is first needed. */
   readonly scheduler: () => Promise<Scheduler>;
 }
@@ -64,5 +64,5 @@ export function openScheduling(
     const rebalance = async () => await (await scheduler()).rebalance(config.rebalanceMoves);
     held.use(regularly(config.rebalanceInterval, rebalance, failed("cannot plan a rebalancing")));
   }
-  return { landing: new Landing(parts), scheduler };
+  return { admissionControl: new AdmissionControl(parts), scheduler };
 }

@@ -57,13 +57,13 @@ export async function serveApi(
   const auditing = held.use(
     new Auditing({ trail, required: config.auditRequired, operations, health, metrics, log }),
   );
-  const { landing, scheduler } = openScheduling(held, context, parts);
+  const { admissionControl, scheduler } = openScheduling(held, context, parts);
   const isOpen = credentials === undefined && config.listen.length > 0;
   const { defaults, volumePools, hostSettings } = parts.objects;
   const site = await openSiteCertificate(held, context);
   const api = createApp({
     audit: { trail, auditing },
-    vms: landing.guard(config.compat === "0.1" ? withDuplicateNames(vms) : vms),
+    vms: admissionControl.guard(config.compat === "0.1" ? withDuplicateNames(vms) : vms),
     compat: config.compat,
     scheduling: { scheduler, hostSettings: parts.hostSettings, platform: parts.platform },
     hosts,
@@ -81,7 +81,7 @@ export async function serveApi(
     oidcSecret: parts.secrets.oidc,
     features: parts.features.routes,
     ports: parts.features.apiPorts,
-    trash: landing.guardTrash(deleted),
+    trash: admissionControl.guardTrash(deleted),
     images: {
       uploads: storage.images.uploads,
       list: () => storage.images.list(),

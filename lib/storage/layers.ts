@@ -13,7 +13,7 @@ import type { PoolRoom } from "./pool_room.ts";
 import type { Pools } from "./pools.ts";
 import { Qcow2Reader } from "./qcow2_reader.ts";
 import type { QemuImg } from "./qemu_img.ts";
-import { PRIVATE_FILE } from "./workshop.ts";
+import { PRIVATE_FILE } from "./work_directories.ts";
 
 /** Dependencies of {@link Layers}. */
 export interface LayersOptions {

@@ -10,7 +10,7 @@ import { IMAGE_DIRECTORY_MODE } from "./image_files.ts";
 import { nameBelowRoot, splitName } from "./location.ts";
 import { copyPath, STATE_PARTS, type StatePart, statePartAt, TPM_PARTS } from "./state_files.ts";
 import type { TpmStates } from "./tpm_states.ts";
-import { PRIVATE_FILE } from "./workshop.ts";
+import { PRIVATE_FILE } from "./work_directories.ts";
 
 type Bytes = Uint8Array<ArrayBuffer>;
 

@@ -11,7 +11,7 @@ import { onStorage } from "../posix/storage_error.ts";
 import type { Tree } from "../posix/tree.ts";
 import { unlessMissing } from "../posix/unless_missing.ts";
 import { KeyedMutex } from "../std/mutex.ts";
-import { PRIVATE_FILE } from "./workshop.ts";
+import { PRIVATE_FILE } from "./work_directories.ts";
 
 const LOCAL_ROOT = "/var/lib/libvirt/swtpm", SHARED_DIRECTORY = ".virtxd/tpm";
 const LOCAL_FILES = { "2.0": "tpm2/tpm2-00.permall", "1.2": "tpm1.2/tpm-00.permall" } as const;

@@ -70,7 +70,7 @@ const REVIEWED: Readonly<Record<string, readonly [calls: number, why: string]>> 
   "storage/drivers/rbd/connections.ts": [4, "its own key files"],
   "storage/drivers/rbd/creator.ts": [1, "the image that it has just created, proven by its note"],
   "storage/drivers/rbd/trash.ts": [1, "the marked image, and only from RBD's trash"],
-  "storage/workshop.ts": [2, "its work directories"],
+  "storage/work_directories.ts": [2, "its work directories"],
   "vm/backups/backups.ts": [1, "an unfinished backup"],
   "vm/changes/disk_removal.ts": [1, "to the trash, after requireTakes"],
   "vm/changes/generations.ts": [1, "its own copies of state, to an entry that does not expire"],

@@ -15,7 +15,7 @@ import { listed } from "../../std/listed.ts";
 import { Mutex } from "../../std/mutex.ts";
 import { type DrainFile, withVms } from "./drain_file.ts";
 import { Evacuation, inOrder, isOff, waiting } from "./evacuation.ts";
-import { Homecoming } from "./homecoming.ts";
+import { Failback } from "./failback.ts";
 import { Job } from "./job.ts";
 import type { DrainedHost } from "./ports.ts";
 
@@ -179,7 +179,7 @@ export class Drains implements Disposable {
       const resumed = await this.#run(signal, file.drain, async (job) => {
         const failure = await job.attempt(ATTEMPTS, () => mark(undefined));
         if (failure !== undefined) throw new VirtxError("storage", `it is still in maintenance: ${failure}`);
-        await new Homecoming(job).run();
+        await new Failback(job).run();
       });
       await file.write({ ...resumed, phase: "resumed" });
     } else return;

@@ -40,7 +40,7 @@ import { Qcow2Reader, type ReadRange } from "../qcow2_reader.ts";
 import type { QemuImg } from "../qemu_img.ts";
 import { copyRanges } from "../range_copy.ts";
 import { storedVmdef } from "../stored_vmdef.ts";
-import { PRIVATE_FILE } from "../workshop.ts";
+import { PRIVATE_FILE } from "../work_directories.ts";
 
 export const MANIFEST = "backup.json", MANIFEST_MAX_BYTES = 1 << 20;
 /** Twice the largest UEFI variables. */

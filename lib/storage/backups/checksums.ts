@@ -8,7 +8,7 @@ import { createHash } from "node:crypto";
 import { VirtxError } from "../../model/error.ts";
 import { BLOCK_BYTES, blockSums, SUM_BYTES } from "../../posix/block_sums.ts";
 import type { Files } from "../../posix/files.ts";
-import { PRIVATE_FILE } from "../workshop.ts";
+import { PRIVATE_FILE } from "../work_directories.ts";
 
 const SUMS = ".sums";
 /** Blocks per storage call. Short calls can be cancelled, and do not make a slow pool look hung. */

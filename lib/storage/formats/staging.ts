@@ -12,12 +12,12 @@ import { refuse, Slice } from "./slice.ts";
 
 const READ_BYTES = 1 << 20, WRITE_BYTES = 4 << 20;
 
-/** See Workshop. */
+/** See WorkDirectories. */
 type Bench = AsyncDisposable & { file(name: string): Promise<string> };
 
 export interface StagingOptions {
   readonly tree: Tree;
-  readonly workshop: { open(): Promise<Bench> };
+  readonly workDirectories: { open(): Promise<Bench> };
   readonly room: { spareMiB(): Promise<number> };
   /** The most that temporary files may take. */
   readonly quotaMiB?: number | undefined;
@@ -98,7 +98,7 @@ export class Staging implements AsyncDisposable {
   }
 
   async scratch(name: string): Promise<Scratch> {
-    this.#bench ??= await this.#o.workshop.open();
+    this.#bench ??= await this.#o.workDirectories.open();
     const file = await this.#bench.file(crypto.randomUUID());
     let pieces: Uint8Array[] = [], start = 0, end = 0, size = 0, stored = 0;
     const flush = async () => {

@@ -35,7 +35,7 @@ import { TpmStates } from "../tpm_states.ts";
 import { Trash } from "../trash.ts";
 import { NO_VOLUME_POOLS, type VolumePoolRecords } from "../drivers/lvm/volume_pool_records.ts";
 import type { Volumes } from "../drivers/lvm/volumes.ts";
-import { Workshop } from "../workshop.ts";
+import { WorkDirectories } from "../work_directories.ts";
 
 export interface StorageOptions {
   readonly libc: Libc;
@@ -114,7 +114,7 @@ export class Storage {
   readonly arriving: ArrivingDisks;
   /** Their code is loaded by the first call. */
   readonly backups: () => Promise<BackupStore>;
-  readonly workshop: Workshop;
+  readonly workDirectories: WorkDirectories;
   readonly #tree: Tree;
   readonly #mount: Mounted;
   /** The deleted files. */
@@ -160,8 +160,8 @@ export class Storage {
       ),
       log: options.log,
     });
-    this.workshop = new Workshop(this.#tree, options.hostUuid);
-    const tools = { tree: this.#tree, room: this.room, qemuImg, workshop: this.workshop };
+    this.workDirectories = new WorkDirectories(this.#tree, options.hostUuid);
+    const tools = { tree: this.#tree, room: this.room, qemuImg, workDirectories: this.workDirectories };
     this.images = new ImageCatalogue({
       ...tools,
       trash: this.trash,

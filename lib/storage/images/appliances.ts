@@ -12,7 +12,7 @@ import { nameBelowRoot, splitName } from "../location.ts";
 import type { PoolRoom } from "../pool_room.ts";
 import type { QemuImg } from "../qemu_img.ts";
 import { filledUp, TAR_BLOCK, tarHeader } from "../formats/tar.ts";
-import { PRIVATE_FILE, type Workshop } from "../workshop.ts";
+import { PRIVATE_FILE, type WorkDirectories } from "../work_directories.ts";
 
 /** How much of a disk is written into an archive at a time. */
 const PIECE_BYTES = 4 << 20;
@@ -21,7 +21,7 @@ const PIECE_BYTES = 4 << 20;
 export interface AppliancesOptions {
   /** /vms/ds */
   readonly tree: Tree;
-  readonly workshop: Workshop;
+  readonly workDirectories: WorkDirectories;
   readonly room: Pick<PoolRoom, "spareMiB" | "poolOf">;
   readonly qemuImg: Pick<QemuImg, "convert">;
 }
@@ -68,11 +68,11 @@ export class Appliances {
    * @throws VirtxError conflict, no_space, cancelled
    */
   async write(path: string, { disks, cds, variables, describe, check, signal }: NewAppliance): Promise<void> {
-    const { tree, workshop, room, qemuImg } = this.#o;
+    const { tree, workDirectories, room, qemuImg } = this.#o;
     const { files } = tree;
     const name = nameBelowRoot(path);
     await this.requireFree(path);
-    await using bench = await workshop.open();
+    await using bench = await workDirectories.open();
     const made: { file: string; name: string; size: number; capacity?: number }[] = [];
     for (const [at, content] of disks.entries()) {
       const file = await bench.file(`disk${at}.vmdk`);

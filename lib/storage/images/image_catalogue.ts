@@ -34,7 +34,7 @@ import { nameBelowRoot, splitName } from "../location.ts";
 import type { PoolRoom } from "../pool_room.ts";
 import type { QemuImg } from "../qemu_img.ts";
 import type { Trash } from "../trash.ts";
-import { type Bench, PRIVATE_FILE, type Workshop } from "../workshop.ts";
+import { type Bench, PRIVATE_FILE, type WorkDirectories } from "../work_directories.ts";
 
 /** Below /vms/ds. Each image is a directory in it, with these two files. */
 const DIRECTORY = ".virtxd/images", DISK = "disk.qcow2", ORIGIN = "origin";
@@ -52,7 +52,7 @@ const DELETING = "deleting";
 export interface ImageCatalogueOptions {
   /** /vms/ds */
   readonly tree: Tree;
-  readonly workshop: Workshop;
+  readonly workDirectories: WorkDirectories;
   readonly room: Pick<PoolRoom, "spareMiB">;
   readonly trash: Pick<Trash, "bases">;
   readonly qemuImg: Pick<QemuImg, "convert">;
@@ -161,9 +161,9 @@ export class ImageCatalogue {
 
   /** Adds the template of a VM. The errors only give the reason. @throws VirtxError as {@link add} */
   async addTemplate(name: string, { def, disks, variables, check, signal }: TemplateParts): Promise<Image> {
-    const { tree: { files }, workshop, room, qemuImg } = this.#o;
+    const { tree: { files }, workDirectories, room, qemuImg } = this.#o;
     await this.requireFree(name);
-    await using made = await workshop.open();
+    await using made = await workDirectories.open();
     const references = disks.map((_, index) => index === 0 ? name : `${name}/${index}`);
     for (const [index, content] of disks.entries()) {
       const path = await made.file(imagePart(references[index] ?? "").file);
@@ -183,7 +183,7 @@ export class ImageCatalogue {
 
   /** @throws VirtxError duplicate, invalid, no_space, unreachable, cancelled, storage */
   async add({ name, from, checksum }: ImageAddOptions, addition: Addition = {}): Promise<Image> {
-    const { tree: { files }, workshop, room, qemuImg } = this.#o;
+    const { tree: { files }, workDirectories, room, qemuImg } = this.#o;
     return await onStorage(`Cannot add image "${name}" from ${withoutSecrets(from)}`, async () => {
       await this.requireFree(name);
       const { owner, quotaMiB = Infinity } = addition;
@@ -193,7 +193,7 @@ export class ImageCatalogue {
         this.#adding.add(owner);
         turn.defer(() => this.#adding.delete(owner));
       }
-      await using fetched = await workshop.open();
+      await using fetched = await workDirectories.open();
       const file = await this.#fetch(fetched, from, checksum, addition);
       await requireUnlocked(files, file);
       await using staging = await this.#staging(addition);
@@ -202,7 +202,7 @@ export class ImageCatalogue {
         await requireChecksum(checksum, (algorithm) => staging.digest([source], algorithm));
       }
       const content = await (await import("../formats/disks.ts")).onlyDiskIn(staging, source);
-      await using made = await workshop.open();
+      await using made = await workDirectories.open();
       const path = await made.file(content.isIso ? ISO : DISK);
       const maxMiB = Math.min(quotaMiB, await room.spareMiB());
       const requireQuota = async () => {
@@ -299,7 +299,7 @@ export class ImageCatalogue {
     usersOf: (paths: readonly string[]) => Promise<ReadonlyMap<string, string>>,
     { isDryRun }: Mode = {},
   ): Promise<void> {
-    const { tree, workshop, trash } = this.#o;
+    const { tree, workDirectories, trash } = this.#o;
     await onStorage(`Cannot delete image "${name}"`, async () => {
       if (await this.#iso(name)) {
         const [user] = (await usersOf([isoPath(name)])).values();
@@ -334,7 +334,7 @@ export class ImageCatalogue {
         throw error;
       }
       if (isDryRun) return;
-      await using bin = await workshop.open();
+      await using bin = await workDirectories.open();
       await tree.files.rename(directory, bin.directory);
       await tree.files.syncDirectory(tree.at(DIRECTORY));
     });

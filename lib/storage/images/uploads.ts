@@ -11,7 +11,7 @@ import { toMiB } from "../image.ts";
 import { IMAGE_DIRECTORY_MODE } from "../image_files.ts";
 import { nameBelowRoot } from "../location.ts";
 import type { PoolRoom } from "../pool_room.ts";
-import { PRIVATE_FILE } from "../workshop.ts";
+import { PRIVATE_FILE } from "../work_directories.ts";
 
 /** A folder of uploaded files. Sizes are the bytes that have arrived. */
 export interface Upload {

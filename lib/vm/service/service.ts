@@ -139,7 +139,7 @@ export function createVmService(options: VmServiceOptions): VmService {
     { name: "journal files", recover: () => journal.sweep() },
     { name: "expired uploads", recover: () => storage.images.uploads.sweep(), isOptional: true },
     ...options.hooks.recoverySteps,
-    { name: "unfinished files", recover: () => storage.workshop.sweep(), isOptional: true },
+    { name: "unfinished files", recover: () => storage.workDirectories.sweep(), isOptional: true },
     { name: "changes", recover: () => settlement.settleAll() },
     { name: "secrets of changes", recover: async () => await secrets.sweep(new Set(await openChanges())) },
     { name: "wipes", recover: () => wipes.recover() },

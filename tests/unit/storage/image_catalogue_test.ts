@@ -140,13 +140,13 @@ Deno.test("a download counts only with its checksum, and the secrets in its URL 
 
 Deno.test("what a crash has left is removed, but not the files of running tasks and of other hosts", async () => {
   await using shared = await SharedStorage.create();
-  const left = await (await shared.storage().workshop.open()).file("left");
-  const foreign = await (await shared.storage({ hostUuid: crypto.randomUUID() }).workshop.open()).file(
+  const left = await (await shared.storage().workDirectories.open()).file("left");
+  const foreign = await (await shared.storage({ hostUuid: crypto.randomUUID() }).workDirectories.open()).file(
     "foreign",
   );
-  const { workshop } = shared.storage();
-  const running = await (await workshop.open()).file("running");
-  await workshop.sweep();
+  const { workDirectories } = shared.storage();
+  const running = await (await workDirectories.open()).file("running");
+  await workDirectories.sweep();
   const files = await unfinished(shared);
   assert.deepEqual([left, foreign, running].map((path) => files.includes(path)), [false, true, true]);
 });

@@ -33,7 +33,7 @@ export type DrillsOptions =
     "hypervisor" | "monitor" | "storage" | "store" | "shared" | "vms" | "work" | "clock" | "log"
   >
   & {
-    readonly storage: Pick<Storage, "workshop">;
+    readonly storage: Pick<Storage, "workDirectories">;
     readonly inventory: Pick<Inventory, "host">;
   };
 
@@ -102,7 +102,7 @@ export class Drills implements DrillUseCases {
     const uuid = newDrillUuid(), { disks } = backup.manifest;
     for (const { path } of disks) await (await store.content(backup, path)).verify?.(signal);
     await using held = new AsyncDisposableStack();
-    const bench = held.use(await storage.workshop.open()),
+    const bench = held.use(await storage.workDirectories.open()),
       group = guestUser(await hypervisor.capabilities())?.gid;
     // The XML is checked with paths that a VM may have. The overlays replace them afterwards.
     const files = new Map<string, string>(), chains = new Map<string, readonly string[]>();

@@ -24,7 +24,7 @@ import type { DrillUseCases } from "./use_cases.ts";
 
 /** How long after a failure the next attempt comes, at most. */
 const RETRY_MS = 900_000;
-/** How many of a job's slots a waiting host tries at each look. */
+/** How many of a job's slots a waiting host tries at each pass. */
 const SLOT_TRIES = 4;
 
 /** Dependencies of {@link BackupSchedule}. */
@@ -41,15 +41,15 @@ export interface BackupScheduleOptions {
 export type { Track };
 
 /** A VM's rule, and before when nothing is due by that. */
-interface Quiet {
+interface Deferral {
   readonly rule: string;
   readonly until: number;
 }
 
 type PlanState = { -readonly [K in keyof PlanStatus]: PlanStatus[K] } & {
   readonly key: string;
-  /** The last look without this plan. A new VM has not missed the runs before that. */
-  joined: number;
+  /** The last pass without this plan. A new VM has not missed the runs before that. */
+  addedAt: number;
   /** When it last ran here. That makes no backup of an unchanged VM. */
   ran: number;
   /** The backup to upload next. */
@@ -67,9 +67,9 @@ type Kind = "backup" | "upload" | "verification" | "drill";
 export class BackupSchedule {
   readonly #o: BackupScheduleOptions;
   /** By kind and key, which is also the cause in Health. */
-  readonly #quiet = new Map<string, Quiet>();
+  readonly #deferrals = new Map<string, Deferral>();
   #plans = new Map<string, PlanState>();
-  #lastLook = 0;
+  #lastPass = 0;
   readonly #lanes = new KeyedMutex();
   readonly #vms = new KeyedMutex();
 
@@ -86,12 +86,12 @@ export class BackupSchedule {
    * so that a slow one delays no other.
    * @param plans all of this host
    */
-  async look(plans: readonly BackupPlan[], track: Track): Promise<void> {
+  async runDue(plans: readonly BackupPlan[], track: Track): Promise<void> {
     this.#plans = new Map(plans.map((plan) => {
       const key = keyOf(plan);
-      return [key, Object.assign(this.#plans.get(key) ?? { key, joined: this.#lastLook, ran: 0 }, plan)];
+      return [key, Object.assign(this.#plans.get(key) ?? { key, addedAt: this.#lastPass, ran: 0 }, plan)];
     }));
-    this.#lastLook = this.#o.clock();
+    this.#lastPass = this.#o.clock();
     this.#forget("backup", (key) => this.#plans.has(key));
     this.#forget("upload", (key) => this.#plans.get(key)?.pending !== undefined);
     const inLanes = (by: "name" | "target", run: (plans: readonly PlanState[]) => Promise<void>) =>
@@ -148,13 +148,15 @@ export class BackupSchedule {
     run: (vm: string, rule: Rule) => Promise<number>,
   ): Promise<void> {
     this.#forget(kind, (vm) => rules.has(vm));
-    for (const [vm, rule] of rules) await this.#unlessQuiet(kind, { key: vm, vm, rule }, () => run(vm, rule));
+    for (const [vm, rule] of rules) {
+      await this.#unlessDeferred(kind, { key: vm, vm, rule }, () => run(vm, rule));
+    }
   }
 
   #forget(kind: Kind, stays: (key: string) => boolean): void {
-    for (const cause of this.#quiet.keys()) {
+    for (const cause of this.#deferrals.keys()) {
       if (!cause.startsWith(`${kind} `) || stays(cause.slice(kind.length + 1))) continue;
-      this.#quiet.delete(cause);
+      this.#deferrals.delete(cause);
       this.#o.health?.clear(cause);
     }
   }
@@ -162,23 +164,23 @@ export class BackupSchedule {
   /**
    * Reports and retries a failure. @param run returns when it is due again, or undefined if it is still due
    */
-  async #unlessQuiet(
+  async #unlessDeferred(
     kind: Kind,
     { key, vm, rule }: { key: string; vm: string; rule: { everyMs?: number; name?: string } },
     run: () => Promise<number | undefined>,
   ): Promise<void> {
     const { clock, health, log } = this.#o, { everyMs = RETRY_MS, name: job } = rule;
-    const cause = `${kind} ${key}`, quiet = this.#quiet.get(cause), text = JSON.stringify(rule);
-    const leftMs = quiet?.rule === text ? quiet.until - clock() : 0;
+    const cause = `${kind} ${key}`, deferral = this.#deferrals.get(cause), text = JSON.stringify(rule);
+    const leftMs = deferral?.rule === text ? deferral.until - clock() : 0;
     if (leftMs > 0 && leftMs <= everyMs) return; // the clock may have been set back
     try {
       const until = await run();
       if (until === undefined) return;
-      this.#quiet.set(cause, { rule: text, until });
+      this.#deferrals.set(cause, { rule: text, until });
       health?.clear(cause);
     } catch (error) {
       if (isDefect(error)) throw error;
-      this.#quiet.set(cause, { rule: text, until: clock() + Math.min(RETRY_MS, everyMs) });
+      this.#deferrals.set(cause, { rule: text, until: clock() + Math.min(RETRY_MS, everyMs) });
       const reason = `a scheduled ${kind}${job ? ` of job "${job}"` : ""} has failed: ${errorMessage(error)}`;
       health?.report(cause, {
         code: kind === "upload" ? "backup_upload_failed" : "backup_failed",
@@ -194,12 +196,16 @@ export class BackupSchedule {
     const due: PlanState[] = [];
     for (const plan of plans) {
       const rule = JSON.stringify(plan.rule);
-      // A host may wait hours for a slot, and must not read all of its backups at each look.
+      // A host may wait hours for a slot, and must not read all of its backups at each pass.
       if (plan.stage === "slot" && plan.dueBy === rule) due.push(plan);
       else {
         plan.stage = undefined;
         plan.dueBy = rule;
-        await this.#unlessQuiet("backup", plan, async () => await this.#survey(plan) ?? void due.push(plan));
+        await this.#unlessDeferred(
+          "backup",
+          plan,
+          async () => await this.#refreshStatus(plan) ?? void due.push(plan),
+        );
       }
     }
     const job = due[0] && jobOf(due[0]);
@@ -209,12 +215,12 @@ export class BackupSchedule {
     await forEachConcurrently(job?.parallel ?? 1, due, (plan) =>
       this.#vms.run(plan.vm, async () => {
         if (this.#plans.get(plan.key) !== plan) return; // the VM or the job has gone meanwhile
-        await this.#unlessQuiet("backup", plan, async () => {
+        await this.#unlessDeferred("backup", plan, async () => {
           plan.stage = "running";
           await this.#backUp(plan, track).finally(() => plan.stage = undefined);
-          await this.#survey(plan); // the upload does not depend on pruning
+          await this.#refreshStatus(plan); // the upload does not depend on pruning
           await this.#prune(plan, track);
-          return await this.#survey(plan) ?? 0;
+          return await this.#refreshStatus(plan) ?? 0;
         });
       }));
   }
@@ -232,31 +238,31 @@ export class BackupSchedule {
     for (const plan of plans) {
       const { vm, key } = plan, target = jobOf(plan)?.target;
       if (!target || !plan.pending || this.#plans.get(key) !== plan) continue;
-      await this.#unlessQuiet("upload", plan, async () => {
+      await this.#unlessDeferred("upload", plan, async () => {
         const offsite = await this.#o.offsite();
         if (await offsite.targets.isInMaintenance(target)) return undefined;
-        await this.#survey(plan);
+        await this.#refreshStatus(plan);
         const name = plan.pending;
         if (name) await track("BackupUpload", vm, (control) => offsite.upload({ target, vm, name }, control));
-        await this.#survey(plan);
+        await this.#refreshStatus(plan);
         return 0;
       });
     }
   }
 
   /** Updates a plan's status from its pool. Returns when to look again, or undefined if a backup is due. */
-  async #survey(plan: PlanState): Promise<number | undefined> {
+  async #refreshStatus(plan: PlanState): Promise<number | undefined> {
     const { clock, offsite } = this.#o, { rule } = plan, target = jobOf(plan)?.target;
     plan.due ??= clock(); // so that the alert also fires if the pool cannot be read
     const { all, own, sound } = await this.#backupsOf(plan), now = clock();
     // A backup from the future, by a wrong clock, must not suspend the schedule.
     const horizon = now + ("everyMs" in rule ? rule.everyMs : RETRY_MS);
-    plan.joined = Math.min(plan.joined, now);
+    plan.addedAt = Math.min(plan.addedAt, now);
     const times = [plan.ran, own.at(-1)?.manifest.taken ?? 0];
     const last = Math.max(0, ...times.filter((time) => time < horizon));
     if ("everyMs" in rule) plan.due = last ? last + rule.everyMs : Math.min(plan.due, now);
     else {
-      const { nextRun } = await import("../../../model/storage/calendar.ts"), after = last || plan.joined;
+      const { nextRun } = await import("../../../model/storage/calendar.ts"), after = last || plan.addedAt;
       const next = nextRun(rule, Math.max(after, rule.since < horizon ? rule.since : 0));
       plan.due = rule.requested > after ? Math.min(next, rule.requested) : next;
     }

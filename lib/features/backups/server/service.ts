@@ -70,7 +70,7 @@ export class BackupService implements LazyBackups {
       plans.push(...vmsOfJob(inventory, rule, monitor.uuid).map(({ uuid }) => ({ vm: uuid, rule })));
     }
     if (plans.length + jobs.size > 0) this.#planner ??= await this.#schedule();
-    if (!work.isClosing) await this.#planner?.look(plans, track);
+    if (!work.isClosing) await this.#planner?.runDue(plans, track);
   }
 
   /**
@@ -93,7 +93,9 @@ export class BackupService implements LazyBackups {
   async maintainTargets(track: Track): Promise<void> {
     const { backupServices, work } = this.#o;
     this.#hadTargets ||= backupServices.backupTargets.cached.size > 0;
-    if (this.#hadTargets && !work.isClosing) await work.awaited((await this.offsite()).targets.look(track));
+    if (this.#hadTargets && !work.isClosing) {
+      await work.awaited((await this.offsite()).targets.maintain(track));
+    }
   }
 
   /** Verifies and tests the backups that are due. */

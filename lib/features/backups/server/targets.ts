@@ -280,7 +280,7 @@ export class Targets {
   }
 
   /** Does the daily maintenance of the targets that no other host has taken, and reports their problems. */
-  async look(track: Track): Promise<void> {
+  async maintain(track: Track): Promise<void> {
     const { backupTargets: { cached }, slots, clock, health, log } = this.#o;
     for (const name of this.#reported) {
       if (cached.has(name)) continue;

@@ -7,7 +7,7 @@ import { byName } from "../../../std/by_name.ts";
 import { Hosts } from "../model/decide/hosts.ts";
 import { byPriority } from "../model/decide/step.ts";
 import { Timers } from "../model/decide/timers.ts";
-import type { Sight } from "./observe/observer.ts";
+import type { ObservedState } from "./observe/observer.ts";
 import { type HaParts, hostName } from "./observe/parts.ts";
 import { Placers } from "./observe/placer.ts";
 import type { EvictionOrder } from "./use_cases.ts";
@@ -18,7 +18,7 @@ import type { EvictionOrder } from "./use_cases.ts";
  */
 export async function evict(
   parts: HaParts,
-  sight: Sight | undefined,
+  sight: ObservedState | undefined,
   { host, seconds, by }: EvictionOrder,
   { isDryRun }: Mode = {},
 ): Promise<readonly EvictedVm[]> {

@@ -10,7 +10,7 @@ import { INITIAL_STATE, type State } from "../model/decide/types.ts";
 import { BrokenMigrations } from "./execute/broken_migrations.ts";
 import { Executor } from "./execute/executor.ts";
 import { Upkeep } from "./execute/upkeep.ts";
-import { Observer, type Sight } from "./observe/observer.ts";
+import { type ObservedState, Observer } from "./observe/observer.ts";
 import type { HaParts } from "./observe/parts.ts";
 import { Report } from "./report.ts";
 
@@ -31,9 +31,9 @@ export class HaLoop implements Disposable {
   readonly #report: Report;
   readonly #rounds = new Coalescer<"all">(() => this.#round());
   #state: State = INITIAL_STATE;
-  #sight: Sight | undefined;
+  #sight: ObservedState | undefined;
   /** The last sight as a member of the lockspace. */
-  #clear: { readonly sight: Sight; readonly at: number } | undefined;
+  #clear: { readonly sight: ObservedState; readonly at: number } | undefined;
   #beat: Disposable | undefined;
   #wake: ReturnType<typeof setTimeout> | undefined;
   #isDisposed = false;
@@ -86,7 +86,7 @@ export class HaLoop implements Disposable {
   }
 
   /** Takes a new look at all records. */
-  async look(): Promise<Sight | undefined> {
+  async look(): Promise<ObservedState | undefined> {
     this.sweepSoon();
     await this.#rounds.run("all");
     return this.#sight;
@@ -126,7 +126,7 @@ export class HaLoop implements Disposable {
     }
   }
 
-  #step(sight: Sight, acting: ReadonlySet<string>): void {
+  #step(sight: ObservedState, acting: ReadonlySet<string>): void {
     const vms = sight.observation.vms.map((vm) => acting.has(vm.uuid) ? { ...vm, isBusy: true } : vm);
     const now = this.#now();
     const { state, actions } = step(this.#state, { ...sight.observation, vms }, now);

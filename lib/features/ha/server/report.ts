@@ -11,7 +11,7 @@ import {
 import { HA_HOST_STATES, HA_VM_STATES, type Verdict } from "../model/status.ts";
 import { deadAfterS } from "../../../model/lease.ts";
 import type { State } from "../model/decide/types.ts";
-import type { Sight } from "./observe/observer.ts";
+import type { ObservedState } from "./observe/observer.ts";
 import { type HaParts, hostName, tooOld, vmName } from "./observe/parts.ts";
 import { byName } from "../../../std/by_name.ts";
 
@@ -58,7 +58,7 @@ export class Report {
    * Takes the result of a step.
    * @param failure why this host could not start a VM
    */
-  take(sight: Sight, state: State, failure: (vm: string) => string | undefined): void {
+  take(sight: ObservedState, state: State, failure: (vm: string) => string | undefined): void {
     const { freeze, objection, observation: { timing, member } } = sight;
     const before = this.#status;
     const vms = [...this.#vms(sight, state, failure)].sort(byName);
@@ -76,7 +76,7 @@ export class Report {
   }
 
   *#vms(
-    { found, unreadable }: Sight,
+    { found, unreadable }: ObservedState,
     state: State,
     failure: (vm: string) => string | undefined,
   ): Generator<HaVmState> {

@@ -90,7 +90,7 @@ Deno.test("a cluster deletes only what it has written or adopted", async (t) => 
     assert.equal(await b.listed(), "01 other, 03 own");
     assert.equal(latestOffsite(await a.offsite.list(target))?.name, first);
     await assert.rejects(b.targets.forget(target, vm, first), new RegExp(`adopt far .* --writer ${writer}`));
-    await b.targets.look(track);
+    await b.targets.maintain(track);
     assert.match(b.problems(), /retention leaves backups alone.*1 of cluster/);
   });
 
@@ -105,7 +105,7 @@ Deno.test("a cluster deletes only what it has written or adopted", async (t) => 
   await step("an adoption covers what is there, and nothing later", async () => {
     await assert.rejects(b.targets.adopt(target, { writer: "typo" }), /no such backups/);
     assert.deepEqual(await b.targets.adopt(target, { writer }), { adopted: 1 });
-    await b.targets.look(track);
+    await b.targets.maintain(track);
     assert.equal(b.problems(), "");
     await a.upload(24);
     assert.equal(await b.prune(), 1);
@@ -128,7 +128,7 @@ Deno.test("snapshots of older versions are pruned only by the cluster that can v
   assert.deepEqual([await b.prune(), await b.listed()], [0, "01 other, 02 other"]);
 
   // The proof is recorded when the daemon first looks, and outlives the backup that gave it.
-  await a.targets.look(track);
+  await a.targets.maintain(track);
   await a.delete(second);
   await a.upload(24);
   assert.deepEqual([await a.prune(), await a.listed()], [2, "03 own"]);

@@ -13,7 +13,7 @@ import {
 } from "../../../../storage/backups/backup_store.ts";
 import { matchesChecksums } from "../../../../storage/backups/checksums.ts";
 import { makeForGuests } from "../../../../storage/image_files.ts";
-import { PRIVATE_FILE } from "../../../../storage/workshop.ts";
+import { PRIVATE_FILE } from "../../../../storage/work_directories.ts";
 
 /** Where restic restores backups before they move into their pool. A repository's content is untrusted. */
 export class Staging {

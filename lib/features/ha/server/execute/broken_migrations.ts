@@ -2,7 +2,7 @@
 import { movedTo } from "../../../../model/cluster/ha_record.ts";
 import type { Found, StoredHaRecord } from "../../../../registry/ha_records.ts";
 import type { State, VmView } from "../../model/decide/types.ts";
-import type { Sight } from "../observe/observer.ts";
+import type { ObservedState } from "../observe/observer.ts";
 import { type HaParts, hostName } from "../observe/parts.ts";
 import type { Executor } from "./executor.ts";
 
@@ -25,7 +25,7 @@ export class BrokenMigrations {
   }
 
   /** Begins what is due. @param now on the clock of the state */
-  follow({ found, observation }: Sight, state: State, now: number): void {
+  follow({ found, observation }: ObservedState, state: State, now: number): void {
     const { member, frozenUntil = -Infinity, vms, hosts } = observation;
     if (member === undefined || frozenUntil > now) return;
     const isDue = now - this.#lookedAt >= LOOK_MS;

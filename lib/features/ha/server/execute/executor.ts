@@ -7,7 +7,7 @@ import { newIdOfHost } from "../../../../model/cluster/host_id.ts";
 import type { Found, StoredHaRecord } from "../../../../registry/ha_records.ts";
 import { inBackground } from "../../../../std/background.ts";
 import type { Action, Change } from "../../model/decide/types.ts";
-import type { Sight } from "../observe/observer.ts";
+import type { ObservedState } from "../observe/observer.ts";
 import { type HaParts, hostName, vmName } from "../observe/parts.ts";
 
 /** The name of a restart among the operations, and who has asked for it. */
@@ -21,7 +21,7 @@ interface Task<Kind extends Action["kind"]> {
   readonly action: Extract<Action, { kind: Kind }>;
   readonly seen: Found<StoredHaRecord>;
   readonly before: StoredHaRecord;
-  readonly sight: Sight;
+  readonly sight: ObservedState;
 }
 
 /**
@@ -62,7 +62,7 @@ export class Executor {
   }
 
   /** Begins an action, unless one is under way for its VM. */
-  begin(action: Action, sight: Sight): void {
+  begin(action: Action, sight: ObservedState): void {
     const seen = sight.found.get(action.vm), before = seen?.value;
     if (seen === undefined || before === undefined) return;
     const task = { seen, before, sight };

@@ -2,7 +2,7 @@
 import { usesWatchdog } from "../../../../lease/watchdog.ts";
 import type { Found, StoredHaRecord } from "../../../../registry/ha_records.ts";
 import { unfitness } from "../observe/fitness.ts";
-import type { Sight } from "../observe/observer.ts";
+import type { ObservedState } from "../observe/observer.ts";
 import type { HaParts } from "../observe/parts.ts";
 import type { Executor } from "./executor.ts";
 
@@ -29,7 +29,7 @@ export class Upkeep {
   }
 
   /** Begins what is due. */
-  follow({ found, observation: { member } }: Sight): void {
+  follow({ found, observation: { member } }: ObservedState): void {
     const { self, monitor, inventory } = this.#o;
     if (member === undefined) return;
     for (const vm of this.#checked.keys()) if (!found.has(vm)) this.#checked.delete(vm);

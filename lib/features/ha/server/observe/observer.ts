@@ -35,7 +35,7 @@ const EVICTION_MS = 600_000;
 const NO_TIMING = { ioTimeoutS: 0, fireTimeoutS: 0 };
 
 /** An observation, with what the executor and people need beside it. */
-export interface Sight {
+export interface ObservedState {
   readonly observation: Observation;
   /** The records from which it was made, by VM. */
   readonly found: ReadonlyMap<string, Found<StoredHaRecord>>;
@@ -85,7 +85,7 @@ export class Observer {
   }
 
   /** Never fails but for a defect. What cannot be found out makes this host stop acting. */
-  async look(): Promise<Sight> {
+  async look(): Promise<ObservedState> {
     try {
       return await this.#look();
     } catch (error) {
@@ -96,7 +96,7 @@ export class Observer {
   }
 
   /** What is known without the storage and sanlock. */
-  blind(objection: string): Sight {
+  blind(objection: string): ObservedState {
     const found = new Map(this.#o.records.known);
     const vms = [...found].flatMap(([uuid, file]) => this.#unseen(uuid, file) ?? []);
     this.#guests.doubt();
@@ -111,7 +111,7 @@ export class Observer {
   }
 
   /** @param mayRepeat whether to look once more if a VM turns out to need a host, so that it is prepared */
-  async #look(mayRepeat = true): Promise<Sight> {
+  async #look(mayRepeat = true): Promise<ObservedState> {
     const { self, records, storage, restarts } = this.#o;
     const { leases } = storage;
     const refusal = await storage.refusal({ atGlance: true });

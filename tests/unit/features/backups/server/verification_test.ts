@@ -156,7 +156,7 @@ Deno.test("schedules keep the last good backup, replace a damaged one, and verif
   const damageLatest = async () => scene.flip((await store.list(vm)).at(-1)?.name ?? "", IMAGE, DATA);
   const backUp = async () => {
     now += 2 * DAY_MS;
-    await schedule.look([{ vm, rule: { everyMs: DAY_MS, keep: 1, pool: "/vms" } }], track);
+    await schedule.runDue([{ vm, rule: { everyMs: DAY_MS, keep: 1, pool: "/vms" } }], track);
     return await intact();
   };
   assert.deepEqual(await backUp(), [true]);

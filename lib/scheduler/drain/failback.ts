@@ -20,7 +20,7 @@ const SHUTDOWN_MS = 30_000;
  * Restores what was on a host before its drain: brings back the VMs that have moved, and starts those that
  * the drain has shut down. Each step first looks at what is true now, so a new process continues at any step.
  */
-export class Homecoming {
+export class Failback {
   readonly #job: Job;
   /** Each other host sends one VM at a time. */
   readonly #sources = new KeyedMutex();

@@ -15,8 +15,8 @@ import type { Storage } from "../storage/host/storage.ts";
 import type { TrashUseCases, VmUseCases } from "../vm/interfaces/use_cases.ts";
 import type { Workflow } from "../vm/interfaces/workflow.ts";
 
-/** Dependencies of {@link Landing}. */
-export interface LandingOptions {
+/** Dependencies of {@link AdmissionControl}. */
+export interface AdmissionControlOptions {
   readonly hostUuid: string;
   readonly inventory: Pick<Inventory, "host" | "hosts" | "vm" | "vms" | "claimsOf">;
   readonly hostSettings: Pick<HostSettingsRecords, "of" | "all">;
@@ -28,10 +28,10 @@ export interface LandingOptions {
  * Refuses what users would add to this host, or start here, against its maintenance or a hard rule of the VM.
  * Migrations are checked by their planner and their target.
  */
-export class Landing {
-  readonly #o: LandingOptions;
+export class AdmissionControl {
+  readonly #o: AdmissionControlOptions;
 
-  constructor(options: LandingOptions) {
+  constructor(options: AdmissionControlOptions) {
     this.#o = options;
   }
 

@@ -17,7 +17,7 @@ export interface Bench extends AsyncDisposable {
 }
 
 /** Gives tasks of this host their own directories, and removes those that a crash has left. */
-export class Workshop {
+export class WorkDirectories {
   readonly #tree: Tree;
   readonly #own: string;
   readonly #open = new Set<string>();
