@@ -70,6 +70,8 @@ export interface ApiOptions extends ServiceOptions, ClusterServices, StorageServ
   readonly scheduling?: SchedulingUseCases;
   /** Each adds the routes of a feature. */
   readonly features?: readonly ((api: RouteContext) => void)[];
+  /** The capabilities that the features declare. */
+  readonly capabilities?: readonly string[];
   readonly ports?: ApiPorts;
   /** Without it, data that has no VM is closed to scoped tokens. */
   readonly data?: StoredData;
@@ -138,6 +140,7 @@ export function createApp(o: ApiOptions): Api {
   const forwarder = new Forwarder({ inventory, others, unsure, timeoutsMs });
   const routing = new Routing({ hostUuid, forwarder, unsure });
   const vmHosts = new VmHosts({ inventory, hostUuid, vms, isSecured: o.access !== undefined });
+  const own = o.capabilities && ownCapabilities(o.capabilities, { isSecured: o.access !== undefined });
   const memberOf: MemberOf = (host) => {
     const peer = cluster?.member(host)?.peer;
     const version = host === hostUuid ? o.version : peer?.version;
