@@ -102,7 +102,7 @@ Deno.test("a change that has no dry run refuses the parameter, before anything i
     );
   // The others change nothing, or only the sender's own membership or session.
   assert.deepEqual(
-    changes.filter(({ tags }) => !tags?.includes("Between hosts")).map((one) => one.operationId),
+    changes.filter(({ tags }) => !tags?.includes("Between hosts")).map((one) => one.operationId).sort(),
     [
       "IscsiDiscover",
       "StorageCheck",
@@ -119,7 +119,7 @@ Deno.test("a change that has no dry run refuses the parameter, before anything i
       "FenceDeviceTest",
       "HostJoin",
       "HostCertificatesRenewExpired",
-    ],
+    ].sort(),
   );
   for (const { operationId, method, path, requestBody } of changes) {
     const url = `${path.replace(/\{\w+\}/, numberedUuid(1))}?dry_run=true`;
