@@ -23,16 +23,16 @@ const OWN_FILES =
 
 /** All other such calls: how many a file has, and why they lose nothing that a user wants. */
 const REVIEWED: Readonly<Record<string, readonly [calls: number, why: string]>> = {
-  "cli/run/backup/backup_files.ts": [1, "its own partial download"],
+  "features/backups/cli/backup_files.ts": [1, "its own partial download"],
   "cli/run/vm/vm_edit.ts": [1, "its own temporary file"],
   "host/pause_times.ts": [2, "its own record"],
   "host/serial_logs.ts": [3, "log rotation"],
   "libvirt/apparmor.ts": [1, "a profile that libvirt generates"],
   "libvirt/hypervisor.ts": [1, "the binding"],
   "libvirt/migration/remote.ts": [1, "the binding"],
-  "network/agent/agent.ts": [1, "its own socket"],
-  "network/agent/data_plane.ts": [2, "its own input for ip and nft"],
-  "network/agent/dnsmasq.ts": [2, "its own input for dnsmasq"],
+  "features/networks/server/agent/agent.ts": [1, "its own socket"],
+  "features/networks/server/agent/data_plane.ts": [2, "its own input for ip and nft"],
+  "features/networks/server/agent/dnsmasq.ts": [2, "its own input for dnsmasq"],
   "recovery/foreign_definitions.ts": [1, "its own record"],
   "recovery/preparation.ts": [3, "leases and HA records of a lost cluster"],
   "scheduler/drain/machine.ts": [1, "its own marker"],
@@ -54,8 +54,8 @@ const REVIEWED: Readonly<Record<string, readonly [calls: number, why: string]>> 
   "storage/pool_room.ts": [1, "purges the trash for a new disk, and says so"],
   "storage/pools.ts": [2, "its own records"],
   "storage/drivers/file/file_driver.ts": [1, "passes a removal to the trash"],
-  "storage/restic/restic.ts": [2, "its own key files"],
-  "storage/restic/staging.ts": [
+  "features/backups/server/restic/restic.ts": [2, "its own key files"],
+  "features/backups/server/restic/staging.ts": [
     4,
     "its own downloads and mark; a verified copy replaces the same, damaged backup",
   ],
@@ -71,7 +71,7 @@ const REVIEWED: Readonly<Record<string, readonly [calls: number, why: string]>> 
   "storage/drivers/rbd/creator.ts": [1, "the image that it has just created, proven by its note"],
   "storage/drivers/rbd/trash.ts": [1, "the marked image, and only from RBD's trash"],
   "storage/work_directories.ts": [2, "its work directories"],
-  "vm/backups/backups.ts": [1, "an unfinished backup"],
+  "features/backups/server/backups.ts": [1, "an unfinished backup"],
   "vm/changes/disk_removal.ts": [1, "to the trash, after requireTakes"],
   "vm/changes/generations.ts": [1, "its own copies of state, to an entry that does not expire"],
   "vm/changes/libvirt_step.ts": [1, "keeps TPM state and UEFI variables while disks may need them"],

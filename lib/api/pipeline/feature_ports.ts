@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import type { OwnerPolicy, HaEvent } from "../../model/cluster/ha.ts";
+import type { HaEvent, OwnerPolicy } from "../../model/cluster/ha.ts";
 
 /** Who may use a managed network. */
 export interface NetworkPermissions {

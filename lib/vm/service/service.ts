@@ -28,7 +28,6 @@ import type { LunGuests } from "../ownership/lun_guests.ts";
 import type { NameClaims } from "../ownership/name_claims.ts";
 import { recordedHost } from "../ownership/recorded_host.ts";
 import { disksOf } from "../ownership/registered_disks.ts";
-import type { RegistrySync } from "../ownership/registry_sync.ts";
 import type { VmHolders } from "../ownership/vm_holders.ts";
 import type { Restarts } from "../restarts.ts";
 import { isCheckpoint } from "../workflows/checkpoint.ts";
@@ -89,7 +88,7 @@ export interface VmService extends VmUseCases, MigrationTargetUseCases, AsyncDis
   ): Promise<unknown>;
   /** Writes what could not be written while the storage was away, and settles what is half done. */
   storageReturned(): void;
-  /** See {@link RegistrySync.signAgain}. */
+  /** See RegistrySync.signAgain. */
   signAgain(): Promise<readonly string[]>;
   /** Whether a change or a migration of the VM is still open on this host. */
   isOpen(vm: string): Promise<boolean>;

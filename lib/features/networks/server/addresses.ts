@@ -1,11 +1,16 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import * as z from "zod";
 import { VirtxError } from "../../../model/error.ts";
-import { BY_NAME, ClusterObjects, type ObjectKind, type ObjectStore } from "../../../registry/cluster_objects.ts";
+import {
+  BY_NAME,
+  ClusterObjects,
+  type ObjectKind,
+  type ObjectStore,
+} from "../../../registry/cluster_objects.ts";
 import { isSameData } from "../../../std/json.ts";
 import { KeyedMutex } from "../../../std/mutex.ts";
 import { Mac, type ManagedNic } from "../../../wire/nics.ts";
-import { type Network } from "../schema/networks.ts";
+import type { Network } from "../schema/networks.ts";
 import { fixedIndex, rangeOf, reservedIn } from "../model/addresses.ts";
 
 /** Addresses per object: 10,000 NICs are 40 objects for each host to follow. */

@@ -67,7 +67,10 @@ export class Networks implements ManagedNetworks, NetworkPermissions, AsyncDispo
     const network = await this.o.networks.of(name);
     if (!network) return undefined;
     const { isInRange } = await import("../model/addresses.ts");
-    return { users: network.users, allowsAddress: (address) => !network.range || isInRange(network, address) };
+    return {
+      users: network.users,
+      allowsAddress: (address) => !network.range || isInRange(network, address),
+    };
   }
 
   async assignments(vm: string): Promise<readonly Assignment[]> {

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import * as z from "zod";
-import { NetworkName, Mac } from "../../../wire/nics.ts";
+import { Mac, NetworkName } from "../../../wire/nics.ts";
 import { Address, GroupName, type Network, NetworkSchema, RuleSchema } from "../schema/networks.ts";
 import type { DataOf } from "../../../wire/zod.ts";
 
