@@ -7,16 +7,17 @@
  * tests/fixtures/promises.ts contains one promise of each kind that must be found. If one is not found, types
  * are missing and the check is useless, so it fails.
  */
-import { fileURLToPath } from "node:url";
-import ts from "typescript";
+import type * as ts from "typescript/ast";
 import config from "../deno.json" with { type: "json" };
 import { findDeadExports } from "./check/exports.ts";
-import { loadProgram } from "./check/program.ts";
-import { type Finding, findPromises, KINDS } from "./check/promises.ts";
+import { startCompiler } from "./check/compiler.ts";
+import { loadPrograms } from "./check/program.ts";
+import { type Finding, findPromises, KINDS, PromiseTypes } from "./check/promises.ts";
 import { layOutTypes } from "./check/types.ts";
+import { ROOT } from "./paths.ts";
 import { print } from "./progress.ts";
+import { readSourceTree } from "./test/source_tree.ts";
 
-const ROOT = fileURLToPath(new URL("..", import.meta.url)).replace(/\/$/, "");
 const FIXTURE = "tests/fixtures/promises.ts";
 /** Marks the lines of the fixture on which something must be found. */
 const MARK = "// must be found";
@@ -30,14 +31,6 @@ function lineOf(file: ts.SourceFile, node: ts.Node): number {
   return file.getLineAndCharacterOfPosition(node.getStart(file)).line + 1;
 }
 
-function describe({ file, start = 0, code, messageText }: ts.Diagnostic): string {
-  const message = `TS${code} ${ts.flattenDiagnosticMessageText(messageText, "\n")}`;
-  if (file === undefined) return message;
-  return `${file.fileName.slice(ROOT.length + 1)}:${
-    file.getLineAndCharacterOfPosition(start).line + 1
-  }: ${message}`;
-}
-
 /** Returns the problems of the check itself: kinds that it misses or does not cover. */
 function tryFixture(file: ts.SourceFile, findings: readonly Finding[]): string[] {
   const found = new Set(findings.map(({ node }) => lineOf(file, node)));
@@ -49,14 +42,19 @@ function tryFixture(file: ts.SourceFile, findings: readonly Finding[]): string[]
 }
 
 const types = await layOutTypes(ROOT);
-const programs = [false, true].map((isPage) => loadProgram(ROOT, types, { isPage }));
-const checked = programs.flatMap(({ checker, files }) => files.map((file) => ({ file, checker })));
+const tree = readSourceTree(ROOT);
+using compiler = startCompiler();
+const programs = loadPrograms(compiler, tree, types);
+const checked = programs.flatMap(({ checker, files }) => {
+  const promiseTypes = new PromiseTypes(compiler, checker);
+  return files.map((file) => ({ file, promiseTypes }));
+});
 const files = checked.map(({ file }) => file);
-const faults = ts.sortAndDeduplicateDiagnostics(programs.flatMap(({ errors }) => errors)).map(describe);
+const faults = [...new Set(programs.flatMap(({ errors }) => errors))];
 // Tests may start something and await it later: if it fails in the meantime, the test fails.
-faults.push(...checked.flatMap(({ file, checker }) => {
+faults.push(...checked.flatMap(({ file, promiseTypes }) => {
   const path = file.fileName.slice(ROOT.length + 1);
-  const findings = findPromises(file, checker);
+  const findings = findPromises(file, promiseTypes);
   if (path === FIXTURE) return tryFixture(file, findings);
   return findings.filter(({ kind }) => kind !== "late" || !path.startsWith("tests/"))
     .map((finding) => `${path}:${lineOf(file, finding.node)}: ${KINDS[finding.kind]}`);
@@ -67,9 +65,9 @@ for (const name of findDeadExports(files, ROOT)) {
   if (path === FIXTURE || path.endsWith(".gen.ts")) continue;
   faults.push(`${path}:${lineOf(file, name)}: nobody imports ${name.text}`);
 }
-for (const path of ts.sys.readDirectory(ROOT, [".ts", ".tsx", ".sh", ".c"], ["dist", ".lab"])) {
-  if (LICENCE.test(await Deno.readTextFile(path))) continue;
-  faults.push(`${path.slice(ROOT.length + 1)}: begins without its licence, as other files do`);
+for (const [path, text] of tree) {
+  if (!/\.(tsx?|sh|c)$/.test(path) || LICENCE.test(text)) continue;
+  faults.push(`${path}: begins without its licence, as other files do`);
 }
 for (const { fileName, text } of files) {
   for (const [index, line] of text.split("\n").entries()) {
@@ -81,4 +79,4 @@ for (const { fileName, text } of files) {
 }
 if (!files.some(({ fileName }) => fileName === `${ROOT}/${FIXTURE}`)) faults.push(`${FIXTURE} is missing`);
 for (const fault of faults) print(`${fault}\n`);
-if (faults.length > 0) Deno.exit(1);
+if (faults.length > 0) Deno.exitCode = 1;

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import ts from "typescript";
+import * as ts from "typescript/ast";
 import { importsOf } from "./imports.ts";
 
 /**
@@ -15,7 +15,8 @@ import { importsOf } from "./imports.ts";
 export function findDeadExports(files: readonly ts.SourceFile[], root: string): readonly ts.Identifier[] {
   const imported = new Map<string, Set<string>>(), tested = new Map<string, Set<string>>();
   for (const file of files) {
-    const words = wordsOf(file.text);
+    // The CLI calls `run` in the module that a command loads.
+    const words = [...wordsOf(file.text), ...file.text.includes("load: () => import(") ? ["run"] : []];
     const isTest = file.fileName.startsWith(`${root}/tests/`);
     for (const { path, names } of importsOf(file)) {
       const users = isTest && path.startsWith(`${root}/lib/`) ? tested : imported;
@@ -39,7 +40,7 @@ export function findDeadExports(files: readonly ts.SourceFile[], root: string): 
 /** Whether a file uses what it declares with this name. */
 function isUsedIn(node: ts.Node, name: ts.Identifier): boolean {
   if (ts.isIdentifier(node)) return node !== name && node.text === name.text;
-  return ts.forEachChild(node, (child) => isUsedIn(child, name)) ?? false;
+  return node.forEachChild((child) => isUsedIn(child, name)) ?? false;
 }
 
 function wordsOf(text: string): ReadonlySet<string> {
@@ -57,11 +58,11 @@ function exportedNames(statement: ts.Statement): readonly ts.Identifier[] {
     const elements = exportClause && ts.isNamedExports(exportClause) ? exportClause.elements : [];
     return elements.map(({ name }) => name).filter(ts.isIdentifier);
   }
-  const modifiers = ts.canHaveModifiers(statement) ? ts.getModifiers(statement) ?? [] : [];
+  const modifiers = statement.getModifiers() ?? [];
   const has = (kind: ts.SyntaxKind) => modifiers.some((modifier) => modifier.kind === kind);
   if (!has(ts.SyntaxKind.ExportKeyword) || has(ts.SyntaxKind.DefaultKeyword)) return [];
-  const declarations: readonly ts.NamedDeclaration[] = ts.isVariableStatement(statement)
+  const declarations: readonly (ts.Node & { readonly name?: ts.Node })[] = ts.isVariableStatement(statement)
     ? statement.declarationList.declarations
-    : [statement as ts.DeclarationStatement];
+    : [statement];
   return declarations.flatMap(({ name }) => name && ts.isIdentifier(name) ? name : []);
 }

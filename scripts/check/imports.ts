@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { dirname, resolve } from "node:path";
-import ts from "typescript";
+import * as ts from "typescript/ast";
 
 /** A file that another one imports. */
 export interface Import {
@@ -14,7 +14,9 @@ export interface Import {
 export function importsOf(file: ts.SourceFile): readonly Import[] {
   const imports: Import[] = [];
   const add = (specifier: ts.Node | undefined, names?: readonly string[]) => {
-    if (specifier === undefined || !ts.isStringLiteralLike(specifier) || !specifier.text.startsWith(".")) {
+    if (
+      specifier === undefined || !ts.isStringLiteralLikeNode(specifier) || !specifier.text.startsWith(".")
+    ) {
       return;
     }
     imports.push({ path: resolve(dirname(file.fileName), specifier.text), names });
@@ -26,7 +28,7 @@ export function importsOf(file: ts.SourceFile): readonly Import[] {
     else if (ts.isCallExpression(node) && node.expression.kind === ts.SyntaxKind.ImportKeyword) {
       add(node.arguments[0]);
     }
-    ts.forEachChild(node, visit);
+    node.forEachChild(visit);
   };
   visit(file);
   return imports;

@@ -1,5 +1,14 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import ts from "typescript";
+import * as ts from "typescript/ast";
+import {
+  type API,
+  type APIRequestGenerator,
+  type Checker,
+  IndexKind,
+  type Symbol as TypeScriptSymbol,
+  type Type,
+  TypeFlags,
+} from "typescript/sync";
 import { awaitedLater } from "../../lib/std/background.ts";
 
 /** The kinds of promises whose rejection may go unnoticed, with their descriptions. */
@@ -24,77 +33,101 @@ export interface Finding {
  *
  * Promises with `catch(f)` or `then(f, g)` count as handled.
  */
-export function findPromises(file: ts.SourceFile, checker: ts.TypeChecker): Finding[] {
-  const types = new PromiseTypes(checker);
+export function findPromises(file: ts.SourceFile, types: PromiseTypes): Finding[] {
+  const dropped: ts.Expression[] = [];
+  const passed: ts.Expression[] = [];
+  const stored: { value: ts.Expression; keeper: ts.Identifier; node: ts.Node }[] = [];
+  const beforeAwait: ts.Expression[] = [];
   const findings: Finding[] = [];
   const report = (node: ts.Node, kind: Finding["kind"]) => void findings.push({ node, kind });
 
   const visit = (node: ts.Node): void => {
     if (ts.isExpressionStatement(node) || ts.isVoidExpression(node)) {
-      for (const value of discarded(node.expression)) {
-        if (ts.isCallExpression(value) && types.isUnknown(value)) report(value, "unknown");
-        else if (types.areLost(value)) report(value, "floating");
-      }
+      dropped.push(...discarded(node.expression));
     }
-    if (ts.isExpression(node) && types.isAwaitedByNobody(node)) report(node, "unawaited");
-    if (ts.isClassLike(node)) {
+    if (ts.isExpression(node) && !isPlainData(node) && isPlaceForFunction(node)) passed.push(node);
+    if (ts.isClassLikeDeclaration(node)) {
       for (const member of types.asyncOverrides(node)) {
         report(member, "unawaited");
       }
     }
     for (const [value, keeper] of kept(node)) {
-      if (types.begins(value) && isLate(keeper, node, checker)) report(value, "late");
+      if (unhandledCalls(value).length > 0 && Iterator.from(following(node)).some(hasAwait)) {
+        stored.push({ value, keeper, node });
+      }
     }
-    for (const value of besideAwait(node)) if (types.begins(value)) report(value, "late");
-    ts.forEachChild(node, visit);
+    beforeAwait.push(...besideAwait(node));
+    node.forEachChild(visit);
   };
   visit(file);
-  return findings;
+  findings.push(...types.lost(dropped));
+  for (const value of types.awaitedByNobody(passed)) report(value, "unawaited");
+  const begun = types.beginning([...beforeAwait, ...stored.map(({ value }) => value)]);
+  for (const value of beforeAwait) if (begun.has(value)) report(value, "late");
+  for (const { value, keeper, node } of stored) {
+    if (begun.has(value) && isLate(keeper, node, types.checker)) report(value, "late");
+  }
+  return findings.sort((a, b) => a.node.pos - b.node.pos);
 }
 
-/** Detects promises with TypeScript's type information. */
-class PromiseTypes {
-  readonly #checker: ts.TypeChecker;
+/**
+ * Detects promises with TypeScript's type information. Each question is a round trip to the compiler's
+ * process, so the frequent ones are asked for a whole file at once, and answers about types are cached.
+ */
+export class PromiseTypes {
+  readonly checker: Checker;
+  readonly #compiler: API;
+  readonly #withPromises = new Map<Type, boolean>();
+  readonly #thenables = new Map<Type, boolean>();
+  readonly #results = new Map<Type, readonly Type[]>();
 
-  constructor(checker: ts.TypeChecker) {
-    this.#checker = checker;
+  constructor(compiler: API, checker: Checker) {
+    this.#compiler = compiler;
+    this.checker = checker;
   }
 
-  /** Whether the value is a promise, or an array of them, without a handler. */
-  areLost(value: ts.Expression): boolean {
-    return this.#hasPromises(this.#checker.getTypeAtLocation(value)) && !isHandled(value) &&
-      !ts.isBinaryExpression(value); // an assignment
-  }
-
-  isUnknown(value: ts.Expression): boolean {
-    return (this.#checker.getTypeAtLocation(value).flags & ts.TypeFlags.Any) !== 0;
-  }
-
-  /** Whether the expression starts one or more promises without a handler. */
-  begins(value: ts.Expression): boolean {
-    const made = bare(value);
-    if (ts.isArrayLiteralExpression(made) || ts.isObjectLiteralExpression(made)) {
-      return partsOf(made).some((part) => this.begins(part));
+  /** Finds the discarded values that are promises without a handler, arrays of them, or of unknown type. */
+  *lost(values: readonly ts.Expression[]): Iterable<Finding> {
+    const types = this.checker.getTypeAtLocation(values);
+    for (const [at, node] of values.entries()) {
+      const type = types[at];
+      if (type === undefined || ts.isCallExpression(node) && (type.flags & TypeFlags.Any) !== 0) {
+        yield { node, kind: "unknown" };
+      } else if (!isHandled(node) && this.#hasPromises(type)) {
+        yield { node, kind: "floating" };
+      }
     }
-    if (ts.isSpreadElement(made)) return this.begins(made.expression);
-    if (ts.isConditionalExpression(made)) return this.begins(made.whenTrue) || this.begins(made.whenFalse);
-    if (!ts.isCallExpression(made) && !ts.isNewExpression(made)) return false;
-    return !isHandled(made) && this.#hasPromises(this.#checker.getTypeAtLocation(made));
   }
 
-  #hasPromises(type: ts.Type): boolean {
-    if (this.#isThenable(type)) return true;
-    if (!this.#checker.isArrayLikeType(type)) return false;
-    const element = this.#checker.getIndexTypeOfType(type, ts.IndexKind.Number);
-    return element !== undefined && this.#isThenable(element);
+  /** Finds the expressions that start one or more promises without a handler. */
+  beginning(values: readonly ts.Expression[]): ReadonlySet<ts.Expression> {
+    const calls = values.flatMap((value) => unhandledCalls(value).map((call) => ({ value, call })));
+    const types = this.checker.getTypeAtLocation(calls.map(({ call }) => call));
+    return new Set(types.flatMap((type, at) => this.#hasPromises(type) ? calls[at]?.value ?? [] : []));
   }
 
-  /** Whether the value is a function that returns a promise, in a place where its result is discarded. */
-  isAwaitedByNobody(value: ts.Expression): boolean {
-    if (isPlainData(value) || !isPlaceForFunction(value)) return false;
-    const expected = this.#checker.getContextualType(value);
-    if (expected === undefined || !(losesPromises(value) || this.#returnsNothing(expected))) return false;
-    return this.#returnsPromise(this.#checker.getTypeAtLocation(value));
+  #hasPromises(type: Type): boolean {
+    return this.#withPromises.getOrInsertComputed(type, () => {
+      if (this.#isThenable(type)) return true;
+      if (!this.checker.isArrayLikeType(type)) return false;
+      const element = this.checker.getIndexTypeOfType(type, IndexKind.Number);
+      return element !== undefined && this.#isThenable(element);
+    });
+  }
+
+  /** Finds the functions that return a promise, in places where their result is discarded. */
+  awaitedByNobody(values: readonly ts.Expression[]): readonly ts.Expression[] {
+    const contexts = this.#compiler.batch(
+      ...values.map((value) => this.checker.getContextualType.gen(value)),
+    );
+    this.#fetchResults(contexts.filter((type) => type !== undefined));
+    const suspects = values.filter((value, at) => {
+      const expected = contexts[at];
+      return expected !== undefined && (losesPromises(value) || this.#returnsNothing(expected));
+    });
+    const types = this.checker.getTypeAtLocation(suspects);
+    this.#fetchResults(types);
+    return types.flatMap((type, at) => this.#returnsPromise(type) ? suspects[at] ?? [] : []);
   }
 
   /**
@@ -102,46 +135,82 @@ class PromiseTypes {
    */
   *asyncOverrides(node: ts.ClassLikeDeclaration): Iterable<ts.Node> {
     const bases = (node.heritageClauses ?? []).flatMap(({ types }) => types)
-      .map((base) => this.#checker.getTypeAtLocation(base));
+      .map((base) => this.checker.getTypeAtLocation(base));
+    if (bases.length === 0) return;
     for (const member of node.members) {
       if (!ts.isMethodDeclaration(member) || !ts.isIdentifier(member.name)) continue;
       const { text } = member.name;
-      if (!this.#returnsPromise(this.#checker.getTypeAtLocation(member))) continue;
+      if (!this.#returnsPromise(this.checker.getTypeAtLocation(member))) continue;
       for (const base of bases) {
         const symbol = base.getProperty(text);
-        if (symbol && this.#returnsNothing(this.#checker.getTypeOfSymbolAtLocation(symbol, node))) {
+        if (symbol && this.#returnsNothing(this.checker.getTypeOfSymbolAtLocation(symbol, node))) {
           yield member;
         }
       }
     }
   }
 
-  #isThenable(type: ts.Type): boolean {
-    return constituents(type).some((part) => {
-      const then = part.getProperty("then");
-      if (then === undefined) return false;
-      return this.#checker.getTypeOfSymbol(then).getCallSignatures().length > 0;
-    });
+  #isThenable(type: Type): boolean {
+    return constituents(type).some((part) =>
+      this.#thenables.getOrInsertComputed(part, () => {
+        if (isPrimitive(part)) return false;
+        const then = part.getProperty("then");
+        if (then === undefined) return false;
+        return this.checker.getTypeOfSymbol(then).getCallSignatures().length > 0;
+      })
+    );
   }
 
-  #returnsPromise(type: ts.Type): boolean {
+  #returnsPromise(type: Type): boolean {
     return this.#returned(type).some((returned) => this.#isThenable(returned));
   }
 
-  #returnsNothing(type: ts.Type): boolean {
+  #returnsNothing(type: Type): boolean {
     const returned = this.#returned(type);
-    return returned.some((each) => (each.flags & ts.TypeFlags.Void) !== 0) &&
+    return returned.some((each) => (each.flags & TypeFlags.Void) !== 0) &&
       !returned.some((each) => this.#isThenable(each));
   }
 
-  #returned(type: ts.Type): ts.Type[] {
-    const signatures = constituents(type).flatMap((part) => part.getCallSignatures());
-    return signatures.flatMap((signature) => constituents(this.#checker.getReturnTypeOfSignature(signature)));
+  #returned(type: Type): readonly Type[] {
+    if (!this.#results.has(type)) this.#fetchResults([type]);
+    return this.#results.get(type) ?? [];
+  }
+
+  #fetchResults(types: readonly Type[]): void {
+    const unknown = [...new Set(types)].filter((type) => !this.#results.has(type));
+    const results = this.#compiler.batch(...unknown.map(resultsOf));
+    for (const [at, type] of unknown.entries()) this.#results.set(type, results[at] ?? []);
   }
 }
 
-function constituents(type: ts.Type): readonly ts.Type[] {
-  return type.isUnion() ? type.types : [type];
+/** The requests, for a batch, that find what calls of a type can return. */
+function* resultsOf(type: Type): APIRequestGenerator<readonly Type[]> {
+  const results: Type[] = [];
+  for (const part of constituents(type).filter((part) => !isPrimitive(part))) {
+    for (const signature of yield* part.getCallSignatures.gen()) {
+      results.push(...constituents(yield* signature.getReturnType.gen()));
+    }
+  }
+  return results;
+}
+
+/** The calls without a handler whose results an expression may consist of. */
+function unhandledCalls(value: ts.Expression): readonly ts.Expression[] {
+  const made = bare(value);
+  if (ts.isArrayLiteralExpression(made) || ts.isObjectLiteralExpression(made)) {
+    return partsOf(made).flatMap(unhandledCalls);
+  }
+  if (ts.isSpreadElement(made)) return unhandledCalls(made.expression);
+  if (ts.isConditionalExpression(made)) return [made.whenTrue, made.whenFalse].flatMap(unhandledCalls);
+  return (ts.isCallExpression(made) || ts.isNewExpression(made)) && !isHandled(made) ? [made] : [];
+}
+
+function isPrimitive(type: Type): boolean {
+  return (type.flags & TypeFlags.Primitive) !== 0;
+}
+
+function constituents(type: Type): readonly Type[] {
+  return type.isUnionType() ? type.getTypes() : [type];
 }
 
 /** Yields the possible values of an expression whose result is discarded. */
@@ -188,7 +257,7 @@ function isHandled(value: ts.Expression): boolean {
 /** Whether the syntax alone shows that this is no function, which saves asking for types. */
 function isPlainData(value: ts.Expression): boolean {
   return ts.isLiteralExpression(value) || ts.isTemplateExpression(value) ||
-    ts.isArrayLiteralExpression(value) ||
+    ts.isArrayLiteralExpression(value) || ts.isBooleanLiteral(value) || ts.isPrefixUnaryExpression(value) ||
     (ts.isObjectLiteralExpression(value) && !value.properties.some(ts.isSpreadAssignment));
 }
 
@@ -198,6 +267,8 @@ function isPlaceForFunction(value: ts.Expression): boolean {
   if (ts.isCallExpression(parent) || ts.isNewExpression(parent)) {
     return parent.arguments?.includes(value) ?? false;
   }
+  // Nothing is expected of the value of a variable without a declared type.
+  if (ts.isVariableDeclaration(parent) && parent.type === undefined) return false;
   if (
     ts.isPropertyAssignment(parent) || ts.isVariableDeclaration(parent) || ts.isPropertyDeclaration(parent)
   ) {
@@ -260,7 +331,7 @@ const CALLING: ReadonlySet<string> = new Set([
 ]);
 
 /** Whether something else is awaited before the variable is used, in the order of the source. */
-function isLate(keeper: ts.Identifier, node: ts.Node, checker: ts.TypeChecker): boolean {
+function isLate(keeper: ts.Identifier, node: ts.Node, checker: Checker): boolean {
   const variable = checker.getSymbolAtLocation(keeper);
   const isUse = (other: ts.Node) =>
     ts.isIdentifier(other) && other.text === keeper.text && symbolOf(other, checker) === variable;
@@ -287,7 +358,7 @@ function* following(node: ts.Node): Iterable<ts.Node> {
   }
 }
 
-function symbolOf(node: ts.Identifier, checker: ts.TypeChecker): ts.Symbol | undefined {
+function symbolOf(node: ts.Identifier, checker: Checker): TypeScriptSymbol | undefined {
   if (ts.isShorthandPropertyAssignment(node.parent)) {
     return checker.getShorthandAssignmentValueSymbol(node.parent);
   }
@@ -305,12 +376,12 @@ function firstOf(
 ): "use" | "await" | undefined {
   if (isUse(node)) return "use";
   const within = inFunction || ts.isFunctionLike(node);
-  const below = ts.forEachChild(node, (child) => firstOf(child, isUse, within));
+  const below = node.forEachChild((child) => firstOf(child, isUse, within));
   return below ?? (isAwait(node) && !within ? "await" : undefined);
 }
 
 function hasAwait(node: ts.Node): boolean {
-  return !ts.isFunctionLike(node) && (isAwait(node) || (ts.forEachChild(node, hasAwait) ?? false));
+  return !ts.isFunctionLike(node) && (isAwait(node) || (node.forEachChild(hasAwait) ?? false));
 }
 
 function isAwait(node: ts.Node): boolean {

@@ -1,11 +1,12 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
-import ts from "typescript";
 import { findDeadExports } from "../../../scripts/check/exports.ts";
+import { startCompiler } from "../../../scripts/check/compiler.ts";
 
 function deadIn(sources: Readonly<Record<string, string>>): readonly string[] {
+  using compiler = startCompiler();
   const files = Object.entries(sources).map(([path, text]) =>
-    ts.createSourceFile(path, text, ts.ScriptTarget.ESNext, true)
+    compiler.createSourceFile(path, text).sourceFile
   );
   return findDeadExports(files, "").map(({ text }) => text);
 }
@@ -49,4 +50,11 @@ Deno.test("types may be exported for what else their file exports", () => {
     "/b.ts": 'import { make } from "./a.ts";',
   };
   assert.deepEqual(deadIn(sources), []);
+});
+
+Deno.test("a command uses the function run of the module that it loads", () => {
+  const list = 'const command = { load: () => import("./a.ts") };';
+  assert.deepEqual(deadIn({ "/a.ts": "export function run() {} export const b = 1;", "/list.ts": list }), [
+    "b",
+  ]);
 });
