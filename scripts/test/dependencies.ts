@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { dirname, resolve } from "node:path";
-import { featuresIn, featuresOfFile } from "./features.ts";
+import { featureDirectoryOf, featuresIn, featuresOfFile } from "./features.ts";
 import type { SourceTree } from "./source_tree.ts";
 
 /**
@@ -23,6 +23,7 @@ const FRESH_ROOT = "tests/fresh/support/fresh_root.ts";
 export class Dependencies {
   readonly #tree: SourceTree;
   readonly #references = new Map<string, readonly string[]>();
+  readonly #inputs = new Map<string, ReadonlySet<string>>();
   readonly #features = new Map<string, readonly RegExp[]>();
 
   constructor(tree: SourceTree) {
@@ -34,6 +35,10 @@ export class Dependencies {
    * outside tests/unit also depends on the executable, but not on the features that it does not use.
    */
   of(test: string): ReadonlySet<string> {
+    return this.#inputs.getOrInsertComputed(test, () => this.#findInputs(test));
+  }
+
+  #findInputs(test: string): ReadonlySet<string> {
     const isUnit = test.startsWith("tests/unit/");
     const reached = new Set([test, ...SETTINGS, ...isUnit ? [] : BUILT_FROM]);
     for (const path of reached) {
@@ -42,7 +47,9 @@ export class Dependencies {
     if (isUnit) return reached;
     const tests = [...reached].filter((path) => path.startsWith("tests/") && path.endsWith("_test.ts"));
     const used = featuresIn(tests.map((path) => `${path} ${this.#tree.get(path)}`).join("\n"));
+    const home = featureDirectoryOf(test);
     return new Set([...reached].filter((path) => {
+      if (home !== undefined && home === featureDirectoryOf(path)) return true;
       const features = this.#featuresOf(path);
       return features.length === 0 || features.some((feature) => used.includes(feature));
     }));
@@ -50,15 +57,14 @@ export class Dependencies {
 
   /** Whether a test depends on one of these files. A removed file counts as a change of its directory. */
   isAffected(test: string, changed: readonly string[]): boolean {
+    if (changed.length === 0) return false;
     const inputs = this.of(test);
     return changed.some((path) => inputs.has(path) || !this.#tree.has(path) && inputs.has(dirname(path)));
   }
 
-  /** The TypeScript files among these, and those that import one of them: where a change breaks types. */
-  withImporters(changed: readonly string[]): readonly string[] {
-    return [...this.#tree.keys()].filter(isTypeScript).filter((path) =>
-      changed.includes(path) || this.#referencesOf(path).some((reference) => changed.includes(reference))
-    );
+  /** Whether a test itself imports or names a file. */
+  names(test: string, path: string): boolean {
+    return this.#referencesOf(test).includes(path);
   }
 
   #featuresOf(path: string): readonly RegExp[] {

@@ -5,7 +5,7 @@
  * the core, on which every such test depends.
  */
 const FEATURES: readonly RegExp[] = [
-  words("backups?|restic|guestfs|offsite"),
+  words("backups?|restic|guestfs|offsite|restore[ds]?|drills?"),
   words("ceph|cephfs|rbd"),
   words("consoles?|screen|vnc"),
   words("docs|manual"),
@@ -25,7 +25,18 @@ const SHARED = /^lib\/(api\/pipeline|daemon|http|libvirt\/bindings|model|posix|s
 
 /** The features that a file belongs to. None if it is in the core, or no part of the product. */
 export function featuresOfFile(path: string): readonly RegExp[] {
-  return path.startsWith("lib/") && !SHARED.test(path) ? featuresIn(path) : [];
+  if (!path.startsWith("lib/") || SHARED.test(path)) return [];
+  if (featureDirectoryOf(path) === undefined) return featuresIn(path);
+  const [part, ...below] = path.split("/").slice(3);
+  if (part === "web") return featuresIn(`page ${path}`);
+  // Entry files run in every process. Models, commands and routes also serve others, such as `virtx apply`.
+  const isPrivate = part === "server" || part !== "model" && featuresIn(below.join("/")).length > 0;
+  return isPrivate ? featuresIn(path) : [];
+}
+
+/** NAME, for a file below lib/features/NAME or below the directories of its tests. */
+export function featureDirectoryOf(path: string): string | undefined {
+  return /^(?:lib|tests\/\w+)\/features\/([^/]+)\//.exec(path)?.[1];
 }
 
 function words(alternatives: string): RegExp {

@@ -1,5 +1,4 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { dirname } from "node:path";
 import { type Duration, durationOf, type Durations, total } from "./durations.ts";
 import { partition } from "./partition.ts";
 
@@ -28,11 +27,11 @@ const INSTALLING = /^tests\/(fresh\/.*|long\/(demo|distribution|host|packages|su
 
 /** Files that fail beside other work: they keep two cores busy, or have a limit for answer times. */
 const ALONE =
-  /^tests\/((campaign|debians|stock)\/.*|long\/(ceph_fence|kernel_hosts|nfs_hosts|crowd)_test\.ts)$/;
+  /^tests\/((campaign|debians|stock)\/.*|long\/(features\/ha\/ceph_fence|kernel_hosts|nfs_hosts|crowd)_test\.ts)$/;
 
 /** Directories of unit tests that are large, or that change or measure the process in which they run. */
 const APART =
-  /^tests\/unit\/(api|build|cli|cluster|daemon|ha|http|libvirt|network|posix|scripts|storage|vm)(?=\/)/;
+  /^tests\/unit\/(api|build|cli|cluster|daemon|features\/\w+|http|libvirt|posix|scripts|storage|vm)(?=\/)/;
 
 /** The other unit tests count as one directory: alone, most would take longer to load than to run. */
 const OTHER_UNIT_TESTS = "tests/unit/others";
@@ -58,7 +57,7 @@ export function testParts(
   const durationOfAll = (some: readonly string[]) => total(some.map((file) => durationOf(file, durations)));
   const groupOf = (file: string) => {
     if (file.startsWith("tests/unit/")) return APART.exec(file)?.[0] ?? OTHER_UNIT_TESTS;
-    return shareLabs.has(file) ? `${dirname(file)} (shared labs)` : file;
+    return shareLabs.has(file) ? "tests/lab (shared labs)" : file;
   };
   const groups = Map.groupBy(files.toSorted(), groupOf);
   return [...groups].flatMap(([path, group]) => {
@@ -90,9 +89,9 @@ export function checkStep(durations: Durations): Part {
   return step(CHECK, ["task", "--quiet", "check"], durations);
 }
 
-/** Checks only the types of some files, and of what they import. */
+/** Checks only the types of some files, and of what they import. Without files, it checks all. */
 export function typesStep(files: readonly string[], durations: Durations): Part {
-  return step("types", ["check", "--quiet", ...files], durations);
+  return step("types", ["run", "--allow-all", "scripts/check_types.ts", ...files], durations);
 }
 
 function step(name: string, command: readonly string[], durations: Durations): Part {

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
+import { testsOfChange } from "./changed.ts";
 import type { Dependencies } from "./dependencies.ts";
 import type { Durations } from "./durations.ts";
 import type { Options } from "./options.ts";
@@ -46,7 +47,7 @@ export function planRun(options: Options, facts: Facts): Plan {
     files = shards[options.shard.index - 1]?.flatMap((part) => part.files) ?? [];
   }
   if (options.shard || shardSeconds(all, durations) > SHARD_LIMIT_SECONDS) notes.push(advice(all, durations));
-  if (options.changed) files = files.filter((file) => dependencies.isAffected(file, changed));
+  if (options.changed) files = testsOfChange(files, changed, dependencies);
   if (options.resume) {
     const before = files.length;
     files = files.filter((file) => !facts.hasPassed(file));
@@ -72,8 +73,9 @@ function checksFor(options: Options, files: readonly string[], facts: Facts): re
   if (isSuite && !options.changed) {
     return (options.shard?.index ?? 1) === 1 ? [checkStep(facts.durations)] : [];
   }
-  const checked = options.changed ? facts.dependencies.withImporters(facts.changed) : files;
-  return checked.length > 0 ? [typesStep(checked, facts.durations)] : [];
+  // A change can break types in files that import it only indirectly.
+  if (options.changed) return facts.changed.length > 0 ? [typesStep([], facts.durations)] : [];
+  return files.length > 0 ? [typesStep(files, facts.durations)] : [];
 }
 
 function advice(parts: readonly Part[], durations: Durations): string {

@@ -11,8 +11,8 @@ export async function installFor(files: readonly string[], progress: Progress): 
   await ensurePackages(progress, [
     ...has(/^tests\/(debians|fresh|long|stock)\//) ? FRESH_ROOT_PACKAGES : ["git"],
     // Other long tests than those named after them use a browser or Ceph too.
-    ...has(/^tests\/(lab\/page_|long\/)/) ? BROWSER_PACKAGES : [],
-    ...has(/^tests\/(lab\/(ceph|rbd)|long\/)/) ? CEPH_PACKAGES : [],
+    ...has(/^tests\/(lab\/(.*\/)?page_|long\/)/) ? BROWSER_PACKAGES : [],
+    ...has(/^tests\/(lab\/(.*\/)?(ceph|rbd)|long\/)/) ? CEPH_PACKAGES : [],
   ]);
   if (has(/^tests\/long\/page_sso/)) await keycloakArchive(progress);
   await asRoot([]); // sudo asks now, rather than when all is built

@@ -253,13 +253,13 @@ cluster recertify => 0.fingerprint
 
 /** The checks of commands that need a special scene, and the file below tests/ that has it and runs them. */
 export const SCENE_CASES = {
-  "backup test": { file: "long/backup_drill_test.ts", checks: "0.backup 0.seconds" },
-  "backup screenshot": { file: "long/backup_drill_test.ts", checks: "0.file=web1.png" },
-  "backup files": { file: "long/backup_files_test.ts", checks: "0.name 0.type" },
+  "backup test": { file: "long/features/backups/backup_drill_test.ts", checks: "0.backup 0.seconds" },
+  "backup screenshot": { file: "long/features/backups/backup_drill_test.ts", checks: "0.file=web1.png" },
+  "backup files": { file: "long/features/backups/backup_files_test.ts", checks: "0.name 0.type" },
   "cluster secure": { file: "lab/readme_test.ts", checks: "0.result=secured" },
   "cluster reboot": { file: "long/drain_test.ts", checks: "0.name" },
-  "notify test": { file: "unit/problems/delivery_test.ts", checks: "0.name=ops 0.sender" },
-  "ha evict": { file: "long/ha_policies_test.ts", checks: "0.name=db1 0.refusal=" },
+  "notify test": { file: "unit/features/notifications/delivery_test.ts", checks: "0.name=ops 0.sender" },
+  "ha evict": { file: "long/features/ha/ha_policies_test.ts", checks: "0.name=db1 0.refusal=" },
   "storage delete": { file: "long/support/volume_steps.ts", checks: "0.name=/dev/virtxd.san/rest" },
   "storage iscsi login": { file: "long/support/lun_steps.ts", checks: "length=2 0.state=completed" },
   "storage iscsi rescan": { file: "long/support/lun_steps.ts", checks: "length=2 0.state=completed" },

@@ -66,8 +66,16 @@ Deno.test("a feature affects the tests of the executable that name it, and the c
   assert.deepEqual(names("lib/vm/backups/job.ts"), ["backups", "life", "all", "create"]);
   assert.deepEqual(names("lib/features/networks/web/firewalls.tsx"), ["page"]);
   assert.deepEqual(names("lib/vm/shared.ts"), ["backups", "life", "page", "all"]);
-  assert.deepEqual(new Dependencies(sources).withImporters(["lib/vm/backups/job.ts", "README.md"]), [
-    "lib/vm/backups/job.ts",
-    "lib/vm/create.ts",
-  ]);
+});
+
+Deno.test("a feature's entry files and model affect all tests, and all its files affect its own", () => {
+  const shared = ["ha/server.ts", "ha/model/ha.ts", "networks/cli/apply_rules.ts", "new/server/a.ts"];
+  const files = [...shared, "ha/server/loop.ts", "new/server/metrics.ts"].map((path) =>
+    `lib/features/${path}`
+  );
+  const tests = ["tests/long/features/new/a_test.ts", "tests/long/other_test.ts"];
+  const sources = new Map([...files, ...tests].map((path) => [path, ""]));
+  for (const path of shared) assert.deepEqual(testsOf([`lib/features/${path}`], sources), tests, path);
+  assert.deepEqual(testsOf(["lib/features/ha/server/loop.ts"], sources), []);
+  assert.deepEqual(testsOf(["lib/features/new/server/metrics.ts"], sources), tests.slice(0, 1));
 });

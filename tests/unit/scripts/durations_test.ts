@@ -36,7 +36,7 @@ Deno.test("a slow directory of unit tests is split by time, and only pieces that
 });
 
 Deno.test("small directories of unit tests share a process", () => {
-  const files = ["ha/a", "hash/a", "model/a", "top"].map((name) => `tests/unit/${name}_test.ts`);
+  const files = ["features/ha/a", "hash/a", "model/a", "top"].map((name) => `tests/unit/${name}_test.ts`);
   const durations = new Map(files.map((file) => [file, { wall: 1, cpu: 1 }]));
   const parts = testParts(files, durations, new Set());
   assert.deepEqual(parts.map(({ name, files, isLab }) => [name, files, isLab]), [

@@ -5,7 +5,7 @@ import { inputDigests, Passes } from "../../../scripts/test/passes.ts";
 import { readSourceTree } from "../../../scripts/test/source_tree.ts";
 import { TempDir } from "../../support/temp_dir.ts";
 
-const TESTS = ["tests/long/features/backups/backups_test.ts", "tests/long/features/ha/ha_test.ts"];
+const TESTS = ["tests/long/backups_test.ts", "tests/long/ha_test.ts"];
 
 Deno.test("a pass holds until something that the test depends on changes, or the test fails", async () => {
   await using dir = await TempDir.create();
@@ -30,7 +30,7 @@ Deno.test("a pass holds until something that the test depends on changes, or the
   assert.deepEqual(await holding(), [false, false]);
   assert.deepEqual(await holdingAfter(() => edit("dist/virtxd")), [true, true]);
   assert.deepEqual(await holding(["VIRTX_TEST_ROUNDS=1"]), [false, false]);
-  assert.deepEqual(await holdingAfter(() => edit("tests/long/features/backups/backups_test.ts")), [
+  assert.deepEqual(await holdingAfter(() => edit("tests/long/backups_test.ts")), [
     false,
     true,
   ]);

@@ -1,8 +1,10 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
 import { ROOT } from "../../../scripts/paths.ts";
+import { STRUCTURAL_TESTS, testsOfChange } from "../../../scripts/test/changed.ts";
 import { Dependencies } from "../../../scripts/test/dependencies.ts";
 import { readDurations } from "../../../scripts/test/durations.ts";
+import { featureDirectoryOf } from "../../../scripts/test/features.ts";
 import { parseOptions } from "../../../scripts/test/options.ts";
 import { type Facts, planRun } from "../../../scripts/test/plan.ts";
 import { expectedSeconds } from "../../../scripts/test/schedule.ts";
@@ -54,7 +56,34 @@ Deno.test("--changed runs and type-checks what a change affects", () => {
   const file = "tests/lab/metrics_test.ts";
   const { parts, files } = plan("lab --changed", { changed: [file] });
   assert.deepEqual(files, [file]);
-  assert.deepEqual(parts.find(({ name }) => name === "types")?.command, ["check", "--quiet", file]);
+  assert.deepEqual(parts.find(({ name }) => name === "types")?.command?.at(-1), "scripts/check_types.ts");
+});
+
+Deno.test("a change of a whole feature is type-checked and tested within five minutes on two cores", () => {
+  const features = Map.groupBy(tree.keys(), featureDirectoryOf);
+  features.delete(undefined);
+  assert.ok(features.has("backups"));
+  for (const [name, changed] of features) {
+    const { parts, steps, files } = plan("--changed", { changed });
+    const own = changed.filter((path) => /^tests\/(unit|lab)\/.*_test\.ts$/.test(path));
+    const ofSource = testsOfChange(files, changed.filter((path) => path.startsWith("lib/")), dependencies);
+    assert.deepEqual([...own, ...STRUCTURAL_TESTS].filter((test) => !ofSource.includes(test)), []);
+    assert.ok(steps.includes("types"));
+    const seconds = expectedSeconds(parts, 2);
+    assert.ok(seconds <= 5 * 60, `${name} takes ${seconds} s: move some of its tests to tests/long`);
+  }
+});
+
+Deno.test("only --changed narrows a feature down, and only for unit and lab tests", () => {
+  const changed = ["lib/features/ha/server.ts"];
+  const tests = ["tests/lab/metrics_test.ts", "tests/long/upgrade_test.ts"];
+  assert.deepEqual(testsOfChange(tests, changed, dependencies), tests.slice(1));
+  assert.deepEqual(testsOfChange(tests, [...changed, "lib/daemon/daemon.ts"], dependencies), tests);
+  assert.ok(tests.every((test) => dependencies.isAffected(test, changed)));
+});
+
+Deno.test("the test of fencing by Ceph has the machine to itself", () => {
+  assert.equal(plan("long/features/ha/ceph_fence_test.ts").parts.at(-1)?.exclusive, "alone");
 });
 
 Deno.test("wrong arguments are refused", () => {
