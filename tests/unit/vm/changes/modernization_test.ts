@@ -7,7 +7,7 @@ import { diskAt } from "../../../support/shared_storage.ts";
 import { VmHost } from "../../../support/vm_host.ts";
 import { SMALL_VMDEF } from "../../../support/vmdef_examples.ts";
 
-/** No such file exists, as with a VM that has never run. tests/long/features/ha/ha_policies_test.ts moves a real one. */
+/** No such file exists, as with a VM that has never run. ha_policies_test.ts moves a real one. */
 const LOCAL = `${LOCAL_VARIABLES_ROOT}/never-started_VARS.fd`;
 const TPM = "<tpm model='tpm-crb'><backend type='emulator' version='2.0'/></tpm>";
 

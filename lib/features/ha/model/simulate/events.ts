@@ -119,7 +119,7 @@ export class Events {
     this.#machines.declareDead(host, "administrator");
   }
 
-  /** The first host for which this one is isolated writes the requests, as lib/features/ha/server/evict.ts does. */
+  /** The first host for which this one is isolated writes the requests, as server/evict.ts does. */
   #evict(host: SimHost): void {
     const world = this.#world;
     const asker = world.hosts.find((other) =>

@@ -2,8 +2,8 @@
 import { deadAfterS, type LeaseHostState, type LeaseTiming } from "../../../../model/lease.ts";
 
 /**
- * A model of sanlock and its watchdog. tests/unit/features/ha/model/simulate/calibration_test.ts compares its times with
- * those that were measured. Times are seconds on the clock of the host.
+ * A model of sanlock and its watchdog. tests/unit/features/ha/model/simulate/calibration_test.ts compares
+ * its times with those that were measured. Times are seconds on the clock of the host.
  */
 
 /** The watchdog resets a host so long before its lease is dead. The least that was measured is 3.8 s. */
