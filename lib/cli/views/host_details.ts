@@ -48,7 +48,7 @@ export async function hostText(
         ...settingsLines(settings, now),
         ["Last seen", host.seen > 0 ? `${age(host.seen, now)} ago` : "-"],
         ...host.version !== "" ? [["Version", host.version] as const] : [],
-        ...host.capabilities?.length ? [["Capabilities", host.capabilities.join(", ")] as const] : [],
+        ...capabilityLines(host),
         ["CPUs", joined(cpuText(def.cpudef), def.cpuarch.vendor, def.cpuarch.arch)],
         ["System", `${def.osid} ${def.osv}`.trim()],
         ["Firmware", joined(def.sysinfo.version, def.sysinfo.date)],
@@ -100,6 +100,12 @@ export function hostRecord(host: HostDetails, vms: readonly VmItem[]): Readonly<
     seen: instantOrNull(host.seen),
     vms: vms.map(({ uuid, name, runstate }) => ({ uuid, name, state: runstateWord(runstate) })),
   };
+}
+
+/** Three to a line, so that they fit into 80 columns. */
+function capabilityLines({ capabilities = [] }: HostDetails): readonly (readonly [string, string])[] {
+  const lines = Map.groupBy(capabilities, (_, at) => Math.floor(at / 3));
+  return Array.from(lines, ([at, names]) => [at === 0 ? "Capabilities" : "", names.join(" ")]);
 }
 
 interface Use {

@@ -131,6 +131,16 @@ Deno.test("pools of files are shown with what is wrong, and the list of VMs says
   assert.match(vms.stdout, /\nweb1 +paused .* no space is left for \/vms\/ds\/web1\.raw\n$/);
 });
 
+Deno.test("host get shows the host's capabilities", async () => {
+  await using home = await TempDir.create();
+  await using cluster = await ApiCluster.start(1, () => ({ capabilities: ["ha", "sample"] }));
+  const virtx = clientOf(cluster.host(0).url, home.path);
+  const { stdout } = await virtx("host get virt1");
+  assert.match(stdout, /^Capabilities +ha host_watch ownership_records\n +sample$/m);
+  const { capabilities } = JSON.parse((await virtx("host get virt1 -o json")).stdout);
+  assert.deepEqual(capabilities, ["ha", "host_watch", "ownership_records", "sample"]);
+});
+
 Deno.test("the status of a cluster says what does not hold until all hosts are upgraded", async () => {
   await using home = await TempDir.create();
   await using keys = await AccessHosts.create();
