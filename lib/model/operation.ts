@@ -17,3 +17,29 @@ export interface Operation {
   /** Why it failed. For a migration that succeeded, the host it came from. Otherwise empty. */
   readonly msg: string;
 }
+
+/**
+ * The operations that can always be cancelled. Others finish soon or cannot be undone, so they can only be
+ * cancelled while they tell their progress: they wait for something, or wipe a LUN.
+ */
+export const CANCELLABLE: readonly string[] = [
+  "VmCreate",
+  "VmUpdate",
+  "VmRestore",
+  "BackupRestore",
+  "VmMigrate",
+  "StorageWipe",
+  "ImageAdd",
+  "VmImportOva",
+  "VmExportOva",
+  "BackupUpload",
+  "BackupFetch",
+  "BackupTargetCheck",
+  "VmBackup",
+  "BackupVerify",
+  "BackupTest",
+  "VmTemplate",
+  "VmSparsify",
+  "SnapshotDelete",
+  "VmBatch",
+];

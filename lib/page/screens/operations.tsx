@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { useState } from "preact/hooks";
 import { elapsed } from "../../cli/output/human.ts";
+import { CANCELLABLE } from "../../model/operation.ts";
 import { messageOf, request } from "../live/api.ts";
 import { parameter, setParameter } from "../live/location.ts";
 import type { Operation } from "../live/messages.ts";
@@ -20,9 +21,6 @@ import {
 const STATES = ["", "running", "failed", "completed"];
 /** How many are shown at first, and how many more by each click. */
 const PAGE = 50;
-/** Those that can be cancelled at some point. */
-const CANCELLABLE =
-  /^(VmMigrate|VmCreate|VmUpdate|VmRestore|VmBoot|VmRestart|VmBatch|VmBackup|Backup\w+|ImageAdd|StorageWipe)$/;
 
 /** What was done in the cluster, and by whom. */
 export function OperationsScreen() {
@@ -110,7 +108,7 @@ function Row({ operation }: { readonly operation: Operation }) {
   const { id, op, vm, host, by, started, ended, error, warning, progress } = operation;
   const { user } = cluster.link;
   const canCancel = cluster.isLive && cluster.may("operator") && cluster.isUnderWay(operation) &&
-    (CANCELLABLE.test(op) || !!progress?.waitsfor) && (!user?.scope || by === user.name);
+    (CANCELLABLE.includes(op) || progress !== undefined) && (!user?.scope || by === user.name);
   const cancel = () =>
     void request("DELETE /operations/{uuid}", { uuid: id }).catch((error) => tell("bad", messageOf(error)));
   const remark = error?.detail ?? warning ?? progress?.waitsfor;

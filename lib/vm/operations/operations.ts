@@ -5,6 +5,7 @@ import { inBackground } from "../../std/background.ts";
 import { workingFor } from "../../std/notices.ts";
 import { isDefect, logFailure } from "../../diagnostics/defect.ts";
 import { VirtxError } from "../../model/error.ts";
+import { CANCELLABLE } from "../../model/operation.ts";
 import type { Logger } from "../../diagnostics/log.ts";
 import { settlesWithin } from "../../std/timeout.ts";
 import {
@@ -31,32 +32,6 @@ const KEPT_MS = 24 * 60 * 60 * 1000;
 const KEPT_MAX = 10_000;
 /** How long a cancellation waits for the operation to end. */
 const CANCEL_TIMEOUT_MS = 30_000;
-
-/**
- * The operations that can always be cancelled. Others finish soon or cannot be undone, so they can only be
- * cancelled while they tell their progress: they wait for something, or wipe a LUN.
- */
-const CANCELLABLE: readonly string[] = [
-  "VmCreate",
-  "VmUpdate",
-  "VmRestore",
-  "BackupRestore",
-  "VmMigrate",
-  "StorageWipe",
-  "ImageAdd",
-  "VmImportOva",
-  "VmExportOva",
-  "BackupUpload",
-  "BackupFetch",
-  "BackupTargetCheck",
-  "VmBackup",
-  "BackupVerify",
-  "BackupTest",
-  "VmTemplate",
-  "VmSparsify",
-  "SnapshotDelete",
-  "VmBatch",
-];
 
 /** What is known of an operation when it begins. */
 export interface OperationStart {
