@@ -190,7 +190,10 @@ export const CustomField = z.strictObject({
 
 /** A definition in a request. Missing fields get their defaults, and so do those that Go writes as null. */
 export const VmdefSchema = z.strictObject({
-  name: text(`Name; need not be unique. ${newText(NAME_MAX)}`).openapi({ minLength: 1, example: "web1" }),
+  name: text(`Name; duplicates are refused by default. ${newText(NAME_MAX)}`).openapi({
+    minLength: 1,
+    example: "web1",
+  }),
   cpudef: Cpudef,
   memory: z.strictObject({
     total: int32("MiB", MEMORY_MAX_MIB, 1),
