@@ -19,24 +19,36 @@ export async function guestIfKnown(cluster: Cluster, vm: string): Promise<GuestI
 /**
  * The addresses of the running ones among these VMs, by UUID. Each of their hosts is asked once.
  * @param unknown is told of a host that does not answer
+ * @param deadline when to stop asking, by performance.now()
  */
 export async function addressesOf(
   cluster: Cluster,
   vms: readonly VmItem[],
   unknown: (host: string, why: string) => void,
+  deadline?: number,
 ): Promise<ReadonlyMap<string, readonly string[]>> {
   const running = vms.filter(({ runstate }) => runstate === Runstate.running);
   const found = new Map<string, readonly string[]>();
   await forEachConcurrently(HOSTS_AT_ONCE, Map.groupBy(running, ({ host }) => host), async ([host, own]) => {
+    const limit = deadline === undefined ? undefined : { timeoutMs: Math.ceil(deadline - performance.now()) };
+    if (limit && limit.timeoutMs <= 0) return;
     try {
-      const { items } = await cluster.call("GET /hosts/{uuid}/addresses", { uuid: host });
+      const { items } = await cluster.call("GET /hosts/{uuid}/addresses", { uuid: host, ...limit });
       for (const { uuid, addresses } of items) {
         if (own.some((vm) => vm.uuid === uuid)) found.set(uuid, addresses);
       }
     } catch (error) {
-      if (!(error instanceof VirtxError) || error.kind === "internal") throw error;
+      if (!(error instanceof VirtxError) || (error.kind === "internal" && !limit)) throw error;
       unknown(host, error.message);
     }
   });
   return found;
+}
+
+/** The same for a list that must not wait for slow hosts. Their addresses are left out. */
+export function addressesIfKnown(
+  cluster: Cluster,
+  vms: readonly VmItem[],
+): Promise<ReadonlyMap<string, readonly string[]>> {
+  return addressesOf(cluster, vms, () => {}, performance.now() + AGENT_MS);
 }

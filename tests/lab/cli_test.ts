@@ -54,8 +54,8 @@ Deno.test("the command line shows a cluster to a person", async (t) => {
   await step("a newcomer creates, starts, watches, migrates and deletes a VM", async () => {
     await using terminal = await openTerminal(desk);
     const does = (line: string, pattern: RegExp) => enter(terminal, line, pattern);
-    const create = "virtx vm create --name web2 --memory 256MiB --disk size=64MiB --net bridge=br0";
-    const [help] = await does("virtx --help | head -n 24", /FIRST STEPS[^]*\[0\] \$ $/m);
+    const create = "virtx vm create web2 --memory 256MiB --disk size=64MiB --net bridge=br0";
+    const [help] = await does("virtx help all | head -n 24", /FIRST STEPS[^]*\[0\] \$ $/m);
     for (
       const line of [
         create,

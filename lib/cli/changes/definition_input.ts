@@ -179,7 +179,7 @@ export async function definitionReader(
   const isOld = isCompat(input, "0.1", "0.2");
   const text = await readText(path, {
     isLossy: isOld,
-    hint: /[./]/.test(path) ? "" : `; a VM of that name is made by --name ${path}`,
+    hint: /[./]/.test(path) || input.flag("name") ? "" : ` (did you mean --name ${path}?)`,
   });
   const library = libraryOf(context);
   return (options) =>

@@ -1,9 +1,10 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
+import { Runstate } from "../../model/enums.ts";
 import { VirtxError } from "../../model/error.ts";
-import { didYouMean } from "../../model/suggest.ts";
+import { suggest } from "../../model/suggest.ts";
 import { RUNSTATE_SYNONYMS, runstateQuery } from "../core/runstates.ts";
 
-/** The keys of a selector beside custom.<name>. They are filters of `vm list`. */
+/** The keys of a selector that are not tags. They are filters of `vm list`. */
 const KEYS = ["name", "host", "state", "laststate", "vlanid"] as const;
 
 /** The API's names of the keys for states. They are accepted as keys, too. */
@@ -19,7 +20,7 @@ export function isSelectorKey(key: string): boolean {
 }
 
 /**
- * The query for "state=running,name=web,custom.owner=me". A filter that the query cannot have beside another
+ * The query for "state=running,name=web,owner=me". A filter that the query cannot have beside another
  * one is refused: without it, the command would change more VMs than are meant. The search of
  * the page has the same filters.
  * @param subject what messages call the selector
@@ -40,24 +41,35 @@ export function parseSelector(
     const key = part.slice(0, equals).trim();
     const value = part.slice(equals + 1).trim();
     const stateKey = STATE_KEYS.get(key);
-    if (equals < 1 || value === "") {
+    if (equals < 1 || key === "" || value === "") {
       throw new VirtxError("invalid", `${subject} must be key=value,…, and ${JSON.stringify(part)} is not`);
     }
-    if (key.startsWith("custom.")) {
-      add("custom.name", "custom field", key.slice("custom.".length));
+    if (key.startsWith("custom.") || !isSelectorKey(key)) {
+      refuseMistypedKey(key, value, subject);
+      add("custom.name", "custom field", key.replace(/^custom\./, ""));
       add("custom.value", "custom field", value);
     } else if (key === "host") add(key, key, hostNamed(value));
     else if (stateKey !== undefined) {
       add(stateKey, stateKey.replace("run", ""), runstateQuery(RUNSTATE_SYNONYMS.get(value) ?? value) ?? "");
-    } else if (KEYS.some((known) => known === key)) add(key, key, value);
-    else {
-      throw new VirtxError(
-        "invalid",
-        `${subject} has no key ${JSON.stringify(key)}${didYouMean(key, KEYS)}; there are ${
-          KEYS.join(", ")
-        }, custom.<name>`,
-      );
-    }
+    } else add(key, key, value);
   }
   return query;
+}
+
+/** As tags, "stat=running" and "env!=prod" would silently match nothing. "stage=prod" is a tag. */
+function refuseMistypedKey(key: string, value: string, subject: string): void {
+  if (key.startsWith("custom.")) return;
+  if (/[!<>~]$/.test(key) || value.startsWith("=")) {
+    throw new VirtxError(
+      "invalid",
+      `${subject} only supports key=value, not ${JSON.stringify(`${key}=${value}`)}`,
+    );
+  }
+  const meant = suggest(key.toLowerCase(), KEYS);
+  const isState = Object.hasOwn(Runstate, value) || RUNSTATE_SYNONYMS.has(value);
+  if (meant === undefined || (STATE_KEYS.has(meant) && !isState)) return;
+  throw new VirtxError(
+    "invalid",
+    `${subject} has no key ${JSON.stringify(key)} (did you mean "${meant}"?); for a tag, write custom.${key}`,
+  );
 }

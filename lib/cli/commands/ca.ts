@@ -4,6 +4,7 @@ import type { Command } from "../core/command.ts";
 export const CA_COMMANDS: readonly Command[] = [
   {
     path: ["ca", "status"],
+    synonyms: ["ca get"],
     summary: "Show the CA's holders, expiry and backup",
     description: "Works on any host of a secure cluster, also while no holder is up.",
     examples: [{ command: "virtx ca status", summary: "Who can sign, and for how long" }],
@@ -11,6 +12,7 @@ export const CA_COMMANDS: readonly Command[] = [
   },
   {
     path: ["ca", "set"],
+    synonyms: ["ca update"],
     summary: "Choose the hosts that hold the CA key",
     description:
       "Any one holder can change tokens and secrets, admit and remove hosts, and renew certificates. " +

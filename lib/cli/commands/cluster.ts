@@ -5,6 +5,7 @@ import { YES_FLAG } from "./common.ts";
 export const CLUSTER_COMMANDS: readonly Command[] = [
   {
     path: ["cluster", "status"],
+    everyday: true,
     summary: "Show a summary of the cluster's health",
     description:
       "Shows hosts and VMs by state, free capacity, running operations, problems, and hosts with an " +

@@ -40,7 +40,7 @@ export const SELECTOR_FLAG: Flag = {
   short: "l",
   value: "<filters>",
   repeat: true,
-  summary: "Every VM that matches all of: custom.tier=web,state=running,host=virt1,name=<part of the name>",
+  summary: "Every VM that matches all of: <tag>=<value>,state=running,host=virt1,name=<part of the name>",
 };
 
 export const EXCLUDE_FLAG: Flag = {

@@ -19,6 +19,12 @@ export const CONFIG_COMMANDS: readonly Command[] = [
   },
   {
     path: ["config", "set"],
+    derives: {
+      verbs: ["create", "update"],
+      what: "profile",
+      missing: "not_found",
+      loadList: async () => ({ run: (await import("../run/config_show.ts")).list }),
+    },
     summary: "Create or change a profile",
     arguments: [
       { name: "profile", summary: "Its name", kind: "word" },
@@ -195,11 +201,11 @@ export const generalCommands = (features: readonly CliFeature[]): readonly Comma
     path: ["help"],
     summary: "Print help about all commands, or about one",
     arguments: [
-      { name: "command", summary: "The command", kind: "word", many: true, optional: true },
+      { name: "command", summary: "A command, a group, or all", kind: "word", many: true, optional: true },
     ],
     flags: [{ name: "markdown", summary: "Print a reference of all commands" }],
     examples: [
-      { command: "virtx help", summary: "All commands" },
+      { command: "virtx help all", summary: "All commands" },
       { command: "virtx help vm list", summary: "Help about a command" },
     ],
     load: () => import("../run/help.ts"),

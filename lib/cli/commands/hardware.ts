@@ -58,6 +58,12 @@ const NAME = { name: "name", summary: "The name that VMs refer to", kind: "word"
 export const MAPPING_COMMANDS: readonly Command[] = [
   {
     path: ["host", "mapping", "set"],
+    derives: {
+      verbs: ["create", "update", "get"],
+      what: "resource mapping",
+      missing: "not_found",
+      keyLength: 2,
+    },
     summary: "Map a host device or directory for passthrough",
     description:
       "A VM asks for it by vm create --map. It can then start on each host with a mapping of that name, and " +

@@ -6,6 +6,7 @@ import { MAPPING_COMMANDS } from "./hardware.ts";
 export const HOST_COMMANDS: readonly Command[] = [
   {
     path: ["host", "list"],
+    everyday: true,
     summary: "List the hosts of the cluster",
     flags: [
       { name: "name", short: "n", value: "<text>", summary: "Only hosts with this in their name" },
@@ -74,6 +75,7 @@ export const HOST_COMMANDS: readonly Command[] = [
   },
   {
     path: ["host", "invite"],
+    synonyms: ["host create"],
     summary: "Invite a host to a secure cluster",
     description:
       "Prints the join command for the new host. It is single-use and valid for 15 minutes. A CA holder " +

@@ -13,6 +13,7 @@ export const IMAGE_COMMANDS: readonly Command[] = [
   },
   {
     path: ["image", "add"],
+    derives: { verbs: ["get"], what: "image", missing: "no_such_image" },
     synonyms: ["image import"],
     summary: "Add an image from a URL or a file",
     description:
@@ -51,6 +52,7 @@ export const IMAGE_COMMANDS: readonly Command[] = [
   },
   {
     path: ["image", "delete"],
+    destroys: "the image",
     synonyms: ["image remove"],
     summary: "Delete an image permanently",
     description:

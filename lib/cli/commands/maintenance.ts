@@ -33,6 +33,7 @@ const NO_WAIT: Flag = { name: "no-wait", summary: "Return once it has started" }
 export const HOST_MAINTENANCE_COMMANDS: readonly Command[] = [
   {
     path: ["host", "set"],
+    synonyms: ["host update"],
     summary: "Set the tags, failure domain or migration address of a host",
     description:
       "A VM with the custom field virtx.host-tags only goes to hosts with all of those tags. The VMs " +

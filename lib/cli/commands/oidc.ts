@@ -48,6 +48,13 @@ export const OIDC_COMMANDS: readonly Command[] = [
   },
   {
     path: ["oidc", "group", "set"],
+    derives: {
+      verbs: ["create", "update", "get", "list"],
+      what: "scoped group",
+      missing: "not_found",
+      replaces: true,
+      loadList: async () => ({ run: (await import("../run/access/oidc_group.ts")).list }),
+    },
     summary: "Give a group a scope and quotas, as a token has them",
     description: "Users get their highest role. For that role, no scope wins over a scope, and otherwise " +
       "the first of their groups by name counts.",

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { PRESET_FLAGS } from "../../model/definition/defaults.ts";
+import { type Preset, PRESET_FLAGS } from "../../model/definition/defaults.ts";
 import type { Command } from "../core/command.ts";
 import { NEW_VM_FLAGS } from "./vm_definition.ts";
 
@@ -12,6 +12,12 @@ export const PRESET_COMMANDS: readonly Command[] = [
   },
   {
     path: ["preset", "set"],
+    derives: {
+      verbs: ["create", "update", "get"],
+      what: "preset",
+      missing: "not_found",
+      keptFlags: ({ flags }) => new Map(Object.entries(flags as Preset["flags"])),
+    },
     summary: "Save vm create flags as a preset",
     description:
       "Everybody can then use them by vm create --preset. A flag on that command line replaces the one of " +

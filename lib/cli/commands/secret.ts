@@ -4,6 +4,7 @@ import type { Command } from "../core/command.ts";
 export const SECRET_COMMANDS: readonly Command[] = [
   {
     path: ["secret", "set"],
+    derives: { verbs: ["create", "update", "get"], what: "secret", missing: "not_found", replaces: true },
     summary: "Store the CHAP password of an iSCSI portal or target, or a secret for cloud-init",
     description:
       "Asks for the password, or reads it from standard input or a file. Nobody can read it back. All " +

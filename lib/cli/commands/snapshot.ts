@@ -16,6 +16,8 @@ export const SNAPSHOT_COMMANDS: readonly Command[] = [
   },
   {
     path: ["snapshot", "create"],
+    everyday: true,
+    derives: { verbs: ["get"], what: "snapshot", missing: "no_such_snapshot", keyLength: 2 },
     synonyms: ["vm snapshot"],
     safety: "harmless",
     summary: "Take a snapshot of a running or stopped VM",
@@ -39,6 +41,7 @@ export const SNAPSHOT_COMMANDS: readonly Command[] = [
   },
   {
     path: ["snapshot", "revert"],
+    destroys: "everything that the VM wrote after the snapshot",
     synonyms: ["snapshot rollback", "snapshot restore"],
     safety: "confirming",
     summary: "Roll a VM back to a snapshot",
@@ -61,6 +64,7 @@ export const SNAPSHOT_COMMANDS: readonly Command[] = [
   },
   {
     path: ["snapshot", "delete"],
+    destroys: "the snapshot; the VM's current data stays",
     synonyms: ["snapshot remove"],
     safety: "confirming",
     summary: "Delete a snapshot, even while its VM runs",

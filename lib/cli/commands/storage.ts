@@ -109,11 +109,12 @@ export const STORAGE_COMMANDS: readonly Command[] = [
   },
   {
     path: ["storage", "delete"],
-    summary: "Delete an unused volume",
+    destroys: "the volume",
+    summary: "Delete an unused volume, or remove an unused pool",
     description:
       "A volume stays in its pool if its VM is deleted without --storage. virtx storage get POOL lists the " +
-      "volumes and their VMs. The trash keeps no volumes.",
-    arguments: [{ name: "volume", summary: "POOL/NAME, or its path", kind: "word" }],
+      "volumes and their VMs. The trash keeps no volumes.\n\nA pool is removed as by storage forget.",
+    arguments: [{ name: "volume", summary: "POOL/NAME or its path; or a pool", kind: "word" }],
     flags: [YES_FLAG],
     examples: [{ command: "virtx storage delete san/web1.disk0 --yes", summary: "Its space is free again" }],
     load: () => import("../run/storage/storage_delete.ts"),
@@ -178,6 +179,7 @@ export const STORAGE_COMMANDS: readonly Command[] = [
   },
   {
     path: ["storage", "wipe"],
+    destroys: "all data on the LUN",
     summary: "Destroy all data on a LUN",
     description:
       "The LUN must be allowed to VMs, and no VM may have it. No host may have mounted it, or built another " +

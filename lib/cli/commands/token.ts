@@ -15,8 +15,9 @@ export const SCOPE_FLAGS: readonly Flag[] = [
   },
   {
     name: "custom",
+    alias: "tag",
     value: "<name=value>",
-    summary: "An operator may only change VMs with this custom field; new VMs get it",
+    summary: "An operator may only change VMs with this tag; new VMs get it",
   },
   {
     name: "host",
@@ -34,6 +35,7 @@ export const SCOPE_FLAGS: readonly Flag[] = [
 export const TOKEN_COMMANDS: readonly Command[] = [
   {
     path: ["token", "create"],
+    derives: { verbs: ["get"], what: "token", missing: "no_such_token" },
     summary: "Create an API token for remote access",
     description:
       "Prints it once; the cluster only stores its hash. A viewer sees everything; an operator also " +

@@ -24,6 +24,7 @@ export const TRASH_COMMANDS: readonly Command[] = [
   },
   {
     path: ["trash", "restore"],
+    derives: { verbs: ["get"], what: "trash entry", missing: "no_such_trash_entry" },
     safety: "harmless",
     summary: "Restore deleted VMs and disks, or undo a restore in place",
     description:
@@ -54,6 +55,8 @@ export const TRASH_COMMANDS: readonly Command[] = [
   },
   {
     path: ["trash", "empty"],
+    destroys: "the deleted VMs and disks",
+    synonyms: ["trash delete"],
     safety: "confirming",
     summary: "Permanently delete entries from the trash",
     description:

@@ -10,6 +10,7 @@ import { VM_RUN_COMMANDS } from "./vm_run.ts";
 const VM_VIEW_COMMANDS: readonly Command[] = [
   {
     path: ["vm", "list"],
+    everyday: true,
     safety: "harmless",
     summary: "List the VMs of the cluster",
     description:
@@ -71,6 +72,7 @@ const VM_VIEW_COMMANDS: readonly Command[] = [
   },
   {
     path: ["vm", "get"],
+    everyday: true,
     safety: "harmless",
     summary: "Show everything about a VM",
     description:

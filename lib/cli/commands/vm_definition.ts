@@ -106,7 +106,7 @@ const DEFINITION_FLAGS: readonly Flag[] = [
     summary: "The guest OS: windows gets local time and Hyper-V enlightenments",
   },
   { name: "description", value: "<text>", summary: "A free-text description" },
-  { name: "custom", value: "<name=value>", repeat: true, summary: "A custom field" },
+  { name: "custom", alias: "tag", value: "<name=value>", repeat: true, summary: "A tag (custom field)" },
   {
     name: "lease",
     value: "<yes|no>",
@@ -178,7 +178,7 @@ const REMOVAL_FLAGS: readonly Flag[] = [
     repeat: true,
     summary: "Remove the NIC with this name, MAC address, ID, bridge or network",
   },
-  { name: "remove-custom", value: "<name>", repeat: true, summary: "Remove this custom field" },
+  { name: "remove-custom", alias: "remove-tag", value: "<name>", repeat: true, summary: "Remove this tag" },
   { name: "no-tpm", summary: "Remove its TPM; the keys in it may be lost permanently" },
 ];
 
@@ -204,6 +204,7 @@ const APPLY: Flag = {
 export const VM_DEFINITION_COMMANDS: readonly Command[] = [
   {
     path: ["vm", "create"],
+    everyday: true,
     safety: "harmless",
     summary: "Create a VM from flags or a definition",
     description:
@@ -214,7 +215,12 @@ export const VM_DEFINITION_COMMANDS: readonly Command[] = [
       "content of disks is not copied, as it is by vm clone. Disks that virtxd does not manage, such as an " +
       "installation " +
       "image, are used as they are.",
-    arguments: [{ name: "file", summary: "The same as --file", kind: "file", optional: true }],
+    arguments: [{
+      name: "name",
+      summary: "The VM's name. If a file has this name, it is read as with --file",
+      kind: "file",
+      optional: true,
+    }],
     flags: [
       FILE_FLAG,
       {
@@ -440,6 +446,7 @@ export const VM_DEFINITION_COMMANDS: readonly Command[] = [
   },
   {
     path: ["vm", "update"],
+    everyday: true,
     summary: "Change a VM: resize, hotplug or reconfigure",
     description:
       "Changes what the flags say, or replaces the definition by the one in a file. Shows what changes. " +
@@ -538,6 +545,8 @@ export const VM_DEFINITION_COMMANDS: readonly Command[] = [
   },
   {
     path: ["vm", "delete"],
+    destroys: "the VM's disks if you pass --storage, unless the trash keeps them",
+    everyday: true,
     safety: "confirming",
     summary: "Delete VMs",
     description: "A VM must be off, unless you use --stop, --force or --force-after. " +

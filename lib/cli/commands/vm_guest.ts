@@ -14,6 +14,7 @@ const NEEDS_AGENT = "qemu-guest-agent must run in the guest.";
 export const VM_GUEST_COMMANDS: readonly Command[] = [
   {
     path: ["vm", "ssh"],
+    everyday: true,
     summary: "Log in to a guest with ssh",
     description:
       "Finds the guest's address, and runs ssh. Its host key is remembered for the VM, so the VM may get " +

@@ -17,6 +17,7 @@ const { short: _short, ...MIGRATE_SELECTOR } = SELECTOR_FLAG;
 export const VM_RUN_COMMANDS: readonly Command[] = [
   {
     path: ["vm", "start"],
+    everyday: true,
     safety: "harmless",
     summary: "Start VMs",
     description:
@@ -60,6 +61,7 @@ export const VM_RUN_COMMANDS: readonly Command[] = [
   },
   {
     path: ["vm", "stop"],
+    everyday: true,
     synonyms: ["vm shutdown"],
     summary: "Shut VMs down",
     description:
@@ -82,6 +84,7 @@ export const VM_RUN_COMMANDS: readonly Command[] = [
   },
   {
     path: ["vm", "restart"],
+    everyday: true,
     summary: "Shut VMs down and start them again",
     description:
       "The VM's host first checks that it can start, and then does both steps without this client. Pending " +
@@ -188,6 +191,7 @@ export const VM_RUN_COMMANDS: readonly Command[] = [
   },
   {
     path: ["vm", "migrate"],
+    everyday: true,
     safety: "harmless",
     summary: "Migrate VMs to another host",
     description:
@@ -241,6 +245,7 @@ export const VM_RUN_COMMANDS: readonly Command[] = [
   },
   {
     path: ["vm", "console"],
+    everyday: true,
     safety: "harmless",
     summary: "Use the serial console of a VM",
     description:

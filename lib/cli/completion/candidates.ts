@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { Argument, Catalogue, Command, Flag, Kind } from "../core/command.ts";
-import { findCommand } from "../parse/synonyms.ts";
+import { withDerivedVerbs } from "../parse/derived_verbs.ts";
+import { findCommand, standardNameOf } from "../parse/synonyms.ts";
 
 /** A word that can be completed at the cursor. */
 export interface Candidate {
@@ -32,7 +33,8 @@ export function complete(words: readonly string[], catalogue: Catalogue): Comple
   const given = words.slice(0, -1);
   const { path, rest } = split(given, catalogue);
   const command = commandOf(path, catalogue);
-  const flags = [...command?.flags ?? [], ...commonFlags];
+  const flags = [...command?.flags ?? [], ...commonFlags]
+    .flatMap((flag) => flag.alias ? [flag, { ...flag, name: flag.alias }] : [flag]);
   const pending = pendingFlag(rest.at(-1), flags);
   if (pending !== undefined) return valuesOf(pending, "", beginning);
   if (beginning.startsWith("--") && beginning.includes("=")) {
@@ -48,9 +50,10 @@ export function complete(words: readonly string[], catalogue: Catalogue): Comple
       ...nouns.map(({ name, summary }) => ({ word: name, about: summary })),
       ...general.map(({ path, summary }) => ({ word: path[0] ?? "", about: summary })),
     ]
-    : nouns.find(({ name }) => name === noun)?.commands
-      .filter((each) => path.length === 1 || path.every((word, i) => word === each.path[i]))
-      .map((each) => ({ word: each.path[path.length] ?? "", about: each.summary })) ?? [];
+    : withDerivedVerbs(catalogue.all)
+      .flatMap((each) => [each, { ...each, path: standardNameOf(each) }])
+      .filter((each) => path.every((word, i) => word === each.path[i]))
+      .map((each) => ({ word: each.path[path.length] ?? "", about: each.summary }));
   // Several commands may go on with the same word, such as those of "storage iscsi".
   const unique = candidates.filter(({ word }, at) => candidates.findIndex((c) => c.word === word) === at);
   return { candidates: unique, before: "", beginning };

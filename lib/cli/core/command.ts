@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { Cluster } from "../../client/cluster.ts";
+import type { ErrorCode } from "../../model/error.ts";
 import type { Format } from "../output/format.ts";
 import type { Printer } from "../output/printer.ts";
 import type { Terminal } from "../output/terminal.ts";
@@ -39,6 +40,8 @@ export interface Argument {
 export interface Flag {
   /** Without its dashes: "memory". */
   readonly name: string;
+  /** A second name, which help shows first. Code and presets use `name`. */
+  readonly alias?: string;
   /** One letter. */
   readonly short?: string;
   /** The value's placeholder in help: "<size>". A flag without one is a switch. */
@@ -63,6 +66,24 @@ export interface Example {
   readonly summary: string;
 }
 
+/** Standard verbs for a kind of object, built from its `set` and `list` commands. */
+export interface DerivedVerbs {
+  /** `create` and `update` run the declaring command, once the list shows whether the object exists. */
+  readonly verbs: readonly ("create" | "update" | "list" | "get")[];
+  /** As messages call it: "backup job". */
+  readonly what: string;
+  /** How many of the command's first arguments identify an object; by default 1. The list gets them too. */
+  readonly keyLength?: number;
+  /** The error if there is no such object. */
+  readonly missing: ErrorCode;
+  /** Whether `update` resets the settings that it is not given. */
+  readonly replaces?: boolean;
+  /** The flags that `update` keeps, from the object's record in the list. */
+  readonly keptFlags?: (record: Readonly<Record<string, unknown>>) => ReadonlyMap<string, readonly string[]>;
+  /** Lists the objects. By default the group's `list` command does. */
+  readonly loadList?: () => Promise<Runner>;
+}
+
 /** A command as the parser, help, completion, the manual page and the reference need it. */
 export interface Command {
   /** The words that name it: ["vm", "list"]. */
@@ -74,6 +95,11 @@ export interface Command {
    * the wrong object. "confirming": it always asks before it does harm. By default it counts as destructive.
    */
   readonly safety?: "harmless" | "confirming";
+  /** Puts it into the short help. One-word commands come first there. */
+  readonly everyday?: boolean;
+  readonly derives?: DerivedVerbs;
+  /** The data that it destroys, for a warning in its help: "all data on the LUN". */
+  readonly destroys?: string;
   /** One line that begins with a verb, without a full stop. */
   readonly summary: string;
   /** Paragraphs. */

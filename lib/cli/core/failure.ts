@@ -117,7 +117,7 @@ const LIBVIRT_HINTS: readonly (readonly [said: RegExp, hint: (name: string, prog
 ];
 
 /** The command that prints the client's help. `virtxd --help` is about the daemon. */
-export function clientHelp(program: string): string {
+function clientHelp(program: string): string {
   return program === "virtxd" ? "virtxd help" : `${program} --help`;
 }
 

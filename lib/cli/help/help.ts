@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { Argument, Catalogue, Command, Flag, Noun } from "../core/command.ts";
 import { EXIT_CODE_MEANINGS } from "../core/exit_code.ts";
-import { clientHelp } from "../core/failure.ts";
 import type { Terminal } from "../output/terminal.ts";
-import { synonymsOf } from "../parse/synonyms.ts";
+import { withDerivedVerbs } from "../parse/derived_verbs.ts";
+import { STANDARD_VERBS, standardNameOf, synonymsOf } from "../parse/synonyms.ts";
 import { wrap } from "./layout.ts";
 
 /** The widest and the narrowest layout of help, in columns. */
@@ -17,17 +17,22 @@ export interface HelpOptions {
   readonly out: Terminal;
 }
 
-/** Help about a noun or a command, or about everything if that is undefined, fitted to the terminal. */
-export function help(about: Noun | Command | undefined, options: HelpOptions): string {
+/** Help about a noun or a command, fitted to the terminal. Without either, the short help. */
+export function help(about: Noun | Command | "all" | undefined, options: HelpOptions): string {
   const page = new Page(options);
-  if (about === undefined) return page.overview();
+  if (about === undefined) return page.short();
+  if (about === "all") return page.overview();
   return "path" in about ? page.command(about) : page.noun(about);
 }
 
 /** A command's description, followed by its aliases. */
 export function paragraphsOf(command: Command): readonly string[] {
   const aliases = synonymsOf(command).join(", ");
-  return [...command.description?.split("\n\n") ?? [], ...aliases ? [`Aliases: ${aliases}.`] : []];
+  return [
+    ...command.destroys ? [`Warning: this permanently deletes ${command.destroys}.`] : [],
+    ...command.description?.split("\n\n") ?? [],
+    ...aliases ? [`Aliases: ${aliases}.`] : [],
+  ];
 }
 
 type Entry = readonly [term: string, text: string];
@@ -45,14 +50,37 @@ class Page {
     this.#width = Math.max(NARROWEST, Math.min(WIDEST, out.columns ?? WIDEST));
   }
 
+  short(): string {
+    const { nouns, general, commonFlags } = this.#catalogue;
+    const everyday = [...general, ...nouns.flatMap(({ commands }) => commands)].filter((one) => one.everyday);
+    const others = general.filter((one) => !one.everyday).map(({ path }) => path.join(" "));
+    return joined([
+      this.#paragraph("virtx manages the virtual machines of a KVM host or cluster."),
+      this.#usage(`${this.#program} <group> <command> [arguments] [flags]`),
+      this.#entries("EVERYDAY COMMANDS", everyday.map(({ path, summary }) => [path.join(" "), summary])),
+      this.#names("COMMAND GROUPS", nouns.map(({ name }) => name)),
+      this.#names("COMMON VERBS", STANDARD_VERBS),
+      this.#names("OTHER COMMANDS", others),
+      this.#names("FLAGS OF EVERY COMMAND", commonFlags.map(({ name }) => `--${name}`)),
+      this.#entries("LEARN MORE", [
+        [`${this.#program} vm --help`, "The commands of a group"],
+        [`${this.#program} vm create --help`, "The flags and examples of a command"],
+        [`${this.#program} help all`, "All commands, common flags and exit codes"],
+      ]),
+    ]);
+  }
+
   overview(): string {
     const { nouns, general, commonFlags } = this.#catalogue;
     return joined([
       this.#paragraph("virtx manages the virtual machines of a cluster. Any host can answer about any VM."),
-      this.#usage(`${this.#program} <what> <command> [arguments] [flags]`),
+      this.#usage(`${this.#program} <group> <command> [arguments] [flags]`),
       this.#examples("FIRST STEPS", FIRST_STEPS),
       ...nouns.map(({ name, commands }) =>
-        this.#entries(`${name.toUpperCase()} COMMANDS`, commands.map((command) => this.#entry(command)))
+        this.#entries(
+          `${name.toUpperCase()} COMMANDS`,
+          withDerivedVerbs(commands).map((command) => this.#entry(command)),
+        )
       ),
       this.#entries("OTHER COMMANDS", general.map((command) => this.#entry(command))),
       this.#flags("FLAGS OF EVERY COMMAND", commonFlags),
@@ -60,7 +88,7 @@ class Page {
       this.#entries("FILES", FILES),
       this.#entries("EXIT CODES", EXIT_CODE_MEANINGS),
       this.#paragraph(
-        `${this.#program} <what> <command> --help shows flags and examples. The verb may come first, with the flags of ` +
+        `${this.#program} <group> <command> --help shows flags and examples. The verb may come first, with the flags of ` +
           "openSUSE/virtx: list vm, boot vm, migrate vm -l -h virt2 web1.",
       ),
     ]);
@@ -70,7 +98,7 @@ class Page {
     return joined([
       this.#paragraph(`${noun.summary}.`),
       this.#usage(`${this.#program} ${noun.name} <command> [arguments] [flags]`),
-      this.#entries("COMMANDS", noun.commands.map((command) => this.#entry(command))),
+      this.#entries("COMMANDS", withDerivedVerbs(noun.commands).map((command) => this.#entry(command))),
       this.#paragraph(`${this.#program} ${noun.name} <command> --help shows flags and examples.`),
     ]);
   }
@@ -90,13 +118,19 @@ class Page {
       this.#paragraph(
         "The flags of every command " +
           `(${this.#catalogue.commonFlags.map(({ name }) => `--${name}`).join(", ")}) are listed by ` +
-          `${clientHelp(this.#program)}.`,
+          `${this.#program} help all.`,
       ),
     ]);
   }
 
   #entry(command: Command): Entry {
-    return [usageOf(command, false), command.summary];
+    const standard = standardNameOf(command);
+    const also = standard === command.path ? "" : ` (also: ${standard.join(" ")})`;
+    return [usageOf(command, false), command.summary + also];
+  }
+
+  #names(heading: string, names: readonly string[]): string {
+    return `${this.#heading(heading)}\n  ${wrap(names.join(", "), this.#width - 2).join("\n  ")}\n`;
   }
 
   #named(command: string): string {
@@ -140,6 +174,7 @@ class Page {
 
   /** Command lines, each below its purpose. */
   #examples(heading: string, entries: readonly Entry[]): string {
+    if (entries.length === 0) return "";
     const { colours } = this.#out;
     const lines = entries.map(([command, summary]) =>
       `  ${colours.paint(`# ${summary}`, "dim")}\n  ${this.#named(command)}`
@@ -161,8 +196,9 @@ export function argumentUsage({ name, many, optional }: Argument): string {
 }
 
 /** How a flag is written: "-m, --memory <size>". */
-export function flagUsage({ name, short, value }: Flag): string {
-  const long = value === undefined ? `--${name}` : `--${name} ${value}`;
+export function flagUsage({ name, alias, short, value }: Flag): string {
+  const names = alias === undefined ? `--${name}` : `--${alias}, --${name}`;
+  const long = value === undefined ? names : `${names} ${value}`;
   return short === undefined ? `    ${long}` : `-${short}, ${long}`;
 }
 
@@ -181,7 +217,7 @@ function joined(sections: readonly string[]): string {
 /** The life of a VM. */
 export const FIRST_STEPS: readonly Entry[] = [
   ["virtx host list", "The hosts that run VMs"],
-  ["virtx vm create --name web2 --memory 256MiB --disk size=64MiB --net bridge=br0", "Create a VM"],
+  ["virtx vm create web2 --memory 256MiB --disk size=64MiB --net bridge=br0", "Create a VM"],
   ["virtx vm start web2", "Start it"],
   ["virtx vm watch", "Watch all VMs; Ctrl-C stops"],
   ["virtx vm migrate web2", "Live-migrate it to another host"],

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { Catalogue, Command } from "../core/command.ts";
 import { EXIT_CODE_MEANINGS } from "../core/exit_code.ts";
+import { withDerivedVerbs } from "../parse/derived_verbs.ts";
 import {
   argumentUsage,
   ENVIRONMENT,
@@ -20,16 +21,16 @@ export function manPage({ all, commonFlags }: Catalogue, version: string): strin
     "virtx \\- run the virtual machines of a cluster of hosts",
     ".SH SYNOPSIS",
     ".B virtx",
-    text("<what> <command> [arguments] [flags]"),
+    text("<group> <command> [arguments] [flags]"),
     ".SH DESCRIPTION",
     text(
       "virtx is the client of virtxd(8): ask any host about any VM. It is the same executable, called by this name;",
     ),
-    text("virtxd <what> <command> does the same."),
+    text("virtxd <group> <command> does the same."),
     ".SH FIRST STEPS",
     ...FIRST_STEPS.flatMap(([command, about]) => example(command, about)),
     ".SH COMMANDS",
-    ...all.flatMap(commandSection),
+    ...withDerivedVerbs(all).flatMap(commandSection),
     ".SH FLAGS OF EVERY COMMAND",
     ...commonFlags.flatMap((flag) => term(flagUsage(flag).trim(), flagSummary(flag))),
     ".SH EXIT STATUS",

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { Catalogue, Command, Flag } from "../core/command.ts";
 import { EXIT_CODE_MEANINGS } from "../core/exit_code.ts";
+import { withDerivedVerbs } from "../parse/derived_verbs.ts";
 import {
   argumentUsage,
   ENVIRONMENT,
@@ -22,7 +23,7 @@ export function referencePage({ nouns, general, commonFlags }: Catalogue): strin
     ...nouns.flatMap(({ name, summary, commands }) => [
       `## ${name}`,
       `${summary}.`,
-      ...commands.flatMap(section),
+      ...withDerivedVerbs(commands).flatMap(section),
     ]),
     "## Other commands",
     ...general.flatMap(section),
@@ -47,7 +48,9 @@ function section(command: Command): readonly string[] {
       ? [args.map((argument) => `- \`${argumentUsage(argument)}\` ${argument.summary}`).join("\n")]
       : [],
     ...flags.length > 0 ? [flagList(flags)] : [],
-    fenced(examples.map(({ command, summary }) => `${command}   # ${summary}`)),
+    ...examples.length > 0
+      ? [fenced(examples.map(({ command, summary }) => `${command}   # ${summary}`))]
+      : [],
   ];
 }
 

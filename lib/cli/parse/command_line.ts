@@ -49,7 +49,9 @@ export class CommandLine {
   #long(arg: string, rest: string[]): void {
     const equals = arg.indexOf("=");
     const name = equals === -1 ? arg.slice(2) : arg.slice(2, equals);
-    const flag = this.#flags.find((each) => each.name === name || each.formerly?.includes(name));
+    const flag = this.#flags.find((each) =>
+      each.name === name || each.alias === name || each.formerly?.includes(name)
+    );
     if (flag === undefined) return this.#unknown(`--${name}`);
     this.#take(flag, `--${name}`, equals === -1 ? undefined : arg.slice(equals + 1), rest);
   }
@@ -89,7 +91,9 @@ export class CommandLine {
   }
 
   #unknown(spelling: string): void {
-    const spellings = this.#flags.flatMap(({ name, short }) => [`--${name}`, ...short ? [`-${short}`] : []]);
+    const spellings = this.#flags.flatMap((
+      { name, alias, short },
+    ) => [`--${name}`, ...alias ? [`--${alias}`] : [], ...short ? [`-${short}`] : []]);
     const meant = spelling.startsWith("--")
       ? flagElsewhere(spelling, spellings) ?? suggest(spelling, spellings)
       : undefined;

@@ -44,7 +44,7 @@ const HOST_WORDS: readonly (readonly [words: string, ours: string])[] = [
   ["ls ps", "host list"],
   ["show info inspect describe status nodeinfo", "host get"],
   ["stats", "host top"],
-  ["add create join", "host invite"],
+  ["add join", "host invite"],
   ["evacuate cordon maintenance", "host drain <host>"],
   ["uncordon undrain activate", "host resume <host>"],
 ];
@@ -71,6 +71,16 @@ const FIRST_WORDS: readonly (readonly [words: string, ours: string])[] = [
   ["profile profiles context contexts remote remotes", "config"],
 ];
 
+/** What to do instead of `update`, for the kinds of objects that never change. */
+export const IMMUTABLE: ReadonlyMap<string, string> = new Map([
+  ["backup", "backups cannot be changed; for schedules and retention, use virtx backup job update"],
+  ["image", "images cannot be changed; add a new one with virtx image create"],
+  ["notify", "notification targets cannot be changed; use virtx notify delete, then virtx notify create"],
+  ["snapshot", "snapshots cannot be changed; take a new one with virtx snapshot create"],
+  ["storage", "pools cannot be changed; to resize a disk, use virtx vm update"],
+  ["token", "tokens cannot be changed; use virtx token create, then virtx token delete"],
+]);
+
 /** The command here for a word of other tools, or undefined if none is known to have it. */
 export function commandElsewhere(word: string, noun: string): string | undefined {
   const tables: Readonly<Record<string, typeof VM_WORDS>> = {
@@ -78,12 +88,12 @@ export function commandElsewhere(word: string, noun: string): string | undefined
     vm: VM_WORDS,
     host: HOST_WORDS,
     operation: OPERATION_WORDS,
-    storage: [["create", "storage add"], [
+    storage: [[
       "remove rm",
-      "storage forget for a pool, or storage delete for a volume",
+      "storage delete",
     ]],
-    secret: [["create add", "secret set"], ["get show", "secret list"]],
-    preset: [["create add", "preset set"], ["get show", "preset list"]],
+    secret: [["add", "secret create"]],
+    preset: [["add", "preset create"]],
     cluster: [["get show info health", "cluster status"]],
     ha: [["get show list ls", "ha status"]],
   };
@@ -104,7 +114,7 @@ const FLAGS: readonly (readonly [names: string, ours: readonly string[]])[] = [
   ["network bridge nic net0 interface", ["--net bridge=<bridge>"]],
   ["mac", ["--net bridge=<bridge>,mac=<mac>"]],
   ["uefi efi bios boot", ["--firmware"]],
-  ["label labels tag tags metadata annotation", ["--custom <name>=<value>"]],
+  ["label labels tag tags metadata annotation", ["--tag <name>=<value>", "--selector <name>=<value>"]],
   ["cloud-init cloudinit userdata user", ["--user-data"]],
   ["to target dest destination node on desturi", ["--host"]],
   ["online", ["--live"]],

@@ -3,7 +3,8 @@ import { suggest } from "../../model/suggest.ts";
 import type { Catalogue, Noun } from "../core/command.ts";
 import { type Alias, ALIASES } from "./aliases.ts";
 import { CommandLine, type CommandRequest, type Mistake } from "./command_line.ts";
-import { commandElsewhere } from "./foreign.ts";
+import { withDerivedVerbs } from "./derived_verbs.ts";
+import { commandElsewhere, IMMUTABLE } from "./foreign.ts";
 import { findCommand } from "./synonyms.ts";
 
 /** What a command line asks the client for. */
@@ -48,7 +49,10 @@ class Parser {
       return unknown(first, candidates, [], "command", this.#withoutNoun(first));
     }
     if (second === undefined) return { kind: "help", about: noun };
-    const group = noun.commands.filter(({ path }) => path[1] === second).map(({ path }) => path.join(" "));
+    const immutable = second === "update" && IMMUTABLE.get(first);
+    if (immutable) return { kind: "mistake", messages: [immutable], about: [first] };
+    const commands = withDerivedVerbs(noun.commands);
+    const group = commands.filter(({ path }) => path[1] === second).map(({ path }) => path.join(" "));
     if (group.length > 0) {
       return {
         kind: "mistake",
@@ -56,7 +60,7 @@ class Parser {
         about: [first],
       };
     }
-    const verbs = noun.commands.map(({ path }) => path[1] ?? "");
+    const verbs = commands.map(({ path }) => path[1] ?? "");
     return unknown(second, verbs, [noun.name], `${noun.name} command`);
   }
 

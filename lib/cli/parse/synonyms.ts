@@ -1,8 +1,15 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { Catalogue, Command } from "../core/command.ts";
+import { withDerivedVerbs } from "./derived_verbs.ts";
 
 /** Alternatives for the last word of any command. */
-const VERBS: Readonly<Record<string, string>> = { get: "show", show: "get", list: "ls", remove: "delete" };
+const VERBS: Readonly<Record<string, string>> = {
+  get: "show",
+  show: "get",
+  list: "ls",
+  remove: "delete",
+  add: "create",
+};
 
 /** The other names that run a command. */
 export function synonymsOf({ path, synonyms = [] }: Command): readonly string[] {
@@ -13,12 +20,21 @@ export function synonymsOf({ path, synonyms = [] }: Command): readonly string[] 
   return [...others, ...nested];
 }
 
+/** The verbs that every kind of object has. */
+export const STANDARD_VERBS: readonly string[] = ["create", "update", "delete", "list", "get"];
+
+/** The command's name with a standard verb, if it has one: "storage create" for "storage add". */
+export function standardNameOf(command: Command): readonly string[] {
+  const names = [command.path, ...synonymsOf(command).map((name) => name.split(" "))];
+  return names.find((words) => STANDARD_VERBS.includes(words.at(-1) ?? "")) ?? command.path;
+}
+
 /** The command that the first words name, and how many words that takes. The longest name wins. */
 export function findCommand(
   words: readonly string[],
   { all }: Catalogue,
 ): { readonly command: Command; readonly length: number } | undefined {
-  return all.flatMap((command) =>
+  return withDerivedVerbs(all).flatMap((command) =>
     [command.path, ...synonymsOf(command).map((name) => name.split(" "))]
       .filter((path) => path.every((word, i) => word === words[i]))
       .map(({ length }) => ({ command, length }))

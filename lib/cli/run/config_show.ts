@@ -41,3 +41,12 @@ export async function run({ env, printer, out }: Context, input: Input): Promise
   });
   return ExitCode.ok;
 }
+
+/** The names of the profiles, for `config create` and `config update`. */
+export async function list({ env, printer }: Context): Promise<ExitCode> {
+  const { profiles } = await readProfiles(configPath(env));
+  await printer.list({ name: (name) => name, columns: [], record: (name) => ({ name }) }, [
+    ...profiles.keys(),
+  ]);
+  return ExitCode.ok;
+}

@@ -14,7 +14,9 @@ export async function run({ catalogue, printer, program }: Context, input: Input
     return ExitCode.ok;
   }
   const words = input.words("command");
-  const request = parse([...words, "--help"], catalogue);
+  const request = words.join(" ") === "all"
+    ? { kind: "help", about: "all" } as const
+    : parse([...words, "--help"], catalogue);
   if (request.kind !== "help") {
     throw new VirtxError("invalid", `There is no command ${JSON.stringify(words.join(" "))}`);
   }

@@ -3,10 +3,16 @@ import type { VmItem } from "../../client/vms.ts";
 import { hostStateWord, runstateWord } from "../../client/words.ts";
 import { HostState, Runstate } from "../../model/enums.ts";
 import { isTag } from "../../model/vm.ts";
-import { age, instantOrNull } from "../output/human.ts";
+import { age, amount, instantOrNull } from "../output/human.ts";
 import type { View } from "../output/printer.ts";
+import type { Column } from "../output/table.ts";
 import { guardWord } from "./lease_list.ts";
 import { runstateStyle } from "./states.ts";
+
+const SIZE_COLUMNS: readonly Column<VmItem>[] = [
+  { heading: "VCPUS", text: ({ vcpus }) => vcpus ? String(vcpus) : "-", right: true, spare: 2 },
+  { heading: "MEMORY", text: ({ memory }) => memory ? amount(memory) : "-", right: true, spare: 2 },
+];
 
 /**
  * VMs as `vm list` prints them.
@@ -19,9 +25,13 @@ export function vmListView(
     readonly now: number;
     /** The keys of all leases, if they are known. */
     readonly leases?: ReadonlySet<string> | undefined;
+    /** Adds the sizes of the VMs. Scripts rely on the columns of piped output. */
+    readonly isAtTerminal?: boolean;
     readonly why?: ReadonlyMap<string, string>;
     /** The addresses of guests by UUID, if they were asked for. */
     readonly addresses?: ReadonlyMap<string, readonly string[]> | undefined;
+    /** Otherwise those that the hosts reported at once. One is shown for each VM. */
+    readonly knownAddresses?: ReadonlyMap<string, readonly string[]> | undefined;
   },
 ): View<VmItem> {
   const { hostName, now, why, addresses } = o;
@@ -36,15 +46,22 @@ export function vmListView(
         style: ({ otherhosts }) => otherhosts.length > 0 ? "red" : undefined,
         minWidth: 6,
       },
+      ...o.isAtTerminal ? SIZE_COLUMNS : [],
       ...addresses
         ? [{
           heading: "ADDRESSES",
           text: ({ uuid }: VmItem) => addresses.get(uuid)?.join(" ") ?? "-",
           minWidth: 15,
         }]
+        : o.knownAddresses
+        ? [{
+          heading: "ADDRESS",
+          text: ({ uuid }: VmItem) => mainAddress(o.knownAddresses?.get(uuid)),
+          spare: 1,
+        }]
         : [],
-      { heading: "VLAN", text: ({ vlanid }) => vlanid === 0 ? "-" : String(vlanid), right: true, spare: 2 },
-      { heading: "UPDATED", text: ({ ts }) => age(ts, now), right: true, spare: 1 },
+      { heading: "VLAN", text: ({ vlanid }) => vlanid === 0 ? "-" : String(vlanid), right: true, spare: 4 },
+      { heading: "UPDATED", text: ({ ts }) => age(ts, now), right: true, spare: 3 },
       { heading: "SEEN", text: ({ seen }) => age(seen, now), right: true, wide: true },
       { heading: "GUARD", text: ({ uuid }) => guardWord(uuid, o.leases), wide: true },
       { heading: "CUSTOM", text: customText, wide: true },
@@ -86,6 +103,10 @@ function stateText({ runstate, lastrunstate, cstate, managedsave }: VmItem): str
   return runstate === Runstate.none && lastrunstate !== Runstate.none
     ? `${word} (was ${runstateWord(lastrunstate)})`
     : word;
+}
+
+function mainAddress(addresses: readonly string[] = []): string {
+  return addresses.find((address) => !address.includes(":")) ?? addresses[0] ?? "-";
 }
 
 /** The tags, without virtxd's own settings. */

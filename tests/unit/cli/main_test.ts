@@ -424,9 +424,9 @@ Deno.test("a new name is none that a command line or a person would mistake; old
 
 Deno.test("messages say what was probably meant: a unit, or a name in place of a file", async () => {
   await using api = await connected();
-  const file = await api.virtx("vm create web9 --memory 1GiB");
+  const file = await api.virtx("vm create --file web9 --memory 1GiB");
   assert.equal(file.code, 64);
-  assert.match(file.stderr, /"web9": there is no such file; a VM of that name is made by --name web9/);
+  assert.match(file.stderr, /"web9": there is no such file \(did you mean --name web9\?\)/);
   const bare = await api.virtx("vm create --name web9 --memory 2 --disk size=20");
   assert.equal(bare.code, 64);
   assert.match(bare.stderr, /--memory must have a unit: 2MiB or 2GiB\?/);

@@ -25,3 +25,18 @@ export async function remove({ cluster, printer }: Context, input: Input): Promi
   printer.done({ name }, `${name}: removed`);
   return ExitCode.ok;
 }
+
+/** `oidc group list`. */
+export async function list({ cluster, printer }: Context): Promise<ExitCode> {
+  const { groups = [] } = await (await cluster()).call("GET /oidc");
+  await printer.list({
+    name: ({ name }) => name,
+    columns: [
+      { heading: "NAME", text: ({ name }) => name },
+      { heading: "ROLE", text: ({ role }) => role },
+      { heading: "SCOPE", text: ({ scope }) => scopeText(scope), minWidth: 20, wraps: true },
+    ],
+    record: (group) => ({ ...group }),
+  }, groups);
+  return ExitCode.ok;
+}

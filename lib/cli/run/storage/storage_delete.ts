@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
+import { isPool, namedPool } from "../../../client/pools.ts";
 import { inNetworkPool } from "../../../model/storage/disk_ref.ts";
 import { VirtxError } from "../../../model/error.ts";
 import { networkAddress } from "../../../model/network_pool.ts";
@@ -9,10 +10,20 @@ import type { Context } from "../../core/command.ts";
 import { ExitCode } from "../../core/exit_code.ts";
 import type { Input } from "../../core/input.ts";
 import { sanitize } from "../../output/sanitize.ts";
+import { forgetPool } from "./storage_forget.ts";
 
 /** `storage delete`. */
 export async function run(context: Context, input: Input): Promise<ExitCode> {
   const ref = input.required("volume");
+  const cluster = await context.cluster();
+  // "$POOL/$NAME" with an unset NAME must not mean the pool.
+  const whole = /(^|\/)$/.test(ref)
+    ? undefined
+    : namedPool(ref, (await cluster.storage()).items.filter(isPool));
+  if (whole) {
+    const isConfirmed = await confirm(context, sanitize(`Remove pool ${whole.name}?`), input.flag("yes"));
+    return isConfirmed ? await forgetPool(context, whole, false) : ExitCode.refused;
+  }
   const volume = inNetworkPool(ref)
     ? networkAddress(ref)
     : volumeAt(isVolume(ref) ? ref : volumePoolPath(ref));
@@ -24,7 +35,6 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
   }
   const pool = inNetworkPool(ref) ? networkAddress(ref).poolPath : volumePoolPath(volume.pool);
   const path = sanitize(`${pool}/${volume.name}`);
-  const cluster = await context.cluster();
   if (!await confirm(context, `Delete ${path} permanently?`, input.flag("yes"))) return ExitCode.refused;
   const uuid = poolId(pool);
   await cluster.call("DELETE /storage/{uuid}/volumes", { uuid, query: { name: volume.name } });

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { findPool, isPool } from "../../../client/pools.ts";
+import type { PoolItem } from "../../../client/storage.ts";
 import { inNetworkPool } from "../../../model/storage/disk_ref.ts";
 import type { Context } from "../../core/command.ts";
 import { ExitCode } from "../../core/exit_code.ts";
@@ -8,12 +9,20 @@ import type { Input } from "../../core/input.ts";
 /** `storage forget`. */
 export async function run(context: Context, input: Input): Promise<ExitCode> {
   const cluster = await context.cluster();
-  const { uuid, name, kind } = await findPool(
+  const pool = await findPool(
     cluster,
     input.required("pool"),
     (await cluster.storage()).items.filter(isPool),
   );
-  await cluster.call("DELETE /storage/{uuid}", { uuid, query: { force: input.flag("force") } });
+  return await forgetPool(context, pool, input.flag("force"));
+}
+
+export async function forgetPool(
+  context: Context,
+  { uuid, name, kind }: PoolItem,
+  force: boolean,
+): Promise<ExitCode> {
+  await (await context.cluster()).call("DELETE /storage/{uuid}", { uuid, query: { force } });
   context.printer.done(
     { name, uuid },
     inNetworkPool(name)

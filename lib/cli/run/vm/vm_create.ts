@@ -19,7 +19,7 @@ async function fromTemplate(context: Context, input: Input): Promise<Vmdef | und
     throw new VirtxError("invalid", "--pool needs --template; otherwise use --disk pool=");
   }
   if (template === undefined) return undefined;
-  if (name === undefined || (input.string("file") ?? input.argument("file") ?? input.string("image"))) {
+  if (name === undefined || (input.string("file") ?? input.string("image"))) {
     throw new VirtxError("invalid", "--template needs --name, and neither a file nor --image");
   }
   const { items } = await (await context.cluster()).call("GET /images");
@@ -33,8 +33,21 @@ async function fromTemplate(context: Context, input: Input): Promise<Vmdef | und
   );
 }
 
+/** Turns the argument into --name or --file. A mistyped path must not become the name of a VM. */
+async function withArgumentAsFlag(input: Input): Promise<Input> {
+  const word = input.argument("name");
+  if (word === undefined) return input;
+  const isFile = input.flag("name") || /^-$|\/|\.(json|ya?ml|toml|xml|gz)$/i.test(word) ||
+    await Deno.stat(word).then(({ isDirectory }) => !isDirectory, () => false);
+  if (isFile && input.flag("file")) {
+    throw new VirtxError("invalid", "Name one file: by --file, or as an argument");
+  }
+  return input.withDefaults(new Map([[isFile ? "file" : "name", [word]]]));
+}
+
 /** `vm create`. */
-export async function run(context: Context, input: Input): Promise<ExitCode> {
+export async function run(context: Context, commandLine: Input): Promise<ExitCode> {
+  const input = await withArgumentAsFlag(commandLine);
   // The file can be a template or the definition of another VM. Then new disks are named after the new VM.
   const name = input.string("name");
   const copied = (from: string) => {

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { addressesOf } from "../../../client/guest.ts";
+import { addressesIfKnown, addressesOf } from "../../../client/guest.ts";
 import { hostNames } from "../../../client/hosts.ts";
 import { leaseKeys } from "../../../client/leases.ts";
 import { ifAnswered } from "../../../client/optional.ts";
@@ -58,8 +58,18 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
   } else {
     const why = await pauseReasons(cluster, items);
     const leases = format.kind === "wide" ? await leaseKeys(cluster) : undefined;
+    const isAtTerminal = isForPeople(format) && context.printer.terminal.isTerminal && !input.flag("compat");
+    const knownAddresses = isAtTerminal && !addresses ? await addressesIfKnown(cluster, items) : undefined;
     await context.printer.list(
-      vmListView({ hostName: names, now: context.now(), why, leases, addresses }),
+      vmListView({
+        hostName: names,
+        now: context.now(),
+        why,
+        leases,
+        addresses,
+        isAtTerminal,
+        knownAddresses,
+      }),
       items,
     );
   }

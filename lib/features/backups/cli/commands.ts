@@ -20,6 +20,8 @@ export const BACKUP_COMMANDS: readonly Command[] = [
   },
   {
     path: ["backup", "restore"],
+    destroys: "the disks that a restore in place replaces, unless the trash keeps them",
+    everyday: true,
     safety: "confirming",
     summary: "Restore a backup as a new VM, or in place",
     description:
@@ -152,6 +154,8 @@ export const BACKUP_COMMANDS: readonly Command[] = [
   },
   {
     path: ["backup", "delete"],
+    destroys: "the backups",
+    derives: { verbs: ["get"], what: "backup", missing: "no_such_backup", keyLength: 2 },
     synonyms: ["backup remove"],
     safety: "confirming",
     summary: "Delete backups permanently",
@@ -165,6 +169,7 @@ export const BACKUP_COMMANDS: readonly Command[] = [
 
 export const VM_BACKUP_COMMAND: Command = {
   path: ["vm", "backup"],
+  everyday: true,
   synonyms: ["backup create"],
   safety: "harmless",
   summary: "Back up running or stopped VMs",

@@ -57,6 +57,7 @@ const offsite =
 export const BACKUP_JOB_COMMANDS: readonly Command[] = [
   {
     path: ["backup", "job", "set"],
+    derives: { verbs: ["create", "update", "get"], what: "backup job", missing: "not_found" },
     summary: "Create or change a backup job",
     description:
       "A new job needs --schedule, and --all or --selector. It also covers future VMs. Without a --keep " +
@@ -154,6 +155,8 @@ export const BACKUP_JOB_COMMANDS: readonly Command[] = [
   },
   {
     path: ["backup", "target", "set"],
+    synonyms: ["backup target update"],
+    derives: { verbs: ["get"], what: "backup target", missing: "not_found" },
     summary: "Change the retention and limits of a target",
     arguments: [TARGET],
     flags: TARGET_SETTINGS,
@@ -225,6 +228,8 @@ export const BACKUP_JOB_COMMANDS: readonly Command[] = [
   },
   {
     path: ["backup", "target", "forget"],
+    destroys: "the off-site backups",
+    synonyms: ["backup target delete-backups"],
     summary: "Delete backups from a target permanently",
     arguments: [TARGET, VM, { ...BACKUP, summary: "The backup names", many: true }],
     flags: [{ name: "all", summary: "All of this cluster's backups of the VM" }, YES_FLAG],

@@ -25,6 +25,12 @@ export const FENCING_COMMANDS: readonly Command[] = [
   },
   {
     path: ["host", "fence", "set"],
+    derives: {
+      verbs: ["create", "update", "get"],
+      what: "fence device",
+      missing: "not_found",
+      replaces: true,
+    },
     summary: "Configure a host's fence device",
     description:
       "A fence device is the management controller of a host (iDRAC, iLO, XClarity, any BMC). When it says " +

@@ -5,6 +5,7 @@ import { SEVERITY } from "../../../cli/commands/problem.ts";
 export const NOTIFY_COMMANDS: readonly Command[] = [
   {
     path: ["notify", "add"],
+    derives: { verbs: ["get"], what: "notification target", missing: "not_found" },
     summary: "Send problems, failovers and failed backups by mail or to a webhook",
     description:
       "smtp:// requires STARTTLS (port 587), and smtps:// uses TLS (port 465). An https:// or http:// " +

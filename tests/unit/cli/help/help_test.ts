@@ -17,8 +17,29 @@ function terminal(columns: number | undefined): Terminal {
   });
 }
 
+Deno.test("the short help fits in 60 lines, begins with everyday commands, and leads to all others", () => {
+  for (const columns of [80, undefined]) {
+    const text = help(undefined, { catalogue: CATALOGUE, program: "virtx", out: terminal(columns) });
+    assert.ok(text.split("\n").length <= 60, text);
+    assert.match(text, /EVERYDAY COMMANDS[^]*vm list[^]*backup restore[^]*COMMAND GROUPS[^]*virtx help all/);
+    for (const { path } of CATALOGUE.all) assert.match(text, new RegExp(` ${path[0]}\\b`));
+  }
+  const greet = {
+    path: ["greet"],
+    everyday: true,
+    summary: "Greet",
+    examples: [],
+    load: () => assert.fail(),
+  };
+  const catalogue = catalogueOf([{ commands: [greet] }]);
+  assert.match(
+    help(undefined, { catalogue, program: "virtx", out: terminal(80) }),
+    /EVERYDAY COMMANDS\n {2}greet /,
+  );
+});
+
 Deno.test("the overview names every command with what it does, and tells exit codes and first steps", () => {
-  const text = help(undefined, { catalogue: CATALOGUE, program: "virtx", out: terminal(undefined) });
+  const text = help("all", { catalogue: CATALOGUE, program: "virtx", out: terminal(undefined) });
   for (const { path, summary } of CATALOGUE.all) {
     assert.ok(text.includes(`\n  ${path.join(" ")}`), path.join(" "));
     assert.ok(text.replaceAll(/\s+/g, " ").includes(summary), summary);
@@ -51,7 +72,7 @@ Deno.test("help about a command has its arguments, flags and examples, by the na
 
 Deno.test("no line of help is wider than the terminal, but for command lines and long terms", () => {
   for (const columns of [40, 60, 80, 200]) {
-    for (const about of [undefined, ...CATALOGUE.nouns, ...CATALOGUE.all]) {
+    for (const about of [undefined, "all" as const, ...CATALOGUE.nouns, ...CATALOGUE.all]) {
       const text = help(about, { catalogue: CATALOGUE, program: "virtx", out: terminal(columns) });
       for (const line of text.split("\n")) {
         const isTerm = /^ {2}(\S|-)/.test(line) || /^ {6}--/.test(line);

@@ -146,7 +146,7 @@ Deno.test("words and flags of other tools are answered by what they are here", (
     ["jobs", "operation"],
     ["top", "vm top"],
     ["vm rollback web1", "snapshot revert"],
-    ["secret get san", "secret list"],
+    ["secret add san", "secret create"],
     ["vm reboot web1", "vm restart"],
     ["vm rm web1", "vm delete"],
     ["vm destroy web1", "vm kill, which ends its guest, or vm delete"],
