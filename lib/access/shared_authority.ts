@@ -110,7 +110,10 @@ export class SharedAuthority implements SharedCa {
     const requireMember = async () => {
       await access.list.sync();
       if (!isRemoved()) return;
-      throw new VirtxError("denied", "The host was removed from the cluster: virtx host invite lets it join");
+      throw new VirtxError(
+        "denied",
+        "The host was removed from the cluster: to rejoin, use virtx host invite",
+      );
     };
     await requireMember();
     const result = await certify();

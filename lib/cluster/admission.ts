@@ -197,7 +197,7 @@ export class Admission {
     if (invitations.clock() < earlier.validUntil) throw refusal("it is still valid here; check the clocks");
     const isReplaced = credentials.certificatesOf(host).some(({ issued }) => issued > earlier.issued);
     if (isReplaced || member.peer.expired !== earlier.validUntil) {
-      throw refusal("the host has used a later one; virtx host invite lets it join again");
+      throw refusal("the host has used a later one; use virtx host invite to rejoin");
     }
     if (addresses.join() !== member.peer.address) throw refusal("Serf knows the host by another address");
     if (this.#late.has(host) || this.#late.size >= LATE_MAX) {

@@ -159,7 +159,10 @@ class Loading {
   #checkListeners({ listen, socket, compat }: Config, origins: Record<SettingName, Origin>): void {
     if (listen.length > 0 || socket !== null) return;
     if (origins.listen.source !== "default") {
-      this.#problem(origins.listen, "no address and no socket to listen at: nobody could reach virtxd");
+      this.#problem(
+        origins.listen,
+        "no listen address or socket is configured, so virtxd would be unreachable",
+      );
     } else if (compat === "0.1") this.#put("listen", [WITHOUT_SOCKET], origins.compat);
   }
 

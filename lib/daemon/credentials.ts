@@ -21,7 +21,7 @@ export async function openCredentials(
 ): Promise<CurrentCredentials | undefined> {
   if (config.insecure) {
     if (config.tlsMinimum === "1.2") return undefined;
-    const problem = `There is no TLS with --insecure, but TLS ${config.tlsMinimum} is demanded`;
+    const problem = `There is no TLS with --insecure, but TLS ${config.tlsMinimum} is required`;
     throw new StartFailure("invalid", problem, "leave out --insecure, or tls-minimum");
   }
   const credentials = await step(
@@ -76,7 +76,7 @@ function listenProblem(
   if (isSecured) {
     const same = listen.find(({ port }) => port === hostPort);
     return same && {
-      problem: `${formatAddress(same)} is to be served, but port ${hostPort} is for the other hosts`,
+      problem: `Cannot listen on ${formatAddress(same)}: port ${hostPort} is reserved for cluster traffic`,
       hint: "choose another port for --listen, or for --host-port",
     };
   }
@@ -91,8 +91,8 @@ function listenProblem(
     problem: `${
       formatAddress(first)
     } can be reached ${whence}, and this host has no credentials to protect it`,
-    hint: "virtxd init begins a secure cluster, and virtxd join adds this host to one; " +
-      `or give --insecure if ${trusted}`,
+    hint: "virtxd init creates a secure cluster, and virtxd join adds this host to one; or give --insecure " +
+      `if ${trusted}`,
   };
 }
 
@@ -105,7 +105,7 @@ export function requireOwn(credentials: CurrentCredentials | undefined, hostUuid
   if (certified === hostUuid) return;
   throw new StartFailure(
     "invalid",
-    `The credentials are those of host ${certified}, but this is host ${hostUuid}`,
-    "virtxd join makes new ones, for this host",
+    `The credentials belong to host ${certified}, but this is host ${hostUuid}`,
+    "run virtxd join to issue new ones for this host",
   );
 }

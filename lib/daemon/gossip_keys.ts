@@ -46,7 +46,7 @@ export function obstacleToKey(known: Known, alive: ReadonlySet<string>): string 
   // Only its tags tell whose an agent is, and a removed host can leave them out.
   const strangers = [...alive.difference(new Set(running.map(({ name }) => name)))];
   if (strangers.length === 0) return undefined;
-  return `${listed(strangers)} would learn the new one, although no host of this cluster. ${KEEP_OUT}`;
+  return `${listed(strangers)} would learn the new one, although not a cluster member. ${KEEP_OUT}`;
 }
 
 /** Constructs what replaces the key of gossip. Undefined if this host is not secured, or alone. */

@@ -23,8 +23,8 @@ export class InstanceLock implements Disposable {
         const holder = (await Deno.readTextFile(path)).trim();
         throw new StartFailure(
           "unavailable",
-          `another virtxd (process ${holder}) manages this host already`,
-          `there can be only one; end that one first. The lock is ${path}`,
+          `another virtxd (process ${holder}) already manages this host`,
+          `stop it first. The lock is ${path}`,
         );
       }
       await file.truncate();

@@ -65,7 +65,7 @@ export async function openHost(held: AsyncDisposableStack, context: StartContext
   const hostUuid = monitor.uuid;
   held.use(
     await step(
-      `virtxd keeps its lock and socket in ${directories.run}, which takes root`,
+      `virtxd keeps its lock and socket in ${directories.run}, which requires root`,
       () => InstanceLock.take(directories.run, hostUuid),
     ),
   );

@@ -17,7 +17,7 @@ export function readiness(
   const elsewhere = conditions.filter((condition) => condition.elsewhere).map(({ reason }) => reason);
   if (!hypervisor.connected) reasons.push("libvirt is unreachable");
   else if (monitor.staleSince !== undefined) reasons.push("catching up with libvirt");
-  if (!cluster.caughtUp) reasons.push(`catching up with the other hosts: ${cluster.unsure ?? "soon done"}`);
+  if (!cluster.caughtUp) reasons.push(`catching up with the other hosts: ${cluster.unsure ?? "almost done"}`);
   else if (cluster.untold.length > 0) degraded.push(untoldReason(cluster.untold));
   return { ready: reasons.length === 0, reasons, degraded, elsewhere };
 }

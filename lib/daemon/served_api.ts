@@ -160,7 +160,7 @@ export async function serveApi(
     });
   }
   const group = await step(
-    "groupadd --system makes one, and usermod --append --groups puts users into it",
+    "create it with groupadd --system, and add users with usermod --append --groups",
     () => socketGroup(config),
   );
   const clients = {

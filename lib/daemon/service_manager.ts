@@ -98,5 +98,5 @@ export class ServiceManager implements Disposable {
  */
 function statusText({ ready, reasons, degraded }: Readiness): string {
   if (!ready) return `Not ready: ${reasons.join("; ").replace(/\p{Cc}+/gu, " ").slice(0, STATUS_LENGTH)}`;
-  return degraded.length === 0 ? "Ready" : "Ready, with faults: virtxd doctor names them";
+  return degraded.length === 0 ? "Ready" : "Ready, with faults: see virtxd doctor";
 }

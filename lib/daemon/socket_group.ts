@@ -20,5 +20,5 @@ export async function socketGroup(
     if (group === name && /^\d{1,10}$/.test(id)) return Number(id);
   }
   if (name === DEFAULT_SOCKET_GROUP) return undefined;
-  throw new VirtxError("unavailable", `${path} has no group "${name}", which is to open the socket`);
+  throw new VirtxError("unavailable", `${path} has no group "${name}" for the socket`);
 }

@@ -18,7 +18,7 @@ export async function attempt<T>(
   try {
     const running = Promise.resolve(check());
     if (await settlesWithin(LIMIT_MS, running)) return await running;
-    problems.add({ what: `The checks of ${what} have not ended within ${LIMIT_MS / 1_000} s` });
+    problems.add({ what: `The checks of ${what} timed out after ${LIMIT_MS / 1_000} s` });
   } catch (error) {
     const why = errorMessage(error);
     problems.add({

@@ -25,7 +25,7 @@ export async function autostartProblems(
   for (const [uuid, name] of found) {
     if (name === undefined || !(await hypervisor.kept(uuid)).autostart) continue;
     problems.push({
-      what: `VM "${name}" has a LUN and starts with this host, also if another host runs it by then`,
+      what: `VM "${name}" has a LUN and starts with this host, even if another host runs it by then`,
       todo: `virsh autostart --disable ${uuid}`,
     });
   }

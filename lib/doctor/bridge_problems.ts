@@ -21,7 +21,7 @@ export function bridgeProblems(libc: Pick<Libc, "findKernelFile">): readonly Pro
     names.filter(isIn(name)).every(isGuest)
   );
   return unstable.map((name) => ({
-    what: `The bridge ${name} has no network card in it, so its hardware address changes with the VMs on it`,
+    what: `The bridge ${name} has no NIC in it, so its MAC address changes with the VMs on it`,
     todo: `ip link set ${name} address ${read(name, "address")}, and the same address in its configuration`,
   }));
 }

@@ -60,7 +60,7 @@ function problemOf({ name, cstate, conditions, gone }: HostItem): Problem {
     return { what: `Host ${name} is ${GONE_WORD}: Serf does not know it any more`, todo };
   }
   const why = conditions.length > 0 ? conditionsText(conditions) : hostStateWord(cstate);
-  const todo = cstate === HostState.active ? `virtxd doctor on ${name} shows more` : `start ${name}`;
+  const todo = cstate === HostState.active ? `run virtxd doctor on ${name} for details` : `start ${name}`;
   return { what: `Host ${name} is degraded: ${why}`, todo };
 }
 

@@ -7,7 +7,7 @@ import type { Problem } from "../setup/problems.ts";
 import { dayOf } from "../std/clock.ts";
 
 /** How a host gets a new certificate. */
-export const NEW_CERTIFICATE = "type virtx host invite on another host, and here the command that it prints";
+export const NEW_CERTIFICATE = "run virtx host invite on another host, then run the printed command here";
 
 /**
  * Why the other hosts refuse the certificate of this one.

@@ -58,7 +58,7 @@ export function parseDoctorArguments(args: readonly string[]): DoctorRequest {
   if (text === "-o json") return { kind: "diagnose", json: true };
   const [first = ""] = args;
   const message = text.startsWith("-o ")
-    ? "the only format of --output is json"
+    ? "--output only supports json"
     : `it takes no argument ${first}${didYouMean(first, ["--output", "--help"])}`;
   return { kind: "mistake", message };
 }
@@ -72,7 +72,7 @@ function explain({ host, cluster, problems, advice }: Diagnosis, out: Terminal):
     problems.forEach(print);
   } else if (cluster === null) {
     out.line(
-      `${name} is ready for a cluster: virtxd init begins one, and virtxd join adds this host to one.`,
+      `${name} is ready for a cluster: virtxd init creates one, and virtxd join adds this host to one.`,
     );
   } else out.line(`${name} and its cluster are healthy.`);
   if (advice.length > 0) out.line("\nAdvice:");
@@ -89,7 +89,7 @@ function doctorHelp(): string {
     ),
     `Usage: ${PROGRAM} [options]\n`,
     section("Options", [
-      ["-o, --output json", "Print the problems for programs: each with what is wrong, and what to do."],
+      ["-o, --output json", "Print the problems and their remedies as JSON."],
       ["-h, --help", "Print this."],
     ]),
     section("Exit codes", [["0", "all is healthy"], ["1", "there are problems"], ["77", "not root"]]),

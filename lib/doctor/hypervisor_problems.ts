@@ -73,6 +73,6 @@ export async function capabilityProblems(
 
 function enableKvm(libc: Pick<Libc, "findKernelFile">): string {
   const [, flag] = /^flags\s*:.*\b(vmx|svm)\b/m.exec(libc.findKernelFile("/proc/cpuinfo") ?? "") ?? [];
-  if (flag === undefined) return "switch virtualization on in the firmware of this machine (VT-x or AMD-V)";
+  if (flag === undefined) return "enable virtualization in the firmware of this machine (VT-x or AMD-V)";
   return `modprobe ${flag === "vmx" ? "kvm_intel" : "kvm_amd"}`;
 }

@@ -36,8 +36,7 @@ export async function neighbourProblems(
     );
     if (!await isLetThrough(hostname)) {
       problems.push({
-        what:
-          `VMs cannot migrate from here to ${name}: a firewall drops what is sent to its ports 49152 to 49215`,
+        what: `VMs cannot migrate from here to ${name}: a firewall drops traffic to its ports 49152 to 49215`,
         todo: `open them on ${name} for the hosts of the cluster`,
       });
     }

@@ -24,7 +24,7 @@ const LEAST = [
     mib: 100,
     todo: "free some space, for example with journalctl --vacuum-size=100M",
   },
-  { path: SHARED_ROOT, mib: 1_024, todo: "virtx trash empty --all removes what was deleted; or make room" },
+  { path: SHARED_ROOT, mib: 1_024, todo: "run virtx trash empty --all, or free some other space" },
 ];
 
 /** What is wrong with the mounts and the free space. @param isShared whether there are other hosts */
@@ -54,7 +54,7 @@ export function mountProblems(mounts: string, isShared: boolean): readonly Probl
   const { type, path, root } = own;
   if (isShared && root === "/" && path.startsWith(SHARED_ROOT) && !isForSeveralHosts(own)) {
     problems.push({
-      what: `${path} has a file system for one host alone (${type}): if others mount it too, they destroy it`,
+      what: `${path} has a single-host file system (${type}): if others mount it too, they corrupt it`,
       todo: "use one that hosts can share, such as NFS",
     });
   }
@@ -96,5 +96,5 @@ function poolMounts(mounts: string): readonly Mount[] {
 function mountAgain(mount: Mount): string {
   const { path, source } = mount;
   const line = isNfs(mount) ? `write "${source} ${path} nfs vers=4.2,hard 0 0"` : "remove the option";
-  return `${line} in /etc/fstab, move or stop the VMs of this host, and type umount ${path} && mount ${path}`;
+  return `${line} in /etc/fstab, move or stop the VMs of this host, and run umount ${path} && mount ${path}`;
 }

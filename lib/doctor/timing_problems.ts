@@ -17,9 +17,8 @@ export async function timingProblems(hosts: readonly Named[]): Promise<readonly 
   const problems: Problem[] = [];
   if (!await hasFixedFireTimeout() && !await runsWith(`watchdog_fire_timeout=${fireTimeoutS}`)) {
     problems.push({
-      what:
-        `sanlock was started with another watchdog_fire_timeout than the cluster's ${fireTimeoutS} s, so a ` +
-        "host can take a lease whose guest still runs",
+      what: `sanlock was started with a watchdog_fire_timeout other than the cluster's ${fireTimeoutS} s, ` +
+        "so a host can take a lease whose guest still runs",
       todo: "set it in /etc/sanlock/sanlock.conf, move the VMs away, and reboot",
     });
   }

@@ -196,7 +196,7 @@ async function certify(
     true,
     ["verify"],
   ).catch((cause) => {
-    throw new VirtxError("invalid", "The host's TLS key is not one on P-256", { cause });
+    throw new VirtxError("invalid", "The host's TLS key is not a P-256 key", { cause });
   });
   const names: JsonGeneralName[] = [
     ...request.names.map((value) => ({ type: "dns" as const, value })),

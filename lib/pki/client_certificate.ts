@@ -36,7 +36,7 @@ export function readClientCertificate(text: string): ClientCertificate {
   const [pem = ""] = certificatesIn(text);
   const x509 = parse(pem);
   // For earlier versions, the runtime does not check whether a client has the key.
-  if (!isVersion3(x509)) throw invalid("must be of version 3 of X.509, which has extensions");
+  if (!isVersion3(x509)) throw invalid("must be an X.509 version 3 certificate");
   if (isOfCluster(pem)) throw invalid("must not be from the CA of a cluster's hosts");
   return { fingerprint: fingerprintOf(x509), validUntil: Date.parse(x509.validTo) };
 }

@@ -47,7 +47,7 @@ export class CurrentCredentials {
   replace(next: Credentials): void {
     const { cluster, host } = this.#current;
     if (next.cluster !== cluster || next.host !== host) {
-      throw new VirtxError("invalid", "The new certificate is of another host or cluster");
+      throw new VirtxError("invalid", "The new certificate belongs to another host or cluster");
     }
     if (!new X509Certificate(next.certificate).checkPrivateKey(createPrivateKey(next.key))) {
       throw new VirtxError("invalid", "The new key does not belong to the new certificate");
@@ -89,7 +89,7 @@ export class CurrentCredentials {
   /** Why other hosts refuse this one, or undefined if they should not. @param now UTC milliseconds */
   fault(now: number): string | undefined {
     if (this.isRevoked(this.#current)) {
-      return "this host was removed from the cluster; virtxd join lets it in";
+      return "this host was removed from the cluster; run virtxd join to rejoin";
     }
     const { validUntil } = this.#current;
     if (now < validUntil) return undefined;

@@ -57,7 +57,7 @@ function objection(socket: TLSSocket, { fingerprint, authority }: Trust, isChain
   const certificate = peerCertificate(socket);
   // For any other, the runtime does not check whether the device has the key.
   if (certificate === undefined || !isVersion3(certificate)) {
-    return "its certificate is not of version 3 of X.509; give it a new one";
+    return "its certificate is not X.509 version 3; replace it";
   }
   if (authority !== undefined) return isChainChecked ? undefined : "its certificate could not be checked";
   const shown = certificate.fingerprint256;

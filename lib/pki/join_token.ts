@@ -36,10 +36,10 @@ export function parseJoinToken(text: string): JoinToken {
   const token = text.trim();
   const digits = token.slice(PREFIX.length);
   if (!token.startsWith(PREFIX)) {
-    throw new VirtxError("invalid", `A join token begins with ${PREFIX}: virtx host invite makes one`);
+    throw new VirtxError("invalid", `A join token begins with ${PREFIX}: create one with virtx host invite`);
   }
   if (!/^[0-9a-z]*$/.test(digits)) {
-    throw new VirtxError("invalid", "The join token has other characters than lower-case letters and digits");
+    throw new VirtxError("invalid", "The join token may only contain lower-case letters and digits");
   }
   if (digits.length !== DIGITS) {
     const problem = digits.length < DIGITS ? "cut off" : "too long";

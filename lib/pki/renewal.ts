@@ -136,8 +136,8 @@ function faultOf(
   const left = validUntil - now;
   if (left <= 0) {
     const reason =
-      `the certificate of this host expired on ${dayOf(validUntil)}, so other hosts refuse it, ` +
-      `and it cannot be renewed: ${why}. If it was removed, virtx host invite lets it join again`;
+      `the certificate of this host expired on ${dayOf(validUntil)}, so other hosts refuse it, and it ` +
+      `cannot be renewed: ${why}. If it was removed, use virtx host invite to rejoin`;
     return { reason, blocking: true };
   }
   if (left <= FAULT_MS) {

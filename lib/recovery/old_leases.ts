@@ -40,7 +40,7 @@ export class OldLeases {
       if (await new Sanlock().revoke(LOCKSPACE_PATH, lease, "administrator")) continue;
       throw new VirtxError(
         "host_alive",
-        `sanlock's host ${lease.id} has just renewed its lease; switch it off`,
+        `sanlock's host ${lease.id} has just renewed its lease; power it off`,
       );
     }
   }

@@ -170,7 +170,7 @@ async function takeOver({ host, hosts, vms }: RecoveryPlan, report: Report): Pro
 
 function explain({ vms }: RecoveryPlan, report: Report): void {
   report.line();
-  report.line("No VM runs, and none starts by itself. Next:");
+  report.line("No VM is running, and none starts automatically. Next:");
   report.line("  virtx host invite        prints the command for each further host");
   report.line("  virtx vm list            shows the VMs; virtx vm update changes what differs at this site");
   const waiting = counted(vms.filter(({ ran }) => ran).length, "VM");

@@ -52,9 +52,10 @@ export async function requireNoLife(
   if (lines.length === 0) return;
   throw new VirtxError(
     "host_alive",
-    `The old cluster is not gone, and nothing was changed:${lines.map((line) => `\n  ${line}`).join("")}\n` +
-      "Switch its hosts off. An NFS server keeps their locks for up to 90 s after that. To add this host to a " +
-      "cluster that lives, type virtx host invite there",
+    "The old cluster is not gone, and nothing was " +
+      `changed:${lines.map((line) => `\n  ${line}`).join("")}\nPower off its hosts. An NFS server keeps ` +
+      "their locks for up to 90 s after that. To add this host to a running cluster, type virtx host " +
+      "invite there",
   );
 }
 

@@ -27,7 +27,7 @@ export async function startRecovered(report: Report): Promise<boolean> {
     withLocalCluster(async (cluster) => {
       const plan = await readPlan(tree);
       if (!plan?.isPrepared) {
-        throw new VirtxError("conflict", "No recovery is in progress: virtxd recover begins one");
+        throw new VirtxError("conflict", "No recovery is in progress: start one with virtxd recover");
       }
       const left = new Map(
         plan.vms.filter(({ ran, policy }) => ran || policy).map((vm) => [vm.uuid, vm]),
@@ -44,7 +44,7 @@ export async function startRecovered(report: Report): Promise<boolean> {
       }
       if (left.size === 0) await writePlan(tree, undefined);
       report.line(
-        left.size === 0 ? "The recovery is complete." : "Repeat this when you have corrected that.",
+        left.size === 0 ? "The recovery is complete." : "Fix these problems, then run the command again.",
       );
       return left.size === 0;
     })
@@ -57,7 +57,9 @@ function byOrder({ policy: a }: LostVm, { policy: b }: LostVm): number {
 
 async function start(cluster: Cluster, uuid: string): Promise<void> {
   const vm = (await cluster.vms()).find((vm) => vm.uuid === uuid);
-  if (vm === undefined) throw new VirtxError("no_such_vm", "no host has it; virtx vm register takes it over");
+  if (vm === undefined) {
+    throw new VirtxError("no_such_vm", "no host has it; take it over with virtx vm register");
+  }
   if (!OFF.includes(vm.runstate)) return;
   const { items } = await cluster.call("GET /vms/{uuid}/placement", { uuid });
   const best = items.find(({ fits }) => fits)?.host ?? vm.host;

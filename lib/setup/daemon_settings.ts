@@ -81,8 +81,8 @@ export function singleHostSettings(text: string): Omit<SettingsPlan, "text"> {
   const key = ["serf-rpc", "serf-key-file", "insecure"].find((key) => table[key]);
   if (key !== undefined && table["serf-rpc"] !== "none") {
     problems.push({
-      what: `${DEFAULT_CONFIG_PATH} has ${key}, as on a host of a cluster`,
-      todo: 'if this host is to be alone, set serf-rpc = "none" there',
+      what: `${DEFAULT_CONFIG_PATH} has ${key}, as on a cluster member`,
+      todo: 'for a standalone host, set serf-rpc = "none" there',
     });
   }
   return { problems, libvirtUri: libvirtUriOf(table) };
@@ -104,7 +104,7 @@ function readTable(toml: string, problems: Problem[]): Readonly<Record<string, T
   } catch (error) {
     if (!(error instanceof TomlError)) throw error;
     const where = `${DEFAULT_CONFIG_PATH}:${error.line}:${error.column}`;
-    problems.push({ what: `${where} cannot be read`, todo: "virtxd --check-config says why" });
+    problems.push({ what: `${where} cannot be read`, todo: "run virtxd --check-config for details" });
     return {};
   }
 }

@@ -122,12 +122,12 @@ export async function planHost(
   const hostname = libc.readKernelFile("/proc/sys/kernel/hostname").trim();
   if (/^(localhost|\(none\))?$/.test(hostname)) {
     problems.add({
-      what: `This host has no name of its own, but "${hostname}"`,
+      what: `This host needs a unique name instead of "${hostname}"`,
       todo: "hostnamectl set-hostname NAME",
     });
   }
   const address = await problems.unless(
-    "name the address with --address",
+    "specify the address with --address",
     async () =>
       chooseAddress(
         given ?? await earlierAddress(),
@@ -232,7 +232,7 @@ async function examineStorage(): Promise<void> {
   const minutes = Math.round(Math.abs(differenceMs) / 60_000);
   throw new VirtxError(
     "unavailable",
-    `The clocks of this host and of the storage differ by ${minutes} min: timedatectl set-ntp true sets this one`,
+    `The clocks of this host and of the storage differ by ${minutes} min: run timedatectl set-ntp true`,
   );
 }
 
@@ -258,7 +258,7 @@ async function examinePorts(address: string, problems: Problems): Promise<void> 
       if (await isListening(at)) continue; // it is its own
       problems.add({
         what: `Another program uses port ${port} of ${address}, which is for ${program}`,
-        todo: `ss -ltnp 'sport = ${port}' shows it`,
+        todo: `find it with ss -ltnp 'sport = ${port}'`,
       });
     }
   }

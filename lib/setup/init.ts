@@ -96,7 +96,8 @@ async function restore(tools: SetupTools, { authority, issued, rotation, access 
   if (own !== undefined && own.certificate !== authority.certificate) {
     throw new VirtxError(
       "conflict",
-      `This host has another CA than the backup. If the cluster has replaced it, move ${file.path} away`,
+      `This host has a different CA from the backup. If the cluster has replaced it, move ${file.path} ` +
+        "away",
     );
   }
   if (own !== undefined) return;
@@ -134,7 +135,7 @@ async function existingCredentials(
     if (await wasUndone(credentials.cluster)) return undefined;
     throw new VirtxError(
       "conflict",
-      `This host is in a cluster already: virtx host list shows it. virtxd leave takes it out`,
+      "This host is already in a cluster (see virtx host list). To remove it, run virtxd leave",
     );
   }
   const now = systemClock();
@@ -147,7 +148,7 @@ async function existingCredentials(
   if (isRemoved && !backup) {
     throw new VirtxError(
       "conflict",
-      "This host was removed from its cluster: virtx host invite lets it join",
+      "This host was removed from its cluster: to rejoin, use virtx host invite",
     );
   }
   return isValid && !isRemoved ? credentials : undefined;
@@ -177,9 +178,9 @@ async function authorityOf(
   if (mark.cluster !== cluster) {
     throw new VirtxError(
       "conflict",
-      `The storage at /vms belongs to the cluster that ${mark.host} (${mark.address}) began. To add this ` +
-        "host to it, type virtx host invite there, and here the command that it prints. If that cluster is " +
-        `gone permanently, remove ${MARK_PATH}`,
+      `The storage at /vms belongs to the cluster that ${mark.host} (${mark.address}) created. To add ` +
+        "this host to it, run virtx host invite there, then run the printed command here. If that " +
+        `cluster is gone permanently, remove ${MARK_PATH}`,
     );
   }
   if (!wasClaimed) undoLast(() => releaseStorage(cluster));
@@ -210,21 +211,21 @@ async function certify(
 
 async function explain({ address, program }: HostPlan, isStarted: boolean, report: Report): Promise<void> {
   const authority = await new AuthorityFile(PKI_DIRECTORY).read();
-  if (authority === undefined) throw new TypeError("The CA has gone");
+  if (authority === undefined) throw new TypeError("The CA is missing");
   const secret = await inviteLocally(`${PKI_DIRECTORY}/invitations`, systemClock());
   const token = formatJoinToken({ secret, fingerprint: fingerprintOf(authority.certificate) });
   report.line();
-  if (isStarted) report.line("The cluster runs, with this host in it: virtx host list");
+  if (isStarted) report.line("The cluster is running, and this host is a member: virtx host list");
   else report.manualStart(program);
-  report.line("Root needs nothing else here. From elsewhere users and programs need a token:");
+  report.line("Root can use virtx on this host. Remote users and programs need a token:");
   report.line("virtx token create NAME");
   report.line();
   report.line("Up to three hosts hold the cluster CA: virtx ca status. In case all of them are lost,");
   report.line("keep a backup off-site: virtx cluster backup FILE");
   report.line();
-  report.line("To add a host, copy virtxd to it, and type there as root within 15 minutes:");
+  report.line("To add a host, copy virtxd to it, and run this there as root within 15 minutes:");
   report.line();
   report.line(`virtxd join ${token} ${bracketed(address)}`);
   report.line();
-  report.line("Each host needs a line of its own: virtx host invite prints the next one.");
+  report.line("Each host needs its own invitation: run virtx host invite for the next one.");
 }

@@ -37,8 +37,8 @@ export async function install(report: Report): Promise<void> {
   });
   await awaitCluster(1);
   report.line();
-  report.line("virtxd runs on this host alone, also after a boot: virtx host list");
-  report.line("To make it a host of a cluster later, type virtxd init or virtxd join.");
+  report.line("virtxd is running on this standalone host, and starts at boot: virtx host list");
+  report.line("To add it to a cluster later, run virtxd init or virtxd join.");
 }
 
 /** Checks that this host is alone, and has what it needs. Changes nothing. @throws VirtxError */
@@ -46,7 +46,7 @@ async function examine(program: string): Promise<void> {
   if (await readCredentials() !== undefined) {
     throw new VirtxError(
       "conflict",
-      "This host is in a cluster, and has its service. virtxd leave takes it out",
+      "This host is in a cluster, and its service is already installed. To leave, run virtxd leave",
     );
   }
   const systemd = await Systemd.find();
@@ -63,12 +63,15 @@ async function examine(program: string): Promise<void> {
   if (unit.text !== undefined || unit.isPackaged) problems.add(...unit.problems);
   else {
     problems.add({
-      what: "An administrator has written a unit for virtxd",
+      what: "A custom systemd unit for virtxd already exists",
       todo: "keep it, or move it away: systemctl cat virtxd shows where it is",
     });
   }
   if (await isListening(VIRTXD) && !await systemd.isActive("virtxd")) {
-    problems.add({ what: "virtxd runs already, but not as a service", todo: "stop it; its VMs go on" });
+    problems.add({
+      what: "virtxd is already running, but not as a service",
+      todo: "stop it; its VMs keep running",
+    });
   }
   await examineBasics(settings.libvirtUri, problems);
   problems.throwIfAny();

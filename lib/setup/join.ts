@@ -45,7 +45,7 @@ export async function join(
   await requireSameStorage(at, authority);
 
   const isMember = await belongsTo(authority, plan);
-  if (isMember) report.line(`${plan.name} belongs to that cluster already`);
+  if (isMember) report.line(`${plan.name} already belongs to that cluster`);
   else report.line(`Adding ${plan.name} at ${plan.address} to the cluster of ${formatAddress(at)}`);
   const keys = new PendingKeys(PKI_DIRECTORY);
   const isStarted = await allOrNothing(report, async (tools) => {
@@ -131,7 +131,7 @@ async function belongsTo(authority: string, { uuid }: HostPlan): Promise<boolean
     if (credentials.cluster === clusterOf(authority) || await wasUndone(credentials.cluster)) return false;
     throw new VirtxError(
       "conflict",
-      `This host is in another cluster: virtx host list shows it. virtxd leave takes it out of that`,
+      "This host is in another cluster (see virtx host list). Run virtxd leave first",
     );
   }
   const { host, validFrom, validUntil } = credentials;
@@ -145,9 +145,8 @@ function requireSameTime(at: SocketAddress, now: number | undefined): void {
   if (minutes * 60_000 <= CLOCK_TOLERANCE_MS) return;
   throw new VirtxError(
     "unavailable",
-    `The clocks of this host and of ${
-      formatAddress(at)
-    } differ by ${minutes} min: timedatectl set-ntp true sets one`,
+    `The clocks of this host and of ${formatAddress(at)} differ by ${minutes} min: run timedatectl ` +
+      "set-ntp true",
   );
 }
 
@@ -155,7 +154,7 @@ function requireSameTime(at: SocketAddress, now: number | undefined): void {
 async function requireSameStorage(at: SocketAddress, authority: string): Promise<void> {
   const mark = await readMark();
   if (mark?.cluster === clusterOf(authority)) return;
-  const found = mark === undefined ? "has no cluster" : `belongs to the cluster that ${mark.host} began`;
+  const found = mark === undefined ? "has no cluster" : `belongs to the cluster that ${mark.host} created`;
   throw new VirtxError(
     "unavailable",
     `This host needs the storage of the cluster at /vms, as ${

@@ -35,15 +35,14 @@ export async function findAuthority(at: SocketAddress, fingerprint: Uint8Array):
   if (certificate === undefined) {
     throw new VirtxError(
       "denied",
-      `The token was not made by the cluster of ${
-        formatAddress(at)
-      }: is the address right, and the token complete?`,
+      `The token was not issued by the cluster of ${formatAddress(at)}: is the address right, and the ` +
+        "token complete?",
     );
   }
   if (certificate !== certificates[0]) { // the one that signs, and so also the certificate of that host
     throw new VirtxError(
       "denied",
-      "The cluster has got a new CA since the token was made: virtx host invite there makes another one",
+      "The cluster's CA has changed since the token was issued: run virtx host invite again",
     );
   }
   return { certificate, now };

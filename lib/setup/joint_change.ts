@@ -158,5 +158,5 @@ function isOfStorage(error: unknown): boolean {
 }
 
 function givenUp(): VirtxError {
-  return new VirtxError("conflict", "Not all hosts could join, so all of them become what they were");
+  return new VirtxError("conflict", "Not all hosts could join, so all are being rolled back");
 }

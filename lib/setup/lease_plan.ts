@@ -101,8 +101,7 @@ export async function leaseObstacles(fireTimeoutS: number | undefined): Promise<
   problems.push(...await timingObstacles());
   if (await squashesRoot()) {
     problems.push({
-      what:
-        `The storage at ${SHARED_ROOT} treats root as another user, so that virtxd cannot make leases there`,
+      what: `The storage at ${SHARED_ROOT} treats root as another user, so virtxd cannot create leases there`,
       todo: "export it with no_root_squash",
     });
   }

@@ -48,7 +48,7 @@ const OURS = [
 export async function leave(report: Report): Promise<void> {
   requireRoot();
   const credentials = await readCredentials();
-  if (credentials === undefined) throw new VirtxError("conflict", "This host is in no secure cluster");
+  if (credentials === undefined) throw new VirtxError("conflict", "This host is not in a secure cluster");
   const isLetGo = await readIfAny(LEAVING) !== undefined || await wasUndone(credentials.cluster);
   const isHolder = await new AuthorityFile(PKI_DIRECTORY).read() !== undefined;
   if (!isLetGo) {
@@ -70,7 +70,7 @@ export async function leave(report: Report): Promise<void> {
   });
   report.line();
   if (!hasSystemd) report.line("There is no systemd here, so stop virtxd and Serf yourself.");
-  report.line("This host has left. Within a minute the others do not list it any more.");
+  report.line("This host has left. The other hosts stop listing it within a minute.");
   if (isHolder) {
     report.line("It held the cluster CA, so they rotate that. Then make a new virtx cluster backup.");
   }
@@ -117,7 +117,7 @@ async function askVirtxd(ask: (cluster: Cluster) => Promise<unknown>): Promise<v
     await ask(new Cluster(server));
   } catch (error) {
     if (!(error instanceof VirtxError) || error.code !== "no_server") throw error;
-    const what = `virtxd has to run for this: ${errorMessage(error)}`;
+    const what = `virtxd must be running: ${errorMessage(error)}`;
     throw new VirtxError("unavailable", `${what}. If it cannot, type virtx host remove on another host`);
   }
 }

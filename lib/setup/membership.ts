@@ -179,7 +179,7 @@ export async function startAlone(tools: SetupTools): Promise<void> {
 
 async function makeGroup(systemd: Systemd, { report }: SetupTools): Promise<void> {
   if (await systemd.makeGroups(GROUP_FILE)) return;
-  report.line(`  Only root can use virtxd here, until you type groupadd --system ${DEFAULT_SOCKET_GROUP}`);
+  report.line(`  Only root can use virtxd here, until you run groupadd --system ${DEFAULT_SOCKET_GROUP}`);
 }
 
 /** Starts services that do not run, or all of them if files have changed. That finishes the setup. */

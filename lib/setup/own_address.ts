@@ -30,7 +30,7 @@ export function chooseAddress(
   if (only !== undefined && others.length === 0) return only.address;
   throw new VirtxError(
     "invalid",
-    `It is not clear which address the other hosts are to use: there is ${all}`,
+    `Cannot choose an address for the cluster: this host has ${all}`,
   );
 }
 

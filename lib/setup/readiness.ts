@@ -48,7 +48,7 @@ export async function awaitCluster(
   const problem = isWhole
     ? `The hosts have not become a secure cluster within ${seconds} s: ${missing}. Are the ports 8443 and 16514 open ` +
       "between them? On the others journalctl -u virtxd-join shows more"
-    : `virtxd was started, but is not ready after ${seconds} s: ${missing}. It continues to try; journalctl -u virtxd ` +
-      "-n 20 shows more";
+    : `virtxd was started, but is not ready after ${seconds} s: ${missing}. It keeps trying; journalctl ` +
+      "-u virtxd -n 20 shows more";
   throw new VirtxError("timeout", problem);
 }

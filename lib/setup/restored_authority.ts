@@ -23,7 +23,7 @@ export function restoredAuthority(
   }
   throw new VirtxError(
     "conflict",
-    "The cluster that has the storage at /vms has another CA than this backup. Use a later one: this is " +
-      "from before virtx cluster recertify, or of another cluster",
+    "The cluster that has the storage at /vms has a different CA from this backup. Use a later one: " +
+      "this is from before virtx cluster recertify, or from another cluster",
   );
 }

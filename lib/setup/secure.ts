@@ -39,8 +39,8 @@ export async function secureCluster(report: Report, signal: AbortSignal): Promis
   if (await readCredentials() !== undefined) {
     throw new VirtxError(
       "conflict",
-      "This host is in a secure cluster already. To add another host, type virtx host invite, and there " +
-        "the command that it prints, with --force --replace-insecure",
+      "This host is already in a secure cluster. To add another host, run virtx host invite, then run " +
+        "the printed command on that host with --force --replace-insecure",
     );
   }
   if (await Systemd.find() === undefined) {
@@ -72,7 +72,7 @@ export async function secureCluster(report: Report, signal: AbortSignal): Promis
   });
   report.line(`The cluster is secure, and all ${count} hosts are active`);
   report.line();
-  report.line("Root needs nothing else on any of them. From elsewhere users and programs need a token:");
+  report.line("Root can use virtx on every host. Remote users and programs need a token:");
   report.line("virtx token create NAME");
   report.line();
   report.line("Back up the cluster CA: virtx cluster backup FILE");
@@ -108,7 +108,7 @@ async function insecureHosts(): Promise<
   const own = new Set(ownAddresses().map(({ address }) => address));
   const self = known.find(({ address }) => own.has(address));
   if (self === undefined) {
-    throw new VirtxError("conflict", "This host is in no cluster. To begin one: virtxd init");
+    throw new VirtxError("conflict", "This host is not in a cluster. To create one, run virtxd init");
   }
   return { self, others: known.filter((host) => host !== self) };
 }

@@ -83,7 +83,7 @@ export async function foreignSerfSettings(
     const bind = settings.text("bind");
     if (bind !== undefined && address !== undefined && hostOf(bind) !== address) {
       problems.push({
-        what: `${path} sets "bind" to ${bind}, but this host is to have the address ${address}`,
+        what: `${path} sets "bind" to ${bind}, but this host needs the address ${address}`,
         todo: `remove that line, or repeat this with --address ${hostOf(bind)}`,
       });
     }

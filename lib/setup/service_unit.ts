@@ -144,7 +144,7 @@ export async function planUnit(
   }
   const problems = UNFIT.test(program)
     ? [{
-      what: `The service cannot use ${program}: files in that directory come and go`,
+      what: `The service cannot use ${program}: files in that directory are temporary`,
       todo: `install ${program} /usr/local/bin/virtxd, and then the same with virtxd`,
     }]
     : [];

@@ -80,7 +80,7 @@ export async function readBackup(path: string, err: Terminal): Promise<Backup> {
   const { signal } = interrupts;
   const passphrase = await readSecret(
     { err, interrupts, signal },
-    "The passphrase of the backup (it is not shown): ",
+    "Backup passphrase: ",
   );
   const { openBackup } = await import("../pki/backup.ts");
   return await openBackup(text, passphrase);

@@ -64,7 +64,7 @@ export function parseSetupArguments(command: SetupCommand, args: readonly string
   }
   if (command === "recover" && args.includes("--start")) {
     if (args.includes("--help") || args.includes("-h")) return { kind: "help" };
-    return args.length === 1 ? { kind: "start" } : mistake("--start goes with nothing else");
+    return args.length === 1 ? { kind: "start" } : mistake("--start cannot be combined with other options");
   }
   const words: string[] = [];
   let yes = false;
@@ -87,10 +87,10 @@ export function parseSetupArguments(command: SetupCommand, args: readonly string
       if (isIP(address) === 0) return mistake(`--address needs an IP address of this host`);
     } else if (command !== "join" && (arg === "--restore" || arg.startsWith("--restore="))) {
       restore = arg === "--restore" ? rest.shift() : arg.slice("--restore=".length);
-      if (!restore) return mistake("--restore needs the file that virtx cluster backup has made");
+      if (!restore) return mistake("--restore needs a file from virtx cluster backup");
     } else if (command === "join" && (arg === "--hosts" || arg.startsWith("--hosts="))) {
       hosts = Number(arg === "--hosts" ? rest.shift() : arg.slice("--hosts=".length));
-      if (!Number.isInteger(hosts) || hosts < 2) return mistake("--hosts needs a number from 2");
+      if (!Number.isInteger(hosts) || hosts < 2) return mistake("--hosts must be at least 2");
     } else if (arg.startsWith("-") && arg !== "-") {
       return mistake(`there is no flag ${arg}${didYouMean(arg, FLAGS)}`);
     } else words.push(arg);

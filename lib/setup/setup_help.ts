@@ -26,7 +26,7 @@ const RESTORE = [
 const RECOVER_OPTIONS = [
   ["--restore <file>", "The file of virtx cluster backup. With it, tokens and secrets stay valid."],
   ["-y, --yes", "Do not ask whether the old hosts are gone."],
-  ["--start", "The second step: start the VMs that ran, and give them their high availability back."],
+  ["--start", "The second step: start the VMs that ran, and re-enable HA."],
 ] as const;
 
 const SETUP_OPTIONS: readonly (readonly [string, string])[] = [
@@ -64,10 +64,11 @@ const HELP: Readonly<
   ],
   join: [
     "virtxd join [options] <token> <address>",
-    "Adds this host to a secure cluster. virtx host invite prints the whole command on the host that began it. The " +
-    "token is for one host, within 15 minutes. The command can be repeated, and if it fails the host is as before.",
+    "Adds this host to a secure cluster. virtx host invite prints the whole command on a cluster " +
+    "member. The token is for one host, within 15 minutes. The command can be repeated, and if it " +
+    "fails the host is as before.",
     [
-      ["virtxd join vxj_… 10.0.0.1", "Join the cluster that 10.0.0.1 began."],
+      ["virtxd join vxj_… 10.0.0.1", "Join the cluster of 10.0.0.1."],
       [
         "virtxd join - 10.0.0.1 < token",
         "Read the token from standard input, which keeps it out of the shell's history.",
@@ -96,6 +97,6 @@ const HELP: Readonly<
     "Takes this host out of its cluster permanently: the others refuse its certificate, and do not list it " +
     "any more. It must not have VMs. Afterwards it is as before virtxd join, and can join again. If it " +
     "fails, the host is still a member.",
-    [["virtxd leave", "On the host that is to leave."]],
+    [["virtxd leave", "On the host that is leaving."]],
   ],
 };

@@ -31,7 +31,7 @@ export async function allOrNothing<T>(report: Report, task: (tools: SetupTools) 
   if (!await lock.tryLock(true)) {
     throw new VirtxError(
       "conflict",
-      "Another virtxd init, join, leave or install runs on this host: wait for its end",
+      "Another virtxd init, join, leave or install is running on this host: wait for it to finish",
     );
   }
   using files = new ChangedFiles();
@@ -50,7 +50,7 @@ export async function allOrNothing<T>(report: Report, task: (tools: SetupTools) 
       // the first error is the one to throw
       await undo().catch((error) => report.line(`  ${errorMessage(error)}`));
     }
-    report.line("  This host is as it was before.");
+    report.line("  All changes to this host were rolled back.");
     throw error;
   }
 }

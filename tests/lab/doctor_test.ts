@@ -89,10 +89,10 @@ const SERVICES: readonly (readonly [...Provocation, undo: string])[] = [
     /libvirt has the host UUID .* now, but gets .* from \/etc\/libvirt\/libvirtd.conf/,
     "mv /etc/libvirt/kept /etc/libvirt/libvirtd.conf",
   ],
-  ["hostname localhost", /has no name of its own/, "hostname virt1"],
+  ["hostname localhost", /needs a unique name/, "hostname virt1"],
   [
     `mv ${PKI}/host.pem ${PKI}/kept && sed 's/A/B/g' ${PKI}/kept > ${PKI}/host.pem && chmod 600 ${PKI}/host.pem`,
-    /Cannot use the credentials .* -> type virtx host invite/,
+    /Cannot use the credentials .* -> run virtx host invite/,
     `mv ${PKI}/kept ${PKI}/host.pem`,
   ],
   [
@@ -176,7 +176,7 @@ Deno.test("the doctor finds nothing on a healthy host, and names what is done to
     }
     {
       await using _cut = await partition([first], [second], { port: 49215 });
-      await tells(first, /a firewall drops what is sent to its ports 49152 to 49215/, "port 49215");
+      await tells(first, /a firewall drops traffic to its ports 49152 to 49215/, "port 49215");
     }
     await tells(first, /The clock of virt2 is \d+ s behind this one/, "the clock", skewedClock(60_000));
     {

@@ -18,7 +18,7 @@ Deno.test("a single host gets its service by one command, and can begin a cluste
 
   await t.step("an administrator's unit stays", async () => {
     await sh(`echo '# mine' >${UNIT}`);
-    assert.match(await refusal(), /nothing was changed:\n {2}An administrator has written a unit/);
+    assert.match(await refusal(), /nothing was changed:\n {2}A custom systemd unit/);
     assert.equal(await sh(`cat ${UNIT} && rm ${UNIT}`), "# mine\n");
   });
 

@@ -126,7 +126,7 @@ Deno.test("hosts that are to work with the prototype are set up as the manual sa
     await last?.exec(["mv", "/usr/local/bin/systemd-run", "/usr/local/bin/systemd-run.away"]);
     const failed = await secure();
     assert.match(failed.stderr, /virt3 cannot join/);
-    assert.match(failed.stdout, /This host is as it was before/);
+    assert.match(failed.stdout, /All changes to this host were rolled back/);
     await last?.exec(["mv", "/usr/local/bin/systemd-run.away", "/usr/local/bin/systemd-run"]);
     for (const host of hosts) await isComplete(host);
     assert.match(await first.exec(["curl", "-s", `http://${first.address}:8080/readyz`]), /ready/);

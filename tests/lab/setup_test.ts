@@ -89,7 +89,7 @@ Deno.test("three new hosts become a cluster by a command each, and nobody gets i
     const { code, stdout, stderr } = await run(first, "virtxd", "init", "--force");
     assert.equal(code, 69, stderr);
     assert.match(stderr, /Serf's agent does not answer: journalctl -u serf/);
-    assert.match(stdout, /This host is as it was before/);
+    assert.match(stdout, /All changes to this host were rolled back/);
     assert.equal(await files(first), before);
     for (const service of ["serf", "virtxd", "libvirtd-tls.socket"]) {
       assert.notEqual((await run(first, "systemctl", "is-active", service)).code, 0, service);
@@ -114,7 +114,7 @@ Deno.test("three new hosts become a cluster by a command each, and nobody gets i
       const before = await files(second);
       const { code, stderr } = await run(second, "virtxd", "init", "--force");
       assert.equal(code, 5, stderr);
-      assert.match(stderr, /belongs to the cluster that virt1 \(\S+\) began.*virtx host invite/);
+      assert.match(stderr, /belongs to the cluster that virt1 \(\S+\) created.*virtx host invite/);
       assert.equal(await files(second), before);
     },
   );
@@ -180,7 +180,7 @@ Deno.test("three new hosts become a cluster by a command each, and nobody gets i
       [used, /has been used by virt2/],
       [expired, /expired/],
       [forged, /not from this cluster/],
-      [foreign, /was not made by the cluster/],
+      [foreign, /was not issued by the cluster/],
       [used.slice(0, 30), /cut off/],
     ];
     for (const [token, message] of refusals) {

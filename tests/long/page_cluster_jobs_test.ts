@@ -111,7 +111,7 @@ Deno.test("an administrator does the cluster-wide jobs in the web UI", async (t)
       "Encryption password": "horse 16",
       "Repeat the password": "horse",
     });
-    await sees(dialog, "The passwords differ");
+    await sees(dialog, "The passwords do not match");
     const words = await ui.submit({
       "Repository": "/vms/far",
       "Repeat the password": "horse 16",

@@ -28,6 +28,8 @@ export interface Change extends ApiRequest {
    * @param warning of the answer, or empty
    */
   readonly done: (result: unknown, warning: string) => string;
+  /** Replaces that text for people, but not in JSON. */
+  readonly shown?: (warning: string) => string;
   /** More fields for programs. The result is undefined if the command does not wait. */
   readonly details?: (result: unknown) => Readonly<Record<string, unknown>>;
   /** The text if the command does not wait: "starting". */
@@ -94,6 +96,7 @@ export async function carryOut(
     const outcome = {
       vm,
       said: change.done(result, warning),
+      shown: change.shown?.(warning),
       details: {
         warning: warning || notesIn(result).warning || null,
         ...change.details?.(result),

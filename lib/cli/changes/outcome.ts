@@ -9,6 +9,8 @@ export interface Outcome {
   readonly vm: Named;
   /** In a few words: "started", "moved to virt2". */
   readonly said: string;
+  /** What people read instead. Programs get `said` as `result`, so its wording is fixed. */
+  readonly shown?: string | undefined;
   /** The id of the operation, or undefined if there is none or the server has not answered. */
   readonly operation: string | undefined;
   /**
@@ -40,8 +42,8 @@ export const OUTCOME_VIEW: View<Outcome> = {
 };
 
 /** "web1: started". */
-export function outcomeLine({ vm, said }: Outcome): string {
-  return `${sanitize(vm.name)}: ${sanitize(said)}`;
+export function outcomeLine({ vm, said, shown = said }: Outcome): string {
+  return `${sanitize(vm.name)}: ${sanitize(shown)}`;
 }
 
 /** The same with the operation if the command did not wait for it: "web1: starting, operation 4f0c…". */

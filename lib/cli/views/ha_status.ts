@@ -29,8 +29,8 @@ export async function haStatusText(
     const { until, by, reason } = freeze;
     lines.push(["Frozen", `until ${instant(until)}${by && ` by ${by}`}${reason && `: ${reason}`}`, "red"]);
   }
-  if (objection) lines.push(["Not sure", objection, "red"]);
-  if (vms.length === 0) lines.push(["VMs", "none has high availability; virtx ha enable VM gives it"]);
+  if (objection) lines.push(["Uncertain", objection, "red"]);
+  if (vms.length === 0) lines.push(["VMs", "No VMs are protected. Use virtx ha enable VM"]);
   else if (deadafter) lines.push(["Dead after", `${deadafter} s without a renewal of a host's leases`]);
   const parts: DetailSection[] = [{ lines }];
   if (hosts.length > 0) {

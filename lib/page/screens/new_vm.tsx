@@ -241,7 +241,7 @@ function NewVmForm(
           <Field
             label="Host"
             options={[
-              ["", "The best one"],
+              ["", "Automatic"],
               ...hosts.map(({ uuid, name }) => [uuid, hostTitle(uuid, name)] as const),
             ]}
             {...field("host")}

@@ -135,7 +135,7 @@ function ImportForm(
       after={after}
       fields={(values) => [
         { key: "name", label: "Name", isRequired: true, isHalf: true },
-        { key: "host", label: "Host", options: hostChoices("The best one"), isHalf: true },
+        { key: "host", label: "Host", options: hostChoices("Automatic"), isHalf: true },
         ...former.map((name) => ({
           key: `net ${name}`,
           label: `Network for “${name}”`,

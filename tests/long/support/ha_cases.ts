@@ -21,7 +21,7 @@ const HA_CASES = {
   async "power cut"(ha, n) {
     const back = await restarts(ha, () => ha.host(n).crash());
     const there = await ha.hostOf();
-    await untilShown(ha.cluster, there, ha.cluster.uuid(n), { state: "dead", why: /its lease has ended/ });
+    await untilShown(ha.cluster, there, ha.cluster.uuid(n), { state: "dead", why: /lease expired/ });
     assert.match(ha.cluster.daemon(there).process.output, /high availability: claimed.*proof.{1,3}lease/);
     return back;
   },

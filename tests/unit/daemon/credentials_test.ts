@@ -48,7 +48,7 @@ Deno.test("a public address needs credentials or --insecure, and the refusal say
   await new CredentialStore(directories.pki).write(credentials);
   await assert.rejects(
     openCredentials(listening("0.0.0.0:8443"), directories),
-    /8443 is for the other hosts/,
+    /8443 is reserved for cluster traffic/,
   );
   const found = await openCredentials(listening("0.0.0.0:8080"), directories);
   assert.equal(found?.current.host, credentials.host);
@@ -70,7 +70,7 @@ Deno.test("--check-config prints the configuration, and tells whether a start wo
   assert.deepEqual(await check("--listen", "0.0.0.0:8080", "--insecure"), [0, ""]);
   const [unmet, reason] = await check("--listen", "0.0.0.0:8080", "--insecure", "--tls-minimum", "1.3");
   assert.equal(unmet, 78);
-  assert.match(reason, /^virtxd: There is no TLS with --insecure, but TLS 1\.3 is demanded/);
+  assert.match(reason, /^virtxd: There is no TLS with --insecure, but TLS 1\.3 is required/);
   await new CredentialStore(new Directories(dir.path).pki).write((await securedHost()).credentials);
   assert.deepEqual(await check("--listen", "0.0.0.0:8080"), [0, ""]);
   const [, missing] = await check("--listen", "0.0.0.0:8080", "--client-ca", dir.at("none.pem"));

@@ -69,7 +69,7 @@ Deno.test("virtxd counts as started when /readyz says so, or when that takes lon
     assert.deepEqual(told.take(), [["READY=1", "WATCHDOG=1", status]]);
     readiness = { ...READY, degraded: ["VM ada"] };
     await told.time.pass(1_000);
-    assert.equal(told.take()[0]?.[2], "STATUS=Ready, with faults: virtxd doctor names them");
+    assert.equal(told.take()[0]?.[2], "STATUS=Ready, with faults: see virtxd doctor");
     readiness = { ...before, reasons: ["x".repeat(9_000)] };
     await told.time.pass(1_000);
     assert.match(told.take()[0]?.[2] ?? "", /^STATUS=Not ready: x{1000}$/);

@@ -50,7 +50,7 @@ Deno.test("ways of mounting the shared storage that lose data are found", () => 
   assert.match(text(mountProblems(mounted("nfs4", "rw,softerr"), true)), /option softerr/);
   assert.match(text(mountProblems(mounted("nfs", "rw,nolock"), true)), /option nolock: QEMU does not notice/);
   assert.match(text(mountProblems(mounted("nfs", "rw,local_lock=all"), true)), /option local_lock=all/);
-  assert.match(text(mountProblems(mounted("xfs", "rw"), true)), /for one host alone \(xfs\)/);
+  assert.match(text(mountProblems(mounted("xfs", "rw"), true)), /single-host file system \(xfs\)/);
   assert.equal(text(mountProblems(mounted("xfs", "rw"), false)), "");
   assert.equal(text(mountProblems(mounted("ext4", "rw", { root: "/srv/vms" }), true)), ""); // nobody can tell
   assert.match(
@@ -106,8 +106,8 @@ Deno.test("a bridge whose hardware address depends on its guests is found", () =
   };
   const inBridge = { "/sys/class/net/port/master/uevent": "DEVTYPE=bridge\nINTERFACE=br0\nIFINDEX=3\n" };
   const tap = { ...inBridge, "/sys/class/net/port/tun_flags": "0x5002\n" };
-  assert.match(bridge("0", tap), /br0 has no network card .*ip link set br0 address 52:54:00:00:00:01/);
-  assert.match(bridge("1", {}), /br0 has no network card/);
+  assert.match(bridge("0", tap), /br0 has no NIC .*ip link set br0 address 52:54:00:00:00:01/);
+  assert.match(bridge("1", {}), /br0 has no NIC/);
   assert.equal(bridge("3", tap), "");
   assert.equal(bridge("0", inBridge), "");
 });
@@ -126,7 +126,7 @@ Deno.test("a certificate that the other hosts refuse is explained", async () => 
   assert.match(await problems(issued, crypto.randomUUID()), /is that of host .*, but this is/);
   assert.equal(await problems(issued), "");
   await signer.access.revokeHost(host);
-  assert.match(await problems(issued), /^This host was removed from its cluster -> type virtx host invite/);
+  assert.match(await problems(issued), /^This host was removed from its cluster -> run virtx host invite/);
 });
 
 Deno.test("a host without KVM or without UEFI firmware is told how to get them", async () => {
@@ -148,7 +148,7 @@ Deno.test("a host without KVM or without UEFI firmware is told how to get them",
   assert.equal(await problems({}), "");
   assert.match(await problems({ kvm: false }), /is slow: this host has no \/dev\/kvm -> modprobe kvm_intel$/);
   assert.match(await problems({ kvm: false, flags: "fpu svm" }), / -> modprobe kvm_amd$/);
-  assert.match(await problems({ kvm: false, flags: "fpu" }), / -> switch virtualization on in the firmware/);
+  assert.match(await problems({ kvm: false, flags: "fpu" }), / -> enable virtualization in the firmware/);
   assert.match(await problems({ kvm: false, qemu: 7_002_000 }), /can crash after a live migration/);
   assert.equal(await problems({ kvm: false, chosen: true }), "");
   assert.match(
@@ -173,7 +173,10 @@ Deno.test("little free space is found, for the host's own state and on the share
     await problems({ "/var/lib/virtxd": 99.5 }),
     /^Only 99 MiB are free in \S+virtxd -> free some space/,
   );
-  assert.match(await problems({ "/vms": 1_023 }), /^Only 1023 MiB are free in \/vms -> virtx trash empty/);
+  assert.match(
+    await problems({ "/vms": 1_023 }),
+    /^Only 1023 MiB are free in \/vms -> run virtx trash empty/,
+  );
 });
 
 Deno.test("faults of other hosts are reported once, with what to do", () => {

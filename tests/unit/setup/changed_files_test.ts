@@ -64,9 +64,9 @@ Deno.test("the command lines of init and join are understood, or the mistake is 
     ["init", ["--adress", "x"], /no flag --adress.*--address/],
     ["init", ["--address"], /needs an IP address/],
     ["init", ["--address", "virt1"], /needs an IP address/],
-    ["init", ["--restore"], /--restore needs the file/],
+    ["init", ["--restore"], /--restore needs a file/],
     ["join", ["vxj_x"], /needs a token and the address/],
-    ["join", ["--hosts", "1", "vxj_x", "10.0.0.1"], /--hosts needs a number from 2/],
+    ["join", ["--hosts", "1", "vxj_x", "10.0.0.1"], /--hosts must be at least 2/],
     ["init", ["--hosts", "3"], /no flag --hosts/],
   ];
   for (const [command, args, message] of mistakes) {

@@ -161,7 +161,7 @@ Deno.test("an expired token and one of another cluster are refused", () =>
       const foreign = (await other.admission.invite()).token;
       await assert.rejects(join(port, foreign), {
         code: "denied",
-        message: /not made by the cluster of 127/,
+        message: /not issued by the cluster of 127/,
       });
     });
   }));
@@ -172,7 +172,7 @@ Deno.test("a token from before the cluster got a new authority is refused with w
     await trust((await securedHost()).authority);
     await assert.rejects(join(port, token), {
       code: "denied",
-      message: /new CA .* virtx host invite/,
+      message: /CA has changed .* virtx host invite/,
     });
   }));
 

@@ -34,7 +34,7 @@ Deno.test("if it is not clear, the error lists the addresses", () => {
   ) {
     assert.throws(() => chooseAddress(undefined, addresses, routes), {
       code: "invalid",
-      message: /It is not clear/,
+      message: /Cannot choose an/,
     });
   }
   assert.throws(() => chooseAddress("10.0.0.2", [ETH0], ""), {

@@ -154,7 +154,7 @@ Deno.test("the unit of a single host is as confined as the others, and does not 
 
 Deno.test("a host with the settings of a cluster is not made a single one", () => {
   for (const line of ['serf-rpc = "127.0.0.1:7373"', 'serf-key-file = "/key"', "insecure = true"]) {
-    assert.match(wrong(singleHostSettings(line)), /as on a host of a cluster/, line);
+    assert.match(wrong(singleHostSettings(line)), /as on a cluster member/, line);
   }
   for (const text of ["", "insecure = false", 'insecure = true\nserf-rpc = "none"']) {
     assert.deepEqual(singleHostSettings(text).problems, [], text);

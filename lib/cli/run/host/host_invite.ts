@@ -9,7 +9,7 @@ export async function run({ cluster, printer, err, options }: Context): Promise<
   const { token, address, expires } = invitation;
   const command = `virtxd join ${token} ${address}`;
   if (isForPeople(options.format) && !options.quiet) {
-    err.line("To add a host, copy virtxd to it, and type there as root within 15 minutes:\n");
+    err.line("To add a host, copy virtxd to it, and run this there as root within 15 minutes:\n");
   }
   await printer.one(
     { name: () => token, record: () => ({ command, token, address, expires }) },

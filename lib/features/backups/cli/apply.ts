@@ -76,7 +76,7 @@ async function withUuids({ selector, exclude }: Fields, { directory, newVms }: S
     exclude: await Array.fromAsync([exclude].flat().map(String), async (name, at) => {
       const uuid = isUuid(name) ? name : newVms.get(name) ?? (await directory.exactVm(name))?.uuid ?? "";
       if (uuid === "") {
-        requireNone([{ field: `exclude[${at}]`, message: `must be a VM, and "${name}" is none` }]);
+        requireNone([{ field: `exclude[${at}]`, message: `must be a VM, but "${name}" was not found` }]);
       }
       return uuid;
     }),

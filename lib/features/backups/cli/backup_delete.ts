@@ -12,7 +12,9 @@ import { sanitize } from "../../../cli/output/sanitize.ts";
 /** `backup delete`. */
 export async function run(context: Context, input: Input): Promise<ExitCode> {
   const names = input.words("backup");
-  if (input.flag("all") === names.length > 0) throw new VirtxError("invalid", "Name backups, or use --all");
+  if (input.flag("all") === names.length > 0) {
+    throw new VirtxError("invalid", "Specify backups, or use --all");
+  }
   const cluster = await context.cluster();
   const { vm, exists, backups } = await backupsOf(cluster, input.required("vm"), { names, isFinal: true });
   for (const name of names) chooseBackup(backups, vm, name);

@@ -46,7 +46,7 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
         ? "No backups in the other pools."
         : notes.length > 0
         ? sanitize(`${vm} has no backups.`)
-        : "No backups. virtx vm backup makes one.",
+        : "No backups. Create one with virtx vm backup.",
     );
     tellNotes();
     return ExitCode.ok;
@@ -136,8 +136,7 @@ async function ofName(
     const owners = [{ ...vm, exists, backups }];
     if (!exists) return { backups, owners, notes: [] };
     const earlier = backups.length === 0 ? vm.earlier : await earlierVms(cluster, directory, vm.name);
-    const unknown =
-      "Whether earlier VMs of that name have backups is not known; virtx backup list shows all.";
+    const unknown = "Could not check for backups of earlier VMs with this name; see virtx backup list.";
     return { backups, owners, notes: earlier?.map((owner) => earlierVmText(owner)) ?? [unknown] };
   } catch (error) {
     if (!(error instanceof VirtxError) || error.code !== "ambiguous_name") throw error;

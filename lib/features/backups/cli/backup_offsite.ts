@@ -61,7 +61,7 @@ export async function upload(context: Context, input: Input): Promise<ExitCode> 
 /** `backup target fetch`. */
 export async function fetchBackups(context: Context, input: Input): Promise<ExitCode> {
   if (input.flag("all") === (input.argument("vm") !== undefined)) {
-    throw new VirtxError("invalid", "Name a VM, or use --all");
+    throw new VirtxError("invalid", "Specify a VM, or use --all");
   }
   const cluster = await context.cluster(), target = input.required("target"), wanted = input.string("pool");
   const pool = wanted && await pathOfPool(wanted, cluster, "--pool");
@@ -93,7 +93,7 @@ export async function fetchBackups(context: Context, input: Input): Promise<Exit
 /** `backup target forget`. */
 export async function forget(context: Context, input: Input): Promise<ExitCode> {
   if (input.flag("all") === input.words("backup").length > 0) {
-    throw new VirtxError("invalid", "Name backups, or use --all");
+    throw new VirtxError("invalid", "Specify backups, or use --all");
   }
   const cluster = await context.cluster(), target = input.required("target");
   const { backups, labels } = await namedBackups(context, input, "forget");
@@ -131,7 +131,7 @@ export async function adopt(context: Context, input: Input): Promise<ExitCode> {
     const latest = instant(others.reduce((time, { taken }) => Math.max(time, taken), 0));
     const question =
       `Adopt ${counted(others.length, "backup")} (${countByWriter(others)}; the latest is from ` +
-      `${latest})? The retention of ${name} then deletes them in their turn.`;
+      `${latest})? The retention of ${name} then deletes them as they expire.`;
     if (!await confirm(context, sanitize(question), input.flag("yes"))) return ExitCode.refused;
     const body = { writer: input.string("writer"), vm: input.argument("vm") && others[0]?.vm };
     ({ adopted } = await cluster.call("POST /backup-targets/{name}/adopt", { name, body, timeoutMs }));

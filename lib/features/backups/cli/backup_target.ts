@@ -109,5 +109,5 @@ function settingsOf(input: Input): BackupTargetSettings {
 async function askPassword(context: Context): Promise<string> {
   const isTyped = Deno.stdin.isTerminal(), password = await readPassword(context, undefined);
   if (!isTyped || password === await readSecret(context, "Again: ")) return password;
-  throw new VirtxError("invalid", "The passwords differ");
+  throw new VirtxError("invalid", "The passwords do not match");
 }

@@ -58,7 +58,7 @@ export async function* backupData(
       for (let offset = first; offset < first + length;) {
         const headers = { range: `bytes=${offset}-${first + length - 1}` };
         const bytes = await cluster.server.follow(path, (response) => response.bytes(), { headers });
-        if (bytes.length === 0) throw new VirtxError("unreachable", "The server sends no data of the backup");
+        if (bytes.length === 0) throw new VirtxError("unreachable", "The server sent no backup data");
         yield { offset, bytes };
         offset += bytes.length;
       }

@@ -71,7 +71,7 @@ export class SpaceReservations {
       const floor = Math.ceil(FLOOR_SHARE * (this.#reserved.get(vm)?.mib ?? 0));
       // The copy itself notices a pool that fails in another way.
       const isFull = await requireFree(floor, pool).then(() => false, isNoSpace);
-      if (isFull) full.abort(new VirtxError("no_space", `pool ${pool} is about to run full`));
+      if (isFull) full.abort(new VirtxError("no_space", `pool ${pool} is almost full`));
     }
     await copied.catch((error) => Promise.reject(stop.aborted ? stop.reason : error));
   }

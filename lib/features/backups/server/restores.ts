@@ -166,7 +166,7 @@ export function validPlan(source: RestoreSource, choice: NewVmChoice): RestorePl
   const problem = newNameProblem(plan.vmdef.name);
   const issues = [...validateVmdef(plan.vmdef), ...problem ? [{ field: "name", message: problem }] : []];
   if (issues.length === 0) return plan;
-  throw new VirtxError("invalid", `Backup ${source.backup.name} would not give a valid VM`, { issues });
+  throw new VirtxError("invalid", `Backup ${source.backup.name} would not restore to a valid VM`, { issues });
 }
 
 function tokenOf(mark: string, vmdef: Vmdef, basis: string): string {
@@ -176,7 +176,7 @@ function tokenOf(mark: string, vmdef: Vmdef, basis: string): string {
 /** @throws VirtxError stale */
 function confirmed(planned: Planned, { plan, backup }: RestoreRequest): Planned {
   if (plan === undefined || plan === planned.token) return planned;
-  const why = "it would no longer do what its dry run has shown; nothing was changed, so try again";
+  const why = "the restore no longer matches its dry run; nothing was changed, so try again";
   throw new VirtxError("stale", `Cannot restore backup ${backup} of VM "${planned.vmdef.name}": ${why}`);
 }
 

@@ -127,7 +127,7 @@ export class Targets {
         throw new VirtxError("conflict", "it exists with another repository; remove it first");
       }
       const twin = all.values().find((other) => other.id === found && other.name !== name);
-      if (twin) throw new VirtxError("conflict", `that repository is target "${twin.name}" already`);
+      if (twin) throw new VirtxError("conflict", `that repository is already target "${twin.name}"`);
       if (mode.isDryRun) return { created: !found };
       if (!found) await restic.run(["init"]);
       const id = found ?? await repositoryId(restic);
@@ -274,7 +274,7 @@ export class Targets {
       if (wanted.prune) requireDeletable(target);
       if (mode.isDryRun) return { removed: 0 };
       await using slot = await this.#o.slots.take(slotOf(target));
-      if (!slot) throw new VirtxError("conflict", "a host is checking or pruning it already");
+      if (!slot) throw new VirtxError("conflict", "a host is already checking or pruning it");
       return await this.#maintain(name, slot, wanted, signal);
     });
   }
@@ -394,7 +394,7 @@ async function repositoryId(restic: Restic): Promise<string> {
   const config = StoredTargetSchema.pick({ id: true }).safeParse(
     parseIfJson(await restic.read("cat", "config")),
   );
-  if (!config.success) throw new VirtxError("storage", "the repository's configuration is not understood");
+  if (!config.success) throw new VirtxError("storage", "cannot parse the repository's configuration");
   return config.data.id;
 }
 

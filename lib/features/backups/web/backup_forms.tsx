@@ -88,7 +88,7 @@ function NewVmForm({ backup, isCopy }: { readonly backup: Backup; readonly isCop
       fields={() => [
         isCopy && { key: "name", label: "Name of the new VM", isRequired: true },
         { key: "pool", label: "Pool", options: [["", "Default"], ...pools], isHalf: true },
-        { key: "host", label: "Host", options: hostChoices("The best one"), isHalf: true },
+        { key: "host", label: "Host", options: hostChoices("Automatic"), isHalf: true },
         { key: "start", label: "Start it afterwards" },
       ]}
       plan={({ pool, host, start, ...values }) => {

@@ -121,7 +121,7 @@ function OffsiteBackups({ name: target, appendonly }: BackupTarget): JSX.Element
           }),
           words: ["backup", "target", "adopt", target, ...flags({ writer: writerOf(backup) })],
           effects: [
-            `The retention of ${target} then deletes all of this writer's backups in their turn.`,
+            `The retention of ${target} then deletes all of this writer's backups as they expire.`,
             "Never adopt those of a cluster that still needs them.",
           ],
           done: "The backups were adopted.",
@@ -229,7 +229,7 @@ async function edit(old?: string): Promise<void> {
         const change = call("PUT /backup-targets/{name}/settings", { name, body: settings }, read?.etag);
         return { call: change, words: ["backup", "target", "set", name, ...words], effects: [kept], done };
       }
-      if (password !== v.again) throw invalid("again", "The passwords differ");
+      if (password !== v.again) throw invalid("again", "The passwords do not match");
       const [user, key, trust, region] = [v.user, v.key, v.trust, v.region].map((text) =>
         text.trim() || undefined
       );

@@ -11,9 +11,10 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
   const { cluster, vms } = await selectVms(context, input);
   return await changeEach({ context, input, cluster, vms }, (vm) => ({
     vm,
-    title: `Ending the protection of ${vm.name}`,
+    title: `Disabling HA for ${vm.name}`,
     ...requestFor("DELETE /vms/{uuid}/ha", { uuid: vm.uuid }),
     done: () => "has no high availability",
+    shown: () => "HA disabled",
     begun: "is losing its high availability",
   }));
 }

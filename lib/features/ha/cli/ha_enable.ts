@@ -24,6 +24,7 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
     title: `Protecting ${vm.name}`,
     ...requestFor("PUT /vms/{uuid}/ha", { uuid: vm.uuid, body }),
     done: (_, warning) => `has high availability${warning && `; ${warning}`}`,
+    shown: (warning) => `HA enabled${warning && `; ${warning}`}`,
     begun: "is being checked",
   }));
 }

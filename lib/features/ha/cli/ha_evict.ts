@@ -26,7 +26,8 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
       { heading: "VM", text: ({ name }) => name },
       {
         heading: "WHAT FOLLOWS",
-        text: ({ refusal }) => refusal ? `it stays: ${refusal}` : "it is shut down, and started elsewhere",
+        text: ({ refusal }) =>
+          refusal ? `not evicted: ${refusal}` : "will be shut down and restarted on another host",
       },
     ],
     record: (vm) => ({ ...vm }),

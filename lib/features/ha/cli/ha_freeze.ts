@@ -17,7 +17,9 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
     { name: () => "frozen", record: freezeRecord },
     await cluster.call("PUT /ha/freeze", { body: { seconds, reason: input.string("reason") ?? "" } }),
     ({ until }) =>
-      context.options.quiet ? "" : `No VM is restarted until ${instant(until)}, or virtx ha thaw.\n`,
+      context.options.quiet
+        ? ""
+        : `HA is frozen until ${instant(until)}. To resume earlier, run virtx ha thaw.\n`,
   );
   return ExitCode.ok;
 }

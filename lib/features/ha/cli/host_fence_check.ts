@@ -22,7 +22,7 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
     .filter(({ uuid }) => devices.some(({ host }) => host === uuid));
   if (tested.length === 0) {
     const whose = ref === undefined ? "No host has a" : `Host ${ref} has no`;
-    throw new VirtxError("not_found", `${whose} fence device; virtx host fence set gives it one`);
+    throw new VirtxError("not_found", `${whose} fence device; add one with virtx host fence set`);
   }
   const active = hosts.filter(({ cstate }) => cstate === HostState.active);
   const results: FenceTest[] = [];

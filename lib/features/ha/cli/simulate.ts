@@ -14,7 +14,7 @@ import { readText } from "../../../cli/changes/text_input.ts";
 export async function run({ printer }: Context, input: Input): Promise<ExitCode> {
   const file = input.argument("file");
   if ((file === undefined) !== input.flag("example")) {
-    throw new VirtxError("invalid", "Give either a file with a scenario, or --example to print one");
+    throw new VirtxError("invalid", "Specify a scenario file, or use --example to print one");
   }
   if (file === undefined) {
     const { parseYaml } = await import("../../../cli/definition/syntax_yaml.ts");

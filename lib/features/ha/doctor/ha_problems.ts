@@ -15,12 +15,13 @@ export async function haProblems(
 ): Promise<readonly Problem[]> {
   if (vms.length === 0) return [];
   const problems: Problem[] = [];
-  if (objection !== undefined) problems.push({ what: `This host restarts no VMs of others: ${objection}` });
+  if (objection !== undefined) {
+    problems.push({ what: `This host cannot restart other hosts' VMs: ${objection}` });
+  }
   if (await systemd?.isEnabled("libvirt-guests")) {
     problems.push({
-      what:
-        "libvirt-guests shuts down or saves the guests when this host shuts down. High availability takes " +
-        "that for your wish, and leaves them off",
+      what: "libvirt-guests shuts down or saves the guests when this host shuts down. High availability " +
+        "treats that as a deliberate stop, and leaves them off",
       // Stopping the service would shut the guests down now.
       todo: "systemctl disable libvirt-guests (without --now), and virtx host drain before each shutdown",
     });
@@ -29,7 +30,7 @@ export async function haProblems(
     if (!(await hypervisor.kept(uuid).catch(ignoreNotFound))?.autostart) continue;
     problems.push({
       what: `VM "${name}" has high availability and libvirt's autostart. libvirt would start it with this ` +
-        "host, also if it should be off or belongs to another host by then",
+        "host, even if it should be off or belongs to another host by then",
       todo: `virsh autostart --disable ${uuid}`,
     });
   }

@@ -38,7 +38,7 @@ export function addFencingOperations(
   ) =>
     onStorage(`Cannot ${verb} the fence device of host ${fencing.nameOf(host)}`, () => {
       if (fencing.devices) return work(fencing.devices);
-      const why = "this cluster is not secured, so it cannot keep passwords; virtx cluster secure secures it";
+      const why = "this cluster is not secured, so it cannot store passwords; run virtx cluster secure";
       throw new VirtxError("unimplemented", why);
     });
   const confirmDead = (host: string, by: string, mode?: Mode) =>

@@ -25,10 +25,10 @@ export async function evict(
   const { records, hostSettings, clock, log } = parts;
   const name = hostName(parts, host);
   const refusal = (why: string) => new VirtxError("conflict", `Cannot evict the VMs of host ${name}: ${why}`);
-  if (sight === undefined) throw refusal("no VM has high availability");
+  if (sight === undefined) throw refusal("no VMs have HA enabled");
   const { observation, found, objection, freeze } = sight;
   if (objection !== undefined) throw refusal(objection);
-  if (freeze !== undefined) throw refusal("high availability is frozen; virtx ha thaw ends that");
+  if (freeze !== undefined) throw refusal("high availability is frozen; run virtx ha thaw");
   if (!observation.hosts.some(({ uuid }) => uuid === host)) {
     throw unknownHost(`evict the VMs of host ${host}`);
   }
@@ -36,7 +36,7 @@ export async function evict(
   const { state } = hosts.verdict(host);
   if (state !== "isolated") {
     const help = state === "active"
-      ? `virtx host drain ${name} moves them while they run`
+      ? `use virtx host drain ${name} to live-migrate them`
       : "see virtx ha status";
     throw refusal(`its state is ${state}, not isolated; ${help}`);
   }

@@ -81,7 +81,7 @@ export class HaLoop implements Disposable {
 
   async status(): Promise<HaStatus> {
     if (await settlesWithin(STATUS_MS, this.#rounds.run("all"))) return this.lastStatus;
-    const objection = "the storage or sanlock is slow to answer; this is what was seen before";
+    const objection = "the storage or sanlock is slow; showing the last known state";
     return { ...this.lastStatus, objection };
   }
 

@@ -97,7 +97,7 @@ export class Report {
       const failed = told.state === "waiting" || told.state === "blocked" ? failure(uuid) : undefined;
       const isStopping = told.state === "unprotected" && desired === "stopped";
       const next = isStopping
-        ? { what: `it stays off once it has ended; virtx ha enable ${name} takes that back` }
+        ? { what: `it stays off once it stops; undo that with virtx ha enable ${name}` }
         : told.next;
       const damage = desired === "running" ? unreadable.get(uuid) : undefined;
       const outdated = told.state === "running" ? tooOld(this.#o, record.host) : undefined;
@@ -186,7 +186,7 @@ export class Report {
       report("HA freeze", {
         code: "ha_frozen",
         subject: "cluster",
-        reason: "high availability is frozen; virtx ha thaw ends that",
+        reason: "high availability is frozen; run virtx ha thaw",
       });
     }
     for (const { uuid, name, state, why, host } of vms) {

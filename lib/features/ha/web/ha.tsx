@@ -67,7 +67,7 @@ export function HighAvailability(): JSX.Element {
     call: call("DELETE /ha/freeze", {}),
     words: ["ha", "thaw"],
     effects: ["VMs that were lost during the freeze are restarted."],
-    done: "The freeze has ended.",
+    done: "High availability has resumed.",
   });
   return (
     <>
@@ -95,7 +95,7 @@ export function HighAvailability(): JSX.Element {
             {freeze.reason && `: ${freeze.reason}`}
           </Note>
         )}
-        {objection && <Note tone="bad">This host restarts nothing: {objection}</Note>}
+        {objection && <Note tone="bad">This host cannot restart VMs: {objection}</Note>}
       </List>
       <List
         title="Hosts"

@@ -88,7 +88,11 @@ function add(): void {
         isMail && { key: "user", label: "User", isHalf: true, placeholder: "Optional" },
         isMail && { key: "password", label: "Password", type: "password", isHalf: true },
         !isMail &&
-        { key: "format", label: "Format", options: [["", "By the URL"], ...Object.entries(FORMATS)] },
+        {
+          key: "format",
+          label: "Format",
+          options: [["", "Detect from the URL"], ...Object.entries(FORMATS)],
+        },
         { key: "severity", label: "Send", options: Object.entries(SEVERITIES) },
         { key: "only", label: "Only these problem codes", ...codes },
         { key: "except", label: "Except these codes", ...codes },

@@ -73,7 +73,7 @@ Deno.test("a VM with high availability runs whenever its owner wants it to", asy
       await untilShown(cluster, 2, vm, { state: "waiting", why: /frozen/ });
       assert.equal((await two.status()).guests, 0);
       await cluster.daemon(2).json("DELETE", "/ha/freeze");
-      assert.match((await runsOn(2)).restarted?.why ?? "", /virt1 has lost it: its lease has ended/);
+      assert.match((await runsOn(2)).restarted?.why ?? "", /virt1 lost the VM: lease expired/);
       assert.equal((await two.status()).guests, 1);
     },
   );

@@ -271,7 +271,7 @@ Deno.test("a certificate is registered once, until its own end at most, and only
   const unfit = [
     [cert, /the token "ada" has this certificate/],
     ["", /certificate.* must be an X.509 certificate/],
-    [asVersion1(cert), /certificate.* must be of version 3/],
+    [asVersion1(cert), /certificate.* must be an X\.509 version 3/],
     [(await certified("old", { by, until: Date.now() - HOUR_MS })).cert, /certificate.* has expired on/],
     [
       host.credentials.current.certificate,

@@ -81,7 +81,7 @@ export function planInPlace(
     ...partialNotes(source, choice),
     ...newer.map(({ path }) => `${path} is not in backup ${backup.name}, and keeps its present data`),
     ...system >= 0 && newer.length > 0
-      ? [`the backup's system disk is added as a further disk; the VM still boots from ${osdisk.path}`]
+      ? [`the backup's system disk is added as an extra disk; the VM still boots from ${osdisk.path}`]
       : [],
     ...misleadingNames(present, backup, choice, targets),
     ...keepsFirmware ? ["the UEFI variables and TPM state stay, because not all disks are restored"] : [],
@@ -140,8 +140,8 @@ function targetsOf(
   }
   if (doubts.length > 0) {
     throw refusal(
-      `it is not certain which of its disks are those in backup ${backup.name}. Restore it as a new VM ` +
-        `(--name), or give one of these for each disk; none adds it as a further disk:${doubts.join("")}`,
+      `its disks cannot be matched to those in backup ${backup.name}. Restore it as a new VM (--name), ` +
+        `or pass one of these for each disk; none adds it as an extra disk:${doubts.join("")}`,
     );
   }
   for (const [disk, rivals] of Map.groupBy(targets.keys(), (saved) => targets.get(saved))) {

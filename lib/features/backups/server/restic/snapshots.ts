@@ -65,7 +65,7 @@ export async function listSnapshots(restic: Pick<Restic, "read">, vm?: string): 
   const { success, data } = ListSchema.safeParse(
     parseIfJson(await restic.read("snapshots", "--tag", vm ? `${TAG},vm=${vm}` : TAG)),
   );
-  if (!success) throw new VirtxError("storage", "restic's list of snapshots is not understood");
+  if (!success) throw new VirtxError("storage", "cannot parse restic's snapshot list");
   const all = (data ?? [])
     .map((one) => ({ ...one, tags: Object.fromEntries(new URLSearchParams(one.tags.join("&"))) }));
   const waste = new Set(
@@ -109,7 +109,7 @@ export async function forgetSnapshots(
 }
 
 function refusedDeletion(why: string): VirtxError {
-  const todo = "if it is append-only, say so with virtx backup target set --append-only";
+  const todo = "if it is append-only, run virtx backup target set --append-only";
   return new VirtxError("storage", `the server refuses the deletion: ${why}; ${todo}`);
 }
 

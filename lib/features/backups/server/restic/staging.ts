@@ -58,7 +58,9 @@ export class Staging {
     const damaged = (name: string): VirtxError =>
       new VirtxError("conflict", `${name} of backup ${place.name} is missing or damaged in the target`);
     if (manifest === "damaged") throw damaged(MANIFEST);
-    if (manifest === undefined) throw new VirtxError("conflict", "a later version of virtxd has made it");
+    if (manifest === undefined) {
+      throw new VirtxError("conflict", "it was created by a newer version of virtxd");
+    }
     if ((replaced ?? manifest.id) !== manifest.id) {
       throw new VirtxError("conflict", `the pool has another backup named ${place.name}`);
     }

@@ -22,11 +22,11 @@ export function claim(turn: Turn, placer: Placer, vm: VmView, { proof }: Orphan)
   let record = lost ? { ...vm.record, lostHosts: [...vm.record.lostHosts, home] } : vm.record;
   const why = proof === undefined
     ? `host ${hosts.name(home)} ${vm.record.phase === "released" ? "has released" : "does not start"} it`
-    : `host ${hosts.name(home)} has lost it: ${PROOF_TEXTS[proof]}`;
+    : `host ${hosts.name(home)} lost the VM: ${PROOF_TEXTS[proof]}`;
 
   // The VM may be what kills its hosts. Then it must not get further ones.
   if (record.lostHosts.length >= LOSSES_MAX) {
-    const why = `its host has died ${LOSSES_MAX} times in a row soon after its start`;
+    const why = `its host failed ${LOSSES_MAX} times in a row shortly after the VM started`;
     return { state: "blocked", why, next: { what: `it stays off until virtx vm start ${vm.name}` } };
   }
   const isConfined = new Set(record.lostHosts).size >= record.policy.maxHostLosses;
@@ -97,7 +97,7 @@ function blocked(
 ): Decision {
   if (isConfined) {
     const names = listed([...new Set(lostHosts)].map((host) => hosts.name(host)));
-    const why = `hosts ${names} have died one after the other while they ran it, so it goes to no other host`;
+    const why = `hosts ${names} failed in turn while running it, so failover has stopped`;
     return {
       state: "blocked",
       why,

@@ -14,10 +14,10 @@ export const CONFIRM_MS = 1_000;
 
 /** Completes "host virt2 is dead: …". */
 export const PROOF_TEXTS: Readonly<Record<Proof, string>> = {
-  lease: "its lease has ended",
-  rejoined: "it has joined the lockspace again",
-  fence: "its fence device says that it is off",
-  administrator: "an administrator has confirmed that it is off",
+  lease: "lease expired",
+  rejoined: "rejoined the lockspace",
+  fence: "powered off, confirmed by its fence device",
+  administrator: "powered off, confirmed by an administrator",
 };
 
 /** Judges the hosts of one observation. */
@@ -101,7 +101,7 @@ export class Hosts {
 
   #refusal({ uuid, serf, unable, isInMaintenance }: HostView): string | undefined {
     if (isInMaintenance) return "it is in maintenance";
-    if (!this.isLive(uuid)) return "it does not renew a lease";
+    if (!this.isLive(uuid)) return "it is not renewing its lease";
     return serf === "alive" ? unable : "it does not answer";
   }
 
@@ -110,31 +110,31 @@ export class Hosts {
     const { serf, lease, unable, isInMaintenance } = this.#byUuid.get(uuid) ?? {};
     const proof = this.proofOf(uuid);
     if (isInMaintenance && (proof !== undefined || (serf === "alive" && lease?.state !== "failing"))) {
-      return { state: "maintenance", why: "it gets no VMs", ...proof && { proof } };
+      return { state: "maintenance", why: "no VMs are placed on it", ...proof && { proof } };
     }
     if (proof !== undefined) {
       const state = proof === "fence" ? "fenced" : serf === "left" ? "gone" : "dead";
       return { state, proof, why: PROOF_TEXTS[proof] };
     }
     if (lease?.state === "live") {
-      if (serf === "alive") return { state: "active", why: unable ?? "it answers, and renews its lease" };
+      if (serf === "alive") return { state: "active", why: unable ?? "online, lease valid" };
       const next = { what: "its VMs stay as long as it renews its lease" };
-      return { state: "isolated", why: "it does not answer, but its lease is still live", next };
+      return { state: "isolated", why: "unreachable, lease still valid", next };
     }
     if (lease !== undefined && lease.state !== "unknown") {
       const since = this.#timers.since(`failing ${uuid} ${lease.generation}`);
       const at = since + 1000 * this.#o.timing.fireTimeoutS + CONFIRM_MS;
       const why = serf === "alive"
-        ? "it answers, but does not renew its lease; it may have lost the storage"
-        : "it neither answers nor renews its lease";
-      return { state: "suspect", why, next: { what: "its lease ends", at } };
+        ? "online, but not renewing its lease; it may have lost the storage"
+        : "unreachable, and not renewing its lease";
+      return { state: "suspect", why, next: { what: "its lease expires", at } };
     }
     if (uuid === this.#o.self) {
       return { state: "suspect", why: "it is not in the lockspace, or cannot read the storage" };
     }
-    if (serf === "alive") return { state: "active", why: unable ?? "it answers; its lease is not known" };
+    if (serf === "alive") return { state: "active", why: unable ?? "online, lease unknown" };
     if (serf === "left") return { state: "gone", why: "it has left the cluster" };
-    const next = { what: "its VMs wait for its lease to end, or for virtx host confirm-dead" };
-    return { state: "suspect", why: "it does not answer, and its lease is not known", next };
+    const next = { what: "its VMs wait for its lease to expire, or for virtx host confirm-dead" };
+    return { state: "suspect", why: "unreachable, lease unknown", next };
   }
 }

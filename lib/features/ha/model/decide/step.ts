@@ -9,7 +9,7 @@ import { type Decision, type Orphan, type Turn, waitForThaw, waitUntil } from ".
 import type { Action, Observation, State, VmView } from "./types.ts";
 import { judgeVm } from "./vms.ts";
 
-const BLIND: Decision = { state: "uncertain", why: "the host that answers is not in the lockspace" };
+const BLIND: Decision = { state: "uncertain", why: "the queried host is not in the lockspace" };
 
 /**
  * The decision core of high availability. Each host calls it about once a second, and after an action has

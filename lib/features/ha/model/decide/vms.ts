@@ -59,7 +59,7 @@ export function judgeVm(turn: Turn, vm: VmView): Decision | Orphan | Due {
       return rewrite(vm, "tidied", { ...record, phase: "running" }, { state: "waiting", why });
     }
     const why = `it ran without its lease on host ${hosts.name(record.host)}, and may still run there`;
-    return { state: "blocked", why, next: { what: "switch that host off, and run virtx host confirm-dead" } };
+    return { state: "blocked", why, next: { what: "power off that host, then run virtx host confirm-dead" } };
   }
   if (isMine) return withoutGuest(turn, vm);
   // Its host has never seen a guest, and does not get on. If that starts one after all, the lease decides.
@@ -89,7 +89,7 @@ function withGuest(turn: Turn, vm: VmView): Decision {
     return describe(turn, vm);
   }
   const isStopping = record.desired === "stopped" && record.phase !== "released" && record.host === me.host;
-  if (isStopping) return { state: "unprotected", why: "it was told to stop, and has not done so yet" };
+  if (isStopping) return { state: "unprotected", why: "waiting for it to stop" };
   const isUnguarded = guest === "unleased" || (guest === "paused" && record.phase === "unguarded");
   const phase = isUnguarded ? "unguarded" : "running";
   const isHere = record.host === me.host && record.hostGeneration === me.hostGeneration;
@@ -121,7 +121,7 @@ function withoutGuest(turn: Turn, vm: VmView): Decision | Due {
       return rewrite(vm, "released", { ...record, phase: "released", avoid }, { state: "waiting", why });
     }
     const at = since(turn, vm, `failed ${record.attempts}`) + backOffMs(record.attempts - 1);
-    return waitUntil(turn, at, why, "it is tried again") ?? { state: "due" };
+    return waitUntil(turn, at, why, "it will be retried") ?? { state: "due" };
   }
   const endedAt = since(turn, vm, guest);
   if (guest === "shutdown") {
@@ -154,13 +154,17 @@ function describe({ hosts }: Turn, { record, name }: VmView): Decision {
   }
   if (record.phase === "released") return { state: "waiting", why: `${host} has released it` };
   if (!hosts.isLive(record.host)) {
-    return { state: "uncertain", why: `${host} may be dead`, next: { what: "it is restarted on proof" } };
+    return {
+      state: "uncertain",
+      why: `${host} may be dead`,
+      next: { what: "it restarts once its host is confirmed dead" },
+    };
   }
   if (record.phase === "running" && record.eviction !== undefined) {
     const why = `${host} ${record.eviction.isBegun ? "is shutting" : "is asked to shut"} its guest down`;
     return { state: "running", why, next: { what: "another host starts it afterwards" } };
   }
-  if (record.phase === "running") return { state: "running", why: `${host} has it` };
+  if (record.phase === "running") return { state: "running", why: `running on ${hosts.name(record.host)}` };
   if (record.phase !== "unguarded") return { state: "starting", why: `${host} has claimed it` };
   return { state: "unprotected", why: "its guest runs without its lease; stop it and start it again" };
 }

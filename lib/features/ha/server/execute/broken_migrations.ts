@@ -72,7 +72,7 @@ export class BrokenMigrations {
       const part = await restarts.postCopyPart(vm);
       const isLost = part === "left" ? guest === "paused" : part === "arriving" && hasLostSource;
       if (!isLost) return false;
-      await restarts.endBroken(vm, "a part of its memory was lost in a migration by post-copy");
+      await restarts.endBroken(vm, "part of its memory was lost in a post-copy migration");
       return true;
     });
   }

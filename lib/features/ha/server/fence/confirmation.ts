@@ -41,7 +41,7 @@ export async function confirmDead(
   await leases.requireReady();
   const seen = (await leases.hostLeases()).get(host);
   if (seen === undefined) {
-    throw new VirtxError("conflict", "it has never held leases; virtx vm register takes its VMs over");
+    throw new VirtxError("conflict", "it has never held leases; take over its VMs with virtx vm register");
   }
   if (seen.proof !== undefined) return seen.generation;
   await requireSilence(o, host, seen);
@@ -72,8 +72,8 @@ async function requireSilence(
     const isSilent = isLongSilent || renewals.hasMissed(host);
     if (isSilent && !presence.mayBeActive(host)) return;
     if (performance.now() < deadline) continue;
-    if (isSilent) throw alive("Serf does not say that it has failed");
-    throw new VirtxError("leases_unavailable", "the host that answers cannot renew its own lease");
+    if (isSilent) throw alive("Serf does not report it as failed");
+    throw new VirtxError("leases_unavailable", "the queried host cannot renew its own lease");
   }
 }
 
@@ -82,5 +82,5 @@ function renews(): VirtxError {
 }
 
 function alive(sign: string): VirtxError {
-  return new VirtxError("host_alive", `${sign}; switch it off first`);
+  return new VirtxError("host_alive", `${sign}; power it off first`);
 }

@@ -114,7 +114,7 @@ export class FenceDevices {
     try {
       const state = await power.state();
       if (state !== "off" || !await this.#o.presence.answers(host)) return state;
-      throw new VirtxError("conflict", "it says that the host is off, but the host answers");
+      throw new VirtxError("conflict", "it reports that the host is off, but the host is online");
     } catch (error) {
       throw VirtxError.wrap(error, address);
     }
@@ -127,7 +127,7 @@ function secretName(host: string): string {
 }
 
 function none(): VirtxError {
-  return new VirtxError("not_found", "it has no fence device; virtx host fence set gives it one");
+  return new VirtxError("not_found", "it has no fence device; add one with virtx host fence set");
 }
 
 /** Leaves out all else that the file had, such as a private key. @throws VirtxError invalid */
@@ -140,5 +140,5 @@ function certificatesIn(text: string): string {
   } catch {
     // It is refused below.
   }
-  throw new VirtxError("invalid", "authority must be certificates in the format PEM");
+  throw new VirtxError("invalid", "the CA certificates must be in PEM format");
 }

@@ -166,7 +166,7 @@ export class Fencer implements Disposable {
 
   async #untilOff(power: PowerSwitch): Promise<void> {
     for (let left = READ_BACKS; await power.state() !== "off"; left--) {
-      if (left === 0) throw new VirtxError("timeout", "it was told to cut the power, and does not say off");
+      if (left === 0) throw new VirtxError("timeout", "it did not confirm the power-off");
       await this.#pause(READ_BACK_MS);
     }
   }

@@ -31,7 +31,7 @@ export class Ipmi {
   async state(): Promise<PowerState> {
     await this.#requireOwnMachine();
     const [power] = await this.#ask(GET_CHASSIS_STATUS);
-    if (power === undefined) throw new VirtxError("conflict", "it does not report the state of the power");
+    if (power === undefined) throw new VirtxError("conflict", "it does not report the power state");
     return Number.parseInt(power, 16) & 1 ? "on" : "off";
   }
 
@@ -63,7 +63,7 @@ export class Ipmi {
       why = stderr.split("; ").at(-1)?.slice(0, 200) ?? "";
       if (!why.includes("Unable to establish")) throw new VirtxError("conflict", `it refuses: ${why}`);
     }
-    throw new VirtxError("unreachable", "it does not answer, or does not accept the user and the password");
+    throw new VirtxError("unreachable", "it does not answer, or rejected the user name or password");
   }
 
   async #run(suite: number, request: readonly number[]): Promise<ToolEnd> {

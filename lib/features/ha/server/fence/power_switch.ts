@@ -16,7 +16,7 @@ export interface PowerSwitch {
 /** Loads the code for a device's protocol. It connects to nothing yet. @throws VirtxError conflict */
 export async function powerSwitchOf(device: FenceDevice, password: string): Promise<PowerSwitch> {
   const at = deviceAddress(device.address);
-  if (at === undefined) throw new VirtxError("conflict", "this version does not know such a device");
+  if (at === undefined) throw new VirtxError("conflict", "this version does not support this type of device");
   return at.protocol === "ipmi"
     ? new (await import("./ipmi.ts")).Ipmi(at, device, password)
     : new (await import("./redfish.ts")).Redfish(at, device, password);

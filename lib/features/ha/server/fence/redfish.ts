@@ -38,14 +38,14 @@ export class Redfish {
   async state(): Promise<PowerState> {
     const state = valueAt(await this.#system(), "PowerState");
     if (typeof state !== "string") {
-      throw new VirtxError("conflict", "it does not report the state of the power");
+      throw new VirtxError("conflict", "it does not report the power state");
     }
     return state === "Off" ? "off" : state === "On" ? "on" : "changing";
   }
 
   async turn(to: "on" | "off"): Promise<void> {
     const target = valueAt(await this.#system(), "Actions", "#ComputerSystem.Reset", "target");
-    if (!isOwnPath(target)) throw new VirtxError("conflict", "it offers no action to switch the power");
+    if (!isOwnPath(target)) throw new VirtxError("conflict", "it has no power control action");
     await this.#request("POST", target, { ResetType: to === "on" ? "On" : "ForceOff" });
   }
 
@@ -117,8 +117,8 @@ export class Redfish {
 
 /** The device's own words are left out: they could repeat the password. */
 function refusal(status: number, request: string): VirtxError {
-  if (status === 401) return new VirtxError("conflict", "it does not accept the user and the password");
-  const hint = status === 403 ? "; the user needs the role Operator" : "";
+  if (status === 401) return new VirtxError("conflict", "it rejected the user name or password");
+  const hint = status === 403 ? "; the user needs the Operator role" : "";
   return new VirtxError("conflict", `it answers ${request} with the status ${status}${hint}`);
 }
 

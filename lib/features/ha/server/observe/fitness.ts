@@ -43,13 +43,13 @@ export async function unfitness(
   // The kernel of a host that was cut off writes its cache later, when another guest has the disk.
   for (const { path, cache } of allDisks(showDomain(uuid, xml).def)) {
     if (cache === "writeback") {
-      reasons.push(`${here} caches writes to its disk "${path}" (give it cache=none)`);
+      reasons.push(`${here} caches writes to its disk "${path}" (set cache=none)`);
     }
   }
   const variables = localVariables(xml);
   if (variables !== undefined) {
     const command = `virtx vm modernize ${vmName(parts, uuid)}`;
-    reasons.push(`its UEFI variables are on ${here} only (stop it, and move them by ${command})`);
+    reasons.push(`its UEFI variables are on ${here} only (stop it, and move them with ${command})`);
   }
   if (hasPinnedTpm(xml)) reasons.push(`the state of its TPM is on ${here} only (give --class home)`);
   const outdated = tpmVersion(xml) &&

@@ -53,7 +53,7 @@ export function tooOld(
   uuid: string,
 ): string | undefined {
   const peer = uuid === self ? undefined : cluster.member(uuid)?.peer;
-  return peer === undefined || peer.capabilities.has("ha") ? undefined : "its version restarts no VMs";
+  return peer === undefined || peer.capabilities.has("ha") ? undefined : "its version does not support HA";
 }
 
 /** The name of a VM, or its UUID if that is not known. */

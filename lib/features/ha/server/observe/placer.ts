@@ -77,7 +77,7 @@ export class Placers {
         for (const host of among) {
           const isHome = host === record?.host;
           const reason = vm === undefined
-            ? "no definition of it can be read"
+            ? "its definition cannot be read"
             : isHome
             ? refusal(verdicts.get(host), inventory.claimsOf(host).has(uuid))
             : tie(record) ?? (host === self ? this.#needs.get(uuid)?.lacks : undefined) ??
@@ -104,7 +104,7 @@ function tie(record: StoredHaRecord | undefined): string | undefined {
 
 /** @param hasIt whether the VM is defined there. Then it was admitted, even if memory is overcommitted */
 function refusal(verdict: MigrationVerdict | undefined, hasIt: boolean): string | undefined {
-  if (verdict === undefined) return "nothing is known of it";
+  if (verdict === undefined) return "its state is unknown";
   const hard = verdict.obstacles.filter(({ code, soft }) => !soft && !(hasIt && code === "memory"));
   return hard.map(({ message }) => message).join(", ") || undefined;
 }

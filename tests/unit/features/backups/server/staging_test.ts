@@ -119,5 +119,5 @@ Deno.test("backups at the same time share the free space, and one ends before ot
       stop.addEventListener("abort", () => reject(new Error("killed")));
       free = 0;
     });
-  await assert.rejects(room.watching(first, copy, signal), /pool .vms is about to run full/);
+  await assert.rejects(room.watching(first, copy, signal), /pool .vms is almost full/);
 });

@@ -252,5 +252,5 @@ Deno.test("people are told that a host of an earlier version does not watch its 
   ha.otherLease = "live";
   ha.otherRestarts = false;
   await ha.steps(1);
-  assert.match(ha.shown(vm)?.why ?? "", /its version restarts no VMs/);
+  assert.match(ha.shown(vm)?.why ?? "", /its version does not support HA/);
 });

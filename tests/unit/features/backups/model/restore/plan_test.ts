@@ -82,7 +82,7 @@ Deno.test("a system disk that comes back boots first, unless the VM has a newer 
 
 Deno.test("without IDs, an uncertain match is refused until the user states it", () => {
   for (const choice of [{}, { disks: ["disk1.qcow2"] }]) {
-    assert.throws(() => places([B, C], [A, B], choice), new RegExp(`not certain[^]*--pair ${B}=${C}`));
+    assert.throws(() => places([B, C], [A, B], choice), new RegExp(`cannot be matched[^]*--pair ${B}=${C}`));
   }
   const pairs = [{ saved: "disk0.qcow2", present: "disk1.qcow2" }, { saved: B, present: C }];
   assert.deepEqual(places([B, C], [A, B], { pairs }), ["0", "1"]);

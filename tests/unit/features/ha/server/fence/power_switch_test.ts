@@ -123,7 +123,7 @@ Deno.test("no answer of a Redfish device but Off counts as off", async () => {
   await assert.rejects(stateWith(() => Response.redirect("https://192.0.2.1/")), /status 302/);
   const foreign = { Members: [{ "@odata.id": "@192.0.2.1/redfish/v1" }, null] };
   await assert.rejects(stateWith(() => Response.json(foreign), /Systems$/), /reports no UUID/);
-  await assert.rejects((await open(bmc.address, trust, "wrong")).state(), /does not accept the user/);
+  await assert.rejects((await open(bmc.address, trust, "wrong")).state(), /rejected the user/);
 });
 
 Deno.test("Redfish follows redirects, but only a few, and only within the device's service", async () => {
@@ -170,7 +170,7 @@ Deno.test("IPMI switches its machine, and no other", async () => {
   await using bmc = await IpmiBmc.start(redfish);
   const stranger = await open(bmc.address, { system: crypto.randomUUID() });
   await assert.rejects(stranger.turn("off"), { message: new RegExp(`another machine: .*${UUID}`) });
-  await assert.rejects((await open(bmc.address, {}, "wrong")).state(), /does not accept the user/);
+  await assert.rejects((await open(bmc.address, {}, "wrong")).state(), /rejected the user/);
   assert.deepEqual(redfish.resets, []);
   await switchOffAndOn(await open(bmc.address));
 });
