@@ -18,7 +18,8 @@ import type { Types } from "./types.ts";
 
 /** The code for browsers, which has their types instead of Deno's. */
 const PAGE = /^lib\/(page|features\/[^/]+\/web)\//;
-const SOURCE = /^(main|(lib|scripts|tests)\/.*)\.tsx?$/;
+/** The sample feature only compiles inside lib/features/, where its test checks it. */
+const SOURCE = /^(main|(lib|scripts|tests)\/(?!fixtures\/sample_feature\/).*)\.tsx?$/;
 
 /** A match that is no import does no harm, and an import that is missed is reported as having no types. */
 const PACKAGE_IMPORT = /\b(?:from|import)[\s(]+"([\w@][\w@./-]*)"/g;

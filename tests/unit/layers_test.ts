@@ -116,7 +116,7 @@ Deno.test("imports point one way: from each layer to those below it", async () =
   assert.deepEqual(wrong, []);
 });
 
-/** The files that put the program together. All others learn of features only through what these hand them. */
+/** The files that put the program together. Only they may name features. */
 const COMPOSITION_ROOTS = ["lib/main.ts", "lib/serve/serve.ts", "lib/doctor/diagnosis.ts", PAGE_ENTRY];
 
 function featureOf(path: string): string | undefined {
