@@ -105,7 +105,7 @@ async function run(command: Command, given: Input, call: Call, catalogue: Catalo
     return finish(code, out, call);
   } catch (error) {
     if (error instanceof OutputClosed) return finish(ExitCode.ok, out, call);
-    return reportFailure(error, call.program, err);
+    return reportFailure(error, call.program, err, command.flags);
   }
 }
 

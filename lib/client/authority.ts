@@ -84,7 +84,7 @@ function readUnverified(
   });
   request.on("error", (error) => {
     const reason = reasonOf(error);
-    fail(reason === NO_TLS ? "it is not secured; virtxd init secures it" : reason);
+    fail(reason === NO_TLS ? "it is not secured; run virtxd init there" : reason);
   });
   request.on("close", () => fail("the connection was closed")); // does nothing after an answer
   request.setTimeout(TIMEOUT_MS, () => {

@@ -136,11 +136,11 @@ function refusal(issuer: string, answer: Fields<undefined>): VirtxError {
   if (error === "access_denied") return new VirtxError("denied", `${issuer}: the login was refused`);
   if (error === "expired_token") return expired(issuer);
   const reason = [error, why].filter((text) => text !== undefined).join(": ");
-  return new VirtxError("denied", `${issuer} does not log you in: ${reason || "its answer has no ID token"}`);
+  return new VirtxError("denied", `${issuer} rejected the login: ${reason || "its answer has no ID token"}`);
 }
 
 function expired(issuer: string): VirtxError {
-  return new VirtxError("denied", `${issuer}: nobody has entered the code in time; try again`);
+  return new VirtxError("denied", `${issuer}: the code was not entered in time; try again`);
 }
 
 function secondsOr(fallback: number, given = 0): number {

@@ -74,7 +74,7 @@ export function prototypeFailure(error: unknown, path: string, endpoint: string)
 }
 
 function atPrototype(endpoint: string): string {
-  return `At ${endpoint} is an openSUSE/virtx host`;
+  return `The server at ${endpoint} is an openSUSE/virtx host`;
 }
 
 function set(

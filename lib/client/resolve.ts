@@ -12,7 +12,7 @@ const MISSING = {
   "VM": "no_such_vm",
   "host": "no_such_host",
   "operation": "no_such_operation",
-  "entry of the trash": "no_such_trash_entry",
+  "trash entry": "no_such_trash_entry",
   "pool": "no_such_pool",
   "LUN": "no_such_pool",
 } as const satisfies Readonly<Record<string, ErrorCode>>;
@@ -94,8 +94,9 @@ export async function resolve<T extends Named>(
   const exact = exactMatch(ref, all, what, options);
   if (exact !== undefined) return exact;
   const { path, guard, elsewhere } = options;
-  const missing = (hint = "") =>
-    new VirtxError(MISSING[what], `There is no ${what} ${JSON.stringify(ref)}${hint}`);
+  const quoted = JSON.stringify(ref);
+  const absence = what === "trash entry" ? `${quoted} is not in the trash` : `There is no ${what} ${quoted}`;
+  const missing = (hint = "") => new VirtxError(MISSING[what], absence + hint);
   const found = all.filter((one) =>
     one.name.startsWith(ref) || (ref.length >= PREFIX_MIN && one.uuid.startsWith(ref.toLowerCase())) ||
     (ref.includes("/") && path?.(one).startsWith(ref))
@@ -129,7 +130,7 @@ function ambiguous<T extends Named>(
   return new VirtxError(
     "ambiguous_name",
     `${JSON.stringify(ref)} matches ${found.length} ${
-      what.startsWith("entry ") ? "entries of the trash" : `${what}s`
+      what === "trash entry" ? "trash entries" : `${what}s`
     }; use more of ${more}:\n` +
       lines.join("\n"),
   );

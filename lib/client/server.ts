@@ -287,7 +287,7 @@ function notLoggedIn(endpoint: string, cause: VirtxError, used: Credentials | un
     ? `${endpoint} does not accept your certificate: ${CERTIFICATE_REFUSED}`
     : used
     ? `${endpoint} does not accept your token: it has expired or was revoked. With a new one: ${login}`
-    : `${endpoint} wants a token: ${login}`;
+    : `${endpoint} requires a token: ${login}`;
   return new VirtxError("unauthenticated", message, { cause });
 }
 
@@ -298,7 +298,9 @@ function isNotVirtxd(error: unknown): error is VirtxError {
 }
 
 function notVirtxd(endpoint: string, cause: VirtxError): VirtxError {
-  const [said = ""] = cause instanceof AnswerError ? cause.message.split("\n") : ["something else than JSON"];
+  const [said = ""] = cause instanceof AnswerError
+    ? cause.message.split("\n")
+    : ["something other than JSON"];
   return new VirtxError("unavailable", `The server at ${endpoint} is not virtxd: ${said.slice(0, 100)}`, {
     cause,
   });

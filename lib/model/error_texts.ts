@@ -12,5 +12,5 @@ export function unknownVm(uuid: string, verb: string): VirtxError {
 
 /** @param what cannot be done: "get host 1c9f…" */
 export function unknownHost(what: string): VirtxError {
-  return new VirtxError("no_such_host", `Cannot ${what}: there is no such host; GET /hosts has all`);
+  return new VirtxError("no_such_host", `Cannot ${what}: there is no such host`);
 }

@@ -13,7 +13,7 @@ export type IoErrorPolicy = (typeof IO_ERROR_POLICIES)[number];
 /** Each policy in words. */
 export const IO_ERROR_POLICY_TEXTS: Readonly<Record<IoErrorPolicy, string>> = {
   resume: "paused, and resumed when its storage is healthy",
-  leave: "paused until somebody resumes it",
+  leave: "paused until resumed manually",
   kill: "paused, and powered off when its storage is healthy",
   report: "the guest gets the error",
 };

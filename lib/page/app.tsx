@@ -194,7 +194,8 @@ function Shell({ section, features, children }: Parent & WithFeatures & { readon
         <LinkNotes />
         {isInsecure && section === "" && (
           <Note tone="warn">
-            Everybody who reaches this host controls the cluster. <code>virtx cluster secure</code> ends that.
+            Everybody who reaches this host controls the cluster. <code>virtx cluster secure</code>{" "}
+            fixes that.
           </Note>
         )}
         {children}
@@ -210,7 +211,7 @@ function LinkNotes() {
   return (
     <Note tone="bad">
       <strong>The host of this web UI, {location.hostname}, does not answer.</strong>{" "}
-      {lostAt ? `This is how things were at ${new Date(lostAt).toLocaleTimeString()}. ` : ""}
+      {lostAt ? `Showing the state as of ${new Date(lostAt).toLocaleTimeString()}. ` : ""}
       The web UI reconnects automatically. Every other host serves it too.
     </Note>
   );

@@ -95,7 +95,7 @@ export function serveHelp(): string {
       ["69", "libvirt, /vms or an address to listen at is not available"],
       ["70", "an internal error in virtxd; the log has the details"],
       ["73", "the executable found no place to unpack itself"],
-      ["77", "not enough rights"],
+      ["77", "permission denied"],
       ["78", "wrong configuration"],
     ]),
     section("Examples", [

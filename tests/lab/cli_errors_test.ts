@@ -89,7 +89,7 @@ Deno.test("in the locale C a migration shows its bar, and asks, in ASCII", async
 
 Deno.test("files, homes and editors that are not as they should be are told in words", async () => {
   await using desk = await TerminalDesk.set(["web1"]);
-  const HOME = "HOME is not set, so there is no configuration file: name one by VIRTX_CONFIG";
+  const HOME = "HOME is not set, so there is no configuration file: specify one with VIRTX_CONFIG";
   const cases: [line: string, code: number, message: string | RegExp][] = [
     ["HOME= virtx config set x a", 78, HOME],
     ["unset HOME; virtx vm list --profile x", 78, HOME],
@@ -118,8 +118,8 @@ Deno.test("files, homes and editors that are not as they should be are told in w
     ],
     ["EDITOR=false virtx vm edit web1", 1, "The editor exited with code 1; nothing has changed"],
     ["EDITOR=rm virtx vm edit web1", 1, /^Cannot read what you wrote, ".*": there is no such file$/],
-    ["virtx vm kill web1 < /dev/null", 64, /There is no terminal to ask on: use --yes$/],
-    ["virtx vm delete web1 <&-", 64, /There is no terminal to ask on: use --yes$/],
+    ["virtx vm kill web1 < /dev/null", 64, / Not a terminal; pass --yes to confirm$/],
+    ["virtx vm delete web1 <&-", 64, / Not a terminal; pass --yes to confirm$/],
   ];
   for (const [line, code, message] of cases) {
     const said = await desk.sh(line);
@@ -171,7 +171,7 @@ Deno.test("two users who change a VM at the same time do not overwrite each othe
   await t.step("the other uses virtx", async () => {
     const { code, stdout, stderr } = await edit("virtx vm update web1 --custom owner=team7");
     assert.equal(code, 5, stderr);
-    assert.match(stdout, /Meanwhile somebody else has changed web1:\ncustom owner: added \("team7"\)/);
+    assert.match(stdout, /Someone else has changed web1:\ncustom owner: added \("team7"\)/);
     assert.match(stderr, /VM "web1": its definition has changed since it was read/);
     const now = await desk.must("virtx vm export web1");
     assert.match(now, /memory: 64MiB/);

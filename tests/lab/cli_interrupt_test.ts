@@ -32,7 +32,7 @@ Deno.test("Ctrl-C of a bulk command begins nothing more; cancel, and the sum is 
   await terminal.command("virtx vm migrate --selector name=vm --parallel 2");
   await begun(desk, 5);
   await terminal.press("C-c");
-  await terminal.shows(/Stopped: 3 done, 2 in progress, 7 not begun\. Nothing more is begun\./);
+  await terminal.shows(/Stopped: 3 done, 2 in progress, 7 not begun\. Nothing more will be started\./);
   await terminal.shows(
     /\[c\]ancel them, \[l\]eave them running, \[w\]ait for them, or \[g\]o on with all\?\s*$/,
   );
@@ -103,7 +103,7 @@ Deno.test("a second Ctrl-C leaves at once, in the question and while things are 
   await terminal.press("C-c");
   await terminal.shows(/1 in progress, 1 not begun[^]*all\?\s*$/);
   await terminal.line("c");
-  await terminal.shows(/Starting vm11 cannot be cancelled, and is waited for: /);
+  await terminal.shows(/Starting vm11 cannot be cancelled; waiting for it: /);
   await terminal.press("C-c");
   await terminal.shows(/Starting vm11 continues in the background[^]*^1 in progress, 1 not begun\.$/m);
   assert.equal(await exitCode(terminal), 130);
@@ -119,7 +119,7 @@ Deno.test("a question is withdrawn when all that it is about has ended", async (
   await terminal.shows(/all\?\s*$/);
   desk.vms.held.resolve();
   await terminal.shows(
-    /Everything that was in progress has ended\.\nvm0\d: started\nvm0\d: started\n2 done, 10 not begun\.$/m,
+    /All operations in progress have finished\.\nvm0\d: started\nvm0\d: started\n2 done, 10 not begun\.$/m,
   );
   assert.equal(await exitCode(terminal), 130);
   assert.deepEqual(desk.named(Runstate.running), ["vm01", "vm02"]);
@@ -130,7 +130,7 @@ Deno.test("before the first is begun, and in the question whether to begin, Ctrl
   await desk.startAll();
   await using terminal = await desk.terminal();
   await terminal.command("virtx vm kill --selector name=vm");
-  await terminal.shows(/Data that was not written to disk yet is lost\. \[y\/N\]\s*$/);
+  await terminal.shows(/Data not yet written to disk will be lost\. \[y\/N\]\s*$/);
   await terminal.press("C-c");
   assert.equal(await exitCode(terminal), 130);
   assert.deepEqual(desk.vms.begun, []);
@@ -183,7 +183,7 @@ Deno.test("--timeout begins nothing more either, and what goes on is told by the
   assert.equal(late.code, 75);
   assert.match(
     late.stderr,
-    /^vm01: Not done within 10 s \(--timeout\); it continues as operation [0-9a-f-]{36}$/m,
+    /^vm01: Timed out after 10 s \(--timeout\); it continues as operation [0-9a-f-]{36}$/m,
   );
   assert.match(late.stderr, /\n2 failed, 10 not begun\.\n$/);
   assert.equal(desk.vms.begun.length, 2);
@@ -197,7 +197,7 @@ Deno.test("a guest that does not shut down: what was asked for is told, and how 
   const said = late.stderr.replaceAll(/^Shutting web1 down: \d+s\n/gm, ""); // progress, every few seconds
   assert.deepEqual([late.code, said], [
     75,
-    "virtx: Not done within 10 s (--timeout): web1 was asked to shut down, and its guest has not done so " +
+    "virtx: Timed out after 10 s (--timeout): web1 was asked to shut down, and its guest has not done so " +
     "yet; virtx vm stop web1 --force ends it\n",
   ]);
   await using terminal = await desk.terminal();

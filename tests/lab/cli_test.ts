@@ -144,7 +144,11 @@ Deno.test("the command line shows a cluster to a person", async (t) => {
         return (done.match(/idle/g) ?? []).length >= names.length + 2 || undefined;
       }, PATIENCE_MS);
       await terminal.press("C-c");
-      await seen(terminal, line, /Stopped: 2 in progress, 2 not begun\. Nothing more is begun\.\n.*all\?/);
+      await seen(
+        terminal,
+        line,
+        /Stopped: 2 in progress, 2 not begun\. Nothing more will be started\.\n.*all\?/,
+      );
       await terminal.line("l");
       await seen(
         terminal,

@@ -186,8 +186,8 @@ async function isFollowed(t: Deno.TestContext, scene: Scene): Promise<void> {
 
   await step("the VM moves: so does the console", async () => {
     await scene.traveller.begin(2);
-    await terminal.shows(/VM "web1" has moved to host "virt2". Connecting again …/, 180_000);
-    await terminal.shows(/Connected again\./);
+    await terminal.shows(/VM "web1" has moved to host "virt2". Reconnecting…/, 180_000);
+    await terminal.shows(/Reconnected\./);
     await terminal.line("say on the other host");
     await terminal.shows(/guest says: on the other host/);
   });
@@ -219,7 +219,7 @@ async function isFollowed(t: Deno.TestContext, scene: Scene): Promise<void> {
     await terminal.shows(/Connected to the console/);
     assert.equal((await user.end()).code, CONSOLE_CLOSE.taken);
     const third = await User.at(scene, 1, true);
-    await terminal.shows(/The console has ended: Another user has taken the console of VM "web1"/);
+    await terminal.shows(/The console was closed: Another user has taken the console of VM "web1"/);
     await terminal.shows(/ended 5/);
     await isSane();
     third.line.close();
@@ -234,7 +234,7 @@ async function isFollowed(t: Deno.TestContext, scene: Scene): Promise<void> {
         { stdin: "\nsay piped\npoweroff\n", timeoutMs: PATIENCE_MS },
       );
       assert.match(stdout, /guest says: piped\r\r\n/);
-      assert.equal(stderr, 'virtxd: The console has ended: VM "web1" has stopped\n');
+      assert.equal(stderr, 'virtxd: The console was closed: VM "web1" has stopped\n');
       assert.equal(code, 0);
     },
   );

@@ -184,7 +184,7 @@ Deno.test("a host that Serf forgets stays with its VMs until it is removed", asy
   await step("its VM is registered on another host, and runs there", async () => {
     assert.match(
       (await desk.sh("virtx vm register web --host virt1")).stderr,
-      /nobody can tell whether web runs there/,
+      /web may still be running there/,
     );
     await desk.must("virtx vm register web --host virt1 --yes");
     await desk.must("virtx vm start web");
@@ -292,7 +292,7 @@ Deno.test("VMs of hosts that have lost libvirt's definition of them, or Serf", a
       assert.equal(unsure.code, 64);
       assert.match(
         unsure.stderr,
-        /No host says that it has .*, and nobody can tell whether it runs somewhere/,
+        /No host reports .*, but it may be running somewhere/,
       );
       assert.match((await desk.sh(`virtx vm register ${web} --host virt2 --yes`)).stderr, /has it, running/);
     },

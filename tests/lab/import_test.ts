@@ -63,7 +63,7 @@ Deno.test("a VM of another tool is imported from its host or from a file, and wh
   await t.step("without --yes nobody is there to be asked", async () => {
     const { code, stderr } = await desk.sh("virtx vm import legacy < /dev/null");
     assert.notEqual(code, 0);
-    assert.match(stderr, /Import Till 7 on host virt1\? There is no terminal to ask on: use --yes/);
+    assert.match(stderr, /Import Till 7 on host virt1\? Not a terminal; pass --yes to confirm/);
   });
 
   await t.step("it is adopted as it is", async () => {

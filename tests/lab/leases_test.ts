@@ -51,7 +51,7 @@ Deno.test("guests run under leases of sanlock", async (t) => {
 
   await step("lists say what guards a VM, and who holds its leases", async () => {
     const cli = await CliHost.set(cluster, 1);
-    assert.match(await cli.must("virtx vm get web"), /^Guarded by:? +a lease$/m);
+    assert.match(await cli.must("virtx vm get web"), /^Locking:? +lease$/m);
     assert.match(await cli.must("virtx vm list -o wide"), /^web .* lease /m);
     assert.match(await cli.must("virtx lease list"), /^web +vm +held +virt1 .*\nweb +disk +held +virt1 /m);
     const { stderr } = await cli.sh("virtx lease break web --host-is-off virt1");

@@ -75,7 +75,7 @@ Deno.test("the screen of a guest, and the log of its console", async (t) => {
       cat /tmp/address; ${greeting}; setpriv --reuid 65534 ${greeting}; kill $!; wait $!`;
     const { stdout, stderr } = await second.run(["sh", "-c", script], { timeoutMs: PATIENCE_MS });
     assert.equal(stdout, "vnc://127.0.0.1:5901\nRFB 003.008\n", stderr);
-    assert.match(stderr, /A program of another user was refused/);
+    assert.match(stderr, /Refused a connection from another local user/);
   });
 
   await step("a viewer stays during a migration, and is then told to connect again", async () => {

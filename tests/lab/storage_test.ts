@@ -93,7 +93,7 @@ Deno.test("pools are shown as all hosts see them, and a start waits for the lock
     async () => await cluster.cstate(1, 2) === HostState.failed || undefined,
     PATIENCE_MS,
   );
-  assert.match((await desk.sh("virtx storage list")).stderr, /What host virt2 sees is missing/);
+  assert.match((await desk.sh("virtx storage list")).stderr, /No storage report from host virt2/);
   await says("virtx storage check fast", /virt2 +unknown/);
   const starting = desk.must("virtx vm start web");
   const waitsfor = await until("the start to wait", async () => {

@@ -106,7 +106,7 @@ Deno.test("the page stays true", async (t) => {
   });
 
   await step("the power of the page's own host fails", () => cluster.host(2).crash());
-  await step("the page says that it is not live", () => sees(page, "This is how things were at"));
+  await step("the page says that it is not live", () => sees(page, "Showing the state as of "));
 
   await step("it offers no change then, and goes on where it was when its host is back", async () => {
     assert.equal(await button(page, "Start").count(), 0);

@@ -98,7 +98,7 @@ Deno.test("an administrator manages hosts, LUNs and appliances in the web UI", a
     assert.equal(await lun.filledMiB(), 8);
     await ui.submit();
     assert.equal(await lun.filledMiB(), 0);
-    await ui.does(`Assign ${path}`, { Host: "That of its VM" });
+    await ui.does(`Assign ${path}`, { Host: "Same as its VM" });
     await cli.shows("virtx storage list", /only its VM's host/);
   });
 

@@ -57,10 +57,10 @@ Deno.test("a newcomer does all jobs in a browser", async (t) => {
 
   await step("mouse: a VM is created and started, after the form has told what is wrong", async () => {
     await page.getByRole("link", { name: "New VM" }).click();
-    await sees(page, "Give the VM a name");
+    await sees(page, "Enter a name for the VM");
     assert.equal(await page.locator("[aria-invalid=true]").count(), 0);
     await button(page, "Create VM").click();
-    await sees(page, "Fill this in");
+    await sees(page, "Required");
     await page.getByLabel("Name").fill("web1");
     await page.getByLabel("Memory").fill("128");
     await sees(page, "Must have a unit");
@@ -312,7 +312,7 @@ Deno.test("a newcomer does all jobs in a browser", async (t) => {
       await button(admin, "Drain for maintenance").click();
       await button(admin, `Drain virt${idle}`).click();
       await sees(admin, "It is in maintenance");
-      await button(admin, "End the maintenance").click();
+      await button(admin, "Exit maintenance").click();
       await button(admin, `Resume virt${idle}`).click();
       await button(admin, "Drain for maintenance").waitFor();
       await admin.context().close();

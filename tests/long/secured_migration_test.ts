@@ -140,7 +140,8 @@ Deno.test("VMs move within a secure cluster, whose hosts renew their certificate
       await virtx(one, "cluster", "recertify", "--now");
       await until(
         "virt2 to be waited for",
-        async () => /^CA rotation +all hosts are to trust .* virt2/m.test(await status(one)) || undefined,
+        async () =>
+          /^CA rotation +distributing the new CA to all hosts.* virt2/m.test(await status(one)) || undefined,
         TIMEOUT_MS,
         2_000,
       );

@@ -156,7 +156,7 @@ Deno.test("a cluster is upgraded host by host while a VM runs, and taken back", 
     for (const n of [1, 2]) {
       const desk = await CliHost.set(cluster, n);
       const said = await desk.must("virtx cluster verify");
-      assert.match(said, /^3 hosts agree upon 3 hosts and 2 VMs\.$/m);
+      assert.match(said, /^3 hosts agree on 3 hosts and 2 VMs\.$/m);
     }
     const desk = await CliHost.set(cluster, 1);
     // Of a host of the version before there is no tag of a definition to go by.

@@ -9,7 +9,10 @@ import type { Input } from "../core/input.ts";
 export async function catalogueImages(cluster: Cluster, input: Input): Promise<readonly OfferedImage[]> {
   const { catalogue } = await cluster.call("GET /defaults");
   if (catalogue !== "") return await offeredImages(catalogue, input.string("arch") ?? "amd64");
-  throw new VirtxError("not_found", "This cluster has no catalogue; virtx image catalogue set names one");
+  throw new VirtxError(
+    "not_found",
+    "This cluster has no image catalogue; set one with virtx image catalogue set",
+  );
 }
 
 /** The one with this name or alias. @throws VirtxError not_found; invalid: several have the alias */

@@ -175,7 +175,9 @@ export async function definitionReader(
   const named = [input.string("file"), input.argument("file")].filter((path) => path !== undefined);
   const [path] = named;
   if (path === undefined) return undefined;
-  if (named.length > 1) throw new VirtxError("invalid", "Name one file: by --file, or as an argument");
+  if (named.length > 1) {
+    throw new VirtxError("invalid", "Specify the file as an argument or with --file, not both");
+  }
   const isOld = isCompat(input, "0.1", "0.2");
   const text = await readText(path, {
     isLossy: isOld,

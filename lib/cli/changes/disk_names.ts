@@ -16,7 +16,7 @@ export function namedDisk(def: Vmdef, name: string): Disk {
   if (disk !== undefined && other === undefined) return disk;
   const paths = allDisks(def).filter(({ path }) => path !== "")
     .map(({ path, label }) => label ? `${path} (${label})` : path).join(", ");
-  throw new VirtxError("invalid", `Name one of the disks of ${def.name} by its path: ${paths}`);
+  throw new VirtxError("invalid", `Specify one of the disks of ${def.name} by its path: ${paths}`);
 }
 
 /** The paths of the disks that --exclude names. A disk that only the guest has is named by its path. */

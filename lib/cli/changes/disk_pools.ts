@@ -40,7 +40,7 @@ async function poolPaths(cluster: Pick<Cluster, "storage">, what: string): Promi
     const known = pools.map(({ name }) => name).join(", ");
     throw new VirtxError(
       "no_such_pool",
-      `${what}: there is no pool ${poolPath(name)}; these exist: ${known}`,
+      `${what}: there is no pool ${poolPath(name)}; available pools: ${known}`,
     );
   };
 }

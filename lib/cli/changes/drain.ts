@@ -82,7 +82,9 @@ export async function followDrain(
     }
   } catch (error) {
     context.err.line(
-      sanitize(`${host.name} goes on by itself; virtx host drain ${host.name} --status follows it.`),
+      sanitize(
+        `${host.name} continues in the background; follow it with virtx host drain ${host.name} --status.`,
+      ),
     );
     throw error;
   }
@@ -114,8 +116,8 @@ export function unlessTooOld({ name }: Named): (error: unknown) => never {
     if (!isUnknown) throw error;
     throw new VirtxError(
       "unimplemented",
-      `Host "${name}", or the one that answers, runs an earlier version or openSUSE/virtx, which have no ` +
-        `drains; virtx vm migrate --selector host=${name} moves its VMs`,
+      `Host "${name}", or the queried host, runs an earlier version or openSUSE/virtx, which cannot ` +
+        `drain; move its VMs with virtx vm migrate --selector host=${name}`,
       { cause: error },
     );
   };

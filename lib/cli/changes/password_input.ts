@@ -14,5 +14,5 @@ export async function readPassword(context: Context, file: string | undefined): 
     ? await readSecret(context, "Password: ")
     : (await readText(file)).replace(/\r?\n$/, "");
   if (password !== "") return password;
-  throw new VirtxError("invalid", "There is no password: type it, or give it on standard input or by --file");
+  throw new VirtxError("invalid", "No password given: type it, pipe it to standard input, or use --file");
 }

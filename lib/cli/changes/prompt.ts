@@ -85,7 +85,7 @@ export async function confirm(
 ): Promise<boolean> {
   if (yes) return true;
   if (!canAsk(context)) {
-    throw new VirtxError("invalid", `${question} There is no terminal to ask on: use --yes`);
+    throw new VirtxError("invalid", `${question} Not a terminal; pass --yes to confirm`);
   }
   context.err.write(`${question} [y/N] `);
   const answer = await readLine(context.signal);

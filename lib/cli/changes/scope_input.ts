@@ -11,7 +11,7 @@ export async function scopeIn(given: Input, cluster: Cluster): Promise<VmScope |
   const input = withSelector(given), custom = input.string("custom");
   const at = custom?.indexOf("=") ?? 0;
   if (custom !== undefined && at < 1) {
-    throw new VirtxError("invalid", `--custom must be like team=blue, not ${JSON.stringify(custom)}`);
+    throw new VirtxError("invalid", `--tag must be like team=blue, not ${JSON.stringify(custom)}`);
   }
   const refs = input.strings("host");
   const known = refs.length > 0 ? await cluster.hosts() : [];
@@ -51,11 +51,11 @@ function withSelector(input: Input): Input {
     (ref) => ref,
   );
   if (Object.keys(others).length > 0 || name?.includes("*")) {
-    throw new VirtxError("invalid", "A scope's --selector takes custom.<name>, host, and name without *");
+    throw new VirtxError("invalid", "A scope's --selector only takes a tag, host, and name without *");
   }
   const flags = Object.entries({ vms: name && `*${name}*`, host, custom: value && `${field}=${value}` })
     .flatMap(([flag, text]) => text ? [[flag, [text]] as const] : []);
   const [twice] = flags.find(([flag]) => input.flag(flag)) ?? [];
-  if (twice) throw new VirtxError("invalid", `--selector already says what --${twice} does: use only one`);
+  if (twice) throw new VirtxError("invalid", `--selector conflicts with --${twice}: use only one`);
   return input.withDefaults(new Map(flags));
 }

@@ -30,10 +30,10 @@ export async function selectVms(context: Context, input: Input): Promise<Selecti
   const names = input.words("vm");
   const selector = input.flag("selector") ? input.strings("selector").join(",") : undefined;
   if (names.length > 0 && selector !== undefined) {
-    throw new VirtxError("invalid", "Name VMs or give --selector, not both");
+    throw new VirtxError("invalid", "Specify VMs or --selector, not both");
   }
   if (names.length === 0 && selector === undefined) {
-    throw new VirtxError("invalid", "Name the VMs, or select them by --selector");
+    throw new VirtxError("invalid", "Specify VMs by name or with --selector");
   }
   const cluster = await context.cluster();
   const directory = await directoryOf(cluster);
@@ -114,7 +114,7 @@ export async function selectTrash(
       return isVm ? "that VM has nothing in the trash" : undefined;
     };
     const likely = isRestore ? named.filter((entry) => entry.name === ref && !isSecondary(entry)) : [];
-    return cluster.resolve(ref, likely.length === 1 ? likely : named, "entry of the trash", {
+    return cluster.resolve(ref, likely.length === 1 ? likely : named, "trash entry", {
       about,
       elsewhere,
     });

@@ -42,7 +42,7 @@ export function parseSelector(
     const value = part.slice(equals + 1).trim();
     const stateKey = STATE_KEYS.get(key);
     if (equals < 1 || key === "" || value === "") {
-      throw new VirtxError("invalid", `${subject} must be key=value,…, and ${JSON.stringify(part)} is not`);
+      throw new VirtxError("invalid", `${subject} must be key=value,…, not ${JSON.stringify(part)}`);
     }
     if (key.startsWith("custom.") || !isSelectorKey(key)) {
       refuseMistypedKey(key, value, subject);

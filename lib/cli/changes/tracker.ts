@@ -255,7 +255,7 @@ export class Tracker implements AsyncDisposable {
       const answer = await readLine(AbortSignal.any([signal, withdraw.signal]));
       this.#question = undefined;
       if (signal.aborted || this.#leaving) return;
-      if (withdraw.signal.aborted) err.line("\nEverything that was in progress has ended.");
+      if (withdraw.signal.aborted) err.line("\nAll operations in progress have finished.");
       this.#live.resume();
       this.#printPostponed();
       if (!withdraw.signal.aborted) this.#act(answer?.toLowerCase() ?? "l");
@@ -324,7 +324,7 @@ export class Tracker implements AsyncDisposable {
       await this.#cluster.call("DELETE /operations/{uuid}", { uuid: id, signal: this.cutOff });
     } catch (error) {
       if (this.#context.signal.aborted || !this.#tasks.has(task)) return;
-      this.printError(`${task.title} cannot be cancelled, and is waited for: ${shortFailure(error)}`);
+      this.printError(`${task.title} cannot be cancelled; waiting for it: ${shortFailure(error)}`);
     }
   }
 }

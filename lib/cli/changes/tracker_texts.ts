@@ -28,8 +28,8 @@ export function questionText(tasks: readonly Task[], batch: BatchStatus | undefi
     return `${what} ${cancel}[l]eave ${runs}, or [w]ait on?`;
   }
   const parts = [batch?.ended() ?? "", `${tasks.length} in progress`, `${pending} not begun`];
-  return `Stopped: ${parts.filter((part) => part !== "").join(", ")}. Nothing more is begun.\n` +
-    `${cancel}[l]eave ${runs}, [w]ait for ${it}, or [g]o on with all?`;
+  return `Stopped: ${parts.filter((part) => part !== "").join(", ")}. Nothing more will be ` +
+    `started.\n${cancel}[l]eave ${runs}, [w]ait for ${it}, or [g]o on with all?`;
 }
 
 /** Tells a user who leaves which tasks continue, and how to follow them. */

@@ -19,7 +19,7 @@ import { diffDefinitions, type Difference } from "../definition/diff.ts";
 import { takenPaths } from "../../model/definition/free_paths.ts";
 import { instant, instantOrNull } from "../output/human.ts";
 import { sanitize } from "../output/sanitize.ts";
-import { issueText } from "../views/import_list.ts";
+import { fieldLabel } from "../core/field_labels.ts";
 import { type Change, warningOf } from "./change.ts";
 import { OUTCOME_VIEW } from "./outcome.ts";
 
@@ -104,7 +104,7 @@ export async function showOtherChanges(
 ): Promise<VmDetails | undefined> {
   if (!(error instanceof VirtxError) || error.kind !== "stale") return undefined;
   const now = await cluster.vm(uuid);
-  context.out.line(`Meanwhile somebody else has changed ${name}:`);
+  context.out.line(`Someone else has changed ${name}:`);
   if (!showDifferences(context, read.def, now.def)) context.out.line("(and back again)");
   return now;
 }
@@ -158,7 +158,8 @@ export function showVerdict(
 ): ExitCode {
   const host = sanitize(name);
   const { colours } = err;
-  const show = (issue: DefinitionIssue, mark: string) => err.line(`${mark} ${sanitize(issueText(issue))}`);
+  const show = ({ field, message }: DefinitionIssue, mark: string) =>
+    err.line(`${mark} ${sanitize(fieldLabel(field))}: ${sanitize(message)}`);
   for (const step of steps) {
     const isNow = step.when === "now";
     const mark = isNow ? colours.paint("now:", "green") : colours.paint("at the next start:", "yellow");

@@ -61,7 +61,8 @@ async function readSecret(path: string, what: string): Promise<string | undefine
   if (((mode ?? 0) & OTHERS) !== 0) {
     throw new VirtxError(
       "bad_configuration",
-      `Others can read your ${what} in "${path}". If nobody has: chmod 600; if not: revoke it, and log in with a new one`,
+      `Other users can read your ${what} in "${path}". Run chmod 600 on it; if it may have leaked, ` +
+        "revoke it and log in with a new one",
     );
   }
   return secret;

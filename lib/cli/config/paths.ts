@@ -13,7 +13,7 @@ export function configPath(env: Environment): string {
   if (path !== undefined) return path;
   throw new VirtxError(
     "bad_configuration",
-    "HOME is not set, so there is no configuration file: name one by VIRTX_CONFIG",
+    "HOME is not set, so there is no configuration file: specify one with VIRTX_CONFIG",
   );
 }
 

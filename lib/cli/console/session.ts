@@ -71,11 +71,11 @@ export class Session {
         const end = await Promise.race([this.#print(line), left, over.promise]);
         if (end === "left" || !isPassing(end.code)) return end;
         this.#line = undefined;
-        say(`${sentence(end.reason)} Connecting again …`);
+        say(`${sentence(end.reason)} Reconnecting…`);
         const again = await Promise.race([this.#again(), left, over.promise]);
         if (again === "left") return again;
         line = again;
-        say("Connected again.");
+        say("Reconnected.");
         this.#attach(line);
       }
     } finally {

@@ -76,7 +76,7 @@ export const EXIT_CODE_MEANINGS: readonly (readonly [code: string, meaning: stri
   ["70", "an internal error in virtxd"],
   ["74", "the output could not be written, for example because the disk is full"],
   ["75", "not done in the time given by --timeout"],
-  ["77", "not enough rights"],
+  ["77", "permission denied"],
   ["78", "wrong configuration"],
-  ["130", "ended by Ctrl-C"],
+  ["130", "interrupted by Ctrl-C"],
 ];

@@ -3,29 +3,37 @@ import { AnswerError } from "../../http/answer_error.ts";
 import { type ErrorCode, errorMessage, VirtxError } from "../../model/error.ts";
 import { sanitize } from "../output/sanitize.ts";
 import type { Terminal } from "../output/terminal.ts";
+import type { Flag } from "./command.ts";
 import { ExitCode, exitCodeOf } from "./exit_code.ts";
+import { fieldLabel, labelledMessage } from "./field_labels.ts";
 import { Interrupted } from "./interrupts.ts";
 
 /** Prints why a command failed and what the user can do about it. Returns the exit code of the process. */
-export function reportFailure(error: unknown, program: string, err: Terminal): ExitCode {
+export function reportFailure(
+  error: unknown,
+  program: string,
+  err: Terminal,
+  flags?: readonly Flag[],
+): ExitCode {
   if (error instanceof Interrupted) {
     if (err.isTerminal && !error.isExplained) err.line(); // ends the line in which the terminal shows ^C
     return ExitCode.interrupted;
   }
-  err.write(failureText(error, program, err));
+  err.write(failureText(error, program, err, flags));
   return error instanceof VirtxError ? exitCodeOf(error) : ExitCode.internal;
 }
 
-function failureText(error: unknown, program: string, err: Terminal): string {
+function failureText(error: unknown, program: string, err: Terminal, flags?: readonly Flag[]): string {
   const { colours } = err;
   const mark = colours.paint(`${program}:`, "red");
   if (!(error instanceof VirtxError)) {
     const details = error instanceof Error ? error.stack ?? error.message : String(error);
     return `${mark} internal error: ${sanitize(errorMessage(error))}\n${details}\n`;
   }
-  const lines = [`${mark} ${sanitizeEachLine(error.message)}${requestOf(error)}`];
+  const lines = [`${mark} ${sanitizeEachLine(messageOf(error, flags))}${requestOf(error)}`];
   for (const { field, message } of error.issues) {
-    if (!error.message.includes(message)) lines.push(`  ${sanitize(field)} ${sanitize(message)}`);
+    const label = hasApiFields(error) ? `${fieldLabel(field, flags)}:` : field;
+    if (!error.message.includes(message)) lines.push(`  ${sanitize(label)} ${sanitize(message)}`);
   }
   const reason = error.libvirt?.message;
   if (reason !== undefined && !error.message.includes(reason)) lines.push(`  libvirt: ${sanitize(reason)}`);
@@ -34,9 +42,20 @@ function failureText(error: unknown, program: string, err: Terminal): string {
   return lines.map((line) => `${line}\n`).join("");
 }
 
+/** The client's own checks already name fields as the user wrote them. */
+function hasApiFields(error: VirtxError): boolean {
+  return error instanceof AnswerError || error.issues.some(({ field }) => field.startsWith("vmdef."));
+}
+
+function messageOf(error: unknown, flags?: readonly Flag[]): string {
+  return error instanceof VirtxError && hasApiFields(error)
+    ? labelledMessage(error, flags)
+    : errorMessage(error);
+}
+
 /** A failure in one line, for a list of several results. */
 export function shortFailure(error: unknown): string {
-  return sanitize(oneLine(errorMessage(error))) + requestOf(error);
+  return sanitize(oneLine(messageOf(error))) + requestOf(error);
 }
 
 /** What commands that follow events print while the server is away. */
@@ -73,11 +92,12 @@ const LISTING: Readonly<Partial<Record<ErrorCode, string>>> = {
 /** What the user can do next. */
 function hintFor({ kind, code, retryAfterS, libvirt }: VirtxError, program: string): string | undefined {
   if (code === "server_denied") {
-    return "Only root and the socket's group may open it: use sudo, or let root add you to the group " +
+    return "Only root and the socket's group may open it: use sudo, or ask root to add you to the group " +
       "(usermod --append --groups virtx NAME), and log in again.";
   }
   if (code === "no_server") {
-    return `Is virtxd running here? To ask another server, use --server, VIRTX_API_SERVER or a profile; see ${program} help config.`;
+    return "Is virtxd running here? To use another server, use --server, VIRTX_API_SERVER or a profile; see " +
+      `${program} help config.`;
   }
   if (retryAfterS !== undefined) return `Try again in ${retryAfterS} s.`;
   const listing = LISTING[code];

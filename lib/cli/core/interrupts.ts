@@ -33,7 +33,7 @@ export class Interrupts implements Disposable {
     this.#listen("SIGINT");
     this.#listen("SIGTERM");
     if (timeoutMs !== undefined) {
-      const late = new VirtxError("timeout", `Not done within ${timeoutMs / 1000} s (--timeout)`);
+      const late = new VirtxError("timeout", `Timed out after ${timeoutMs / 1000} s (--timeout)`);
       const timer = setTimeout(() => this.#ended.abort(late), timeoutMs);
       this.#held.defer(() => clearTimeout(timer));
     }

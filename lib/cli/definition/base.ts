@@ -42,7 +42,7 @@ export async function withBase(
   if (name === undefined || name === null) return own;
   const field = name === preset ? "preset" : "template";
   const refuse = (message: string): VirtxError => invalidDefinition(where, [{ field, message }]);
-  if (preset && template) throw refuse("must not be given beside a template");
+  if (preset && template) throw refuse("cannot be combined with a template");
   if (typeof name !== "string") throw refuse("must be a name");
   try {
     const base = await (field === "preset" ? presetTree(name, library) : templateTree(name, library));

@@ -34,7 +34,7 @@ export function copyDefinition(def: Vmdef, name: string): Vmdef {
   if (impossible.length > 0) {
     throw new VirtxError(
       "invalid",
-      `Cannot make VM "${name}" like "${def.name}": ${impossible.join(" and ")} cannot be recreated ` +
+      `Cannot create VM "${name}" from "${def.name}": ${impossible.join(" and ")} cannot be recreated ` +
         "without a size, or on a block device. Give the definition another disk first",
     );
   }
@@ -56,7 +56,7 @@ export function cloneDefinition(def: Vmdef, name: string, pool?: string): Vmdef 
     const path = supports(disk.path, "copy") ? newPath(disk, name, taken, pool ?? beside) : undefined;
     if (path === undefined) {
       const problem = hostFileProblem(disk.path) ?? "is no image file that can be read";
-      const why = `disk ${disk.path} ${problem}; --remove-disk leaves it out`;
+      const why = `disk ${disk.path} ${problem}; skip it with --remove-disk`;
       throw new VirtxError("invalid", `Cannot clone VM "${def.name}" as "${name}": ${why}`);
     }
     taken.add(path);

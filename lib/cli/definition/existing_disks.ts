@@ -58,7 +58,7 @@ export function existingDisks(
     else if (id === undefined) pair(draft, named);
     else if (free().some((disk) => disk.id === id)) pair(draft, free().find((disk) => disk.id === id));
     else {draft.field.refuse(
-        `has the id ${JSON.stringify(id)}, which is no disk of the VM, or that of another entry`,
+        `has the id ${JSON.stringify(id)}, which matches no disk of the VM, or belongs to another entry`,
       );}
   }
   // A move to another pool and a restore change the path, but keep the file's name.

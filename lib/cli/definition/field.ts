@@ -164,7 +164,7 @@ export class Table<K extends string> {
 
   /** Adds the issue that a field is missing. */
   missing(key: K): undefined {
-    this.#issues.add(this.name(key), "must be given");
+    this.#issues.add(this.name(key), "is required");
   }
 
   #keys(): readonly K[] {

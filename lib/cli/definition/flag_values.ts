@@ -14,7 +14,7 @@ export function pairs(issues: Issues, flag: string, text: string): Readonly<Reco
     const equals = part.indexOf("=");
     const key = part.slice(0, Math.max(0, equals)).trim();
     if (key === "") {
-      issues.add(flag, `must be of the form key=value,key=value, which ${JSON.stringify(part)} is not`);
+      issues.add(flag, `must be of the form key=value,key=value, not ${JSON.stringify(part)}`);
     } else if (table.has(key)) issues.add(`${flag} ${key}`, "is given twice");
     else table.set(key, part.slice(equals + 1).replaceAll(",,", ","));
   }

@@ -218,7 +218,7 @@ class FlagReader {
   }
 
   #missing(flag: string): undefined {
-    this.#issues.add(flag, "must be given");
+    this.#issues.add(flag, "is required");
   }
 
   #cpus(): Vmdef["cpudef"] {

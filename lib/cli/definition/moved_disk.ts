@@ -15,7 +15,7 @@ export function pathInPool(def: Vmdef, disk: Disk, pool: string): string {
 
 /** @throws VirtxError invalid: it is there already */
 export function withMovedDisk(def: Vmdef, disk: Disk, path: string): Vmdef {
-  if (path === disk.path) throw new VirtxError("invalid", `The disk is at ${path} already`);
+  if (path === disk.path) throw new VirtxError("invalid", `The disk is already at ${path}`);
   const [osdisk = disk, ...disks] = allDisks(def).map((one) => one === disk ? copyOfDisk(disk, path) : one);
   return { ...def, osdisk, disks };
 }

@@ -33,11 +33,11 @@ class JsonReader {
     if (token === "{") return this.#object(depth);
     if (token === "[") return this.#array(depth);
     if (token === "") throw this.#mistake("a value is missing at the end");
-    if ("]},:".includes(token)) throw this.#mistake(`a value must stand before ${token}`);
+    if ("]},:".includes(token)) throw this.#mistake(`expected a value before ${token}`);
     try {
       return JSON.parse(token);
     } catch {
-      throw this.#mistake("must be text without control characters and with sound escapes");
+      throw this.#mistake("must be text without control characters or invalid escapes");
     }
   }
 
@@ -47,7 +47,7 @@ class JsonReader {
       if (!token.startsWith('"')) throw this.#mistake("must be a key in double quotes");
       const key = String(this.#value(token, depth));
       if (entries.has(key)) throw this.#mistake(`the key ${token} is given twice`);
-      if (this.#next() !== ":") throw this.#mistake('a ":" must stand here, after the key');
+      if (this.#next() !== ":") throw this.#mistake('expected ":" after the key');
       entries.set(key, this.#value(this.#next(), depth + 1));
       if (!this.#goesOn("}")) break;
     }
@@ -66,7 +66,7 @@ class JsonReader {
   /** Whether another item follows. */
   #goesOn(end: string): boolean {
     const token = this.#next();
-    if (token !== "," && token !== end) throw this.#mistake(`"," or "${end}" must stand here`);
+    if (token !== "," && token !== end) throw this.#mistake(`expected "," or "${end}"`);
     return token === ",";
   }
 
@@ -76,7 +76,7 @@ class JsonReader {
     const token = this.#token.exec(this.#text)?.[1];
     if (token === undefined) {
       this.#start = this.#end + (/[^ \t\n\r]/.exec(this.#text.slice(this.#end))?.index ?? 0);
-      throw this.#mistake("cannot be understood; text must be in double quotes");
+      throw this.#mistake("cannot be parsed; text must be in double quotes");
     }
     this.#end = this.#token.lastIndex;
     this.#start = this.#end - token.length;

@@ -7,7 +7,7 @@ import { allDisks, type Vmdef } from "../../model/vm.ts";
 /** A new VM from a template. @throws VirtxError invalid: the image is none */
 export function templateDefinition({ name: template, vmdef }: Image, name: string, pool?: string): Vmdef {
   if (vmdef === undefined) {
-    throw new VirtxError("invalid", `Image ${template} is no template; use it by --image`);
+    throw new VirtxError("invalid", `Image ${template} is not a template; use it with --image`);
   }
   const disks = allDisks(vmdef).map((disk) => disk.image === undefined ? disk : asNewFile(disk));
   const custom = [...vmdef.custom.filter((field) => field.name !== IMAGE_FIELD), {

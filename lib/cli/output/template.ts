@@ -28,7 +28,7 @@ function lookUp(record: unknown, path: string): unknown {
       const there = typeof at === "object" && at !== null ? Object.keys(at).join(", ") : "nothing";
       throw new VirtxError(
         "invalid",
-        `--output: there is no field {${path}}; in place of "${part}" there is: ${there}`,
+        `--output: there is no field {${path}}; instead of "${part}", use one of: ${there}`,
       );
     }
     at = Reflect.get(at, part);

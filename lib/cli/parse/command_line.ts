@@ -120,7 +120,7 @@ export class CommandLine {
     }
     if (words.length > 0) {
       this.#messages.push(
-        `${this.#command.path.join(" ")} takes no further argument ${JSON.stringify(words[0])}`,
+        `${this.#command.path.join(" ")}: unexpected argument ${JSON.stringify(words[0])}`,
       );
     }
     return given;

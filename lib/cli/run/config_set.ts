@@ -16,7 +16,10 @@ export async function run({ env, printer }: Context, input: Input): Promise<Exit
   for (const server of given) parseEndpoint(server);
   const servers = given.length > 0 ? given : config.profiles.get(name)?.servers;
   if (servers === undefined) {
-    throw new VirtxError("invalid", `Profile ${JSON.stringify(name)} does not exist yet: name its servers`);
+    throw new VirtxError(
+      "invalid",
+      `Profile ${JSON.stringify(name)} does not exist yet: specify its servers`,
+    );
   }
   await writeProfiles(path, {
     default: input.flag("default") ? name : config.default,

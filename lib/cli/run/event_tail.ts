@@ -66,7 +66,7 @@ function countOf(input: Input): number {
   const text = input.string("count");
   if (text === undefined) return Infinity;
   if (/^[1-9]\d{0,8}$/.test(text)) return Number(text);
-  throw new VirtxError("invalid", `--count must be a number from 1 on, not ${JSON.stringify(text)}`);
+  throw new VirtxError("invalid", `--count must be a positive number, not ${JSON.stringify(text)}`);
 }
 
 /** Why I/O errors have paused guests, by the VM's UUID. */

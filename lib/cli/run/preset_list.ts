@@ -8,7 +8,7 @@ import { isForPeople } from "../output/format.ts";
 export async function run({ cluster, printer, err, options }: Context): Promise<ExitCode> {
   const { presets } = await (await cluster()).call("GET /defaults");
   if (presets.length === 0 && isForPeople(options.format) && !options.quiet) {
-    err.line("No presets. virtx preset set makes one.");
+    err.line("No presets. Create one with virtx preset create.");
     return ExitCode.ok;
   }
   await printer.list({

@@ -69,7 +69,8 @@ export function settingsLines(
   now: number,
 ): DetailLine[] {
   const told = maintenance &&
-    `${maintenance.purpose}, begun by ${maintenance.by} ${age(maintenance.since, now)} ago; it takes no VMs`;
+    `${maintenance.purpose}, started by ${maintenance.by} ${age(maintenance.since, now)} ago; it ` +
+      "accepts no VMs";
   return [
     ...told ? [["Maintenance", told, "yellow"] as const] : [],
     ...tags.length > 0 ? [["Tags", tags.join(", ")] as const] : [],

@@ -40,5 +40,5 @@ export function drainSummary(name: string, { phase, problem, vms, guests }: Drai
   if (phase === "resumed") return `${name} is in service: ${told}.`;
   if (phase !== "drained") return `${name} is ${phase}: ${told}.`;
   const state = guests.length === 0 ? "has no guests" : `still has ${listed(guests)}`;
-  return `${name} is in maintenance and ${state}: ${told}. virtx host resume ${name} ends the maintenance.`;
+  return `${name} is in maintenance and ${state}: ${told}. To exit maintenance, run virtx host resume ${name}.`;
 }

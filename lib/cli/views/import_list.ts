@@ -20,7 +20,7 @@ export function importLines({ keeps, changes, warnings, obstacles }: ImportVerdi
 }
 
 /** "osdisk.path: is in use". */
-export function issueText({ field, message }: DefinitionIssue): string {
+function issueText({ field, message }: DefinitionIssue): string {
   return `${field.replace(/^vmdef\./, "")}: ${message}`;
 }
 

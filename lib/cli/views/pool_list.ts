@@ -11,7 +11,7 @@ import { healthText, isAlarming, sizeText } from "./pool_words.ts";
 /** Names the hosts of which it is not known what they see, on standard error. */
 export function printMissing({ err }: Context, missing: PoolList["missing"]): void {
   for (const { name, reason } of missing) {
-    err.line(`What host ${sanitize(name)} sees is missing: ${sanitize(reason)}`);
+    err.line(`No storage report from host ${sanitize(name)}: ${sanitize(reason)}`);
   }
 }
 

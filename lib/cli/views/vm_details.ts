@@ -34,9 +34,10 @@ const REASON_WORDS: ReadonlyMap<string, string> = new Map([
   ["io_error", " by an I/O error: check its storage"],
   [
     "not_defined",
-    ": libvirt on its host does not have it; virtx vm register defines it again from what is registered, below",
+    ": libvirt on its host does not have it; restore the registered definition below with virtx vm " +
+    "register",
   ],
-  ["host_away", ": its host is unreachable; below is what it has registered"],
+  ["host_away", ": its host is unreachable; showing the registered definition"],
 ]);
 
 /** What becomes of a guest that an I/O error has paused, by its rule. */
@@ -47,9 +48,9 @@ const NEXT_WORDS: ReadonlyMap<string, string> = new Map([
 ]);
 
 const GUARD_WORDS: ReadonlyMap<string, string> = new Map([
-  ["lease", "a lease"],
-  ["records", "records only, no lease"],
-  ["lost", "records only: it runs without its leases; stop it and start it again"],
+  ["lease", "lease"],
+  ["records", "no lease"],
+  ["lost", "lease lost; stop the VM and start it again"],
 ]);
 
 /** The details of a VM, for people. */
@@ -95,7 +96,7 @@ export async function vmText(
         ...def.os ? [["System", def.os] as const] : [],
         ...vm.guard === "" ? [] : [
           [
-            "Guarded by",
+            "Locking",
             GUARD_WORDS.get(vm.guard) ?? vm.guard,
             vm.guard === "lost" ? "red" : undefined,
           ] as const,

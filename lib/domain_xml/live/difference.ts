@@ -32,7 +32,7 @@ export interface Difference extends PendingChange {
 }
 
 /** The remedy for what QEMU only reads when it starts. */
-export const AT_START = "only a start can change that";
+export const AT_START = "needs a restart";
 
 /** A guest or a definition. */
 export interface Machine {

@@ -16,7 +16,7 @@ export interface MappingInfo extends Mapping {
 
 /** It becomes a part of an alias in libvirt, and the tag by which a guest mounts a directory. */
 export const MAPPING_NAME = /^[a-z0-9][a-z0-9_-]{0,31}$/;
-export const MAPPING_NAME_RULE = 'must be 1 to 32 small letters, digits, "_" or "-"';
+export const MAPPING_NAME_RULE = 'must be 1 to 32 lower-case letters, digits, "_" or "-"';
 
 /**
  * Root in a guest is root in the directory. So it must not have files of the host itself. Nor may it be on

@@ -195,7 +195,7 @@ function validateMemory(issues: Issues, { memory, cpudef }: Vmdef): void {
 
 function validateDisks(issues: Issues, def: Vmdef): void {
   const max = EXTRA_DISKS_MAX;
-  issues.check(def.disks.length <= max, "disks", `must be at most ${max} beside the OS disk`);
+  issues.check(def.disks.length <= max, "disks", `must be at most ${max} in addition to the OS disk`);
   const at = (position: number) => position === 0 ? "osdisk" : `disks[${position - 1}]`;
   const disks = allDisks(def);
   for (const [position, disk] of disks.entries()) validateDisk(issues, at(position), disk);
@@ -205,7 +205,7 @@ function validateDisks(issues: Issues, def: Vmdef): void {
     path === "" && device === DiskDevice.cdrom ? `empty ${position}` : path
   );
   for (const position of duplicates(paths)) {
-    issues.add(`${at(position)}.path`, "must not be that of another disk of this VM");
+    issues.add(`${at(position)}.path`, "is already used by another disk of this VM");
   }
 }
 
@@ -221,7 +221,7 @@ function validateLabels(
     const isUnique = devices.slice(0, position).every((other) =>
       other.label !== label || id && other.id === id
     );
-    issues.check(isUnique, `${at(position)}.label`, `must not be that of another ${kind} of this VM`);
+    issues.check(isUnique, `${at(position)}.label`, `is already used by another ${kind} of this VM`);
   }
 }
 
@@ -244,7 +244,7 @@ function validateNets(issues: Issues, { nets, vlanid }: Vmdef): void {
   // Empty addresses do not count: libvirt chooses them.
   const macs = nets.map((net, position) => net.mac === "" ? `chosen ${position}` : net.mac);
   for (const position of duplicates(macs)) {
-    issues.add(`nets[${position}].mac`, "must not be that of another NIC of this VM");
+    issues.add(`nets[${position}].mac`, "is already used by another NIC of this VM");
   }
 }
 
@@ -315,6 +315,6 @@ function validateCustom(issues: Issues, custom: readonly CustomField[]): void {
     );
   }
   for (const position of duplicates(custom.map((field) => field.name))) {
-    issues.add(`custom[${position}].name`, "must not be that of another custom field of this VM");
+    issues.add(`custom[${position}].name`, "is already used by another custom field of this VM");
   }
 }

@@ -71,10 +71,10 @@ function validateCopy(issues: Issues, at: string, disk: Disk): void {
   issues.check(
     size > 0 || isMovedIn,
     `${at}.size`,
-    "must be given for a copy: at least that of what is copied",
+    "is required for a copy, and must be at least the size of the source",
   );
   const field = `${at}.${image === undefined ? "source" : "image"}`;
-  issues.check(image === undefined || source === undefined, field, "must not be given beside a source");
+  issues.check(image === undefined || source === undefined, field, "cannot be combined with a source");
   const isLinkable = image !== undefined && (path.endsWith(".qcow2") || inNetworkPool(path)) &&
     prov === DiskProvisioning.thin;
   issues.check(!disk.linked || isLinkable, `${at}.linked`, "is only for a thin .qcow2 file with an image");

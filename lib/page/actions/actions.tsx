@@ -282,7 +282,7 @@ export function whyNot(action: Action, vms: readonly VmRow[]): string {
   if (vm === undefined) return "select a VM first";
   if (!vms.some((one) => cluster.mayOperate(one))) return "your token is for other VMs";
   if (vms.length > 1) {
-    return action.tab ? "it is for one VM at a time" : "no selected VM is in a state for it";
+    return action.tab ? "it is for one VM at a time" : "no selected VM is in a suitable state";
   }
   if (vm.runstate === Runstate.none) return "its state is unknown";
   return action.advice ?? `it is ${stateWord(vm.runstate)}`;

@@ -115,7 +115,7 @@ export function template(vm: VmRow): void {
         `Its disks and its definition are copied, and ${vm.name} stays as it is.`,
         "Every operator can then choose the template as the source of a new VM.",
       ],
-      done: `Template ${body.name} was made.`,
+      done: `Template ${body.name} was created.`,
     }),
   });
 }

@@ -28,9 +28,7 @@ interface MaintenanceProps {
 export function MaintenanceButton({ isOn, ...props }: MaintenanceProps & { readonly isOn: boolean }) {
   if (!cluster.isLive || !cluster.may("admin") || !cluster.answers(props.host.uuid)) return null;
   const show = () => showDialog(() => isOn ? <ResumeDialog {...props} /> : <DrainDialog {...props} />);
-  return (
-    <button type="button" onClick={show}>{isOn ? "End the maintenance" : "Drain for maintenance"}</button>
-  );
+  return <button type="button" onClick={show}>{isOn ? "Exit maintenance" : "Drain for maintenance"}</button>;
 }
 
 function send(method: "POST" | "DELETE", { host, changed }: MaintenanceProps, done: string): void {
@@ -52,7 +50,7 @@ function DrainDialog(props: MaintenanceProps) {
   return (
     <Dialog title={`Drain ${name}?`}>
       <Form submit={() => send("POST", props, "is being drained")}>
-        <p>Its VMs move to other hosts. It takes no VMs until you end the maintenance.</p>
+        <p>Its VMs move to other hosts. It accepts no VMs until it exits maintenance.</p>
         {error
           ? <Note tone="bad">{error}</Note>
           : !vms && <p class="muted waiting">Asking the other hosts…</p>}
@@ -82,7 +80,7 @@ function Outcome({ name, state, host, reason }: DrainedVm) {
 function ResumeDialog(props: MaintenanceProps) {
   const { name } = props.host;
   return (
-    <Dialog title={`End the maintenance of ${name}?`}>
+    <Dialog title={`Exit maintenance on ${name}?`}>
       <Form submit={() => send("DELETE", props, "takes VMs again")}>
         <p>The VMs that the drain has moved come back, and those that it has shut down are started.</p>
         <CommandLine words={["host", "resume", name]} />

@@ -155,12 +155,12 @@ export function Palette({ siteMap }: WithSiteMap) {
 const GENERAL = [
   ["Ctrl K", "Find or do anything"],
   ["/", "Search the VMs"],
-  ["n", "New VM, like the one that is shown"],
+  ["n", "New VM based on the current one"],
   ["1 – 4", "Cluster, VMs, Hosts, Operations"],
   ["↑ ↓", "Move in the list"],
   ["Enter", "Open the VM"],
   ["Space", "Select the VM"],
-  ["Ctrl A", "Select all of the search"],
+  ["Ctrl A", "Select all results"],
   ["Esc", "Clear the selection, or close"],
   ["?", "This list"],
 ];

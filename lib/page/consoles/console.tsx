@@ -25,7 +25,7 @@ export function ConsoleScreen(
       {notes}
       <Empty
         icon="screen"
-        title={vm ? refusal : "The cluster does not have this VM"}
+        title={vm ? refusal : "VM not found"}
       >
         <a href="/ui/vms">Show all VMs</a>
       </Empty>

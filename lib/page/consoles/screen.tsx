@@ -100,7 +100,7 @@ function Typist({ viewer }: { readonly viewer: RFB }) {
   const isOpen = useRef(true);
   useEffect(() => {
     viewer.addEventListener("disconnect", () => {
-      if (isOpen.current) setProblem("The connection has ended, so the text was not typed to its end.");
+      if (isOpen.current) setProblem("The connection closed before all of the text was typed.");
       isOpen.current = false;
     });
     return () => void (isOpen.current = false);

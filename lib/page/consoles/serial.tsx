@@ -64,7 +64,7 @@ export function Serial({ vm: { uuid }, vm, notes }: ConsoleProps) {
       <p>
         {state === "taken"
           ? "Somebody else has taken this console."
-          : "The host does not open this console. Somebody else may have it."}
+          : "Cannot open this console. Someone else may be using it."}
       </p>
       <button type="button" class="primary" onClick={takeOver}>Take it over</button>
     </>

@@ -51,7 +51,7 @@ export function Trial(
     try {
       for await (const answer of send(request, ended.signal)) setOutcome({ answer });
     } catch (error) {
-      const doubt = isChange ? ". The change may happen all the same" : "";
+      const doubt = isChange ? ". The change may still take effect" : "";
       if (!ended.signal.aborted) setOutcome((before) => ({ ...before, error: messageOf(error) + doubt }));
     }
     setSending((now) => now === ended ? undefined : now);

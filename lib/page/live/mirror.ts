@@ -106,7 +106,7 @@ export class Mirror {
     await this.#readLists(signal);
     for (let rest = "";;) {
       const text = (await reader?.read())?.value;
-      if (text === undefined) throw new ApiError("The events have ended");
+      if (text === undefined) throw new ApiError("The event stream was closed");
       this.#heard = heard.host = heard.stream = Date.now();
       const blocks = (rest + text).split("\n\n");
       rest = blocks.pop() ?? "";

@@ -32,7 +32,7 @@ export function Audit(): JSX.Element {
       const query = { host: one.uuid, who: who.trim() || undefined, limit: LIMIT };
       const log = cluster.answers(one.uuid) &&
         await ask("GET /audit", { query, signal }).catch(() => undefined);
-      if (log) found.push(...log.items.map((entry) => ({ ...entry, host: one.uuid })));
+      if (log) found.push(...log.items.filter(isShown).map((entry) => ({ ...entry, host: one.uuid })));
       else missing.push(one);
     });
     return { items: withoutBegun(found).toSorted((a, b) => b.time - a.time).slice(0, LIMIT), missing };
@@ -76,6 +76,12 @@ export function Audit(): JSX.Element {
 }
 
 type Entry = AuditEntry & { readonly host: string };
+
+/** Hosts send each other the steps of a check, which has its own entry. Failures stay visible. */
+function isShown(entry: AuditEntry): boolean {
+  const isStep = /^(Pool|Network)Step$/.test(entry.operation ?? "") && cluster.hosts.has(entry.who ?? "");
+  return !isStep || ["refused", "failed"].includes(auditResult(entry));
+}
 
 function actionOf({ operation }: Entry): string {
   return operation ? operationTitle({ op: operation }) : "Request";

@@ -108,7 +108,7 @@ function assign({ uuid, source, assigned = "" }: PoolItem): void {
     title: `Assign LUN ${source}`,
     action: "Assign",
     initial: { host: assigned },
-    fields: () => [{ key: "host", label: "Host", options: hostChoices("That of its VM") }],
+    fields: () => [{ key: "host", label: "Host", options: hostChoices("Same as its VM") }],
     plan: ({ host }) => ({
       call: host
         ? call("PUT /storage/{uuid}/host", { uuid, body: { host } })

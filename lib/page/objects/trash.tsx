@@ -128,10 +128,9 @@ function UndoForm({ entry: { id, name, deleted } }: { readonly entry: TrashedVm 
           call: call("POST /trash/{uuid}/undo", { uuid: id }),
           words: ["trash", "restore", id],
           effects: [
-            `${name} gets what it had until ${dateText(deleted)}${
-              planned ? `: ${swapWords(planned).join("; ")}` : ""
-            }.`,
-            "What it has now goes to the trash.",
+            `${name} is rolled back to how it was before ` +
+            `${dateText(deleted)}${planned ? `: ${swapWords(planned).join("; ")}` : ""}.`,
+            "Its current disks go to the trash.",
             ...planned?.warnings.map((warning) => `${capitalised(warning)}.`) ?? [],
           ],
           done: `The change of ${name} was undone.`,

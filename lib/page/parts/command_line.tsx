@@ -55,8 +55,8 @@ export function CopyButton(
     inBackground(
       navigator.clipboard.writeText(text)
         .then(
-          () => tell("good", `The ${what} is copied.`),
-          () => tell("bad", "The browser refuses to copy."),
+          () => tell("good", `Copied the ${what}.`),
+          () => tell("bad", "The browser blocked clipboard access."),
         ),
     );
   return isSecureContext && (

@@ -24,7 +24,7 @@ export function lazy<Props extends object>(
       ? (
         <Note tone="bad">
           This part cannot be loaded. The host is unreachable, or has another version now.{" "}
-          <button type="button" class="link" onClick={() => location.reload()}>Load the page again</button>
+          <button type="button" class="link" onClick={() => location.reload()}>Reload the page</button>
         </Note>
       )
       : null;

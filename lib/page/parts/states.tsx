@@ -51,10 +51,13 @@ export function OperationState({ operation }: { readonly operation: Operation })
 
 /** An operation by the name of its button or command: "Migrate". */
 export function operationTitle({ op }: Pick<Operation, "op">): string {
-  return TITLES[op] ?? capitalised(operationWord(op).replace(/^(\w+)-(\w+)$/, "$2 $1"));
+  const words = operationWord(op).split("-");
+  const verb = words.pop();
+  const title = [verb === "set" ? "save" : verb, ...words].join(" ");
+  return TITLES[op] ?? capitalised(title.replace(/\b(ha|ca|oidc|tpm)\b/, (acronym) => acronym.toUpperCase()));
 }
 
-/** Others are turned round, so that "image-add" becomes "Add image". */
+/** Others get their last word first, so that "backup-job-run" becomes "Run backup job". */
 const TITLES: Readonly<Record<string, string>> = {
   VmUpdate: "Edit",
   VmShutdown: "Shut down",
@@ -63,6 +66,31 @@ const TITLES: Readonly<Record<string, string>> = {
   VmImportOva: "Import OVA",
   VmExportOva: "Export OVA",
   SnapshotRevert: "Revert to snapshot",
+  VmKeys: "Send keys",
+  VmGuestPassword: "Set guest password",
+  VmGuestKeys: "Change guest SSH keys",
+  VmGuestTime: "Set guest clock",
+  VmConsoleLog: "Read console log",
+  HostConfirmDead: "Confirm host is off",
+  HostCertificatesRenewExpired: "Renew expired host certificates",
+  NotifyAdd: "Add notification target",
+  NotifyDelete: "Delete notification target",
+  NotifyTest: "Test notification",
+  SecretSetCloudInit: "Save secret",
+  SessionBegin: "Sign in",
+  SessionCallback: "Sign in with SSO",
+  SessionRedeem: "Sign in with a link",
+  SessionLink: "Create login link",
+  SessionEnd: "Sign out",
+  StorageAddLun: "Add LVM pool",
+  StorageAddNetwork: "Add Ceph pool",
+  StorageDeleteVolume: "Delete volume",
+  TrashEmptyAll: "Empty trash",
+  TrashRestore: "Restore from trash",
+  TrashUndo: "Undo restore",
+  UploadPut: "Upload file",
+  PoolStep: "Check pool",
+  NetworkStep: "Check network",
 };
 
 /** Where a migration leads, or has led: " to virt2". Empty for other operations. */

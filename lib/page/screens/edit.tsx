@@ -181,7 +181,7 @@ function LoadedForm(
               differences.map((one) => <li key={one.field}>{differenceText(one)}</li>)}
             {differences.length === 0 && (
               <li class="muted">
-                {draft.vmdef ? "Nothing is changed yet." : "Some fields need a correction."}
+                {draft.vmdef ? "No changes yet." : "Some fields are invalid."}
               </li>
             )}
           </ul>

@@ -42,7 +42,7 @@ export function HostScreen({ uuid }: { readonly uuid: string }) {
     return (
       <>
         <Heading title="No such host" above={above} />
-        <Empty icon="host" title="The cluster does not have this host, or you may not see it" />
+        <Empty icon="host" title="This host does not exist, or you have no access to it" />
       </>
     );
   }

@@ -171,7 +171,7 @@ function NewVmForm(
     // A field that the user has not reached yet is no mistake.
     problem: values[key].trim() !== ""
       ? problemOf(draft, flag)
-      : sent && (key === "name" || problemOf(draft, flag)) && "Fill this in",
+      : sent && (key === "name" || problemOf(draft, flag)) && "Required",
   });
   const { ranking = [], verdict } = advice.value ?? {};
   const hostTitle = (uuid: string, name: string) => {
@@ -297,7 +297,7 @@ function NewVmForm(
               : !vmdef
               ? (
                 <span class="muted">
-                  {values.name === "" ? "Give the VM a name." : "Some fields need a correction."}
+                  {values.name === "" ? "Enter a name for the VM." : "Some fields are invalid."}
                 </span>
               )
               : verdict && !advice.isOutdated

@@ -48,7 +48,7 @@ export function VmScreen(
     return (
       <>
         <Heading title={cluster.otherNames.get(uuid) ?? "No such VM"} above={above} />
-        <Empty icon="vm" title="The cluster does not have this VM">
+        <Empty icon="vm" title="VM not found">
           <p>It may have been deleted, or be on a host that you may not see.</p>
         </Empty>
       </>
@@ -94,7 +94,7 @@ export function VmScreen(
       </nav>
       {vm.runstate === Runstate.none && (
         <Note tone="warn">
-          Its host does not report its state. It may still run. Nothing can be done with it now.
+          Its host does not report its state. It may still be running. No actions are available.
         </Note>
       )}
       {vm.otherhosts && (

@@ -441,7 +441,7 @@ export class Creations {
     if (host === "" || host === this.#o.monitor.uuid) return;
     throw new VirtxError(
       "host_unavailable",
-      `Cannot ${verb}: host ${host} is not known or not active; GET /hosts has all`,
+      `Cannot ${verb}: host ${host} is not known or not active`,
     );
   }
 }

@@ -12,7 +12,7 @@ Deno.test("an administrator decides for all hosts which LUNs VMs may use", async
     });
   assert.equal((await virtx("storage allow wwn-0x600a0980* LVM-a1")).code, 0);
   const unsure = await virtx("storage allow /dev/drbd/by-res/*/0");
-  assert.match(unsure.stderr, /Is it the same device on every host\? There is no terminal/);
+  assert.match(unsure.stderr, /Is it the same device on every host\? Not a terminal/);
   assert.equal((await virtx("storage allow /dev/drbd/by-res/*/0 --yes")).code, 0);
   assert.equal((await virtx("storage allow -o name")).stdout, "/dev/drbd/by-res/*/0\n600a0980*\nLVM-a1\n");
   const wrong = await virtx("storage allow /etc/passwd");

@@ -74,7 +74,7 @@ Deno.test("commands choose free disk paths, and tell what becomes of disks", asy
     const line = "vm create --name bad --memory 64MiB --disk 1MiB";
     assert.match(
       await virtx(`${line} --image base`, false),
-      /"bad": osdisk\.size must be at least the 2 MiB/,
+      /"bad": disk 1 size must be at least the 2 MiB/,
     );
     for (const flag of ["--backup-every", "--backup-keep", "--start-order"]) {
       assert.match(await virtx(`${line} ${flag} daily`, false), new RegExp(`${flag}:? +must`));

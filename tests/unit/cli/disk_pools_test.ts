@@ -29,7 +29,7 @@ Deno.test("pool= puts a new disk into a pool, by its name or its path", async ()
 Deno.test("pool= is refused if there is no such pool, or if the disk has a path", async () => {
   await assert.rejects(
     pathsOf("1GiB,pool=fas"),
-    /no pool \/vms\/ds\/fas; these exist: \/vms, \/vms\/ds\/fast/,
+    /no pool \/vms\/ds\/fas; available pools: \/vms, \/vms\/ds\/fast/,
   );
   await assert.rejects(
     pathsOf("/vms/ds/x.raw,pool=fast"),

@@ -114,7 +114,7 @@ Deno.test("a user who leaves before the server has answered is told that the cha
   for (
     const [line, title] of [
       [`host remove ${host} --yes`, `Removing host ${host}`],
-      ["cluster rekey", "Replacing the key for Serf"],
+      ["cluster rekey", "Rotating the Serf key"],
     ] as const
   ) {
     const asked = Promise.withResolvers<void>();

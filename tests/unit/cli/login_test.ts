@@ -53,11 +53,11 @@ Deno.test("a user with a token logs in, and then uses the cluster over the netwo
   assert.equal(early.code, 69);
   assert.match(early.stderr, new RegExp(`if it is a host of a secure cluster: virtx login ${server}\\n$`));
   const unsure = await virtx(`login ${server}`, token);
-  assert.match(unsure.stderr, /no terminal to ask on: use --fingerprint/);
+  assert.match(unsure.stderr, /: not a terminal; pass --fingerprint/);
   const wrong = await virtx(`login ${server} --fingerprint ${fingerprint.replace(/..$/, "xx")}`, token);
-  assert.match(wrong.stderr, /has another fingerprint: .* the connection is being intercepted/);
+  assert.match(wrong.stderr, /has a different fingerprint: .* the connection is being intercepted/);
   const cut = await virtx(`login ${server} --fingerprint ${fingerprint}`, token.slice(0, -1));
-  assert.match(cut.stderr, /not a token, or not all of it/);
+  assert.match(cut.stderr, /not a complete token; create one with/);
   assert.deepEqual(await Array.fromAsync(Deno.readDir(home.path)), []);
 
   const done = await virtx(`login ${server} --fingerprint ${fingerprint}`, `${token}\n`);
@@ -87,7 +87,7 @@ Deno.test("a user with a token logs in, and then uses the cluster over the netwo
   assert.equal(await known(), true, "the authorities are those that the cluster has now");
 
   await Deno.chmod(home.at("credentials/127.0.0.1.token"), 0o644);
-  assert.match((await virtx("vm list")).stderr, /Others can read your token/);
+  assert.match((await virtx("vm list")).stderr, /Other users can read your token/);
   assert.equal((await virtx("logout")).stdout, "127.0.0.1: logged out\n");
   assert.deepEqual([...Deno.readDirSync(home.at("credentials"))].map(({ name }) => name), ["127.0.0.1.pem"]);
   assert.match((await virtx("whoami")).stderr, /virtx login /);
@@ -136,7 +136,7 @@ Deno.test("a user logs in with a client certificate, which counts until it is re
   assert.equal(late.code, 77);
   assert.match(late.stderr, /does not accept your certificate/);
   await Deno.chmod(home.at("credentials/127.0.0.1.identity"), 0o644);
-  assert.match((await virtx("vm list")).stderr, /Others can read your key/);
+  assert.match((await virtx("vm list")).stderr, /Other users can read your key/);
   assert.equal((await virtx("config remove 127.0.0.1")).code, 0);
   assert.deepEqual(await Array.fromAsync(Deno.readDir(home.at("credentials"))), []);
 });
@@ -160,7 +160,7 @@ Deno.test("on a terminal the fingerprint is shown to be confirmed, and the token
     shown += text;
     const appears = (what: string) => shown.includes(what) && !before.includes(what);
     if (appears("[y/N]")) await keys.write(new TextEncoder().encode("y\r"));
-    if (appears("not shown")) await keys.write(new TextEncoder().encode(`x\x15${token}x\x7f\r`));
+    if (appears("Token for")) await keys.write(new TextEncoder().encode(`x\x15${token}x\x7f\r`));
   }
   assert.ok(shown.includes(fingerprintText(host.authority.certificate)), shown);
   assert.match(shown, /logged in as ada, viewer/);

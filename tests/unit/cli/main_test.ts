@@ -333,7 +333,7 @@ Deno.test("a VM is made of flags or of a file, changed, printed and deleted", as
   const unasked = await api.virtx("vm delete web9");
   assert.deepEqual([unasked.code, unasked.stderr], [
     64,
-    "virtx: Delete web9? There is no terminal to ask on: use --yes\n",
+    "virtx: Delete web9? Not a terminal; pass --yes to confirm\n",
   ]);
   api.vms.outcome = { warning: 'the disk "/vms/ds/x.qcow2" is in use' };
   const deleted = await api.virtx("vm delete web9 --yes");
@@ -352,7 +352,7 @@ Deno.test("an exported definition under another name makes a VM like it, with no
   const cloned = await api.virtx("vm create -f - --name db2", { stdin: exported });
   assert.deepEqual([cloned.code, cloned.stderr], [
     0,
-    "db2 is made like db1, with empty disks, MAC addresses and a generation id of its own.\n",
+    "db2 is based on db1, with empty disks, MAC addresses and a generation id of its own.\n",
   ]);
   const [{ def: one }, { def: two }] = await Promise.all(
     ["db1", "db2"].map(async (name) => JSON.parse((await api.virtx(`vm get ${name} -o json`)).stdout)),
@@ -377,7 +377,7 @@ Deno.test("an exported definition under another name makes a VM like it, with no
   assert.equal(impossible.code, 64);
   assert.match(
     impossible.stderr,
-    /Cannot make VM "b" like "a": \/vms\/ds\/a\.qcow2 cannot be recreated without a size/,
+    /Cannot create VM "b" from "a": \/vms\/ds\/a\.qcow2 cannot be recreated without a size/,
   );
 });
 
@@ -401,7 +401,7 @@ Deno.test("a dry run shows what the host says, and its code tells whether it can
     assert.equal(refused.code, 1, line);
     assert.match(
       refused.stderr,
-      /^refused: disks\[0\]\.path: it does not exist\n[^]*Host virt1 would refuse this\.\n$/,
+      /^refused: disk 2 path: it does not exist\n[^]*Host virt1 would refuse this\.\n$/,
     );
   }
   assert.equal((await api.virtx("vm list -o name")).stdout, "web1\n");
@@ -464,7 +464,7 @@ Deno.test("an editor changes a definition; what it leaves is checked, and nothin
   const late = await edit("late", `${other}\nsed -i "s/memory: 1GiB/memory: 2GiB/" "$2"`);
   assert.deepEqual(
     [late.code, late.stdout],
-    [5, 'memory: 1 GiB → 2 GiB\nMeanwhile somebody else has changed web1:\ncustom owner: added ("team7")\n'],
+    [5, 'memory: 1 GiB → 2 GiB\nSomeone else has changed web1:\ncustom owner: added ("team7")\n'],
   );
   assert.match(late.stderr, /VM "web1": its definition has changed since it was read/);
   const { memory, custom } = (await api.vms.get(api.uuids[0] ?? "")).def;
@@ -498,7 +498,7 @@ Deno.test("a change can be left running, looked up, waited for and cancelled", a
   assert.equal(late.code, 75);
   assert.match(
     late.stderr,
-    new RegExp(`^virtx: Not done within 5 s \\(--timeout\\); it continues as operation ${id}\n`),
+    new RegExp(`^virtx: Timed out after 5 s \\(--timeout\\); it continues as operation ${id}\n`),
   );
   const uncancelled = await api.virtx(`operation cancel ${id.slice(0, 20)}`);
   assert.equal(uncancelled.code, 5);
@@ -611,7 +611,7 @@ Deno.test("the cluster is summed up, and what its hosts say is compared", async 
   const alone = await api.virtx("cluster verify");
   assert.deepEqual([alone.code, alone.stdout], [0, "Only one host was asked; it knows 1 host and 2 VMs.\n"]);
   const same = await api.virtx(`cluster verify --addresses ${here},${here}`);
-  assert.deepEqual([same.code, same.stdout], [0, "2 hosts agree upon 1 host and 2 VMs.\n"]);
+  assert.deepEqual([same.code, same.stdout], [0, "2 hosts agree on 1 host and 2 VMs.\n"]);
   const different = await api.virtx(`cluster verify --addresses ${here},${there}`);
   assert.equal(different.code, 1);
   assert.match(different.stdout, /^vm web2 +listed +.*: not known/m);

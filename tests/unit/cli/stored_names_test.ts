@@ -35,7 +35,7 @@ Deno.test("a stored name never selects a VM that has another name now", async (t
 
   await t.step("the old name of a renamed VM selects nothing", async () => {
     for (const line of ["backup restore pg", "backup delete pg --all", "trash empty pg"]) {
-      assert.match(await refusal(`${line} --yes`), /There is no .* "pg"/, line);
+      assert.match(await refusal(`${line} --yes`), /There is no .* "pg"|"pg" is not in the trash/, line);
     }
     assert.match(await refusal("backup target forget far pg --all --yes"), /renamed to "prod"/);
     assert.deepEqual((await json("trash list")).map(({ vmname }: { vmname: string }) => vmname), ["prod"]);

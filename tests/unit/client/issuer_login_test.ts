@@ -59,7 +59,7 @@ Deno.test("a login that is refused or takes too long ends, and says why", async 
   const metadata = await discoverIssuer(issuer.url, signal);
   const cases: readonly (readonly [answer: Readonly<Record<string, unknown>>, message: RegExp])[] = [
     [{ error: "access_denied" }, /the login was refused/],
-    [{ error: "expired_token" }, /nobody has entered the code in time/],
+    [{ error: "expired_token" }, / the code was not entered in time/],
     [{ error: "invalid_client", error_description: "no such client" }, /invalid_client: no such client/],
     [{ access_token: "x" }, /has no ID token/],
   ];
@@ -68,7 +68,7 @@ Deno.test("a login that is refused or takes too long ends, and says why", async 
     await assert.rejects(loginAt(metadata).login, { kind: "denied", message });
   }
   const { login, pauses } = loginAt(metadata);
-  await assert.rejects(login, /nobody has entered the code in time/);
+  await assert.rejects(login, / the code was not entered in time/);
   assert.equal(pauses.length, 60, "the code is valid for a minute");
   await assert.rejects(loginAt({ ...metadata, devices: undefined }).login, { kind: "unimplemented" });
 });

@@ -221,7 +221,7 @@ Deno.test("faults of other hosts are reported once, with what to do", () => {
   };
   assert.match(
     text(clusterProblems({ ...told, recertification }, "0.2.0")),
-    /CA is being rotated: all hosts are to trust .* virt3 is unreachable -> start .* virtx host remove/,
+    /CA is being rotated: distributing the new CA to all hosts.* virt3 is unreachable -> start .* virtx host remove/,
   );
   assert.equal(
     text(clusterProblems({ ...told, recertification: { ...recertification, waiting: [] } }, "0.2.0")),

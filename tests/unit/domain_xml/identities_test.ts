@@ -174,7 +174,7 @@ Deno.test("an entry that a program copies, or whose path it changes, is another 
   );
   assert.throws(
     () => requireValidChange({ ...def, disks: [data, disk("c", { label: "data" })] }, def),
-    { issues: [{ field: "vmdef.disks[1].label", message: "must not be that of another disk of this VM" }] },
+    { issues: [{ field: "vmdef.disks[1].label", message: "is already used by another disk of this VM" }] },
   );
 });
 

@@ -37,7 +37,7 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
   const server = input.required("server");
   const endpoint = parseEndpoint(server, "https");
   if (!endpoint.startsWith("https:")) {
-    throw new VirtxError("invalid", `Tokens are for servers that are reached by TLS, and ${endpoint} is not`);
+    throw new VirtxError("invalid", `Tokens need TLS, which ${endpoint} does not use`);
   }
   const identity = await identityIn(input);
   const config = configPath(env);
@@ -69,7 +69,7 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
     profiles: new Map(profiles.profiles).set(profile, { servers }),
   });
 
-  const use = fallback === profile ? "" : `; use it by --profile ${sanitize(profile)}`;
+  const use = fallback === profile ? "" : `; use it with --profile ${sanitize(profile)}`;
   printer.done(
     { name, role, profile, server: endpoint },
     `${shortEndpoint(endpoint)}: logged in as ${sanitize(name)}, ${sanitize(role)}${use}`,
@@ -85,7 +85,7 @@ async function identityIn(input: Input): Promise<ClientIdentity | undefined> {
     throw new VirtxError("invalid", "--key needs --certificate");
   }
   if (input.flag("with-token")) {
-    throw new VirtxError("invalid", "--certificate and --with-token exclude each other");
+    throw new VirtxError("invalid", "Use --certificate or --with-token, not both");
   }
   return await readIdentity(certificate, key ?? certificate);
 }
@@ -123,8 +123,8 @@ async function findAuthority(
     throw new VirtxError(
       "denied",
       found === undefined
-        ? `The CA of ${name} has another fingerprint: it belongs to another cluster, or the connection is ` +
-          "being intercepted"
+        ? `The CA of ${name} has a different fingerprint: it belongs to another cluster, or the ` +
+          "connection is being intercepted"
         : `The CA of ${name} is being rotated: use the fingerprint that virtx token create prints now`,
     );
   }
@@ -133,27 +133,31 @@ async function findAuthority(
   if (!canAsk(context)) {
     throw new VirtxError(
       "invalid",
-      `Is ${name} the host that you mean? There is no terminal to ask on: use --fingerprint, as virtx token create prints it`,
+      `Cannot verify ${name}: not a terminal; pass --fingerprint, as printed by virtx token create`,
     );
   }
   if (known !== undefined) {
     err.line(
-      `${name} has ANOTHER CA than before: its cluster has a new one, or the connection is being ` +
+      `${name} has a DIFFERENT CA than before: its cluster has a new one, or the connection is being ` +
         "intercepted.",
     );
   }
   err.line(`The CA of ${name} has the fingerprint\n  ${fingerprintText(authority)}`);
-  return await confirm(context, "Is it the one that virtx token create or virtx oidc set has printed?", false)
+  return await confirm(
+      context,
+      "Does it match the one that virtx token create or virtx oidc set printed?",
+      false,
+    )
     ? authority
     : undefined;
 }
 
 /** @throws VirtxError invalid if what the user enters is no token */
 async function readToken(context: Context, endpoint: string): Promise<string> {
-  const question = `Token for ${shortEndpoint(endpoint)} (it is not shown): `;
+  const question = `Token for ${shortEndpoint(endpoint)}: `;
   const token = (await readSecret(context, question)).trim();
   if (idOfToken(token) !== undefined) return token;
-  throw new VirtxError("invalid", "That is not a token, or not all of it: virtx token create makes one");
+  throw new VirtxError("invalid", "That is not a complete token; create one with virtx token create");
 }
 
 /** Where people log in who use the cluster of a server. Undefined if they need a token. */

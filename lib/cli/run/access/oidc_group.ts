@@ -11,7 +11,10 @@ export async function set(context: Context, input: Input): Promise<ExitCode> {
   const name = input.required("group"), role = input.string("role") ?? "operator";
   const cluster = await context.cluster(), scope = await scopeIn(input, cluster);
   if (!scope) {
-    throw new VirtxError("invalid", "Give a scope by --selector; virtx oidc set gives unscoped roles");
+    throw new VirtxError(
+      "invalid",
+      "Specify a scope with --selector; for unscoped roles, use virtx oidc set",
+    );
   }
   await cluster.call("PUT /oidc/groups/{name}", { name, body: { role, scope } });
   context.printer.done({ name, role, scope }, `${name}: ${role} for ${scopeText(scope)}`);

@@ -17,7 +17,7 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
   if (portal === undefined || user === undefined) {
     throw new VirtxError(
       "invalid",
-      "A secret needs --portal, where it may be sent, and --user; or --cloud-init",
+      "A secret needs --portal and --user, or --cloud-init",
     );
   }
   const chap = { portal, target: input.string("target"), user };

@@ -9,7 +9,7 @@ import { printCa } from "../../views/ca_status.ts";
 /** `ca set`. */
 export async function run(context: Context, input: Input): Promise<ExitCode> {
   const names = input.words("host"), auto = input.flag("auto");
-  if (auto === (names.length > 0)) throw new VirtxError("invalid", "Give either host names or --auto");
+  if (auto === (names.length > 0)) throw new VirtxError("invalid", "Specify either host names or --auto");
   const cluster = await context.cluster();
   const hosts = (await cluster.findHosts(names, await cluster.hosts())).map(({ uuid }) => uuid);
   const before = await cluster.call("GET /cluster/ca");

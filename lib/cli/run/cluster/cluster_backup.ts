@@ -22,12 +22,12 @@ const LENGTH_MIN = 12;
 export async function run(context: Context, input: Input): Promise<ExitCode> {
   const path = input.required("file");
   const backup = await collect(context);
-  const passphrase = await readSecret(context, "A new passphrase for the backup (it is not shown): ");
+  const passphrase = await readSecret(context, "New backup passphrase: ");
   if (passphrase.length < LENGTH_MIN) {
     throw new VirtxError("invalid", `The passphrase needs at least ${LENGTH_MIN} characters`);
   }
-  if (Deno.stdin.isTerminal() && await readSecret(context, "The same again: ") !== passphrase) {
-    throw new VirtxError("invalid", "These were two different passphrases; nothing was written");
+  if (Deno.stdin.isTerminal() && await readSecret(context, "Repeat the passphrase: ") !== passphrase) {
+    throw new VirtxError("invalid", "The passphrases do not match; nothing was written");
   }
   const text = await sealBackup(backup, passphrase);
   if (path === "-") context.printer.raw().data(text);

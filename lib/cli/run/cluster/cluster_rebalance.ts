@@ -35,10 +35,10 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
   }
   const sent = moves.reduce((sum, move) => sum + move.sent, 0);
   const summary = moves.length === 0
-    ? `No move is worth it. The highest load of a host is ${percent(before, 1)}.`
+    ? `No migrations are needed. The highest load of a host is ${percent(before, 1)}.`
     : `${counted(moves.length, "move")}, ${amount(sent)} to send. The highest load of a host goes from ` +
       `${percent(before, 1)} to ${percent(after, 1)}.${
-        input.flag("apply") ? "" : " --apply carries this out."
+        input.flag("apply") ? "" : " Use --apply to migrate them."
       }`;
   if (!quiet) context.err.line(summary);
   if (moves.length === 0 || !input.flag("apply")) return ExitCode.ok;

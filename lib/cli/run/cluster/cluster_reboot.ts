@@ -32,7 +32,7 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
     const why = !isInOrder(host)
       ? `it is ${hostStateText(host)}`
       : named.length === 0 && settings.get(host.uuid)?.maintenance &&
-        "it is in maintenance, which that would end";
+        "it is in maintenance, which a rolling reboot would end";
     if (why) {
       throw new VirtxError("conflict", `Cannot reboot host "${host.name}": ${why}; name the hosts to reboot`);
     }

@@ -25,14 +25,15 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
   });
   if (context.options.quiet) return ExitCode.ok;
   const learning = input.flag("now")
-    ? "Whoever uses virtx elsewhere then has to log in again:"
-    : `They use it from ${instant(signsFrom)} on. Whoever has not used virtx shortly before logs in again:`;
+    ? "Remote virtx users then have to log in again:"
+    : `They use it from ${instant(signsFrom)} on. Users who have not run virtx shortly before then must ` +
+      "log in again:";
   for (
     const line of [
       "The hosts are switching to a new CA: virtx cluster status shows the progress.",
       learning,
       `  virtx login HOST --fingerprint ${sanitize(fingerprint)}`,
-      "Make a new backup now, since earlier ones will be worth nothing: virtx cluster backup FILE",
+      "Make a new backup now, since earlier ones will no longer work: virtx cluster backup FILE",
     ]
   ) tracker.printError(line);
   return ExitCode.ok;

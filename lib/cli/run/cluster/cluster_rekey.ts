@@ -7,7 +7,7 @@ import { ExitCode } from "../../core/exit_code.ts";
 export async function run(context: Context): Promise<ExitCode> {
   const cluster = await context.cluster();
   await using tracker = await Tracker.start(context, cluster, []);
-  await tracker.track("Replacing the key for Serf", async (task) => {
+  await tracker.track("Rotating the Serf key", async (task) => {
     task.stage = { kind: "requested" };
     await cluster.call("POST /cluster/gossip-key");
   });

@@ -32,8 +32,7 @@ const OPERATIONS = "1000";
 const PLAN_MS = 8_000;
 
 const OPEN_TO_ALL =
-  "everybody who reaches a host controls all VMs; virtx cluster secure ends that, once no host runs " +
-  "openSUSE/virtx";
+  "anyone who can reach a host controls all VMs; run virtx cluster secure once no host runs openSUSE/virtx";
 
 /** `cluster status`. */
 export async function run(context: Context, input: Input): Promise<ExitCode> {
@@ -103,7 +102,7 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
       ? [
         [
           "Gone",
-          `${nameList(gone)}; virtx host remove removes one that will not come back`,
+          `${nameList(gone)}; if a host will not come back, use virtx host remove`,
           "red",
         ] as const,
       ]

@@ -137,7 +137,7 @@ function summary(lists: readonly HostLists[]): string {
   const count = `${counted(first?.hosts.length ?? 0, "host")} and ${counted(first?.vms.length ?? 0, "VM")}`;
   return lists.length === 1
     ? `Only one host was asked; it knows ${count}.`
-    : `${lists.length} hosts agree upon ${count}.`;
+    : `${lists.length} hosts agree on ${count}.`;
 }
 
 const DIFFERENCE_VIEW: View<Disagreement> = {

@@ -10,7 +10,7 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
   const [tags, failuredomain] = [input.string("tags"), input.string("failure-domain")];
   const migrationaddress = input.string("migration-address");
   if (tags === undefined && failuredomain === undefined && migrationaddress === undefined) {
-    throw new VirtxError("invalid", "Say what to set: --tags, --failure-domain or --migration-address");
+    throw new VirtxError("invalid", "Specify --tags, --failure-domain or --migration-address");
   }
   const cluster = await context.cluster();
   const { uuid, name } = await cluster.findHost(input.required("host"));

@@ -16,7 +16,7 @@ export async function run(context: Context): Promise<ExitCode> {
   ]);
   const { format, quiet } = context.options;
   if (images.length === 0 && isForPeople(format) && !quiet) {
-    context.err.line("No images. virtx image add adds one.");
+    context.err.line("No images. Add one with virtx image add.");
     return ExitCode.ok;
   }
   const vmsOf = (image: string) =>

@@ -12,7 +12,7 @@ import { sanitize } from "../../output/sanitize.ts";
 export async function run(context: Context, input: Input): Promise<ExitCode> {
   const cluster = await context.cluster();
   const vm = await findVm(cluster, input.required("vm"));
-  const question = sanitize(`Forget all snapshots of ${vm.name}?`);
+  const question = sanitize(`Forget all snapshots of ${vm.name}? You can no longer revert to them.`);
   if (!await confirm(context, question, input.flag("yes"))) return ExitCode.refused;
   return await changeEach({ context, input, cluster, vms: [vm] }, () => ({
     vm,

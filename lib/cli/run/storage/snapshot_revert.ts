@@ -38,8 +38,7 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
   // A guest that starts while the user is asked is not ended.
   const body = { name, stop: hasGuest, start, ...hasMemory && !resumes && { memory: false } };
   if (input.flag("dry-run")) return await tryOut(context, vm, body);
-  const question =
-    `${hasGuest ? `End ${vm.name} at once, and revert it` : `Revert ${vm.name}`} to ${name}? ` +
+  const question = `${hasGuest ? `Power off ${vm.name} and revert it` : `Revert ${vm.name}`} to ${name}? ` +
     "What it has written since its last snapshot is lost.";
   if (!await confirm(context, sanitize(question), input.flag("yes"))) return ExitCode.refused;
   const then = (warning: string) =>

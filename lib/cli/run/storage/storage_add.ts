@@ -35,8 +35,8 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
   context.err.line(sanitize(`${path}: added; --disk size=20GiB,pool=${name} creates a disk there`));
   const unchecked = verdicts.filter(({ verdict }) => verdict !== "ok");
   if (unchecked.length > 0) {
-    const later = isLun ? "virtx storage list tells that later" : "virtx storage check does that later";
-    context.err.line(sanitize(`It is not checked on ${nameList(unchecked)}: ${later}`));
+    const later = isLun ? "check later with virtx storage list" : "check later with virtx storage check";
+    context.err.line(sanitize(`Not checked on ${nameList(unchecked)}: ${later}`));
   }
   return ExitCode.ok;
 }

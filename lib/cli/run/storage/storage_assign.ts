@@ -15,7 +15,7 @@ const WORLD_WIDE_NAME = /^(?:[0-9a-f]{16}|[0-9a-f]{32}|(?:uuid\.|LVM-|rbd-|CRYPT
 export async function run(context: Context, input: Input): Promise<ExitCode> {
   const wanted = input.argument("host");
   if ((wanted === undefined) !== input.flag("none")) {
-    throw new VirtxError("invalid", "Name either a host, or use --none");
+    throw new VirtxError("invalid", "Specify either a host or --none");
   }
   const cluster = await context.cluster();
   const lun = await findLun(cluster, input.required("lun"));

@@ -30,7 +30,7 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
   if (volume.pool === "" || volume.name === "") {
     throw new VirtxError(
       "invalid",
-      "Name the volume as POOL/NAME, or by its path; virtx storage get POOL lists them",
+      "Specify a pool, or a volume as POOL/NAME or by its path; see virtx storage get POOL",
     );
   }
   const pool = inNetworkPool(ref) ? networkAddress(ref).poolPath : volumePoolPath(volume.pool);

@@ -12,7 +12,7 @@ import { nameList } from "../../output/human.ts";
 export async function run(context: Context, input: Input): Promise<ExitCode> {
   const words = input.words("entry");
   const all = input.flag("all");
-  if (all === words.length > 0) throw new VirtxError("invalid", "Name entries of the trash, or use --all");
+  if (all === words.length > 0) throw new VirtxError("invalid", "Specify trash entries, or use --all");
   const cluster = await context.cluster();
   const { items } = await cluster.call("GET /trash");
   const vms = await selectTrash(cluster, all ? items.map(({ id }) => id) : words, items);

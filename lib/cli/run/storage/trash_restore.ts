@@ -70,9 +70,9 @@ function isUndone(context: Context, input: Input, entry: Entry): boolean {
 async function confirmUndo(context: Context, cluster: Cluster, entry: Entry): Promise<boolean> {
   const plan = await cluster.call("POST /trash/{uuid}/undo?dry_run=true", { uuid: entry.id });
   for (const line of [...swapWords(plan), ...plan.warnings]) context.err.line(sanitize(`  ${line}`));
-  const question = `Give ${entry.name} what it had until ${
-    instant(entry.deleted)
-  }? What it has now goes to the trash.`;
+  const question =
+    `Roll ${entry.name} back to how it was before ${instant(entry.deleted)}? Its current disks go to the ` +
+    "trash.";
   return await confirm(context, sanitize(question), false);
 }
 

@@ -72,11 +72,11 @@ function report(end: SessionEnd, name: string, say: (text: string) => void): Exi
   }
   const { code, reason } = end;
   if (code === CONSOLE_CLOSE.stopped || code === 1000) {
-    say(`The console has ended: ${reason}`);
+    say(`The console was closed: ${reason}`);
     return ExitCode.ok;
   }
   throw new VirtxError(
     code === CONSOLE_CLOSE.taken ? "conflict" : "refused",
-    `The console has ended: ${reason}`,
+    `The console was closed: ${reason}`,
   );
 }

@@ -20,7 +20,7 @@ async function fromTemplate(context: Context, input: Input): Promise<Vmdef | und
   }
   if (template === undefined) return undefined;
   if (name === undefined || (input.string("file") ?? input.string("image"))) {
-    throw new VirtxError("invalid", "--template needs --name, and neither a file nor --image");
+    throw new VirtxError("invalid", "--template needs a name, and cannot be combined with a file or --image");
   }
   const { items } = await (await context.cluster()).call("GET /images");
   const image = items.find((one) => one.name === template);
@@ -40,7 +40,7 @@ async function withArgumentAsFlag(input: Input): Promise<Input> {
   const isFile = input.flag("name") || /^-$|\/|\.(json|ya?ml|toml|xml|gz)$/i.test(word) ||
     await Deno.stat(word).then(({ isDirectory }) => !isDirectory, () => false);
   if (isFile && input.flag("file")) {
-    throw new VirtxError("invalid", "Name one file: by --file, or as an argument");
+    throw new VirtxError("invalid", "Specify the file as an argument or with --file, not both");
   }
   return input.withDefaults(new Map([[isFile ? "file" : "name", [word]]]));
 }
@@ -52,19 +52,19 @@ export async function run(context: Context, commandLine: Input): Promise<ExitCod
   const name = input.string("name");
   const copied = (from: string) => {
     const what = "with empty disks, MAC addresses and a generation id of its own";
-    if (!context.options.quiet) context.err.line(`${name} is made like ${from}, ${what}.`);
+    if (!context.options.quiet) context.err.line(`${name} is based on ${from}, ${what}.`);
   };
   const template = await fromTemplate(context, input);
   const read = await definitionReader(input, context);
   const file = template ?? await read?.({ name, copied });
   const preset = input.string("preset");
   if (preset !== undefined && file !== undefined) {
-    throw new VirtxError("invalid", "Describe the VM by one of a file, --template and --preset");
+    throw new VirtxError("invalid", "Use only one of a file, --template and --preset");
   }
   const defaults = preset === undefined ? new Map() : await presetFlags(await context.cluster(), preset);
   const flags = await definitionFlags(input.withDefaults(defaults), context);
   if (file === undefined && !hasAny(flags)) {
-    throw new VirtxError("invalid", "Describe the VM by --file, or by at least --name, --memory and --disk");
+    throw new VirtxError("invalid", "Specify --file, or at least a name, --memory and --disk");
   }
   const described = definitionFromFlags(flags, file);
   const vmdef = input.flag("linked") ? withLinkedDisks(described) : described;

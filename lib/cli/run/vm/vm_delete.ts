@@ -35,12 +35,12 @@ const READS_AT_ONCE = 8;
 export async function run(context: Context, input: Input): Promise<ExitCode> {
   const deletestorage = input.flag("storage");
   if (input.flag("now") && !deletestorage) {
-    throw new VirtxError("invalid", "--now is about disks: use --storage as well");
+    throw new VirtxError("invalid", "--now requires --storage");
   }
   const wipe = input.string("wipe");
   const wiperate = sizeOf(input.string("wipe-rate"), "--wipe-rate");
   if (wipe !== undefined && !deletestorage) {
-    throw new VirtxError("invalid", "--wipe is about disks: use --storage as well");
+    throw new VirtxError("invalid", "--wipe requires --storage");
   }
   if (wiperate !== undefined && wipe === undefined) {
     throw new VirtxError("invalid", "--wipe-rate needs --wipe");

@@ -55,7 +55,7 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
     // For a guest, the host tells what it gets now and what at its next start.
     const isRefused = !OFF.includes(read.runstate) &&
       await dryRun(context, cluster, change, { goesOn: true }) !== ExitCode.ok;
-    if (isRefused || !await confirm(context, `Change ${vm.name} so?`, input.flag("yes"))) {
+    if (isRefused || !await confirm(context, `Apply these changes to ${vm.name}?`, input.flag("yes"))) {
       return ExitCode.refused;
     }
     try {
@@ -66,7 +66,7 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
     } catch (error) {
       const now = await showOtherChanges(error, vm, read, { context, cluster });
       if (now === undefined || !canAsk(context)) throw error;
-      if (!await confirm(context, "Edit the present definition?", false)) throw error;
+      if (!await confirm(context, "Edit the current definition?", false)) throw error;
       read = now;
     }
   }

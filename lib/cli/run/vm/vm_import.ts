@@ -62,7 +62,7 @@ async function bodyOf(cluster: Cluster, input: Input): Promise<BodyOf<"POST /vms
   const domain = input.argument("domain");
   const file = input.string("file");
   if ((domain === undefined) === (file === undefined)) {
-    throw new VirtxError("invalid", "Name a domain of libvirt, or give its XML by --file");
+    throw new VirtxError("invalid", "Specify a libvirt domain, or its XML with --file");
   }
   const newids = input.flag("new-ids");
   const directory = await directoryOf(cluster);

@@ -12,7 +12,7 @@ import { nameList } from "../../output/human.ts";
 export async function run(context: Context, input: Input): Promise<ExitCode> {
   const { cluster, vms } = await selectVms(context, input);
   if (vms.length === 0) return ExitCode.ok;
-  const question = `End ${nameList(vms)} at once? Data that was not written to disk yet is lost.`;
+  const question = `Power off ${nameList(vms)}? Data not yet written to disk will be lost.`;
   if (!await confirm(context, question, input.flag("yes"))) return ExitCode.refused;
   return await changeEach({ context, input, cluster, vms }, (vm) => stopping(vm, 2, cluster));
 }

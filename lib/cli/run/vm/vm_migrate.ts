@@ -99,7 +99,7 @@ function measures(text: string | undefined): readonly ConvergenceMeasure[] {
     if (measure !== undefined) return measure;
     throw new VirtxError(
       "invalid",
-      `--converge must be some of ${CONVERGENCE_MEASURES.join(", ")}, not ${JSON.stringify(word)}`,
+      `--converge must be one or more of ${CONVERGENCE_MEASURES.join(", ")}, not ${JSON.stringify(word)}`,
     );
   });
 }

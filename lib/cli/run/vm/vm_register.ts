@@ -53,20 +53,24 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
 function riskQuestion(vm: VmItem, host: string, { hostName }: Directory): string | undefined {
   const name = sanitize(vm.name);
   if (vm.cstate !== HostState.active && host !== vm.host) {
-    return `Host ${sanitize(hostName(vm.host))} is unreachable, and nobody can tell whether ${name} runs ` +
-      "there still. If it has UEFI variables on that host, they stay there. If it runs twice, " +
-      "its disks are destroyed. Are you sure that it does not run there?";
+    return `Host ${
+      sanitize(hostName(vm.host))
+    } is unreachable, and ${name} may still be running there. If it ` +
+      "has UEFI variables on that host, they stay there. If it runs twice, its disks are destroyed. Are " +
+      "you sure that it does not run there?";
   }
   if (vm.runstate !== Runstate.migrating) return undefined;
-  return `${name} is migrating. If its target is unreachable, nobody can tell whether it runs there. This ` +
-    "command makes it continue at its source. If it runs twice, its disks are destroyed. Are you sure that " +
-    "it does not run on the target?";
+  return `${name} is migrating. If its target is unreachable, it may be running there. This command makes it ` +
+    "continue at its source. If it runs twice, its disks are destroyed. Are you sure that it does not " +
+    "run on the target?";
 }
 
 /** What to ask about an unknown VM. It may run on a host that was removed or is not known yet. */
 function unknownQuestion({ name }: Named): string {
-  return `No host says that it has ${sanitize(name)}, and nobody can tell whether it runs somewhere. ` +
-    "If it runs twice, its disks are destroyed. Are you sure that it does not run?";
+  return `No host reports ${
+    sanitize(name)
+  }, but it may be running somewhere. If it runs twice, its disks are ` +
+    "destroyed. Are you sure that it does not run?";
 }
 
 /**

@@ -44,7 +44,7 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
     try {
       // The screen asks for no password, and all users of this machine reach the port.
       if (!isOwnConnection(libc, { from: viewer.remoteAddr.port, to: port })) {
-        return say("A program of another user was refused");
+        return say("Refused a connection from another local user");
       }
       const reason = await relay(viewer, await dial());
       if (reason !== "") say(`${reason}. The port stays open.`);
@@ -67,7 +67,7 @@ function listen(port: number): Deno.TcpListener {
   try {
     return Deno.listen({ hostname: LOOPBACK, port });
   } catch (cause) {
-    throw new VirtxError("conflict", `Cannot listen at port ${port}: ${reasonOf(cause)}`, { cause });
+    throw new VirtxError("conflict", `Cannot listen on port ${port}: ${reasonOf(cause)}`, { cause });
   }
 }
 

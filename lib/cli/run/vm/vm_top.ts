@@ -43,7 +43,7 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
     silent = rest.silent;
     return guests.sort((a, b) => load(b) - load(a) || byName(a, b));
   };
-  const lacks = () => silent.length === 0 ? undefined : `No metrics of the guests of ${nameList(silent)}.`;
+  const lacks = () => silent.length === 0 ? undefined : `No guest metrics from ${nameList(silent)}.`;
   return await showTop(context, input, {
     title: "Guests",
     view: GUESTS_VIEW,

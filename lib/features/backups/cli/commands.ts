@@ -175,8 +175,8 @@ export const VM_BACKUP_COMMAND: Command = {
   summary: "Back up running or stopped VMs",
   description:
     "A backup has the disks at one instant, the definition and the UEFI variables. A guest with an agent " +
-    "is frozen for that instant. Use a pool on other hardware than the disks. virtx backup lists and " +
-    "restores them.\n\n" +
+    "is frozen for that instant. Use a pool on other hardware than the disks. See virtx backup list and " +
+    "virtx backup restore.\n\n" +
     "Cost: backups of a running guest's qcow2 files are incremental, based on the last one in the " +
     "pool. Otherwise a full backup is made, and the reason is shown. The guest writes more slowly " +
     "meanwhile. A backup to another pool is staged in the disk's own.\n\n" +

@@ -146,10 +146,10 @@ Deno.test("a guest that moves, and a line that breaks, are followed; the user is
   });
   assert.equal(user.seen, "one two three");
   assert.deepEqual(user.said, [
-    'VM "web1" has moved to host "virt2". Connecting again …',
-    "Connected again.",
-    "The server hung up. Connecting again …",
-    "Connected again.",
+    'VM "web1" has moved to host "virt2". Reconnecting…',
+    "Reconnected.",
+    "The server hung up. Reconnecting…",
+    "Reconnected.",
   ]);
 });
 

@@ -76,7 +76,7 @@ Deno.test("a server that is not virtxd is told apart from one that is away", asy
     "if it is a host of a secure cluster: virtx login";
   {
     await using page = web(() => new Response("<html>It works!</html>"));
-    assert.deepEqual(await told(`http://${page.at}`), [69, `${foreign}something else than JSON`]);
+    assert.deepEqual(await told(`http://${page.at}`), [69, `${foreign}something other than JSON`]);
     assert.deepEqual(await told(`https://${page.at}`), [
       69,
       "virtx: No server answers at HERE: it does not speak TLS: try http://",

@@ -206,7 +206,7 @@ Deno.test("flags and arguments select a device by its name or ID", () => {
   for (const name of ["data", "n1", "disk1.qcow2"]) assert.equal(namedDisk(old, name), old.disks[0]);
   const refused = {
     'names "dta", which the VM does not have': { disk: ["name=dta,iops=5"] },
-    "must not be that of another disk": { disk: [`path=${old.osdisk.path},name=data`] },
+    "is already used by another disk": { disk: [`path=${old.osdisk.path},name=data`] },
     "only virtx vm move-disk": { disk: ["name=data,pool=/vms/ds/fast"] },
     'no NIC named "wan"': { net: ["name=wan,link=down"] },
   };

@@ -217,9 +217,9 @@ Deno.test("the OS disk stays what it is, and becomes the next only if it is remo
 
 Deno.test("mistakes in flags are reported with the names of the flags", () => {
   assert.deepEqual(problems({}), [
-    "--name: must be given",
-    "--memory: must be given",
-    "--disk: must be given",
+    "--name: is required",
+    "--memory: is required",
+    "--disk: is required",
   ]);
   assert.deepEqual(
     problems({
@@ -238,10 +238,10 @@ Deno.test("mistakes in flags are reported with the names of the flags", () => {
       "--cpus sockets: must be a whole number, not text",
       "--memory: must be in units of 1024: did you mean 2GiB?",
       "--disk #2 size: is given twice",
-      '--disk #4: must be of the form key=value,key=value, which "fast" is not',
+      '--disk #4: must be of the form key=value,key=value, not "fast"',
       '--disk #1 sise: is not known (did you mean "size"?)',
       "--disk #3: must have a path, or a size if it is a new disk",
-      '--net: must be of the form key=value,key=value, which "br0.5" is not',
+      '--net: must be of the form key=value,key=value, not "br0.5"',
       '--remove-net: names "br0", which the VM does not have',
       "--vlan: must be a whole number, not text",
       '--firmware: must be bios or uefi (did you mean "uefi"?)',

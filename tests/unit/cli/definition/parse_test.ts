@@ -240,13 +240,13 @@ custom: {"a\\tb": ""}
 
 Deno.test("missing values and those out of bounds are reported", async () => {
   assert.deepEqual(await problems("{}"), [
-    "name: must be given",
-    "memory: must be given",
-    "disks: must be given",
+    "name: is required",
+    "memory: is required",
+    "disks: is required",
   ]);
   assert.deepEqual(await problems("name: a\nmemory:\ndisks: []"), [
-    "memory: must be given",
-    "disks: must be given",
+    "memory: is required",
+    "disks: is required",
   ]);
   assert.deepEqual(await problems(`${LEAST}cpudef: {model: maximum}\n`), ["disks[0]: must have a path"]);
   assert.deepEqual(await problems("name: a\nmemory: 17TiB\ndisks: [size: 65TiB]"), [
@@ -256,8 +256,8 @@ Deno.test("missing values and those out of bounds are reported", async () => {
   assert.deepEqual(await problems('{"vmdef": {"name": 1}, "host": "virt1"}', "json"), [
     "host: must be given on the command line instead",
     "vmdef.name: must be text, not the number 1: put it in quotes",
-    "vmdef.memory: must be given",
-    "vmdef.disks: must be given",
+    "vmdef.memory: is required",
+    "vmdef.disks: is required",
   ]);
 });
 
@@ -274,7 +274,7 @@ Deno.test("the size of a disk needs a unit, however large; memory only if it is 
 Deno.test("mistakes in syntax are told with their place", async () => {
   const cases: readonly (readonly [Format, string, string])[] = [
     ["json", "", "line 1, column 1: a value is missing at the end"],
-    ["json", '{"name": web1}', "line 1, column 10: cannot be understood; text must be in double quotes"],
+    ["json", '{"name": web1}', "line 1, column 10: cannot be parsed; text must be in double quotes"],
     ["json", '{"name": "a",\n "name": "b"}', 'line 2, column 2: the key "name" is given twice'],
     [
       "json",
@@ -282,13 +282,13 @@ Deno.test("mistakes in syntax are told with their place", async () => {
       'line 2, column 13: the key "\\u0073ize" is given twice',
     ],
     ["json", '{"name": "a",}', "line 1, column 14: must be a key in double quotes"],
-    ["json", '{"name" "a"}', 'line 1, column 9: a ":" must stand here, after the key'],
-    ["json", '{"disks": [1 2]}', 'line 1, column 14: "," or "]" must stand here'],
-    ["json", '{"disks": [1,]}', "line 1, column 14: a value must stand before ]"],
+    ["json", '{"name" "a"}', 'line 1, column 9: expected ":" after the key'],
+    ["json", '{"disks": [1 2]}', 'line 1, column 14: expected "," or "]"'],
+    ["json", '{"disks": [1,]}', "line 1, column 14: expected a value before ]"],
     [
       "json",
       '{"name": "a\\x"}',
-      "line 1, column 10: must be text without control characters and with sound escapes",
+      "line 1, column 10: must be text without control characters or invalid escapes",
     ],
     ["json", "{} {}", "line 1, column 4: must end here"],
     ["json", "[".repeat(1_000_000), "line 1, column 18: is nested too deeply"],

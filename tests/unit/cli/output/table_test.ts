@@ -106,7 +106,7 @@ Deno.test("a template has fields, paths and line breaks, and names what there is
     'web1\t5 /x\n{} {"cpu":5}',
   );
   assert.throws(() => fillTemplate("{nam}", record), /there is no field \{nam\}.*name, stats, disks, none/);
-  assert.throws(() => fillTemplate("{stats.mem}", record), /in place of "mem" there is: cpu/);
+  assert.throws(() => fillTemplate("{stats.mem}", record), /instead of "mem", use one of: cpu/);
 });
 
 Deno.test("formats are read by their names", () => {

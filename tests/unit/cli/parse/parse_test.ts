@@ -89,7 +89,7 @@ Deno.test("all mistakes are reported at once, with what was probably meant", () 
     "--quiet takes no value",
     '--state must be one of running, poweroff, paused, crashed, startup, migrating, terminating, pmsuspended, unknown; not "runing" (did you mean running?)',
     "--host needs a value: <host>",
-    'vm list takes no further argument "x"',
+    'vm list: unexpected argument "x"',
   ]);
   assert.deepEqual(mistakes("completion", "tcsh"), ['<shell> must be one of bash, zsh, fish; not "tcsh"']);
   assert.deepEqual(mistakes("--quite"), ["there is no flag --quite"]);

@@ -130,7 +130,7 @@ Deno.test("CPUs change within the room of the start", () => {
     domain("", { top: `<vcpu current='${current}'>${all}</vcpu>` });
   assert.deepEqual(plan(cpus(1, 4), cpus(3, 4)), ["vcpus"]);
   assert.match(plan(cpus(2, 4), cpus(1, 4)).join(), /cannot be unplugged/);
-  assert.deepEqual(plan(domain(""), domain("", { top: "<vcpu>4</vcpu>" })), ["only a start can change that"]);
+  assert.deepEqual(plan(domain(""), domain("", { top: "<vcpu>4</vcpu>" })), ["needs a restart"]);
 });
 
 Deno.test("CPUs leave one by one, and only with KVM", () => {

@@ -60,16 +60,16 @@ Deno.test("all mistakes of a scenario are told at once, each with its field", ()
       'vms[0].priorty is not known (did you mean "priority"?)',
       'vms[0].host must be one of the hosts (did you mean "virt1"?)',
       "io_timeout must be from 1 to 60 seconds",
-      "events[0].host must be given",
+      "events[0].host is required",
       "events[0].at must be a time in whole seconds, such as 30s or 5m",
       'events[1].what must be an event of the example (did you mean "power-cut"?)',
       "events[2].at must be from 0 to 7200 seconds",
       "events[2].for must be left out for guest-crash",
-      "events[3].by must be given",
-      "events[4].for must be given",
+      "events[3].by is required",
+      "events[4].for is required",
     ],
   );
-  assert.deepEqual(issuesOf("{}"), ["hosts must be given", "vms must be given", "events must be given"]);
+  assert.deepEqual(issuesOf("{}"), ["hosts is required", "vms is required", "events is required"]);
   assert.equal(issuesOf("hosts: [").length, 1);
   assert.equal(issuesOf("").length, 1);
 });

@@ -1,0 +1,131 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+/** What the texts in lib/ tell users to type must exist. */
+import assert from "node:assert/strict";
+import { globSync } from "node:fs";
+import { fieldLabel, labelledMessage } from "../../lib/cli/core/field_labels.ts";
+import { withDerivedVerbs } from "../../lib/cli/parse/derived_verbs.ts";
+import { findCommand } from "../../lib/cli/parse/synonyms.ts";
+import { invalidRequest } from "../../lib/http/body.ts";
+import { ROOT } from "../../scripts/paths.ts";
+import { CATALOGUE } from "../support/cli_catalogue.ts";
+import { commandNamed } from "../support/cli_in_process.ts";
+
+const COMMANDS = withDerivedVerbs(CATALOGUE.all);
+/** Words that follow "virtx" in a sentence about the program itself. */
+const PROSE = /^(is|has|manages|users|on|it|shortly|with|and|or|in|to|for|from|by|can|does|that|there)$/;
+const API_TERMS = /\b(GET|PUT|POST|DELETE) \/|\?\w+=|\bvmdef\b|\bosdisk\b|\bcpudef\b/;
+
+interface Text {
+  readonly path: string;
+  readonly text: string;
+  /** Whether it is an argument of a VirtxError. */
+  readonly isError: boolean;
+}
+
+/** The text of a string expression, with X for what is computed. */
+function textOf(node: Deno.lint.Node): string {
+  if (node.type === "Literal" || node.type === "JSXText") {
+    return typeof node.value === "string" ? node.value : "X";
+  }
+  if (node.type === "BinaryExpression") return textOf(node.left) + textOf(node.right);
+  if (node.type === "Identifier" && node.name === "program") return "virtx";
+  if (node.type !== "TemplateLiteral") return "X";
+  const values = node.expressions.map(textOf);
+  return node.quasis.map(({ cooked }, at) => cooked + (values[at] ?? "")).join("");
+}
+
+function textsIn(path: string): readonly Text[] {
+  const source = Deno.readTextFileSync(`${ROOT}/${path}`);
+  if (!/virtx |program\}|--[a-z]/.test(source) && !API_TERMS.test(source)) return [];
+  const found: Text[] = [];
+  const collect = (node: Deno.lint.Node): void => {
+    if (!("parent" in node) || node.parent.type === "BinaryExpression") return;
+    const text = textOf(node);
+    const isError = source.startsWith("new VirtxError", node.parent.range[0]);
+    if (text.includes(" ") && !text.includes("[Service]")) found.push({ path, text, isError });
+  };
+  const visitor = { Literal: collect, TemplateLiteral: collect, BinaryExpression: collect, JSXText: collect };
+  Deno.lint.runPlugin({ name: "texts", rules: { collect: { create: () => visitor } } }, path, source);
+  return found;
+}
+
+function flagsIn(text: string): readonly string[] {
+  return text.match(/(?<=(?:^|[ (])--)[a-z][a-z\d-]*(?![\w-])/g) ?? [];
+}
+
+/** The commands in a text that do not exist, and the flags that they lack. */
+function unknownSuggestions(text: string): readonly string[] {
+  const calls = text.matchAll(/(?<![\w/.-])virtx ([a-z](?:(?! virtx | -- | and | or |[.,:] )[^;()|\n`"])*)/g);
+  return Array.from(calls).flatMap(([, line = ""]) => {
+    const words = line.trim().replace(/[.X]$/, "").split(/\s+/);
+    const { command } = findCommand(words, CATALOGUE) ?? {};
+    if (command === undefined) {
+      const group = line.split(/X| --| </)[0]?.trim();
+      const isGroup = COMMANDS.some(({ path }) => path.join(" ").startsWith(`${group} `));
+      return isGroup || PROSE.test(words[0] ?? "") ? [] : [line];
+    }
+    const known = [...command.flags ?? [], ...CATALOGUE.commonFlags].flatMap((
+      { name, alias },
+    ) => [name, alias]);
+    return flagsIn(line).filter((flag) => !known.includes(flag)).map((flag) =>
+      `${command.path.join(" ")} --${flag}`
+    );
+  });
+}
+
+Deno.test("the texts of lib/", async (t) => {
+  const texts = globSync("lib/**/*.{ts,tsx}", { cwd: ROOT }).flatMap(textsIn);
+
+  await t.step("suggest only commands that exist, with flags that they have", () => {
+    assert.ok(texts.filter(({ text }) => text.includes("virtx ")).length > 500);
+    assert.deepEqual(
+      texts.flatMap(({ path, text }) => unknownSuggestions(text).map((line) => `${path}: ${line}`)),
+      [],
+    );
+  });
+
+  await t.step("mention only flags that the client or the daemon has", () => {
+    const flags = [...COMMANDS.flatMap(({ flags = [] }) => flags), ...CATALOGUE.commonFlags];
+    const ofDaemon = [
+      "tests/fixtures/cli/help.txt",
+      "lib/setup/setup_help.ts",
+      "lib/setup/setup_arguments.ts",
+    ]
+      .flatMap((path) => flagsIn(Deno.readTextFileSync(`${ROOT}/${path}`).replaceAll('"', " ")));
+    const known = new Set([...flags.flatMap(({ name, alias }) => [name, alias]), ...ofDaemon]);
+    const otherProgram = /\b(virsh|systemctl|journalctl|usermod|groupadd|firewall-cmd|curl|libvirtd|wdmd)\b/;
+    const unknown = texts.filter(({ text }) => !otherProgram.test(text))
+      .flatMap(({ path, text }) =>
+        flagsIn(text).filter((flag) => !known.has(flag)).map((flag) => `${path}: --${flag}`)
+      );
+    assert.deepEqual(unknown, []);
+  });
+
+  await t.step("name no routes, query parameters or API fields in errors", () => {
+    assert.deepEqual(texts.filter(({ text, isError }) => isError && API_TERMS.test(text)), []);
+  });
+});
+
+Deno.test("a wrong suggestion is detected", () => {
+  for (const text of ["see virtx vm lst", "run virtx pool list.", "(virtx vm stop X --storage)"]) {
+    assert.equal(unknownSuggestions(text).length, 1, text);
+  }
+});
+
+Deno.test("the CLI shows flags and words instead of the API's fields", () => {
+  const cases = [
+    ["vm create", "vmdef.osdisk.prov", "disk 1 provisioning"],
+    ["vm create", "vmdef.disks[0].size", "disk 2 size"],
+    ["vm update", "vmdef.nets[0].vlanid", "NIC 1 VLAN"],
+    ["backup job set", "keep.daily", "--keep-daily"],
+    ["backup job set", "maxhosts", "--max-hosts"],
+    ["token create", "scope.limits.vms", "--max-vms"],
+    ["notify add", "to[1]", "--to"],
+  ] as const;
+  for (const [command, field, label] of cases) {
+    const { flags } = commandNamed(command);
+    assert.equal(fieldLabel(field, flags), label);
+    const error = invalidRequest([{ field, message: "is wrong" }]);
+    assert.equal(labelledMessage(error, flags), `The request is not valid: ${label} is wrong`);
+  }
+});
