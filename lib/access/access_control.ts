@@ -257,7 +257,7 @@ export class AccessControl implements AsyncDisposable {
       const { devices = [] } = list;
       if (devices.includes(pattern)) return list;
       if (devices.length < DEVICES_MAX) return { ...list, devices: [...devices, pattern].sort() };
-      throw new VirtxError("conflict", `there are ${DEVICES_MAX} patterns already`);
+      throw new VirtxError("conflict", `there are already ${DEVICES_MAX} patterns`);
     }, mode);
   }
 
@@ -301,7 +301,7 @@ export class AccessControl implements AsyncDisposable {
     if (tokens.length < TOKENS_MAX) return tokens;
     const valid = tokens.filter((token) => this.#isValid(token));
     if (valid.length < TOKENS_MAX) return valid;
-    throw new VirtxError("conflict", `there are ${TOKENS_MAX} tokens already`);
+    throw new VirtxError("conflict", `there are already ${TOKENS_MAX} tokens`);
   }
 
   #isValid({ expires }: StoredToken): boolean {

@@ -155,7 +155,7 @@ export class SharedList implements AsyncDisposable {
         await this.#directory.publish(text).then(() => this.#catchUp()).catch((error) => this.#report(error));
         return;
       }
-      throw new VirtxError("unavailable", "other hosts change the access list all the time; try again");
+      throw new VirtxError("unavailable", "the access list is busy on other hosts; try again");
     });
   }
 

@@ -17,7 +17,7 @@ export async function presetFlags(
   const presets = coming ? [coming] : (await cluster.call("GET /defaults")).presets;
   const flags = presets.find((preset) => preset.name === name)?.flags;
   if (flags === undefined) {
-    const hint = didYouMean(name, presets.map((preset) => preset.name)) || "; virtx preset list shows them";
+    const hint = didYouMean(name, presets.map((preset) => preset.name)) || "; see virtx preset list";
     throw new VirtxError("not_found", `There is no preset "${name}"${hint}`);
   }
   const other = Object.keys(flags).find((flag) => !PRESET_FLAGS.includes(flag));

@@ -21,10 +21,10 @@ export const CERTIFICATE_REFUSED =
 /** Headers that warn that an answer is outdated or incomplete, and what each means. */
 const WARNINGS: Readonly<Record<string, (value: string) => string>> = {
   [HEADERS.stale]: (s) =>
-    `libvirt has been unreachable for ${s} s on the host that answers: its VMs are shown in their last ` +
+    `libvirt has been unreachable for ${s} s on the queried host: its VMs are shown in their last ` +
     "known state",
   [HEADERS.clusterStale]: (s) =>
-    `Serf has been unreachable for ${s} s on the host that answers: other hosts are shown in their last ` +
+    `Serf has been unreachable for ${s} s on the queried host: other hosts are shown in their last ` +
     "known state",
   [HEADERS.incomplete]: (why) => `VMs may be missing: ${why}`,
 };

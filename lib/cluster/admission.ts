@@ -271,7 +271,7 @@ export class Admission {
         );
       }
       if (addresses.includes(peer.address)) {
-        throw new VirtxError("conflict", `${other} has the address ${peer.address} already`);
+        throw new VirtxError("conflict", `${other} already has the address ${peer.address}`);
       }
     }
   }

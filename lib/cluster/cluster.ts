@@ -353,7 +353,7 @@ export class Cluster implements Disposable {
     if (!this.#o.serf) return undefined;
     if (!this.joined) return "virtxd on this host has not joined the cluster yet";
     if (this.staleSince !== undefined) {
-      return "Serf is unreachable on this host, so what others have is not known for sure";
+      return "Serf is unreachable on this host, so the state of other hosts is uncertain";
     }
     return this.untold.length === 0 ? undefined : untoldReason(this.untold);
   }

@@ -59,8 +59,8 @@ export class GossipKeys {
       health.clear(CAUSE);
       return true;
     } catch (error) {
-      logFailure(log, "warn", "cannot replace the key of Serf", error);
-      const reason = `hosts that were removed still know the key of Serf: ${errorMessage(error)}`;
+      logFailure(log, "warn", "cannot replace the Serf key", error);
+      const reason = `hosts that were removed still know the Serf key: ${errorMessage(error)}`;
       health.report(CAUSE, { code: "gossip_key_stale", subject: "cluster", reason });
       return false;
     }
@@ -127,5 +127,5 @@ export class GossipKeys {
 }
 
 function cannotReplace(why: string): VirtxError {
-  return new VirtxError("unavailable", `Cannot replace the key of Serf: ${why}`);
+  return new VirtxError("unavailable", `Cannot replace the Serf key: ${why}`);
 }

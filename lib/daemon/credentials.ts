@@ -91,7 +91,7 @@ function listenProblem(
     problem: `${
       formatAddress(first)
     } can be reached ${whence}, and this host has no credentials to protect it`,
-    hint: "virtxd init creates a secure cluster, and virtxd join adds this host to one; or give --insecure " +
+    hint: "virtxd init creates a secure cluster, and virtxd join adds this host to one; or pass --insecure " +
       `if ${trusted}`,
   };
 }

@@ -73,7 +73,7 @@ export function openGossipKeys(
       },
       async write(rotation) {
         await ca.authority.change(
-          "Cannot replace the key of Serf",
+          "Cannot replace the Serf key",
           (state) =>
             rotation.replaced > (state.rekeyed ?? 0) ? { ...state, rekeyed: rotation.replaced } : state,
         );

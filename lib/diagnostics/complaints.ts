@@ -55,7 +55,7 @@ export class Complaints implements Disposable {
   note(complaint: Complaint, reason: string): void {
     const room = this.#entries.size < COMPLAINTS_MAX;
     const own = causeOf(complaint);
-    const told = room || this.#entries.has(own) ? complaint : { ...complaint, from: "somebody else" };
+    const told = room || this.#entries.has(own) ? complaint : { ...complaint, from: "someone else" };
     const cause = causeOf(told);
     const entry = this.#entries.get(cause) ?? { complaint: told, count: 0, before: 0, reason };
     entry.count++;

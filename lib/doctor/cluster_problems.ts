@@ -57,7 +57,7 @@ export function caFindings({ ca }: Pick<Told, "ca">, kind: "problems" | "advice"
 function problemOf({ name, cstate, conditions, gone }: HostItem): Problem {
   if (gone) {
     const todo = `start it; if it will not come back: virtx host remove ${name}`;
-    return { what: `Host ${name} is ${GONE_WORD}: Serf does not know it any more`, todo };
+    return { what: `Host ${name} is ${GONE_WORD}: Serf no longer knows it`, todo };
   }
   const why = conditions.length > 0 ? conditionsText(conditions) : hostStateWord(cstate);
   const todo = cstate === HostState.active ? `run virtxd doctor on ${name} for details` : `start ${name}`;

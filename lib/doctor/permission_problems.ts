@@ -50,7 +50,7 @@ export async function permissionProblems(program: string | undefined): Promise<r
       isSet(`${kind}_listen[ \\t]*=[ \\t]*"(0\\.0\\.0\\.0|::)"`) && !isSet(`${kind}_(password|sasl)[ \\t]*=`)
     ) {
       problems.push({
-        what: `Everybody who reaches this host can use the VNC consoles of its VMs: ${QEMU_SETTINGS} has ` +
+        what: `Anyone who can reach this host can use the VNC consoles of its VMs: ${QEMU_SETTINGS} has ` +
           `${kind}_listen`,
         todo: "remove that line, and restart the VMs",
       });

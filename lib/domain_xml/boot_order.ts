@@ -54,7 +54,7 @@ export function bootingOnce(xml: string, from: BootDevice): string {
     attribute(drive, "device") === "cdrom" && drive.child("source") !== undefined && !isSeed(drive);
   const first = devices.find((device) => from === "cdrom" ? hasCd(device) : device.name === "interface");
   if (first === undefined) {
-    const lack = from === "cdrom" ? "no CD; insert one by virtx vm update --cdrom" : "no NIC";
+    const lack = from === "cdrom" ? "no CD; insert one with virtx vm update --cdrom" : "no NIC";
     throw new VirtxError("conflict", `it has ${lack}`);
   }
   const os = root.child("os");

@@ -118,7 +118,7 @@ function boundParts(domain: XmlElement): readonly string[] {
       `a device of this host (${attribute(device, "type") ?? "hostdev"}); remove it first`
     ),
     ...children(devices, "interface").filter((entry) => HOST_CARDS.includes(attribute(entry, "type") ?? ""))
-      .map(() => "a network card of this host; replace it by a NIC on a bridge first"),
+      .map(() => "a physical NIC of this host; replace it with a NIC on a bridge first"),
     ...children(devices, "input").filter((entry) => HOST_INPUTS.includes(attribute(entry, "type") ?? ""))
       .map(() => "an input device of this host; remove it first"),
     ...hostInterfaces(devices).map((device) =>

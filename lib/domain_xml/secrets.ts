@@ -63,5 +63,5 @@ export function lockedScreensWarning(vm: string, xml: string): string | undefine
   const [first] = lockedScreens(xml);
   if (first === undefined) return undefined;
   return `the password of its ${first.toUpperCase()} console is not stored on shared storage: the console ` +
-    `lets nobody in until virsh edit ${vm} sets a new passwd without passwdValidTo`;
+    `rejects all logins until virsh edit ${vm} sets a new passwd without passwdValidTo`;
 }

@@ -145,7 +145,7 @@ export class IoErrors {
     const all = Array.from(this.#paused.values(), ({ name }) => `"${name}"`);
     if (all.length === 0) return void health.clear(CAUSE);
     const which = `${all.length === 1 ? "VM" : "VMs"} ${listed(all)}`;
-    const reason = `${which} paused by an I/O error: see to the storage`;
+    const reason = `${which} paused by an I/O error: check the storage`;
     health.report(CAUSE, { code: "vm_io_error", reason });
   }
 }

@@ -57,7 +57,7 @@ export class MappingSources {
           mapped: { kind, bus: Number(fact("busnum")), device: Number(fact("devnum")) },
         };
       case "mdev":
-        require(fact("mdev_type/device_api") === "vfio-pci", "is no PCI device");
+        require(fact("mdev_type/device_api") === "vfio-pci", "is not a PCI device");
         // Its directory is in that of the card.
         return {
           identity: `${id("../vendor", "../device")} ${fact("mdev_type/name")}`.trim(),
@@ -83,6 +83,6 @@ async function lookAt(source: string): Promise<FoundSource> {
     throw refusal(error instanceof Deno.errors.NotFound ? "does not exist" : `fails: ${reasonOf(error)}`);
   });
   if (real !== source) throw refusal("has a symbolic link in its path");
-  if (!facts.isDirectory) throw refusal("is no directory");
+  if (!facts.isDirectory) throw refusal("is not a directory");
   return { identity: `inode ${facts.ino}`, mapped: { kind: "directory", source } };
 }

@@ -74,7 +74,7 @@ export class BodyBudget {
   }
 
   #crowded(): VirtxError {
-    const why = `Cannot read ${this.#what} now: too many others are on their way; try again`;
+    const why = `Cannot read ${this.#what} now: too many others are in progress; try again`;
     return new VirtxError("overloaded", why, { retryAfterS: RETRY_S });
   }
 }

@@ -34,9 +34,7 @@ export function problemOf(error: unknown, instance: string): Problem {
     title,
     status,
     code: error instanceof VirtxError ? error.code : kind,
-    detail: told
-      ? errorMessage(error)
-      : "An error of virtxd itself; its log has the details under this request's id",
+    detail: told ? errorMessage(error) : "Internal error; see the virtxd log for this request ID",
     instance,
   };
   if (error instanceof VirtxError && told) {

@@ -65,7 +65,7 @@ export class Consoles implements AsyncDisposable {
    */
   async open(uuid: string, { force }: { readonly force: boolean }): Promise<Console> {
     if (this.#open.size + this.#unfinished.size >= CONSOLES_MAX) {
-      throw new VirtxError("overloaded", `${CONSOLES_MAX} consoles are open on this host already`, {
+      throw new VirtxError("overloaded", `${CONSOLES_MAX} consoles are already open on this host`, {
         retryAfterS: 10,
       });
     }
@@ -90,7 +90,7 @@ export class Consoles implements AsyncDisposable {
   /** Ends all consoles, and waits until they are released. */
   async [Symbol.asyncDispose](): Promise<void> {
     while (this.#open.size + this.#unfinished.size > 0) {
-      this.end({ kind: "closed", reason: "virtxd is ending" });
+      this.end({ kind: "closed", reason: "virtxd is stopping" });
       await this.#unfinished.settled();
     }
     await this.#o.runtime.loop.turn();

@@ -79,14 +79,14 @@ export const SPECIFIC_CODES = {
   leases_unavailable: { kind: "unavailable", meaning: "The host needs leases, and cannot take them now" },
   inventory_incomplete: {
     kind: "unavailable",
-    meaning: "The host does not know all VMs yet, so this one may exist; ask again",
+    meaning: "The host does not know all VMs yet, so this one may exist; try again",
   },
   audit_unavailable: {
     kind: "unavailable",
     meaning: "The host cannot write its audit log, without which it changes nothing",
   },
-  overloaded: { kind: "unavailable", meaning: "The host has too much to do; ask again" },
-  starting: { kind: "unavailable", meaning: "virtxd is still starting; ask again" },
+  overloaded: { kind: "unavailable", meaning: "The host has too much to do; try again" },
+  starting: { kind: "unavailable", meaning: "virtxd is still starting; try again" },
   shutting_down: { kind: "unavailable", meaning: "virtxd is shutting down" },
   interrupted: { kind: "unavailable", meaning: "virtxd ended before the operation did" },
   no_space: { kind: "storage", meaning: "The storage has too little free space" },

@@ -81,7 +81,7 @@ export function ruleProblem({ name, value }: CustomField): string | undefined {
   const labels = labelsIn(value);
   if (name === DRAIN_FIELD) {
     const isKnown = drainPolicyOf([{ name, value }]).length === labels.length;
-    return isKnown ? undefined : `must be some of ${DRAIN_POLICIES.join(", ")}, separated by commas`;
+    return isKnown ? undefined : `must be one or more of ${DRAIN_POLICIES.join(", ")}, separated by commas`;
   }
   if (!RULES_BY_FIELD.has(name) || labels.every((label) => LABEL.test(label))) return undefined;
   return `must be names that are separated by commas; each ${LABEL_RULE}`;

@@ -194,8 +194,7 @@ function Shell({ section, features, children }: Parent & WithFeatures & { readon
         <LinkNotes />
         {isInsecure && section === "" && (
           <Note tone="warn">
-            Everybody who reaches this host controls the cluster. <code>virtx cluster secure</code>{" "}
-            fixes that.
+            Anyone who can reach this host controls the cluster. <code>virtx cluster secure</code> fixes that.
           </Note>
         )}
         {children}

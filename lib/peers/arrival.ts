@@ -37,7 +37,7 @@ export function requireInTime(headers: Headers, now = performance.now()): void {
   if (clock !== OWN || now <= Number(ms)) return;
   throw new VirtxError(
     "unavailable",
-    `The request was on its way for more than ${ARRIVAL_MS / 1000} s, and nothing was done; ask again`,
+    `The request was delayed by more than ${ARRIVAL_MS / 1000} s, and nothing was done; try again`,
     { retryAfterS: RETRY_S },
   );
 }

@@ -175,11 +175,11 @@ export class PeerClient implements Disposable {
     if (channel === undefined) {
       throw new VirtxError(
         "unreachable",
-        `${what}: it is secured, and this host is not; virtxd join secures it`,
+        `${what}: it is secured, and this host is not; run virtxd join here`,
       );
     }
     if (hostPort === undefined) {
-      throw new VirtxError("unreachable", `${what}: it is not secured; virtxd join there secures it`);
+      throw new VirtxError("unreachable", `${what}: it is not secured; run virtxd join there`);
     }
     const secured = { ...peer, hostPort };
     return {

@@ -36,7 +36,7 @@ function whyClosed(
 ): MigrationObstacle | undefined {
   if (maintenance) return { code: "maintenance", message: maintenanceReason(maintenance) };
   if (cstate !== HostState.active) {
-    const message = `it is not active but ${enumName(HostState, cstate)}; Serf and virtxd have to run there`;
+    const message = `it is ${enumName(HostState, cstate)}, not active; start Serf and virtxd there`;
     return { code: "inactive", message };
   }
   return conditions[0] && { code: "away", message: conditions[0].reason };

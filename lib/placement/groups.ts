@@ -102,7 +102,7 @@ export function obstacleOf(
   const soft = penalty === Infinity ? {} : { soft: true as const };
   if (rule === "spread") {
     const where = host.failureDomain ? `its failure domain "${host.failureDomain}"` : "it";
-    const message = `${where} has ${penalty} of the VMs of spread group "${name}" already`;
+    const message = `${where} already has ${penalty} of the VMs of spread group "${name}"`;
     return { code: "spread", message, ...soft };
   }
   if (rule === "antiAffinity" || rule === "softAntiAffinity") {

@@ -198,7 +198,9 @@ export class Placement {
     if (availableMiB < vm.memoryMiB) {
       if (!told) return Infinity;
       penalty = Infinity;
-      const message = `${vm.memoryMiB} MiB are needed and ${availableMiB} MiB available`;
+      const message = availableMiB < 0
+        ? `its memory is overcommitted by ${sizeText(-availableMiB)}`
+        : `not enough memory: ${vm.memoryMiB} MiB needed, ${availableMiB} MiB available`;
       told.push({ code: vm.hugepages ? "hugepages" : "memory", message });
     }
     if (vm.arch !== undefined && vm.arch !== host.arch) {
@@ -219,7 +221,7 @@ export class Placement {
     for (const need of host.uuid === vm.host ? NOTHING : vm.needs ?? NOTHING) {
       if (host.meets?.includes(need) ?? true) continue;
       penalty = Infinity;
-      told?.push({ code: "equipment", message: `it cannot give it ${needText(need)}` });
+      told?.push({ code: "equipment", message: `it cannot provide ${needText(need)}` });
     }
     for (const tag of vm.rules.hostTags) {
       if (host.tags?.includes(tag)) continue;
@@ -230,7 +232,7 @@ export class Placement {
       penalty += 1;
       told?.push({
         code: "cpus",
-        message: `it has ${host.cpus} CPUs for ${vm.vcpus} virtual ones`,
+        message: `it has only ${host.cpus} CPUs for ${vm.vcpus} vCPUs`,
         soft: true,
       });
     }
@@ -251,4 +253,8 @@ export class Placement {
 function isTooLarge({ memoryMiB, hugepages }: PlacementVm, { resources }: PlacementHost): boolean {
   const { total, availablevms } = hugepages ? resources.hp : resources.memory;
   return resources.memory.total > 0 && memoryMiB > Math.max(total, availablevms);
+}
+
+function sizeText(mib: number): string {
+  return mib < 10_240 ? `${mib} MiB` : `${Math.round(mib / 1024)} GiB`;
 }

@@ -49,7 +49,7 @@ export async function runTool(
       // It has just ended.
     }
     onLate?.(ended);
-    throw new VirtxError("timeout", `${basename(path)} has not ended within ${timeoutMs / 1_000} s`);
+    throw new VirtxError("timeout", `${basename(path)} timed out after ${timeoutMs / 1_000} s`);
   }
   const output = await ended;
   const decoder = new TextDecoder();

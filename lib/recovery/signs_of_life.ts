@@ -54,7 +54,7 @@ export async function requireNoLife(
     "host_alive",
     "The old cluster is not gone, and nothing was " +
       `changed:${lines.map((line) => `\n  ${line}`).join("")}\nPower off its hosts. An NFS server keeps ` +
-      "their locks for up to 90 s after that. To add this host to a running cluster, type virtx host " +
+      "their locks for up to 90 s after that. To add this host to a running cluster, run virtx host " +
       "invite there",
   );
 }

@@ -120,7 +120,7 @@ export class Generations<T> {
         const found = await this.#look(this.#directory(key));
         if (found !== "changing") return found;
       }
-      throw new VirtxError("unavailable", `${this.#directory(key)} changes all the time; try again`);
+      throw new VirtxError("unavailable", `${this.#directory(key)} keeps changing; try again`);
     });
   }
 
@@ -176,7 +176,7 @@ export class Generations<T> {
       if (next === undefined) return now;
       if (await this.replace(key, now?.generation ?? 0, next.value, now?.write)) return now;
     }
-    const message = `Cannot record ${this.#o.called}: other hosts change it all the time; try again`;
+    const message = `Cannot record ${this.#o.called}: other hosts keep changing it; try again`;
     throw new VirtxError("unavailable", message, { retryAfterS: 1 });
   }
 

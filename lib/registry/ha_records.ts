@@ -275,6 +275,6 @@ function sealName(key: string): string {
 /** Repeats a compare-and-set while other hosts are faster. */
 async function untilDone(attempt: () => Promise<boolean>): Promise<void> {
   for (let left = 10; left > 0; left--) if (await attempt()) return;
-  const message = "Cannot record high availability: other hosts change it all the time; try again";
+  const message = "Cannot record high availability: other hosts keep changing it; try again";
   throw new VirtxError("unavailable", message, { retryAfterS: 1 });
 }

@@ -28,7 +28,7 @@ export class SignsOfLife {
    */
   async give(host: string): Promise<void> {
     await onStorage(
-      "Cannot show that this host lives",
+      "Cannot write this host's heartbeat",
       () => this.#signs.write(host, () => new Uint8Array(), FILE_MODE),
     );
   }
@@ -38,7 +38,7 @@ export class SignsOfLife {
    * @throws VirtxError of the storage
    */
   async age(host: string): Promise<number | undefined> {
-    return await onStorage(`Cannot find out whether host ${host} lives`, async () => {
+    return await onStorage(`Cannot read the heartbeat of host ${host}`, async () => {
       const { files } = this.#tree;
       await this.#tree.make(DIRECTORY, DIRECTORY_MODE);
       // An NFS client answers from its cache unless it has just changed the directory.

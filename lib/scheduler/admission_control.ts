@@ -94,7 +94,7 @@ export class AdmissionControl {
 
   /** The trash for requests of users. A restored VM would be defined here. */
   guardTrash(trash: TrashUseCases): TrashUseCases {
-    const admit = (id: string) => this.#admit(`restore entry ${id} of the trash`);
+    const admit = (id: string) => this.#admit(`restore trash entry ${id}`);
     return {
       hours: trash.hours,
       ...methodsOf(trash, "list", "empty", "emptyAll", "checkEmpty", "hostOf", "undo"),

@@ -84,5 +84,5 @@ export class Advisor {
 }
 
 function abandoned(): VirtxError {
-  return new VirtxError("cancelled", "Cannot finish the plan: nobody waits for it any more");
+  return new VirtxError("cancelled", "Cannot finish the plan: the request was cancelled");
 }

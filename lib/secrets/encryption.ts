@@ -64,7 +64,7 @@ export async function encrypt(
   try {
     return await message.encrypt();
   } catch (cause) {
-    throw new VirtxError("invalid", "the key of a host is no X25519 key that can be used", { cause });
+    throw new VirtxError("invalid", "the key of a host is not an X25519 key that can be used", { cause });
   }
 }
 

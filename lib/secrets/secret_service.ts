@@ -92,7 +92,7 @@ export class SecretService {
   async delete(name: string, force: boolean, mode: Mode = {}): Promise<void> {
     const users = force ? [] : (await this.#users(name)).get(name) ?? [];
     if (users.length > 0) {
-      const why = `${listed(users)} could not start or migrate without it; force deletes it all the same`;
+      const why = `${listed(users)} could not start or migrate without it; use --force to delete it anyway`;
       throw new VirtxError("conflict", `Cannot delete secret "${name}": ${why}`);
     }
     await this.#o.secrets.writer.delete(name, mode);

@@ -51,12 +51,12 @@ export class SecretWriter {
       if (rival) {
         throw new VirtxError(
           "conflict",
-          `the secret "${rival.name}" is for ${peerText(chap)} already; set that one`,
+          `the secret "${rival.name}" is already for ${peerText(chap)}; update that one`,
         );
       }
       const [max, called] = fence ? [FENCE_DEVICES_MAX, "fence devices"] : [SECRETS_MAX, "secrets"];
       if (others.filter((other) => !other.fence === !fence).length >= max) {
-        throw new VirtxError("conflict", `there are ${max} ${called} already`);
+        throw new VirtxError("conflict", `there are already ${max} ${called}`);
       }
       const bindings = { chap: chap && { ...chap }, fence: fence && { ...fence }, pool: pool && { ...pool } };
       const item = { ...secret, ...bindings, write: crypto.randomUUID() };

@@ -173,7 +173,7 @@ export class SerfAgent implements AsyncDisposable {
    * @throws VirtxError also `unavailable` unless all of them have done it
    */
   async changeKey(action: KeyAction, key: string): Promise<number> {
-    return await this.#ask(`${action} a key of Serf`, async (connection) => {
+    return await this.#ask(`${action} a Serf key`, async (connection) => {
       const answers = await connection.call(KEY_COMMANDS[action], { Key: key });
       requireAll(answers);
       return answers.done;

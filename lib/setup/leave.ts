@@ -118,7 +118,7 @@ async function askVirtxd(ask: (cluster: Cluster) => Promise<unknown>): Promise<v
   } catch (error) {
     if (!(error instanceof VirtxError) || error.code !== "no_server") throw error;
     const what = `virtxd must be running: ${errorMessage(error)}`;
-    throw new VirtxError("unavailable", `${what}. If it cannot, type virtx host remove on another host`);
+    throw new VirtxError("unavailable", `${what}. If it cannot, run virtx host remove on another host`);
   }
 }
 

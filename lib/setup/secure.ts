@@ -91,7 +91,7 @@ async function insecureHosts(): Promise<
   refuse(hosts.filter(({ runs }) => runs === "prototype"), "cannot be secured: only virtxd can");
   refuse(
     hosts.filter(({ cstate, gone }) => gone || cstate !== HostState.active),
-    "must be active for this. Start it, or if it will not return, type virtx host remove",
+    "must be active for this. Start it, or if it will not return, run virtx host remove",
   );
   const { items } = await cluster.operations({ state: "running" });
   if (items.length > 0) {

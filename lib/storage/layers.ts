@@ -159,7 +159,7 @@ export class Layers {
   }
 
   async #own(path: string): Promise<string> {
-    if (!isSnapshotFile(path)) throw new VirtxError("internal", `"${path}" is no file of a snapshot`);
+    if (!isSnapshotFile(path)) throw new VirtxError("internal", `"${path}" is not a file of a snapshot`);
     return await this.#at(path);
   }
 

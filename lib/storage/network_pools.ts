@@ -62,7 +62,7 @@ export class NetworkPools {
     const find = (): StoredPool | undefined => this.all.find((pool) => pool.path === poolPath);
     const pool = find() ?? await this.#keys?.refresh().then(find);
     if (pool) return pool;
-    throw new VirtxError("no_such_pool", `there is no pool ${poolPath}; virtx storage add adds it`);
+    throw new VirtxError("no_such_pool", `there is no pool ${poolPath}; add it with virtx storage add`);
   }
 
   /** Gives libvirt the keys for those of the disks that are in network pools. */

@@ -77,7 +77,7 @@ export class PoolRoom {
         return;
       } catch (error) {
         const failure = purged.length > 0 && error instanceof VirtxError
-          ? VirtxError.wrap(error, `${loss()}, in vain`)
+          ? VirtxError.wrap(error, `${loss()}, but that was not enough`)
           : error;
         if (!isDiskFull(error)) throw failure;
         const pool = await this.poolOf(path);

@@ -182,8 +182,8 @@ export class Pools {
       if (found?.isMountRoot || found?.mountId === 0n) continue; // before Linux 5.8 nothing tells
       throw new VirtxError(
         "storage",
-        `no file system is mounted at "${at}" on this host, and there has been one: mount it, or if there is ` +
-          `to be none any more, remove ${SHARED_ROOT}/${record}`,
+        `no file system is mounted at "${at}" on this host, but one was before: mount it, or if it is ` +
+          `gone for good, remove ${SHARED_ROOT}/${record}`,
       );
     }
   }

@@ -129,7 +129,7 @@ export class Trash {
 
   /** Moves a copy of state into an entry that lacks it. @throws VirtxError not_found, conflict */
   async add(id: string, path: string): Promise<void> {
-    await onStorage(`Cannot add to ${id} of the trash`, () =>
+    await onStorage(`Cannot add to trash entry ${id}`, () =>
       this.#claims.borrow(id, async (directory) => {
         const info = await this.#entries.info(directory);
         const mark = await this.#images.mark(path);
@@ -270,14 +270,14 @@ export class Trash {
 
   /** The dry run of {@link restore}, as far as the files go. */
   async checkRestore(id: string, target?: RestoreTarget): Promise<void> {
-    await onStorage(`Cannot restore ${id} of the trash`, async () => {
+    await onStorage(`Cannot restore trash entry ${id}`, async () => {
       await this.#restorable(id, await this.#claims.unclaimed(id), target);
     });
   }
 
   /** The dry run of {@link empty}. */
   async checkEmpty(id: string, force: boolean): Promise<void> {
-    await onStorage(`Cannot empty ${id} of the trash`, async () => {
+    await onStorage(`Cannot empty trash entry ${id}`, async () => {
       requireNoForeign((await this.#emptiable(id, await this.#claims.unclaimed(id), force)).foreign);
     });
   }
@@ -286,7 +286,7 @@ export class Trash {
   async #emptiable(id: string, directory: string, force: boolean) {
     const info = await this.#entries.info(directory).catch((error) => {
       if (force) return undefined;
-      throw new VirtxError("conflict", `${errorMessage(error)}; with force everything in it is removed`);
+      throw new VirtxError("conflict", `${errorMessage(error)}; use --force to remove everything in it`);
     });
     const located = info && await this.#entries.there(id, directory, info);
     if (info && located && !force) await this.#entries.requirePools(id, info, located);
@@ -372,7 +372,7 @@ export class Trash {
   }
 
   async #claiming<T>(id: string, verb: string, task: (directory: string) => Promise<T>): Promise<T> {
-    return await onStorage(`Cannot ${verb} ${id} of the trash`, () => this.#claims.run(id, task));
+    return await onStorage(`Cannot ${verb} trash entry ${id}`, () => this.#claims.run(id, task));
   }
 
   /**
@@ -460,7 +460,7 @@ export class Trash {
       return true;
     } catch (error) {
       // Another host may have been faster.
-      logFailure(this.#o.log, "debug", "cannot empty an entry of the trash", error, { entry: id });
+      logFailure(this.#o.log, "debug", "cannot empty a trash entry", error, { entry: id });
       return false;
     }
   }

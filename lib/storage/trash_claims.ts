@@ -163,7 +163,7 @@ export class TrashClaims {
         () => this.#files.rename(this.#tree.at(directory), this.#tree.at(entryName(id))),
       );
     } catch (error) {
-      logFailure(this.#o.log, "warn", "cannot give an entry of the trash back yet", error, { entry: id });
+      logFailure(this.#o.log, "warn", "cannot give a trash entry back yet", error, { entry: id });
     }
   }
 

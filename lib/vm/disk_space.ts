@@ -68,7 +68,7 @@ export class DiskSpace implements DiskSpaceUseCases {
             progress.done += mib;
             unlessCancelled(control, "not all is done");
             if (!work.isClosing && !turns.isAwaited(uuid)) continue;
-            throw new VirtxError("cancelled", "another operation goes first; try again");
+            throw new VirtxError("cancelled", "another operation has priority; try again");
           }
         }
         const freed = Math.max(0, progress.total - await this.#physicalMiB(files));
@@ -91,7 +91,7 @@ function thinFiles(xml: string, control: OperationControl | undefined): readonly
     return isPlain && prov !== DiskProvisioning.thick ? "thin" : "other";
   });
   if (other.length > 0) {
-    control?.warn(`no thin files, and left as they are: ${other.map(({ path }) => path).join(", ")}`);
+    control?.warn(`skipped, because they are not thin files: ${other.map(({ path }) => path).join(", ")}`);
   }
   const tree = readTree(xml);
   return thin.flatMap((

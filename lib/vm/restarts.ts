@@ -122,7 +122,7 @@ export class Restarts {
     await fault?.("restart.registered");
     const calledOff = new VirtxError(
       "cancelled",
-      `Cannot ${vms.what(vm, "restart")}: that was called off meanwhile`,
+      `Cannot ${vms.what(vm, "restart")}: it was cancelled`,
     );
     const requireWanted = async () => {
       if (!await desired.isWantedHere(vm)) throw calledOff;

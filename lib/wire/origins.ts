@@ -48,7 +48,7 @@ const VectorEntrySchema = z.object({
 });
 
 export const VectorSchema = z.object({
-  uuid: Uuid.openapi({ description: "The host that answers" }),
+  uuid: Uuid.openapi({ description: "The queried host" }),
   /** Vectors with equal digests are equal. */
   digest: Digest.openapi({ description: "Of all entries" }),
   origins: z.array(VectorEntrySchema),

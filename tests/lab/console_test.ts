@@ -80,7 +80,7 @@ async function isUsed(t: Deno.TestContext, scene: Scene): Promise<void> {
   await step("a second user is told that it is taken, and takes it by force", async () => {
     const error = await refusal(User.at(scene, 1));
     assert.equal(error.kind, "conflict");
-    assert.match(error.message, /VM "web1": another user has it/);
+    assert.match(error.message, /VM "web1": another user is connected/);
     const first = user;
     user = await User.at(scene, 1, true);
     const { code, reason } = await first.end();
@@ -213,7 +213,7 @@ async function isFollowed(t: Deno.TestContext, scene: Scene): Promise<void> {
   await step("a console that is taken says so; --force takes it; who loses it is told", async () => {
     const user = await opened(scene, 1);
     await terminal.command(`${VIRTXD} vm console web1; echo ended $?`);
-    await terminal.shows(/another user has it/);
+    await terminal.shows(/another user is connected/);
     await terminal.shows(/ended 5/);
     await terminal.command(`${VIRTXD} vm console web1 --force; echo ended $?`);
     await terminal.shows(/Connected to the console/);

@@ -47,7 +47,10 @@ Deno.test("an export makes a second VM beside the first, and both run, with noth
   const again = await virtx(host, "virtx vm create db1.yaml");
   assert.equal(again.code, 5);
   assert.match(again.stderr, /disk 1 path: VM "db1" \([0-9a-f-]+\) uses disk "\/vms\/ds\/db1\/disk0\.qcow2"/);
-  assert.match(again.stderr, /^ {2}name: VM [0-9a-f-]+ on host "virt1" has that name; choose another/m);
+  assert.match(
+    again.stderr,
+    /^ {2}name: a VM named "db1" already exists on virt1 \([0-9a-f-]+\); choose another/m,
+  );
   await must(
     host,
     "virtx vm create --name db1 --memory 64MiB --disk size=16MiB,path=/vms/ds/o.qcow2 --allow-duplicate-name",
@@ -102,7 +105,7 @@ Deno.test("a dry run says what the host, its libvirt and its storage would say, 
     const line of [
       /^refused: disk 1 path: .*missing\.qcow2.*$/m,
       /^refused: disk 2 size: thick disks need 67108864 MiB at once, but \d+ MiB are free/m,
-      /^refused: CPU model: libvirt here knows no CPU model "Westmeer" \(did you mean "Westmere"\?\)$/m,
+      /^refused: CPU model: libvirt on this host has no CPU model "Westmeer" \(did you mean "Westmere"\?\)$/m,
       /^warning: memory size: it can never start here: this host has \d+ MiB/m,
       /^warning: NIC 1 name: .*no bridge "br77"/m,
       /^warning: NIC 2 name: .*no active network "nonet"/m,

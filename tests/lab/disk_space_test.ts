@@ -35,7 +35,10 @@ Deno.test("the space of disks", async (t) => {
       assert.match(await refusal("virtx vm sparsify z"), /another program has ".*a.qcow2" open/);
     }
 
-    assert.match(await cli.must("virtx vm sparsify z"), /40 ?MiB freed; no thin files.*b\.raw/);
+    assert.match(
+      await cli.must("virtx vm sparsify z"),
+      /40 ?MiB freed; skipped, because they are not thin files.*b\.raw/,
+    );
     assert.equal(await cli.must("md5sum /vms/ds/z/*"), sums);
     assert.deepEqual((await usage()).map(({ physical }: { physical: number }) => physical), [9, 2]);
   });

@@ -205,7 +205,7 @@ Deno.test("a host that Serf forgets stays with its VMs until it is removed", asy
     await removed(cluster, rest, 3);
     assert.deepEqual((await cluster.vms(1)).map(({ fields }) => fields.name), ["web"]);
     // The agent of virt3 still runs, so it would learn a new key as well.
-    const oldKey = /^virt1 says: .* still know the key of Serf: .*virt3 would learn.*\n$/;
+    const oldKey = /^virt1 says: .* still know the Serf key: .*virt3 would learn.*\n$/;
     await until("the hosts to agree, and only the key of Serf to be reported", async () => {
       const { stdout, stderr } = await desk.sh("virtx cluster verify");
       return (stdout === "" && oldKey.test(stderr)) || undefined;

@@ -60,7 +60,7 @@ Deno.test("a guest has its hardware and its mappings, and only goes where they a
       "virtx vm migrate web1 --host virt2",
       /needs the mapping "data", but this host has none/,
     );
-    assert.match((await one.sh("virtx placement explain web1")).stdout, /cannot give it the mapping "data"/);
+    assert.match((await one.sh("virtx placement explain web1")).stdout, /cannot provide the mapping "data"/);
     await two.must(share("virt2"));
     await one.must("virtx vm migrate web1 --host virt2 && virtx vm start web1");
     await guest.follow(two.host);

@@ -23,7 +23,7 @@ Deno.test("a guest whose storage is full says so and that resuming it did not he
 
   const ready = async () => (await daemon.json<{ degraded: string[] }>("GET", "/readyz")).degraded.join();
   await daemon.says("a guest is paused: a disk cannot be read or written");
-  const both = /VMs "(full", "patient|patient", "full)" paused by an I\/O error: see to the storage/;
+  const both = /VMs "(full", "patient|patient", "full)" paused by an I\/O error: check the storage/;
   await until("both to be reported", async () => both.test(await ready()) || undefined, 60_000);
   assert.match(await desk.must("virtx vm get patient"), /Next +it is resumed when its storage is healthy/);
   await desk.shows("virtx vm get full", /no space is left/);

@@ -28,14 +28,13 @@ Deno.test("a change that a broken link has held back is not carried out when the
     await using _cut = await partition([cluster.host(1)], [cluster.host(2)]);
     const sent = performance.now();
     const error = await refusal(asked.json("DELETE", `/vms/${vm}/runstate/boot`, { force: 2 }));
-    assert.match(error.message, /whether it was done is not known/);
+    assert.match(error.message, /so the outcome is unknown/);
     const rest = LATE_MS - (performance.now() - sent);
     await new Promise((resolve) => setTimeout(resolve, rest));
   }
   await until(
     "the request to arrive at last",
-    () =>
-      target.process.output.includes("was on its way for more than 10 s, and nothing was done") || undefined,
+    () => target.process.output.includes("was delayed by more than 10 s, and nothing was done") || undefined,
     AGAIN_MS,
   );
   assert.equal(await target.runstate(vm), Runstate.running);

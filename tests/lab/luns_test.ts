@@ -85,7 +85,7 @@ Deno.test("a LUN is one VM's, on one host, and remains the one that it was", asy
     const traveller = new Traveller(cluster, vm);
     const cold = { migration_type: MigrationType.cold };
     await other.map(cluster.host(2), path);
-    await assert.rejects(traveller.begin(2, cold), { message: /"\/dev\/mapper\/data" is another one here/ });
+    await assert.rejects(traveller.begin(2, cold), { message: /"\/dev\/mapper\/data" is different here/ });
     await lun.map(cluster.host(2), path);
     await assert.rejects(traveller.begin(2, cold), {
       message: new RegExp(`belongs to host virt1 alone; .*: virtx storage assign ${lun.name} virt2$`),
@@ -135,7 +135,7 @@ Deno.test("a LUN is one VM's, on one host, and remains the one that it was", asy
     );
     await assert.rejects(register(), {
       kind: "conflict",
-      message: /may run on host virt2, which nobody reaches, but which has used the storage \d+ s ago/,
+      message: /may run on host virt2, which is unreachable, but used the storage \d+ s ago/,
     });
     await two.exec(["virsh", "destroy", vm]);
     await cluster.killDaemon(2); // or it would renew its sign of life

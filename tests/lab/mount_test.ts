@@ -196,7 +196,7 @@ Deno.test("two hosts with different storage of the same age say so, and nothing 
   // The same name, and by a link(2) elsewhere the same inode would do no better.
   await two.exec(["qemu-img", "create", "-q", "-f", "qcow2", "/vms/ds/web.qcow2", "16M"]);
   const options = { host: cluster.uuid(2), migration_type: 0 };
-  const reason = /the storage at \/vms is another one here/;
+  const reason = /the storage at \/vms is different here/;
   const verdicts = await cluster.daemon(1).json("POST", `/vms/${vm}/runstate/migrate?dry_run=true`, options);
   assert.match(JSON.stringify(verdicts), reason);
   await assert.rejects(cluster.daemon(1).json("POST", `/vms/${vm}/runstate/migrate`, options), reason);
@@ -250,7 +250,7 @@ Deno.test("two hosts whose mounts differ", async (t) => {
       };
       assert.match(await dryRun(), /does not exist/);
       await two.exec(["qemu-img", "create", "-q", "-f", "qcow2", path, "16M"]);
-      assert.match(await dryRun(), /is another one here/);
+      assert.match(await dryRun(), /is different here/);
       await two.exec(["rm", path]);
       const desk = await CliHost.set(cluster, 2);
       const isSound = async () => (await desk.sh("virtx cluster verify")).code === 0 || undefined;

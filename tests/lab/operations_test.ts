@@ -74,7 +74,7 @@ Deno.test("operations last as long as what they do, and are cancelled from any h
     const cancelled = await cancel(cluster, 2, id);
     assert.deepEqual([cancelled.state, cancelled.progress], ["cancelled", undefined]);
     assert.match(cancelled.error?.detail ?? "", /^Cannot migrate VM "web": aborted on request$/);
-    await assert.rejects(cancel(cluster, 1, id), { kind: "conflict", message: /ended already/ });
+    await assert.rejects(cancel(cluster, 1, id), { kind: "conflict", message: /already finished/ });
     await web.restsOn(1);
   });
 

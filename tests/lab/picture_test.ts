@@ -181,7 +181,7 @@ Deno.test("all hosts show everywhere what does not work on a host, and only as l
       using _hung = storage.hang();
       await seen(cluster, "storage", cluster.numbers);
       await vmIs(Runstate.running);
-      await told(desk, /it cannot use the shared storage, and says why/);
+      await told(desk, /it cannot use the shared storage; run virtxd doctor there/);
     }
     await seen(cluster, undefined, cluster.numbers);
     await allIsWell(cluster, desks, vm);

@@ -50,7 +50,7 @@ Deno.test("the screen of a guest, and the log of its console", async (t) => {
       Number(/^process_open_fds (\d+)/m.exec(await (await cluster.daemon(1).fetch("/metrics")).text())?.[1]);
     const [before, viewers] = [await descriptors(), [] as Viewer[]];
     while (viewers.length < 32) viewers.push(await view(scene, 1));
-    assert.match((await refusal(view(scene, 2))).message, /has 32 viewers already/);
+    assert.match((await refusal(view(scene, 2))).message, /already has 32 viewers/);
     await Promise.all(viewers.map((viewer) => viewer.leave()));
     await until(
       "the sockets to close",

@@ -130,7 +130,7 @@ Deno.test("a password goes along with its VM, or the screen lets nobody in", asy
       return stdout !== "" || undefined;
     }, PATIENCE_MS);
     const { headers } = await daemon.api.request("PUT", `/vms/${UUID}/register`, { host: cluster.uuid(1) });
-    assert.match(headers.get("warning") ?? "", /lets nobody in/);
+    assert.match(headers.get("warning") ?? "", /rejects all logins/);
     assert.match(await definition(cluster.host(1)), /passwd='withheld' passwdValidTo='1970-01-01T00:00:01'/);
     await daemon.json("POST", `/vms/${UUID}/runstate/boot`);
     await daemon.until(UUID, Runstate.running);

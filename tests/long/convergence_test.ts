@@ -72,7 +72,7 @@ Deno.test("a migration ends when it is aborted, or by the measures that are allo
   });
   await step("given up when the time is over", async () => {
     const { end } = await migrate({ convergence: ["downtime"], deadline: 2 });
-    await stays(end, MigrationState.failed, /^given up: it has taken the 2 s that it may: /);
+    await stays(end, MigrationState.failed, /^given up: it exceeded its time limit of 2 s: /);
     assert.ok(end.te - end.ts < 10_000, `${end.te - end.ts} ms`);
   });
   await step("let stand still for longer", async () => {

@@ -145,7 +145,7 @@ Deno.test("a dry run changes nothing, and is refused like its change", async (t)
 
   await step("images and defaults", async () => {
     await passesOnce(`POST ${vm}/template`, { name: "gold" }, /duplicate/);
-    await passesOnce(`POST ${vm}/ova`, { path: "/vms/ds/small.ova" }, /that file exists/);
+    await passesOnce(`POST ${vm}/ova`, { path: "/vms/ds/small.ova" }, /that file already exists/);
     await fails("POST /images", { name: "none", from: "/vms/ds/none.qcow2" }, /does not exist/);
     await passesOnce("POST /images", { name: "plain", from: "/vms/ds/small.qcow2" }, /duplicate/);
     await fails("PUT /uploads/a?file=a&size=9&offset=1", null, /only 0 bytes/);
@@ -228,7 +228,7 @@ Deno.test("a dry run changes nothing, and is refused like its change", async (t)
       (await lab.host(n).exec(["cat", "/var/lib/virtxd/access.json"])).match(/\\"removal\\":/g)?.length;
     const isRead = async () => await readers(1) === 2 && await readers(2) === 2 || undefined;
     await until("both hosts to read the secrets", isRead, 120_000);
-    await fails("PUT /secrets/other", secret, /set that one/);
+    await fails("PUT /secrets/other", secret, /update that one/);
     await passes("PUT /secrets/seed/cloud-init", { value: "#cloud-config\n" });
     const far = "/backup-targets/far", job = "/backup-jobs/night", login = { url: "/vms/far", password: "p" };
     await passes(`PUT ${far}`, { login });
@@ -254,7 +254,7 @@ Deno.test("a dry run changes nothing, and is refused like its change", async (t)
     await passesOnce("DELETE /secrets/san", null, /there is none/);
     await using smtp = await SmtpServer.start({ address: await addressTowards(lab.host(1).address) });
     const target = { name: "ops", url: smtp.url, to: ["ops@example.org"], ca: smtp.ca, only: ["ha_restart"] };
-    await passesOnce("POST /notify/targets", target, /exists already/);
+    await passesOnce("POST /notify/targets", target, /already exists/);
     const cacheTargets = () => cluster.daemon(1).json("GET", "/notify/targets");
     await cacheTargets();
     await passes("POST /notify/targets/ops/test");

@@ -101,7 +101,7 @@ Deno.test("no fault in a migration with local disks loses data, or leaves a copy
     assert.match(await refusal(), /no local pool is mounted here/);
     await drives.mount(lab, 2);
     await other().must(`mkdir ${POOL}/known && echo precious > ${POOL}/known/b.raw`);
-    assert.match(await refusal(), /b.raw" exists here already/);
+    assert.match(await refusal(), /b.raw" already exists here/);
     assert.equal(await other().must(`cat ${POOL}/known/b.raw && rm ${POOL}/known/b.raw`), "precious\n");
     await vm.must("snapshot create a");
     assert.match(await refusal(), /it has snapshots; delete them first/);

@@ -51,7 +51,7 @@ Deno.test("10,000 VMs with 100 changes a second", async (t) => {
 
   await t.step("a cluster that lets everybody in needs no login, and says so", async () => {
     await page.getByRole("link", { name: "Cluster" }).click();
-    await sees(page, "Everybody who reaches this host controls the cluster");
+    await sees(page, "Anyone who can reach this host controls the cluster");
     crowd.browser.assertBlameless();
   });
 

@@ -85,7 +85,7 @@ Deno.test("the documentation can be searched, read and tried", async (t) => {
     await using insecure = await ApiCluster.start(1, { isInsecure: true });
     const other = await (await browser.person(insecure.host(0).url)).newPage();
     await other.goto("/docs#VmList");
-    await sees(other, "Everybody who reaches this host controls all VMs");
+    await sees(other, "Anyone who can reach this host controls all VMs");
   });
 
   browser.assertBlameless();

@@ -94,7 +94,7 @@ Deno.test("a newcomer does all jobs in a browser", async (t) => {
       const second = await page.context().newPage();
       await second.goto(serial.url());
       await button(second, "Take it over").click();
-      await sees(serial, "Somebody else has taken this console");
+      await sees(serial, "Someone else has taken this console");
       await second.close();
       await button(serial, "Take it over").click();
       await serial.locator("main.open").waitFor();

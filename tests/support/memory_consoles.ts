@@ -77,7 +77,7 @@ export class MemoryConsoles implements ConsoleUseCases {
     if (this.obstacle) return Promise.reject(this.obstacle);
     const before = this.#open.get(uuid);
     if (before && !before.closed) {
-      if (!force) return Promise.reject(new VirtxError("conflict", "another user has it"));
+      if (!force) return Promise.reject(new VirtxError("conflict", "another user is connected"));
       before.end({ fate: "taken", reason: "Another user has taken the console" });
     }
     const made = new MemoryConsole();

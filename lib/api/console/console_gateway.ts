@@ -97,7 +97,7 @@ export class ConsoleGateway implements Disposable {
     const ended = stream.ended.then(({ code, reason }) =>
       // These codes must not be sent (RFC 6455 §7.4.1).
       code === BROKEN || code === 1005
-        ? { code: CONSOLE_CLOSE.lost, reason: `The connection to host "${answer.host}" broke off: ${reason}` }
+        ? { code: CONSOLE_CLOSE.lost, reason: `The connection to host "${answer.host}" was lost: ${reason}` }
         : { code, reason }
     );
     return this.#connect(withEnd(stream, ended), upgrade);
@@ -164,7 +164,7 @@ function requestedProtocol({ method, headers }: Request, known: readonly string[
   const isAsked = method === "GET" && tokens(headers.get("connection")).includes("upgrade") &&
     tokens(headers.get("upgrade")).includes("websocket");
   if (!isAsked) {
-    throw new HttpError("upgrade_required", "A console is a WebSocket: the request has to ask for one");
+    throw new HttpError("upgrade_required", "A console needs a WebSocket upgrade request");
   }
   if (headers.get("sec-websocket-version") !== "13" || headers.get("sec-websocket-key") === null) {
     throw new HttpError("upgrade_required", "The request has no key for a WebSocket of version 13");

@@ -110,7 +110,7 @@ export class ConsoleRelay {
     bytes.catch((error) => {
       if (error instanceof NotRfb) return this.end({ code: UNACCEPTABLE, reason: error.message });
       this.#log.defect("a console failed with an internal error", error);
-      this.end({ code: DEFECT, reason: "virtxd failed; its log has the details" });
+      this.end({ code: DEFECT, reason: "internal error; see the virtxd log" });
     });
   }
 

@@ -35,7 +35,7 @@ const HEARTBEAT_MS = 15_000;
 const RETRY_MS = 2_000;
 
 /** Why a client that resumes may have missed events. */
-const TOO_OLD = "they are too long ago, or those of an earlier virtxd";
+const TOO_OLD = "they are too old, or predate a restart of virtxd";
 
 /** Reports operations of other hosts to the listener until disposed. */
 type RelayMaker = (listener: RelayListener) => Pick<OperationRelay, "ready"> & Disposable;
@@ -176,12 +176,12 @@ export class EventFeed implements Disposable {
       new VirtxError(code, `Cannot follow events: ${why}`, { retryAfterS: 10 });
     if (this.#ended) throw refuse("shutting_down", "virtxd is stopping");
     if (this.#streams.size >= STREAMS_MAX) {
-      throw refuse("overloaded", `${STREAMS_MAX} clients follow them already`);
+      throw refuse("overloaded", `${STREAMS_MAX} clients are already connected`);
     }
     let mine = 0;
     for (const stream of this.#streams) if (stream.client === client) mine++;
     if (mine >= STREAMS_MAX_PER_CLIENT) {
-      throw refuse("overloaded", `${STREAMS_MAX_PER_CLIENT} of this address follow them already`);
+      throw refuse("overloaded", `${STREAMS_MAX_PER_CLIENT} clients from this address are already connected`);
     }
   }
 

@@ -51,5 +51,5 @@ function certificateOf(socket: Socket, authorities: TrustedAuthorities): string 
 /** The name by which a client calls this host, from which web pages of other sites are recognised. */
 function authorityOf({ headers: { host = "" } }: IncomingMessage): string {
   if (AUTHORITY.test(host)) return host;
-  throw new TypeError("The request does not say which host it is for");
+  throw new TypeError("The request has no Host header");
 }

@@ -31,7 +31,7 @@ export function authorize(
   const role = roleOf(principal);
   if (ROLES.indexOf(role) >= ROLES.indexOf(access)) return;
   const who = `"${nameOf(principal)}" has the role ${role}`;
-  throw new VirtxError("role_required", `This request needs the role ${access}, and ${who}`);
+  throw new VirtxError("role_required", `This request needs the ${access} role, and ${who}`);
 }
 
 /** The role that decides what a principal may do. */

@@ -11,8 +11,8 @@ import { unlessUnsure, type Unsure } from "./unsure.ts";
 
 /** What to do about a host that Serf has forgotten. */
 const GONE =
-  "Serf does not know it any more; Serf and virtxd have to run there; or, if it is sure that it will not come back, virtx vm " +
-  "register --host takes its VMs over";
+  "Serf no longer knows it; start Serf and virtxd there, or, if you are sure that it will not come " +
+  "back, take over its VMs with virtx vm register --host";
 
 /** After this time, other hosts have checked again whether virtxd on a host is back. */
 const AWAY_RETRY_S = 5;
@@ -67,14 +67,14 @@ export class ForwardTargets {
     const isGone = others !== undefined && member === undefined && name !== undefined;
     if (isGone) throw new VirtxError("host_unavailable", `Cannot ${what}: host "${name}" is gone: ${GONE}`);
     if (name === undefined) {
-      const unknown = `Cannot ${what}: there is no such host (${uuid}); GET /hosts has all`;
+      const unknown = `Cannot ${what}: there is no such host (${uuid})`;
       throw unlessUnsure(new VirtxError("no_such_host", unknown), unsure, principal);
     }
     const state = member?.cstate ?? host?.cstate;
     const why = state === undefined || state === HostState.active ? "" : ` but ${enumName(HostState, state)}`;
     throw new VirtxError(
       "host_unavailable",
-      `Cannot ${what}: host "${name}" is not active${why}; Serf and virtxd have to run there`,
+      `Cannot ${what}: host "${name}" is not active${why}; start Serf and virtxd there`,
     );
   }
 
@@ -93,7 +93,7 @@ export class ForwardTargets {
     const host = (changed: string, entry: HostEntry | undefined) => {
       if (changed !== uuid || (entry?.cstate === HostState.active && !virtxdAway(entry.conditions))) return;
       const end = entry?.cstate === HostState.active ? "no longer answers" : "failed before it answered";
-      const why = `host "${name}" ${end}${isChange ? ", and whether it was done is not known" : ""}`;
+      const why = `host "${name}" ${end}${isChange ? ", so the outcome is unknown" : ""}`;
       ended.abort(new VirtxError("host_unavailable", `Cannot ${what}: ${why}`));
     };
     const watch = this.#o.inventory.watch({ host });

@@ -24,7 +24,7 @@ export class KnownPaths {
     }
     const allow = allowed(methods);
     if (request.method !== "OPTIONS") {
-      const why = `${path} has no method ${request.method}, but ${allow}`;
+      const why = `${path} does not support ${request.method}, only ${allow}`;
       throw new HttpError("method_not_allowed", why, allow);
     }
     const response = respondEmpty(204);

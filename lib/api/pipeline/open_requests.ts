@@ -34,12 +34,12 @@ export class OpenRequests {
     const factor = exchange.readsOnly ? 2 : 1;
     const mine = this.#clients.get(clientOf(exchange)) ?? 0;
     if (mine >= factor * OPEN_MAX_PER_CLIENT) {
-      throw new VirtxError("too_many_requests", `${mine} of your requests wait for their answers already`, {
+      throw new VirtxError("too_many_requests", `${mine} of your requests are already pending`, {
         retryAfterS: RETRY_S,
       });
     }
     if (this.#open.size < factor * OPEN_MAX) return;
-    throw new VirtxError("overloaded", `${this.#open.size} requests wait for their answers already`, {
+    throw new VirtxError("overloaded", `${this.#open.size} requests are already pending`, {
       retryAfterS: RETRY_S,
     });
   }
@@ -68,7 +68,7 @@ export class OpenRequests {
     answer: (interrupted: Promise<never>) => Promise<Response>,
   ): Promise<Response> {
     const { promise: interrupted, reject } = Promise.withResolvers<never>();
-    const why = "virtxd is shutting down before this is done: see later what came of it";
+    const why = "virtxd is shutting down before this is done: check the result later";
     const interrupt = () => reject(new VirtxError("shutting_down", why));
     this.#open.add(interrupt);
     const client = clientOf(exchange);

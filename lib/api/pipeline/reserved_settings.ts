@@ -15,8 +15,6 @@ export function requireReservedKept(request: Vmdef, before: Vmdef | undefined): 
     !isDeepStrictEqual(request[field], before?.[field] ?? NEUTRAL_HARDWARE[field])
   );
   if (changed.length === 0) return;
-  const why = `a token for certain VMs cannot change ${
-    changed.join(" or ")
-  }, because that concerns other VMs`;
+  const why = `a scoped token cannot change ${changed.join(" or ")}, because that affects other VMs`;
   throw new VirtxError("denied", `This is not allowed: ${why}`);
 }

@@ -95,14 +95,14 @@ export class TokenGuard {
 
   /** Other files have no owner, and a URL could reach into the hosts' network. */
   async #checkTransfer({ name }: User, { source, deletesImage, hasXml }: Transfer): Promise<void> {
-    if (hasXml) throw new VirtxError("role_required", "Importing domain XML needs the role admin");
+    if (hasXml) throw new VirtxError("role_required", "Importing domain XML needs the admin role");
     if (source !== undefined && !source.startsWith(uploadsOf(name))) {
       const why =
-        "Reading a URL or a file of the cluster needs the role admin; upload a file of your machine";
+        "Reading a URL or a file of the cluster needs the admin role; upload a file of your machine";
       throw new VirtxError("role_required", why);
     }
     if (deletesImage !== undefined && await this.#ask((data) => data.imageOwner(deletesImage)) !== name) {
-      throw new VirtxError("role_required", "Deleting an image that you have not added needs the role admin");
+      throw new VirtxError("role_required", "Deleting an image that you have not added needs the admin role");
     }
   }
 

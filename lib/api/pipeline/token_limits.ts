@@ -236,9 +236,9 @@ export class TokenLimits {
     );
     // A VM that is off now may be starting, so only a request that needs it to be off is safe.
     if (isLive && kept !== undefined) {
-      const why = `your token has a limit of ${
-        LIMITED[kept]
-      }, so a VM only gets less while it is off, and without "apply"`;
+      const why =
+        `your token has a limit of ${LIMITED[kept]}, so a VM can only shrink while it is off, without ` +
+        "--apply";
       throw new VirtxError("limit_exceeded", `This is not allowed: ${why}`);
     }
     const others = new Map(vms.map((vm) => [vm.uuid, has(vm)]));

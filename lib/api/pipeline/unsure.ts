@@ -25,6 +25,7 @@ export function unlessUnsure(error: unknown, unsure: Unsure, principal: Principa
   if (!isNotFound(error)) return error;
   const reason = unsure(principal);
   if (reason === undefined) return error;
-  const message = `${error.message}, as far as this host knows; but ${reason}. Ask again, or another host`;
+  const message =
+    `${error.message}, as far as this host knows; but ${reason}. Try again, or use another host`;
   return new VirtxError("inventory_incomplete", message, { cause: error, retryAfterS: RETRY_S });
 }

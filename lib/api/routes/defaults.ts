@@ -77,7 +77,7 @@ export function addDefaultsOperations(endpoints: Endpoints, objects: DefaultsUse
   }, (now, { name, body: { flags } }) => {
     const presets = [...now.presets.filter((each) => each.name !== name), { name: presetName(name), flags }];
     if (presets.length <= PRESETS_MAX) return { ...now, presets: presets.sort(byName) };
-    throw new VirtxError("conflict", `Cannot set preset "${name}": there are ${PRESETS_MAX} already`);
+    throw new VirtxError("conflict", `Cannot set preset "${name}": the limit is ${PRESETS_MAX}`);
   });
 
   addObjectChange(endpoints, {

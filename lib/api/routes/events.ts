@@ -14,7 +14,7 @@ const EventQuery = z.strictObject({
   types: z.string().transform((names, context) => {
     const types = names.split(",");
     if (types.every((name): name is EventType => EVENT_TYPES.some((type) => type === name))) return types;
-    context.addIssue(`must be some of ${EVENT_TYPES.join(", ")}, separated by commas`);
+    context.addIssue(`must be one or more of ${EVENT_TYPES.join(", ")}, separated by commas`);
     return z.NEVER;
   }).optional().openapi({
     type: "string",

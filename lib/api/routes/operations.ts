@@ -74,7 +74,7 @@ export function addOperationOperations(endpoints: Endpoints, o: OperationLookup)
     }
     throw new VirtxError(
       "no_such_operation",
-      `Cannot get operation ${uuid}: no host knows it, or it is too long ago`,
+      `Cannot get operation ${uuid}: it does not exist, or has expired`,
     );
   });
 

@@ -8,9 +8,10 @@ const LeaseHostSchema = z.object({
   uuid: Uuid.optional().openapi({ description: "The host. Missing if no host has stored the id as its own" }),
   generation: int64("How often it has joined the lockspace"),
   state: z.enum(LEASE_HOST_STATES).openapi({
-    description: "live: it renews its leases; failing: it has stopped, and its guests may still run; dead: " +
-      "its guests have been ended; left: it has left the lockspace, or joined it again; unknown: the host " +
-      "that answers cannot determine yet. Others can take the leases of a host that is dead or has left",
+    description:
+      "live: it renews its leases; failing: it has stopped, and its guests may still run; dead: its " +
+      "guests have been ended; left: it has left the lockspace, or joined it again; unknown: the queried " +
+      "host cannot determine yet. Others can take the leases of a host that is dead or has left",
   }),
 }).openapi("LeaseHost", { description: "A host in sanlock's lockspace" });
 
@@ -28,7 +29,7 @@ export const LeaseListQuery = z.strictObject({
 });
 
 export const LeaseListSchema = z.object({
-  mode: z.enum(LEASE_MODES).openapi({ description: "The setting of the host that answers" }),
+  mode: z.enum(LEASE_MODES).openapi({ description: "The setting of the queried host" }),
   objection: text("Why that host cannot start guests under leases. Missing if it can").optional(),
   timing: z.object({
     iotimeout: int32("sanlock's io_timeout, seconds"),

@@ -71,8 +71,8 @@ function paging<K extends string>(keys: readonly K[]) {
 const notNewer = integer("Only entries up to this time, UTC milliseconds", 0, Number.MAX_SAFE_INTEGER);
 
 const view = Uuid.optional().openapi({
-  description: "The host that answers, so that the views of all hosts can be compared. By default the one " +
-    "that is asked",
+  description:
+    "The queried host, so that the views of all hosts can be compared. By default the one that is asked",
 });
 
 /** The query parameter of Ready. */

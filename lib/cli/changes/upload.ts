@@ -49,7 +49,7 @@ export async function withUpload(
   if (kind === "vm" && isFile && !importFormat(source)) {
     throw new VirtxError(
       "invalid",
-      `${source} is no .ova or .vma file; for a disk image, see virtx image add`,
+      `${source} is not an .ova or .vma file; for a disk image, see virtx image add`,
     );
   }
   // The same files get the same name, so a repeated command resumes.

@@ -69,7 +69,8 @@ export const EXIT_CODE_MEANINGS: readonly (readonly [code: string, meaning: stri
   ["4", "there is no such VM, host or operation"],
   [
     "5",
-    "the state of the VM does not allow it, somebody else has changed it in the meantime, or a name is taken or ambiguous",
+    "the state of the VM does not allow it, someone else has changed it in the meantime, or a name is " +
+    "taken or ambiguous",
   ],
   ["64", "wrong usage, or a definition that breaks a rule"],
   ["69", "no server answers, or the host of the VM is unreachable"],

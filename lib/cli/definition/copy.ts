@@ -55,7 +55,7 @@ export function cloneDefinition(def: Vmdef, name: string, pool?: string): Vmdef 
     const beside = (isOwnDirectory ? parts.slice(0, -1) : parts).join("/");
     const path = supports(disk.path, "copy") ? newPath(disk, name, taken, pool ?? beside) : undefined;
     if (path === undefined) {
-      const problem = hostFileProblem(disk.path) ?? "is no image file that can be read";
+      const problem = hostFileProblem(disk.path) ?? "is not an image file that can be read";
       const why = `disk ${disk.path} ${problem}; skip it with --remove-disk`;
       throw new VirtxError("invalid", `Cannot clone VM "${def.name}" as "${name}": ${why}`);
     }

@@ -153,7 +153,7 @@ export class ExistingVm {
     const origin = disk.origin ??
       (disk === osdisk ? custom.find(({ name }) => name === IMAGE_FIELD)?.value : undefined);
     if (origin === image || origin === undefined && !wasAdded(disk)) return;
-    const made = origin === undefined ? "exists already" : `was made from ${origin}`;
+    const made = origin === undefined ? "already exists" : `was made from ${origin}`;
     this.notes.add(`The image ${image} is ignored: disk ${disk.path} ${made}, and keeps its content.`);
   }
 }

@@ -6,7 +6,7 @@ import type { DiskDraft } from "./disks.ts";
 export function withImage(draft: DiskDraft, name: string, sizes: ReadonlyMap<string, number>): DiskDraft {
   const size = sizes.get(name);
   if (size === undefined) {
-    const hint = didYouMean(name, [...sizes.keys()]) || "; virtx image list shows them";
+    const hint = didYouMean(name, [...sizes.keys()]) || "; see virtx image list";
     draft.field.refuse(`names the image ${JSON.stringify(name)}, which does not exist${hint}`);
   }
   return { ...draft, given: { size: size ?? 0, ...draft.given, image: name } };

@@ -146,7 +146,7 @@ function stateText(host: HostDetails): string {
   const { gone, def } = host;
   const text = hostStateText(host);
   return gone
-    ? `${text}: Serf does not know it any more; virtx host remove ${def.name} if it will not come back`
+    ? `${text}: Serf no longer knows it; virtx host remove ${def.name} if it will not come back`
     : text;
 }
 

@@ -47,8 +47,9 @@ export class ClockComparison {
     const ms = Math.max(least, Math.min(0, most));
     if (Math.abs(ms) > CLOCK_DIFFERENCE_MS) {
       const seconds = Math.ceil(Math.abs(ms) / 1_000);
-      const reason = `the clock of ${host} is ${seconds} s ${ms > 0 ? "ahead of" : "behind"} this host's: ` +
-        "type timedatectl set-ntp true on both";
+      const reason =
+        `the clock of ${host} is ${seconds} s ${ms > 0 ? "ahead of" : "behind"} this host's: run ` +
+        "timedatectl set-ntp true on both";
       if (health.report(causeOf(uuid), { code: "clock_skew", subject: "cluster", reason })) {
         log.warn("the clock of another host differs", { host, aheadMs: ms });
       }

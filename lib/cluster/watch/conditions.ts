@@ -263,5 +263,5 @@ const UNREACHED = "Serf does not reach it: the host, its network or its Serf age
 const OWN_REASONS: Readonly<Record<HostFault, string>> = {
   serf: "Serf's agent on it is unreachable",
   libvirt: "libvirt on it is unreachable or hangs",
-  storage: "it cannot use the shared storage, and says why at its /readyz",
+  storage: "it cannot use the shared storage; run virtxd doctor there",
 };

@@ -16,7 +16,7 @@ import { sourcePath } from "../parse_devices.ts";
  */
 export function plainImageProblem(xml: string, path: string): string | undefined {
   const disk = disksIn(xml).find((one) => sourcePath(one) === path && attribute(one, "device") !== "cdrom");
-  if (disk === undefined) return "is no disk of the VM";
+  if (disk === undefined) return "is not a disk of the VM";
   if (isEncrypted(xml, path)) return "is encrypted";
   const own = rootElement(disk);
   const format = attribute(child(own, "driver") ?? child(own, "format"), "type") ?? "raw";

@@ -178,12 +178,12 @@ function changeMedium(drive: XmlElement, wanted: XmlElement): LiveAction {
 
 /** Why a disk can neither come nor go while the guest runs. Undefined if it can. */
 function whyFixed({ disk: { path, device, bus }, node }: PlacedDisk): string | undefined {
-  if (device === DiskDevice.cdrom) return "a CD-ROM drive is not plugged while the guest runs";
+  if (device === DiskDevice.cdrom) return "a CD-ROM drive cannot be hot-plugged";
   if (attribute(node, "type") !== diskRef(path).medium || !supports(path, "hotplug")) {
-    return `only files below ${IMAGES_ROOT} are plugged while the guest runs`;
+    return `only files below ${IMAGES_ROOT} can be hot-plugged`;
   }
   const isVirtio = bus === DiskBus.virtioBlk || bus === DiskBus.virtioScsi;
-  return isVirtio ? undefined : "only disks on virtio-blk and virtio-scsi are plugged while the guest runs";
+  return isVirtio ? undefined : "only virtio-blk and virtio-scsi disks can be hot-plugged";
 }
 
 function named({ device, path }: Disk): string {

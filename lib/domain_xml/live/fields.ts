@@ -15,17 +15,17 @@ import { disksOf } from "./disks.ts";
 const FIXED: readonly (readonly [string, string, (def: Vmdef) => unknown])[] = [
   ["cpudef", "the number or the topology of the CPUs", ({ cpudef }) => ({ ...cpudef, model: "", online: 0 })],
   ["memory.hp", "the use of hugepages", ({ memory }) => memory.hp],
-  ["memory.max", "the maximum of the memory", ({ memory }) => memory.max],
+  ["memory.max", "the maximum memory", ({ memory }) => memory.max],
   ["numa", "the placement by numad", ({ numa }) => numa],
   ["genid", "the generation id", ({ genid }) => genid],
   ["os", "the operating system", ({ os }) => os],
-  ["on_io_error", "what follows an I/O error", ({ on_io_error }) => on_io_error === "report"],
+  ["on_io_error", "the I/O error policy", ({ on_io_error }) => on_io_error === "report"],
   ["watchdog", "the watchdog", ({ watchdog }) => watchdog],
   ["tpm", "the TPM", ({ tpm }) => tpm],
   ["network_boot", "whether it boots from the network", ({ network_boot }) => network_boot],
   ["cloud_init", "its cloud-init settings", ({ cloud_init }) => cloud_init],
   ["cloud_init_secret", "the secret for cloud-init", ({ cloud_init_secret }) => cloud_init_secret],
-  ["cpu_pin", "the CPUs of the host on which it runs", ({ cpu_pin }) => cpu_pin],
+  ["cpu_pin", "its CPU pinning", ({ cpu_pin }) => cpu_pin],
   ["cpu_shares", "its share of the host's CPUs", ({ cpu_shares }) => cpu_shares],
   ["cpu_quota", "its CPU time limit", ({ cpu_quota }) => cpu_quota],
   ["hugepage_size", "the size of its hugepages", ({ hugepage_size }) => hugepage_size],
@@ -33,7 +33,7 @@ const FIXED: readonly (readonly [string, string, (def: Vmdef) => unknown])[] = [
   ["serial_ports", "the number of serial ports", ({ serial_ports }) => serial_ports],
   ["hyperv", "the Hyper-V enlightenments", ({ hyperv }) => hyperv],
   ["smbios", "the SMBIOS strings", ({ smbios }) => smbios],
-  ["mappings", "what it gets of its host", ({ mappings }) => mappings],
+  ["mappings", "its passthrough devices", ({ mappings }) => mappings],
 ];
 
 export function* fieldDifferences(live: Machine, wanted: Machine): Generator<Difference> {
@@ -48,9 +48,9 @@ export function* fieldDifferences(live: Machine, wanted: Machine): Generator<Dif
     const isInternal = !differs(({ description }) => description);
     yield { ...changed("description", "the description", [{ kind: "description", text }]), isInternal };
   }
-  if (hasOtherModel(live, wanted)) yield changed("cpudef.model", "the model of the CPUs", AT_START);
+  if (hasOtherModel(live, wanted)) yield changed("cpudef.model", "the CPU model", AT_START);
   if (writtenFeatures(live.domain) !== writtenFeatures(wanted.domain)) {
-    yield changed("cpu_features", "the features of the CPUs", AT_START);
+    yield changed("cpu_features", "the CPU features", AT_START);
   }
   if (machineOf(live.domain) !== machineOf(wanted.domain)) {
     yield changed("machine", "the machine type", AT_START);

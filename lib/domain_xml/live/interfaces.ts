@@ -66,7 +66,7 @@ export function* changedInterface(
       ? AT_START
       : before.model === after.model
       ? [{ kind: "update", xml: printXml(card) }] as const
-      : "a card cannot change its model while the guest runs";
+      : "a NIC cannot change its model while the guest runs";
     yield { key, field, what: `change NIC ${after.mac}: ${changes.join(", ")}`, remedy };
   }
   if (differs("mtu", true) || has.queues !== wants.queues) {

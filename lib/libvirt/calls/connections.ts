@@ -28,7 +28,7 @@ export class Connections implements AsyncDisposable {
    * @throws VirtxError `unavailable`
    */
   async take(): Promise<Connection> {
-    if (this.#closed) throw libvirtAway("virtxd is ending");
+    if (this.#closed) throw libvirtAway("virtxd is stopping");
     const idle = this.#idle.pop();
     this.#unneeded = Math.min(this.#unneeded, this.#idle.length);
     return idle ?? await this.#open();

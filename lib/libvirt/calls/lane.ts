@@ -112,7 +112,7 @@ export class Lane implements AsyncDisposable {
    */
   async use<T>(task: (connection: Connection) => Promise<T>, options: TaskOptions = {}): Promise<T> {
     const { timeoutMs = this.#o.timeoutMs, signal } = options;
-    if (this.#closed) throw libvirtAway("virtxd is ending");
+    if (this.#closed) throw libvirtAway("virtxd is stopping");
     const turn = new Turn();
     const timer = timeoutMs === undefined
       ? undefined
@@ -147,7 +147,7 @@ export class Lane implements AsyncDisposable {
   /** Resolves when all tasks have ended. Those that wait for a turn fail. */
   async [Symbol.asyncDispose](): Promise<void> {
     this.#closed = true;
-    for (const turn of this.#waiting.splice(0)) turn.giveUp(libvirtAway("virtxd is ending"));
+    for (const turn of this.#waiting.splice(0)) turn.giveUp(libvirtAway("virtxd is stopping"));
     await this.#unfinished.settled();
   }
 

@@ -223,7 +223,7 @@ export class Scheduler implements AsyncDisposable {
   async keepLastPlaces(domain: Domain): Promise<void> {
     if (this.#budget.free >= LAST_PLACES) return;
     if (!await standsStill(pidFile(this.#o.uri, domain.name))) return;
-    throw this.#occupied("its QEMU stands still, and libvirt cannot wait for another one");
+    throw this.#occupied("its QEMU is unresponsive, and libvirt cannot wait for another one");
   }
 
   /**

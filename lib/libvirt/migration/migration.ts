@@ -187,7 +187,7 @@ function migrationUri(address: string): string {
 async function check(domain: Domain, { live }: MigrationOptions): Promise<void> {
   // QEMU 7.2 accepts both together, and then the target's QEMU crashes with the guest in it
   if (live?.postCopy && live.parallelConnections !== undefined) {
-    throw new VirtxError("invalid", "Post-copy and parallel connections exclude each other");
+    throw new VirtxError("invalid", "Post-copy cannot be combined with parallel connections");
   }
   // libvirt would define it on the target and let it continue to run here
   if (live === undefined && await domain.isActive()) {

@@ -10,7 +10,7 @@ import { KNOCK_MS, OPEN_MS, unreachable } from "./reach.ts";
 /** The port of libvirt daemons for TLS. */
 const LIBVIRT_TLS_PORT = 16_514;
 
-const LISTENS = "is libvirtd-tls.socket (or virtproxyd-tls.socket) enabled there? virtxd join sees to it";
+const LISTENS = "is libvirtd-tls.socket (or virtproxyd-tls.socket) enabled there? virtxd join enables it";
 
 /** The credentials with which this host proves its identity. */
 export type Identity = Pick<

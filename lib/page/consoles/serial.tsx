@@ -63,7 +63,7 @@ export function Serial({ vm: { uuid }, vm, notes }: ConsoleProps) {
     <>
       <p>
         {state === "taken"
-          ? "Somebody else has taken this console."
+          ? "Someone else has taken this console."
           : "Cannot open this console. Someone else may be using it."}
       </p>
       <button type="button" class="primary" onClick={takeOver}>Take it over</button>

@@ -132,7 +132,7 @@ function Session(
   { caller: { user, isInsecure }, isNeeded }: { readonly caller: Caller; readonly isNeeded: boolean },
 ) {
   if (isInsecure) {
-    return <p class="note warn">Everybody who reaches this host controls all VMs (--insecure).</p>;
+    return <p class="note warn">Anyone who can reach this host controls all VMs (--insecure).</p>;
   }
   if (user) return <p class="muted">It is sent as {user.name} ({user.role}).</p>;
   return isNeeded

@@ -138,9 +138,7 @@ function LoadedForm(
       // The end of the operation makes the screen read the VM again, which brings the other change.
       const isStale = error instanceof ApiError && error.status === 412;
       setSent({
-        failure: isStale
-          ? "Nothing was saved, because somebody else changed the VM first."
-          : explained(error),
+        failure: isStale ? "Nothing was saved, because someone else changed the VM first." : explained(error),
       });
     }
   };
@@ -157,7 +155,7 @@ function LoadedForm(
         <div class="stack">
           {isOvertaken && (
             <Note tone="warn">
-              <strong>Somebody else has changed {seen.def.name} meanwhile:</strong>
+              <strong>Someone else has changed {seen.def.name} meanwhile:</strong>
               <ul>
                 {diffDefinitions(seen.def, latest.def).map((one) => (
                   <li key={one.field}>{differenceText(one)}</li>

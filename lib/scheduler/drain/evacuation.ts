@@ -84,7 +84,7 @@ export class Evacuation {
     const here = { host: this.#host.uuid, reason: reason ?? "" };
     if (isOff(own)) return { ...here, state: "off" };
     if (reason === undefined) {
-      return { ...here, state: "stayed", reason: "somebody has started it meanwhile" };
+      return { ...here, state: "stayed", reason: "someone has started it meanwhile" };
     }
     if (this.#job.leftMs <= 0) return { ...here, state: "stayed" };
     const objection = await objectionToShutdown(this.#host, own, options);

@@ -243,7 +243,7 @@ export class BackupStore {
       if (backup !== undefined) return backup;
     }
     throw failure ??
-      new VirtxError("no_such_backup", `there is no backup ${name} of it; virtx backup list shows them`);
+      new VirtxError("no_such_backup", `there is no backup ${name} of it; see virtx backup list`);
   }
 
   /** Backups as the API shows them. @param backups with all that they need */
@@ -316,7 +316,7 @@ export class BackupStore {
       }
       at = parent;
     }
-    throw new VirtxError("conflict", "its backups need each other in a circle");
+    throw new VirtxError("conflict", "its backups have a circular dependency");
   }
 
   /** A disk as it was at the time of a backup. Throws as {@link chain}. */

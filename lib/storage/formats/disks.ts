@@ -59,7 +59,7 @@ export async function measureDisk(
   for (const line of text.split("\n").map((line) => line.trim())) {
     if (!/^(RW|RDONLY|NOACCESS)\s/i.test(line)) continue;
     const [, sectors, type = "", name = "", skipped = 0] = EXTENT.exec(line) ??
-      refuse(`it has an extent that is no flat or sparse .vmdk file: ${line}`);
+      refuse(`it has an extent that is not a flat or sparse .vmdk file: ${line}`);
     const [extent] = await bundle.file(name, image.name), size = SECTOR * Number(sectors);
     await onStorage(`extent "${name}"`, async () => {
       // QEMU would cut such a path short, and open another file.
@@ -71,7 +71,7 @@ export async function measureDisk(
         const checked = `RW ${Number(sectors)} SPARSE "${extent.file}"`;
         if (extents.includes(checked)) refuse("it is listed twice");
         if (await sparseExtent(extent, probe) !== size) {
-          refuse("it has another size than its descriptor says");
+          refuse("its size does not match its descriptor");
         }
         extents.push(checked);
       } else {

@@ -15,13 +15,15 @@ export async function verifyManifest(staging: Staging, bundle: Bundle, stem?: st
   for (const line of text.split(/[\r\n]/).map((line) => line.trim()).filter(Boolean)) {
     const { name, digest = "", bits = digest.length === 40 ? 1 : 4 * digest.length } =
       (TAGGED.exec(line) ?? PLAIN.exec(line))?.groups ?? {};
-    if (name === undefined) refuse("the manifest has a line that is no SHA-1, SHA-256 or SHA-512 of a file");
+    if (name === undefined) {
+      refuse("the manifest has a line that is not an SHA-1, SHA-256 or SHA-512 of a file");
+    }
     const chunks = await bundle.file(name, manifest), key = `${chunks.length} ${chunks[0].name}`;
     // Otherwise a small manifest could have a large disk read a thousand times.
     if (seen.has(key)) refuse(`the manifest names "${name}" twice`);
     seen.add(key);
     if (await staging.digest(chunks, `sha${bits}`, true) !== digest.toLowerCase()) {
-      refuse(`the manifest has another checksum for "${name}", so that file is damaged`);
+      refuse(`the manifest has a different checksum for "${name}", so that file is damaged`);
     }
   }
 }

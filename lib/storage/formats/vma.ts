@@ -22,7 +22,7 @@ export interface VmaHeader {
 export async function readVmaHeader(read: Slice["read"]): Promise<VmaHeader> {
   const start = await read(0, 60);
   if (start.toString("latin1", 0, 8) !== "VMA\0\0\0\0\x01") {
-    refuse("it is no Proxmox VM backup (VMA version 1)");
+    refuse("it is not a Proxmox VM backup (VMA version 1)");
   }
   const size = whole(start, 60).readUInt32BE(56);
   if (size < FIXED_BYTES || size > HEADER_MAX_BYTES) refuse("its header is damaged");

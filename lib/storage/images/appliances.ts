@@ -139,5 +139,5 @@ export class Appliances {
 }
 
 function taken(): VirtxError {
-  return new VirtxError("conflict", "that file exists");
+  return new VirtxError("conflict", "that file already exists");
 }

@@ -18,7 +18,7 @@ export async function hostFileContent(
   tree: Tree,
   chain: readonly { file: string; format: string }[],
 ): Promise<MeasuredContent> {
-  const { file: path, format } = chain[0] ?? refuse("it is no disk of the VM");
+  const { file: path, format } = chain[0] ?? refuse("it is not a disk of the VM");
   const { files } = tree, pools = await files.realPath(tree.root) ?? tree.root;
   const directory = await files.realPath(dirname(path)) ?? refuse("it does not exist");
   const read = async (name: string, format: string, depth: number): Promise<MeasuredContent> => {

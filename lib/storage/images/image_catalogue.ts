@@ -400,7 +400,7 @@ export class ImageCatalogue {
   async #require(name: string): Promise<string> {
     if (await this.#iso(name)) throw new VirtxError("invalid", `it is an ISO image; use --cdrom ${name}`);
     if (await this.#exists(name)) return this.#o.tree.at(`${DIRECTORY}/${name}`);
-    throw new VirtxError("no_such_image", `there is no image "${name}"; virtx image list shows them`);
+    throw new VirtxError("no_such_image", `there is no image "${name}"; see virtx image list`);
   }
 
   async #exists(name: string): Promise<boolean> {
@@ -409,7 +409,7 @@ export class ImageCatalogue {
 }
 
 function taken(): VirtxError {
-  return new VirtxError("duplicate", "there is one of that name; delete it first");
+  return new VirtxError("duplicate", "an image with that name already exists; delete it first");
 }
 
 /** @throws VirtxError disk_in_use */

@@ -26,7 +26,7 @@ import { extractVma, readVmaHeader, type VmaHeader } from "../formats/vma.ts";
 
 const isOvf = (name: string): boolean => /\.ovf$/i.test(name);
 const VARIABLES_MAX_BYTES = 64 << 20; // aarch64
-const NO_OVA = "it is no tar archive, so it is no OVA";
+const NO_OVA = "it is not a tar archive, so it is not an OVA";
 
 /** The files of a VM from another product. Only {@link stage} writes. */
 export class ImportSource implements AsyncDisposable {
@@ -48,7 +48,7 @@ export class ImportSource implements AsyncDisposable {
     }
     const staging = new Staging(o), file = await staging.open(tree.at(name));
     const format = importFormat(path) ??
-      refuse("it is no .ova, .ovf, .vmx or .vma file; for a disk image, see virtx image add");
+      refuse("it is not an .ova, .ovf, .vmx or .vma file; for a disk image, see virtx image add");
     return new ImportSource(path, format, staging, file);
   }
 
@@ -67,7 +67,7 @@ export class ImportSource implements AsyncDisposable {
       return at > 0 || isTar(bytes) ? bytes : refuse(NO_OVA);
     };
     const entry = (await tarEntries(checked, size, isOvf)).find(({ name }) => isOvf(name)) ??
-      refuse("it is no archive with an OVF descriptor");
+      refuse("it is not an archive with an OVF descriptor");
     return await readText({ ...entry, read: (at, length) => read(entry.offset + at, length) });
   }
 

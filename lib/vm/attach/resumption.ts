@@ -12,8 +12,8 @@ const LOOK_MS = 200;
 const STAYS_LOOKS = 5, ANSWER_LOOKS = 100;
 
 /** Linux fails each request to a file whose lock the server has dropped, until the file is opened anew. */
-const LOST_LOCKS = ' If dmesg on its host says that NFS has "lost" locks, the guest can never go on: ' +
-  "kill it and start it again";
+const LOST_LOCKS =
+  ' If dmesg on its host says that NFS has "lost" locks, the guest cannot resume: kill it and start it again';
 
 /**
  * Resumes a guest that an I/O error has paused, and finds out whether that has helped. libvirt reports
@@ -41,7 +41,7 @@ export async function resumeAfterIoError(
     const subject = disks.length > 0 ? `disk ${listed(disks)}` : "storage";
     const cause = `its ${subject} has not answered for ${limitMs / 1_000} s`;
     const why = isResumed
-      ? `it is not paused any more, but ${cause}; it goes on when its storage does`
+      ? `it is not paused any more, but ${cause}; it continues when its storage does`
       : cause;
     return new VirtxError("timeout", `Cannot ${what}: ${why}`);
   };

@@ -283,7 +283,7 @@ export class Changes {
     try {
       await this.#o.journal.write(change);
     } catch (error) {
-      const failure = VirtxError.wrap(error, `The ${change.op} of ${named(change)} was not begun`);
+      const failure = VirtxError.wrap(error, `The ${change.op} of ${named(change)} was not started`);
       try {
         await this.#forget(change); // it may have been written nevertheless
       } catch (unremoved) {

@@ -107,7 +107,7 @@ export class Original {
     for (const path of paths) {
       const problem = supports(path, "copy")
         ? plainImageProblem(this.xml, path)
-        : hostFileProblem(path) ?? "is no image file";
+        : hostFileProblem(path) ?? "is not an image file";
       if (problem !== undefined) throw new VirtxError("conflict", `disk "${path}" ${problem}`);
       contents.push(await this.o.storage.contents.ofDisk(path, layersOver(this.xml, path)));
     }
@@ -137,7 +137,8 @@ export class Original {
     if (reaching !== "") {
       throw new VirtxError(
         "conflict",
-        `Cannot create VM "${def.name}": it would have what guests are not given: ${reaching}`,
+        `Cannot create VM "${def.name}": it would use host resources that guests may not access: ` +
+          `${reaching}`,
       );
     }
     return {

@@ -66,7 +66,7 @@ export async function withHostFiles(
         const file = await fileOf(hypervisor, xml, source), { medium, inFilePool } = diskRef(file);
         const [{ format = "" } = {}, ...bases] = declaredChain(xml, source);
         if (medium !== "file") {
-          throw new VirtxError("invalid", "its libvirt pool is missing, or is no directory");
+          throw new VirtxError("invalid", "its libvirt pool is missing, or is not a directory");
         }
         if (!inFilePool) return await storage.appliances.hostFile([{ file, format }, ...bases]);
         if (file.endsWith(`.${format}`) && bases.length === 0) return await storage.layers.content([file]);

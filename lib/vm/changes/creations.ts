@@ -340,7 +340,7 @@ export class Creations {
     const verb = `define VM "${def.name}" again`;
     return await work.exclusively(uuid, verb, async () => {
       if (await hypervisor.definition(uuid).catch(ignoreNotFound) !== undefined) {
-        return `VM "${def.name}" is there, so it is not defined again`;
+        return `VM "${def.name}" already exists, so it is not defined again`;
       }
       using claim = claims.take(uuid, def);
       const mayBeBases = allDisks(def).map(({ path }) => path); // the VM had them when it was deleted
@@ -370,7 +370,9 @@ export class Creations {
     const reaching = this.#o.shared.reachesOut(xml);
     if (reaching.length > 0) {
       const file = `${SHARED_ROOT}/xml/${this.#o.monitor.uuid}/${uuid}.xml`;
-      return `it has what guests are not given: ${reaching.join("; ")}. Whoever trusts it can use ` +
+      return `it uses host resources that guests may not access: ${
+        reaching.join("; ")
+      }. If you trust it, use ` +
         `virsh define ${file}`;
     }
     if (obstacles.length === 0) return undefined;

@@ -305,7 +305,9 @@ export class DefinitionChecker {
     // A domain of another tool may leave the model to QEMU.
     const isKnown = model === "" || model === old?.cpudef.model || known.includes(model);
     if (knownCpuModels.size > 0 && !isKnown) {
-      const message = `libvirt here knows no CPU model ${JSON.stringify(model)}${didYouMean(model, known)}`;
+      const message = `libvirt on this host has no CPU model ${JSON.stringify(model)}${
+        didYouMean(model, known)
+      }`;
       yield { code: "invalid", field: "vmdef.cpudef.model", message };
     }
     if (def.tpm && !old?.tpm && !capabilities.tpm) {

@@ -147,7 +147,7 @@ export class DeletedVms implements TrashUseCases {
         if (info.xml === undefined || own === undefined || plan === undefined) return;
         const holder = await this.#hostOf(uuid);
         if (holder !== undefined) {
-          warnings.push(`VM "${info.name}" is there, on host ${holder}, so it is not defined again`);
+          warnings.push(`VM "${info.name}" already exists, on host ${holder}, so it is not defined again`);
           return;
         }
         // Another file may have the path by now, which does not belong to this VM.
@@ -226,7 +226,7 @@ export class DeletedVms implements TrashUseCases {
     const asItWas = { stored: info, uuid: info.vm, target: undefined, edited: (xml: string) => xml };
     if (info.xml === undefined) {
       if (name === undefined) return asItWas;
-      throw new VirtxError("invalid", `Entry ${id} of the trash is no deleted VM, so it takes no name`);
+      throw new VirtxError("invalid", `Trash entry ${id} is not a deleted VM, so it cannot be given a name`);
     }
     const exists = await this.#hostOf(info.vm) !== undefined;
     // If the place of its variables is taken, they return as a copy, which replaces that file with care.
@@ -300,7 +300,7 @@ export class DeletedVms implements TrashUseCases {
   async undo(id: string, mode: Mode = {}): Promise<TrashUndo> {
     const { trash, inventory } = this.#o;
     const entry = (await trash.list()).find((candidate) => candidate.id === id);
-    const cannot = `Cannot undo ${id} of the trash`;
+    const cannot = `Cannot undo trash entry ${id}`;
     if (entry === undefined) throw new VirtxError("no_such_trash_entry", `${cannot}: there is no such entry`);
     const { info } = entry;
     if (info && info.xml === undefined && inventory.vm(info.vm) === undefined) {

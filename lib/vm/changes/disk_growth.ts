@@ -60,7 +60,10 @@ export async function growAll(
 ): Promise<void> {
   for (const disk of growing) {
     await grow(disk).catch((error) => {
-      throw VirtxError.wrap(error, `All else is changed, but disk "${disk.path}" is not enlarged`);
+      throw VirtxError.wrap(
+        error,
+        `The other changes were applied, but disk "${disk.path}" was not enlarged`,
+      );
     });
   }
 }

@@ -82,7 +82,7 @@ export async function planDisks(
       if (kept === undefined && (isProvisioned(disk) || isImportedCd(disk))) {
         const content = await storage.contents.contentFor(disk);
         if (content !== undefined && isProvisioned(disk) && disk.size < toMiB(content.bytes)) {
-          const message = `must be at least the ${toMiB(content.bytes)} MiB of what is copied`;
+          const message = `must be at least the ${toMiB(content.bytes)} MiB of the source`;
           obstacles.push({ code: "invalid", field: `${field}.size`, message });
         }
         const created = await storage.disks.plan(disk, `${tag}.${provision.length}`);

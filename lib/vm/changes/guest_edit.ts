@@ -236,7 +236,7 @@ export class GuestEdit {
       const planTo = async (xml: string) =>
         (await this.#steps.plan(changed, xml)).filter((step) => !pending.has(step.key) && isWanted(step));
       const hasFiles = gainedFiles(await planTo(old)).length > 0;
-      const wanted = hasFiles ? await readyToOpen(this.#o, { uuid, xml: old }, "Cannot go on") : old;
+      const wanted = hasFiles ? await readyToOpen(this.#o, { uuid, xml: old }, "Cannot continue") : old;
       for (const step of await planTo(wanted)) {
         const isDone = await this.#steps.take([step]).then(() => true, note);
         // A disk must not stay or come back without its lease.

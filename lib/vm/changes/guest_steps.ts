@@ -77,7 +77,8 @@ export class GuestSteps {
     if (await this.#until(REMOVAL_MS, (live) => hasEnded(action, live))) return;
     throw new VirtxError(
       "needs_restart",
-      `the guest has not given it up within ${REMOVAL_MS / 1_000} s, and may still do so; stop the VM first`,
+      `the guest has not released it within ${REMOVAL_MS / 1_000} s, and may still do so; stop the VM ` +
+        "first",
     );
   }
 

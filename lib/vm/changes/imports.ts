@@ -92,7 +92,7 @@ export class Imports {
     if (!known?.persistent) {
       refuse(
         "vm",
-        "libvirt keeps it only while its guest runs; virsh define gives it a definition that stays",
+        "it is a transient domain; make it persistent with virsh define",
       );
     }
     const paths = disksOf(xml) ?? [];
@@ -157,7 +157,7 @@ export class Imports {
     });
     const way = before.isLive
       ? "the file is of a running guest: virsh dumpxml --inactive leaves out what that alone has"
-      : "whoever trusts the file can use virsh define, and import the domain";
+      : "if you trust the file, use virsh define, then import the domain";
     const reaching = this.#o.shared.reachesOut(xml).map((message): DefinitionObstacle => ({
       code: "conflict",
       field: "xml",

@@ -109,7 +109,7 @@ export class LibvirtStep {
     const isTaken = gained(change).every((path) => disks.includes(path)) &&
       !lost(change).some((path) => disks.includes(path));
     if (!isTaken) throw overtaken(plan, "other tools have overwritten its new definition");
-    return "other tools have changed its definition at the same time; look whether it is as wanted";
+    return "other tools have changed its definition at the same time; check the result";
   }
 
   /** Defines the new definition again, with its passwords unless this host has lost them. */

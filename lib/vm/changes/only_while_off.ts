@@ -16,7 +16,9 @@ export function onlyWhileOff(old: Vmdef, def: Vmdef): readonly DefinitionObstacl
   const isAlike = old.memory.hp === def.memory.hp &&
     (def.hugepage_size ?? old.hugepage_size ?? 0) === (old.hugepage_size ?? 0);
   return [
-    ...added.map((path) => obstacle("disks", `add disk "${path}", which is no file below ${IMAGES_ROOT},`)),
+    ...added.map((path) =>
+      obstacle("disks", `add disk "${path}", which is not a file below ${IMAGES_ROOT},`)
+    ),
     ...unleased.map((path) => obstacle("disks", `make disk "${path}" unmanaged`)),
     ...isAlike ? [] : [obstacle("memory.hp", "change the use of hugepages")],
   ];
@@ -27,6 +29,6 @@ function pathsOf(def: Vmdef): readonly string[] {
 }
 
 function obstacle(field: string, what: string): DefinitionObstacle {
-  const message = `cannot ${what} while the VM has a guest; stop it first`;
+  const message = `cannot ${what} while the VM is running; stop it first`;
   return { code: "needs_restart", field: `vmdef.${field}`, message };
 }

@@ -38,7 +38,7 @@ export async function exportOva(
       const content = diskRef(path).inFilePool &&
         await o.storage.layers.content([path]).catch(ignoring("invalid"));
       if (content) cds.set(`cd${at}.iso`, content.file);
-      else if (path) control?.warn(`CD "${path}" is left out: it is no file of a pool`);
+      else if (path) control?.warn(`CD "${path}" is left out: it is not a file of a pool`);
     }
     const state = await o.storage.tpm.read(tpm_state ? tpmOf(uuid, original.xml) : undefined);
     if (def.tpm && !state) {

@@ -48,7 +48,7 @@ export class SharedDefinitions {
     const refuse = (why: string) =>
       new VirtxError("conflict", `Cannot define VM ${vm}: its file in the ${from} ${why}`);
     const here = this.#o.hostName(this.#o.monitor.uuid);
-    const way = "Whoever trusts it can use virsh define" +
+    const way = "If you trust it, use virsh define" +
       (file === undefined ? "" : ` ${file} on host ${here}, and then virtx vm register ${vm} --host ${here}`);
     if (verdict?.flaw !== undefined) throw refuse(`${verdict.flaw}. ${way}`);
     try {
@@ -58,7 +58,7 @@ export class SharedDefinitions {
       const had = new Set(known === undefined ? [] : this.reachesOut(known));
       const found = this.reachesOut(xml).filter((line) => !had.has(line));
       if (found.length === 0) return;
-      throw refuse(`has what guests are not given: ${found.join("; ")}. ${way}`);
+      throw refuse(`uses host resources that guests may not access: ${found.join("; ")}. ${way}`);
     } catch (error) {
       throw error instanceof UnreadableXml ? refuse(`cannot be read: ${error.message}`) : error;
     }

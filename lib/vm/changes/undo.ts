@@ -31,7 +31,7 @@ export async function undo(o: UndoOptions, entry: TrashEntry, { isDryRun }: Mode
   const { storage: { states, trash }, updates, log } = o;
   const { id, info } = entry;
   const refuse = (error: unknown): never => {
-    throw VirtxError.wrap(error, `Cannot undo ${id} of the trash`);
+    throw VirtxError.wrap(error, `Cannot undo trash entry ${id}`);
   };
   if (!info?.replaced && !info?.leftover) {
     return refuse(new VirtxError("conflict", entry.damage || "no restore in place has made it"));

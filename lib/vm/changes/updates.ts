@@ -311,7 +311,7 @@ export class Updates {
       return await OfflineEdit.begin(this.#o, domain, def, isDryRun);
     }
     if (!await hypervisor.isPersistent(domain.uuid)) {
-      throw new VirtxError("conflict", `Cannot ${verb}: it has a guest, but no definition`);
+      throw new VirtxError("conflict", `Cannot ${verb}: it is a transient domain`);
     }
     if (hasCopies) return await LiveMove.begin(this.#o, domain, { old, def, mode });
     return await GuestEdit.begin(this.#o, domain, def, mode);
@@ -389,7 +389,7 @@ export class Updates {
       await each("tidy")();
       await vms.refresh(uuid);
       log.info("VM modernized", { vm: uuid, steps: steps.map(({ name }) => name).join(", ") });
-      const later = OFF.includes(domain.runstate) ? undefined : "its guest gets that at its next start";
+      const later = OFF.includes(domain.runstate) ? undefined : "this takes effect at its next start";
       return {
         ...told,
         obstacles,

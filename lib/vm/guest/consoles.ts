@@ -73,9 +73,9 @@ export class VmConsoles implements ConsoleUseCases {
       case "ended":
         return await guestFate(this.#o, uuid, name) ?? taken;
       case "unread":
-        return { fate: kind, reason: "Too slow: the guest's output was not taken in time, and some is lost" };
+        return { fate: kind, reason: "The client is too slow, so some of the guest's output was lost" };
       case "untaken":
-        return { fate: kind, reason: `VM "${name}" takes no input; is it paused, or hung?` };
+        return { fate: kind, reason: `VM "${name}" accepts no input; is it paused or hung?` };
       case "taken":
         return taken;
       case "lost":
@@ -91,7 +91,7 @@ export class VmConsoles implements ConsoleUseCases {
       throw new VirtxError("wrong_state", `${what}: it is not running`, { cause: error, libvirt });
     }
     if (libvirt?.code === ErrorCode.operationFailed) {
-      const why = `another user has it (${libvirt.message}); it can be taken by force`;
+      const why = `another user is connected (${libvirt.message}); use --force to take over`;
       throw new VirtxError("conflict", `${what}: ${why}`, { cause: error, libvirt });
     }
     if (libvirt?.code === ErrorCode.internalError && !hasConsole(await this.#o.hypervisor.liveXml(uuid))) {

@@ -43,7 +43,7 @@ export async function whileFrozen(
     await hypervisor.agents.run("freeze", uuid, { kind: "freeze" }).catch((error) => {
       if (isDefect(error)) throw error;
       failure = error;
-      control?.warn(`the disks are as after a power cut: ${errorMessage(error)}`);
+      control?.warn(`the disks are only crash-consistent: ${errorMessage(error)}`);
     });
     await fault?.("guest.frozen");
     await task();

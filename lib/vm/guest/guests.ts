@@ -196,7 +196,7 @@ export class Guests {
       const { state, reason } = await hypervisor.state(uuid);
       const pause = isPausedByIoError(state, reason) ? monitor.ioPauses.get(uuid) : undefined;
       if (pause && ruleFor(showDomain(uuid, domain.xml), pause) === rule) return;
-      throw refusal("somebody has resumed or paused it meanwhile");
+      throw refusal("someone has resumed or paused it meanwhile");
     };
     if (rule === "kill") {
       await check(await vms.require(uuid, "kill", [Runstate.paused]));

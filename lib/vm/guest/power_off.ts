@@ -110,8 +110,8 @@ export class PowerOffs {
     try {
       hypervisor.requireAnswers(vm);
     } catch (error) {
-      const { message } = VirtxError.wrap(error, `Cannot power off VM "${nameOf(vm)}" with force 1`);
-      throw new VirtxError("conflict", `${message}; force 2 (virtx vm kill) ends it`, { cause: error });
+      const { message } = VirtxError.wrap(error, `Cannot power off VM "${nameOf(vm)}" with SIGTERM`);
+      throw new VirtxError("conflict", `${message}; use virtx vm kill`, { cause: error });
     }
   }
 

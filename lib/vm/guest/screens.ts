@@ -70,9 +70,9 @@ export class VmScreens implements ScreenUseCases {
 
   #takePlace(vm: string, name: string): { readonly vm: string } {
     const why = this.#viewers.size >= HOST_VIEWERS_MAX
-      ? `the VNC consoles of its host have ${HOST_VIEWERS_MAX} viewers already`
+      ? `the VNC consoles of its host already have ${HOST_VIEWERS_MAX} viewers`
       : [...this.#viewers].filter((viewer) => viewer.vm === vm).length >= VM_VIEWERS_MAX
-      ? `it has ${VM_VIEWERS_MAX} viewers already`
+      ? `it already has ${VM_VIEWERS_MAX} viewers`
       : undefined;
     if (why !== undefined) {
       throw new VirtxError("overloaded", `Cannot open the VNC console of VM "${name}": ${why}`, {

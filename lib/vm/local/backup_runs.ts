@@ -49,7 +49,7 @@ export class BackupRuns {
   async giveWay(vm: string, { to, waits }: { readonly to: string; readonly waits: boolean }): Promise<void> {
     const run = this.#runs.get(vm);
     if (run === undefined || (waits && await settlesWithin(run.deadlineMs, run.ended))) return;
-    run.stop.abort(new VirtxError("cancelled", `it has given way to ${to}`));
+    run.stop.abort(new VirtxError("cancelled", `it was cancelled in favour of ${to}`));
     await run.ended;
   }
 }

@@ -101,12 +101,11 @@ export class LocalVms {
   /** @throws VirtxError conflict, which names the first step towards an allowed state */
   requireState(uuid: string, verb: string, runstate: Runstate, allowed: readonly Runstate[]): void {
     if (allowed.includes(runstate)) return;
-    throw new VirtxError(
-      "wrong_state",
-      `Cannot ${verb} VM "${this.nameOf(uuid)}": it is ${stateName(runstate)}, not ${
-        allowed.map(stateName).join(" or ")
-      }${firstStep(verb, runstate, allowed)}`,
-    );
+    const vm = `VM "${this.nameOf(uuid)}"`;
+    const state = stateName(runstate);
+    if (GOALS.get(verb) === runstate) throw new VirtxError("wrong_state", `${vm} is already ${state}`);
+    const advice = firstStep(verb, runstate, allowed) || `, not ${allowed.map(stateName).join(" or ")}`;
+    throw new VirtxError("wrong_state", `Cannot ${verb} ${vm}: it is ${state}${advice}`);
   }
 
   /**
@@ -147,15 +146,25 @@ export class LocalVms {
   }
 }
 
+/** The state that each power operation leads to. */
+const GOALS: ReadonlyMap<string, Runstate> = new Map([
+  ["start", Runstate.running],
+  ["resume", Runstate.running],
+  ["pause", Runstate.paused],
+  ["stop", Runstate.poweroff],
+  ["kill", Runstate.poweroff],
+]);
+
 /** The step that brings the VM from its state to an allowed one, or an empty text. */
 function firstStep(verb: string, runstate: Runstate, allowed: readonly Runstate[]): string {
   if (runstate === Runstate.migrating) return "; wait for its migration to end, or abort it";
+  if (verb === "start" && runstate === Runstate.paused) return "; resume it instead";
   const desired = desiredBy(allowed);
   const step = desired && stepTowards(desired, runstate);
   if (step === "stop") return "; stop it first";
   if (step === "start" && verb !== "stop") return "; start it first";
-  if (step === "resume" && verb === "back up") return "; resume it first";
-  return step === "resume" && verb !== "pause" ? "; resume it first, or do it by force" : "";
+  if (step === "resume" && verb !== "stop" && verb !== "pause") return "; resume it first";
+  return step === "resume" && verb !== "pause" ? "; resume it first, or use --force" : "";
 }
 
 /** The state that an operation needs. Undefined if it needs neither a running nor a stopped VM. */
@@ -165,5 +174,5 @@ function desiredBy(allowed: readonly Runstate[]): DesiredState | undefined {
 }
 
 function stateName(runstate: Runstate): string {
-  return enumName(Runstate, runstate);
+  return runstate === Runstate.poweroff ? "stopped" : enumName(Runstate, runstate);
 }

@@ -82,9 +82,8 @@ export class LunHosts {
     const luns = await this.#lunsOf(vm);
     const others = luns.filter(({ path, record }) => differences.has(path) && record.host !== host)
       .map(({ path, name }) =>
-        `${differences.get(path)}; if it is to have the present one, virtx storage assign ${name} ${
-          hostName(host)
-        }`
+        `${differences.get(path)}; to accept the current one, run virtx storage assign ${name} ` +
+        `${hostName(host)}`
       );
     requireNone(others, what);
     if (from !== host) requireNone(this.#objections(await this.#unleased(vm, luns, true), from, host), what);

@@ -270,7 +270,7 @@ function isOfGuest({ was }: Pick<LunToWipe, "was">): boolean {
 
 function divided(name: string): VirtxError {
   const how = `virtx storage wipe ${name} --partitioned`;
-  return new VirtxError("conflict", `it has partitions or LVM volumes; if they are to go, say so: ${how}`);
+  return new VirtxError("conflict", `it has partitions or LVM volumes; to wipe them too, run: ${how}`);
 }
 
 function again(name: string): string {

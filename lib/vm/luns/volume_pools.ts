@@ -158,7 +158,7 @@ function requireNoVolumes(
 ): void {
   if (report === undefined || report.volumes.length === 0) return;
   const names = listed(report.volumes.map((volume) => volume.name));
-  throw new VirtxError("conflict", `it has volumes: ${names}; virtx storage delete deletes them`);
+  throw new VirtxError("conflict", `it has volumes: ${names}; delete them with virtx storage delete`);
 }
 
 /** Makes the volume group of a pool, unless the LUN has it: from an earlier attempt, or after `force`. */
@@ -169,7 +169,7 @@ async function makeGroup(lvm: Lvm, { lun }: VolumePoolRecord): Promise<void> {
     if (!(error instanceof VirtxError) || error.kind !== "storage") throw error;
     await lvm.report().catch((failure) => {
       if (isAway(failure)) throw failure;
-      const how = `it has to be empty, and virtx storage wipe ${lun} makes it so`;
+      const how = `it must be empty; wipe it with virtx storage wipe ${lun}`;
       throw new VirtxError("conflict", `${how}; ${error.message}`, { cause: error });
     });
   }

@@ -65,7 +65,7 @@ export class Convergence {
     const { deadline } = this.#o;
     if (deadline > 0 && elapsedMs >= deadline * 1_000) {
       if (this.#allows("postcopy")) return this.#startPostCopy();
-      return { kind: "giveup", reason: `it has taken the ${deadline} s that it may: ${progressOf(job)}` };
+      return { kind: "giveup", reason: `it exceeded its time limit of ${deadline} s: ${progressOf(job)}` };
     }
     const pass = job.iteration ?? 0;
     if (pass <= this.#pass) return { kind: "none" };

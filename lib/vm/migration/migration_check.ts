@@ -144,7 +144,7 @@ export class TargetChecker {
     obstacles.require(
       same,
       "storage",
-      `the storage at /vms is another one here (${storage.id}, not ${theirs})`,
+      `the storage at /vms is different here (${storage.id}, not ${theirs})`,
     );
   }
 
@@ -161,8 +161,8 @@ export class TargetChecker {
     }
     if (diskRef(path).medium === "block" && worldWideName(here.identity) === undefined) {
       const message =
-        `disk "${path}" has no WWN here, so it may be another one than at the source; if the path leads to ` +
-        `the same device on every host, virtx storage allow ${path}`;
+        `disk "${path}" has no WWN here, so it may differ from the one at the source; if the path ` +
+        `leads to the same device on every host, virtx storage allow ${path}`;
       obstacles.require(false, "disk_other", message);
       return;
     }
@@ -173,7 +173,7 @@ export class TargetChecker {
     const same = obstacles.require(
       isAlike && (here.born === undefined || disk.born === undefined || here.born === disk.born),
       "disk_other",
-      `disk "${path}" is another one here (${difference})`,
+      `disk "${path}" is different here (${difference})`,
     );
     if (same) {
       obstacles.require(

@@ -11,7 +11,7 @@ import type { TargetCheck } from "../../wire/migrations.ts";
 export const OBSTACLES = {
   unknown: "there is no such host",
   inactive: "the host is not alive",
-  same: "the VM is there already",
+  same: "the VM is already there",
   prototype:
     "the host runs openSUSE/virtx, whose libvirt reports only part (soft: it is taken if it is named, or " +
     "if no other can take the VM)",
@@ -99,7 +99,7 @@ export function verdictOf(
     request.hugepages ? "hugepages" : "memory",
     available === undefined
       ? "it has not reported its memory yet"
-      : `${request.memoryMiB} MiB are needed and ${available} MiB available`,
+      : `not enough memory: ${request.memoryMiB} MiB needed, ${available} MiB available`,
   );
   return {
     host: uuid,

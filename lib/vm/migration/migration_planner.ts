@@ -121,7 +121,7 @@ export class MigrationPlanner {
     const untold = unseen.map((disk): MigrationObstacle => ({
       ...against(
         "disk_unseen",
-        `nobody can tell whether it reaches disk "${disk}", or whether another VM there has that`,
+        `it is unknown whether it reaches disk "${disk}", or whether another VM there has that`,
       ),
       soft: true,
     }));
@@ -164,10 +164,10 @@ export class MigrationPlanner {
       return { host, name, fits: false, obstacles: [against(code, message)], load: 0 };
     };
     if (known === undefined) return refused("unknown", `host ${host} is not known`);
-    if (host === monitor.uuid) return refused("same", "the VM is there already");
+    if (host === monitor.uuid) return refused("same", "the VM is already there");
     const state = enumName(HostState, known.cstate);
     if (known.cstate !== HostState.active || peers.address(host) === undefined) {
-      return refused("inactive", `it is not active but ${state}; Serf and virtxd have to run there`);
+      return refused("inactive", `it is ${state}, not active; start Serf and virtxd there`);
     }
     const away = virtxdAway(known.conditions);
     if (away) return refused("away", away.reason);
@@ -277,7 +277,7 @@ export class MigrationPlanner {
       return new VirtxError("unimplemented", `Cannot ${verb}: there is no other host`);
     }
     if (verdicts.every(({ obstacles }) => obstacles.some(({ code }) => code === "inactive"))) {
-      const why = "no other host is active; Serf and virtxd have to run there";
+      const why = "no other host is active; start Serf and virtxd there";
       return new VirtxError("host_unavailable", `Cannot ${verb}: ${why}`, { issues });
     }
     const why = `no host can take it: ${refusalsOf(verdicts)}`;

@@ -50,7 +50,7 @@ export function settlementOf(
   there: DomainStatus | undefined,
   { completed = false, stays = false }: SettlementFacts = {},
 ): Settlement {
-  if (here.migrating) return wait("libvirt is still at it");
+  if (here.migrating) return wait("libvirt is still migrating it");
   if (stays && here.presence !== "absent") {
     const resume = here.presence === "outgoing" && record.running;
     if (there === undefined) return { kind: "stayed", resume, leftover: "unknown" };

@@ -124,7 +124,7 @@ export class Migrations implements AsyncDisposable {
    */
   async ended(vm: string): Promise<MigrationInfo> {
     const run = this.#runs.underWay(vm);
-    if (!run) throw new VirtxError("not_migrating", `VM "${this.#o.vms.nameOf(vm)}" does not migrate`);
+    if (!run) throw new VirtxError("not_migrating", `VM "${this.#o.vms.nameOf(vm)}" is not migrating`);
     await run.ended;
     return run.info;
   }
@@ -151,7 +151,7 @@ export class Migrations implements AsyncDisposable {
       const host = inventory.host(target)?.def.name ?? target;
       throw new VirtxError(
         "host_unavailable",
-        `Cannot ${vms.what(vm, "migrate")}: host ${host} is not active any more; ask again for another`,
+        `Cannot ${vms.what(vm, "migrate")}: host ${host} is no longer active; try again for another host`,
       );
     }
     await this.#forget(vm);
@@ -185,12 +185,12 @@ export class Migrations implements AsyncDisposable {
     if (this.isUnderWay(vm)) {
       const why = run.doubt === ""
         ? ""
-        : `: ${run.doubt}; if its target is unreachable, and it is sure that it does not run there, virtx ` +
-          `vm register ${vm} has it go on`;
+        : `: ${run.doubt}; if its target is unreachable, and you are sure that it does not run there, ` +
+          `resume it with virtx vm register ${vm}`;
       throw new VirtxError("timeout", `${what}: it has not ended yet${why}`);
     }
     if (run.info.state === MigrationState.completed) {
-      throw new VirtxError("conflict", `${what}: it was complete before`);
+      throw new VirtxError("conflict", `${what}: it had already completed`);
     }
   }
 

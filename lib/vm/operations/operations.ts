@@ -133,7 +133,7 @@ export class Operations implements Disposable {
       if (known.fingerprint === fingerprint) return runOf<T>(known);
       throw new VirtxError(
         "idempotency_key_reused",
-        `The key "${key}" is that of another request, operation ${known.operation.id}: use a new one`,
+        `The key "${key}" was used by another request, operation ${known.operation.id}: use a new one`,
       );
     }
     const { host, clock } = this.#o;
@@ -168,9 +168,9 @@ export class Operations implements Disposable {
   async cancel(id: string, { isDryRun }: Mode = {}): Promise<TrackedOperation> {
     const what = `Cannot cancel operation ${id}`;
     const entry = this.#entries.get(id);
-    if (!entry) throw new VirtxError("no_such_operation", `${what}: no host knows it, or it is too long ago`);
+    if (!entry) throw new VirtxError("no_such_operation", `${what}: it does not exist, or has expired`);
     const { operation: { op, state }, running } = entry;
-    if (!running) throw new VirtxError("operation_ended", `${what}: it has ended already (${state})`);
+    if (!running) throw new VirtxError("operation_ended", `${what}: it has already finished (${state})`);
     if (!CANCELLABLE.includes(op) && await running.course.progress() === undefined) {
       throw new VirtxError("operation_not_cancellable", `${what}: ${op} cannot be cancelled`);
     }
@@ -188,7 +188,7 @@ export class Operations implements Disposable {
     const reason = ended.error ? `: ${ended.error.message}` : "";
     throw new VirtxError(
       "operation_ended",
-      `${what}: it had come to its end before (${ended.state}${reason})`,
+      `${what}: it had already finished (${ended.state}${reason})`,
     );
   }
 
@@ -245,7 +245,7 @@ export class Operations implements Disposable {
     await this.#write(kept);
     let result: T;
     try {
-      unlessCancelled(course, "Cannot begin the operation");
+      unlessCancelled(course, "Cannot start the operation");
       result = await workingFor(course.signal, () => work(course));
     } catch (error) {
       if (error instanceof UnsettledChange) {

@@ -42,7 +42,7 @@ export function outcomeAfterRestart(
 function stayed({ xml }: LocalDomain, started: number): VirtxError {
   if (xml === undefined) return interrupted("VmMigrate", "see the VM for whether it took effect");
   const record = operationsOf(xml).find(({ op, ts }) => op === "VmMigrate" && ts >= started);
-  if (!record || record.status !== "failed") return interrupted("VmMigrate", "it was not begun");
+  if (!record || record.status !== "failed") return interrupted("VmMigrate", "it was not started");
   return new VirtxError("refused", `Cannot migrate: ${record.msg}`);
 }
 

@@ -143,12 +143,12 @@ function exclusives(def: Vmdef, old?: Vmdef): readonly Exclusive[] {
   const had = new Set(old?.nets.map(({ mac }) => mac));
   const macs = def.nets.flatMap(({ mac }, index): readonly Exclusive[] => {
     if (mac === "" || had.has(mac)) return [];
-    const rule = `has the MAC address ${mac}; without one it gets one of its own`;
+    const rule = `has the MAC address ${mac}; omit it to generate a new one`;
     return [{ what: "mac", value: mac, field: `vmdef.nets[${index}].mac`, rule }];
   });
   const { genid } = def;
   if (["", "auto", old?.genid].includes(genid)) return [...disks, ...macs];
-  const rule = `has the generation id ${genid}; "auto" gives it one of its own`;
+  const rule = `has the generation id ${genid}; use "auto" to generate a new one`;
   return [...disks, ...macs, { what: "genid", value: genid, field: "vmdef.genid", rule }];
 }
 

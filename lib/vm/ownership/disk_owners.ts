@@ -390,7 +390,7 @@ async function describe(owner: Promise<DiskOwner | undefined>): Promise<string |
   try {
     return (await owner)?.description;
   } catch (error) {
-    if (error instanceof VirtxError && error.kind === "conflict") return `somebody: ${error.message}`;
+    if (error instanceof VirtxError && error.kind === "conflict") return `someone: ${error.message}`;
     throw error;
   }
 }

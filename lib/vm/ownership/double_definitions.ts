@@ -49,8 +49,8 @@ export class DoubleDefinitions {
       if (timers.now() - since < GRACE_MS) continue;
       const hosts = settled.map(({ host }) => hostName(host)).sort();
       const reason =
-        `VM "${name}" (${uuid}) is defined on hosts ${hosts.join(" and ")}; on the one that is not to ` +
-        `have it, virsh undefine --keep-nvram --keep-tpm ${uuid}`;
+        `VM "${name}" (${uuid}) is defined on hosts ${hosts.join(" and ")}; on the one that should not ` +
+        `have it, run virsh undefine --keep-nvram --keep-tpm ${uuid}`;
       if (health.report(causeOf(uuid), { code: "vm_defined_twice", subject: `vm:${uuid}`, reason })) {
         log.error("a VM is defined on two hosts", { vm: uuid, reason });
       }

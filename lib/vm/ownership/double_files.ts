@@ -81,9 +81,9 @@ export class DoubleFiles {
     const { monitor, inventory, registry, hostName, health, log } = this.#o;
     const [here, there] = [hostName(monitor.uuid), hostName(host)];
     const reason =
-      `VM "${inventory.vm(vm)?.name ?? vm}" (${vm}) is registered on hosts ${here} and ${there}; ` +
-      `if it is sure that it does not run on ${there}, and it is to stay on ${here}, ` +
-      `rm ${registry.of(host).fileOf(vm)}`;
+      `VM "${inventory.vm(vm)?.name ?? vm}" (${vm}) is registered on hosts ${here} and ${there}; if ` +
+      `you are sure that it does not run on ${there}, and it should stay on ${here}, rm ` +
+      `${registry.of(host).fileOf(vm)}`;
     if (health.report(causeOf(host, vm), { code: "vm_defined_twice", subject: `vm:${vm}`, reason })) {
       log.error("a VM has two files in the registry", { vm, reason });
     }

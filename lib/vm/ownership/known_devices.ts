@@ -41,8 +41,8 @@ export class KnownDevices {
     if (difference === undefined) return;
     throw new VirtxError(
       "conflict",
-      `Cannot ${verb} VM "${this.#o.vmName(uuid)}": ${difference}; ` +
-        `if it is to have the present one, virsh metadata ${uuid} virtxd-devices --remove --config`,
+      `Cannot ${verb} VM "${this.#o.vmName(uuid)}": ${difference}; to accept the current one, run ` +
+        `virsh metadata ${uuid} virtxd-devices --remove --config`,
     );
   }
 

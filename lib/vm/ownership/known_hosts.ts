@@ -323,8 +323,8 @@ export class KnownHosts implements HostUseCases, Disposable {
     if (host === this.#o.self || !this.#isAway(host)) {
       throw new VirtxError(
         "host_active",
-        `Cannot ${what}: it is active, and would be there again at once; stop virtxd there and have it leave Serf ` +
-          `(serf leave) first`,
+        `Cannot ${what}: it is active, and would rejoin at once; stop virtxd there and have it leave ` +
+          "Serf (serf leave) first",
       );
     }
     if (!this.#isCertain()) {
@@ -344,11 +344,9 @@ export class KnownHosts implements HostUseCases, Disposable {
     const name = this.#nameOf(host);
     return new VirtxError(
       "host_has_vms",
-      `Cannot ${what}: ${many} registered there: ${
-        listed(names)
-      }. Where it is sure that a VM does not run there ` +
-        `any more, virtx vm register <vm> --host <another host> takes it over; virtx host remove ${name} --force drops the ` +
-        `host with its VMs from all lists, while their files stay`,
+      `Cannot ${what}: ${many} registered there: ${listed(names)}. If you are sure that a VM does not ` +
+        "run there any more, virtx vm register <vm> --host <another host> takes it over; virtx host " +
+        `remove ${name} --force drops the host with its VMs from all lists, while their files stay`,
     );
   }
 

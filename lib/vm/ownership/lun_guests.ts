@@ -81,11 +81,9 @@ export class LunGuests {
       const [ago, wait] = [age, SILENT_MS - age].map((ms) => Math.ceil(ms / 1_000));
       throw new VirtxError(
         "conflict",
-        `Cannot ${verb} VM "${vmName(uuid)}": it may run on host ${
-          hostName(host)
-        }, which nobody reaches, but ` +
-          `which has used the storage ${ago} s ago, and two guests would destroy its LUN; ` +
-          `switch that host off, and try again in ${wait} s`,
+        `Cannot ${verb} VM "${vmName(uuid)}": it may run on host ${hostName(host)}, which is ` +
+          `unreachable, but used the storage ${ago} s ago, and two guests would destroy its LUN; power ` +
+          `off that host, and try again in ${wait} s`,
       );
     }
   }

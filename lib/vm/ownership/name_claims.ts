@@ -63,7 +63,9 @@ export class NameClaims {
   /** Why the VM cannot have the name according to the inventory. Undefined if it can. */
   knownRefusal(name: string, vm: string): string | undefined {
     for (const other of this.#o.inventory.vms()) {
-      if (other.name === name && other.uuid !== vm) return this.#refusal(other.uuid, other.host, "has");
+      if (other.name === name && other.uuid !== vm) {
+        return this.#refusal(name, other.uuid, other.host, "already exists");
+      }
     }
     return undefined;
   }
@@ -117,10 +119,12 @@ export class NameClaims {
     if (record?.value === undefined || record.value.vm === except) return undefined;
     const { vm, host } = record.value;
     // The journal comes first: a change registers its definition before it leaves the journal.
-    if (await this.#isOpen(record.value, record.ageMs)) return this.#refusal(vm, host, "is just getting");
+    if (await this.#isOpen(record.value, record.ageMs)) {
+      return this.#refusal(name, vm, host, "is being created or renamed");
+    }
     const registered = (await this.#o.registry.everywhere(vm))
       .find(({ xml }) => ifReadable(() => parseSummary(xml).name) === name);
-    return registered && this.#refusal(vm, registered.host, "has");
+    return registered && this.#refusal(name, vm, registered.host, "already exists");
   }
 
   /** Whether the claim's change may still complete. */
@@ -131,9 +135,9 @@ export class NameClaims {
     return (isAlive || ageMs < YOUNG_MS) && await this.#o.journal.openRecord(host, change) !== undefined;
   }
 
-  #refusal(vm: string, host: string, verb: string): string {
+  #refusal(name: string, vm: string, host: string, verb: string): string {
     const hostName = this.#o.inventory.host(host)?.def.name ?? host;
-    return `VM ${vm} on host "${hostName}" ${verb} that name; choose another one, or allow both to have it: ` +
-      "?duplicate_name=allow, virtx: --allow-duplicate-name";
+    return `a VM named "${name}" ${verb} on ${hostName} (${vm}); ` +
+      "choose another name, or use --allow-duplicate-name";
   }
 }

@@ -196,8 +196,8 @@ export class VmHolders {
       if (now.value !== undefined) return await this.#requireOutOfDate(vm, now.value.host, what);
       throw new VirtxError(
         "conflict",
-        `Cannot ${what}: another host has deleted it, so its disks may have changed or belong to another VM; ` +
-          `kill it, or if it is sure that they have not, virsh resume ${vm}`,
+        `Cannot ${what}: another host has deleted it, so its disks may have changed or belong to ` +
+          `another VM; kill it, or if you are sure that they have not, virsh resume ${vm}`,
       );
     }, mode);
   }
@@ -292,12 +292,10 @@ export class VmHolders {
     if (theirs === undefined) return;
     throw new VirtxError(
       "vm_on_other_host",
-      `Cannot ${what}: by the records it is that of host ${
-        hostName(host)
-      }, which is not active and has its ` +
-        `definition in ${theirs.file}; if it is sure that it does not run there, and it is to stay on ` +
-        `${hostName(monitor.uuid)}, virtx vm register ${vm} --host ${hostName(monitor.uuid)}; ` +
-        `if not, virsh undefine --keep-nvram --keep-tpm ${vm} there`,
+      `Cannot ${what}: it is registered to host ${hostName(host)}, which is not active and has its ` +
+        `definition in ${theirs.file}; if you are sure that it does not run there, and it should stay on ` +
+        `${hostName(monitor.uuid)}, virtx vm register ${vm} --host ${hostName(monitor.uuid)}; if not, ` +
+        `virsh undefine --keep-nvram --keep-tpm ${vm} there`,
     );
   }
 
@@ -322,9 +320,9 @@ export class VmHolders {
     const other = host === undefined ? "another host" : `host ${hostName(host)}`;
     throw new VirtxError(
       "conflict",
-      `Cannot ${what}: it has a managed save image, which would destroy its disks if ${other} has run it ` +
-        `since; drop that (virsh managedsave-remove ${vm}), or if it is sure that it has not, virsh start ` +
-        `${vm}`,
+      `Cannot ${what}: it has a managed save image, which would destroy its disks if ${other} has run ` +
+        `it since; drop that (virsh managedsave-remove ${vm}), or if you are sure that it has not, virsh ` +
+        `start ${vm}`,
     );
   }
 
@@ -405,8 +403,7 @@ export class VmHolders {
     throw new VirtxError(
       "unavailable",
       `Cannot ${what}: host ${hostName(host)}, which runs openSUSE/virtx, has its definition in ` +
-        `${theirs.file}, and neither says nor lets its libvirt tell whether it has it; see to libvirt ` +
-        "there, or to virtxd",
+        `${theirs.file}, and does not report whether it has the VM; check libvirt and virtxd there`,
       { cause, retryAfterS: 5 },
     );
   }
@@ -415,15 +412,16 @@ export class VmHolders {
     const { monitor, hostName } = this.#o;
     return new VirtxError(
       "vm_on_other_host",
-      `Cannot ${what} on host ${hostName(monitor.uuid)}: host ${hostName(host)} has it, ${found}; ` +
-        `on the host that is not to have it, virsh undefine --keep-nvram --keep-tpm ${vm}`,
+      `Cannot ${what} on host ${hostName(monitor.uuid)}: host ${hostName(host)} has it, ${found}; on ` +
+        `the host that should not have it, run virsh undefine --keep-nvram --keep-tpm ${vm}`,
     );
   }
 
   #early(host: string, ageMs: number, what: string): VirtxError {
     const retryAfterS = Math.ceil((YOUNG_MS - ageMs) / 1_000);
-    const message = `Cannot ${what}: host ${this.#o.hostName(host)} is just taking it; if that fails, ` +
-      `try again in ${retryAfterS} s`;
+    const message =
+      `Cannot ${what}: host ${this.#o.hostName(host)} is taking it over; if that fails, try again in ` +
+      `${retryAfterS} s`;
     return new VirtxError("conflict", message);
   }
 

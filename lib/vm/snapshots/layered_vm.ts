@@ -77,7 +77,7 @@ export class LayeredVm implements AsyncDisposable {
     const [isOff, cannot] = [OFF.includes(domain.runstate), `Cannot ${vms.what(uuid, verb)}`];
     const refuse = (why: string) => new VirtxError("conflict", `${cannot}: ${why}`);
     if (await desired.isLeftOver(uuid)) throw refuse("another host has restarted it");
-    if (!await hypervisor.isPersistent(uuid)) throw refuse("it has a guest, but no definition");
+    if (!await hypervisor.isPersistent(uuid)) throw refuse("it is a transient domain");
     const keeping = awaitedLater(hypervisor.kept(uuid)); // libvirt answers while the records are read
     await (isOff ? holders.requireIdle(uuid, verb, mode) : holders.require(uuid, verb, mode));
     await owners.requireOwn(domain, verb, { ...mode, running: true });

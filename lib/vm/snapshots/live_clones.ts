@@ -80,7 +80,7 @@ export class LiveClones implements LiveCloning {
     const { tree } = await vm.read(), snapshot = tree.snapshots.find(({ name }) => name === options.name);
     if (snapshot === undefined) throw new VirtxError("conflict", "other tools have changed it meanwhile");
     if (snapshot.consistency === "crash") {
-      control?.warn("the original's file systems were not frozen, so the disks are as after a power cut");
+      control?.warn("the original's file systems were not frozen, so the disks are only crash-consistent");
     }
     const chains = new Map(
       Object.entries(snapshot.layers).map(([disk, id]) => [disk, trees.chainOf(tree, { disk, id })]),

@@ -241,7 +241,7 @@ export class Snapshots implements SnapshotUseCases {
       await new Tidying(this.#o, vm, signal, control).run(kinds);
     } catch (error) {
       const hasGivenWay = awaited.signal.aborted && error instanceof VirtxError && error.kind === "cancelled";
-      throw hasGivenWay ? new VirtxError("cancelled", "another operation goes first") : error;
+      throw hasGivenWay ? new VirtxError("cancelled", "another operation has priority") : error;
     }
   }
 
@@ -278,5 +278,5 @@ async function requireSnapshot(vm: LayeredVm, name: string): Promise<void> {
 function find(tree: trees.SnapshotTree, name: string): trees.SnapshotRecord {
   const found = trees.named(tree).find((one) => one.name === name);
   if (found !== undefined) return found;
-  throw new VirtxError("no_such_snapshot", `it has no snapshot "${name}"; virtx snapshot list shows them`);
+  throw new VirtxError("no_such_snapshot", `it has no snapshot "${name}"; see virtx snapshot list`);
 }

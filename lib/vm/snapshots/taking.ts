@@ -118,7 +118,7 @@ async function switchGuest(
     return await whileStill(o, uuid, volumes.length, takeVolumes, control);
   }
   const xml = await hypervisor.definition(uuid);
-  const labelled = await readyToOpen(o, { uuid, xml }, "Cannot go on");
+  const labelled = await readyToOpen(o, { uuid, xml }, "Cannot continue");
 
   const take = async (file?: string) => {
     await hypervisor.snapshots.take(uuid, switchXml(live, labelled, disks, file), { hasMemory: !!file });
@@ -138,7 +138,7 @@ async function chosenDisks(
 ): Promise<readonly string[]> {
   const refuse = (why: string) => new VirtxError("conflict", why);
   if (trees.named(tree).some((one) => one.name === name)) {
-    throw new VirtxError("duplicate", `it has a snapshot "${name}" already`);
+    throw new VirtxError("duplicate", `it already has a snapshot "${name}"`);
   }
   if (kept.snapshots > 0) {
     throw refuse("libvirt has snapshots of it; delete them first (virsh snapshot-delete)");
@@ -152,12 +152,12 @@ async function chosenDisks(
       throw refuse(`disk "${path}" ${hostFileProblem(path)}; or leave it out (--exclude)`);
     }
     const problem = !supports(path, "snapshot")
-      ? `is no file below ${IMAGES_ROOT}`
+      ? `is not a file below ${IMAGES_ROOT}`
       : plainImageProblem(xml, path) ??
         (used.includes(path) ? plainImageProblem(live ?? xml, path) : undefined);
     if (problem !== undefined) throw refuse(`disk "${path}" ${problem}; leave it out (--exclude)`);
   }
-  if (disks.length === 0) throw refuse("that would have no disk");
+  if (disks.length === 0) throw refuse("the snapshot would have no disk");
   const depth = Math.max(...disks.map((disk) => trees.chainOf(tree, trees.topOf(tree, disk)).length - 1));
   if (Math.max(depth, trees.named(tree).length) >= SNAPSHOTS_MAX) {
     throw refuse(`a VM has at most ${SNAPSHOTS_MAX} snapshots; delete one first`);

@@ -50,7 +50,9 @@ export class WorkflowRun {
 
   /** Ends the workflow if it only waits for the guest. Returns whether it does. */
   giveWay(): boolean {
-    this.#waiting?.abort(new VirtxError("cancelled", `${this.#cannot}: a later request has taken its place`));
+    this.#waiting?.abort(
+      new VirtxError("cancelled", `${this.#cannot}: it was superseded by a later request`),
+    );
     return this.#waiting !== undefined;
   }
 
@@ -269,7 +271,7 @@ export class WorkflowRun {
   #requireSameGuest(): void {
     const guest = this.#guest;
     if (typeof guest !== "number" || guest === this.#state.stopped?.guest) return;
-    throw new VirtxError("conflict", `${this.#cannot}: somebody else has started it again meanwhile`);
+    throw new VirtxError("conflict", `${this.#cannot}: someone else has started it again meanwhile`);
   }
 
   #calledOff(): VirtxError {

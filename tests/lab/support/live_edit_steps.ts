@@ -95,7 +95,7 @@ export async function editGuest(step: ReturnType<typeof dependentSteps>, guest: 
     const { stderr } = await cli.sh(`virtx vm update web1 ${flags} --dry-run`);
     assert.match(
       stderr,
-      /^now: change the description\nnow: .*custom fields\nat the next start: change the model of the CPUs/m,
+      /^now: change the description\nnow: .*custom fields\nat the next start: change the CPU model/m,
     );
     assert.equal(
       (await cli.sh(`virtx vm update web1 ${flags} --apply now-or-refuse`)).code,
@@ -107,7 +107,7 @@ export async function editGuest(step: ReturnType<typeof dependentSteps>, guest: 
       /changed; at its next start: change the model/,
     );
     assert.match(await liveXml(), /our shop/);
-    assert.deepEqual(await guest.pending(), ["change the model of the CPUs"]);
+    assert.deepEqual(await guest.pending(), ["change the CPU model"]);
     assert.match(await cli.must("virtx vm list --custom-name tier -o name"), /web1/);
     await update("--cpu-model maximum");
     assert.deepEqual(await guest.pending(), []);

@@ -79,7 +79,7 @@ export const VOLUME_STEPS: Readonly<Record<string, (hosts: KernelHosts) => Promi
   async "only an empty LUN becomes a pool"({ one, two }) {
     const add = `storage add ${POOL_LUN.name} --name san`;
     await one.guest.must(`mkswap ${LUN_PATH}`);
-    await one.refuses(add, /it has to be empty.*swap signature/);
+    await one.refuses(add, /it must be empty.*swap signature/);
     await one.guest.must(`wipefs --all ${LUN_PATH}`);
     await one.dryRun(`POST /storage/${lunId(POOL_LUN.name)}/pool`, { name: "san" });
     assert.doesNotMatch(await one.virtx("storage list"), /virtxd\.san/);
@@ -94,7 +94,7 @@ export const VOLUME_STEPS: Readonly<Record<string, (hosts: KernelHosts) => Promi
       /belongs to pool san/,
     );
     await two.refuses(`storage wipe ${POOL_LUN.name} --partitioned --yes`, /it is the pool/);
-    await one.refuses(`storage add ${POOL_LUN.name} --name other`, /it is pool san already/);
+    await one.refuses(`storage add ${POOL_LUN.name} --name other`, /it is already pool san/);
   },
 
   async "a new volume is all zeros, and active nowhere"({ one, two, directory }) {
@@ -240,7 +240,7 @@ export const VOLUME_STEPS: Readonly<Record<string, (hosts: KernelHosts) => Promi
     await one.virtx("vm delete a --storage --yes");
     await two.virtx("vm delete b --yes");
     const onKept = create("b", 3, one).replace("pool=san", "path=/dev/virtxd.san/b.disk0");
-    await one.refuses(onKept, /it exists already/);
+    await one.refuses(onKept, /it already exists/);
     await one.virtx(create("b", 3, one));
     assert.equal(await volumes(one), "b.disk0,b.disk1,web.disk0");
     await one.virtx("vm delete b --storage --yes");

@@ -79,7 +79,7 @@ export function testImportParsers(runs: Runs): void {
       const parts = vma("", { a }), whole = Buffer.concat(parts);
       assert.ok(a.equals(await extracted(whole, a.length)));
       for (const short of [whole.subarray(0, cut % whole.length), Buffer.concat(parts.slice(0, -1))]) {
-        await assert.rejects(extracted(short, a.length), /truncated|no Proxmox/);
+        await assert.rejects(extracted(short, a.length), /truncated|not a Proxmox/);
       }
     });
     await fc.assert(property, runs);

@@ -61,7 +61,7 @@ Deno.test("a cancelled batch finishes the VM in progress, and begins no other", 
   await until("the first start", () => operations.list({ vm: items[0]?.uuid, limit: 1 })[0], 30_000, 10);
   const cancelling = operations.cancel(id);
   gate.resolve();
-  assert.match((await cancelling).error?.message ?? "", /1 of 2 VMs had their turn/);
+  assert.match((await cancelling).error?.message ?? "", /1 of 2 VMs were processed/);
   assert.deepEqual(running(), ["a"]);
 });
 

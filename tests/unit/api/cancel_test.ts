@@ -62,13 +62,13 @@ Deno.test("cancelling an operation that cannot be cancelled is refused, with the
     return [response.status, (await response.json()).detail];
   };
   const done = await fixture.call("POST", "/vms", CREATE);
-  assert.match((await cancel(operationOf(done))).join(" "), /^422 .*has ended already \(completed\)/);
+  assert.match((await cancel(operationOf(done))).join(" "), /^422 .*has already finished \(completed\)/);
   const { promise, resolve } = Promise.withResolvers<void>();
   fixture.vms.gate = promise;
   const boot = await fixture.call("POST", `/vms/${await done.json()}/runstate/boot`, null, ASYNC);
   assert.match((await cancel(operationOf(boot))).join(" "), /^422 .*VmBoot cannot be cancelled/);
   resolve();
-  assert.match((await cancel(newIdOfHost(HERE))).join(" "), /^404 .*no host knows it/);
+  assert.match((await cancel(newIdOfHost(HERE))).join(" "), /^404 .*it does not exist/);
 });
 
 Deno.test("any host cancels an operation of any host", async () => {

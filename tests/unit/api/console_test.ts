@@ -130,7 +130,7 @@ for (
     const first = await scene.open(by);
     const error = await refusal(scene.open(by));
     assert.equal(error.kind, "conflict");
-    assert.match(error.message, /another user has it/);
+    assert.match(error.message, /another user is connected/);
     const second = await scene.open(by, { force: true });
     assert.equal(await first.read(), undefined);
     assert.deepEqual(await first.ended, {
@@ -395,6 +395,6 @@ Deno.test("a defect while input is passed on ends the console, and its user is t
   scene.consoles.of(scene.vm).gate = awaitedLater(Promise.reject(new TypeError("it is undefined")));
   await line.write(bytes("hello"));
   assert.equal(await line.read(), undefined);
-  assert.deepEqual(await line.ended, { code: 1011, reason: "virtxd failed; its log has the details" });
+  assert.deepEqual(await line.ended, { code: 1011, reason: "internal error; see the virtxd log" });
   assert.ok(scene.consoles.of(scene.vm).closed);
 });

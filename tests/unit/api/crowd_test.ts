@@ -47,7 +47,7 @@ Deno.test("the requests that wait are counted for each token, wherever they come
   } as Exchange);
   const { promise: never } = Promise.withResolvers<Response>();
   for (let i = 0; i < 512; i++) awaitedLater(open.hold(exchange("ci", `192.0.2.${i % 200}`), () => never));
-  assert.throws(() => open.requireRoom(exchange("ci", "192.0.2.201")), /wait for their answers already/);
+  assert.throws(() => open.requireRoom(exchange("ci", "192.0.2.201")), /are already pending/);
   open.requireRoom(exchange("web", "192.0.2.1"));
 });
 

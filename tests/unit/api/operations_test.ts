@@ -181,17 +181,17 @@ Deno.test("a host that is alone refuses requests for unknown hosts with 404, for
   const create = () => call("POST", "/vms", { vmdef: SMALL_VMDEF, host: OTHER_HOST });
   assert.match(
     await detail(await create(), 404),
-    /^Cannot create a VM: there is no such host \(0.*2000\); GET \/hosts has all$/,
+    /^Cannot create a VM: there is no such host \(0.*2000\)$/,
   );
   inventory.putHost(hostEntry({ uuid: OTHER_HOST, cstate: 3 }));
   assert.match(
     await detail(await create()),
-    /host "virt1" is not active but failed; Serf and virtxd have to run there$/,
+    /host "virt1" is not active but failed; start Serf and virtxd there$/,
   );
   inventory.putVm(vmInfo({ uuid: numberedUuid(7), host: OTHER_HOST }));
   assert.match(
     await detail(await call("DELETE", `/vms/${numberedUuid(7)}`)),
-    /is not active but failed; Serf and virtxd have to run there$/,
+    /is not active but failed; start Serf and virtxd there$/,
   );
 });
 
@@ -210,7 +210,7 @@ Deno.test("a host that the caller names and nobody knows is not found, by every 
     const response = await a.send(method, path, body);
     const { code, detail } = await response.json();
     assert.deepEqual([response.status, code], [404, "no_such_host"], path);
-    assert.equal(detail, `Cannot ${purpose}: there is no such host (${host}); GET /hosts has all`);
+    assert.equal(detail, `Cannot ${purpose}: there is no such host (${host})`);
   }
   cluster.unsure = "virtxd on this host has not joined the cluster yet";
   for (const [method, path, body] of requests) {

@@ -69,7 +69,7 @@ Deno.test("a user with a token logs in, and then uses the cluster over the netwo
   assert.equal((await virtx(`vm list -o name --server localhost:${server.split(":")[1]}`)).stdout, "test\n");
   assert.equal((await virtx("vm pause test")).stdout, "test: paused\n");
   assert.match((await virtx("operation list")).stdout, / ci +-\n/);
-  assert.match((await virtx("token list")).stderr, /needs the role admin, and "ci" has the role operator/);
+  assert.match((await virtx("token list")).stderr, /needs the admin role, and "ci" has the role operator/);
   const events = await whileRepeating(virtx("event tail --type vm --count 1 --timeout 60s"), async () => {
     await virtx("vm resume test");
     await virtx("vm pause test");

@@ -95,7 +95,7 @@ Deno.test("a host that is away, or an agent that does not answer, keeps the old 
   pair.obstacle = "virt3 would miss the new one";
   assert.equal(await pair.keys().replaceIfDue(), false);
   assert.deepEqual(await pair.known(), [pair.key]);
-  assert.match(pair.health.conditions[0]?.reason ?? "", /still know the key of Serf: .*virt3 would miss/);
+  assert.match(pair.health.conditions[0]?.reason ?? "", /still know the Serf key: .*virt3 would miss/);
   pair.obstacle = undefined;
   pair.two.pause();
   assert.equal(await pair.keys().replaceIfDue(), false);

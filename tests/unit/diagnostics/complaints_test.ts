@@ -46,7 +46,7 @@ Deno.test("the number of complaints is bounded when each has a new sender", asyn
     complaints.note({ ...NONSENSE, from: `invented${number}` }, "x".repeat(100_000));
   }
   assert.ok(health.conditions.length <= 51 && lines.length <= 51);
-  assert.match(health.conditions.at(-1)?.reason ?? "", /^somebody else sends nonsense \(9950 /);
+  assert.match(health.conditions.at(-1)?.reason ?? "", /^someone else sends nonsense \(9950 /);
   assert.ok(lines.every(({ fields }) => String(fields["reason"]).length <= 300));
   await time.pass(180_000);
   assert.deepEqual(health.conditions, []);

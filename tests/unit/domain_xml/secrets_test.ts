@@ -21,7 +21,10 @@ Deno.test("the password of each screen is replaced by one that has expired", () 
   assert.deepEqual(lockedScreens(withheld), ["vnc", "spice"]);
   assert.deepEqual(lockedScreens(xml), []);
   assert.equal(withholdSecrets(withheld), withheld);
-  assert.match(lockedScreensWarning("u", withheld) ?? "", /VNC console.*lets nobody in until virsh edit u/);
+  assert.match(
+    lockedScreensWarning("u", withheld) ?? "",
+    /VNC console.*rejects all logins until virsh edit u/,
+  );
   assert.equal(lockedScreensWarning("u", xml), undefined);
 });
 

@@ -18,7 +18,7 @@ function fixture(failed: (uuid: string) => Promise<readonly DiskError[]>) {
 Deno.test("guests that were paused by an I/O error are told of until they go on", async () => {
   const { errors, lines, reasons } = fixture(() => Promise.resolve([]));
   for (let times = 0; times < 2; times++) errors.note("1", "web", true);
-  assert.deepEqual(reasons(), ['VM "web" paused by an I/O error: see to the storage']);
+  assert.deepEqual(reasons(), ['VM "web" paused by an I/O error: check the storage']);
   assert.deepEqual([...errors.pauses.keys()], ["1"]);
   for (let vm = 2; vm <= 7; vm++) errors.note(String(vm), `vm${vm}`, true);
   assert.match(reasons().join(), /^VMs "web", "vm2", "vm3", "vm4", "vm5" and 2 more paused by/);

@@ -216,7 +216,7 @@ Deno.test("there are no more consoles than can be served; one that is closed mak
   );
   const refused = await refusal(hypervisor.console(uuid, { force: false }));
   assert.equal(refused.kind, "unavailable");
-  assert.match(refused.message, /64 consoles are open on this host already$/);
+  assert.match(refused.message, /64 consoles are already open on this host$/);
   await others[0]?.[Symbol.asyncDispose]();
   await using _room = await hypervisor.console(uuid, { force: false });
 });

@@ -234,7 +234,7 @@ Deno.test("beyond a dozen, a guest whose QEMU stands still is not waited for, so
       assert.equal(error.kind, "unavailable");
       assert.match(
         error.message,
-        /: its QEMU stands still, and libvirt cannot wait for another one: it does not answer about .*others/,
+        /: its QEMU is unresponsive, and libvirt cannot wait for another one: it does not answer about .*others/,
       );
     }
   }

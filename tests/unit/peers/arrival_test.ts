@@ -64,7 +64,7 @@ Deno.test("a change that arrives after its time is not carried out, and its send
   const late = await a.send("DELETE", `/vms/${vm}/runstate/boot`, { force: 2 });
   assert.equal(late.status, 503);
   assert.equal(late.headers.get("retry-after"), "1");
-  assert.match((await late.json()).detail, /on its way for more than 10 s, and nothing was done/);
+  assert.match((await late.json()).detail, /delayed by more than 10 s, and nothing was done/);
   assert.equal(b.inventory.vm(vm)?.runstate, Runstate.running);
   assert.equal((await a.send("GET", `/vms/${vm}`)).status, 200, "a read may be late");
   heldMs = 0;

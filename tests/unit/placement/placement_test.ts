@@ -32,6 +32,11 @@ Deno.test("a busy processor counts like full memory", () => {
   assert.deepEqual(placement.rank(vm("x")).map(({ host, load }) => [host, load]), [["b", 0.625], ["a", 0.9]]);
 });
 
+Deno.test("an overcommitted host says by how much", () => {
+  const [verdict] = new Placement([host("a", 8_000, 8_000 + 20 * 1024)]).rank(vm("x"));
+  assert.equal(verdict?.obstacles[0]?.message, "its memory is overcommitted by 20 GiB");
+});
+
 Deno.test("a host that does not fit has all its reasons", () => {
   const lacking = { arch: "aarch64", networks: ["br1"], lacksStorage: ['pool "fast"'], tags: ["hdd"] };
   const placement = new Placement([host("a", 1_500, 600, lacking), host("b", 8_000, 0, { tags: ["ssd"] })]);
@@ -39,7 +44,7 @@ Deno.test("a host that does not fit has all its reasons", () => {
   const [first, second] = placement.rank(vm("x", 1_000, { hostTags: ["ssd"] }, needs));
   assert.deepEqual(first?.obstacles, []);
   assert.deepEqual(second?.obstacles.map(({ message }) => message), [
-    "1000 MiB are needed and 900 MiB available",
+    "not enough memory: 1000 MiB needed, 900 MiB available",
     "it is aarch64, not x86_64",
     'it has no bridge "br0"',
     'it does not reach pool "fast"',

@@ -26,7 +26,7 @@ Deno.test("free memory in all does not make a cluster N+1 if no single host has 
   const { fits, lost, homeless, cases, failing } = plan(HOSTS, VMS, { loseany: 1 });
   assert.deepEqual([fits, lost, cases, failing], [false, ["a"], 3, 1]);
   assert.deepEqual(homeless.map(({ name, reason }) => [name, reason]), [
-    ["big", "b, c: 6000 MiB are needed and 5000 MiB available"],
+    ["big", "b, c: not enough memory: 6000 MiB needed, 5000 MiB available"],
   ]);
   assert.ok(plan(HOSTS, VMS, { lose: ["b"] }).fits);
   assert.ok(plan(HOSTS, VMS.map((one) => ({ ...one, isOff: one.name === "big" })), { loseany: 1 }).fits);
@@ -67,7 +67,7 @@ Deno.test("a rule with a malformed value is refused, and other custom fields are
   assert.match(ruleProblem({ name: "virtx.spread", value: "a b" }) ?? "", /^must be names/);
   assert.match(
     ruleProblem({ name: "virtx.drain", value: "restart,reboot" }) ?? "",
-    /^must be some of postcopy/,
+    /^must be one or more of postcopy/,
   );
   assert.equal(ruleProblem({ name: "virtx.drain", value: "restart, postcopy" }), undefined);
   assert.equal(ruleProblem({ name: "spread", value: "a b" }), undefined);

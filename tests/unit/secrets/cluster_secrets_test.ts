@@ -223,7 +223,7 @@ Deno.test("a key that cannot be used, and a format of a later version, change no
   await using cluster = await secretHosts();
   await using one = await cluster.open(1, true);
   await one.set("san", PASSWORD);
-  await assert.rejects(one.secrets.writer.addReader(numberedUuid(2), "A".repeat(43)), /no X25519 key/);
+  await assert.rejects(one.secrets.writer.addReader(numberedUuid(2), "A".repeat(43)), /not an X25519 key/);
   assert.equal(await one.password(), PASSWORD);
   await one.access.list.change("", (list) => ({ ...list, secrets: { format: 2 } }));
   await assert.rejects(one.set("san", "x"), /a later version of virtxd/);

@@ -385,7 +385,7 @@ Deno.test("a restore that finds one path taken, or whose VM cannot be defined, c
   await assert.rejects(storage.trash.restore(ID), {
     kind: "conflict",
     message:
-      `Cannot restore ${ID} of the trash: "${DATA}" exists; move it away first, or give the VM another name and free paths: virtx trash restore ${ID} --name NAME`,
+      `Cannot restore trash entry ${ID}: "${DATA}" exists; move it away first, or give the VM another name and free paths: virtx trash restore ${ID} --name NAME`,
   });
   assert.deepEqual(await shared.names(), ["web/", "web/deep/", "web/deep/data.raw"]);
   await Deno.remove(shared.at("/vms/ds/web"), { recursive: true });
@@ -495,7 +495,7 @@ Deno.test("unreadable entries of the trash are shown and left alone, and lead to
     await assert.rejects(storage.trash.restore(ID), { kind: "conflict" }, JSON.stringify(text));
     assert.equal(await content(shared, `${entry}/0`), `${entry}/0 kept`);
   }
-  await assert.rejects(storage.trash.empty(ID), { kind: "conflict", message: /with force/ });
+  await assert.rejects(storage.trash.empty(ID), { kind: "conflict", message: /use --force/ });
   await storage.trash.empty(ID, { force: true });
   assert.deepEqual(await storage.trash.list(), []);
   assert.deepEqual(await shared.names(), ["web/", "web/kept.raw"]);

@@ -30,7 +30,7 @@ Deno.test("a lost host's VM is registered with all that other tools gave it, if 
   here.credentials.revoke(new Map([[THERE, Date.now() + 60_000]]));
   await assert.rejects(host.vms.register(VM), {
     kind: "conflict",
-    message: /has what guests are not given: .* virsh define \/\S+\.xml on host/,
+    message: /uses host resources that guests may not access: .* virsh define \/\S+\.xml on host/,
   });
   here.credentials.revoke(new Map());
   assert.equal(await host.vms.register(VM), "defined");

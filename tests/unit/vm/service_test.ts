@@ -448,13 +448,13 @@ Deno.test("boot, pause, resume and power off move the run state, are recorded, a
   const uuid = await vms.create({ vmdef: WEB, ...HERE });
   const runstate = () => host.host.inventory.vm(uuid)?.runstate;
   const refusals: [() => Promise<unknown>, RegExp][] = [
-    [() => vms.pause(uuid), /Cannot pause VM "web": it is poweroff, not running; start it first/],
-    [() => vms.resume(uuid), /Cannot resume VM "web": it is poweroff, not paused/],
+    [() => vms.pause(uuid), /Cannot pause VM "web": it is stopped; start it first/],
+    [() => vms.resume(uuid), /Cannot resume VM "web": it is stopped, not paused/],
     [
       () => vms.shutdown(uuid, { force: 0 }),
-      /Cannot stop VM "web": it is poweroff, not running$/m,
+      /VM "web" is already stopped$/m,
     ],
-    [() => vms.shutdown(uuid, { force: 2 }), /Cannot kill VM "web": it is poweroff/],
+    [() => vms.shutdown(uuid, { force: 2 }), /VM "web" is already stopped/],
   ];
   for (const [act, message] of refusals) await assert.rejects(act(), failsWith("conflict", message));
 
@@ -462,7 +462,7 @@ Deno.test("boot, pause, resume and power off move the run state, are recorded, a
   assert.equal(runstate(), Runstate.running);
   await assert.rejects(
     vms.boot(uuid, { cloud_init: [] }),
-    failsWith("conflict", /Cannot start VM "web": it is running, not poweroff or crashed; stop it first/),
+    failsWith("conflict", /VM "web" is already running/),
   );
   await assert.rejects(vms.delete(uuid, { deletestorage: true }), failsWith("conflict", /it is running/));
   await assert.rejects(
@@ -706,7 +706,7 @@ for (const op of ["create", "update", "delete"] as const) {
       armed = true;
       const error = await changes[op]().then(() => assert.fail("it did not fail"), (error) => error);
       assert.equal(error instanceof UnsettledChange, false);
-      failsWith("storage", new RegExp(`^The ${op} of VM "(web|other)" was not begun: .*no space$`))(error);
+      failsWith("storage", new RegExp(`^The ${op} of VM "(web|other)" was not started: .*no space$`))(error);
       await vms.recover();
       assert.deepEqual(await host.state(), before);
     });

@@ -194,7 +194,7 @@ function existing(settings: OidcSettings | undefined): OidcSettings {
   if (settings) return settings;
   throw new VirtxError(
     "not_found",
-    "The cluster has no OpenID Connect identity provider; virtx oidc set names one",
+    "The cluster has no OpenID Connect identity provider; configure one with virtx oidc set",
   );
 }
 

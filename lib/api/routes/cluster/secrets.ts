@@ -46,8 +46,8 @@ export function addSecretOperations(
     if (o.secrets) return o.secrets;
     throw new VirtxError(
       "unimplemented",
-      `Cannot ${what}: this cluster is not secured, so it cannot keep secrets; ` +
-        "virtx cluster secure secures it, or virtxd init on a single host",
+      `Cannot ${what}: this cluster is not secured, so it cannot store secrets; run virtx cluster ` +
+        "secure, or virtxd init on a single host",
     );
   };
 

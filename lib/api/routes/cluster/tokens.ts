@@ -52,7 +52,7 @@ export function requireSecured<T>(access: T | undefined, what: string): T {
   if (access) return access;
   throw new VirtxError(
     "unimplemented",
-    `Cannot ${what}: this cluster is not secured, and asks nobody for a token; virtxd init secures it`,
+    `Cannot ${what}: this cluster is not secured, so it uses no tokens; run virtxd init`,
   );
 }
 
@@ -163,7 +163,7 @@ function certificateIn(pem: string, now: number): ClientCertificate {
   try {
     const certificate = readClientCertificate(pem);
     if (now < certificate.validUntil) return certificate;
-    message = `must be valid, but has expired on ${dayOf(certificate.validUntil)}`;
+    message = `must be valid, but expired on ${dayOf(certificate.validUntil)}`;
   } catch (error) {
     if (!isInvalid(error)) throw error;
     message = errorMessage(error);

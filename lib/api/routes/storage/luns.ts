@@ -31,7 +31,7 @@ export function addLunOperations(
   const failures = ["not_found", "conflict", "storage", "unavailable"] as const;
   const known = (host: string) => {
     if (inventory.host(host) !== undefined) return host;
-    throw new VirtxError("no_such_host", `Cannot name the host of a LUN: host ${host} is not known`);
+    throw new VirtxError("no_such_host", `Cannot assign the LUN: host ${host} is not known`);
   };
   const fence = async (id: string, isOn: boolean, exchange: Exchange, mode?: Mode) => {
     const lun = await find(o, exchange, id, "fence");
@@ -132,7 +132,7 @@ async function find(o: PoolLookup, asker: Asker, id: string, verb: string): Prom
   if (pool !== undefined) {
     throw new VirtxError("disk_in_use", `Cannot ${verb} LUN ${pool.source}: it is the pool ${pool.path}`);
   }
-  const why = "no host that answers has it; virtx storage list shows the LUNs";
+  const why = "no host that answers has it; see virtx storage list";
   throw new VirtxError("no_such_pool", `Cannot ${verb} LUN ${id}: ${why}`);
 }
 

@@ -42,7 +42,7 @@ export function addTrashOperations(endpoints: Endpoints, trash: TrashUseCases): 
     method: "post",
     path: "/trash/{uuid}/restore",
     tag: "Trash",
-    summary: "Restore an entry of the trash",
+    summary: "Restore a trash entry",
     description:
       "All files return to their paths. If one of the paths is in use, nothing changes. A deleted VM is" +
       " defined again, with its UEFI variables and TPM state, unless it exists elsewhere. No existing VM " +
@@ -91,7 +91,7 @@ export function addTrashOperations(endpoints: Endpoints, trash: TrashUseCases): 
     method: "delete",
     path: "/trash/{uuid}",
     tag: "Trash",
-    summary: "Delete an entry of the trash",
+    summary: "Delete a trash entry",
     query: TrashEmptyQuery,
     answers: { 204: { description: "The entry is removed" } },
     failures: ["not_found", "conflict", "storage", "unavailable", "timeout"],

@@ -21,7 +21,7 @@ const AdditionSchema = z.strictObject({
 }).openapi("VolumePoolAddition");
 
 const VolumeQuery = z.strictObject({
-  name: z.string().regex(/^[\w.+-]{1,127}$/, "must be the name of a volume, as StorageGet shows it")
+  name: z.string().regex(/^[\w.+-]{1,127}$/, "must be the name of a volume, as listed for its pool")
     .openapi({ description: "The name of the volume" }),
 });
 
@@ -82,7 +82,7 @@ async function addLun(
   const list = await collect(o, exchange, undefined, { withPooledLuns: true });
   const lun = list.luns.find(({ uuid }) => uuid === id);
   if (lun === undefined) {
-    const why = "no host that answers has it; virtx storage list shows the LUNs";
+    const why = "no host that answers has it; see virtx storage list";
     throw new VirtxError("no_such_pool", `Cannot add LUN ${id}: ${why}`);
   }
   const hosts = verdicts(o, lun, list, name);
@@ -123,7 +123,7 @@ function verdicts({ inventory }: PoolLookup, lun: PoolJson, list: PoolListJson, 
   const what = `Cannot add LUN ${lun.source} as pool ${pool}`;
   const known = list.lvm.find(({ source }) => source === lun.source);
   if (known !== undefined && known.path !== volumePoolPath(pool)) {
-    throw new VirtxError("conflict", `${what}: it is pool ${volumeAt(known.path).pool} already`);
+    throw new VirtxError("conflict", `${what}: it is already pool ${volumeAt(known.path).pool}`);
   }
   if (lun.fence) throw new VirtxError("conflict", `${what}: all hosts have to write to it, but it is fenced`);
   const problemOn = (host: string) => {

@@ -138,7 +138,7 @@ async function runBatch(
     }
   });
   if (!ended.aborted) return { items: outcomes };
-  const rest = `${begun} of ${items.length} VMs had their turn, and the others stay as they are`;
+  const rest = `${begun} of ${items.length} VMs were processed, and the others are unchanged`;
   throw stopping.aborted
     ? new VirtxError("interrupted", `virtxd stopped during the batch: ${rest}`)
     : new VirtxError("cancelled", `The batch was cancelled: ${rest}`);

@@ -29,7 +29,7 @@ const GuestInfoSchema = z.object({
   hostname: text("Empty if unknown, like os and kernel"),
   os: text("The name of its operating system"),
   kernel: text("The release of its kernel"),
-  users: z.array(text("Somebody who is logged in")),
+  users: z.array(text("Someone who is logged in")),
   filesystems: z.array(
     z.object({
       mountpoint: text("Where it is mounted"),

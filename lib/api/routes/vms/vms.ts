@@ -419,7 +419,9 @@ function checkDelete(
 
 function checkImport({ vm, xml, newids }: z.output<typeof VmImportOptionsSchema>): readonly FieldIssue[] {
   const issues: FieldIssue[] = [];
-  if ((vm === "") === (xml === "")) issues.push({ field: "vm", message: "one of vm and xml is to be given" });
+  if ((vm === "") === (xml === "")) {
+    issues.push({ field: "vm", message: "exactly one of vm and xml is required" });
+  }
   if (vm !== "" && !UUID_OR_NOTHING.test(vm)) issues.push({ field: "vm", message: "must be a UUID" });
   if (xml.length > XML_MAX) issues.push({ field: "xml", message: `must have at most ${XML_MAX} characters` });
   if (newids && vm !== "") issues.push({ field: "newids", message: "is for definitions in xml" });

@@ -47,9 +47,8 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
   const gone = goneHosts(found.lists);
   for (const name of gone) {
     err.line(
-      `host ${sanitize(name)} is gone: Serf does not know it any more; virtx host remove ${
-        sanitize(name)
-      } if it will not come back`,
+      `host ${sanitize(name)} is gone: Serf no longer knows it; virtx host remove ${sanitize(name)} if ` +
+        "it will not come back",
     );
   }
   if (found.differences.length > 0 || !isForPeople(options.format)) {

@@ -15,7 +15,7 @@ export async function run(context: Context): Promise<ExitCode> {
   ]);
   const { format, quiet } = context.options;
   if (objection && !quiet) {
-    context.err.line(`The host that answers cannot use leases: ${sanitize(objection)}.`);
+    context.err.line(`The queried host cannot use leases: ${sanitize(objection)}.`);
   }
   if (items.length === 0 && isForPeople(format) && !quiet) context.err.line("No leases.");
   else await context.printer.list(leaseListView(directory), leasesByVm(items, directory));

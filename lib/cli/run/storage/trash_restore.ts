@@ -54,8 +54,8 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
 function isUndone(context: Context, input: Input, entry: Entry): boolean {
   if (entry.definition || input.flag("files-only")) return false;
   if (entry.kind === undefined && input.flag("yes")) {
-    const why = "the host that answers is not upgraded; ask another (--server), or use --files-only";
-    throw new VirtxError("conflict", `Cannot undo ${entry.id} of the trash: ${why}`);
+    const why = "the queried host is not upgraded; ask another (--server), or use --files-only";
+    throw new VirtxError("conflict", `Cannot undo trash entry ${entry.id}: ${why}`);
   }
   if (!canUndo(entry)) return false;
   if (input.flag("yes") || input.flag("dry-run") || canAsk(context) || entry.files.length === 0) return true;

@@ -29,7 +29,7 @@ async function fromTemplate(context: Context, input: Input): Promise<Vmdef | und
   }
   throw new VirtxError(
     "no_such_image",
-    `There is no template ${JSON.stringify(template)}; virtx image list shows them`,
+    `There is no template ${JSON.stringify(template)}; see virtx image list`,
   );
 }
 

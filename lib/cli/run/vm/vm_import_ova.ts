@@ -17,7 +17,7 @@ import { sanitize } from "../../output/sanitize.ts";
 /** `vm import-ova`. */
 export async function run(context: Context, input: Input): Promise<ExitCode> {
   if (input.flag("keep-ids") && input.flag("new-ids")) {
-    throw new VirtxError("invalid", "Give either --keep-ids or --new-ids");
+    throw new VirtxError("invalid", "Use either --keep-ids or --new-ids");
   }
   // A mistyped host or file must not cost a whole upload.
   const host = input.string("host"), flags = await definitionFlags(input, context);

@@ -17,7 +17,7 @@ export function chooseBackup(backups: readonly Backup[], vm: BackedUpVm, name: s
     const backup = owner.backups.findLast(isMeant);
     return backup ? `\n${earlierVmText(owner, backup)}` : [];
   });
-  const hint = others.length > 0 ? `.${others.join("")}` : "; virtx backup list shows all";
+  const hint = others.length > 0 ? `.${others.join("")}` : "; see virtx backup list";
   throw new VirtxError("no_such_backup", `VM "${vm.name}" has ${which}${hint}`);
 }
 

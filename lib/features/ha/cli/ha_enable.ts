@@ -42,7 +42,7 @@ function numberOf(input: Input, flag: string): number | undefined {
 function acceptsNoWatchdog(input: Input): boolean | undefined {
   const [accepts, requires] = [input.flag("accept-no-watchdog"), input.flag("require-watchdog")];
   if (accepts && requires) {
-    throw new VirtxError("invalid", "Give --accept-no-watchdog or --require-watchdog, not both");
+    throw new VirtxError("invalid", "Use --accept-no-watchdog or --require-watchdog, not both");
   }
   return accepts || requires ? accepts : undefined;
 }

@@ -107,9 +107,9 @@ export function addHaOperations(endpoints: Endpoints, ha: HaUseCases): void {
     tag,
     summary: "Evict the VMs of an isolated host",
     description:
-      "The host that answers asks it through the shared storage to shut down the guests that have high " +
-      "availability and fit elsewhere. Other hosts then start them. A request that the host has not accepted " +
-      "within a minute is withdrawn.",
+      "The queried host asks it through the shared storage to shut down the guests that have high " +
+      "availability and fit elsewhere. Other hosts then start them. A request that the host has not " +
+      "accepted within a minute is withdrawn.",
     body: { schema: HaEvictOptionsSchema, optional: true, example: { seconds: 60 } },
     answers: { 200: { description: "The requests are written", schema: HaEvictionSchema } },
     failures,

@@ -41,7 +41,7 @@ export const HaPolicyChangeSchema = z.strictObject(POLICY).partial().openapi("Ha
 const STATE = {
   uuid: Uuid,
   name: text("Its name"),
-  since: timestamp("When the host that answers first saw this state"),
+  since: timestamp("When the queried host first saw this state"),
   why: text("The reason. Empty if all is healthy"),
   next: text("What happens next. Empty if nothing does"),
   nextin: int32("In how many seconds that happens, if it is known").optional(),
@@ -73,7 +73,7 @@ export const HaFreezeSchema = z.object({
 
 export const HaStatusSchema = z.object({
   freeze: HaFreezeSchema.optional(),
-  objection: text("Why the host that answers cannot judge the others, and restarts nothing").optional(),
+  objection: text("Why the queried host cannot judge the others, and restarts nothing").optional(),
   deadafter: int32("How many seconds after the last renewal of its leases a host is dead").optional(),
   hosts: z.array(HaHostSchema).openapi({ description: "By name. Empty while no VM has high availability" }),
   vms: z.array(HaVmSchema).openapi({ description: "By name" }),

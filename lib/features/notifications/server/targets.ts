@@ -84,7 +84,7 @@ export class Targets {
     // The object comes first: a crash then leaves a target that fails visibly, not an invisible secret.
     await objects.change(name, (now) => {
       if (now === undefined || now.id === id) return target;
-      throw new VirtxError("duplicate", `Notification target "${name}" exists already; delete it first`);
+      throw new VirtxError("duplicate", `Notification target "${name}" already exists; delete it first`);
     }, mode);
     if (mode.isDryRun) return undefined;
     await store(mode).catch(async (error) => {

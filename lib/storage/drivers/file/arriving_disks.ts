@@ -78,7 +78,7 @@ export class ArrivingDisks {
           return void found.push(`no local pool is mounted here for disk "${path}"`);
         }
         const exists = (await tree.missing(directory)).length === 0 && await tree.files.lstat(tree.at(name));
-        if (exists && !await this.isUnfinished(path, vm)) found.push(`a file "${path}" exists here already`);
+        if (exists && !await this.isUnfinished(path, vm)) found.push(`a file "${path}" already exists here`);
         const pool = await room.poolOf(path);
         needed.set(pool, (needed.get(pool) ?? 0) + neededMiB);
       });

@@ -99,7 +99,7 @@ export class IscsiDisks implements StorageDriver {
     }
     if (!this.portals.includes(portal)) return portalRefusal(portal);
     if (this.#o.allowed.has(path, () => name)) return undefined;
-    return `no administrator has allowed this LUN to VMs: virtx storage allow ${name}`;
+    return `this LUN is not allowed for VMs: virtx storage allow ${name}`;
   }
 
   /**

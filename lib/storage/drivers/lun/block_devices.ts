@@ -152,7 +152,7 @@ export class BlockDevices implements StorageDriver {
     const how = name === undefined ? "" : `virtx storage allow ${name}, or `;
     throw new VirtxError(
       "conflict",
-      "it has partitions, so it may be in use elsewhere; if a VM is to have them, allow this very device: " +
+      "it has partitions, so it may be in use elsewhere; to use it anyway, allow this exact device: " +
         `${how}--block-devices ${path}`,
     );
   }
@@ -174,7 +174,7 @@ export class BlockDevices implements StorageDriver {
     if (name !== undefined) return name;
     throw new VirtxError(
       "conflict",
-      "it has no WWN, so nobody can tell whether other hosts use it",
+      "it has no WWN, so its use by other hosts cannot be detected",
     );
   }
 

@@ -57,7 +57,7 @@ export class VolumeGroups {
   async require(name: string): Promise<VolumePoolRecord> {
     const pool = isPoolName(name) ? await this.#o.records.find(name) : undefined;
     if (pool === undefined) {
-      throw new VirtxError("no_such_pool", `there is no pool ${name}; virtx storage list shows the pools`);
+      throw new VirtxError("no_such_pool", `there is no pool ${name}; see virtx storage list`);
     }
     if (pool.ready) return pool;
     const how = `virtx storage add ${pool.lun} --name ${name}, or virtx storage forget ${name}`;

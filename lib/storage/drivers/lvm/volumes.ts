@@ -124,7 +124,7 @@ export class Volumes implements StorageDriver, DiskCreator {
     await this.mappings.requireUsable();
     if (await this.#find(validated(path)) !== undefined) {
       const how = `leave its size out to use it, or virtx storage delete ${path}`;
-      throw new VirtxError("conflict", `it exists already; ${how}`);
+      throw new VirtxError("conflict", `it already exists; ${how}`);
     }
     const name = `_new.${crypto.randomUUID().replaceAll("-", "")}`;
     return { path, temp: volumePath({ ...volumeAt(path), name }), directories: [] };

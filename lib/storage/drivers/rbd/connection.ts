@@ -46,7 +46,7 @@ export class Connection {
     // A type, a time, a length and the secret.
     const bytes = Uint8Array.fromBase64(key);
     if (!bytes[0] || bytes.length < 28 || bytes[10] !== bytes.length - 12) {
-      throw new VirtxError("invalid", "that is no Ceph key; ceph auth get-key prints it");
+      throw new VirtxError("invalid", "that is not a Ceph key; ceph auth get-key prints it");
     }
     await using held = new AsyncDisposableStack();
     const out = word(), name = networkAddress(pool.path).pool, text = new Uint8Array(128);
@@ -67,7 +67,7 @@ export class Connection {
       }
       const why = hasErrno(error, Errno.perm, Errno.access)
         ? `Ceph rejects the key of client.${pool.user}; give the right one to virtx storage add`
-        : `the key is no Ceph key, or a monitor's name does not resolve (${monitors})`;
+        : `the key is not a Ceph key, or a monitor's name does not resolve (${monitors})`;
       throw new VirtxError("storage", why, { cause: error });
     });
     await call("rados_cluster_fsid", cluster, text, text.length);

@@ -45,7 +45,7 @@ export class RbdCreator implements DiskCreator {
     if (await this.mark(path) !== undefined) {
       throw new VirtxError(
         "conflict",
-        `it exists already; leave its size out to use it, or virtx storage delete ${path}`,
+        `it already exists; leave its size out to use it, or virtx storage delete ${path}`,
       );
     }
     return { path, temp: `${networkAddress(path).poolPath}/_new.${crypto.randomUUID()}`, directories: [] };

@@ -25,7 +25,7 @@ export class RbdHosts implements NativeHosts {
     const stored = await this.pools.of(pool), key = parsePoolKey(password);
     const id = /^client\.?(\d+)/.exec(await attribute("ceph.client_id") ?? "")?.[1];
     if (id === undefined || await attribute("ceph.cluster_fsid") !== stored.id) {
-      throw new VirtxError("conflict", "/vms is no working CephFS mount of that Ceph cluster");
+      throw new VirtxError("conflict", "/vms is not a working CephFS mount of that Ceph cluster");
     }
     const name = user.replace(/^client\./, ""), asked = [stored.id, id, name, key].join();
     if (this.#mount?.asked === asked) return this.#mount.client;

@@ -100,7 +100,7 @@ const MEANINGS: Readonly<Record<number, readonly [ConstructorParameters<typeof V
   [Errno.access]: DENIED,
   [Errno.noEntry]: ["invalid", "it does not exist"],
   [Errno.busy]: ["disk_in_use", "it is in use, or has protected snapshots"],
-  [Errno.exists]: ["conflict", "it exists already"],
+  [Errno.exists]: ["conflict", "it already exists"],
   [Errno.noSpace]: ["no_space", "the Ceph pool is full"],
   [Errno.quota]: ["no_space", "the Ceph pool has reached its quota"],
   [Errno.blocklisted]: ["storage_unavailable", "Ceph has blocklisted this host; see ceph osd blocklist ls"],

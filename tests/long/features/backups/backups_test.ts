@@ -135,7 +135,7 @@ Deno.test("a slow backup gives way to a migration, a drain and a power-off", asy
   ) {
     const backup = desk.sh("virtx vm backup big --deadline 2s");
     await desk.must(`${slowDown}; virtx ${other}`);
-    assert.match((await backup).stderr, /given way to a migration|has ended/);
+    assert.match((await backup).stderr, /cancelled in favour of a migration|has ended/);
     await desk.shows("ls /vms/ds/.virtxd/backups | wc -l", /^0/);
   }
 });
@@ -185,7 +185,7 @@ Deno.test("the LUN of a running guest is backed up, and comes back as a file", a
   await desk.must(
     "virtx vm create --name db --cpu-model maximum --memory 64MiB --disk path=/dev/mapper/data --start",
   );
-  assert.match((await desk.sh("virtx snapshot create db a")).stderr, /is no file/);
+  assert.match((await desk.sh("virtx snapshot create db a")).stderr, /is not a file/);
   for (const point of ["marked", "begun", "copied"]) {
     await cluster.startDaemon(1, { args, env: { VIRTX_TEST_STOP_AT: `backup.${point}` } });
     await desk.must("virtx vm backup db --no-wait");

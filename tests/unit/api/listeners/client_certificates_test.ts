@@ -272,7 +272,7 @@ Deno.test("a certificate is registered once, until its own end at most, and only
     [cert, /the token "ada" has this certificate/],
     ["", /certificate.* must be an X.509 certificate/],
     [asVersion1(cert), /certificate.* must be an X\.509 version 3/],
-    [(await certified("old", { by, until: Date.now() - HOUR_MS })).cert, /certificate.* has expired on/],
+    [(await certified("old", { by, until: Date.now() - HOUR_MS })).cert, /certificate.* expired on/],
     [
       host.credentials.current.certificate,
       /certificate.* must not be from the CA of a cluster's hosts/,

@@ -355,7 +355,7 @@ Deno.test("a role that is too low is told which one is needed", async () => {
   const request = new Request("http://virt1/vms", { method: "POST", headers: bearer("viewer") });
   const { code, detail } = await (await app.fetch(request, from())).json();
   assert.equal(code, "role_required");
-  assert.equal(detail, 'This request needs the role operator, and "a-viewer" has the role viewer');
+  assert.equal(detail, 'This request needs the operator role, and "a-viewer" has the role viewer');
 });
 
 Deno.test("headers that only hosts may send have no effect if users send them", async () => {

@@ -126,7 +126,7 @@ Deno.test("refused requests are recorded, but a flood of strangers is only count
     const path = `/vms/${HERE}/register`;
     assert.equal((await ask("ci", "PUT", path)).status, 403);
     await until("the entry", async () => (await told()).length === 1 || undefined, 60_000);
-    assert.match((await told())[0] ?? "", /^ci VmRegister on a VM 403 .*needs the role admin/);
+    assert.match((await told())[0] ?? "", /^ci VmRegister on a VM 403 .*needs the admin role/);
     for (let n = 0; n < 200; n++) assert.equal((await ask("nobody", "GET", "/vms")).status, 401);
     await ask("ci", "PUT", path);
     await until(

@@ -368,7 +368,7 @@ Deno.test("a host that cannot be reached is 502, one that is not active 503, bot
   assert.deepEqual(await problem(await a.send("GET", `/vms/${uuid}`)), {
     status: 503,
     detail:
-      'Cannot get the definition, state and statistics of VM "small": host "virt2" is not active but failed; Serf and virtxd have to run there',
+      'Cannot get the definition, state and statistics of VM "small": host "virt2" is not active but failed; start Serf and virtxd there',
   });
   const state = await (await a.send("GET", `/vms/${uuid}/runstate`)).json();
   assert.equal(state.runstate, Runstate.none);

@@ -298,12 +298,12 @@ Deno.test("the VMs of a token have no more together than it allows, also if seve
   const { def } = await (await ask(a, "GET", `/vms/${created}`)).json();
   assert.match(await refusal(await update({ ...def, cpudef: { ...def.cpudef, cores: 2 } })), /vCPUs/);
   const racing = { vmdef: { ...def, memory: { ...def.memory, total: 1 } }, apply: "next" };
-  assert.match(await refusal(await ask(a, "PUT", `/vms/${created}`, racing)), /without "apply"/);
+  assert.match(await refusal(await ask(a, "PUT", `/vms/${created}`, racing)), /without --apply/);
   assert.equal((await update({ ...def, memory: { ...def.memory, total: 256 } })).status, 204);
   assert.equal((await ask(a, "POST", `/vms/${first}/runstate/boot`)).status, 204);
   const running = (await (await ask(a, "GET", `/vms/${first}`)).json()).def;
   const less = { vmdef: { ...running, memory: { ...running.memory, total: 1 } }, apply: "next" };
-  assert.match(await refusal(await ask(a, "PUT", `/vms/${first}`, less)), /only gets less while it is off/);
+  assert.match(await refusal(await ask(a, "PUT", `/vms/${first}`, less)), /only shrink while it is off/);
 
   // An administrator gives the team more than it may have.
   assert.equal((await a.call("POST", "/vms", { vmdef: definition("extra"), host: "" })).status, 201);

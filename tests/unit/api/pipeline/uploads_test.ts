@@ -122,7 +122,7 @@ Deno.test("operators bring their own files, within their quota", async (t) => {
     await assert.rejects(imported("red2"), /your token is for the VMs/);
     await assert.rejects(imported("blue2", 1), /at least the 6 MiB/);
     await assert.rejects(imported("blue2", 6, { uuid: PROXMOX_UUID }), /cannot choose a UUID/);
-    await assert.rejects(imported("blue2", 6, { restore_domain: true }), /XML needs the role admin/);
+    await assert.rejects(imported("blue2", 6, { restore_domain: true }), /XML needs the admin role/);
     await imported("blue2");
     await assert.rejects(imported("blue3"), /other VMs have 6/);
     await blue("DELETE /uploads");

@@ -188,7 +188,7 @@ Deno.test("a changed image is reported as ignored", () => {
   assert.deepEqual(notes(old, "v2"), [
     "The image v2 is ignored: disk /vms/ds/web/disk1.qcow2 was made from v1, and keeps its content.",
   ]);
-  assert.match(notes(vmOf([8, 16]), "v2").join(), /is ignored: .* exists already/);
+  assert.match(notes(vmOf([8, 16]), "v2").join(), /is ignored: .* already exists/);
 });
 
 Deno.test("flags and arguments select a device by its name or ID", () => {

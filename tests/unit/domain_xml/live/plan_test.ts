@@ -91,7 +91,7 @@ Deno.test("a device gets the address and the name of its definition, unless the 
 });
 
 Deno.test("disks that cannot be plugged say why", () => {
-  assert.match(plan(domain(""), domain(disk("data", "sdb", "", "sata"))).join(), /only disks on virtio/);
+  assert.match(plan(domain(""), domain(disk("data", "sdb", "", "sata"))).join(), /only virtio/);
   const lun = "<disk type='block'><source dev='/dev/mapper/data'/><target dev='vdb' bus='virtio'/></disk>";
   assert.match(plan(domain(lun), domain("")).join(), /only files below/);
 });

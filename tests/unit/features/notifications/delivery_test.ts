@@ -43,7 +43,7 @@ Deno.test("notifications reach real receivers", async (t) => {
       ]]);
       assert.equal(await isStored(SMTP_LOGIN.password), false);
       assert.equal(await does("secret list -o name"), "");
-      await fails(`notify add ops ${at(server)}`, /exists already/);
+      await fails(`notify add ops ${at(server)}`, /already exists/);
       await does("notify delete ops");
     }
   });

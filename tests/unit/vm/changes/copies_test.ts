@@ -103,10 +103,10 @@ Deno.test("a request only copies the disks of the VM that it changes or clones",
   const before = await host.state();
   const thief = { vmdef: named("thief", COPY), host: "" };
   await assert.rejects(vms.create(thief), /needs clone_of/);
-  await assert.rejects(vms.create({ ...thief, clone_of: other }), /is no disk of the VM/);
+  await assert.rejects(vms.create({ ...thief, clone_of: other }), /is not a disk of the VM/);
   await assert.rejects(
     vms.update(other, { ...MOVE, vmdef: { ...own, disks: [COPY] } }),
-    /is no disk of the VM/,
+    /is not a disk of the VM/,
   );
   const packed = named("thief", { ...COPY, source: "/vms/ds/web.ova/disk0.vmdk" });
   await assert.rejects(vms.create({ vmdef: packed, host: "" }), /an OVA that is not being imported/);
@@ -124,7 +124,7 @@ Deno.test("a VM comes back from its OVA with its data, and an export replaces no
   const { vms, vm } = scene;
   const ova = "/vms/ds/out/web.ova";
   await vms.exportOva(vm, { path: ova });
-  await assert.rejects(vms.exportOva(vm, { path: ova }), /that file exists/);
+  await assert.rejects(vms.exportOva(vm, { path: ova }), /that file already exists/);
   const { vmdef, warnings } = await vms.readOva(ova);
   assert.deepEqual([vmdef.name, vmdef.memory.total, vmdef.osdisk.size, warnings], ["web", 128, 4, [
     "not imported: device addresses and any virsh edits; an admin's --trust keeps them",
@@ -144,7 +144,7 @@ Deno.test("a disk outside the pools moves in as libvirt reads it, and no other f
   const move = (source: string) =>
     vms.update(vm, { vmdef: named("web", { ...COPY, size: 0, source }), deletestorage: false });
   await Deno.copyFile(shared.at(OLD), images.at("base"));
-  await assert.rejects(move(images.at("base")), /is no disk of the VM/);
+  await assert.rejects(move(images.at("base")), /is not a disk of the VM/);
   await over(`${shared.root}/data`);
   await assert.rejects(move(file), /it refers to/);
   await assert.rejects(vms.exportOva(vm, { path: "/vms/ds/a.ova" }), /move-disk/);
@@ -169,8 +169,8 @@ Deno.test("a volume of a libvirt pool moves in if it is a file", async () => {
     hypervisor.poolDirectory = () => Promise.resolve(directory);
     return vms.update(vm, { vmdef: named("web", { ...COPY, size: 0, source }), deletestorage: false });
   };
-  await assert.rejects(move(shared.root, "default:other"), /is no disk of the VM/);
-  await assert.rejects(move(""), /is no directory/);
+  await assert.rejects(move(shared.root, "default:other"), /is not a disk of the VM/);
+  await assert.rejects(move(""), /is not a directory/);
   await move(shared.root);
   await scene.has(vm, NEW);
 });

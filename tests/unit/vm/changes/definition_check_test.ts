@@ -52,8 +52,8 @@ Deno.test("a dry run tells all that is in the way of a creation, changes nothing
   const verdict = await vms.checkCreate({ vmdef: wrong, host: "" });
   const expected: [string, RegExp][] = [
     ["vmdef.osdisk.path", new RegExp(`^VM "db1" \\(${db1}\\) uses disk "/vms/ds/db1/disk0\\.qcow2"$`)],
-    ["vmdef.nets[0].mac", /^VM "db1" .* has the MAC address 52:54:00:00:00:01; without one/],
-    ["vmdef.genid", /^VM "db1" .* has the generation id .*; "auto" gives/],
+    ["vmdef.nets[0].mac", /^VM "db1" .* has the MAC address 52:54:00:00:00:01; omit/],
+    ["vmdef.genid", /^VM "db1" .* has the generation id .*; use "auto" to generate a new/],
     ["vmdef.disks[0].path", /"\/vms\/ds\/missing\.qcow2": .*not exist|No such file/],
     ["vmdef.disks[1].path", /already exists; without a size it is used as it is/],
     ["vmdef.disks[3].path", /--block-devices/],
@@ -179,8 +179,8 @@ Deno.test("ids that a VM of another host has are refused, and only ids that are 
   const vmdef = { ...DB1, name: "db2", osdisk: diskAt("/vms/ds/db2.qcow2", { size: 8 }) };
   const whose = `VM "${db1}" on host "virt2" has`;
   const expected = [
-    `vmdef.nets[0].mac: ${whose} the MAC address ${MAC}; without one it gets one of its own`,
-    `vmdef.genid: ${whose} the generation id ${GENID}; "auto" gives it one of its own`,
+    `vmdef.nets[0].mac: ${whose} the MAC address ${MAC}; omit it to generate a new one`,
+    `vmdef.genid: ${whose} the generation id ${GENID}; use "auto" to generate a new one`,
   ];
   assert.deepEqual(told((await vms.checkCreate({ vmdef, host: "" })).obstacles), expected);
   const refused = await failure(vms.create({ vmdef, host: "" }));
@@ -213,9 +213,8 @@ Deno.test("a name that another VM of the cluster has is refused, and given to a 
     [{ ...DB1, ...own, name: "there" }, there.uuid, "virt2"],
   ];
   for (const [vmdef, uuid, on] of cases) {
-    const message =
-      `VM ${uuid} on host "${on}" has that name; choose another one, or allow both to have it: ` +
-      "?duplicate_name=allow, virtx: --allow-duplicate-name";
+    const message = `a VM named "${vmdef.name}" already exists on ${on} (${uuid}); ` +
+      "choose another name, or use --allow-duplicate-name";
     const refused = await failure(vms.create({ vmdef, host: "" }));
     assert.deepEqual([refused.kind, refused.issues], ["duplicate", [{ field: "vmdef.name", message }]]);
     assert.deepEqual((await vms.checkCreate({ vmdef, host: "" })).obstacles, [{

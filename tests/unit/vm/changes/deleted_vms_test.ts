@@ -148,7 +148,7 @@ Deno.test("a VM that is there, be it only in another host's registry, is not def
   const [entry] = await deleted.list();
   const { vm, files, warnings } = await deleted.restore(entry?.id ?? "");
   assert.deepEqual([vm, files], ["", [PATH]]);
-  assert.match(warnings.join(), /VM "web" is there, on host .*, so it is not defined again/);
+  assert.match(warnings.join(), /VM "web" already exists, on host .*, so it is not defined again/);
   assert.equal(host.host.inventory.vm(uuid), undefined);
 });
 
@@ -163,7 +163,7 @@ Deno.test("a VM that other tools have already defined again gets its disks back"
   const [{ id } = assert.fail()] = await deleted.list();
   const { vm, files, warnings } = await deleted.restore(id);
   assert.deepEqual([vm, files], ["", [PATH]]);
-  assert.match(warnings.join(), /^VM "web" is there, so it is not defined again$/);
+  assert.match(warnings.join(), /^VM "web" already exists, so it is not defined again$/);
   assert.deepEqual(await shared.names(), ["web/", "web/os.qcow2"]);
 });
 
@@ -379,7 +379,7 @@ Deno.test("all is emptied but what cannot be without force, which is told", asyn
   await Deno.writeTextFile(shared.at(`/vms/ds/.virtxd/trash/${bad}/info.json`), "{");
   const { emptied, left } = await deleted.emptyAll();
   assert.deepEqual([emptied, left.map(({ id }) => id)], [[good], [bad]]);
-  assert.match(left[0]?.reason ?? "", /with force/);
+  assert.match(left[0]?.reason ?? "", /use --force/);
   await deleted.empty(bad, { force: true });
   assert.deepEqual(await deleted.list(), []);
 });

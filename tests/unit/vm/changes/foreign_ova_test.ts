@@ -22,13 +22,13 @@ Deno.test("an OVA is only imported if its manifest is true", async () => {
   const make = (then: string) =>
     imported(host, 5, `head -c 5000000 /dev/urandom > disk && openssl sha1 disk > a.mf && ${then}`);
   const flaws = [
-    ["printf xy | dd of=disk bs=1 seek=4999998 conv=notrunc 2>&1", /another checksum for "disk"/],
+    ["printf xy | dd of=disk bs=1 seek=4999998 conv=notrunc 2>&1", /a different checksum for "disk"/],
     ["echo 'SHA1(lost)= 00' >> a.mf", /"lost", which the archive lacks/],
     ["openssl sha1 disk >> a.mf", /twice/],
-    ["openssl md5 disk > a.mf", /no SHA-1/],
+    ["openssl md5 disk > a.mf", /not an SHA-1/],
   ] as const;
   for (const [flaw, why] of flaws) await assert.rejects(make(flaw), why);
-  await assert.rejects(host.storage.images.add({ name: "a", from: OVA, checksum: "" }), /no SHA-1/);
+  await assert.rejects(host.storage.images.add({ name: "a", from: OVA, checksum: "" }), /not an SHA-1/);
   assert.deepEqual(await host.shared.names(), ["a.ova"]);
   await make("echo text > b.ovf && sha256sum --tag b.ovf >> a.mf");
 });

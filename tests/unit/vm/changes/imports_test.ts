@@ -189,7 +189,7 @@ Deno.test("a file may reach for nothing of the host, and what is no definition i
   await using host = await withDisk();
   const before = await host.state();
   const cases: [string, string, RegExp][] = [
-    [xmlOf({ disk: "/etc/shadow" }), "xml", /\/etc\/shadow.*not for guests; whoever trusts the file/],
+    [xmlOf({ disk: "/etc/shadow" }), "xml", /\/etc\/shadow.*not for guests; if you trust the file/],
     [xmlOf({ devices: "<hostdev mode='subsystem' type='usb'/>" }), "xml", /<hostdev> belongs to the host/],
     [
       xmlOf({ devices: "<channel type='unix'><source mode='bind' path='/run/a'/></channel>" })

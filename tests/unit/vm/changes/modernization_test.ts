@@ -69,7 +69,7 @@ Deno.test("the preview names all obstacles, and the change is refused", async ()
   await assert.rejects(vm.modernize(), /Cannot modernize VM "web": it has UEFI variables at \/etc\/shadow/);
   await vm.hypervisor.start(vm.uuid);
   const { obstacles } = await vm.modernize(true);
-  assert.match(obstacles.join("\n"), /^it has UEFI variables at .*\nit is running, .*; stop it first$/);
+  assert.match(obstacles.join("\n"), /^it has UEFI variables at .*\nit is running; stop it first$/);
   await assert.rejects(vm.modernize(), { code: "wrong_state" });
   assert.deepEqual(await vm.state(), ["/etc/shadow", "/etc/shadow", 0]);
 });

@@ -105,7 +105,7 @@ Deno.test("a QEMU that hangs is not asked to end by itself; by force it is ended
   assert.equal(refused.kind, "conflict");
   assert.equal(
     refused.message,
-    'Cannot power off VM "web1" with force 1: libvirt has not answered for 12 s; force 2 (virtx vm kill) ends it',
+    'Cannot power off VM "web1" with SIGTERM: libvirt has not answered for 12 s; use virtx vm kill',
   );
   await run(false);
   assert.deepEqual(done, ["destroy false"]);

@@ -197,7 +197,7 @@ Deno.test("a file with the inode number of the source's is another one if it was
   };
   const [[code, message] = []] = await check(1_700_000_000_000_000_001n, "1700000000000000002");
   assert.equal(code, "disk_other");
-  assert.match(message ?? "", /is another one here \(inode \d+, but created at another time\)/);
+  assert.match(message ?? "", /is different here \(inode \d+, but created at another time\)/);
   assert.deepEqual(await check(1_700_000_000_000_000_001n, "1700000000000000001"), []);
   // A file system does not record it, or the source has an earlier version.
   assert.deepEqual(await check(undefined, "1700000000000000002"), []);
@@ -308,13 +308,13 @@ const SEEDED: readonly {
   {
     what: "too little memory",
     code: "memory",
-    says: /4001 MiB are needed and 4000 MiB available/,
+    says: /4001 MiB needed, 4000 MiB available/,
     guest: { memoryMiB: 4_001 },
   },
   {
     what: "too few hugepages",
     code: "hugepages",
-    says: /1000 MiB are needed and 0/,
+    says: /1000 MiB needed, 0/,
     guest: { hugepages: true },
   },
   {
@@ -332,13 +332,13 @@ const SEEDED: readonly {
   {
     what: "a local directory with the name of the shared one",
     code: "disk_other",
-    says: /another one here \(inode \d+, not inode 4711\)/,
+    says: /different here \(inode \d+, not inode 4711\)/,
     disk: { identity: "inode 4711" },
   },
   {
     what: "another storage",
     code: "storage",
-    says: new RegExp(`at /vms is another one here \\(${STORAGE}, not ${numberedUuid(8)}\\)`),
+    says: new RegExp(`at /vms is different here \\(${STORAGE}, not ${numberedUuid(8)}\\)`),
     guest: { storage: numberedUuid(8) },
   },
   {
@@ -442,11 +442,11 @@ Deno.test("a check that is not as it should be is refused, and what is unknown i
 /** What of a domain cannot be elsewhere, and where that is told. */
 const TIED: readonly (readonly [where: "bound" | "unmovable" | "local", device: string, says: RegExp])[] = [
   ["bound", "<hostdev mode='subsystem' type='pci'/>", /^a device of this host \(pci\); remove/],
-  ["bound", "<interface type='hostdev'/>", /^a network card of this host/],
+  ["bound", "<interface type='hostdev'/>", /^a physical NIC of this host/],
   [
     "bound",
     "<interface type='vdpa'><source dev='/dev/vhost-vdpa-0'/></interface>",
-    /^a network card of this/,
+    /^a physical NIC of this/,
   ],
   ["bound", "<input type='evdev'><source dev='/dev/input/event1'/></input>", /^an input device of this host/],
   [

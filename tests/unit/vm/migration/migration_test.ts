@@ -178,7 +178,7 @@ Deno.test("a target that is named is refused with every reason, before anything 
   const { host: { vms, host, migrations }, peers, vm } = fixture;
   const to = (uuid: string) => vms.migrate(vm, { ...LIVE, host: uuid });
   await assert.rejects(to(numberedUuid(9)), failsWith("not_found", /"web": .* is not known/));
-  await assert.rejects(to(host.monitor.uuid), failsWith("conflict", /is there already/));
+  await assert.rejects(to(host.monitor.uuid), failsWith("conflict", /is already there/));
   peers.verdicts.set(OTHER, {
     obstacles: [{ code: "cpu", message: "lacks avx" }, { code: "bridge", message: "no bridge br7" }],
     load: 0,
@@ -192,7 +192,7 @@ Deno.test("a target that is named is refused with every reason, before anything 
   peers.verdicts.delete(OTHER);
   await assert.rejects(to(OTHER), failsWith("unreachable", /does not answer/));
   host.inventory.setHostState(OTHER, HostState.failed);
-  await assert.rejects(to(OTHER), failsWith("unavailable", /not active but failed/));
+  await assert.rejects(to(OTHER), failsWith("unavailable", /failed, not active/));
   assert.deepEqual(await migrations.list(), []);
   await fixture.shows(Runstate.running);
   assert.deepEqual(await fixture.records(), []);
@@ -408,10 +408,10 @@ Deno.test("a live migration needs a guest, a cold one that it is off; there is n
   const { host: { vms }, vm } = fixture;
   await assert.rejects(
     vms.migrate(vm, COLD),
-    failsWith("conflict", /it is running, not poweroff or crashed/),
+    failsWith("conflict", /it is running; stop it first/),
   );
   await vms.shutdown(vm, { force: 2 });
-  await assert.rejects(vms.migrate(vm, LIVE), failsWith("conflict", /it is poweroff, not running or paused/));
+  await assert.rejects(vms.migrate(vm, LIVE), failsWith("conflict", /it is stopped; start it first/));
   await assert.rejects(
     vms.abortMigration(vm),
     failsWith("conflict", /^Cannot abort the migration of VM "web": none is in progress/),

@@ -356,7 +356,7 @@ Deno.test("cancelling an operation that cannot be cancelled, or has ended, is re
   await boot.done;
   await assert.rejects(operations.cancel(boot.operation.id), {
     kind: "conflict",
-    message: /ended already \(completed\)/,
+    message: /already finished \(completed\)/,
   });
 
   const late = operations.run(start({ op: "VmUpdate" }), async (control) => {

@@ -49,7 +49,7 @@ Deno.test("the result of an interrupted operation is told by whether the VM is t
 
 Deno.test("the result of a migration is told by whether the VM is gone, or by its record", async () => {
   assert.deepEqual(aftermath("VmMigrate", undefined), {});
-  assert.match(String(aftermath("VmMigrate", await domainWith())), /^unavailable: .*it was not begun$/);
+  assert.match(String(aftermath("VmMigrate", await domainWith())), /^unavailable: .*it was not started$/);
   const record = {
     op: "VmMigrate",
     ts: STARTED + 1,
@@ -59,5 +59,5 @@ Deno.test("the result of a migration is told by whether the VM is gone, or by it
   } as const;
   assert.equal(aftermath("VmMigrate", await domainWith(record)), "refused: Cannot migrate: no luck");
   const older = await domainWith({ ...record, ts: STARTED - 1 });
-  assert.match(String(aftermath("VmMigrate", older)), /it was not begun$/);
+  assert.match(String(aftermath("VmMigrate", older)), /it was not started$/);
 });

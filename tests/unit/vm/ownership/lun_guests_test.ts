@@ -56,7 +56,7 @@ Deno.test("no host takes over a VM with a LUN from one that nobody reaches, but 
   await host.vms.register(withFile); // QEMU locks its disk
   await assert.rejects(host.vms.register(withLun), {
     kind: "conflict",
-    message: /may run on host .*, which nobody reaches, but which has used the storage 2\d s ago.* in 2\d s$/,
+    message: /may run on host .*, which is unreachable, but used the storage 2\d s ago.* in 2\d s$/,
   });
   assert.equal(host.host.monitor.domain(withLun), undefined);
   await age(OTHER_HOST, 46);

@@ -21,7 +21,7 @@ function named(name: string, disk = crypto.randomUUID()) {
 }
 
 function isDuplicate(error: unknown) {
-  return error instanceof VirtxError && error.code === "duplicate" && /that name/.test(error.message);
+  return error instanceof VirtxError && error.code === "duplicate" && /a VM named/.test(error.message);
 }
 
 /** Another host begins to create a VM on the same storage. */
@@ -79,7 +79,7 @@ Deno.test("another host's claim counts before gossip tells of its VM, and ends w
   const request = { vmdef: named("web"), host: "" };
   const other = await rival(host);
   await other.take("web");
-  await assert.rejects(host.vms.create(request), /is just getting that name/);
+  await assert.rejects(host.vms.create(request), /a VM named .* is being created/);
   assert.match((await host.vms.checkCreate(request)).obstacles[0]?.message ?? "", /is just getting/);
 
   const register = (name: string) =>
@@ -89,7 +89,7 @@ Deno.test("another host's claim counts before gossip tells of its VM, and ends w
     );
   await register("web");
   await other.end();
-  await assert.rejects(host.vms.create(request), /has that name/);
+  await assert.rejects(host.vms.create(request), /a VM named .* already exists/);
   await register("renamed");
   await host.vms.create(request);
 });
@@ -150,5 +150,5 @@ Deno.test("a deletion frees the name at once, and an undelete claims it again", 
   const deleted = new DeletedVms({ ...parts, ...vms.forTrash, log: silentLogger });
   onTaken = async () => void refusals.push(await (await rival(host)).take("web"));
   for (const { id } of await deleted.list()) assert.ok((await deleted.restore(id)).vm);
-  assert.deepEqual(refusals.map((refusal) => refusal?.includes("that name")), [true, true]);
+  assert.deepEqual(refusals.map((refusal) => refusal?.includes("a VM named")), [true, true]);
 });

@@ -448,7 +448,7 @@ Deno.test("only one of two hosts that register a VM at the same instant gets it"
     const taken = await Promise.allSettled(holders.map((one) => one.take(numberedUuid(n), "register")));
     assert.deepEqual(taken.map(({ status }) => status).sort(), ["fulfilled", "rejected"]);
     const [refusal] = taken.flatMap((one) => one.status === "rejected" ? [one.reason] : []);
-    assert.ok(isTold("conflict", /is just taking it/)(refusal));
+    assert.ok(isTold("conflict", /is taking it/)(refusal));
   }
 });
 
@@ -487,7 +487,7 @@ Deno.test("a host that registers what is recorded as its own is not overtaken by
   const two = holdersOf(second, first, async () => {
     if (++looks === 1) await one.take(vm, "register");
   });
-  await assert.rejects(two.take(vm, "register"), isTold("conflict", /is just taking it/));
+  await assert.rejects(two.take(vm, "register"), isTold("conflict", /is taking it/));
   assert.ok(await one.holds(vm));
 });
 

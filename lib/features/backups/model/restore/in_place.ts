@@ -152,7 +152,8 @@ function targetsOf(
     }
     if (supports(disk.path, "copy")) continue;
     throw refusal(
-      `${disk.path} is no file that can be replaced; restore the backup as a new VM (--name), or --exclude it`,
+      `${disk.path} is not a file that can be replaced; restore the backup as a new VM (--name), or ` +
+        "--exclude it",
     );
   }
   return targets;

@@ -31,8 +31,8 @@ export async function unfitness(
   const reasons: string[] = [];
   if (!policy.acceptsNoWatchdog && !await hasWatchdog()) {
     reasons.push(
-      `sanlock on ${here} has no watchdog, so the VM could run twice if sanlock is killed (set one up, see ` +
-        "virtxd doctor, or give --accept-no-watchdog)",
+      `sanlock on ${here} has no watchdog, so the VM could run twice if sanlock is killed (set one up, ` +
+        "see virtxd doctor, or pass --accept-no-watchdog)",
     );
   }
   // A LUN that this host has lost shows no world-wide name any more. That is when the VM needs another host.
@@ -51,7 +51,7 @@ export async function unfitness(
     const command = `virtx vm modernize ${vmName(parts, uuid)}`;
     reasons.push(`its UEFI variables are on ${here} only (stop it, and move them with ${command})`);
   }
-  if (hasPinnedTpm(xml)) reasons.push(`the state of its TPM is on ${here} only (give --class home)`);
+  if (hasPinnedTpm(xml)) reasons.push(`the state of its TPM is on ${here} only (pass --class home)`);
   const outdated = tpmVersion(xml) &&
     Iterator.from(parts.inventory.hosts()).find(({ uuid }) => {
       const capabilities = parts.cluster.member(uuid)?.peer.capabilities;
@@ -59,10 +59,10 @@ export async function unfitness(
     });
   if (outdated) {
     reasons.push(
-      `host ${outdated.def.name} would restart it with an empty TPM (upgrade it, or give --class home)`,
+      `host ${outdated.def.name} would restart it with an empty TPM (upgrade it, or pass --class home)`,
     );
   }
-  for (const what of parsePlatform(xml).bound) reasons.push(`it has ${what} (give --class home)`);
+  for (const what of parsePlatform(xml).bound) reasons.push(`it has ${what} (pass --class home)`);
   return reasons;
 }
 

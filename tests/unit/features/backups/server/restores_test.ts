@@ -155,7 +155,7 @@ Deno.test("a restore is one operation that does what its dry run has shown", asy
         ["restore", { backup, pool: "/vms/ds/../../etc" }, 400, /path/],
         ["restore", { backup, disks: ["none"] }, 400, /none of the disks/],
         ["backups/restore", { backup }, 422, /has the UUID/],
-        ["backups/restore", { backup, name: "two" }, 409, /has that name/],
+        ["backups/restore", { backup, name: "two" }, 409, /a VM named .* already exists/],
         ["backups/restore", { backup, name: "../x" }, 400, /name/],
         ["backups/restore", { backup, name: "x", nets: [{ name: "br0", mac: "x" }] }, 400, /mac/],
       ] as const
