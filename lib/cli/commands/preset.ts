@@ -20,8 +20,8 @@ export const PRESET_COMMANDS: readonly Command[] = [
     },
     summary: "Save vm create flags as a preset",
     description:
-      "Everybody can then use them by vm create --preset. A flag on that command line replaces the one of " +
-      "the preset. A preset grants no permissions, and existing VMs do not change with it.",
+      "Anyone can then use them with vm create --preset. A flag on that command line replaces the " +
+      "preset's. A preset grants no permissions, and existing VMs do not change with it.",
     arguments: [{ name: "name", summary: "A new name, or that of the preset to replace", kind: "word" }],
     flags: NEW_VM_FLAGS.filter(({ name }) => PRESET_FLAGS.includes(name)),
     examples: [{

@@ -8,12 +8,11 @@ export const SECRET_COMMANDS: readonly Command[] = [
     summary: "Store the CHAP password of an iSCSI portal or target, or a secret for cloud-init",
     description:
       "Asks for the password, or reads it from standard input or a file. Nobody can read it back. All " +
-      "disks at that portal, or at that target of it, log in with it from their next start or migration " +
-      "on. It is sent nowhere else.\n\n" +
-      "A running guest keeps the password that it started with. After a new one, migrate or restart it " +
-      "before it has to log in again.\n\n" +
-      "With --cloud-init it is for the VMs that name it by --cloud-init-secret. Whoever controls such a " +
-      "guest can read it there.",
+      "disks at that portal, or at that target of it, log in with it from their next start or " +
+      "migration on. It is sent nowhere else.\n\nA running guest keeps the password that it started " +
+      "with. After a new one, migrate or restart it before it has to log in again.\n\nWith --cloud-init " +
+      "it is for the VMs that name it with --cloud-init-secret. Whoever controls such a guest can read " +
+      "it there.",
     arguments: [{ name: "name", summary: "A new name, or that of the secret to replace", kind: "word" }],
     flags: [
       { name: "portal", value: "<host[:port]>", summary: "The portal, as the disks name it" },

@@ -46,12 +46,11 @@ export const SNAPSHOT_COMMANDS: readonly Command[] = [
     safety: "confirming",
     summary: "Roll a VM back to a snapshot",
     description:
-      "What the VM has written since its last snapshot is lost permanently; take another one first to keep " +
-      "it. All snapshots stay, also later ones, and so does the definition.\n\n" +
-      "A running guest is powered off and started again. If the snapshot includes memory state, the " +
-      "guest resumes from it with the hardware of that time, and later changes are pending. The host checks " +
-      "all of this before it stops the guest.\n\n" +
-      "Cost: no disk is copied. Blocks: nothing afterwards.",
+      "What the VM has written since its last snapshot is lost permanently; take another one first to " +
+      "keep it. All snapshots stay, including later ones, and so does the definition.\n\nA running guest " +
+      "is powered off and started again. If the snapshot includes memory state, the guest resumes from " +
+      "it with the hardware of that time, and later changes are pending. The host checks all of this " +
+      "before it stops the guest.\n\nCost: no disk is copied. Blocks: nothing afterwards.",
     arguments: [VM, NAME],
     flags: [
       { name: "no-start", summary: "Leave the VM off" },

@@ -182,9 +182,9 @@ export const STORAGE_COMMANDS: readonly Command[] = [
     destroys: "all data on the LUN",
     summary: "Destroy all data on a LUN",
     description:
-      "The LUN must be allowed to VMs, and no VM may have it. No host may have mounted it, or built another " +
-      "device on it. No VM gets it meanwhile. If the wipe is cancelled or interrupted, virtx storage list " +
-      "says so. virtx vm delete --wipe wipes the LUNs of a VM.",
+      "The LUN must be allowed to VMs, and no VM may use it. No host may have mounted it, or built " +
+      "another device on it. No VM gets it meanwhile. If the wipe is cancelled or interrupted, virtx " +
+      "storage list says so. virtx vm delete --wipe wipes the LUNs of a VM.",
     arguments: [LUN],
     flags: [
       {

@@ -6,7 +6,7 @@ import { SELECTOR_FLAG } from "./common.ts";
 export const SCOPE_FLAGS: readonly Flag[] = [
   {
     ...SELECTOR_FLAG,
-    summary: "The scope as a selector: custom.team=blue,host=virt1,name=<part of the name>",
+    summary: "The scope as a selector: team=blue,host=virt1,name=<part of the name>",
   },
   {
     name: "vms",

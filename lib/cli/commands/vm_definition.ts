@@ -23,7 +23,7 @@ const DRY_RUN: Flag = {
 
 export const DUPLICATE_NAME: Flag = {
   name: "allow-duplicate-name",
-  summary: "Allow the name of another VM",
+  summary: "Allow a name that another VM already has",
 };
 
 const DELETE_STORAGE: Flag = {
@@ -186,7 +186,7 @@ const ON_HOST: Flag = {
   name: "host",
   value: "<host>",
   kind: "host",
-  summary: "Create it on this host (default: the best one; see placement explain)",
+  summary: "Create it on this host (default: automatic; see placement explain)",
 };
 
 const OVA: Argument = { name: "file", summary: "An .ova file below /vms/ds", kind: "file" };
@@ -367,7 +367,7 @@ export const VM_DEFINITION_COMMANDS: readonly Command[] = [
         name: "host",
         value: "<host>",
         kind: "host",
-        summary: "With --file: define it on this host (default: the one that answers)",
+        summary: "With --file: define it on this host (default: the queried host)",
       },
       {
         name: "new-ids",

@@ -87,9 +87,9 @@ export const VM_RUN_COMMANDS: readonly Command[] = [
     everyday: true,
     summary: "Shut VMs down and start them again",
     description:
-      "The VM's host first checks that it can start, and then does both steps without this client. Pending " +
-      "changes take effect. If the guest has not shut down after an hour, the restart fails. vm stop calls " +
-      "it off.",
+      "The VM's host first checks that it can start, and then does both steps without this client. " +
+      "Pending changes take effect. If the guest has not shut down after an hour, the restart fails. " +
+      "vm stop cancels it.",
     arguments: [VMS],
     flags: [
       FORCE_AFTER_FLAG,
@@ -194,18 +194,16 @@ export const VM_RUN_COMMANDS: readonly Command[] = [
     everyday: true,
     safety: "harmless",
     summary: "Migrate VMs to another host",
-    description:
-      "A running VM keeps running while it moves (live migration). Of a VM that is off, only the " +
-      "definition moves. Without --host, the best suitable host is chosen. --dry-run shows the answer of " +
-      "each host, and exits with 1 if none can take the VM. Ctrl-C asks whether to cancel.\n\n" +
-      "With --copy-disks, a running VM migrates with its local disks. That takes as long as sending " +
-      "their data, and slows the guest's writes down. --bandwidth then limits each disk, too. The VM " +
-      "cannot be changed meanwhile, and the old files go into the trash.\n\n" +
-      "An openSUSE/virtx host cannot be checked completely; the dry run shows the rest as warnings. Such " +
-      "a host is only chosen if you name it, or if no other host can take the VM.\n\n" +
-      "The libvirt daemons of the hosts must be able to connect to each other: on port 16514 (without " +
-      "certificates, after virtxd --insecure: 16509), and on ports 49152 to 49215 for the memory of VMs. " +
-      "virtxd doctor reports what is missing.",
+    description: "A running VM keeps running while it moves (live migration). For a stopped VM, only the " +
+      "definition moves. Without --host, the best suitable host is chosen. --dry-run shows the answer " +
+      "of each host, and exits with 1 if none can take the VM. Ctrl-C asks whether to cancel.\n\nWith " +
+      "--copy-disks, a running VM migrates with its local disks. That takes as long as sending their " +
+      "data, and slows the guest's writes down. --bandwidth then limits each disk, too. The VM cannot " +
+      "be changed meanwhile, and the old files go into the trash.\n\nAn openSUSE/virtx host cannot be " +
+      "checked completely; the dry run shows the rest as warnings. Such a host is only chosen if you " +
+      "name it, or if no other host can take the VM.\n\nThe libvirt daemons of the hosts must be able to " +
+      "connect to each other: on port 16514 (without certificates, after virtxd --insecure: 16509), " +
+      "and on ports 49152 to 49215 for the memory of VMs. virtxd doctor reports what is missing.",
     arguments: [VMS],
     flags: [
       { name: "host", value: "<host>", kind: "host", summary: "The target (default: the best host)" },
@@ -267,7 +265,7 @@ export const VM_RUN_COMMANDS: readonly Command[] = [
       },
       {
         name: "log",
-        summary: "Only print the last 256 KiB of its output on its present host, also if it is off",
+        summary: "Only print the last 256 KiB of its output on its current host, even if it is off",
       },
     ],
     examples: [

@@ -38,7 +38,7 @@ export const BACKUP_COMMANDS: readonly Command[] = [
         name: "host",
         value: "<host>",
         kind: "host",
-        summary: "The host of the new VM (default: the best one)",
+        summary: "The host of the new VM (default: automatic)",
       },
       EXCLUDE_FLAG,
       {

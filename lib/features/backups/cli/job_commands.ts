@@ -69,7 +69,7 @@ export const BACKUP_JOB_COMMANDS: readonly Command[] = [
         name: "selector",
         value: "<filters>",
         repeat: true,
-        summary: "The VMs that match, such as custom.env=prod",
+        summary: "The VMs that match, such as env=prod",
       },
       { name: "exclude", value: "<vm>", kind: "vm", repeat: true, summary: "Leave these VMs out; or none" },
       { name: "schedule", value: "<when>", summary: '02:30, "mon-fri 21:00", or five cron fields' },

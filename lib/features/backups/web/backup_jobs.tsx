@@ -101,7 +101,7 @@ async function edit(old?: string): Promise<void> {
         label: "VMs",
         isHalf: !old,
         placeholder: "All",
-        hint: "A selector, such as custom.env=prod",
+        hint: "A selector, such as env=prod",
       },
       {
         key: "schedule",

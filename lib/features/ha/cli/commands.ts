@@ -7,8 +7,10 @@ export const HA_COMMANDS: readonly Command[] = [
   {
     path: ["ha", "status"],
     summary: "Show which VMs are protected, which hosts are alive, and what happens next",
-    description: "A host is isolated if only its network is gone: its guests run on. It is suspect once it " +
-      "stops renewing its leases, and dead when they have expired. Only then are its VMs restarted elsewhere.",
+    description:
+      "A host is isolated if only its network is gone: its guests keep running. It is suspect once it " +
+      "stops renewing its leases, and dead when they have expired. Only then are its VMs restarted " +
+      "elsewhere.",
     examples: [{ command: "virtx ha status", summary: "As the server sees it" }],
     load: () => import("./ha_status.ts"),
   },
