@@ -59,8 +59,7 @@ const bench: Bench = async ({ skip }) => {
   await desk.io(1, vm, ["write -P 1 1M 63M"]);
   await cli.must("virtx vm backup web");
   await desk.io(1, vm, Array.from({ length: PIECES }, (_, n) => `write -P 2 ${1_024 + 448 * n}k 64k`));
-  const readMiB = async (): Promise<number> =>
-    JSON.parse(await ceph.run("ceph", "tell", "osd.0", "perf", "dump")).osd.op_out_bytes / 2 ** 20;
+  const readMiB = async (): Promise<number> => (await ceph.served()).bytes / 2 ** 20;
   const before = await readMiB();
   await cli.must("virtx vm backup web");
   return [

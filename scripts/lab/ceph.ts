@@ -14,13 +14,19 @@ export const CEPH_PACKAGES = ["ceph-mon", "ceph-osd", "ceph-mgr", "qemu-block-ex
 export const CEPH_POOL = "vms";
 export const RBD = `rbd://${CEPH_POOL}`;
 
+/** VIRTX_TEST_CEPH=erasure gives three OSDs, three replicas and an erasure-coded data pool. */
+const IS_ERASURE = Deno.env.get("VIRTX_TEST_CEPH") === "erasure";
+const OSDS = IS_ERASURE ? ["0", "1", "2"] : ["0"];
+/** The pool that has the data of the images in {@link CEPH_POOL}. */
+export const DATA_POOL = IS_ERASURE ? "vms-data" : CEPH_POOL;
+
 type Monitor = Required<Pick<Deno.ConnectOptions, "hostname" | "port">>;
 
 /** The gateway's account. Always pass its keys: S3 clients without any ask a cloud's metadata service. */
 export const S3_USER = { uid: "lab", accessKey: "labaccess", secretKey: "lab-secret-key" } as const;
 
 /**
- * A Ceph cluster with cephx, one monitor and one OSD on a sparse file. It runs beside the labs, so it can
+ * A Ceph cluster with cephx, one monitor and its OSDs on sparse files. It runs beside the labs, so it can
  * outlive one.
  */
 export class Ceph implements AsyncDisposable {
@@ -62,8 +68,8 @@ export class Ceph implements AsyncDisposable {
   async #create(): Promise<void> {
     await ensureOnly(silentProgress, CEPH_PACKAGES);
     const { directory, monitor } = this, keyring = `${directory}/keyring`, map = `${directory}/monmap`;
-    const [fsid, osd] = [crypto.randomUUID(), crypto.randomUUID()],
-      address = `[v2:${monitor.hostname}:${monitor.port}]`;
+    const fsid = crypto.randomUUID();
+    const address = `[v2:${monitor.hostname}:${monitor.port}]`;
     await Deno.writeTextFile(
       this.config,
       `[global]
@@ -76,16 +82,18 @@ log file = ${directory}/$name.log
 mon cluster log file = ${directory}/cluster.log
 mon data = ${directory}/mon
 mon data avail crit = 1
-osd data = ${directory}/osd
+osd data = ${directory}/$name
 # On Debian 13, the default is a relative path.
 osd class dir = /usr/lib/x86_64-linux-gnu/rados-classes
 rgw data = ${directory}
 ms bind msgr1 = false
-osd pool default size = 1
+osd pool default size = ${OSDS.length}
 # Without replicas, a PG whose read lease ends while the OSD is frozen can stay laggy.
 osd pool default read lease ratio = 100
 osd pool default pg num = 4
 osd crush chooseleaf type = 0
+# Since Ceph 17, each new OSD would first measure its disk.
+osd mclock skip benchmark = true
 paxos propose interval = 0.05
 bluestore block size = 8589934592
 pid file = ${directory}/$name.pid
@@ -109,16 +117,19 @@ cluster addr = ${monitor.hostname}
     );
     await Deno.writeTextFile(keyring, "");
     const all = ["mon", "osd", "mds", "mgr"].flatMap((service) => ["--cap", service, "allow *"]);
-    for (const name of ["mon.", "client.admin", "osd.0", "mgr.a", "mds.a"]) {
+    for (const name of ["mon.", "client.admin", "mgr.a", "mds.a", ...OSDS.map((id) => `osd.${id}`)]) {
       await this.run("ceph-authtool", keyring, "-g", "-n", name, ...all);
     }
     await this.run("monmaptool", "--create", "--fsid", fsid, "--addv", "a", address, map);
     await this.run("ceph-mon", "--mkfs", "-i", "a", "--monmap", map, "--keyring", keyring);
     await this.daemon(["ceph-mon", "-i", "a"], monitor);
-    await this.run("ceph", "osd", "new", osd);
-    await Deno.mkdir(`${directory}/osd`);
-    await this.run("ceph-osd", "-i", "0", "--mkfs", "--osd-uuid", osd);
-    await this.daemon(["ceph-osd", "-i", "0"]);
+    await Promise.all(OSDS.map(async (id) => {
+      const uuid = crypto.randomUUID();
+      await this.run("ceph", "osd", "new", uuid, id);
+      await Deno.mkdir(`${directory}/osd.${id}`);
+      await this.run("ceph-osd", "-i", id, "--mkfs", "--osd-uuid", uuid);
+      await this.daemon(["ceph-osd", "-i", id]);
+    }));
   }
 
   /** Adds a manager, an RBD pool, and its user. */
@@ -130,6 +141,26 @@ cluster addr = ${monitor.hostname}
     await this.addUser();
     await this.run("ceph", "health", "mute", "MGR_MODULE_ERROR", "--sticky");
     await this.run("rbd", "pool", "init", CEPH_POOL);
+    if (!IS_ERASURE) return;
+    await this.addErasurePool(DATA_POOL);
+    await this.run("ceph", "osd", "pool", "set", DATA_POOL, "allow_ec_overwrites", "true");
+    await this.run("ceph", "osd", "pool", "application", "enable", DATA_POOL, "rbd");
+    await this.run("rbd", "config", "pool", "set", CEPH_POOL, "rbd_default_data_pool", DATA_POOL);
+  }
+
+  /** Adds a pool with two data chunks and one for parity. It needs three OSDs. */
+  async addErasurePool(name: string): Promise<void> {
+    await this.run(
+      "ceph",
+      "osd",
+      "erasure-code-profile",
+      "set",
+      name,
+      "k=2",
+      "m=1",
+      "crush-failure-domain=osd",
+    );
+    await this.run("ceph", "osd", "pool", "create", name, "4", "4", "erasure", name);
   }
 
   /** Adds the pool's user, with the capabilities that the manual names. */
@@ -138,7 +169,7 @@ cluster addr = ${monitor.hostname}
       "mon",
       'profile rbd, allow command "osd blocklist"',
       "osd",
-      `profile rbd pool=${CEPH_POOL}`,
+      [...new Set([CEPH_POOL, DATA_POOL])].map((pool) => `profile rbd pool=${pool}`).join(", "),
     ];
     await this.run(
       "ceph",
@@ -174,11 +205,27 @@ cluster addr = ${monitor.hostname}
     );
   }
 
-  /** Stops a daemon such as "mon.a" until the result is disposed. */
-  freeze(name: string): Disposable {
-    const pid = Number(Deno.readTextFileSync(`${this.directory}/${name}.pid`));
-    Deno.kill(pid, "SIGSTOP");
-    return { [Symbol.dispose]: () => Deno.kill(pid, "SIGCONT") };
+  /** Stops the monitor, or all OSDs, until the result is disposed. */
+  freeze(service: "mon" | "osd"): Disposable {
+    const frozen = new DisposableStack();
+    for (const id of service === "osd" ? OSDS : ["a"]) {
+      const pid = Number(Deno.readTextFileSync(`${this.directory}/${service}.${id}.pid`));
+      Deno.kill(pid, "SIGSTOP");
+      frozen.defer(() => Deno.kill(pid, "SIGCONT"));
+    }
+    return frozen;
+  }
+
+  /** How many requests the OSDs have received so far, and how many bytes they have returned. */
+  async served(): Promise<{ requests: number; bytes: number }> {
+    const total = { requests: 0, bytes: 0 };
+    for (const id of OSDS) {
+      const { osd } = JSON.parse(await this.run("ceph", "tell", `osd.${id}`, "perf", "dump"));
+      // The counter `op` leaves out requests for objects that do not exist.
+      total.requests += osd.op_before_queue_op_lat.avgcount;
+      total.bytes += osd.op_out_bytes;
+    }
+    return total;
   }
 
   get config(): string {

@@ -23,6 +23,13 @@ Deno.test("a VM on Ceph is cloned, snapshotted, migrated, backed up, reverted an
   assert.deepEqual(await desk.increments(vm), [[false], [true]]);
   await desk.has("copy.disk0", 2);
 
+  const futureKey = Uint8Array.of(9, ...Array(9).fill(0), 32, 0, ...Array(32).fill(7)).toBase64();
+  await desk.refuses(
+    `echo ${futureKey} | virtx storage add ${ceph.login.url}`,
+    /unknown type 9.* librbd \d+\./,
+  );
+  assert.ok(!cluster.daemon(1).process.output.includes(futureKey));
+
   const places =
     "/vms /var/log /var/lib/virtxd /etc/libvirt /run/libvirt /proc/[0-9]*/cmdline /proc/[0-9]*/environ";
   for (const n of cluster.numbers) {

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { awaitedLater } from "../../lib/std/background.ts";
 import { delay } from "../../lib/std/delay.ts";
-import { Ceph, RBD } from "../../scripts/lab/ceph.ts";
+import { Ceph, DATA_POOL, RBD } from "../../scripts/lab/ceph.ts";
 import { partition } from "../../scripts/lab/faults/packets.ts";
 import { freeze } from "../../scripts/lab/faults/processes.ts";
 import { CephDesk } from "../lab/support/ceph_desk.ts";
@@ -45,7 +45,8 @@ Deno.test("disks on Ceph", async (t) => {
 
   await t.step("a full pool is a problem, and a guest's write waits for room", async () => {
     const vm = await desk.create("filler", "--start");
-    const quota = (bytes: string) => ceph.run("ceph", "osd", "pool", "set-quota", "vms", "max_bytes", bytes);
+    const quota = (bytes: string) =>
+      ceph.run("ceph", "osd", "pool", "set-quota", DATA_POOL, "max_bytes", bytes);
     await desk.io(1, vm, ["write -P 11 1M 2M"]);
     {
       await using full = new AsyncDisposableStack();
@@ -149,7 +150,7 @@ Deno.test("disks on Ceph", async (t) => {
     const vm = await desk.create("steady", "--start");
     await desk.create("late");
     {
-      using _away = ceph.freeze("mon.a");
+      using _away = ceph.freeze("mon");
       await problem(/pool rbd:..vms cannot be used/);
       await desk.write(1, vm, 7);
       await desk.refuses("virtx vm start late", /Ceph does not answer|no Ceph monitor answers/);
@@ -204,7 +205,7 @@ Deno.test("disks on Ceph", async (t) => {
   await t.step("a guest that cannot be recorded is a problem until it is", async () => {
     const vm = await desk.create("unseen", "--start");
     {
-      using _away = ceph.freeze("osd.0");
+      using _away = ceph.freeze("osd");
       await cluster.startDaemon(1);
       await problem(/disk_unfenced/);
     }

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
+import type { Extent } from "../../lib/model/api.gen.ts";
 import { DRY_RUN } from "../../lib/model/dry_run.ts";
 import { parsePoolUrl } from "../../lib/model/network_pool.ts";
 import { isFull } from "../../lib/model/storage/pool.ts";
@@ -9,10 +10,14 @@ import { delay } from "../../lib/std/delay.ts";
 import { once } from "../../lib/std/once.ts";
 import { settlesWithin } from "../../lib/std/timeout.ts";
 import type { CreatedDisk, NewDisk } from "../../lib/storage/drivers/driver.ts";
+import { unreadable } from "../../lib/storage/drivers/rbd/answers.ts";
+import { Connection } from "../../lib/storage/drivers/rbd/connection.ts";
 import type { RbdFence } from "../../lib/storage/drivers/rbd/fence.ts";
+import { loadLibrbd } from "../../lib/storage/drivers/rbd/librbd.ts";
 import { must } from "../../scripts/command.ts";
-import { Ceph, CEPH_POOL, RBD } from "../../scripts/lab/ceph.ts";
+import { Ceph, CEPH_POOL, DATA_POOL, RBD } from "../../scripts/lab/ceph.ts";
 import { until } from "../../scripts/lab/until.ts";
+import { print } from "../../scripts/progress.ts";
 import { driverContract } from "../support/driver_contract.ts";
 import { diskAt, SharedStorage } from "../support/shared_storage.ts";
 import { deleteDisk, fixedKeys } from "../support/storage_drivers.ts";
@@ -227,7 +232,7 @@ test("fence: a guest answers through Ceph unless it is frozen, and a silent OSD 
   await using _frozen = guest.freeze();
   assert.equal(await hosts.ping(RBD, [path]), false);
   const asked = awaitedLater(hosts.ping(RBD, [path]));
-  using _away = ceph.freeze("osd.0");
+  using _away = ceph.freeze("osd");
   await assert.rejects(asked, /does not answer/);
 });
 
@@ -277,6 +282,95 @@ test("data: copies, linked clones and increments have what the guest wrote and d
     trash.put({ path: parent, mark: await storage.disks.mark(parent) ?? assert.fail() }),
     /linked clones need it/,
   );
+});
+
+/** Whether the changes include this offset. */
+function covers(changes: readonly Extent[], at: number): boolean {
+  return changes.some(({ offset, length }) => offset <= at && at < offset + length);
+}
+
+test("data: the changes of a 10 TiB disk cost by what has changed", async (ceph) => {
+  await using host = await hostOn(ceph);
+  const { snapshots, fence } = host.native;
+  const path = await host.create("huge", { size: 10 * 2 ** 20 });
+  await using guest = await RbdWriter.open(ceph, "huge");
+  await fence.record(path, VM);
+  // Were these compared, each would cost nine requests, with the gap after it.
+  for (let n = 0; n < 200; n++) assert.ok(await guest.does(`write ${36 * n}M 4k`));
+  await snapshots.take(path, "s0");
+  const offsets = [2 ** 20, 2 ** 40 - 65_536, 2 ** 40, 10 * 2 ** 40 - 65_536];
+  for (const [n, written] of [[], offsets].entries()) {
+    for (const offset of written) assert.ok(await guest.does(`write ${offset} 64k`));
+    await snapshots.take(path, `s${n + 1}`);
+    const before = await ceph.served();
+    const changes = (await Array.fromAsync(snapshots.changes(path, `s${n}`, `s${n + 1}`))).flat();
+    const requests = (await ceph.served()).requests - before.requests;
+    print(`${written.length} changes in 10 TiB: ${requests} requests\n`);
+    assert.ok(requests > 0 && requests < 1_000, `${requests} requests`);
+    assert.ok(written.every((offset) => covers(changes, offset)));
+    // A new object counts from its start.
+    assert.ok(changes.every(({ offset, length }) => written.includes(offset + length - 65_536)));
+    assert.equal(covers(changes, 0), false);
+  }
+});
+
+test("data: changes are found after rbd snap rollback, past deleted snapshots, and without an object map", async (ceph) => {
+  await using host = await hostOn(ceph);
+  const { snapshots, fence } = host.native;
+  const path = await host.create("rolled");
+  const image = `${CEPH_POOL}/rolled`;
+  const start = async (): Promise<RbdWriter> => {
+    await fence.seize(path, VM);
+    const guest = await RbdWriter.open(ceph, "rolled");
+    await fence.record(path, VM);
+    return guest;
+  };
+  const changedMiB = async (since: string, name: string): Promise<number[]> => {
+    await snapshots.take(path, name);
+    const changes = (await Array.fromAsync(snapshots.changes(path, since, name))).flat();
+    return [0, 4, 8].filter((mib) => covers(changes, mib * 2 ** 20));
+  };
+  {
+    await using guest = await start();
+    assert.ok(await guest.does("write -P 1 0 12M"));
+    await snapshots.take(path, "first");
+    assert.deepEqual(await changedMiB("first", "clean"), []);
+    assert.ok(await guest.does("write -P 2 4M 64k"));
+    await snapshots.take(path, "between");
+    await snapshots.delete(path, "between");
+    assert.deepEqual(await changedMiB("clean", "before"), [4]);
+  }
+  await fence.release(path, VM, () => Promise.resolve(true));
+  await ceph.run("rbd", "snap", "rollback", `${image}@clean`);
+  for (const name of ["first", "clean"]) await snapshots.delete(path, name);
+  await using guest = await start();
+  assert.ok((await changedMiB("before", "after")).includes(4));
+
+  await ceph.run("rbd", "feature", "disable", image, "object-map");
+  assert.ok(await guest.does("write -P 3 8M 64k"));
+  assert.deepEqual(await changedMiB("after", "unmapped"), [8]);
+  assert.ok(await guest.does("write -P 4 0 64k"));
+  await ceph.run("rbd", "feature", "enable", image, "object-map");
+  assert.deepEqual(await changedMiB("unmapped", "invalid"), [0]);
+});
+
+test("data: images, clones and the reported space are those of the data pool", async (ceph) => {
+  await using host = await hostOn(ceph);
+  await Deno.writeFile(host.shared.at("/vms/ds/data.raw"), new Uint8Array(1 << 20).fill(7));
+  const staged = await host.storage.contents.ofDisk("/vms/ds/data.raw", []);
+  await host.create("placed");
+  await host.create("placed-clone", { staged, image: "placed", linked: true });
+  for (const name of ["placed", "placed-clone"]) {
+    const info = JSON.parse(await ceph.run("rbd", "info", `${CEPH_POOL}/${name}`, "--format=json"));
+    assert.equal(info.data_pool ?? CEPH_POOL, DATA_POOL);
+  }
+  await ceph.run("ceph", "osd", "pool", "set-quota", DATA_POOL, "max_bytes", "5G");
+  await until(
+    "the quota",
+    async () => (await host.native.report(RBD)).space?.capacity === 5_120 || undefined,
+    60_000,
+  );
+  await ceph.run("ceph", "osd", "pool", "set-quota", DATA_POOL, "max_bytes", "0");
 });
 
 test("data: the trash restores an image with its snapshots, never over another, and empties it", async (ceph) => {
@@ -332,12 +426,79 @@ test("faults: each wrong login names its cause", async (ceph) => {
   await assert.rejects(native.probe({ ...pool, id: VM }, key), /belong to Ceph cluster/);
 });
 
+test("faults: a key type that librbd cannot read is named, for the pool and for the fence", async (ceph) => {
+  await using host = await hostOn(ceph);
+  const pool = parsePoolUrl(ceph.login.url);
+  const hosts = host.native.hosts ?? assert.fail();
+  const keyOf = (type: number): string =>
+    Uint8Array.of(type, ...Array(9).fill(0), 32, 0, ...Array(32).fill(7)).toBase64();
+  const attribute = (name: string) => Promise.resolve(name === "ceph.client_id" ? "client4242" : undefined);
+  const fence = (password: string) => hosts.mountClient(RBD, attribute, { user: "fence", password });
+  const version = (await ceph.run("rbd", "--version")).split(" ")[2];
+  // A Ceph that knows aes256k gives that type to its own keys.
+  const expected = Uint8Array.fromBase64(ceph.login.key)[0] === 2
+    ? /rejects the key|needs its key/
+    : new RegExp(`type aes256k, .* librbd ${version} cannot read; .*19.2.6.* auth_allowed_ciphers`);
+  for (const login of [(key: string) => host.native.probe(pool, key), fence]) {
+    await assert.rejects(login(keyOf(2)), expected);
+    await assert.rejects(login(keyOf(9)), new RegExp(`unknown type 9, .* librbd ${version};`));
+  }
+});
+
+test("faults: each wrong data pool names its cause", async (ceph) => {
+  await using host = await hostOn(ceph);
+  const pool = parsePoolUrl(ceph.login.url);
+  const setDataPool = async (name: string): Promise<void> =>
+    void await ceph.run("rbd", "config", "pool", "set", CEPH_POOL, "rbd_default_data_pool", name);
+  await using _reset = { [Symbol.asyncDispose]: () => setDataPool(DATA_POOL) };
+  await ceph.run("ceph", "osd", "pool", "create", "denied", "1");
+  for (
+    const [name, why] of [["none", /has no pool "none"/], ["denied", /profile rbd pool=denied/]] as const
+  ) {
+    await setDataPool(name);
+    await assert.rejects(host.native.probe(pool, ceph.login.key), why);
+    await assert.rejects(host.create("misplaced"), why);
+  }
+  if (DATA_POOL === CEPH_POOL) return; // one OSD cannot serve an erasure-coded pool
+  await assert.rejects(
+    host.native.probe({ ...pool, path: `rbd://${DATA_POOL}` }, ceph.login.key),
+    /is erasure-coded/,
+  );
+  await ceph.addErasurePool("appending");
+  await setDataPool("appending");
+  const key = (await ceph.run("ceph", "auth", "get-key", "client.admin")).trim();
+  await assert.rejects(
+    host.native.probe({ ...pool, user: "admin" }, key),
+    /appending allow_ec_overwrites true/,
+  );
+});
+
+test("faults: an unreadable answer is quoted with the monitors' version", async (ceph) => {
+  await using connection = await Connection.open(loadLibrbd(), parsePoolUrl(ceph.login.url), ceph.login.key);
+  const version = (await ceph.run("ceph-mon", "--version")).split(" ")[2];
+  assert.equal(
+    await unreadable(connection, "df", [1]),
+    `cannot parse the answer of ceph df (version ${version}): [1]`,
+  );
+});
+
+test("faults: an image that cannot be opened hides no other", async (ceph) => {
+  await using host = await hostOn(ceph);
+  await host.create("sound");
+  const path = await host.create("damaged");
+  const header = `rbd_header.${(await host.storage.disks.mark(path))?.inode}`;
+  await ceph.run("rados", "-p", CEPH_POOL, "setomapval", header, "size", "x");
+  const sizes = new Map((await host.native.volumes(RBD)).map(({ name, bytes }) => [name, bytes]));
+  assert.deepEqual([sizes.get("sound"), sizes.get("damaged")], [16 << 20, 0]);
+  await assert.rejects(host.native.content(path), /of librbd \d+\.\d+\.\d+ has failed/);
+});
+
 test("faults: a pool at either quota counts as full", async (ceph) => {
   await using host = await hostOn(ceph);
   await host.create("counted");
-  for (const quota of ["max_objects", "max_bytes"]) {
+  for (const [pool, quota] of [[CEPH_POOL, "max_objects"], [DATA_POOL, "max_bytes"]] as const) {
     for (const limit of ["1", "0"]) {
-      await ceph.run("ceph", "osd", "pool", "set-quota", CEPH_POOL, quota, limit);
+      await ceph.run("ceph", "osd", "pool", "set-quota", pool, quota, limit);
       await until(`${quota} = ${limit} to show`, async () => {
         const { space } = await host.native.report(RBD);
         return space && isFull(space) === (limit === "1") || undefined;
@@ -351,21 +512,25 @@ test("faults: it outlasts silent monitors, silent OSDs and a full pool", async (
   await using host = await hostOn(ceph);
   const { storage, native } = host, path = await host.create("filler");
   const free = () => native.report(RBD).then(({ space }) => space?.free, () => undefined);
-  for (const daemon of ["mon.a", "osd.0"]) {
+  for (const daemon of ["mon", "osd"] as const) {
     await until("the pool to answer", free, 120_000, 1_000);
     using _away = ceph.freeze(daemon);
     const asked = Array.from(
       { length: 40 },
-      (_, at) => daemon === "osd.0" && at % 2 ? native.snapshots.take(path, `s${at}`) : native.report(RBD),
+      (_, at) => daemon === "osd" && at % 2 ? native.snapshots.take(path, `s${at}`) : native.report(RBD),
     );
     await Promise.all(asked.map((one) => assert.rejects(one, /does not answer|no Ceph monitor answers/)));
   }
   await until("the pool to answer", free, 120_000, 1_000);
   assert.equal((await native.report(RBD)).trouble, undefined);
-  await ceph.run("ceph", "osd", "pool", "set-quota", CEPH_POOL, "max_bytes", "1");
+  for (const pool of new Set([CEPH_POOL, DATA_POOL])) {
+    await ceph.run("ceph", "osd", "pool", "set-quota", pool, "max_bytes", "1");
+  }
   await until(
     "the pool to be full",
-    async () => (await ceph.run("ceph", "health")).includes("full") || undefined,
+    async () =>
+      (await ceph.run("ceph", "health")).includes(`${new Set([CEPH_POOL, DATA_POOL]).size} pool(s) full`) ||
+      undefined,
     120_000,
     1_000,
   );

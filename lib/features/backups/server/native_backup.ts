@@ -10,6 +10,9 @@ import type { OperationControl } from "../../../vm/operations/operation_handle.t
 import { BACKUP_SNAPSHOT, takeNative } from "../../../vm/snapshots/native.ts";
 import { baseOf, beginGuestBackup, type GuestBackupPlan, type PlannedBackupDisk } from "./guest_backup.ts";
 
+/** Up to this size, counting all objects of a volume is not worth the tighter estimate. */
+const SMALL_INCREMENT_MIB = 1_024;
+
 type Options = Parameters<typeof beginGuestBackup>[0] & { readonly storage: Pick<Storage, "disks"> };
 
 /**
@@ -47,13 +50,17 @@ export async function beginLiveBackup(
     const image = await o.store.createImage(place, disks.length, disk.bytes, base);
     disks.push({ ...disk, parent, why });
     copies.push(async (signal) => {
-      const { physicalMiB } = await native.content(path);
       if (parent) {
         // Listed twice, because those of a large disk may not fit in memory.
         const changes = () => snapshots.changes(path, snapshotOf(place.pool, parent.id), name);
-        await plan.requireRoom(Math.min(physicalMiB, await rangesMiB(changes(), signal)), place.pool);
+        const changedMiB = await rangesMiB(changes(), signal);
+        const usedMiB = changedMiB > SMALL_INCREMENT_MIB
+          ? (await native.content(path)).physicalMiB
+          : Infinity;
+        await plan.requireRoom(Math.min(usedMiB, changedMiB), place.pool);
         return await image.fillRanges(content, changes(), signal, bandwidthMiB);
       }
+      const { physicalMiB } = await native.content(path);
       await plan.requireRoom(physicalMiB, place.pool);
       await image.fill({ ...content, physicalMiB }, signal, bandwidthMiB);
     });

@@ -1,14 +1,20 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { forEachConcurrently } from "../../../std/concurrently.ts";
+import { type Monitors, unreadable } from "./answers.ts";
 import type { Connection } from "./connection.ts";
 
 const YEAR_MS = 365 * 86_400_000, AT_ONCE = 8;
 
-/** When each entry of Ceph's blocklist expires, in UTC milliseconds, by the client's address. */
-export async function blocklist(connection: Connection): Promise<ReadonlyMap<string, number>> {
+const ADDRESS = /(?:[\d.]{7,15}|\[[\da-f:.]+\]):\d+\/\d+/;
+const EXPIRY = / (\d{4}-\d\d-\d\dT\S+)/;
+
+/** The lines of Ceph's blocklist, by the client's address. */
+export async function blocklist(monitors: Monitors): Promise<ReadonlyMap<string, string>> {
   // As text, because some releases answer with two JSON documents in a row.
-  const lines = (await connection.command('{"prefix":"osd blocklist ls"}')).matchAll(/^(\S+) (\S+)$/gm);
-  return new Map(lines.map(([, address = "", end = ""]) => [address, Date.parse(end)]));
+  const lines = (await monitors.command('{"prefix":"osd blocklist ls"}')).split("\n");
+  return new Map(
+    lines.flatMap((line) => ADDRESS.exec(line)?.map((address) => [address, line] as const) ?? []),
+  );
 }
 
 /** Whoever connects after this gets OSDs that refuse these clients. An existing entry keeps its end. */
@@ -33,12 +39,15 @@ export async function block(
  * within one map. Removing it first would admit the client, even beside its successor if that arrives late.
  */
 export async function earlyExpiry(
-  connection: Connection,
+  monitors: Monitors,
   addresses: readonly string[],
 ): Promise<string | undefined> {
   if (addresses.length === 0) return undefined;
-  for (const [address, end] of await blocklist(connection)) {
-    if (!addresses.includes(address) || end - Date.now() > YEAR_MS) continue;
+  for (const [address, line] of await blocklist(monitors)) {
+    if (!addresses.includes(address)) continue;
+    const end = Date.parse(EXPIRY.exec(line)?.[1] ?? "");
+    if (Number.isNaN(end)) return await unreadable(monitors, "osd blocklist ls", line);
+    if (end - Date.now() > YEAR_MS) continue;
     return `its earlier guest is blocklisted only until ${new Date(end).toISOString()}, which Ceph cannot ` +
       `prolong; wait until then, or make sure that it has ended and run ceph osd blocklist rm ${address}`;
   }

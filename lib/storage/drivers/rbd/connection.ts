@@ -2,6 +2,7 @@
 import { VirtxError } from "../../../model/error.ts";
 import { networkAddress, type NetworkPool } from "../../../model/network_pool.ts";
 import { cString } from "../../../posix/symbols.ts";
+import { keyType, keyTypeProblem } from "./key.ts";
 import { type Call, Errno, hasErrno, ignoring, pointerAt, textAt, textsIn, word } from "./librbd.ts";
 
 /** Ten years. Ceph's default is an hour, after which a frozen guest could write again. */
@@ -43,14 +44,13 @@ export class Connection {
   ) {}
 
   static async open(call: Call, pool: NetworkPool, key: string): Promise<Connection> {
-    // A type, a time, a length and the secret.
-    const bytes = Uint8Array.fromBase64(key);
-    if (!bytes[0] || bytes.length < 28 || bytes[10] !== bytes.length - 12) {
+    if (keyType(key) === undefined) {
       throw new VirtxError("invalid", "that is not a Ceph key; ceph auth get-key prints it");
     }
     await using held = new AsyncDisposableStack();
     const out = word(), name = networkAddress(pool.path).pool, text = new Uint8Array(128);
-    await call("rados_create", out, pool.user);
+    // Without a cluster name, librados applies the log settings late, and prints a key that it cannot read.
+    await call("rados_create2", out, "ceph", `client.${pool.user}`, 0);
     const cluster = pointerAt(out), monitors = pool.servers.join(", ");
     held.defer(async () => void await call("rados_shutdown", cluster));
     for (
@@ -58,7 +58,7 @@ export class Connection {
     ) {
       await call("rados_conf_set", cluster, setting, value);
     }
-    await call("rados_connect", cluster).catch((error) => {
+    await call("rados_connect", cluster).catch(async (error) => {
       if (hasErrno(error, Errno.timedOut)) {
         throw new VirtxError(
           "storage_unavailable",
@@ -67,7 +67,8 @@ export class Connection {
       }
       const why = hasErrno(error, Errno.perm, Errno.access)
         ? `Ceph rejects the key of client.${pool.user}; give the right one to virtx storage add`
-        : `the key is not a Ceph key, or a monitor's name does not resolve (${monitors})`;
+        : await keyTypeProblem({ call, cluster }, pool.user, key) ??
+          `the key is not a Ceph key, or a monitor's name does not resolve (${monitors})`;
       throw new VirtxError("storage", why, { cause: error });
     });
     await call("rados_cluster_fsid", cluster, text, text.length);

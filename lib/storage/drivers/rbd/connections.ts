@@ -8,7 +8,7 @@ import { settlesWithin } from "../../../std/timeout.ts";
 import type { NetworkPools, StoredPool } from "../../network_pools.ts";
 import type { Content } from "../content.ts";
 import { clientSettings, Connection } from "./connection.ts";
-import { Errno, hasErrno, loadLibrbd } from "./librbd.ts";
+import { hasErrno, loadLibrbd, SESSION_ERRNOS } from "./librbd.ts";
 
 /** Calls block threads that libvirt needs too, so a pool that hangs gets only so many. */
 const SHORT_CALLS = 4, LONG_CALLS = 2;
@@ -72,7 +72,7 @@ export class Connections implements AsyncDisposable {
           return await task(connection, name).catch(async (error) => {
             // Those that wait fail at once, instead of each in its turn.
             if (
-              hasErrno(error, Errno.timedOut, Errno.blocklisted, Errno.perm, Errno.access) &&
+              hasErrno(error, ...SESSION_ERRNOS) &&
               this.#sessions.get(poolPath) === session
             ) {
               this.#sessions.set(poolPath, {

@@ -12,10 +12,12 @@ import type { QemuImg } from "../../qemu_img.ts";
 import type { MeasuredContent } from "../content.ts";
 import { type CreatedDisk, type DiskCreator, type DiskPool, type NewDisk, toMiB } from "../driver.ts";
 import type { FileMark } from "../file_mark.ts";
+import type { Connection } from "./connection.ts";
 import type { Connections } from "./connections.ts";
+import { checkPoolLayout } from "./data_pool.ts";
 import { breakStaleLock, evict } from "./fence.ts";
 import { RbdImage } from "./image.ts";
-import { Errno, ignoring, word } from "./librbd.ts";
+import { Errno, hasErrno, ignoring, word } from "./librbd.ts";
 import { poolSpace } from "./report.ts";
 import { RbdSnapshots } from "./snapshots.ts";
 import { deleteSnapshots } from "./trash.ts";
@@ -124,7 +126,10 @@ export class RbdCreator implements DiskCreator {
     }
     await this.connections.use(
       path,
-      ({ call, io }, name) => call("rbd_create2", io, name, bytes, FEATURES, word()),
+      (connection, name) =>
+        connection.call("rbd_create2", connection.io, name, bytes, FEATURES, word()).catch(
+          explaining(connection, path),
+        ),
     );
     await this.o.fault("rbd.created");
     if (content) await this.o.qemuImg.fillVolume(content, await this.connections.forQemu(path), signal);
@@ -157,7 +162,7 @@ export class RbdCreator implements DiskCreator {
   #clone(base: string, path: string, bytes: number): Promise<void> {
     return this.connections.use(path, async (connection, name) => {
       const { call, io } = connection;
-      await call("rbd_clone", io, base, BASE, io, name, FEATURES, word());
+      await call("rbd_clone", io, base, BASE, io, name, FEATURES, word()).catch(explaining(connection, path));
       await this.o.fault("rbd.created");
       await using image = await RbdImage.open(connection, name, "rbd_open");
       if (image.bytes < bytes) await call("rbd_resize", image.handle, bytes);
@@ -178,4 +183,12 @@ export class RbdCreator implements DiskCreator {
     }, "long");
     await this.o.fault("rbd.removed");
   }
+}
+
+/** For `catch`: the data pool may have been set after the pool was added and checked. */
+function explaining(connection: Connection, path: string): (error: unknown) => Promise<never> {
+  return async (error) => {
+    if (!hasErrno(error, Errno.timedOut)) await checkPoolLayout(connection, networkAddress(path).pool);
+    throw error;
+  };
 }

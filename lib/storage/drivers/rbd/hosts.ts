@@ -4,11 +4,13 @@ import { networkAddress, parsePoolKey } from "../../../model/network_pool.ts";
 import { runTool, type Tool } from "../../../posix/run_tool.ts";
 import type { NetworkPools } from "../../network_pools.ts";
 import type { NativeHosts } from "../native.ts";
+import { unreadable } from "./answers.ts";
 import { block } from "./blocklist.ts";
 import { FOR_GOOD_S } from "./connection.ts";
 import type { Connections } from "./connections.ts";
 import { guestsOf, ipOf } from "./fence.ts";
 import { RbdImage } from "./image.ts";
+import { keyTypeProblem } from "./key.ts";
 
 const CEPH: Tool = { path: "/usr/bin/ceph", from: "ceph-common", timeoutMs: 60_000, answers: true };
 const PING_MS = 2_000;
@@ -30,12 +32,18 @@ export class RbdHosts implements NativeHosts {
     const name = user.replace(/^client\./, ""), asked = [stored.id, id, name, key].join();
     if (this.#mount?.asked === asked) return this.#mount.client;
     // A mount tells its id, but only the metadata servers know its address.
-    const { stdout, stderr } = await runTool({ ...CEPH, env: { CEPH_ARGS: `--key=${key}` } }, [
+    const { code, stdout, stderr } = await runTool({ ...CEPH, env: { CEPH_ARGS: `--key=${key}` } }, [
       ...["--conf=/dev/null", "--keyring=/dev/null", `--id=${name}`, "-m", stored.servers.join()],
       ...["tell", "mds.*", "session", "ls"],
     ]);
     const client = new RegExp(`"inst": ?"client\\.${id} (?:v[12]:)?([^"]+)"`).exec(stdout)?.[1];
     if (client !== undefined) return (this.#mount = { asked, client }).client;
+    const problem = await this.connections.use(pool, async (connection) => {
+      if (code !== 0) return await keyTypeProblem(connection, name, key);
+      const isUnreadable = stdout.includes("{") && !/"inst": ?"client\.\d+ /.test(stdout);
+      return isUnreadable ? await unreadable(connection, "tell mds.* session ls", stdout) : undefined;
+    });
+    if (problem !== undefined) throw new VirtxError("conflict", problem);
     const said = stderr.replaceAll(key, "…").split("; ").at(-1);
     throw new VirtxError(
       "conflict",

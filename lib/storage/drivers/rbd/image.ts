@@ -4,6 +4,9 @@ import type { Connection } from "./connection.ts";
 import { CephError, Errno, ignoring, pointerAt, textAt, textsIn, withRoom, word } from "./librbd.ts";
 
 const NOTE = "virtxd.", LOCK = "rbd_lock";
+const FEATURE_FAST_DIFF = 16n;
+/** RBD_FLAG_OBJECT_MAP_INVALID and RBD_FLAG_FAST_DIFF_INVALID. */
+const FLAGS_INVALID = 3n;
 
 /** An open RBD image. */
 export class RbdImage implements AsyncDisposable {
@@ -146,21 +149,26 @@ export class RbdImage implements AsyncDisposable {
     });
   }
 
-  snapshots(): Promise<readonly string[]> {
+  async snapshots(): Promise<readonly string[]> {
+    return [...(await this.snapshotIds()).keys()];
+  }
+
+  /** By name. A later snapshot has a higher id. */
+  snapshotIds(): Promise<ReadonlyMap<string, number>> {
     const { call } = this.connection;
     return withRoom(64, async (room) => {
       const list = new BigUint64Array(3 * room); // { uint64_t id, size; char *name; }
       const length = await call("rbd_snap_list", this.handle, list, word(room));
       const names = Array.from({ length }, (_, at) => textAt(pointerAt(list, 3 * at + 2)));
       await call("rbd_snap_list_end", list);
-      return names;
+      return new Map(names.map((name, at) => [name, Number(list[3 * at])]));
     });
   }
 
   /** In whole objects, with those of its parent. */
   async usedBytes(): Promise<number> {
     let bytes = 0;
-    await this.diff({ offset: 0, length: this.bytes }, null, ({ length }) => bytes += length);
+    await this.diff({ offset: 0, length: this.bytes }, null, "objects", ({ length }) => bytes += length);
     return Math.min(bytes, this.bytes);
   }
 
@@ -170,13 +178,24 @@ export class RbdImage implements AsyncDisposable {
     ) === undefined;
   }
 
+  /** Whether it has a valid object map that tracks changes. */
+  async hasFastDiff(): Promise<boolean> {
+    const features = word();
+    const flags = word();
+    await this.connection.call("rbd_get_features", this.handle, features);
+    await this.connection.call("rbd_get_flags", this.handle, flags);
+    return ((features[0] ?? 0n) & FEATURE_FAST_DIFF) !== 0n && ((flags[0] ?? 0n) & FLAGS_INVALID) === 0n;
+  }
+
   /**
    * `rbd diff` of a range.
-   * @param since a snapshot. Without one, the objects that exist are taken from the object map
+   * @param since a snapshot. Without one, all that exists is found
+   * @param unit whole objects come from the object maps. Bytes take a request for each object of the range
    */
   async diff(
     { offset, length }: Extent,
     since: string | null,
+    unit: "objects" | "bytes",
     found: (extent: Extent) => void,
   ): Promise<void> {
     const signature = { parameters: ["u64", "usize", "i32", "pointer"], result: "i32" } as const;
@@ -192,7 +211,7 @@ export class RbdImage implements AsyncDisposable {
         offset,
         length,
         1,
-        since ? 0 : 1,
+        unit === "objects" ? 1 : 0,
         callback.pointer,
         null,
       );

@@ -8,8 +8,9 @@ const P = "pointer", B = "buffer";
 
 /** The parameters of functions of <rados/librados.h> and <rbd/librbd.h> that return a negative errno. */
 const CALLS = {
-  rados_create: [B, B],
+  rados_create2: [B, B, B, "u64"],
   rados_conf_set: [P, B, B],
+  rados_conf_get: [P, B, B, "usize"],
   rados_connect: [P],
   rados_cluster_fsid: [P, B, "usize"],
   rados_getaddrs: [P, B],
@@ -26,6 +27,7 @@ const CALLS = {
   rados_rmxattr: [P, B, B],
   rados_list_lockers: [P, B, B, B, B, B, B, B, B, B, B, B],
   rados_break_lock: [P, B, B, B, B],
+  rbd_pool_metadata_get: [P, B, B, B],
   rbd_list: [P, B, B],
   rbd_create2: [P, B, "u64", "u64", B],
   rbd_clone: [P, B, B, P, B, "u64", B],
@@ -37,6 +39,8 @@ const CALLS = {
   rbd_close: [P],
   rbd_get_id: [P, B, "usize"],
   rbd_get_size: [P, B],
+  rbd_get_features: [P, B],
+  rbd_get_flags: [P, B],
   rbd_get_modify_timestamp: [P, B],
   rbd_resize: [P, "u64"],
   rbd_watchers_list: [P, B, B],
@@ -71,11 +75,15 @@ type Arguments<Types> = {
     : number;
 };
 
-/** Calls a function on a thread of the blocking pool. @throws CephError */
-export type Call = <Name extends keyof Calls>(
-  name: Name,
-  ...args: Arguments<Calls[Name]> & readonly unknown[]
-) => Promise<number>;
+export interface Call {
+  /** Calls a function on a thread of the blocking pool. @throws CephError */
+  <Name extends keyof Calls>(
+    name: Name,
+    ...args: Arguments<Calls[Name]> & readonly unknown[]
+  ): Promise<number>;
+  /** For messages, such as "librbd 18.2.7". */
+  readonly library: string;
+}
 
 export const Errno = {
   perm: 1,
@@ -86,10 +94,19 @@ export const Errno = {
   noSpace: 28,
   range: 34,
   noData: 61,
+  unsupported: 95,
   blocklisted: 108,
   timedOut: 110,
   quota: 122,
 } as const;
+
+/** These concern the whole session, not one image. */
+export const SESSION_ERRNOS: readonly number[] = [
+  Errno.timedOut,
+  Errno.blocklisted,
+  Errno.perm,
+  Errno.access,
+];
 
 const DENIED = [
   "storage",
@@ -144,15 +161,25 @@ export function loadLibrbd(): Call {
   }
   // Keeps the garbage collector from the buffers of running calls.
   const running = new Set<unknown>();
-  return async (name, ...args) => {
-    const values = (args as readonly unknown[]).map((value) =>
-      typeof value === "string" ? cString(value) : value
-    );
+  const library = libraryName();
+  const call = async (name: keyof Calls, ...args: readonly unknown[]): Promise<number> => {
+    const values = args.map((value) => typeof value === "string" ? cString(value) : value);
     running.add(values);
     const result = await symbols[name](...values).finally(() => running.delete(values)) ?? 0;
-    if (result < 0) throw new CephError(-result, name);
+    if (result < 0) throw new CephError(-result, `${name} of ${library}`);
     return result;
   };
+  return Object.assign(call, { library });
+}
+
+/** rbd_version() gives the version of the API. Only an internal function tells Ceph's release. */
+function libraryName(): string {
+  const library = Deno.dlopen("librbd.so.1", {
+    release: { name: "_Z19ceph_version_to_strv", parameters: [], result: "pointer", optional: true },
+  });
+  const release = textAt(library.symbols.release?.() ?? null);
+  library.close();
+  return `librbd ${release}`.trim();
 }
 
 /** Room for one pointer or size. */

@@ -21,10 +21,11 @@ import type { NativeDisks, PoolReport } from "../native.ts";
 import { unblock } from "./blocklist.ts";
 import { Connections } from "./connections.ts";
 import { RbdCreator, type RbdCreatorOptions } from "./creator.ts";
+import { checkPoolLayout } from "./data_pool.ts";
 import { breakStaleLock, RbdFence } from "./fence.ts";
 import { RbdHosts } from "./hosts.ts";
 import { RbdImage } from "./image.ts";
-import { textsIn, withRoom, word } from "./librbd.ts";
+import { CephError, SESSION_ERRNOS, textsIn, withRoom, word } from "./librbd.ts";
 import { poolReport } from "./report.ts";
 import { RbdSnapshots } from "./snapshots.ts";
 import { RbdTrash } from "./trash.ts";
@@ -48,9 +49,11 @@ export class RbdDriver implements StorageDriver, NativeDisks, AsyncDisposable {
   readonly fence: RbdFence;
   readonly hosts: RbdHosts;
   readonly #connections: Connections;
+  readonly #log: Logger;
 
   constructor(o: RbdDriverOptions) {
     const connections = this.#connections = new Connections(o.network, o.scratch ?? "/run/virtxd/pools");
+    this.#log = o.log;
     this.creator = new RbdCreator(connections, o);
     this.trash = new RbdTrash(connections, o.fault);
     this.snapshots = new RbdSnapshots(connections);
@@ -92,6 +95,7 @@ export class RbdDriver implements StorageDriver, NativeDisks, AsyncDisposable {
 
   async probe(pool: NetworkPool, key: string): Promise<string> {
     await using connection = await this.#connections.open(pool, key);
+    await checkPoolLayout(connection, networkAddress(pool.path).pool);
     await poolReport(connection, networkAddress(pool.path).pool);
     // A user that may not fence must be found out now, not when a host is lost. This changes nothing.
     await unblock(connection, connection.address);
@@ -115,7 +119,15 @@ export class RbdDriver implements StorageDriver, NativeDisks, AsyncDisposable {
       }));
     return await Array.fromAsync(
       names.sort(),
-      async (name) => ({ name, bytes: (await this.creator.mark(`${pool}/${name}`))?.bytes ?? 0 }),
+      async (name) => {
+        const path = `${pool}/${name}`;
+        // An image that is damaged, or too new for this librbd, must not hide the others.
+        const mark = await this.creator.mark(path).catch((error) => {
+          if (!(error instanceof CephError) || SESSION_ERRNOS.includes(error.errno)) throw error;
+          this.#log.warn("cannot open an image", { path, error: error.message });
+        });
+        return { name, bytes: mark?.bytes ?? 0 };
+      },
     );
   }
 

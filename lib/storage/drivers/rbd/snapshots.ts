@@ -3,13 +3,11 @@ import type { Extent } from "../../../model/api.gen.ts";
 import type { MeasuredContent } from "../content.ts";
 import { toMiB } from "../driver.ts";
 import type { NativeSnapshots } from "../native.ts";
+import { changesBetween, trackChanges } from "./changes.ts";
 import type { Connections } from "./connections.ts";
 import { breakStaleLock } from "./fence.ts";
 import { RbdImage } from "./image.ts";
 import { Errno, ignoring } from "./librbd.ts";
-
-/** How much of an image one call compares. It cannot be cancelled meanwhile. */
-const WINDOW_BYTES = 4 * 2 ** 30;
 
 export class RbdSnapshots implements NativeSnapshots {
   constructor(private readonly connections: Connections) {}
@@ -44,20 +42,8 @@ export class RbdSnapshots implements NativeSnapshots {
     });
   }
 
-  async *changes(path: string, since: string, snapshot: string): AsyncGenerator<readonly Extent[]> {
-    for (let offset = 0, bytes = 1; offset < bytes; offset += WINDOW_BYTES) {
-      yield await this.connections.use(path, async (connection, name) => {
-        await using image = await RbdImage.open(connection, name, undefined, snapshot);
-        const extents: Extent[] = [];
-        bytes = image.bytes;
-        await image.diff(
-          { offset, length: Math.min(WINDOW_BYTES, bytes - offset) },
-          since,
-          (one) => extents.push(one),
-        );
-        return extents;
-      }, "long");
-    }
+  changes(path: string, since: string, snapshot: string): AsyncIterable<readonly Extent[]> {
+    return changesBetween(this.connections, path, since, snapshot);
   }
 
   #change(
@@ -68,6 +54,7 @@ export class RbdSnapshots implements NativeSnapshots {
     return this.connections.use(path, async (connection, name) => {
       await using image = await RbdImage.open(connection, name, "rbd_open");
       await breakStaleLock(image);
+      if (call === "rbd_snap_create") await trackChanges(image);
       await connection.call(call, image.handle, snapshot);
     }, call === "rbd_snap_rollback" ? "long" : "short");
   }
