@@ -18,7 +18,7 @@ import { byName } from "../../../std/by_name.ts";
 import type { Clock } from "../../../std/clock.ts";
 import { parseIfJson } from "../../../std/json.ts";
 import { alsoAbortedBy } from "../../../std/notices.ts";
-import { RESTIC, Restic, ResticError, type ResticOptions } from "./restic/restic.ts";
+import { RESTIC, Restic, ResticError, type ResticOptions, unreadable } from "./restic/restic.ts";
 import type { BackupStore } from "../../../storage/backups/backup_store.ts";
 import { type ClusterIdentity, Ownership } from "./restic/ownership.ts";
 import {
@@ -394,7 +394,7 @@ async function repositoryId(restic: Restic): Promise<string> {
   const config = StoredTargetSchema.pick({ id: true }).safeParse(
     parseIfJson(await restic.read("cat", "config")),
   );
-  if (!config.success) throw new VirtxError("storage", "cannot parse the repository's configuration");
+  if (!config.success) throw await unreadable("the repository's configuration");
   return config.data.id;
 }
 

@@ -4,6 +4,7 @@ import { VirtxError } from "../../../model/error.ts";
 import { GROUP_PREFIX } from "../../../model/storage/volume.ts";
 import { parseIfJson } from "../../../std/json.ts";
 import { runTool, type Tool } from "../../../posix/run_tool.ts";
+import { unreadableAnswer } from "../../../posix/unreadable_answer.ts";
 
 const LVM: Tool = {
   path: "/usr/sbin/lvm",
@@ -112,7 +113,11 @@ export class Lvm {
     const format = ["--reportformat", "json", "--units", "b", "--nosuffix"];
     const said = await this.#read("fullreport", [...format, ...columns, this.#group], device);
     const { success, data } = ReportSchema.safeParse(parseIfJson(said));
-    if (!success) throw new VirtxError("storage", `lvm does not describe the volume group ${this.#group}`);
+    if (!success) {
+      // The whole pool fails, because a volume that was left out would count as deleted.
+      const tool = { ...LVM, versionArgs: ["version"] };
+      throw new VirtxError("storage", await unreadableAnswer(tool, `the report on ${this.#group}`, said));
+    }
     const [{ vg: [group], lv }] = data.report;
     return {
       bytes: group.vg_size,

@@ -4,6 +4,7 @@ import { VirtxError } from "../../../../model/error.ts";
 import type { Libc } from "../../../../posix/libc.ts";
 import { proxyVariable } from "../../../../posix/proxy_variables.ts";
 import { spawnTool } from "../../../../posix/run_tool.ts";
+import { unreadableAnswer } from "../../../../posix/unreadable_answer.ts";
 import { awaitedLater } from "../../../../std/background.ts";
 import { parseIfJson } from "../../../../std/json.ts";
 import { regularly } from "../../../../std/regularly.ts";
@@ -154,6 +155,12 @@ export class Restic {
     if (access.log) (await Deno.readTextFile(access.log)).split("\n").forEach(onError);
     throw failureOf(said.length > 0 && !killer ? said : [`ended by ${killer ?? `exit code ${code}`}`], code);
   }
+}
+
+/** The error for output that cannot be parsed. See {@link unreadableAnswer}. */
+export async function unreadable(what: string, answer?: string): Promise<VirtxError> {
+  const tool = { path: RESTIC, from: "restic", versionArgs: ["version"] };
+  return new VirtxError("storage", await unreadableAnswer(tool, what, answer));
 }
 
 /** The exit code decides if it names a cause. Otherwise only the words tell. */

@@ -6,15 +6,14 @@ import { VirtxError } from "../../../../model/error.ts";
 import { type Keep, retained } from "../../../../model/storage/retention.ts";
 import { isUuid } from "../../../../model/uuid.ts";
 import { parseIfJson } from "../../../../std/json.ts";
-import { type Restic, ResticError } from "./restic.ts";
+import { type Restic, ResticError, unreadable } from "./restic.ts";
 
 const TAG = "virtxd";
 /** Snapshot IDs in one command line. */
 const FORGET_MAX = 5_000;
 
-const ListSchema = z.array(
-  z.object({ id: z.hex(), paths: z.array(z.string()), tags: z.array(z.string()) }),
-).nullable();
+const ListSchema = z.array(z.unknown()).nullable();
+const EntrySchema = z.object({ id: z.hex(), paths: z.array(z.string()), tags: z.array(z.string()) });
 
 /** The tags of a backup's snapshot. They are enough to list it, so a new cluster needs no catalogue. */
 const LabelSchema = z.object({
@@ -62,11 +61,14 @@ export function tagsOf(
 
 /** virtxd's snapshots of one VM or of all, whichever cluster wrote them. Others are ignored. */
 export async function listSnapshots(restic: Pick<Restic, "read">, vm?: string): Promise<Snapshots> {
-  const { success, data } = ListSchema.safeParse(
-    parseIfJson(await restic.read("snapshots", "--tag", vm ? `${TAG},vm=${vm}` : TAG)),
-  );
-  if (!success) throw new VirtxError("storage", "cannot parse restic's snapshot list");
-  const all = (data ?? [])
+  const answer = await restic.read("snapshots", "--tag", vm ? `${TAG},vm=${vm}` : TAG);
+  const { success, data } = ListSchema.safeParse(parseIfJson(answer));
+  // An odd entry is neither listed nor pruned. If all are odd, the repository must not pass for empty.
+  const entries = (data ?? []).flatMap((entry) => EntrySchema.safeParse(entry).data ?? []);
+  if (!success || entries.length === 0 && data?.length) {
+    throw await unreadable("the list of snapshots", answer);
+  }
+  const all = entries
     .map((one) => ({ ...one, tags: Object.fromEntries(new URLSearchParams(one.tags.join("&"))) }));
   const waste = new Set(
     all.flatMap(({ id, tags: { incomplete } }) =>

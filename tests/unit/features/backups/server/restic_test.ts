@@ -135,3 +135,13 @@ Deno.test("a deletion counts only once the snapshot is gone", async () => {
   const restic = { run: () => Promise.resolve(), read: () => Promise.resolve(JSON.stringify(listed)) };
   await assert.rejects(forgetSnapshots(restic, ["ab", "ef"]), /refuses the deletion: 1 of 2 snapshots/);
 });
+
+Deno.test("an odd snapshot hides no other, and an odd list is quoted with restic's version", async () => {
+  const list = (answer: string) => listSnapshots({ read: () => Promise.resolve(answer) });
+  const good = { id: "ab", paths: [], tags: ["virtxd", "incomplete=cd"] };
+  const odd = { id: "ef", paths: null };
+  assert.equal((await list(JSON.stringify([odd, good]))).waste.length, 1);
+  assert.deepEqual(await list("null"), { backups: [], waste: [] });
+  await assert.rejects(list(JSON.stringify([odd])), /cannot parse the list of snapshots/);
+  await assert.rejects(list("hello\n"), /from restic \d+\.\d+\.\d+: "hello"$/);
+});
