@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { inNetworkPool } from "../model/storage/disk_ref.ts";
 import { attribute, child, children, descend, trimmedText, type XmlElement } from "./xml/element.ts";
+import { migrationBlockers } from "./migration_blockers.ts";
 import { type HostObject, hostObjects } from "./host_objects.ts";
 import { isOwnIscsiDisk } from "./devices/iscsi.ts";
 import { isPlaceholder, mappingOf } from "./mappings.ts";
@@ -66,7 +67,10 @@ export function parsePlatform(xml: string): Platform {
       .filter((path) => !inNetworkPool(path)),
     volumes: poolVolumes(child(domain, "devices")),
     bound: boundParts(domain),
-    unmovable: unmovableDevices(child(domain, "devices")),
+    unmovable: [
+      ...unmovableDevices(child(domain, "devices")),
+      ...migrationBlockers(domain).map((part) => `${part}; stop the VM and migrate it cold`),
+    ],
     local: localState(child(domain, "devices")),
   };
 }

@@ -7,6 +7,7 @@ import { cpusIn } from "../model/definition/cpu_list.ts";
 import { Firmware } from "../model/enums.ts";
 import { VirtxError } from "../model/error.ts";
 import { COPIES_NEED, needText, parseNeed, SNAPSHOTS_NEED, TPM_NEED } from "../model/definition/needs.ts";
+import { whyNoChain } from "../model/storage/chain_limit.ts";
 import type { Libc } from "../posix/libc.ts";
 import { once } from "../std/once.ts";
 import { fastAioModes } from "./aio_modes.ts";
@@ -127,6 +128,8 @@ export class Equipment {
       case "aio":
       case "numa":
         return await this.#whyNoPlatform(kind, value);
+      case "chain":
+        return whyNoChain(Number(value), this.#o.monitor.context(Firmware.bios).libvirtVersion);
       case "mapping":
         return void await (await this.mappings()).resolve(value, vm);
       case "network":

@@ -37,6 +37,7 @@ import type { HypervisorEvent } from "./bindings/events.ts";
 import { Figures } from "./figures.ts";
 import { ForcedEnds } from "./forced_ends.ts";
 import { GuestAgents } from "./guest_agents.ts";
+import { HostSchema } from "./host_schema.ts";
 import { requireObject } from "./bindings/host_objects.ts";
 import type { DomainJob } from "./bindings/job.ts";
 import { Link } from "./calls/link.ts";
@@ -122,6 +123,7 @@ export class Hypervisor implements AsyncDisposable {
   readonly snapshots: GuestSnapshots;
   readonly backups: GuestBackups;
   readonly screens: Screens;
+  readonly schema: HostSchema;
   readonly #uri: string;
   readonly #log: Logger;
   readonly #clock: Clock;
@@ -172,6 +174,7 @@ export class Hypervisor implements AsyncDisposable {
     this.#figures = new Figures({ scheduler, link, calls, ends, patienceMs, log, health });
     this.#consoles = new Consoles({ runtime, open: () => link.open(), timeoutMs: timeoutsMs.change });
     this.#pools = new PoolDirectories(scheduler);
+    this.schema = new HostSchema(() => this.libvirtVersion, log);
     this.secrets = new LibvirtSecrets(scheduler);
     this.agents = new GuestAgents(scheduler, nameOf);
     this.mirrors = new Mirrors(scheduler);
@@ -390,7 +393,7 @@ export class Hypervisor implements AsyncDisposable {
    */
   define(xml: string, present?: string): Promise<string> {
     return this.#scheduler.use("changes", "define the domain", async (connection) => {
-      using domain = await defineDomain(connection, forLibvirt(xml, this.libvirtVersion), present);
+      using domain = await this.schema.defining(xml, (fitted) => defineDomain(connection, fitted, present));
       return domain.uuid;
     });
   }
@@ -405,7 +408,7 @@ export class Hypervisor implements AsyncDisposable {
     return this.#scheduler.change(
       "define",
       uuid,
-      (domain) => domain.replaceDefinition(before, forLibvirt(xml, this.libvirtVersion), validates),
+      (domain) => this.schema.defining(xml, (fitted) => domain.replaceDefinition(before, fitted, validates)),
     );
   }
 

@@ -99,8 +99,12 @@ export class Registration {
   }
 
   async #leftBehind({ host, vm, xml }: RecordedDefinition): Promise<readonly string[]> {
-    const { monitor, storage } = this.#o;
-    return host === monitor.uuid ? [] : leftBehind(xml, await storage.tpm.isMirroredBy(host, tpmOf(vm, xml)));
+    const { hypervisor, monitor, storage } = this.#o;
+    const { warning } = await hypervisor.schema.fit(xml);
+    const state = host === monitor.uuid
+      ? []
+      : leftBehind(xml, await storage.tpm.isMirroredBy(host, tpmOf(vm, xml)));
+    return warning === undefined ? state : [...state, warning];
   }
 
   /** Defines a VM that only the registry has. Returns the definition that was chosen. */
@@ -110,9 +114,11 @@ export class Registration {
     const trusted = recorded.filter(({ verdict }) => verdict?.flaw === undefined);
     const chosen = await this.#choose(uuid, trusted.length > 0 ? trusted : recorded);
     shared.require(chosen.xml, { ...chosen, from: "registry" });
+    const { xml: fitted, refusal } = await hypervisor.schema.fit(chosen.xml);
+    if (refusal) throw new VirtxError("conflict", `Cannot ${this.#o.vms.what(uuid, "register")}: ${refusal}`);
     const hosts = recorded.map(({ host }) => host);
     await this.#requireNoLunGuest(uuid, chosen.xml, hosts);
-    await attachments.takeOver(chosen, hosts, async (xml) => {
+    await attachments.takeOver({ ...chosen, xml: fitted }, hosts, async (xml) => {
       await hypervisor.define(xml);
       if (await holders.holds(uuid)) return;
       // It took so long that another host may have taken the VM in the meantime.

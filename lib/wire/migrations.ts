@@ -68,6 +68,9 @@ const TargetCheckSchema = z.object({
   needs: z.array(z.string().max(NEED_MAX)).max(NEEDS_MAX).optional(),
   /** The platform needs of its definition that no other field tells. Earlier versions ignore them. */
   platform: z.array(z.string().max(NEED_MAX)).max(NEEDS_MAX).optional(),
+  /** The source's libvirt, and what its definition uses. See domain_xml/host/unknown_settings.ts. */
+  libvirt: z.object({ version: Count, settings: z.array(z.string().max(NEED_MAX)).max(4_096).readonly() })
+    .optional(),
   /** The version of the TPM whose state a cold migration takes from the shared storage. */
   tpm: z.enum(["2.0", "1.2"]).optional(),
   /**

@@ -2,8 +2,10 @@
 import { CLUSTER_CPU } from "../../model/cluster/cluster_cpu.ts";
 import { canonicalCpus } from "../../model/definition/cpu_list.ts";
 import { NEED_MAX, NEEDS_MAX, needsIn, SNAPSHOTS_NEED } from "../../model/definition/needs.ts";
+import { SAFE_CHAIN_MAX } from "../../model/storage/chain_limit.ts";
 import type { Vmdef } from "../../model/vm.ts";
 import { addressBitsOf, CPU_MODES, DEFAULT_ADDRESS_BITS } from "../build_cpu.ts";
+import { longestChain } from "../devices/layers.ts";
 import { readCpuModel } from "../host/cpu_model.ts";
 import { threadPins } from "../cpu_tuning.ts";
 import { attribute, child, descend, trimmedText } from "../xml/element.ts";
@@ -50,7 +52,9 @@ export function platformNeedsInXml(xml: string): readonly string[] {
     const domain = readXml(xml, "domain", "kept");
     const emulator = trimmedText(descend(domain, "devices", "emulator"));
     const cpu_features = readCpuModel(child(domain, "cpu")).removed.map((name) => `-${name}`);
+    const images = longestChain(domain);
     return [
+      ...images > SAFE_CHAIN_MAX ? [`chain:${images}`] : [],
       ...attribute(domain, "type") === "kvm" ? ["accelerator:kvm"] : [],
       ...needsIoUring(domain) ? ["aio:io_uring"] : [],
       ...emulator ? [`emulator:${emulator}`.slice(0, NEED_MAX)] : [],

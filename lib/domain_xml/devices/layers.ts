@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 /** The layers of snapshots in a `<disk>` (libvirt's formatdomain, `<backingStore>`). */
 import { isSnapshotFile } from "../../model/storage/snapshot.ts";
-import { attribute, child, type XmlElement } from "../xml/element.ts";
+import { attribute, child, children, type XmlElement } from "../xml/element.ts";
 
 /** The element of each layer, the top first. The last one has the disk's own file. */
 export function layerElements(disk: XmlElement): readonly XmlElement[] {
@@ -19,4 +19,17 @@ export function rootElement(disk: XmlElement): XmlElement {
 /** The file of a `<disk>` or a `<backingStore>`. Empty if it has none. */
 export function fileIn(image: XmlElement | undefined): string {
   return attribute(child(image, "source"), "file") ?? "";
+}
+
+/** The number of images that a `<disk>` names: its layers, its own file, and the base of a linked clone. */
+function chainLength(image: XmlElement | undefined): number {
+  return child(image, "source") ? 1 + chainLength(child(image, "backingStore")) : 0;
+}
+
+/** The greatest {@link chainLength} in a `<domain>`. @param paths of the disks that count; default: all */
+export function longestChain(domain: XmlElement, paths?: readonly string[]): number {
+  const disks = children(child(domain, "devices"), "disk").filter((disk) =>
+    paths?.includes(fileIn(rootElement(disk))) ?? true
+  );
+  return Math.max(0, ...disks.map(chainLength));
 }

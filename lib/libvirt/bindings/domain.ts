@@ -627,7 +627,8 @@ async function defineWith(connection: Connection, xml: string, flags: number): P
   );
 }
 
-function isAgainstSchema(error: unknown): boolean {
+/** Whether libvirt has refused a definition because of its schema. */
+export function isAgainstSchema(error: unknown): boolean {
   return error instanceof VirtxError && error.libvirt?.code === ErrorCode.invalidSchema;
 }
 

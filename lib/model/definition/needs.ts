@@ -5,6 +5,7 @@
  */
 import { GIANT_PAGE_MIB } from "../hardware.ts";
 import { networkOf } from "../network.ts";
+import { STARTABLE_CHAIN_MAX } from "../storage/chain_limit.ts";
 import type { Vmdef } from "../vm.ts";
 
 /** The kinds: the field that asks for each, and the need in words. */
@@ -23,6 +24,7 @@ const KINDS = {
   model: { field: "cpudef.model", words: (model: string) => `the CPU model ${model}` },
   address: { field: "memory", words: (bits: string) => `${bits} physical address bits` },
   aio: { field: "disks", words: (mode: string) => `the AIO mode ${mode}` },
+  chain: { field: "disks", words: (images: string) => `${images} layers in one disk` },
   numa: { field: "numa.placement", words: () => "automatic NUMA placement" },
 } as const;
 type NeedKind = keyof typeof KINDS;
@@ -72,4 +74,10 @@ export function fieldOfNeed(need: string): string {
 /** Whether a need names QEMU itself: its path, its accelerator or a machine type. */
 export function isAboutQemu(need: string): boolean {
   return /^(accelerator|emulator|machine):/.test(need);
+}
+
+/** Whether a guest may start although its host lacks this. For a VM that is down, that is worth a try. */
+export function mayStartWithout(need: string): boolean {
+  const { kind, value } = parseNeed(need);
+  return kind === "chain" && Number(value) <= STARTABLE_CHAIN_MAX;
 }

@@ -190,13 +190,27 @@ export class Creations {
     if (from === undefined || isWritten(def.osdisk) && !def.osdisk.backup) return undefined;
     const context = await this.#o.platform.context(def.firmware);
     const { planRestore } = await import("./restoring.ts");
-    return await planRestore(this.#o, from, { uuid, def, context }, (message) => control?.warn(message));
+    const plan = await planRestore(
+      this.#o,
+      from,
+      { uuid, def, context },
+      (message) => control?.warn(message),
+    );
+    return await this.#fitted(plan, def);
+  }
+
+  /** The saved definition may be from a newer libvirt. @throws VirtxError conflict */
+  async #fitted(plan: RestorePlan, { name }: Vmdef): Promise<RestorePlan> {
+    const { xml, refusal, warning } = await this.#o.hypervisor.schema.fit(plan.newXml);
+    if (refusal) throw new VirtxError("conflict", `Cannot restore VM "${name}" on this host: ${refusal}`);
+    return { ...plan, newXml: xml, warnings: warning ? [...plan.warnings, warning] : plan.warnings };
   }
 
   async #exported(uuid: string, def: Vmdef, o: Partial<VmCreateOptions>): Promise<RestorePlan | undefined> {
     if (!o.ova || !o.restore_domain) return undefined;
     const { storage, platform, shared: { reach } } = this.#o, context = await platform.context(def.firmware);
-    return (await import("./staged_import.ts")).planDomain(storage, o.ova, { uuid, def, context, reach });
+    const { planDomain } = await import("./staged_import.ts");
+    return await this.#fitted(await planDomain(storage, o.ova, { uuid, def, context, reach }), def);
   }
 
   /**
@@ -347,7 +361,7 @@ export class Creations {
       const definition = await this.#check(uuid, def, claim, { duplicateName: true, mayBeBases });
       const back = namedDisks(def).filter(([, { path }]) => free.includes(path));
       const named = back.map(([name]) => `${name}.path`);
-      const refusal = this.#refusal(uuid, xml, unlessIn(named, definition.obstacles));
+      const refusal = await this.#refusal(uuid, xml, unlessIn(named, definition.obstacles));
       if (refusal !== undefined) {
         // The VM is not defined here, so nothing would keep another VM from starting with one of its disks.
         requireNone(ownDisksInUse(def, definition), verb);
@@ -366,7 +380,11 @@ export class Creations {
   }
 
   /** Why virtxd does not define a deleted VM again, and how to do it. Undefined if there is no obstacle. */
-  #refusal(uuid: string, xml: string, obstacles: readonly DefinitionObstacle[]): string | undefined {
+  async #refusal(
+    uuid: string,
+    xml: string,
+    obstacles: readonly DefinitionObstacle[],
+  ): Promise<string | undefined> {
     const reaching = this.#o.shared.reachesOut(xml);
     if (reaching.length > 0) {
       const file = `${SHARED_ROOT}/xml/${this.#o.monitor.uuid}/${uuid}.xml`;
@@ -375,8 +393,10 @@ export class Creations {
       }. If you trust it, use ` +
         `virsh define ${file}`;
     }
-    if (obstacles.length === 0) return undefined;
-    const reasons = obstacles.map(({ message }) => message).join("; ");
+    const { refusal, warning } = await this.#o.hypervisor.schema.fit(xml);
+    if (refusal) return `${refusal}. virtx vm register ${uuid} can define it on a host with a newer libvirt`;
+    const reasons = [...obstacles.map(({ message }) => message), ...warning ? [warning] : []].join("; ");
+    if (reasons === "") return undefined;
     return `${reasons}. virtx vm register ${uuid} can still define it`;
   }
 

@@ -8,7 +8,7 @@ import type { DefinedDomain } from "../../host/monitor.ts";
 import type { Hypervisor } from "../../libvirt/hypervisor.ts";
 import { OFF } from "../../model/cluster/desired_state.ts";
 import { VirtxError } from "../../model/error.ts";
-import { isAboutQemu, parseNeed } from "../../model/definition/needs.ts";
+import { isAboutQemu, mayStartWithout, parseNeed } from "../../model/definition/needs.ts";
 import { serialLogPath } from "../../model/paths.ts";
 
 /** Turns a definition into the XML of one start. */
@@ -35,7 +35,7 @@ export async function equip(
   // libvirt checks the machine type itself, and knows it for any emulator.
   const needs = [...needsInXml(xml), ...platformNeedsInXml(xml).filter((need) => !isAboutQemu(need))]
     // Before a restart, the VM's own guest still has the hugepages.
-    .filter((need) => OFF.includes(runstate) || parseNeed(need).kind !== "pages");
+    .filter((need) => OFF.includes(runstate) ? !mayStartWithout(need) : parseNeed(need).kind !== "pages");
   if (needs.length === 0) return {};
   const { mappings, cloud_init_secret: secret } = showDomain(uuid, xml).def;
   try {

@@ -9,6 +9,7 @@ import { QEMU_10 } from "../../libvirt/bindings/cpu.ts";
 import type { Hypervisor } from "../../libvirt/hypervisor.ts";
 import { NetType } from "../../model/enums.ts";
 import { orRefusal, VirtxError } from "../../model/error.ts";
+import { dotted } from "../../model/version_number.ts";
 import type { TargetCheck } from "../../wire/migrations.ts";
 import type { Obstacles } from "./migration_obstacles.ts";
 
@@ -170,8 +171,4 @@ const DEFINING = [
 /** QEMU's version without the patch level, which does not matter for compatibility. */
 function minor(version: number): number {
   return Math.trunc(version / 1_000);
-}
-
-function dotted(version: number): string {
-  return [version / 1_000_000, version / 1_000, version].map((part) => Math.trunc(part) % 1_000).join(".");
 }

@@ -21,7 +21,7 @@ import { Obstacles, verdictOf } from "./migration_obstacles.ts";
 
 /** Dependencies of {@link TargetChecker}. */
 export interface TargetCheckerOptions {
-  readonly hypervisor: AskedLibvirt & Pick<Hypervisor, "encryptionProblem" | "phantom">;
+  readonly hypervisor: AskedLibvirt & Pick<Hypervisor, "encryptionProblem" | "phantom" | "schema">;
   readonly monitor: Pick<HostMonitor, "uuid" | "hasBridge" | "withPresentVms">;
   readonly equipment: Pick<Equipment, "lacks">;
   readonly hostSettings: Pick<HostSettingsRecords, "of">;
@@ -69,6 +69,7 @@ export class TargetChecker {
         this.#storage(request, obstacles),
         this.#leases(request, obstacles),
         this.#needs(request, obstacles),
+        this.#schema(request, obstacles),
         this.#disks(request, obstacles),
       ]);
     } catch (error) {
@@ -109,6 +110,13 @@ export class TargetChecker {
       else if (live) obstacles.warn("cpu", `at its next start ${message}`);
       else obstacles.require(false, "cpu", message);
     }
+  }
+
+  async #schema({ libvirt }: TargetCheck, obstacles: Obstacles): Promise<void> {
+    if (libvirt === undefined) return;
+    const { refusal, warning } = await this.#o.hypervisor.schema.losses(libvirt);
+    if (refusal) obstacles.require(false, "lacking", refusal);
+    if (warning) obstacles.warn("settings", warning);
   }
 
   async #leases(request: TargetCheck, obstacles: Obstacles): Promise<void> {

@@ -43,6 +43,7 @@ export const OBSTACLES = {
   qemu_version: "its QEMU is older, or known to refuse such guests (soft)",
   firmware: "it lacks UEFI firmware",
   lacking: "its QEMU or libvirt lacks what a device of the VM needs",
+  settings: "its libvirt is older, and drops settings that the guest can do without (soft)",
   object: "its libvirt lacks a secret, network filter or storage pool that the VM needs",
   vcpus: "more virtual CPUs than the machine type has there",
   cpu: "its CPU lacks what the guest has been shown",

@@ -47,6 +47,8 @@ export interface MigrationPlan {
   /** The disks that are copied along. */
   readonly copied: readonly LocalDisk[];
   readonly transport: Transport;
+  /** The settings that the target's libvirt drops, in words. */
+  readonly loss: string | undefined;
 }
 
 /** How long a host may take to check a VM: it looks at every disk. And to activate its volumes besides. */
@@ -99,6 +101,7 @@ export class MigrationPlanner {
       autostart,
       copied,
       initiator: best.initiator,
+      loss: best.obstacles.find(({ code }) => code === "settings")?.message,
       transport: this.#o.rekeying.transport({ ...options, host: best.host }, request.check, best),
     };
   }

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { cpuModelXml, readCpuModel } from "../../domain_xml/host/cpu_model.ts";
+import { type CpuModel, cpuModelXml, readCpuModel } from "../../domain_xml/host/cpu_model.ts";
+import { settingsIn } from "../../domain_xml/host/unknown_settings.ts";
 import { isGuarded } from "../../domain_xml/devices/leases.ts";
 import { tpmVersion } from "../../domain_xml/copies/left_behind.ts";
 import {
@@ -8,6 +9,7 @@ import {
   parsePlatform,
   type Platform,
 } from "../../domain_xml/mod.ts";
+import { inheritsInvariantTsc, INVARIANT_TSC } from "../../domain_xml/migration_blockers.ts";
 import { needsInXml, platformNeedsInXml } from "../../domain_xml/checks/needs.ts";
 import { readXml } from "../../domain_xml/xml/read.ts";
 import type { KeptState } from "../../libvirt/bindings/domain.ts";
@@ -111,6 +113,7 @@ export async function describeForTarget(
       machine: platform.machine,
       emulator: platform.emulator,
       qemuVersion: version,
+      libvirt: { version: hypervisor.libvirtVersion, settings: settingsIn(definition) },
       uefi: def.firmware === Firmware.uefi,
       vcpus: vcpus(def.cpudef),
       memoryMiB: countedMiB(def),
@@ -139,6 +142,7 @@ export async function describeForTarget(
     bound: [
       ...platform.bound,
       ...live ? platform.unmovable : platform.local,
+      ...live ? await inheritedBlockers(hypervisor, platform, xml) : [],
       ...keptHere(kept),
       ...live
         ? await unsharedForLibvirt(
@@ -218,16 +222,28 @@ function keptHere({ autostartOnce, managedSave, snapshots, checkpoints }: KeptSt
  * all that KVM offers here. An emulated processor comes from QEMU, whose versions are compared instead.
  */
 async function processorOf(hypervisor: Hypervisor, platform: Platform, live: boolean): Promise<string> {
-  const { cpu, cpuMode, domainType, arch, machine, emulator } = platform;
+  const { cpu, cpuMode, domainType } = platform;
   if (cpuMode === "custom") return cpu;
   if (!live || domainType !== "kvm" || cpu === "") return "";
-  const offered = await hypervisor.domainCapabilities({ arch, machine, emulator, virttype: domainType });
-  const { hostCpu } = parseDomainCapabilities(offered);
+  const hostCpu = await hostCpuFor(hypervisor, platform);
   if (hostCpu === undefined) return "";
   const { removed } = readCpuModel(readXml(cpu, "cpu"));
   // QEMU withholds invtsc from a migratable guest.
   const added = hostCpu.added.filter((name) => name !== "invtsc");
   return cpuModelXml({ ...hostCpu, added, removed: [...hostCpu.removed, ...removed] });
+}
+
+/** What prevents the migration of a guest that has asked for all features of this host's CPU. */
+async function inheritedBlockers(hypervisor: Hypervisor, platform: Platform, xml: string): Promise<string[]> {
+  if (!inheritsInvariantTsc(readXml(xml, "domain", "kept"))) return [];
+  const hostCpu = await hostCpuFor(hypervisor, platform);
+  return hostCpu?.added.includes("invtsc") ? [`${INVARIANT_TSC}; stop the VM and migrate it cold`] : [];
+}
+
+async function hostCpuFor(hypervisor: Hypervisor, platform: Platform): Promise<CpuModel | undefined> {
+  const { arch, machine, emulator, domainType: virttype } = platform;
+  return parseDomainCapabilities(await hypervisor.domainCapabilities({ arch, machine, emulator, virttype }))
+    .hostCpu;
 }
 
 /** libvirt's test driver returns a version too. If a driver does not, the oldest one is assumed. */

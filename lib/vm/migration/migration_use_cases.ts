@@ -83,7 +83,7 @@ export class MigrationUseCases {
       const { def: { name } } = readable(domain, "migrate");
       await attachments.leave(domain, options.migration_type === MigrationType.live);
       const verb = `migrate VM "${name}"`;
-      const { target, dataAddress, unlocked, autostart, initiator, copied, transport } = await planner
+      const { target, dataAddress, unlocked, autostart, initiator, copied, transport, loss } = await planner
         .plan(uuid, domain.xml, options, verb);
       const copies = await beginCopies(this.#o.storage, uuid, copied);
       unlessCancelled(control, `Cannot ${verb}`);
@@ -113,6 +113,7 @@ export class MigrationUseCases {
       } finally {
         this.#beginning.delete(uuid);
       }
+      if (loss !== undefined) control?.warn(loss);
       const ended = this.attend(uuid, control);
       ended.catch(() => {}); // its outcome is recorded, even if nobody awaits it
       return { ended };

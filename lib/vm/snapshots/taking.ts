@@ -1,11 +1,15 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 /** Takes a snapshot. */
 import { plainImageProblem, writtenDisks } from "../../domain_xml/checks/disk_files.ts";
+import { migrationBlockers } from "../../domain_xml/migration_blockers.ts";
+import { readXml } from "../../domain_xml/xml/read.ts";
 import { hasLocalTpm } from "../../domain_xml/copies/left_behind.ts";
 import { parseDomainXml } from "../../domain_xml/parse.ts";
+import { longestChain } from "../../domain_xml/devices/layers.ts";
 import { switchXml } from "../../domain_xml/copies/snapshots.ts";
 import { variablesFile, warnOfLocalVariables } from "../../domain_xml/copies/variables.ts";
 import type { ClusterPlatform } from "../../host/cluster_platform.ts";
+import { LONG_CHAIN_WARNING, SAFE_CHAIN_MAX, whyNoChain } from "../../model/storage/chain_limit.ts";
 import { hostFileProblem, inNetworkPool, supports } from "../../model/storage/disk_ref.ts";
 import { VirtxError } from "../../model/error.ts";
 import { IMAGES_ROOT, variablesPath } from "../../model/paths.ts";
@@ -72,6 +76,7 @@ export async function takeSnapshot(
   }
   await vm.save(trees.completed(tree, { ...snapshot, name: options.name, consistency }), "named");
   warnOfLocalVariables(state.xml, control);
+  if (chainAfter(state, disks) > SAFE_CHAIN_MAX) control?.warn(LONG_CHAIN_WARNING);
   if (hasLocalTpm(state.xml) && !memory) control?.warn("the state of its TPM is not in the snapshot");
 }
 
@@ -162,17 +167,27 @@ async function chosenDisks(
   if (Math.max(depth, trees.named(tree).length) >= SNAPSHOTS_MAX) {
     throw refuse(`a VM has at most ${SNAPSHOTS_MAX} snapshots; delete one first`);
   }
+  const images = chainAfter({ xml, live }, disks);
+  const tooLong = whyNoChain(images, hypervisor.libvirtVersion);
+  if (tooLong) throw refuse(`a disk would have ${images} layers, but ${tooLong}`);
   if (!memory) return disks;
   if (disks.some(inNetworkPool)) throw refuse("memory cannot be saved with disks in a network pool");
   if (live === undefined) throw new VirtxError("wrong_state", "it is off, so it has no memory to save");
   if (parseDomainXml(xml).def.mappings) {
     throw refuse("the state of its host's devices or directories cannot be saved");
   }
+  const [blocker] = migrationBlockers(readXml(live, "domain", "kept"));
+  if (blocker !== undefined) throw refuse(`its memory cannot be saved, because it has ${blocker}`);
   if (exclude.length > 0) throw new VirtxError("invalid", "a snapshot with memory needs all disks");
   if (xml !== await hypervisor.definitionWithSecrets(uuid)) {
     throw refuse("it has passwords, which libvirt would write to the shared storage with its memory");
   }
   return disks;
+}
+
+/** The longest chain of these disks once they have new tops. */
+function chainAfter({ xml, live = xml }: Pick<LayerState, "xml" | "live">, paths: readonly string[]): number {
+  return 1 + longestChain(readXml(live, "domain", "kept"), paths);
 }
 
 function newId(): string {

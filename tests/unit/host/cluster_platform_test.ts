@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 /** Unequal hosts. libvirt's test driver has the real definitions of CPU models. */
 import assert from "node:assert/strict";
+import { platformNeedsInXml } from "../../../lib/domain_xml/checks/needs.ts";
 import { buildDomainXml, type DomainContext, parseDomainCapabilities } from "../../../lib/domain_xml/mod.ts";
 import { lacking } from "../../../lib/features/ha/server/observe/fitness.ts";
 import type { HaParts } from "../../../lib/features/ha/server/observe/parts.ts";
@@ -75,9 +76,13 @@ Deno.test("a host is no failover target without the machine type, the emulator o
     mappingsFile: "",
   });
   const why = (xml: string): Promise<string | undefined> =>
-    lacking({ equipment } as unknown as HaParts, { uuid: VM, xml: xml.replace(/<disk .*<\/disk>/s, "") });
+    lacking({ equipment, hypervisor: scene.host.hypervisor } as unknown as HaParts, {
+      uuid: VM,
+      xml: xml.replace(/<disk .*<\/disk>/s, ""),
+    });
   const def = { ...SMALL_VMDEF, nets: [], machine: "pc-i440fx-7.2" }, xml = buildDomainXml(VM, def, NEW);
   assert.equal(await why(xml), undefined);
+  assert.match(await why(xml.replace("</os>", "<future/></os>")) ?? "", /needs settings .* os\/future/);
   assert.match(await why(xml.replaceAll("-7.2", "-10.0")) ?? "", /machine type pc-i440fx-10\.0/);
   assert.match(await why(xml.replace(OFFERED.emulator, "/usr/libexec/qemu-kvm")) ?? "", /emulator/);
   assert.match(
@@ -117,5 +122,34 @@ Deno.test("a host's record is only read again when it has changed", async () => 
     reads = 0;
     await ours.cpu();
     assert.equal(reads, 0);
+  }
+});
+
+Deno.test("libvirt 10.8 to 11.10 get no long chains, but a failover tries those that may start", async () => {
+  await using scene = await VmHost.start();
+  const { hypervisor, monitor } = scene.host;
+  const storage = { disks: { identify: () => Promise.resolve() } };
+  const cases = [
+    [10_007_000, 34, "fits"],
+    [10_008_000, 21, "fits"],
+    [10_008_000, 22, "tried"],
+    [11_010_000, 25, "tried"],
+    [11_010_000, 26, "refused"],
+    [12_000_000, 34, "fits"],
+  ] as const;
+  for (const [libvirtVersion, images, expected] of cases) {
+    const equipment = new Equipment({
+      libc: { findKernelFile: () => undefined, kernelNames: () => [] },
+      hypervisor,
+      monitor: { context: () => ({ ...OLD, libvirtVersion }), domains: () => monitor.domains() },
+      mappingsFile: "",
+    });
+    const bases = "<backingStore type='file'><source file='/vms/ds/base.qcow2'/>".repeat(images - 1) +
+      "<backingStore/>" + "</backingStore>".repeat(images - 1);
+    const xml = buildDomainXml(VM, { ...SMALL_VMDEF, machine: "pc-i440fx-7.2" }, OLD)
+      .replace("</disk>", `${bases}</disk>`);
+    const lacks = await equipment.lacks(platformNeedsInXml(xml));
+    const why = await lacking({ equipment, hypervisor, storage } as unknown as HaParts, { uuid: VM, xml });
+    assert.equal(why ? "refused" : lacks.length > 0 ? "tried" : "fits", expected, `${images} images: ${why}`);
   }
 });

@@ -274,10 +274,7 @@ Deno.test("a VM of libvirt 11 is defined with its firmware, as in a failover to 
   assert.ok(await hypervisor.replaceDefinition(uuid, defined, xml));
 
   assert.equal(forLibvirt(xml, 11_003_000), xml);
-  assert.equal(
-    forLibvirt(xml, 10_000_000).replaceAll('"', "'"),
-    xml.replaceAll(/ (templateFormat|clusters)='\w+'/g, ""),
-  );
+  await assert.rejects(hypervisor.define(xml.replace("dies=", "dice=")), /support cpu\/topology\/@dice/);
   const chosen = xml.replaceAll("'raw'", "'qcow2'").replace("clusters='1'", "clusters='2'");
   assert.match(forLibvirt(chosen, 9_000_000), /(qcow2.*){3}clusters='2'/s);
 });

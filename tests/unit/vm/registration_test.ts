@@ -92,3 +92,24 @@ Deno.test("a takeover warns of the TPM's state and the UEFI variables that stay 
   assert.equal(await warningOf(62, THERE, shared, ""), undefined);
   assert.equal(await warningOf(63, host.host.monitor.uuid, local, tpm), undefined);
 });
+
+Deno.test("a VM of a newer libvirt is registered without unknown settings, unless it needs them", async () => {
+  await using host = await VmHost.start();
+  const registry = new Registry({ tree: host.shared.tree, hostUuid: THERE });
+  const record = (device: string) => registry.write(VM, XML.replace(/<serial.*<\/serial>/, device));
+  await record("<future/>");
+  await assert.rejects(host.vms.register(VM), {
+    kind: "conflict",
+    message: /needs settings .* devices\/future$/,
+  });
+  await record("<video><model type='virtio' heads='2' device='virtio-vga' future='on'/></video>");
+  const warnings: string[] = [];
+  await host.vms.register(VM, {
+    signal: new AbortController().signal,
+    begun: () => {},
+    follow: () => {},
+    warn: (text) => warnings.push(text),
+  });
+  assert.match(warnings.join(), /^it loses settings .*: devices\/video\/model\/@future$/);
+  assert.match(await host.host.hypervisor.definition(VM), /<model type='virtio' heads='2'/);
+});

@@ -11,6 +11,9 @@ import { JobOperation, JobType } from "../../../libvirt/bindings/constants.ts";
 import { patientPoll } from "../../../libvirt/calls/job_poll.ts";
 import type { Hypervisor } from "../../../libvirt/hypervisor.ts";
 import { layersOver } from "../../../domain_xml/checks/disk_files.ts";
+import { longestChain } from "../../../domain_xml/devices/layers.ts";
+import { readXml } from "../../../domain_xml/xml/read.ts";
+import { whyNoChain } from "../../../model/storage/chain_limit.ts";
 import { VirtxError } from "../../../model/error.ts";
 import { delay } from "../../../std/delay.ts";
 import type { Manifest } from "../../../storage/backups/backup_manifest.ts";
@@ -64,6 +67,9 @@ function checkpointOf(id: string): string {
 export async function beginGuestBackup(o: Options, plan: GuestBackupPlan, control?: OperationControl) {
   const { hypervisor, store } = o;
   const { place, id, live, paths, previous } = plan;
+  const images = longestChain(readXml(live, "domain", "kept"), paths);
+  const tooLong = whyNoChain(images, hypervisor.libvirtVersion);
+  if (tooLong) throw new VirtxError("conflict", `a disk has ${images} layers, but ${tooLong}`);
   const disks: PlannedBackupDisk[] = [], sources: Source[] = [];
   for (const path of paths) {
     const disk = guestDisks(live).find((one) => one.path === path);

@@ -1,5 +1,9 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
+import { silentLogger } from "../../../../lib/diagnostics/log.ts";
+import { inheritsInvariantTsc } from "../../../../lib/domain_xml/migration_blockers.ts";
+import { readXml } from "../../../../lib/domain_xml/xml/read.ts";
+import { HostSchema } from "../../../../lib/libvirt/host_schema.ts";
 import type { CpuComparison } from "../../../../lib/libvirt/bindings/cpu.ts";
 import { DiskProvisioning, NetType } from "../../../../lib/model/enums.ts";
 import { VirtxError } from "../../../../lib/model/error.ts";
@@ -54,6 +58,7 @@ function libvirt(but: Partial<Libvirt> = {}): Libvirt {
     activeNetworks: () => Promise.resolve(["default"]),
     requireObject: () => Promise.resolve(),
     encryptionProblem: undefined,
+    schema: new HostSchema(() => 9_000_000, silentLogger),
     ...but,
   };
 }
@@ -102,7 +107,10 @@ class Target implements AsyncDisposable {
     });
     const verdict = await checker.check(parseTargetCheck(JSON.parse(JSON.stringify(request))));
     assert.equal(verdict.host, HERE);
-    assert.equal(verdict.fits, verdict.obstacles.every(({ code }) => code === "qemu_version"));
+    assert.equal(
+      verdict.fits,
+      verdict.obstacles.every(({ code }) => ["qemu_version", "settings"].includes(code)),
+    );
     for (const { code } of verdict.obstacles) assert.ok(code in OBSTACLES, code);
     return verdict.obstacles.map(({ code, message }) => [code, message]);
   }
@@ -464,6 +472,8 @@ const TIED: readonly (readonly [where: "bound" | "unmovable" | "local", device: 
     "<filesystem type='mount'><source dir='/vms/ds/share'/></filesystem>",
     /^a directory .*migrate it cold/,
   ],
+  ["unmovable", "<shmem name='ring'/>", /^the shared memory "ring"; stop/],
+  ["unmovable", "<disk><target dev='vdz'/><transient/></disk>", /^the transient disk vdz; stop/],
   ["bound", "<tpm model='tpm-tis'><backend type='passthrough'/></tpm>", /^this host's TPM/],
   [
     "local",
@@ -543,4 +553,32 @@ Deno.test("the properties that tie a guest to certain hosts are read from libvir
   assert.match(live.unmovable[0] ?? "", /^a qemu-vdagent channel, .*migrate it cold, or remove the channel/);
   assert.deepEqual([live.bound, live.local], [[], []]);
   assert.deepEqual(live.devices, [{ kind: "graphics", type: "vnc" }, { kind: "video", type: "virtio" }]);
+});
+
+Deno.test("CPU features for which QEMU refuses a live migration are found beforehand", () => {
+  const blockers = (inner: string) => parsePlatform(`<domain>${inner}</domain>`).unmovable.join();
+  const cpu = (policy: string) => `<cpu><feature policy='${policy}' name='invtsc'/></cpu>`;
+  for (const policy of ["require", "force"]) assert.match(blockers(cpu(policy)), /invtsc.*migrate it cold/);
+  assert.equal(blockers(cpu("disable")), "");
+  assert.equal(blockers(`${cpu("require")}<clock><timer name='tsc' frequency='2000000000'/></clock>`), "");
+  assert.match(blockers("<features><hyperv mode='passthrough'/></features>"), /Hyper-V/);
+  const inherits = (inner: string) => inheritsInvariantTsc(readXml(`<domain>${inner}</domain>`, "domain"));
+  const without = cpu("disable").replace("<cpu", "<cpu migratable='off'");
+  assert.deepEqual(["<cpu migratable='off'/>", "<cpu migratable='on'/>", without].map(inherits), [
+    true,
+    false,
+    false,
+  ]);
+});
+
+Deno.test("an older libvirt tells which settings of a VM it would drop", async () => {
+  await using target = await Target.create();
+  const check = async (version: number, setting: string) =>
+    (await target.check({ ...target.fits, libvirt: { version, settings: ["os/type", setting] } })).join();
+  assert.match(
+    await check(12_008_000, "features/future"),
+    /^settings,it loses .*9\.0\.0.*: features\/future$/,
+  );
+  assert.match(await check(12_008_000, "os/future"), /^lacking,it needs .*: os\/future$/);
+  assert.equal(await check(9_000_000, "os/future"), "");
 });

@@ -10,6 +10,7 @@ import { NetType } from "../../../../model/enums.ts";
 import { errorMessage, VirtxError } from "../../../../model/error.ts";
 import type { OwnerPolicy } from "../../../../model/cluster/ha.ts";
 import { isKeptNet } from "../../../../model/definition/kept.ts";
+import { mayStartWithout } from "../../../../model/definition/needs.ts";
 import { allDisks } from "../../../../model/vm.ts";
 import { isSharedDisk } from "../../../../vm/leases/lease_plan.ts";
 import { type HaParts, hostName, vmName } from "./parts.ts";
@@ -85,7 +86,8 @@ export async function lacking(
     for (const path of diskPaths(uuid, xml).filter(isSeen)) {
       await storage.disks.identify(path, { atGlance: true });
     }
-    return (await equipment.lacks([...needsInXml(xml), ...platformNeedsInXml(xml)], uuid))[0]?.message;
+    const needs = [...needsInXml(xml), ...platformNeedsInXml(xml)].filter((need) => !mayStartWithout(need));
+    return (await equipment.lacks(needs, uuid))[0]?.message ?? (await hypervisor.schema.fit(xml)).refusal;
   } catch (error) {
     if (error instanceof VirtxError) return errorMessage(error);
     throw error;

@@ -1,0 +1,26 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+/**
+ * libvirt 10.8 to 11.10 parse QEMU's answers only 32 levels deep, and each image of a backing chain is one
+ * level. After a deeper answer a start fails, and a running guest can no longer be controlled.
+ */
+import { dotted } from "../version_number.ts";
+
+/** No longer chain starts there. */
+export const STARTABLE_CHAIN_MAX = 25;
+
+/** The longest chain that always works. Bitmaps of backups take three levels, and a running backup one. */
+export const SAFE_CHAIN_MAX = STARTABLE_CHAIN_MAX - 4;
+
+/** For a chain that has passed {@link SAFE_CHAIN_MAX} on a host that can run it. */
+export const LONG_CHAIN_WARNING =
+  `a disk now has more than ${SAFE_CHAIN_MAX} layers, which is too many for ` +
+  "libvirt 10.8 to 11.10 (Debian 13); delete snapshots before it moves or fails over to such a host";
+
+/** Why a libvirt cannot safely run a chain of so many images. Undefined if it can. */
+export function whyNoChain(images: number, libvirtVersion: number): string | undefined {
+  if (images <= SAFE_CHAIN_MAX || libvirtVersion < 10_008_000 || libvirtVersion >= 12_000_000) {
+    return undefined;
+  }
+  return `libvirt ${dotted(libvirtVersion)} supports at most ${SAFE_CHAIN_MAX} ` +
+    "(delete snapshots, or upgrade to libvirt 12)";
+}
