@@ -18,7 +18,8 @@ export function migrating(
     vm,
     title: `Migrating ${vm.name}${to}`,
     ...requestFor("POST /vms/{uuid}/runstate/migrate", { uuid: vm.uuid, body }),
-    done: (result) => `migrated from ${from}${arrival(result, hostName) || to}`,
+    done: (result, warning) =>
+      `migrated from ${from}${arrival(result, hostName) || to}${warning && `; ${warning}`}`,
     details: (result) => {
       const target = notesIn(result).host ?? body.host;
       return { source: from, target: target === "" ? null : hostName(target) };

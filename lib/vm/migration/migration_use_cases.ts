@@ -113,7 +113,10 @@ export class MigrationUseCases {
       } finally {
         this.#beginning.delete(uuid);
       }
-      if (loss !== undefined) control?.warn(loss);
+      if (loss !== undefined) {
+        control?.warn(loss);
+        this.#o.log.warn("a VM migrates to an older libvirt", { vm: uuid, target, loss });
+      }
       const ended = this.attend(uuid, control);
       ended.catch(() => {}); // its outcome is recorded, even if nobody awaits it
       return { ended };
