@@ -104,7 +104,7 @@ export async function editGuest(step: ReturnType<typeof dependentSteps>, guest: 
     assert.doesNotMatch(await liveXml(), /our shop/);
     assert.match(
       await cli.must(`virtx vm update web1 ${flags}`),
-      /changed; at its next start: change the model/,
+      /changed; at its next start: change the CPU model/,
     );
     assert.match(await liveXml(), /our shop/);
     assert.deepEqual(await guest.pending(), ["change the CPU model"]);

@@ -156,7 +156,7 @@ Deno.test("a LUN only becomes a pool if each host that answers could use it", as
   await using cluster = await ApiCluster.start(2, (at) => withVolumes({}, luns[at] ?? [], added));
   const add = (name: string) => cluster.host(0).call("POST", `/storage/${lunId(name)}/pool`, { name: "new" });
   const refusals = {
-    "600a01": /is pool san already/,
+    "600a01": /is already pool san/,
     "600a03": /virtx storage allow 600a03/,
     "600a04": /it is mounted/,
     "600a05": /does not reach the LUN/,

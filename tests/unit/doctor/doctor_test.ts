@@ -246,7 +246,7 @@ Deno.test("faults of other hosts are reported once, with what to do", () => {
       "the storage /vms has not answered for 12 s ->",
       "Host b is degraded: failed -> start b",
       "Host c is degraded: libvirt is unreachable ->",
-      "Host d is gone: Serf no longer knows it",
+      "Host d is gone: Serf no longer knows it -> st",
       "The storage at /vms is not the same on all ho",
       "The hosts have different versions of virtxd: ",
     ],

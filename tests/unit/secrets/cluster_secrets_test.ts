@@ -128,7 +128,10 @@ Deno.test("a secret is for its portal and target alone", async () => {
     assert.equal(await one.password({ portal, target: TARGET }), undefined, portal);
     assert.equal(await one.password({ portal }), undefined, portal);
   }
-  await assert.rejects(one.set("other", "x", DISK), /Cannot set secret "other": the secret "db" is for/);
+  await assert.rejects(
+    one.set("other", "x", DISK),
+    /Cannot set secret "other": the secret "db" is already for/,
+  );
   assert.equal(canonicalPortal("[FD00:0::5]"), "[fd00::5]:3260");
   assert.equal(canonicalPortal("san:70000"), undefined);
 });

@@ -90,7 +90,7 @@ Deno.test("a deadline that has passed ends it: by post-copy where that is allowe
   assert.equal(strict.next(pass(1, 500), 9_999).kind, "none");
   const action = strict.next(pass(1, 500), 10_000);
   assert.ok(action.kind === "giveup");
-  assert.match(action.reason, /taken the 10 s/);
+  assert.match(action.reason, /time limit of 10 s/);
   const postcopy = new Convergence({ deadline: 10, convergence: ["postcopy", "throttle"] });
   assert.equal(postcopy.next(pass(1, 500), 10_000).kind, "postcopy");
   assert.equal(postcopy.next(pass(9, 500), 60_000).kind, "none");

@@ -716,7 +716,10 @@ Deno.test("a guest that stands still where it has come to does not go on while i
   peers.there = "running";
   await assert.rejects(vms.resume(vm), failsWith("conflict", /host virt2 has it, running/));
   peers.addresses.delete(OTHER);
-  await assert.rejects(vms.resume(vm), failsWith("conflict", /that of host virt2, which is not active/));
+  await assert.rejects(
+    vms.resume(vm),
+    failsWith("conflict", /registered to host virt2, which is not active/),
+  );
   peers.addresses.set(OTHER, address);
   peers.there = "absent";
   await vms.resume(vm);

@@ -366,7 +366,7 @@ Deno.test("cancelling an operation that cannot be cancelled, or has ended, is re
   await late.goesOn;
   await assert.rejects(operations.cancel(late.operation.id), {
     kind: "conflict",
-    message: /before \(completed\)/,
+    message: /had already finished \(completed\)/,
   });
   const failed = operations.run(start({ op: "VmMigrate" }), async (control) => {
     control.begun();
@@ -376,7 +376,7 @@ Deno.test("cancelling an operation that cannot be cancelled, or has ended, is re
   await failed.goesOn;
   await assert.rejects(operations.cancel(failed.operation.id), {
     kind: "conflict",
-    message: /before \(failed: the link broke\)/,
+    message: /had already finished \(failed: the link broke\)/,
   });
 });
 
