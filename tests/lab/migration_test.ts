@@ -111,7 +111,7 @@ Deno.test("a VM migrates, asked of any host, and goes on where it is", async (t)
     const cold = { migration_type: MigrationType.cold };
     await assert.rejects(web.begin(to, cold), /it is running; stop it first/);
     await web.powerOff(to);
-    await assert.rejects(web.begin(to), /it is stopped; start it first/);
+    await assert.rejects(web.begin(to), /it is stopped, not running or paused/);
     const leftover = cluster.daemon(from).json("DELETE", `/cluster/migrations/${web.vm}`);
     await assert.rejects(leftover, { kind: "denied" }); // only hosts may ask for that
     await web.begin(to, cold);

@@ -374,7 +374,7 @@ Deno.test("where there is no candidate, it is said why: none else, none active, 
       resources: { ...host.resources, memory: { ...memory, availablevms: 10 } },
     });
   }
-  await assert.rejects(anywhere(), failsWith("conflict", /no host can take it: .* and 10 MiB available/));
+  await assert.rejects(anywhere(), failsWith("conflict", /no host can take it: .*, 10 MiB available/));
   inventory.setHostState(THIRD, HostState.failed);
   const verdicts = await vms.migrationTargets(vm, { ...LIVE, host: "" });
   assert.deepEqual(
@@ -411,7 +411,7 @@ Deno.test("a live migration needs a guest, a cold one that it is off; there is n
     failsWith("conflict", /it is running; stop it first/),
   );
   await vms.shutdown(vm, { force: 2 });
-  await assert.rejects(vms.migrate(vm, LIVE), failsWith("conflict", /it is stopped; start it first/));
+  await assert.rejects(vms.migrate(vm, LIVE), failsWith("conflict", /it is stopped, not running or paused/));
   await assert.rejects(
     vms.abortMigration(vm),
     failsWith("conflict", /^Cannot abort the migration of VM "web": none is in progress/),

@@ -80,7 +80,7 @@ Deno.test("another host's claim counts before gossip tells of its VM, and ends w
   const other = await rival(host);
   await other.take("web");
   await assert.rejects(host.vms.create(request), /a VM named .* is being created/);
-  assert.match((await host.vms.checkCreate(request)).obstacles[0]?.message ?? "", /is just getting/);
+  assert.match((await host.vms.checkCreate(request)).obstacles[0]?.message ?? "", /is being created/);
 
   const register = (name: string) =>
     host.registry.of(OTHER_HOST).write(
