@@ -5,6 +5,10 @@
 import type * as api from "../model/api.gen.ts";
 
 export const SHAPES: Readonly<Record<string, string | Readonly<Record<string, string>>>> = {
+  AddressSet: { name: "string", addresses: "string[]" },
+  AddressSetListAnswer: { items: "AddressSet[]" },
+  AddressSetObjectListAnswer: { items: "AddressSetObjectListAnswerItem[]" },
+  AddressSetObjectListAnswerItem: { name: "string", spec: "unknown{}" },
   AllowedDevices: { items: "string[]" },
   AuditEntry: { n: "number", time: "number", request: "string", who: "string?", from: "string?", operation: "string?", target: "string?", tracked: "string?", status: "number?", note: "string?", previous: "string" },
   AuditList: { host: "string", items: "AuditEntry[]", flaw: "string?" },
@@ -76,11 +80,19 @@ export const SHAPES: Readonly<Record<string, string | Readonly<Record<string, st
   FenceDeviceList: { items: "FenceDeviceListItem[]" },
   FenceDeviceListItem: { host: "string", address: "string", user: "string", system: "string", fingerprint: "string?", authority: "string?", poweron: "boolean" },
   FenceTest: { power: "string" },
-  FirewallGroup: { name: "string", rules: "FirewallGroupRule[]", tags: "string[]" },
-  FirewallGroupRule: { direction: "string", protocol: "string", ports: "string[]?", remote: "string?", description: "string?" },
+  FirewallExplanation: { paths: "FirewallExplanationPath[]" },
+  FirewallExplanationPath: { family: "string", source: "string", destination: "string", verdict: "string", steps: "FirewallExplanationPathStep[]" },
+  FirewallExplanationPathStep: { stage: "string", verdict: "string", group: "string", rule: "string", reason: "string" },
+  FirewallGroup: { name: "string", rules: "FirewallGroupRule[]", deny: "FirewallGroupDenyItem[]?", tags: "string[]" },
+  FirewallGroupDenyItem: { direction: "string", protocol: "string", ports: "string[]?", remote: "string?", log: "boolean?", description: "string?", action: "string" },
+  FirewallGroupRule: { direction: "string", protocol: "string", ports: "string[]?", remote: "string?", log: "boolean?", description: "string?" },
   FirewallListAnswer: { items: "FirewallGroup[]" },
   FirewallObjectListAnswer: { items: "FirewallObjectListAnswerItem[]" },
   FirewallObjectListAnswerItem: { name: "string", spec: "unknown{}" },
+  FirewallStatus: { nics: "FirewallStatusNic[]", rules: "FirewallStatusRule[]", missing: "string[]" },
+  FirewallStatusNic: { vm: "string", name: "string", mac: "string", network: "string", bridge: "string", running: "boolean", state: "string", groups: "FirewallStatusNicGroup[]", problem: "string" },
+  FirewallStatusNicGroup: { name: "string", origin: "string" },
+  FirewallStatusRule: { group: "string", direction: "string", rule: "string", description: "string", packets: "number" },
   GuestAddresses: { items: "GuestAddressesItem[]" },
   GuestAddressesItem: { uuid: "string", addresses: "string[]" },
   GuestEnd: { cause: "string", why: "string", at: "number", restarts: "boolean" },
@@ -145,7 +157,7 @@ export const SHAPES: Readonly<Record<string, string | Readonly<Record<string, st
   LogLevelOption: { level: "string" },
   LoginAttempt: { url: "string", state: "string", nonce: "string", verifier: "string" },
   LoginLink: { origin: "string", code: "string", expires: "number" },
-  ManagedNetwork: { driver: "string", uplink: "string", uplinks: "string{}", vlan: "number", mtu: "number", subnet: "string", subnet6: "string", range: "string", gateways: "string[]", dns: "string[]", nat: "boolean", reach: "string[]", guard: "boolean", users: "string[]", name: "string", id: "number", isolated: "string[]", bridge: "string" },
+  ManagedNetwork: { driver: "string", uplink: "string", uplinks: "string{}", vlan: "number", mtu: "number", subnet: "string", subnet6: "string", range: "string", gateways: "string[]", dns: "string[]", nat: "boolean", reach: "string[]", guard: "boolean", users: "string[]", firewall: "string?", routed: "string[]?", forward_ports: "string[]?", name: "string", id: "number", isolated: "string[]", bridge: "string" },
   MappingList: { items: "MappingListItem[]" },
   MappingListItem: { name: "string", kind: "string", source: "string", identity: "string", problem: "string?" },
   MigrationInfo: { state: "MigrationState", progress: "MigrationInfoProgress", source: "string", target: "string", ts: "number", te: "number", reason: "string" },
@@ -204,6 +216,10 @@ export const SHAPES: Readonly<Record<string, string | Readonly<Record<string, st
   PoolVolume: { name: "string", size: "number", vm: "string?" },
   PoolWarning: { code: "string", message: "string" },
   PoolWipe: { state: "string", host: "string" },
+  PortForward: { protocol: "string", ports: "string", listen: "string", name: "string", network: "string", vm: "string", target_port: "number", vm_name: "string", addresses: "string[]" },
+  PortForwardListAnswer: { items: "PortForward[]" },
+  PortForwardObjectListAnswer: { items: "PortForwardObjectListAnswerItem[]" },
+  PortForwardObjectListAnswerItem: { name: "string", spec: "unknown{}" },
   Problem: { type: "string", title: "string", status: "number", code: "ErrorCode?", detail: "string", instance: "string", errors: "ProblemError[]?", libvirt: "ProblemLibvirt?" },
   ProblemError: { field: "string", message: "string" },
   ProblemLibvirt: { code: "number", domain: "number", level: "number", message: "string" },
@@ -247,6 +263,12 @@ export const SHAPES: Readonly<Record<string, string | Readonly<Record<string, st
   Usage: { cpu: "number", memory: "number", read: "number", written: "number", received: "number", sent: "number" },
   Vm: { uuid: "string", def: "Vmdef", machine: "string?", libvirtname: "string?", managedsave: "boolean?", flaw: "string?", guard: "string?", pending: "PendingChange[]?", lastend: "GuestEnd?", runinfo: "Vmruninfo", stats: "Vmstats", ts: "number" },
   VmFacts: { uuid: "string", disksize: "number", started: "number?" },
+  VmFirewall: { nics: "VmFirewallNic[]", log: "VmFirewallLogItem[]" },
+  VmFirewallLogItem: { ts: "number", mac: "string", direction: "string", action: "string", group: "string", rule: "string", protocol: "string", source: "string", destination: "string", port: "number" },
+  VmFirewallNic: { vm: "string", name: "string", mac: "string", network: "string", bridge: "string", running: "boolean", state: "string", groups: "VmFirewallNicGroup[]", problem: "string", rules: "VmFirewallNicRule[]", defaults: "VmFirewallNicDefault[]" },
+  VmFirewallNicDefault: { direction: "string", action: "string", packets: "number" },
+  VmFirewallNicGroup: { name: "string", origin: "string" },
+  VmFirewallNicRule: { group: "string", direction: "string", rule: "string", description: "string", packets: "number" },
   VmList: { items: "VmListItem[]", next: "string?" },
   VmListFields: { name: "string", host: "string", runstate: "Runstate", vlanid: "number", custom: "VmListFieldsCustom", ts: "number", lastrunstate: "Runstate", cstate: "HostState", seen: "number", vcpus: "number", memory: "number?", managedsave: "boolean?", customs: "VmListFieldsCustom[]?", addresses: "string[]?", otherhosts: "string[]?" },
   VmListFieldsCustom: { name: "string", value: "string" },
@@ -378,6 +400,10 @@ export const ANSWERS: { readonly [Route in keyof api.Routes]?: string } = {
   "GET /objects/networks/{name}": "ClusterObject",
   "GET /objects/firewalls": "FirewallObjectListAnswer",
   "GET /objects/firewalls/{name}": "ClusterObject",
+  "GET /objects/address-sets": "AddressSetObjectListAnswer",
+  "GET /objects/address-sets/{name}": "ClusterObject",
+  "GET /objects/port-forwards": "PortForwardObjectListAnswer",
+  "GET /objects/port-forwards/{name}": "ClusterObject",
   "GET /networks": "NetworkListAnswer",
   "GET /networks/{name}": "ManagedNetwork",
   "GET /networks/{name}/addresses": "NetworkAddresses",
@@ -386,6 +412,13 @@ export const ANSWERS: { readonly [Route in keyof api.Routes]?: string } = {
   "GET /firewalls/{name}": "FirewallGroup",
   "GET /networks/{name}/vms": "NetworkUsers",
   "GET /firewalls/{name}/vms": "NetworkUsers",
+  "GET /vms/{uuid}/firewall": "VmFirewall",
+  "GET /firewalls/{name}/status": "FirewallStatus",
+  "GET /firewall-explanation": "FirewallExplanation",
+  "GET /address-sets": "AddressSetListAnswer",
+  "GET /address-sets/{name}": "AddressSet",
+  "GET /port-forwards": "PortForwardListAnswer",
+  "GET /port-forwards/{name}": "PortForward",
   "GET /ha": "HaStatus",
   "GET /vms/{uuid}/ha": "HaVm?",
   "GET /hosts/{uuid}/ha": "HaHost?",
@@ -397,12 +430,12 @@ export const ANSWERS: { readonly [Route in keyof api.Routes]?: string } = {
 };
 
 export interface Shapes {
-  AllowedDevices: api.AllowedDevices; AuditEntry: api.AuditEntry; AuditList: api.AuditList;
+  AddressSet: api.AddressSet; AddressSetListAnswer: api.AddressSetListAnswer; AddressSetObjectListAnswer: api.AddressSetObjectListAnswer; AddressSetObjectListAnswerItem: api.AddressSetObjectListAnswerItem; AllowedDevices: api.AllowedDevices; AuditEntry: api.AuditEntry; AuditList: api.AuditList;
   Backup: api.Backup; BackupAdoption: api.BackupAdoption; BackupDisk: api.BackupDisk; BackupFiles: api.BackupFiles; BackupFilesystem: api.BackupFilesystem; BackupJob: api.BackupJob; BackupJobKeep: api.BackupJobKeep; BackupJobList: api.BackupJobList; BackupJobListUncoveredItem: api.BackupJobListUncoveredItem; BackupJobObjectListAnswer: api.BackupJobObjectListAnswer; BackupJobObjectListAnswerItem: api.BackupJobObjectListAnswerItem; BackupJobSelector: api.BackupJobSelector; BackupJobSelectorCustom: api.BackupJobSelectorCustom; BackupList: api.BackupList; BackupTarget: api.BackupTarget; BackupTargetAdded: api.BackupTargetAdded; BackupTargetChecked: api.BackupTargetChecked; BackupTargetKeep: api.BackupTargetKeep; BackupTargetList: api.BackupTargetList; BackupTargetObjectListAnswer: api.BackupTargetObjectListAnswer; BackupTargetObjectListAnswerItem: api.BackupTargetObjectListAnswerItem; BackupTest: api.BackupTest; BackupTransfer: api.BackupTransfer; BackupVerification: api.BackupVerification; BatchOutcome: api.BatchOutcome; BatchResult: api.BatchResult; BrokenLease: api.BrokenLease;
   CaBackup: api.CaBackup; CaHolder: api.CaHolder; CaNextExpiry: api.CaNextExpiry; CaProblem: api.CaProblem; CaStatus: api.CaStatus; CapacityPlan: api.CapacityPlan; CapacityPlanHomeles: api.CapacityPlanHomeles; ChapBinding: api.ChapBinding; ClusterCpu: api.ClusterCpu; ClusterCpuHost: api.ClusterCpuHost; ClusterObject: api.ClusterObject; ClusterObjectHost: api.ClusterObjectHost; ClusterProblem: api.ClusterProblem; ClusterProblemHost: api.ClusterProblemHost; ClusterProblemList: api.ClusterProblemList; ClusterProblemSubject: api.ClusterProblemSubject; Consistency: api.Consistency; Cpuarch: api.Cpuarch;
   Death: api.Death; Defaults: api.Defaults; DefaultsPreset: api.DefaultsPreset; DefinitionIssue: api.DefinitionIssue; DefinitionVerdict: api.DefinitionVerdict; DiskBus: api.DiskBus; DiskDevice: api.DiskDevice; DiskManagement: api.DiskManagement; DiskProvisioning: api.DiskProvisioning; DiskUsage: api.DiskUsage; DiskUsageList: api.DiskUsageList; Drain: api.Drain; DrainSettings: api.DrainSettings; DrainVm: api.DrainVm;
   EditStep: api.EditStep; EmptiedTrash: api.EmptiedTrash; EmptiedTrashLeftItem: api.EmptiedTrashLeftItem; ErrorCode: api.ErrorCode; Extent: api.Extent; Extents: api.Extents;
-  FenceDeviceList: api.FenceDeviceList; FenceDeviceListItem: api.FenceDeviceListItem; FenceTest: api.FenceTest; FirewallGroup: api.FirewallGroup; FirewallGroupRule: api.FirewallGroupRule; FirewallListAnswer: api.FirewallListAnswer; FirewallObjectListAnswer: api.FirewallObjectListAnswer; FirewallObjectListAnswerItem: api.FirewallObjectListAnswerItem;
+  FenceDeviceList: api.FenceDeviceList; FenceDeviceListItem: api.FenceDeviceListItem; FenceTest: api.FenceTest; FirewallExplanation: api.FirewallExplanation; FirewallExplanationPath: api.FirewallExplanationPath; FirewallExplanationPathStep: api.FirewallExplanationPathStep; FirewallGroup: api.FirewallGroup; FirewallGroupDenyItem: api.FirewallGroupDenyItem; FirewallGroupRule: api.FirewallGroupRule; FirewallListAnswer: api.FirewallListAnswer; FirewallObjectListAnswer: api.FirewallObjectListAnswer; FirewallObjectListAnswerItem: api.FirewallObjectListAnswerItem; FirewallStatus: api.FirewallStatus; FirewallStatusNic: api.FirewallStatusNic; FirewallStatusNicGroup: api.FirewallStatusNicGroup; FirewallStatusRule: api.FirewallStatusRule;
   GuestAddresses: api.GuestAddresses; GuestAddressesItem: api.GuestAddressesItem; GuestEnd: api.GuestEnd; GuestFile: api.GuestFile; GuestFileSystem: api.GuestFileSystem; GuestInfo: api.GuestInfo; GuestInterface: api.GuestInterface;
   HaEviction: api.HaEviction; HaEvictionItem: api.HaEvictionItem; HaFreeze: api.HaFreeze; HaHost: api.HaHost; HaPolicy: api.HaPolicy; HaStatus: api.HaStatus; HaVm: api.HaVm; HaVmRestarted: api.HaVmRestarted; Health: api.Health; Host: api.Host; HostCertificates: api.HostCertificates; HostCertificatesQemu: api.HostCertificatesQemu; HostCondition: api.HostCondition; HostCpudef: api.HostCpudef; HostDrainAnswer: api.HostDrainAnswer; HostDrainAnswerVm: api.HostDrainAnswerVm; HostFigures: api.HostFigures; HostList: api.HostList; HostListFields: api.HostListFields; HostListItem: api.HostListItem; HostResources: api.HostResources; HostSettingsList: api.HostSettingsList; HostSettingsListItem: api.HostSettingsListItem; HostSettingsListItemMaintenance: api.HostSettingsListItemMaintenance; HostSettingsObjectListAnswer: api.HostSettingsObjectListAnswer; HostSettingsObjectListAnswerItem: api.HostSettingsObjectListAnswerItem; HostState: api.HostState; Hostdef: api.Hostdef; HostdefSysinfo: api.HostdefSysinfo; Hostresource: api.Hostresource;
   Image: api.Image; ImageDependents: api.ImageDependents; ImageDependentsItem: api.ImageDependentsItem; ImageList: api.ImageList; ImportVerdict: api.ImportVerdict; ImportedCd: api.ImportedCd; ImportedNic: api.ImportedNic; Invitation: api.Invitation; IscsiDiscovery: api.IscsiDiscovery; IscsiDiscoveryClosedItem: api.IscsiDiscoveryClosedItem; IscsiDiscoveryItem: api.IscsiDiscoveryItem; IscsiDiscoveryMissingItem: api.IscsiDiscoveryMissingItem; IssuedToken: api.IssuedToken;
@@ -411,11 +444,11 @@ export interface Shapes {
   ManagedNetwork: api.ManagedNetwork; MappingList: api.MappingList; MappingListItem: api.MappingListItem; MigrationInfo: api.MigrationInfo; MigrationInfoProgress: api.MigrationInfoProgress; MigrationState: api.MigrationState; MigrationVerdict: api.MigrationVerdict; MigrationVerdictObstacle: api.MigrationVerdictObstacle; Modernization: api.Modernization; ModernizationStep: api.ModernizationStep;
   NetModel: api.NetModel; NetType: api.NetType; Network: api.Network; NetworkAddresses: api.NetworkAddresses; NetworkAddressesItem: api.NetworkAddressesItem; NetworkCheck: api.NetworkCheck; NetworkCheckFinding: api.NetworkCheckFinding; NetworkList: api.NetworkList; NetworkListAnswer: api.NetworkListAnswer; NetworkObjectListAnswer: api.NetworkObjectListAnswer; NetworkObjectListAnswerItem: api.NetworkObjectListAnswerItem; NetworkUsers: api.NetworkUsers; NetworkUsersItem: api.NetworkUsersItem; NotifyTarget: api.NotifyTarget; NotifyTargetAdded: api.NotifyTargetAdded; NotifyTargetList: api.NotifyTargetList; NotifyTargetObjectListAnswer: api.NotifyTargetObjectListAnswer; NotifyTargetObjectListAnswerItem: api.NotifyTargetObjectListAnswerItem; NotifyTargetTested: api.NotifyTargetTested;
   OffsiteBackup: api.OffsiteBackup; OffsiteBackupList: api.OffsiteBackupList; Oidc: api.Oidc; OidcClient: api.OidcClient; OidcDeviceAnswer: api.OidcDeviceAnswer; OidcGroup: api.OidcGroup; OidcRoles: api.OidcRoles; OpenApiAnswer: api.OpenApiAnswer; Operation: api.Operation; OperationList: api.OperationList; OperationListMissingItem: api.OperationListMissingItem; OperationProgress: api.OperationProgress; OvaProposal: api.OvaProposal; OvfProperties: api.OvfProperties; OvfProperty: api.OvfProperty;
-  PendingChange: api.PendingChange; Pool: api.Pool; PoolAnswer: api.PoolAnswer; PoolAnswerMissingItem: api.PoolAnswerMissingItem; PoolAnswerVolume: api.PoolAnswerVolume; PoolAnswerWipe: api.PoolAnswerWipe; PoolCheck: api.PoolCheck; PoolList: api.PoolList; PoolListMissingItem: api.PoolListMissingItem; PoolListPausedItem: api.PoolListPausedItem; PoolOnHost: api.PoolOnHost; PoolVerdict: api.PoolVerdict; PoolVolume: api.PoolVolume; PoolWarning: api.PoolWarning; PoolWipe: api.PoolWipe; Problem: api.Problem; ProblemError: api.ProblemError; ProblemLibvirt: api.ProblemLibvirt; PrometheusTarget: api.PrometheusTarget; PrometheusTargetLabels: api.PrometheusTargetLabels;
+  PendingChange: api.PendingChange; Pool: api.Pool; PoolAnswer: api.PoolAnswer; PoolAnswerMissingItem: api.PoolAnswerMissingItem; PoolAnswerVolume: api.PoolAnswerVolume; PoolAnswerWipe: api.PoolAnswerWipe; PoolCheck: api.PoolCheck; PoolList: api.PoolList; PoolListMissingItem: api.PoolListMissingItem; PoolListPausedItem: api.PoolListPausedItem; PoolOnHost: api.PoolOnHost; PoolVerdict: api.PoolVerdict; PoolVolume: api.PoolVolume; PoolWarning: api.PoolWarning; PoolWipe: api.PoolWipe; PortForward: api.PortForward; PortForwardListAnswer: api.PortForwardListAnswer; PortForwardObjectListAnswer: api.PortForwardObjectListAnswer; PortForwardObjectListAnswerItem: api.PortForwardObjectListAnswerItem; Problem: api.Problem; ProblemError: api.ProblemError; ProblemLibvirt: api.ProblemLibvirt; PrometheusTarget: api.PrometheusTarget; PrometheusTargetLabels: api.PrometheusTargetLabels;
   Ranking: api.Ranking; Ready: api.Ready; Rebalancing: api.Rebalancing; RebalancingMove: api.RebalancingMove; Recertification: api.Recertification; Rescan: api.Rescan; RescanItem: api.RescanItem; RestoreVerdict: api.RestoreVerdict; RestoredDisk: api.RestoredDisk; RestoredVm: api.RestoredVm; Role: api.Role; Runstate: api.Runstate;
   Samples: api.Samples; SecretList: api.SecretList; SecretListItem: api.SecretListItem; SecureCheck: api.SecureCheck; Snapshot: api.Snapshot; SnapshotList: api.SnapshotList; Sparsified: api.Sparsified; StackMembers: api.StackMembers; StackMembersItem: api.StackMembersItem;
   Token: api.Token; TokenList: api.TokenList; TokenScope: api.TokenScope; TokenScopeCustom: api.TokenScopeCustom; TokenScopeLimits: api.TokenScopeLimits; TrackedOperation: api.TrackedOperation; TrashList: api.TrashList; TrashUndo: api.TrashUndo; TrashUndoDisk: api.TrashUndoDisk; TrashedFile: api.TrashedFile; TrashedVm: api.TrashedVm; TrashedVmCustomItem: api.TrashedVmCustomItem;
   Upload: api.Upload; UploadedFile: api.UploadedFile; Usage: api.Usage;
-  Vm: api.Vm; VmFacts: api.VmFacts; VmList: api.VmList; VmListFields: api.VmListFields; VmListFieldsCustom: api.VmListFieldsCustom; VmListItem: api.VmListItem; VmRunstate: api.VmRunstate; VmUsage: api.VmUsage; Vmruninfo: api.Vmruninfo; Vmstats: api.Vmstats; VmstatsOplog: api.VmstatsOplog; VolumePoolObjectListAnswer: api.VolumePoolObjectListAnswer; VolumePoolObjectListAnswerItem: api.VolumePoolObjectListAnswerItem;
+  Vm: api.Vm; VmFacts: api.VmFacts; VmFirewall: api.VmFirewall; VmFirewallLogItem: api.VmFirewallLogItem; VmFirewallNic: api.VmFirewallNic; VmFirewallNicDefault: api.VmFirewallNicDefault; VmFirewallNicGroup: api.VmFirewallNicGroup; VmFirewallNicRule: api.VmFirewallNicRule; VmList: api.VmList; VmListFields: api.VmListFields; VmListFieldsCustom: api.VmListFieldsCustom; VmListItem: api.VmListItem; VmRunstate: api.VmRunstate; VmUsage: api.VmUsage; Vmruninfo: api.Vmruninfo; Vmstats: api.Vmstats; VmstatsOplog: api.VmstatsOplog; VolumePoolObjectListAnswer: api.VolumePoolObjectListAnswer; VolumePoolObjectListAnswerItem: api.VolumePoolObjectListAnswerItem;
   Whoami: api.Whoami; WorkflowPlan: api.WorkflowPlan; WorkflowStep: api.WorkflowStep;
 }

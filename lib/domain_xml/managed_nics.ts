@@ -6,7 +6,15 @@ import type { Net } from "../model/vm.ts";
 import { given } from "../std/given.ts";
 import { isSameData } from "../std/json.ts";
 import type { XmlNode } from "./xml/document.ts";
-import { attribute, child, children, element, trimmedText, type XmlElement } from "./xml/element.ts";
+import {
+  attribute,
+  child,
+  children,
+  element,
+  printXml,
+  trimmedText,
+  type XmlElement,
+} from "./xml/element.ts";
 import { localChildren, metadataEntry, putMetadata } from "./metadata.ts";
 import { parseInterface } from "./parse_devices.ts";
 import { readXml } from "./xml/read.ts";
@@ -42,9 +50,9 @@ export function writeManagedNics(domain: XmlNode, nets: readonly Net[]): void {
       return [];
     }
     requireMac(domain, node);
-    const mac = macIn(node), dev = tapOf(network, mac), firewall = net.firewall?.join(" ");
+    const mac = macIn(node), dev = tapOf(network, mac);
     if (tapIn(node) !== dev) node.put(node.child("target"), element("target", { dev }));
-    return net.ip || firewall ? [element("nic", { mac, ip: net.ip, firewall })] : [];
+    return settingsOf({ ...net, mac });
   });
   const fresh = entries.length > 0 ? element("data-nics", { xmlns: NAMESPACE }, entries) : undefined;
   const content = (entry?: XmlElement): unknown => entry?.children.map(({ attributes }) => [...attributes]);
@@ -53,12 +61,26 @@ export function writeManagedNics(domain: XmlNode, nets: readonly Net[]): void {
   }
 }
 
-/** A managed NIC that no rule would match, because another tool has defined it. */
-export function unfilteredNic(xml: string): Net | undefined {
+/** The metadata with the settings of these NICs, for virDomainSetMetadata. */
+export function nicsMetadata(nets: readonly Net[]): Readonly<Record<"uri" | "key" | "xml", string>> {
+  return {
+    uri: NAMESPACE,
+    key: NAMESPACE,
+    xml: printXml(element("data-nics", {}, nets.flatMap(settingsOf))),
+  };
+}
+
+function settingsOf({ mac, ip, firewall: groups }: Net): readonly XmlElement[] {
+  const firewall = groups?.join(" ") || undefined;
+  return ip || firewall ? [element("nic", { mac, ip, firewall })] : [];
+}
+
+/** The managed NICs that no rule would match, because another tool has defined them. */
+export function unfilteredNics(xml: string): readonly Net[] {
   return children(child(readXml(xml, "domain", "kept"), "devices"), "interface").flatMap((node) => {
     const net = parseInterface(node), network = networkOf(net);
     return network && tapIn(node) !== tapOf(network, net.mac) ? [net] : [];
-  })[0];
+  });
 }
 
 /** Gives a NIC its address now, so that the metadata can refer to it. */

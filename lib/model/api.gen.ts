@@ -4,6 +4,11 @@
 // UPDATE_GOLDEN=1 deno test --allow-all --no-check tests/unit/api/openapi_test.ts
 import type { Vmdef } from "./vm.ts";
 
+export interface AddressSet { readonly name: string; readonly addresses: readonly string[] }
+export interface AddressSetListAnswer { readonly items: readonly AddressSet[] }
+export interface AddressSetObjectListAnswer { readonly items: readonly AddressSetObjectListAnswerItem[] }
+export interface AddressSetObjectListAnswerItem { readonly name: string; readonly spec: Readonly<Record<string, unknown>> }
+export interface AddressSetOptions { readonly addresses?: readonly string[] | undefined }
 export interface AllowedDevices { readonly items: readonly string[] }
 export interface AuditEntry { readonly n: number; readonly time: number; readonly request: string; readonly who?: string | undefined; readonly from?: string | undefined; readonly operation?: string | undefined; readonly target?: string | undefined; readonly tracked?: string | undefined; readonly status?: number | undefined; readonly note?: string | undefined; readonly previous: string }
 export interface AuditList { readonly host: string; readonly items: readonly AuditEntry[]; readonly flaw?: string | undefined }
@@ -102,13 +107,22 @@ export interface FenceDeviceList { readonly items: readonly FenceDeviceListItem[
 export interface FenceDeviceListItem { readonly host: string; readonly address: string; readonly user: string; readonly system: string; readonly fingerprint?: string | undefined; readonly authority?: string | undefined; readonly poweron: boolean }
 export interface FenceDeviceOptions { readonly address: string; readonly user: string; readonly password: string; readonly system?: string | undefined; readonly fingerprint?: string | undefined; readonly authority?: string | undefined; readonly poweron?: boolean | undefined }
 export interface FenceTest { readonly power: "on" | "off" | "changing" }
-export interface FirewallGroup { readonly name: string; readonly rules: readonly FirewallGroupRule[]; readonly tags: readonly string[] }
-export interface FirewallGroupRule { readonly direction: "in" | "out"; readonly protocol: "tcp" | "udp" | "icmp" | "any"; readonly ports?: readonly string[] | undefined; readonly remote?: string | undefined; readonly description?: string | undefined }
+export interface FirewallExplanation { readonly paths: readonly FirewallExplanationPath[] }
+export interface FirewallExplanationPath { readonly family: "ipv4" | "ipv6"; readonly source: string; readonly destination: string; readonly verdict: "drop" | "reject" | "allow" | "unknown"; readonly steps: readonly FirewallExplanationPathStep[] }
+export interface FirewallExplanationPathStep { readonly stage: "out" | "route" | "in"; readonly verdict: "drop" | "reject" | "allow" | "unknown"; readonly group: string; readonly rule: string; readonly reason: string }
+export interface FirewallGroup { readonly name: string; readonly rules: readonly FirewallGroupRule[]; readonly deny?: readonly FirewallGroupDenyItem[] | undefined; readonly tags: readonly string[] }
+export interface FirewallGroupDenyItem { readonly direction: "in" | "out"; readonly protocol: "tcp" | "udp" | "icmp" | "any" | "ah" | "esp" | "gre" | "igmp" | "ipip" | "ospf" | "sctp" | "vrrp"; readonly ports?: readonly string[] | undefined; readonly remote?: string | undefined; readonly log?: boolean | undefined; readonly description?: string | undefined; readonly action: "drop" | "reject" }
+export interface FirewallGroupRule { readonly direction: "in" | "out"; readonly protocol: "tcp" | "udp" | "icmp" | "any" | "ah" | "esp" | "gre" | "igmp" | "ipip" | "ospf" | "sctp" | "vrrp"; readonly ports?: readonly string[] | undefined; readonly remote?: string | undefined; readonly log?: boolean | undefined; readonly description?: string | undefined }
 export interface FirewallListAnswer { readonly items: readonly FirewallGroup[] }
 export interface FirewallObjectListAnswer { readonly items: readonly FirewallObjectListAnswerItem[] }
 export interface FirewallObjectListAnswerItem { readonly name: string; readonly spec: Readonly<Record<string, unknown>> }
-export interface FirewallOptions { readonly rules?: readonly FirewallOptionsRule[] | undefined; readonly tags?: readonly string[] | undefined }
-export interface FirewallOptionsRule { readonly direction: "in" | "out"; readonly protocol: "tcp" | "udp" | "icmp" | "any"; readonly ports?: readonly string[] | undefined; readonly remote?: string | undefined; readonly description?: string | undefined }
+export interface FirewallOptions { readonly rules?: readonly FirewallOptionsRule[] | undefined; readonly deny?: readonly FirewallOptionsDenyItem[] | undefined; readonly tags?: readonly string[] | undefined }
+export interface FirewallOptionsDenyItem { readonly direction: "in" | "out"; readonly protocol: "tcp" | "udp" | "icmp" | "any" | "ah" | "esp" | "gre" | "igmp" | "ipip" | "ospf" | "sctp" | "vrrp"; readonly ports?: readonly string[] | undefined; readonly remote?: string | undefined; readonly log?: boolean | undefined; readonly description?: string | undefined; readonly action: "drop" | "reject" }
+export interface FirewallOptionsRule { readonly direction: "in" | "out"; readonly protocol: "tcp" | "udp" | "icmp" | "any" | "ah" | "esp" | "gre" | "igmp" | "ipip" | "ospf" | "sctp" | "vrrp"; readonly ports?: readonly string[] | undefined; readonly remote?: string | undefined; readonly log?: boolean | undefined; readonly description?: string | undefined }
+export interface FirewallStatus { readonly nics: readonly FirewallStatusNic[]; readonly rules: readonly FirewallStatusRule[]; readonly missing: readonly string[] }
+export interface FirewallStatusNic { readonly vm: string; readonly name: string; readonly mac: string; readonly network: string; readonly bridge: string; readonly running: boolean; readonly state: "filtered" | "open" | "closed" | "unknown"; readonly groups: readonly FirewallStatusNicGroup[]; readonly problem: string }
+export interface FirewallStatusNicGroup { readonly name: string; readonly origin: string }
+export interface FirewallStatusRule { readonly group: string; readonly direction: "in" | "out"; readonly rule: string; readonly description: string; readonly packets: number }
 export interface GuestAddresses { readonly items: readonly GuestAddressesItem[] }
 export interface GuestAddressesItem { readonly uuid: string; readonly addresses: readonly string[] }
 export interface GuestEnd { readonly cause: string; readonly why: string; readonly at: number; readonly restarts: boolean }
@@ -188,7 +202,7 @@ export interface LoginAttempt { readonly url: string; readonly state: string; re
 export interface LoginCallback { readonly query: string; readonly state: string; readonly nonce: string; readonly verifier: string }
 export interface LoginCode { readonly code: string }
 export interface LoginLink { readonly origin: string; readonly code: string; readonly expires: number }
-export interface ManagedNetwork { readonly driver: "overlay" | "vlan" | "bridge"; readonly uplink: string; readonly uplinks: Readonly<Record<string, string>>; readonly vlan: number; readonly mtu: number; readonly subnet: string; readonly subnet6: string; readonly range: string; readonly gateways: readonly string[]; readonly dns: readonly string[]; readonly nat: boolean; readonly reach: readonly string[]; readonly guard: boolean; readonly users: readonly string[]; readonly name: string; readonly id: number; readonly isolated: readonly string[]; readonly bridge: string }
+export interface ManagedNetwork { readonly driver: "overlay" | "vlan" | "bridge"; readonly uplink: string; readonly uplinks: Readonly<Record<string, string>>; readonly vlan: number; readonly mtu: number; readonly subnet: string; readonly subnet6: string; readonly range: string; readonly gateways: readonly string[]; readonly dns: readonly string[]; readonly nat: boolean; readonly reach: readonly string[]; readonly guard: boolean; readonly users: readonly string[]; readonly firewall?: string | undefined; readonly routed?: readonly ("ipv4" | "ipv6")[] | undefined; readonly forward_ports?: readonly string[] | undefined; readonly name: string; readonly id: number; readonly isolated: readonly string[]; readonly bridge: string }
 export interface Mapping { readonly name: string; readonly kind: "pci" | "usb" | "mdev" | "directory"; readonly source: string }
 export interface MappingList { readonly items: readonly MappingListItem[] }
 export interface MappingListItem { readonly name: string; readonly kind: "pci" | "usb" | "mdev" | "directory"; readonly source: string; readonly identity: string; readonly problem?: string | undefined }
@@ -212,7 +226,7 @@ export interface NetworkList { readonly items: readonly Network[] }
 export interface NetworkListAnswer { readonly items: readonly ManagedNetwork[] }
 export interface NetworkObjectListAnswer { readonly items: readonly NetworkObjectListAnswerItem[] }
 export interface NetworkObjectListAnswerItem { readonly name: string; readonly spec: Readonly<Record<string, unknown>> }
-export interface NetworkOptions { readonly driver?: "overlay" | "vlan" | "bridge" | undefined; readonly uplink?: string | undefined; readonly uplinks?: Readonly<Record<string, string>> | undefined; readonly vlan?: number | undefined; readonly mtu?: number | undefined; readonly subnet?: string | undefined; readonly subnet6?: string | undefined; readonly range?: string | undefined; readonly gateways?: readonly string[] | undefined; readonly dns?: readonly string[] | undefined; readonly nat?: boolean | undefined; readonly reach?: readonly string[] | undefined; readonly guard?: boolean | undefined; readonly users?: readonly string[] | undefined }
+export interface NetworkOptions { readonly driver?: "overlay" | "vlan" | "bridge" | undefined; readonly uplink?: string | undefined; readonly uplinks?: Readonly<Record<string, string>> | undefined; readonly vlan?: number | undefined; readonly mtu?: number | undefined; readonly subnet?: string | undefined; readonly subnet6?: string | undefined; readonly range?: string | undefined; readonly gateways?: readonly string[] | undefined; readonly dns?: readonly string[] | undefined; readonly nat?: boolean | undefined; readonly reach?: readonly string[] | undefined; readonly guard?: boolean | undefined; readonly users?: readonly string[] | undefined; readonly firewall?: string | undefined; readonly routed?: readonly ("ipv4" | "ipv6")[] | undefined; readonly forward_ports?: readonly string[] | undefined }
 export interface NetworkPoolAddition { readonly url: string; readonly key: string }
 export interface NetworkUsers { readonly items: readonly NetworkUsersItem[] }
 export interface NetworkUsersItem { readonly vm: string; readonly name: string; readonly named: boolean; readonly tags: readonly string[] }
@@ -263,6 +277,11 @@ export interface PoolVerdict { readonly host: string; readonly name: string; rea
 export interface PoolVolume { readonly name: string; readonly size: number; readonly vm?: string | undefined }
 export interface PoolWarning { readonly code: string; readonly message: string }
 export interface PoolWipe { readonly state: "running" | "unfinished"; readonly host: string }
+export interface PortForward { readonly protocol: "tcp" | "udp"; readonly ports: string; readonly listen: string; readonly name: string; readonly network: string; readonly vm: string; readonly target_port: number; readonly vm_name: string; readonly addresses: readonly string[] }
+export interface PortForwardListAnswer { readonly items: readonly PortForward[] }
+export interface PortForwardObjectListAnswer { readonly items: readonly PortForwardObjectListAnswerItem[] }
+export interface PortForwardObjectListAnswerItem { readonly name: string; readonly spec: Readonly<Record<string, unknown>> }
+export interface PortForwardOptions { readonly protocol: "tcp" | "udp"; readonly ports: string; readonly listen?: string | undefined; readonly network: string; readonly vm: string; readonly target_port?: number | undefined }
 export interface PresetOptions { readonly flags: Readonly<Record<string, readonly string[]>> }
 export interface Problem { readonly type: string; readonly title: string; readonly status: number; readonly code?: ErrorCode | undefined; readonly detail: string; readonly instance: string; readonly errors?: readonly ProblemError[] | undefined; readonly libvirt?: ProblemLibvirt | undefined }
 export interface ProblemError { readonly field: string; readonly message: string }
@@ -325,6 +344,12 @@ export interface VmBootOptionsCloudInitItem { readonly name: "ci-userdata" | "ci
 export interface VmCreateOptions { readonly vmdef: Vmdef; readonly host?: string | undefined; readonly clone_of?: string | undefined; readonly uuid?: string | undefined; readonly start?: boolean | undefined }
 export interface VmDeleteOptions { readonly deletestorage?: boolean | undefined; readonly now?: boolean | undefined; readonly wipe?: "discard" | "zero" | undefined; readonly wiperate?: number | undefined; readonly stop?: StopOptions | undefined }
 export interface VmFacts { readonly uuid: string; readonly disksize: number; readonly started?: number | undefined }
+export interface VmFirewall { readonly nics: readonly VmFirewallNic[]; readonly log: readonly VmFirewallLogItem[] }
+export interface VmFirewallLogItem { readonly ts: number; readonly mac: string; readonly direction: "in" | "out"; readonly action: "drop" | "reject" | "allow"; readonly group: string; readonly rule: string; readonly protocol: string; readonly source: string; readonly destination: string; readonly port: number }
+export interface VmFirewallNic { readonly vm: string; readonly name: string; readonly mac: string; readonly network: string; readonly bridge: string; readonly running: boolean; readonly state: "filtered" | "open" | "closed" | "unknown"; readonly groups: readonly VmFirewallNicGroup[]; readonly problem: string; readonly rules: readonly VmFirewallNicRule[]; readonly defaults: readonly VmFirewallNicDefault[] }
+export interface VmFirewallNicDefault { readonly direction: "in" | "out"; readonly action: "allow" | "drop"; readonly packets: number }
+export interface VmFirewallNicGroup { readonly name: string; readonly origin: string }
+export interface VmFirewallNicRule { readonly group: string; readonly direction: "in" | "out"; readonly rule: string; readonly description: string; readonly packets: number }
 export interface VmImportOptions { readonly host?: string | undefined; readonly vm?: string | undefined; readonly xml?: string | undefined; readonly newids?: boolean | undefined }
 export interface VmList { readonly items: readonly VmListItem[]; readonly next?: string | undefined }
 export interface VmListFields { readonly name: string; readonly host: string; readonly runstate: Runstate; readonly vlanid: number; readonly custom: VmListFieldsCustom; readonly ts: number; readonly lastrunstate: Runstate; readonly cstate: HostState; readonly seen: number; readonly vcpus: number; readonly memory?: number | undefined; readonly managedsave?: boolean | undefined; readonly customs?: readonly VmListFieldsCustom[] | undefined; readonly addresses?: readonly string[] | undefined; readonly otherhosts?: readonly string[] | undefined }
@@ -570,20 +595,37 @@ export interface Routes {
   "GET /objects/networks/{name}": { name: string; answer: ClusterObject };
   "GET /objects/firewalls": { answer: FirewallObjectListAnswer };
   "GET /objects/firewalls/{name}": { name: string; answer: ClusterObject };
+  "GET /objects/address-sets": { answer: AddressSetObjectListAnswer };
+  "GET /objects/address-sets/{name}": { name: string; answer: ClusterObject };
+  "GET /objects/port-forwards": { answer: PortForwardObjectListAnswer };
+  "GET /objects/port-forwards/{name}": { name: string; answer: ClusterObject };
   "GET /networks": { answer: NetworkListAnswer };
   "GET /networks/{name}": { name: string; answer: ManagedNetwork };
-  "POST /networks/{name}": { name: string; body: NetworkOptions; answer: unknown };
-  "PUT /networks/{name}": { name: string; body: NetworkOptions; answer: unknown };
+  "POST /networks/{name}": { name: string; query?: { defer_references?: boolean }; body: NetworkOptions; answer: unknown };
+  "PUT /networks/{name}": { name: string; query?: { defer_references?: boolean }; body: NetworkOptions; answer: unknown };
   "DELETE /networks/{name}": { name: string; answer: unknown };
   "GET /networks/{name}/addresses": { name: string; answer: NetworkAddresses };
   "POST /networks/{name}/check": { name: string; answer: NetworkCheck };
   "GET /firewalls": { answer: FirewallListAnswer };
   "GET /firewalls/{name}": { name: string; answer: FirewallGroup };
-  "POST /firewalls/{name}": { name: string; body: FirewallOptions; answer: unknown };
-  "PUT /firewalls/{name}": { name: string; body: FirewallOptions; answer: unknown };
-  "DELETE /firewalls/{name}": { name: string; answer: unknown };
+  "POST /firewalls/{name}": { name: string; query?: { defer_references?: boolean }; body: FirewallOptions; answer: unknown };
+  "PUT /firewalls/{name}": { name: string; query?: { defer_references?: boolean }; body: FirewallOptions; answer: unknown };
+  "DELETE /firewalls/{name}": { name: string; query?: { defer_references?: boolean }; answer: unknown };
   "GET /networks/{name}/vms": { name: string; answer: NetworkUsers };
   "GET /firewalls/{name}/vms": { name: string; answer: NetworkUsers };
+  "GET /vms/{uuid}/firewall": { uuid: string; answer: VmFirewall };
+  "GET /firewalls/{name}/status": { name: string; answer: FirewallStatus };
+  "GET /firewall-explanation": { query: { from: string; to: string; protocol: string; port?: number | string }; answer: FirewallExplanation };
+  "GET /address-sets": { answer: AddressSetListAnswer };
+  "GET /address-sets/{name}": { name: string; answer: AddressSet };
+  "POST /address-sets/{name}": { name: string; body: AddressSetOptions; answer: unknown };
+  "PUT /address-sets/{name}": { name: string; body: AddressSetOptions; answer: unknown };
+  "DELETE /address-sets/{name}": { name: string; answer: unknown };
+  "GET /port-forwards": { answer: PortForwardListAnswer };
+  "GET /port-forwards/{name}": { name: string; answer: PortForward };
+  "POST /port-forwards/{name}": { name: string; query?: { defer_references?: boolean }; body: PortForwardOptions; answer: unknown };
+  "PUT /port-forwards/{name}": { name: string; query?: { defer_references?: boolean }; body: PortForwardOptions; answer: unknown };
+  "DELETE /port-forwards/{name}": { name: string; answer: unknown };
   "GET /ha": { answer: HaStatus };
   "GET /vms/{uuid}/ha": { uuid: string; answer: HaVm | undefined };
   "PUT /vms/{uuid}/ha": { uuid: string; body?: HaPolicyChange; answer: unknown };

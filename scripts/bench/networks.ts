@@ -3,7 +3,7 @@ import { dnsmasqConfig } from "../../lib/features/networks/server/agent/dnsmasq.
 import { floodCommands } from "../../lib/features/networks/server/agent/devices.ts";
 import { ruleset } from "../../lib/features/networks/server/agent/ruleset.ts";
 import { hostPlan } from "../../lib/features/networks/server/host_plan.ts";
-import { PlanSchema } from "../../lib/features/networks/server/plan.ts";
+import { type Plan, PlanSchema } from "../../lib/features/networks/server/plan.ts";
 import type { Firewall } from "../../lib/features/networks/schema/networks.ts";
 import { TestLab } from "../../tests/lab/support/test_lab.ts";
 import { CREATE, Desk } from "../../tests/long/support/desk.ts";
@@ -11,10 +11,12 @@ import { setUpForNetworks } from "../../tests/long/support/network_lab.ts";
 import { network, port, privateMachine, WiredHosts } from "../../tests/support/network/wired_hosts.ts";
 import { atMost, atMostTimes, type Bench, type BenchRow } from "./row.ts";
 import { percentile } from "./support/stall.ts";
+import { delay } from "../../lib/std/delay.ts";
 
 const ROUNDS = 9, HOSTS = 100, NICS = 10_000;
 /** Short transfers in turn see the same machine, so their ratios are steadier than their speeds. */
 const TRANSFERS = 41;
+const REST_MS = 60_000;
 
 /** The least that any stateful firewall does. */
 const TRACK = `track() {
@@ -33,9 +35,26 @@ const GROUPS: readonly Firewall[] = ["a", "b"].map((name, group) => ({
   ),
 }));
 
+/** The same with a named peer of 1,000 addresses in each rule, and 100 forwards to the receiver. */
+function withPeersAndForwards(lan: Plan["networks"][number]): Partial<Plan> {
+  const remote = "tag:role=web";
+  const target = { network: lan.name, vm: crypto.randomUUID(), index: 3, listen: "", target_port: 0 };
+  return {
+    networks: [{ ...lan, published: [[3, port(lan, 3).mac]] }],
+    groups: GROUPS.map((group) => ({ ...group, rules: group.rules.map((rule) => ({ ...rule, remote })) })),
+    peers: { [remote]: Array.from({ length: 1_000 }, (_, n) => `10.77.${n >> 7}.${2 * (n & 127)}`) },
+    forwards: Array.from(
+      { length: 100 },
+      (_, n) => ({ ...target, name: `f${n}`, protocol: "tcp", ports: `${20_000 + n}` }),
+    ),
+  };
+}
+
 /** Managed networks, against the same devices made by hand. */
 const bench: Bench = async ({ skip }) => {
-  if (Deno.uid() === 0) return [computation(), ...await throughput(), ...await delays()];
+  if (Deno.uid() === 0) {
+    return [computation(), ...await agentCost(), ...await throughput(), ...await delays()];
+  }
   skip("traffic on managed networks", "namespaces need root");
   return [computation()];
 };
@@ -45,18 +64,22 @@ function computation(): BenchRow {
   const claims = Array.from({ length: NICS }, (_, n) => (
     { index: n + 2, vm: `vm${n}`, mac: `52:54:00:00${`${n}`.padStart(4, "0").replace(/../g, ":$&")}` }
   ));
+  const networks = [network("lan", { subnet: "10.77.0.0/16" })];
   const began = performance.now();
   const plan = PlanSchema.parse(JSON.parse(JSON.stringify(hostPlan({
     self: "0",
     hosts: Object.fromEntries(Array.from({ length: HOSTS }, (_, n) => [n, `198.18.0.${n + 1}`])),
     isPartial: false,
-    networks: [network("lan", { subnet: "10.77.0.0/16" })],
+    networks,
+    allNetworks: networks,
+    forwards: [],
+    setOf: () => undefined,
     firewalls: GROUPS,
     tenants: claims.slice(0, NICS / HOSTS).map(({ vm, mac }) => (
       { uuid: vm, custom: [], isNew: false, nics: [{ network: "lan", mac, firewall: ["a", "b"] }] }
     )),
     claimsOf: () => claims,
-    nameOf: String,
+    vmOf: (name) => ({ name, custom: [{ name: "role", value: "web" }] }),
   }))));
   ruleset(plan, [], "bridge", true);
   floodCommands("vtu.lan", plan, []);
@@ -69,15 +92,69 @@ function computation(): BenchRow {
   );
 }
 
+/** The CPU time of two agents and their tools, with 5 and with 200 overlays. One overlay has a guest. */
+async function agentCost(): Promise<readonly BenchRow[]> {
+  await using machine = await privateMachine();
+  const hosts = await WiredHosts.on(machine);
+  const overlay = (at: number): Plan["networks"][number] =>
+    network(`n${at}`, { subnet: `10.100.${at}.0/24` });
+  const first = overlay(0);
+  const sites = [5, 200].map((count, at) => (
+    { n: at + 1, rule: 1, networks: [first, ...Array.from({ length: count - 1 }, (_, n) => overlay(n + 1))] }
+  ));
+  type Site = typeof sites[number];
+  const apply = ({ n, rule, networks }: Site, ...more: Site["networks"]): Promise<unknown> =>
+    hosts.apply(n, {
+      networks: [...networks, ...more],
+      groups: [{ name: "a", rules: [{ direction: "in", protocol: "tcp", ports: [`${rule}`] }] }],
+      ports: [port(first, n + 1, "a")],
+    });
+  const cpuMs = async (n: number, work: () => Promise<unknown>): Promise<number> => {
+    const read = async (): Promise<number> =>
+      10 * Number(await hosts.sh(`awk '{ print $14 + $15 + $16 + $17 }' /proc/$(cat /run/h${n}/pid)/stat`));
+    const before = await read();
+    await work();
+    return await read() - before;
+  };
+  for (const site of sites) await apply(site);
+  // Each sample is several changes, since the kernel counts in steps of 10 ms.
+  const perChange = async (
+    what: string,
+    change: (site: Site, at: number) => Promise<unknown>,
+  ): Promise<BenchRow> => {
+    const sample = (site: Site) => async (): Promise<number> =>
+      await cpuMs(site.n, async () => {
+        for (let at = 0; at < 4; at++) await change(site, at);
+      }) / 4;
+    const [few = 0, many = 0] = (await inTurns(sites.map(sample), ROUNDS)).map(median);
+    return atMostTimes(2, `networks: agent CPU per ${what}, 200 overlays`, "ms", many, "5 overlays", few);
+  };
+  return [
+    await perChange("changed rule", (site) => apply({ ...site, rule: ++site.rule })),
+    await perChange(
+      "created or deleted network",
+      (site, at) => apply(site, ...at % 2 === 0 ? [overlay(250)] : []),
+    ),
+    atMost(
+      "networks: agent at rest, 200 overlays",
+      100 * await cpuMs(2, () => delay(REST_MS)) / REST_MS,
+      "% of a core",
+      1,
+    ),
+  ];
+}
+
 /** One TCP stream between guests on two hosts. Each kind has its own hosts, and they take turns. */
 async function throughput(): Promise<readonly BenchRow[]> {
   await using held = new AsyncDisposableStack();
   const lan = network("lan", { subnet: "10.77.0.0/24" }), kinds: (() => Promise<number>)[] = [];
-  for (const groups of ["untracked", [], ["a", "b"], "tracked"]) {
+  for (const groups of ["untracked", [], ["a", "b"], "tracked", "named"]) {
     const hosts = await WiredHosts.on(held.use(await privateMachine()));
     for (const n of [1, 2]) {
       if (Array.isArray(groups)) {
         await hosts.apply(n, { networks: [lan], groups: GROUPS, ports: [port(lan, n + 1, ...groups)] });
+      } else if (groups === "named") {
+        await hosts.apply(n, { ...withPeersAndForwards(lan), ports: [port(lan, n + 1, "a", "b")] });
       } else {
         await hosts.in(
           `h${n}`,
@@ -96,11 +173,12 @@ async function throughput(): Promise<readonly BenchRow[]> {
         .sum_received.bits_per_second / 1e9
     );
   }
-  const [bare = [], plain = [], filtered = [], tracked = []] = await inTurns(kinds, TRANSFERS);
+  const [bare = [], plain = [], filtered = [], tracked = [], named = []] = await inTurns(kinds, TRANSFERS);
   return ([
     ["", plain, "devices made by hand", bare, 0.95],
     [" with 1,000 rules", filtered, "devices made by hand", bare, 0.9],
     [" with 1,000 rules, against one", filtered, "one stateful rule made by hand", tracked, 0.9],
+    [" with named peers and forwards", named, "1,000 plain rules", filtered, 0.95],
   ] as const).map(([what, values, comparedTo, others, least]) => {
     const ratio = median(values.map((value, at) => value / (others[at] ?? NaN)));
     return {

@@ -14,7 +14,7 @@ export const RUNTIME_FLAGS: readonly string[] = [
   // nodes: CHAP secrets for open-iscsi; sanlock is asked whether it has a watchdog; rules.d: udev is kept
   // from the volumes of guests; log: the logs of serial consoles are limited and removed
   "--allow-write=/vms,/run/virtxd,/var/lib/virtxd,/var/lib/libvirt/qemu/nvram,/var/log/libvirt/qemu," +
-  "/run/virtxd-network,/var/lib/virtxd-network," +
+  "/run/virtxd-network,/var/lib/virtxd-network,/var/lib/libvirt/dnsmasq," +
   "/var/lib/libvirt/swtpm," + // TPM state of VMs that arrive or are restored
   "/etc/iscsi/nodes,/var/lib/iscsi/nodes,/run/sanlock/sanlock.sock,/run/udev/rules.d," +
   "/run/libvirt/libvirt-admin-sock,/run/libvirt/virtproxyd-admin-sock",

@@ -55,8 +55,16 @@ const SHORTHANDS: readonly (readonly [RegExp, (schema: Json) => Json])[] = [
     }),
   ],
   [/^firewall\..*ports(\[\])?$/, (ports) => ({ ...ports, type: ["array", "string", "integer"] })],
-  [/^firewall\.rules\[\]\.remote$/, (remote) => ({ ...or("array")(remote), items: { type: "string" } })],
-  [/^firewall\.rules\[\]$/, (rule) => or("string")(plus({ allow: text("Such as tcp:80,443") })(rule))],
+  [
+    /^firewall\.(rules|deny)\[\]\.remote$/,
+    (remote) => ({ ...or("array")(remote), items: { type: "string" } }),
+  ],
+  [/^firewall\.(rules|deny)\[\]$/, (rule) => {
+    const short = text("Such as tcp:80,443");
+    return or("string")(plus({ allow: short, drop: short, reject: short })(rule));
+  }],
+  [/^port-forward\.ports$/, or("integer")],
+  [/^port-forward\.vm$/, () => text("The name of a VM")],
   [/^firewall$/, (group) => {
     const list = (way: string): Json =>
       or("string")({ ...group.properties?.rules, description: `${way} rules` });

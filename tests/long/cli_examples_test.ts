@@ -80,7 +80,13 @@ const ELSEWHERE: ReadonlySet<string> = new Set([
   "backup test", // this and the next one: backup_drill_test.ts
   "backup screenshot",
   "backup files", // backup_files_test.ts
-  "network check", // networks_test.ts
+  "network check", // this and the next six: features/networks/
+  "network adopt",
+  "network forward create",
+  "network forward get",
+  "network forward update",
+  "network forward delete",
+  "firewall explain",
   "lease break", // leases_test.ts
   "host confirm-dead", // this and the next four: fence_devices_test.ts
   "host fence set",

@@ -245,11 +245,14 @@ Deno.test("a dry run changes nothing, and is refused like its change", async (t)
     await fails(`DELETE ${far}`, null, /uses it/);
     await passesOnce(`DELETE ${job}`, null, /no backup job/);
     await passesOnce(`DELETE ${far}`, null, /no backup target/);
-    for (const path of ["/networks/lan", "/firewalls/web"]) {
+    for (const path of ["/networks/lan", "/firewalls/web", "/address-sets/office"]) {
       await passesOnce(`POST ${path}`, {}, /it exists/);
       await passes(`PUT ${path}`, {});
       await passesOnce(`DELETE ${path}`, null, /There is no/);
     }
+    const forward = { network: "lan", protocol: "tcp", ports: "443", vm: crypto.randomUUID() };
+    for (const method of ["POST", "PUT"]) await fails(`${method} /port-forwards/web`, forward, /no network/);
+    await fails("DELETE /port-forwards/web", null, /There is no/);
     await fails("POST /networks/lan/check", null, /There is no/);
     await passesOnce("DELETE /secrets/san", null, /there is none/);
     await using smtp = await SmtpServer.start({ address: await addressTowards(lab.host(1).address) });

@@ -241,14 +241,14 @@ Deno.test("an administrator does the cluster-wide jobs in the web UI", async (t)
 
   await ui.job("firewall: rules for the VMs with a tag", "/ui/networks/firewall", async () => {
     await ui.press("Add firewall group");
-    await ui.fill({ "Name": "web", "Allow inbound": "http", "Apply to VMs with these tags": "env=prod" });
+    await ui.fill({ "Name": "web", "Inbound rules": "http", "Apply to VMs with these tags": "env=prod" });
     await sees(dialog, "A rule must be");
-    await ui.fill({ "Allow inbound": "TCP:80, 443\n\nicmp\n" });
+    await ui.fill({ "Inbound rules": "TCP:80, 443\n\nicmp\n" });
     await sees(dialog, "The tags match shop.");
     const create = await ui.submit({}, "firewall-form"), tag = `team=it's "$(a b)" <i>`;
     const edit = await does("Edit web", {
-      "Allow inbound": "tcp:80,443",
-      "Allow outbound": "udp:53@10.0.0.0/8",
+      "Inbound rules": "tcp:80,443",
+      "Outbound rules": "udp:53@10.0.0.0/8",
       "Apply to VMs with these tags": tag,
     });
     const rules = [{ direction: "in", protocol: "tcp", ports: ["80", "443"] }, {

@@ -43,6 +43,7 @@ export function featureSurfaces(members: object = {}) {
     senders: () => [],
     ha: {},
     fencing: {},
+    objects: { forwards: { of: () => Promise.resolve(undefined) } },
     ...members,
   };
   const kinds = { of: (kind: unknown) => ({ kind }) } as unknown as ObjectKinds;

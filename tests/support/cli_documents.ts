@@ -81,6 +81,22 @@ network update lan --user ci => 0.name=lan
 network list => 0.driver=overlay 0.users.0=ci
 network get lan => bridge=vtx.lan addresses.length=0
 network check lan => exit=1 0.cause=host
+network update lan --nat => 0.name=lan
+vm create --name wired --memory 64MiB --disk size=1MiB --net lan => 0.uuid
+network adopt wired => 0.name=wired
+network forward create lan tcp:20443 wired => 0.name=tcp-20443
+network forward update tcp-20443 wired:443 => 0.name=tcp-20443
+network forward list => 0.vm_name=wired
+network forward get tcp-20443 => target_port=443
+network forward delete tcp-20443 => 0.name=tcp-20443
+firewall explain 192.0.2.1 wired tcp:443 => exit=1 paths.0.verdict=drop
+firewall log wired => length=0
+vm delete wired --storage --now --yes => 0.name=wired
+firewall address-set create office 192.0.2.1 => 0.name=office
+firewall address-set update office --remove-address 192.0.2.1/32 --address ::1 => 0.name=office
+firewall address-set list => 0.name=office
+firewall address-set get office => addresses.length=1
+firewall address-set delete office => 0.name=office
 network delete lan => 0.name=lan
 firewall create web --in tcp:80 => 0.name=web
 firewall update web --remove-in tcp:80 --out any --tag a=b => 0.name=web

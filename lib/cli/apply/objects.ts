@@ -34,7 +34,7 @@ export interface ObjectApi {
   readonly release?: (name: string, now: Fields, site: Site) => ApiRequest | undefined;
   readonly write: (name: string, fields: Fields, site: Site) => ApiRequest | Promise<ApiRequest>;
   /** Missing for objects that hold data. They are never changed or pruned. */
-  readonly remove?: (name: string) => ApiRequest;
+  readonly remove?: (name: string, site: Site) => ApiRequest | Promise<ApiRequest>;
 }
 
 type Collection<R> = R extends `PUT ${infer Path}/{name}` ? Path : never;
@@ -144,7 +144,8 @@ export function namedObject(kind: string, api: ObjectApi): Kind {
     }
 
     async function planDeletion(name: string): Promise<Step> {
-      const now = (await all()).get(name), request = now && api.remove?.(name);
+      const now = (await all()).get(name);
+      const request = now && await api.remove?.(name, site);
       const change = async (options: ChangeOptions): Promise<Outcome> => {
         const release = now && api.release?.(name, now, site);
         if (release) await send(name, release, "released", options);

@@ -14,5 +14,6 @@ export const NETWORKS_CLI: CliFeature = {
     commands: FIREWALL_COMMANDS,
     before: "snapshot",
   }],
+  vmDetails: async (cluster, uuid) => (await import("./cli/vm_details.ts")).firewallDetails(cluster, uuid),
   applyKinds: async () => (await import("./cli/apply.ts")).KINDS,
 };

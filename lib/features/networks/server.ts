@@ -5,18 +5,24 @@
  * Networks and firewall groups are cluster objects, which server/administration.ts checks and changes. On
  * each host, host_networks.ts claims addresses for its VMs and turns all that into a plan (host_plan.ts).
  * A separate privileged process, server/agent/, enforces the plan with ip, nft and dnsmasq, and keeps
- * doing so while the daemon is down.
+ * doing so while the daemon is down. What users see as in force is read back from it (inspection.ts).
  */
 import type { ServerFeature } from "../../daemon/feature.ts";
 import { addNetworkOperations } from "./routes/networks.ts";
 import { Networks } from "./server/networks.ts";
-import { FIREWALLS, NETWORKS } from "./server/objects.ts";
+import { ADDRESS_SETS, FIREWALL_POLICIES, FIREWALLS, FORWARDS, NETWORKS } from "./server/objects.ts";
+import { Groups } from "./server/groups.ts";
+import { NetworkRoutes } from "./routes/common.ts";
+import { addFirewallOperations } from "./routes/firewall.ts";
+import { addForwardOperations } from "./routes/forwards.ts";
 
 export const networksFeature: ServerFeature<Networks> = {
-  capabilities: ["networks"],
+  capabilities: ["networks", FIREWALL_POLICIES],
   objectKinds: [
     { id: "NetworkObject", kind: NETWORKS, problemOf: (networks, name) => networks.whyNot(name) },
     { id: "FirewallObject", kind: FIREWALLS },
+    { id: "AddressSetObject", kind: ADDRESS_SETS },
+    { id: "PortForwardObject", kind: FORWARDS },
   ],
 
   open({ core, context, apiPorts, resources, every, on }) {
@@ -24,7 +30,11 @@ export const networksFeature: ServerFeature<Networks> = {
     let isRecovered = false;
     const networks = new Networks({
       networks: kinds.of(NETWORKS),
-      firewalls: kinds.of(FIREWALLS),
+      firewalls: new Groups(kinds.of(FIREWALLS)),
+      sets: kinds.of(ADDRESS_SETS),
+      forwards: kinds.of(FORWARDS),
+      hypervisor: core.hypervisor,
+      ownPorts: [context.config.hostPort, ...context.config.listen.map(({ port }) => port)],
       search: (id, isVm) => vms.index.search({ ids: [id], isVm }),
       isUnsure: () => !isRecovered || (cluster.unsure ?? hosts.unsure) !== undefined,
       testRoot: context.directories.testRoot,
@@ -48,6 +58,9 @@ export const networksFeature: ServerFeature<Networks> = {
   },
 
   addRoutes({ endpoints, inventory, hostUuid, forwarder }, networks) {
-    addNetworkOperations(endpoints, { networks, inventory, hostUuid, forwarder });
+    const routes = new NetworkRoutes(endpoints, { networks, inventory, hostUuid, forwarder });
+    addNetworkOperations(routes);
+    addFirewallOperations(routes);
+    addForwardOperations(routes);
   },
 };

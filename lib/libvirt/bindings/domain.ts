@@ -89,8 +89,8 @@ export interface MetadataChange {
   readonly uri: string;
   readonly key: string;
   readonly xml: string | undefined;
-  /** Whether to change the running domain too, not only its definition. */
-  readonly live: boolean;
+  /** Whether to change the running domain too, not only its definition; or only the running domain. */
+  readonly live: boolean | "only";
 }
 
 /**
@@ -409,7 +409,7 @@ export class Domain implements Disposable {
     const xml = optionalCString(change.xml);
     const key = cString(change.key);
     const uri = cString(change.uri);
-    const impact = Affect.config | (change.live ? Affect.live : 0);
+    const impact = (change.live === "only" ? 0 : Affect.config) | (change.live ? Affect.live : 0);
     return this.#do((domain) =>
       this.#libvirt.virDomainSetMetadata(domain, MetadataType.element, xml, key, uri, impact)
     );

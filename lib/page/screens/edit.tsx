@@ -246,6 +246,7 @@ function Fields(
   const pools = usePoolChoices(newDisks.length > 0 ? host : undefined, "empty");
   const networks = (useNetworks(host) ?? []).map((net) => [networkWord(net), networkTitle(net)] as const);
   useLayoutEffect(() => document.querySelector<HTMLElement>("main input")?.focus(), []);
+  const tags = def.custom.map(({ name, value }) => `${name}=${value}`);
   const before = fieldsOf(def);
   const field = (key: keyof typeof before) => ({
     value: fields[key] ?? before[key],
@@ -344,7 +345,7 @@ function Fields(
                   )}
                 {remover(mac)}
               </div>
-              {!isFixed && <NicFields nic={nic} set={set} />}
+              {!isFixed && <NicFields nic={nic} set={set} tags={tags} />}
             </div>
           );
         })}
@@ -358,7 +359,7 @@ function Fields(
                   Remove
                 </button>
               </div>
-              <NicFields nic={nic} set={set} />
+              <NicFields nic={nic} set={set} tags={tags} />
             </div>
           );
         })}

@@ -252,7 +252,7 @@ function NewVmForm(
             <Field label="Network" options={[...nets, ["", "None"]]} {...field("net")} problem={undefined} />
           </div>
         )}
-        {isFresh && values.net && <NicFields nic={values} set={enter} />}
+        {isFresh && values.net && <NicFields nic={values} set={enter} tags={linesOf(values.custom)} />}
         {isImage && !like && (
           <div class="whole">
             <Check {...check("linked")}>Linked clone: saves space, but depends on {values.system}</Check>

@@ -3,6 +3,7 @@ import type { JSX } from "preact";
 import { enumName, NetModel } from "../../model/enums.ts";
 import type { Net } from "../../model/vm.ts";
 import { useJson } from "../live/answers.ts";
+import { Note } from "../parts/basics.tsx";
 import { Check, Field } from "../parts/forms.tsx";
 import { escaped, networkWord } from "./form_parts.tsx";
 
@@ -36,9 +37,24 @@ function isManaged({ net }: Nic): boolean {
 
 /** The settings that a NIC can have on its network. */
 export function NicFields(
-  { nic, set }: { readonly nic: Nic; readonly set: (change: Partial<Nic>) => void },
+  { nic, set, tags = [] }: {
+    readonly nic: Nic;
+    readonly set: (change: Partial<Nic>) => void;
+    /** The VM's, as name=value. */
+    readonly tags?: readonly string[];
+  },
 ): JSX.Element {
-  const known = useJson("GET /firewalls", isManaged(nic) ? {} : undefined).value?.items ?? [];
+  const known = useJson("GET /firewalls", isManaged(nic) || tags.length > 0 ? {} : undefined).value?.items ??
+    [];
+  const networks = useJson("GET /networks", isManaged(nic) ? {} : undefined).value?.items ?? [];
+  const implied = [
+    ...known.flatMap((group) =>
+      group.tags.filter((tag) => tags.includes(tag)).map((tag) => `${group.name} (tag ${tag})`)
+    ),
+    ...networks.flatMap(({ name, firewall }) =>
+      firewall && nic.net === `managed=${name}` ? `${firewall} (network)` : []
+    ),
+  ].join(", ");
   const chosen = new Set(nic.firewall.split("+").filter(Boolean));
   const groups = [...new Set([...known.map(({ name }) => name), ...chosen])];
   const toggle = (group: string): void =>
@@ -61,6 +77,17 @@ export function NicFields(
             <Check key={name} value={chosen.has(name)} set={() => toggle(name)}>{name}</Check>
           ))}
         </fieldset>
+      )}
+      {implied && (
+        <div class="whole">
+          {isManaged(nic)
+            ? <p class="muted">These groups apply in any case: {implied}.</p>
+            : (
+              <Note tone="warn">
+                Firewall group {implied} cannot filter this NIC. Choose a managed network.
+              </Note>
+            )}
+        </div>
       )}
     </div>
   );

@@ -98,10 +98,11 @@ export async function describeForTarget(
     ...new Set([...copied.length > 0 ? [COPIES_NEED] : [], ...ofGuest, ...needsInXml(definition)]),
   ];
   const described = platformNeedsInXml(xml);
-  // Firewall groups change without the guest, so only the definition has the current ones.
+  // Firewall groups change without the guest, so the definition has the latest, if it still has the NIC.
   const nics = (live ? managedNicsIn(xml) : []).map((nic) => ({
     ...nic,
-    firewall: managedNicsIn(definition).find(({ mac }) => mac === nic.mac)?.firewall ?? nic.firewall,
+    firewall: managedNicsIn(definition).find(({ mac, network }) => mac === nic.mac && network === nic.network)
+      ?.firewall ?? nic.firewall,
   }));
   return {
     check: {

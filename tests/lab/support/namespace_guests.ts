@@ -7,6 +7,7 @@ const LEASE_SCRIPT = `#!/bin/sh
 test $1 = bound || exit 0
 ip link set $interface mtu $mtu
 ip address add $ip/$mask dev $interface
+test -z "$router" || ip route add default via $router
 echo $ip $dns $domain
 `;
 
@@ -24,6 +25,7 @@ export class NamespaceGuests {
     const [tap, , bridge, , mac] = nics.trim().split(/\s+/);
     assert.ok(mac, nics);
     const script = `cat > /tmp/lease; chmod +x /tmp/lease
+      echo ${tap} ${bridge} > /tmp/port-${name}
       ip netns add ${name}
       ip link set ${tap} down nomaster
       ip link set ${tap} name idle-${name}
@@ -32,6 +34,30 @@ export class NamespaceGuests {
     await host.exec(["sh", "-ec", script], { stdin: LEASE_SCRIPT });
     this.#hosts.set(name, host);
     await this.in(name, "ip link set eth0 up; for port in 22 80; do busybox httpd -p $port -h /run; done");
+  }
+
+  /** Gives the VM its port back, so that libvirt can stop or migrate it. */
+  async detach(name: string): Promise<void> {
+    const script = `read tap bridge < /tmp/port-${name}
+      ip link delete $tap
+      ip link set idle-${name} name $tap
+      ip link set $tap up master $bridge
+      kill $(ip netns pids ${name})
+      ip netns delete ${name}`;
+    await this.#hosts.get(name)?.exec(["sh", "-ec", script]);
+    this.#hosts.delete(name);
+  }
+
+  /** Creates the namespace `name` as another machine on the hosts' LAN, and returns its address. */
+  async addClient(name: string, host: LabHost): Promise<string> {
+    const address = host.address.replace(/\d+$/, "200");
+    const script = `ip netns add ${name}
+      ip link add ${name} up master br0 type veth peer name eth0 netns ${name}
+      ip -n ${name} link set eth0 up
+      ip -n ${name} address add ${address}/24 dev eth0`;
+    await host.exec(["sh", "-ec", script]);
+    this.#hosts.set(name, host);
+    return address;
   }
 
   /** Configures a guest by DHCP, and returns what it was told. */

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
 import { parseRule } from "../../../lib/features/networks/cli/firewall_rules.ts";
-import { blockingTables } from "../../../lib/features/networks/doctor/network_advice.ts";
+import { blockingTables } from "../../../lib/features/networks/server/host_firewall.ts";
 import { tapOf } from "../../../lib/domain_xml/managed_nics.ts";
 import type { Plan, Port } from "../../../lib/features/networks/server/plan.ts";
 import { until } from "../../../scripts/lab/until.ts";
@@ -119,7 +119,8 @@ export async function dataPlaneSteps(t: Deno.TestContext, hosts: WiredHosts): Pr
 
     await hosts.in("h1", "ip -6 route flush default");
     await advertise();
-    await apply([], { networks: [lan, far, office, network("later")] });
+    const later = network("later");
+    await apply([], { networks: [lan, far, office, later], ports: [port(later, 20)] });
     assert.match(await hosts.in("h1", `${route}; sysctl net.ipv6.conf.vtx/later.forwarding`), /= 1$/);
   });
 
@@ -283,6 +284,8 @@ export async function dataPlaneSteps(t: Deno.TestContext, hosts: WiredHosts): Pr
     await until("the repair", () => hosts.in("h2", isRepaired).catch(() => undefined), 300_000, 500);
     await paths(hosts, ...usual);
     assert.match(await lease("g3"), /^10.77.0.3 /);
+    assert.match(await hosts.sh("cat /run/h2/log"), /restored the nftables rules/);
+    assert.equal(await hosts.sh("cat /run/h1/log"), "");
   });
 
   await t.step(

@@ -17,3 +17,18 @@ export async function paths(hosts: Namespaces, ...lines: string[]): Promise<void
   }));
   assert.deepEqual(found, lines);
 }
+
+/** What a TCP connection to a listening port meets. A drop takes `seconds` to tell. */
+export async function tcpVerdict(
+  hosts: Namespaces,
+  from: string,
+  to: string,
+  port: number | string,
+  seconds: number,
+): Promise<"allow" | "reject" | "drop"> {
+  const said = await hosts.in(
+    from,
+    `busybox nc -w ${seconds} ${to} ${port} -e true 2>&1 && echo connected || true`,
+  );
+  return said === "connected" ? "allow" : said.includes("refused") ? "reject" : "drop";
+}

@@ -3,7 +3,12 @@ import { tapOf } from "../../../lib/domain_xml/managed_nics.ts";
 import { bridgeOf } from "../../../lib/model/network.ts";
 import { agentPaths } from "../../../lib/model/network_agent.ts";
 import { judge } from "../../../lib/features/networks/server/check.ts";
-import { EMPTY_PLAN, type Plan, type Port } from "../../../lib/features/networks/server/plan.ts";
+import {
+  EMPTY_PLAN,
+  type Enforced,
+  type Plan,
+  type Port,
+} from "../../../lib/features/networks/server/plan.ts";
 import { newNetwork } from "../../../lib/features/networks/server/settings.ts";
 import type { Network } from "../../../lib/features/networks/schema/networks.ts";
 import { must } from "../../../scripts/command.ts";
@@ -92,6 +97,11 @@ export class WiredHosts {
   apply(n: number, plan: Partial<Plan>): Promise<Record<string, string>> {
     const hosts = Object.fromEntries(UUIDS.map((uuid, at) => [uuid, `198.18.0.${at + 1}`]));
     return this.#ask(n, "PUT", { ...EMPTY_PLAN, self: UUIDS[n - 1], hosts, ...plan });
+  }
+
+  /** What a host's agent has in force for the ports that name no VM. */
+  enforced(n: number): Promise<Enforced> {
+    return this.#ask(n, "POST", { step: "enforced", vm: crypto.randomUUID() });
   }
 
   /** The findings of a check, as "h1 h2 mtu". */

@@ -47,6 +47,9 @@ const PASSIVE: readonly string[] = [
     "audit",
   ],
   "placement explain",
+  "firewall explain",
+  "firewall log",
+  "network forward update", // needs a forward
   // These need a guest, a fence device, a LUN or a lease.
   ...["vm console", "vm screen", "vm screenshot", "vm ssh", "host fence test"],
   "backup target fetch", // needs a repository
@@ -72,6 +75,7 @@ const WORDS: Readonly<Record<string, string>> = {
   disk: "web10.qcow2",
   to: "/vms/ds/moved.raw",
   keys: "a",
+  port: "tcp:443",
   file: "FILE",
   directory: "FILE",
   lun: "600a098038303053",

@@ -1,14 +1,29 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { requestFor } from "../../../client/routes.ts";
-import { VirtxError } from "../../../model/error.ts";
+import { ignoring, VirtxError } from "../../../model/error.ts";
 import { given } from "../../../std/given.ts";
-import type { Fields, Kind, Site } from "../../../cli/apply/kind.ts";
+import { type Fields, isAwaited, type Kind, requireNone, type Site } from "../../../cli/apply/kind.ts";
 import { clusterObject, type ObjectApi } from "../../../cli/apply/objects.ts";
 import { readRules } from "./apply_rules.ts";
 import type { Positioned } from "../../../std/inserted.ts";
 import { checkState, tagsKept } from "./apply_checks.ts";
+import { ifAnswered } from "../../../client/optional.ts";
+import { isUuid } from "../../../model/uuid.ts";
+
+/** Objects may name each other, so no order suits the server's check. apply_references.ts checks them. */
+async function deferring({ cluster }: Site): Promise<{ readonly defer_references?: true }> {
+  // Older hosts know neither this route nor the parameter.
+  return await ifAnswered(cluster.call("GET /port-forwards")) ? { defer_references: true } : {};
+}
+
+/** Older hosts have no objects of the newer kinds. */
+async function itemsIfKnown<T>(listing: Promise<{ readonly items: readonly T[] }>): Promise<readonly T[]> {
+  return (await listing.catch(ignoring("not_found", "unimplemented")))?.items ?? [];
+}
 
 const NETWORK: Partial<ObjectApi> = {
+  write: async (name, body, site) =>
+    requestFor("PUT /networks/{name}", { name, body, query: await deferring(site) }),
   complete: ({ driver = "overlay", ...fields }, _, { mtu, subnet, subnet6 } = {}) => ({
     driver,
     nat: driver === "overlay",
@@ -19,27 +34,40 @@ const NETWORK: Partial<ObjectApi> = {
 };
 
 const FIREWALL: Partial<ObjectApi> = {
+  write: async (name, body, site) =>
+    requestFor("PUT /firewalls/{name}", { name, body, query: await deferring(site) }),
+  remove: async (name, site) =>
+    requestFor("DELETE /firewalls/{name}", { name, query: await deferring(site) }),
   async complete(fields, site, now): Promise<Fields> {
     const rules = readRules(fields).map(({ rule }) => rule);
-    const isDescribed = [rules, now?.rules].flat().some((rule) => Object(rule).description);
+    const isDescribed = [rules, now?.rules, now?.deny].flat().some((rule) => Object(rule).description);
     const described = isDescribed && await storesDescriptions(site);
     if (isDescribed && !described) {
       site.warn("the host is too old to store the descriptions of firewall rules");
     }
+    // The API keeps a description that a request leaves out.
+    const sent = rules.map(({ description = "", ...rule }): Fields =>
+      described ? { ...rule, description } : rule
+    );
+    const deny = sent.filter(isDenying);
     return {
       ...given({ tags: fields.tags }),
-      // The API keeps a description that a request leaves out.
-      rules: rules.map(({ description = "", ...rule }) => described ? { ...rule, description } : rule),
+      rules: sent.filter((rule) => !isDenying(rule)),
+      ...deny.length > 0 && { deny },
     };
   },
-  shown: ({ rules, ...fields }) => ({
+  shown: ({ rules, deny = [], ...fields }) => ({
     ...fields,
-    rules: [rules].flat().map((rule) =>
-      given({ ...Object(rule), description: Object(rule).description || undefined })
-    ),
+    rules: shownRules(rules),
+    deny: shownRules(deny),
   }),
   inFile: (field, written) =>
-    field.replace(/^rules\[(\d+)\]/, (same, at) => readRules(written)[Number(at)]?.field ?? same),
+    field.replace(
+      /^(rules|deny)\[(\d+)\]/,
+      (same, list, at) =>
+        readRules(written).filter(({ rule }) => isDenying(rule) === (list === "deny"))[Number(at)]?.field ??
+          same,
+    ),
   // A group cannot be deleted while it has the tag of a VM, even if another group has taken that over.
   release(name, now, site) {
     const kept = tagsKept(site);
@@ -50,6 +78,61 @@ const FIREWALL: Partial<ObjectApi> = {
       : undefined;
   },
 };
+
+const ADDRESS_SET: Partial<ObjectApi> = {
+  list: ({ cluster }) => itemsIfKnown(cluster.call("GET /address-sets")),
+};
+
+const FORWARD: Partial<ObjectApi> = {
+  list: async (site) =>
+    (await itemsIfKnown(site.cluster.call("GET /port-forwards"))).map((one) => ({
+      ...one,
+      vm: vmName(one.vm, site),
+    })),
+  async complete({ ports, vm, ...fields }, site): Promise<Fields> {
+    requireNone(
+      Object.entries({ network: fields.network, ports, vm }).flatMap(([field, value]) =>
+        value === undefined ? [{ field, message: "is required" }] : []
+      ),
+    );
+    return {
+      protocol: "tcp",
+      ...fields,
+      ports: String(ports),
+      vm: vmName(await vmUuid(String(vm), site), site),
+    };
+  },
+  // Without fields, because the dry run needs both, and can do without the objects.
+  needs: ({ network, vm }) => [{ id: `network/${network}`, field: "" }, { id: `vm/${vm}`, field: "" }],
+  async write(name, fields, site) {
+    const isEarly = [`network/${fields.network}`, `vm/${fields.vm}`].some((id) => isAwaited(site, id));
+    const body = { ...Object(fields), vm: await vmUuid(String(fields.vm), site) };
+    return requestFor("PUT /port-forwards/{name}", { name, body, query: { defer_references: isEarly } });
+  },
+};
+
+async function vmUuid(name: string, { directory, newVms }: Site): Promise<string> {
+  const uuid = isUuid(name) ? name : newVms.get(name) ?? (await directory.exactVm(name))?.uuid ?? "";
+  requireNone(uuid ? [] : [{ field: "vm", message: `must be a VM, and "${name}" is none` }]);
+  return uuid;
+}
+
+/** Its name if that is unique, and else its UUID. */
+function vmName(uuid: string, { directory, newVms }: Site): string {
+  const vms = [...directory.vms, ...Array.from(newVms, ([name, uuid]) => ({ name, uuid }))];
+  const { name = uuid } = vms.find((vm) => vm.uuid === uuid) ?? {};
+  return vms.some((vm) => vm.name === name && vm.uuid !== uuid) ? uuid : name;
+}
+
+function isDenying(rule: Fields): boolean {
+  return "action" in rule;
+}
+
+function shownRules(rules: unknown): readonly Fields[] {
+  return [rules].flat().map((rule) =>
+    given({ ...Object(rule), description: Object(rule).description || undefined })
+  );
+}
 
 /** Older hosts refuse the field. */
 async function storesDescriptions({ cluster }: Site): Promise<boolean> {
@@ -65,5 +148,7 @@ async function storesDescriptions({ cluster }: Site): Promise<boolean> {
 
 export const KINDS: readonly Positioned<Kind>[] = [
   { ...clusterObject("network", "/networks", NETWORK), checkState, before: "preset" },
+  { ...clusterObject("address-set", "/address-sets", ADDRESS_SET), before: "preset" },
   { ...clusterObject("firewall", "/firewalls", FIREWALL), before: "preset" },
+  clusterObject("port-forward", "/port-forwards", FORWARD),
 ];

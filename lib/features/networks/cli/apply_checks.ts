@@ -17,6 +17,13 @@ export async function checkState(
   ) {
     await checkUnused(step, vms, flawed, site, refuse);
   }
+  if (
+    steps.some(({ kind, action }) =>
+      action !== "none" && /^(network|firewall|address-set|port-forward)$/.test(kind)
+    )
+  ) {
+    await (await import("./apply_references.ts")).checkReferences(steps, flawed, site, refuse);
+  }
   const hasNetworks = steps.some(({ kind, vm }) => kind === "network" || vm?.def?.nets.some(networkOf));
   if (hasNetworks) {
     await (await import("./network_state.ts")).checkNetworks(

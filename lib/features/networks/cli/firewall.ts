@@ -1,15 +1,18 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { FirewallGroup } from "../../../model/api.gen.ts";
-import { VirtxError } from "../../../model/error.ts";
-import { parseRule, type Rule, ruleText } from "./firewall_rules.ts";
-import { ifUnchanged, reportChange } from "./network_change.ts";
+import { parseRule, ruleLists } from "./firewall_rules.ts";
+import { editedList, ifUnchanged, reportChange } from "./network_change.ts";
 import type { Context } from "../../../cli/core/command.ts";
 import { ExitCode } from "../../../cli/core/exit_code.ts";
 import type { Input } from "../../../cli/core/input.ts";
-import { type DetailLine, renderDetails } from "../../../cli/output/details.ts";
-import { sanitize } from "../../../cli/output/sanitize.ts";
+import { type DetailLine, INDENT, renderDetails } from "../../../cli/output/details.ts";
+import { ASIDE_MS, ifKnown } from "../../../client/optional.ts";
+import type { BodyOf } from "../../../client/routes.ts";
+import { allRules, ruleKey, ruleText } from "../model/rules.ts";
+import { type Direction, DIRECTIONS } from "../schema/rule_terms.ts";
+import { countedText } from "./vm_details.ts";
 
-type Content = Pick<FirewallGroup, "rules" | "tags">;
+type Content = Pick<FirewallGroup, "rules" | "deny" | "tags">;
 
 /** `firewall create`. */
 export async function create(context: Context, input: Input): Promise<ExitCode> {
@@ -23,7 +26,9 @@ export async function update(context: Context, input: Input): Promise<ExitCode> 
   const name = input.required("name"), cluster = await context.cluster();
   const old = await cluster.send("GET /firewalls/{name}", { name }), body = edited(old.body, input);
   const reply = await cluster.send("PUT /firewalls/{name}", { name, body, ...ifUnchanged(old) });
-  const isOpened = texts(old.body, "out").length > 0 && texts(body, "out").length === 0;
+  const limitsOut = ({ rules = [] }: typeof body): boolean =>
+    rules.some(({ direction }) => direction === "out");
+  const isOpened = limitsOut(old.body) && !limitsOut(body);
   return reportChange(
     context,
     name,
@@ -44,7 +49,7 @@ export async function list({ cluster, printer }: Context): Promise<ExitCode> {
     name: ({ name }) => name,
     columns: [
       { heading: "NAME", text: ({ name }) => name },
-      { heading: "RULES", text: ({ rules }) => `${rules.length}`, right: true },
+      { heading: "RULES", text: (group) => `${allRules(group).length}`, right: true },
       { heading: "TAGS", text: ({ tags }) => tags.join(", ") || "-" },
     ],
     record: (group) => ({ ...group }),
@@ -54,46 +59,59 @@ export async function list({ cluster, printer }: Context): Promise<ExitCode> {
 
 /** `firewall get`. */
 export async function get({ cluster, printer }: Context, input: Input): Promise<ExitCode> {
-  const name = input.required("name"),
-    group = await (await cluster()).call("GET /firewalls/{name}", { name });
+  const name = input.required("name");
+  const client = await cluster();
+  const group = await client.call("GET /firewalls/{name}", { name });
+  const status = await ifKnown(client.call("GET /firewalls/{name}/status", { name, timeoutMs: ASIDE_MS }));
+  const { nics = [], missing = [] } = status ?? {};
+  const rules = status?.rules ?? allRules(group).map((rule) => ({ ...rule, rule: ruleText(rule) }));
+  const described = (way: Direction): readonly string[] =>
+    rules.filter(({ direction }) => direction === way).map(countedText);
   const each = (label: string, texts: readonly string[], otherwise: string): DetailLine[] =>
     (texts.length > 0 ? texts : [otherwise]).map((text, at) => [at === 0 ? label : "", text]);
   const lines: DetailLine[] = [
     ["Name", name],
     ...each("Tags", group.tags, ""),
-    ...each("In", described(group, "in"), "nothing"),
-    ...each("Out", described(group, "out"), "not limited"),
+    ...each("In", described("in"), "nothing"),
+    ...each("Out", described("out"), "not limited"),
+    ...nics.length > 0 ? [] : each("VMs", [], status && missing.length === 0 ? "none" : "unknown"),
+    ...[...nics.map(({ problem }) => problem), missing.length > 0 && `no answer from ${missing.join(", ")}`]
+      .flatMap((text): DetailLine[] => text ? [["Warning", text, "yellow"]] : []),
   ];
-  const view = { name: () => name, record: () => ({ ...group }) };
-  await printer.one(view, group, () => renderDetails([{ lines }], printer.terminal.colours));
+  const view = { name: () => name, record: () => ({ ...group, status: status ?? null }) };
+  await printer.one(view, group, async () => {
+    const table = await printer.table(
+      {
+        columns: [
+          { heading: "VM", text: (nic) => nic.name },
+          { heading: "MAC", text: ({ mac }) => mac },
+          { heading: "NETWORK", text: ({ network, bridge }) => network || bridge },
+          { heading: "FROM", text: ({ groups }) => groups.find((one) => one.name === name)?.origin ?? "-" },
+          { heading: "STATE", text: ({ state }) => state },
+        ],
+      },
+      nics,
+      INDENT,
+    );
+    return renderDetails(
+      [{ lines }, nics.length > 0 ? { heading: "VMs", table } : {}],
+      printer.terminal.colours,
+    );
+  });
   return ExitCode.ok;
 }
 
-function texts({ rules }: Content, direction: Rule["direction"]): readonly string[] {
-  return rules.filter((rule) => rule.direction === direction).map(ruleText);
-}
-
-function described({ rules }: Content, direction: Rule["direction"]): readonly string[] {
-  return rules.filter((rule) => rule.direction === direction)
-    .map((rule) => ruleText(rule) + (rule.description ? ` (${sanitize(rule.description)})` : ""));
-}
-
-function edited(old: Content, input: Input): Content {
-  const edit = (flag: string, had: readonly string[], normal: (text: string) => string): string[] => {
-    const all = new Set(had);
-    for (const text of input.strings(`remove-${flag}`)) {
-      if (all.delete(normal(text))) continue;
-      throw new VirtxError(
-        "invalid",
-        `--remove-${flag}: the group has no ${JSON.stringify(text)}; see virtx firewall get`,
-      );
-    }
-    return [...all.union(new Set(input.strings(flag).map(normal)))];
-  };
+function edited(old: Content, input: Input): BodyOf<"PUT /firewalls/{name}"> {
+  const lacking = (quoted: string): string => `the group has no ${quoted}; see virtx firewall get`;
+  const rules = DIRECTIONS.flatMap((way) => {
+    // The server keeps descriptions, and older ones refuse them.
+    const had = allRules(old).filter(({ direction }) => direction === way).map((
+      { description: _, ...rule },
+    ) => rule);
+    return editedList(input, way, had, { parse: (text) => parseRule(way, text), keyOf: ruleKey, lacking });
+  });
   return {
-    rules: (["in", "out"] as const).flatMap((way) =>
-      edit(way, texts(old, way), (text) => ruleText(parseRule(way, text))).map((text) => parseRule(way, text))
-    ),
-    tags: edit("tag", old.tags, String),
+    ...ruleLists(rules, old),
+    tags: editedList(input, "tag", old.tags, { parse: String, keyOf: String, lacking }),
   };
 }

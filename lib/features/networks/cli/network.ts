@@ -80,9 +80,12 @@ export async function get(context: Context, input: Input): Promise<ExitCode> {
         "Gateways": network.gateways.join(", "),
         "DNS": network.dns.join(", "),
         "Reaches": network.reach.join(", "),
+        "Routed": network.routed?.join(", ") ?? "",
+        "Firewall": network.firewall ?? "",
         "MTU": `${network.mtu}`,
         "Guard": network.guard ? "on" : "off",
         "Users": network.users.join(", "),
+        "Forward ports": network.forward_ports?.join(", ") ?? "",
       }).filter(([, text]) => text !== "");
       const table = await printer.table(
         {
@@ -150,6 +153,9 @@ function settings(input: Input, old?: ManagedNetwork): BodyOf<"PUT /networks/{na
     reach: list("reach"),
     guard: eitherFlag(input, "guard", "no-guard"),
     users: list("user"),
+    firewall: orNone(input.string("firewall")),
+    routed: list("routed"),
+    forward_ports: list("forward-ports"),
   };
 }
 

@@ -3,6 +3,8 @@ import { warningIn } from "../../../http/warning.ts";
 import type { Context } from "../../../cli/core/command.ts";
 import { ExitCode } from "../../../cli/core/exit_code.ts";
 import { sanitize } from "../../../cli/output/sanitize.ts";
+import type { Input } from "../../../cli/core/input.ts";
+import { VirtxError } from "../../../model/error.ts";
 
 type Reply = { readonly headers: Headers };
 
@@ -17,4 +19,25 @@ export function reportChange({ printer, err }: Context, name: string, said: stri
   printer.done({ name, warning }, `${name}: ${said}`);
   if (warning) err.line(sanitize(`Warning: ${warning}`));
   return ExitCode.ok;
+}
+
+/** Applies --remove-FLAG and then --FLAG to a list. An item replaces the one with the same key. */
+export function editedList<T>(
+  input: Input,
+  flag: string,
+  had: readonly T[],
+  { parse, keyOf, lacking }: {
+    parse(text: string): T;
+    keyOf(item: T): string;
+    lacking(quoted: string): string;
+  },
+): readonly T[] {
+  const items = new Map(had.map((item) => [keyOf(item), item]));
+  for (const text of input.strings(`remove-${flag}`)) {
+    if (!items.delete(keyOf(parse(text)))) {
+      throw new VirtxError("invalid", `--remove-${flag}: ${lacking(JSON.stringify(text))}`);
+    }
+  }
+  for (const item of input.strings(flag).map(parse)) items.set(keyOf(item), item);
+  return [...items.values()];
 }

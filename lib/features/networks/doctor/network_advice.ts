@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { BRIDGE_PREFIX } from "../../../model/network.ts";
+import { blockingTables, HOST_FIREWALL_REMEDY } from "../server/host_firewall.ts";
 import { missingPackages, output, TOOLS } from "../server/tools.ts";
 import { installCommand } from "../../../posix/distribution.ts";
 import type { Problem } from "../../../setup/problems.ts";
@@ -12,17 +12,6 @@ export async function networkAdvice(): Promise<readonly Problem[]> {
     table,
   ) => ({
     what: `The host's firewall (nftables table ${table}) may block guests on managed networks`,
-    todo: `allow UDP port 4789, and input and forwarding on the devices ${BRIDGE_PREFIX}*`,
+    todo: HOST_FIREWALL_REMEDY,
   }));
-}
-
-/** The tables that drop by default and never name our bridges. Our own table cannot overrule them. */
-export function blockingTables(ruleset: string): readonly string[] {
-  if (!ruleset.includes("table inet virtxd ")) return [];
-  return [...ruleset.matchAll(/^table ((?:ip6?|inet) \S+) \{[^]*?^\}/gm)].flatMap(([text, name = ""]) =>
-    /hook (input|forward) .*policy drop|^table inet firewalld /.test(text) &&
-      !text.includes(`"${BRIDGE_PREFIX}`)
-      ? name
-      : []
-  );
 }

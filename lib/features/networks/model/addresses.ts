@@ -56,3 +56,33 @@ export interface Holder {
   readonly mac: string;
   readonly addresses: readonly string[];
 }
+
+/** The MAC address of a network's bridge, and so of an overlay's gateway. */
+export function gatewayMac({ id }: Pick<Network, "id">): string {
+  return `02:76:78${id.toString(16).padStart(6, "0").replace(/../g, ":$&")}`;
+}
+
+/** Whether the hosts route one of an overlay's subnets in both directions, without NAT. */
+export function isRouted({ routed }: Pick<Network, "routed">, family: 4 | 6): boolean {
+  return routed?.includes(`ipv${family}`) ?? false;
+}
+
+/** Whether an overlay's gateway leads anywhere, in this IP version or in either. */
+export function hasRouter(network: Pick<Network, "nat" | "routed">, family?: 4 | 6): boolean {
+  return network.nat || (family ? isRouted(network, family) : Boolean(network.routed?.length));
+}
+
+/** Behind NAT a guest has its host's address, which storage servers and BMCs trust. */
+export const PRIVATE_RANGES: readonly string[] = [
+  "10.0.0.0/8",
+  "100.64.0.0/10",
+  "169.254.0.0/16",
+  "172.16.0.0/12",
+  "192.168.0.0/16",
+  "fc00::/7",
+];
+
+export function isInAny(address: string, ranges: readonly string[]): boolean {
+  const one = new Subnet(address);
+  return ranges.some((range) => one.overlaps(new Subnet(range)));
+}

@@ -8,7 +8,7 @@ import { rangeOf, subnetsOf } from "./addresses.ts";
 /** The fields of a request. Those that it omits keep their values. */
 export type NetworkRequest = { readonly [Key in keyof NetworkSettings]?: NetworkSettings[Key] | undefined };
 
-const UNUSABLE = ["0.0.0.0/8", "127.0.0.0/8", "169.254.0.0/16", "224.0.0.0/3", "::/8", "fe00::/7"];
+export const UNUSABLE = ["0.0.0.0/8", "127.0.0.0/8", "169.254.0.0/16", "224.0.0.0/3", "::/8", "fe00::/7"];
 
 /** Why a network's fields do not go together. */
 export function contradiction(network: Network, old?: Network): string | undefined {
@@ -23,6 +23,8 @@ export function contradiction(network: Network, old?: Network): string | undefin
   if (!isOverlay && !uplinks.some(Boolean)) return `the ${driver} driver needs an uplink`;
   if ((driver === "vlan") !== (vlan > 0)) return "the vlan driver, and no other, needs a VLAN ID";
   if (!isOverlay && (nat || reach.length > 0)) return "only an overlay has NAT";
+  if (!isOverlay && network.routed?.length) return "only an overlay can be routed by the hosts";
+  if (!v6 && network.routed?.includes("ipv6")) return "it has no IPv6 subnet to route";
   if (isOverlay && gateways.length > 0) return "the gateway of an overlay is always its first address";
   if (!v4) {
     const needsOne = isOverlay || v6 || range || gateways.length + dns.length > 0;

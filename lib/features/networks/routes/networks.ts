@@ -1,17 +1,11 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import type { Inventory } from "../../../cluster/inventory/inventory.ts";
-import { invalidRequest } from "../../../http/body.ts";
-import { respondEmpty, respondJson } from "../../../http/respond.ts";
-import { addWarning } from "../../../http/warning.ts";
-import { orRefusal, VirtxError } from "../../../model/error.ts";
+import { respondJson } from "../../../http/respond.ts";
 import { bridgeOf } from "../../../model/network.ts";
 import { NetworkName } from "../../../wire/nics.ts";
-import type { Administration, AskHosts, Change } from "../server/administration.ts";
-import type { Networks } from "../server/networks.ts";
-import { tagOf } from "../../../registry/cluster_objects.ts";
 import { byName } from "../../../std/by_name.ts";
 import { flag, int32, text, Uuid } from "../../../wire/fields.ts";
 import {
+  DenyRuleSchema,
   DescribedRuleSchema,
   FirewallSchema,
   GroupName,
@@ -19,17 +13,11 @@ import {
   NetworkSchema,
   NetworkSettingsSchema,
   NetworkStepSchema,
+  RULES_MAX,
 } from "../schema/networks.ts";
 import * as z from "../../../wire/zod.ts";
-import { askHosts } from "../../../api/pipeline/ask_hosts.ts";
-import type { Endpoints } from "../../../api/pipeline/endpoints.ts";
-import type { Forwarder } from "../../../api/pipeline/forwarder.ts";
-import { entityTag, readIfMatch } from "../../../api/pipeline/if_match.ts";
-import type { Input, Operation } from "../../../api/pipeline/operation.ts";
-
-const STEP_PATH = "/cluster/networks";
-/** The first network starts a service on each host. */
-const STEP_MS = 20_000;
+import type { Rule } from "../model/rules.ts";
+import { Deferring, ETAG, type NetworkRoutes, READING, STEP_PATH, tagged, valid } from "./common.ts";
 
 const Shown = NetworkSchema.extend({ bridge: text("A NIC joins the network as a NIC on this bridge") })
   .openapi("ManagedNetwork");
@@ -58,61 +46,24 @@ const Checked = z.object({
 }).openapi("NetworkCheck");
 
 const NetworkOptions = NetworkSettingsSchema.partial().strict().openapi("NetworkOptions");
+const hasValidPorts = ({ protocol, ports }: Rule): boolean =>
+  !ports || ports.length > 0 && (protocol === "tcp" || protocol === "udp");
+const INVALID_PORTS = { path: ["ports"], error: "must not be empty, and need the protocol tcp or udp" };
 /** Strict, because a misspelt key would allow more. */
-const NewRule = DescribedRuleSchema.strict().refine(
-  ({ protocol, ports }) => !ports || ports.length > 0 && (protocol === "tcp" || protocol === "udp"),
-  { path: ["ports"], message: "must not be empty, and need the protocol tcp or udp" },
-);
-const GroupOptions = z.strictObject({ rules: z.array(NewRule).max(500), tags: FirewallSchema.shape.tags })
+const GroupOptions = z.strictObject({
+  rules: z.array(DescribedRuleSchema.strict().refine(hasValidPorts, INVALID_PORTS)).max(RULES_MAX),
+  deny: z.array(DenyRuleSchema.strict().refine(hasValidPorts, INVALID_PORTS)).max(RULES_MAX),
+  tags: FirewallSchema.shape.tags,
+})
   .partial().openapi("FirewallOptions");
 
-interface NetworkRoutesOptions {
-  readonly networks: Networks;
-  readonly inventory: Inventory;
-  readonly hostUuid: string;
-  readonly forwarder: Forwarder;
-}
-
 /** Operations on managed networks and firewall groups. Any host answers. */
-export function addNetworkOperations(endpoints: Endpoints, o: NetworkRoutesOptions): void {
-  const { networks } = o, failures = ["not_found", "conflict", "storage", "unavailable", "timeout"] as const;
-  const reading = { tag: "Networks", access: "viewer", method: "get", failures } as const;
-  const stored = <T>(work: () => Promise<T>): Promise<T> => endpoints.onStorage("reach the networks", work);
-  const administer = <T>(work: (all: Administration) => Promise<T>): Promise<T> =>
-    stored(() => networks.administration(asking(o)).then(work));
+export function addNetworkOperations(routes: NetworkRoutes): void {
+  const { endpoints, stored, administer, o: { networks } } = routes;
   const shown = (network: Network): object => ({ ...network, bridge: bridgeOf(network.name) });
-  const tagged = (spec: object, body: object): Response => {
-    const response = respondJson(200, body);
-    response.headers.set("etag", entityTag(tagOf(spec)));
-    return response;
-  };
-  const headers = { ETag: "For If-Match" };
-
-  function addChange<Body extends z.ZodType>(
-    operation: Pick<Operation<z.ZodObject, Body>, "id" | "method" | "path" | "summary" | "body">,
-    work: (all: Administration, input: Input<z.ZodObject, Body>, how: Change) => Promise<string | undefined>,
-  ): void {
-    const change = (input: Input<z.ZodObject, Body>, isDryRun: boolean): Promise<string | undefined> => {
-      const precondition = readIfMatch(input.request.headers), mustBeNew = operation.method === "post";
-      return administer((all) => work(all, input, { isDryRun, precondition, mustBeNew }));
-    };
-    endpoints.add({
-      ...operation,
-      tag: "Networks",
-      access: "admin",
-      headers: {
-        "If-Match": { description: "The ETag that was read. A mismatch answers 412", example: "*" },
-      },
-      answers: {
-        204: { description: "Done", headers: { Warning: "The hosts where it is not in force yet" } },
-      },
-      failures: [...failures, "duplicate", "stale"],
-      dryRun: (input) => change(input, true),
-    }, async (input) => addWarning(respondEmpty(204), await change(input, false)));
-  }
 
   endpoints.add({
-    ...reading,
+    ...READING,
     id: "NetworkList",
     path: "/networks",
     summary: "List the managed networks",
@@ -123,11 +74,11 @@ export function addNetworkOperations(endpoints: Endpoints, o: NetworkRoutesOptio
   });
 
   endpoints.add({
-    ...reading,
+    ...READING,
     id: "NetworkGet",
     path: "/networks/{name}",
     summary: "Get a managed network",
-    answers: { 200: { description: "The network", schema: Shown, headers } },
+    answers: { 200: { description: "The network", schema: Shown, headers: ETAG } },
   }, async ({ name }) => {
     const network = await administer((all) => all.network(name));
     return tagged(network, shown(network));
@@ -135,7 +86,7 @@ export function addNetworkOperations(endpoints: Endpoints, o: NetworkRoutesOptio
 
   endpoints.add(
     {
-      ...reading,
+      ...READING,
       id: "NetworkAddresses",
       path: "/networks/{name}/addresses",
       summary: "List the assigned addresses of a network",
@@ -148,7 +99,7 @@ export function addNetworkOperations(endpoints: Endpoints, o: NetworkRoutesOptio
   );
 
   endpoints.add({
-    ...reading,
+    ...READING,
     id: "NetworkCheck",
     access: "admin",
     method: "post",
@@ -160,7 +111,7 @@ export function addNetworkOperations(endpoints: Endpoints, o: NetworkRoutesOptio
   }, async ({ name }) => respondJson(200, await administer((all) => all.check(name))));
 
   endpoints.add({
-    ...reading,
+    ...READING,
     id: "FirewallList",
     path: "/firewalls",
     summary: "List the firewall groups",
@@ -171,17 +122,17 @@ export function addNetworkOperations(endpoints: Endpoints, o: NetworkRoutesOptio
   });
 
   endpoints.add({
-    ...reading,
+    ...READING,
     id: "FirewallGet",
     path: "/firewalls/{name}",
     summary: "Get a firewall group",
-    answers: { 200: { description: "The group", schema: Group, headers } },
+    answers: { 200: { description: "The group", schema: Group, headers: ETAG } },
   }, async ({ name }) => {
-    const group = await administer((all) => all.firewall(name));
-    return tagged(group, group);
+    const found = await administer((all) => all.storedFirewall(name));
+    return tagged(found.stored, found.group);
   });
 
-  const using = { ...reading, answers: { 200: { description: "Sorted by name", schema: Users } } };
+  const using = { ...READING, answers: { 200: { description: "Sorted by name", schema: Users } } };
   endpoints.add({
     ...using,
     id: "NetworkUsers",
@@ -213,34 +164,37 @@ export function addNetworkOperations(endpoints: Endpoints, o: NetworkRoutesOptio
       ", or change the given fields",
     ]] as const
   ) {
-    addChange({
+    routes.addChange({
       id: `Network${id}`,
       method,
       path: "/networks/{name}",
       summary: `Create a managed network${rest}`,
+      query: Deferring,
       body: { schema: NetworkOptions, example: { subnet: "10.77.0.0/24" } },
     }, (all, { name, body }, how) => all.setNetwork(valid(NetworkName, name), body, how));
-    addChange({
+    routes.addChange({
       id: `Firewall${id}`,
       method,
       path: "/firewalls/{name}",
       summary: `Create a firewall group${rest}`,
+      query: Deferring,
       body: {
         schema: GroupOptions,
         example: { rules: [{ direction: "in", protocol: "tcp", ports: ["22"] }] },
       },
     }, (all, { name, body }, how) => all.setFirewall(valid(GroupName, name), body, how));
   }
-  addChange(
+  routes.addChange(
     { id: "NetworkDelete", method: "delete", path: "/networks/{name}", summary: "Delete an unused network" },
     (all, { name }, how) => all.deleteNetwork(name, how),
   );
-  addChange(
+  routes.addChange(
     {
       id: "FirewallDelete",
       method: "delete",
       path: "/firewalls/{name}",
       summary: "Delete an unused firewall group",
+      query: Deferring,
     },
     (all, { name }, how) => all.deleteFirewall(name, how),
   );
@@ -252,45 +206,12 @@ export function addNetworkOperations(endpoints: Endpoints, o: NetworkRoutesOptio
       method: "post",
       path: STEP_PATH,
       tag: "Between hosts",
-      summary: "Report devices, apply the networks, or take part in a check",
+      summary: "Report devices or rules, apply the networks, or take part in a check",
       readsOnly: true,
       body: { schema: NetworkStepSchema, example: { step: "facts" } },
       answers: { 200: { description: "Depends on the step", schema: z.record(z.string(), z.unknown()) } },
-      failures,
+      failures: READING.failures,
     },
     async ({ body }) => respondJson(200, await stored(async () => await (await networks.host()).step(body))),
   );
-}
-
-function valid(schema: z.ZodString, name: string): string {
-  for (const { message } of schema.safeParse(name).error?.issues ?? []) {
-    throw invalidRequest([{ field: "name", message }]);
-  }
-  return name;
-}
-
-function asking({ networks, inventory, hostUuid, forwarder }: NetworkRoutesOptions): AskHosts {
-  return async (step, schema, hosts = Array.from(inventory.hosts(), ({ uuid }) => uuid)) => {
-    const answers = new Map<string, z.output<typeof schema>>();
-    const take = (answer: unknown, host: string): void => {
-      const { success, data } = schema.safeParse(answer);
-      if (!success) throw new VirtxError("unreachable", "its answer is invalid");
-      answers.set(host, data);
-    };
-    const here = async (): Promise<void> => take(await (await networks.host()).step(step), hostUuid);
-    const [own, missing] = await Promise.all([
-      hosts.includes(hostUuid) && orRefusal(here()),
-      askHosts(hosts.flatMap((host) => host !== hostUuid && inventory.host(host) || []), {
-        forwarder,
-        take,
-        path: () => STEP_PATH,
-        body: JSON.stringify(step),
-        timeoutMs: STEP_MS,
-        concurrency: 64,
-        signal: new AbortController().signal, // a change spreads even if its client has gone
-      }),
-    ]);
-    const failures = new Map(missing.map(({ host, reason }) => [host, reason]));
-    return { answers, failures: own ? failures.set(hostUuid, own.message) : failures };
-  };
 }

@@ -6,6 +6,7 @@ import { Subnet } from "../../../model/definition/subnet.ts";
 import { flag, int32, text, Uuid } from "../../../wire/fields.ts";
 import { NetworkName } from "../../../wire/nics.ts";
 import * as z from "../../../wire/zod.ts";
+import { namedPeer, PROTOCOLS } from "./rule_terms.ts";
 
 // With NetworkName and Mac, these are the only kinds of text that reach ip, nft and dnsmasq.
 // Patterns are published, and validators in Go or Rust have no lookahead. So exceptions are refinements.
@@ -14,7 +15,7 @@ export const GroupName = z.string().regex(/^[a-z][a-z\d-]{0,31}$/, { error: GROU
 export const Address = z.string().refine((text) => family(text) !== 0, "must be an IP address");
 const Device = z.string().regex(/^(\w[\w.-]{0,14})?$/, "must be a network device of the host")
   .refine((name) => !/^vt[xup]\./.test(name), "must not be a device of a managed network");
-const Cidr = z.string().refine(
+export const Cidr = z.string().refine(
   (text) => Subnet.parse(text)?.isExact,
   "must be an address, or a subnet without host bits such as 10.1.0.0/24",
 );
@@ -45,6 +46,13 @@ export const NetworkSettingsSchema = z.object({
   users: z.array(z.string().min(1).max(255)).max(100).describe(
     "Scoped tokens that may use it; * is a wildcard",
   ),
+  firewall: z.string().refine((name) => name === "" || GROUP_NAME.test(name), GROUP_NAME_RULE).optional()
+    .describe("A firewall group that every NIC on it has; empty: none"),
+  routed: z.array(z.enum(["ipv4", "ipv6"])).max(2).optional()
+    .describe("The subnets of an overlay that the hosts route in both directions, without NAT"),
+  forward_ports: z.array(Ports).max(64).optional().describe(
+    "Ports or ranges that operators may forward to it",
+  ),
 });
 export type NetworkSettings = z.DataOf<typeof NetworkSettingsSchema>;
 
@@ -57,31 +65,72 @@ export type Network = z.DataOf<typeof NetworkSchema>;
 
 export const RuleSchema = z.object({
   direction: z.enum(["in", "out"]).describe("As the guest sees it"),
-  protocol: z.enum(["tcp", "udp", "icmp", "any"]),
+  protocol: z.enum(PROTOCOLS),
   ports: z.array(Ports).max(64).optional().describe(
     "Destination ports or ranges, for TCP and UDP; default: all",
   ),
-  remote: Cidr.optional().describe("The other end; default: any"),
+  remote: z.string().refine(
+    (text) => namedPeer(text) ?? Subnet.parse(text)?.isExact,
+    "must be an address, a subnet without host bits such as 10.1.0.0/24, network:NAME, group:NAME, " +
+      "set:NAME or tag:NAME=VALUE",
+  ).optional().describe(
+    "The other end: a subnet, network:NAME, group:NAME, set:NAME or tag:NAME=VALUE; default: any",
+  ),
+  log: flag("Whether the connections that it allows are logged. Blocked ones always are").optional(),
 });
-export type Rule = z.DataOf<typeof RuleSchema>;
 
 /** A rule as its group stores it. The agent gets no description. */
 export const DescribedRuleSchema = RuleSchema.extend({
   description: z.string().max(200).optional().describe("Free text. An update without this field keeps it"),
 });
 
+export const DenyRuleSchema = DescribedRuleSchema.extend({
+  action: z.enum(["drop", "reject"]).describe("reject also tells the sender"),
+});
+
+export const RULES_MAX = 500;
+
 export const FirewallSchema = z.object({
   name: GroupName,
-  rules: z.array(DescribedRuleSchema).max(500).describe("What is allowed; replies always are"),
+  rules: z.array(DescribedRuleSchema).max(RULES_MAX).describe("What is allowed; replies always are"),
+  deny: z.array(DenyRuleSchema).max(RULES_MAX).optional().describe(
+    "What is blocked, whichever group allows it",
+  ),
   tags: z.array(z.string().max(512).regex(/^[^=]+=/, "must be name=value")).max(32)
     .describe("It also applies to VMs with one of these custom fields, as name=value"),
 });
 export type Firewall = z.DataOf<typeof FirewallSchema>;
 
+export const AddressSetSchema = z.object({
+  name: GroupName,
+  addresses: z.array(Cidr).max(10_000).describe("Addresses and subnets, IPv4 or IPv6"),
+});
+export type AddressSet = z.DataOf<typeof AddressSetSchema>;
+
+export const ListenerSchema = z.object({
+  protocol: z.enum(["tcp", "udp"]),
+  ports: Ports.describe("The port or range that clients connect to"),
+  listen: z.string().refine((text) => text === "" || family(text) !== 0, "must be an IP address")
+    .describe("The address that clients connect to; empty: any of any host; 0.0.0.0: any IPv4 one"),
+});
+
+export const ForwardName = z.string()
+  .regex(/^[a-z][a-z\d-]{0,62}$/, "must be at most 63 of a-z 0-9 -, and start with a letter");
+export const ForwardSchema = ListenerSchema.extend({
+  name: ForwardName,
+  network: NetworkName.describe("An overlay with NAT"),
+  vm: Uuid,
+  target_port: int32("The guest's port, or the first of its range; 0: the same", 65_535),
+});
+export type Forward = z.DataOf<typeof ForwardSchema>;
+
 /** What one host asks of all. The last three are the phases of a check. */
 export const NetworkStepSchema = z.object({
-  step: z.enum(["facts", "sync", "listen", "send", "collect"]),
+  step: z.enum(["facts", "listeners", "nics", "enforced", "sync", "listen", "send", "collect"]),
   network: NetworkName.optional(),
   probe: Uuid.optional(),
+  vm: Uuid.optional(),
+  group: GroupName.optional(),
+  tags: FirewallSchema.shape.tags.optional(),
 });
 export type NetworkStep = z.DataOf<typeof NetworkStepSchema>;

@@ -18,7 +18,13 @@ const BLOCK = 256;
 const ATTEMPTS = 50;
 
 /** `vm` is empty once the NIC is gone. The claim stays, so that a restored NIC gets its address back. */
-const ClaimSchema = z.object({ index: z.int().min(1).max(65_534), mac: Mac, vm: z.string() });
+const ClaimSchema = z.object({
+  index: z.int().min(1).max(65_534),
+  mac: Mac,
+  vm: z.string(),
+  /** The firewall groups that the NIC names, so that all hosts know a group's addresses. */
+  groups: z.array(z.string()).optional(),
+});
 export type Claim = Readonly<z.output<typeof ClaimSchema>>;
 
 const BlockSchema = z.object({ name: z.string(), network: z.int(), claims: z.array(ClaimSchema) });
@@ -32,6 +38,11 @@ const ADDRESSES: ObjectKind<Block | undefined> = {
   naming: BY_NAME,
   isPolled: true,
 };
+
+/** The NIC that a forward leads to: of a VM's NICs on that network, the one with the lowest address. */
+export function forwardTarget(claims: readonly Claim[], vm: string): Claim | undefined {
+  return claims.filter((claim) => claim.vm === vm).sort((a, b) => a.index - b.index)[0];
+}
 
 /** Gives each address to one NIC in the cluster, by compare-and-set on the shared storage. */
 export class Addresses {
@@ -111,7 +122,9 @@ export class Addresses {
         const claims = this.of(network), index = await this.choose(network, vm, nic);
         const seen = claims.find((claim) => claim.index === index), { mac } = nic;
         const former = claims.find((claim) => claim.mac === mac && claim !== seen);
-        if (seen?.mac !== mac || seen.vm !== vm) await this.#swap(network, index, seen, { index, mac, vm });
+        const wanted = { index, mac, vm, ...nic.firewall.length > 0 && { groups: [...nic.firewall] } };
+        const isRight = seen?.mac === mac && seen.vm === vm && isSameData(seen.groups, wanted.groups);
+        if (!isRight) await this.#swap(network, index, seen, wanted);
         else if (former) await this.#swap(network, former.index, former, undefined);
         else return;
       }

@@ -1,12 +1,11 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import * as z from "zod";
-import type { Mode } from "../../../model/dry_run.ts";
 import { VirtxError } from "../../../model/error.ts";
 import { byName } from "../../../std/by_name.ts";
 import { given } from "../../../std/given.ts";
 import { isSameData } from "../../../std/json.ts";
 import { listed } from "../../../std/listed.ts";
-import type { Firewall, Network, NetworkStep, Rule } from "../schema/networks.ts";
+import type { AddressSet, Firewall, Network } from "../schema/networks.ts";
 import type { Addresses } from "./addresses.ts";
 import { type Finding, judge } from "./check.ts";
 import { FactsSchema, misfit } from "./facts.ts";
@@ -16,19 +15,15 @@ import { onHost } from "./plan.ts";
 import { newNetwork, type Site, takenAddress } from "./settings.ts";
 import { type Holder, subnetsOf } from "../model/addresses.ts";
 import { clash, contradiction, type NetworkRequest } from "../model/settings.ts";
+import { isLegacyRule } from "../model/legacy_rules.ts";
+import { allRules, peersOf, type Rule, ruleKey, ruleText } from "../model/rules.ts";
+import { Forwards } from "./forwards.ts";
+import { Inspection } from "./inspection.ts";
+import { tagsIn } from "./membership.ts";
+import { requireUnreferenced, whyUnresolved } from "./references.ts";
+import { type AskHosts, type Change, existing, Rollout, summary } from "./rollout.ts";
 
 const FINDINGS_MAX = 2_000;
-
-/** Has hosts take a step, by default all. Both results are by host UUID. */
-export type AskHosts = <T>(step: NetworkStep, schema: z.ZodType<T>, hosts?: readonly string[]) => Promise<
-  { readonly answers: ReadonlyMap<string, T>; readonly failures: ReadonlyMap<string, string> }
->;
-
-export interface Change extends Mode {
-  readonly precondition?: ((tag: string) => boolean) | undefined;
-  /** Refuses to replace an object. */
-  readonly mustBeNew?: boolean;
-}
 
 /** A VM that needs a network or a firewall group. */
 export interface UsingVm {
@@ -40,13 +35,21 @@ export interface UsingVm {
   readonly tags: readonly string[];
 }
 
-/** Changes networks and firewall groups. Each change returns a warning if it is not in force on all hosts. */
+/** Changes networks, groups and address sets. Each returns a warning if it is not in force everywhere. */
 export class Administration {
+  readonly forwards: Forwards;
+  readonly inspection: Inspection;
+  readonly #rollout: Rollout;
+
   constructor(
     private readonly o: HostNetworksOptions,
     private readonly addresses: Addresses,
     private readonly ask: AskHosts,
-  ) {}
+  ) {
+    this.#rollout = new Rollout(o, ask);
+    this.forwards = new Forwards(o, addresses, this.#rollout);
+    this.inspection = new Inspection(o, addresses, this.#rollout);
+  }
 
   async setNetwork(name: string, request: NetworkRequest, how: Change): Promise<string | undefined> {
     const { networks, inventory } = this.o, all = await networks.all(), old = all.get(name);
@@ -63,6 +66,17 @@ export class Administration {
       const isKnown = names.includes(host) || Object.hasOwn(old?.uplinks ?? {}, host);
       refuse("invalid", !isKnown && `there is no host ${JSON.stringify(host)}`);
     }
+    if (request.firewall && request.firewall !== old?.firewall) {
+      this.#rollout.requireUpgraded("a firewall group for a whole network");
+      if (!how.defersReferences) refuse("invalid", await whyUnresolved(this.o, `group:${request.firewall}`));
+    }
+    if (request.routed?.length && !old?.routed?.length) this.#rollout.requireUpgraded("routed subnets");
+    if (old?.nat && request.nat === false && !how.defersReferences) {
+      const needy = (await this.forwards.list()).filter(({ network }) => network === name).map(({ name }) =>
+        name
+      );
+      refuse("conflict", needy.length > 0 && `its port forwards need NAT: ${listed(needy)}`);
+    }
     // A host that has lost its uplink must not prevent unrelated changes.
     const wiring = (network: Network | undefined, host: string): unknown =>
       network && [onHost(network, host)?.uplink, network.mtu, network.range];
@@ -73,7 +87,7 @@ export class Administration {
       await this.#requireUnused(`change the MTU of network "${name}"`, `network ${name}`);
     }
     const fresh = old ?? newNetwork(name, request, sites, [...all.values()]);
-    await networks.change(name, (now) => {
+    const edit = (now: Network | undefined): Network => {
       refuse("duplicate", how.mustBeNew && now && (old !== undefined || now.id !== fresh.id) && "it exists");
       refuse("conflict", old && !now && "it has just been deleted");
       const next = { ...now ?? fresh, ...given(request) };
@@ -86,42 +100,98 @@ export class Administration {
       });
       refuse("conflict", summary(misfits));
       return next;
-    }, how);
+    };
+    await this.#rollout.guarded(Boolean(request.firewall), how, () => networks.change(name, edit, how));
     // Of two hosts that create clashing networks at once, at least one sees the other's now.
     const late = !old && !how.isDryRun && clash(fresh, (await networks.all()).values());
     if (late) await networks.change(name, (now) => now?.id === fresh.id ? undefined : now);
     refuse("conflict", late);
-    return await this.#spread(how, name);
+    return await this.#rollout.spread(how, name);
   }
 
   async deleteNetwork(name: string, how: Change): Promise<string | undefined> {
     const network = await this.network(name);
     await this.#requireUnused(`delete network "${name}"`, `network ${name}`);
-    await this.o.networks.change(name, () => undefined, how);
+    await requireUnreferenced(this.o, `network:${name}`, `delete network "${name}"`);
+    await this.#rollout.guarded(false, how, () => this.o.networks.change(name, () => undefined, how));
     if (!how.isDryRun) await this.addresses.forget(network);
-    return await this.#spread(how);
+    return await this.#rollout.spread(how);
   }
 
   async setFirewall(
     name: string,
-    request: { readonly [Key in "rules" | "tags"]?: Firewall[Key] | undefined },
+    request: { readonly [Key in "rules" | "deny" | "tags"]?: Firewall[Key] | undefined },
     how: Change,
   ): Promise<string | undefined> {
-    await this.o.firewalls.change(name, (now) => {
+    const { firewalls } = this.o;
+    const old = (await firewalls.find(name))?.group;
+    const had = new Set(old && allRules(old).map(ruleKey));
+    const added = allRules({ rules: request.rules ?? [], deny: request.deny }).filter((rule) =>
+      !had.has(ruleKey(rule))
+    );
+    const novel = added.find((rule) => !isLegacyRule(rule));
+    if (novel) this.#rollout.requireUpgraded(`the rule ${ruleText(novel)}`);
+    for (const peer of how.defersReferences ? [] : peersOf([{ rules: added }])) {
+      const why = peer !== `group:${name}` && await whyUnresolved(this.o, peer);
+      if (why) {
+        throw new VirtxError(
+          "invalid",
+          `Cannot ${old ? "change" : "create"} firewall group "${name}": ${why}`,
+        );
+      }
+    }
+    const edit = (now: Firewall | undefined): Firewall => {
       if (now && how.mustBeNew) {
         throw new VirtxError("duplicate", `Cannot create firewall group "${name}": it exists`);
       }
-      const next = { name, rules: [], tags: [], ...now, ...given(request) };
-      return { ...next, rules: withKeptDescriptions(next.rules, now?.rules ?? []) };
-    }, how);
-    return await this.#spread(how);
+      const { deny = [], ...next } = { name, rules: [], tags: [], ...now, ...given(request) };
+      return {
+        ...next,
+        rules: withKeptDescriptions(next.rules, now?.rules ?? []),
+        ...deny.length > 0 && { deny: withKeptDescriptions(deny, now?.deny ?? []) },
+      };
+    };
+    await this.#rollout.guarded(Boolean(request.deny?.length), how, () => firewalls.change(name, edit, how));
+    const warnings = await Promise.all([
+      this.#rollout.spread(how),
+      this.inspection.unfiltered({ name, tags: request.tags ?? old?.tags ?? [] }),
+    ]);
+    return warnings.filter(Boolean).join("; ") || undefined;
   }
 
   async deleteFirewall(name: string, how: Change): Promise<string | undefined> {
     const { tags } = await this.firewall(name);
     await this.#requireUnused(`delete firewall group "${name}"`, `firewall ${name}`, tags);
-    await this.o.firewalls.change(name, () => undefined, how);
-    return await this.#spread(how);
+    if (!how.defersReferences) {
+      await requireUnreferenced(this.o, `group:${name}`, `delete firewall group "${name}"`);
+    }
+    await this.#rollout.guarded(false, how, () => this.o.firewalls.change(name, () => undefined, how));
+    return await this.#rollout.spread(how);
+  }
+
+  async setAddresses(
+    name: string,
+    addresses: readonly string[] | undefined,
+    how: Change,
+  ): Promise<string | undefined> {
+    await this.o.sets.change(name, (now) => {
+      if (now && how.mustBeNew) {
+        throw new VirtxError("duplicate", `Cannot create address set "${name}": it exists`);
+      }
+      return { ...now, name, addresses: addresses ?? now?.addresses ?? [] };
+    }, how);
+    return await this.#rollout.spread(how);
+  }
+
+  async deleteAddresses(name: string, how: Change): Promise<string | undefined> {
+    await this.addressSet(name);
+    await requireUnreferenced(this.o, `set:${name}`, `delete address set "${name}"`);
+    await this.o.sets.change(name, () => undefined, how);
+    return await this.#rollout.spread(how);
+  }
+
+  async addressSet(name: string): Promise<AddressSet> {
+    return existing(await this.o.sets.of(name), "address set", name);
   }
 
   async network(name: string): Promise<Network> {
@@ -129,7 +199,11 @@ export class Administration {
   }
 
   async firewall(name: string): Promise<Firewall> {
-    return existing(await this.o.firewalls.of(name), "firewall group", name);
+    return (await this.storedFirewall(name)).group;
+  }
+
+  async storedFirewall(name: string): Promise<{ readonly group: Firewall; readonly stored: object }> {
+    return existing(await this.o.firewalls.find(name), "firewall group", name);
   }
 
   async holders(network: Network): Promise<readonly Holder[]> {
@@ -152,18 +226,21 @@ export class Administration {
       const schema = z.record(z.string(), z.number());
       const { answers, failures } = await this.ask({ step, network: name, probe }, schema, [...heard.keys()]);
       for (const [host, message] of failures) {
-        absent.push({ from: this.#nameOf(host), to: "", cause: "host", message });
+        absent.push({ from: this.#rollout.nameOf(host), to: "", cause: "host", message });
       }
       heard = answers;
     }
-    const judged = judge(network, heard, (host) => this.#nameOf(host));
+    for (const [host, message] of await this.#rollout.blockades(name, [...heard.keys()])) {
+      absent.push({ from: this.#rollout.nameOf(host), to: "", cause: "blocked", message });
+    }
+    const judged = judge(network, heard, (host) => this.#rollout.nameOf(host));
     const unchecked = network.isolated.filter((host) =>
       !heard.has(host) && all.some(({ uuid }) => uuid === host)
     );
     const isolated = [...unchecked, ...judged.isolated].sort();
     if (!isSameData(isolated, network.isolated)) {
       await this.o.networks.change(name, (now) => now && { ...now, isolated });
-      await this.#spread({});
+      await this.#rollout.spread({});
     }
     return { hosts: all.length, findings: [...absent, ...judged.findings].slice(0, FINDINGS_MAX) };
   }
@@ -172,27 +249,12 @@ export class Administration {
   async #sites(): Promise<readonly Site[]> {
     const { answers } = await this.ask({ step: "facts" }, FactsSchema);
     return Array.from(answers, ([host, facts]) => (
-      { name: this.#nameOf(host), address: this.o.cluster.member(host)?.peer.address ?? "", facts }
+      { name: this.#rollout.nameOf(host), address: this.o.cluster.member(host)?.peer.address ?? "", facts }
     ));
   }
 
-  async #spread({ isDryRun }: Mode, network?: string): Promise<string | undefined> {
-    if (isDryRun) return undefined;
-    const { answers, failures } = await this.ask(
-      { step: "sync", network },
-      z.object({ problem: z.string() }),
-    );
-    const problems = [
-      ...failures,
-      ...answers.entries().map(([host, { problem }]) => [host, problem] as const),
-    ];
-    return summary(
-      problems.flatMap(([host, why]) => why ? `not in force on ${this.#nameOf(host)}: ${why}` : []),
-    );
-  }
-
   /**
-   * Reads the registry, so that the VMs of hosts that are down count too.
+   * Reads the registry, so that the VMs of hosts that are down count too, and asks for the running NICs.
    * @param id see {@link networkIdsIn}
    * @param groupTags those of a firewall group
    */
@@ -200,7 +262,7 @@ export class Administration {
     const { monitor, search, inventory } = this.o;
     const users = new Map<string, UsingVm>();
     const tagsOf = (vm: string): readonly string[] =>
-      (inventory.vm(vm)?.custom ?? []).map(({ name, value }) => `${name}=${value}`)
+      tagsIn(inventory.vm(vm)?.custom ?? [])
         .filter((tag) => groupTags?.includes(tag));
     const note = (vm: string, xml: string | undefined): void => {
       const ids = networkIdsIn(xml);
@@ -210,6 +272,14 @@ export class Administration {
     };
     for (const { uuid, xml } of monitor.domains()) note(uuid, xml);
     for await (const { vm, xml } of search(id, groupTags && ((vm) => tagsOf(vm).length > 0))) note(vm, xml);
+    const [kind, name] = id.split(" ");
+    const { nics } = await this.inspection.nics(kind === "network" ? { network: name } : { group: name });
+    for (const nic of nics.filter(({ vm, network, running }) => running && network && !users.has(vm))) {
+      const named = kind === "network" ||
+        nic.groups.some((one) => one.name === name && one.origin.startsWith("NIC"));
+      const tags = tagsOf(nic.vm);
+      if (named || tags.length > 0) users.set(nic.vm, { vm: nic.vm, name: nic.name, named, tags });
+    }
     return [...users.values()].sort(byName);
   }
 
@@ -217,29 +287,16 @@ export class Administration {
     const names = (await this.users(id, groupTags)).map(({ name }) => name);
     if (names.length > 0) throw new VirtxError("conflict", `Cannot ${what}: it is used by ${listed(names)}`);
   }
-
-  #nameOf(host: string): string {
-    return this.o.inventory.host(host)?.def.name ?? host;
-  }
 }
 
-/** Older clients and the flags know no descriptions, so a rule keeps its own until it is set to "". */
-function withKeptDescriptions(rules: Firewall["rules"], before: Firewall["rules"]): Firewall["rules"] {
-  const keyOf = ({ direction, protocol, ports, remote }: Rule): string =>
-    JSON.stringify([direction, protocol, ports, remote]);
-  const kept = new Map(before.map((rule) => [keyOf(rule), rule.description]));
-  return rules.map(({ description: wanted, ...rule }) => {
-    const description = wanted ?? kept.get(keyOf(rule));
-    return description ? { ...rule, description } : rule;
+/** Older clients know no descriptions, so a rule keeps its own until it is set to "". */
+function withKeptDescriptions<T extends Rule>(
+  rules: readonly T[],
+  before: readonly Rule[],
+): readonly Omit<T, "description">[] {
+  const kept = new Map(before.map((rule) => [ruleKey(rule), rule.description]));
+  return rules.map((rule) => {
+    const { description = kept.get(ruleKey(rule)), ...rest } = rule;
+    return description ? { ...rest, description } : rest;
   });
-}
-
-function existing<T>(found: T | undefined, kind: string, name: string): T {
-  if (found === undefined) throw new VirtxError("not_found", `There is no ${kind} ${JSON.stringify(name)}`);
-  return found;
-}
-
-function summary(lines: readonly string[]): string | undefined {
-  const more = lines.length > 3 ? [`and ${lines.length - 3} more`] : [];
-  return [...lines.toSorted().slice(0, 3), ...more].join("; ") || undefined;
 }

@@ -4,14 +4,20 @@ import { installCommand } from "../../../posix/distribution.ts";
 import { delay } from "../../../std/delay.ts";
 import type { NetworkStep } from "../schema/networks.ts";
 import { AGENT_SERVICE, agentPaths } from "../../../model/network_agent.ts";
-import type { NetworkProblems, Plan } from "./plan.ts";
+import { type AgentNotes, type Enforced, type NetworkProblems, NOTES_HEADER, type Plan } from "./plan.ts";
+import { encodePlan } from "./plan_format.ts";
 import { missingPackages, output } from "./tools.ts";
 
 const SYSTEMCTL = { path: "/usr/bin/systemctl", from: "systemd" };
 const ANSWER_MS = 60_000, START_LOOKS = 300, LOOK_MS = 100;
 
+export const OUTDATED_AGENT =
+  `the network agent is of an older version; run systemctl restart ${AGENT_SERVICE}`;
+
 /** Talks to this host's network agent, and enables its service when it is first needed. */
 export class AgentClient implements Disposable {
+  /** From its answer to the last plan. "outdated" if it is still the agent of 0.3. */
+  notes: AgentNotes | "outdated" | undefined;
   readonly #client: Deno.HttpClient;
 
   /** @param testRoot with it, tests run the agent themselves */
@@ -23,7 +29,7 @@ export class AgentClient implements Disposable {
   /** Resolves when the plan is in force. @throws VirtxError conflict */
   async apply(plan: Plan): Promise<NetworkProblems> {
     for (let looks = 0;; looks++) {
-      const problems = await this.#ask("PUT", plan) as NetworkProblems | undefined;
+      const problems = await this.#ask("PUT", encodePlan(plan)) as NetworkProblems | undefined;
       if (problems || plan.networks.length === 0) return problems ?? {};
       if (this.testRoot !== undefined || looks === START_LOOKS) silent();
       await (looks === 0 ? start() : delay(LOOK_MS));
@@ -31,7 +37,13 @@ export class AgentClient implements Disposable {
   }
 
   async probe(step: NetworkStep): Promise<unknown> {
-    return await this.#ask("POST", step) ?? silent();
+    return await this.#ask("POST", JSON.stringify(step)) ?? silent();
+  }
+
+  /** What is in force for a VM, or else for all. @throws VirtxError conflict */
+  async enforced(vm?: string): Promise<Enforced> {
+    if (this.notes === "outdated") throw new VirtxError("conflict", OUTDATED_AGENT);
+    return await this.probe({ step: "enforced", vm }) as Enforced;
   }
 
   [Symbol.dispose](): void {
@@ -39,13 +51,20 @@ export class AgentClient implements Disposable {
   }
 
   /** Undefined if the agent does not run. */
-  async #ask(method: string, body: unknown): Promise<unknown> {
+  async #ask(method: string, body: string): Promise<unknown> {
     const signal = AbortSignal.timeout(ANSWER_MS);
-    const request = { method, body: JSON.stringify(body), client: this.#client, signal };
+    const request = { method, body, client: this.#client, signal };
     const answer = await fetch("http://localhost/", request)
-      .then(async (response) => ({ isOk: response.ok, text: await response.text() }))
+      .then(async (response) => ({
+        isOk: response.ok,
+        notes: response.headers.get(NOTES_HEADER),
+        text: await response.text(),
+      }))
       .catch(() => signal.aborted ? silent() : undefined);
     if (answer && !answer.isOk) throw new VirtxError("conflict", answer.text);
+    if (method === "PUT") {
+      this.notes = answer && (answer.notes ? JSON.parse(decodeURIComponent(answer.notes)) : "outdated");
+    }
     return answer && JSON.parse(answer.text);
   }
 }

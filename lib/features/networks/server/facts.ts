@@ -4,10 +4,9 @@ import { bridgeOf } from "../../../model/network.ts";
 import { Subnet } from "../../../model/definition/subnet.ts";
 import type { Network } from "../schema/networks.ts";
 import { DEVICE_GROUP, PEER_PREFIX, UPLINK_PREFIX } from "./plan.ts";
-import { output, TOOLS } from "./tools.ts";
 import { subnetsOf } from "../model/addresses.ts";
 
-/** The fields of `ip -json -details address` that matter here. */
+/** A device. Hosts exchange this, with the field names of `ip -json -details address`. */
 const LinkSchema = z.object({
   ifname: z.string(),
   ifindex: z.int(),
@@ -37,24 +36,7 @@ export const FactsSchema = z.object({
 });
 export type Facts = z.output<typeof FactsSchema>;
 
-/** Reads this host's devices and routes. Needs no privileges. */
-export async function readFacts(): Promise<Facts> {
-  const ip = async (...args: string[]): Promise<unknown> =>
-    JSON.parse(await output(TOOLS.ip, "-json", ...args));
-  const [devices, table] = await Promise.all([
-    ip("-details", "address"),
-    ip("route", "show", "table", "all"),
-  ]);
-  const links = z.array(LinkSchema).parse(devices);
-  const ours = new Set(links.filter(isOurs).map(({ ifname }) => ifname));
-  const routes = (table as { dst?: string; dev?: string }[]).flatMap(({ dst = "", dev = "" }) =>
-    // VPNs split the default route into halves. Link-local addresses come and go with each tap.
-    !ours.has(dev) && !/^f(e80|f00):/.test(dst) && (Subnet.parse(dst)?.prefix ?? 0) >= 8 ? [dst] : []
-  );
-  return { links, routes: [...new Set(routes)].sort() };
-}
-
-export function isOurs({ group, ifname }: Link): boolean {
+export function isOurs({ group, ifname }: Pick<Link, "group" | "ifname">): boolean {
   return group === DEVICE_GROUP && /^vt[xup]\./.test(ifname);
 }
 
@@ -77,10 +59,14 @@ export function largestMtu({ driver, uplink }: Network, facts: Facts, address: s
   return link && link.mtu - (address.includes(":") ? 70 : 50);
 }
 
+/** Each network is compared with the same routes. */
+const PARSED_ROUTES = new WeakMap<readonly string[], readonly Subnet[]>();
+
 /** A route of the host that an overlay's gateway would compete with. */
 export function clashingRoute(network: Network, { routes }: Facts): string | undefined {
   const subnets = network.driver === "overlay" ? subnetsOf(network) : [];
-  return routes.find((route) => subnets.some((subnet) => subnet.overlaps(new Subnet(route))));
+  const parsed = PARSED_ROUTES.getOrInsertComputed(routes, () => routes.map((route) => new Subnet(route)));
+  return routes[parsed.findIndex((route) => subnets.some((subnet) => subnet.overlaps(route)))];
 }
 
 /** A device of somebody else that has a name which the network needs. */
@@ -111,4 +97,15 @@ export function misfit(network: Network, facts: Facts, address: string): string 
   return mtu > most
     ? `${uplink || "the cluster network"} carries an MTU of at most ${most}, not ${mtu}`
     : undefined;
+}
+
+/** Leaves out the devices of other networks, so that checking all networks takes linear time. */
+export function factsByNetwork({ links, routes }: Facts): (network: string) => Facts {
+  // Two networks can compete for a VLAN.
+  const owned = Map.groupBy(
+    links,
+    (link) =>
+      isOurs(link) && link.linkinfo?.info_kind !== "vlan" ? link.ifname.slice(UPLINK_PREFIX.length) : "",
+  );
+  return (network) => ({ routes, links: [...owned.get(network) ?? [], ...owned.get("") ?? []] });
 }

@@ -2,45 +2,70 @@
 import type { Cluster } from "../../../cluster/cluster.ts";
 import type { Inventory } from "../../../cluster/inventory/inventory.ts";
 import { logPeriodicFailure } from "../../../diagnostics/defect.ts";
-import type { Health } from "../../../diagnostics/health.ts";
+import type { Fault, Health } from "../../../diagnostics/health.ts";
 import type { Logger } from "../../../diagnostics/log.ts";
-import { tapOf, unfilteredNic } from "../../../domain_xml/managed_nics.ts";
+import { tapOf, unfilteredNics } from "../../../domain_xml/managed_nics.ts";
 import type { DomainSummary } from "../../../domain_xml/mod.ts";
 import { showDomain } from "../../../domain_xml/show.ts";
 import type { HostMonitor, LocalDomain } from "../../../host/monitor.ts";
 import type { Mode } from "../../../model/dry_run.ts";
 import { type ErrorCode, type FieldIssue, orRefusal, VirtxError } from "../../../model/error.ts";
-import { type Assignment, bridgeOf } from "../../../model/network.ts";
+import { type Assignment, bridgeOf, networkOf } from "../../../model/network.ts";
 import { Subnet } from "../../../model/definition/subnet.ts";
 import type { Vmdef } from "../../../model/vm.ts";
 import type { Libc } from "../../../posix/libc.ts";
-import type { ObjectStore } from "../../../registry/cluster_objects.ts";
+import type { ClusterObjects, ObjectStore } from "../../../registry/cluster_objects.ts";
 import type { ManagedNic } from "../../../wire/nics.ts";
-import type { NetworkObjects } from "./objects.ts";
+import type { Hypervisor } from "../../../libvirt/hypervisor.ts";
+import { isWildcard, type Listener, listenersOverlap, listenerText } from "../model/forwards.ts";
+import type { NicState, VmFirewall } from "../schema/reports.ts";
+import type { Groups } from "./groups.ts";
+import { GuestNics } from "./guest_nics.ts";
+import { blockade, HostFaults } from "./host_faults.ts";
+import { exposedListeners } from "./host_services.ts";
+import { type TaggedGroup, tagsIn } from "./membership.ts";
+import { nicStates, vmFirewall } from "./nic_states.ts";
+import { isLegacyPlan } from "./plan_format.ts";
 import type { RecordedDefinition, Registry } from "../../../registry/registry.ts";
 import { Coalescer } from "../../../std/coalescer.ts";
 import { isSameData } from "../../../std/json.ts";
 import { Job } from "../../../std/regularly.ts";
 import type { Storage } from "../../../storage/host/storage.ts";
-import type { Network, NetworkStep } from "../schema/networks.ts";
+import type { AddressSet, Forward, Network, NetworkStep } from "../schema/networks.ts";
 import { Addresses, type Claim } from "./addresses.ts";
-import { AgentClient } from "./agent_client.ts";
-import { readFacts } from "./facts.ts";
+import { AgentClient, OUTDATED_AGENT } from "./agent_client.ts";
+import { readFacts } from "./host_devices.ts";
 import { hostPlan, type Tenant } from "./host_plan.ts";
 import { managedNic, managedNicsIn } from "../../../host/nics.ts";
-import { onHost } from "./plan.ts";
+import { type AgentNotes, EMPTY_PLAN, type Enforced, onHost, type Plan } from "./plan.ts";
 import { fixedIndex, subnetsOf } from "../model/addresses.ts";
+import { isActive } from "../../../host/local_domains.ts";
+import { HOST_FIREWALL_REMEDY } from "./host_firewall.ts";
 
 const LOOK_MS = 15_000, GATHER_MS = 500;
 /** How long a migrated guest's TCP connections are picked up in mid-stream. */
 const ARRIVAL_MS = 15 * 60_000;
 /** How long a NIC that is being plugged in counts before the monitor shows it. */
 const PLUG_MS = 60_000;
+/** By then, the host of a changed VM has usually recorded its addresses and groups. */
+const CLAIMED_MS = 2_000;
+/** How long repaired drift stays in the problem list. */
+const REPAIRED_MS = 3_600_000;
+
+export interface NetworkObjects {
+  readonly networks: ClusterObjects<Network | undefined>;
+  readonly firewalls: Groups;
+  readonly sets: ClusterObjects<AddressSet | undefined>;
+  readonly forwards: ClusterObjects<Forward | undefined>;
+}
 
 export interface HostNetworksOptions extends NetworkObjects {
   readonly store: ObjectStore;
   readonly libc: Pick<Libc, "findKernelFile">;
   readonly monitor: Pick<HostMonitor, "uuid" | "domain" | "domains" | "hasBridge">;
+  readonly hypervisor: Pick<Hypervisor, "liveXml" | "setMetadata">;
+  /** The TCP ports of this virtxd. */
+  readonly ownPorts: readonly number[];
   readonly inventory: Inventory;
   readonly cluster: Pick<Cluster, "member">;
   /** Whether the inventory may lack hosts or VMs. */
@@ -59,6 +84,8 @@ export class HostNetworks implements AsyncDisposable {
   readonly addresses: Addresses;
   readonly #o: HostNetworksOptions;
   readonly #agent: AgentClient;
+  readonly #guests: GuestNics;
+  readonly #faults: HostFaults;
   readonly #held = new DisposableStack();
   readonly #pushes = new Coalescer<void>(() => this.#push());
   readonly #nics = new WeakMap<DomainSummary, readonly ManagedNic[]>();
@@ -67,9 +94,18 @@ export class HostNetworks implements AsyncDisposable {
   /** For each network of the last plan; empty if it works. */
   #problems: ReadonlyMap<string, string> = new Map();
 
+  /** Whether the last plan depends on the VMs of other hosts. */
+  #followsOthers = false;
+
   constructor(options: HostNetworksOptions) {
     const { inventory, registry, storage, log } = this.#o = options;
     this.#agent = new AgentClient(options.testRoot);
+    this.#guests = new GuestNics(
+      options.hypervisor,
+      options.monitor,
+      (vm) => this.#expected.get(vm)?.nics ?? [],
+    );
+    this.#faults = new HostFaults(options.health, log);
     this.addresses = new Addresses(
       options.store,
       async (vm) => !inventory.vm(vm) && !options.isUnsure() && (await registry.everywhere(vm)).length === 0,
@@ -85,11 +121,20 @@ export class HostNetworks implements AsyncDisposable {
     const push = job(() => orRefusal(this.#pushes.run()), LOOK_MS).runIn(0);
     const claim = job(onStorage(() => this.#claimAll().then(() => void push.run())), LOOK_MS).runIn(0);
     job(onStorage(() => this.addresses.read(true)), LOOK_MS);
+    let changed = 0;
+    const reread: Job = this.#held.use(
+      new Job(() => {
+        claim.run();
+        if (performance.now() - changed < CLAIMED_MS / 2) reread.runIn(CLAIMED_MS);
+      }, {}),
+    );
     const members = new Map<string, string | undefined>();
     this.#held.use(inventory.watch({
-      vm(_, entry) {
+      vm: (_, entry) => {
+        changed = performance.now();
         claim.runIn(GATHER_MS);
-        if (entry?.host === options.monitor.uuid) push.runIn(GATHER_MS);
+        if (this.#followsOthers) reread.runIn(CLAIMED_MS);
+        if (this.#followsOthers || !entry || entry.host === options.monitor.uuid) push.runIn(GATHER_MS);
       },
       host(uuid, entry) {
         const address = entry && options.cluster.member(uuid)?.peer.address;
@@ -108,13 +153,46 @@ export class HostNetworks implements AsyncDisposable {
   /** Does this host's part of what one host asks of all. */
   async step(request: NetworkStep): Promise<unknown> {
     if (request.step === "facts") {
-      const { links, routes } = await readFacts();
+      const { links, routes } = readFacts();
       return { routes, links: links.filter(({ linkinfo }) => linkinfo?.info_kind !== "tun") };
     }
+    if (request.step === "listeners") {
+      const networks = [...this.#o.networks.cached.values()];
+      return {
+        listeners: [
+          ...this.#ownListeners,
+          ...exposedListeners("tcp", networks),
+          ...exposedListeners("udp", networks),
+        ],
+        addresses: readFacts().links.flatMap(({ addr_info }) =>
+          addr_info.flatMap(({ local }) => local ?? [])
+        ),
+      };
+    }
+    if (request.step === "enforced") return await this.#inspect(request);
+    if (request.step === "nics") {
+      // A group that was just taken off a NIC must not count as in use.
+      if (!request.tags) await orRefusal(this.#pushes.run());
+      const { nics, enforced } = await this.#inspect(request);
+      const isWanted = ({ network, groups }: NicState): boolean =>
+        network === request.network || groups.some(({ name }) => name === request.group);
+      return { nics: nics.filter(isWanted), counters: enforced?.counters ?? {} };
+    }
     if (request.step === "sync" || request.step === "listen") await this.#sync();
-    return request.step === "sync"
-      ? { problem: this.#problems.get(request.network ?? "") ?? "" }
-      : await this.#agent.probe(request);
+    if (request.step !== "sync") return await this.#agent.probe(request);
+    const network = this.#o.networks.cached.get(request.network ?? "");
+    const blocked = network && onHost(network, this.#hostName) && blockade(this.#notes, network);
+    const isOutdated = this.#problems.values().some((problem) => problem === OUTDATED_AGENT);
+    return {
+      problem: isOutdated ? OUTDATED_AGENT : this.#problems.get(request.network ?? "") ?? "",
+      blocked: blocked && `${blocked}; ${HOST_FIREWALL_REMEDY}`,
+    };
+  }
+
+  /** What is in force for one of this host's VMs. */
+  async firewallOf(vm: string): Promise<VmFirewall> {
+    const { nics, enforced } = await this.#inspect({ vm });
+    return vmFirewall(nics, enforced, this.#o.firewalls.cached);
   }
 
   /** Why a network does not work here. A VM that is here already may start as long as there is a bridge. */
@@ -151,7 +229,8 @@ export class HostNetworks implements AsyncDisposable {
 
   /** Puts addresses and rules in force for a guest that starts, or gets NICs, with this definition. */
   async admit(uuid: string, xml: string, { isDryRun }: Mode = {}): Promise<void> {
-    const stray = unfilteredNic(xml), nics = managedNicsIn(xml);
+    const [stray] = unfilteredNics(xml);
+    const nics = managedNicsIn(xml);
     if (stray) {
       const why = `another tool put NIC ${stray.mac} on ${stray.name}, so no rules would apply to it`;
       throw new VirtxError("conflict", `${why}; remove it, and add it with virtx vm update`);
@@ -203,6 +282,51 @@ export class HostNetworks implements AsyncDisposable {
     return this.#o.inventory.host(this.#o.monitor.uuid)?.def.name ?? "";
   }
 
+  get #notes(): AgentNotes | undefined {
+    return this.#agent.notes === "outdated" ? undefined : this.#agent.notes;
+  }
+
+  get #ownListeners(): readonly Listener[] {
+    const listen = this.#o.cluster.member(this.#o.monitor.uuid)?.peer.address ?? "";
+    return this.#o.ownPorts.filter(Boolean).map((port) => ({ protocol: "tcp", ports: `${port}`, listen }));
+  }
+
+  /** The NICs of one VM or of all. With `tags`, as if `group` had those. */
+  async #inspect(
+    { vm, group, tags }: Omit<NetworkStep, "step">,
+  ): Promise<{ readonly nics: readonly NicState[]; readonly enforced: Enforced | undefined }> {
+    await this.#guests.refresh(vm);
+    const groups = group && tags ? [{ name: group, tags }] : undefined;
+    const unenforced = this.#states(EMPTY_PLAN, vm, groups);
+    if (groups || unenforced.every(({ network }) => !network)) {
+      return { nics: unenforced, enforced: undefined };
+    }
+    const enforced = await orRefusal(this.#agent.enforced(vm));
+    return enforced instanceof VirtxError
+      ? { nics: this.#states(enforced.message, vm), enforced: undefined }
+      : { nics: this.#states(enforced.plan, vm), enforced };
+  }
+
+  #states(plan: Plan | string, vm?: string, groups?: readonly TaggedGroup[]): readonly NicState[] {
+    const { monitor, networks, firewalls } = this.#o;
+    const host = {
+      plan,
+      networks: networks.cached,
+      groups: groups ?? [...firewalls.cached.values()],
+    };
+    return [...monitor.domains()].filter(({ uuid, arriving }) => vm ? uuid === vm : !arriving).flatMap(
+      (domain) => {
+        const { uuid, summary: { name, custom } } = domain;
+        const nets = {
+          defined: this.#guests.defined(domain),
+          running: this.#guests.running(domain),
+          strays: this.#guests.strays(domain),
+        };
+        return nicStates({ uuid, name, tags: tagsIn(custom), ...nets }, host);
+      },
+    );
+  }
+
   #require({ network: name, firewall }: ManagedNic): Network {
     const network = this.#o.networks.cached.get(name);
     if (!network) {
@@ -212,7 +336,7 @@ export class HostNetworks implements AsyncDisposable {
       );
     }
     // Its tags may be this VM's.
-    const { gap } = this.#o.firewalls;
+    const { gap } = this.#o.firewalls.stored;
     if (gap) {
       throw new VirtxError("conflict", `a firewall group cannot be read: ${gap}; see virtx problem list`);
     }
@@ -231,8 +355,15 @@ export class HostNetworks implements AsyncDisposable {
     return nic.ip && this.#isPlugged(nic) ? { ...nic, ip: undefined } : nic;
   }
 
-  #nicsOf({ summary, xml }: LocalDomain): readonly ManagedNic[] {
-    return this.#nics.getOrInsertComputed(summary, () => managedNicsIn(xml));
+  /** The managed NICs of its definition, and those that only its running guest still has. */
+  #nicsOf(domain: LocalDomain): readonly ManagedNic[] {
+    const defined = this.#nics.getOrInsertComputed(domain.summary, () => managedNicsIn(domain.xml));
+    const leftOver = (this.#guests.running(domain) ?? []).flatMap((net) => {
+      const network = networkOf(net);
+      const isDefined = defined.some((nic) => nic.mac === net.mac && nic.network === network);
+      return network && !isDefined ? [{ network, mac: net.mac, firewall: net.firewall ?? [] }] : [];
+    });
+    return [...defined, ...leftOver];
   }
 
   async #expect(tenant: Tenant): Promise<void> {
@@ -244,8 +375,15 @@ export class HostNetworks implements AsyncDisposable {
   }
 
   async #read(): Promise<void> {
-    const { networks, firewalls } = this.#o, skip = (): undefined => undefined;
-    await Promise.all([networks.all(skip), firewalls.all(skip), this.addresses.read()]);
+    const { networks, firewalls, sets, forwards } = this.#o;
+    const skip = (): undefined => undefined;
+    await Promise.all([
+      networks.all(skip),
+      firewalls.all(skip),
+      sets.all(skip),
+      forwards.all(skip),
+      this.addresses.read(),
+    ]);
   }
 
   async #sync(): Promise<void> {
@@ -267,7 +405,10 @@ export class HostNetworks implements AsyncDisposable {
         const expected = this.#expected.get(uuid);
         await this.#release(network, own, [...nics, ...expected && !expected.isNew ? expected.nics : []]);
         for (const nic of nics) {
-          if (own.some(({ mac, index }) => mac === nic.mac && (!nic.ip || v4.at(index) === nic.ip))) continue;
+          const isClaimed = own.some(({ mac, index, groups = [] }) =>
+            mac === nic.mac && (!nic.ip || v4.at(index) === nic.ip) && isSameData(groups, nic.firewall)
+          );
+          if (isClaimed) continue;
           // Its start reports a refusal.
           const error = await orRefusal(this.addresses.claim(network, uuid, this.#wish(nic)));
           if (error) log.debug("cannot claim an address", { vm: uuid, reason: error.message });
@@ -291,7 +432,9 @@ export class HostNetworks implements AsyncDisposable {
       if (monitor.domain(uuid)?.arriving) expected.until = now + ARRIVAL_MS;
       if (now > expected.until) this.#expected.delete(uuid);
     }
-    const defined = [...monitor.domains()].flatMap((domain) => {
+    // A stopped copy with the same MAC address must not decide a running guest's rules.
+    const domains = [...monitor.domains()].sort((a, b) => Number(isActive(a)) - Number(isActive(b)));
+    const defined = domains.flatMap((domain) => {
       const { uuid, summary: { custom }, arriving } = domain, expected = this.#expected.get(uuid);
       // The metadata of an arriving guest is that of its start, and may be outdated.
       if (arriving && expected) return [];
@@ -301,35 +444,81 @@ export class HostNetworks implements AsyncDisposable {
   }
 
   async #push(): Promise<void> {
-    const { monitor: { uuid: self }, inventory, cluster, networks, firewalls, health, log } = this.#o;
+    const { monitor: { uuid: self }, inventory, cluster, networks, firewalls, sets } = this.#o;
+    await this.#guests.refresh();
+    const allNetworks = [...networks.cached.values()];
+    const forwards = [...this.#o.forwards.cached.values()];
+    let knownSets: ReadonlyMap<string, AddressSet> | undefined;
     const plan = hostPlan({
       self,
       hosts: Object.fromEntries(
         Array.from(inventory.hosts(), ({ uuid }) => [uuid, cluster.member(uuid)?.peer.address ?? null]),
       ),
       isPartial: this.#o.isUnsure(),
-      networks: [...networks.cached.values()].flatMap((network) => onHost(network, this.#hostName) ?? []),
+      allNetworks,
+      networks: allNetworks.flatMap((network) => onHost(network, this.#hostName) ?? []),
       firewalls: [...firewalls.cached.values()],
       tenants: this.#tenants(),
       claimsOf: (network) => this.addresses.of(network),
-      nameOf: (vm) => inventory.vm(vm)?.name,
+      vmOf: (vm) => inventory.vm(vm),
+      setOf: (name) => (knownSets ??= sets.cached).get(name),
+      // A host that has joined since must not lose its API to a forward.
+      forwards: forwards.filter((forward) =>
+        !this.#ownListeners.some((own) =>
+          listenersOverlap(own, forward) && (own.listen || isWildcard(forward.listen))
+        )
+      ),
     });
+    this.#followsOthers = forwards.length > 0 || !isLegacyPlan(plan);
     const outcome = await orRefusal(this.#agent.apply(plan).then((told) => new Map(Object.entries(told))));
-    const before = this.#problems;
+    const outdated = this.#agent.notes === "outdated" && !isLegacyPlan(plan) ? OUTDATED_AGENT : undefined;
     this.#problems = new Map(plan.networks.map(({ name, isolated }) => {
       const checked = isolated.includes(self)
         ? "it reached no other host in the last virtx network check"
         : "";
-      return [name, outcome instanceof VirtxError ? outcome.message : outcome.get(name) ?? checked];
+      return [
+        name,
+        outcome instanceof VirtxError ? outcome.message : outcome.get(name) ?? outdated ?? checked,
+      ];
     }));
-    for (const name of new Set([...before.keys(), ...this.#problems.keys()])) {
-      const problem = this.#problems.get(name), subject = `object:networks/${name}` as const;
-      const reason = `network "${name}" does not work on ${this.#hostName}: ${problem}`;
-      if (!problem) health.clear(subject);
-      else if (health.report(subject, { code: "network_failed", subject, reason })) {
-        log.warn("a network needs attention", { reason });
-      }
-    }
+    this.#faults.replace([...this.#faultsOf(plan, forwards)]);
     if (outcome instanceof VirtxError) throw outcome;
+  }
+
+  *#faultsOf(plan: Plan, forwards: readonly Forward[]): Generator<Fault> {
+    const host = this.#hostName;
+    for (const [name, problem] of this.#problems) {
+      const reason = `network "${name}" does not work on ${host}: ${problem}`;
+      if (problem) yield { code: "network_failed", subject: `object:networks/${name}`, reason };
+    }
+    const blocked = plan.networks.map((network) => blockade(this.#notes, network)).find(Boolean);
+    if (blocked) yield { code: "network_blocked", reason: `on ${host}, ${blocked}` };
+    const { repaired } = this.#notes ?? {};
+    if (repaired && Date.now() - repaired.at < REPAIRED_MS) {
+      yield {
+        code: "network_repaired",
+        since: repaired.at,
+        reason: `${host} restored ${repaired.what}, which another program had changed`,
+      };
+    }
+    for (
+      const [vm, nics] of Map.groupBy(this.#states(plan).filter(({ problem }) => problem), ({ vm }) => vm)
+    ) {
+      yield {
+        code: "nic_unfiltered",
+        subject: `vm:${vm}`,
+        reason: nics.map(({ problem }) => problem).join("; "),
+      };
+    }
+    // UDP is left out, because a client's socket looks like a server's.
+    const listeners = forwards.length > 0 ? exposedListeners("tcp", plan.networks) : [];
+    for (const forward of forwards) {
+      const taken = listeners.find((listener) => listenersOverlap(listener, forward));
+      if (!taken) continue;
+      const reason = `port forward "${forward.name}" and a service of ${host} both use ${
+        listenerText(taken)
+      }`;
+      yield { code: "forward_conflict", subject: `object:port-forwards/${forward.name}`, reason };
+    }
   }
 }

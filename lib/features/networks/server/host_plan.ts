@@ -3,8 +3,10 @@ import { GROUP_NAME } from "../../../model/network.ts";
 import type { CustomField } from "../../../model/vm.ts";
 import { byName } from "../../../std/by_name.ts";
 import type { ManagedNic } from "../../../wire/nics.ts";
-import type { Firewall, Network } from "../schema/networks.ts";
-import type { Claim } from "./addresses.ts";
+import type { Forward, Network } from "../schema/networks.ts";
+import { originsOf, type PeerView, resolvePeers, tagsIn } from "./membership.ts";
+import { peersOf } from "../model/rules.ts";
+import { forwardTarget } from "./addresses.ts";
 import type { Plan, Port } from "./plan.ts";
 
 /** A VM that this host has or expects. */
@@ -17,51 +19,70 @@ export interface Tenant {
 }
 
 /** What one host knows. */
-export interface HostView extends Pick<Plan, "self" | "hosts" | "isPartial"> {
+export interface HostView extends PeerView, Pick<Plan, "self" | "hosts" | "isPartial"> {
   readonly networks: readonly Network[];
-  readonly firewalls: readonly Firewall[];
+  readonly forwards: readonly Forward[];
   /** If two have the same NIC, the later one counts. */
   readonly tenants: readonly Tenant[];
-  readonly claimsOf: (network: Network) => readonly Claim[];
-  readonly nameOf: (vm: string) => string | undefined;
 }
 
 /** The same view always gives the same plan. */
-export function hostPlan({ networks, firewalls, tenants, claimsOf, nameOf, ...cluster }: HostView): Plan {
+export function hostPlan(view: HostView): Plan {
+  const { self, hosts, isPartial, networks, firewalls, tenants, claimsOf, vmOf } = view;
+  const forwards: (Forward & { index: number })[] = [];
   const local = new Set(tenants.map(({ uuid }) => uuid));
   const indexes = new Map<string, number>(), ports = new Map<string, Port>();
   const planned = networks.toSorted(byName).map((network) => {
     const names: [number, string][] = [];
-    for (const { index, mac, vm } of claimsOf(network)) {
+    const claims = claimsOf(network);
+    const published = new Set(network.routed?.length ? claims.filter(({ vm }) => vm !== "") : []);
+    for (const forward of view.forwards.filter((one) => one.network === network.name && network.nat)) {
+      const target = forwardTarget(claims, forward.vm);
+      if (!target || !vmOf(target.vm) && !isPartial) continue;
+      published.add(target);
+      forwards.push({ ...forward, index: target.index });
+    }
+    for (const { index, mac, vm } of claims) {
       if (local.has(vm)) indexes.set(`${network.name} ${mac} ${vm}`, index);
-      const label = network.driver === "overlay" && dnsLabel(nameOf(vm) ?? "");
+      const label = network.driver === "overlay" && dnsLabel(vmOf(vm)?.name ?? "");
       if (label) names.push([index, label]);
     }
-    return { ...network, names: names.sort(([a], [b]) => a - b) };
+    return {
+      ...network,
+      names: names.sort(([a], [b]) => a - b),
+      published: Array.from(published, ({ index, mac }) => [index, mac] as const).sort(([a], [b]) => a - b),
+    };
   });
   for (const { uuid, nics, custom, isNew } of tenants) {
-    const tagged = firewalls.filter(({ tags }) =>
-      custom.some(({ name, value }) => tags.includes(`${name}=${value}`))
-    );
     for (const { network, mac, firewall } of nics) {
+      const on = networks.find(({ name }) => name === network);
       // virsh can put any text into the metadata. Such a NIC stays closed.
-      if (!networks.some(({ name }) => name === network) || firewall.some((one) => !GROUP_NAME.test(one))) {
-        continue;
-      }
-      const groups = [...new Set([...firewall, ...tagged.map(({ name }) => name)])].sort();
+      if (!on || firewall.some((one) => !GROUP_NAME.test(one))) continue;
+      const origins = Object.fromEntries(originsOf(firewall, on, tagsIn(custom), firewalls));
+      const groups = Object.keys(origins).sort();
       const key = `${network} ${mac}`, index = indexes.get(`${key} ${uuid}`);
       // A copy that virsh made has the same MAC address, but not the claim.
-      if (index || !ports.get(key)?.index) ports.set(key, { network, mac, index, groups, isNew });
+      if (index || !ports.get(key)?.index) {
+        ports.set(key, { network, mac, index, groups, origins, vm: uuid, isNew });
+      }
     }
   }
   const used = new Set(ports.values().flatMap(({ groups }) => groups));
+  const groups = firewalls.filter(({ name }) => used.has(name)).sort(byName).map(({ name, rules, deny }) => ({
+    name,
+    rules: rules.map(({ description: _, ...rule }) => rule),
+    deny: deny?.map(({ description: _, ...rule }) => rule),
+  }));
+  const { peers, undecided } = resolvePeers(peersOf(groups), view);
   return {
-    ...cluster,
+    self,
+    hosts,
+    isPartial,
     networks: planned,
-    groups: firewalls.filter(({ name }) => used.has(name)).sort(byName).map(({ name, rules }) => ({
-      name,
-      rules: rules.map(({ description: _, ...rule }) => rule),
-    })),
+    groups,
+    peers,
+    undecided: isPartial ? undecided : [],
+    forwards: forwards.sort(byName),
     ports: [...ports.keys()].sort().flatMap((key) => ports.get(key) ?? []),
   };
 }

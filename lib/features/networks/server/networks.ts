@@ -7,11 +7,12 @@ import { type Assignment, networkOf } from "../../../model/network.ts";
 import type { Vmdef } from "../../../model/vm.ts";
 import type { ManagedNetworks } from "../../../vm/interfaces/hooks.ts";
 import type { ManagedNic } from "../../../wire/nics.ts";
-import type { NetworkObjects } from "./objects.ts";
 import { inBackground } from "../../../std/background.ts";
-import type { Administration, AskHosts } from "./administration.ts";
+import type { Administration } from "./administration.ts";
+import type { AskHosts } from "./rollout.ts";
+import type { VmFirewall } from "../schema/reports.ts";
 import { agentPaths } from "../../../model/network_agent.ts";
-import type { HostNetworks, HostNetworksOptions } from "./host_networks.ts";
+import type { HostNetworks, HostNetworksOptions, NetworkObjects } from "./host_networks.ts";
 import { managedNicsIn } from "../../../host/nics.ts";
 
 /** The way into managed networks. Their code is only loaded on hosts of a cluster that has one. */
@@ -26,11 +27,19 @@ export class Networks implements ManagedNetworks, NetworkPermissions, AsyncDispo
 
   /** Begins to follow the networks if there are any. @param isStart also if the agent may have old ones */
   wake(isStart: boolean = false): void {
-    const { networks, testRoot, log } = this.o;
-    if (this.#host || networks.cached.size === 0 && !(isStart && exists(agentPaths(testRoot).socket))) {
-      return;
-    }
+    const { testRoot, log } = this.o;
+    if (this.#host || this.#isUnused && !(isStart && exists(agentPaths(testRoot).socket))) return;
     inBackground(this.host().catch(unlessDefect(log, "cannot follow the networks")));
+  }
+
+  /** Groups count too: without a network, they filter none of the VMs that have their tags. */
+  get #isUnused(): boolean {
+    return this.o.networks.cached.size === 0 && this.o.firewalls.cached.size === 0;
+  }
+
+  /** What this host enforces for a VM. It lists no NICs in a cluster without networks and groups. */
+  async firewallOf(vm: string): Promise<VmFirewall> {
+    return !this.#host && this.#isUnused ? { nics: [], log: [] } : await (await this.host()).firewallOf(vm);
   }
 
   host(): Promise<HostNetworks> {

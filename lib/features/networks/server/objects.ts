@@ -1,6 +1,17 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { type Firewall, FirewallSchema, type Network, NetworkSchema } from "../schema/networks.ts";
-import { BY_NAME, type ClusterObjects, type ObjectKind } from "../../../registry/cluster_objects.ts";
+import * as z from "../../../wire/zod.ts";
+import {
+  type AddressSet,
+  AddressSetSchema,
+  FirewallSchema,
+  type Forward,
+  ForwardSchema,
+  GroupName,
+  type Network,
+  NetworkSchema,
+} from "../schema/networks.ts";
+import { BY_NAME, type ObjectKind } from "../../../registry/cluster_objects.ts";
+import { GROUP_NAME_RULE } from "../../../model/network.ts";
 
 export const NETWORKS: ObjectKind<Network | undefined> = {
   name: "networks",
@@ -11,16 +22,46 @@ export const NETWORKS: ObjectKind<Network | undefined> = {
   isPolled: true,
 };
 
-export const FIREWALLS: ObjectKind<Firewall | undefined> = {
+/** The capability for deny rules, named peers, a network's group, routed subnets and forwards. */
+export const FIREWALL_POLICIES = "firewall_policies";
+
+/** The name of an empty group that 0.3 cannot read. See Groups.keepOutOlderHosts. */
+export const UPGRADE_MARKER = "_upgrade-needed";
+
+const StoredGroupSchema = FirewallSchema.extend({
+  name: z.string().refine(
+    (name) => name === UPGRADE_MARKER || GroupName.safeParse(name).success,
+    GROUP_NAME_RULE,
+  ),
+  all_rules: FirewallSchema.shape.rules.optional().describe(
+    "What is allowed, if `rules` has only the part that is safe for hosts of 0.3",
+  ),
+});
+export type StoredGroup = z.DataOf<typeof StoredGroupSchema>;
+
+export const FIREWALLS: ObjectKind<StoredGroup | undefined> = {
   name: "firewalls",
   called: "the firewall groups",
-  schema: FirewallSchema,
+  schema: StoredGroupSchema,
   absent: undefined,
   naming: BY_NAME,
   isPolled: true,
 };
 
-export type NetworkObjects = {
-  readonly networks: ClusterObjects<Network | undefined>;
-  readonly firewalls: ClusterObjects<Firewall | undefined>;
+export const ADDRESS_SETS: ObjectKind<AddressSet | undefined> = {
+  name: "address-sets",
+  called: "the address sets",
+  schema: AddressSetSchema,
+  absent: undefined,
+  naming: BY_NAME,
+  isPolled: true,
+};
+
+export const FORWARDS: ObjectKind<Forward | undefined> = {
+  name: "port-forwards",
+  called: "the port forwards",
+  schema: ForwardSchema,
+  absent: undefined,
+  naming: BY_NAME,
+  isPolled: true,
 };

@@ -1,8 +1,18 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import * as z from "zod";
 import { Mac, NetworkName } from "../../../wire/nics.ts";
-import { Address, GroupName, type Network, NetworkSchema, RuleSchema } from "../schema/networks.ts";
+import {
+  Address,
+  Cidr,
+  DenyRuleSchema,
+  ForwardSchema,
+  GroupName,
+  type Network,
+  NetworkSchema,
+  RuleSchema,
+} from "../schema/networks.ts";
 import type { DataOf } from "../../../wire/zod.ts";
+import { LogEntrySchema } from "../schema/reports.ts";
 
 /** The device group of all that the agent creates. It touches no others, except its guests' taps. */
 export const DEVICE_GROUP = "30328";
@@ -20,6 +30,9 @@ const PortSchema = z.object({
   /** The offset of its addresses in the subnets. */
   index: Index.optional(),
   groups: z.array(GroupName),
+  /** Why it has each group, for display. */
+  origins: z.record(z.string(), z.string()).optional(),
+  vm: z.string().optional(),
   /** Whether it has just migrated here, with TCP connections that this host has not seen begin. */
   isNew: z.boolean(),
 });
@@ -35,14 +48,55 @@ export const PlanSchema = z.object({
   /** `uplink` is this host's. `names` has the DNS label of each offset. */
   networks: z.array(NetworkSchema.extend({
     names: z.array(z.tuple([Index, z.string().regex(/^[a-z\d-]{1,63}$/)])),
+    /** The offsets and MAC addresses of the guests that this host routes to, wherever they run. */
+    published: z.array(z.tuple([Index, Mac])).optional(),
   })),
-  groups: z.array(z.object({ name: GroupName, rules: z.array(RuleSchema) })),
+  groups: z.array(
+    z.object({ name: GroupName, rules: z.array(RuleSchema), deny: z.array(DenyRuleSchema).optional() }),
+  ),
   ports: z.array(PortSchema),
+  /** The addresses of the rules' named peers. A peer that this host cannot resolve is missing. */
+  peers: z.record(z.string(), z.array(Cidr)).optional(),
+  /** The addresses of VMs whose tags are unknown for now. They stay with the peers that they were in. */
+  undecided: z.array(Address).optional(),
+  forwards: z.array(ForwardSchema.extend({ index: Index })).optional(),
 });
 export type Plan = DataOf<typeof PlanSchema>;
 
 /** What is wrong with each network that does not work, by its name. */
 export type NetworkProblems = Readonly<Record<string, string>>;
+
+/** The header with the {@link AgentNotes} in each answer to a plan. An agent of 0.3 sends none. */
+export const NOTES_HEADER = "virtxd-notes";
+
+export interface AgentNotes {
+  /** The nftables tables of a host firewall that drops our traffic. */
+  readonly blockers: readonly string[];
+  /** Whether they also see bridged packets, through br_netfilter. */
+  readonly blocksBridges: boolean;
+  /** The last drift that was repaired, at UTC milliseconds. */
+  readonly repaired?: { readonly at: number; readonly what: string } | undefined;
+}
+
+/** What an agent has in force for one VM or group. */
+export const EnforcedSchema = z.object({
+  plan: PlanSchema,
+  /** Packets, by the names of counterOf and dropCounterOf. */
+  counters: z.record(z.string(), z.number()),
+  log: z.array(LogEntrySchema),
+  /** The host's own. */
+  routes: z.array(z.string()),
+  addresses: z.array(z.string()),
+  /** Whether outbound rules see a forward's target, instead of the address that the guest connects to. */
+  translatesFirst: z.boolean(),
+});
+export type Enforced = DataOf<typeof EnforcedSchema>;
+
+/** The networks that carry traffic on this host. The others need neither rules nor forwarding. */
+export function activeNetworks({ networks, ports }: Plan): Plan["networks"] {
+  const used = new Set(ports.map(({ network }) => network));
+  return networks.filter(({ name, published }) => used.has(name) || published?.length);
+}
 
 export const EMPTY_PLAN: Plan = {
   self: "",

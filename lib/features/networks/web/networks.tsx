@@ -14,6 +14,8 @@ import { changed, countIn, itemsOf, NAME, orNone, parsed } from "../../../page/o
 
 const DRIVERS = { overlay: "Overlay", vlan: "VLAN", bridge: "Existing bridge" };
 
+const ROUTED = { "": "Nothing", "ipv4": "IPv4", "ipv6": "IPv6", "ipv4,ipv6": "IPv4 and IPv6" };
+
 export const ADD_NETWORK: Offer = { label: "Add network", may: "admin", run: () => edit() };
 
 export function Networks(): JSX.Element {
@@ -29,10 +31,10 @@ export function Networks(): JSX.Element {
         empty="No managed networks yet. VMs can also use the hosts' own bridges."
         columns={[
           ["Name", ({ name }) => name],
-          ["Type", ({ driver, vlan, uplink, nat }) =>
+          ["Type", ({ driver, vlan, uplink, nat, routed }) =>
             twoLines(
               `${DRIVERS[driver]} ${vlan || ""}`,
-              driver !== "overlay" ? uplink : nat ? "With NAT" : "Isolated",
+              driver !== "overlay" ? uplink : nat ? "With NAT" : routed?.length ? "Routed" : "Isolated",
             )],
           ["Subnets", ({ subnet, subnet6 }) => twoLines(subnet || !subnet6 && "Not managed", subnet6)],
           ["MTU", ({ mtu }) => mtu],
@@ -116,6 +118,9 @@ async function edit(old?: string): Promise<void> {
     dns: now?.dns.join(", ") ?? "",
     reach: now?.reach.join(", ") ?? "",
     users: now?.users.join(", ") ?? "",
+    firewall: now?.firewall ?? "",
+    routed: now?.routed?.toSorted().join() ?? "",
+    forward_ports: now?.forward_ports?.join(", ") ?? "",
     nat: now?.nat ?? true,
     guard: now?.guard ?? true,
   };
@@ -143,6 +148,9 @@ async function edit(old?: string): Promise<void> {
         isOverlay && { key: "nat", label: "Reach the internet through NAT" },
         isOverlay && nat && { key: "reach", label: "Private subnets that NAT may reach", ...rare },
         !isOverlay && { key: "gateways", label: "Gateways", ...rare },
+        isOverlay && { key: "routed", label: "Route without NAT", options: Object.entries(ROUTED), ...rare },
+        isOverlay && nat && { key: "forward_ports", label: "Ports that operators may forward", ...rare },
+        { key: "firewall", label: "Firewall group for all NICs", placeholder: "None", ...rare },
         { key: "dns", label: "DNS servers", ...rare },
         { key: "range", label: "IPv4 range to assign", placeholder: "first-last", ...rare },
         { key: "mtu", label: "MTU", placeholder: old ? "Unchanged" : "Automatic", ...rare },
@@ -158,12 +166,25 @@ async function edit(old?: string): Promise<void> {
     plan(v) {
       const edits = changed(before, v),
         { name } = v,
-        { driver, uplink, subnet, subnet6, range, nat, guard } = edits;
-      const [gateways, dns, reach, users] = (["gateways", "dns", "reach", "users"] as const).map((key) =>
-        parsed(edits, key, itemsOf)
-      );
+        { driver, uplink, subnet, subnet6, range, nat, guard, firewall } = edits;
+      const [gateways, dns, reach, users, routed, forward_ports] =
+        (["gateways", "dns", "reach", "users", "routed", "forward_ports"] as const).map((key) =>
+          parsed(edits, key, itemsOf)
+        );
       const same = { vlan: countIn(edits, "vlan"), mtu: countIn(edits, "mtu"), subnet, subnet6, nat, guard };
-      const body = { ...same, driver, uplink, range, gateways, dns, reach, users };
+      const body = {
+        ...same,
+        driver,
+        uplink,
+        range,
+        gateways,
+        dns,
+        reach,
+        users,
+        firewall,
+        routed,
+        forward_ports,
+      };
       const words = flags({
         [v.driver === "vlan" ? "uplink" : "bridge"]: orNone(uplink),
         ...same,
@@ -172,6 +193,9 @@ async function edit(old?: string): Promise<void> {
         "dns": orNone(dns),
         "reach": orNone(reach),
         "user": orNone(users),
+        "firewall": orNone(firewall),
+        "routed": orNone(routed),
+        "forward-ports": orNone(forward_ports),
         "no-nat": nat === false,
         "no-guard": guard === false,
       });
@@ -187,7 +211,7 @@ async function edit(old?: string): Promise<void> {
         words: ["network", old ? "update" : "create", name, ...words],
         effects: [
           old ? "All hosts apply the changes at once." : created[v.driver],
-          nat === false && "Its VMs cannot reach the internet.",
+          nat === false && !v.routed && "Its VMs cannot reach the internet.",
         ],
         done: `Network ${name} was saved.`,
       };

@@ -2,6 +2,10 @@
 import type { FeatureTabs } from "../../../page/parts/feature.ts";
 import { ADD_FIREWALL, Firewalls } from "./firewalls.tsx";
 import { ADD_NETWORK, Networks } from "./networks.tsx";
+import { ADD_ADDRESS_SET, AddressSets } from "./address_sets.tsx";
+import { EXPLAIN } from "./explain.tsx";
+import { ADD_FORWARD, Forwards } from "./forwards.tsx";
+import { VmFirewall } from "./in_force.tsx";
 
 export const TABS: FeatureTabs = {
   tabs: [
@@ -19,7 +23,24 @@ export const TABS: FeatureTabs = {
       Screen: Firewalls,
       command: "firewall list",
       keywords: "security groups rules ports",
-      forms: [[ADD_FIREWALL, "firewall create"]],
+      forms: [[ADD_FIREWALL, "firewall create"], [EXPLAIN, "firewall explain"]],
+    },
+    {
+      path: "networks/address-sets",
+      title: "Address sets",
+      Screen: AddressSets,
+      command: "firewall address-set list",
+      keywords: "IP sets aliases",
+      forms: [[ADD_ADDRESS_SET, "firewall address-set create"]],
+    },
+    {
+      path: "networks/forwards",
+      title: "Port forwards",
+      Screen: Forwards,
+      command: "network forward list",
+      keywords: "DNAT publish",
+      forms: [[ADD_FORWARD, "network forward create"]],
     },
   ],
+  vmTabs: [{ path: "firewall", title: "Firewall", Screen: VmFirewall }],
 };

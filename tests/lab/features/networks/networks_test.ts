@@ -83,4 +83,67 @@ Deno.test("a managed network connects guests on two hosts, and a firewall group 
     await renumber(web);
     await paths(guests, `web ${DB} 80`);
   });
+
+  await step("a rule follows its named peer, and explain, vm get and the log tell of it", async () => {
+    await change("virtx firewall update db --in 'drop:tcp:80@role=bad # quarantine'");
+    await paths(guests, `web ${DB} 80`);
+    await desk.must("virtx vm update web --custom role=bad");
+    await desk.shows(
+      "virtx firewall explain web db tcp:80 || true",
+      /drop +inbound rule drop:tcp:80@tag:role=bad/,
+    );
+    await paths(guests, `!web ${DB} 80`);
+    assert.match(
+      await desk.must("virtx vm get db"),
+      /filtered by db \(tag role=db\)\n.*\(quarantine\), \d+ packet/,
+    );
+    assert.match(
+      await desk.must("virtx firewall log db"),
+      RegExp(`drop +in +${web} +${DB} +tcp:80 +db: drop`),
+    );
+  });
+
+  await step("a forward reaches the guest through either host, with the client's address", async () => {
+    const client = await guests.addClient("client", lab.host(1));
+    await change(`virtx network update lan --nat && virtx firewall update db --in tcp:22@${client}`);
+    await guests.in("db", "ip route add default via 10.77.0.1");
+    await change("virtx network forward create lan tcp:2222 db:22");
+    await paths(guests, ...lab.lab.hosts.map(({ address }) => `client ${address} 2222`));
+    assert.match(
+      await desk.must(`virtx firewall explain ${client} ${lab.host(1).address} tcp:2222`),
+      /port 22 of db/,
+    );
+  });
+
+  await step("a NIC whose move is pending follows its groups, also after a restart of virtxd", async () => {
+    const mac = await guests.in("web", "cat /sys/class/net/eth0/address");
+    await change("virtx firewall create own --in tcp:22 --in tcp:80 && virtx network create next");
+    await desk.must(`virtx vm update web --net mac=${mac},firewall=own`);
+    await desk.shows("virtx vm get web", /filtered by own/);
+    await desk.must(`virtx vm update web --net next,mac=${mac},firewall=none`);
+    await cluster.startDaemon(1);
+    await cluster.complete();
+    await change("virtx firewall update own --remove-in tcp:80");
+    await paths(guests, `db ${web} 22`, `!db ${web} 80`);
+    assert.match((await desk.sh("virtx firewall delete own")).stderr, /used by web/);
+  });
+
+  await step("a group names the NIC that it cannot filter, and one command adopts it", async () => {
+    await desk.must(
+      "virtx vm create --name plain --host virt2 --memory 64MiB --disk size=1MiB --net bridge=br0 --custom a=b",
+    );
+    const remedy = /NIC \S+ of plain is on br0, where .* cannot filter it; run virtx network adopt plain/;
+    assert.match((await desk.sh("virtx firewall create tagged --tag a=b")).stderr, remedy);
+    await desk.shows("virtx problem list -o json || true", remedy);
+    await desk.must("virtx network adopt plain");
+    await desk.shows("virtx firewall get tagged", /plain .* br0 +tag a=b +filtered/);
+  });
+
+  await step("flushed rules and a host firewall are reported", async () => {
+    await lab.host(2).exec(["sh", "-ec", "nft flush ruleset; iptables -P FORWARD DROP"]);
+    const named = /virt2.* a host firewall .*table ip filter/;
+    assert.match((await desk.sh("virtx network create third")).stderr, named);
+    assert.match((await desk.sh("virtx network check lan")).stdout, named);
+    await desk.shows("virtx problem list -o json || true", /network_blocked[^]*network_repaired/);
+  });
 });

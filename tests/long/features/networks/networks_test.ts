@@ -11,6 +11,8 @@ import { CREATE } from "../../support/desk.ts";
 import { HaLab } from "../../support/ha_lab.ts";
 import { confinedAgent, setUpForNetworks } from "../../support/network_lab.ts";
 import { versionBefore } from "../../support/version_before.ts";
+import { NamespaceGuests } from "../../../lab/support/namespace_guests.ts";
+import { paths } from "../../../support/network/paths.ts";
 
 /** Configures a guest's NIC with nothing but what DHCP tells it. */
 async function lease(guest: ServingGuest, device: string = "eth0"): Promise<void> {
@@ -143,18 +145,32 @@ Deno.test("guests on a managed network, across two hosts", async (t) => {
   });
 });
 
-Deno.test("HA restarts a VM with its address and its rules, on a host with a confined agent", async () => {
+Deno.test("HA restarts a VM with its address, rules and forward, on a host with a confined agent", async () => {
   await using ha = await HaLab.up({ hosts: 2, writers: [], watchdog: false });
   await using _lost = await HostProcess.spawn(ha.host(2), ["virtxd", "--network-agent"], { log: "agent" });
   await using _confined = await confinedAgent(ha.host(1));
   const cli = await CliHost.set(ha.cluster, 1);
   await cli.must("virtx network create lan && virtx firewall create db --in tcp:5432");
   await cli.shows("virtx network check lan", /works on 2/);
-  await cli.must(`${CREATE} db --host virt2 --net lan,firewall=db --start`);
+  await cli.must(`${CREATE} db --host virt1 --net lan,firewall=db --start`);
   const uuid = (await cli.must("virtx vm get db -o 'template={uuid}'")).trim(),
     address = await addressOf(cli, "db");
+  const guests = new NamespaceGuests();
+  const client = await guests.addClient("client", ha.host(1));
+  await cli.must(
+    `virtx firewall update db --in tcp:80@${client} && virtx network forward create lan tcp:443 db:80`,
+  );
+  const isReachedOn = async (n: number, through: readonly number[]): Promise<void> => {
+    await guests.attach("db", ha.host(n), uuid);
+    await guests.lease("db");
+    await paths(guests, ...through.map((entry) => `client ${ha.host(entry).address} 443`));
+    await guests.detach("db");
+  };
+  await isReachedOn(1, [1, 2]);
+  await cli.must("virtx vm migrate db --host virt2");
+  await isReachedOn(2, [1, 2]);
   await ha.protect(uuid);
-  assert.doesNotMatch(await cli.must("nft list table bridge virtxd"), /dport 5432/);
+  await cli.shows("nft list table bridge virtxd | grep -c 'dport 5432' || true", /^0$/m);
   await ha.host(2).crash();
   const first = "ip link show master vtx.lan | grep -q vtn- && nft list table bridge virtxd";
   const rules = await until(
@@ -165,6 +181,8 @@ Deno.test("HA restarts a VM with its address and its rules, on a host with a con
   );
   assert.ok(rules.includes("dport 5432") && rules.includes(`ip saddr ${address} accept`), rules);
   await cli.shows("virtx vm guest get db", new RegExp(address));
+
+  await isReachedOn(1, [1]);
 
   using _hung = ha.hang(1);
   await cli.must("nft flush ruleset");
@@ -218,4 +236,52 @@ Deno.test("a host of 0.2.0 never runs a VM without its rules", async (t) => {
     await one.must("virtx vm kill db --yes && virtx vm update db --memory 64MiB && virtx vm start db");
     await isFiltered();
   });
+});
+
+Deno.test("a host or agent of 0.3.0 never takes a deny rule for an allowing one", async () => {
+  const before = { executable: await versionBefore("b9548cb0") };
+  await using lab = await TestLab.up({ hosts: 2 });
+  await using cluster = await LabCluster.start(lab, before);
+  await using agents = new AsyncDisposableStack();
+  const one = await CliHost.set(cluster, 1);
+  const two = await CliHost.set(cluster, 2);
+  for (const { host } of [one, two]) {
+    await host.install(before.executable, "/usr/local/bin/virtxd-old");
+    agents.use(await HostProcess.spawn(host, ["virtxd-old", "--network-agent"], { log: "agent" }));
+  }
+  for (const cli of [one, two]) await cli.shows("ls /run/virtxd-network/private", /^socket$/m);
+  const restart = async (n: number, options = {}): Promise<void> => {
+    await cluster.startDaemon(n, options);
+    await cluster.complete();
+  };
+  const openPorts = async (): Promise<readonly string[]> =>
+    (await two.must("nft list table bridge virtxd")).match(/(?<=dport )100\d/g) ?? [];
+  await restart(1);
+  await one.must(
+    "virtx network create lan && virtx firewall create db --in tcp:1001 --in tcp:1002 --tag role=db",
+  );
+  await one.must(`${CREATE} db --host virt2 --net lan --custom role=db --start`);
+  const update = "virtx firewall update db --in drop:tcp:1002@192.0.2.1 --in tcp:1003@role=web";
+  for (
+    const line of [
+      update,
+      "virtx network update lan --firewall db",
+      "virtx network forward create lan tcp:443 db",
+    ]
+  ) {
+    assert.match((await one.sh(line)).stderr, /upgrade virt2 first/);
+  }
+  assert.deepEqual(await openPorts(), ["1001", "1002"]);
+
+  await restart(2);
+  await one.shows(`${update} 2>&1 || true`, /not in force on virt2: .*restart virtxd-network/);
+  assert.deepEqual(await openPorts(), ["1001"]);
+
+  await restart(2, before);
+  await two.must("virtx firewall update db --in tcp:1004");
+  assert.deepEqual(await openPorts(), ["1001", "1004"]);
+  assert.match(await one.must("virtx firewall get db"), /drop:tcp:1002[^]*1003@tag:role=web[^]*1004/);
+  await two.must("virtx vm kill db --yes");
+  assert.match((await two.sh("virtx vm start db")).stderr, /a firewall group cannot be read/);
+  await one.must("virtx firewall update db --remove-in drop:tcp:1002@192.0.2.1 && virtx vm start db");
 });

@@ -168,6 +168,7 @@ const QUERIES: Readonly<Record<string, string>> = {
   BackupExtents: "?name=20260101-000000",
   BackupScreenshot: "?name=20260101-000000",
   BackupTest: "?name=20260101-000000",
+  FirewallExplain: "?from=192.0.2.1&to=192.0.2.2&protocol=icmp",
   SnapshotDelete: "?name=first",
   HostDomains: "?name=small",
   OvaGet: "?path=/vms/ds/a.ova",

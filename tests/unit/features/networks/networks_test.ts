@@ -133,7 +133,20 @@ Deno.test("managed networks on one host, with the real agent", { ignore: Deno.ui
       await refused(`${CREATE} blue --net ${flags}`, /outside the range/, blue);
     }
     await virtx(`${CREATE} blue --net lan,ip=198.51.100.99`, blue);
+    const forward = "network forward create lan";
+    await refused(`${forward} tcp:20443 blue`, /offers operators no ports/, blue);
+    await virtx("network update lan --forward-ports 20000-20999");
+    await virtx(`${forward} tcp:20001 web`);
+    await virtx(`${forward} tcp:20443 blue:443`, blue);
+    await refused(`${forward} tcp:20999-21000 blue`, /only the ports 20000-20999/, blue);
+    await refused(`${forward} tcp:20002 blue --listen 192.0.2.1`, /needs the role admin/, blue);
+    for (const line of ["create lan tcp:20002 web", "update tcp-20001 blue", "delete tcp-20001"]) {
+      await refused(`network forward ${line}`, /not allowed/, blue);
+    }
+    await virtx("network forward delete tcp-20443", blue);
+    await virtx("network forward delete tcp-20001");
     await virtx("network update lan --user none");
+    await refused(`${forward} tcp:20443 blue`, /not given to/, blue);
     await virtx("vm update blue --memory 96MiB", blue);
     await refused("vm update blue --net lan", /not given to/, blue);
     await refused("vm clone blue blue2", /not given to/, blue);
@@ -169,6 +182,77 @@ Deno.test("managed networks on one host, with the real agent", { ignore: Deno.ui
     await virtx(`apply ${file}`);
     await shows(() => virtx("network get lan"), /pair1 .*100.50\b.*\n +pair0 .*100.51\b/);
     for (const line of ["vm kill pair1 --yes", "vm delete pair0 pair1 --yes"]) await virtx(line);
+  });
+
+  await step("a running NIC follows its groups while its move is pending", async () => {
+    const mac = "52:54:00:00:00:77";
+    await virtx("network create next");
+    await virtx("firewall create own --in tcp:7001");
+    await virtx(`${CREATE} moved --net lan,mac=${mac} --start`);
+    await virtx(`vm update moved --net mac=${mac},firewall=own`);
+    await shows(() => virtx("vm get moved"), /on lan: filtered by own \(NIC\)\n +in +own: tcp:7001\n/);
+    await virtx(`vm update moved --net next,mac=${mac},firewall=none`);
+    await virtx("firewall update own --remove-in tcp:7001 --in tcp:7002@role=web");
+    assert.deepEqual((await rules()).match(/dport 700\d/g), ["dport 7002", "dport 7002"]);
+    assert.match(
+      await virtx("firewall explain web moved tcp:7002"),
+      /allow +inbound rule tcp:7002@tag:role=web/,
+    );
+    assert.match(await virtx("firewall get own"), /moved +\S+ +lan +NIC +filtered/);
+    await refused("firewall delete own", /used by moved/);
+    for (
+      const line of [
+        "vm kill moved --yes",
+        "firewall delete own",
+        "vm delete moved --yes",
+        "network delete next",
+      ]
+    ) await virtx(line);
+  });
+
+  await step("a forward takes no port that is in use, and warns of the VM's firewall", async () => {
+    const forward = "network forward create lan";
+    assert.match(await virtx(`${forward} tcp:20080-20089 copy:80`), /firewall of copy drops tcp:80-89/);
+    await refused(`${forward} tcp:20089 web --listen 0.0.0.0`, /"tcp-20080-20089" already has/);
+    await refused(`${forward} tcp:20-25 web`, /the hosts need tcp:22 for SSH/);
+    await refused(`${forward} tcp:20100-20200 web:65500`, /would end at 65600/);
+    await refused(`${forward} tcp:20100 web --listen 127.0.0.1`, /loopback/);
+    await refused(`${forward} tcp:20100 blue`, /blue has no NIC on network "lan"/);
+    await refused("network update lan --no-nat", /its port forwards need NAT/);
+    using service = Deno.listen({ port: 0 });
+    await refused(`${forward} tcp:${service.addr.port} web`, /a service of \S+ uses|for migrations/);
+    await virtx("network forward delete tcp-20080-20089");
+  });
+
+  await step("apply creates and prunes objects that name each other", async () => {
+    const file = host.root.at("site.json");
+    const apply = async (...objects: object[]): Promise<string> => {
+      await Deno.writeTextFile(file, JSON.stringify([{ kind: "stack", name: "site" }, ...objects]));
+      return `apply ${file} --prune --yes`;
+    };
+    const set = { kind: "address-set", name: "office", addresses: ["192.0.2.0/24"] };
+    const site = [
+      { kind: "network", name: "site", firewall: "one" },
+      {
+        kind: "firewall",
+        name: "one",
+        in: ["tcp:80@group:two", "drop:any@set:office # no", { reject: "gre", remote: "site" }],
+      },
+      { kind: "firewall", name: "two", out: ["log:any@group:one"] },
+      { name: "shop", memory: "64MiB", disks: [{ size: "1MiB" }], nets: [{ managed: "site" }] },
+      { kind: "port-forward", name: "shop", network: "site", ports: 20080, vm: "shop", target_port: 80 },
+    ];
+    await refused(await apply(...site), /Nothing was changed.*needs address-set\/office/);
+    await virtx(await apply(set, ...site));
+    assert.match(await virtx(`apply ${file}`), /6 unchanged/);
+    await virtx(`export ${host.root.at("exported")}`);
+    await virtx(`apply ${host.root.at("exported")} --dry-run`);
+    await shows(rules, /dport 20080 dnat/);
+    await refused("firewall address-set delete office", /used by firewall group one/);
+    await refused("firewall delete one", /used by firewall group two, network site/);
+    await refused("firewall update one --in drop:any@group:typo", /no firewall group "typo"/);
+    await virtx(await apply(set));
+    assert.doesNotMatch(await virtx("firewall list") + await virtx("network forward list"), /one|two|shop/);
   });
 
   await step("deleting the last network leaves nothing on the host", async () => {

@@ -2,7 +2,9 @@
 import assert from "node:assert/strict";
 import { BlockList } from "node:net";
 import fc from "fast-check";
-import { parseRule, ruleText } from "../../../../lib/features/networks/cli/firewall_rules.ts";
+import { describedText, parseRule } from "../../../../lib/features/networks/cli/firewall_rules.ts";
+import { ruleText } from "../../../../lib/features/networks/model/rules.ts";
+import { PROTOCOLS } from "../../../../lib/features/networks/schema/rule_terms.ts";
 import { cloudInitDocuments } from "../../../../lib/model/definition/cloud_init_documents.ts";
 import { Subnet } from "../../../../lib/model/definition/subnet.ts";
 import { judge } from "../../../../lib/features/networks/server/check.ts";
@@ -55,6 +57,30 @@ Deno.test("a rule reads back as it is printed", () => {
   }
 });
 
+Deno.test("actions, named peers and descriptions read back as they are printed", () => {
+  const parts = fc.tuple(
+    fc.constantFrom("", "log:", "drop:", "reject:"),
+    fc.constantFrom(...PROTOCOLS, "tcp:1,5-9"),
+    fc.constantFrom("", "@network:lan", "@group:web", "@set:office", "@tag:Owner=Zoë, a@b#1", "@tag:a="),
+    fc.constantFrom("", " #", " # For @admins # only"),
+  );
+  fc.assert(
+    fc.property(parts, (parts) => {
+      const rule = parseRule("in", parts.join(""));
+      RuleSchema.parse(rule);
+      assert.equal(describedText(rule), parts.join(""));
+    }),
+    SEEDED,
+  );
+  assert.deepEqual(["any@lan", "any@role=Web"].map((text) => parseRule("in", text).remote), [
+    "network:lan",
+    "tag:role=Web",
+  ]);
+  for (const text of ["drop", "deny:any", "any@group:", "any@set:a b", "any@tag:role", "any@vm:a"]) {
+    assert.throws(() => RuleSchema.parse(parseRule("in", text)), Error, text);
+  }
+});
+
 Deno.test("no text with syntax in it gets into a plan", () => {
   const lan = network("lan");
   fc.assert(
@@ -88,7 +114,10 @@ Deno.test("no text with syntax in it gets into a plan", () => {
           nics: [{ network: "lan", mac: MAC, firewall: [text] }],
         }],
         claimsOf: () => [{ index: 2, mac: MAC, vm: "a" }],
-        nameOf: () => text,
+        vmOf: () => ({ name: text, custom: [] }),
+        setOf: () => undefined,
+        allNetworks: [lan],
+        forwards: [],
       }));
     }),
     SEEDED,

@@ -8,19 +8,25 @@ import { NotifySocket } from "../../../../posix/notify_socket.ts";
 import { replacePrivateFile } from "../../../../posix/private_file.ts";
 import { readIfAny } from "../../../../posix/read_if_any.ts";
 import { unlessMissing } from "../../../../posix/unless_missing.ts";
-import { parseIfJson } from "../../../../std/json.ts";
 import { KeyedMutex } from "../../../../std/mutex.ts";
 import { regularly } from "../../../../std/regularly.ts";
 import { type NetworkStep, NetworkStepSchema } from "../../schema/networks.ts";
 import { agentPaths } from "../../../../model/network_agent.ts";
-import { linkNamed, readFacts } from "../facts.ts";
-import { type NetworkProblems, type Plan, PlanSchema } from "../plan.ts";
+import { linkNamed } from "../facts.ts";
+import { type Enforced, type NetworkProblems, NOTES_HEADER, type Plan } from "../plan.ts";
 import { DataPlane } from "./data_plane.ts";
 import { Probe } from "./probe.ts";
+import { PacketLog } from "./packet_log.ts";
+import { encodePlan, PlanDecoder } from "../plan_format.ts";
+import { peersOf } from "../../model/rules.ts";
 
 const REPAIR_MS = 10_000, PROBE_MS = 300_000;
 
+/** Flushed rules leave guests unfiltered, so that is looked for more often. */
+const WATCH_MS = 1_000;
+
 class Agent {
+  readonly #decoder = new PlanDecoder();
   readonly #turns = new KeyedMutex();
   readonly #probes = new Map<string, Probe>();
   #wanted: Plan | undefined;
@@ -28,7 +34,12 @@ class Agent {
   /** The last request, and its outcome as of the last repair. Undefined after a failure. */
   #last: { readonly text: string; readonly problems: NetworkProblems } | undefined;
 
-  constructor(private readonly plane: DataPlane, private readonly file: string, stored: Plan | undefined) {
+  constructor(
+    private readonly plane: DataPlane,
+    private readonly packets: PacketLog,
+    private readonly file: string,
+    stored: Plan | undefined,
+  ) {
     this.#wanted = stored;
   }
 
@@ -36,12 +47,15 @@ class Agent {
     try {
       const text = await request.text();
       if (request.method === "POST") {
-        return Response.json(await this.#probe(NetworkStepSchema.parse(JSON.parse(text))));
+        const step = NetworkStepSchema.parse(JSON.parse(text));
+        return Response.json(await (step.step === "enforced" ? this.#enforced(step) : this.#probe(step)));
       }
       // An unchanged plan is the usual case at a VM's start, and does not wait for a repair.
-      if (this.#last?.text === text) return Response.json(this.#last.problems);
-      const plan = PlanSchema.parse(JSON.parse(text));
-      return Response.json(await this.#turns.run("", () => this.#apply(plan, text)));
+      const problems = this.#last?.text === text && !this.plane.tables.mayHaveDrifted
+        ? this.#last.problems
+        : await this.#turns.run("", () => this.#apply(this.#decoder.decode(text), text, false));
+      const notes = encodeURIComponent(JSON.stringify(this.plane.notes));
+      return Response.json(problems, { headers: { [NOTES_HEADER]: notes } });
     } catch (error) {
       const message = error instanceof z.ZodError ? z.prettifyError(error) : errorMessage(error);
       return new Response(message, { status: 409 });
@@ -51,14 +65,54 @@ class Agent {
   async repair(): Promise<void> {
     for (const [id, { began }] of this.#probes) if (performance.now() - began > PROBE_MS) this.#endProbe(id);
     await this.#turns.run("", async () => {
-      if (this.#wanted) await this.#apply(this.#wanted, this.#last?.text ?? "");
-    }).catch((error) => Deno.stderr.write(new TextEncoder().encode(`${errorMessage(error)}\n`)));
+      if (this.#wanted) await this.#apply(this.#wanted, this.#last?.text ?? "", true);
+    }).catch((error) => log(errorMessage(error)));
   }
 
-  async #apply(plan: Plan, text: string): Promise<NetworkProblems> {
+  /** Restores the rules if another program has changed them. After a failure, that is left to the repair. */
+  async watch(): Promise<void> {
+    if (!this.#last) return;
+    await this.#turns.run("", () => this.#verifyRules()).catch((error) => {
+      this.#last = undefined;
+      log(errorMessage(error));
+    });
+  }
+
+  async #verifyRules(): Promise<void> {
+    const { tables, plan, devices } = this.plane;
+    if (!this.#wanted) throw new VirtxError("conflict", "the network agent has no plan yet");
+    if (tables.mayHaveDrifted) await tables.enforce(plan, devices.read().routes);
+  }
+
+  /** What the kernel has for a VM, or else for all. */
+  #enforced({ vm }: NetworkStep): Promise<Enforced> {
+    return this.#turns.run("", async () => {
+      await this.#verifyRules();
+      const { plan, tables, devices } = this.plane;
+      const { links, routes } = devices.read();
+      const ports = plan.ports.filter((port) => !vm || (port.vm ?? vm) === vm);
+      const groups = plan.groups.filter(({ name }) => ports.some((port) => port.groups.includes(name)));
+      const named = peersOf(groups);
+      const peers = Object.fromEntries(
+        Object.entries(plan.peers ?? {}).filter(([peer]) => named.includes(peer)),
+      );
+      const networks = plan.networks.map((network) => ({ ...network, names: [], published: [] }));
+      return {
+        plan: { ...plan, networks, ports, groups, peers, undecided: [] },
+        counters: Object.fromEntries(groups.length > 0 ? await tables.counters() : []),
+        log: vm ? ports.flatMap((port) => this.packets.of(port)).sort((a, b) => a.ts - b.ts) : [],
+        routes,
+        addresses: links.flatMap(({ addr_info }) => addr_info.flatMap(({ local }) => local ?? [])),
+        translatesFirst: tables.tracking === "br_netfilter",
+      };
+    });
+  }
+
+  async #apply(plan: Plan, text: string, isRepair: boolean): Promise<NetworkProblems> {
     if (this.#last?.text !== text) this.#last = undefined;
     try {
-      const problems = await this.plane.apply(plan), applied = JSON.stringify(this.plane.plan);
+      const problems = await this.plane.apply(plan, isRepair);
+      const applied = encodePlan(this.plane.plan);
       this.#wanted = plan;
       if (applied !== this.#saved) await replacePrivateFile(this.file, applied);
       this.#saved = applied;
@@ -74,7 +128,7 @@ class Agent {
     if (step === "listen") {
       await this.repair();
       const problem = new Map(Object.entries(this.#last?.problems ?? {})).get(network);
-      const bridge = linkNamed(await readFacts(), bridgeOf(network));
+      const bridge = linkNamed(this.plane.devices.read(), bridgeOf(network));
       if (problem || !bridge) throw new VirtxError("conflict", problem ?? "the network is not set up");
       this.#probes.getOrInsertComputed(id, () => new Probe(id, bridge.ifindex, bridge.mtu));
     }
@@ -93,6 +147,18 @@ class Agent {
   }
 }
 
+function log(line: string): void {
+  Deno.stderr.writeSync(new TextEncoder().encode(`${line}\n`));
+}
+
+function storedPlan(text: string = ""): Plan | undefined {
+  try {
+    return new PlanDecoder().decode(text);
+  } catch {
+    return undefined;
+  }
+}
+
 /** Applies the stored plan, then serves virtxd and repairs drift until SIGTERM. */
 export async function serveAgent(): Promise<void> {
   const paths = agentPaths(Deno.env.get("VIRTX_TEST_ROOT"));
@@ -103,17 +169,18 @@ export async function serveAgent(): Promise<void> {
   const stopped = Promise.withResolvers<void>();
   Deno.addSignalListener("SIGTERM", stopped.resolve);
   // Without a readable plan, everything stays as it is until virtxd sends one.
-  const stored = PlanSchema.safeParse(parseIfJson(await readIfAny(paths.plan) ?? "")).data;
-  await using plane = new DataPlane(paths.run, stored);
-  const agent = new Agent(plane, paths.plan, stored);
+  const stored = storedPlan(await readIfAny(paths.plan));
+  await using plane = new DataPlane(paths, log, stored);
+  await using packets = new PacketLog(plane, log);
+  const agent = new Agent(plane, packets, paths.plan, stored);
   await agent.repair();
   await unlessMissing(Deno.remove(paths.socket));
   await using _server = Deno.serve({ path: paths.socket, onListen() {} }, (request) => agent.answer(request));
   const address = Deno.env.get("NOTIFY_SOCKET");
   using manager = address ? new NotifySocket(address) : undefined;
   manager?.send("READY=1");
-  const repairs = regularly(REPAIR_MS, () => agent.repair());
+  const jobs = [regularly(REPAIR_MS, () => agent.repair()), regularly(WATCH_MS, () => agent.watch())];
   await stopped.promise;
-  repairs[Symbol.dispose]();
-  await repairs.idle;
+  for (const job of jobs) job[Symbol.dispose]();
+  await Promise.all(jobs.map(({ idle }) => idle));
 }

@@ -1,144 +1,189 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { tapOf } from "../../../../domain_xml/managed_nics.ts";
-import { errorMessage, VirtxError } from "../../../../model/error.ts";
+import { errorMessage } from "../../../../model/error.ts";
 import { bridgeOf } from "../../../../model/network.ts";
-import { type Facts, foreignDevice, isOurs, linkNamed, misfit, readFacts } from "../facts.ts";
-import { EMPTY_PLAN, type NetworkProblems, type Plan, type Port, UPLINK_PREFIX } from "../plan.ts";
+import { isSameData } from "../../../../std/json.ts";
+import { hasRouter } from "../../model/addresses.ts";
+import { type Facts, factsByNetwork, foreignDevice, linkNamed, misfit } from "../facts.ts";
+import { HostDevices, type Neighbour } from "../host_devices.ts";
+import {
+  activeNetworks,
+  type AgentNotes,
+  EMPTY_PLAN,
+  type NetworkProblems,
+  type Plan,
+  UPLINK_PREFIX,
+} from "../plan.ts";
 import { output, TOOLS } from "../tools.ts";
-import { deviceCommands, floodCommands, removals } from "./devices.ts";
-import { Dnsmasq, dnsmasqConfig } from "./dnsmasq.ts";
+import { completed } from "./completed_plan.ts";
+import { deviceCommands, floodCommands, neighbourCommands, removals } from "./devices.ts";
+import { Dnsmasq, dnsmasqConfig, whyNoDns } from "./dnsmasq.ts";
 import { enableForwarding } from "./forwarding.ts";
-import { ruleset, strayRule, TABLES, type Tracking } from "./ruleset.ts";
+import { Tables } from "./tables.ts";
+
+type Network = Plan["networks"][number];
+
+/** What the networks share while one plan is applied. Each part is read at most once, when needed. */
+interface Pass {
+  readonly tables: Map<"vxlan" | "static", ReadonlyMap<string, readonly Neighbour[]>>;
+  /** Whether the hosts, or the VXLAN devices' destinations, may have changed. */
+  readonly checksFlooding: boolean;
+  routesIpv6?: Promise<boolean>;
+  isDnsPortFree?: boolean;
+}
 
 /** Makes the kernel and dnsmasq follow a plan. Calls must not overlap. Devices and rules outlive it. */
 export class DataPlane implements AsyncDisposable {
+  readonly devices: HostDevices = new HostDevices();
+  readonly tables: Tables;
   readonly #servers = new Map<string, Dnsmasq>();
-  #tracking: Tracking | undefined;
-  #closesStrays = false;
-  #rules = { written: "", listed: "" };
+  /** The networks that work, with what they were set up from. */
+  #working = new Map<string, { readonly network: Network; readonly ports: string }>();
+  #shared = { epoch: 0, settings: "" };
+  #repaired: AgentNotes["repaired"];
 
   /** @param plan the one that was applied last */
-  constructor(private readonly directory: string, public plan: Plan = EMPTY_PLAN) {}
+  constructor(
+    private readonly paths: Readonly<Record<"run" | "dnsmasq", string>>,
+    private readonly log: (line: string) => void,
+    public plan: Plan = EMPTY_PLAN,
+  ) {
+    this.tables = new Tables(`${paths.run}/rules.nft`, (what) => this.#noteRepair(what));
+  }
 
-  /** Changes whatever differs from the plan. @throws VirtxError if the rules are not in force */
-  async apply(wanted: Plan): Promise<NetworkProblems> {
-    let facts = await readFacts();
+  get notes(): AgentNotes {
+    return { ...this.tables.hostFirewall, repaired: this.#repaired };
+  }
+
+  /**
+   * Changes whatever differs from the plan.
+   * @param isRepair whether to look at the networks that have not changed, too
+   * @throws VirtxError if the rules are not in force
+   */
+  async apply(wanted: Plan, isRepair: boolean): Promise<NetworkProblems> {
+    let facts = this.devices.read(isRepair);
     const plan = completed(wanted, this.plan, facts);
     // A network that was deleted and created again shares only its name with the old one.
-    const networks = plan.networks.filter(({ name, id }) =>
-      !this.plan.networks.some((old) => old.name === name && old.id !== id)
+    const oldIds = new Map(this.plan.networks.map(({ name, id }) => [name, id]));
+    const networks = plan.networks.filter(({ name, id }) => (oldIds.get(name) ?? id) === id);
+    const served = new Set(plan.ports.map(({ network }) => network)).intersection(
+      new Set(networks.map(({ name }) => name)),
     );
     for (const [name, server] of this.#servers) {
-      if (networks.some((network) => network.name === name)) continue;
-      await server[Symbol.asyncDispose]();
+      if (served.has(name)) continue;
+      await server.remove();
       this.#servers.delete(name);
     }
     // No device may exist without its rules.
-    if (await this.#batch("ip", removals({ ...plan, networks }, facts))) facts = await readFacts();
-    await this.#filter(plan, facts);
+    if (await this.#batch("ip", removals({ ...plan, networks }, facts))) facts = this.devices.read();
+    await this.tables.enforce(plan, facts.routes);
     this.plan = plan;
+    return await this.#connectAll(this.devices.read());
+  }
+
+  async [Symbol.asyncDispose](): Promise<void> {
+    for (const server of this.#servers.values()) await server.remove();
+    this.tables[Symbol.dispose]();
+    this.devices[Symbol.dispose]();
+  }
+
+  async #connectAll(all: Facts): Promise<NetworkProblems> {
+    const { plan } = this;
+    const shared = {
+      epoch: this.devices.epoch,
+      settings: JSON.stringify([plan.self, plan.hosts, this.tables.tracking]),
+    };
+    const checksAll = !isSameData(shared, this.#shared);
+    const before = shared.settings === this.#shared.settings ? this.#working : undefined;
+    this.#shared = shared;
+    this.#working = new Map();
+    const factsOf = factsByNetwork(all);
+    const portsOf = Map.groupBy(plan.ports, ({ network }) => network);
+    const pass: Pass = { tables: new Map(), checksFlooding: checksAll };
     const problems: Record<string, string> = {};
     for (const network of plan.networks) {
-      const failure = await this.#connect(network, facts).then(() => undefined, errorMessage);
-      const uplink = linkNamed(facts, network.uplink);
-      const isDown = uplink && !uplink.flags.includes(network.driver === "vlan" ? "LOWER_UP" : "UP");
-      const problem = misfit(network, facts, plan.hosts[plan.self] ?? "") ??
-        (isDown ? `${network.uplink} is down` : failure);
-      if (problem) problems[network.name] = problem;
+      const { name, driver } = network;
+      const state = {
+        network,
+        ports: portsOf.get(name)?.map(({ mac, index }) => `${mac} ${index}`).join() ?? "",
+      };
+      const old = before?.get(name);
+      const isUnchanged = old?.ports === state.ports && (old.network === network || isSameData(old, state));
+      let problem: string | undefined;
+      if (checksAll || !isUnchanged) {
+        const facts = factsOf(name);
+        try {
+          if (await this.#connect(network, facts, pass) && isUnchanged) {
+            this.#noteRepair(`the devices of network "${name}"`);
+          }
+          problem = await this.#serve(network, facts, pass, portsOf.has(name));
+        } catch (error) {
+          problem = errorMessage(error);
+        }
+        const uplink = linkNamed(facts, network.uplink);
+        if (uplink && !uplink.flags.includes(driver === "vlan" ? "LOWER_UP" : "UP")) {
+          problem = `${network.uplink} is down`;
+        }
+        problem = misfit(network, facts, plan.hosts[plan.self] ?? "") ?? problem;
+      }
+      if (problem) problems[name] = problem;
+      else this.#working.set(name, state);
     }
     return problems;
   }
 
-  async [Symbol.asyncDispose](): Promise<void> {
-    for (const server of this.#servers.values()) await server[Symbol.asyncDispose]();
+  /** Sets up a network's devices, and returns whether that changed any. */
+  async #connect(network: Network, facts: Facts, pass: Pass): Promise<boolean> {
+    const { plan } = this;
+    const commands = deviceCommands(network, plan, facts, this.tables.tracking === "br_netfilter");
+    const isChanged = await this.#batch("ip", commands);
+    if (network.driver !== "overlay" || foreignDevice(network, facts)) return isChanged;
+    const isNew = (device: string): boolean =>
+      commands.some((line) => line.startsWith(`link add name ${device} `));
+    const entries = (table: "vxlan" | "static", device: string): readonly Neighbour[] =>
+      isNew(device)
+        ? []
+        : pass.tables.getOrInsertComputed(table, () => this.devices.neighbours(table)).get(device) ?? [];
+    const uplink = UPLINK_PREFIX + network.name;
+    const floods = plan.hosts[plan.self] && (pass.checksFlooding || isNew(uplink))
+      ? floodCommands(uplink, plan, entries("vxlan", uplink))
+      : [];
+    await this.#batch("bridge", floods);
+    await this.#batch("ip", neighbourCommands(network, entries("static", bridgeOf(network.name))));
+    return isChanged || floods.length > 0;
   }
 
-  async #filter(plan: Plan, { routes }: Facts): Promise<void> {
-    if (plan.ports.some(({ groups }) => groups.length > 0)) this.#tracking ??= await findTracking();
-    // A "no" is not cached: nft may have failed for another reason, or the module may be loaded later.
-    this.#closesStrays ||= await supports(strayRule("i"));
-    const written = ruleset(plan, routes, this.#tracking ?? "bridge", this.#closesStrays);
-    const list = async (): Promise<string> =>
-      (await Promise.all(TABLES.map((table) => output(TOOLS.nft, `list table ${table}`).catch(() => ""))))
-        .join();
-    if (written === this.#rules.written && await list() === this.#rules.listed) return;
-    await Deno.writeTextFile(`${this.directory}/rules.nft`, written, { mode: 0o600 });
-    await output(TOOLS.nft, "-f", `${this.directory}/rules.nft`);
-    const listed = await list();
-    // Somebody may have flushed the rules in between.
-    const isLoaded = plan.networks.length === 0 || TABLES.every((table) => listed.includes(table));
-    this.#rules = { written: isLoaded ? written : "", listed };
+  /** Provides an overlay's routing, DHCP and DNS as far as this host needs them. Returns a problem. */
+  async #serve(network: Network, facts: Facts, pass: Pass, hasGuests: boolean): Promise<string | undefined> {
+    const { name, driver, published = [] } = network;
+    if (driver !== "overlay" || foreignDevice(network, facts)) return undefined;
+    const isNew = !linkNamed(facts, bridgeOf(name));
+    const routesIpv6 = hasRouter(network) && (hasGuests || published.length > 0) &&
+      await (isNew
+        ? enableForwarding([network])
+        : pass.routesIpv6 ??= enableForwarding(activeNetworks(this.plan).filter((one) => hasRouter(one))));
+    if (!hasGuests) {
+      // A resolver that is in the way listens on all addresses, so one success stands for all networks.
+      const problem = pass.isDnsPortFree ? undefined : whyNoDns(network);
+      pass.isDnsPortFree = !problem;
+      return problem;
+    }
+    const server = this.#servers.getOrInsertComputed(name, () => new Dnsmasq(this.paths.dnsmasq + name));
+    // Its sockets are bound to the bridge that was replaced.
+    if (isNew) await server[Symbol.asyncDispose]();
+    await server.serve(dnsmasqConfig(network, this.plan.ports, routesIpv6));
+    return undefined;
   }
 
-  async #connect(network: Plan["networks"][number], facts: Facts): Promise<void> {
-    const { plan } = this, { name, nat } = network, device = UPLINK_PREFIX + name;
-    await this.#batch("ip", deviceCommands(network, plan, facts, this.#tracking === "br_netfilter"));
-    if (network.driver !== "overlay" || foreignDevice(network, facts)) return;
-    if (plan.hosts[plan.self]) {
-      const entries = JSON.parse(await output(TOOLS.bridge, "-json", "fdb", "show", "dev", device));
-      await this.#batch("bridge", floodCommands(device, plan, entries));
-    }
-    const routesIpv6 = nat && await enableForwarding(network);
-    const server = this.#servers.getOrInsertComputed(name, () => new Dnsmasq(`${this.directory}/${name}`));
-    // Its sockets are bound to the bridge, which may have been replaced.
-    if (!facts.links.some((link) => isOurs(link) && link.ifname === bridgeOf(name))) {
-      await server[Symbol.asyncDispose]();
-    }
-    await server.serve(dnsmasqConfig(network, plan.ports, routesIpv6));
+  #noteRepair(what: string): void {
+    this.#repaired = { at: Date.now(), what };
+    this.log(`restored ${what}, which another program had changed`);
   }
 
   /** Returns whether there was anything to do. */
   async #batch(tool: "ip" | "bridge", lines: readonly string[]): Promise<boolean> {
     if (lines.length === 0) return false;
-    await Deno.writeTextFile(`${this.directory}/batch`, lines.join("\n") + "\n", { mode: 0o600 });
-    await output(TOOLS[tool], "-batch", `${this.directory}/batch`);
+    await Deno.writeTextFile(`${this.paths.run}/batch`, lines.join("\n") + "\n", { mode: 0o600 });
+    await output(TOOLS[tool], "-batch", `${this.paths.run}/batch`);
     return true;
   }
-}
-
-function works(run: Promise<string>): Promise<boolean> {
-  return run.then(() => true, () => false);
-}
-
-/** Whether the kernel has what a rule of the bridge family needs. */
-function supports(rule: string): Promise<boolean> {
-  const table = "bridge virtxd-test";
-  return works(
-    output(TOOLS.nft, "--check", `add table ${table}; add chain ${table} c; add rule ${table} c ${rule}`),
-  );
-}
-
-async function findTracking(): Promise<Tracking> {
-  if (await supports("ct state new")) return "bridge";
-  if (await works(output(TOOLS.sysctl, "net.bridge.bridge-nf-call-iptables"))) return "br_netfilter";
-  throw new VirtxError("conflict", "firewall groups need the kernel module nf_conntrack_bridge");
-}
-
-/** Adds what running guests still need of the old plan, and what virtxd does not know at the moment. */
-function completed(plan: Plan, old: Plan, { links }: Facts): Plan {
-  const devices = new Set(links.map(({ ifname }) => ifname));
-  const key = ({ network, mac }: Port): string => `${network} ${mac}`;
-  const wanted = new Set(plan.ports.map(key));
-  const kept = old.ports.filter((port) =>
-    !wanted.has(key(port)) && devices.has(tapOf(port.network, port.mac))
-  );
-  const lacking = <T extends { name: string }>(
-    now: readonly T[],
-    before: readonly T[],
-    names: string[],
-  ): T[] => before.filter(({ name }) => names.includes(name) && now.every((one) => one.name !== name));
-  const hosts = Object.keys({ ...plan.isPartial && old.hosts, ...plan.hosts }).sort();
-  return {
-    ...plan,
-    hosts: Object.fromEntries(hosts.map((host) => [host, plan.hosts[host] ?? old.hosts[host] ?? null])),
-    networks: [
-      ...plan.networks.map((network) => {
-        const before = plan.isPartial && old.networks.find(({ id }) => id === network.id);
-        return before ? { ...network, names: [...new Map([...before.names, ...network.names])] } : network;
-      }),
-      ...lacking(plan.networks, old.networks, kept.map(({ network }) => network)),
-    ],
-    groups: [...plan.groups, ...lacking(plan.groups, old.groups, kept.flatMap(({ groups }) => groups))],
-    ports: [...plan.ports, ...kept.map((port) => ({ ...port, isNew: false }))],
-  };
 }

@@ -14,7 +14,8 @@ import {
   misfit,
 } from "../facts.ts";
 import { DEVICE_GROUP, PEER_PREFIX, type Plan, UPLINK_PREFIX, VXLAN_PORT } from "../plan.ts";
-import { GATEWAY_INDEX, GATEWAY_LINK_LOCAL, subnetsOf } from "../../model/addresses.ts";
+import { GATEWAY_INDEX, GATEWAY_LINK_LOCAL, gatewayMac, subnetsOf } from "../../model/addresses.ts";
+import type { Neighbour } from "../host_devices.ts";
 
 /** A bridge without a fixed address takes the lowest one of its ports. */
 const HIGHEST_MAC = "fe:ff:ff:ff:ff:ff";
@@ -22,15 +23,16 @@ const FLOOD_MAC = "00:00:00:00:00:00";
 
 /** The `ip -batch` lines that remove the devices of deleted networks. */
 export function removals({ networks }: Plan, { links }: Facts): readonly string[] {
+  const names = new Set(networks.map(({ name }) => name));
   return links.filter((link) =>
     isOurs(link) && !link.ifname.startsWith(PEER_PREFIX) &&
-    networks.every(({ name }) => name !== link.ifname.slice(UPLINK_PREFIX.length))
+    !names.has(link.ifname.slice(UPLINK_PREFIX.length))
   ).map(({ ifname }) => `link delete dev ${ifname}`);
 }
 
 /**
  * The `ip -batch` lines that create or repair a network's devices. None if all is well.
- * @param callsNetfilter see Tracking in ruleset.ts
+ * @param callsNetfilter see Tracking in rules/syntax.ts
  */
 export function deviceCommands(
   network: Network,
@@ -52,7 +54,7 @@ export function deviceCommands(
 
   const own = linkNamed(facts, bridge);
   if (!own) {
-    const mac = `02:76:78${id.toString(16).padStart(6, "0").replace(/../g, ":$&")}`;
+    const mac = gatewayMac(network);
     lines.push(`link add name ${bridge} address ${mac} group ${DEVICE_GROUP} type bridge mcast_snooping 0`);
   }
   if (callsNetfilter && !own?.linkinfo?.info_data?.nf_call_iptables) {
@@ -68,7 +70,7 @@ export function deviceCommands(
   for (const { address, subnet: { prefix, family } } of gateways) {
     const what = `${address}/${prefix} dev ${bridge}`, has = hasAddress(own, address);
     if (isClashing && has) lines.push(`address delete ${what}`);
-    if (!isClashing && !has) lines.push(`address add ${what}${family === 6 ? " nodad" : ""}`);
+    if (!isClashing && !has) lines.push(`address replace ${what}${family === 6 ? " nodad" : ""}`);
   }
 
   // libvirt sets a tap up only after it has attached it, so this never interferes with a start.
@@ -86,7 +88,7 @@ export function deviceCommands(
   const { creation, isRight } = {
     overlay: {
       creation: `${device} type vxlan id ${id} local ${local} dstport ${VXLAN_PORT}`,
-      isRight: data?.id === id && (data.local ?? data.local6) === local,
+      isRight: data?.id === id && data.local === local,
     },
     vlan: {
       creation: `link ${network.uplink} ${device} type vlan id ${network.vlan}`,
@@ -112,7 +114,7 @@ export function deviceCommands(
 export function floodCommands(
   device: string,
   { hosts, self }: Plan,
-  entries: readonly { readonly mac: string; readonly dst?: string }[],
+  entries: readonly Neighbour[],
 ): readonly string[] {
   const wanted = new Set(Object.entries(hosts).flatMap(([host, address]) => host !== self && address || []));
   const flooded = new Set(entries.filter(({ mac }) => mac === FLOOD_MAC).map(({ dst }) => dst));
@@ -120,5 +122,25 @@ export function floodCommands(
     ...[...wanted.difference(flooded)].map((dst) => `fdb append ${FLOOD_MAC} dev ${device} dst ${dst}`),
     ...entries.filter(({ dst }) => dst && !wanted.has(dst))
       .map(({ mac, dst }) => `fdb delete ${mac} dev ${device} dst ${dst}`),
+  ];
+}
+
+/** The `ip -batch` lines that pin the MACs of published guests: the gateway's ARP stays on its host. */
+export function neighbourCommands(
+  network: Plan["networks"][number],
+  entries: readonly Neighbour[],
+): readonly string[] {
+  const { name, published = [] } = network;
+  const subnets = published.length > 0 ? subnetsOf(network) : [];
+  const wanted = new Set(
+    published.flatMap(([index, mac]) => subnets.map((subnet) => `${subnet.at(index)} lladdr ${mac}`)),
+  );
+  const present = new Set(entries.map(({ dst, mac }) => `${dst} lladdr ${mac}`));
+  return [
+    ...Array.from(present.difference(wanted), (entry) => `neighbour delete ${entry} dev ${bridgeOf(name)}`),
+    ...Array.from(
+      wanted.difference(present),
+      (entry) => `neighbour replace ${entry} dev ${bridgeOf(name)} nud permanent`,
+    ),
   ];
 }

@@ -7,7 +7,13 @@ import { awaitedLater } from "../../../../std/background.ts";
 import { isSameData } from "../../../../std/json.ts";
 import type { Plan, Port } from "../plan.ts";
 import { TOOLS } from "../tools.ts";
-import { GATEWAY_INDEX, subnetsOf } from "../../model/addresses.ts";
+import { GATEWAY_INDEX, hasRouter, subnetsOf } from "../../model/addresses.ts";
+import { dirname } from "node:path/posix";
+import { unlessMissing } from "../../../../posix/unless_missing.ts";
+import { settlesWithin } from "../../../../std/timeout.ts";
+
+const START_MS = 30_000;
+const FILES = ["leases", "names"] as const;
 
 /** The options of a dnsmasq, and the lines of its two files. */
 export type DnsmasqConfig = Readonly<Record<"options" | "leases" | "names", readonly string[]>>;
@@ -18,7 +24,7 @@ export function dnsmasqConfig(
   ports: readonly Port[],
   routesIpv6: boolean,
 ): DnsmasqConfig {
-  const { name, mtu, nat, dns } = network, subnets = subnetsOf(network), [v4, v6] = subnets;
+  const { name, mtu, dns } = network, subnets = subnetsOf(network), [v4, v6] = subnets;
   const bridge = bridgeOf(name), domain = `${name}.internal`;
   return {
     options: [
@@ -40,13 +46,15 @@ export function dnsmasqConfig(
       ],
       ...[`domain=${domain}`, `local=/${domain}/`, `dhcp-option=option:domain-search,${domain}`],
       ...[`dhcp-range=${v4?.at(0)},static,12h`, `dhcp-option=option:mtu,${mtu}`],
-      ...nat ? [] : ["dhcp-option=option:router"],
-      ...nat && dns.length === 0 ? [] : ["no-resolv", ...dns.map((server) => `server=${server}`)],
+      ...hasRouter(network, 4) ? [] : ["dhcp-option=option:router"],
+      ...hasRouter(network) && dns.length === 0
+        ? []
+        : ["no-resolv", ...dns.map((server) => `server=${server}`)],
       ...v6
         ? [
           ...["enable-ra", `dhcp-range=${v6.at(0)},static,64,12h`],
           `dhcp-option=option6:dns-server,[${v6.at(GATEWAY_INDEX)}]`,
-          `ra-param=${bridge},mtu:${mtu},600,${nat && routesIpv6 ? 9_000 : 0}`,
+          `ra-param=${bridge},mtu:${mtu},600,${hasRouter(network, 6) && routesIpv6 ? 9_000 : 0}`,
         ]
         : [],
     ],
@@ -57,6 +65,19 @@ export function dnsmasqConfig(
       subnets.map((subnet) => `${subnet.at(index)} ${label}.${domain} ${label}`)
     ),
   };
+}
+
+/** Why dnsmasq would not start, so that it is known before the first guest comes. */
+export function whyNoDns(network: Plan["networks"][number]): string | undefined {
+  for (const hostname of subnetsOf(network).slice(0, 1).map((subnet) => subnet.at(GATEWAY_INDEX))) {
+    try {
+      Deno.listen({ hostname, port: 53 }).close();
+    } catch (error) {
+      if (!(error instanceof Deno.errors.AddrInUse)) throw error;
+      return `another DNS server listens on ${hostname}:53; bind it to the host's own addresses`;
+    }
+  }
+  return undefined;
 }
 
 /** The dnsmasq of one overlay. */
@@ -71,7 +92,8 @@ export class Dnsmasq implements AsyncDisposable {
   async serve(config: DnsmasqConfig): Promise<void> {
     const old = this.#config;
     if (this.#running && isSameData(old, config)) return;
-    for (const file of ["leases", "names"] as const) {
+    await Deno.mkdir(dirname(this.stem), { recursive: true, mode: 0o755 });
+    for (const file of FILES) {
       await Deno.writeTextFile(`${this.stem}.new`, config[file].join("\n") + "\n", { mode: 0o644 });
       await Deno.rename(`${this.stem}.new`, `${this.stem}.${file}`);
     }
@@ -88,20 +110,32 @@ export class Dnsmasq implements AsyncDisposable {
       `addn-hosts=${this.stem}.names`,
     ];
     const child = spawnTool(TOOLS.dnsmasq, options.map((option) => `--${option}`));
-    const started = Promise.withResolvers<undefined>();
+    const started = Promise.withResolvers<string | undefined>();
     const follow = async (): Promise<string> => {
       let last = "";
       for await (const text of child.stderr.pipeThrough(new TextDecoderStream())) {
         last = (last + text).slice(-4_096);
-        if (last.includes("started, version")) started.resolve(undefined);
+        // It keeps running without its files, and then gives no guest an address.
+        const [denied] = /(cannot read|failed to load names from) .*(?=\n)/.exec(last) ?? [];
+        if (denied) started.resolve(`dnsmasq ${denied}; check its AppArmor profile or SELinux policy`);
+        else if (last.includes(`: read ${this.stem}.leases`)) started.resolve(undefined);
       }
       this.#running = undefined;
       await child.status;
       return last.trim();
     };
     this.#running = { child, ended: awaitedLater(follow()) };
-    const failure = await Promise.race([started.promise, this.#running.ended]);
-    if (failure !== undefined) throw new VirtxError("conflict", failure || "dnsmasq does not start");
+    const outcome = Promise.race([started.promise, this.#running.ended]);
+    const failure = await settlesWithin(START_MS, outcome) ? await outcome : "";
+    if (failure === undefined) return;
+    await this[Symbol.asyncDispose]();
+    throw new VirtxError("conflict", failure || "dnsmasq does not start");
+  }
+
+  /** Stops it, and deletes its files. */
+  async remove(): Promise<void> {
+    await this[Symbol.asyncDispose]();
+    for (const file of FILES) await unlessMissing(Deno.remove(`${this.stem}.${file}`));
   }
 
   async [Symbol.asyncDispose](): Promise<void> {

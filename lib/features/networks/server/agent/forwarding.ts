@@ -5,14 +5,17 @@ import { output, TOOLS } from "../tools.ts";
 
 const IPV4 = "net.ipv4.ip_forward", IPV6 = `${keyOf("all")}.forwarding`;
 
-/** Turns on the forwarding that NAT needs. Returns whether guests can leave by IPv6. */
-export async function enableForwarding({ name, subnet6 }: Network): Promise<boolean> {
-  const bridge = `${keyOf(bridgeOf(name))}.forwarding`, now = await sysctl(IPV4, IPV6, bridge);
+/** Turns on the forwarding that these networks need. Returns whether guests can leave by IPv6. */
+export async function enableForwarding(networks: readonly Network[]): Promise<boolean> {
+  const bridges = networks.filter(({ subnet6 }) => subnet6).map(({ name }) =>
+    `${keyOf(bridgeOf(name))}.forwarding`
+  );
+  const now = await sysctl(IPV4, IPV6, ...bridges);
   if (now.get(IPV4) === "0") await sysctl(`${IPV4}=1`);
-  if (!subnet6 || !now.has(bridge)) return false;
+  if (!bridges.some((key) => now.has(key))) return false;
   if (!/^default/m.test(await output(TOOLS.ip, "-6", "route", "show", "default"))) return false;
   // Guests drop a default route whose gateway does not call itself a router.
-  const off = [IPV6, bridge].filter((key) => now.get(key) === "0");
+  const off = [IPV6, ...bridges].filter((key) => now.get(key) === "0");
   if (off.length > 0) await enableIpv6(off);
   return true;
 }

@@ -1,0 +1,204 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import * as z from "zod";
+import { networkIdsIn } from "../../../host/nics.ts";
+import type { User } from "../../../model/access/principal.ts";
+import { isInScope, matchesPattern } from "../../../model/access/vm_scope.ts";
+import { VirtxError } from "../../../model/error.ts";
+import { byName } from "../../../std/by_name.ts";
+import { isSameData } from "../../../std/json.ts";
+import { isInAny, subnetsOf } from "../model/addresses.ts";
+import { isWildcard, type Listener, listenersOverlap, listenerText, targetPorts } from "../model/forwards.ts";
+import { portRange, servicesOverlap } from "../model/rules.ts";
+import { UNUSABLE } from "../model/settings.ts";
+import { Address, type Forward, ListenerSchema, type Network } from "../schema/networks.ts";
+import { type Addresses, forwardTarget } from "./addresses.ts";
+import type { HostNetworksOptions } from "./host_networks.ts";
+import { CLUSTER_SERVICES } from "./host_services.ts";
+import { originsOf, tagsIn } from "./membership.ts";
+import { type Change, existing, type Rollout } from "./rollout.ts";
+
+/** Each port of a range that maps to other ports is an element in nftables. */
+const SHIFTED_PORTS_MAX = 1_024;
+
+export const ServicesSchema = z.object({ listeners: z.array(ListenerSchema), addresses: z.array(Address) });
+
+export interface ShownForward extends Forward {
+  readonly vm_name: string;
+  readonly addresses: readonly string[];
+}
+
+/** Checks and changes port forwards. Each change returns a warning if it will not work everywhere. */
+export class Forwards {
+  constructor(
+    private readonly o: HostNetworksOptions,
+    private readonly addresses: Addresses,
+    private readonly rollout: Rollout,
+  ) {}
+
+  async list(): Promise<readonly ShownForward[]> {
+    return await this.shown([...(await this.o.forwards.all()).values()].sort(byName));
+  }
+
+  async get(name: string): Promise<Forward> {
+    return existing(await this.o.forwards.of(name), "port forward", name);
+  }
+
+  /** Adds where they lead now. */
+  async shown(forwards: readonly Forward[]): Promise<readonly ShownForward[]> {
+    const [networks] = await Promise.all([this.o.networks.all(), this.addresses.read()]);
+    return forwards.map((forward) => {
+      const vm = this.o.inventory.vm(forward.vm);
+      const network = networks.get(forward.network);
+      const target = vm && network?.nat && forwardTarget(this.addresses.of(network), vm.uuid);
+      const addresses = target ? subnetsOf(network).map((subnet) => subnet.at(target.index)) : [];
+      return { ...forward, vm_name: vm?.name ?? "", addresses };
+    });
+  }
+
+  /** @param operator the sender, unless that is an administrator */
+  async set(forward: Forward, how: Change, operator?: User): Promise<string | undefined> {
+    const { forwards } = this.o;
+    const { name } = forward;
+    const refuse = (code: "invalid" | "conflict" | "duplicate", why: string | false | undefined): void => {
+      if (why) throw new VirtxError(code, `Cannot forward ${listenerText(forward)}: ${why}`);
+    };
+    const networks = await this.o.networks.all();
+    const network = networks.get(forward.network);
+    this.#authorize(operator, forward, networks);
+    this.rollout.requireUpgraded("port forwards");
+    refuse("invalid", contradiction(forward, [...networks.values()]));
+    if (!how.defersReferences || !how.isDryRun) refuse("invalid", await this.#whyNoTarget(forward, network));
+    const rival = async (): Promise<string | undefined> => {
+      const other = (await forwards.all()).values().find((one) =>
+        one.name !== name && listenersOverlap(one, forward)
+      );
+      return other && `port forward "${other.name}" already has ${listenerText(other)}`;
+    };
+    refuse("conflict", await rival());
+    const { answers } = await this.rollout.ask({ step: "listeners" }, ServicesSchema);
+    refuse("conflict", this.#whyTaken(forward, answers));
+    const old = await forwards.change(name, (now) => {
+      refuse("duplicate", now && how.mustBeNew && `port forward "${name}" already exists`);
+      if (now) this.#authorize(operator, now, networks);
+      return forward;
+    }, how);
+    // Of two hosts that take a port at once, at least one sees the other's forward now.
+    const late = !how.isDryRun && await rival();
+    if (late) await forwards.change(name, (now) => isSameData(now, forward) ? old : now);
+    refuse("conflict", late);
+    const isAssigned = isWildcard(forward.listen) ||
+      answers.values().some(({ addresses }) => isInAny(forward.listen, addresses));
+    return [
+      await this.rollout.spread(how, forward.network),
+      !isAssigned && `no host has the address ${forward.listen} at the moment`,
+      network && this.#whyFiltered(forward, network),
+    ].filter(Boolean).join("; ") || undefined;
+  }
+
+  async delete(name: string, how: Change, operator?: User): Promise<string | undefined> {
+    await this.get(name);
+    const networks = await this.o.networks.all();
+    await this.o.forwards.change(name, (now) => void (now && this.#authorize(operator, now, networks)), how);
+    return await this.rollout.spread(how);
+  }
+
+  /** A port is taken from all hosts and tenants, so operators get only those that the network offers. */
+  #authorize(operator: User | undefined, forward: Forward, networks: ReadonlyMap<string, Network>): void {
+    if (!operator) return;
+    const deny = (why: string): never => {
+      throw new VirtxError("denied", `This is not allowed: ${why}`);
+    };
+    const { scope, group, name } = operator;
+    const { users = [], forward_ports = [] } = networks.get(forward.network) ?? {};
+    const vm = this.o.inventory.vm(forward.vm);
+    // The forward of a deleted VM is left to any user of its network.
+    if (scope && (vm ? !isInScope(vm, scope) : this.o.isUnsure())) {
+      deny(`port forward "${forward.name}" leads to a VM outside your token's scope`);
+    }
+    if (
+      scope &&
+      !users.some((pattern) => matchesPattern(group === undefined ? name : `group:${group}`, pattern))
+    ) {
+      deny(`network "${forward.network}" is not given to your token`);
+    }
+    if (!isWildcard(forward.listen)) deny("a listen address needs the role admin");
+    const [first, last] = portRange(forward.ports);
+    if (forward_ports.map(portRange).some(([from, to]) => from <= first && last <= to)) return;
+    const offered = forward_ports.length > 0 ? `only the ports ${forward_ports.join(", ")}` : "no ports";
+    deny(
+      `network "${forward.network}" offers operators ${offered}; see virtx network update --forward-ports`,
+    );
+  }
+
+  async #whyNoTarget(
+    { vm, network: name, listen }: Forward,
+    network: Network | undefined,
+  ): Promise<string | undefined> {
+    const { inventory, monitor, search } = this.o;
+    if (!network) return `there is no network "${name}"`;
+    if (!network.nat) return `network "${name}" is not an overlay with NAT`;
+    if (listen.includes(":") && !network.subnet6) return `network "${name}" has no IPv6 subnet`;
+    const entry = inventory.vm(vm);
+    if (!entry) return `there is no VM ${vm}`;
+    await this.addresses.read();
+    const id = `network ${name}`;
+    if (forwardTarget(this.addresses.of(network), vm) || networkIdsIn(monitor.domain(vm)?.xml).includes(id)) {
+      return undefined;
+    }
+    // A new VM has not claimed its address yet.
+    for await (const found of search(id)) {
+      if (found.vm === vm && networkIdsIn(found.xml).includes(id)) return undefined;
+    }
+    return `${entry.name} has no NIC on network "${name}"`;
+  }
+
+  #whyTaken(
+    forward: Forward,
+    hosts: ReadonlyMap<string, z.output<typeof ServicesSchema>>,
+  ): string | undefined {
+    const { inventory, cluster } = this.o;
+    const overlaps = (listener: Listener): boolean => listenersOverlap(listener, forward);
+    const covers = (addresses: readonly string[]): boolean =>
+      isWildcard(forward.listen) || isInAny(forward.listen, addresses);
+    const members = [...inventory.hosts()].flatMap(({ uuid }) => cluster.member(uuid)?.peer.address ?? []);
+    const reserved = covers(members) && CLUSTER_SERVICES.find(overlaps);
+    if (reserved) return `the hosts need ${listenerText(reserved)} for ${reserved.service}`;
+    for (const [host, { listeners, addresses }] of hosts) {
+      const taken = covers(addresses) && listeners.find(overlaps);
+      if (taken) return `a service of ${this.rollout.nameOf(host)} uses ${listenerText(taken)}`;
+    }
+    return undefined;
+  }
+
+  #whyFiltered(forward: Forward, network: Network): string | undefined {
+    const vm = this.o.inventory.vm(forward.vm);
+    const target = forwardTarget(this.addresses.of(network), forward.vm);
+    if (!vm || !target) return undefined;
+    const groups = this.o.firewalls.cached;
+    const own = [...originsOf(target.groups ?? [], network, tagsIn(vm.custom), [...groups.values()]).keys()];
+    const wanted = { direction: "in", protocol: forward.protocol, ports: [targetPorts(forward)] } as const;
+    if (
+      own.length === 0 ||
+      own.some((name) => groups.get(name)?.rules.some((rule) => servicesOverlap(rule, wanted)))
+    ) return undefined;
+    const rule = `${wanted.protocol}:${wanted.ports}`;
+    return `the firewall of ${vm.name} drops ${rule}; allow it with virtx firewall update ${
+      own[0]
+    } --in ${rule}`;
+  }
+}
+
+function contradiction(forward: Forward, networks: readonly Network[]): string | undefined {
+  const { listen, ports } = forward;
+  const [first, last] = portRange(targetPorts(forward));
+  if (last > 65_535) return `the guest's ports would end at ${last}`;
+  if (first !== portRange(ports)[0] && last - first >= SHIFTED_PORTS_MAX) {
+    return `a range of more than ${SHIFTED_PORTS_MAX} ports must keep its port numbers`;
+  }
+  if (isWildcard(listen)) return undefined;
+  if (isInAny(listen, UNUSABLE)) return "loopback, link-local and multicast addresses cannot be forwarded";
+  const overlay = networks.find((one) =>
+    one.driver === "overlay" && isInAny(listen, subnetsOf(one).map(String))
+  );
+  return overlay && `that address belongs to network "${overlay.name}"`;
+}

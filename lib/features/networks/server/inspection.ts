@@ -1,0 +1,152 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import * as z from "zod";
+import { Subnet } from "../../../model/definition/subnet.ts";
+import { VirtxError } from "../../../model/error.ts";
+import { isUuid } from "../../../model/uuid.ts";
+import { byName } from "../../../std/by_name.ts";
+import { isInAny, subnetsOf } from "../model/addresses.ts";
+import { isWildcard, listenersOverlap, targetPorts } from "../model/forwards.ts";
+import { allRules, portRange } from "../model/rules.ts";
+import type { Firewall, NetworkStep } from "../schema/networks.ts";
+import { type GroupStatus, NicStateSchema, type Path } from "../schema/reports.ts";
+import type { Addresses } from "./addresses.ts";
+import { type Connection, type End, explain, type Service } from "./explain.ts";
+import { ServicesSchema } from "./forwards.ts";
+import type { HostNetworksOptions } from "./host_networks.ts";
+import { type TaggedGroup, tagsIn } from "./membership.ts";
+import { countedRule, portOf } from "./nic_states.ts";
+import { type Enforced, EnforcedSchema } from "./plan.ts";
+import { type Rollout, summary } from "./rollout.ts";
+
+const NicsSchema = z.object({ nics: z.array(NicStateSchema), counters: EnforcedSchema.shape.counters });
+const VmSchema = z.object({ nics: z.array(NicStateSchema), enforced: EnforcedSchema.optional() });
+
+type FamilyEnd = End & { readonly family: 4 | 6 };
+
+/** Asks the hosts what they enforce. */
+export class Inspection {
+  constructor(
+    private readonly o: HostNetworksOptions,
+    private readonly addresses: Addresses,
+    private readonly rollout: Rollout,
+  ) {}
+
+  /** The NICs of a network or group, and the sums of the counters. */
+  async nics(
+    wanted: Pick<NetworkStep, "network" | "group" | "tags">,
+    hosts?: readonly string[],
+  ): Promise<Omit<GroupStatus, "rules"> & Pick<Enforced, "counters">> {
+    const { answers, failures } = await this.rollout.ask({ step: "nics", ...wanted }, NicsSchema, hosts);
+    const counters: Record<string, number> = {};
+    for (const answer of answers.values()) {
+      for (const [name, packets] of Object.entries(answer.counters)) {
+        counters[name] = (counters[name] ?? 0) + packets;
+      }
+    }
+    return {
+      nics: [...answers.values()].flatMap(({ nics }) => nics).sort(byName),
+      missing: Array.from(failures.keys(), (host) => this.rollout.nameOf(host)).sort(),
+      counters,
+    };
+  }
+
+  async group(group: Firewall): Promise<GroupStatus> {
+    const { counters, ...found } = await this.nics({ group: group.name });
+    return { ...found, rules: allRules(group).map((rule) => countedRule(group.name, rule, counters)) };
+  }
+
+  /** Names the NICs that a group cannot filter, although their VMs have its tags. */
+  async unfiltered({ name, tags }: TaggedGroup): Promise<string | undefined> {
+    const tagged = [...this.o.inventory.vms()].filter(({ custom }) =>
+      tagsIn(custom).some((tag) => tags.includes(tag))
+    );
+    const { nics } = await this.nics({ group: name, tags }, [...new Set(tagged.map(({ host }) => host))]);
+    return summary(nics.flatMap(({ problem }) => problem || []));
+  }
+
+  /** The paths between two VMs (by UUID) or addresses: one for each IP version and NIC that could be used. */
+  async explain(source: string, destination: string, service: Service): Promise<readonly Path[]> {
+    await Promise.all([this.o.networks.all(), this.o.forwards.all(), this.addresses.read()]);
+    const [sources, destinations] = await Promise.all([this.#ends(source), this.#ends(destination)]);
+    const pairs = sources.flatMap((from) =>
+      destinations.filter(({ family }) => family === from.family).map((to) => ({ from, to }))
+    );
+    if (pairs.length === 0) {
+      throw new VirtxError("invalid", "The source and the destination have no IP version in common");
+    }
+    const direct = pairs.filter(({ from, to }) => from.network && from.network.name === to.network?.name);
+    return await Promise.all((direct.length > 0 ? direct : pairs).map(async (pair) => {
+      const connection = { ...pair, ...service, family: pair.from.family };
+      return explain({ ...connection, forward: await this.#forwardOf(connection) });
+    }));
+  }
+
+  async #ends(text: string): Promise<readonly FamilyEnd[]> {
+    if (isUuid(text)) return await this.#endsOfVm(text);
+    const parsed = new Subnet(text);
+    const address = parsed.at(0);
+    const network = this.o.networks.cached.values().find((one) =>
+      subnetsOf(one).some((own) => own.overlaps(parsed))
+    );
+    const indexes = network && subnetsOf(network).map((subnet) => subnet.indexOf(address));
+    const claim = network && this.addresses.of(network).find(({ index }) => indexes?.includes(index));
+    const ofVm = claim && this.o.inventory.vm(claim.vm) ? await this.#endsOfVm(claim.vm) : [];
+    return [ofVm.find((end) => end.address === address) ?? { address, network, family: parsed.family }];
+  }
+
+  async #endsOfVm(uuid: string): Promise<readonly FamilyEnd[]> {
+    const vm = this.o.inventory.vm(uuid);
+    if (!vm) throw new VirtxError("not_found", `There is no VM ${uuid}`);
+    const { answers, failures } = await this.rollout.ask({ step: "enforced", vm: uuid }, VmSchema, [vm.host]);
+    const { nics, enforced } = answers.get(vm.host) ?? {};
+    if (!nics) {
+      const host = this.rollout.nameOf(vm.host);
+      throw new VirtxError(
+        "unavailable",
+        `Cannot read the rules of ${vm.name} from ${host}: ${failures.get(vm.host)}`,
+      );
+    }
+    if (nics.length === 0) throw new VirtxError("conflict", `${vm.name} has no NIC`);
+    return nics.flatMap((nic): FamilyEnd[] => {
+      const network = enforced?.plan.networks.find(({ name }) => name === nic.network) ??
+        this.o.networks.cached.get(nic.network);
+      const index = enforced && portOf(enforced.plan, nic)?.index;
+      return network && index
+        ? subnetsOf(network).map((subnet) => ({
+          nic,
+          network,
+          enforced,
+          family: subnet.family,
+          address: subnet.at(index),
+        }))
+        : ([4, 6] as const).map((family) => ({ nic, network, enforced, family }));
+    });
+  }
+
+  async #forwardOf(
+    { to: { address, network }, protocol, port, family }: Connection,
+  ): Promise<Connection["forward"]> {
+    if (!address || network?.driver === "overlay" || protocol !== "tcp" && protocol !== "udp") {
+      return undefined;
+    }
+    const forward = this.o.forwards.cached.values().find((one) =>
+      listenersOverlap(one, { protocol, ports: `${port}`, listen: address })
+    );
+    if (!forward || !this.o.inventory.vm(forward.vm)) return undefined;
+    if (isWildcard(forward.listen)) {
+      const { answers } = await this.rollout.ask({ step: "listeners" }, ServicesSchema);
+      if (!answers.values().some(({ addresses }) => isInAny(address, addresses))) return undefined;
+    }
+    const to = (await this.#endsOfVm(forward.vm)).find(({ nic, enforced, ...end }) => {
+      const inForce = enforced?.plan.forwards?.find(({ name }) => name === forward.name);
+      return end.family === family && nic?.network === forward.network &&
+        (!enforced || inForce && portOf(enforced.plan, nic)?.index === inForce.index);
+    });
+    return to &&
+      {
+        name: forward.name,
+        to,
+        port: port - portRange(forward.ports)[0] + portRange(targetPorts(forward))[0],
+      };
+  }
+}

@@ -1,0 +1,100 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import * as z from "zod";
+import type { Mode } from "../../../model/dry_run.ts";
+import { VirtxError } from "../../../model/error.ts";
+import { listed } from "../../../std/listed.ts";
+import type { NetworkStep } from "../schema/networks.ts";
+import type { HostNetworksOptions } from "./host_networks.ts";
+import { FIREWALL_POLICIES } from "./objects.ts";
+
+/** Has hosts take a step, by default all. Both results are by host UUID. */
+export type AskHosts = <T>(step: NetworkStep, schema: z.ZodType<T>, hosts?: readonly string[]) => Promise<
+  { readonly answers: ReadonlyMap<string, T>; readonly failures: ReadonlyMap<string, string> }
+>;
+
+export interface Change extends Mode {
+  readonly precondition?: ((tag: string) => boolean) | undefined;
+  /** Refuses to replace an object. */
+  readonly mustBeNew?: boolean;
+  /** Allows references to objects that do not exist, for a client that changes several. */
+  readonly defersReferences?: boolean;
+}
+
+const SyncedSchema = z.object({ problem: z.string(), blocked: z.string().optional() });
+
+/** Brings changes to all hosts. */
+export class Rollout {
+  constructor(private readonly o: HostNetworksOptions, readonly ask: AskHosts) {}
+
+  /** Has all hosts apply the objects, and returns a warning about those that have not. */
+  async spread({ isDryRun }: Mode, network?: string): Promise<string | undefined> {
+    if (isDryRun) return undefined;
+    const { answers, failures } = await this.ask({ step: "sync", network }, SyncedSchema);
+    const problems = [
+      ...failures,
+      ...answers.entries().map(([host, { problem }]) => [host, problem] as const),
+    ];
+    return summary([
+      ...problems.flatMap(([host, why]) => why ? `not in force on ${this.nameOf(host)}: ${why}` : []),
+      ...[...answers].flatMap(([host, { blocked }]) => blocked ? `on ${this.nameOf(host)}, ${blocked}` : []),
+    ]);
+  }
+
+  /** The hosts whose own firewall is in a network's way, each with the reason. */
+  async blockades(
+    network: string,
+    hosts: readonly string[],
+  ): Promise<readonly (readonly [string, string])[]> {
+    const { answers } = await this.ask({ step: "sync", network }, SyncedSchema, hosts);
+    return [...answers].flatMap(([host, { blocked }]) => blocked ? [[host, blocked] as const] : []);
+  }
+
+  /** Refuses what a host of 0.3 would not enforce. Still older hosts run no VM on a managed network. */
+  requireUpgraded(what: string): void {
+    const { inventory, cluster, monitor } = this.o;
+    const older = [...inventory.hosts()].filter(({ uuid }) => {
+      const capabilities = cluster.member(uuid)?.peer.capabilities;
+      return uuid !== monitor.uuid && capabilities?.has("networks") && !capabilities.has(FIREWALL_POLICIES);
+    });
+    if (older.length === 0) return;
+    throw new VirtxError(
+      "conflict",
+      `Cannot use ${what} yet: upgrade ${listed(older.map(({ def }) => def.name))} first`,
+    );
+  }
+
+  /**
+   * Writes a network or group, and keeps hosts of 0.3 from running VMs for as long as any needs that.
+   * @param isNeeded whether this one does
+   */
+  async guarded(isNeeded: boolean, { isDryRun }: Mode, write: () => Promise<unknown>): Promise<void> {
+    if (isDryRun) return void await write();
+    const { networks, firewalls } = this.o;
+    const skip = (): undefined => undefined;
+    if (isNeeded) await firewalls.keepOutOlderHosts(true);
+    try {
+      await write();
+    } finally {
+      // Another host may add or remove a reason at the same time, so look again after each change.
+      for (let isChanged = true; isChanged;) {
+        const hasReason = (await networks.all(skip)).values().some(({ firewall }) => firewall) ||
+          (await firewalls.all(skip)).values().some(({ deny }) => deny?.length);
+        isChanged = await firewalls.keepOutOlderHosts(hasReason);
+      }
+    }
+  }
+
+  nameOf(host: string): string {
+    return this.o.inventory.host(host)?.def.name ?? host;
+  }
+}
+
+export function existing<T>(found: T | undefined, kind: string, name: string): T {
+  if (found === undefined) throw new VirtxError("not_found", `There is no ${kind} ${JSON.stringify(name)}`);
+  return found;
+}
+
+export function summary(lines: readonly string[]): string | undefined {
+  const more = lines.length > 3 ? [`and ${lines.length - 3} more`] : [];
+  return [...lines.toSorted().slice(0, 3), ...more].join("; ") || undefined;
+}

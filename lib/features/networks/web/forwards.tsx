@@ -1,0 +1,123 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import type { JSX } from "preact";
+import { call, readTagged, useListed } from "../../../page/live/calls.ts";
+import { confirmed, twoLines } from "../../../page/objects/common.tsx";
+import { showForm } from "../../../page/parts/form_dialog.tsx";
+import { List, type Offer } from "../../../page/parts/list.tsx";
+import { ask } from "../../../page/live/api.ts";
+import { countIn, parsed } from "../../../page/objects/values.ts";
+import { flags } from "../../../page/parts/flags.ts";
+import { Badge, VmLink } from "../../../page/parts/states.tsx";
+import { defaultName, listenerText, targetPorts } from "../model/forwards.ts";
+import { uuidOf, vmNames } from "./vm_choice.ts";
+
+export const ADD_FORWARD: Offer = { label: "Add port forward", may: "operator", run: () => edit() };
+
+export function Forwards(): JSX.Element {
+  const { value, error } = useListed("GET /port-forwards", {});
+  return (
+    <List
+      title="Port forwards"
+      rows={value?.items}
+      error={error}
+      name={({ name }) => name}
+      empty="No forwards yet. A forward publishes a port of a VM on an overlay at the hosts' addresses."
+      columns={[
+        ["Name", ({ name }) => name],
+        ["Port", ({ protocol, ports, listen }) =>
+          twoLines(`${protocol}:${ports}`, listen || "All host addresses")],
+        ["VM", ({ vm, vm_name }) =>
+          vm_name ? <VmLink uuid={vm} /> : "Deleted"],
+        ["VM port", targetPorts],
+        ["Network", ({ network, addresses }) =>
+          twoLines(network, addresses.join(", ") || <Badge tone="warn" text="No NIC" />)],
+      ]}
+      actions={[ADD_FORWARD]}
+      rowActions={({ name }) => [
+        {
+          label: "Edit",
+          may: "operator",
+          run: () =>
+            edit(name),
+        },
+        {
+          ...confirmed("Delete", `port forward ${name}`, {
+            isDangerous: true,
+            call: call("DELETE /port-forwards/{name}", { name }),
+            words: ["network", "forward", "delete", name],
+            effects: ["The hosts accept no new connections for it."],
+            done: `Port forward ${name} was deleted.`,
+          }),
+          may: "operator",
+        },
+      ]}
+    />
+  );
+}
+
+async function edit(old?: string): Promise<void> {
+  const read = old ? await readTagged("GET /port-forwards/{name}", { name: old }) : undefined;
+  const now = read?.value;
+  const networks = (await ask("GET /networks", {})).items.filter(({ nat }) => nat).map(({ name }) => name);
+  showForm({
+    title: old ? `Edit port forward ${old}` : "Add a port forward",
+    action: old ? "Save" : "Add forward",
+    initial: {
+      name: old ?? "",
+      network: now?.network ?? networks[0] ?? "",
+      protocol: now?.protocol ?? "tcp",
+      ports: now?.ports ?? "",
+      listen: now?.listen ?? "",
+      vm: now?.vm_name ?? "",
+      target_port: `${now?.target_port || ""}`,
+    },
+    fields: () => [
+      !old &&
+      {
+        key: "network",
+        label: "Network",
+        hint: "An overlay with NAT",
+        isRequired: true,
+        options: networks.map((name) => [name, name]),
+      },
+      !old && { key: "protocol", label: "Protocol", isHalf: true, options: [["tcp", "TCP"], ["udp", "UDP"]] },
+      !old && { key: "ports", label: "Port or range", isRequired: true, isHalf: true },
+      { key: "vm", label: "Target VM", suggestions: vmNames(), isRequired: true, isHalf: true },
+      { key: "target_port", label: "Target port", placeholder: "The same", isHalf: true },
+      !old &&
+      {
+        key: "listen",
+        label: "Listen address",
+        placeholder: "All host addresses",
+        isHalf: true,
+        isAdvanced: true,
+      },
+      !old && { key: "name", label: "Name", placeholder: "Automatic", isHalf: true, isAdvanced: true },
+    ],
+    plan(values) {
+      const { network, protocol, ports, listen } = values;
+      const name = values.name || defaultName(values);
+      const target_port = values.target_port ? countIn(values, "target_port") ?? 0 : 0;
+      const body = { network, protocol, ports, listen, target_port, vm: parsed(values, "vm", uuidOf) ?? "" };
+      const target = target_port || now?.target_port ? `${values.vm}:${target_port}` : values.vm;
+      const options = flags({ listen: listen || undefined, name: values.name || undefined });
+      return {
+        call: call(
+          old ? "PUT /port-forwards/{name}" : "POST /port-forwards/{name}",
+          { name, body },
+          read?.etag,
+        ),
+        words: [
+          "network",
+          "forward",
+          ...old ? ["update", name, target] : ["create", network, `${protocol}:${ports}`, target, ...options],
+        ],
+        effects: [
+          `Every host forwards ${listenerText(values)} to ${values.vm}.`,
+          "The VM's firewall groups still apply.",
+        ],
+        done: `Port forward ${name} was saved.`,
+      };
+    },
+  });
+}
