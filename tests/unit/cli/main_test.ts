@@ -391,7 +391,7 @@ Deno.test("a dry run shows what the host says, and its code tells whether it can
   assert.equal(fits.code, 0);
   assert.match(fits.stdout, /^name: web1\n/);
   assert.deepEqual(fits.stderr.split("\n"), [
-    "warning: memory.total: it can never start here",
+    "warning: memory size: it can never start here",
     "Host virt1 can do this; nothing was done.",
     "",
   ]);
@@ -649,7 +649,7 @@ Deno.test("the status of a cluster tells that it lets everybody in", async () =>
   for (const isInsecure of [true, false]) {
     await using cluster = await ApiCluster.start(1, { isInsecure });
     const { stdout } = await clientOf(cluster.host(0).url, home.path)("cluster status");
-    assert.equal(/^Insecure +everybody/m.test(stdout), isInsecure, stdout);
+    assert.equal(/^Insecure +anyone/m.test(stdout), isInsecure, stdout);
   }
 });
 
