@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
+import { failoverTexts } from "../cli/views/ha_status.ts";
 import { Cluster } from "../client/cluster.ts";
 import { ConfigError, loadConfig } from "../daemon/config.ts";
 import type { Config } from "../daemon/settings.ts";
@@ -42,6 +43,8 @@ export interface Diagnosis {
   readonly problems: readonly Problem[];
   /** What could be better, although the host works as it is. */
   readonly advice: readonly Problem[];
+  /** The predicted failover times, each with what bounds it. Missing without high availability. */
+  readonly failover?: readonly string[];
 }
 
 /**
@@ -114,6 +117,7 @@ export async function diagnose(version: string): Promise<Diagnosis> {
     cluster: credentials?.cluster ?? null,
     problems: problems.found,
     advice: [...advice ?? [], ...forTokens ?? [], ..."away" in told ? [] : caFindings(told, "advice")],
+    ...!("away" in told) && told.ha.failover && { failover: failoverTexts(told.ha) },
   };
 }
 

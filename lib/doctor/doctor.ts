@@ -63,7 +63,7 @@ export function parseDoctorArguments(args: readonly string[]): DoctorRequest {
   return { kind: "mistake", message };
 }
 
-function explain({ host, cluster, problems, advice }: Diagnosis, out: Terminal): void {
+function explain({ host, cluster, problems, advice, failover = [] }: Diagnosis, out: Terminal): void {
   const name = sanitize(host);
   const print = (problem: Problem) =>
     out.line(problemText(problem).split("\n").map((line) => sanitize(line)).join("\n"));
@@ -75,6 +75,7 @@ function explain({ host, cluster, problems, advice }: Diagnosis, out: Terminal):
       `${name} is ready for a cluster: virtxd init creates one, and virtxd join adds this host to one.`,
     );
   } else out.line(`${name} and its cluster are healthy.`);
+  for (const text of failover) out.line(`Failover takes ${sanitize(text)}.`);
   if (advice.length > 0) out.line("\nAdvice:");
   advice.forEach(print);
 }

@@ -20,7 +20,7 @@ export interface Told {
   readonly allowedDevices: readonly string[];
   /** The pools of files. */
   readonly pools: readonly PoolItem[];
-  readonly ha: Pick<HaStatus, "vms" | "objection">;
+  readonly ha: HaStatus;
   /** Where the audit trail was changed afterwards, or empty. */
   readonly auditFlaw: string;
   /** The progress of replacing the cluster's authority. Undefined if that is not under way. */
@@ -39,7 +39,7 @@ export async function askVirtxd(): Promise<Told | { readonly away: string }> {
       cluster.faults(),
       cluster.call("GET /devices/allowed").then(({ items }) => items, noneIfUnknown),
       poolsIfKnown(cluster),
-      cluster.call("GET /ha").catch((error) => ({ vms: noneIfUnknown(error) })),
+      cluster.call("GET /ha").catch((error) => ({ hosts: [], vms: noneIfUnknown(error) })),
       cluster.call("GET /audit", { query: { check: true, limit: 1 } }),
       cluster.recertification(),
     ]);

@@ -135,12 +135,13 @@ export interface GuestPassword { readonly user: string; readonly password: strin
 export interface HaEvictOptions { readonly seconds?: number | undefined }
 export interface HaEviction { readonly items: readonly HaEvictionItem[] }
 export interface HaEvictionItem { readonly uuid: string; readonly name: string; readonly refusal: string }
+export interface HaFailover { readonly seconds: number; readonly why: string; readonly hosts: readonly string[] }
 export interface HaFreeze { readonly since: number; readonly until: number; readonly by: string; readonly reason: string }
 export interface HaFreezeOptions { readonly seconds: number; readonly reason?: string | undefined }
 export interface HaHost { readonly uuid: string; readonly name: string; readonly since: number; readonly why: string; readonly next: string; readonly nextin?: number | undefined; readonly state: string }
 export interface HaPolicy { readonly class: "anywhere" | "home"; readonly priority: number; readonly order: number; readonly maxrestarts: number; readonly maxhostlosses: number; readonly nowatchdog: boolean }
 export interface HaPolicyChange { readonly class?: "anywhere" | "home" | undefined; readonly priority?: number | undefined; readonly order?: number | undefined; readonly maxrestarts?: number | undefined; readonly maxhostlosses?: number | undefined; readonly nowatchdog?: boolean | undefined }
-export interface HaStatus { readonly freeze?: HaFreeze | undefined; readonly objection?: string | undefined; readonly deadafter?: number | undefined; readonly hosts: readonly HaHost[]; readonly vms: readonly HaVm[] }
+export interface HaStatus { readonly freeze?: HaFreeze | undefined; readonly objection?: string | undefined; readonly deadafter?: number | undefined; readonly failover?: readonly HaFailover[] | undefined; readonly hosts: readonly HaHost[]; readonly vms: readonly HaVm[] }
 export interface HaVm { readonly uuid: string; readonly name: string; readonly since: number; readonly why: string; readonly next: string; readonly nextin?: number | undefined; readonly state: string; readonly host: string; readonly desired: "running" | "stopped"; readonly policy: HaPolicy; readonly restarted?: HaVmRestarted | undefined }
 export interface HaVmRestarted { readonly at: number; readonly why: string }
 export interface Health { readonly status: "ok"; readonly version: string }

@@ -27,7 +27,7 @@ export function mountFlaws(mount: Mount): readonly string[] {
 /** With Ceph's default session_timeout, a dead client is evicted within 80 s. Guests survive 6 timeouts. */
 export const CEPHFS_IO_TIMEOUT_S = 20;
 
-function isCephFs({ type }: Pick<Mount, "type">): boolean {
+export function isCephFs({ type }: Pick<Mount, "type">): boolean {
   return type === "ceph" || type === "fuse.ceph-fuse";
 }
 

@@ -8,5 +8,6 @@ import "../lab/mount_test.ts";
 import "../lab/setup_test.ts";
 import "../unit/cluster/recertification_test.ts";
 import "../unit/features/ha/model/decide/small_model_test.ts";
+import "../unit/features/ha/model/simulate/fencing_test.ts";
 import "../unit/features/ha/model/simulate/schedules_test.ts";
 import "../unit/placement/optimum_test.ts";

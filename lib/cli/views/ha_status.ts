@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { HaFreeze, HaStatus, HaVm } from "../../model/api.gen.ts";
 import type { HaState } from "../../model/cluster/ha.ts";
+import { listed } from "../../std/listed.ts";
 import type { Style } from "../output/colours.ts";
 import { type DetailLine, type DetailSection, INDENT, renderDetails } from "../output/details.ts";
 import { age, instant, instantOrNull, span } from "../output/human.ts";
@@ -32,6 +33,7 @@ export async function haStatusText(
   if (objection) lines.push(["Uncertain", objection, "red"]);
   if (vms.length === 0) lines.push(["VMs", "No VMs are protected. Use virtx ha enable VM"]);
   else if (deadafter) lines.push(["Dead after", `${deadafter} s without a renewal of a host's leases`]);
+  for (const text of failoverTexts(status)) lines.push(["Failover", text]);
   const parts: DetailSection[] = [{ lines }];
   if (hosts.length > 0) {
     const columns = [NAME, ...stateColumns(now)];
@@ -51,12 +53,26 @@ export async function haStatusText(
   return renderDetails(parts, printer.terminal.colours);
 }
 
+/** One line for each predicted failover time. It names the hosts if their times differ. */
+export function failoverTexts(
+  { failover = [], hosts }: Pick<HaStatus, "failover" | "hosts">,
+): readonly string[] {
+  const names = new Map(hosts.map(({ uuid, name }) => [uuid, name]));
+  return failover.map(({ seconds, why, hosts }) => {
+    const whose = failover.length > 1
+      ? ` for ${listed(hosts.map((host) => names.get(host) ?? host), 3)}`
+      : "";
+    return `about ${seconds} s${whose}: ${why}`;
+  });
+}
+
 /** `ha status` for programs. */
 export function haStatusRecord(status: HaStatus): JsonRecord {
   return {
     freeze: status.freeze ? freezeRecord(status.freeze) : null,
     objection: status.objection ?? null,
     deadafter: status.deadafter ?? null,
+    failover: status.failover ?? null,
     hosts: status.hosts.map(haStateRecord),
     vms: status.vms.map((vm) => ({ ...haVmRecord(vm), host: hostOf(vm, status), hostuuid: vm.host })),
   };

@@ -19,7 +19,7 @@ export const haFeature: ServerFeature<{ readonly ha: HaUseCases; readonly fencin
 
   open(host) {
     const ha = host.resources.use(createHaService(host));
-    const fencing = openFencing(host, (target, blindMs) => ha.wantsFence(target, blindMs));
+    const fencing = openFencing(host, ha);
     host.apiPorts.watchHa = (watcher) => ha.watch(watcher);
     host.apiPorts.haPolicyOf = async (vm) =>
       (await ha.glance(vm)).vms.find(({ uuid }) => uuid === vm)?.policy;
@@ -30,7 +30,7 @@ export const haFeature: ServerFeature<{ readonly ha: HaUseCases; readonly fencin
   },
 
   addRoutes({ endpoints, signer, catchUp }, { ha, fencing }) {
-    addHaOperations(endpoints, ha);
+    addHaOperations(endpoints, ha, fencing);
     addFencingOperations(endpoints, { fencing, signer, catchUp });
   },
 };

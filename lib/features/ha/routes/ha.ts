@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import type { HaUseCases } from "../server/use_cases.ts";
+import type { FencingUseCases, HaUseCases } from "../server/use_cases.ts";
 import { respondEmpty, respondJson } from "../../../http/respond.ts";
 import { addWarning } from "../../../http/warning.ts";
 import { DRY_RUN } from "../../../model/dry_run.ts";
@@ -19,7 +19,7 @@ import {
 } from "../schema/ha.ts";
 
 /** Operations on high availability (high-availability.md). */
-export function addHaOperations(endpoints: Endpoints, ha: HaUseCases): void {
+export function addHaOperations(endpoints: Endpoints, ha: HaUseCases, fencing: FencingUseCases): void {
   const tag = "High availability";
   const failures = ["conflict", "storage", "unavailable", "timeout"] as const;
 
@@ -32,7 +32,12 @@ export function addHaOperations(endpoints: Endpoints, ha: HaUseCases): void {
     summary: "Get the status of high availability",
     description: "Any host answers with what it sees. Without the storage, it reports what it saw last.",
     answers: { 200: { description: "The hosts, and the VMs that have it", schema: HaStatusSchema } },
-  }, async () => respondJson(200, toHaStatusJson(await ha.status())));
+  }, async () => {
+    const status = await ha.status();
+    const isWatching = status.hosts.length > 1 && status.objection === undefined;
+    const failover = isWatching ? await fencing.failoverTimes(status.hosts) : undefined;
+    return respondJson(200, { ...toHaStatusJson(status), failover });
+  });
 
   endpoints.add({
     id: "HaVmGet",

@@ -71,10 +71,19 @@ export const HaFreezeSchema = z.object({
   reason: text("In their words"),
 }).openapi("HaFreeze", { description: "No VM is restarted during this time" });
 
+const HaFailoverSchema = z.object({
+  seconds: int32("From the failure of a host until QEMU runs its first VM on another host"),
+  why: text("What bounds that time"),
+  hosts: z.array(Uuid).openapi({ description: "The active hosts to which it applies" }),
+}).openapi("HaFailover", { description: "A predicted failover time. It assumes that fence devices respond" });
+
 export const HaStatusSchema = z.object({
   freeze: HaFreezeSchema.optional(),
   objection: text("Why the queried host cannot judge the others, and restarts nothing").optional(),
   deadafter: int32("How many seconds after the last renewal of its leases a host is dead").optional(),
+  failover: z.array(HaFailoverSchema).optional().openapi({
+    description: "Slowest first. Missing if it is unknown, or no VM can fail over",
+  }),
   hosts: z.array(HaHostSchema).openapi({ description: "By name. Empty while no VM has high availability" }),
   vms: z.array(HaVmSchema).openapi({ description: "By name" }),
 }).openapi("HaStatus");

@@ -4,28 +4,34 @@ import { FenceDevices } from "./fence/devices.ts";
 import type { Presence } from "./fence/ports.ts";
 import { HostState } from "../../../model/enums.ts";
 import { HttpPeers } from "../../../peers/http_peers.ts";
-import { inBackground } from "../../../std/background.ts";
+import { awaitedLater, inBackground } from "../../../std/background.ts";
 import { once } from "../../../std/once.ts";
+import { settlesWithin } from "../../../std/timeout.ts";
 import { systemTimers } from "../../../std/timers.ts";
+import type { HaService } from "./service.ts";
 import type { FencingUseCases } from "./use_cases.ts";
 
 /** How long a host may take to show that it lives. Every proof of death waits that long. */
 const PROBE_MS = 1_000;
+/** How long the status waits for the predicted failover times. */
+const FORECAST_MS = 2_000;
 
 /**
  * Constructs the proofs of death other than an expired lease. Nothing is watched until the cluster has a
  * fence device.
- * @param isWanted see FencerOptions
  */
 export function openFencing(
   { core, context: { log, metrics, health }, resources, on }: FeatureHost,
-  isWanted: (host: string, blindMs?: number) => boolean,
+  ha: Pick<HaService, "wantsFence" | "wake">,
 ): FencingUseCases {
   const { hostUuid: self, inventory, storage: { leases }, secrets: { stored, service } } = core;
   const presence = presenceOf(core);
   const hosts = () => Array.from(inventory.hosts(), ({ uuid }) => uuid);
   const pool = once(async () =>
     new (await import("./fence/pool_fence.ts")).PoolFence({ ...core, self, presence, health, log })
+  );
+  const heartbeats = once(async () =>
+    new (await import("./fence/heartbeat_file.ts")).HeartbeatFile(core.tree)
   );
   const devices = stored && service && new FenceDevices({ secrets: stored, service, hosts, presence, pool });
   if (devices !== undefined) {
@@ -35,9 +41,18 @@ export function openFencing(
       if (isStarted || devices.all.length === 0) return;
       isStarted = true;
       const { Fencer } = await import("./fence/fencer.ts");
+      const parts = { leases, devices, pool, presence, heartbeats: await heartbeats() };
       if (fencers.disposed) return;
       fencers.use(
-        new Fencer({ leases, devices, pool, presence, isWanted, self, timers: systemTimers, metrics, log }),
+        new Fencer({
+          ...parts,
+          isWanted: (host, blindMs) => ha.wantsFence(host, blindMs),
+          onProof: () => ha.wake(),
+          self,
+          timers: systemTimers,
+          metrics,
+          log,
+        }),
       );
     };
     on("recovered", () => {
@@ -49,6 +64,11 @@ export function openFencing(
     devices,
     nameOf: presence.nameOf,
     isKnown: (host) => inventory.host(host) !== undefined,
+    async failoverTimes(hosts) {
+      const { forecast } = await import("./forecast.ts");
+      const times = awaitedLater(forecast({ leases, devices, heartbeats, pool, libc: core.libc }, hosts));
+      return await settlesWithin(FORECAST_MS, times) ? await times : undefined;
+    },
     async confirmDead(host, by, mode) {
       const { confirmDead } = await import("./fence/confirmation.ts");
       return await confirmDead({ leases, presence, self, log }, host, by, mode);

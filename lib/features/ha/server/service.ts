@@ -113,6 +113,11 @@ export class HaService implements HaUseCases, Disposable {
     return this.#loop?.wantsFence(host, blindMs) ?? false;
   }
 
+  /** Decides now instead of within a second. */
+  wake(): void {
+    if (this.#loop?.isRunning) this.#loop.run();
+  }
+
   /** Starts the loop if some VM has a record. It ends by itself when none has. */
   async #discover(): Promise<void> {
     const { records, storage } = this.#o;

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import type { HaFreeze } from "../../../model/api.gen.ts";
+import type { HaFailover, HaFreeze } from "../../../model/api.gen.ts";
 import type { Mode } from "../../../model/dry_run.ts";
 import type { EvictedVm, HaEvent, HaPolicyChange, HaStatus } from "../../../model/cluster/ha.ts";
 import type { FenceDevices } from "./fence/devices.ts";
@@ -42,6 +42,8 @@ export interface HaUseCases {
 
 /** What the operations below need. The messages of errors only give the reason. */
 export interface FencingUseCases {
+  /** The predicted failover times of these hosts. Undefined if the storage does not tell in time. */
+  failoverTimes(hosts: HaStatus["hosts"]): Promise<readonly HaFailover[] | undefined>;
   /** Undefined if the cluster is not secured. */
   readonly devices: Pick<FenceDevices, "list" | "set" | "remove" | "test"> | undefined;
   /** See fence/confirmation.ts. */

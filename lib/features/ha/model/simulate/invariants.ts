@@ -12,6 +12,7 @@ const INVARIANTS = {
   H5: "a guest executes only under its lease",
   H6: "each generation of a record follows from the one before it",
   H7: "everything comes to rest",
+  H8: "two hosts never fence each other",
 } as const;
 export type Invariant = keyof typeof INVARIANTS;
 

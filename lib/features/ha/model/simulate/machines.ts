@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { movedTo } from "../../../../model/cluster/ha_record.ts";
 import type { Testimony } from "../decide/types.ts";
+import { Fencing } from "./fencing.ts";
 import type { Checker } from "./invariants.ts";
 import { ACTIVE, EXECUTING, type SimHost, type SimVm, type World } from "./world.ts";
 
@@ -11,6 +12,7 @@ const HARM_S = 10;
 export class Machines {
   readonly #world: World;
   readonly #checker: Checker;
+  readonly #fencing: Fencing | undefined;
   /** Renewals that sanlock has given up, and that still reach the storage. */
   #lateWrites: { readonly host: SimHost; readonly generation: number; readonly atS: number }[] = [];
   /** When the sector of each host last changed. */
@@ -19,6 +21,7 @@ export class Machines {
   constructor(world: World, checker: Checker) {
     this.#checker = checker;
     this.#world = world;
+    this.#fencing = world.scenario.hasFenceDevices ? new Fencing(world, checker, this) : undefined;
   }
 
   /** Lets one second pass. */
@@ -35,8 +38,8 @@ export class Machines {
         this.#checker.harms(host, "was reset");
         world.reset(host);
       }
-      if (world.scenario.hasFenceDevices) this.#fence(host);
     }
+    this.#fencing?.tick();
     if (this.#lateWrites.length > 0) this.#writeLate();
     for (const vm of world.vms) {
       if (vm.transfer !== undefined || vm.migration !== undefined) this.#migrate(vm);
@@ -99,26 +102,6 @@ export class Machines {
       this.#renewedAtS.set(host, nowS);
     }
     this.#lateWrites = this.#lateWrites.filter(({ atS }) => atS > nowS);
-  }
-
-  /** A device is asked after a missed renewal. Power is only cut when the host's lease has run out. */
-  #fence(host: SimHost): void {
-    const world = this.#world;
-    const { ioTimeoutS } = world.scenario.timing;
-    const silentS = this.silentS(host);
-    if (silentS < 3 * ioTimeoutS || host.sanlock.sector.isLeft) return;
-    const fencer = world.hosts.find((other) => other !== host && other.hasVirtxd && world.canLease(other));
-    if (fencer === undefined) return;
-    if (host.upAtS < Infinity) {
-      const isWanted = world.nowS >= world.frozenUntilS &&
-        world.vms.some(({ record }) => record.host === host.name && record.desired === "running");
-      const hasWatched = fencer.sanlock.stateOf(host.sanlock.sector, fencer.clock) === "failing";
-      if (!hasWatched || silentS < 8 * ioTimeoutS || !isWanted || world.hears(fencer, host)) return;
-      this.#checker.harms(host, "was fenced");
-      world.reset(host);
-    }
-    world.tell("fact", host.name, "is off, says its fence device");
-    this.declareDead(host, "fence");
   }
 
   #migrate(vm: SimVm): void {

@@ -15,7 +15,7 @@ import type { Checker } from "./invariants.ts";
 import { ACTIVE, demandOf, type SimHost, type SimVm, type World } from "./world.ts";
 
 /** How long Serf takes to call a silent host failed, and hosts to notice a silent virtxd or libvirt. */
-const NOTICE_S = 6;
+export const NOTICE_S = 6;
 /** How long it takes to define a VM and start its QEMU. */
 const START_S = 3;
 

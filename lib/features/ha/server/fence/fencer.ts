@@ -9,14 +9,18 @@ import { deadAfterS, type HostLease, type LeaseTiming } from "../../../../model/
 import { inBackground } from "../../../../std/background.ts";
 import { Job } from "../../../../std/regularly.ts";
 import type { Timers } from "../../../../std/timers.ts";
+import { BmcTrigger, TURN_MS } from "../../model/bmc_trigger.ts";
+import { HEARTBEAT_MS } from "../../model/silence.ts";
 import type { FenceDevices } from "./devices.ts";
+import type { HeartbeatFile } from "./heartbeat_file.ts";
 import type { Presence } from "./ports.ts";
 import type { PowerSwitch } from "./power_switch.ts";
 import { SilenceWatch, type SilenceWatchOptions } from "./silence_watch.ts";
 import { isUnchanged, Renewals } from "../../../../lease/renewals.ts";
 
-/** Controllers are slow, so hosts do not all ask at once: each begins this much after the one before. */
-const TURN_MS = 3_000;
+/** The pause between two reads of the lockspace, and that while Serf has lost a host with a live lease. */
+const LOOK_MS = 1_000;
+const ALERT_LOOK_MS = 500;
 /** The pause between two questions to a device, and that after a failure. */
 const AGAIN_MS = 1_000, RETRY_MS = 5_000;
 /** How often a device is asked after it was told to cut the power, and the pause in between. */
@@ -27,9 +31,12 @@ export interface FencerOptions {
   readonly leases: Pick<Leases, "member" | "hosts" | "hostLeases" | "revoke" | "exclusively">;
   readonly devices: Pick<FenceDevices, "all" | "open" | "login" | "watch">;
   readonly pool: SilenceWatchOptions["pool"];
+  readonly heartbeats: Pick<HeartbeatFile, "read" | "write">;
   readonly presence: Presence;
   /** Whether VMs wait for the end of a host. If none does, its power is not cut. */
   readonly isWanted: SilenceWatchOptions["isWanted"];
+  /** Is called when the leases of a host have been revoked. */
+  readonly onProof?: () => void;
   /** The UUID of this host. */
   readonly self: string;
   readonly timers: Timers;
@@ -40,10 +47,10 @@ export interface FencerOptions {
 /**
  * Uses fence devices to prove that hosts are dead, sooner than their leases expire.
  *
- * Asking does no harm, so a device is asked as soon as its host has missed a renewal. Power is only cut when
- * sanlock says that the host is failing, which is when that host has to end its guests anyway, and if nobody
- * reaches it. A host cuts power under a lease that only one has at a time, and looks again under it. So of
- * two hosts that suspect each other, the second finds that the first renews.
+ * Asking does no harm, so a device is asked as soon as its host has missed a renewal. Power is only cut if
+ * nobody reaches the host, and either {@link BmcTrigger} says so or sanlock says that the host is failing,
+ * which is when it has to end its guests anyway. A host cuts power under a lease that only one has at a time,
+ * and looks again under it. So of two hosts that suspect each other, the second finds that the first renews.
  *
  * Only the answer "off" is proof. It is for the generation that was read before the device was asked.
  */
@@ -55,7 +62,10 @@ export class Fencer implements Disposable {
   readonly #busy = new Set<string>();
   /** What was last logged of each host's device. */
   readonly #failures = new Map<string, string>();
+  readonly #trigger = new BmcTrigger();
   readonly #looks: Job;
+  readonly #beats: Job;
+  #hasSuspects = false;
   #silences: SilenceWatch | undefined;
   #isDisposed = false;
 
@@ -86,34 +96,76 @@ export class Fencer implements Disposable {
       return timing && this.#look(timing);
     }, {
       timers,
-      pauseMs: () => timing === undefined ? RETRY_MS : Math.max(500, 250 * timing.ioTimeoutS),
+      pauseMs: () => timing === undefined ? RETRY_MS : this.#hasSuspects ? ALERT_LOOK_MS : LOOK_MS,
       onFailure: (error) => logPeriodicFailure(log, "cannot read which hosts renew their leases", error),
     }).runIn(0);
+    this.#beats = new Job(() => timing && this.#beat(), {
+      timers,
+      pauseMs: () => HEARTBEAT_MS,
+      onFailure: (error, failures) =>
+        failures === 1 && logPeriodicFailure(log, "cannot write this host's heartbeat", error),
+    }).runIn(LOOK_MS);
   }
 
   [Symbol.dispose](): void {
     this.#isDisposed = true;
     this.#looks[Symbol.dispose]();
+    this.#beats[Symbol.dispose]();
     this.#silences?.[Symbol.dispose]();
   }
 
+  /** Hosts without a BMC write it too, since it tells them whether the storage works. */
+  async #beat(): Promise<void> {
+    const { heartbeats, self, timers } = this.#o;
+    const own = this.#renewals.leaseOf(self);
+    if (!own?.stamp) return;
+    await heartbeats.write(self, own);
+    this.#trigger.wrote(timers.now());
+  }
+
   async #look(timing: LeaseTiming): Promise<void> {
-    const { leases, devices, self, timers } = this.#o;
-    this.#renewals.observe(await leases.hostLeases(), timers.now());
-    for (const { host } of devices.all.filter((device) => !isPoolDevice(device))) {
-      const seen = this.#renewals.leaseOf(host);
-      if (!this.#renewals.hasMissed(host)) this.#failures.delete(host);
-      else if (seen && host !== self && this.#isDue(host, timing)) {
+    const { leases, devices, presence, self, timers } = this.#o;
+    const renewals = this.#renewals;
+    const all = await leases.hostLeases();
+    renewals.observe(all, timers.now());
+    const watched = devices.all.filter((device) => !isPoolDevice(device)).flatMap(({ host }) => {
+      const lease = all.get(host);
+      // Once the lease has expired, that is the proof, and the device is left alone.
+      const isLive = lease?.stamp && renewals.silenceMs(host) < 1_000 * deadAfterS(timing);
+      return isLive && host !== self ? [[host, lease] as const] : [];
+    });
+    await this.#readHeartbeats(new Map(watched.filter(([host]) => !presence.mayBeActive(host))));
+    for (const [host, seen] of watched) {
+      const dueForMs = this.#dueForMs(host, seen);
+      if (dueForMs < 0 && !renewals.hasMissed(host)) this.#failures.delete(host);
+      else if (dueForMs >= this.#rankIn(all) * TURN_MS || renewals.hasMissed(host, renewals.rank * TURN_MS)) {
         inBackground(this.#attempt(host, () => this.#fence(host, seen)));
       }
     }
   }
 
-  /** Once the lease has expired, that is the proof, and the device is left alone. */
-  #isDue(host: string, timing: LeaseTiming): boolean {
-    const renewals = this.#renewals;
-    return renewals.hasMissed(host, renewals.rank * TURN_MS) &&
-      renewals.silenceMs(host) < 1_000 * deadAfterS(timing);
+  /** Without heartbeats, the leases alone decide. */
+  async #readHeartbeats(suspects: ReadonlyMap<string, HostLease>): Promise<void> {
+    const { heartbeats, timers, log } = this.#o;
+    this.#hasSuspects = suspects.size > 0;
+    try {
+      this.#trigger.observe(await heartbeats.read(suspects), timers.now());
+    } catch (error) {
+      this.#trigger.observe(new Map(), timers.now());
+      logFailure(log, "debug", "cannot read the heartbeats", error);
+    }
+  }
+
+  #dueForMs(host: string, seen: HostLease): number {
+    return this.#trigger.dueForMs(host, seen, this.#renewals.silenceMs(host), this.#o.timers.now());
+  }
+
+  /** How many hosts have their turn before this one. Serf knows sooner than the leases which are left. */
+  #rankIn(leases: ReadonlyMap<string, HostLease>): number {
+    const { presence, self } = this.#o;
+    const own = leases.get(self)?.id ?? 0;
+    return [...leases].filter(([host, { id, stamp }]) => id < own && stamp && presence.mayBeActive(host))
+      .length;
   }
 
   async #attempt(host: string, fence: () => Promise<void>, pauseMs = AGAIN_MS): Promise<void> {
@@ -159,9 +211,9 @@ export class Fencer implements Disposable {
     const { leases, presence, isWanted } = this.#o;
     if (!isWanted(host) || presence.mayBeActive(host)) return false;
     const told = (await leases.hosts()).find(({ id }) => id === seen.id);
-    return told?.state === "failing" && told.generation === seen.generation &&
-      isUnchanged(seen, (await leases.hostLeases()).get(host)) && this.#renewals.hasMissed(host) &&
-      !this.#isDisposed;
+    if (!isUnchanged(seen, (await leases.hostLeases()).get(host)) || this.#isDisposed) return false;
+    const isFailing = told?.state === "failing" && told.generation === seen.generation;
+    return isFailing && this.#renewals.hasMissed(host) || this.#dueForMs(host, seen) >= 0;
   }
 
   async #untilOff(power: PowerSwitch): Promise<void> {
@@ -177,6 +229,7 @@ export class Fencer implements Disposable {
     this.#results.add(result);
     const { generation } = seen;
     log.warn("a host is dead", { host: presence.nameOf(host), proof: "fence", result, generation });
+    this.#o.onProof?.();
   }
 
   #pause(ms: number): Promise<void> {

@@ -6,15 +6,13 @@ import { VirtxError } from "../../../../model/error.ts";
 import type { HostLease } from "../../../../model/lease.ts";
 import { Job } from "../../../../std/regularly.ts";
 import type { Timers } from "../../../../std/timers.ts";
+import { HEARTBEAT_MS, Silence } from "../../model/silence.ts";
 import type { FenceDevices } from "./devices.ts";
 import type { Heartbeat, PoolFence } from "./pool_fence.ts";
 import type { Presence } from "./ports.ts";
 
-const BEAT_MS = 2_000, SURVEY_MS = 5_000, LOOK_MS = 500;
-/** For how long a host must be silent. After a fault of the storage, its clients need time to reconnect. */
-const SILENT_MS = 10_000, AFTER_FAULT_MS = 60_000;
-/** A longer time between two answers of the storage is a fault. */
-const GAP_MS = 6_000;
+const SURVEY_MS = 5_000;
+const LOOK_MS = 500;
 /** /vms stalls when a host dies, so what HA has seen before counts for this long. */
 const BLIND_MS = 120_000;
 /** How many hosts watch a suspect, and how many suspects a host watches. */
@@ -30,11 +28,8 @@ export interface SilenceWatchOptions {
   readonly log: Logger;
 }
 
-interface Silence {
-  beat?: string;
-  since: number;
-  lookedAt: number;
-  neededMs: number;
+interface Suspect {
+  readonly silence: Silence;
   /** The heartbeat on which it was evicted. */
   last?: Heartbeat;
   isOver?: boolean;
@@ -45,7 +40,7 @@ interface Silence {
  * host is cut off once it is silent both on the network and, with its guests, towards the storage.
  */
 export class SilenceWatch implements Disposable {
-  readonly #silences = new Map<string, Silence>();
+  readonly #silences = new Map<string, Suspect>();
   readonly #jobs = new DisposableStack();
   #ring: readonly FenceDevice[] | undefined;
 
@@ -68,7 +63,7 @@ export class SilenceWatch implements Disposable {
     let login: Awaited<ReturnType<FenceDevices["login"]>> | undefined;
     this.#jobs.use(devices.watch(() => login = this.#ring = undefined));
     every(SURVEY_MS, async () => await (await pool()).survey(own() && (login ??= await devices.login(self))));
-    every(BEAT_MS, async () => {
+    every(HEARTBEAT_MS, async () => {
       const device = own();
       if (device) await (await pool()).beat(device);
     });
@@ -113,32 +108,34 @@ export class SilenceWatch implements Disposable {
       { host } = device,
       pool = await this.o.pool(),
       began = timers.now();
-    const silence = this.#silences.getOrInsert(host, { since: began, lookedAt: began, neededMs: SILENT_MS });
-    if (silence.last) return await this.#cutOff(device, silence, silence.last);
-    const { lookedAt } = silence;
-    silence.lookedAt = -Infinity; // if this look fails, the next one finds a gap
-    const last = await pool.heartbeat(device), isBeating = last.beat !== silence.beat;
-    const isAlive = isBeating || began - silence.since > 2 * BEAT_MS &&
+    const suspect = this.#silences.getOrInsert(host, { silence: new Silence(began) });
+    if (suspect.last) return await this.#cutOff(device, suspect, suspect.last);
+    const { silence } = suspect;
+    let last: Heartbeat;
+    try {
+      last = await pool.heartbeat(device);
+      const isAlive = silence.hasMissedBeats(last.beat, began) &&
         (await Promise.all([pool.ping(device, last), presence.answers(host)])).includes(true);
-    const now = silence.lookedAt = timers.now(), isGap = now - lookedAt > GAP_MS;
-    if (isGap || isAlive) {
-      Object.assign(silence, { beat: last.beat, since: now, neededMs: isGap ? AFTER_FAULT_MS : SILENT_MS });
+      silence.observe(last.beat, timers.now(), isAlive);
+    } catch (error) {
+      silence.interrupt();
+      throw error;
     }
-    if (now - silence.since < silence.neededMs || !this.#isSuspect(host)) return undefined;
+    if (silence.excessMs < 0 || !this.#isSuspect(host)) return undefined;
     log.warn("evicting a host that answers neither other hosts nor the storage", {
       host: presence.nameOf(host),
       device: device.address,
     });
-    return await this.#cutOff(device, silence, silence.last = last);
+    return await this.#cutOff(device, suspect, suspect.last = last);
   }
 
   /** Later looks repeat this until the lease is revoked, or cannot be. */
-  async #cutOff(device: FenceDevice, silence: Silence, last: Heartbeat): Promise<HostLease | undefined> {
+  async #cutOff(device: FenceDevice, suspect: Suspect, last: Heartbeat): Promise<HostLease | undefined> {
     const lease = await (await this.o.pool()).cutOff(device, last).catch((error) => {
-      silence.isOver = error instanceof VirtxError && error.code === "conflict";
+      suspect.isOver = error instanceof VirtxError && error.code === "conflict";
       throw error;
     });
-    silence.isOver = lease === undefined;
+    suspect.isOver = lease === undefined;
     return lease;
   }
 }

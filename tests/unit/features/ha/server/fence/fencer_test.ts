@@ -2,14 +2,19 @@
 import assert from "node:assert/strict";
 import { silentLogger } from "../../../../../../lib/diagnostics/log.ts";
 import { Metrics } from "../../../../../../lib/diagnostics/metrics.ts";
+import type { LeaseHeartbeat } from "../../../../../../lib/features/ha/model/bmc_trigger.ts";
 import { Fencer } from "../../../../../../lib/features/ha/server/fence/fencer.ts";
 import { isUnchanged } from "../../../../../../lib/lease/renewals.ts";
 import { VirtxError } from "../../../../../../lib/model/error.ts";
-import type { HostLease, LeaseHostState } from "../../../../../../lib/model/lease.ts";
+import {
+  deadAfterS,
+  failingAfterS,
+  type HostLease,
+  type LeaseHostState,
+} from "../../../../../../lib/model/lease.ts";
 import { seededRandom, VirtualTime } from "../../../../../support/virtual_time.ts";
 
 const TIMING = { ioTimeoutS: 2, fireTimeoutS: 60 };
-const RENEW_MS = 4_000, FAILING_MS = 16_000, DEAD_MS = 76_000;
 
 interface Host {
   readonly name: string;
@@ -20,6 +25,7 @@ interface Host {
   hasNetwork: boolean;
   isDaemonStopped?: boolean;
   areGuestsStopped?: boolean;
+  heartbeat?: LeaseHeartbeat;
   device: "works" | "stuck" | "away";
 }
 
@@ -39,10 +45,10 @@ class Site implements Disposable {
   readonly #held = new DisposableStack();
   #exclusive: Host | undefined;
 
-  constructor(names: string, readonly poweron = false, readonly address = "") {
+  constructor(names: string, readonly poweron = false, readonly address = "", readonly timing = TIMING) {
     this.hosts = [...names].map((name, at) => ({
       name,
-      lease: { id: at + 1, generation: 1, ioTimeoutS: TIMING.ioTimeoutS, stamp: 1n, proof: undefined },
+      lease: { id: at + 1, generation: 1, ioTimeoutS: timing.ioTimeoutS, stamp: 1n, proof: undefined },
       renewedAt: 0,
       isOn: true,
       hasStorage: true,
@@ -78,15 +84,15 @@ class Site implements Disposable {
   #renew(host: Host): void {
     const isRenewed = host.isOn && host.hasStorage && host.lease.stamp !== 0n;
     if (isRenewed) {
-      host.lease = { ...host.lease, stamp: host.lease.stamp + 1n };
+      host.lease = { ...host.lease, stamp: host.lease.stamp + BigInt(2 * this.timing.ioTimeoutS) };
       host.renewedAt = this.time.now();
     }
-    this.time.after(isRenewed ? RENEW_MS : 500, () => this.#renew(host));
+    this.time.after(isRenewed ? 2_000 * this.timing.ioTimeoutS : 500, () => this.#renew(host));
   }
 
   #stateOf({ renewedAt }: Host): LeaseHostState {
-    const ageMs = this.time.now() - renewedAt;
-    return ageMs > DEAD_MS ? "dead" : ageMs > FAILING_MS ? "failing" : "live";
+    const ageS = (this.time.now() - renewedAt) / 1_000;
+    return ageS > deadAfterS(this.timing) ? "dead" : ageS > failingAfterS(this.timing) ? "failing" : "live";
   }
 
   #fencerOf(self: Host): Fencer {
@@ -105,7 +111,7 @@ class Site implements Disposable {
     return new Fencer({
       self: self.name,
       leases: {
-        member: { id: self.lease.id, timing: TIMING },
+        member: { id: self.lease.id, timing: this.timing },
         hosts: () =>
           Promise.resolve(
             this.hosts.map((host) => ({ ...host.lease, uuid: host.name, state: this.#stateOf(host) })),
@@ -124,6 +130,21 @@ class Site implements Disposable {
           });
           return await work().finally(() => this.#exclusive = undefined);
         },
+      },
+      heartbeats: {
+        write: (_, lease) =>
+          onStorage(() => {
+            if (self.isDaemonStopped) throw new VirtxError("unavailable", "stopped");
+            self.heartbeat = { ...lease, beat: String(this.time.now()) };
+          }),
+        read: (hosts) =>
+          onStorage(() =>
+            new Map(
+              this.hosts.flatMap(({ name, heartbeat }) =>
+                heartbeat && hosts.has(name) ? [[name, heartbeat]] : []
+              ),
+            )
+          ),
       },
       pool: () =>
         Promise.resolve({
@@ -273,6 +294,47 @@ Deno.test("two hosts whose storage comes and goes never cut each other's power",
     cuts += site.switched.length;
   }
   assert.ok(cuts > 0);
+});
+
+/** A site with sanlock's default timeouts, whose hosts have written heartbeats for a minute. */
+async function withDefaults(b: Partial<Host> = {}): Promise<Site> {
+  const site = new Site("abc", false, "", { ioTimeoutS: 10, fireTimeoutS: 60 });
+  Object.assign(site.host("b"), b);
+  await site.pass(62_000);
+  return site;
+}
+
+Deno.test("a hung host is powered off once its heartbeat is silent and a renewal is overdue", async () => {
+  using site = await after(22_000, HUNG, await withDefaults());
+  assert.equal(site.switched.length, 0);
+  await site.pass(5_000);
+  assert.deepEqual([site.host("b").lease.proof, site.switched], ["fence", ["a cuts b"]]);
+});
+
+Deno.test("a host that writes no heartbeat keeps its power until its lease fails", async () => {
+  using site = await after(75_000, HUNG, await withDefaults({ isDaemonStopped: true }));
+  assert.equal(site.switched.length, 0);
+  await site.pass(15_000);
+  assert.equal(site.host("b").lease.proof, "fence");
+});
+
+Deno.test("a silent heartbeat is neither a reason to fence nor a proof", async () => {
+  for (
+    const fault of [{ hasNetwork: false, isDaemonStopped: true }, { hasStorage: false }, {
+      ...HUNG,
+      device: "stuck",
+    }] as const
+  ) {
+    using site = await after(60_000, fault, await withDefaults());
+    assert.deepEqual([site.host("b").isOn, site.host("b").lease.proof], [true, undefined]);
+  }
+});
+
+Deno.test("a host that recovers while its BMC is asked keeps its power", async () => {
+  using site = await withDefaults();
+  site.whileAsked = () => site.host("b").hasStorage = true;
+  await after(60_000, HUNG, site);
+  assert.deepEqual([site.host("b").hasStorage, site.switched], [true, []]);
 });
 
 const onPool = (names = "abc"): Site => new Site(names, false, "rbd://vms");
