@@ -7,6 +7,7 @@ import type { Clock } from "../std/clock.ts";
 import { Coalescer } from "../std/coalescer.ts";
 import { parseIfJson } from "../std/json.ts";
 import { type AuditEntry, AuditEntrySchema } from "../wire/audit.ts";
+import { lineBlocks } from "./line_blocks.ts";
 
 /** What is recorded. The trail adds the rest. */
 export type AuditEvent = Omit<AuditEntry, "n" | "time" | "previous">;
@@ -16,6 +17,15 @@ export interface AuditFlaw {
   /** The number of the first entry that does not follow from the one before it. */
   readonly n: number;
   readonly reason: string;
+}
+
+/** The fields by which entries can be selected. */
+const FILTERS = ["target", "who", "operation"] as const;
+
+/** Entries must match each field that is given. */
+export interface AuditSearch extends Partial<Record<(typeof FILTERS)[number], string | undefined>> {
+  /** Only entries with a lower number. */
+  readonly before?: number | undefined;
 }
 
 export interface AuditTrailOptions {
@@ -121,37 +131,42 @@ export class AuditTrail implements AsyncDisposable {
     await written.promise;
   }
 
-  /**
-   * Returns the newest entries first.
-   * @param before only entries with a lower number
-   */
-  async *entries({ before = Infinity }: { readonly before?: number } = {}): AsyncGenerator<AuditEntry> {
+  /** Returns the newest entries first. Only lines that contain the wanted values are parsed. */
+  async *entries(search: AuditSearch = {}, signal?: AbortSignal): AsyncGenerator<AuditEntry> {
+    const { before = Infinity } = search;
+    const filters = FILTERS.filter((field) => search[field] !== undefined);
+    const values = filters.map((field) => JSON.stringify(search[field]));
+    const mayMatch = (text: string): boolean => values.every((value) => text.includes(value));
     for (const name of (await fileNames(this.#o.directory)).reverse()) {
       if (Number.parseInt(name) >= before) continue;
-      for (const line of (await linesOf(`${this.#o.directory}/${name}`)).reverse()) {
-        const entry = parseEntry(line);
-        if (entry !== undefined && entry.n < before) yield entry;
+      for await (const block of lineBlocks(`${this.#o.directory}/${name}`, "end")) {
+        requireWanted(signal);
+        if (!mayMatch(block)) continue;
+        for (const line of linesIn(block).filter(mayMatch).reverse()) {
+          const entry = parseEntry(line);
+          if (entry && entry.n < before && filters.every((field) => entry[field] === search[field])) {
+            yield entry;
+          }
+        }
       }
     }
   }
 
   /** Checks the chain of all files that are left. Undefined if it is unbroken. */
-  async flaw(): Promise<AuditFlaw | undefined> {
+  async flaw(signal?: AbortSignal): Promise<AuditFlaw | undefined> {
     const { n: newest } = this.#stored;
     let last: { readonly n: number; readonly hash: string } | undefined;
     for (const name of await fileNames(this.#o.directory)) {
       const first = Number.parseInt(name);
       if (last !== undefined && first !== last.n + 1) return { n: last.n + 1, reason: "entries are missing" };
-      for (const [index, line] of (await linesOf(`${this.#o.directory}/${name}`)).entries()) {
-        const n = first + index;
-        const entry = parseEntry(line);
-        if (entry !== undefined && entry.n !== n) {
-          return { n, reason: "entries are missing, or were added" };
+      let n = first;
+      for await (const block of lineBlocks(`${this.#o.directory}/${name}`, "start")) {
+        requireWanted(signal);
+        for (const line of linesIn(block)) {
+          const reason = brokenLink(line, n, last?.hash);
+          if (reason !== undefined) return { n, reason };
+          last = { n: n++, hash: hashOf(line) };
         }
-        if (entry !== undefined && last !== undefined && entry.previous !== last.hash) {
-          return { n, reason: "the entry before it was changed" };
-        }
-        last = { n, hash: hashOf(line) };
       }
     }
     const n = last?.n ?? 0;
@@ -220,7 +235,26 @@ async function fileNames(directory: string): Promise<string[]> {
 }
 
 async function linesOf(path: string): Promise<string[]> {
-  return (await Deno.readTextFile(path)).split("\n").filter((line) => line !== "");
+  return linesIn(await Deno.readTextFile(path));
+}
+
+function linesIn(text: string): string[] {
+  return text.split("\n").filter((line) => line !== "");
+}
+
+function requireWanted(signal: AbortSignal | undefined): void {
+  if (signal?.aborted) {
+    throw new VirtxError("unavailable", "Cannot read the audit log: the request was cancelled");
+  }
+}
+
+/** Why a line is not entry `n` after a line with that hash. Undefined if it is, or is no entry at all. */
+function brokenLink(line: string, n: number, previous: string | undefined): string | undefined {
+  // The schema costs more than all the rest, and only matters for a line that does not fit.
+  const unchecked = parseIfJson(line) as Partial<AuditEntry> | null | undefined;
+  const fits = unchecked?.n === n && (previous === undefined || unchecked.previous === previous);
+  if (fits || parseEntry(line) === undefined) return undefined;
+  return unchecked?.n === n ? "the entry before it was changed" : "entries are missing, or were added";
 }
 
 function hashOf(line: string | undefined): string {

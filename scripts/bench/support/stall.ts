@@ -43,9 +43,9 @@ export class StallWatch implements Disposable {
   }
 }
 
-/** How long this thread has waited for a CPU so far: the second figure of proc_pid_schedstat(5), in ns. */
-function waitedMs(): number {
-  return Number(Deno.readTextFileSync("/proc/thread-self/schedstat").split(" ")[1]) / 1e6;
+/** How long a thread has waited for a CPU so far: the second figure of proc_pid_schedstat(5), in ns. */
+export function waitedMs(thread: string = "/proc/thread-self"): number {
+  return Number(Deno.readTextFileSync(`${thread}/schedstat`).split(" ")[1]) / 1e6;
 }
 
 /**

@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
 import { AuditTrail } from "../../../lib/access/audit_trail.ts";
+import { lineBlocks } from "../../../lib/access/line_blocks.ts";
+import { seededRandom } from "../../support/virtual_time.ts";
 import { inBackground } from "../../../lib/std/background.ts";
 
 async function inDirectory(test: (directory: string) => Promise<void>): Promise<void> {
@@ -166,5 +168,47 @@ Deno.test("an entry that arrives just as a write ends does not wait for the next
         await Promise.all([trail.append({ request: "first" }), late.promise]);
       }
       assert.equal((await requests(directory))[0], `late ${ticks}`);
+    }
+  }));
+
+Deno.test("a search matches whole fields across blocks, and ends when its client leaves", () =>
+  inDirectory(async (directory) => {
+    await using trail = await AuditTrail.open({ directory, clock });
+    const names = ["ci", "ci2", 'a"b\\', "Zoë\n🙂", ""];
+    await Promise.all(
+      Array.from(
+        { length: 1_500 },
+        (_, n) => trail.append({ request: "ci", who: names[n % 5] ?? "", operation: `Op${n % 3}` }),
+      ),
+    );
+    const all = await Array.fromAsync(trail.entries());
+    assert.equal(all.length, 1_500);
+    for (const who of names) {
+      assert.deepEqual(
+        await Array.fromAsync(trail.entries({ who, operation: "Op1", before: 1_200 })),
+        all.filter((entry) => entry.who === who && entry.operation === "Op1" && entry.n < 1_200),
+      );
+    }
+    assert.equal(await trail.flaw(), undefined);
+    await assert.rejects(trail.entries({}, AbortSignal.abort()).next(), /cancelled/);
+    await assert.rejects(trail.flaw(AbortSignal.abort()), /cancelled/);
+  }));
+
+Deno.test("blocks of any size give the whole text in both directions, and split no line", () =>
+  inDirectory(async (path) => {
+    assert.deepEqual(await Array.fromAsync(lineBlocks(path, "end")), []);
+    const random = seededRandom(1);
+    const characters = [..."ab\né🙂\ufeff"];
+    for (let length = 0; length < 60; length++) {
+      const text = Array.from({ length }, () => characters[Math.floor(random() * characters.length)]).join(
+        "",
+      );
+      await Deno.writeTextFile(path, text);
+      for (const from of ["start", "end"] as const) {
+        const blocks = await Array.fromAsync(lineBlocks(path, from, 1 + length % 9));
+        if (from === "end") blocks.reverse();
+        assert.equal(blocks.join(""), text);
+        assert.ok(blocks.slice(0, -1).every((block) => block.endsWith("\n")));
+      }
     }
   }));

@@ -46,17 +46,13 @@ export function addAuditOperations(
     at: ({ query: { host } }) => host,
     answers: { 200: { description: "The entries", schema: AuditListSchema } },
     failures: ["not_found"],
-  }, async ({ query: { before, limit = LIMIT, check, who, operation, target } }) => {
-    const isWanted = (entry: AuditEntry) =>
-      (who === undefined || entry.who === who) &&
-      (operation === undefined || entry.operation === operation) &&
-      (target === undefined || entry.target === target);
+  }, async ({ query: { limit = LIMIT, check, ...search }, request: { signal } }) => {
     const items: AuditEntry[] = [];
-    for await (const entry of o.trail.entries(before === undefined ? {} : { before })) {
-      if (isWanted(entry)) items.push(entry);
+    for await (const entry of o.trail.entries(search, signal)) {
+      items.push(entry);
       if (items.length === limit) break;
     }
-    const flaw = check === "true" ? await o.trail.flaw() : undefined;
+    const flaw = check === "true" ? await o.trail.flaw(signal) : undefined;
     const answer: AuditList = {
       host: o.hostUuid,
       items,
