@@ -90,7 +90,7 @@ export class Metrics {
    */
   table<Row>(prefix: string, rows: () => Iterable<Labelled<Row>>, columns: readonly Column<Row>[]): void {
     this.#writers.set(prefix, function* (out) {
-      const parts = new TextBuffer();
+      using parts = new TextBuffer();
       const labelled = Array.from(rows(), ([labels, row]) => ({ labels: parts.add(`{${labels}} `), row }));
       for (const [suffix, help, read] of columns) {
         yield;
@@ -116,7 +116,7 @@ export class Metrics {
     rows: () => Iterable<Labelled<number>>,
   ): void {
     this.#writers.set(name, function* (out) {
-      const parts = new TextBuffer();
+      using parts = new TextBuffer();
       const ends = states.map(([state, code]) => ({ end: parts.add(`,state="${state}"} `), code }));
       out.add(headText(name, "gauge", help));
       for (const [labels, present] of rows()) {
@@ -140,6 +140,7 @@ export class Metrics {
     let sliceStart = performance.now();
     for (const write of this.#writers.values()) {
       for (const _pause of write(out)) {
+        out.trim();
         if (performance.now() - sliceStart < SLICE_MS) continue;
         await delay(0);
         sliceStart = performance.now();

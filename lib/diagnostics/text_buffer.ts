@@ -8,9 +8,11 @@ const NEWLINE = 0x0a;
  * Collects UTF-8. Megabytes of short lines take three times as long as strings, which have to be flattened,
  * encoded and collected as garbage.
  */
-export class TextBuffer {
+export class TextBuffer implements Disposable {
   #bytes: Uint8Array<ArrayBuffer>;
   #length = 0;
+  /** Earlier, smaller buffers. Results of {@link add} may still point into them. */
+  readonly #outgrown: ArrayBuffer[] = [];
 
   /** @param capacity the number of bytes that it is expected to get */
   constructor(capacity = 1024) {
@@ -43,10 +45,22 @@ export class TextBuffer {
     this.#length = at;
   }
 
+  /** Frees the memory that {@link bytes} does not need. Earlier results of {@link add} become invalid. */
+  trim(): void {
+    for (const buffer of this.#outgrown.splice(0)) buffer.transfer(0);
+  }
+
+  /** Frees all memory now. V8 would let dozens of megabytes of such buffers pile up. */
+  [Symbol.dispose](): void {
+    this.trim();
+    this.#bytes.buffer.transfer(0);
+  }
+
   #reserve(more: number): void {
     if (this.#length + more <= this.#bytes.length) return;
     const larger = new Uint8Array(2 * (this.#length + more));
     larger.set(this.bytes);
+    this.#outgrown.push(this.#bytes.buffer);
     this.#bytes = larger;
   }
 }

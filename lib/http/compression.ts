@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { delay } from "../std/delay.ts";
 import { concatBytes } from "../std/bytes.ts";
-import { respond, takeCompressible } from "./respond.ts";
+import { largeBodyOf, respond, takeCompressible } from "./respond.ts";
 
 type Bytes = Uint8Array<ArrayBuffer>;
 
@@ -66,6 +66,7 @@ function mayBeEncoded({ headers }: Response): boolean {
 function encoded(plain: Response, packed: Bytes): Response {
   const response = respond(plain.status, packed, "");
   takeCompressible(response);
+  largeBodyOf(plain)?.finish();
   for (const [name, value] of plain.headers) if (name !== "content-length") response.headers.set(name, value);
   response.headers.set("content-encoding", "gzip");
   return response;

@@ -7,6 +7,9 @@ const TOO_SLOW = "the client did not take it in time, and others needed the memo
 /** The pieces of bodies that were sent before, such as cached lists. They go when memory is collected. */
 const copies = new WeakMap<Uint8Array, WeakRef<Uint8Array<ArrayBuffer>>[]>();
 
+/** How many answers still need bytes that are freed after their use. */
+const users = new WeakMap<Uint8Array, number>();
+
 /** The body of a large answer. It stays in memory until the client has read it. */
 export class LargeBody {
   readonly length: number;
@@ -35,6 +38,24 @@ export class LargeBody {
   }
 
   /**
+   * Has the bytes freed once they are sent, instead of at V8's next full collection. All answers with these
+   * bytes must call this before any is sent, and nothing else may use their buffer.
+   */
+  freeAfterUse(): void {
+    if (this.#bytes) users.set(this.#bytes, (users.get(this.#bytes) ?? 0) + 1);
+  }
+
+  /** Says that the body was sent, or replaced by a compressed one. */
+  finish(): void {
+    const bytes = this.#bytes;
+    const count = bytes && users.get(bytes);
+    if (!bytes || !count) return;
+    this.#bytes = undefined;
+    users.set(bytes, count - 1);
+    if (count === 1) bytes.buffer.transfer(0);
+  }
+
+  /**
    * Returns the body in pieces. With a complete body, Deno.serve would copy all of it, which costs twice as
    * much, and would not report when it was sent.
    */
@@ -43,10 +64,11 @@ export class LargeBody {
     return new ReadableStream({
       pull: (controller) => {
         this.#takenMs = performance.now();
+        if (next * PIECE_BYTES >= this.length) return controller.close();
         // An error, not just an early end: some clients do not compare the length.
         if (this.#bytes === undefined) return controller.error(new VirtxError("timeout", TOO_SLOW));
-        if (next * PIECE_BYTES >= this.length) return controller.close();
         controller.enqueue(this.#piece(this.#bytes, next++));
+        if (next * PIECE_BYTES >= this.length) this.finish();
       },
     }, { highWaterMark: 0 });
   }

@@ -68,6 +68,13 @@ function respondLarge(status: number, body: string | Uint8Array<ArrayBuffer>, ty
   return guarded(response);
 }
 
+/** A successful answer whose bytes were made only for it. See {@link LargeBody.freeAfterUse}. */
+export function respondAndFree(bytes: Uint8Array<ArrayBuffer>, type: string): Response {
+  const response = respond(200, bytes, type);
+  largeBodyOf(response)?.freeAfterUse();
+  return response;
+}
+
 export function respondJson(status: number, value: unknown): Response {
   return respond(status, JSON.stringify(value), JSON_TYPE);
 }

@@ -8,7 +8,7 @@ import { type Metrics, METRICS_TYPE } from "../../diagnostics/metrics.ts";
 import { respondFile } from "../browser/files.ts";
 import type { Endpoints } from "../pipeline/endpoints.ts";
 import { problemResponse } from "../../http/problem.ts";
-import { JSON_TYPE, respond, respondEmpty, respondJson } from "../../http/respond.ts";
+import { JSON_TYPE, respond, respondAndFree, respondEmpty, respondJson } from "../../http/respond.ts";
 import { SingleFlight } from "../../std/single_flight.ts";
 import { text } from "../../wire/fields.ts";
 import { ViewQuery } from "../schema/queries.ts";
@@ -104,7 +104,7 @@ export function addServiceOperations(
     answers: {
       200: { description: "Prometheus' text format 0.0.4", schema: z.string(), type: METRICS_TYPE },
     },
-  }, async () => respond(200, await scrapes.run(), METRICS_TYPE));
+  }, async () => respondAndFree(await scrapes.run(), METRICS_TYPE));
 
   endpoints.add({
     id: "LogLevelGet",
