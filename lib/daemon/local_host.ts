@@ -2,6 +2,7 @@
 import { Inventory } from "../cluster/inventory/inventory.ts";
 import { HostMonitor } from "../host/monitor.ts";
 import { PauseTimes } from "../host/pause_times.ts";
+import { definitionDirectory } from "../libvirt/calls/uri.ts";
 import { Hypervisor } from "../libvirt/hypervisor.ts";
 import { startLibvirtCommand } from "../posix/distribution.ts";
 import { Libc } from "../posix/libc.ts";
@@ -53,6 +54,7 @@ export async function openHost(held: AsyncDisposableStack, context: StartContext
       libc,
       domainType: config.domainType,
       health,
+      definitionDirectory: definitionDirectory(config.libvirtUri),
       sampleIntervalMs: config.sampleInterval,
       clock,
       log,

@@ -25,10 +25,11 @@ import type { Libc } from "../posix/libc.ts";
 import { Coalescer } from "../std/coalescer.ts";
 import { type BridgeOptions, bridgesOf, isBridge, isSwitch } from "./bridges.ts";
 import { type Definition, readDefinition, withheldDefinition } from "./definition.ts";
+import { DefinitionFiles } from "./definition_files.ts";
 import { hostResources, type HostSample, withReservations } from "./figures.ts";
 import { reportMemoryProblems } from "./memory_problems.ts";
 import { FlawedDefinitions } from "./flawed_definitions.ts";
-import { type LocalDomain, LocalDomains, type Moment } from "./local_domains.ts";
+import { isActive, type LocalDomain, LocalDomains, type Moment } from "./local_domains.ts";
 import { type DomainTypeSetting, learnLocalHost, type LocalHost } from "./local_host.ts";
 import { GuestEnds } from "./guest_ends.ts";
 import { IoErrors, type IoPause } from "./io_errors.ts";
@@ -52,6 +53,8 @@ export interface HostMonitorOptions {
   readonly log: Logger;
   /** The interval between two samples of the figures. */
   readonly sampleIntervalMs: number;
+  /** See {@link DefinitionFiles}. Without it, definitions are compared after each sample. */
+  readonly definitionDirectory?: string | undefined;
 }
 
 /** Lifecycle events after which the definition may have changed, or the domain may be gone. */
@@ -63,6 +66,8 @@ const REDEFINING: readonly number[] = [
 
 /** The minimum pause after a comparison of all definitions, as a multiple of its duration. */
 const COMPARISON_REST = 10;
+/** How often all domains are read although nothing hints at a change. */
+const FULL_CHECK_MS = 3_600_000;
 
 /** How long libvirt may be away while this starts, and how often it is asked then. */
 const RESTART_MS = 10_000, RETRY_MS = 500;
@@ -79,6 +84,8 @@ interface Look {
   readonly atMs: number;
   readonly host: HostSample;
   readonly domains: readonly DomainStats[];
+  /** Whether the domains that are off were left out. */
+  readonly activeOnly: boolean;
 }
 
 /** The state of all domains with their definitions, which were requested at the same time. */
@@ -93,9 +100,9 @@ interface FullLook extends Look {
  * - Events change a run state at once, or make it read one domain again (definition and state).
  * - Samples provide the figures, and the disks that guests have. If a sample shows a
  *   domain in a different state than the events, the domain is read again, unless news of it arrived during
- *   the sample.
- * - After each sample all definitions are compared, because some changes cause no event (virsh attach-disk
- *   --config). A domain that differs is read again.
+ *   the sample. Domains that are off are only sampled after a change.
+ * - Some changes cause no event (virsh attach-disk --config). So if libvirt has saved any definition, all are
+ *   compared after the next sample. A domain that differs is read again.
  * - Everything is read at the start, and whenever libvirt comes back.
  *
  * While libvirt is away, everything stays as it was, see {@link staleSince}.
@@ -126,6 +133,11 @@ export class HostMonitor implements AsyncDisposable {
     onFailure: (error) => logFailure(this.#o.log, "warn", "sample failed", error),
   });
   #compareAt = 0;
+  /** The stamp of libvirt's files before the last complete comparison, and when that ended. */
+  #compared: { readonly stamp: string; readonly at: Moment } | undefined;
+  #revision = 0;
+  /** The revision before the last sample of all domains. */
+  #sampledRevision = -1;
   #state: { host: LocalHost; readonly domains: LocalDomains } | undefined;
   #before: HostSample | undefined;
   #staleSince: number | undefined;
@@ -187,6 +199,11 @@ export class HostMonitor implements AsyncDisposable {
    */
   get staleSince(): number | undefined {
     return this.#staleSince;
+  }
+
+  /** Grows whenever a domain may have changed, other than in its figures. */
+  get revision(): number {
+    return this.#revision;
   }
 
   /** A domain of this host. Does not ask libvirt. */
@@ -317,9 +334,11 @@ export class HostMonitor implements AsyncDisposable {
   }
 
   /** Samples all figures: one round trip to libvirt, and one for each domain that runs. */
-  async sample(): Promise<void> {
+  async sample({ activeOnly = false }: { readonly activeOnly?: boolean } = {}): Promise<void> {
     using _turn = await this.#sampling.lock();
-    const look = await this.#look();
+    const revision = this.#revision;
+    const look = await this.#look(activeOnly);
+    if (!activeOnly) this.#sampledRevision = revision;
     this.#takeFigures(look);
     this.#followUp(look);
     // virsh managedsave-remove causes no event.
@@ -330,19 +349,21 @@ export class HostMonitor implements AsyncDisposable {
   /**
    * Compares all definitions, and reads the domains again whose definition has changed. Takes one connection,
    * and 0.4 ms per domain, of which 0.15 ms are libvirt's.
+   * @returns false if libvirt was too busy with some domain
    */
-  async compareDefinitions(): Promise<void> {
+  async compareDefinitions(): Promise<boolean> {
     const { domains } = this.#here;
     const told = Array.from(domains.values()).filter(({ xml }) => xml !== undefined);
     const suspects: string[] = [];
     const compare = (xml: string, uuid: string) => {
       if (domains.get(uuid)?.xml !== xml) suspects.push(uuid);
     };
-    await this.#o.hypervisor.definitions(told.map(({ uuid }) => uuid), compare, {
+    const { held } = await this.#o.hypervisor.definitions(told.map(({ uuid }) => uuid), compare, {
       connections: 1,
       areAll: true,
     });
     for (const uuid of suspects) this.#readSoon(uuid);
+    return held.size === 0;
   }
 
   /** Stops following. Call it before the hypervisor is disposed. */
@@ -378,11 +399,19 @@ export class HostMonitor implements AsyncDisposable {
   async #poll(): Promise<void> {
     if (!this.#o.hypervisor.connected) return;
     if (this.#staleSince !== undefined) return await this.#resynchronise();
-    await this.sample();
+    const { definitionDirectory } = this.#o;
+    const files = definitionDirectory === undefined ? undefined : new DefinitionFiles(definitionDirectory);
+    const stamp = await files?.stamp();
+    const isUnchanged = stamp !== undefined && stamp === this.#compared?.stamp &&
+      performance.now() - this.#compared.at < FULL_CHECK_MS;
+    await this.sample({ activeOnly: isUnchanged && this.#sampledRevision === this.#revision });
     const began = performance.now();
-    if (began < this.#compareAt) return;
-    await this.compareDefinitions();
-    this.#compareAt = performance.now() + COMPARISON_REST * (performance.now() - began);
+    if (isUnchanged || began < this.#compareAt) return;
+    const isComplete = await this.compareDefinitions();
+    const at = performance.now();
+    this.#compareAt = at + COMPARISON_REST * (at - began);
+    const stopped = [...this.domains()].filter((domain) => !isActive(domain)).length;
+    this.#compared = isComplete && stamp && await files?.hasAtLeast(stopped) ? { stamp, at } : undefined;
   }
 
   async #handle(event: HypervisorEvent): Promise<void> {
@@ -404,6 +433,7 @@ export class HostMonitor implements AsyncDisposable {
 
   #handleDomain(event: DomainEvent): void {
     if (isDrill(event.uuid)) return;
+    this.#revision++;
     const { domains } = this.#here;
     if (event.kind === "metadata") this.#readSoon(event.uuid);
     if (event.kind === "device") this.#sampleSoon();
@@ -510,6 +540,7 @@ export class HostMonitor implements AsyncDisposable {
         arriving: isArriving({ state, reason }),
       }];
     });
+    this.#revision++;
     domains.learnAll(readings, look.asked, this.#o.clock());
     this.#readSavedSoon();
     for (const uuid of look.withheld.keys()) this.#unread.add(uuid);
@@ -517,7 +548,7 @@ export class HostMonitor implements AsyncDisposable {
     this.#followUp(look);
   }
 
-  async #look(): Promise<Look> {
+  async #look(activeOnly: boolean = false): Promise<Look> {
     const { hypervisor, libc } = this.#o;
     const asked = performance.now();
     const atMs = performance.now();
@@ -525,7 +556,8 @@ export class HostMonitor implements AsyncDisposable {
       cpu: parseCpuTimes(libc.readKernelFile("/proc/stat")),
       memory: parseMeminfo(libc.readKernelFile("/proc/meminfo")),
     };
-    return { asked, atMs, host, domains: (await hypervisor.stats()).filter(({ uuid }) => !isDrill(uuid)) };
+    const domains = (await hypervisor.stats({ activeOnly })).filter(({ uuid }) => !isDrill(uuid));
+    return { asked, atMs, host, domains, activeOnly };
   }
 
   #takeFigures({ atMs, host: sample, domains: stats }: Look): void {
@@ -547,7 +579,7 @@ export class HostMonitor implements AsyncDisposable {
   }
 
   /** Reads domains again that differ from the sample, and those that could not be read before. */
-  #followUp({ asked, domains: stats }: Look): void {
+  #followUp({ asked, domains: stats, activeOnly }: Look): void {
     const { domains } = this.#here;
     const shown = new Map(stats.map(({ uuid, state, reason }) => [uuid, runstateOf(state, reason)]));
     const suspects = new Set(this.#unread);
@@ -557,6 +589,7 @@ export class HostMonitor implements AsyncDisposable {
     }
     for (const uuid of shown.keys()) if (!domains.get(uuid)) suspects.add(uuid);
     for (const { uuid, runstate } of domains.values()) {
+      if (activeOnly && !shown.has(uuid) && !isActive({ runstate })) continue;
       if (shown.get(uuid) !== runstate && !domains.heardSince(uuid, asked)) suspects.add(uuid);
     }
     for (const uuid of suspects) this.#readSoon(uuid);
@@ -608,6 +641,8 @@ export class HostMonitor implements AsyncDisposable {
       if (!isNotFound(error)) throw error;
       domains.forget(uuid);
       this.#noteIoError(uuid, false);
+    } finally {
+      this.#revision++;
     }
   }
 

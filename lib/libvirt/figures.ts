@@ -45,14 +45,17 @@ export class Figures {
    * Returns the figures of all domains. If a QEMU hangs and libvirt does not answer in time, only those that
    * need no QEMU are returned.
    */
-  async read(): Promise<DomainStats[]> {
+  async read(activeOnly: boolean): Promise<DomainStats[]> {
     const { scheduler, patienceMs } = this.#o;
     if (this.#underWay < scheduler.samples) {
-      const sample = this.#request("samples", (connection) => this.#sample(connection));
+      const sample = this.#request("samples", (connection) => this.#sample(connection, activeOnly));
       if (await settlesWithin(patienceMs * FIGURES_SHARE, sample)) return await sample;
       sample.catch(() => {}); // the link or the next sample reports it
     }
-    return await this.#request("queries", (connection) => this.#take(connection, { quiet: true }));
+    return await this.#request(
+      "queries",
+      (connection) => this.#take(connection, { quiet: true, activeOnly }),
+    );
   }
 
   /**
@@ -84,16 +87,16 @@ export class Figures {
     }
   }
 
-  async #sample(connection: Connection): Promise<DomainStats[]> {
+  async #sample(connection: Connection, activeOnly: boolean): Promise<DomainStats[]> {
     this.#underWay++;
     try {
-      return await this.#take(connection);
+      return await this.#take(connection, { activeOnly });
     } finally {
       this.#underWay--;
     }
   }
 
-  async #take(connection: Connection, options?: { readonly quiet: boolean }): Promise<DomainStats[]> {
+  async #take(connection: Connection, options: Parameters<typeof allDomainStats>[1]): Promise<DomainStats[]> {
     const told = await allDomainStats(connection, options);
     const all = told.map((stats) => this.#o.ends.correct(stats.uuid, stats));
     await this.#lookForSilence(connection, all);

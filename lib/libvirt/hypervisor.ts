@@ -295,8 +295,8 @@ export class Hypervisor implements AsyncDisposable {
    * Returns the figures of all domains. If a QEMU hangs and libvirt does not answer in time, only those that
    * need no QEMU are returned.
    */
-  stats(): Promise<DomainStats[]> {
-    return this.#figures.read();
+  stats({ activeOnly = false }: { readonly activeOnly?: boolean } = {}): Promise<DomainStats[]> {
+    return this.#figures.read(activeOnly);
   }
 
   /**

@@ -41,15 +41,29 @@ Deno.test("a disk that virsh attaches without an event is noticed when the next 
   await define(host, NEW, "on");
   await virsh(host, "start", NEW);
   const uri = `qemu+unix:///system?socket=${await host.path("/run/libvirt/libvirt-sock")}`;
-  await using monitored = await MonitoredHost.start(uri, { sampleIntervalMs: 500 });
-  const { monitor, inventory } = monitored;
+  const definitionDirectory = await host.path("/etc/libvirt/qemu");
+  await using monitored = await MonitoredHost.start(uri, { sampleIntervalMs: 500, definitionDirectory });
+  const { monitor, inventory, hypervisor } = monitored;
+  const stats = hypervisor.stats.bind(hypervisor);
+  let sampled = "";
+  hypervisor.stats = async (options) => {
+    const all = await stats(options);
+    sampled = all.map(({ uuid }) => uuid).join();
+    return all;
+  };
+  const untilAtRest = () => eventually("only the guest is sampled", () => sampled === NEW);
   await host.exec(["qemu-img", "create", "-q", "-f", "qcow2", "/vms/ds/extra.qcow2", "1M"]);
   for (const uuid of [KEPT, NEW]) {
+    await untilAtRest();
     const ts = inventory.vm(uuid)?.ts ?? 0;
     await virsh(host, "attach-disk", uuid, "/vms/ds/extra.qcow2", "vdb", "--subdriver", "qcow2", "--config");
     await eventually("noticed", () => monitor.domain(uuid)?.xml?.includes("/vms/ds/extra.qcow2") === true);
     assert.ok((inventory.vm(uuid)?.ts ?? 0) > ts, "others are told, the registry too");
   }
+  await untilAtRest();
+  assert.ok(monitor.domain(NEW)?.stats.memory_used);
+  await virsh(host, "destroy", NEW);
+  await eventually("its memory is free", () => monitor.domain(NEW)?.stats.memory_used === 0);
 });
 
 Deno.test("changes by virsh are seen", async () => {

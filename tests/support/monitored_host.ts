@@ -24,8 +24,9 @@ export class MonitoredHost implements AsyncDisposable {
    */
   static async start(
     uri: string,
-    { sampleIntervalMs = 3_600_000, through = (hypervisor) => hypervisor }: {
+    { sampleIntervalMs = 3_600_000, definitionDirectory, through = (hypervisor) => hypervisor }: {
       readonly sampleIntervalMs?: number;
+      readonly definitionDirectory?: string;
       readonly through?: (hypervisor: Hypervisor) => Hypervisor;
     } = {},
   ): Promise<MonitoredHost> {
@@ -45,6 +46,7 @@ export class MonitoredHost implements AsyncDisposable {
         clock: systemClock,
         log,
         sampleIntervalMs,
+        definitionDirectory,
       }),
     );
     await monitor.start(AbortSignal.timeout(60_000));

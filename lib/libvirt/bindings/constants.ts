@@ -189,7 +189,12 @@ export const SecretUsage = { volume: 1, ceph: 2, iscsi: 3 } as const;
 export const NetworkListFlag = { active: 1 << 1 } as const;
 
 /** virConnectListAllDomainsFlags */
-export const ListFlag = { persistent: 1 << 2, transient: 1 << 3, managedSave: 1 << 8 } as const;
+export const ListFlag = {
+  active: 1 << 0,
+  persistent: 1 << 2,
+  transient: 1 << 3,
+  managedSave: 1 << 8,
+} as const;
 
 /** virDomainStatsTypes */
 export const StatsGroup = {

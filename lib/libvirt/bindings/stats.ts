@@ -2,7 +2,7 @@
 import { delay } from "../../std/delay.ts";
 import { ignoring } from "../../model/error.ts";
 import type { Connection } from "./connection.ts";
-import { DomainState, STATS_ACTIVE, STATS_BACKING, STATS_NOWAIT, StatsGroup } from "./constants.ts";
+import { DomainState, ListFlag, STATS_ACTIVE, STATS_BACKING, STATS_NOWAIT, StatsGroup } from "./constants.ts";
 import { domainUuid } from "./domain.ts";
 import type { Libvirt } from "./ffi.ts";
 import { domainInfo } from "./info.ts";
@@ -114,14 +114,15 @@ type RecordsCall = (connection: Deno.PointerObject, records: BigUint64Array) => 
  */
 export async function allDomainStats(
   connection: Connection,
-  { quiet = false }: { readonly quiet?: boolean } = {},
+  { quiet = false, activeOnly = false }: { readonly quiet?: boolean; readonly activeOnly?: boolean } = {},
 ): Promise<DomainStats[]> {
   const { libvirt } = connection;
   const groups = quiet ? QUIET_GROUPS : GROUPS;
+  const flags = STATS_NOWAIT | (activeOnly ? ListFlag.active : 0);
   const figures = new TypedParameters();
   return await readRecords(
     connection,
-    (c, records) => libvirt.virConnectGetAllDomainStats(c, groups, records, STATS_NOWAIT),
+    (c, records) => libvirt.virConnectGetAllDomainStats(c, groups, records, flags),
     async (record) => {
       const stats = readRecord(libvirt, record, figures);
       if (!ACTIVE.includes(stats.state)) return stats;

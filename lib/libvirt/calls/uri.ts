@@ -12,6 +12,11 @@ export function socketDirectory(uri: string): string {
   return socket === null ? "/run/libvirt" : socket.slice(0, socket.lastIndexOf("/"));
 }
 
+/** Where libvirt stores the definitions of domains. Undefined unless it is this host's system instance. */
+export function definitionDirectory(uri: string): string | undefined {
+  return /^qemu(\+unix)?:\/\/\/system$/.test(uri) ? "/etc/libvirt/qemu" : undefined;
+}
+
 /** The file with the pid of a domain's QEMU. It only exists while QEMU runs. */
 export function pidFile(uri: string, domain: string): string {
   return `${socketDirectory(uri)}/qemu/${domain}.pid`;

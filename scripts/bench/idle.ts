@@ -1,0 +1,90 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import { ALERT_MS, LONGEST_PERIOD_MS } from "../../lib/daemon/paced_scan.ts";
+import { DiskManagement, DiskProvisioning } from "../../lib/model/enums.ts";
+import { forEachConcurrently } from "../../lib/std/concurrently.ts";
+import { delay } from "../../lib/std/delay.ts";
+import { LabCluster } from "../../tests/lab/support/lab_cluster.ts";
+import { TestLab } from "../../tests/lab/support/test_lab.ts";
+import { disk, SMALL_VMDEF } from "../../tests/support/vmdef_examples.ts";
+import { until } from "../lab/until.ts";
+import { atMost, atMostTimes, type Bench } from "./row.ts";
+import { cpuMs } from "./support/cpu_time.ts";
+
+const FEW = 10;
+const MANY = 500;
+const THIN = { man: DiskManagement.managed, prov: DiskProvisioning.thin, size: 1 };
+const UNIT = "% of a core";
+
+/** The CPU use of two idle hosts, with few and with many stopped VMs, during the same five minutes. */
+const bench: Bench = async ({ skip }) => {
+  if (Deno.uid() !== 0) {
+    skip("idle CPU", "a lab needs root");
+    return [];
+  }
+  await using held = new AsyncDisposableStack();
+  const small = await hostWith(FEW, held);
+  const large = await hostWith(MANY, held);
+  await delay(ALERT_MS + 20_000);
+  const [few, many] = await Promise.all([idleShares(small), idleShares(large)]);
+  const name = `idle with ${MANY} stopped VMs`;
+  const total = many.virtxd + many.libvirtd;
+  return [
+    atMost(`${name}, virtxd and libvirtd`, total, UNIT, 0.3),
+    atMostTimes(1.5, `${name}, growth`, UNIT, total, `${FEW} VMs`, few.virtxd + few.libvirtd),
+    ...(["virtxd", "libvirtd", "serf"] as const).map((program) => ({
+      name: `${name}, ${program}`,
+      value: many[program],
+      unit: UNIT,
+      comparedTo: `${FEW} VMs`,
+      comparedValue: few[program],
+    })),
+    atMost(`${name}, an edit by virsh is in the registry`, await editNoticedS(large), "s", 20),
+  ];
+};
+export default bench;
+
+async function hostWith(vms: number, held: AsyncDisposableStack): Promise<LabCluster> {
+  const cluster = held.use(await LabCluster.start(held.use(await TestLab.up({ hosts: 1 }))));
+  await forEachConcurrently(8, Array.from({ length: vms }, (_, n) => `vm${n}`), async (name) => {
+    const vmdef = { ...SMALL_VMDEF, name, osdisk: disk(`/vms/ds/${name}.qcow2`, THIN) };
+    await cluster.daemon(1).json("POST", "/vms", { vmdef, host: cluster.uuid(1) });
+  });
+  return cluster;
+}
+
+async function idleShares(cluster: LabCluster): Promise<Record<"virtxd" | "libvirtd" | "serf", number>> {
+  const host = cluster.host(1);
+  const share = async (directory: string): Promise<number> => {
+    const before = cpuMs(directory);
+    await delay(LONGEST_PERIOD_MS);
+    return 100 * (cpuMs(directory) - before) / LONGEST_PERIOD_MS;
+  };
+  const shareOf = async (program: string): Promise<number> =>
+    await share(await host.path(`/proc/${(await host.exec(["pgrep", "-ox", program])).trim()}`));
+  const [virtxd, libvirtd, serf] = await Promise.all([
+    share(`/proc/${cluster.daemon(1).process.pid}`),
+    shareOf("libvirtd"),
+    shareOf("serf"),
+  ]);
+  return { virtxd, libvirtd, serf };
+}
+
+/** This edit causes no event. */
+async function editNoticedS(cluster: LabCluster): Promise<number> {
+  const host = cluster.host(1);
+  const [vm = ""] = (await host.exec(["virsh", "list", "--all", "--uuid"])).split(/\s/);
+  await host.exec([
+    "virsh",
+    "attach-disk",
+    vm,
+    "/vms/ds/extra.raw",
+    "vdx",
+    "--sourcetype",
+    "file",
+    "--config",
+  ]);
+  const began = performance.now();
+  const search = ["grep", "-rq", `--include=${vm}.xml`, "extra.raw", "/vms"];
+  await until("the edit", async () => (await host.run(search)).code === 0 || undefined, 60_000, 1_000);
+  return (performance.now() - began) / 1_000;
+}
