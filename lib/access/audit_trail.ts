@@ -1,5 +1,4 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { createHash } from "node:crypto";
 import { errorMessage, VirtxError } from "../model/error.ts";
 import { inBackground } from "../std/background.ts";
 import { writeAll } from "../std/bytes.ts";
@@ -8,6 +7,7 @@ import { Coalescer } from "../std/coalescer.ts";
 import { parseIfJson } from "../std/json.ts";
 import { type AuditEntry, AuditEntrySchema } from "../wire/audit.ts";
 import { lineBlocks } from "./line_blocks.ts";
+import { hashOf, LineHasher } from "./line_hasher.ts";
 
 /** What is recorded. The trail adds the rest. */
 export type AuditEvent = Omit<AuditEntry, "n" | "time" | "previous">;
@@ -154,6 +154,7 @@ export class AuditTrail implements AsyncDisposable {
 
   /** Checks the chain of all files that are left. Undefined if it is unbroken. */
   async flaw(signal?: AbortSignal): Promise<AuditFlaw | undefined> {
+    using hasher = new LineHasher();
     const { n: newest } = this.#stored;
     let last: { readonly n: number; readonly hash: string } | undefined;
     for (const name of await fileNames(this.#o.directory)) {
@@ -165,7 +166,7 @@ export class AuditTrail implements AsyncDisposable {
         for (const line of linesIn(block)) {
           const reason = brokenLink(line, n, last?.hash);
           if (reason !== undefined) return { n, reason };
-          last = { n: n++, hash: hashOf(line) };
+          last = { n: n++, hash: hasher.hash(line) };
         }
       }
     }
@@ -255,10 +256,6 @@ function brokenLink(line: string, n: number, previous: string | undefined): stri
   const fits = unchecked?.n === n && (previous === undefined || unchecked.previous === previous);
   if (fits || parseEntry(line) === undefined) return undefined;
   return unchecked?.n === n ? "the entry before it was changed" : "entries are missing, or were added";
-}
-
-function hashOf(line: string | undefined): string {
-  return line === undefined ? "" : createHash("sha256").update(line).digest("hex");
 }
 
 /** Returns undefined for what is left of a line that a crash has cut off. */

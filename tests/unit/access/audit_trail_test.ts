@@ -2,6 +2,7 @@
 import assert from "node:assert/strict";
 import { AuditTrail } from "../../../lib/access/audit_trail.ts";
 import { lineBlocks } from "../../../lib/access/line_blocks.ts";
+import { hashOf, LineHasher } from "../../../lib/access/line_hasher.ts";
 import { seededRandom } from "../../support/virtual_time.ts";
 import { inBackground } from "../../../lib/std/background.ts";
 
@@ -212,3 +213,11 @@ Deno.test("blocks of any size give the whole text in both directions, and split 
       }
     }
   }));
+
+Deno.test("the check's hashes are those of node:crypto, for lines of any length", () => {
+  using hasher = new LineHasher();
+  for (const length of [0, 1, 1_023, 1_024, 1_025, 5]) {
+    const line = "🙂".repeat(length);
+    assert.equal(hasher.hash(line), hashOf(line));
+  }
+});
