@@ -66,6 +66,12 @@ export interface Wanted {
   readonly live?: boolean;
 }
 
+/** Whether a search can skip a disk of a VM. */
+export type IsUnrelated = (
+  vm: string,
+  disk: { readonly path: string; readonly isRaw?: boolean | undefined },
+) => boolean;
+
 /** Dependencies of {@link DefinitionIndex}. */
 export interface DefinitionIndexOptions {
   readonly registry: Registry;
@@ -119,6 +125,27 @@ export class DefinitionIndex {
     });
     yield* registry.ofOthers(defined);
     if (wanted.live) yield* registry.live.ofOthers(live);
+  }
+
+  /**
+   * Tells which disks of this host's VMs neither are nor build on a wanted one, from their stamps alone.
+   * libvirt still says which disks a VM has, so the registry's definitions need not be current.
+   */
+  async unrelatedHere(wanted: Wanted): Promise<IsUnrelated> {
+    const { monitor, storage } = this.o;
+    const unrelated = await this.#unrelated(
+      this.#published,
+      wanted,
+      await storage.paths.inodes(wanted.disks ?? []),
+    );
+    const current = await this.#current(
+      monitor.uuid,
+      unrelated,
+      wanted.isPreliminary ? {} : wanted,
+      () => true,
+    );
+    return (vm, { path, isRaw }) =>
+      current.get(vm)?.files.some((file) => file.path === path && (isRaw || file.kind !== "raw")) ?? false;
   }
 
   /**

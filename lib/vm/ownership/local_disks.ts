@@ -6,8 +6,9 @@ import type { LocalDomain } from "../../host/monitor.ts";
 import type { Hypervisor } from "../../libvirt/hypervisor.ts";
 import { Runstate } from "../../model/enums.ts";
 import { errorMessage, VirtxError } from "../../model/error.ts";
+import type { DefinitionIndex } from "./definition_index.ts";
 import { DiskPaths } from "./disk_paths.ts";
-import { type DiskHolders, disksIn, type HeldDisk } from "./disk_users.ts";
+import { type Depth, type DiskHolders, disksIn, type HeldDisk } from "./disk_users.ts";
 
 /** libvirt may be busy with a guest for a moment: how long, and at which interval, to ask again. */
 const PATIENCE_MS = 5_000, PAUSE_MS = 250;
@@ -17,6 +18,8 @@ export interface LocalDisksOptions {
   readonly hypervisor: Pick<Hypervisor, "domains" | "definitions" | "liveXml" | "poolDirectory">;
   readonly monitor: { domain(uuid: string): Pick<LocalDomain, "runstate" | "arriving"> | undefined };
   readonly inventory: Pick<Inventory, "vm">;
+  /** With it, disks that cannot be related to the wanted ones are left out. */
+  readonly index?: Pick<DefinitionIndex, "unrelatedHere">;
   /** How long to ask again about a guest that libvirt does not describe. Default: 5 s. */
   readonly patienceMs?: number;
 }
@@ -37,16 +40,17 @@ export class LocalDisks implements DiskHolders {
    * is the exception: its source host has recorded its disks.
    * @throws VirtxError the error of libvirt
    */
-  async held(wanted: readonly string[], except: string): Promise<readonly HeldDisk[]> {
+  async held(wanted: readonly string[], except: string, depth?: Depth): Promise<readonly HeldDisk[]> {
     const vms = (await this.#o.hypervisor.domains()).map(({ uuid }) => uuid).filter((uuid) =>
       uuid !== except
     );
     const held: HeldDisk[] = [];
+    const files: { readonly vm: string; readonly disk: HeldDisk }[] = [];
     const volumes: (PoolVolume & Omit<HeldDisk, "path">)[] = [];
     const take = (xml: string, vm: string) => {
       const user = this.#named(vm);
       for (const { source, ...disk } of disksIn(xml, wanted).disks) {
-        if (typeof source === "string") held.push({ ...disk, path: source, user });
+        if (typeof source === "string") files.push({ vm, disk: { ...disk, path: source, user } });
         else volumes.push({ ...disk, ...source, user });
       }
     };
@@ -56,6 +60,8 @@ export class LocalDisks implements DiskHolders {
       await delay(PAUSE_MS);
       untold = await this.#read([...untold.keys()], take);
     }
+    const isUnrelated = await this.#o.index?.unrelatedHere({ ...depth, disks: wanted });
+    for (const { vm, disk } of files) if (!isUnrelated?.(vm, disk)) held.push(disk);
     const diskPaths = new DiskPaths(this.#o.hypervisor);
     for (const { pool, volume, ...disk } of volumes) {
       const { paths } = await diskPaths.candidates({ pool, volume }, wanted);

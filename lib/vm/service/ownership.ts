@@ -45,7 +45,7 @@ export function createOwnershipParts(options: VmServiceOptions, local: LocalPart
   const diskUsers = new DiskUsers({
     storage,
     sources: [
-      here,
+      new LocalDisks({ hypervisor, monitor, inventory, index }),
       new UndefinedDisks({ registry, monitor }),
       new RegisteredDisks({ hypervisor, storage, hostName, index }),
     ],

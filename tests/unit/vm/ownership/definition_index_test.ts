@@ -67,6 +67,17 @@ Deno.test("an index never hides a VM that has what is wanted", async (t) => {
     "a symbolic link": () => run("ln", "-sf", shared.at(WANTED), disk),
     "a rebase": rebase,
   };
+  await t.step("the host's own disks are only skipped while their files are unchanged", async () => {
+    const isSkipped = async (path: string = DISK) => (await index.unrelatedHere(wanted))(VM, { path });
+    for (const name of ["a hard link", "a symbolic link", "a rebase"]) {
+      await reset();
+      assert.deepEqual([await isSkipped(), await isSkipped("/vms/ds/by-virsh.qcow2")], [true, false]);
+      await changes[name]?.();
+      assert.equal(await isSkipped(), false, name);
+      await publish();
+      assert.equal(await isSkipped(), false, `${name}, indexed`);
+    }
+  });
   for (const [name, change] of Object.entries(changes)) {
     await t.step(name, async () => {
       await reset();
