@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { HostState } from "../model/enums.ts";
 import { isNotFound, VirtxError } from "../model/error.ts";
+import { isUuid } from "../model/uuid.ts";
 import type { Cluster } from "./cluster.ts";
 import { type HostItem, hostNames } from "./hosts.ts";
 import { exactMatch } from "./resolve.ts";
@@ -9,6 +10,8 @@ import { runstateWord } from "./words.ts";
 
 /** Hung storage must not block a command that only checks a prefix against deleted VMs. */
 export const DELETED_LOOKUP_MS = 5_000;
+/** What every server takes as a filter. */
+const PLAIN_NAME = /^[\w.-]{1,255}$/;
 
 /** The VMs and hosts of the cluster, read once, to find them by the names that users give. */
 export interface Directory {
@@ -27,9 +30,11 @@ export interface Directory {
   readonly requireComplete: (ref: string) => void;
 }
 
-/** Reads the lists of VMs and hosts. */
-export async function directoryOf(cluster: Cluster): Promise<Directory> {
-  const [{ items: vms, incomplete }, hosts] = await Promise.all([cluster.vmList(), cluster.hosts()]);
+export type Finder = Pick<Directory, "hosts" | "hostName" | "host" | "vm">;
+
+/** Reads the lists of VMs and hosts. @param known all hosts, if they were read already */
+export async function directoryOf(cluster: Cluster, known?: readonly HostItem[]): Promise<Directory> {
+  const [{ items: vms, incomplete }, hosts] = await Promise.all([cluster.vmList(), known ?? cluster.hosts()]);
   const hostName = hostNames(hosts);
   const distinction = {
     path: ({ host, name }: VmItem) => `${hostName(host)}/${name}`,
@@ -99,11 +104,30 @@ async function namedInLibvirt(
   return new Set(found.flat().map(({ uuid }) => uuid));
 }
 
+/** The VM with exactly this name, if there is just one. It spares the list of all VMs. */
+export async function uniquelyNamed(cluster: Cluster, name: string): Promise<VmItem | undefined> {
+  if (!PLAIN_NAME.test(name) || isUuid(name)) return undefined;
+  const named = (await cluster.vms({ name })).filter((vm) => vm.name === name);
+  return named.length === 1 ? named[0] : undefined;
+}
+
+/** A {@link Directory} that only lists all VMs if these references are more than one exact name. */
+export async function finderFor(cluster: Cluster, refs: readonly string[]): Promise<Finder> {
+  if (refs.length > 1) return await directoryOf(cluster);
+  const [named, hosts] = await Promise.all([uniquelyNamed(cluster, refs[0] ?? ""), cluster.hosts()]);
+  return {
+    hosts,
+    hostName: hostNames(hosts),
+    host: (ref) => cluster.findHost(ref, hosts),
+    vm: async (ref) => ref === named?.name ? named : await (await directoryOf(cluster, hosts)).vm(ref),
+  };
+}
+
 /** Finds a VM, and the names of hosts with it. */
 export async function findVm(
   cluster: Cluster,
   ref: string,
 ): Promise<VmItem & { readonly hostName: (uuid: string) => string }> {
-  const directory = await directoryOf(cluster);
+  const directory = await finderFor(cluster, [ref]);
   return { ...await directory.vm(ref), hostName: directory.hostName };
 }

@@ -23,3 +23,25 @@ export async function ifKnown<T>(request: Promise<T>): Promise<T | undefined> {
     throw error;
   }
 }
+
+/** Is told why something that a command shows is unknown. */
+export type TellUnknown = (what: string, reason: string) => void;
+
+/**
+ * Passes a request on, and tells of its failure, so that the gap is not taken for "none". A server that lacks
+ * the route has none, and a user who may not ask is shown none.
+ */
+export async function orTell<T>(
+  request: Promise<T>,
+  what: string,
+  tell: TellUnknown | undefined,
+): Promise<T> {
+  try {
+    return await request;
+  } catch (error) {
+    if (error instanceof VirtxError && !["not_found", "unimplemented", "denied"].includes(error.kind)) {
+      tell?.(what, error.message);
+    }
+    throw error;
+  }
+}

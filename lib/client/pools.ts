@@ -5,7 +5,7 @@ import { networkAddress } from "../model/network_pool.ts";
 import { IMAGES_ROOT } from "../model/paths.ts";
 import { volumePoolPath } from "../model/storage/volume.ts";
 import type { Cluster } from "./cluster.ts";
-import { ASIDE_MS, ifKnown } from "./optional.ts";
+import { ASIDE_MS, ifKnown, orTell, type TellUnknown } from "./optional.ts";
 import type { PoolItem } from "./storage.ts";
 
 /** The path that a user means by the name of a pool: "fast" and "/vms/ds/fast/" are /vms/ds/fast. */
@@ -54,6 +54,11 @@ export function isPool(pool: PoolItem): boolean {
 }
 
 /** The pools, or none if the host does not tell them, as one with an earlier version. */
-export async function poolsIfKnown(cluster: Cluster, host?: string): Promise<readonly PoolItem[]> {
-  return (await ifKnown(cluster.storage({ host }, { timeoutMs: ASIDE_MS })))?.items.filter(isPool) ?? [];
+export async function poolsIfKnown(
+  cluster: Cluster,
+  tell?: TellUnknown,
+  host?: string,
+): Promise<readonly PoolItem[]> {
+  const request = cluster.storage({ host }, { timeoutMs: ASIDE_MS });
+  return (await ifKnown(orTell(request, "the pools", tell)))?.items.filter(isPool) ?? [];
 }

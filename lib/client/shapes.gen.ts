@@ -25,7 +25,7 @@ export const SHAPES: Readonly<Record<string, string | Readonly<Record<string, st
   BackupJobObjectListAnswerItem: { name: "string", spec: "unknown{}" },
   BackupJobSelector: { name: "string?", host: "string?", runstate: "Runstate?", lastrunstate: "Runstate?", vlanid: "number?", custom: "BackupJobSelectorCustom?" },
   BackupJobSelectorCustom: { name: "string", value: "string" },
-  BackupList: { items: "Backup[]", missing: "string[]?" },
+  BackupList: { items: "Backup[]", missing: "string[]?", next: "string?" },
   BackupTarget: { keep: "BackupTargetKeep", timezone: "string", bandwidth: "number", appendonly: "boolean", verifydays: "number", name: "string", url: "string", id: "string", checked: "number", problem: "string" },
   BackupTargetAdded: { created: "boolean" },
   BackupTargetChecked: { removed: "number" },

@@ -31,7 +31,7 @@ export interface BackupJobOptionsSelector { readonly name?: string | undefined; 
 export interface BackupJobOptionsSelectorCustom { readonly name: string; readonly value: string }
 export interface BackupJobSelector { readonly name?: string | undefined; readonly host?: string | undefined; readonly runstate?: Runstate | undefined; readonly lastrunstate?: Runstate | undefined; readonly vlanid?: number | undefined; readonly custom?: BackupJobSelectorCustom | undefined }
 export interface BackupJobSelectorCustom { readonly name: string; readonly value: string }
-export interface BackupList { readonly items: readonly Backup[]; readonly missing?: readonly string[] | undefined }
+export interface BackupList { readonly items: readonly Backup[]; readonly missing?: readonly string[] | undefined; readonly next?: string | undefined }
 export interface BackupOptions { readonly pool?: string | undefined; readonly full?: boolean | undefined; readonly exclude?: readonly string[] | undefined; readonly deadline?: number | undefined }
 export interface BackupRestoreOptions { readonly backup: string; readonly disks?: readonly string[] | undefined; readonly exclude?: readonly string[] | undefined; readonly pool?: string | undefined; readonly plan?: string | undefined; readonly name?: string | undefined; readonly host?: string | undefined; readonly nets?: readonly Net[] | undefined; readonly custom?: readonly CustomField[] | undefined; readonly start?: boolean | undefined }
 export interface BackupTarget { readonly keep: BackupTargetKeep; readonly timezone: string; readonly bandwidth: number; readonly appendonly: boolean; readonly verifydays: number; readonly name: string; readonly url: string; readonly id: string; readonly checked: number; readonly problem: string }
@@ -560,8 +560,8 @@ export interface Routes {
   "GET /objects/backup-jobs/{name}": { name: string; answer: ClusterObject };
   "GET /objects/backup-targets": { answer: BackupTargetObjectListAnswer };
   "GET /objects/backup-targets/{name}": { name: string; answer: ClusterObject };
-  "GET /backups": { query?: { partial?: boolean; deleted?: boolean }; answer: BackupList };
-  "GET /vms/{uuid}/backups": { uuid: string; query?: { partial?: boolean }; answer: BackupList };
+  "GET /backups": { query?: { partial?: boolean; limit?: number | string; cursor?: string; deleted?: boolean; vmname?: string }; answer: BackupList };
+  "GET /vms/{uuid}/backups": { uuid: string; query?: { partial?: boolean; limit?: number | string; cursor?: string; name?: string }; answer: BackupList };
   "POST /vms/{uuid}/backups": { uuid: string; body?: BackupOptions; answer: unknown };
   "DELETE /vms/{uuid}/backups": { uuid: string; query: { name: string }; answer: unknown };
   "GET /backups/latest": { query?: { vms?: string }; answer: LatestBackups };

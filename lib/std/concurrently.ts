@@ -15,6 +15,21 @@ export async function forEachConcurrently<T>(
   await Promise.all(Array.from({ length: limit }, work));
 }
 
+/** The same with results, in the order of the items. No task is begun once the signal is aborted. */
+export async function mapConcurrently<T, R>(
+  limit: number,
+  items: readonly T[],
+  task: (item: T) => Promise<R>,
+  signal?: AbortSignal,
+): Promise<R[]> {
+  const results = new Array<R>(items.length);
+  await forEachConcurrently(limit, items.entries(), async ([at, item]) => {
+    signal?.throwIfAborted();
+    results[at] = await task(item);
+  });
+  return results;
+}
+
 /**
  * When one loop over a generator breaks off, the generator ends for all loops. An array's iterator would go
  * on.

@@ -6,6 +6,7 @@ import { AtomicDirectory } from "../posix/atomic_directory.ts";
 import { errnoCode, systemReason } from "../posix/errno.ts";
 import type { Files } from "../posix/files.ts";
 import type { Tree } from "../posix/tree.ts";
+import { mapConcurrently } from "../std/concurrently.ts";
 import { type FileMark, isSameOrCopy } from "./drivers/file_mark.ts";
 import type { NativeTrash } from "./drivers/native.ts";
 import { imageAt, ImageFiles } from "./image_files.ts";
@@ -27,6 +28,8 @@ const DIRECTORY_MODE = 0o700;
 const INFO_MODE = 0o600;
 /** How often to read the trash again if entries are renamed at the same time. */
 const LOOKS = 3;
+/** How many entries are read at a time. */
+const READS = 8;
 /** The unit of st_blocks (stat(2)). */
 const BLOCK_BYTES = 512;
 
@@ -95,15 +98,17 @@ export class TrashEntries {
   async all(): Promise<TrashEntry[]> {
     for (let look = 1;; look++) {
       const names = (await this.#tree.directories(TRASH)).sort();
-      const entries: TrashEntry[] = [];
-      let isWhole = true;
-      for (const name of names) {
+      const listed = names.flatMap((name) => {
         const id = entryOf(name);
-        if (id === undefined) continue;
-        const entry = await this.#entry(id, `${TRASH}/${name}`);
-        if (entry === undefined) isWhole = false;
-        else entries.push(entry);
-      }
+        return id === undefined ? [] : { id, name };
+      });
+      const found = await mapConcurrently(
+        READS,
+        listed,
+        ({ id, name }) => this.#entry(id, `${TRASH}/${name}`),
+      );
+      const entries = found.filter((entry) => entry !== undefined);
+      const isWhole = entries.length === found.length;
       // An entry that has vanished may have been claimed or released, which changes its name.
       if (!isWhole && look < LOOKS) continue;
       return entries.sort((a, b) => (a.info?.deletedAt ?? 0) - (b.info?.deletedAt ?? 0));

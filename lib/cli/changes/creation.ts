@@ -5,6 +5,7 @@ import { type ApiRequest, requestFor } from "../../client/routes.ts";
 import { VirtxError } from "../../model/error.ts";
 import { newNameProblem } from "../../model/definition/validate.ts";
 import type { VmCreateOptions, Vmdef } from "../../model/vm.ts";
+import { isSameData } from "../../std/json.ts";
 import type { Context } from "../core/command.ts";
 import { ExitCode } from "../core/exit_code.ts";
 import { isCompat } from "../core/compat.ts";
@@ -53,17 +54,37 @@ export async function createVm(
     readonly chosen?: string | undefined;
   },
 ): Promise<ExitCode> {
-  const vmdef = await withFreeNumbers(wanted.vmdef, typed, async (vmdef) => {
-    // The listing detects the prototype, as in tryOut. The create itself reports errors.
-    const verdict = cluster.vms({ name: vmdef.name }).then(() =>
-      cluster.verdictOn(creating({ ...wanted, vmdef }, input))
-    );
-    return (await ifAnswered(verdict))?.obstacles ?? [];
+  // The listing detects the prototype, as in tryOut. The create itself reports errors.
+  const similar = await ifAnswered(cluster.vms({ name: wanted.vmdef.name }));
+  const renumbered = async (): Promise<VmCreateOptions> => ({
+    ...wanted,
+    vmdef: await withFreeNumbers(wanted.vmdef, typed, async (vmdef) => {
+      if (similar === undefined) return [];
+      return (await ifAnswered(cluster.verdictOn(creating({ ...wanted, vmdef }, input))))?.obstacles ?? [];
+    }),
   });
-  const body = { ...wanted, vmdef };
-  if (input.flag("dry-run")) return await tryOut(context, cluster, body, input);
-  const withStart = input.flag("start") ? creating(body, input, true) : undefined;
-  return await requestVm(vmdef.name, creating(body, input), { context, cluster, input, chosen, withStart });
+  if (input.flag("dry-run")) return await tryOut(context, cluster, await renumbered(), input);
+  const request = (body: VmCreateOptions): Promise<ExitCode> => {
+    const withStart = input.flag("start") ? creating(body, input, true) : undefined;
+    return requestVm(body.vmdef.name, creating(body, input), { context, cluster, input, chosen, withStart });
+  };
+  // With these, an error does not prove that nothing was created, or comes too late.
+  const isOneTry = input.flag("start") || isNoWait(input) || wanted.ova !== undefined;
+  if (isOneTry || similar?.some(({ name }) => name === wanted.vmdef.name)) {
+    return await request(await renumbered());
+  }
+  // A dry run repeats all checks, and a generated path is rarely taken.
+  const first = { ...wanted, vmdef: await withFreeNumbers(wanted.vmdef, typed, () => Promise.resolve([])) };
+  try {
+    return await request(first);
+  } catch (error) {
+    if (!(error instanceof VirtxError) || !["conflict", "invalid", "storage"].includes(error.kind)) {
+      throw error;
+    }
+    const second = await renumbered();
+    if (isSameData(second.vmdef, first.vmdef)) throw error;
+    return await request(second);
+  }
 }
 
 /**

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { Cluster } from "../../client/cluster.ts";
-import type { Directory } from "../../client/directory.ts";
+import type { Finder } from "../../client/directory.ts";
 import { ifAnswered } from "../../client/optional.ts";
 import type { VmItem } from "../../client/vms.ts";
 import type { MigrationVerdict } from "../../model/api.gen.ts";
@@ -27,7 +27,7 @@ export async function hostForNewVm(cluster: Cluster, vmdef: Vmdef): Promise<Migr
 export async function startSomewhere(
   vm: VmItem,
   start: Change,
-  { directory, pinned }: { readonly directory: Directory; readonly pinned: string | undefined },
+  { directory, pinned }: { readonly directory: Finder; readonly pinned: string | undefined },
   options: ChangeOptions,
 ): Promise<Outcome> {
   const waiting = { ...options, noWait: false };

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { Cluster } from "../../client/cluster.ts";
-import { deletedNames, type Directory, directoryOf } from "../../client/directory.ts";
+import { deletedNames, type Finder, finderFor } from "../../client/directory.ts";
 import type { OperationItem } from "../../client/operations.ts";
 import { withLatestNames } from "../../client/stored_names.ts";
 import { type VmItem, vmNames } from "../../client/vms.ts";
@@ -17,7 +17,7 @@ import { instant } from "../output/human.ts";
 /** The VMs that a command is about. */
 export interface Selection {
   readonly cluster: Cluster;
-  readonly directory: Directory;
+  readonly directory: Finder;
   readonly vms: readonly VmItem[];
 }
 
@@ -36,7 +36,7 @@ export async function selectVms(context: Context, input: Input): Promise<Selecti
     throw new VirtxError("invalid", "Specify VMs by name or with --selector");
   }
   const cluster = await context.cluster();
-  const directory = await directoryOf(cluster);
+  const directory = await finderFor(cluster, names);
   if (selector === undefined) {
     const vms = new Map<string, VmItem>();
     for (const name of names) {
@@ -54,7 +54,7 @@ export async function selectVms(context: Context, input: Input): Promise<Selecti
 export async function selectorQuery(
   cluster: Cluster,
   input: Input,
-  hosts?: Directory["hosts"],
+  hosts?: Finder["hosts"],
 ): Promise<Readonly<Record<string, string>>> {
   const query = input.flag("selector")
     ? parseSelector(input.strings("selector").join(","), (ref) => ref)

@@ -93,7 +93,12 @@ export function omittedDisks(
 
 /** The latest backup that has all disks and no known damage. */
 export function latestComplete(backups: readonly Backup[]): Backup | undefined {
-  return backups.findLast((backup) => backup.flaw === "" && omittedDisks(backup).length === 0);
+  return backups.findLast(isComplete);
+}
+
+/** Whether a backup has all disks and no known damage. Only if not do messages name other backups. */
+export function isComplete(backup: Backup): boolean {
+  return backup.flaw === "" && omittedDisks(backup).length === 0;
 }
 
 /** What a partial backup lacks, and which one has it all. Undefined for a complete one. */

@@ -32,12 +32,18 @@ export class BackupAlerts {
 
   /** Raises, updates or clears an alert. @param backups all of the VM in the pool */
   async set(vm: string, pool: string, backups: readonly Backup[]): Promise<void> {
-    const file = `${vm}.${createHash("sha256").update(pool).digest("hex").slice(0, 16)}`;
+    const file = fileOf(vm, pool);
     const last = backups.findLast(({ flaw }) => flaw !== "");
     if (last === undefined) return void await this.#directory.remove(file);
     const reason = `VM "${last.vmdef.name}" has damaged backups in ${pool}: ${describeDamage(backups)}`;
     const alert: Alert = { vm, pool, name: last.name, reason };
     await this.#directory.write(file, () => new TextEncoder().encode(JSON.stringify(alert)));
+  }
+
+  /** The text of an alert's file, which names each damaged backup. Undefined if there is no alert. */
+  async text(vm: string, pool: string): Promise<string | undefined> {
+    const content = await this.#directory.read(fileOf(vm, pool), ALERT_MAX_BYTES);
+    return content && new TextDecoder().decode(content);
   }
 
   /** The first alerts, and the number of the others. */
@@ -50,4 +56,8 @@ export class BackupAlerts {
     }
     return { alerts, more: files.length - alerts.length };
   }
+}
+
+function fileOf(vm: string, pool: string): string {
+  return `${vm}.${createHash("sha256").update(pool).digest("hex").slice(0, 16)}`;
 }

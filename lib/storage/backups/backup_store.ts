@@ -19,10 +19,12 @@ import { AtomicDirectory } from "../../posix/atomic_directory.ts";
 import { errnoCode } from "../../posix/errno.ts";
 import type { Tree } from "../../posix/tree.ts";
 import { awaitedLater } from "../../std/background.ts";
+import { mapConcurrently } from "../../std/concurrently.ts";
 import { parseIfJson } from "../../std/json.ts";
 import { alsoAbortedBy } from "../../std/notices.ts";
 import { settlesWithin } from "../../std/timeout.ts";
 import type { BackupAlerts } from "./backup_alerts.ts";
+import { BackupHistories, type Outline, PARALLEL_READS } from "./backup_history.ts";
 import {
   decodeManifest,
   encodeManifest,
@@ -57,6 +59,15 @@ export const FETCHED = "fetched";
 /** Errors that a damaged file causes. ZFS and Btrfs report corruption as EIO. */
 const DAMAGE_ERRNOS: readonly (string | undefined)[] = ["ENOENT", "EIO", "EFBIG", "EISDIR"];
 
+/** A delete only trusts outlines within a series of deletes: nobody can undo it if a directory was edited. */
+const DELETE_SERIES_MS = 10_000;
+/** How many of the newest backups are checked for missing files whenever one is made or verified. */
+const RECENT_BACKUPS = 10;
+/** A directory that changes twice within a tick of the storage's clock keeps its stamp. */
+const SETTLED_MS = 5_000;
+/** How many names of VMs are remembered. */
+const VM_NAMES_MAX = 20_000;
+
 /** Where a backup is, or will be. */
 export interface BackupPlace {
   readonly pool: string;
@@ -71,6 +82,14 @@ export interface StoredBackup extends BackupPlace {
   readonly damaged: readonly string[];
   /** The IDs of the repositories to which it was uploaded. */
   readonly uploaded?: readonly string[];
+  /** The names of its files when it was read. */
+  readonly files?: readonly string[] | undefined;
+}
+
+/** A backup that may not have been read yet. */
+export interface HistoryEntry extends BackupPlace, Outline {
+  /** Undefined if it is gone. */
+  read(): Promise<StoredBackup | undefined>;
 }
 
 /** Where QEMU writes a disk before it is copied into its backup. Holes cost 32 times less if it is coarse. */
@@ -121,6 +140,9 @@ export interface BackupStoreOptions {
  */
 export class BackupStore {
   readonly #o: BackupStoreOptions;
+  readonly #histories = new BackupHistories();
+  /** By the directory of the VM's backups. */
+  readonly #vmNames = new Map<string, { readonly stamp: string; readonly name: string }>();
 
   constructor(options: BackupStoreOptions) {
     this.#o = options;
@@ -130,21 +152,68 @@ export class BackupStore {
   async list(
     vm?: string | ((uuid: string) => boolean),
     pools?: readonly string[],
+    signal?: AbortSignal,
   ): Promise<readonly StoredBackup[]> {
-    const { tree } = this.#o;
-    const found: StoredBackup[] = [];
-    for (const pool of this.#pools.filter((pool) => pools?.includes(pool) ?? true)) {
+    const places: BackupPlace[][][] = [];
+    for (const pool of this.pools.filter((pool) => pools?.includes(pool) ?? true)) {
       const vms = typeof vm === "string"
         ? [vm]
-        : (await tree.directories(rootIn(pool))).filter((one) => isUuid(one) && (vm?.(one) ?? true));
-      for (const one of vms) {
-        for (const name of await tree.directories(`${rootIn(pool)}/${one}`)) {
-          const backup = BACKUP_NAME.test(name) ? await this.read({ pool, vm: one, name }) : undefined;
-          if (backup !== undefined) found.push(backup);
-        }
-      }
+        : [...await this.vms([pool])].filter((one) => vm?.(one) ?? true);
+      const placesOf = async (vm: string): Promise<BackupPlace[]> =>
+        (await this.#names(vm, pool)).map((name) => ({ pool, vm, name }));
+      places.push(await mapConcurrently(PARALLEL_READS, vms, placesOf, signal));
     }
-    return oldestFirst(found);
+    const found = await mapConcurrently(
+      PARALLEL_READS,
+      places.flat(2),
+      (one) => this.#readListed(one),
+      signal,
+    );
+    return oldestFirst(found.filter((backup) => backup !== undefined));
+  }
+
+  /** A VM's backups in a pool, the oldest first. It only reads the new ones; see BackupHistories. */
+  async history(
+    vm: string,
+    pool: string,
+    { maxAgeMs, signal }: { readonly maxAgeMs?: number; readonly signal?: AbortSignal | undefined } = {},
+  ): Promise<readonly HistoryEntry[]> {
+    if (!this.pools.includes(pool)) return [];
+    const fresh = new Map<string, StoredBackup | undefined>();
+    const read = async (name: string): Promise<StoredBackup | undefined> => {
+      signal?.throwIfAborted();
+      if (!fresh.has(name)) fresh.set(name, await this.#readListed({ pool, vm, name }));
+      return fresh.get(name);
+    };
+    const outlines = await this.#histories.outlines({
+      directory: `${rootIn(pool)}/${vm}`,
+      names: await this.#names(vm, pool),
+      read: async (name) => (await read(name))?.manifest,
+    }, maxAgeMs);
+    const entries = outlines.map((outline) => ({ ...outline, pool, vm, read: () => read(outline.name) }));
+    return inOrder(entries, ({ follows }) => follows);
+  }
+
+  /** For each VM, the name that its newest readable backup records. An unchanged VM costs one stat. */
+  async vmNames(vms: readonly string[], pool: string, signal?: AbortSignal): Promise<(string | undefined)[]> {
+    const { tree } = this.#o;
+    const pathOf = (vm: string): string => tree.at(`${rootIn(pool)}/${vm}`);
+    const settled = Date.now() - SETTLED_MS;
+    const stamps = await tree.files.stamps(vms.map(pathOf));
+    if (this.#vmNames.size > VM_NAMES_MAX) this.#vmNames.clear();
+    return await mapConcurrently(PARALLEL_READS, [...vms.entries()], async ([at, vm]) => {
+      const stamp = stamps[at] ?? "";
+      const known = this.#vmNames.get(pathOf(vm));
+      if (known?.stamp === stamp) return known.name;
+      const [, , modified] = stamp.split(" ");
+      for (const [skipped, backup] of (await this.#names(vm, pool)).sort().reverse().entries()) {
+        const name = storedVmdef((await this.#readListed({ pool, vm, name: backup }))?.manifest.vmdef)?.name;
+        if (name === undefined) continue;
+        // A newer backup can become complete without a change of this directory.
+        if (skipped === 0 && Number(modified) < settled) this.#vmNames.set(pathOf(vm), { stamp, name });
+        return name;
+      }
+    }, signal);
   }
 
   /** The UUIDs of the VMs that may have backups. */
@@ -174,7 +243,7 @@ export class BackupStore {
     used: readonly { readonly pool: string; readonly isElsewhere: boolean }[],
   ): Promise<string[]> {
     const { pools } = this.#o;
-    const mounted = this.#pools;
+    const mounted = this.pools;
     const local = used.filter(({ pool, isElsewhere }) => isElsewhere && pools.isLocal(`${pool}/backup`));
     const known = [...await pools.recorded(), ...used.map(({ pool }) => pool)];
     return [
@@ -184,7 +253,7 @@ export class BackupStore {
 
   /** Sorts the pools by whether they answer. */
   async probe(
-    pools: readonly string[] = this.#pools,
+    pools: readonly string[] = this.pools,
   ): Promise<{ readonly answering: string[]; readonly hung: string[] }> {
     const { tree } = this.#o;
     const hangs = await Promise.all(
@@ -220,25 +289,42 @@ export class BackupStore {
 
   /** Undefined if it is not complete, or of a later version. */
   async read(place: BackupPlace): Promise<StoredBackup | undefined> {
-    const directory = this.#directory(place),
-      names = await directory.names().catch((error) => {
-        if (errnoCode(error) !== "ENOENT") throw error; // it is being deleted
-      });
-    if (!names) return undefined;
-    const content = await directory.read(MANIFEST, MANIFEST_MAX_BYTES).catch(ifDamaged(new Uint8Array()));
-    const manifest = content && decodeManifest(content);
+    if ((await this.#o.tree.missing(directoryOf(place))).length > 0) return undefined;
+    return await this.#readListed(place);
+  }
+
+  /** The names of a VM's backups, complete or not. None of them is a symbolic link, or below one. */
+  async #names(vm: string, pool: string): Promise<string[]> {
+    return (await this.#o.tree.directories(`${rootIn(pool)}/${vm}`)).filter((name) => BACKUP_NAME.test(name));
+  }
+
+  /** {@link read} for a directory whose path has just been checked. */
+  async #readListed(place: BackupPlace): Promise<StoredBackup | undefined> {
+    const { tree } = this.#o;
+    const names = await tree.files.names(tree.at(directoryOf(place))).catch((error) => {
+      if (errnoCode(error) !== "ENOENT") throw error; // it is being deleted
+    });
+    const content = names &&
+      await tree.files.read(this.file(place, MANIFEST), MANIFEST_MAX_BYTES).catch(
+        ifDamaged(new Uint8Array()),
+      );
+    if (!names || !content) {
+      await tree.missing(directoryOf(place)); // throws if it is the storage that is gone
+      return undefined;
+    }
+    const manifest = decodeManifest(content);
     if (manifest === "damaged") {
       return { ...place, manifest: placeholderManifest(place.vm, timeOf(place.name)), damaged: [MANIFEST] };
     }
     const damaged = Object.keys(manifest?.checksums ?? {}).filter((name) => names.includes(name + DAMAGED));
     const uploaded = names.flatMap((name) => name.startsWith(UPLOADED) ? name.slice(UPLOADED.length) : []);
-    return manifest && { ...place, manifest, damaged, uploaded };
+    return manifest && { ...place, manifest, damaged, uploaded, files: names };
   }
 
   /** @throws VirtxError no_such_backup */
   async find(vm: string, name: string): Promise<StoredBackup> {
     let failure: unknown;
-    for (const pool of BACKUP_NAME.test(name) ? this.#pools : []) {
+    for (const pool of BACKUP_NAME.test(name) ? this.pools : []) {
       const backup = await this.read({ pool, vm, name }).catch((error) => void (failure ??= error));
       if (backup !== undefined) return backup;
     }
@@ -246,18 +332,29 @@ export class BackupStore {
       new VirtxError("no_such_backup", `there is no backup ${name} of it; see virtx backup list`);
   }
 
-  /** Backups as the API shows them. @param backups with all that they need */
-  async describe(backups: readonly StoredBackup[]): Promise<readonly Backup[]> {
-    const known = new Map(backups.map((backup) => [directoryOf(backup), backup]));
-    const intact = new Set<string>();
-    const described: Backup[] = [];
-    for (const backup of backups) {
+  /** Backups as the API shows them. Bases that are not among them are read. */
+  async describe(backups: readonly StoredBackup[], signal?: AbortSignal): Promise<readonly Backup[]> {
+    const known = new Map<string, StoredBackup | Promise<StoredBackup | undefined>>(
+      backups.map((backup) => [directoryOf(backup), backup]),
+    );
+    const readOnce = (place: BackupPlace): StoredBackup | Promise<StoredBackup | undefined> => {
+      const backup = known.get(directoryOf(place)) ?? this.read(place);
+      known.set(directoryOf(place), backup);
+      return backup;
+    };
+    const latest = new Map<string, Promise<StoredBackup | undefined>>();
+    const latestOnce = ({ vm, pool }: BackupPlace): Promise<StoredBackup | undefined> | undefined => {
+      if (!latest.has(vm)) latest.set(vm, this.latest(vm, pool, Date.now()));
+      return latest.get(vm);
+    };
+    const lengths = new Map<string, Promise<number | undefined>>();
+    return await mapConcurrently(PARALLEL_READS, backups, async (backup): Promise<Backup> => {
       const { vm, name, pool, manifest: { taken, consistency, job, vmdef, disks } } = backup;
       const scheduled = backup.manifest.scheduled || job !== undefined;
       let flaw = "", checksums = backup.manifest.checksums !== undefined;
       for (const { path } of disks) {
         try {
-          const chain = await this.chain(backup, path, (place) => known.get(directoryOf(place)), intact);
+          const chain = await this.chain(backup, path, readOnce, lengths);
           checksums &&= chain.every((link) => link.backup.manifest.checksums);
         } catch (error) {
           if (!isConflict(error)) throw error;
@@ -265,27 +362,30 @@ export class BackupStore {
         }
       }
       const def = storedVmdef(
-        vmdef ?? backups.findLast((one) => one.vm === vm && one.manifest.vmdef)?.manifest.vmdef,
+        vmdef ?? backups.findLast((one) => one.vm === vm && one.manifest.vmdef)?.manifest.vmdef ??
+          (await latestOnce(backup))?.manifest.vmdef,
       ) ?? normaliseVmdef({ name: vm });
-      const time = await this.#o.tree.files.read(this.file(backup, VERIFIED), 32).catch(ifDamaged(undefined));
+      const time = await this.#readMarker(backup, VERIFIED, 32);
       const verified = Number(/^\d{1,13}$/.exec(new TextDecoder().decode(time))?.[0] ?? 0);
       const shown = disks.map(({ path, id, bytes, physical, parent, why }) => {
         return { path, ...id && { id }, bytes, physical, parent: parent?.name ?? "", why };
       });
-      const tested = await this.#o.tree.files.read(this.file(backup, TESTED), MANIFEST_MAX_BYTES).catch(
-        ifDamaged(undefined),
-      );
+      const tested = await this.#readMarker(backup, TESTED, MANIFEST_MAX_BYTES);
       const test = tested && StoredTest.safeParse(parseIfJson(tested)).data;
       const includes = STATE_FILES.filter((name) => backup.manifest.checksums?.[name]);
       const state = { flaw, checksums, verified, includes, job, ...test && { test } };
-      described.push({ vm, name, pool, taken, consistency, scheduled, vmdef: def, disks: shown, ...state });
-    }
-    return described;
+      return { vm, name, pool, taken, consistency, scheduled, vmdef: def, disks: shown, ...state };
+    }, signal);
+  }
+
+  async #readMarker(backup: StoredBackup, name: string, limitBytes: number): Promise<Uint8Array | undefined> {
+    if (backup.files?.includes(name) === false) return undefined;
+    return await this.#o.tree.files.read(this.file(backup, name), limitBytes).catch(ifDamaged(undefined));
   }
 
   /**
    * The files from which a disk is restored, the latest first.
-   * @param intact files that were looked at already
+   * @param lengths of the files that were looked at already
    * @throws VirtxError conflict: one is missing or damaged; invalid: the backup lacks the disk
    */
   async chain(
@@ -293,7 +393,7 @@ export class BackupStore {
     path: string,
     read: (place: BackupPlace) => StoredBackup | undefined | Promise<StoredBackup | undefined> = (place) =>
       this.read(place),
-    intact = new Set<string>(),
+    lengths = new Map<string, Promise<number | undefined>>(),
   ): Promise<readonly BackupFile[]> {
     const chain: BackupFile[] = [];
     for (const name of [MANIFEST, ...STATE_FILES]) requireUndamaged(backup, name);
@@ -301,11 +401,16 @@ export class BackupStore {
       const index = at.manifest.disks.findIndex((disk) => disk.path === path);
       const [disk, file] = [at.manifest.disks[index], this.file(at, diskFile(index))];
       if (disk === undefined && at === backup) throw new VirtxError("invalid", "it has no such disk");
-      const facts = intact.has(file) ? undefined : await this.#o.tree.files.lstat(file);
-      if (disk === undefined || !(intact.has(file) || (facts?.isFile && facts.size === disk.length))) {
+      if (!lengths.has(file)) {
+        lengths.set(
+          file,
+          this.#o.tree.files.lstat(file).then((facts) => facts?.isFile ? facts.size : undefined),
+        );
+      }
+      const length = await lengths.get(file);
+      if (disk === undefined || length !== disk.length) {
         throw new VirtxError("conflict", `a file of backup ${at.name} is missing or damaged`);
       }
-      intact.add(file);
       requireUndamaged(at, diskFile(index));
       chain.push({ backup: at, name: diskFile(index), file });
       if (disk.parent === undefined) return chain;
@@ -415,7 +520,7 @@ export class BackupStore {
         } else if (backup.damaged.includes(one.name)) await this.removeState(backup, one.name + DAMAGED);
       }
       await this.#mark(backup, VERIFIED, String(now));
-      results.push({ ...backup, damaged });
+      results.push({ ...backup, damaged, files: undefined });
     }
     return results;
   }
@@ -426,7 +531,7 @@ export class BackupStore {
    */
   async review(vm: string, pool: string, fresh: readonly StoredBackup[] = []): Promise<readonly Backup[]> {
     const { alerts, log } = this.#o;
-    if (!this.#pools.includes(pool)) return [];
+    if (!this.pools.includes(pool)) return [];
     const known = new Map(fresh.map((backup) => [directoryOf(backup), backup]));
     const stored = await this.list(vm, [pool]);
     const backups = await this.describe(stored.map((backup) => known.get(directoryOf(backup)) ?? backup));
@@ -436,11 +541,31 @@ export class BackupStore {
     return backups;
   }
 
+  /** {@link review} of some backups and the newest ones. If any damage is known or found, of all. */
+  async reviewSome(vm: string, pool: string, fresh: readonly StoredBackup[]): Promise<readonly Backup[]> {
+    if (await this.#alertText(vm, pool) !== undefined) return await this.review(vm, pool, fresh);
+    const history = await this.history(vm, pool);
+    const known = new Map(fresh.map((backup) => [backup.name, backup]));
+    const chosen = history.filter(({ name }, at) => known.has(name) || at >= history.length - RECENT_BACKUPS);
+    const stored = await mapConcurrently(
+      PARALLEL_READS,
+      chosen,
+      async (one) => known.get(one.name) ?? await one.read(),
+    );
+    const backups = await this.describe(stored.filter((backup) => backup !== undefined));
+    return backups.every(({ flaw }) => flaw === "") ? backups : await this.review(vm, pool, fresh);
+  }
+
+  /** Empty if it cannot be read. */
+  async #alertText(vm: string, pool: string): Promise<string | undefined> {
+    return await this.#o.alerts.text(vm, pool).catch(() => "");
+  }
+
   /** Updates the alert about a backup that an older host or an administrator has removed. */
   async reviewIfGone(place: BackupPlace): Promise<void> {
     const { vm, pool } = place;
     // A local pool of another host may have the same path.
-    if (!this.#pools.includes(pool) || this.#o.pools.isLocal(`${IMAGES_ROOT}/${rootIn(pool)}`)) return;
+    if (!this.pools.includes(pool) || this.#o.pools.isLocal(`${IMAGES_ROOT}/${rootIn(pool)}`)) return;
     if (await this.read(place) === undefined) await this.review(vm, pool);
   }
 
@@ -493,18 +618,18 @@ export class BackupStore {
     vm: string,
     pool: string,
     now: number,
-    earlier: readonly StoredBackup[] = [],
+    earlier: readonly Outline[] = [],
   ): Promise<BackupPlace & Pick<Manifest, "follows">> {
     const { tree, pools } = this.#o;
-    if (!this.#pools.includes(pool)) {
+    if (!this.pools.includes(pool)) {
       throw new VirtxError("no_such_pool", `this host has no file pool at ${pool}`);
     }
     await pools.requireRight(`${IMAGES_ROOT}/${rootIn(pool)}`);
     // Another pool that hangs must not prevent this backup.
     const namesIn = (one: string) =>
       tree.directories(`${rootIn(one)}/${vm}`).catch((error) => one === pool ? Promise.reject(error) : []);
-    const names = await Promise.all(this.#pools.map(namesIn));
-    const followed = earlier.flatMap(({ manifest }) => manifest.follows ?? []);
+    const names = await Promise.all(this.pools.map(namesIn));
+    const followed = earlier.flatMap(({ follows }) => follows ?? []);
     return { pool, vm, ...nextName(names.flat(), now, followed) };
   }
 
@@ -590,7 +715,7 @@ export class BackupStore {
 
   /** The pool of a disk. /vms for one that is in no other. */
   poolOf(disk: string): string {
-    return this.#pools.findLast((pool) => isBelow(disk, pool)) ?? SHARED_ROOT;
+    return this.pools.findLast((pool) => isBelow(disk, pool)) ?? SHARED_ROOT;
   }
 
   /** @param pools that of each disk. It may be staged there, or in /vms */
@@ -600,7 +725,7 @@ export class BackupStore {
   ): Promise<void> {
     const { tree } = this.#o;
     for (const [index, own] of pools.entries()) {
-      for (const pool of this.#pools.filter((pool) => pool !== target && [own, SHARED_ROOT].includes(pool))) {
+      for (const pool of this.pools.filter((pool) => pool !== target && [own, SHARED_ROOT].includes(pool))) {
         if ((await tree.missing(rootIn(pool))).length > 0) continue;
         await this.guard({ pool }, () => tree.files.unlink(tree.at(stageOf(pool, vm, index))));
       }
@@ -647,22 +772,27 @@ export class BackupStore {
 
   /** Deletes a backup for good. @throws VirtxError conflict: another one builds on it */
   async delete(backup: StoredBackup, { isDryRun }: Mode = {}): Promise<void> {
-    const needs = ({ manifest }: StoredBackup) =>
-      manifest.disks.some(({ parent }) =>
-        backup.damaged.includes(MANIFEST) ? parent?.name === backup.name : parent?.id === backup.manifest.id
+    const { vm, pool, name } = backup;
+    const needs = ({ parents }: Outline) =>
+      parents.some((parent) =>
+        backup.damaged.includes(MANIFEST) ? parent.name === name : parent.id === backup.manifest.id
       );
-    const child = (await this.list(backup.vm, [backup.pool])).find(needs);
-    if (child) throw new VirtxError("conflict", `backup ${child.name} builds on it; delete that first`);
+    for (const child of (await this.history(vm, pool, { maxAgeMs: DELETE_SERIES_MS })).filter(needs)) {
+      // It may have lost its manifest since it was outlined.
+      if ((await child.read())?.manifest.id !== child.id) continue;
+      throw new VirtxError("conflict", `backup ${child.name} builds on it; delete that first`);
+    }
     if (isDryRun) return;
     await this.guard(backup, () => this.#directory(backup).remove(MANIFEST));
     await this.discard(backup);
-    await this.review(backup.vm, backup.pool);
+    const alert = await this.#alertText(vm, pool);
+    if (alert === "" || alert?.includes(name)) await this.review(vm, pool);
   }
 
   /** Removes a directory that has no manifest. May be repeated. */
   async discard(place: BackupPlace): Promise<void> {
     const { tree } = this.#o;
-    if (!this.#pools.includes(place.pool) || (await tree.missing(directoryOf(place))).length > 0) return;
+    if (!this.pools.includes(place.pool) || (await tree.missing(directoryOf(place))).length > 0) return;
     const names = await tree.files.names(tree.at(directoryOf(place)));
     if (names.includes(MANIFEST)) return;
     await this.guard(place, async () => {
@@ -736,7 +866,8 @@ export class BackupStore {
     return new AtomicDirectory({ tree: this.#o.tree, directory: directoryOf(place) });
   }
 
-  get #pools(): readonly string[] {
+  /** The file pools of this host. */
+  get pools(): readonly string[] {
     return [SHARED_ROOT, ...this.#o.pools.mounted().keys()];
   }
 }

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-/** No change may open more files of a host with 10 n VMs than of one with n. Few may stat more. */
+/** No request may open more files of a host with 10 n VMs than of one with n. Few may stat more. */
 import assert from "node:assert/strict";
 import { generateKeyPairSync } from "node:crypto";
 import { ApiClient } from "../../../lib/http/client.ts";
@@ -178,10 +178,17 @@ const LINES = [
 const MAY_STAT =
   /^(vm (delete|move-disk|import|register)|backup restore|trash restore|image (dependents|delete)) |--disk path=/;
 
+/** The reading routes that answer JSON, about the cluster, a host or a VM. */
+const READING = Object.entries(openapi.paths)
+  .filter(([path, methods]) =>
+    fieldAt(methods, "get.responses.200.content.application/json") && !path.includes("{name}")
+  )
+  .map(([path]) => path);
+
 const BETWEEN_HOSTS =
   /^\/cluster\/(migration|survey|states|pool-step|networks|(secret|tpm)-key|certificates$|authorities|ca\/key)/;
 
-Deno.test("changing routes do not scan the VMs of other hosts", async () => {
+Deno.test("routes do not scan the VMs of other hosts", async () => {
   await using dir = await TempDir.create();
   const log = dir.at("strace");
   let hosts: readonly string[] = [];
@@ -250,18 +257,25 @@ Deno.test("changing routes do not scan the VMs of other hosts", async () => {
     return document;
   };
   const faults: string[] = [];
-  for (const line of LINES) {
-    const calls = await tracedDuring(
-      log,
-      () => virtx(line).catch((error) => faults.push(`${line}: ${error}`)),
-    );
+  const count = async (line: string, work: () => Promise<unknown>): Promise<void> => {
+    const calls = await tracedDuring(log, () => work().catch((error) => faults.push(`${line}: ${error}`)));
     const counted = MAY_STAT.test(line) ? /openat\(.*\.(xml|qcow2)"/ : /\.(xml|qcow2)"/;
     const [few = 0, many = 0] = hosts.map((host) =>
       calls.filter((call) => call.includes(host) && counted.test(call)).length
     );
     // A background look-up of one VM can straddle two lines. A scan differs by 18 or more.
     if (many > few + 2) faults.push(`${line}: ${few} and ${many} calls`);
+  };
+  let answered = 0;
+  for (const line of LINES) {
+    await count(line, () => virtx(line));
+    for (const route of line === "vm backup mac" ? READING : []) {
+      const path = route.replace("{uuid}", route.startsWith("/hosts") ? host : String(values.uuid));
+      // Some refuse, for want of a guest or a parameter.
+      await count(`GET ${route}`, () => api.request("GET", path).then(() => answered++, () => {}));
+    }
   }
+  assert.ok(answered > READING.length / 2, `only ${answered} reading routes have answered`);
   assert.ok((await Deno.readTextFile(log)).includes(`/index/${hosts[1]}"`), "no search was traced");
 
   const counted = (await virtx("audit --limit 1000")).map(({ operation }) => operation);

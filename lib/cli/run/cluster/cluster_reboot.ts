@@ -14,11 +14,20 @@ import { nameList } from "../../output/human.ts";
 import { sanitize } from "../../output/sanitize.ts";
 import { drainView } from "../../views/drain.ts";
 
+const SETTINGS_MS = 30_000;
+
 /** `cluster reboot`. */
 export async function run(context: Context, input: Input): Promise<ExitCode> {
   const options = { ...drainOptions(input), purpose: "upgrade", reboot: true } as const;
   const cluster = await context.cluster();
-  const [all, settings] = await Promise.all([cluster.hosts(), hostSettingsIfKnown(cluster)]);
+  let unknown: string | undefined;
+  const [all, settings] = await Promise.all([
+    cluster.hosts(),
+    hostSettingsIfKnown(cluster, (_, why) => unknown = why, SETTINGS_MS),
+  ]);
+  if (unknown !== undefined && input.words("host").length === 0) {
+    throw new VirtxError("unavailable", `Cannot tell which hosts are in maintenance: ${unknown}`);
+  }
   const hostName = hostNames(all);
   const named = await cluster.findHosts(input.words("host"), all);
   const addresses = ownAddresses().map(({ address }) => address.includes(":") ? `[${address}]` : address);

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { differentStorage } from "../../../client/comparison.ts";
 import { type HostItem, hostNames } from "../../../client/hosts.ts";
-import { ifAnswered, ifKnown } from "../../../client/optional.ts";
+import { ifAnswered, ifKnown, orTell } from "../../../client/optional.ts";
 import { hostSettingsIfKnown } from "../../../client/placement.ts";
 import { poolsIfKnown } from "../../../client/pools.ts";
 import { recertificationText } from "../../../client/recertification.ts";
@@ -13,6 +13,7 @@ import { SHARED_ROOT } from "../../../model/paths.ts";
 import type { Context } from "../../core/command.ts";
 import { isCompat } from "../../core/compat.ts";
 import { ExitCode } from "../../core/exit_code.ts";
+import { warningOfUnknown } from "../../core/unknown.ts";
 import type { Input } from "../../core/input.ts";
 import type { Style } from "../../output/colours.ts";
 import { type DetailLine, renderDetails } from "../../output/details.ts";
@@ -37,15 +38,16 @@ const OPEN_TO_ALL =
 /** `cluster status`. */
 export async function run(context: Context, input: Input): Promise<ExitCode> {
   const cluster = await context.cluster();
+  const tell = warningOfUnknown(context);
   const [hosts, vms, operations, faults, pools, settings, plan, listed] = await Promise.all([
     cluster.hosts(),
     cluster.vms(),
     cluster.operations({ state: "running", limit: OPERATIONS }),
     cluster.faults(),
-    poolsIfKnown(cluster),
-    hostSettingsIfKnown(cluster),
+    poolsIfKnown(cluster, tell),
+    hostSettingsIfKnown(cluster, tell),
     ifAnswered(cluster.call("POST /placement/plan", { body: { loseany: 1 }, timeoutMs: PLAN_MS })),
-    ifKnown(cluster.call("GET /problems")),
+    ifKnown(orTell(cluster.call("GET /problems"), "the problems", tell)),
   ]);
   const active = hosts.filter(({ cstate }) => cstate === HostState.active);
   const [first] = active;

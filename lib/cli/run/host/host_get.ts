@@ -1,9 +1,10 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { ASIDE_MS, ifKnown } from "../../../client/optional.ts";
+import { ASIDE_MS, ifKnown, orTell } from "../../../client/optional.ts";
 import { hostSettingsIfKnown } from "../../../client/placement.ts";
 import { poolsIfKnown } from "../../../client/pools.ts";
 import type { Context } from "../../core/command.ts";
 import { ExitCode } from "../../core/exit_code.ts";
+import { warningOfUnknown } from "../../core/unknown.ts";
 import type { Input } from "../../core/input.ts";
 import { haStateRecord } from "../../views/ha_status.ts";
 import { settingsRecord } from "../../views/capacity.ts";
@@ -13,13 +14,16 @@ import { poolRecord } from "../../views/pool_list.ts";
 /** `host get`. */
 export async function run(context: Context, input: Input): Promise<ExitCode> {
   const cluster = await context.cluster();
+  const tell = warningOfUnknown(context);
   const { uuid } = await cluster.findHost(input.required("host"));
   const [settings, host, vms, pools, ha] = await Promise.all([
-    hostSettingsIfKnown(cluster).then((all) => all.get(uuid) ?? {}),
+    hostSettingsIfKnown(cluster, tell).then((all) => all.get(uuid) ?? {}),
     cluster.host(uuid),
     cluster.vms({ host: uuid }),
-    poolsIfKnown(cluster, uuid),
-    ifKnown(cluster.call("GET /hosts/{uuid}/ha", { uuid, timeoutMs: ASIDE_MS })),
+    poolsIfKnown(cluster, tell, uuid),
+    ifKnown(
+      orTell(cluster.call("GET /hosts/{uuid}/ha", { uuid, timeoutMs: ASIDE_MS }), "the HA state", tell),
+    ),
   ]);
   const { printer } = context;
   await printer.one(

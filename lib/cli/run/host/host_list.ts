@@ -3,6 +3,7 @@ import { hostSettingsIfKnown } from "../../../client/placement.ts";
 import { awaitedLater } from "../../../std/background.ts";
 import type { Context } from "../../core/command.ts";
 import { ExitCode } from "../../core/exit_code.ts";
+import { warningOfUnknown } from "../../core/unknown.ts";
 import type { Input } from "../../core/input.ts";
 import { sizeOf } from "../../output/units.ts";
 import { hostListView } from "../../views/host_list.ts";
@@ -13,7 +14,7 @@ const MIB = { bare: true };
 /** `host list`. */
 export async function run(context: Context, input: Input): Promise<ExitCode> {
   const cluster = await context.cluster();
-  const settings = awaitedLater(hostSettingsIfKnown(cluster));
+  const settings = awaitedLater(hostSettingsIfKnown(cluster, warningOfUnknown(context)));
   const hosts = await cluster.hosts({
     name: input.string("name"),
     cstate: input.string("state"),

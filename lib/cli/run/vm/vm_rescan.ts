@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { directoryOf } from "../../../client/directory.ts";
+import { findVm } from "../../../client/directory.ts";
 import type { Context } from "../../core/command.ts";
 import { ExitCode } from "../../core/exit_code.ts";
 import type { Input } from "../../core/input.ts";
@@ -8,7 +8,7 @@ import { amount } from "../../output/human.ts";
 /** `vm rescan`. */
 export async function run(context: Context, input: Input): Promise<ExitCode> {
   const cluster = await context.cluster();
-  const { uuid } = await (await directoryOf(cluster)).vm(input.required("vm"));
+  const { uuid } = await findVm(cluster, input.required("vm"));
   await context.printer.list({
     name: ({ path }) => path,
     columns: [

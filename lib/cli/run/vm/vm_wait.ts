@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { directoryOf } from "../../../client/directory.ts";
+import { finderFor } from "../../../client/directory.ts";
 import { type AwaitedState, waitForState } from "../../../client/wait_for_state.ts";
 import { Runstate } from "../../../model/enums.ts";
 import { VirtxError } from "../../../model/error.ts";
@@ -12,7 +12,7 @@ import { runstateQuery } from "../../core/runstates.ts";
 /** `vm wait`. */
 export async function run(context: Context, input: Input): Promise<ExitCode> {
   const cluster = await context.cluster();
-  const directory = await directoryOf(cluster);
+  const directory = await finderFor(cluster, input.words("vm"));
   const vms = await Promise.all(input.words("vm").map((ref) => directory.vm(ref)));
   const word = input.string("for") ?? "running";
   const state = awaited(word);

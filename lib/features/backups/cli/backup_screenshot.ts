@@ -11,7 +11,10 @@ import type { Input } from "../../../cli/core/input.ts";
 /** `backup screenshot`. */
 export async function run(context: Context, input: Input): Promise<ExitCode> {
   const cluster = await context.cluster(),
-    { vm, backups } = await backupsOf(cluster, input.required("vm"), { names: [input.argument("backup")] });
+    { vm, backups } = await backupsOf(cluster, input.required("vm"), {
+      names: [input.argument("backup")],
+      needsAll: true,
+    });
   const { name, test } = chooseBackup(
     backups,
     vm,

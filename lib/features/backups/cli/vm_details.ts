@@ -5,6 +5,7 @@ import { VirtxError } from "../../../model/error.ts";
 import { age, instant } from "../../../cli/output/human.ts";
 import { type Backup, omittedDisks, partialText } from "../../../model/storage/backup.ts";
 import type { ExtraDetails } from "../../../cli/core/extra_details.ts";
+import { readList } from "../client/backup_lists.ts";
 
 /** A VM's last backup, for `vm get`. */
 export async function backupDetails(cluster: Cluster, uuid: string, now: number): Promise<ExtraDetails> {
@@ -39,16 +40,13 @@ function lastBackup(backups: readonly Backup[], now: number, unknown?: string): 
   ].filter(Boolean).join("; ");
 }
 
-/** A VM's backups as far as the server tells them soon, and why there may be others. */
+/** A VM's latest backup, or all if that is not complete, and why there may be others. */
 async function backupsIfKnown(
   cluster: Cluster,
   uuid: string,
 ): Promise<{ readonly items: readonly Backup[]; readonly unknown?: string | undefined }> {
   try {
-    const { items, missing = [] } = await cluster.call("GET /vms/{uuid}/backups", {
-      uuid,
-      timeoutMs: ASIDE_MS,
-    });
+    const { items, missing = [] } = await readList(cluster, { uuid, only: {}, timeoutMs: ASIDE_MS });
     return {
       items,
       unknown: missing.map((pool) => `pool ${pool} does not answer on this host`).join("; ") || undefined,

@@ -4,9 +4,9 @@ import type { BackupList, TrashedVm } from "../../../model/api.gen.ts";
 import { ignoring, isNotFound, VirtxError } from "../../../model/error.ts";
 import type { Backup } from "../../../model/storage/backup.ts";
 import { isUuid } from "../../../model/uuid.ts";
-import { listBackups } from "./backup_lists.ts";
+import { type BackupFilter, despiteHungPools, joinedLists, listBackups, readList } from "./backup_lists.ts";
 import type { Cluster } from "../../../client/cluster.ts";
-import { DELETED_LOOKUP_MS, type Directory, directoryOf } from "../../../client/directory.ts";
+import { DELETED_LOOKUP_MS, type Directory, directoryOf, uniquelyNamed } from "../../../client/directory.ts";
 import { ifAnswered } from "../../../client/optional.ts";
 import type { Named } from "../../../client/resolve.ts";
 import { exactOwner, type Owner, ownersOf, refuseFormerName } from "./owner_names.ts";
@@ -15,7 +15,9 @@ import { exactOwner, type Owner, ownersOf, refuseFormerName } from "./owner_name
 export interface BackupNeeds {
   /** The backups that the user has named. If they are found, a hung pool does not matter. */
   readonly names?: readonly (string | undefined)[];
-  /** Replaces that rule. */
+  /** Whether it needs the others, too, although it names one backup or means the latest. */
+  readonly needsAll?: boolean;
+  /** Replaces the rule about hung pools. */
   readonly suffices?: (part: BackupList) => boolean;
   /** Whether the command cannot be undone. */
   readonly isFinal?: boolean;
@@ -40,29 +42,36 @@ export interface FoundBackups {
 export async function backupsOf(
   cluster: Cluster,
   ref: string,
-  { names = [], isFinal, ...needs }: BackupNeeds = {},
+  { names = [], isFinal, needsAll, ...needs }: BackupNeeds = {},
   known?: Directory,
 ): Promise<FoundBackups> {
-  const directory = known ?? await directoryOf(cluster);
+  const only = names.length === 1 && !needsAll ? { name: names[0] } : undefined;
   const has = (items: readonly Backup[], name?: string) => items.some((one) => one.name === name);
   // "The latest" or "all" might be in a hung pool.
   const { suffices = ({ items }) => names.length > 0 && names.every((name) => has(items, name)) } = needs;
   const ofExisting = async (vm: Named): Promise<FoundBackups> => {
-    const backups = await listBackups(cluster, { uuid: vm.uuid, suffices });
+    const backups = await listBackups(cluster, { uuid: vm.uuid, only, suffices });
     const lacks = backups.length === 0 || names.some((name) => name !== undefined && !has(backups, name));
-    const earlier = lacks ? await earlierVms(cluster, directory, vm.name) : undefined;
+    const earlier = lacks
+      ? await earlierVms(cluster, known ?? await directoryOf(cluster), vm.name)
+      : undefined;
     return { vm: { ...vm, earlier }, exists: true, backups };
   };
+  const named = known ? undefined : await uniquelyNamed(cluster, ref);
+  if (named) return await ofExisting(named);
+  const directory = known ??= await directoryOf(cluster);
   const exact = await directory.exactVm(ref);
   if (exact) return await ofExisting(exact);
   directory.requireComplete(ref);
-  const [backups, trash] = await Promise.all([
-    listBackups(cluster, { deleted: true, suffices }),
-    trashOf(cluster, { isFinal: isFinal && !isUuid(ref.toLowerCase()) }),
-  ]);
-  const deleted = ownersOf(backups, nameInBackup, { vms: directory.vms, trash }).filter(({ exists }) =>
-    !exists
-  );
+  const trash = await trashOf(cluster, { isFinal: isFinal && !isUuid(ref.toLowerCase()) });
+  const deletedOwners = (backups: readonly Backup[]): readonly Owner<Backup>[] =>
+    ownersOf(backups, nameInBackup, { vms: directory.vms, trash }).filter(({ exists }) => !exists);
+  const called = deletedOwners(await backupsCalled(cluster, ref, directory.vms, trash, { suffices }))
+    .filter(({ name, uuid }) => name === ref || uuid === ref.toLowerCase());
+  // Only a prefix or a former name needs the backups of all deleted VMs.
+  const deleted = called.length > 0
+    ? called
+    : deletedOwners(await listBackups(cluster, { deleted: true, suffices }));
   let found = exactOwner(ref, deleted, { isFinal });
   if (found === undefined) {
     refuseFormerName(ref, deleted, nameInBackup);
@@ -88,12 +97,37 @@ export async function earlierVms(
   { vms }: Pick<Directory, "vms">,
   name: string,
 ): Promise<readonly Owner<Backup>[] | undefined> {
-  const filter = { deleted: true, suffices: () => true, timeoutMs: DELETED_LOOKUP_MS };
-  const [backups, trash] = await Promise.all([ifAnswered(listBackups(cluster, filter)), trashOf(cluster)]);
+  const filter = { suffices: () => true, timeoutMs: DELETED_LOOKUP_MS };
+  const trash = await trashOf(cluster);
+  const backups = await ifAnswered(backupsCalled(cluster, name, vms, trash, filter));
   return backups &&
     ownersOf(backups, nameInBackup, { vms, trash }).filter((owner) =>
       !owner.exists && owner.name === name && owner.backups.length > 0
     );
+}
+
+/** All backups of each deleted VM that has this UUID or last name, and perhaps those of other VMs. */
+async function backupsCalled(
+  cluster: Cluster,
+  ref: string,
+  vms: readonly Named[],
+  trash: readonly TrashedVm[],
+  { suffices, ...options }: Pick<BackupFilter, "suffices" | "timeoutMs">,
+): Promise<readonly Backup[]> {
+  // A VM that was renamed after its last backup has that name only in the trash.
+  const uuids = new Set([ref.toLowerCase(), ...trash.filter(({ name }) => name === ref).map(({ vm }) => vm)]);
+  const candidates = [...uuids].filter((uuid) => isUuid(uuid) && !vms.some((vm) => vm.uuid === uuid));
+  return await despiteHungPools(suffices, async (query) => {
+    const lists = [await readList(cluster, { deleted: true, vmname: ref, ...options }, query)];
+    for (const uuid of candidates.filter((uuid) => !lists[0]?.items.some(({ vm }) => vm === uuid))) {
+      // A token for certain hosts may not ask about a VM that is on none.
+      const list = await readList(cluster, { uuid, ...options }, query).catch(
+        ignoring("not_found", "denied"),
+      );
+      if (list) lists.push(list);
+    }
+    return joinedLists(lists);
+  });
 }
 
 /** The trash knows the last names of deleted VMs. Only a step that cannot be undone insists on an answer. */

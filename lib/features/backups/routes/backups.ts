@@ -26,10 +26,13 @@ import type { Endpoints } from "../../../api/pipeline/endpoints.ts";
 import { integer } from "../../../api/schema/queries.ts";
 import { VmdefSchema } from "../../../api/schema/vms.ts";
 import { ConsistencySchema, ExcludeSchema } from "../../../api/routes/vms/snapshots.ts";
-import type { BackupOwners, BackupUseCases, LazyBackups } from "../server/use_cases.ts";
+import type { BackupOwners, BackupQuery } from "../server/listing.ts";
+import type { BackupUseCases, LazyBackups } from "../server/use_cases.ts";
 
 /** The most that one request reads. It is held in memory. */
 const RANGE_MAX_BYTES = 8 << 20;
+
+const PAGE_MAX = 10_000;
 
 const Name = text("The name of the backup").regex(BACKUP_NAME, "must be like 20261226-153000");
 const DiskQuery = z.strictObject({
@@ -94,6 +97,7 @@ const BackupSchema = z.object({
 const BackupListSchema = z.object({
   items: z.array(BackupSchema),
   missing: z.array(text("A pool that this host lacks, or a hung one that `partial` has left out")).optional(),
+  next: text("The cursor of the next page; absent on the last").optional(),
 }).openapi("BackupList");
 
 const BackupOptionsSchema = z.strictObject({
@@ -149,17 +153,25 @@ export function addBackupOperations(
   } as const;
   const use = <T>(what: string, task: (backups: BackupUseCases) => Promise<T>) =>
     endpoints.onStorage(what, async () => await task(await service.backups()));
-  const list = async (user: Principal | undefined, partial: string | undefined, vm?: BackupOwners) => {
-    const { items: found, missing } = await use(
+  const list = async (
+    user: Principal | undefined,
+    { partial, ...query }: BackupQuery & { readonly partial?: string | undefined },
+  ) => {
+    const isPartial = partial === "true";
+    const isVisible = (vm: string): boolean => maySee(user, o.inventory.vm(vm)?.host ?? "");
+    const { vm: wanted = () => true } = query;
+    // Filtered first, so that no cursor names a VM that the user may not see.
+    const vm: BackupOwners = typeof wanted !== "string"
+      ? (one) => wanted(one) && isVisible(one)
+      : isVisible(wanted)
+      ? wanted
+      : () => false;
+    const [{ items, missing, next }, unseen] = await use(
       "list backups",
-      async (all) =>
-        partial === "true" ? await all.listPartly(vm) : { items: await all.list(vm), missing: undefined },
+      (all) => Promise.all([all.page({ ...query, vm, isPartial }), all.outOfSight(wanted)]),
     );
-    const unseen = await use("list backups", (all) => all.outOfSight(vm));
-    return respondJson(200, {
-      missing: unseen.length > 0 ? [...new Set([...missing ?? [], ...unseen])] : missing,
-      items: found.filter(({ vm }) => maySee(user, o.inventory.vm(vm)?.host ?? "")),
-    });
+    const unread = [...new Set([...missing, ...unseen])];
+    return respondJson(200, { missing: isPartial || unread.length > 0 ? unread : undefined, items, next });
   };
   const listing = {
     ...common,
@@ -169,6 +181,16 @@ export function addBackupOperations(
       partial: z.enum(["true", "false"]).optional().openapi({
         description: "true: skip hung pools instead of failing",
       }),
+      limit: integer(
+        "The size of a page, in which copies of a backup count once. Pages go from VM to VM, and from the " +
+          "newest backups of each to its oldest. Without it, all are listed",
+        1,
+        PAGE_MAX,
+      ),
+      cursor: z.string().regex(/^[\da-f-]{36}_\d{8}-\d{6}$/, "must be the `next` of a page").optional()
+        .openapi({
+          description: "The `next` of the previous page",
+        }),
     }),
     answers: { 200: { description: "The oldest first", schema: BackupListSchema } },
   } as const;
@@ -184,18 +206,26 @@ export function addBackupOperations(
         deleted: z.enum(["true", "false"]).optional().openapi({
           description: "true: only those of VMs that no host has",
         }),
+        vmname: z.string().optional().openapi({
+          description: "Only those of VMs whose newest backup in some pool records this name",
+        }),
       }),
     },
-    ({ exchange, query }) =>
-      list(
-        exchange.principal,
-        query.partial,
-        query.deleted === "true" ? (vm) => !o.inventory.vm(vm) : undefined,
-      ),
+    ({ exchange, request: { signal }, query: { deleted, vmname: vmName, ...query } }) => {
+      const vm = deleted === "true" ? (vm: string) => !o.inventory.vm(vm) : undefined;
+      return list(exchange.principal, { ...query, vm, vmName, signal });
+    },
   );
   endpoints.add(
-    { ...listing, id: "VmBackupList", path: "/vms/{uuid}/backups", summary: "List the backups of a VM" },
-    ({ uuid, exchange, query }) => list(exchange.principal, query.partial, uuid),
+    {
+      ...listing,
+      id: "VmBackupList",
+      path: "/vms/{uuid}/backups",
+      summary: "List the backups of a VM",
+      query: listing.query.extend({ name: Name.optional() }),
+    },
+    ({ uuid: vm, exchange, request: { signal }, query }) =>
+      list(exchange.principal, { ...query, vm, signal }),
   );
   endpoints.add({
     ...listing,

@@ -54,7 +54,8 @@ import { saveMachineState } from "../../../vm/changes/machine_state.ts";
 import { beginLiveBackup, endNativeBackup } from "./native_backup.ts";
 import { vmsOfJob } from "./plans.ts";
 import { SpaceReservations } from "./reservation.ts";
-import type { BackupOwners, BackupUseCases } from "./use_cases.ts";
+import { type BackupOwners, type BackupPage, type BackupQuery, listPage } from "./listing.ts";
+import type { BackupUseCases } from "./use_cases.ts";
 
 /** Dependencies of {@link Backups}. Fault points: `backup.` and `marked`, `begun`, `copied`, `finished`. */
 export type BackupsOptions = OriginalOptions & FreezeOptions & {
@@ -112,19 +113,11 @@ export class Backups implements BackupUseCases {
   }
 
   async list(vm?: BackupOwners): Promise<readonly Backup[]> {
-    const { store } = this.#o;
-    return await onStorage("Cannot list the backups", async () => store.describe(await store.list(vm)));
+    return (await this.page({ vm })).items;
   }
 
-  async listPartly(vm?: BackupOwners): ReturnType<BackupUseCases["listPartly"]> {
-    const { store } = this.#o;
-    return await onStorage("Cannot list the backups", async () => {
-      const { answering, hung: missing } = await store.probe(), found: (readonly StoredBackup[])[] = [];
-      for (const pool of answering) {
-        await store.list(vm, [pool]).then((all) => found.push(all), () => missing.push(pool));
-      }
-      return { items: await store.describe(oldestFirst(found.flat())), missing };
-    });
+  async page(query: BackupQuery): Promise<BackupPage> {
+    return await onStorage("Cannot list the backups", () => listPage(this.#o.store, query));
   }
 
   async outOfSight(vm?: BackupOwners): Promise<readonly string[]> {
@@ -172,9 +165,15 @@ export class Backups implements BackupUseCases {
         );
       }
     };
-    const { pool, name } = await work.awaited(runs.run(uuid, 1_000 * request.deadline, run));
+    const backup = await work.awaited(runs.run(uuid, 1_000 * request.deadline, run));
+    const { pool, name } = backup;
     log.info("VM backed up", { vm: uuid, pool, name });
-    const made = (await store.review(uuid, pool)).find((one) => one.name === name);
+    // Nobody waits for a scheduled backup, so that one looks for missing files in all older ones.
+    const isScheduled = request.scheduled || request.job !== undefined;
+    const reviewed = isScheduled
+      ? await store.review(uuid, pool)
+      : await store.reviewSome(uuid, pool, [backup]);
+    const made = reviewed.find((one) => one.name === name);
     if (made === undefined) {
       throw new VirtxError("conflict", `Cannot ${what}: the backup was deleted at once`);
     }
@@ -215,7 +214,9 @@ export class Backups implements BackupUseCases {
     if (mark !== undefined) {
       // If the pool hangs, the worst outcome of a wrong guess is that the next backup is full.
       const { answering } = await store.probe([mark.pool]);
-      const isComplete = (await store.list(uuid, answering)).some(({ manifest }) => manifest.id === mark.id);
+      const isReadable = answering.length > 0 && store.pools.includes(mark.pool);
+      const made = isReadable ? await store.read({ vm: uuid, pool: mark.pool, name: mark.name }) : undefined;
+      const isComplete = made?.manifest.id === mark.id;
       await endGuestBackup(this.#o, uuid, mark, isComplete);
       await store.discardStages({ vm: uuid, pool: mark.pool }, mark.stages);
       for (const { pool, name } of [mark, ...mark.abandoned]) {
@@ -243,7 +244,7 @@ export class Backups implements BackupUseCases {
     const chosen = await this.checkVerify(vm, name);
     const all = await onStorage(
       `Cannot ${this.#o.vms.what(vm, "verify the backups of")}`,
-      () => this.scrub(vm, chosen, control),
+      () => this.scrub(vm, chosen, control, "reviewSome"),
     );
     const results = all.filter((one) =>
       chosen.some(({ pool, name }) => pool === one.pool && name === one.name)
@@ -265,11 +266,15 @@ export class Backups implements BackupUseCases {
     });
   }
 
-  /** Verifies backups and their bases, each file once. Returns all backups of the VM in their pools. */
+  /**
+   * Verifies backups and their bases, each file once.
+   * @param review decides which backups of the VM in their pools are returned: by default all
+   */
   async scrub(
     vm: string,
     chosen: readonly BackupPlace[],
     control?: OperationControl,
+    review: "review" | "reviewSome" = "review",
   ): Promise<readonly Backup[]> {
     const { store, work, clock } = this.#o, results: Backup[] = [];
     const signal = alsoAbortedBy(control?.signal, work.closing);
@@ -277,14 +282,15 @@ export class Backups implements BackupUseCases {
     control?.follow(() => ({ done: toMiB(done), total: toMiB(total), rate: 0, timeleft: 0 }));
     for (const [pool, places] of Map.groupBy(chosen, ({ pool }) => pool)) {
       const names = new Set(places.map(({ name }) => name)), needed: StoredBackup[] = [];
-      for (const backup of (await store.list(vm, [pool])).toReversed()) {
-        if (!names.has(backup.name)) continue;
+      for (const entry of (await store.history(vm, pool)).toReversed()) {
+        const backup = names.has(entry.name) ? await entry.read() : undefined;
+        if (backup === undefined) continue;
         needed.unshift(backup);
         for (const { parent } of backup.manifest.disks) if (parent) names.add(parent.name);
         for (const { length } of Object.values(backup.manifest.checksums ?? {})) total += length;
       }
       const fresh = await store.verify(needed, clock(), { signal, onRead: (bytes) => done += bytes });
-      results.push(...await store.review(vm, pool, fresh));
+      results.push(...await store[review](vm, pool, fresh));
     }
     return results;
   }
@@ -386,8 +392,8 @@ export class Backups implements BackupUseCases {
         await this.close(uuid, abandoned);
         const xml = original?.xml ?? await hypervisor.liveXml(uuid);
         const paths = this.#chosenDisks(uuid, xml, request.exclude, control);
-        const earlier = await store.list(uuid, [request.pool]);
-        const previous = earlier.at(-1);
+        const earlier = await store.history(uuid, request.pool);
+        const previous = await earlier.at(-1)?.read();
         const place = await store.plan(uuid, request.pool, clock(), earlier);
         const stages = original ? [] : paths.map((path) => store.poolOf(path));
         const mark = {

@@ -228,8 +228,9 @@ export class Offsite {
   /** @throws VirtxError conflict: it cannot be restored */
   async #chainOf({ vm, pool, name }: BackupPlace): Promise<Chain> {
     const { store } = this.#o, names = new Set([name]), links: StoredBackup[] = [];
-    for (const link of (await store.list(vm, [pool])).toReversed()) {
-      if (!names.has(link.name)) continue;
+    for (const entry of (await store.history(vm, pool)).toReversed()) {
+      const link = names.has(entry.name) ? await entry.read() : undefined;
+      if (link === undefined) continue;
       links.unshift(link);
       for (const { parent } of link.manifest.disks) if (parent) names.add(parent.name);
     }

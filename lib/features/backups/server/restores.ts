@@ -12,7 +12,7 @@ import {
   type RestorePlan,
   type RestoreSource,
 } from "../model/restore/plan.ts";
-import { requireIntact } from "../../../model/storage/backup.ts";
+import { isComplete, requireIntact } from "../../../model/storage/backup.ts";
 import type {
   DefinitionPermissions,
   DefinitionVerdict,
@@ -70,12 +70,12 @@ export class Restores {
   /** @throws VirtxError no_such_backup; conflict: it is damaged; storage */
   async source(vm: string, name: string): Promise<RestoreSource> {
     const all = await this.#o.service.backups();
-    const named = (backups: RestoreSource["backups"]) => backups.findLast((backup) => backup.name === name);
     // A pool that hangs only matters if the backup may be in it. The full list then fails with the reason.
-    const { items, missing } = await all.listPartly(vm);
-    const backups = named(items) || missing.length === 0 ? items : await all.list(vm);
-    const backup = named(backups);
+    const { items, missing } = await all.page({ vm, name, isPartial: true });
+    const named = items.length > 0 || missing.length === 0 ? items : await all.list(vm);
+    const backup = named.findLast((one) => one.name === name);
     if (backup === undefined) throw new VirtxError("no_such_backup", `VM ${vm} has no backup ${name}`);
+    const backups = isComplete(backup) ? named : (await all.page({ vm, isPartial: true })).items;
     requireIntact(backup, backups, backup.vmdef.name);
     return { backup, backups };
   }

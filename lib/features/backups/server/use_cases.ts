@@ -4,18 +4,14 @@ import type { Mode } from "../../../model/dry_run.ts";
 import type { BackedUpDisk, Backup, BackupOptions } from "../../../model/storage/backup.ts";
 import type { OperationControl } from "../../../vm/operations/operation_handle.ts";
 import type { GuestFiles } from "./guestfs/guest_files.ts";
-
-/** The UUID of a VM, or a test of UUIDs. */
-export type BackupOwners = string | ((uuid: string) => boolean);
+import type { BackupOwners, BackupPage, BackupQuery } from "./listing.ts";
 
 /** Backups. Only {@link take} needs the VM's host. */
 export interface BackupUseCases {
   /** Those of one VM, or of all, also of VMs that are deleted. The oldest first. */
   list(vm?: BackupOwners): Promise<readonly Backup[]>;
-  /** The same without the pools that hang, which are `missing`. */
-  listPartly(
-    vm?: BackupOwners,
-  ): Promise<{ readonly items: readonly Backup[]; readonly missing: readonly string[] }>;
+  /** Some of them. */
+  page(query: BackupQuery): Promise<BackupPage>;
   /** The pools whose backups, of one VM or of any, this host cannot list although nothing hangs. */
   outOfSight(vm?: BackupOwners): Promise<readonly string[]>;
   /** When each VM was last backed up. Far cheaper than {@link list}. */

@@ -12,7 +12,7 @@ import { VirtxError } from "../../../../model/error.ts";
 import { type Backup, omittedDisks, parseBackupId, partialText } from "../../../../model/storage/backup.ts";
 import { allDisks, type Disk, isWritten, type Vmdef } from "../../../../model/vm.ts";
 
-/** The backup to restore, and all backups of its VM. */
+/** The backup to restore, and all backups of its VM if it is partial. */
 export interface RestoreSource {
   readonly backup: Backup;
   readonly backups: readonly Backup[];
