@@ -14,7 +14,7 @@ import { FusePassthrough, OPERATIONS, words, WRITE_MAX_BYTES } from "./fuse_pass
 /** FORGET, INTERRUPT and BATCH_FORGET. */
 const UNANSWERED: readonly number[] = [2, 36, 42];
 const HEADER_BYTES = 40;
-/** The daemon's test root also has the files that a real host keeps on its own disk. Those are not delayed. */
+/** The daemon's test root also has what a real host keeps on its own disk. That is not delayed. */
 const SHARED = /^\/(ds|xml|lock|\.virtxd)(\/|$)/;
 const POLLIN = 1;
 const ERRNOS: Readonly<Record<string, number>> = constants.errno;

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-/** Work on one thing must not cost more file calls beside 10 n backups, snapshots, networks or deleted VMs. */
+/** Work on one thing must not cost more beside 10 n backups, snapshots, networks or deleted VMs. */
 import assert from "node:assert/strict";
 import { runInProcess } from "../../support/cli_in_process.ts";
 import { DaemonProcess, daemonStorage } from "../../support/daemon_process.ts";
