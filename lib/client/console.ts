@@ -28,12 +28,12 @@ export interface DialOptions {
  * @throws VirtxError the server's error; unreachable if none answers
  */
 export function dial(o: DialOptions & { readonly force: boolean }): Promise<RemoteConsole> {
-  return open(o, SERIAL, consolePath(o.uuid, o));
+  return dialPath(o, SERIAL, consolePath(o.uuid, o));
 }
 
 /** The same for its screen. */
 export function dialScreen(o: DialOptions & { readonly isViewOnly: boolean }): Promise<RemoteConsole> {
-  return open(o, SCREEN, screenPath(o.uuid, o));
+  return dialPath(o, SCREEN, screenPath(o.uuid, o));
 }
 
 /** What the screen of a VM shows now, as PNG. */
@@ -46,7 +46,8 @@ export function consoleLog(server: Server, uuid: string): Promise<Uint8Array> {
   return server.follow(requestFor("GET /vms/{uuid}/console/log", { uuid }).path, (answer) => answer.bytes());
 }
 
-async function open(o: DialOptions, kind: ConsoleKind, path: string): Promise<RemoteConsole> {
+/** Opens a WebSocket of any kind, as {@link dial} does. */
+export async function dialPath(o: DialOptions, kind: ConsoleKind, path: string): Promise<RemoteConsole> {
   const { endpoints, signal } = o;
   let failure: unknown;
   for (const endpoint of endpoints) {
@@ -60,7 +61,7 @@ async function open(o: DialOptions, kind: ConsoleKind, path: string): Promise<Re
         headers: new Headers(withToken(o.headers, endpoint, o.credentials)),
         timeoutMs: TIMEOUT_MS,
         signal,
-        what: `Cannot open a console at ${endpoint}`,
+        what: `Cannot open a ${kind.isTcp ? "tunnel" : "console"} at ${endpoint}`,
       });
       if (answer instanceof WebSocketClient) return new RemoteConsole(answer, kind);
       throw toError(answer, await answer.text());

@@ -211,6 +211,18 @@ export const SETTINGS = {
     help: "Trash retention: hours for which deleted disks can be restored, unless a new disk needs the " +
       "space; 0: no trash.",
   }),
+  imageMirror: setting({
+    group: "storage",
+    type: optional(
+      text(
+        "url",
+        "an http or https URL without credentials or a query",
+        /^https?:\/\/[\w.:[\]-]+(\/[^\s?#]*)?$/,
+      ),
+    ),
+    default: null,
+    help: "Where virtx launch downloads distributions: URL/HOST/PATH replaces https://HOST/PATH.",
+  }),
   logLevel: setting({
     group: "operation",
     type: choice(...LOG_LEVELS),

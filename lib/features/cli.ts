@@ -2,8 +2,10 @@
 import type { CliFeature } from "../cli/extension/feature.ts";
 import { BACKUPS_CLI } from "./backups/cli.ts";
 import { HA_CLI } from "./ha/cli.ts";
+import { LAUNCH_CLI } from "./launch/cli.ts";
 import { NETWORKS_CLI } from "./networks/cli.ts";
 import { NOTIFICATIONS_CLI } from "./notifications/cli.ts";
+import { TUNNELS_CLI } from "./tunnels/cli.ts";
 
 /** The features of the CLI, in the order of their lines in `vm get`. */
 export const CLI_FEATURES: readonly CliFeature[] = [
@@ -11,4 +13,6 @@ export const CLI_FEATURES: readonly CliFeature[] = [
   BACKUPS_CLI,
   NETWORKS_CLI,
   NOTIFICATIONS_CLI,
+  TUNNELS_CLI,
+  LAUNCH_CLI,
 ];

@@ -2,8 +2,10 @@
 import type { ServerFeature } from "../daemon/feature.ts";
 import { backupsFeature } from "./backups/server.ts";
 import { haFeature } from "./ha/server.ts";
+import { launchFeature } from "./launch/server.ts";
 import { networksFeature } from "./networks/server.ts";
 import { notificationsFeature } from "./notifications/server.ts";
+import { tunnelsFeature } from "./tunnels/server.ts";
 
 /** The daemon's features, in the order in which they are opened and started. */
 export const SERVER_FEATURES: readonly ServerFeature[] = [
@@ -11,4 +13,6 @@ export const SERVER_FEATURES: readonly ServerFeature[] = [
   backupsFeature,
   networksFeature,
   haFeature,
+  tunnelsFeature,
+  launchFeature,
 ];

@@ -19,6 +19,8 @@ export interface ServerWebSocket {
   onerror: ((event: Event) => void) | null;
   send(message: string | Uint8Array<ArrayBuffer>): void;
   close(code: number, reason: string): void;
+  /** Replaces {@link CONFIRM_BYTES}. The runtime needs no confirmations. */
+  confirmEvery?(bytes: number): void;
 }
 
 /**
@@ -35,6 +37,7 @@ export class AcceptedWebSocket implements ServerWebSocket {
   #bufferedAmount = 0;
   /** The bytes that the client was not yet asked about. */
   #unasked = 0;
+  #confirmBytes = CONFIRM_BYTES;
   #connection: WebSocketConnection | undefined;
 
   get readyState(): number {
@@ -43,6 +46,10 @@ export class AcceptedWebSocket implements ServerWebSocket {
 
   get bufferedAmount(): number {
     return this.#bufferedAmount;
+  }
+
+  confirmEvery(bytes: number): void {
+    this.#confirmBytes = bytes;
   }
 
   /** Completes the handshake with these headers. Resolves when the WebSocket has ended. */
@@ -69,7 +76,7 @@ export class AcceptedWebSocket implements ServerWebSocket {
     inBackground(this.#connection.send(message));
     this.#bufferedAmount += message.length;
     this.#unasked += message.length;
-    if (this.#unasked < CONFIRM_BYTES) return;
+    if (this.#unasked < this.#confirmBytes) return;
     const bytes = this.#unasked;
     this.#unasked = 0;
     inBackground(this.#connection.taken().then(() => void (this.#bufferedAmount -= bytes)));

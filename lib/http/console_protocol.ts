@@ -6,16 +6,23 @@
  */
 export const CONSOLE_PROTOCOL = "console.virtx";
 
-/** How the WebSockets of serial consoles and of screens differ. */
+/** How the WebSockets of serial consoles, screens and tunnels differ. */
 export interface ConsoleKind {
-  readonly name: "serial" | "screen";
+  readonly name: "serial" | "screen" | "tunnel";
   /** The sub-protocols that a client can offer, virtxd's own first. */
   readonly protocols: readonly [string, ...string[]];
   /** Whether the server tells how much input was taken. */
   readonly tellsTaken: boolean;
   /** How many bytes of output may be on their way to the client. */
   readonly outputWindow: number;
+  /** Replaces {@link INPUT_WINDOW}. */
+  readonly inputWindow?: number;
+  /** Whether it carries a TCP connection: any number of messages, and an {@link EOF_TEXT} each way. */
+  readonly isTcp?: boolean;
 }
+
+/** Ends one direction, like TCP's FIN. A client's counts as one byte of input. */
+export const EOF_TEXT = '{"eof":true}';
 
 /** The serial console; see {@link CONSOLE_PROTOCOL}. */
 export const SERIAL: ConsoleKind = {

@@ -79,8 +79,11 @@ async function connect(to: WebSocketOptions["to"], signal: AbortSignal): Promise
 
 async function upgrade(connection: ByteStream, o: WebSocketOptions): Promise<WebSocketClient | Response> {
   const { WebSocket } = await loadWs();
+  // Masks protect proxies that see plain text (RFC 6455 §10.3). `ws` skips its slow loop for a zero mask.
+  const isPlainTcp = "hostname" in o.to && o.to.tls === undefined;
   const ws = new WebSocket(`ws://localhost${o.path}`, o.protocol, {
     ...WS_OPTIONS,
+    ...!isPlainTcp && { generateMask: (mask: Uint8Array) => mask.fill(0) },
     headers: { ...Object.fromEntries(o.headers), host: o.authority },
     createConnection: () => duplexOf(connection),
   });

@@ -25,6 +25,8 @@ const SILENCE_MS = 45_000;
 const PING_MS = 15_000;
 /** How many frames without content (pings, texts, empty ones) are accepted in a second. */
 const EMPTY_MAX = 1_000;
+/** Fast transfers need more acknowledgements than that, so this much data pays for one. */
+const BYTES_PER_EMPTY = 64 * 1024;
 
 type Received =
   | { readonly kind: "binary" | "text" | "ping" | "pong"; readonly data: Uint8Array }
@@ -46,6 +48,7 @@ export class WebSocketConnection implements AsyncDisposable {
   readonly #emptyFrames = new RateLimit(EMPTY_MAX);
   /** The next ping to be answered. If several arrive meanwhile, only the last is (RFC 6455 §5.5.3). */
   #ping: Uint8Array | undefined;
+  #paidEmptyFrames = 0;
   #hasEnded = false;
   /** Our close frame, once it is sent. */
   #goodbye: WebSocketEnd | undefined;
@@ -90,6 +93,7 @@ export class WebSocketConnection implements AsyncDisposable {
 
   /** Sends a message. Resolves when the network has accepted it. After the end it is discarded. */
   send(message: Uint8Array | string): Promise<void> {
+    this.#countData(message.length);
     return new Promise((resolve) => this.#ws.send(message, () => resolve()));
   }
 
@@ -139,16 +143,24 @@ export class WebSocketConnection implements AsyncDisposable {
   #take(received: Received): WebSocketPart | undefined {
     if (received.kind === "end") return void this.#finish(received.end);
     const { kind, data } = received;
+    if (kind === "binary") this.#countData(data.length);
     // A copy, since `data` is a view of a shared buffer.
     if (kind === "binary" && data.length > 0) return { kind, bytes: new Uint8Array(data) };
-    if (this.#emptyFrames.exceeded()) this.abandon(`more than ${EMPTY_MAX} empty frames in a second`);
-    else if (kind === "text") return { kind, text: new TextDecoder().decode(data) };
+    const isPaid = this.#paidEmptyFrames >= 1;
+    if (isPaid) this.#paidEmptyFrames--;
+    if (!isPaid && this.#emptyFrames.exceeded()) {
+      this.abandon(`more than ${EMPTY_MAX} empty frames in a second`);
+    } else if (kind === "text") return { kind, text: new TextDecoder().decode(data) };
     else if (kind === "pong") this.#confirm(Number(new TextDecoder().decode(data)));
     else if (kind === "ping") {
       if (this.#ping === undefined) this.#answer(data);
       this.#ping = data;
     }
     return undefined;
+  }
+
+  #countData(bytes: number): void {
+    this.#paidEmptyFrames = Math.min(EMPTY_MAX, this.#paidEmptyFrames + bytes / BYTES_PER_EMPTY);
   }
 
   #answer(ping: Uint8Array): void {

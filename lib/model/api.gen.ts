@@ -190,6 +190,9 @@ export interface KeyPress { readonly keys: readonly ("0" | "1" | "2" | "3" | "4"
 export interface LateRenewal { readonly request: CertificateRequest; readonly earlier: string; readonly proof: string }
 export interface LatestBackup { readonly vm: string; readonly taken: number; readonly partial?: boolean | undefined }
 export interface LatestBackups { readonly items: readonly LatestBackup[]; readonly missing: readonly string[] }
+export interface LaunchChoices { readonly images: readonly LaunchImage[]; readonly networks: readonly string[]; readonly network: string; readonly creates_network: boolean }
+export interface LaunchImage { readonly name: string; readonly title: string; readonly user: string; readonly disk: number; readonly url: string; readonly present: boolean }
+export interface LaunchOptions { readonly vmdef: Vmdef; readonly host?: string | undefined; readonly ssh_timeout?: number | undefined }
 export interface Lease { readonly key: string; readonly vm?: string | undefined; readonly holder?: LeaseHost | undefined; readonly flaw?: string | undefined }
 export interface LeaseBreakOptions { readonly hostisoff?: string | undefined }
 export interface LeaseHost { readonly id: number; readonly uuid?: string | undefined; readonly generation: number; readonly state: "live" | "failing" | "dead" | "left" | "unknown" }
@@ -336,6 +339,7 @@ export interface TrashUndoDisk { readonly id: string; readonly present: string; 
 export interface TrashedFile { readonly path: string; readonly state: "kept" | "missing" | "foreign" }
 export interface TrashedVm { readonly id: string; readonly vm: string; readonly name: string; readonly host: string; readonly deleted: number; readonly until: number; readonly definition: boolean; readonly kind?: "vm" | "disks" | "restore" | "undo" | "leftover" | undefined; readonly custom?: readonly TrashedVmCustomItem[] | undefined; readonly size: number; readonly files: readonly TrashedFile[]; readonly state?: readonly ("variables" | "tpm")[] | undefined; readonly busy: boolean; readonly damage: string }
 export interface TrashedVmCustomItem { readonly name: string; readonly value: string }
+export interface TunnelTarget { readonly address: string; readonly overlay: boolean }
 export interface Upload { readonly path: string; readonly files: readonly UploadedFile[] }
 export interface UploadedFile { readonly name: string; readonly size: number; readonly complete: boolean }
 export interface Usage { readonly cpu: number; readonly memory: number; readonly read: number; readonly written: number; readonly received: number; readonly sent: number }
@@ -640,4 +644,9 @@ export interface Routes {
   "PUT /hosts/{uuid}/fence-device": { uuid: string; body: FenceDeviceOptions; answer: unknown };
   "DELETE /hosts/{uuid}/fence-device": { uuid: string; answer: unknown };
   "POST /hosts/{uuid}/fence-device/test": { uuid: string; query?: { from?: string }; answer: FenceTest };
+  "GET /vms/{uuid}/tunnel": { uuid: string; query?: { port?: string }; answer: unknown };
+  "GET /vms/{uuid}/tunnel/target": { uuid: string; answer: TunnelTarget };
+  "GET /launch": { answer: LaunchChoices };
+  "POST /launch": { query?: { duplicate_name?: string }; body: LaunchOptions; answer: unknown };
+  "POST /launch?dry_run=true": { query?: { duplicate_name?: string }; body: LaunchOptions; answer: DefinitionVerdict };
 }

@@ -24,6 +24,7 @@ export interface Operation {
  */
 export const CANCELLABLE: readonly string[] = [
   "VmCreate",
+  "VmLaunch",
   "VmUpdate",
   "VmRestore",
   "BackupRestore",

@@ -36,7 +36,10 @@ interface WithFeatures {
 }
 
 async function loadSiteMap(features: readonly WebFeature[]): Promise<SiteMap> {
-  const [{ siteMapOf }, ...tabs] = await Promise.all([others(), ...features.map(({ load }) => load())]);
+  const [{ siteMapOf }, ...tabs] = await Promise.all([
+    others(),
+    ...features.map(({ load }) => load?.() ?? {}),
+  ]);
   return siteMapOf(furtherSections(features), tabs);
 }
 
@@ -85,7 +88,8 @@ function screenAt(
   features: readonly WebFeature[],
 ): ComponentChildren {
   if (cluster.hosts.size === 0 && !cluster.isLive) return <Heading title="No connection" />;
-  if (section === "") return <ClusterScreen Problems={Problems} />;
+  const offers = features.flatMap(({ newVmOffers = [] }) => newVmOffers);
+  if (section === "") return <ClusterScreen Problems={Problems} newVmOffers={offers} />;
   const further = furtherSections(features).find(({ path }) => path === section);
   if (further) return <Section section={further} tab={uuid} features={features} />;
   if (section === "more") return <More features={features} />;
@@ -93,7 +97,9 @@ function screenAt(
   if (section === "hosts") return uuid === "" ? <Hosts /> : <Host key={uuid} uuid={uuid} />;
   if (section === "vms" && uuid === "new") return <NewVm />;
   if (section === "vms") {
-    return uuid === "" ? <Vms /> : <Vm key={uuid} uuid={uuid} tab={tab} features={features} />;
+    return uuid === ""
+      ? <Vms newVmOffers={offers} />
+      : <Vm key={uuid} uuid={uuid} tab={tab} features={features} />;
   }
   return (
     <>

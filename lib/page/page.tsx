@@ -6,6 +6,7 @@ import { connect } from "./live/store.ts";
 import { BACKUPS_WEB } from "../features/backups/web/index.ts";
 import { NETWORKS_WEB } from "../features/networks/web/index.ts";
 import { HA_WEB } from "../features/ha/web/index.ts";
+import { LAUNCH_WEB } from "../features/launch/web/index.ts";
 import { NOTIFICATIONS_WEB } from "../features/notifications/web/index.ts";
 import type { WebFeature } from "./parts/feature.ts";
 
@@ -15,6 +16,7 @@ const FEATURES: readonly WebFeature[] = [
   NETWORKS_WEB,
   HA_WEB,
   NOTIFICATIONS_WEB,
+  LAUNCH_WEB,
 ];
 
 connect();

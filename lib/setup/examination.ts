@@ -22,7 +22,7 @@ import { openDoors, otherHostUuid } from "./libvirt_setup.ts";
 import { isListening, SERF_RPC } from "./listening.ts";
 import { chooseAddress } from "./own_address.ts";
 import { Problems } from "./problems.ts";
-import { programPath } from "./program_path.ts";
+import { programPath } from "../posix/program_path.ts";
 import { foreignSerfSettings, SERF_FILES } from "./serf_settings.ts";
 import { planSerfUnit } from "./serf_unit.ts";
 import { planUnit } from "./service_unit.ts";
@@ -145,7 +145,7 @@ export async function planHost(
   const systemd = await Systemd.find();
   if (!replaceInsecure) problems.add(...await openDoors(systemd));
   const serfProgram = await requireSerf(problems);
-  const host = await examineBasics(settings.libvirtUri, problems, ask);
+  const host = await examineBasics(settings.libvirtUri, problems, { ask });
   if (address !== undefined) await examinePorts(address, problems);
   if (address === undefined || host === undefined) return undefined;
   const names = new Set([hostname, host.name].map((name) => name.toLowerCase()).filter(isCertifiable));
@@ -169,7 +169,10 @@ export async function planHost(
 export async function examineBasics(
   libvirtUri: string,
   problems: Problems,
-  ask: (uri: string) => Promise<LibvirtHost> = askLibvirt,
+  { ask = askLibvirt, createsStorage = false }: {
+    readonly ask?: (uri: string) => Promise<LibvirtHost>;
+    readonly createsStorage?: boolean;
+  } = {},
 ): Promise<LibvirtHost | undefined> {
   if (await firstOf(["/usr/bin/qemu-img"]) === undefined) {
     problems.add({ what: "There is no /usr/bin/qemu-img", todo: installCommand(["qemu-utils"]) });
@@ -180,10 +183,12 @@ export async function examineBasics(
     () => ask(libvirtUri),
   );
   if (host !== undefined) problems.add(...await otherHostUuid(await Systemd.find(), host.uuid));
-  await problems.unless(
-    "mount the shared storage at /vms; on new storage: mkdir -p /vms/ds",
-    () => examineStorage(),
-  );
+  if (!createsStorage) {
+    await problems.unless(
+      "mount the shared storage at /vms; on new storage: mkdir -p /vms/ds",
+      () => examineStorage(),
+    );
+  }
   if (Date.now() < EARLIEST_MS) {
     problems.add({ what: `The clock says ${new Date().toISOString()}`, todo: "timedatectl set-ntp true" });
   }

@@ -6,9 +6,10 @@ import { READABLE } from "./changed_files.ts";
 import { singleHostSettings } from "./daemon_settings.ts";
 import { examineBasics, requireRoot, VIRTXD } from "./examination.ts";
 import { isListening } from "./listening.ts";
+import { createLocalStorage, needsLocalStorage } from "./local_storage.ts";
 import { GROUP, GROUP_FILE, linkClient, readCredentials, renewUnit, startAlone } from "./membership.ts";
 import { Problems } from "./problems.ts";
-import { programPath } from "./program_path.ts";
+import { programPath } from "../posix/program_path.ts";
 import { awaitCluster } from "./readiness.ts";
 import type { Report } from "./report.ts";
 import { planUnit, serviceUnit } from "./service_unit.ts";
@@ -24,8 +25,10 @@ import { Systemd } from "./systemd.ts";
 export async function install(report: Report): Promise<void> {
   requireRoot();
   const program = await programPath();
-  await examine(program);
+  const createsStorage = await needsLocalStorage();
+  await examine(program, createsStorage);
   await allOrNothing(report, async (tools) => {
+    if (createsStorage) await createLocalStorage(tools);
     await renewUnit(tools, { program, unit: serviceUnit(program, { isAlone: true }) });
     if (await readIfAny(GROUP_FILE) === undefined) {
       await tools.files.write(GROUP_FILE, GROUP, READABLE);
@@ -37,12 +40,12 @@ export async function install(report: Report): Promise<void> {
   });
   await awaitCluster(1);
   report.line();
-  report.line("virtxd is running on this standalone host, and starts at boot: virtx host list");
-  report.line("To add it to a cluster later, run virtxd init or virtxd join.");
+  report.line("virtxd is running, and starts at boot. Launch your first VM: virtx launch debian");
+  report.line("To add this host to a cluster later, run virtxd init or virtxd join.");
 }
 
 /** Checks that this host is alone, and has what it needs. Changes nothing. @throws VirtxError */
-async function examine(program: string): Promise<void> {
+async function examine(program: string, createsStorage: boolean): Promise<void> {
   if (await readCredentials() !== undefined) {
     throw new VirtxError(
       "conflict",
@@ -73,6 +76,6 @@ async function examine(program: string): Promise<void> {
       todo: "stop it; its VMs keep running",
     });
   }
-  await examineBasics(settings.libvirtUri, problems);
+  await examineBasics(settings.libvirtUri, problems, { createsStorage });
   problems.throwIfAny();
 }

@@ -24,7 +24,7 @@ export const remoteSetup: SecuringUseCases = {
 
   async join({ token, at, address, hosts }) {
     const { runInForeground } = await import("../posix/foreground.ts");
-    const { programPath } = await import("./program_path.ts");
+    const { programPath } = await import("../posix/program_path.ts");
     const argv = ["systemd-run", "--quiet", "--collect", `--unit=${UNIT}`, await programPath(), "join"];
     const options = ["--force", "--replace-insecure", `--address=${address}`, `--hosts=${hosts}`];
     const code = await runInForeground({ argv: [...argv, ...options, token, at], env: Deno.env.toObject() });

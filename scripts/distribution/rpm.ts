@@ -28,6 +28,7 @@ License: ${project.license}
 AutoReqProv: no
 Requires: coreutils, gzip, tar, /usr/bin/flock
 Recommends: (libvirt-daemon-kvm or libvirt-daemon-qemu), (qemu-img or qemu-tools), hashicorp-serf
+Recommends: dnsmasq, (iproute or iproute2), nftables, openssh-clients
 
 %description
 ${DESCRIPTION.join("\n")}

@@ -9,6 +9,13 @@ echo 'root:x:0:' > /etc/group
 echo 'root:*:1::::::' > /etc/shadow
 echo 'PRETTY_NAME="Guest of the lab"' > /etc/os-release
 echo online > /sys/devices/system/memory/auto_online_blocks
+
+# As much of cloud-init as a login needs: the seed's keys for root, and then its static address.
+if grep -qs ssh_authorized_keys /seed/user-data; then
+  mkdir -m 700 /root/.ssh
+  sed -n 's/^ *"\(ssh-[^"]*\)".*/\1/p' /seed/user-data > /root/.ssh/authorized_keys
+  ip address add "$(sed -n 's/^ *"\([0-9.]*\/[0-9]*\)".*/\1/p' /seed/network-config)" dev eth0
+fi
 /usr/sbin/dropbear -R
 
 # The agent hands passwords to chpasswd, which Debian's busybox lacks. Tests read here what has arrived.

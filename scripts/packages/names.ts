@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 /**
  * The Debian packages that a lab needs for the demo: libvirt without the package that makes it a service of
- * this machine, QEMU with its firmware, Serf, an iSCSI target, and the tools that create the lab and the
+ * this machine, QEMU with its firmware, Serf, an SSH client, and the tools that create the lab and the
  * guest image. Recommended packages are not installed automatically, so the necessary ones are listed here.
  */
 const LAB_PACKAGES = [
@@ -17,10 +17,10 @@ const LAB_PACKAGES = [
   "libvirt-daemon-driver-qemu",
   "mtools",
   "nftables",
+  "openssh-client",
   "openssl",
   "ovmf",
   "procps",
-  "qemu-block-extra", // with libiscsi
   "qemu-system-x86",
   "qemu-utils",
   "sanlock",
@@ -30,7 +30,6 @@ const LAB_PACKAGES = [
   "syslinux",
   "syslinux-common",
   "tcc",
-  "tgt",
   "xz-utils",
   "zstd",
 ];
@@ -49,10 +48,12 @@ const BEYOND_DEMO = [
   "lzop",
   "openipmi", // with ipmi_sim
   "python3-aiosmtpd",
+  "qemu-block-extra", // with libiscsi
   "restic",
   "strace",
   "systemd",
   "tcpdump",
+  "tgt",
   "tmux",
   "xfsprogs",
 ];

@@ -13,6 +13,8 @@ const FEATURES: readonly RegExp[] = [
   words("ha|fence|fencing"),
   words("imports|ova|ovf"),
   words("iscsi|luns?|lvm"),
+  words("launch|demo"),
+  words("tunnels?|ssh|launch|demo"),
   words("metrics"),
   words("networks?|firewalls?|vlans?"),
   words("notify|notifications?"),

@@ -22,7 +22,13 @@ Deno.test("a single host gets its service by one command, and can begin a cluste
     assert.equal(await sh(`cat ${UNIT} && rm ${UNIT}`), "# mine\n");
   });
 
-  await t.step("the service runs without Serf and without a port, and the settings stay", async () => {
+  await t.step("/vms is not created where a mount is outstanding", async () => {
+    await sh("umount /vms && rmdir /vms && echo 'filer:/vms /vms nfs defaults 0 0' >/etc/fstab");
+    assert.match(await refusal(), /mount the shared storage at \/vms/);
+    await sh("test ! -e /vms && sed -i 's/^/# /' /etc/fstab");
+  });
+
+  await t.step("the service runs without /vms, Serf or a port, and the settings stay", async () => {
     const settings = await sh(`cat ${SETTINGS}`);
     assert.match(await sh("virtxd install"), /^ {2}started virtxd$/m);
     await sh("systemctl is-enabled virtxd && virtx vm create --name web1 --memory 64MiB --disk size=1MiB");

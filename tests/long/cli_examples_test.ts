@@ -129,6 +129,8 @@ const ELSEWHERE: ReadonlySet<string> = new Set([
     `backup target ${verb}`
   ),
   "vm rescan",
+  "launch", // its examples would download from the internet; see features/launch/
+  ...["vm exec", "vm cp", "vm port-forward"], // features/tunnels/
   "vm ssh", // this and the next four: guest_agent_test.ts
   "vm guest password",
   "vm guest ssh-key",

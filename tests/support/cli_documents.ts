@@ -13,6 +13,7 @@ function cases(text: string): readonly { readonly line: string; readonly checks:
   });
 }
 
+const LAUNCHED = "--memory 64MiB --net network=default --user none --ssh-key none --ssh-timeout none";
 const SMALL = "--memory 64MiB --disk size=1MiB";
 
 /** In this order on libvirt's test driver. $operation and $backup are the last ones printed. */
@@ -144,6 +145,10 @@ trash empty --all --yes => 0.uuid
 trash empty --all --yes => length=0
 image add raw /vms/ds/late.raw --dry-run => 0.name=raw
 image add raw /vms/ds/late.raw => 0.name=raw
+launch raw ${LAUNCHED} --dry-run => name=raw1
+launch raw ${LAUNCHED} => 0.uuid 0.name=raw1
+vm kill raw1 --yes => 0.name=raw1
+vm delete raw1 --yes => 0.name=raw1
 image list => 0.name=base
 image dependents base => length=0
 image prune => 0.name=uploads
@@ -272,6 +277,7 @@ export const SCENE_CASES = {
   "backup test": { file: "long/features/backups/backup_drill_test.ts", checks: "0.backup 0.seconds" },
   "backup screenshot": { file: "long/features/backups/backup_drill_test.ts", checks: "0.file=web1.png" },
   "backup files": { file: "long/features/backups/backup_files_test.ts", checks: "0.name 0.type" },
+  "vm port-forward": { file: "long/features/tunnels/tunnels_test.ts", checks: "0.local_port 0.port=22" },
   "cluster secure": { file: "lab/readme_test.ts", checks: "0.result=secured" },
   "cluster reboot": { file: "long/drain_test.ts", checks: "0.name" },
   "notify test": { file: "unit/features/notifications/delivery_test.ts", checks: "0.name=ops 0.sender" },

@@ -6,11 +6,12 @@ import { RateLimit } from "../../std/rate_limit.ts";
 import { Job } from "../../std/regularly.ts";
 import type { RequestsOfConnection } from "../pipeline/exchange.ts";
 import type { ServerWebSocket } from "../../http/accepted_websocket.ts";
-import type { ConsoleStream } from "../../http/console_stream.ts";
+import { type ConsoleStream, isEof } from "../../http/console_stream.ts";
 import {
   CONSOLE_CLOSE,
   type ConsoleKind,
   DEFECT,
+  EOF_TEXT,
   GOING_AWAY,
   INPUT_WINDOW,
   TOO_MUCH,
@@ -25,8 +26,8 @@ const ASK_MS = 10;
 const STUCK_MS = 30_000;
 /** How long the client may take to complete the handshake. */
 const OPENING_MS = 10_000;
-/** The number of bytes of input after which the client is told how much was taken. */
-const TELL_BYTES = INPUT_WINDOW / 4;
+/** Each side acknowledges data after this share of a window. */
+const ACKNOWLEDGED_SHARE = 1 / 4;
 /**
  * How many messages a client may send in a second. Nobody types that fast, and pasted text comes as one
  * message.
@@ -34,9 +35,9 @@ const TELL_BYTES = INPUT_WINDOW / 4;
 const MESSAGES_MAX = 10_000;
 /**
  * The runtime collects the fragments of a message (RFC 6455 §5.4) without a limit, and does not report them.
- * So this many bytes may arrive after the last message, and some more each minute for pings.
+ * So this many windows may arrive after the last message, and some more bytes each minute for pings.
  */
-const UNSEEN_MAX = 4 * INPUT_WINDOW;
+const UNSEEN_WINDOWS = 4;
 const UNSEEN_PER_MINUTE = 16 * 1024;
 const LOOK_MS = 100;
 /** The longest reason in a close frame (RFC 6455 §5.5). */
@@ -71,6 +72,8 @@ export class ConsoleRelay {
   #input = new ByteBuffer();
   /** Bytes of input that the console has not taken, including those that it is taking. */
   #waiting = 0;
+  readonly #inputWindow: number;
+  #hasInputEnded = false;
   #typing = false;
   #sent = 0;
   #received = 0;
@@ -86,6 +89,8 @@ export class ConsoleRelay {
     connection?: RequestsOfConnection,
   ) {
     this.#kind = kind;
+    this.#inputWindow = kind.inputWindow ?? INPUT_WINDOW;
+    if (kind.isTcp) socket.confirmEvery?.(kind.outputWindow * ACKNOWLEDGED_SHARE);
     this.#socket = socket;
     this.#connection = connection;
     if (connection?.receivedBytes() !== undefined) {
@@ -128,7 +133,7 @@ export class ConsoleRelay {
     const now = performance.now();
     this.#base ??= { bytes, atMs: now };
     const minutes = (now - this.#base.atMs) / 60_000;
-    if (bytes - this.#base.bytes <= UNSEEN_MAX + minutes * UNSEEN_PER_MINUTE) return;
+    if (bytes - this.#base.bytes <= UNSEEN_WINDOWS * this.#inputWindow + minutes * UNSEEN_PER_MINUTE) return;
     this.end({ code: TOO_MUCH, reason: "a message without end" });
     this.#connection?.hangUp();
   }
@@ -147,7 +152,7 @@ export class ConsoleRelay {
       if (!await this.#hasRoom()) break;
       const bytes = await this.#line.read();
       if (bytes === undefined || this.#end !== undefined) break;
-      this.#socket.send(bytes);
+      this.#socket.send(this.#kind.isTcp && bytes.length === 0 ? EOF_TEXT : bytes);
       this.#sent += bytes.length;
     }
     const end = await this.#line.ended;
@@ -173,38 +178,50 @@ export class ConsoleRelay {
 
   #take(data: unknown): void {
     if (this.#end !== undefined) return;
+    if (this.#hasInputEnded) return this.end({ code: UNACCEPTABLE, reason: "input after its end" });
+    if (this.#kind.isTcp && isEof(data)) {
+      this.#hasInputEnded = true;
+      if (!this.#typing) this.#carry(this.#type());
+      return;
+    }
     if (!(data instanceof ArrayBuffer)) {
       return this.end({ code: UNACCEPTABLE, reason: "input has to be binary" });
     }
     this.#base = undefined;
-    if (this.#messages.exceeded()) {
+    if (this.#kind.isTcp && data.byteLength > 0) this.#connection?.streamed?.(data.byteLength);
+    else if (this.#messages.exceeded()) {
       return this.end({ code: TOO_MUCH, reason: `more than ${MESSAGES_MAX} messages in a second` });
     }
     if (data.byteLength === 0) return;
     this.#waiting += data.byteLength;
-    if (this.#waiting > INPUT_WINDOW) {
-      const why = `more than ${INPUT_WINDOW} bytes of input that were not taken yet`;
+    if (this.#waiting > this.#inputWindow) {
+      const why = `more than ${this.#inputWindow} bytes of input that were not taken yet`;
       return this.end({ code: TOO_MUCH, reason: why });
     }
-    this.#input.append(new Uint8Array(data));
+    this.#input.appendOwned(new Uint8Array(data));
     if (!this.#typing) this.#carry(this.#type());
   }
 
   async #type(): Promise<void> {
     this.#typing = true;
     while (this.#input.length > 0) {
-      const bytes = this.#input.bytes.slice();
-      this.#input.drop(bytes.length);
+      const bytes = this.#input.bytes;
+      this.#input = new ByteBuffer();
       await this.#line.write(bytes);
       this.#waiting -= bytes.length;
       this.#received += bytes.length;
       if (this.#kind.tellsTaken) this.#tell();
     }
     this.#typing = false;
+    if (!this.#hasInputEnded || this.#end !== undefined) return;
+    await this.#line.write(new Uint8Array());
+    if (this.#end === undefined) this.#socket.send(JSON.stringify({ taken: this.#received + 1 }));
   }
 
   #tell(): void {
-    if (this.#received - this.#told < TELL_BYTES || this.#end !== undefined) return;
+    if (this.#received - this.#told < this.#inputWindow * ACKNOWLEDGED_SHARE || this.#end !== undefined) {
+      return;
+    }
     this.#told = this.#received;
     this.#socket.send(JSON.stringify({ taken: this.#received }));
   }

@@ -100,6 +100,7 @@ export class Auditing implements Disposable {
     const notes = [
       isPermittedRead && "the first request with this token from there in an hour",
       isDryRun && "a dry run",
+      exchange.note,
       exchange.failure?.message,
       exchange.forwardedTo && `forwarded to ${exchange.forwardedTo}`,
       this.#strangers.takeUntold(),

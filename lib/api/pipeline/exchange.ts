@@ -84,6 +84,8 @@ export interface Exchange extends Sender {
   summary: string | undefined;
   /** What the request is about, if its path has no UUID. For the audit trail. */
   target: string | undefined;
+  /** What else the audit trail says about it. */
+  note?: string;
   /** Whether the request changes nothing. */
   readsOnly: boolean;
   /** Whether the answer only ends when the client disconnects. */

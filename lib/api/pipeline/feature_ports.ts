@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { HaEvent, OwnerPolicy } from "../../model/cluster/ha.ts";
+import type { Mode } from "../../model/dry_run.ts";
+import type { Forwarder } from "./forwarder.ts";
 
 /** Who may use a managed network. */
 export interface NetworkPermissions {
@@ -9,9 +11,26 @@ export interface NetworkPermissions {
   ): Promise<{ readonly users: readonly string[]; allowsAddress(address: string): boolean } | undefined>;
 }
 
-/** What the core's routes ask of features. */
+/** Lists managed networks, and creates one with default settings. */
+interface NetworkSetup {
+  names(): Promise<readonly string[]>;
+  /** Returns a warning if it is not in force on all hosts. @throws VirtxError duplicate */
+  create(name: string, forwarder: Forwarder, mode: Mode): Promise<string | undefined>;
+}
+
+/** TCP connections to this host's guests. */
+export interface GuestPorts {
+  /** Whether this host can expect to reach a running guest once that has booted. */
+  isReachable(vm: string): Promise<boolean>;
+  /** @throws VirtxError conflict: the port does not answer, or the address does not lead to this VM */
+  connect(vm: string, port: number): Promise<Deno.TcpConn>;
+}
+
+/** What routes ask of features. */
 export interface ApiPorts {
   networks?: NetworkPermissions;
+  networkSetup?: NetworkSetup;
+  guestPorts?: GuestPorts;
   /** A VM's HA policy, which its export carries. */
   haPolicyOf?: (vm: string) => Promise<OwnerPolicy | undefined>;
   /** Calls the watcher whenever a host or VM changes its HA state, until disposed. */

@@ -33,6 +33,7 @@ import { requireReservedKept } from "./reserved_settings.ts";
 import { type DefinedVm, TokenLimits } from "./token_limits.ts";
 import {
   definitionIn,
+  isGivenTo,
   isVisible,
   type KnownObjects,
   outOfScope,
@@ -212,9 +213,7 @@ export class TokenGuard {
       if (!name || old && (net.ip ?? old.ip) === old.ip && !(at === 0 && isReaddressed)) continue;
       const network = networks &&
         await onStorage(storage, "check what your token may use", () => networks.permissionsOf(name));
-      // Users may choose their own names at an identity provider.
-      const who = user.group === undefined ? user.name : `group:${user.group}`;
-      if (!network?.users.some((pattern) => matchesPattern(who, pattern))) {
+      if (!network || !isGivenTo(user, network.users)) {
         const why =
           "is not given to your token; an administrator can do that with virtx network update --user";
         throw new VirtxError("denied", `This is not allowed: network "${name}" ${why}`);

@@ -3,7 +3,8 @@ import type * as z from "zod";
 import type { HostEntry, VmEntry } from "../../cluster/inventory/inventory.ts";
 import { invalidRequest } from "../../http/body.ts";
 import { VirtxError } from "../../model/error.ts";
-import { scopeText, type VmScope } from "../../model/access/vm_scope.ts";
+import type { User } from "../../model/access/principal.ts";
+import { matchesPattern, scopeText, type VmScope } from "../../model/access/vm_scope.ts";
 import type { Vmdef } from "../../model/vm.ts";
 import type { Input, Operation } from "./operation.ts";
 
@@ -80,6 +81,13 @@ export function isVisible<Query extends z.ZodObject, Body extends z.ZodType>(
   if (namedHost === undefined) return isOfVm || isOfHost || isFiltered;
   const named = namedHost(input);
   return named !== undefined && hosts.includes(named || hostUuid);
+}
+
+/** Whether a network's `users` include this one. */
+export function isGivenTo(user: User, patterns: readonly string[]): boolean {
+  // Users may choose their own names at an identity provider.
+  const who = user.group === undefined ? user.name : `group:${user.group}`;
+  return patterns.some((pattern) => matchesPattern(who, pattern));
 }
 
 /** The definition in the body of VmCreate and VmUpdate, which was checked before. */

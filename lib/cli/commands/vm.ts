@@ -196,7 +196,6 @@ const ORDER: readonly string[] = [
   "screen",
   "screenshot",
   "send-key",
-  "ssh",
   "guest",
   "watch",
   "top",

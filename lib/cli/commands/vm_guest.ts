@@ -13,34 +13,6 @@ const NEEDS_AGENT = "qemu-guest-agent must run in the guest.";
 /** Commands that reach into running guests. */
 export const VM_GUEST_COMMANDS: readonly Command[] = [
   {
-    path: ["vm", "ssh"],
-    everyday: true,
-    summary: "Log in to a guest with ssh",
-    description:
-      "Finds the guest's address, and runs ssh. Its host key is remembered for the VM, so the VM may get " +
-      "another address, and another VM this one. Words after -- are a command for the guest. The exit code " +
-      "is that of ssh.",
-    arguments: [VM, {
-      name: "command",
-      summary: "What to run instead of a shell",
-      kind: "word",
-      many: true,
-      optional: true,
-    }],
-    flags: [
-      { ...USER, summary: "The account in the guest (default: the VM's cloud-init user, or ssh's default)" },
-      { name: "identity", short: "i", value: "<file>", kind: "file", summary: "The private key" },
-      {
-        name: "jump",
-        short: "J",
-        value: "<host>",
-        summary: "ssh's jump host, or none (default on an overlay: the VM's host)",
-      },
-    ],
-    examples: [{ command: "virtx vm ssh web1 --user root -- uptime", summary: "Run one command in web1" }],
-    load: () => import("../run/vm/vm_ssh.ts"),
-  },
-  {
     path: ["vm", "guest", "get"],
     safety: "harmless",
     summary: "Show the addresses, OS, users and file systems of a guest",

@@ -8,6 +8,7 @@
  * doing so while the daemon is down. What users see as in force is read back from it (inspection.ts).
  */
 import type { ServerFeature } from "../../daemon/feature.ts";
+import { asking } from "./routes/common.ts";
 import { addNetworkOperations } from "./routes/networks.ts";
 import { Networks } from "./server/networks.ts";
 import { ADDRESS_SETS, FIREWALL_POLICIES, FIREWALLS, FORWARDS, NETWORKS } from "./server/objects.ts";
@@ -51,6 +52,13 @@ export const networksFeature: ServerFeature<Networks> = {
     hooks.networks = networks;
     hooks.attachSteps.push((vm, xml, cannot, mode) => networks.admit(vm, xml, cannot, mode));
     apiPorts.networks = networks;
+    apiPorts.networkSetup = {
+      names: async () => [...(await networks.objects.networks.all()).keys()],
+      async create(name, forwarder, mode) {
+        const ask = asking({ networks, inventory, hostUuid: core.hostUuid, forwarder });
+        return await (await networks.administration(ask)).setNetwork(name, {}, { ...mode, mustBeNew: true });
+      },
+    };
     on("recovered", () => isRecovered = true);
     on("started", () => networks.wake(true));
     every(5_000, "follow the networks", () => networks.wake());

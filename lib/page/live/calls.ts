@@ -38,6 +38,8 @@ export interface Preview<Result> extends Pick<Call<Result>, "send"> {
 export interface Sent<Result> {
   readonly result: Result;
   readonly vm?: string;
+  /** See Outcome. */
+  readonly isUndone?: boolean;
   readonly warning?: string | undefined;
 }
 

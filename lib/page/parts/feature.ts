@@ -9,7 +9,9 @@ import type { Need, Section } from "./sections.ts";
 export interface WebFeature {
   /** Entries of the main navigation. Here and for tabs, `before` names a path. */
   readonly sections?: readonly Positioned<Section>[];
-  readonly load: () => Promise<FeatureTabs>;
+  /** Buttons beside "New VM". A cluster without VMs offers them as its first step. */
+  readonly newVmOffers?: readonly Offer[];
+  readonly load?: () => Promise<FeatureTabs>;
 }
 
 export interface FeatureTabs {

@@ -241,5 +241,7 @@ export function explained(error: unknown): string {
 
 function progressWords(progress: Operation | string): string {
   if (typeof progress === "string") return progress;
-  return `Working…${progressText(cluster.operations.get(progress.id) ?? progress)}`;
+  const operation = cluster.operations.get(progress.id) ?? progress;
+  const awaited = operation.progress?.waitsfor;
+  return awaited ? `Waiting for ${awaited}…` : `Working…${progressText(operation)}`;
 }

@@ -8,8 +8,9 @@ import { Runstate } from "../../model/enums.ts";
 import { searchPath } from "../live/location.ts";
 import type { Operation } from "../live/messages.ts";
 import { cluster } from "../live/store.ts";
-import { Ago, Card, Heading, Note } from "../parts/basics.tsx";
+import { Ago, Card, Empty, Heading, Note } from "../parts/basics.tsx";
 import { Icon } from "../parts/icon.tsx";
+import { isOffered, type Offer, Offers } from "../parts/list.tsx";
 import { OperationState, operationTitle, targetText, VmLink } from "../parts/states.tsx";
 import { HostTable, useLoads } from "./host_table.tsx";
 import { listed } from "../../std/listed.ts";
@@ -33,7 +34,10 @@ export function NewVmButton() {
 
 /** The first screen: whether all is well, and what is going on. */
 export function ClusterScreen(
-  { Problems }: { readonly Problems: FunctionComponent<{ readonly items: readonly ClusterProblem[] }> },
+  { Problems, newVmOffers }: {
+    readonly newVmOffers: readonly Offer[];
+    readonly Problems: FunctionComponent<{ readonly items: readonly ClusterProblem[] }>;
+  },
 ) {
   const { value: problems, error } = useJson("GET /problems", {}, { everyMs: PROBLEMS_MS });
   const hosts = cluster.hostsByName;
@@ -55,6 +59,14 @@ export function ClusterScreen(
       <Heading title="Cluster">
         <NewVmButton />
       </Heading>
+      {cluster.vms.size === 0 && newVmOffers.some(isOffered) && (
+        <div class="card">
+          <Empty icon="vm" title="Launch your first VM">
+            <p>Pick a Linux distribution, and get a running VM that you can log in to.</p>
+            <Offers offers={newVmOffers} />
+          </Empty>
+        </div>
+      )}
       <div class="tiles">
         <Tile path="/ui/hosts" title="Hosts active" value={active.length} of={hosts.length} />
         <Tile path="/ui/vms" title="VMs running" value={running} of={cluster.vms.size} />

@@ -29,7 +29,7 @@ const IMPORT: Offer = {
 };
 
 /** The list of VMs, with its search and the actions for those that are chosen. */
-export function VmsScreen() {
+export function VmsScreen({ newVmOffers }: { readonly newVmOffers: readonly Offer[] }) {
   const search = parameter("q");
   const [chosen, choose] = useState<ReadonlySet<string>>(new Set());
   const [cursor, setCursor] = useState<string>();
@@ -75,12 +75,12 @@ export function VmsScreen() {
   const total = cluster.vms.size;
   const count = found.length === total ? counted(total, "VM") : `${found.length} of ${total}`;
   const creations = cluster.underWay.filter(({ op, vm }) =>
-    ["VmCreate", "BackupRestore"].includes(op) && !cluster.vms.has(vm)
+    ["VmCreate", "VmLaunch", "BackupRestore"].includes(op) && !cluster.vms.has(vm)
   );
   return (
     <>
       <Heading title="Virtual machines" beside={<span class="muted">{count}</span>}>
-        <Offers offers={[IMPORT]} />
+        <Offers offers={[IMPORT, ...newVmOffers]} />
         <NewVmButton />
       </Heading>
       <div class="row">

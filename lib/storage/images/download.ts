@@ -4,6 +4,7 @@ import { VirtxError } from "../../model/error.ts";
 import { parseChecksum, requireChecksum } from "../../model/storage/image.ts";
 import { outsideClient } from "../../posix/outside_client.ts";
 import { reasonOf } from "../../posix/reason.ts";
+import { ByteBuffer } from "../../std/bytes.ts";
 
 /** A server that sends nothing for this long is given up. */
 const SILENCE_MS = 60_000;
@@ -39,6 +40,16 @@ export async function* download(
     progress(done, total);
   }
   await requireChecksum(checksum, () => hash.digest("hex"));
+}
+
+/** Fetches a small text, such as a checksum file. @throws VirtxError unreachable; invalid: it is too large */
+export async function downloadText(url: string, maxBytes: number, signal?: AbortSignal): Promise<string> {
+  const text = new ByteBuffer();
+  for await (const { piece } of pieces(url, signal)) {
+    text.append(piece);
+    if (text.length > maxBytes) throw new VirtxError("invalid", `it is larger than ${maxBytes} bytes`);
+  }
+  return new TextDecoder().decode(text.bytes);
 }
 
 async function* pieces(url: string, cancelled: AbortSignal | undefined) {

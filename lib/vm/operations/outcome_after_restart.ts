@@ -20,6 +20,7 @@ export function outcomeAfterRestart(
 ): unknown {
   switch (op) {
     case "VmCreate":
+    case "VmLaunch":
     case "VmImportOva":
     case "BackupRestore":
       if (domain) return vm;

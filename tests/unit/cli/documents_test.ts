@@ -22,6 +22,8 @@ import { CATALOGUE } from "../../support/cli_catalogue.ts";
 /** Commands without a case, and why. */
 const EXCEPTIONS: Readonly<Record<string, string>> = {
   "vm ssh": "the output is the guest's",
+  "vm exec": "the output is the guest's",
+  "vm cp": "the output is scp's",
   "vm watch": "a stream; see below",
   "event tail": "a stream; see below",
 };

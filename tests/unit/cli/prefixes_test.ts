@@ -19,6 +19,7 @@ const HARMLESS: readonly string[] = [
   ...["ha enable", "snapshot create", "trash restore", "backup verify", "plan", "storage check"],
   ...["storage iscsi discover", "storage iscsi login", "storage iscsi rescan", "vm import-ova"],
   "backup test",
+  "launch",
 ];
 
 /** Commands that request no change here even with full names. All others must, or the test proves nothing. */
@@ -52,6 +53,7 @@ const PASSIVE: readonly string[] = [
   "network forward update", // needs a forward
   // These need a guest, a fence device, a LUN or a lease.
   ...["vm console", "vm screen", "vm screenshot", "vm ssh", "host fence test"],
+  ...["vm exec", "vm port-forward"],
   "backup target fetch", // needs a repository
   ...["storage fence", "storage wipe", "lease break"],
 ];
@@ -59,6 +61,7 @@ const PASSIVE: readonly string[] = [
 /** Flags without which a command stops early, or never. FILE is a file with one line. */
 const FLAGS: Readonly<Record<string, string>> = {
   "vm create": "--name new --memory 64MiB --disk size=1MiB",
+  "launch": "--ssh-key none --net network=default",
   "vm update": "--memory 96MiB",
   "vm guest password": "--file FILE",
   "vm wait": "--for poweroff",
@@ -76,6 +79,7 @@ const WORDS: Readonly<Record<string, string>> = {
   to: "/vms/ds/moved.raw",
   keys: "a",
   port: "tcp:443",
+  image: "debian",
   file: "FILE",
   directory: "FILE",
   lun: "600a098038303053",
@@ -83,7 +87,7 @@ const WORDS: Readonly<Record<string, string>> = {
 };
 
 Deno.test("no command harms an object that was only named by a prefix", async (t) => {
-  await using daemon = await SecuredDaemon.start();
+  await using daemon = await SecuredDaemon.start({ args: ["--image-mirror", "http://127.0.0.1:1"] });
   const file = daemon.root.at("line.ova"); // imports go by the extension
   await Deno.writeTextFile(file, `${publicKey()}\n`);
   const env = {

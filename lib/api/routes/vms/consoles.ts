@@ -34,7 +34,7 @@ const ScreenQuery = z.strictObject({
   }),
 });
 
-const NO_WEBSOCKET = {
+export const NO_WEBSOCKET = {
   description: "The request does not ask for a WebSocket",
   schema: ProblemSchema,
   type: PROBLEM_JSON,

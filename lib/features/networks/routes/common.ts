@@ -102,7 +102,7 @@ export function valid(schema: z.ZodString, name: string): string {
   return name;
 }
 
-function asking({ networks, inventory, hostUuid, forwarder }: NetworkRoutesOptions): AskHosts {
+export function asking({ networks, inventory, hostUuid, forwarder }: NetworkRoutesOptions): AskHosts {
   return async (step, schema, hosts = Array.from(inventory.hosts(), ({ uuid }) => uuid)) => {
     const answers = new Map<string, z.output<typeof schema>>();
     const take = (answer: unknown, host: string): void => {

@@ -70,10 +70,10 @@ Deno.test("guests on a managed network, across two hosts", async (t) => {
   });
 
   await t.step("vm ssh goes by the VM's host", async () => {
-    for (const [cli, jump] of [[one, `-J ${two.host.address} `], [two, ""]] as const) {
+    for (const [cli, lastOption] of [[one, " %p"], [two, db.uuid]] as const) {
       await cli.must(`mkdir -p bin; printf '#!/bin/sh\\necho "$@"' >bin/ssh; chmod +x bin/ssh`);
       assert.ok(
-        (await cli.must("PATH=$PWD/bin:$PATH virtx vm ssh db")).endsWith(`-l root ${jump}-- ${address}\n`),
+        (await cli.must("PATH=$PWD/bin:$PATH virtx vm ssh db")).endsWith(`${lastOption} -- ${address}\n`),
       );
     }
     assert.match(await two.must(`head -n 1 </dev/tcp/${address}/22`), /^SSH-2/);

@@ -209,7 +209,9 @@ Deno.test("a token for another host is good for no operation that shows or chang
         // Images, presets, sessions and the locks of stacks belong to no host.
         if (
           needed === "public" || path.startsWith("/stack-locks/") ||
-          ["ImageList", "DefaultsGet", "SessionBegin", "SessionLink"].includes(operationId)
+          ["ImageList", "LaunchChoicesGet", "DefaultsGet", "SessionBegin", "SessionLink"].includes(
+            operationId,
+          )
         ) {
           continue;
         }

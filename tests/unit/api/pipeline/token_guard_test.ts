@@ -19,7 +19,7 @@ const PLAIN_SETTING = new RegExp(
 
 /** All other text fields that need no check of their own, by the reason. */
 const UNCHECKED: Readonly<Record<string, RegExp>> = {
-  "a host": /^(VmCreate|VmImportOva|VmMigrate|BackupTest|BackupRestore|TrashRestore) host$/,
+  "a host": /^(VmCreate|VmLaunch|VmImportOva|VmMigrate|BackupTest|BackupRestore|TrashRestore) host$/,
   "a name, which must be in the scope; its paths must be free": /^TrashRestore name$/,
   "ignored in requests, see the step on origins below": /^Vm\w+ vmdef\.(osdisk|disks)\.origin$/,
   "a lock, which grants nothing, and words about its holder":
@@ -29,6 +29,7 @@ const UNCHECKED: Readonly<Record<string, RegExp>> = {
   "a part of the VM in the path":
     /^(VmBoot snapshot|Snapshot\w+ (name|description|exclude)|VmBackup exclude|Backup(Config|Screenshot|Test|Data|Extents|Verify) (name|since))$/,
   "the start of the VM in the path": /^VmMigrate start\.(cloud_init\.value|snapshot)$/,
+  "a port of the VM in the path": /^VmTunnel port$/,
   "a request that is checked by itself": /^VmBatch items\.uuid$/,
   "a pool, in which each VM has its own directory": /^(VmBackup|VmRestore|BackupRestore) pool$/,
   "part of a definition that is checked as a whole, see the restores below":

@@ -9,7 +9,8 @@ export async function programPath(): Promise<string> {
   return (await calledAs()).replace(/\/virtx$/, "/virtxd"); // by its other name it is the client alone
 }
 
-async function calledAs(): Promise<string> {
+/** The full path of this executable, by the name that it was called by. */
+export async function calledAs(): Promise<string> {
   // The launcher of the self-extracting form passes the name on. For the compiled form, the process has it.
   const name = Deno.env.get("VIRTX_ARGV0") ?? process.argv0;
   if (name.startsWith("/")) return name;

@@ -1,0 +1,45 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import type { LaunchImage } from "../../../model/api.gen.ts";
+import { VirtxError } from "../../../model/error.ts";
+import { didYouMean } from "../../../model/suggest.ts";
+
+export const DEFAULT_CPUS = "2";
+export const DEFAULT_MEMORY = "2GiB";
+export const DEFAULT_SSH_TIMEOUT_S = 600;
+export const SSH_TIMEOUT_MAX_S = 3_600;
+/** It is created if the cluster has no managed network. */
+export const DEFAULT_NETWORK = "lan";
+
+/** Finds `debian`, `debian-12`, `debian/12`, `debian:12`, or an image of the cluster. */
+export function findImage(images: readonly LaunchImage[], wanted: string): LaunchImage {
+  const builtIn = images.filter(({ url }) => url !== "");
+  const spelled = wanted.toLowerCase().replace(/[/:]/, "-");
+  // Distributions come first: an operator's image named "debian" must not stand in for Debian.
+  const found = builtIn.find(({ name }) => name === spelled || familyOf(name) === spelled) ??
+    images.find(({ name }) => name === wanted);
+  if (found) return found;
+  const hint = didYouMean(wanted, [
+    ...builtIn.map(({ name }) => familyOf(name)),
+    ...images.map(({ name }) => name),
+  ]);
+  throw new VirtxError(
+    "no_such_image",
+    `No distribution or image named ${JSON.stringify(wanted)}${hint}\nBuilt in: ${
+      builtIn.map(({ name }) => name).join(", ")
+    }`,
+  );
+}
+
+/** "debian" for "debian-13". */
+export function familyOf(image: string): string {
+  return /^[a-z]{1,24}/i.exec(image)?.[0] ?? "vm";
+}
+
+/** debian1, debian2 … */
+export function freeName(image: string, vms: Iterable<{ readonly name: string }>): string {
+  const taken = new Set(Array.from(vms, ({ name }) => name));
+  for (let number = 1;; number++) {
+    const name = `${familyOf(image)}${number}`;
+    if (!taken.has(name)) return name;
+  }
+}

@@ -1,0 +1,113 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import type { User } from "../../../model/access/principal.ts";
+import type { LaunchImage } from "../../../model/api.gen.ts";
+import { VirtxError } from "../../../model/error.ts";
+import { delay } from "../../../std/delay.ts";
+import { downloadText } from "../../../storage/images/download.ts";
+import type { ImageCatalogue } from "../../../storage/images/image_catalogue.ts";
+import type { OperationControl } from "../../../vm/operations/operation_handle.ts";
+import { digestIn } from "../model/checksum_file.ts";
+import { DEFAULT_DISK_GIB, type Distribution, DISTRIBUTIONS, urlOf } from "../model/distributions.ts";
+import { showWait } from "./progress.ts";
+
+const CHECKSUM_FILE_MAX_BYTES = 1024 * 1024;
+const TURN_POLL_MS = 250;
+
+/** The images that can be launched. A downloaded distribution is an ordinary image of the cluster. */
+export class LaunchImages {
+  readonly #downloading = new Set<string>();
+
+  constructor(private readonly catalogue: ImageCatalogue, private readonly mirror: string | null) {}
+
+  async list(user: User | undefined): Promise<readonly LaunchImage[]> {
+    const stored = await this.catalogue.list();
+    const builtIn = DISTRIBUTIONS.map((distribution) => {
+      const { name, title, user, diskGiB, imageFile } = distribution;
+      const image = stored.find((one) => one.name === name);
+      const disk = Math.max(diskGiB * 1024, image?.size ?? 0);
+      return { name, title, user, disk, url: urlOf(distribution, imageFile, this.mirror), present: !!image };
+    });
+    const others = stored
+      .filter(({ name, size, iso, vmdef }) =>
+        size > 0 && !iso && !vmdef && builtIn.every((one) => one.name !== name)
+      )
+      .filter(({ owner }) => !owner || !user?.scope || owner === user.name)
+      .map(({ name, size }) => (
+        {
+          name,
+          title: name,
+          user: "user",
+          disk: Math.max(DEFAULT_DISK_GIB * 1024, size),
+          url: "",
+          present: true,
+        }
+      ));
+    return [...builtIn, ...others];
+  }
+
+  /**
+   * The distribution of this name, if it has yet to be downloaded.
+   * @throws VirtxError conflict: another user's upload has its name
+   */
+  async missing(name: string | undefined, user: User | undefined): Promise<Distribution | undefined> {
+    const distribution = DISTRIBUTIONS.find((one) => one.name === name);
+    if (distribution === undefined) return undefined;
+    const image = (await this.catalogue.list()).find((one) => one.name === name);
+    if (image?.owner && image.owner !== user?.name) {
+      throw new VirtxError(
+        "conflict",
+        `Image "${name}" is another user's upload, not the official ${distribution.title}; ` +
+          `an administrator can delete it: virtx image delete ${name}`,
+      );
+    }
+    return image ? undefined : distribution;
+  }
+
+  /** Launches on one host share a download. Of two hosts, the first to finish provides the image. */
+  async provide(distribution: Distribution, control: OperationControl): Promise<void> {
+    const { name, title } = distribution;
+    showWait(control, `the download of ${title}`);
+    while (this.#downloading.has(name)) await delay(TURN_POLL_MS, control.signal);
+    this.#downloading.add(name);
+    try {
+      if (await this.missing(name, undefined)) await this.#download(distribution, control);
+    } catch (error) {
+      const isDuplicate = error instanceof VirtxError && error.kind === "duplicate";
+      if (!isDuplicate || await this.missing(name, undefined)) throw error;
+    } finally {
+      this.#downloading.delete(name);
+    }
+  }
+
+  async #download(distribution: Distribution, control: OperationControl): Promise<void> {
+    const { name, title, imageFile } = distribution;
+    const checksum = await this.#publishedDigest(distribution, control.signal);
+    const beganMs = performance.now();
+    await this.catalogue.add({ name, checksum, from: urlOf(distribution, imageFile, this.mirror) }, {
+      signal: control.signal,
+      progress(done, total) {
+        if (done === total) return showWait(control, `the import of ${title}`);
+        const rate = 1_000 * done / Math.max(1, performance.now() - beganMs);
+        const timeleft = rate > 0 && total > done ? Math.round(1_000 * (total - done) / rate) : 0;
+        control.follow(() => ({ done, total, rate, timeleft }));
+      },
+    });
+  }
+
+  async #publishedDigest(distribution: Distribution, signal: AbortSignal): Promise<string> {
+    const url = urlOf(distribution, distribution.checksumFile, this.mirror);
+    const cannot = `Cannot download ${distribution.title}: ${url}`;
+    const text = await downloadText(url, CHECKSUM_FILE_MAX_BYTES, signal).catch((cause: VirtxError) => {
+      signal.throwIfAborted();
+      const advice = this.mirror === null
+        ? "Check the host's internet access, or set image-mirror"
+        : "Check image-mirror";
+      throw new VirtxError(cause.code, `${cannot}: ${cause.message}. ${advice} in virtxd.toml`, { cause });
+    });
+    const digest = digestIn(text, distribution);
+    if (digest === undefined) {
+      throw new VirtxError("unreachable", `${cannot} has no checksum for ${distribution.imageFile}`);
+    }
+    return digest;
+  }
+}

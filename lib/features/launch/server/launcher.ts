@@ -1,0 +1,182 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import type { RouteContext } from "../../../api/route_context.ts";
+import type { FeatureHost } from "../../../daemon/feature.ts";
+import type { Principal, User } from "../../../model/access/principal.ts";
+import { isGivenTo } from "../../../api/pipeline/token_scope.ts";
+import type { DefinitionVerdict, LaunchChoices } from "../../../model/api.gen.ts";
+import { DRY_RUN } from "../../../model/dry_run.ts";
+import { ignoring, orRefusal, VirtxError } from "../../../model/error.ts";
+import { networkOf } from "../../../model/network.ts";
+import { allDisks, isProvisioned, ownsStorage, type VmCreateOptions } from "../../../model/vm.ts";
+import { methodsOf } from "../../../std/methods_of.ts";
+import { requireNone } from "../../../vm/changes/obstacles.ts";
+import { unlessCancelled, type WorkflowControl } from "../../../vm/operations/operation_handle.ts";
+import { DEFAULT_NETWORK } from "../model/defaults.ts";
+import { withoutMissing } from "../model/definition.ts";
+import type { Distribution } from "../model/distributions.ts";
+import { awaitSsh } from "./await_ssh.ts";
+import { LaunchImages } from "./images.ts";
+import { showWait } from "./progress.ts";
+
+interface LaunchRequest {
+  readonly options: VmCreateOptions;
+  readonly by: Principal | undefined;
+  readonly sshTimeoutS: number;
+}
+
+interface LaunchPlan {
+  readonly verdict: DefinitionVerdict;
+  readonly download: Distribution | undefined;
+  readonly createsNetwork: boolean;
+}
+
+/** Runs launches. Each step is all or nothing, so an interruption leaves only complete things. */
+export class Launcher {
+  readonly #images: LaunchImages;
+
+  constructor(
+    private readonly api: Pick<RouteContext, "vms" | "forwarder">,
+    private readonly host: Pick<FeatureHost, "core" | "context" | "apiPorts">,
+    private readonly stopping: AbortSignal,
+  ) {
+    this.#images = new LaunchImages(host.core.storage.images, host.context.config.imageMirror);
+  }
+
+  async choices(by: Principal | undefined): Promise<LaunchChoices> {
+    const { networkSetup, networks: permissions } = this.host.apiPorts;
+    const user = userOf(by);
+    const all = await networkSetup?.names() ?? [];
+    const networks: string[] = [];
+    for (const name of all.toSorted()) {
+      if (!user?.scope || isGivenTo(user, (await permissions?.permissionsOf(name))?.users ?? [])) {
+        networks.push(name);
+      }
+    }
+    const onlyNetwork = networks.length === 1 ? networks[0] : undefined;
+    return {
+      images: await this.#images.list(user),
+      networks,
+      network: all.length === 0 || networks.includes(DEFAULT_NETWORK) ? DEFAULT_NETWORK : onlyNetwork ?? "",
+      creates_network: all.length === 0,
+    };
+  }
+
+  /** Checks all that can be checked without a download. */
+  async check({ options, by }: LaunchRequest): Promise<LaunchPlan> {
+    const { networkSetup } = this.host.apiPorts;
+    const { vmdef } = options;
+    const user = userOf(by);
+    const download = await this.#images.missing(vmdef.osdisk.image, user);
+    const createsNetwork = vmdef.nets.some((net) => networkOf(net) === DEFAULT_NETWORK) &&
+      (await networkSetup?.names())?.length === 0;
+    if ((download || createsNetwork) && user?.role !== "admin") {
+      const why = download
+        ? `${download.title} is not downloaded yet; ask an administrator to launch it once`
+        : `there is no network yet; ask an administrator to run virtx network create ${DEFAULT_NETWORK}`;
+      throw new VirtxError("role_required", `Cannot launch VM "${vmdef.name}": ${why}`);
+    }
+    if (createsNetwork) {
+      await networkSetup?.create(DEFAULT_NETWORK, this.api.forwarder, DRY_RUN).catch(ignoring("duplicate"));
+    }
+    const checkable = withoutMissing(vmdef, { image: download !== undefined, network: createsNetwork });
+    return {
+      verdict: await this.api.vms.checkCreate({ ...options, vmdef: checkable }),
+      download,
+      createsNetwork,
+    };
+  }
+
+  /** Returns the VM's UUID. */
+  async launch(vm: string, request: LaunchRequest, control: WorkflowControl): Promise<string> {
+    const { options } = request;
+    const verb = `launch VM "${options.vmdef.name}"`;
+    const { verdict, download, createsNetwork } = await this.check(request);
+    requireNone(verdict.obstacles.map((obstacle) => ({ ...obstacle, code: "conflict" })), verb);
+    try {
+      if (download) await this.#images.provide(download, control);
+    } finally {
+      unlessCancelled(control, `Cannot ${verb}`);
+    }
+    if (createsNetwork) await this.#createNetwork(control);
+    const failure = await this.#createAndStart(vm, options, control);
+    if (failure) await this.#rollBack(vm, options, failure, control);
+    else if (request.sshTimeoutS > 0) await this.#awaitGuest(vm, request, control);
+    return vm;
+  }
+
+  async #createNetwork(control: WorkflowControl): Promise<void> {
+    showWait(control, `the new network ${DEFAULT_NETWORK}`);
+    const warning = await this.host.apiPorts.networkSetup?.create(DEFAULT_NETWORK, this.api.forwarder, {})
+      .catch(ignoring("duplicate")); // another launch was faster
+    if (warning) control.warn(`network ${DEFAULT_NETWORK} is ${warning}`);
+  }
+
+  /** Returns why the new VM has not started. After a crash, the next virtxd resumes this workflow. */
+  async #createAndStart(
+    vm: string,
+    options: VmCreateOptions,
+    control: WorkflowControl,
+  ): Promise<VirtxError | undefined> {
+    const { vms } = this.api;
+    const create = async (): Promise<string> => {
+      showWait(control, "its disks");
+      await vms.create(options, vm, control);
+      showWait(control, "the VM to start");
+      return vm;
+    };
+    let failure: VirtxError | undefined;
+    await vms.workflows.run(vm, {
+      verb: "launch",
+      change: { places: "here", run: create },
+      start: { cloud_init: [] },
+    }, {
+      ...methodsOf(control, "begun", "follow", "warn", "checkpoint"),
+      signal: control.signal,
+      leftUndone: (error) => failure = error,
+    });
+    return failure;
+  }
+
+  /** Deletes a VM that never ran, so that the launch can be repeated. One with older disks is kept. */
+  async #rollBack(
+    vm: string,
+    { vmdef }: VmCreateOptions,
+    failure: VirtxError,
+    control: WorkflowControl,
+  ): Promise<void> {
+    const hasOnlyNewDisks = allDisks(vmdef).filter(ownsStorage).every(isProvisioned);
+    const isDeleted = hasOnlyNewDisks &&
+      !(await orRefusal(this.api.vms.delete(vm, { deletestorage: true })) instanceof VirtxError);
+    if (isDeleted) {
+      throw new VirtxError(failure.code, `${failure.message}; the new VM was deleted`, { cause: failure });
+    }
+    control.leftUndone(VirtxError.wrap(failure, `${vmdef.name} was created, but not started`));
+  }
+
+  async #awaitGuest(
+    vm: string,
+    { options, sshTimeoutS }: LaunchRequest,
+    control: WorkflowControl,
+  ): Promise<void> {
+    const { guestPorts } = this.host.apiPorts;
+    const { name } = options.vmdef;
+    try {
+      if (!guestPorts || !await guestPorts.isReachable(vm)) {
+        return control.warn(
+          "SSH was not checked, because the host knows no address at which it reaches the guest",
+        );
+      }
+      showWait(control, "the guest to boot and start SSH");
+      await awaitSsh(guestPorts, vm, sshTimeoutS, AbortSignal.any([control.signal, this.stopping]));
+    } catch (cause) {
+      if (!(cause instanceof VirtxError)) throw cause;
+      const message = `${name} was started, but the wait for SSH ended: ${cause.message}. ` +
+        `See its boot log: virtx vm console ${name} --log`;
+      control.leftUndone(new VirtxError(cause.code, message, { cause }));
+    }
+  }
+}
+
+function userOf(principal: Principal | undefined): User | undefined {
+  return principal?.kind === "user" ? principal : undefined;
+}

@@ -1,0 +1,129 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import { definitionFromFlags } from "../../../cli/definition/flags.ts";
+import type { LaunchOptions } from "../../../model/api.gen.ts";
+import type { Vmdef } from "../../../model/vm.ts";
+import { advise } from "../../../page/actions/definitions.ts";
+import { ask } from "../../../page/live/api.ts";
+import { type Call, call } from "../../../page/live/calls.ts";
+import { go, place } from "../../../page/live/location.ts";
+import { cluster } from "../../../page/live/store.ts";
+import { CommandLine } from "../../../page/parts/command_line.tsx";
+import { flags } from "../../../page/parts/flags.ts";
+import { showForm, showReport } from "../../../page/parts/form_dialog.tsx";
+import { loadStyles } from "../../../page/parts/lazy.tsx";
+import { dialog } from "../../../page/parts/overlays.tsx";
+import { sizeWord } from "../../../page/screens/form_parts.tsx";
+import { DEFAULT_CPUS, DEFAULT_MEMORY, findImage, freeName } from "../model/defaults.ts";
+import { type Missing, withoutMissing } from "../model/definition.ts";
+
+export async function showLaunchForm(): Promise<void> {
+  const [choices] = await Promise.all([
+    ask("GET /launch", {}),
+    loadStyles("others.css"),
+    loadStyles("objects.css"),
+  ]);
+  const images = choices.images.filter(({ present }) => present || cluster.may("admin"));
+  const networks = choices.creates_network ? [choices.network] : choices.networks;
+  if (images.length === 0 || networks.length === 0) {
+    const lacking = images.length === 0
+      ? "download a distribution by launching it once"
+      : "give you a network";
+    return showReport("Launch a VM", <p>Ask an administrator to {lacking}.</p>);
+  }
+  const openedAt = place.value;
+  // A copy, so that the default name stays the same when the new VM appears.
+  const vms = [...cluster.vms.values()];
+  showForm({
+    title: "Launch a VM",
+    action: "Launch",
+    initial: {
+      image: images[0]?.name ?? "",
+      name: "",
+      key: "",
+      cpus: DEFAULT_CPUS,
+      memory: DEFAULT_MEMORY,
+      disk: "",
+      net: choices.network || (networks[0] ?? ""),
+    },
+    fields: ({ image }) => [
+      {
+        key: "image",
+        label: "System",
+        isHalf: true,
+        options: images.map(({ name, title }) => [name, title] as const),
+      },
+      { key: "name", label: "Name", isHalf: true, issue: "vmdef.name", placeholder: freeName(image, vms) },
+      {
+        key: "key",
+        label: "Public SSH key",
+        issue: "--ssh-key",
+        rows: 3,
+        isRequired: true,
+        hint: "Paste ~/.ssh/id_ed25519.pub. If you have none, run ssh-keygen -t ed25519.",
+      },
+      { key: "cpus", label: "vCPUs", isHalf: true, isRequired: true },
+      { key: "memory", label: "Memory", isHalf: true, isRequired: true },
+      {
+        key: "disk",
+        label: "Disk",
+        isHalf: true,
+        placeholder: `${Math.ceil(findImage(images, image).disk / 1024)}GiB`,
+      },
+      { key: "net", label: "Network", isHalf: true, options: networks.map((name) => [name, name] as const) },
+    ],
+    plan(values) {
+      const image = findImage(images, values.image);
+      const name = values.name || freeName(image.name, vms);
+      const hardware = {
+        cpus: values.cpus,
+        memory: sizeWord(values.memory),
+        disk: values.disk ? [sizeWord(values.disk)] : [],
+        net: [values.net],
+      };
+      const vmdef = definitionFromFlags({
+        ...hardware,
+        name,
+        image: image.name,
+        imageSizes: new Map([[image.name, image.disk]]),
+        cloudInit: { user: image.user, ssh_keys: values.key.trim().split(/\s*\n\s*/) },
+      });
+      return {
+        call: launching(vmdef, { image: !image.present, network: choices.creates_network }),
+        words: ["launch", image.name, name, ...flags(hardware)],
+        effects: [
+          !image.present && `${image.title} is downloaded from ${URL.parse(image.url)?.host}.`,
+          choices.creates_network && `The private network ${values.net} is created.`,
+          `${name} starts with your key for the user ${image.user}.`,
+        ],
+        done: `${name} was launched.`,
+      };
+    },
+    after({ vm = "", isUndone }) {
+      if (place.value !== openedAt || dialog.value) return; // the user has moved on
+      go(`/ui/vms/${vm}`);
+      if (isUndone) return;
+      const name = cluster.vms.get(vm)?.name ?? vm;
+      showReport(
+        `${name} is running`,
+        <>
+          <p>Log in from the machine that has your SSH key:</p>
+          <CommandLine words={["vm", "ssh", name]} />
+        </>,
+      );
+    },
+  });
+}
+
+function launching(wanted: Vmdef, missing: Missing): Call {
+  const placed = async (signal?: AbortSignal): Promise<LaunchOptions> => {
+    const { vmdef, verdict } = await advise({ vmdef: withoutMissing(wanted, missing), host: "" }, signal);
+    return {
+      vmdef: { ...wanted, osdisk: { ...wanted.osdisk, path: vmdef.osdisk.path } },
+      host: verdict.host,
+    };
+  };
+  return {
+    check: async (signal) => await call("POST /launch", { body: await placed(signal) }).check?.(signal) ?? [],
+    send: async (report) => await call("POST /launch", { body: await placed() }).send(report),
+  };
+}

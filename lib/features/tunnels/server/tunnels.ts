@@ -1,0 +1,153 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import { isIP } from "node:net";
+import type { GuestPorts } from "../../../api/pipeline/feature_ports.ts";
+import type { Core } from "../../../daemon/feature.ts";
+import { macIn } from "../../../domain_xml/managed_nics.ts";
+import { showDomain } from "../../../domain_xml/show.ts";
+import { attribute, child, children } from "../../../domain_xml/xml/element.ts";
+import { readXml } from "../../../domain_xml/xml/read.ts";
+import { isActive } from "../../../host/local_domains.ts";
+import { staticAddresses } from "../../../model/definition/cloud_init.ts";
+import { NetType } from "../../../model/enums.ts";
+import { VirtxError } from "../../../model/error.ts";
+import { unknownVm } from "../../../model/error_texts.ts";
+import { reachableAddresses } from "../../../model/guest.ts";
+import { reasonOf } from "../../../posix/reason.ts";
+import type { VmConsole } from "../../../vm/guest/consoles.ts";
+import { GuestSocket } from "./guest_socket.ts";
+import { type Destination, destinationOf, deviceTowards, type NicAddress } from "./packet_path.ts";
+
+const CONNECT_MS = 5_000;
+/** Knocking at this port makes the kernel resolve an address. */
+const DISCARD_PORT = 9;
+const RESOLVE_MS = 500;
+/** A guest can report any number of addresses, and each takes time to check. */
+const CANDIDATES_MAX = 6;
+
+const OBSTACLES: Readonly<Record<Exclude<Destination, "nic"> | "unrouted", string>> = {
+  flooded: "does not answer",
+  unresolved: "does not answer; the guest may still be booting",
+  elsewhere: "belongs to another machine",
+  unbridged: "is not on a Linux bridge of its host",
+  unrouted: "is not a neighbour of its host, which needs a different address in the same subnet",
+};
+
+interface Candidate extends NicAddress {
+  readonly isOverlay: boolean;
+}
+
+/** Connects to this host's guests, and to nothing else. */
+export class Tunnels implements GuestPorts {
+  constructor(private readonly core: Pick<Core, "hypervisor" | "monitor" | "inventory" | "hooks" | "vms">) {}
+
+  /** The first address that leads to the VM. @throws VirtxError conflict */
+  async target(vm: string): Promise<Candidate> {
+    const obstacles = new Map<string, string>();
+    for await (const candidate of this.#candidates(vm)) {
+      const { address } = candidate;
+      if (obstacles.has(address)) continue;
+      const destination = await resolve(candidate);
+      if (destination === "nic" || destination === "flooded") return candidate;
+      obstacles.set(address, `${address} ${OBSTACLES[destination]}`);
+      if (obstacles.size === CANDIDATES_MAX) break;
+    }
+    const [why = "its address is unknown; use a managed network, or install qemu-guest-agent"] = obstacles
+      .values();
+    throw this.#refusal(vm, why);
+  }
+
+  async isReachable(vm: string): Promise<boolean> {
+    const { def } = showDomain(vm, await this.#liveXml(vm));
+    if (def.nets.some(({ nettype }) => nettype !== NetType.bridge)) return true; // libvirt knows its leases
+    for await (const { address } of this.#candidates(vm)) {
+      if (await deviceTowards(address)) return true;
+    }
+    return false;
+  }
+
+  async connect(vm: string, port: number): Promise<Deno.TcpConn> {
+    const target = await this.target(vm);
+    const signal = AbortSignal.timeout(CONNECT_MS);
+    const socket = await Deno.connect({ hostname: target.address, port, signal }).catch((error) => {
+      const why = signal.aborted
+        ? "does not answer; check the VM's firewall"
+        : error instanceof Deno.errors.ConnectionRefused
+        ? "is closed"
+        : `is unreachable: ${reasonOf(error)}`;
+      throw this.#refusal(vm, `port ${port} of ${target.address} ${why}`);
+    });
+    try {
+      // The handshake has refreshed the kernel's tables, so they now tell who has answered.
+      const device = await deviceTowards(target.address);
+      const destination = device === undefined ? "unrouted" : await destinationOf(target, device);
+      if (destination !== "nic") throw this.#refusal(vm, `${target.address} ${OBSTACLES[destination]}`);
+      return socket;
+    } catch (error) {
+      socket.close();
+      throw error;
+    }
+  }
+
+  async open(vm: string, port: number): Promise<VmConsole> {
+    const name = this.#nameOf(vm);
+    return new GuestSocket(await this.connect(vm, port), () => {
+      const domain = this.core.monitor.domain(vm);
+      if (domain === undefined) return { fate: "moved", reason: `VM "${name}" has left its host` };
+      return isActive(domain) ? undefined : { fate: "stopped", reason: `VM "${name}" has stopped` };
+    });
+  }
+
+  /** Assigned and static addresses come first, so that the guest is seldom asked. */
+  async *#candidates(vm: string): AsyncGenerator<Candidate> {
+    const xml = await this.#liveXml(vm);
+    const nics = children(child(readXml(xml, "domain", "kept"), "devices"), "interface");
+    const taps = new Map(nics.map((nic) => [macIn(nic), attribute(child(nic, "target"), "dev")]));
+    const assignments = await this.core.hooks.networks?.assignments(vm) ?? [];
+    function* onNic(mac: string, addresses: readonly string[]): Generator<Candidate> {
+      const tap = taps.get(mac);
+      const isOverlay = assignments.some((one) => one.mac === mac && one.hasDhcp);
+      for (const address of addresses.map((cidr) => cidr.replace(/\/.*/, ""))) {
+        if (tap && isPlainAddress(address)) yield { address, mac, tap, isOverlay };
+      }
+    }
+    for (const { mac, addresses } of assignments) yield* onNic(mac, addresses);
+    const [firstMac = ""] = taps.keys();
+    yield* onNic(firstMac, staticAddresses(showDomain(vm, xml).def.cloud_init ?? {}));
+    const { interfaces } = await this.core.vms.guest(vm);
+    for (const mac of taps.keys()) {
+      yield* onNic(mac, reachableAddresses(interfaces, [mac]).slice(0, CANDIDATES_MAX));
+    }
+  }
+
+  async #liveXml(vm: string): Promise<string> {
+    const domain = this.core.monitor.domain(vm);
+    if (domain === undefined) throw unknownVm(vm, "connect to");
+    if (!isActive(domain)) throw this.#refusal(vm, "it is not running", "wrong_state");
+    return await this.core.hypervisor.liveXml(vm);
+  }
+
+  #refusal(vm: string, why: string, code: "conflict" | "wrong_state" = "conflict"): VirtxError {
+    return new VirtxError(code, `Cannot connect to VM "${this.#nameOf(vm)}": ${why}`);
+  }
+
+  #nameOf(vm: string): string {
+    return this.core.inventory.vm(vm)?.name ?? vm;
+  }
+}
+
+/** Leaves out IPv4-mapped and scoped addresses, which connect(2) routes differently from `ip route get`. */
+function isPlainAddress(address: string): boolean {
+  return isIP(address) === 4 ||
+    (isIP(address) === 6 && /^([23][\da-f]|f[cd])[\da-f]{2}:[\da-f:]+$/.test(address));
+}
+
+async function resolve(nic: NicAddress): Promise<Destination | "unrouted"> {
+  const device = await deviceTowards(nic.address);
+  if (device === undefined) return "unrouted";
+  const destination = await destinationOf(nic, device);
+  if (destination !== "unresolved" && destination !== "elsewhere") return destination;
+  // The neighbour entry may be missing, or left over from the address's last owner.
+  await Deno.connect({ hostname: nic.address, port: DISCARD_PORT, signal: AbortSignal.timeout(RESOLVE_MS) })
+    .then((socket) => socket.close(), () => {});
+  return await destinationOf(nic, device);
+}
