@@ -1,8 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 /**
- * The demonstration: builds virtxd, makes three hosts of a lab a secure cluster, and shows what it does: a VM
- * is created on one host and seen from another, moves while it runs, is lost with its host, and is restarted.
- * A second VM moves with an iSCSI disk, on which a copy of it does not start.
+ * The demo: builds virtxd, makes three lab hosts a cluster, and takes a VM through a launch, a live
+ * migration, a snapshot, a backup and restore, and a failover.
  *
  *     deno task demo           ends by itself and leaves nothing running
  *     deno task demo --keep    leaves the lab with the running VM

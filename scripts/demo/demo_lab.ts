@@ -10,6 +10,7 @@ import { giveAccess, Rest } from "./rest.ts";
 
 /** The lab's name. */
 export const LAB = "demo";
+export const IMAGE_PATH = "/vms/ds/tiny-linux.qcow2";
 const HOSTS = 3;
 const PORT = 8080;
 /**
@@ -36,7 +37,7 @@ export function heading(text: string): void {
 /** The executable and the guest's image, which take no privileges. */
 export async function buildAll(): Promise<void> {
   await build();
-  await guestImage(`${ROOT}/.lab/cache`, progress);
+  await guestImage(`${ROOT}/.lab/cache`, progress, { hasServices: true });
 }
 
 /**
@@ -52,14 +53,14 @@ export async function lockDemo(): Promise<Disposable | undefined> {
 
 /** The lab: virtxd lies on every host, and the guest's disk on the storage that they share. */
 export async function prepare(): Promise<Lab> {
-  const image = await guestImage(`${ROOT}/.lab/cache`, progress);
-  await progress.step(`Lab ${LAB}: end what an earlier demo kept`, () => Lab.down(LAB));
+  const image = await guestImage(`${ROOT}/.lab/cache`, progress, { hasServices: true });
+  await progress.step(`Lab ${LAB}: clean up after an earlier demo`, () => Lab.down(LAB));
   const lab = await Lab.up({ name: LAB, hosts: HOSTS, progress, bare: true, watchdog: true });
   const first = lab.host("virt1");
   await first.exec(["tee", "--append", "/etc/virtxd/virtxd.toml"], {
     stdin: `lease-io-timeout = ${IO_TIMEOUT_S}\n`,
   });
-  await progress.step("Copy the guest's disk", () => first.install(image, "/vms/ds/web1.qcow2"));
+  await progress.step("Copy the guest image", () => first.install(image, IMAGE_PATH));
   return lab;
 }
 
@@ -71,7 +72,6 @@ export async function beginCluster(lab: Lab): Promise<readonly DemoHost[]> {
     "Host virt1: virtx token create",
     () => giveAccess(lab.host("virt1"), `${ROOT}/${file}`),
   );
-  progress.note(`  ${file} gives curl that token, and the certificate of the cluster CA`);
   return lab.hosts.map((host) => ({
     host,
     rest: new Rest({ url: `https://${host.address}:${PORT}`, root: ROOT, access }),
@@ -98,7 +98,7 @@ export async function waitForLeases(hosts: readonly DemoHost[]): Promise<void> {
 
 /** Waits until every host is ready, and lists all hosts as active. */
 export async function waitForAll(hosts: readonly DemoHost[]): Promise<void> {
-  await progress.step(`All ${hosts.length} hosts know each other`, async () => {
+  await progress.step(`All ${hosts.length} hosts are active`, async () => {
     for (const { host, rest } of hosts) {
       await rest.ready(PATIENCE_MS);
       await until(

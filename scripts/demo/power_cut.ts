@@ -4,7 +4,7 @@ import { GuestConsole } from "../lab/guest_console.ts";
 import { until } from "../lab/until.ts";
 import { print, seconds } from "../progress.ts";
 import { type Cast, showCommand } from "./chapters.ts";
-import { type DemoHost, heading, PATIENCE_MS, waitForAll } from "./demo_lab.ts";
+import { type DemoHost, heading, PATIENCE_MS } from "./demo_lab.ts";
 
 /** The wait for the lease comes on top of what a busy machine takes. */
 const RESTART_MS = 3 * PATIENCE_MS;
@@ -12,52 +12,27 @@ const RESTART_MS = 3 * PATIENCE_MS;
 /** The part of GET /ha that the demo follows. */
 interface Status {
   readonly deadafter?: number;
-  readonly hosts: readonly { readonly uuid: string; readonly state: string; readonly why: string }[];
+  readonly hosts: readonly { readonly uuid: string; readonly state: string }[];
   readonly vms: readonly { readonly uuid: string; readonly state: string; readonly host: string }[];
 }
 
 /**
- * The guest's host loses its power, and the others restart the VM by themselves.
- * @returns the host that has the VM afterwards
+ * The guest's host loses power, and another one restarts the VM.
+ * @returns powers the host on again when it is disposed
  */
-export async function powerCut(cast: Cast, uuid: string): Promise<DemoHost> {
-  const { lab, one, two, three } = cast;
-  heading("Give the first VM high availability");
+export async function powerCut(cast: Cast, uuid: string): Promise<AsyncDisposable> {
+  const { lab, two, three } = cast;
+  heading("Enable high availability, and cut the power of virt2");
   await enable(cast, uuid);
-  await showCommand(three, "virtx ha status");
-  heading("The power of virt2 fails, and with it the guest is gone");
-  let heir: DemoHost;
-  {
-    const began = performance.now();
-    await using _dark = await powerFailure(lab, two.host);
-    const tell = (text: string) => print(`  ${seconds(performance.now() - began).padStart(7)}  ${text}\n`);
-    heir = await follow(cast, uuid, tell);
-    await using terminal = await GuestConsole.open(heir.host, uuid);
-    await terminal.up(RESTART_MS);
-    tell(`the guest is up on ${heir.host.name}`);
-    heading(
-      "Nobody has typed anything: the lease has proved the guest's end, and another host has restarted it",
-    );
-    await showCommand(three, "virtx ha status");
-    heading("virt2 is switched on again, and gives up its old definition of the VM");
-  }
-  await waitForAll([one, two, three]);
-  const isGone = async () =>
-    !(await two.host.exec(["virsh", "list", "--all", "--uuid"])).includes(uuid) || undefined;
-  await until("virt2 to give the VM up", isGone, RESTART_MS, 1_000);
-  await until(
-    "all hosts to have heard of that",
-    async () => {
-      const lists = await Promise.all(
-        [one, two, three].map(({ rest }) => rest.get(`/vms?host=${two.host.record.uuid}`)),
-      );
-      return !JSON.stringify(lists).includes(uuid) || undefined;
-    },
-    PATIENCE_MS,
-    500,
-  );
-  await showCommand(two, "virtx vm list");
-  return heir;
+  const began = performance.now();
+  const outage = await powerFailure(lab, two.host);
+  const tell = (text: string) => print(`  ${seconds(performance.now() - began).padStart(7)}  ${text}\n`);
+  const heir = await follow(cast, uuid, tell);
+  await using terminal = await GuestConsole.open(heir.host, uuid);
+  await terminal.up(RESTART_MS);
+  tell(`web1 has booted on ${heir.host.name}`);
+  await showCommand(three, "virtx vm list");
+  return outage;
 }
 
 /** On a busy machine no other host may answer in time, which is a reason to refuse. So this tries again. */
@@ -73,7 +48,7 @@ async function enable({ two, three }: Cast, uuid: string): Promise<void> {
     PATIENCE_MS,
     5_000,
   );
-  print(`\n  virt2# ${command.join(" ")}\n  ${output}`);
+  print(`\n  virt2# ${command.join(" ")}\n  ${output}\n`);
   await until(
     "virt3 to watch the VM",
     async () => {
@@ -100,12 +75,14 @@ async function follow(
     "another host to restart the VM",
     async () => {
       const { deadafter, hosts, vms } = await three.rest.get("/ha") as Status;
-      if (deadafter !== undefined) tellOnce(`its lease ends ${deadafter} s after the last renewal`);
+      if (deadafter !== undefined) {
+        tellOnce(`waiting ${deadafter} s for virt2's lease to expire, so that web1 never runs twice`);
+      }
       const lost = hosts.find((host) => host.uuid === two.host.record.uuid);
-      if (lost !== undefined && lost.state !== "active") tellOnce(`virt2 is ${lost.state}: ${lost.why}`);
+      if (lost !== undefined && lost.state !== "active") tellOnce(`virt2 is ${lost.state}`);
       const vm = vms.find((each) => each.uuid === uuid);
       const heir = [one, three].find(({ host }) => host.record.uuid === vm?.host);
-      if (heir !== undefined) tellOnce(`${heir.host.name} has claimed the VM`);
+      if (heir !== undefined) tellOnce(`${heir.host.name} takes over web1`);
       return vm?.state === "running" ? heir : undefined;
     },
     RESTART_MS,

@@ -1,17 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { LabHost } from "../lab/host.ts";
 import { until } from "../lab/until.ts";
-import { print } from "../progress.ts";
-
-/** A request of the demo; the body comes from a file, so that the reader can send the same. */
-export interface DemoRequest {
-  readonly method: "GET" | "POST" | "DELETE";
-  readonly path: string;
-  /** Path of a JSON file, below the project's directory. */
-  readonly file?: string;
-  /** A short body instead of a file's. */
-  readonly body?: string;
-}
 
 /** What it takes to use a secure cluster. */
 export interface Access {
@@ -34,7 +23,7 @@ export async function giveAccess(host: LabHost, file: string): Promise<Access> {
   return { authority, token, file };
 }
 
-/** Talks to virtxd by REST, and shows every request as the curl line that repeats it. */
+/** Reads from the REST API. */
 export class Rest {
   readonly url: string;
   /** The project's directory, that files are relative to. */
@@ -73,43 +62,13 @@ export class Rest {
     );
   }
 
-  /** Shows a request, sends it, shows the answer; its JSON, or undefined if it has no body. */
-  async show(request: DemoRequest): Promise<unknown> {
-    print(`\n  $ ${this.curl(request)}\n`);
-    const begin = performance.now();
-    const { status, text } = await this.#send(request);
-    const milliseconds = Math.round(performance.now() - begin);
-    print(`  ${status} after ${milliseconds} ms ${text.trim()}\n`);
-    if (status >= 300) throw new Error(`${request.method} ${request.path} failed with ${status}: ${text}`);
-    return text === "" ? undefined : JSON.parse(text);
-  }
-
-  /** Asks without showing. */
   async get(path: string): Promise<unknown> {
-    return JSON.parse((await this.#send({ method: "GET", path })).text);
+    const headers = { Authorization: `Bearer ${this.#access.token}` };
+    return await (await fetch(this.url + path, { client: this.#client, headers })).json();
   }
 
   /** The command line that sends the same request. */
-  curl({ method, path, file, body }: DemoRequest): string {
-    const how = method === "GET" ? [] : ["-X", method];
-    const data = file ? `@${file}` : body && `'${body}'`;
-    const content = data ? ["-H", "'Content-Type: application/json'", "-d", data] : [];
-    const url = path.includes("?") ? `'${this.url}${path}'` : `${this.url}${path}`;
-    const settings = this.#access.file.replace(`${this.#root}/`, "");
-    return ["curl", "-K", settings, ...how, ...content, url].join(" ");
-  }
-
-  async #send({ method, path, file, body }: DemoRequest): Promise<{ status: number; text: string }> {
-    const content = file ? await Deno.readTextFile(`${this.#root}/${file}`) : body;
-    const response = await fetch(`${this.url}${path}`, {
-      method,
-      client: this.#client,
-      headers: {
-        "Authorization": `Bearer ${this.#access.token}`,
-        ...(content !== undefined && { "Content-Type": "application/json" }),
-      },
-      ...(content !== undefined && { body: content }),
-    });
-    return { status: response.status, text: await response.text() };
+  curl(path: string): string {
+    return `curl -K ${this.#access.file.replace(`${this.#root}/`, "")} ${this.url}${path}`;
   }
 }

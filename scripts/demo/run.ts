@@ -1,53 +1,53 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 /**
  * What `deno task demo` shows, run as root once all is built: three hosts of a lab become a secure cluster,
- * and do what is asked by REST.
+ * and run one VM.
  */
-import { type Cast, createAndBoot, lookAround, migrate, shutDownAndDelete } from "./chapters.ts";
+import { type Cast, launch, migrate, showApi, showCommand } from "./chapters.ts";
 import { inBackground } from "../../lib/std/background.ts";
 import { Lab } from "../lab/lab.ts";
 import { fallSilent, print, seconds } from "../progress.ts";
 import { beginCluster, heading, LAB, lockDemo, prepare, waitForAll, waitForLeases } from "./demo_lab.ts";
-import { iscsiDisk } from "./iscsi.ts";
 import { powerCut } from "./power_cut.ts";
 import { undo } from "./undo.ts";
 
-function keepNotes({ three: { rest } }: Cast, uuid: string): void {
-  const shutdown = rest.curl({ method: "DELETE", path: `/vms/${uuid}/runstate/boot`, body: '{"force":0}' });
-  const remove = rest.curl({ method: "DELETE", path: `/vms/${uuid}`, body: '{"deletestorage":true}' });
-  heading("The lab stays. From this machine, in this directory:");
-  print(`  the API, with its documentation   ${rest.url}/docs\n`);
-  print(`  all VMs                           ${rest.curl({ method: "GET", path: "/vms" })}\n`);
-  print(`  shut the VM down                  ${shutdown}\n`);
-  print(`  delete it                         ${remove}\n`);
-  print(`  a command on a host               deno task lab exec --name ${LAB} virt2 virtx vm list\n`);
-  print(`  its logs                          deno task lab logs --name ${LAB} virt2\n`);
-  print(`  end everything                    deno task lab down --name ${LAB}\n`);
+const TASK = `npx --yes deno@${Deno.version.deno} task`;
+
+function showNextSteps(isKept: boolean): void {
+  heading(isKept ? "The cluster keeps running:" : "To try the web UI:");
+  const name = isKept ? ` --name ${LAB}` : "";
+  print(isKept ? `  ${TASK} lab exec${name} virt1 virtx vm list\n` : `  ${TASK} lab up --hosts 3\n`);
+  print(`  ${TASK} lab page${name}   # prints the web UI's address and a token\n`);
+  print(`  ${TASK} lab down${name}\n`);
 }
 
 async function demonstrate(keep: boolean): Promise<void> {
+  const began = performance.now();
   const lab = await prepare();
-  const prepared = performance.now();
   try {
-    heading("Make the three hosts a secure cluster, by one command on each");
+    heading("Make the three hosts a secure cluster, with one command on each");
     const hosts = await beginCluster(lab);
     await waitForAll(hosts);
     await waitForLeases(hosts);
     const [one, two, three] = hosts;
     if (!one || !two || !three) throw new Error("The demo needs three hosts");
     const cast: Cast = { lab, one, two, three };
-    const uuid = await createAndBoot(cast);
-    await lookAround(cast, uuid);
+    await showCommand(three, "virtx host list");
+    const uuid = await launch(cast);
     await migrate(cast, uuid);
     await undo(cast, uuid);
-    await iscsiDisk(cast);
-    const heir = await powerCut(cast, uuid);
-    if (keep) return keepNotes(cast, uuid);
-    await shutDownAndDelete(cast, uuid, heir);
+    await showApi(cast);
+    const outage = await powerCut(cast, uuid);
+    if (keep) {
+      await outage[Symbol.asyncDispose]();
+      await waitForAll(hosts);
+    }
     heading(
-      "Done: a VM was created, seen from everywhere, moved while it ran, lost with its host, restarted and deleted in " +
-        `${seconds(performance.now() - prepared)}.`,
+      `Done in ${
+        seconds(performance.now() - began)
+      }: launch, live migration, snapshot, backup, restore and failover.`,
     );
+    showNextSteps(keep);
   } catch (error) {
     for (const host of lab.hosts) print(`\n${await lastLines(`${host.disk}/var/log/virtxd.log`)}\n`);
     throw error;

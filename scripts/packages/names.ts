@@ -21,6 +21,7 @@ const LAB_PACKAGES = [
   "openssl",
   "ovmf",
   "procps",
+  "qemu-block-extra", // with libiscsi
   "qemu-system-x86",
   "qemu-utils",
   "sanlock",
@@ -48,7 +49,6 @@ const BEYOND_DEMO = [
   "lzop",
   "openipmi", // with ipmi_sim
   "python3-aiosmtpd",
-  "qemu-block-extra", // with libiscsi
   "restic",
   "strace",
   "systemd",

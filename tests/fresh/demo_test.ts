@@ -20,7 +20,7 @@ Deno.test("the README's demo passes on a Debian 12 that has Node and nothing els
   assert.equal(code, 0, end);
   const printed = output.split("\n");
   for (const line of await documentedOutput()) assert.ok(printed.includes(line), `the demo prints: ${line}`);
-  assert.match(output, /^Done: a VM was created, .*moved while it ran/m, end);
+  assert.match(output, /^Done in .*: launch, .* failover/m, end);
   assert.deepEqual(printed.filter((line) => /warning/i.test(line)), []);
   assert.deepEqual(leftBehind(output), []);
 });

@@ -17,7 +17,7 @@ for (const suite of ["bookworm", "trixie"] as const) {
       )}; code=$?; left_alone; exit $code`,
     );
     assert.equal(code, 0, end);
-    assert.match(output, /^Done: a VM was created, .*moved while it ran/m, end);
+    assert.match(output, /^Done in .*: launch, .* failover/m, end);
     assert.deepEqual(output.split("\n").filter((line) => /warning|warnung/i.test(line)), []);
     assert.deepEqual(leftBehind(output), []);
   });

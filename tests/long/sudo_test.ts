@@ -36,7 +36,7 @@ Deno.test("a sudo that wants a password asks for it at the terminal, once, and t
   );
   assert.equal(code, 0, end);
   assert.equal(output.match(/^\[sudo\] password for joe/gm)?.length, 1);
-  assert.match(output, /^Done: a VM was created/m, end);
+  assert.match(output, /^Done in .*: launch, .* failover/m, end);
 });
 
 Deno.test("after a build by sudo all files are the user's, who can build again", async () => {
