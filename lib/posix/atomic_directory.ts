@@ -2,7 +2,7 @@
 import { type FaultHook, noFault } from "../std/fault.ts";
 import { KeyedMutex } from "../std/mutex.ts";
 import { errnoCode } from "./errno.ts";
-import { type Files, parentOf } from "./files.ts";
+import { type Files, JUST_WRITTEN, parentOf } from "./files.ts";
 import type { Tree } from "./tree.ts";
 
 const TEMP_NAME = /^\..+\.tmp$/;
@@ -58,7 +58,7 @@ export class AtomicDirectory {
       try {
         await this.#making(this.#directory, () => this.#files.write(temp, content, mode));
         await this.#fault("written");
-        await this.#files.rename(temp, path);
+        await this.#files.rename(temp, path, JUST_WRITTEN);
       } catch (error) {
         // the first failure is the one to report
         await this.#files.unlink(temp).catch(() => this.#littered.add(name));

@@ -27,6 +27,13 @@ export interface FileFacts {
 
 export type FileKind = Pick<FileFacts, "isDirectory" | "isSymlink">;
 
+/**
+ * Marks a small temporary file that the caller has just written, under a name that no other host writes. No
+ * cache can be wrong about it, so it is not revalidated.
+ */
+export const JUST_WRITTEN = "just written";
+export type JustWritten = typeof JUST_WRITTEN;
+
 /** What a user wants to do with a file. Writing includes reading. */
 export type FileUse = "read" | "write";
 
@@ -112,11 +119,11 @@ export interface Files {
   /** lchown(2) of a regular file that belongs to root, unless everybody may use it that way. */
   takeFromRoot(path: string, uid: number, gid: number, use: FileUse): Promise<Taken>;
   /** rename(2) */
-  rename(path: string, to: string): Promise<void>;
+  rename(path: string, to: string, known?: JustWritten): Promise<void>;
   /** link(2). Unlike rename(2), it never replaces a file. */
-  link(path: string, to: string): Promise<void>;
+  link(path: string, to: string, known?: JustWritten): Promise<void>;
   /** unlink(2). Returns whether the name existed. Fails with EFBIG if it takes more than `limitBytes`. */
-  unlink(path: string, limitBytes?: number): Promise<boolean>;
+  unlink(path: string, limitBytes?: number | JustWritten): Promise<boolean>;
   /** mkdir(2), durable. Returns whether the directory was missing. */
   mkdir(path: string, mode: number): Promise<boolean>;
   /**

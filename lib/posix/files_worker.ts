@@ -18,6 +18,8 @@ export interface WorkerPort {
  */
 const IDLE_MS = 1_000;
 const GARBAGE_CALLS = 1_000;
+/** Even if these and all writes hang (PLACES in remote_files.ts), 6 of the 32 threads are left for reads. */
+const SPARE_THREADS = 8;
 
 /**
  * Serves file operations to the isolate that started this Worker, until that isolate ends it. See
@@ -29,7 +31,7 @@ const GARBAGE_CALLS = 1_000;
 export function serveFiles(port: WorkerPort): void {
   using confinement = new Confinement();
   confinement.refuseSockets();
-  const files = new LocalFiles(Libc.open());
+  const files = new LocalFiles(Libc.open(), SPARE_THREADS);
   let idle: ReturnType<typeof setTimeout> | undefined;
   let calls = GARBAGE_CALLS; // so that the garbage of the start is collected, too
   port.onmessage = ({ data }) => {

@@ -322,11 +322,10 @@ export class Libc implements Disposable {
   /**
    * statx(2) with AT_STATX_FORCE_SYNC: makes a network file system ask its server for the attributes of a
    * file. If it is a directory that has changed, the kernel drops what it has cached of the names in it.
-   * @returns whether the file was found
+   * @returns its inode, or undefined if it was not found
    */
-  async revalidate(path: string): Promise<boolean> {
-    return await this.#statxOnPool(path, STATX_BASIC, AT_STATX_FORCE_SYNC | AT_SYMLINK_NOFOLLOW) !==
-      undefined;
+  async revalidate(path: string): Promise<bigint | undefined> {
+    return (await this.#statxOnPool(path, STATX_BASIC, AT_STATX_FORCE_SYNC | AT_SYMLINK_NOFOLLOW))?.inode;
   }
 
   /**

@@ -2,7 +2,16 @@
 import { errnoCode, PosixError } from "./errno.ts";
 import { type FileProgram, FilePrograms, type ProgramEnd } from "./file_programs.ts";
 import { punchZeros } from "./holes.ts";
-import { type FileFacts, type FileKind, type Files, type FileUse, parentOf, type Taken } from "./files.ts";
+import {
+  type FileFacts,
+  type FileKind,
+  type Files,
+  type FileUse,
+  JUST_WRITTEN,
+  type JustWritten,
+  parentOf,
+  type Taken,
+} from "./files.ts";
 import type { FileIdentity, Libc, MountedFile } from "./libc.ts";
 import type { FileSystemFacts } from "./structs.ts";
 import { writeAll } from "../std/bytes.ts";
@@ -24,6 +33,9 @@ type Told =
     >
   >;
 
+/** Each thread revalidates a directory anew, so fewer files are not worth one. */
+const STAMPS_PER_THREAD = 4;
+
 const UNTOLD: Told = {
   identity: () => Promise.resolve(undefined),
   mountedFile: () => Promise.resolve(undefined),
@@ -38,10 +50,16 @@ const UNTOLD: Told = {
 export class LocalFiles implements Files {
   readonly #libc: Told;
   readonly #programs = new FilePrograms();
+  #spareThreads: number;
 
-  /** @param libc without it, files cannot be told apart or locked, free space is unknown, and NFS caches */
-  constructor(libc: Told = UNTOLD) {
+  /**
+   * @param libc without it, files cannot be told apart or locked, free space is unknown, and NFS caches
+   * @param spareThreads how many threads all calls together may take beyond one each, so that their round
+   * trips to an NFS server overlap
+   */
+  constructor(libc: Told = UNTOLD, spareThreads: number = 0) {
     this.#libc = libc;
+    this.#spareThreads = spareThreads;
   }
 
   async lstat(path: string, isParentFresh?: boolean): Promise<FileFacts | undefined> {
@@ -69,6 +87,8 @@ export class LocalFiles implements Files {
         if (await Deno.realPath(parent) === parent) return [...above, await this.lstat(last)];
       } catch { /* the walk finds the cause */ }
     }
+    const quick = await this.#lstatDownAtOnce(paths);
+    if (quick) return quick;
     const found: (FileFacts | undefined)[] = [];
     for (const path of paths) {
       const facts = await this.lstat(path, found.at(-1)?.isDirectory);
@@ -78,7 +98,35 @@ export class LocalFiles implements Files {
     return found;
   }
 
+  /**
+   * Revalidates all levels in one round trip, and then walks down the cache. That is as good as one level
+   * after the other if the walk passes the very directories that were revalidated. Otherwise undefined.
+   */
+  async #lstatDownAtOnce(paths: readonly string[]): Promise<(FileKind | undefined)[] | undefined> {
+    if (!this.#libc.hasNfsClient?.()) return undefined;
+    const [above, ...inodes] = await this.#revalidateAtOnce([`${parentOf(paths[0] ?? "/")}/.`, ...paths]);
+    if (above === undefined) return undefined;
+    const found: FileKind[] = [];
+    for (const [level, path] of paths.entries()) {
+      const info = await absentAs(undefined, Deno.lstat(path));
+      if (info === undefined) return [...found, undefined];
+      if (!info.isDirectory || info.ino !== Number(inodes[level])) return undefined;
+      found.push({ isDirectory: true, isSymlink: false });
+    }
+    return found;
+  }
+
   async stamps(paths: readonly string[], blocks = false): Promise<string[]> {
+    const threads = blocks || !this.#libc.hasNfsClient?.() ? 1 : 1 + this.#spareThreads;
+    const size = Math.max(STAMPS_PER_THREAD, Math.ceil(paths.length / threads));
+    const shares = Array.from(
+      { length: Math.ceil(paths.length / size) },
+      (_, at) => paths.slice(at * size, (at + 1) * size),
+    );
+    return (await this.#overlap(shares, (share) => this.#stampsInTurn(share, blocks))).flat();
+  }
+
+  async #stampsInTurn(paths: readonly string[], blocks: boolean): Promise<string[]> {
     const stamps: string[] = [], isCached = this.#libc.hasNfsClient?.() ?? false;
     const stampOf = this.#libc.stamper?.(isCached, blocks);
     let directory: string | undefined;
@@ -177,7 +225,7 @@ export class LocalFiles implements Files {
   async probe(path: string): Promise<number | undefined> {
     await this.create(path, 0o640);
     const facts = await this.lstat(path, true);
-    await this.unlink(path);
+    await this.unlink(path, JUST_WRITTEN);
     return facts?.modifiedAt;
   }
 
@@ -189,11 +237,11 @@ export class LocalFiles implements Files {
       await this.unlink(path); // it also revalidates a directory that is cached as missing
       return await create();
     });
-    await writeAll(file, content);
     // The daemon's umask does not change the mode. So it need not be set by path, where somebody could have
-    // replaced the file by a link.
+    // replaced the file by a link. After a write, NFS would have to ask its server for it.
     const { mode: made } = await file.stat();
     if (((made ?? 0) & 0o777) !== mode) await Deno.chmod(path, mode);
+    await writeAll(file, content);
     await file.sync();
   }
 
@@ -249,19 +297,19 @@ export class LocalFiles implements Files {
     return "taken";
   }
 
-  async rename(path: string, to: string): Promise<void> {
-    await this.#revalidate(path);
+  async rename(path: string, to: string, known?: JustWritten): Promise<void> {
+    if (!known) await this.#revalidate(path);
     await Deno.rename(path, to);
   }
 
-  async link(path: string, to: string): Promise<void> {
-    await this.#revalidate(path);
+  async link(path: string, to: string, known?: JustWritten): Promise<void> {
+    if (!known) await this.#revalidate(path);
     await Deno.link(path, to);
   }
 
-  async unlink(path: string, limitBytes?: number): Promise<boolean> {
+  async unlink(path: string, limitBytes?: number | JustWritten): Promise<boolean> {
     if (limitBytes === undefined) await this.#revalidate(path);
-    else if (512 * ((await this.lstat(path))?.blocks ?? 0) > limitBytes) {
+    else if (limitBytes !== JUST_WRITTEN && 512 * ((await this.lstat(path))?.blocks ?? 0) > limitBytes) {
       throw new PosixError("EFBIG", `"${path}" is larger than ${limitBytes} bytes`, "storage");
     }
     return await absentAs(false, Deno.remove(path).then(() => true));
@@ -352,12 +400,33 @@ export class LocalFiles implements Files {
    */
   async #revalidate(path: string, isParentFresh: boolean = false): Promise<void> {
     if (!this.#libc.hasNfsClient?.()) return;
+    if (!isParentFresh) {
+      // If the name has come to mean another file, the next look-up fetches that with its attributes.
+      const [parent] = await this.#revalidateAtOnce([`${parentOf(path)}/.`, path]);
+      if (parent !== undefined) return;
+    }
     for (let at = path; at !== "/" && !isParentFresh;) {
       at = parentOf(at);
       // The "." follows a symbolic link, which the root of the storage may be.
-      if (await this.#libc.revalidate?.(`${at}/.`) || !at.includes("/")) break;
+      if (await this.#libc.revalidate?.(`${at}/.`) !== undefined || !at.includes("/")) break;
     }
     await this.#libc.revalidate?.(path);
+  }
+
+  /** The inodes of those that were found. Empty, with nothing done, if too few threads are spare. */
+  async #revalidateAtOnce(paths: readonly string[]): Promise<readonly (bigint | undefined)[]> {
+    if (paths.length > 1 + this.#spareThreads) return [];
+    return await this.#overlap(paths, async (path) => await this.#libc.revalidate?.(path));
+  }
+
+  /** Runs all tasks but one on spare threads. A failure waits for the rest, which still hold theirs. */
+  async #overlap<T, R>(items: readonly T[], task: (item: T) => Promise<R>): Promise<R[]> {
+    const taken = Math.max(0, items.length - 1);
+    this.#spareThreads -= taken;
+    const results = items.map(task);
+    await Promise.allSettled(results);
+    this.#spareThreads += taken;
+    return await Promise.all(results);
   }
 }
 

@@ -4,7 +4,14 @@ import { isBelow } from "../model/paths.ts";
 import type { Health } from "../diagnostics/health.ts";
 import type { Logger } from "../diagnostics/log.ts";
 import { errnoCode } from "./errno.ts";
-import { CALL_KINDS, type CallKind, type FileCall, type Files, type Responsive } from "./files.ts";
+import {
+  CALL_KINDS,
+  type CallKind,
+  type FileCall,
+  type Files,
+  type JustWritten,
+  type Responsive,
+} from "./files.ts";
 import {
   type FileReply,
   type FileRequest,
@@ -185,7 +192,7 @@ export class RemoteFiles implements Responsive, Disposable {
     return stamps;
   }
 
-  unlink(path: string, limitBytes?: number): Promise<boolean> {
+  unlink(path: string, limitBytes?: number | JustWritten): Promise<boolean> {
     return this.#call("unlink", path, limitBytes ?? QUICK_UNLINK_BYTES).catch((error) => {
       if (errnoCode(error) !== "EFBIG" || limitBytes !== undefined) throw error;
       return this.#call("unlink", path);

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { inBackground } from "../std/background.ts";
 import { PosixError } from "./errno.ts";
-import type { FileCall } from "./files.ts";
+import { CALL_KINDS, type FileCall } from "./files.ts";
 import { type FileReply, type FileRequest, type FilesPort, LISTENING } from "./files_port.ts";
 import { replyTo } from "./files_reply.ts";
 import type { Libc } from "./libc.ts";
@@ -34,6 +34,9 @@ const SCAN_PATHS = 1_000;
 /** The Workers for scans. Periodic looks must not keep them alive. */
 const SCANNERS: readonly string[] = ["scanner 1", "scanner 2"], SCANNER_IDLE_MS = 1_000;
 
+/** So many looks without a pause are worth a Worker, if each waits for a server. */
+const BURST_LOOKS = 200;
+
 /** The Worker of one file system, or a scanner. */
 interface Helper {
   readonly worker: Worker;
@@ -41,6 +44,10 @@ interface Helper {
   readonly open: Map<number, FileRequest>;
   /** Requests that are sent once it listens. Undefined if it already does. */
   early: FileRequest[] | undefined;
+  /** The ids of the open requests that this isolate could have served. They do not keep it alive. */
+  readonly optional: Set<number>;
+  /** Until when it stays (performance.now). */
+  neededUntil: number;
   end: ReturnType<typeof setTimeout> | undefined;
 }
 
@@ -54,6 +61,8 @@ interface Helper {
  *
  * In a scan of many files, waking a thread costs far more than each stat. So scanners make blocking calls.
  * Their requests take the places of this isolate's looks, so a file that hangs holds up at most two.
+ *
+ * On NFS, looks go to the Worker while it is there anyway: it has the threads to overlap their round trips.
  */
 export class ThriftyWorker implements FilesPort {
   onmessage: FilesPort["onmessage"] = null;
@@ -68,6 +77,8 @@ export class ThriftyWorker implements FilesPort {
   readonly #helpers = new Map<string, Helper>();
   /** How many stamps were requested since the last pause. */
   #stamps = 0;
+  /** The same for looks. */
+  #burst = 0;
   #hurry: ReturnType<typeof setTimeout> | undefined;
 
   /**
@@ -84,7 +95,9 @@ export class ThriftyWorker implements FilesPort {
 
   postMessage(request: FileRequest): void {
     if (!LOOKS.has(request.call) || this.#isSlow) return this.#send(request);
-    if (this.#looks.size === 0) this.#stamps = 0;
+    if (this.#looks.size === 0) this.#stamps = this.#burst = 0;
+    this.#burst++;
+    if (this.#isFasterInWorker(request)) return this.#send(request, true);
     if (request.call === "stamps") this.#stamps += (request.args[0] as readonly string[]).length;
     this.#waiting.push(request);
     this.#lookOn();
@@ -99,6 +112,14 @@ export class ThriftyWorker implements FilesPort {
   get #isSlow(): boolean {
     const [oldest] = this.#looks.values();
     return oldest !== undefined && performance.now() - oldest > SLOW_MS;
+  }
+
+  /** Bulk work can stall a Worker, which must not look like storage that hangs. So the probe stays here. */
+  #isFasterInWorker({ call, mount }: FileRequest): boolean {
+    const helper = this.#helpers.get(mount);
+    if (call === "fileSystem" || !helper && this.#burst < BURST_LOOKS) return false;
+    const isBusy = helper?.open.values().some((open) => ["bulk", "program"].includes(CALL_KINDS[open.call]));
+    return !isBusy && this.#files.asksServer;
   }
 
   #lookOn(): void {
@@ -133,9 +154,10 @@ export class ThriftyWorker implements FilesPort {
     return helper?.open.size && this.#files.asksServer ? second : first;
   }
 
-  #send(request: FileRequest): void {
+  #send(request: FileRequest, isOptional: boolean = false): void {
     const helper = this.#runnerOf(request) ?? this.#helpers.get(request.mount) ?? this.#begin(request.mount);
     helper.open.set(request.id, request);
+    if (isOptional) helper.optional.add(request.id);
     if (helper.early) helper.early.push(request);
     else helper.worker.postMessage(request, consumed(request));
     clearTimeout(helper.end);
@@ -151,7 +173,14 @@ export class ThriftyWorker implements FilesPort {
 
   #begin(mount: string): Helper {
     const worker = this.#start();
-    const helper: Helper = { worker, open: new Map(), early: [], end: undefined };
+    const helper: Helper = {
+      worker,
+      open: new Map(),
+      early: [],
+      optional: new Set(),
+      neededUntil: 0,
+      end: undefined,
+    };
     const idleMs = SCANNERS.includes(mount) ? SCANNER_IDLE_MS : this.#idleMs;
     worker.onmessage = ({ data }: MessageEvent<FileReply | typeof LISTENING>) => {
       if (data === LISTENING) {
@@ -160,7 +189,11 @@ export class ThriftyWorker implements FilesPort {
         return;
       }
       helper.open.delete(data.id);
-      if (helper.open.size === 0) helper.end = setTimeout(() => this.#rest(mount), idleMs);
+      const now = performance.now();
+      const burstMs = helper.optional.size > PLACES ? Math.min(idleMs, SCANNER_IDLE_MS) : 0;
+      const neededMs = helper.optional.delete(data.id) ? burstMs : idleMs;
+      helper.neededUntil = Math.max(helper.neededUntil, now + neededMs);
+      if (helper.open.size === 0) helper.end = setTimeout(() => this.#rest(mount), helper.neededUntil - now);
       if (this.#looks.delete(data.id)) this.#lookOn();
       this.#tell(data);
     };

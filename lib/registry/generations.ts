@@ -5,7 +5,7 @@ import { type FaultHook, noFault } from "../std/fault.ts";
 import { isUuid } from "../model/uuid.ts";
 import { RECORD_FORMATS } from "../model/cluster/versions.ts";
 import { errnoCode } from "../posix/errno.ts";
-import type { Files } from "../posix/files.ts";
+import { type Files, JUST_WRITTEN, type JustWritten } from "../posix/files.ts";
 import { onStorage } from "../posix/storage_error.ts";
 import type { Tree } from "../posix/tree.ts";
 import { parseIfJson } from "../std/json.ts";
@@ -222,7 +222,7 @@ export class Generations<T> {
       } catch (error) {
         if (errnoCode(error) !== "ENOENT") throw error; // the directory was removed in the meantime
       } finally {
-        await this.#discard(temp);
+        await this.#discard(temp, linked ? JUST_WRITTEN : undefined);
       }
       if (!linked) return false;
       await this.#fault("linked");
@@ -341,8 +341,8 @@ export class Generations<T> {
   }
 
   /** Removes a temporary file, or remembers it if the storage hangs. */
-  async #discard(temp: string): Promise<void> {
-    await this.#files.unlink(temp).catch(() => this.#remember(temp));
+  async #discard(temp: string, known?: JustWritten): Promise<void> {
+    await this.#files.unlink(temp, known).catch(() => this.#remember(temp));
   }
 
   #remember(temp: string): void {
@@ -366,7 +366,7 @@ export class Generations<T> {
   /** Links the file to its generation. Returns whether this write has created the generation. */
   async #link(temp: string, target: string, write: string): Promise<boolean> {
     try {
-      await this.#files.link(temp, target);
+      await this.#files.link(temp, target, JUST_WRITTEN);
       return true;
     } catch (error) {
       if (await this.#isOf(target, write)) return true;

@@ -81,3 +81,48 @@ Deno.test("stamps are those that earlier versions publish, and NFS revalidates e
   await assert.rejects(files.stamps([directory.at("é/below")]), { code: "ENOTDIR" });
   for (const end of ["\0", "/.".repeat(5_000)]) await assert.rejects(files.stamps([directory.path + end]));
 });
+
+Deno.test("with spare threads, revalidations overlap and the answers stay the same", async () => {
+  using libc = Libc.open();
+  await using directory = await TempDir.create();
+  await Deno.mkdir(directory.at("a/b"), { recursive: true });
+  await Deno.symlink("a", directory.at("link"));
+  await Deno.writeTextFile(directory.at("file"), "");
+  const revalidate = libc.revalidate.bind(libc);
+  let open = 0;
+  let roundTrips = 0;
+  let isReplaced = false;
+  libc.hasNfsClient = () => true;
+  libc.revalidate = async (path) => {
+    if (open++ === 0) roundTrips++;
+    const inode = await revalidate(path);
+    open--;
+    return isReplaced && path.endsWith("/a") ? 1n : inode;
+  };
+  const files = new LocalFiles(libc, 3);
+  const walk = async (files: LocalFiles, first: string, second: string): Promise<unknown> => {
+    roundTrips = 0;
+    const found = await files.lstatDown([
+      directory.path,
+      directory.at(first),
+      directory.at(`${first}/${second}`),
+    ]);
+    return found.map((kind) => kind && [kind.isDirectory, kind.isSymlink]);
+  };
+  for (const first of ["a", "link", "file", "missing"]) {
+    for (const second of ["b", "missing"]) {
+      assert.deepEqual(await walk(new LocalFiles(), first, second), await walk(files, first, second));
+      if (first === "a") assert.equal(roundTrips, 1);
+    }
+  }
+  isReplaced = true;
+  await walk(files, "a", "b");
+  assert.equal(roundTrips, 4, "what was revalidated below a replaced directory counts for nothing");
+
+  const paths = Array.from({ length: 30 }, (_, at) => directory.at(["a", "file", "missing"][at % 3] ?? ""));
+  assert.deepEqual(await files.stamps(paths), await new LocalFiles().stamps(paths));
+  await assert.rejects(files.stamps([...paths, directory.at("file/below")]), { code: "ENOTDIR" });
+  roundTrips = 0;
+  await files.lstat(directory.at("file"));
+  assert.equal(roundTrips, 1, "a failure returns its threads");
+});

@@ -17,6 +17,11 @@ class HangingFiles extends LookingFiles {
   hang: Promise<void> | undefined;
   /** How many looks have begun. */
   begun = 0;
+  isNfs = false;
+
+  override get asksServer(): boolean {
+    return this.isNfs;
+  }
 
   override async lstat(path: string): Promise<FileFacts | undefined> {
     this.begun++;
@@ -149,4 +154,20 @@ Deno.test("a program is stopped by the Worker of the file system on which it run
   await until("it to run", () => Deno.stat(`${path}.began`).catch(() => undefined), 60_000);
   await fixture.ask("stop", "job");
   assert.match(JSON.stringify(await ended), /SIGKILL/);
+});
+
+Deno.test("on NFS, looks use a Worker that is there, and only a burst starts or keeps one", async () => {
+  await using fixture = await Fixture.create();
+  const { dir, files, workers } = fixture;
+  const look = (): Promise<FileReply> => fixture.ask("lstat", dir.path);
+  files.isNfs = true;
+  await look();
+  assert.deepEqual([files.begun, workers.size], [1, 0]);
+  await fixture.ask("mkdir", dir.at("new"), 0o700);
+  await look();
+  assert.deepEqual([files.begun, workers.size], [1, 1]);
+  await until("the Worker to end", async () => await look() && workers.size === 0 || undefined, 60_000, 20);
+  const burst = Array.from({ length: 250 }, look);
+  assert.equal(workers.size, 1);
+  assert.ok((await Promise.all(burst)).every((reply) => "value" in reply));
 });
