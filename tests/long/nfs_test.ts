@@ -73,6 +73,29 @@ Deno.test("virtxd's modules on real NFSv4: Debian's kernel as two clients of nfs
     },
   );
 
+  await t.step("revalidations that overlap see as much, on every level of a path", async () => {
+    const sizeAfter = async (change: string) => {
+      await a.guest.must(`cd /vms/ds; ${change}`);
+      return [
+        await b.call("size", "cached", "ds/db/x/y/one"),
+        await b.call("size", "overlapping", "ds/db/x/y/one"),
+      ];
+    };
+    assert.deepEqual(await sizeAfter("true"), [null, null]);
+    assert.deepEqual(await sizeAfter("mkdir -p db/x/y; printf 1 > db/x/y/one"), [null, 1]);
+    assert.deepEqual(await sizeAfter("printf 23 >> db/x/y/one"), [1, 3]);
+    assert.deepEqual(await sizeAfter("mv db/x/y/one db/old; printf 4567 > db/x/y/one"), [3, 4]);
+    assert.deepEqual(await sizeAfter("rm db/x/y/one"), [4, null]);
+    assert.deepEqual(await sizeAfter("printf 1 > db/x/y/one"), [null, 1]);
+
+    assert.deepEqual(await b.call("missing", "overlapping", "ds/db/x/z"), ["ds/db/x/z"]);
+    await a.guest.must("mkdir /vms/ds/db/x/z");
+    assert.deepEqual(await b.call("missing", "overlapping", "ds/db/x/z"), []);
+    await a.guest.must("cd /vms/ds; mv db moved; ln -s moved db");
+    assert.deepEqual(await b.call("missing", "cached", "ds/db/x/z"), []);
+    await assert.rejects(b.call("missing", "overlapping", "ds/db/x/z"), /is a symbolic link/);
+  });
+
   await t.step("a host finds a VM that another has just registered", async () => {
     const [host, vm] = [numberedUuid(1), numberedUuid(2)];
     assert.equal(await b.call("registered", "current", host, vm), null);

@@ -33,6 +33,8 @@ function agent() {
   const health = new Health();
   const trees = {
     current: new Tree("/vms", new LocalFiles(libc)),
+    /** As the Worker has it. */
+    overlapping: new Tree("/vms", new LocalFiles(libc, 8)),
     /** It relies on the kernel's caches, and shows that the test can fail. */
     cached: new Tree("/vms", new LocalFiles()),
   };
@@ -62,6 +64,7 @@ function agent() {
     async size(view: keyof typeof trees, name: string) {
       return (await trees[view].files.lstat(tree.at(name)))?.size ?? null;
     },
+    missing: (view: keyof typeof trees, directory: string) => trees[view].missing(directory),
     unlink: (name: string) => tree.files.unlink(tree.at(name)),
     async registered(view: keyof typeof trees, host: string, vm: string) {
       return await new Registry({ tree: trees[view], hostUuid: host }).read(vm) ?? null;
