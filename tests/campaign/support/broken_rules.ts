@@ -25,7 +25,7 @@ export const BROKEN_RULES: readonly BrokenRule[] = [
     name: "a record is made by a plain write instead of link(2)",
     replacements: [{
       file: "lib/registry/generations.ts",
-      find: "await this.#files.link(temp, target);",
+      find: "await this.#files.link(temp, target, JUST_WRITTEN);",
       put: "await this.#files.rename(temp, target);",
     }],
     drill: drills.overtake,
