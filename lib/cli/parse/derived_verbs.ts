@@ -17,7 +17,8 @@ function derive(base: Command, kind: DerivedVerbs, verb: DerivedVerbs["verbs"][n
   }));
   const path = base.path.with(-1, verb);
   const load: Command["load"] = async () => {
-    const runners = await import("../changes/standard_verbs.ts");
+    const { list, get, create, update } = await import("../changes/standard_verbs.ts");
+    const runners = { list, get, create, update };
     return { run: (context, input) => runners[verb](context, input, { base, kind, keys }) };
   };
   if (verb === "list") return { path, load, summary: `List the ${kind.what}s`, examples: [] };
