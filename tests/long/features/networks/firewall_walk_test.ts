@@ -98,9 +98,11 @@ Deno.test("real packets agree with firewall explain, whatever changes", async ()
   await using lab = await TestLab.up({ hosts: 2 });
   await using cluster = await LabCluster.start(lab);
   await using held = new AsyncDisposableStack();
-  const agents = new Map<number, AsyncDisposable>();
+  const agents = new Map<number, HostProcess>();
   const startAgent = async (n: number): Promise<void> => {
-    await agents.get(n)?.[Symbol.asyncDispose]();
+    // No systemd would end the dnsmasq of a killed agent.
+    agents.get(n)?.kill("SIGTERM");
+    await agents.get(n)?.status;
     const host = lab.host(n);
     await host.exec(["rm", "-f", "/run/virtxd-network/private/socket"]);
     agents.set(n, await HostProcess.spawn(host, ["virtxd", "--network-agent"], { log: "agent" }));
