@@ -53,11 +53,18 @@ export class HostDevices implements Disposable {
   readonly #devices = new Map<number, Device>();
   #routes: string[] | undefined;
   #facts: Facts | undefined;
+  #hasChanged = false;
+
+  /** Whether the kernel has notified of no change since the last full read. */
+  get isQuiet(): boolean {
+    return !this.#hasChanged && !this.#changes.isReady;
+  }
 
   /** @param isFull whether to read everything, whatever the notifications say */
   read(isFull: boolean = false): Facts {
     if (isFull) this.#routes = undefined;
     while (this.#changes.isReady) {
+      this.#hasChanged = true;
       this.#facts = undefined;
       // Routes can vanish without a notification when one of the host's own devices changes.
       const isFollowed = this.#changes.messages()?.every((message) => this.#note(message));
@@ -105,6 +112,7 @@ export class HostDevices implements Disposable {
   /** Returns the routes. */
   #readAll(): string[] {
     this.epoch++;
+    this.#hasChanged = false;
     this.#facts = undefined;
     this.#devices.clear();
     for (const link of this.#requests.dump(RTM.getLink, Buffer.alloc(HEADER.link))) this.#note(link);

@@ -126,6 +126,7 @@ class Agent {
 
   async #probe({ step, network = "", probe: id = "" }: NetworkStep): Promise<unknown> {
     if (step === "listen") {
+      this.plane.devices.read(true); // so that the repair skips nothing
       await this.repair();
       const problem = new Map(Object.entries(this.#last?.problems ?? {})).get(network);
       const bridge = linkNamed(this.plane.devices.read(), bridgeOf(network));

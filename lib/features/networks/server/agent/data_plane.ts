@@ -20,6 +20,9 @@ import { Dnsmasq, dnsmasqConfig, whyNoDns } from "./dnsmasq.ts";
 import { enableForwarding } from "./forwarding.ts";
 import { Tables } from "./tables.ts";
 
+/** Without a notification, only a VXLAN device's destinations can drift. Few repairs look for that. */
+const FULL_REPAIR_EVERY = 6;
+
 type Network = Plan["networks"][number];
 
 /** What the networks share while one plan is applied. Each part is read at most once, when needed. */
@@ -39,6 +42,7 @@ export class DataPlane implements AsyncDisposable {
   /** The networks that work, with what they were set up from. */
   #working = new Map<string, { readonly network: Network; readonly ports: string }>();
   #shared = { epoch: 0, settings: "" };
+  #repairs = 0;
   #repaired: AgentNotes["repaired"];
 
   /** @param plan the one that was applied last */
@@ -60,7 +64,8 @@ export class DataPlane implements AsyncDisposable {
    * @throws VirtxError if the rules are not in force
    */
   async apply(wanted: Plan, isRepair: boolean): Promise<NetworkProblems> {
-    let facts = this.devices.read(isRepair);
+    const isFull = isRepair && (++this.#repairs % FULL_REPAIR_EVERY === 0 || !this.devices.isQuiet);
+    let facts = this.devices.read(isFull);
     const plan = completed(wanted, this.plan, facts);
     // A network that was deleted and created again shares only its name with the old one.
     const oldIds = new Map(this.plan.networks.map(({ name, id }) => [name, id]));
@@ -77,7 +82,7 @@ export class DataPlane implements AsyncDisposable {
     if (await this.#batch("ip", removals({ ...plan, networks }, facts))) facts = this.devices.read();
     await this.tables.enforce(plan, facts.routes);
     this.plan = plan;
-    return await this.#connectAll(this.devices.read());
+    return await this.#connectAll(this.devices.read(), isRepair);
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
@@ -86,7 +91,7 @@ export class DataPlane implements AsyncDisposable {
     this.devices[Symbol.dispose]();
   }
 
-  async #connectAll(all: Facts): Promise<NetworkProblems> {
+  async #connectAll(all: Facts, isRepair: boolean): Promise<NetworkProblems> {
     const { plan } = this;
     const shared = {
       epoch: this.devices.epoch,
@@ -109,7 +114,9 @@ export class DataPlane implements AsyncDisposable {
       const old = before?.get(name);
       const isUnchanged = old?.ports === state.ports && (old.network === network || isSameData(old, state));
       let problem: string | undefined;
-      if (checksAll || !isUnchanged) {
+      // Nothing notifies of a dnsmasq that has ended, or of forwarding that was turned off.
+      const isActive = portsOf.has(name) || network.published?.length;
+      if (checksAll || !isUnchanged || isRepair && isActive) {
         const facts = factsOf(name);
         try {
           if (await this.#connect(network, facts, pass) && isUnchanged) {
