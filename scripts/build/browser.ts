@@ -46,6 +46,7 @@ export async function bundleForBrowsers(
     const code = await Deno.readTextFile(`${scratch}/${name}`);
     const [, source, module] = /^\/\/ (.*)\nimport .* from "(node:.*)";$/m.exec(code) ?? [];
     if (module) throw new Error(`The page imports ${source}, which needs ${module}`);
+    if (code.includes("React.createElement")) throw new Error(`The JSX of ${name} lacks its web/deno.json`);
     packages.push(...packagesIn(code));
     await pack(directory, name, code);
   }
