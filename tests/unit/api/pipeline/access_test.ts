@@ -184,7 +184,15 @@ Deno.test("a token for another host is good for no operation that shows or chang
     problems: { list: () => [problem] },
     trash: { list },
     features: featureSurfaces({
-      backups: () => ({ list, outOfSight: () => [], latest: (items: string[]) => ({ items }) }),
+      backups: () => ({
+        list,
+        page: async ({ vm: owners }: { vm: string | ((uuid: string) => boolean) }) => ({
+          items: (await list()).filter(({ vm }) => typeof owners === "string" ? owners === vm : owners(vm)),
+          missing: [],
+        }),
+        outOfSight: () => [],
+        latest: (items: string[]) => ({ items }),
+      }),
     }),
   } as unknown as typeof ALL_PARTS;
   const { app, call } = apiFixture({ ...ALL_PARTS, ...stored, access });
