@@ -202,7 +202,11 @@ export class Campaign implements AsyncDisposable {
       return isFull ? await desk.delete(vm, random() < 0.7) : await desk.create(wish(), number());
     }
     if (dice < 24) return await desk.update(vm, { add: wish() }, random() < 0.5);
-    if (dice < 34) return await desk.update(vm, { remove: true, deletestorage: random() < 0.6 });
+    if (dice < 34) {
+      // Without If-Match, the request would also ask to delete a disk that another client has just added.
+      const deletestorage = random() < 0.6;
+      return await desk.update(vm, { remove: true, deletestorage }, deletestorage);
+    }
     if (dice < 38) return await desk.update(vm, {});
     if (dice < 48) return await desk.delete(vm, random() < 0.7, random() < 0.3);
     if (dice < 58) return await desk.boot(vm);
