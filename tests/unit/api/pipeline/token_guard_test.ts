@@ -30,6 +30,8 @@ const UNCHECKED: Readonly<Record<string, RegExp>> = {
     /^(VmBoot snapshot|Snapshot\w+ (name|description|exclude)|VmBackup exclude|Backup(Config|Screenshot|Test|Data|Extents|Verify) (name|since))$/,
   "the start of the VM in the path": /^VmMigrate start\.(cloud_init\.value|snapshot)$/,
   "a port of the VM in the path": /^VmTunnel port$/,
+  "a VM in the scope, and a network and ports that are given to the token":
+    /^PortForward(Create|Set) (ports|listen|network|vm)$/,
   "a request that is checked by itself": /^VmBatch items\.uuid$/,
   "a pool, in which each VM has its own directory": /^(VmBackup|VmRestore|BackupRestore) pool$/,
   "part of a definition that is checked as a whole, see the restores below":
