@@ -176,7 +176,11 @@ function equal({ hosts }: Observation): string[] {
   const isMixed = hosts.some(({ inventory }) =>
     inventory?.hosts.values().some((host) => !("memorytotal" in host))
   );
-  const ignored = isMixed ? [...VOLATILE, ...NEWER] : VOLATILE;
+  // The API of 0.3.0 and earlier does not have that field for any host.
+  const lacksCapabilities = hosts.some(({ inventory }) =>
+    inventory?.hosts.values().every((host) => !("capabilities" in host))
+  );
+  const ignored = [...VOLATILE, ...isMixed ? NEWER : [], ...lacksCapabilities ? ["capabilities"] : []];
   const [first, ...others] = hosts.filter(({ inventory }) => inventory !== undefined);
   if (!first?.inventory) return [];
   return others.flatMap((other) => [
