@@ -104,6 +104,7 @@ Deno.test("a dry run changes nothing, and is refused like its change", async (t)
 
   await step("run states", async () => {
     await fails(`POST ${vm}/runstate/reset`, null, /wrong_state/);
+    await fails(`POST ${vm}/runstate/restart`, null, /wrong_state/);
     await lab.host(1).exec(["mv", "/vms/ds/small.qcow2", "/vms/ds/away"]);
     assert.match(await dry(`POST ${vm}/runstate/boot`) ?? "", /"\/vms\/ds\/small.qcow2" does not exist/);
     await lab.host(1).exec(["mv", "/vms/ds/away", "/vms/ds/small.qcow2"]);
@@ -178,6 +179,7 @@ Deno.test("a dry run changes nothing, and is refused like its change", async (t)
     await lab.host(1).exec(["rm", "/vms/ds/small.qcow2"]);
     await passesOnce(`POST /trash/${await entry()}/restore`, { host: one }, /no_such_trash_entry/);
     await passes(`DELETE ${vm}`, { deletestorage: true });
+    await fails(`POST /trash/${await entry()}/undo`, null, /Cannot undo/);
     await passesOnce(`DELETE /trash/${await entry()}`, null, /no_such_trash_entry/);
     await passes("DELETE /trash");
   });
