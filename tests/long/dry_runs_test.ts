@@ -64,7 +64,13 @@ Deno.test("a dry run changes nothing, and is refused like its change", async (t)
     asked.add(request.replace(/\?.*/, ""));
     // The previous request's entry in the operation log reaches the registry in the background.
     let before: string[] = [];
-    const isStill = async () => before.join() === (before = await state()).join() || undefined;
+    const isStill = async () => {
+      const earlier = before;
+      before = await state();
+      // A changed access list also takes a moment to reach the other host.
+      const accessLists = new Set(before.filter((line) => line.endsWith(" /var/lib/virtxd/access.json")));
+      return earlier.join() === before.join() && accessLists.size <= 1 || undefined;
+    };
     await until("the hosts to settle", isStill, 60_000, 300);
     const { status, refusal } = await send(
       `${request}${request.includes("?") ? "&" : "?"}dry_run=true`,
