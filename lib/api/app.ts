@@ -28,6 +28,7 @@ import { addInventoryOperations } from "./routes/inventory.ts";
 import { addDefaultsOperations, type DefaultsUseCases } from "./routes/defaults.ts";
 import { addDumpOperation, type DumpUseCase } from "./routes/vms/dumps.ts";
 import { addDiscoveryOperation } from "./routes/discovery.ts";
+import { addScheduleOperation } from "./routes/schedules.ts";
 import { addDrainOperations } from "./routes/drains.ts";
 import { addPlacementOperations, type SchedulingUseCases } from "./routes/placement.ts";
 import { addObjectOperations, type ServedKind } from "./routes/objects.ts";
@@ -253,6 +254,7 @@ export function createApp(o: ApiOptions): Api {
   addServiceOperations(endpoints, { ...o, metrics });
   if (o.problems) addProblemOperations(endpoints, o.problems);
   addDiscoveryOperation(endpoints, { inventory, hostUuid, memberOf });
+  addScheduleOperation(endpoints, clock);
   metrics.gauge(
     "virtxd_event_streams",
     "Clients and hosts that follow the events of this host",

@@ -241,6 +241,7 @@ export const SHAPES: Readonly<Record<string, string | Readonly<Record<string, st
   Role: "string",
   Runstate: "number",
   Samples: { ts: "number[]", cpu: "number|null[]", memory: "number|null[]", read: "number|null[]", written: "number|null[]", received: "number|null[]", sent: "number|null[]" },
+  ScheduleRuns: { items: "number[]" },
   SecretList: { items: "SecretListItem[]", lacking: "string[]" },
   SecretListItem: { name: "string", chap: "ChapBinding?", cloud_init: "boolean?", changed: "number", by: "string", vms: "string[]" },
   SecureCheck: { problems: "string[]" },
@@ -379,6 +380,7 @@ export const ANSWERS: { readonly [Route in keyof api.Routes]?: string } = {
   "GET /openapi.json": "OpenApiAnswer",
   "GET /problems": "ClusterProblemList",
   "GET /sd/prometheus": "PrometheusTarget[]",
+  "GET /schedule-runs": "ScheduleRuns",
   "GET /objects/notify": "NotifyTargetObjectListAnswer",
   "GET /objects/notify/{name}": "ClusterObject",
   "GET /notify/targets": "NotifyTargetList",
@@ -453,7 +455,7 @@ export interface Shapes {
   OffsiteBackup: api.OffsiteBackup; OffsiteBackupList: api.OffsiteBackupList; Oidc: api.Oidc; OidcClient: api.OidcClient; OidcDeviceAnswer: api.OidcDeviceAnswer; OidcGroup: api.OidcGroup; OidcRoles: api.OidcRoles; OpenApiAnswer: api.OpenApiAnswer; Operation: api.Operation; OperationList: api.OperationList; OperationListMissingItem: api.OperationListMissingItem; OperationProgress: api.OperationProgress; OvaProposal: api.OvaProposal; OvfProperties: api.OvfProperties; OvfProperty: api.OvfProperty;
   PendingChange: api.PendingChange; Pool: api.Pool; PoolAnswer: api.PoolAnswer; PoolAnswerMissingItem: api.PoolAnswerMissingItem; PoolAnswerVolume: api.PoolAnswerVolume; PoolAnswerWipe: api.PoolAnswerWipe; PoolCheck: api.PoolCheck; PoolList: api.PoolList; PoolListMissingItem: api.PoolListMissingItem; PoolListPausedItem: api.PoolListPausedItem; PoolOnHost: api.PoolOnHost; PoolVerdict: api.PoolVerdict; PoolVolume: api.PoolVolume; PoolWarning: api.PoolWarning; PoolWipe: api.PoolWipe; PortForward: api.PortForward; PortForwardListAnswer: api.PortForwardListAnswer; PortForwardObjectListAnswer: api.PortForwardObjectListAnswer; PortForwardObjectListAnswerItem: api.PortForwardObjectListAnswerItem; Problem: api.Problem; ProblemError: api.ProblemError; ProblemLibvirt: api.ProblemLibvirt; PrometheusTarget: api.PrometheusTarget; PrometheusTargetLabels: api.PrometheusTargetLabels;
   Ranking: api.Ranking; Ready: api.Ready; Rebalancing: api.Rebalancing; RebalancingMove: api.RebalancingMove; Recertification: api.Recertification; Rescan: api.Rescan; RescanItem: api.RescanItem; RestoreVerdict: api.RestoreVerdict; RestoredDisk: api.RestoredDisk; RestoredVm: api.RestoredVm; Role: api.Role; Runstate: api.Runstate;
-  Samples: api.Samples; SecretList: api.SecretList; SecretListItem: api.SecretListItem; SecureCheck: api.SecureCheck; Snapshot: api.Snapshot; SnapshotList: api.SnapshotList; Sparsified: api.Sparsified; StackMembers: api.StackMembers; StackMembersItem: api.StackMembersItem;
+  Samples: api.Samples; ScheduleRuns: api.ScheduleRuns; SecretList: api.SecretList; SecretListItem: api.SecretListItem; SecureCheck: api.SecureCheck; Snapshot: api.Snapshot; SnapshotList: api.SnapshotList; Sparsified: api.Sparsified; StackMembers: api.StackMembers; StackMembersItem: api.StackMembersItem;
   Token: api.Token; TokenList: api.TokenList; TokenScope: api.TokenScope; TokenScopeCustom: api.TokenScopeCustom; TokenScopeLimits: api.TokenScopeLimits; TrackedOperation: api.TrackedOperation; TrashList: api.TrashList; TrashUndo: api.TrashUndo; TrashUndoDisk: api.TrashUndoDisk; TrashedFile: api.TrashedFile; TrashedVm: api.TrashedVm; TrashedVmCustomItem: api.TrashedVmCustomItem; TunnelTarget: api.TunnelTarget;
   Upload: api.Upload; UploadedFile: api.UploadedFile; Usage: api.Usage;
   Vm: api.Vm; VmFacts: api.VmFacts; VmFirewall: api.VmFirewall; VmFirewallLogItem: api.VmFirewallLogItem; VmFirewallNic: api.VmFirewallNic; VmFirewallNicDefault: api.VmFirewallNicDefault; VmFirewallNicGroup: api.VmFirewallNicGroup; VmFirewallNicRule: api.VmFirewallNicRule; VmList: api.VmList; VmListFields: api.VmListFields; VmListFieldsCustom: api.VmListFieldsCustom; VmListItem: api.VmListItem; VmRunstate: api.VmRunstate; VmUsage: api.VmUsage; Vmruninfo: api.Vmruninfo; Vmstats: api.Vmstats; VmstatsOplog: api.VmstatsOplog; VolumePoolObjectListAnswer: api.VolumePoolObjectListAnswer; VolumePoolObjectListAnswerItem: api.VolumePoolObjectListAnswerItem;

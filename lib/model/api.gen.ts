@@ -306,6 +306,7 @@ export interface RestoredVm { readonly vm: string; readonly files: readonly stri
 export type Role = "viewer" | "operator" | "admin";
 export type Runstate = 0 | 1 | 2 | 3 | 4 | 5 | 6 | 7 | 8 | 9;
 export interface Samples { readonly ts: readonly number[]; readonly cpu: readonly (number | null)[]; readonly memory: readonly (number | null)[]; readonly read: readonly (number | null)[]; readonly written: readonly (number | null)[]; readonly received: readonly (number | null)[]; readonly sent: readonly (number | null)[] }
+export interface ScheduleRuns { readonly items: readonly number[] }
 export interface SecretList { readonly items: readonly SecretListItem[]; readonly lacking: readonly string[] }
 export interface SecretListItem { readonly name: string; readonly chap?: ChapBinding | undefined; readonly cloud_init?: boolean | undefined; readonly changed: number; readonly by: string; readonly vms: readonly string[] }
 export interface SecretSetOptions { readonly value: string; readonly chap: ChapBinding }
@@ -550,6 +551,7 @@ export interface Routes {
   "GET /docs": { answer: unknown };
   "GET /problems": { answer: ClusterProblemList };
   "GET /sd/prometheus": { answer: readonly PrometheusTarget[] };
+  "GET /schedule-runs": { query: { schedule: string; timezone?: string }; answer: ScheduleRuns };
   "GET /vms/{uuid}/console": { uuid: string; query?: { force?: boolean }; answer: unknown };
   "GET /vms/{uuid}/console/log": { uuid: string; answer: unknown };
   "GET /vms/{uuid}/screen": { uuid: string; query?: { view?: string }; answer: unknown };

@@ -131,8 +131,10 @@ Deno.test("an administrator does the cluster-wide jobs in the web UI", async (t)
     });
     const create = await does("Add backup job", {
       "Name": "nightly",
-      "VMs": "custom.env=prod,host=virt1",
-      "Schedule": "mon-fri 21:00",
+      "With tag": "env=prod",
+      "On host": "virt1",
+      "Repeat": "Custom",
+      "Cron expression": "mon-fri 21:00",
       "Time zone": "Europe/Berlin",
       "Keep weekly": "4",
       "Off-site target": "far",
@@ -145,7 +147,7 @@ Deno.test("an administrator does the cluster-wide jobs in the web UI", async (t)
       keep: { daily: 7, weekly: 4 },
     });
     await ui.press("Edit nightly");
-    await ui.fill({ Schedule: "03:00" });
+    await ui.fill({ At: "03:00" });
     const meanwhile = ["backup", "job", "set", "nightly", "--max-hosts", "1"];
     await replay(meanwhile);
     await isRefused(/Someone else has changed this/);

@@ -11,6 +11,7 @@ import { capitalised } from "../parts/states.tsx";
 import { confirmed, dateText, showSecret, twoLines } from "./common.tsx";
 import { ROLE_OPTIONS, scopeFields, scopeOf, scopeValues, scopeWords } from "./scopes.ts";
 import { NAME, parsed } from "./values.ts";
+import { DurationField } from "../widgets/units.tsx";
 
 export const ADD_TOKEN: Offer = {
   label: "Create token",
@@ -28,7 +29,8 @@ export const ADD_TOKEN: Offer = {
           label: "Expires in",
           isRequired: true,
           isHalf: true,
-          hint: "Such as 8h or 90d; at most 366d",
+          widget: DurationField,
+          hint: "At most 366 days",
         },
         ...scopeFields(role),
       ],

@@ -221,7 +221,9 @@ function isAbout({ field }: FieldIssue, { key, issue }: { key: string; issue?: s
 /** In a long form, the problem may be out of sight. */
 function showProblem(): void {
   requestAnimationFrame(() => {
-    const problem = document.querySelector<HTMLElement>("dialog :is([aria-invalid=true], .note.bad)");
+    const problem = document.querySelector<HTMLElement>(
+      "dialog :is([aria-invalid=true], .problem, .note.bad)",
+    );
     problem?.scrollIntoView({ block: "center" });
     problem?.focus();
   });

@@ -9,10 +9,11 @@ type Value = string | boolean | File | undefined;
 export type Values = Readonly<Record<string, Value>>;
 
 export interface FieldSpec<V>
-  extends Pick<FieldProps, "label" | "hint" | "options" | "rows" | "placeholder"> {
+  extends Pick<FieldProps, "label" | "hint" | "options" | "rows" | "placeholder" | "suggestions"> {
   readonly key: keyof V & string;
   readonly type?: "password" | "file";
-  readonly suggestions?: readonly string[];
+  /** Replaces the plain input; see widgets/. Fields with different widgets need different keys. */
+  readonly widget?: (props: FieldProps) => JSX.Element;
   /** The field's name in errors, unless that is `key` or `--key`. */
   readonly issue?: string;
   readonly isRequired?: boolean;
@@ -55,16 +56,18 @@ export function FormField<V>(
   }
   // Otherwise browsers fill in the saved login token.
   const secret = type && { type, autocomplete: "new-password" };
-  const optional = { ...secret, ...options && { options }, ...suggestions && { list: id } };
+  const optional = { ...secret, ...options && { options }, ...rows ? { rows } : {} };
+  const props = { label, hint, problem, placeholder, suggestions, set, ...optional, value: `${value ?? ""}` };
   return (
     <div class={spec.isHalf ? "half" : spec.isSmall ? "small" : ""}>
-      <Field
-        {...{ label, hint, problem, placeholder, set, ...optional, ...rows ? { rows } : {} }}
-        value={`${value ?? ""}`}
-      />
-      {suggestions && (
-        <datalist id={id}>{suggestions.map((one) => <option key={one} value={one} />)}</datalist>
-      )}
+      {spec.widget ? <Widget draw={spec.widget} props={props} /> : <Field {...props} />}
     </div>
   );
+}
+
+/** As a component, an inline function would be a new one at each keystroke, and lose the focus. */
+function Widget(
+  { draw, props }: { readonly draw: (props: FieldProps) => JSX.Element; readonly props: FieldProps },
+): JSX.Element {
+  return draw(props);
 }

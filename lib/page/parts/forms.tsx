@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import type { ComponentChildren } from "preact";
+import type { ComponentChildren, JSX } from "preact";
 import { useId } from "preact/hooks";
 import type { Parent } from "./basics.tsx";
 import { closeDialog } from "./overlays.tsx";
@@ -29,18 +29,18 @@ export interface FieldProps {
   readonly problem?: string | undefined;
   /** With these, it is a choice: each value with its text. */
   readonly options?: readonly (readonly [value: string, text: string])[];
-  readonly type?: "text" | "number" | "password";
+  readonly type?: "text" | "number" | "password" | "time";
   /** Makes it a text area of this height. An input would drop line breaks. */
   readonly rows?: number;
-  /** The id of a datalist with suggestions. */
-  readonly list?: string;
+  /** Offered while the user types. Other values are accepted too. */
+  readonly suggestions?: readonly string[] | undefined;
   readonly placeholder?: string;
   readonly autocomplete?: string;
   readonly autofocus?: boolean;
 }
 
 /** An input or a choice, with its label. */
-export function Field({ label, value, set, hint, problem, options, ...rest }: FieldProps) {
+export function Field({ label, value, set, hint, problem, options, suggestions, ...rest }: FieldProps) {
   const id = useId();
   const below = problem ?? hint;
   const common = {
@@ -65,14 +65,36 @@ export function Field({ label, value, set, hint, problem, options, ...rest }: Fi
           <input
             {...common}
             autocomplete="off"
+            list={suggestions && `${id}-list`}
             {...rest as object}
             autocapitalize="off"
             spellcheck={false}
           />
         )}
-      {below && <p id={`${id}-below`} class={problem ? "problem" : "hint"}>{below}</p>}
+      {suggestions && <Suggestions of={id} all={suggestions} typed={value} />}
+      <Below of={id} hint={hint} problem={problem} />
     </div>
   );
+}
+
+/** The problem or the hint of the control with this id. */
+export function Below(
+  { of, hint, problem }: Pick<FieldProps, "hint" | "problem"> & { readonly of: string },
+): ComponentChildren {
+  return (problem ?? hint) && <p id={`${of}-below`} class={problem ? "problem" : "hint"}>{problem ?? hint}
+  </p>;
+}
+
+/** There may be 10,000 candidates. */
+const SUGGESTIONS_MAX = 100;
+
+/** The datalist of the input with this id. */
+export function Suggestions(
+  { of, all, typed }: { readonly of: string; readonly all: readonly string[]; readonly typed: string },
+): JSX.Element {
+  const wanted = typed.trim().toLowerCase();
+  const found = all.filter((one) => one.toLowerCase().includes(wanted)).slice(0, SUGGESTIONS_MAX);
+  return <datalist id={`${of}-list`}>{found.map((one) => <option key={one} value={one} />)}</datalist>;
 }
 
 /** A checkbox with its label. */

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
-import type { Page } from "playwright-core";
+import type { Locator, Page } from "playwright-core";
 import { parse } from "../../../lib/cli/parse/parse.ts";
 import { must } from "../../../scripts/command.ts";
 import type { Browser } from "./browser.ts";
@@ -31,9 +31,8 @@ export class PageJobs {
     await this.page.getByRole("button", { name, exact: true }).click();
   }
 
-  /** Fills in the open dialog. */
-  async fill(entries: Entries): Promise<void> {
-    const dialog = this.page.getByRole("dialog");
+  /** Fills in the open dialog, or another part of the page. */
+  async fill(entries: Entries, dialog: Locator = this.page.getByRole("dialog")): Promise<void> {
     for (const [label, value] of Object.entries(entries)) {
       const field = dialog.getByLabel(label, { exact: true });
       const type = await field.evaluate((element) => String(Object(element).type));
@@ -41,7 +40,18 @@ export class PageJobs {
       if (typeof value === "boolean") await field.setChecked(value);
       else if (type === "select-one") await field.selectOption(value);
       else if (type === "file") await field.setInputFiles(value);
-      else await field.fill(value);
+      else if (await field.and(this.page.locator(".chips input")).count() > 0) {
+        await this.#replaceChips(field, value);
+      } else await field.fill(value);
+    }
+  }
+
+  async #replaceChips(input: Locator, lines: string): Promise<void> {
+    const removers = input.locator("..").getByRole("button");
+    while (await removers.count() > 0) await removers.first().click();
+    for (const line of lines.split("\n").filter(Boolean)) {
+      await input.fill(line);
+      await input.press("Enter");
     }
   }
 

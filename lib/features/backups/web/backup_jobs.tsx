@@ -19,6 +19,8 @@ import { confirmed, dateText, twoLines, unlessTaken } from "../../../page/object
 import { filePools } from "../../../page/objects/pools.tsx";
 import { retentionChange, retentionEffect, retentionFields, retentionValues } from "./retention.ts";
 import { changed, countIn, NAME, orNone, parsed, uuidOf } from "../../../page/objects/values.ts";
+import { localTimeZone, ScheduleField } from "../../../page/widgets/schedule.tsx";
+import { SelectorField, VmsField } from "../../../page/widgets/vms.tsx";
 
 export const ADD_JOB: Offer = { label: "Add backup job", may: "admin", run: () => edit() };
 
@@ -89,28 +91,26 @@ async function edit(old?: string): Promise<void> {
     parallel: `${job.parallel}`,
     enabled: job.enabled,
   };
-  const timezone = new Intl.DateTimeFormat().resolvedOptions().timeZone;
+  const timezone = localTimeZone();
   showForm({
     title: old ? `Edit job ${old}` : "Add a backup job",
     action: old ? "Save" : "Add job",
     initial: old ? before : { ...before, schedule: "02:30", timezone, daily: "7" },
-    fields: () => [
-      !old && NAME,
+    fields: ({ exclude, timezone }) => [
+      !old && { ...NAME, isHalf: false },
       {
         key: "selector",
         label: "VMs",
-        isHalf: !old,
-        placeholder: "All",
-        hint: "A selector, such as env=prod",
+        widget: (props) => <SelectorField {...props} except={linesOf(exclude)} />,
       },
+      { key: "exclude", label: "Excluded VMs", placeholder: "None", widget: VmsField },
       {
         key: "schedule",
         label: "Schedule",
         isRequired: true,
-        isHalf: true,
-        hint: "02:30, mon-fri 21:00, or five cron fields",
+        widget: (props) => <ScheduleField {...props} timezone={timezone} />,
       },
-      ...retentionFields(),
+      ...retentionFields().map((field) => ({ ...field, isHalf: !!field.isAdvanced })),
       { key: "pool", label: "Pool", isHalf: true, options: pools },
       {
         key: "target",
@@ -119,7 +119,6 @@ async function edit(old?: string): Promise<void> {
         options: [["", "None"], ...targets.items.map(({ name }) => [name, name] as const)],
       },
       { key: "parallel", label: "Parallel backups per host", isHalf: true, isAdvanced: true },
-      { key: "exclude", label: "Excluded VMs", rows: 2, hint: "One per line", isAdvanced: true },
       { key: "enabled", label: "Enabled", isAdvanced: !old },
     ],
     plan(v) {

@@ -5,6 +5,8 @@ import { type Keep, KEEP_PERIODS, keepTotal } from "../../../model/storage/reten
 import { flags } from "../../../page/parts/flags.ts";
 import type { FieldSpec } from "../../../page/parts/form_field.tsx";
 import { countIn, sizeFlag, sizeIn } from "../../../page/objects/values.ts";
+import { TimeZoneField } from "../../../page/widgets/schedule.tsx";
+import { RateField } from "../../../page/widgets/units.tsx";
 
 /** The settings that backup jobs and targets share. */
 type Shared = Pick<BackupTargetSettings, "keep" | "timezone" | "bandwidth">;
@@ -22,13 +24,14 @@ export function retentionFields(): readonly FieldSpec<Texts>[] {
       label: "Time zone",
       isHalf: true,
       isRequired: true,
-      suggestions: Intl.supportedValuesOf("timeZone"),
+      widget: TimeZoneField,
     },
     ...KEEP_PERIODS.map((key) => ({ key, label: `Keep ${key}`, issue: `keep.${key}`, isSmall: true })),
     {
       key: "bandwidth",
       label: "Bandwidth limit",
-      hint: "Per second, such as 100MiB",
+      placeholder: "Unlimited",
+      widget: RateField,
       isHalf: true,
       isAdvanced: true,
     },

@@ -168,6 +168,7 @@ const QUERIES: Readonly<Record<string, string>> = {
   BackupExtents: "?name=20260101-000000",
   BackupScreenshot: "?name=20260101-000000",
   BackupTest: "?name=20260101-000000",
+  ScheduleRuns: "?schedule=02:30",
   FirewallExplain: "?from=192.0.2.1&to=192.0.2.2&protocol=icmp",
   SnapshotDelete: "?name=first",
   HostDomains: "?name=small",
@@ -214,9 +215,9 @@ Deno.test("a token for another host is good for no operation that shows or chang
     const headers = { "authorization": `Bearer ${text}`, "content-type": "application/json" };
     for (const [path, item] of Object.entries<Record<string, Described>>(paths)) {
       for (const [method, { operationId, requestBody, "x-virtx-access": needed }] of Object.entries(item)) {
-        // Images, presets, sessions and the locks of stacks belong to no host.
+        // Images, presets, schedules, sessions and the locks of stacks belong to no host.
         if (
-          needed === "public" || path.startsWith("/stack-locks/") ||
+          needed === "public" || path.startsWith("/stack-locks/") || path === "/schedule-runs" ||
           ["ImageList", "LaunchChoicesGet", "DefaultsGet", "SessionBegin", "SessionLink"].includes(
             operationId,
           )
