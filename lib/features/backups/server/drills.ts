@@ -1,26 +1,24 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { Inventory } from "../../../cluster/inventory/inventory.ts";
 import { isDefect } from "../../../diagnostics/defect.ts";
-import { drillXml } from "./drill_domain.ts";
 import { guestUser } from "../../../domain_xml/checks/image_owners.ts";
 import { tpmOf } from "../../../domain_xml/copies/left_behind.ts";
 import { restoredXml } from "../../../domain_xml/copies/restore.ts";
-import { hasConnectedAgent } from "../../../domain_xml/devices/standard_devices.ts";
-import { ignoreNotFound } from "../../../libvirt/ignore_not_found.ts";
 import type { BackupTest } from "../../../model/api.gen.ts";
 import { BACKUP_TPM, BACKUP_XML } from "../../../model/storage/backup.ts";
 import { drillFailure, newDrillUuid } from "../../../model/storage/drill.ts";
 import { DiskDevice } from "../../../model/enums.ts";
-import { orRefusal, VirtxError } from "../../../model/error.ts";
+import { VirtxError } from "../../../model/error.ts";
 import { isKeptNet } from "../../../model/definition/kept.ts";
 import { IMAGES_ROOT } from "../../../model/paths.ts";
 import { allDisks, type Vmdef } from "../../../model/vm.ts";
 import { onStorage } from "../../../posix/storage_error.ts";
-import { delay } from "../../../std/delay.ts";
 import { alsoAbortedBy } from "../../../std/notices.ts";
 import { Semaphore } from "../../../std/semaphore.ts";
 import type { StoredBackup } from "../../../storage/backups/backup_store.ts";
 import { STORED_VARIABLES, storedVmdef } from "../../../storage/stored_vmdef.ts";
+import { drillXml } from "../../../vm/drills/drill_domain.ts";
+import { bootDrill, endDrill, requireDrillMemory } from "../../../vm/drills/drill_guest.ts";
 import type { OperationControl } from "../../../vm/operations/operation_handle.ts";
 import type { Storage } from "../../../storage/host/storage.ts";
 import type { BackupsOptions } from "./backups.ts";
@@ -36,8 +34,6 @@ export type DrillsOptions =
     readonly storage: Pick<Storage, "workDirectories">;
     readonly inventory: Pick<Inventory, "host">;
   };
-
-const POLL_MS = 1_000;
 
 /** Boots backups to prove that they work, one at a time. */
 export class Drills implements DrillUseCases {
@@ -67,29 +63,15 @@ export class Drills implements DrillUseCases {
 
   /** Ends the guest of a drill, also one that an earlier virtxd has left. */
   async end(uuid: string): Promise<void> {
-    const { hypervisor, storage } = this.o;
-    if (await hypervisor.isActive(uuid).catch(ignoreNotFound)) {
-      await hypervisor.destroy(uuid, { graceful: false }).catch(ignoreNotFound);
-    }
-    await storage.tpm.dropDrill(uuid);
+    await endDrill(this.o, uuid);
   }
 
   async #find(vm: string, name: string): Promise<StoredBackup & { readonly def: Vmdef }> {
     const { store } = this.o, backup = await store.find(vm, name), def = storedVmdef(backup.manifest.vmdef);
     for (const { path } of backup.manifest.disks) await store.chain(backup, path);
     if (def === undefined) throw new VirtxError("conflict", "its manifest is damaged");
-    this.#requireMemory(def);
+    requireDrillMemory(this.o, def);
     return { ...backup, def };
-  }
-
-  #requireMemory({ memory }: Vmdef): void {
-    const { inventory, monitor } = this.o;
-    const free = Math.max(0, inventory.host(monitor.uuid)?.resources.memory.availablevms ?? 0);
-    if (memory.total <= free) return;
-    throw new VirtxError(
-      "conflict",
-      `it needs ${memory.total} MiB, and this host has ${free} MiB left; choose another (--host)`,
-    );
   }
 
   async #drill(
@@ -120,10 +102,11 @@ export class Drills implements DrillUseCases {
     if (variables) await bench.file(STORED_VARIABLES, variables);
     const state = tpm && await store.readState(backup, BACKUP_TPM[tpm.version]);
     if (state) await storage.tpm.install(tpm, state);
-    this.#requireMemory(def); // the checksums can take hours
+    requireDrillMemory(this.o, def); // the checksums can take hours
 
     const began = performance.now();
-    const reason = await this.#boot(
+    const reason = await bootDrill(
+      hypervisor,
       uuid,
       drillXml(xml, chains, `${bench.directory}/${STORED_VARIABLES}`),
       deadlineS,
@@ -137,24 +120,6 @@ export class Drills implements DrillUseCases {
     const test = { time: clock(), passed: reason === "", seconds, reason, screenshot: picture !== undefined };
     await store.recordTest(backup, test, picture);
     return test;
-  }
-
-  /** Returns why the guest did not come up, or "". */
-  async #boot(uuid: string, xml: string, deadlineS: number, signal: AbortSignal): Promise<string> {
-    const { hypervisor } = this.o;
-    const refusal = await orRefusal(hypervisor.startTransient(xml));
-    if (refusal instanceof VirtxError) {
-      return refusal.kind === "refused" ? refusal.message : Promise.reject(refusal);
-    }
-    for (const end = performance.now() + 1_000 * deadlineS; performance.now() < end;) {
-      await delay(POLL_MS, signal);
-      const live = await hypervisor.liveXml(uuid).catch(ignoreNotFound);
-      if (live === undefined) return "the guest powered off or crashed";
-      if (
-        hasConnectedAgent(live) && !(await orRefusal(hypervisor.agents.report(uuid)) instanceof VirtxError)
-      ) return "";
-    }
-    return `its guest agent did not answer within ${deadlineS} s`;
   }
 }
 

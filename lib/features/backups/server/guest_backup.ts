@@ -8,14 +8,12 @@ import {
 } from "../../../domain_xml/copies/backups.ts";
 import { libvirtName } from "../../../domain_xml/libvirt_name.ts";
 import { JobOperation, JobType } from "../../../libvirt/bindings/constants.ts";
-import { patientPoll } from "../../../libvirt/calls/job_poll.ts";
 import type { Hypervisor } from "../../../libvirt/hypervisor.ts";
 import { layersOver } from "../../../domain_xml/checks/disk_files.ts";
 import { longestChain } from "../../../domain_xml/devices/layers.ts";
 import { readXml } from "../../../domain_xml/xml/read.ts";
 import { whyNoChain } from "../../../model/storage/chain_limit.ts";
 import { VirtxError } from "../../../model/error.ts";
-import { delay } from "../../../std/delay.ts";
 import type { Manifest } from "../../../storage/backups/backup_manifest.ts";
 import type {
   BackupPlace,
@@ -23,14 +21,11 @@ import type {
   NewBackupImage,
   StoredBackup,
 } from "../../../storage/backups/backup_store.ts";
+import { backupJobEnded } from "../../../vm/guest/backup_job.ts";
 import { type FreezeOptions, whileFrozen } from "../../../vm/guest/freezes.ts";
 import type { OperationControl } from "../../../vm/operations/operation_handle.ts";
 import { planStages, type StagedDisk, type StagingRules } from "./staging.ts";
 
-/** How often libvirt is asked whether the copy is ready: soon at first, because most are small. */
-const FIRST_LOOK_MS = 20, LOOK_MS = 250;
-/** How often the free space beside the stages is checked. */
-const RESERVE_MS = 5_000;
 /** The least bytes per second of a limited disk, so that a small one beside a huge one still advances. */
 const SLOWEST = 2 ** 20;
 
@@ -110,7 +105,7 @@ export async function beginGuestBackup(o: Options, plan: GuestBackupPlan, contro
     }
     await store.guard(
       place,
-      (signal) => jobEnded(hypervisor, place.vm, signal, control, requireReserve),
+      (signal) => backupJobEnded(hypervisor, place.vm, signal, control, requireReserve),
       signal,
     );
     const job = await hypervisor.migrations.completed(place.vm);
@@ -140,7 +135,7 @@ export async function endGuestBackup(
   const isActive = await hypervisor.isActive(uuid);
   if (isActive && (await hypervisor.job(uuid))?.operation === JobOperation.backup) {
     await hypervisor.migrations.abort(uuid);
-    await jobEnded(hypervisor, uuid, AbortSignal.timeout(60_000));
+    await backupJobEnded(hypervisor, uuid, AbortSignal.timeout(60_000));
   }
   const targets = isActive ? trackedTargets(guestDisks(await hypervisor.liveXml(uuid))) : [];
   await hypervisor.backups.drop(uuid, checkpointOf(id), isComplete ? [] : targets);
@@ -179,38 +174,6 @@ export async function baseOf(
   } catch (error) {
     if (error instanceof VirtxError && error.kind === "conflict") return { why: error.message };
     throw error;
-  }
-}
-
-async function jobEnded(
-  hypervisor: Hypervisor,
-  uuid: string,
-  signal: AbortSignal,
-  control?: OperationControl,
-  check?: () => Promise<void>,
-) {
-  const poll = patientPoll(hypervisor, async () => {
-    const job = await hypervisor.job(uuid).catch(async (error) => {
-      throw await hypervisor.isActive(uuid) ? error : new VirtxError("conflict", "the guest has ended");
-    });
-    if (job?.operation !== JobOperation.backup) return "ended";
-    const [done = 0, total = 0] = [job.dataProcessed, job.dataTotal].map((bytes = 0) =>
-      Math.ceil(bytes / 2 ** 20)
-    );
-    control?.follow(() => ({ done, total, rate: 0, timeleft: 0 }));
-  });
-  for (let ms = FIRST_LOOK_MS, checked = performance.now();; ms = Math.min(2 * ms, LOOK_MS)) {
-    if (await poll() === "ended") return;
-    if (signal.aborted) {
-      throw signal.reason instanceof VirtxError
-        ? signal.reason
-        : new VirtxError("timeout", "its job does not end");
-    }
-    if (performance.now() - checked >= RESERVE_MS) {
-      await check?.();
-      checked = performance.now();
-    }
-    await delay(ms);
   }
 }
 

@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { XmlDocument } from "../../../domain_xml/xml/document.ts";
-import { element } from "../../../domain_xml/xml/element.ts";
-import { fileIn } from "../../../domain_xml/devices/layers.ts";
-import { STANDARD_DEVICES } from "../../../domain_xml/devices/standard_devices.ts";
-import { variablesFile, withVariablesFile } from "../../../domain_xml/copies/variables.ts";
+import { XmlDocument } from "../../domain_xml/xml/document.ts";
+import { element } from "../../domain_xml/xml/element.ts";
+import { fileIn } from "../../domain_xml/devices/layers.ts";
+import { STANDARD_DEVICES } from "../../domain_xml/devices/standard_devices.ts";
+import { variablesFile, withVariablesFile } from "../../domain_xml/copies/variables.ts";
 
 /** Devices that reach nothing outside the guest. */
 const SELF_CONTAINED = ["emulator", "controller", "video", "input", "memballoon", "memory", "iommu", "tpm"];

@@ -1,0 +1,45 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import { JobOperation } from "../../libvirt/bindings/constants.ts";
+import { patientPoll } from "../../libvirt/calls/job_poll.ts";
+import type { Hypervisor } from "../../libvirt/hypervisor.ts";
+import { VirtxError } from "../../model/error.ts";
+import { delay } from "../../std/delay.ts";
+import type { OperationControl } from "../operations/operation_handle.ts";
+
+/** How often libvirt is asked whether the copy is ready: soon at first, because most are small. */
+const FIRST_LOOK_MS = 20, LOOK_MS = 250;
+/** How often the free space beside the stages is checked. */
+const RESERVE_MS = 5_000;
+
+/** Waits until a guest has no backup job, whatever its outcome. @param check throws to end the wait */
+export async function backupJobEnded(
+  hypervisor: Hypervisor,
+  uuid: string,
+  signal: AbortSignal,
+  control?: OperationControl,
+  check?: () => Promise<void>,
+): Promise<void> {
+  const poll = patientPoll(hypervisor, async () => {
+    const job = await hypervisor.job(uuid).catch(async (error) => {
+      throw await hypervisor.isActive(uuid) ? error : new VirtxError("conflict", "the guest has ended");
+    });
+    if (job?.operation !== JobOperation.backup) return "ended";
+    const [done = 0, total = 0] = [job.dataProcessed, job.dataTotal].map((bytes = 0) =>
+      Math.ceil(bytes / 2 ** 20)
+    );
+    control?.follow(() => ({ done, total, rate: 0, timeleft: 0 }));
+  });
+  for (let ms = FIRST_LOOK_MS, checked = performance.now();; ms = Math.min(2 * ms, LOOK_MS)) {
+    if (await poll() === "ended") return;
+    if (signal.aborted) {
+      throw signal.reason instanceof VirtxError
+        ? signal.reason
+        : new VirtxError("timeout", "its job does not end");
+    }
+    if (performance.now() - checked >= RESERVE_MS) {
+      await check?.();
+      checked = performance.now();
+    }
+    await delay(ms);
+  }
+}
