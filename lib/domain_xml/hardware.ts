@@ -5,6 +5,7 @@ import type { Vmdef } from "../model/vm.ts";
 import { given } from "../std/given.ts";
 import { readCloudInitSecret, writeCloudInitSecret } from "./cloud_init.ts";
 import { readCpuTuning, writeCpuTuning } from "./cpu_tuning.ts";
+import { readDeletionProtection, writeDeletionProtection } from "./deletion_protection.ts";
 import type { XmlNode } from "./xml/document.ts";
 import { refusal } from "./editing.ts";
 import { attribute, child, children, descend, element, type XmlElement } from "./xml/element.ts";
@@ -26,6 +27,7 @@ export function readHardware(domain: XmlElement): Hardware {
       smbios: readSmbios(domain),
       mappings: readMappings(domain),
       cloud_init_secret: readCloudInitSecret(domain),
+      deletion_protection: readDeletionProtection(domain),
     }),
   };
 }
@@ -43,6 +45,7 @@ export function writeHardware(domain: XmlNode, devices: XmlNode, def: Vmdef): vo
   writeSmbios(domain, def.smbios);
   writeMappings(domain, devices, def.mappings);
   if (before.cloud_init_secret !== def.cloud_init_secret) writeCloudInitSecret(domain, def.cloud_init_secret);
+  writeDeletionProtection(domain, def.deletion_protection ?? false);
 }
 
 function hasGiantPages(domain: XmlElement): boolean {

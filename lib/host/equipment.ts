@@ -6,7 +6,14 @@ import type { Hypervisor } from "../libvirt/hypervisor.ts";
 import { cpusIn } from "../model/definition/cpu_list.ts";
 import { Firmware } from "../model/enums.ts";
 import { VirtxError } from "../model/error.ts";
-import { COPIES_NEED, needText, parseNeed, SNAPSHOTS_NEED, TPM_NEED } from "../model/definition/needs.ts";
+import {
+  COPIES_NEED,
+  needText,
+  parseNeed,
+  PROTECTION_NEED,
+  SNAPSHOTS_NEED,
+  TPM_NEED,
+} from "../model/definition/needs.ts";
 import { whyNoChain } from "../model/storage/chain_limit.ts";
 import type { Libc } from "../posix/libc.ts";
 import { once } from "../std/once.ts";
@@ -138,7 +145,7 @@ export class Equipment {
         return void await this.secret(value);
       case "format":
       case undefined:
-        if ([SNAPSHOTS_NEED, COPIES_NEED, TPM_NEED].includes(need)) return undefined;
+        if ([SNAPSHOTS_NEED, COPIES_NEED, TPM_NEED, PROTECTION_NEED].includes(need)) return undefined;
         return "the version of virtxd on this host does not know that";
     }
   }

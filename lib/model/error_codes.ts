@@ -49,6 +49,7 @@ export const SPECIFIC_CODES = {
   vm_not_defined: { kind: "conflict", meaning: "The VM is registered, but libvirt does not have it" },
   vm_on_other_host: { kind: "conflict", meaning: "Another host has the VM" },
   unreadable_definition: { kind: "conflict", meaning: "The VM's definition cannot be read" },
+  deletion_protected: { kind: "conflict", meaning: "The VM's deletion protection forbids this" },
   disk_in_use: { kind: "conflict", meaning: "A disk belongs to another VM" },
   lease_held: { kind: "conflict", meaning: "A host holds the lease of the VM or of a disk" },
   ha_unfit: { kind: "conflict", meaning: "The VM could not be restarted safely" },

@@ -47,6 +47,8 @@ export interface Hardware {
   readonly mappings?: readonly string[] | undefined;
   /** The name of a secret of the cluster, which cloud-init gets as vendor-data. */
   readonly cloud_init_secret?: string | undefined;
+  /** The VM and the data on its disks cannot be destroyed, see vm/changes/deletion_protection.ts. */
+  readonly deletion_protection?: boolean | undefined;
 }
 
 /** The values that remove the settings. */
@@ -64,6 +66,7 @@ export const NEUTRAL_HARDWARE = {
   smbios: {},
   mappings: [],
   cloud_init_secret: "",
+  deletion_protection: false,
 } as const satisfies Required<Hardware>;
 
 export const HARDWARE_FIELDS = Object.keys(NEUTRAL_HARDWARE) as readonly (keyof Hardware)[];

@@ -22,4 +22,5 @@ export const TUNED_VMDEF: Vmdef = {
   smbios: { manufacturer: "A <&> B", serial: "ds=nocloud", oem: ["a,b", "c"] },
   mappings: ["gpu", "data"],
   cloud_init_secret: "login",
+  deletion_protection: true,
 };

@@ -48,4 +48,8 @@ export const HARDWARE = {
   ),
   cloud_init_secret: text(`The secret that cloud-init gets as vendor-data; empty: none. ${RESERVED}`)
     .optional(),
+  deletion_protection: flag(
+    "Refuse to delete the VM, to remove its disks, and to overwrite them by a restore or a revert. " +
+      `Turning it off takes an update of its own. ${KEPT}`,
+  ).optional(),
 };

@@ -196,7 +196,13 @@ export function openVms(site: Site): OpenKind {
     return {
       ...common,
       changes: diffFields({ state: runstateWord(runstate), disks }, undefined),
-      check: () => cluster.dryRun(isOff ? deleting : stopping(vm, patienceMs === undefined ? 0 : 1, cluster)),
+      // The host refuses a protected VM in any state, so its guest is not stopped in vain.
+      check: () =>
+        cluster.dryRun(
+          isOff || def.deletion_protection
+            ? deleting
+            : stopping(vm, patienceMs === undefined ? 0 : 1, cluster),
+        ),
       phases: {
         stop: isOff ? undefined : (options) => stop(vm, options),
         change: (options) => carryOut(deleting, options),

@@ -50,6 +50,12 @@ export const MACHINE_FLAGS: readonly Flag[] = [
     summary: "Passthrough: all its resource mappings (host mapping list), or none",
   },
   { name: "cloud-init-secret", value: "<name>", summary: "cloud-init: a secret (secret set), or none" },
+  {
+    name: "deletion-protection",
+    value: "<yes|no>",
+    choices: ["yes", "no"],
+    summary: "Refuse to delete it, and to remove or overwrite its disks",
+  },
 ];
 
 const NAME = { name: "name", summary: "The name that VMs refer to", kind: "word" } as const;

@@ -6,7 +6,7 @@ import { networkAddress } from "../../model/network_pool.ts";
 import { IMAGES_ROOT, isBelow } from "../../model/paths.ts";
 import { allDisks, type Disk, isWritten, type Vmdef } from "../../model/vm.ts";
 import { isVolume, volumeAt, volumePoolPath } from "../../model/storage/volume.ts";
-import { shared, withOwnIdentity } from "../../model/definition/second_vm.ts";
+import { shared, withoutProtection, withOwnIdentity } from "../../model/definition/second_vm.ts";
 import { newPath } from "../../model/definition/new_paths.ts";
 
 /**
@@ -62,7 +62,7 @@ export function cloneDefinition(def: Vmdef, name: string, pool?: string): Vmdef 
     taken.add(path);
     return copyOfDisk(disk, disk.path.endsWith(".raw") ? path.replace(/qcow2$/, "raw") : path);
   });
-  return { ...withOwnIdentity(def, name), osdisk, disks };
+  return { ...withOwnIdentity(withoutProtection(def), name), osdisk, disks };
 }
 
 /** A new managed disk with the content and the settings of another one. */

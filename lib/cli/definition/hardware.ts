@@ -31,6 +31,7 @@ export const HARDWARE_FLAGS: Readonly<Record<keyof Hardware, string>> = {
   smbios: "smbios",
   mappings: "map",
   cloud_init_secret: "cloud-init-secret",
+  deletion_protection: "deletion-protection",
 };
 
 /** The values of those flags, as the user wrote them. */
@@ -66,6 +67,7 @@ export function readHardware(get: (key: keyof Hardware) => Field | undefined): H
     },
     mappings: texts(get("mappings")),
     cloud_init_secret: get("cloud_init_secret")?.text(),
+    deletion_protection: get("deletion_protection")?.flag(),
   }));
 }
 
@@ -120,6 +122,7 @@ export function hardwareWords(def: Hardware): Readonly<Record<string, string>> {
     "SMBIOS": smbios && smbiosText(smbios),
     "Mappings": others.mappings?.join(", "),
     "cloud-init secret": others.cloud_init_secret,
+    "Deletion protection": others.deletion_protection && "on",
   };
   return Object.fromEntries(
     Object.entries(words).flatMap(([key, text]) => text ? [[key, String(text)]] : []),

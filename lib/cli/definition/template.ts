@@ -1,5 +1,10 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { asNewFile, withNewFiles, withOwnIdentity } from "../../model/definition/second_vm.ts";
+import {
+  asNewFile,
+  withNewFiles,
+  withoutProtection,
+  withOwnIdentity,
+} from "../../model/definition/second_vm.ts";
 import { VirtxError } from "../../model/error.ts";
 import { type Image, IMAGE_FIELD } from "../../model/storage/image.ts";
 import { allDisks, type Vmdef } from "../../model/vm.ts";
@@ -14,7 +19,7 @@ export function templateDefinition({ name: template, vmdef }: Image, name: strin
     name: IMAGE_FIELD,
     value: template,
   }];
-  return withNewFiles({ ...withOwnIdentity(vmdef, name), custom }, disks, pool);
+  return withNewFiles({ ...withOwnIdentity(withoutProtection(vmdef), name), custom }, disks, pool);
 }
 
 /** Links the disks that are made from images to them. @throws VirtxError invalid: there is none */

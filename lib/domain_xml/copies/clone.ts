@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { variablesPath } from "../../model/paths.ts";
+import { writeDeletionProtection } from "../deletion_protection.ts";
 import { XmlDocument } from "../xml/document.ts";
 import { namespaceOf } from "../xml/element.ts";
 import { withFreshIds } from "./fresh_ids.ts";
@@ -20,6 +21,7 @@ export function cloneXml(xml: string, uuid: string): string {
 export function withoutPast(xml: string, uuid: string, isClone = false): string {
   const document = XmlDocument.parse(xml, "domain");
   const { root } = document;
+  if (isClone) writeDeletionProtection(root, false);
   const [metadata, devices] = [root.child("metadata"), root.child("devices")];
   for (const entry of metadata?.children ?? []) {
     if (metadata && isAboutPast(namespaceOf(entry, [root, metadata]).uri)) metadata.remove(entry);

@@ -29,6 +29,10 @@ export function planEdit(live: string, before: string, after: string): readonly 
   if (!isDeepStrictEqual(old.def.custom, wanted.def.custom)) {
     steps.push({ key: "custom", field: "custom", what: "change the custom fields", remedy: [] });
   }
+  if (old.def.deletion_protection !== wanted.def.deletion_protection) {
+    const what = `turn deletion protection ${wanted.def.deletion_protection ? "on" : "off"}`;
+    steps.push({ key: "deletion_protection", field: "deletion_protection", what, remedy: [] });
+  }
   const devices = ({ def }: Machine) => ({ disks: allDisks(def), nets: def.nets });
   for (const [field, kind] of [["disks", "disks"], ["nets", "NICs"]] as const) {
     const isRenamed = devices(old)[field].some(({ id, label }) =>

@@ -41,6 +41,9 @@ export const COPIES_NEED = "format:local disks";
 /** An earlier version would give a VM an empty TPM after a cold migration. */
 export const TPM_NEED = "format:TPM state";
 
+/** An earlier version would delete the VM on request. Only migrations ask for this, so no failover waits. */
+export const PROTECTION_NEED = "format:deletion protection";
+
 /** The needs of a definition. */
 export function needsIn(def: Vmdef): readonly string[] {
   return [

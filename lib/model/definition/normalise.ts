@@ -129,6 +129,7 @@ export function normaliseHardware(loose: Loose<Hardware>): Hardware {
     hyperv: loose?.hyperv,
     mappings: list(loose?.mappings),
     cloud_init_secret: loose?.cloud_init_secret,
+    deletion_protection: loose?.deletion_protection,
   });
 }
 

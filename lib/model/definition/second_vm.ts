@@ -27,6 +27,11 @@ export function withOwnIdentity({ cloud_init, ...def }: Vmdef, name: string, own
   };
 }
 
+/** Protection is for the data of one VM. Its copies are often made to be thrown away. */
+export function withoutProtection({ deletion_protection: _, ...def }: Vmdef): Vmdef {
+  return def;
+}
+
 export function asNewFile(disk: Disk): Disk {
   return { ...disk, device: DiskDevice.disk, man: DiskManagement.managed, prov: DiskProvisioning.thin };
 }

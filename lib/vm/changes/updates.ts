@@ -56,6 +56,7 @@ import { CLOUD_INIT_FIELD } from "./cloud_init_warnings.ts";
 import type { DefinitionChecker } from "./definition_check.ts";
 import { definitionTag, type Precondition, requireTag } from "../local/definition_tag.ts";
 import { sourceObstacles, sourcesOf, withHostFiles } from "./copies.ts";
+import { requireProtectedDisksKept, requireUnprotected } from "./deletion_protection.ts";
 import { unwiped } from "./disks.ts";
 import { Generations } from "./generations.ts";
 import { type DefinitionChange, GuestEdit, type GuestEditOptions } from "./guest_edit.ts";
@@ -293,6 +294,7 @@ export class Updates {
     isDryRun = false,
   ): Promise<VmEdit> {
     const { hypervisor } = this.#o;
+    requireProtectedDisksKept(old, def);
     const verb = `change VM "${old.name}"`, hasCopies = sourcesOf(def).length > 0;
     const abandoned = await abandonedDisks(this.#o.storage.paths, domain.xml, def);
     requireNone([...sourceObstacles(def, domain), ...layerObstacles(domain.xml, old, def, abandoned)], verb);
@@ -512,6 +514,10 @@ export class Updates {
 
   async #requireDeletable(uuid: string, withStorage: boolean, precondition: Precondition, mode: Mode = {}) {
     const { vms, holders } = this.#o;
+    // Before its state, so that nobody stops a guest only to be refused then.
+    const isCached = vms.find(uuid, "delete").xml !== undefined;
+    const xml = await (isCached ? this.#o.hypervisor.definition(uuid) : vms.askDefinition(uuid, "delete"));
+    requireUnprotected(xml, vms.what(uuid, "delete"));
     const domain = await vms.require(uuid, "delete", offOrAhead(mode));
     await holders.requireIdle(uuid, "delete", mode);
     if (withStorage) await holders.requireSole(uuid);

@@ -10,6 +10,7 @@ import {
   type Platform,
 } from "../../domain_xml/mod.ts";
 import { inheritsInvariantTsc, INVARIANT_TSC } from "../../domain_xml/migration_blockers.ts";
+import { hasDeletionProtection } from "../../domain_xml/deletion_protection.ts";
 import { needsInXml, platformNeedsInXml } from "../../domain_xml/checks/needs.ts";
 import { readXml } from "../../domain_xml/xml/read.ts";
 import type { KeptState } from "../../libvirt/bindings/domain.ts";
@@ -21,7 +22,7 @@ import { countedMiB } from "../../model/hardware.ts";
 import { isKeptNet } from "../../model/definition/kept.ts";
 import { installedGnutls, rekeysSafely } from "../../libvirt/migration/gnutls.ts";
 import { seedPath } from "../../model/paths.ts";
-import { COPIES_NEED, isAboutQemu, TPM_NEED } from "../../model/definition/needs.ts";
+import { COPIES_NEED, isAboutQemu, PROTECTION_NEED, TPM_NEED } from "../../model/definition/needs.ts";
 import { managedNicsIn } from "../../host/nics.ts";
 import { allDisks, isWritten, type LocalDisk, vcpus } from "../../model/vm.ts";
 import { readIfAny } from "../../posix/read_if_any.ts";
@@ -95,6 +96,7 @@ export async function describeForTarget(
   const tpm = live ? undefined : tpmVersion(xml);
   const needs = [
     ...tpm ? [TPM_NEED] : [],
+    ...hasDeletionProtection(definition) ? [PROTECTION_NEED] : [],
     ...new Set([...copied.length > 0 ? [COPIES_NEED] : [], ...ofGuest, ...needsInXml(definition)]),
   ];
   const described = platformNeedsInXml(xml);

@@ -6,6 +6,7 @@ import { beforeRevert, withTree } from "../../domain_xml/copies/snapshots.ts";
 import type { WorkflowStep } from "../../model/api.gen.ts";
 import { VirtxError } from "../../model/error.ts";
 import * as trees from "../../model/storage/snapshot_tree.ts";
+import { requireUnprotected } from "../changes/deletion_protection.ts";
 import type { CheckedChange } from "../interfaces/workflow.ts";
 import type { LayeredVmOptions, LayerState } from "./layered_vm.ts";
 import { requireNative } from "./native.ts";
@@ -27,6 +28,7 @@ export async function checkRevert(
   { xml, tree }: LayerState,
   snapshot: trees.SnapshotRecord,
 ): Promise<CheckedChange> {
+  requireUnprotected(xml);
   const layers = layersOf(snapshot);
   for (const file of layers.flatMap((layer) => trees.chainOf(tree, layer))) {
     if (await o.storage.paths.modifiedAt(file) !== undefined) continue;

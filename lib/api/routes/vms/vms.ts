@@ -169,7 +169,8 @@ export function addVmOperations(
     // An older host would refuse this definition when its client sends it back.
     const isForOlderHost = hostHeader(exchange, HEADERS.loop) !== null &&
       hostHeader(exchange, HEADERS.identities) === null;
-    const response = respondJson(200, isForOlderHost ? { ...vm, def: withoutIdentities(vm.def) } : vm);
+    const def = isForOlderHost ? withoutIdentities({ ...vm.def, deletion_protection: undefined }) : vm.def;
+    const response = respondJson(200, { ...vm, def });
     response.headers.set("etag", entityTag(definitionTag(vm.def)));
     return response;
   });

@@ -143,10 +143,11 @@ async function tryOut(
     if (fate && body?.stop && !OFF.includes(runstate)) say("would stop its guest");
     for (const path of fate?.deleteddisks ?? []) say(`would delete ${path}`);
     for (const path of fate?.keptdisks ?? []) say(`would keep ${path}`);
-    if (!body?.deletestorage && !body?.stop) continue;
+    const isPlain = !body?.deletestorage && !body?.stop;
     try {
+      const read = isPlain ? await ifAnswered(cluster.vm(uuid)) : await cluster.vm(uuid);
       // A host of the prototype has no tags. It would ignore dry_run and delete the VM.
-      if (!(await cluster.vm(uuid)).tag) continue;
+      if (!read?.tag || isPlain && !read.def.deletion_protection) continue;
       const { headers } = await cluster.dryRun(requestFor("DELETE /vms/{uuid}", { uuid, body }));
       const warning = warningIn(headers);
       if (warning !== "") say(warning);

@@ -31,6 +31,7 @@ Deno.test("flags set the hardware, leave the rest alone, and remove it", () => {
     smbios: ["manufacturer=A <&> B", "serial=ds=nocloud", "oem=a,b", "oem=c"],
     mappings: ["gpu", "data"],
     cloud_init_secret: ["login"],
+    deletion_protection: ["yes"],
   };
   const disk = [`${PLAIN.osdisk.path},cache=writeback,detect-zeroes=yes,iothread=no`];
   assert.deepEqual(

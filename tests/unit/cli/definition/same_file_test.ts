@@ -92,6 +92,7 @@ Deno.test("vm update with a file", async (t) => {
         const before = await defOf(name);
         await must(`vm update ${name} ${files[isYaml ? 0 : 3]} --description other`);
         assert.deepEqual(await defOf(name), { ...before, description: "other" });
+        if (def.deletion_protection) await must(`vm update ${name} --deletion-protection no`);
         await must(`vm delete ${uuid} --storage --now --yes`);
       }),
       { seed: 30, numRuns: 20, endOnFailure: true },

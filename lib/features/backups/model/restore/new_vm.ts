@@ -2,7 +2,7 @@
 /** Plans a restore that creates a VM: a deleted one again, or a copy. */
 import { withFreeNumbers } from "../../../../model/definition/free_paths.ts";
 import { isKeptDisk, isKeptNet } from "../../../../model/definition/kept.ts";
-import { withNewFiles, withOwnIdentity } from "../../../../model/definition/second_vm.ts";
+import { withNewFiles, withoutProtection, withOwnIdentity } from "../../../../model/definition/second_vm.ts";
 import { START_FIELDS, startRuleOf } from "../../../../model/definition/start_order.ts";
 import { DiskDevice, DiskManagement, DiskProvisioning } from "../../../../model/enums.ts";
 import type { FieldIssue } from "../../../../model/error.ts";
@@ -47,7 +47,9 @@ export function planNewVm(source: RestoreSource, choice: NewVmChoice = {}): Rest
     return saved ? restoredDisk(disk, backup, saved) : isWritten(disk) ? [] : disk;
   });
   // The disks have gone back in time.
-  const own = name === undefined ? { ...vmdef, genid: vmdef.genid && "auto" } : withOwnIdentity(vmdef, name);
+  const own = name === undefined
+    ? { ...vmdef, genid: vmdef.genid && "auto" }
+    : withOwnIdentity(withoutProtection(vmdef), name);
   const whole = withNewFiles(own, disks, choice.pool);
   const local = allDisks(whole).filter(isKeptDisk).map(({ path }) => path);
   const inherited = vmdef.custom.filter((field) =>
