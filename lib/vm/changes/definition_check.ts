@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { Inventory } from "../../cluster/inventory/inventory.ts";
 import { CPU_MODES, FALLBACK_CPU_MODE } from "../../domain_xml/build_cpu.ts";
-import { libvirtAtLeast } from "../../domain_xml/context.ts";
 import { machineInXml } from "../../domain_xml/machine.ts";
 import { platformNeeds } from "../../domain_xml/checks/needs.ts";
 import type { Equipment } from "../../host/equipment.ts";
@@ -32,6 +31,7 @@ import { cloudInitWarnings } from "./cloud_init_warnings.ts";
 import { type DiskPlan, initialMiB, planDisks, type PlannedDisk, unwiped } from "./disks.ts";
 import { type DefinitionObstacle, nameTaken } from "./obstacles.ts";
 import { isExclusive } from "../ownership/registered_disks.ts";
+import { vlanProblem } from "./vlan_support.ts";
 
 /** Dependencies of {@link DefinitionChecker}. */
 export interface DefinitionCheckerOptions {
@@ -409,15 +409,8 @@ export class DefinitionChecker {
       if (networkOf(net)) return []; // it is among the needs
       const { name, nettype } = net;
       const isBridge = nettype === NetType.bridge;
-      const isTagged = (net.vlan ?? vlanid) !== 0 || Boolean(net.trunk?.length);
-      if (isBridge && isTagged && !libvirtAtLeast(context, 11, 0) && context.bridgeKind?.(name) === "linux") {
-        const why = `a VLAN on the Linux bridge "${name}" needs libvirt 11 or Open vSwitch. ` +
-          `A managed network needs neither: virtx network create NAME --vlan ${
-            (net.vlan ?? vlanid) || "ID"
-          } ` +
-          `--uplink DEVICE, then --net NAME`;
-        return [{ field: `vmdef.nets[${index}].vlan`, message: `it cannot start here: ${why}` }];
-      }
+      const why = vlanProblem(net, vlanid, context);
+      if (why) return [{ field: `vmdef.nets[${index}].vlan`, message: `it cannot start here: ${why}` }];
       if (isBridge ? monitor.hasBridge(name) : active.includes(name)) return [];
       const missing = isBridge ? `there is no bridge "${name}"` : `libvirt has no active network "${name}"`;
       return [{

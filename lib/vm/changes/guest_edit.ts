@@ -6,7 +6,7 @@ import type { Difference } from "../../domain_xml/live/difference.ts";
 import { MEMORY } from "../../domain_xml/live/memory.ts";
 import { differingKeys } from "../../domain_xml/live/plan.ts";
 import { readHardware } from "../../host/definition.ts";
-import type { DefinedDomain } from "../../host/monitor.ts";
+import type { DefinedDomain, HostMonitor } from "../../host/monitor.ts";
 import type { Hypervisor } from "../../libvirt/hypervisor.ts";
 import { DRY_RUN, type Mode } from "../../model/dry_run.ts";
 import { Runstate } from "../../model/enums.ts";
@@ -24,10 +24,12 @@ import type { ChangePlan } from "./change_plan.ts";
 import { beforeGrowth, growAll, growingDisks, growInGuest, type Growth } from "./disk_growth.ts";
 import { GuestSteps, type GuestStepsOptions } from "./guest_steps.ts";
 import { type DefinitionObstacle, requireNone } from "./obstacles.ts";
+import { vlanProblem } from "./vlan_support.ts";
 
 /** Dependencies of {@link GuestEdit}. */
 export interface GuestEditOptions extends GuestStepsOptions {
   readonly hypervisor: Hypervisor;
+  readonly monitor: Pick<HostMonitor, "uuid" | "context">;
   readonly hooks: VmHooks;
   readonly storage: Pick<Storage, "disks" | "leases" | "network" | "paths" | "reach">;
   readonly attachments: {
@@ -172,13 +174,26 @@ export class GuestEdit {
   }
 
   #obstacles(steps: readonly Difference[]): readonly DefinitionObstacle[] {
-    return steps.flatMap(({ field, what, remedy, isRemoval, isInternal, path }) => {
-      if (typeof remedy !== "string" || isInternal) return [];
-      // Another VM could get a disk that is in no definition, or somebody could delete it.
-      const isNeeded = this.#mode === "now-or-refuse" || (isRemoval && path !== undefined);
-      const message = `cannot ${what} now: ${remedy}; stop the VM first`;
-      return isNeeded ? [{ code: "needs_restart", field: `vmdef.${field}`, message }] : [];
-    });
+    return steps.flatMap(
+      ({ key, field, what, remedy, isRemoval, isInternal, path }): DefinitionObstacle[] => {
+        const untaggable = typeof remedy !== "string" && !isRemoval && this.#vlanProblem(key);
+        if (untaggable) {
+          return [{ code: "conflict", field: "vmdef.nets", message: `cannot ${what}: ${untaggable}` }];
+        }
+        if (typeof remedy !== "string" || isInternal) return [];
+        // Another VM could get a disk that is in no definition, or somebody could delete it.
+        const isNeeded = this.#mode === "now-or-refuse" || (isRemoval && path !== undefined);
+        const message = `cannot ${what} now: ${remedy}; stop the VM first`;
+        return isNeeded ? [{ code: "needs_restart", field: `vmdef.${field}`, message }] : [];
+      },
+    );
+  }
+
+  /** @param key that of a step, which may be about a NIC */
+  #vlanProblem(key: string): string | undefined {
+    const { nets, vlanid, firmware } = this.def;
+    const net = nets.find(({ mac }, at) => key === `net ${mac || at}`);
+    return net && vlanProblem(net, vlanid, this.#o.monitor.context(firmware));
   }
 
   /** The leases of the managed disks that the guest gets, if it runs under leases and has room for them. */
