@@ -177,7 +177,7 @@ export const SHAPES: Readonly<Record<string, string | Readonly<Record<string, st
   NetworkAddressesItem: { vm: "string", name: "string", mac: "string", addresses: "string[]" },
   NetworkCheck: { hosts: "number", findings: "NetworkCheckFinding[]" },
   NetworkCheckFinding: { from: "string", to: "string", cause: "string", message: "string" },
-  NetworkList: { items: "Network[]" },
+  NetworkList: { items: "Network[]", uplinks: "string[]?" },
   NetworkListAnswer: { items: "ManagedNetwork[]" },
   NetworkObjectListAnswer: { items: "NetworkObjectListAnswerItem[]" },
   NetworkObjectListAnswerItem: { name: "string", spec: "unknown{}" },

@@ -27,6 +27,15 @@ export function bridgesOf(libc: Pick<Libc, "findKernelFile" | "kernelNames">): r
   return libc.kernelNames("/sys/class/net").filter((name) => isBridge(libc, name)).sort();
 }
 
+/** The physical NICs and the bonds of this host. */
+export function uplinksOf(libc: Pick<Libc, "findKernelFile" | "kernelNames">): readonly string[] {
+  return libc.kernelNames("/sys/class/net").filter((name) =>
+    ["device/uevent", "bonding/mode"].some((file) =>
+      libc.findKernelFile(`/sys/class/net/${name}/${file}`) !== undefined
+    )
+  ).sort();
+}
+
 /** Whether a bridge is surely one of Open vSwitch, which has a socket for each (ovs-ofctl(8)). */
 export function isSwitch(libc: Pick<Libc, "kernelNames">, name: string): boolean {
   return libc.kernelNames("/run/openvswitch").includes(`${name}.mgmt`);

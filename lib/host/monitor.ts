@@ -23,7 +23,7 @@ import { Job } from "../std/regularly.ts";
 import { settlesWithin } from "../std/timeout.ts";
 import type { Libc } from "../posix/libc.ts";
 import { Coalescer } from "../std/coalescer.ts";
-import { type BridgeOptions, bridgesOf, isBridge, isSwitch } from "./bridges.ts";
+import { type BridgeOptions, bridgesOf, isBridge, isSwitch, uplinksOf } from "./bridges.ts";
 import { type Definition, readDefinition, withheldDefinition } from "./definition.ts";
 import { DefinitionFiles } from "./definition_files.ts";
 import { hostResources, type HostSample, withReservations } from "./figures.ts";
@@ -287,6 +287,11 @@ export class HostMonitor implements AsyncDisposable {
   /** The names of this host's bridges. */
   bridges(): readonly string[] {
     return bridgesOf(this.#o.libc);
+  }
+
+  /** See {@link uplinksOf}. */
+  uplinks(): readonly string[] {
+    return uplinksOf(this.#o.libc);
   }
 
   /** Shows a domain as migrating, whatever libvirt reports, until this is reset. Then {@link refresh} it. */

@@ -226,7 +226,7 @@ export interface NetworkAddresses { readonly items: readonly NetworkAddressesIte
 export interface NetworkAddressesItem { readonly vm: string; readonly name: string; readonly mac: string; readonly addresses: readonly string[] }
 export interface NetworkCheck { readonly hosts: number; readonly findings: readonly NetworkCheckFinding[] }
 export interface NetworkCheckFinding { readonly from: string; readonly to: string; readonly cause: "host" | "blocked" | "vlan" | "link" | "mtu"; readonly message: string }
-export interface NetworkList { readonly items: readonly Network[] }
+export interface NetworkList { readonly items: readonly Network[]; readonly uplinks?: readonly string[] | undefined }
 export interface NetworkListAnswer { readonly items: readonly ManagedNetwork[] }
 export interface NetworkObjectListAnswer { readonly items: readonly NetworkObjectListAnswerItem[] }
 export interface NetworkObjectListAnswerItem { readonly name: string; readonly spec: Readonly<Record<string, unknown>> }
@@ -249,7 +249,7 @@ export interface OidcDeviceAnswer { readonly device_code?: string | undefined; r
 export interface OidcDeviceStep { readonly issuer: string; readonly client: string; readonly step: "begin" | "poll" | "renew"; readonly verifier?: string | undefined; readonly code?: string | undefined }
 export interface OidcGroup { readonly name: string; readonly role: Role; readonly scope: TokenScope }
 export interface OidcGroupOptions { readonly role: Role; readonly scope: TokenScope }
-export interface OidcOptions { readonly issuer: string; readonly keys: string; readonly client: string; readonly claim: string; readonly roles: OidcOptionsRoles; readonly groups?: readonly OidcGroup[] | undefined; readonly client_secret?: string | undefined }
+export interface OidcOptions { readonly issuer: string; readonly keys?: string | undefined; readonly client: string; readonly claim: string; readonly roles: OidcOptionsRoles; readonly groups?: readonly OidcGroup[] | undefined; readonly client_secret?: string | undefined }
 export interface OidcOptionsRoles { readonly viewer: readonly string[]; readonly operator: readonly string[]; readonly admin: readonly string[] }
 export interface OidcRoles { readonly viewer: readonly string[]; readonly operator: readonly string[]; readonly admin: readonly string[] }
 export interface OpenApiAnswer { readonly openapi: string }

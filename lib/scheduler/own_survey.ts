@@ -23,7 +23,10 @@ import type { Survey, SurveyQuestion, VmNeeds } from "../wire/surveys.ts";
 /** Dependencies of {@link OwnSurvey}. */
 export interface OwnSurveyOptions {
   readonly inventory: Pick<Inventory, "host">;
-  readonly monitor: Pick<HostMonitor, "uuid" | "domains" | "bridges" | "hasBridge" | "withPresentVms">;
+  readonly monitor: Pick<
+    HostMonitor,
+    "uuid" | "domains" | "bridges" | "uplinks" | "hasBridge" | "withPresentVms"
+  >;
   readonly hypervisor: Pick<Hypervisor, "activeNetworks">;
   readonly equipment: Pick<Equipment, "lacks">;
   readonly storage: Pick<Storage, "disks">;
@@ -77,6 +80,11 @@ export class OwnSurvey {
       ...this.#o.monitor.bridges().map((name) => ({ name, nettype: NetType.bridge })),
       ...networks.map((name) => ({ name, nettype: NetType.network })),
     ];
+  }
+
+  /** The devices on which a managed VLAN can be. */
+  uplinks(): readonly string[] {
+    return this.#o.monitor.uplinks();
   }
 
   async #reaches(path: string): Promise<boolean> {

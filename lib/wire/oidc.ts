@@ -46,6 +46,10 @@ export const OidcSchema = z.strictObject(SETTINGS).openapi("Oidc");
 
 export const OidcOptionsSchema = z.strictObject({
   ...SETTINGS,
+  keys: SETTINGS.keys.optional().openapi({
+    description:
+      "`jwks_uri` of the identity provider. If omitted, the host reads it from the provider's metadata",
+  }),
   client_secret: z.string().max(1_024).optional().openapi({
     writeOnly: true,
     description: "Empty for a public client. If omitted, it is kept unless issuer or client change",

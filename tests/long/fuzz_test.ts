@@ -33,6 +33,8 @@ function tamer(): (request: DrawnRequest) => DrawnRequest | undefined {
   return (request) => {
     const { operationId } = request.operation;
     if (operationId === "VmBoot" && ++boots > MOST_BOOTS) return undefined;
+    // The host would ask the random issuer for its keys.
+    if (operationId === "OidcSet" && !request.body?.includes('"keys":')) return undefined;
     let body = request.body?.replace(/"size":(\d+)/g, (whole, size) => {
       return Number(size) > LARGEST_DISK_MIB ? `"size":${LARGEST_DISK_MIB}` : whole;
     });

@@ -243,16 +243,16 @@ Deno.test("an administrator does the cluster-wide jobs in the web UI", async (t)
 
   await ui.job("firewall: rules for the VMs with a tag", "/ui/networks/firewall", async () => {
     await ui.press("Add firewall group");
-    await ui.fill({ "Name": "web", "Inbound rules": "http", "Apply to VMs with these tags": "env=prod" });
-    await sees(dialog, "A rule must be");
-    await ui.fill({ "Inbound rules": "TCP:80, 443\n\nicmp\n" });
-    await sees(dialog, "The tags match shop.");
+    await ui.fill({ "Name": "web", "Apply to VMs with these tags": "env=prod" });
+    await ui.rows("inbound rule", [{ Ports: "http" }]);
+    await sees(dialog, "Rule 1 needs ports");
+    await ui.rows("inbound rule", [{ Ports: "80, 443" }, { Protocol: "icmp" }]);
+    await sees(dialog, "1 VM matches: shop");
     const create = await ui.submit({}, "firewall-form"), tag = `team=it's "$(a b)" <i>`;
-    const edit = await does("Edit web", {
-      "Inbound rules": "tcp:80,443",
-      "Outbound rules": "udp:53@10.0.0.0/8",
-      "Apply to VMs with these tags": tag,
-    });
+    await ui.press("Edit web");
+    await ui.press("Remove inbound rule 2");
+    await ui.rows("outbound rule", [{ Protocol: "udp", Ports: "53", To: "address", Address: "10.0.0.0/8" }]);
+    const edit = await ui.submit({ "Apply to VMs with these tags": tag });
     const rules = [{ direction: "in", protocol: "tcp", ports: ["80", "443"] }, {
       direction: "out",
       protocol: "udp",
@@ -383,13 +383,10 @@ Deno.test("an administrator does the cluster-wide jobs in the web UI", async (t)
   });
 
   await ui.job("presets and secrets", "/ui/settings/presets", async () => {
-    const create = await does("Add preset", {
-      Name: "small",
-      vCPUs: "2",
-      Memory: "1GiB",
-      Disks: "size=8GiB\nsize=8GiB",
-      Networks: "lan",
-    }, "preset-form");
+    await ui.press("Add preset");
+    await ui.rows("disk", [{ Size: "8" }, { Size: "8 GB" }]);
+    await ui.rows("NIC", [{ Network: "Bridge br0" }]);
+    const create = await ui.submit({ Name: "small", vCPUs: "2", Memory: "1GiB" }, "preset-form");
     await replay([...create, "--tpm"]);
     const flags = async () => (await api("GET /defaults")).presets[0]?.flags, before = await flags();
     await does("Edit small", { vCPUs: "4" });

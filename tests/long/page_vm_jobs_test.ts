@@ -189,9 +189,9 @@ Deno.test("an administrator does the jobs of a VM in a browser", async (t) => {
   await job("tags are set and found, and settings are no tags", async () => {
     await plain("billing-db-01", "--custom old=1 --start-order 5");
     await ui.press("Change tags");
-    assert.equal(await field("Tags").inputValue(), "old=1");
+    await page.getByRole("button", { name: "Remove old=1" }).waitFor();
     await ui.fill({ Tags: "web" });
-    await sees(page, "Must be name=value");
+    await sees(page, "Set: web=true.");
     await ui.submit({ Tags: "tier=db\nowner=web team" }, "tags");
     assert.deepEqual(
       (await lab.vm("billing-db-01")).def.custom.map(({ name, value }) => `${name}=${value}`).sort(),

@@ -167,7 +167,10 @@ export function addPlacementOperations(
       200: { description: "Its bridges, and the active networks of libvirt", schema: NetworkListSchema },
     },
     failures: ["unavailable", "timeout"],
-  }, async () => respondJson(200, { items: await (await scheduler()).survey.networks() }));
+  }, async () => {
+    const { survey } = await scheduler();
+    return respondJson(200, { items: await survey.networks(), uplinks: survey.uplinks() });
+  });
 
   addObjectChange(endpoints, {
     id: "HostSettingsSet",

@@ -165,6 +165,7 @@ export const Net = z.strictObject({
 
 export const NetworkListSchema = z.object({
   items: z.array(z.object({ name: Net.shape.name, nettype: Net.shape.nettype.unwrap() }).openapi("Network")),
+  uplinks: z.array(z.string()).optional().openapi({ description: "The host's physical NICs and bonds" }),
 }).openapi("NetworkList");
 
 const CloudInit = z.strictObject({

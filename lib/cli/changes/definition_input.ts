@@ -1,29 +1,22 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { presetFlags } from "../../client/defaults.ts";
-import { BACKUP_FIELDS } from "../../model/storage/backup.ts";
 import type { Preset } from "../../model/definition/defaults.ts";
 import { damagedKeyProblem } from "../../model/definition/ssh_key.ts";
 import { VirtxError } from "../../model/error.ts";
-import { START_FIELDS } from "../../model/definition/start_order.ts";
 import type { CloudInit, Vmdef } from "../../model/vm.ts";
-import { given } from "../../std/given.ts";
 import { once } from "../../std/once.ts";
 import type { Context } from "../core/command.ts";
 import { isCompat } from "../core/compat.ts";
 import { Input } from "../core/input.ts";
 import type { Library } from "../definition/base.ts";
-import { unlessEmpty } from "../../model/definition/cloud_init.ts";
 import type { DefinitionFlags } from "../definition/flags.ts";
 import { formatOf } from "../definition/format.ts";
-import { HARDWARE_FLAGS, type HardwareFlags } from "../definition/hardware.ts";
-import { macOf } from "../definition/nets.ts";
 import { parseDefinition } from "../definition/parse.ts";
 import type { ReadOptions } from "../definition/read.ts";
 import { sanitize } from "../output/sanitize.ts";
-import { durationOf } from "../output/units.ts";
 import { pathOfPool, withPoolPaths } from "./disk_pools.ts";
 import { readPublicKeys, readText } from "./text_input.ts";
-import { LEASE_FIELD } from "../../model/lease.ts";
+import { listFlag, plainCloudInit, plainFlags } from "../definition/plain_flags.ts";
 
 /**
  * The flags that describe a definition. The cluster is only asked if they name a pool or an image.
@@ -44,30 +37,13 @@ export async function definitionFlags(
   return { ...flags, imageSizes: new Map(images.map(({ name, size }) => [name, size])) };
 }
 
-/** Each flag replaces its field. `none` removes it. */
 async function cloudInitFlags(
   input: Input,
   context: Pick<Context, "err">,
   old?: Vmdef,
 ): Promise<CloudInit | undefined> {
-  const list = (flag: string) =>
-    input.flag(flag) ? input.strings(flag).filter((one) => one !== "none") : undefined;
-  const text = (flag: string) => list(flag) && (list(flag)?.at(-1) ?? "");
-  const words = (flag: string) => list(flag)?.flatMap((one) => one.trim().split(/\s*,\s*|\s+/));
-  const files = list("ssh-key"), [addresses, gateways] = ["address", "gateway"].map(words);
-  if (gateways && gateways.length > 2) {
-    throw new VirtxError("invalid", "--gateway can be given once for IPv4 and once for IPv6");
-  }
-  return unlessEmpty(given({
-    user: text("user"),
-    ssh_keys: files && await keysIn(files, input, context, old),
-    packages: words("package"),
-    address: addresses && (addresses[0] ?? ""),
-    extra_addresses: addresses?.slice(1),
-    gateway: gateways && (gateways[0] ?? ""),
-    extra_gateway: gateways && (gateways[1] ?? ""),
-    dns: words("dns"),
-  }));
+  const files = listFlag(input, "ssh-key");
+  return plainCloudInit(input, files && await keysIn(files, input, context, old));
 }
 
 /** An empty file only gets a warning, unless it would take all keys from a VM. */
@@ -94,68 +70,6 @@ async function keysIn(
     if (problem) throw new VirtxError("invalid", `Cannot use ${JSON.stringify(file)}: ${problem}`);
   }
   return keys.flat();
-}
-
-/** The custom fields that the flags for starts and backups stand for. */
-function startFields(input: Input): readonly string[] {
-  const delayMs = durationOf(input.string("start-delay"), "--start-delay");
-  const fields = given({
-    [LEASE_FIELD]: input.string("lease"),
-    [START_FIELDS.autostart]: input.string("autostart"),
-    [BACKUP_FIELDS.every]: input.string("backup-every"),
-    [BACKUP_FIELDS.keep]: input.string("backup-keep"),
-    [BACKUP_FIELDS.verify]: input.string("backup-verify"),
-    [BACKUP_FIELDS.test]: input.string("backup-test"),
-    [BACKUP_FIELDS.pool]: input.string("backup-pool"),
-    [START_FIELDS.order]: input.string("start-order"),
-    [START_FIELDS.delay]: delayMs && Math.ceil(delayMs / 1_000),
-  });
-  return Object.entries(fields).map(([name, value]) => `${name}=${value}`);
-}
-
-function hardwareFlags(input: Input): HardwareFlags | undefined {
-  const named = Object.entries(HARDWARE_FLAGS).filter(([, flag]) => input.flag(flag));
-  return named.length > 0
-    ? Object.fromEntries(named.map(([key, flag]) => [key, input.strings(flag)]))
-    : undefined;
-}
-
-/** The flags that need neither the cluster nor a file. */
-export function plainFlags(input: Input): DefinitionFlags {
-  const fields = startFields(input), names = fields.map((text) => text.replace(/=.*/s, ""));
-  return {
-    name: input.string("name"),
-    cpus: input.string("cpus"),
-    cpuModel: input.string("cpu-model"),
-    maxCpus: input.string("max-cpus"),
-    oneSocket: (input.flag("cpus") || input.flag("max-cpus")) && isCompat(input, "0.1", "0.2") || undefined,
-    memory: input.string("memory"),
-    maxMemory: input.string("max-memory"),
-    cdrom: input.string("cdrom"),
-    os: input.string("os"),
-    description: input.string("description"),
-    hugepages: input.flag("hugepages") ? true : undefined,
-    numaPlacement: input.flag("numa-placement") ? true : undefined,
-    firmware: input.string("firmware"),
-    disk: input.strings("disk"),
-    net: input.strings("net"),
-    vlan: input.string("vlan"),
-    genid: input.string("genid"),
-    onIoError: input.string("on-io-error"),
-    watchdog: input.string("watchdog"),
-    tpm: input.flag("no-tpm") ? false : input.flag("tpm") || undefined,
-    secureBoot: input.flag("secure-boot") || undefined,
-    networkBoot: input.string("network-boot"),
-    hardware: hardwareFlags(input),
-    image: input.string("image"),
-    custom: [...input.strings("custom"), ...fields],
-    customFlags: names.length > 0
-      ? new Map(names.map((name) => [name, name.replace("virtx.", "--")]))
-      : undefined,
-    removeDisk: input.strings("remove-disk"),
-    removeNet: input.strings("remove-net").map(macOf),
-    removeCustom: input.strings("remove-custom"),
-  };
 }
 
 /** Whether any of these flags was given. */

@@ -8,8 +8,9 @@ import type { VmRow } from "../live/messages.ts";
 import { vmWords } from "../parts/command_line.tsx";
 import { flags } from "../parts/flags.ts";
 import { showForm } from "../parts/form_dialog.tsx";
-import { linesOf, TAGS_HINT, tagText } from "../parts/tags.tsx";
+import { linesOf, tagText } from "../parts/tags.tsx";
 import { readHa, readVm, updating } from "./definitions.ts";
+import { TagsField } from "../widgets/vms.tsx";
 
 export async function tags(vm: VmRow): Promise<void> {
   const read = await readVm(vm.uuid), { def } = read;
@@ -20,7 +21,7 @@ export async function tags(vm: VmRow): Promise<void> {
     title: `Tags of ${vm.name}`,
     action: "Save tags",
     initial: { custom: before.join("\n") },
-    fields: () => [{ key: "custom", label: "Tags", rows: 5, placeholder: "tier=web", hint: TAGS_HINT }],
+    fields: () => [{ key: "custom", label: "Tags", placeholder: "tier=web", widget: TagsField }],
     plan: (values) => {
       const lines = linesOf(values.custom), custom = lines.filter((line) => !before.includes(line));
       const removeCustom = shown.map(({ name }) => name)

@@ -4,12 +4,18 @@ import { checkPreset } from "../../cli/definition/preset.ts";
 import type { DefaultsPreset } from "../../model/api.gen.ts";
 import { ask } from "../live/api.ts";
 import { call, readTagged, useListed } from "../live/calls.ts";
-import { flags } from "../parts/flags.ts";
+import { escaped, flags } from "../parts/flags.ts";
 import { showForm } from "../parts/form_dialog.tsx";
 import { List, type Offer } from "../parts/list.tsx";
 import { linesOf } from "../parts/tags.tsx";
 import { confirmed, unlessTaken } from "./common.tsx";
 import { NAME } from "./values.ts";
+import { keyedNet } from "../../cli/definition/flag_values.ts";
+import { hostChoices } from "../parts/host_choices.ts";
+import { Field, type FieldProps } from "../parts/forms.tsx";
+import { networkTitle, networkWord, useNetworks } from "../parts/network_choices.ts";
+import { RowsField } from "../widgets/rows.tsx";
+import { SizeField } from "../widgets/units.tsx";
 
 export const ADD_PRESET: Offer = { label: "Add preset", may: "admin", run: () => edit() };
 
@@ -51,6 +57,64 @@ function wordsOf(all: DefaultsPreset["flags"]): readonly string[] {
   );
 }
 
+/** The first setting of a --disk or --net, and the others with their leading comma. */
+function partsOf(text: string): { readonly first: string; readonly others: string } {
+  const [first = ""] = text.split(/(?<!,),(?!,)/);
+  return { first, others: text.slice(first.length) };
+}
+
+/** Settings that only the CLI can give a preset are kept. */
+function DisksField(props: FieldProps): JSX.Element {
+  return (
+    <RowsField
+      {...props}
+      noun="disk"
+      parse={(line) => {
+        const { first, others } = partsOf(line);
+        return /^(size=|\d)/.test(first)
+          ? { size: first.replace("size=", ""), others }
+          : { size: "", others: `,${line}` };
+      }}
+      format={({ size, others }) => size ? `size=${escaped(size)}${others}` : others.slice(1)}
+      blank={{ size: "10GiB", others: "" }}
+    >
+      {({ size, others }, change) => (
+        <SizeField
+          label="Size"
+          hint={others.slice(1)}
+          value={size}
+          set={(size) => change({ size })}
+        />
+      )}
+    </RowsField>
+  );
+}
+
+function NicsField(props: FieldProps): JSX.Element {
+  const networks = (useNetworks(hostChoices()[0]?.[0]) ?? []).map((net) =>
+    [networkWord(net), networkTitle(net)] as const
+  );
+  return (
+    <RowsField
+      {...props}
+      noun="NIC"
+      parse={(line) => partsOf(keyedNet(line))}
+      format={({ first, others }) => first + others}
+      blank={{ first: networks[0]?.[0] ?? "", others: "" }}
+    >
+      {({ first, others }, change) => (
+        <Field
+          label="Network"
+          hint={others.slice(1)}
+          options={[...new Map([[first, first], ...networks])]}
+          value={first}
+          set={(first) => change({ first })}
+        />
+      )}
+    </RowsField>
+  );
+}
+
 async function edit(old?: string): Promise<void> {
   const { value, etag } = await readTagged("GET /defaults", {});
   const { cpus = [], memory = [], disk = [], net = [], ...others } =
@@ -68,15 +132,9 @@ async function edit(old?: string): Promise<void> {
     fields: () => [
       !old && { ...NAME, isHalf: false },
       { key: "cpus", label: "vCPUs", isHalf: true },
-      { key: "memory", label: "Memory", isHalf: true, hint: "Such as 4GiB" },
-      { key: "disk", label: "Disks", rows: 2, isHalf: true, hint: "One per line, such as size=20GiB" },
-      {
-        key: "net",
-        label: "Networks",
-        rows: 2,
-        isHalf: true,
-        hint: "One per line, such as lan or bridge=br0",
-      },
+      { key: "memory", label: "Memory", isHalf: true, widget: SizeField },
+      { key: "disk", label: "Disks", widget: DisksField },
+      { key: "net", label: "NICs", widget: NicsField },
     ],
     plan({ name, ...v }) {
       // Only the CLI resolves the names of pools and images.
@@ -90,7 +148,7 @@ async function edit(old?: string): Promise<void> {
       return {
         call: old ? change : unlessTaken(change, name, async () => (await ask("GET /defaults")).presets),
         words: ["preset", "set", name, ...wordsOf(body.flags)],
-        effects: [`virtx vm create --preset ${name} uses these options. Existing VMs do not change.`],
+        effects: [`New VMs with the preset ${name} get these options. Existing VMs do not change.`],
         done: `Preset ${name} was saved.`,
       };
     },

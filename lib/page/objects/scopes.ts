@@ -5,6 +5,9 @@ import { cluster } from "../live/store.ts";
 import { flags } from "../parts/flags.ts";
 import type { FieldSpec } from "../parts/form_field.tsx";
 import { countIn, itemsOf, parsed, sizeFlag, sizeIn, uuidOf } from "./values.ts";
+import { ChipsField } from "../widgets/chips.tsx";
+import { SizeField } from "../widgets/units.tsx";
+import { TagField } from "../widgets/vms.tsx";
 
 /** The scope and quotas of a token or an SSO group, by the names of their flags. */
 type Texts = Record<"vms" | "custom" | "host" | `max-${keyof VmAmounts}`, string>;
@@ -32,7 +35,8 @@ export function scopeFields(role: string): readonly FieldSpec<Texts>[] {
     label: "Only on these hosts",
     placeholder: "All",
     isHalf: true,
-    hint: "Comma-separated",
+    widget: ChipsField,
+    suggestions: cluster.hostsByName.map(({ name }) => name),
   } as const;
   const quota = { placeholder: "Unlimited", isHalf: true };
   return role === "admin" ? [] : role === "viewer" ? [host] : [
@@ -41,13 +45,14 @@ export function scopeFields(role: string): readonly FieldSpec<Texts>[] {
       key: "custom",
       label: "Only VMs with this tag",
       isHalf: true,
+      widget: TagField,
       hint: "Such as team=blue. New VMs get it.",
     },
     { key: "vms", label: "Only VMs with this name", isHalf: true, hint: "Such as web*" },
     { key: "max-vms", label: "VM quota", ...quota },
     { key: "max-vcpus", label: "vCPU quota", ...quota },
-    { key: "max-memory", label: "Memory quota", ...quota },
-    { key: "max-disk", label: "Disk quota", ...quota },
+    { key: "max-memory", label: "Memory quota", ...quota, widget: SizeField },
+    { key: "max-disk", label: "Disk quota", ...quota, widget: SizeField },
   ];
 }
 

@@ -14,6 +14,8 @@ import { linesOf } from "../parts/tags.tsx";
 import { confirmed, twoLines, unlessTaken } from "./common.tsx";
 import { ROLE_OPTIONS, scopeFields, scopeOf, scopeValues, scopeWords } from "./scopes.ts";
 import { invalid, NAME } from "./values.ts";
+import type { FieldProps } from "../parts/forms.tsx";
+import { ChipsField } from "../widgets/chips.tsx";
 
 export const SET_SSO: Offer = { label: "Set up single sign-on", may: "admin", run: editProvider };
 
@@ -95,22 +97,24 @@ async function editProvider(): Promise<void> {
         and those of the other hosts.
       </p>
     ),
-    initial: { issuer, keys, client, claim, viewer, operator, admin, secret: "", isPublic: false as boolean },
-    fields: ({ isPublic }) => [
-      // The content security policy keeps the browser from reading the discovery document.
-      {
-        key: "issuer",
-        label: "Issuer URL",
-        isRequired: true,
-        isHalf: true,
-        hint: "Exactly as in the provider's .well-known/openid-configuration",
-      },
+    initial: {
+      issuer,
+      keys: "",
+      client,
+      claim,
+      viewer,
+      operator,
+      admin,
+      secret: "",
+      isPublic: false as boolean,
+    },
+    fields: ({ isPublic, issuer: typed }) => [
+      { key: "issuer", label: "Issuer URL", isRequired: true, placeholder: "https://id.example.org/main" },
       {
         key: "keys",
         label: "JWKS URL",
-        isRequired: true,
-        isHalf: true,
-        hint: "jwks_uri in the same document",
+        isAdvanced: true,
+        placeholder: typed === issuer && keys || "Discovered from the issuer",
       },
       { key: "client", label: "Client ID", isRequired: true, isHalf: true },
       { key: "claim", label: "Role claim", isRequired: true, isHalf: true },
@@ -125,21 +129,20 @@ async function editProvider(): Promise<void> {
       ...ROLES.map((key) => ({
         key,
         label: `${capitalised(key)}s`,
-        rows: 2,
+        widget: (props: FieldProps) => <ChipsField {...props} isByLine />,
         issue: `roles.${key}`,
-        placeholder: "Claim values, one per line",
+        placeholder: "A value of the role claim",
       })),
     ],
     plan({ viewer, operator, admin, secret, isPublic, ...v }) {
       const client_secret = isPublic ? "" : secret || undefined;
       const roles = { viewer: linesOf(viewer), operator: linesOf(operator), admin: linesOf(admin) };
       if (Object.values(roles).flat().length === 0) throw invalid("admin", "At least one role needs a value");
+      const known = v.keys || (v.issuer === issuer ? keys : undefined);
+      const change = call("PUT /oidc", { body: { ...v, keys: known, roles, client_secret } });
       return {
-        call: unlessChanged(
-          call("PUT /oidc", { body: { ...v, roles, client_secret } }),
-          old ? [old] : [],
-          providers,
-        ),
+        // The dry run of a discovery would contact each half-typed address.
+        call: unlessChanged(known ? change : { send: change.send }, old ? [old] : [], providers),
         words: [
           "oidc",
           "set",
@@ -147,6 +150,7 @@ async function editProvider(): Promise<void> {
           ...flags({ client: v.client, claim: v.claim, ...roles, secret: !!client_secret, public: isPublic }),
         ],
         effects: [
+          !known && "The host asks the provider where its keys are.",
           "Users with one of these values can sign in. Tokens stay valid.",
           !!old?.groups?.length && (v.issuer !== issuer || v.claim !== claim) &&
           "All scoped groups are removed.",

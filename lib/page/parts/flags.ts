@@ -12,3 +12,8 @@ export function flags(
     })
   );
 }
+
+/** A value in a flag that has several: its commas are doubled. */
+export function escaped(value: string): string {
+  return value.replaceAll(",", ",,");
+}

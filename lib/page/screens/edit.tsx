@@ -27,20 +27,18 @@ import { Icon } from "../parts/icon.tsx";
 import { tell } from "../parts/overlays.tsx";
 import { usePoolChoices } from "../parts/pool_choices.ts";
 import { capitalised } from "../parts/states.tsx";
+import { networkTitle, networkWord, useNetworks } from "../parts/network_choices.ts";
 import {
   type Draft,
   draftOf,
   escaped,
   flagWords,
-  networkTitle,
-  networkWord,
   newDiskWord,
   nicTitle,
   Objections,
   problemOf,
   sizeWord,
   TYPING_MS,
-  useNetworks,
 } from "./form_parts.tsx";
 import { type Nic, NicFields, nicOf, nicWord } from "./nic_fields.tsx";
 

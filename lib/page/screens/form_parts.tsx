@@ -1,18 +1,17 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { netSettingWords } from "../../cli/definition/diff.ts";
 import { type DefinitionFlags, definitionFromFlags } from "../../cli/definition/flags.ts";
-import { matchesPattern } from "../../model/access/vm_scope.ts";
 import type { DefinitionVerdict } from "../../model/api.gen.ts";
-import { NetType } from "../../model/enums.ts";
 import { type FieldIssue, VirtxError } from "../../model/error.ts";
-import { bridgeOf, networkOf } from "../../model/network.ts";
 import { SHARED_ROOT } from "../../model/paths.ts";
 import type { Net, Vmdef } from "../../model/vm.ts";
 import { hyphenated } from "../../model/words.ts";
-import { useJson } from "../live/answers.ts";
-import { cluster } from "../live/store.ts";
 import { Note } from "../parts/basics.tsx";
 import { capitalised } from "../parts/states.tsx";
+import { escaped } from "../parts/flags.ts";
+import { networkTitle } from "../parts/network_choices.ts";
+
+export { escaped };
 
 /**
  * The forms fill in the flags of the client, and the client's own code makes the definition of them. So the
@@ -60,11 +59,6 @@ export function flagWords(flags: DefinitionFlags): readonly string[] {
   );
 }
 
-/** A value in a flag that has several: its commas are doubled. */
-export function escaped(value: string): string {
-  return value.replaceAll(",", ",,");
-}
-
 /** "2 GiB" is written 2GiB in flags. */
 export function sizeWord(text: string): string {
   return escaped(text.replaceAll(" ", ""));
@@ -73,36 +67,6 @@ export function sizeWord(text: string): string {
 /** The value of --disk for a new disk. */
 export function newDiskWord(size: string, pool: string): string {
   return `size=${sizeWord(size)}${pool === SHARED_ROOT ? "" : `,pool=${escaped(pool)}`}`;
-}
-
-export type Network = Pick<Net, "name" | "nettype">;
-
-/** What the guests of a host can be connected to. Undefined until it is known. */
-export function useNetworks(host: string | undefined): readonly Network[] | undefined {
-  const { value, error } = useJson("GET /hosts/{uuid}/networks", host ? { uuid: host } : undefined);
-  const managed = useJson("GET /networks", {}), { user } = cluster.link;
-  if (!(value ?? error) || !(managed.value ?? managed.error)) return undefined;
-  // The page does not know the user's group, so it leaves that to the host.
-  const isGiven = (to: string): boolean => to.startsWith("group:") || matchesPattern(user?.name ?? "", to);
-  return [
-    ...value?.items.filter((net) => !managed.value || !networkOf(net)) ?? [],
-    ...managed.value?.items.filter(({ users }) => !user?.scope || users.some(isGiven))
-      .map(({ name }) => ({ name: bridgeOf(name), nettype: NetType.bridge })) ?? [],
-  ];
-}
-
-/** The value of --net. */
-export function networkWord({ name, nettype }: Network): string {
-  const managed = networkOf({ name, nettype });
-  if (managed) return `managed=${managed}`;
-  return `${nettype === NetType.bridge ? "bridge" : "network"}=${escaped(name)}`;
-}
-
-/** "Bridge br0". */
-export function networkTitle({ name, nettype }: Network): string {
-  const managed = networkOf({ name, nettype });
-  if (managed) return `Managed network ${managed}`;
-  return `${nettype === NetType.bridge ? "Bridge" : "Network"} ${name}`;
 }
 
 /** "Bridge br0, VLAN 20, MTU 9000". */

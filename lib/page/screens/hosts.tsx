@@ -11,7 +11,7 @@ import { Offers } from "../parts/list.tsx";
 import { capitalised, HostBadge, VmLink } from "../parts/states.tsx";
 import { VmState } from "../parts/vm_state.tsx";
 import { Charts, Facts } from "./facts.tsx";
-import { networkTitle, useNetworks } from "./form_parts.tsx";
+import { networkTitle, useNetworks } from "../parts/network_choices.ts";
 import { cpusOf, HostTable, MemoryMeter, useLoads } from "./host_table.tsx";
 
 const VMS_MAX = 8;

@@ -25,18 +25,15 @@ import { usePoolChoices } from "../parts/pool_choices.ts";
 import { capitalised } from "../parts/states.tsx";
 import { linesOf, TAGS_HINT } from "../parts/tags.tsx";
 import { activityOf } from "../parts/vm_state.tsx";
+import { type Network, networkTitle, networkWord, useNetworks } from "../parts/network_choices.ts";
 import {
   drafted,
   flagWords,
-  type Network,
-  networkTitle,
-  networkWord,
   newDiskWord,
   Objections,
   problemOf,
   sizeWord,
   TYPING_MS,
-  useNetworks,
 } from "./form_parts.tsx";
 import { type Nic, NicFields, nicOf, nicWord } from "./nic_fields.tsx";
 

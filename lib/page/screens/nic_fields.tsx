@@ -5,7 +5,8 @@ import type { Net } from "../../model/vm.ts";
 import { useJson } from "../live/answers.ts";
 import { Note } from "../parts/basics.tsx";
 import { Check, Field } from "../parts/forms.tsx";
-import { escaped, networkWord } from "./form_parts.tsx";
+import { networkWord } from "../parts/network_choices.ts";
+import { escaped } from "./form_parts.tsx";
 
 /** A NIC in a form, in the words of --net. */
 export type Nic = Readonly<Record<"net" | "model" | "vlan" | "ip" | "firewall", string>>;

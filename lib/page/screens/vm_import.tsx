@@ -16,7 +16,8 @@ import { FormDialog, type Plan, showForm } from "../parts/form_dialog.tsx";
 import { hostChoices } from "../parts/host_choices.ts";
 import { uploadFile, uploadImage } from "../parts/iso_upload.ts";
 import { showDialog } from "../parts/overlays.tsx";
-import { escaped, networkTitle, networkWord, useNetworks } from "./form_parts.tsx";
+import { networkTitle, networkWord, useNetworks } from "../parts/network_choices.ts";
+import { escaped } from "./form_parts.tsx";
 
 const DISK_FILE = /\.(qcow2?|raw|img|vmdk|vdi|vhdx?)(\.\w+)?$/i;
 

@@ -46,6 +46,19 @@ export class PageJobs {
     }
   }
 
+  /** Replaces the rows of a list in the open dialog. @param noun as in "Add inbound rule" */
+  async rows(noun: string, rows: readonly Entries[]): Promise<void> {
+    const dialog = this.page.getByRole("dialog");
+    const groups = dialog.getByRole("group", { name: new RegExp(`^${noun} \\d+$`, "i") });
+    const add = dialog.getByRole("button", { name: `Add ${noun}`, exact: true });
+    await add.waitFor();
+    while (await groups.count() > 0) await this.press(`Remove ${noun} 1`);
+    for (const [at, entries] of rows.entries()) {
+      await add.click();
+      await this.fill(entries, groups.nth(at));
+    }
+  }
+
   async #replaceChips(input: Locator, lines: string): Promise<void> {
     const removers = input.locator("..").getByRole("button");
     while (await removers.count() > 0) await removers.first().click();

@@ -49,6 +49,12 @@ Deno.test("administrators set the issuer, and everybody can find out where to lo
   assert.equal((await call("DELETE", "/oidc")).status, 204);
   assert.equal((await ask("/oidc/client")).status, 404);
   assert.deepEqual(issuer.asked, [], "nothing is asked before somebody comes with a token");
+
+  const undiscovered = { ...settings, keys: undefined };
+  const noIssuer = await call("PUT", "/oidc", { ...undiscovered, issuer: `${issuer.url}/keys` });
+  assert.match(await noIssuer.text(), /is not an OpenID Connect identity provider/);
+  assert.equal((await call("PUT", "/oidc", { ...undiscovered, issuer: `${issuer.url}/` })).status, 204);
+  assert.deepEqual(await (await call("GET", "/oidc")).json(), settings);
 });
 
 Deno.test("people of the issuer have their roles, and the audit trail names them with their subject", async () => {

@@ -37,7 +37,15 @@ export function addOidcOperations(
       const groups = now?.issuer === next.issuer && now.claim === next.claim ? now.groups : undefined;
       return { ...groups && { groups }, ...next };
     }, mode);
-  const set = async ({ client_secret: value, ...next }: OidcOptions, by: string, mode: Mode = {}) => {
+  const locate = async ({ issuer, keys }: OidcOptions): Promise<Pick<OidcSettings, "issuer" | "keys">> => {
+    if (keys !== undefined) return { issuer, keys };
+    requireSecured(o.access, "let users log in");
+    const { discoverIssuer } = await import("../../../client/issuer.ts");
+    const found = await discoverIssuer(issuer, new AbortController().signal); // it has a time limit of its own
+    return { issuer: found.issuer, keys: found.keys };
+  };
+  const set = async ({ client_secret: value, ...options }: OidcOptions, by: string, mode: Mode = {}) => {
+    const next = { ...options, ...await locate(options) };
     if (value) {
       await setSettings(next, DRY_RUN);
       // First, so that the new client never lacks it.
@@ -136,7 +144,7 @@ export function addOidcOperations(
     at: o.signer,
     catchUp,
     target: ({ body }) => body.issuer,
-    failures: ["unimplemented", "storage", "unavailable", "timeout"],
+    failures: ["unimplemented", "storage", "unavailable", "unreachable", "timeout"],
     dryRun: ({ body }) => set(body, "", DRY_RUN),
   }, async ({ body, exchange: { principal } }) => {
     await set(body, principal ? nameOf(principal) : "");

@@ -19,6 +19,7 @@ import { confirmed, dateText, reveal, twoLines, unlessTaken } from "../../../pag
 import { filePools } from "../../../page/objects/pools.tsx";
 import { retentionChange, retentionEffect, retentionFields, retentionValues } from "./retention.ts";
 import { changed, invalid, NAME } from "../../../page/objects/values.ts";
+import { AddressField, type Scheme } from "../../../page/widgets/address.tsx";
 
 /** Each listing runs restic against the remote repository. */
 const OFFSITE_MS = 3_600_000;
@@ -173,6 +174,13 @@ async function fetchBackup(
   });
 }
 
+const REPOSITORIES: readonly Scheme[] = [
+  { prefix: "", title: "Directory", example: "/mnt/offsite" },
+  { prefix: "s3:", title: "S3", example: "https://s3.example.org/bucket" },
+  { prefix: "sftp:", title: "SFTP", example: "user@host:/path" },
+  { prefix: "rest:", title: "restic REST server", example: "https://host/path" },
+];
+
 const NO_LOGIN = { url: "", password: "", again: "", user: "", key: "", trust: "", region: "" };
 
 function loginFields(url: string): readonly FieldSpec<typeof NO_LOGIN>[] {
@@ -183,7 +191,7 @@ function loginFields(url: string): readonly FieldSpec<typeof NO_LOGIN>[] {
       key: "url",
       label: "Repository",
       isRequired: true,
-      hint: "s3:https://host/bucket, sftp:user@host:/path, rest:https://host/path, or a directory",
+      widget: (props) => <AddressField {...props} menuLabel="Type" schemes={REPOSITORIES} />,
     },
     isHttp && { key: "user", label: isS3 ? "Access key ID" : "User", isHalf: true },
     isHttp && { key: "key", label: isS3 ? "Secret key" : "Password", type: "password", isHalf: true },

@@ -15,6 +15,8 @@ import { Badge, capitalised, HostBadge, HostLink, type Tone, VmLink } from "../.
 import { confirmed, dateText, twoLines } from "../../../page/objects/common.tsx";
 import { onHosts } from "../../../page/objects/on_hosts.ts";
 import { parsed } from "../../../page/objects/values.ts";
+import { AddressField, type Scheme } from "../../../page/widgets/address.tsx";
+import { DurationField } from "../../../page/widgets/units.tsx";
 
 /** All other states are faults. */
 const TONES: Readonly<Record<string, Tone>> = {
@@ -25,6 +27,12 @@ const TONES: Readonly<Record<string, Tone>> = {
   waiting: "warn",
   starting: "busy",
 };
+
+const FENCE_DEVICES: readonly Scheme[] = [
+  { prefix: "redfish://", title: "BMC with Redfish", example: "bmc1.example.org" },
+  { prefix: "ipmi://", title: "BMC with IPMI", example: "bmc1.example.org" },
+  { prefix: "rbd://", title: "Ceph blocklist", example: "The pool's name" },
+];
 
 export const FREEZE: Offer = {
   label: "Freeze HA",
@@ -40,7 +48,8 @@ export const FREEZE: Offer = {
           label: "Duration",
           issue: "seconds",
           isRequired: true,
-          hint: "Such as 30m; at most 7d",
+          hint: "At most 7 days",
+          widget: DurationField,
         },
         { key: "reason", label: "Reason" },
       ],
@@ -170,7 +179,7 @@ function setDevice({ uuid, name }: HostRow, old: FenceDeviceListItem | undefined
         key: "address",
         label: "Address",
         isRequired: true,
-        hint: "redfish://HOST, ipmi://HOST or rbd://POOL",
+        widget: (props) => <AddressField {...props} menuLabel="Type" schemes={FENCE_DEVICES} />,
       },
       { key: "user", label: "User", isRequired: true, isHalf: true },
       { key: "password", label: "Password", type: "password", isRequired: true, isHalf: true },

@@ -15,6 +15,7 @@ import { dialog } from "../../../page/parts/overlays.tsx";
 import { sizeWord } from "../../../page/screens/form_parts.tsx";
 import { DEFAULT_CPUS, DEFAULT_MEMORY, findImage, freeName } from "../model/defaults.ts";
 import { type Missing, withoutMissing } from "../model/definition.ts";
+import { SizeField } from "../../../page/widgets/units.tsx";
 
 export async function showLaunchForm(): Promise<void> {
   const [choices] = await Promise.all([
@@ -62,12 +63,13 @@ export async function showLaunchForm(): Promise<void> {
         hint: "Paste ~/.ssh/id_ed25519.pub. If you have none, run ssh-keygen -t ed25519.",
       },
       { key: "cpus", label: "vCPUs", isHalf: true, isRequired: true },
-      { key: "memory", label: "Memory", isHalf: true, isRequired: true },
+      { key: "memory", label: "Memory", widget: SizeField, isHalf: true, isRequired: true },
       {
         key: "disk",
         label: "Disk",
+        widget: SizeField,
         isHalf: true,
-        placeholder: `${Math.ceil(findImage(images, image).disk / 1024)}GiB`,
+        placeholder: `${Math.ceil(findImage(images, image).disk / 1024)}`,
       },
       { key: "net", label: "Network", isHalf: true, options: networks.map((name) => [name, name] as const) },
     ],

@@ -19,7 +19,7 @@ export function AddressSets(): JSX.Element {
       rows={value?.items}
       error={error}
       name={({ name }) => name}
-      empty="No sets yet. A firewall rule names one as in tcp:22@set:office."
+      empty="No sets yet. Firewall rules can use one as their source or destination."
       columns={[["Name", ({ name }) => name], ["Addresses", ({ addresses }) => listed(addresses) || "None"]]}
       actions={[ADD_ADDRESS_SET]}
       rowActions={({ name }) => [
@@ -61,7 +61,7 @@ async function edit(old?: string): Promise<void> {
             ? ["update", name, ...difference("address", had, addresses)]
             : ["create", name, ...addresses],
         ],
-        effects: [`Rules with @set:${name} match these addresses.`],
+        effects: [`Rules that use ${name} match these addresses.`],
         done: `Address set ${name} was saved.`,
       };
     },

@@ -2,13 +2,14 @@
 import type { FirewallExplanation } from "../../../model/api.gen.ts";
 import { family } from "../../../model/definition/cloud_init.ts";
 import { call } from "../../../page/live/calls.ts";
-import { parsed } from "../../../page/objects/values.ts";
+import { countIn, parsed, uuidOf } from "../../../page/objects/values.ts";
 import { showForm, showReport } from "../../../page/parts/form_dialog.tsx";
 import type { Offer } from "../../../page/parts/list.tsx";
 import { Badge, capitalised } from "../../../page/parts/states.tsx";
-import { parseService } from "../cli/firewall_rules.ts";
 import { VERDICT_WORDS } from "../model/rules.ts";
-import { uuidOf, vmNames } from "./vm_choice.ts";
+import { VmField } from "../../../page/widgets/vms.tsx";
+import { hasPorts } from "./rule_row.ts";
+import { PROTOCOL_CHOICES } from "./rule_rows.tsx";
 
 const TONES = { allow: "good", drop: "bad", reject: "bad", unknown: "warn" } as const;
 
@@ -16,33 +17,50 @@ export const EXPLAIN: Offer = {
   label: "Explain a connection",
   may: "viewer",
   run() {
-    const field = { hint: "A VM or an IP address", suggestions: vmNames(), isRequired: true, isHalf: true };
+    const field = { hint: "A VM or an IP address", widget: VmField, isRequired: true, isHalf: true };
     showForm({
       title: "Explain a connection",
       action: "Explain",
       skipsDryRun: true,
-      initial: { from: "", to: "", service: "" },
-      fields: () => [
+      initial: { from: "", to: "", protocol: "tcp", port: "" },
+      fields: ({ protocol }) => [
         { key: "from", label: "Source", ...field },
         { key: "to", label: "Destination", ...field },
-        { key: "service", label: "Service", hint: "Such as tcp:443, udp:53 or icmp", isRequired: true },
+        {
+          key: "protocol",
+          label: "Protocol",
+          isHalf: true,
+          options: PROTOCOL_CHOICES.filter(([name]) => name !== "any"),
+        },
+        hasPorts(protocol) && { key: "port", label: "Port", isRequired: true, isHalf: true },
       ],
       plan(values) {
         const end = (key: "from" | "to"): string =>
-          parsed(values, key, (text) => family(text) !== 0 ? text : uuidOf(text)) ?? "";
+          parsed(values, key, (text) => family(text) !== 0 ? text : uuidOf(text, "VM")) ?? "";
+        const port = countIn(values, "port");
         return {
           call: call("GET /firewall-explanation", {
-            query: { from: end("from"), to: end("to"), ...parseService(values.service) },
+            query: {
+              from: end("from"),
+              to: end("to"),
+              protocol: values.protocol,
+              ...port !== undefined && { port },
+            },
           }),
-          words: ["firewall", "explain", values.from, values.to, values.service],
+          words: ["firewall", "explain", values.from, values.to, serviceText(values)],
           effects: ["The hosts are asked for the rules in force. No packet is sent."],
           done: "",
         };
       },
-      after: ({ result }, { from, to, service }) => showPaths(`${from} to ${to}, ${service}`, result),
+      after: ({ result }, values) =>
+        showPaths(`${values.from} to ${values.to}, ${serviceText(values)}`, result),
     });
   },
 };
+
+function serviceText({ protocol, port }: { readonly protocol: string; readonly port: string }): string {
+  return port ? `${protocol}:${port}` : protocol;
+}
 
 function showPaths(title: string, { paths }: FirewallExplanation): void {
   showReport(

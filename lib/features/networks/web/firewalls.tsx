@@ -1,19 +1,20 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { ComponentChildren, JSX } from "preact";
-import { describedText, parseRule, ruleLists } from "../cli/firewall_rules.ts";
+import { describedText, ruleLists } from "../cli/firewall_rules.ts";
 import { allRules, type Rule, ruleKey, ruleText } from "../model/rules.ts";
 import { parameter, setParameter } from "../../../page/live/location.ts";
 import { EXPLAIN } from "./explain.tsx";
 import { GroupStatus } from "./in_force.tsx";
 import { difference } from "./difference.ts";
-import { nameList } from "../../../cli/output/human.ts";
 import { call, readTagged, useListed } from "../../../page/live/calls.ts";
-import { cluster } from "../../../page/live/store.ts";
 import { showForm } from "../../../page/parts/form_dialog.tsx";
 import { List, type Offer } from "../../../page/parts/list.tsx";
 import { linesOf } from "../../../page/parts/tags.tsx";
 import { confirmed, reveal } from "../../../page/objects/common.tsx";
 import { NAME, parsed } from "../../../page/objects/values.ts";
+import { Matches, TagsField } from "../../../page/widgets/vms.tsx";
+import { rulesIn } from "./rule_row.ts";
+import { RulesField } from "./rule_rows.tsx";
 
 export const ADD_FIREWALL: Offer = { label: "Add firewall group", may: "admin", run: () => edit() };
 
@@ -78,35 +79,37 @@ async function edit(old?: string): Promise<void> {
       out: textsOf(allRules(had), "out").join("\n"),
       tags: had.tags.join("\n"),
     },
-    fields: () => [
+    fields: ({ name }) => [
       !old && { ...NAME, isHalf: false },
       {
         key: "in",
         label: "Inbound rules",
-        rows: 4,
-        isHalf: true,
-        hint: "One per line: tcp:80,443, tcp:22@set:office # admins, any@group:web or drop:any@192.0.2.0/24",
+        widget: (props) => <RulesField {...props} direction="in" group={name} />,
+        hint: "Drop and reject rules come first. What no rule allows is dropped.",
       },
       {
         key: "out",
         label: "Outbound rules",
-        rows: 4,
-        isHalf: true,
-        hint: "A rule that allows blocks the rest. reject:tcp:25 blocks only that.",
+        widget: (props) => <RulesField {...props} direction="out" group={name} />,
+        hint: "Once a rule allows something, everything else is dropped.",
       },
-      { key: "tags", label: "Apply to VMs with these tags", rows: 2, hint: "One per line, such as role=web" },
+      {
+        key: "tags",
+        label: "Apply to VMs with these tags",
+        widget: (props) => (
+          <>
+            <TagsField {...props} />
+            {props.value && <Matches selectors={linesOf(props.value).map((tag) => `custom.${tag}`)} />}
+          </>
+        ),
+      },
     ],
     plan(v) {
       // The server keeps a description unless it is set to "".
       const described = new Set(allRules(had).filter(({ description }) => description).map(ruleKey));
-      const rules = ways.flatMap((way) =>
-        parsed(v, way, (text) => linesOf(text).map((line) => parseRule(way, line))) ?? []
-      )
+      const rules = ways.flatMap((way) => parsed(v, way, (text) => rulesIn(way, linesOf(text))) ?? [])
         .map((rule) => described.has(ruleKey(rule)) ? { description: "", ...rule } : rule);
       const { name } = v, tags = linesOf(v.tags), body = { ...ruleLists(rules, had), tags };
-      const vms = cluster.vmsByName.filter(({ customs }) =>
-        customs.some(({ name, value }) => tags.includes(`${name}=${value}`))
-      );
       return {
         call: old
           ? call("PUT /firewalls/{name}", { name, body }, read?.etag)
@@ -122,7 +125,6 @@ async function edit(old?: string): Promise<void> {
           `On managed networks, its VMs ${
             body.rules.some(({ direction }) => direction === "out") ? "send and receive" : "receive"
           } only what their groups allow, and replies.`,
-          tags.length > 0 && `The tags match ${nameList(vms)}.`,
           "Running VMs follow at once.",
         ],
         done: `Group ${name} was saved.`,

@@ -5,11 +5,11 @@ import { confirmed, twoLines } from "../../../page/objects/common.tsx";
 import { showForm } from "../../../page/parts/form_dialog.tsx";
 import { List, type Offer } from "../../../page/parts/list.tsx";
 import { ask } from "../../../page/live/api.ts";
-import { countIn, parsed } from "../../../page/objects/values.ts";
+import { countIn, parsed, uuidOf } from "../../../page/objects/values.ts";
 import { flags } from "../../../page/parts/flags.ts";
 import { Badge, VmLink } from "../../../page/parts/states.tsx";
 import { defaultName, listenerText, targetPorts } from "../model/forwards.ts";
-import { uuidOf, vmNames } from "./vm_choice.ts";
+import { VmField } from "../../../page/widgets/vms.tsx";
 
 export const ADD_FORWARD: Offer = { label: "Add port forward", may: "operator", run: () => edit() };
 
@@ -82,7 +82,7 @@ async function edit(old?: string): Promise<void> {
       },
       !old && { key: "protocol", label: "Protocol", isHalf: true, options: [["tcp", "TCP"], ["udp", "UDP"]] },
       !old && { key: "ports", label: "Port or range", isRequired: true, isHalf: true },
-      { key: "vm", label: "Target VM", suggestions: vmNames(), isRequired: true, isHalf: true },
+      { key: "vm", label: "Target VM", widget: VmField, isRequired: true, isHalf: true },
       { key: "target_port", label: "Target port", placeholder: "The same", isHalf: true },
       !old &&
       {
@@ -98,7 +98,8 @@ async function edit(old?: string): Promise<void> {
       const { network, protocol, ports, listen } = values;
       const name = values.name || defaultName(values);
       const target_port = values.target_port ? countIn(values, "target_port") ?? 0 : 0;
-      const body = { network, protocol, ports, listen, target_port, vm: parsed(values, "vm", uuidOf) ?? "" };
+      const vm = parsed(values, "vm", (ref) => uuidOf(ref, "VM")) ?? "";
+      const body = { network, protocol, ports, listen, target_port, vm };
       const target = target_port || now?.target_port ? `${values.vm}:${target_port}` : values.vm;
       const options = flags({ listen: listen || undefined, name: values.name || undefined });
       return {

@@ -11,6 +11,13 @@ import { tell } from "../../../page/parts/overlays.tsx";
 import { Badge, capitalised, VmLink } from "../../../page/parts/states.tsx";
 import { confirmed, reveal, twoLines } from "../../../page/objects/common.tsx";
 import { changed, countIn, itemsOf, NAME, orNone, parsed } from "../../../page/objects/values.ts";
+import { NetType } from "../../../model/enums.ts";
+import { networkOf } from "../../../model/network.ts";
+import { useJson } from "../../../page/live/answers.ts";
+import { ask } from "../../../page/live/api.ts";
+import { Field, type FieldProps } from "../../../page/parts/forms.tsx";
+import { hostChoices } from "../../../page/parts/host_choices.ts";
+import { ChipsField } from "../../../page/widgets/chips.tsx";
 
 const DRIVERS = { overlay: "Overlay", vlan: "VLAN", bridge: "Existing bridge" };
 
@@ -103,8 +110,18 @@ function showFindings(name: string, { hosts, findings }: NetworkCheck): void {
   );
 }
 
+/** Suggests the devices of one host. The dry run tells whether all hosts have the chosen one. */
+function DeviceField({ isBridge, ...props }: FieldProps & { readonly isBridge: boolean }): JSX.Element {
+  const uuid = hostChoices()[0]?.[0];
+  const { items = [], uplinks = [] } =
+    useJson("GET /hosts/{uuid}/networks", uuid ? { uuid } : undefined).value ?? {};
+  const bridges = items.filter((net) => net.nettype === NetType.bridge && !networkOf(net));
+  return <Field {...props} suggestions={[...isBridge ? [] : uplinks, ...bridges.map(({ name }) => name)]} />;
+}
+
 async function edit(old?: string): Promise<void> {
   const read = old ? await readTagged("GET /networks/{name}", { name: old }) : undefined, now = read?.value;
+  const groups = (await ask("GET /firewalls")).items.map(({ name }) => name);
   const before = {
     name: old ?? "",
     driver: now?.driver ?? "overlay",
@@ -125,6 +142,7 @@ async function edit(old?: string): Promise<void> {
     guard: now?.guard ?? true,
   };
   const rare = { isHalf: true, isAdvanced: !old };
+  const list = { ...rare, widget: ChipsField };
   showForm({
     title: old ? `Edit network ${old}` : "Add a network",
     action: old ? "Save" : "Add network",
@@ -141,23 +159,30 @@ async function edit(old?: string): Promise<void> {
           isRequired: !old,
           isHalf: driver === "vlan",
           hint: "The device's name on the hosts",
+          widget: (props) => <DeviceField {...props} isBridge={driver === "bridge"} />,
         },
         !old && driver === "vlan" && { key: "vlan", label: "VLAN ID", isRequired: true, isHalf: true },
         !old && { key: "subnet", label: "IPv4 subnet", placeholder, isHalf: true },
         !old && { key: "subnet6", label: "IPv6 subnet", placeholder, isHalf: true },
         isOverlay && { key: "nat", label: "Reach the internet through NAT" },
-        isOverlay && nat && { key: "reach", label: "Private subnets that NAT may reach", ...rare },
-        !isOverlay && { key: "gateways", label: "Gateways", ...rare },
+        isOverlay && nat && { key: "reach", label: "Private subnets that NAT may reach", ...list },
+        !isOverlay && { key: "gateways", label: "Gateways", ...list },
         isOverlay && { key: "routed", label: "Route without NAT", options: Object.entries(ROUTED), ...rare },
-        isOverlay && nat && { key: "forward_ports", label: "Ports that operators may forward", ...rare },
-        { key: "firewall", label: "Firewall group for all NICs", placeholder: "None", ...rare },
-        { key: "dns", label: "DNS servers", ...rare },
-        { key: "range", label: "IPv4 range to assign", placeholder: "first-last", ...rare },
+        isOverlay && nat && { key: "forward_ports", label: "Ports that operators may forward", ...list },
+        {
+          key: "firewall",
+          label: "Firewall group for all NICs",
+          options: [...new Set(["", ...groups, before.firewall])].map((name) => [name, name || "None"]),
+          ...rare,
+        },
+        { key: "dns", label: "DNS servers", ...list },
+        { key: "range", label: "IPv4 range to assign", placeholder: "10.1.0.100-10.1.0.200", ...rare },
         { key: "mtu", label: "MTU", placeholder: old ? "Unchanged" : "Automatic", ...rare },
         {
           key: "users",
           label: "Scoped tokens that may use it",
-          hint: "Comma-separated. * is a wildcard.",
+          hint: "* is a wildcard.",
+          widget: ChipsField,
           isAdvanced: !old,
         },
         { key: "guard", label: "Drop spoofed MACs, addresses and DHCP replies", isAdvanced: !old },

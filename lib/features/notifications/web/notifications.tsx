@@ -6,10 +6,18 @@ import { showForm } from "../../../page/parts/form_dialog.tsx";
 import { List, type Offer } from "../../../page/parts/list.tsx";
 import { confirmed, showSecret, twoLines } from "../../../page/objects/common.tsx";
 import { itemsOf, NAME } from "../../../page/objects/values.ts";
+import { EVENT_CODES, PROBLEM_CODES } from "../../../model/problem_codes.ts";
+import { AddressField, type Scheme } from "../../../page/widgets/address.tsx";
+import { ChipsField } from "../../../page/widgets/chips.tsx";
 
 const SEVERITIES = { critical: "Critical only", warning: "Warnings and critical", info: "Everything" };
 
 const FORMATS = { generic: "Generic JSON", slack: "Slack", teams: "Teams", discord: "Discord", ntfy: "ntfy" };
+
+const MAIL_SERVERS: readonly Scheme[] = [
+  { prefix: "smtp://", title: "STARTTLS (port 587)", example: "mail.example.org" },
+  { prefix: "smtps://", title: "TLS (port 465)", example: "mail.example.org" },
+];
 
 export const ADD_NOTIFICATION: Offer = { label: "Add notification target", may: "admin", run: add };
 
@@ -59,6 +67,7 @@ function add(): void {
       name: "",
       kind: "mail",
       url: "",
+      server: "",
       to: "",
       from: "",
       user: "",
@@ -71,19 +80,27 @@ function add(): void {
       plaintext: false as boolean,
     },
     fields({ kind }) {
-      const isMail = kind === "mail",
-        codes = { isHalf: true, isAdvanced: true, hint: "Comma-separated, such as backup_*" };
+      const isMail = kind === "mail";
+      const codes = {
+        isHalf: true,
+        isAdvanced: true,
+        hint: "* is a wildcard, as in backup_*",
+        widget: ChipsField,
+        suggestions: Object.keys({ ...PROBLEM_CODES, ...EVENT_CODES }),
+      };
       return [
         NAME,
         { key: "kind", label: "Type", isHalf: true, options: [["mail", "Mail"], ["webhook", "Webhook"]] },
-        {
-          key: "url",
-          label: isMail ? "Mail server" : "URL",
-          isRequired: true,
-          hint: isMail && "smtp://host for STARTTLS on port 587, or smtps://host for TLS on port 465",
-        },
-        isMail &&
-        { key: "to", label: "Recipients", isRequired: true, isHalf: true, placeholder: "Comma-separated" },
+        isMail
+          ? {
+            key: "server",
+            issue: "url",
+            label: "Mail server",
+            isRequired: true,
+            widget: (props) => <AddressField {...props} menuLabel="Encryption" schemes={MAIL_SERVERS} />,
+          }
+          : { key: "url", label: "URL", isRequired: true },
+        isMail && { key: "to", label: "Recipients", isRequired: true, isHalf: true, widget: ChipsField },
         isMail && { key: "from", label: "Sender", isHalf: true, placeholder: "The first recipient" },
         isMail && { key: "user", label: "User", isHalf: true, placeholder: "Optional" },
         isMail && { key: "password", label: "Password", type: "password", isHalf: true },
@@ -106,7 +123,8 @@ function add(): void {
         isMail && { key: "plaintext", label: "Send without TLS, to a local relay", isAdvanced: true },
       ];
     },
-    plan({ name, url, severity, plaintext, ...v }) {
+    plan({ name, severity, plaintext, ...v }) {
+      const url = v.server || v.url;
       const [from, user, password, ca] = [v.from, v.user, v.password, v.ca].map((text) => text || undefined);
       const same = {
         to: itemsOf(v.to),

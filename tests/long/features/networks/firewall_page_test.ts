@@ -24,8 +24,12 @@ Deno.test("the web UI shows the firewall that is in force, and publishes a port"
 
   await ui.job("a group names the NIC that it cannot filter", "/ui/networks/firewall", async () => {
     await ui.press("Add firewall group");
-    const rules = "tcp:443\ntcp:22@set:office # admins\nreject:tcp:25";
-    await ui.fill({ "Name": "web", "Inbound rules": rules, "Apply to VMs with these tags": "role=web" });
+    await ui.fill({ "Name": "web", "Apply to VMs with these tags": "role=web" });
+    await ui.rows("inbound rule", [
+      { Ports: "443" },
+      { Ports: "22", From: "Address set", Which: "office", Comment: "admins" },
+      { Action: "Reject", Ports: "25" },
+    ]);
     await sees(dialog, /db1 is on br0, where firewall group web cannot filter it/);
     await ui.submit({}, "firewall-unfiltered");
     await ui.press("Status web");
@@ -48,7 +52,7 @@ Deno.test("the web UI shows the firewall that is in force, and publishes a port"
     await ui.does("Explain a connection", {
       Source: "192.0.2.7",
       Destination: cli.host.address,
-      Service: "tcp:2222",
+      Port: "2222",
     });
     await sees(dialog, /inbound rule tcp:22@set:office of web1/);
     await ui.look("firewall-explain");
