@@ -5,7 +5,7 @@ import type { Input } from "../../../cli/core/input.ts";
 import { renderDetails } from "../../../cli/output/details.ts";
 import { Subnet } from "../../../model/definition/subnet.ts";
 import { listed } from "../../../std/listed.ts";
-import { editedList, ifUnchanged, reportChange } from "./network_change.ts";
+import { deleteNamed, editedList, ifUnchanged, reportChange } from "./network_change.ts";
 
 /** `firewall address-set create`. */
 export async function create(context: Context, input: Input): Promise<ExitCode> {
@@ -38,14 +38,8 @@ export async function update(context: Context, input: Input): Promise<ExitCode> 
 }
 
 /** `firewall address-set delete`. */
-export async function remove(context: Context, input: Input): Promise<ExitCode> {
-  const name = input.required("name");
-  return reportChange(
-    context,
-    name,
-    "deleted",
-    await (await context.cluster()).send("DELETE /address-sets/{name}", { name }),
-  );
+export function remove(context: Context, input: Input): Promise<ExitCode> {
+  return deleteNamed(context, input, "DELETE /address-sets/{name}");
 }
 
 /** `firewall address-set list`. */

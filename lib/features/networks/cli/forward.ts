@@ -8,7 +8,7 @@ import { findVm } from "../../../client/directory.ts";
 import type { PortForward } from "../../../model/api.gen.ts";
 import { VirtxError } from "../../../model/error.ts";
 import { defaultName, listenerText, targetPorts } from "../model/forwards.ts";
-import { ifUnchanged, reportChange } from "./network_change.ts";
+import { deleteNamed, ifUnchanged, reportChange } from "./network_change.ts";
 
 const FIELDS: Readonly<Record<string, (forward: PortForward) => string>> = {
   Name: ({ name }) => name,
@@ -54,14 +54,8 @@ export async function update(context: Context, input: Input): Promise<ExitCode> 
 }
 
 /** `network forward delete`. */
-export async function remove(context: Context, input: Input): Promise<ExitCode> {
-  const name = input.required("name");
-  return reportChange(
-    context,
-    name,
-    "deleted",
-    await (await context.cluster()).send("DELETE /port-forwards/{name}", { name }),
-  );
+export function remove(context: Context, input: Input): Promise<ExitCode> {
+  return deleteNamed(context, input, "DELETE /port-forwards/{name}");
 }
 
 /** `network forward list`. */

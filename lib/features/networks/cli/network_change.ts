@@ -21,6 +21,17 @@ export function reportChange({ printer, err }: Context, name: string, said: stri
   return ExitCode.ok;
 }
 
+/** Deletes the object that the argument `name` names. */
+export async function deleteNamed(
+  context: Context,
+  input: Input,
+  route: "DELETE /address-sets/{name}" | "DELETE /port-forwards/{name}",
+): Promise<ExitCode> {
+  const name = input.required("name");
+  const cluster = await context.cluster();
+  return reportChange(context, name, "deleted", await cluster.send(route, { name }));
+}
+
 /** Applies --remove-FLAG and then --FLAG to a list. An item replaces the one with the same key. */
 export function editedList<T>(
   input: Input,
