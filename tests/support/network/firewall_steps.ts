@@ -4,11 +4,27 @@ import { tapOf } from "../../../lib/domain_xml/managed_nics.ts";
 import { parseRule, ruleLists } from "../../../lib/features/networks/cli/firewall_rules.ts";
 import type { Plan } from "../../../lib/features/networks/server/plan.ts";
 import { counterOf } from "../../../lib/features/networks/server/policy.ts";
+import { until } from "../../../scripts/lab/until.ts";
 import { paths, tcpVerdict } from "./paths.ts";
 import { network, port, type WiredHosts } from "./wired_hosts.ts";
 
 const CLIENT = "203.0.113.1";
 const CLIENT6 = "2001:db8:1::fe";
+
+/** IANA's number, a valid payload in hex, and the destinations in both IP versions. */
+const OTHER_PROTOCOLS = {
+  vrrp: [112, "3101640100640000c0000201", "224.0.0.18", "ff02::12"],
+  esp: [50, "000001000000000100000000000000000000000000000000", "10.77.0.3", "fd77::3"],
+  gre: [47, "000008004500001400000000403b0000c0000201c0000202", "10.77.0.3", "fd77::3"],
+} as const;
+
+/** Takes groups of four: a protocol, a payload, an IPv4 and an IPv6 address. */
+const SEND_RAW = `perl -MSocket=:all -e 'while (($protocol, $hex, $v4, $v6) = splice @ARGV, 0, 4) {
+  for $to (pack_sockaddr_in(0, inet_aton $v4), pack_sockaddr_in6(0, inet_pton AF_INET6, $v6)) {
+    socket S, sockaddr_family($to), SOCK_RAW, $protocol or die $!;
+    send S, pack("H*", $hex), 0, $to or die $!;
+  }
+}'`;
 
 /** What real packets show of deny rules, named peers, port forwards, routed subnets and conntrack zones. */
 export async function firewallSteps(t: Deno.TestContext, hosts: WiredHosts): Promise<void> {
@@ -133,6 +149,48 @@ export async function firewallSteps(t: Deno.TestContext, hosts: WiredHosts): Pro
       const ask = `bash -c 'exec 3<>/dev/udp/${address}/9; echo >&3; timeout 15 cat <&3' 2>&1 || true`;
       assert.match(await hosts.in("g2", ask), /refused/);
     }
+  });
+
+  await t.step("VRRP, ESP and GRE pass by their own rules, in both IP versions", async () => {
+    const counting = Object.entries(OTHER_PROTOCOLS).flatMap(([name, [number]]) =>
+      [4, 6].map((family) =>
+        `meta nfproto ipv${family} meta l4proto ${number} counter comment "${name}${family}"`
+      )
+    );
+    const arriving = async (...rules: string[]): Promise<string> => {
+      await apply(["tcp:80", ...rules]);
+      await hosts.in(
+        "g3",
+        `nft 'flush ruleset; table inet seen { chain c { type filter hook prerouting priority 0;
+        ${counting.join("\n")}\n}\n}'`,
+      );
+      await hosts.in("g2", `${SEND_RAW} ${Object.values(OTHER_PROTOCOLS).flat().join(" ")}`);
+      // These come after them on the same path.
+      await paths(hosts, "g2 10.77.0.3 80", "g2 fd77::3 80");
+      const counted = await hosts.in("g3", "nft list table inet seen");
+      return Array.from(counted.matchAll(/packets [1-9].*"(\w+)"/g), ([, name]) => name).join(" ");
+    };
+    assert.equal(await arriving("vrrp", "esp@role=web"), "vrrp4 vrrp6 esp4 esp6");
+    assert.equal(await arriving("gre"), "gre4 gre6");
+    assert.equal(await arriving("any", "drop:vrrp", "drop:gre@role=web"), "esp4 esp6");
+  });
+
+  await t.step("a flood is counted in full, and logged in part", async () => {
+    await apply(["drop:udp:19"]);
+    await hosts.in("g2", "bash -c 'for n in {1..90}; do echo >/dev/udp/10.77.0.3/19; done'");
+    const logged = await until(
+      "the flood",
+      async () => {
+        const { counters, log } = await hosts.enforced(2);
+        const entries = log.filter(({ port }) => port === 19).length;
+        return counters[counterOf("g0", parseRule("in", "drop:udp:19"))] === 90 && entries >= 20
+          ? entries
+          : undefined;
+      },
+      120_000,
+      500,
+    );
+    assert.ok(logged < 90, `${logged} entries`);
   });
 
   await t.step("a forward works at every host, for clients, hosts and guests", async () => {

@@ -80,11 +80,11 @@ export class WiredHosts {
     return this.sh(`ip netns exec ${namespace} sh -ec '${script.replaceAll("'", `'\\''`)}'`);
   }
 
-  async startAgent(n: number): Promise<void> {
+  async startAgent(n: number, program: readonly string[] = VIRTXD): Promise<void> {
     const { socket } = agentPaths(`/run/h${n}`);
     await this.sh(`mkdir -p /run/h${n}; rm -f ${socket}
       export VIRTX_TEST_ROOT=/run/h${n} DENO_DIR=${Deno.env.get("DENO_DIR")} DENO_NO_UPDATE_CHECK=1
-      ip netns exec h${n} ${VIRTXD.join(" ")} --network-agent >/run/h${n}/log 2>&1 &
+      ip netns exec h${n} ${program.join(" ")} --network-agent >/run/h${n}/log 2>&1 &
       echo $! >/run/h${n}/pid
       until [ -S ${socket} ]; do kill -0 $! || { cat /run/h${n}/log >&2; exit 1; }; sleep 0.2; done`);
   }

@@ -24,6 +24,9 @@ export class HostFaults {
 
 /** Names the host firewall that is in a network's way, if any is. */
 export function blockade(notes: AgentNotes | undefined, { driver }: Network): string | undefined {
+  if (notes?.unreadable && driver === "overlay") {
+    return `it is unknown whether a host firewall drops guests' traffic (${notes.unreadable})`;
+  }
   if (!notes?.blockers.length || driver !== "overlay" && !notes.blocksBridges) return undefined;
   const tables = `nftables table ${notes.blockers.join(", ")}`;
   return `a host firewall such as Docker's or ufw (${tables}) drops guests' traffic`;

@@ -63,6 +63,11 @@ export const PlanSchema = z.object({
 });
 export type Plan = DataOf<typeof PlanSchema>;
 
+/** Whether a virtxd of 0.3 has made it. Later ones always list their forwards. */
+export function isPlanOfOlderDaemon({ forwards }: Plan): boolean {
+  return forwards === undefined;
+}
+
 /** What is wrong with each network that does not work, by its name. */
 export type NetworkProblems = Readonly<Record<string, string>>;
 
@@ -74,6 +79,8 @@ export interface AgentNotes {
   readonly blockers: readonly string[];
   /** Whether they also see bridged packets, through br_netfilter. */
   readonly blocksBridges: boolean;
+  /** Why it is unknown whether there are such tables. */
+  readonly unreadable?: string | undefined;
   /** The last drift that was repaired, at UTC milliseconds. */
   readonly repaired?: { readonly at: number; readonly what: string } | undefined;
 }
@@ -105,6 +112,7 @@ export const EMPTY_PLAN: Plan = {
   networks: [],
   groups: [],
   ports: [],
+  forwards: [],
 };
 
 /** A network with the uplink of one host, or undefined if that host is left out. */

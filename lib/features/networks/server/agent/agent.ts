@@ -11,11 +11,18 @@ import { unlessMissing } from "../../../../posix/unless_missing.ts";
 import { KeyedMutex } from "../../../../std/mutex.ts";
 import { regularly } from "../../../../std/regularly.ts";
 import { type NetworkStep, NetworkStepSchema } from "../../schema/networks.ts";
-import { agentPaths } from "../../../../model/network_agent.ts";
+import { AGENT_SERVICE, agentPaths } from "../../../../model/network_agent.ts";
 import { linkNamed } from "../facts.ts";
-import { type Enforced, type NetworkProblems, NOTES_HEADER, type Plan } from "../plan.ts";
+import {
+  type Enforced,
+  isPlanOfOlderDaemon,
+  type NetworkProblems,
+  NOTES_HEADER,
+  type Plan,
+} from "../plan.ts";
 import { DataPlane } from "./data_plane.ts";
 import { Probe } from "./probe.ts";
+import { tapsAtRisk } from "./rules/downgrade.ts";
 import { PacketLog } from "./packet_log.ts";
 import { encodePlan, PlanDecoder } from "../plan_format.ts";
 import { peersOf } from "../../model/rules.ts";
@@ -30,7 +37,7 @@ class Agent {
   readonly #turns = new KeyedMutex();
   readonly #probes = new Map<string, Probe>();
   #wanted: Plan | undefined;
-  #saved = "";
+  #saved: { readonly plan?: Plan; readonly text?: string } = {};
   /** The last request, and its outcome as of the last repair. Undefined after a failure. */
   #last: { readonly text: string; readonly problems: NetworkProblems } | undefined;
 
@@ -109,19 +116,28 @@ class Agent {
   }
 
   async #apply(plan: Plan, text: string, isRepair: boolean): Promise<NetworkProblems> {
+    if (isPlanOfOlderDaemon(plan) && tapsAtRisk(this.plane.plan).length > 0) {
+      const why = "this version of virtxd would remove firewall rules, so the last ones stay in force";
+      throw new VirtxError("conflict", `${why}; upgrade it, or run systemctl restart ${AGENT_SERVICE}`);
+    }
     if (this.#last?.text !== text) this.#last = undefined;
     try {
       const problems = await this.plane.apply(plan, isRepair);
-      const applied = encodePlan(this.plane.plan);
       this.#wanted = plan;
-      if (applied !== this.#saved) await replacePrivateFile(this.file, applied);
-      this.#saved = applied;
+      await this.#save(this.plane.plan);
       this.#last = { text, problems };
       return problems;
     } catch (error) {
       this.#last = undefined;
       throw error;
     }
+  }
+
+  async #save(plan: Plan): Promise<void> {
+    if (plan === this.#saved.plan) return;
+    const text = encodePlan(plan);
+    if (text !== this.#saved.text) await replacePrivateFile(this.file, text);
+    this.#saved = { plan, text };
   }
 
   async #probe({ step, network = "", probe: id = "" }: NetworkStep): Promise<unknown> {

@@ -43,6 +43,8 @@ export class DataPlane implements AsyncDisposable {
   #working = new Map<string, { readonly network: Network; readonly ports: string }>();
   #shared = { epoch: 0, settings: "" };
   #repairs = 0;
+  /** What the rules in force were made from. */
+  #source: { readonly wanted: Plan; readonly facts: Facts } | undefined;
   #repaired: AgentNotes["repaired"];
 
   /** @param plan the one that was applied last */
@@ -66,6 +68,10 @@ export class DataPlane implements AsyncDisposable {
   async apply(wanted: Plan, isRepair: boolean): Promise<NetworkProblems> {
     const isFull = isRepair && (++this.#repairs % FULL_REPAIR_EVERY === 0 || !this.devices.isQuiet);
     let facts = this.devices.read(isFull);
+    // At rest, only dnsmasq and the forwarding need a look.
+    const isAtRest = wanted === this.#source?.wanted && facts === this.#source.facts;
+    if (isAtRest && !this.tables.mayHaveDrifted) return await this.#connectAll(facts, isRepair);
+    this.#source = undefined;
     const plan = completed(wanted, this.plan, facts);
     // A network that was deleted and created again shares only its name with the old one.
     const oldIds = new Map(this.plan.networks.map(({ name, id }) => [name, id]));
@@ -82,10 +88,12 @@ export class DataPlane implements AsyncDisposable {
     if (await this.#batch("ip", removals({ ...plan, networks }, facts))) facts = this.devices.read();
     await this.tables.enforce(plan, facts.routes);
     this.plan = plan;
+    this.#source = { wanted, facts };
     return await this.#connectAll(this.devices.read(), isRepair);
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
+    await this.tables.prepareForDowngrade(this.plan).catch((error) => this.log(errorMessage(error)));
     for (const server of this.#servers.values()) await server.remove();
     this.tables[Symbol.dispose]();
     this.devices[Symbol.dispose]();

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import type { Plan } from "../plan.ts";
+import { isPlanOfOlderDaemon, type Plan } from "../plan.ts";
+import { DOWNGRADE_TABLE } from "./rules/downgrade.ts";
 import { guestChains } from "./rules/guests.ts";
 import { hostChains } from "./rules/host.ts";
 import { relayRules } from "./rules/relay.ts";
@@ -18,7 +19,8 @@ export function ruleset(
   tracking: Tracking | undefined,
   closesStrays: boolean,
 ): string {
-  const lines = TABLES.flatMap((table) => [`table ${table}`, `delete table ${table}`]);
+  const replaced = isPlanOfOlderDaemon(plan) ? TABLES : [...TABLES, DOWNGRADE_TABLE];
+  const lines = replaced.flatMap((table) => [`table ${table}`, `delete table ${table}`]);
   if (plan.networks.length > 0) {
     const relay = relayRules(plan, tracking);
     lines.push(block(`table ${TABLES[0]}`, guestChains(plan, relay, tracking, closesStrays)));

@@ -1,9 +1,11 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { VirtxError } from "../../../../model/error.ts";
+import { errorMessage, VirtxError } from "../../../../model/error.ts";
+import { unreadableAnswer } from "../../../../posix/unreadable_answer.ts";
 import { blockingTables } from "../host_firewall.ts";
 import { attribute, Netlink } from "../kernel/netlink.ts";
 import type { AgentNotes, Plan } from "../plan.ts";
 import { output, TOOLS } from "../tools.ts";
+import { downgradeRuleset } from "./rules/downgrade.ts";
 import { strayRule } from "./rules/guests.ts";
 import type { Tracking } from "./rules/syntax.ts";
 import { ruleset, TABLES } from "./ruleset.ts";
@@ -11,6 +13,8 @@ import { ruleset, TABLES } from "./ruleset.ts";
 const NFT_MSG_GETGEN = 10 << 8 | 16;
 const NFTA_GEN_ID = 1;
 const NFGENMSG_BYTES = 4;
+const NFT = { ...TOOLS.nft, versionArgs: ["--version"] };
+const LOAD_ATTEMPTS = 3;
 const BRIDGE_CALLS = "net.bridge.bridge-nf-call-iptables";
 
 /** Our nftables tables. Calls must not overlap. */
@@ -43,27 +47,38 @@ export class Tables implements Disposable {
     // Bridges keep calling br_netfilter once they do, and then still need their zones.
     const tracking = needsTracking || this.tracking === "br_netfilter" ? this.tracking : undefined;
     const wanted = ruleset(plan, routes, tracking, this.#closesStrays);
-    let generation = this.#generation();
-    const isTouched = generation !== this.#verified;
+    const before = this.#generation();
+    const isTouched = before !== this.#verified;
     const isFirst = !this.#listed.includes(TABLES[0]);
     const hasDrifted = isTouched && this.#written !== "" && await list() !== this.#listed;
-    if (hasDrifted || wanted !== this.#written) {
-      await this.#load(wanted, plan.networks.length > 0);
-      generation++;
-    } else if (!isTouched) return;
+    const mustLoad = hasDrifted || wanted !== this.#written;
+    if (!mustLoad && !isTouched) return;
+    const hasTables = plan.networks.length > 0;
+    const generation = mustLoad ? await this.#load(wanted, hasTables) : before;
     if (hasDrifted) this.onRepair("the nftables rules");
-    if (isTouched || isFirst) await this.#findHostFirewall();
+    if (isTouched || isFirst || generation !== before + 1) await this.#findHostFirewall(hasTables);
     this.#verified = generation;
   }
 
-  /** Packets by counter name, across changes of the rules. */
+  /** Leaves behind what an agent of 0.3 would not enforce, see rules/downgrade.ts. @throws VirtxError */
+  async prepareForDowngrade(plan: Plan): Promise<void> {
+    const text = this.tracking && downgradeRuleset(plan, this.tracking);
+    if (!text) return;
+    await Deno.writeTextFile(this.file, text, { mode: 0o600 });
+    await output(TOOLS.nft, "-f", this.file);
+  }
+
+  /** Packets by counter name, across changes of the rules. @throws VirtxError conflict */
   async counters(): Promise<ReadonlyMap<string, number>> {
     const counts = new Map(this.#earlierCounts);
     if (counts.size === 0) return counts;
-    const text = await output(TOOLS.nft, `list counters table ${TABLES[0]}`).catch(() => "");
+    const text = await output(TOOLS.nft, `list counters table ${TABLES[0]}`);
+    const unread = new Set(counts.keys());
     for (const [, name = "", packets] of text.matchAll(/counter (\S+) \{\s*packets (\d+)/g)) {
       counts.set(name, (counts.get(name) ?? 0) + Number(packets));
+      unread.delete(name);
     }
+    if (unread.size > 0) throw new VirtxError("conflict", await unreadableAnswer(NFT, "the counters", text));
     return counts;
   }
 
@@ -71,20 +86,34 @@ export class Tables implements Disposable {
     this.#netlink[Symbol.dispose]();
   }
 
-  async #load(text: string, hasTables: boolean): Promise<void> {
+  /** Returns the generation that it has made. */
+  async #load(text: string, hasTables: boolean): Promise<number> {
     await Deno.writeTextFile(this.file, text, { mode: 0o600 });
-    const counts = await this.counters();
-    await output(TOOLS.nft, "-f", this.file);
-    this.#earlierCounts = new Map(
-      text.matchAll(/^counter (\S+) \{/gm).map(([, name = ""]) => [name, counts.get(name) ?? 0]),
-    );
-    this.#listed = await list();
-    // Somebody may have flushed the rules in between.
-    this.#written = !hasTables || TABLES.every((table) => this.#listed.includes(table)) ? text : "";
+    // They are gone after a flush.
+    const counts = await this.counters().catch(() => this.#earlierCounts);
+    for (let attempt = 1;; attempt++) {
+      const generation = this.#generation() + 1;
+      await output(TOOLS.nft, "-f", this.file);
+      this.#earlierCounts = new Map(
+        text.matchAll(/^counter (\S+) \{/gm).map(([, name = ""]) => [name, counts.get(name) ?? 0]),
+      );
+      this.#listed = await list();
+      // A change by another program before the listing would pass for our own rules from then on.
+      const isUndisturbed = this.#generation() === generation;
+      const isListed = !hasTables || TABLES.every((table) => this.#listed.includes(table));
+      this.#written = isUndisturbed && isListed ? text : "";
+      if (isUndisturbed || attempt === LOAD_ATTEMPTS) return generation;
+    }
   }
 
-  async #findHostFirewall(): Promise<void> {
-    const blockers = blockingTables(await output(TOOLS.nft, "--terse", "list", "ruleset").catch(() => ""));
+  async #findHostFirewall(hasTables: boolean): Promise<void> {
+    let blockers: readonly string[];
+    try {
+      blockers = hasTables ? blockingTables(await listAll()) : [];
+    } catch (error) {
+      this.hostFirewall = { blockers: [], blocksBridges: false, unreadable: errorMessage(error) };
+      return;
+    }
     const setting = blockers.length > 0 ? await output(TOOLS.sysctl, "-ne", BRIDGE_CALLS) : "";
     this.hostFirewall = {
       blockers,
@@ -104,6 +133,13 @@ async function list(): Promise<string> {
   );
   // Some versions of nft print the values of named counters in spite of --stateless.
   return (await Promise.all(listings)).join().replaceAll(/packets \d+ bytes \d+/g, "");
+}
+
+/** The tables of all programs, among them ours. */
+async function listAll(): Promise<string> {
+  const text = await output(TOOLS.nft, "--terse", "list", "ruleset");
+  if (text.includes(`table ${TABLES[1]} `)) return text;
+  throw new VirtxError("conflict", await unreadableAnswer(NFT, "the ruleset", text));
 }
 
 function works(run: Promise<string>): Promise<boolean> {

@@ -1,35 +1,24 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 /** The bridge table. */
-import { tapOf } from "../../../../../domain_xml/managed_nics.ts";
 import { addressBits } from "../../../../../model/definition/cloud_init.ts";
 import type { Subnet } from "../../../../../model/definition/subnet.ts";
-import { GATEWAY_LINK_LOCAL, subnetsOf } from "../../../model/addresses.ts";
-import type { Direction } from "../../../schema/rule_terms.ts";
-import { activeNetworks, type Plan, type Port, PROBE_TYPE, UPLINK_PREFIX } from "../../plan.ts";
-import { dropCounterOf, policyOf } from "../../policy.ts";
-import { chainOf, groupChains, logStatement } from "./groups.ts";
+import { GATEWAY_LINK_LOCAL } from "../../../model/addresses.ts";
+import { type Plan, type Port, PROBE_TYPE, UPLINK_PREFIX } from "../../plan.ts";
+import { Filters, type Tap, tapsOf } from "./filters.ts";
 import type { Relay } from "./relay.ts";
 import {
   anyOf,
-  block,
   BRIDGES,
-  DHCP_REQUESTS,
   DISCOVERY,
-  gatewayServices,
   hook,
-  REJECTION_MARK,
-  STATES,
+  LISTENERS,
+  RARP,
+  REJECTIONS,
   TAPS,
   type Tracking,
   UPLINKS,
 } from "./syntax.ts";
 import { zonesOf } from "./zones.ts";
-
-const LISTENERS = "mld-listener-query, mld-listener-report, mld2-listener-report";
-const DHCP_REPLIES = "udp sport . udp dport { 67 . 68, 547 . 546 } accept";
-const REJECTIONS = `meta mark ${REJECTION_MARK} accept`;
-/** QEMU announces a migrated guest by RARP. */
-const RARP = "0x8035";
 
 /** Closes ports that other tools add to our bridges. Needs the kernel module nft_meta_bridge. */
 export function strayRule(way: "i" | "o"): string {
@@ -46,51 +35,11 @@ export function guestChains(
   tracking: Tracking | undefined,
   closesStrays: boolean,
 ): readonly string[] {
-  const byName = new Map(
-    activeNetworks(plan).map((network) => [network.name, { network, subnets: subnetsOf(network) }]),
-  );
-  const taps = plan.ports.flatMap((port) => {
-    const on = byName.get(port.network);
-    // With a host's relay address, a guest would get the replies of other guests.
-    return on && !relay.macs.has(port.mac) ? [{ ...on, port, tap: tapOf(port.network, port.mac) }] : [];
-  });
-  const state = (name: keyof typeof STATES): string =>
-    tracking === "bridge" ? `ct state ${STATES[name][0]}` : `meta mark & ${STATES[name][1]} != 0`;
-
-  // Equal chains are shared.
-  const chains = new Map<string, string>();
-  const chain = (lines: readonly string[]): string => chains.getOrInsert(lines.join("\n"), `c${chains.size}`);
-  const counters: string[] = [];
-  const filtered = new Set<Direction>();
-  const filter = (port: Port, direction: Direction, services: readonly string[]): string => {
-    const { rules, otherwise } = policyOf(plan, port, direction);
-    if (rules.length === 0 && otherwise === "allow") return "accept";
-    const counter = dropCounterOf(port, direction);
-    counters.push(`counter ${counter} { }`);
-    filtered.add(direction);
-    const alwaysAllowed = chain([
-      `ether type { arp, ${RARP} } accept`,
-      `icmpv6 type { ${DISCOVERY}, ${LISTENERS}, nd-router-advert } accept`,
-      ...services,
-      // A host to which a guest returns still has its connections, with outdated sequence numbers.
-      port.isNew
-        ? "tcp flags & (syn|ack) == ack accept"
-        : `${state("invalid")} tcp flags & (syn|ack|fin|rst) == ack accept`,
-    ]);
-    return "jump " + chain([
-      `${state("known")} accept`,
-      `jump ${alwaysAllowed}`,
-      ...new Set(rules.map(({ group, rule }) => `jump ${chainOf(group, rule)}`)),
-      ...otherwise === "allow" ? ["accept"] : [
-        // A LAN's broadcasts would crowd out what was meant for this guest.
-        ...direction === "in" ? [`ether daddr != ${port.mac} drop`] : [],
-        logStatement(counter),
-        `counter name "${counter}" drop`,
-      ],
-    ]);
-  };
+  // With a host's relay address, a guest would get the replies of other guests.
+  const taps = tapsOf(plan).filter(({ port }) => !relay.macs.has(port.mac));
+  const filters = new Filters(plan, tracking);
   // All bridges pass these hooks, so the host's own packets leave early.
-  const dispatch = (key: string, verdict: (tap: typeof taps[number]) => string): readonly string[] => [
+  const dispatch = (key: string, verdict: (tap: Tap) => string): readonly string[] => [
     `${key} != ${TAPS} accept`,
     `meta protocol ${PROBE_TYPE} drop`,
     ...anyOf(`${key} vmap`, taps.map((one) => `"${one.tap}" : ${verdict(one)}`), ""),
@@ -98,24 +47,15 @@ export function guestChains(
   ];
   const guarded = dispatch(
     "iifname",
-    ({ network, port, subnets }) => network.guard ? `jump ${chain(guard(port, subnets))}` : "accept",
+    ({ network, port, subnets }) => network.guard ? `jump ${filters.chain(guard(port, subnets))}` : "accept",
   );
-  const outbound = dispatch(
-    "iifname",
-    ({ port, network, subnets }) =>
-      filter(port, "out", [
-        ...DHCP_REQUESTS,
-        ...network.driver === "overlay" ? subnets.map(gatewayServices) : [],
-      ]),
-  );
-  const inbound = dispatch("oifname", ({ port }) => filter(port, "in", [DHCP_REPLIES, REJECTIONS]));
+  const outbound = dispatch("iifname", (tap) => filters.verdict(tap, "out"));
+  const inbound = dispatch("oifname", (tap) => filters.verdict(tap, "in"));
   const zoned = Array.from(tracking === "bridge" ? zonesOf(plan) : [], ([name, zone]) => {
     const own = taps.filter(({ port }) => port.network === name).map(({ tap }) => tap);
     return [UPLINK_PREFIX + name, ...own].map((device) => `"${device}" : ${zone}`);
   });
-  const tracked = [...relay.afterTracking, ...filtered.has("out") ? outbound : []];
-  // Right after the tracking: nf_conntrack_bridge has the priority -200, and br_netfilter 0.
-  const priority = tracking === "bridge" ? -100 : 10;
+  const tracked = [...relay.afterTracking, ...filters.directions.has("out") ? outbound : []];
   const hooks = [
     hook("guard", "filter hook prerouting priority -300", [
       ...closesStrays ? [strayRule("i")] : [],
@@ -124,7 +64,7 @@ export function guestChains(
       ...relay.beforeTracking,
       ...guarded,
     ]),
-    ...tracked.length > 0 ? [hook("from-guest", `filter hook prerouting priority ${priority}`, tracked)] : [],
+    ...tracked.length > 0 ? [hook("from-guest", filters.outboundHook, tracked)] : [],
     hook("to-guest", "filter hook postrouting priority 0", [
       ...closesStrays ? [strayRule("o")] : [],
       ...inbound,
@@ -142,13 +82,7 @@ export function guestChains(
       `ether type != ${PROBE_TYPE} drop`,
     ]),
   ];
-  return [
-    ...counters,
-    ...groupChains(plan),
-    ...relay.chains,
-    ...Array.from(chains, ([body, name]) => block(`chain ${name}`, [body])),
-    ...hooks,
-  ];
+  return [...filters.declarations, ...relay.chains, ...hooks];
 }
 
 /** Drops what a guest must not claim to be. Addresses are only checked where they are managed. */

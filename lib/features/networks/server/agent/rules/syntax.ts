@@ -21,6 +21,7 @@ export const STATES = {
 } as const;
 /** The mark of the agent's answers to rejected packets. No other packet has both state bits. */
 export const REJECTION_MARK = 0x00307678;
+export const REJECTIONS = `meta mark ${REJECTION_MARK} accept`;
 /** The NFLOG group that the agent reads. */
 export const LOG_GROUP = 30_328;
 
@@ -28,6 +29,9 @@ export const TAPS = `"${TAP_PREFIX}*"`;
 export const UPLINKS = `"${UPLINK_PREFIX}*"`;
 export const BRIDGES = `"${BRIDGE_PREFIX}*"`;
 export const DISCOVERY = "nd-neighbor-solicit, nd-neighbor-advert, nd-router-solicit";
+export const LISTENERS = "mld-listener-query, mld-listener-report, mld2-listener-report";
+/** QEMU announces a migrated guest by RARP. */
+export const RARP = "0x8035";
 export const DHCP_REQUESTS = [
   "ip daddr 255.255.255.255 udp dport 67 accept",
   "ip6 daddr ff02::1:2 udp dport 547 accept",
