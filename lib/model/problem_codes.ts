@@ -38,6 +38,7 @@ export const PROBLEM_CODES = {
   disk_unfenced: ["warning", "Check the pool with virtx storage check; virtxd retries automatically"],
   disk_work_stuck: ["warning", "Fix the cause; virtxd retries automatically"],
   fence_unusable: ["warning", "Fix the cause; until then, a failover waits for the host's lease"],
+  firewall_outdated: ["warning", "Upgrade the host, or move its VMs on managed networks to other hosts"],
   forward_conflict: ["warning", "Move the host's service or the port forward to another port or address"],
   gossip_failing: ["critical", "Check the host's Serf agent"],
   gossip_key_stale: ["warning", "Start or remove the hosts that are down, then run virtx cluster rekey"],

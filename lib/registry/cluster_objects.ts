@@ -97,6 +97,11 @@ export class ClusterObjects<Spec> {
     return this.#flaws.entries().find(([key]) => this.#cachedSpec(key) === undefined)?.[1];
   }
 
+  /** Why {@link cached} lacks an object, or has only an earlier version of it. */
+  get flaw(): string | undefined {
+    return this.#flaws.values().next().value;
+  }
+
   async of(name: string): Promise<Spec> {
     return (await this.find(name)).spec;
   }

@@ -40,6 +40,8 @@ export interface Connection extends Service {
   readonly to: End;
   /** The port forward that takes it. */
   readonly forward?: { readonly name: string; readonly to: End; readonly port: number } | undefined;
+  /** Why a port forward that should take it may not. */
+  readonly doubt?: string | undefined;
 }
 
 export function explain(connection: Connection): Path {
@@ -127,7 +129,7 @@ function filtering(
 }
 
 function routeOf(connection: Connection): PathStep & { readonly isMasqueraded?: boolean } {
-  const { family, from, to, forward, protocol, port } = connection;
+  const { family, from, to, forward, doubt, protocol, port } = connection;
   const allow = (reason: string): PathStep => step("route", "allow", reason);
   const drop = (reason: string): PathStep => step("route", "drop", reason);
   const source = from.nic && isOverlay(from.network) ? from.network : undefined;
@@ -136,6 +138,7 @@ function routeOf(connection: Connection): PathStep & { readonly isMasqueraded?: 
     const reason = "the gateway answers only DNS, DHCP and ping";
     return protocol === "icmp" || isGatewayService(connection) ? allow(reason) : drop(reason);
   }
+  if (doubt && !source) return step("route", "unknown", doubt);
   if (!forward && from.network && from.network.name === to.network?.name) {
     return allow(`both are on network ${from.network.name}`);
   }

@@ -20,7 +20,12 @@ import { type Change, existing, type Rollout } from "./rollout.ts";
 /** Each port of a range that maps to other ports is an element in nftables. */
 const SHIFTED_PORTS_MAX = 1_024;
 
-export const ServicesSchema = z.object({ listeners: z.array(ListenerSchema), addresses: z.array(Address) });
+export const ServicesSchema = z.object({
+  listeners: z.array(ListenerSchema),
+  addresses: z.array(Address),
+  /** The names of those that are in force. */
+  forwards: z.array(z.string()),
+});
 
 export interface ShownForward extends Forward {
   readonly vm_name: string;

@@ -41,6 +41,8 @@ import { type AgentNotes, EMPTY_PLAN, type Enforced, onHost, type Plan } from ".
 import { fixedIndex, subnetsOf } from "../model/addresses.ts";
 import { isActive } from "../../../host/local_domains.ts";
 import { HOST_FIREWALL_REMEDY } from "./host_firewall.ts";
+import { UPGRADE_MARKER } from "./objects.ts";
+import { olderHosts } from "./rollout.ts";
 
 const LOOK_MS = 15_000, GATHER_MS = 500;
 /** How long a migrated guest's TCP connections are picked up in mid-stream. */
@@ -94,6 +96,8 @@ export class HostNetworks implements AsyncDisposable {
   /** For each network of the last plan; empty if it works. */
   #problems: ReadonlyMap<string, string> = new Map();
 
+  /** The names of the port forwards that the agent has confirmed. */
+  #forwarded: readonly string[] = [];
   /** Whether the last plan depends on the VMs of other hosts. */
   #followsOthers = false;
 
@@ -164,6 +168,7 @@ export class HostNetworks implements AsyncDisposable {
           ...exposedListeners("tcp", networks),
           ...exposedListeners("udp", networks),
         ],
+        forwards: this.#forwarded,
         addresses: readFacts().links.flatMap(({ addr_info }) =>
           addr_info.flatMap(({ local }) => local ?? [])
         ),
@@ -183,7 +188,9 @@ export class HostNetworks implements AsyncDisposable {
     const network = this.#o.networks.cached.get(request.network ?? "");
     const blocked = network && onHost(network, this.#hostName) && blockade(this.#notes, network);
     const isOutdated = this.#problems.values().some((problem) => problem === OUTDATED_AGENT);
+    const { networks, firewalls, sets, forwards } = this.#o;
     return {
+      rejected: networks.flaw ?? firewalls.stored.flaw ?? sets.flaw ?? forwards.flaw,
       problem: isOutdated ? OUTDATED_AGENT : this.#problems.get(request.network ?? "") ?? "",
       blocked: blocked && `${blocked}; ${HOST_FIREWALL_REMEDY}`,
     };
@@ -304,7 +311,16 @@ export class HostNetworks implements AsyncDisposable {
     const enforced = await orRefusal(this.#agent.enforced(vm));
     return enforced instanceof VirtxError
       ? { nics: this.#states(enforced.message, vm), enforced: undefined }
-      : { nics: this.#states(enforced.plan, vm), enforced };
+      : { nics: this.#states(enforced.plan, vm).map((nic) => this.#unlessUnread(nic)), enforced };
+  }
+
+  /** Until libvirt tells a guest's NICs, its definition stands in for them, and may differ. */
+  #unlessUnread(nic: NicState): NicState {
+    const domain = this.#o.monitor.domain(nic.vm);
+    if (nic.running || !nic.network || !domain || !isActive(domain)) return nic;
+    const problem =
+      `NIC ${nic.mac} of ${nic.name} has unknown rules: libvirt has not listed the guest's NICs`;
+    return { ...nic, running: true, state: "unknown", problem };
   }
 
   #states(plan: Plan | string, vm?: string, groups?: readonly TaggedGroup[]): readonly NicState[] {
@@ -481,6 +497,9 @@ export class HostNetworks implements AsyncDisposable {
         outcome instanceof VirtxError ? outcome.message : outcome.get(name) ?? outdated ?? checked,
       ];
     }));
+    const works = (network: string): boolean =>
+      !(outcome instanceof VirtxError) && !outcome.has(network) && !outdated;
+    this.#forwarded = (plan.forwards ?? []).filter(({ network }) => works(network)).map(({ name }) => name);
     this.#faults.replace([...this.#faultsOf(plan, forwards)]);
     if (outcome instanceof VirtxError) throw outcome;
   }
@@ -493,6 +512,13 @@ export class HostNetworks implements AsyncDisposable {
     }
     const blocked = plan.networks.map((network) => blockade(this.#notes, network)).find(Boolean);
     if (blocked) yield { code: "network_blocked", reason: `on ${host}, ${blocked}` };
+    for (
+      const { uuid, def } of this.#o.firewalls.stored.cached.has(UPGRADE_MARKER) ? olderHosts(this.#o) : []
+    ) {
+      const reason =
+        `${def.name} runs virtxd 0.3, which applies neither deny rules nor a network's firewall group`;
+      yield { code: "firewall_outdated", subject: `host:${uuid}`, reason };
+    }
     const { repaired } = this.#notes ?? {};
     if (repaired && Date.now() - repaired.at < REPAIRED_MS) {
       yield {

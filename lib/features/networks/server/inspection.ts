@@ -7,7 +7,7 @@ import { byName } from "../../../std/by_name.ts";
 import { isInAny, subnetsOf } from "../model/addresses.ts";
 import { isWildcard, listenersOverlap, targetPorts } from "../model/forwards.ts";
 import { allRules, portRange } from "../model/rules.ts";
-import type { Firewall, NetworkStep } from "../schema/networks.ts";
+import type { Firewall, Forward, NetworkStep } from "../schema/networks.ts";
 import { type GroupStatus, NicStateSchema, type Path } from "../schema/reports.ts";
 import type { Addresses } from "./addresses.ts";
 import { type Connection, type End, explain, type Service } from "./explain.ts";
@@ -77,7 +77,7 @@ export class Inspection {
     const direct = pairs.filter(({ from, to }) => from.network && from.network.name === to.network?.name);
     return await Promise.all((direct.length > 0 ? direct : pairs).map(async (pair) => {
       const connection = { ...pair, ...service, family: pair.from.family };
-      return explain({ ...connection, forward: await this.#forwardOf(connection) });
+      return explain({ ...connection, ...await this.#forwardOf(connection) });
     }));
   }
 
@@ -124,29 +124,46 @@ export class Inspection {
   }
 
   async #forwardOf(
-    { to: { address, network }, protocol, port, family }: Connection,
-  ): Promise<Connection["forward"]> {
-    if (!address || network?.driver === "overlay" || protocol !== "tcp" && protocol !== "udp") {
-      return undefined;
-    }
+    { from, to: { address, network }, protocol, port, family }: Connection,
+  ): Promise<Pick<Connection, "forward" | "doubt">> {
+    if (!address || network?.driver === "overlay" || protocol !== "tcp" && protocol !== "udp") return {};
     const forward = this.o.forwards.cached.values().find((one) =>
       listenersOverlap(one, { protocol, ports: `${port}`, listen: address })
     );
-    if (!forward || !this.o.inventory.vm(forward.vm)) return undefined;
-    if (isWildcard(forward.listen)) {
-      const { answers } = await this.rollout.ask({ step: "listeners" }, ServicesSchema);
-      if (!answers.values().some(({ addresses }) => isInAny(address, addresses))) return undefined;
+    if (!forward) return {};
+    const { name } = forward;
+    const { answers, failures } = await this.rollout.ask({ step: "listeners" }, ServicesSchema);
+    const [ingress, services] = answers.entries().find(([, { addresses }]) => isInAny(address, addresses)) ??
+      [];
+    if (!ingress && isWildcard(forward.listen)) {
+      const silent = summary(
+        Array.from(failures.keys(), (host) => `${this.rollout.nameOf(host)} does not answer`),
+      );
+      return {
+        doubt: silent && `port forward ${name} applies only if ${address} is a host's, and ${silent}`,
+      };
     }
-    const to = (await this.#endsOfVm(forward.vm)).find(({ nic, enforced, ...end }) => {
+    const to = await this.#targetOf(forward, family);
+    if (!to) {
+      return { doubt: `port forward ${name} leads to no VM by IPv${family}, so the host itself answers` };
+    }
+    // For the guest of an overlay, its own host stands in.
+    const inForce = from.nic && from.network?.driver === "overlay"
+      ? from.enforced?.plan.forwards?.map((one) => one.name)
+      : services?.forwards;
+    if (inForce && !inForce.includes(name)) {
+      return { doubt: `${this.rollout.nameOf(ingress ?? "")} has not confirmed port forward ${name}` };
+    }
+    const offset = portRange(targetPorts(forward))[0] - portRange(forward.ports)[0];
+    return { forward: { name, to, port: port + offset } };
+  }
+
+  async #targetOf(forward: Forward, family: 4 | 6): Promise<FamilyEnd | undefined> {
+    if (!this.o.inventory.vm(forward.vm)) return undefined;
+    return (await this.#endsOfVm(forward.vm)).find(({ nic, enforced, ...end }) => {
       const inForce = enforced?.plan.forwards?.find(({ name }) => name === forward.name);
       return end.family === family && nic?.network === forward.network &&
         (!enforced || inForce && portOf(enforced.plan, nic)?.index === inForce.index);
     });
-    return to &&
-      {
-        name: forward.name,
-        to,
-        port: port - portRange(forward.ports)[0] + portRange(targetPorts(forward))[0],
-      };
   }
 }

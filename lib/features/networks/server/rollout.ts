@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import * as z from "zod";
+import type { HostEntry } from "../../../cluster/inventory/inventory.ts";
 import type { Mode } from "../../../model/dry_run.ts";
 import { VirtxError } from "../../../model/error.ts";
 import { listed } from "../../../std/listed.ts";
@@ -20,7 +21,11 @@ export interface Change extends Mode {
   readonly defersReferences?: boolean;
 }
 
-const SyncedSchema = z.object({ problem: z.string(), blocked: z.string().optional() });
+const SyncedSchema = z.object({
+  problem: z.string(),
+  blocked: z.string().optional(),
+  rejected: z.string().optional(),
+});
 
 /** Brings changes to all hosts. */
 export class Rollout {
@@ -37,6 +42,9 @@ export class Rollout {
     return summary([
       ...problems.flatMap(([host, why]) => why ? `not in force on ${this.nameOf(host)}: ${why}` : []),
       ...[...answers].flatMap(([host, { blocked }]) => blocked ? `on ${this.nameOf(host)}, ${blocked}` : []),
+      ...[...answers].flatMap(([host, { rejected }]) =>
+        rejected ? `not in force on ${this.nameOf(host)}: ${rejected}` : []
+      ),
     ]);
   }
 
@@ -49,13 +57,9 @@ export class Rollout {
     return [...answers].flatMap(([host, { blocked }]) => blocked ? [[host, blocked] as const] : []);
   }
 
-  /** Refuses what a host of 0.3 would not enforce. Still older hosts run no VM on a managed network. */
+  /** Refuses what a host of 0.3 would not enforce. */
   requireUpgraded(what: string): void {
-    const { inventory, cluster, monitor } = this.o;
-    const older = [...inventory.hosts()].filter(({ uuid }) => {
-      const capabilities = cluster.member(uuid)?.peer.capabilities;
-      return uuid !== monitor.uuid && capabilities?.has("networks") && !capabilities.has(FIREWALL_POLICIES);
-    });
+    const older = olderHosts(this.o);
     if (older.length === 0) return;
     throw new VirtxError(
       "conflict",
@@ -87,6 +91,14 @@ export class Rollout {
   nameOf(host: string): string {
     return this.o.inventory.host(host)?.def.name ?? host;
   }
+}
+
+/** The hosts of 0.3. Still older ones run no VM on a managed network. */
+export function olderHosts({ inventory, cluster, monitor }: HostNetworksOptions): readonly HostEntry[] {
+  return [...inventory.hosts()].filter(({ uuid }) => {
+    const capabilities = cluster.member(uuid)?.peer.capabilities;
+    return uuid !== monitor.uuid && capabilities?.has("networks") && !capabilities.has(FIREWALL_POLICIES);
+  });
 }
 
 export function existing<T>(found: T | undefined, kind: string, name: string): T {

@@ -281,6 +281,7 @@ Deno.test("a host or agent of 0.3.0 never takes a deny rule for an allowing one"
   await two.must("virtx firewall update db --in tcp:1004");
   assert.deepEqual(await openPorts(), ["1001", "1004"]);
   assert.match(await one.must("virtx firewall get db"), /drop:tcp:1002[^]*1003@tag:role=web[^]*1004/);
+  await one.shows("virtx problem list -o json || true", /firewall_outdated[^]*virt2 runs virtxd 0.3/);
   await two.must("virtx vm kill db --yes");
   assert.match((await two.sh("virtx vm start db")).stderr, /a firewall group cannot be read/);
   await one.must("virtx firewall update db --remove-in drop:tcp:1002@192.0.2.1 && virtx vm start db");

@@ -157,6 +157,7 @@ Deno.test("managed networks on one host, with the real agent", { ignore: Deno.ui
     const unsigned = new ClusterObjects(FIREWALLS, { tree: localTree(host.root.path) });
     await unsigned.change("lost", () => ({ name: "lost", rules: [], tags: ["role=db"] }));
     await refused("vm start db", /a firewall group cannot be read: firewalls\/lost/);
+    assert.match(await virtx("firewall update db --in tcp:5432"), /not in force on \S+ firewalls\/lost/);
     for (const line of ["firewall create lost", "vm start db", "vm kill db --yes"]) await virtx(line);
   });
 
