@@ -4,12 +4,12 @@ import { floodCommands } from "../../lib/features/networks/server/agent/devices.
 import { ruleset } from "../../lib/features/networks/server/agent/ruleset.ts";
 import { hostPlan } from "../../lib/features/networks/server/host_plan.ts";
 import { type Plan, PlanSchema } from "../../lib/features/networks/server/plan.ts";
-import type { Firewall } from "../../lib/features/networks/schema/networks.ts";
 import { TestLab } from "../../tests/lab/support/test_lab.ts";
 import { CREATE, Desk } from "../../tests/long/support/desk.ts";
 import { setUpForNetworks } from "../../tests/long/support/network_lab.ts";
 import { network, port, privateMachine, WiredHosts } from "../../tests/support/network/wired_hosts.ts";
 import { atMost, atMostTimes, type Bench, type BenchRow } from "./row.ts";
+import { GROUPS, withPeersAndForwards } from "./support/firewall_load.ts";
 import { percentile } from "./support/stall.ts";
 import { delay } from "../../lib/std/delay.ts";
 
@@ -24,31 +24,6 @@ const TRACK = `track() {
       add rule $1 t c ct state established accept"
   }
   track bridge || { track inet; ip link set vtx.lan type bridge nf_call_iptables 1; }`;
-
-/** 1,000 rules, of which only the last allows iperf3. */
-const GROUPS: readonly Firewall[] = ["a", "b"].map((name, group) => ({
-  name,
-  tags: [],
-  rules: Array.from(
-    { length: 500 },
-    (_, n) => ({ direction: "in", protocol: "tcp", ports: [`${4_202 + 500 * group + n}`] }),
-  ),
-}));
-
-/** The same with a named peer of 1,000 addresses in each rule, and 100 forwards to the receiver. */
-function withPeersAndForwards(lan: Plan["networks"][number]): Partial<Plan> {
-  const remote = "tag:role=web";
-  const target = { network: lan.name, vm: crypto.randomUUID(), index: 3, listen: "", target_port: 0 };
-  return {
-    networks: [{ ...lan, published: [[3, port(lan, 3).mac]] }],
-    groups: GROUPS.map((group) => ({ ...group, rules: group.rules.map((rule) => ({ ...rule, remote })) })),
-    peers: { [remote]: Array.from({ length: 1_000 }, (_, n) => `10.77.${n >> 7}.${2 * (n & 127)}`) },
-    forwards: Array.from(
-      { length: 100 },
-      (_, n) => ({ ...target, name: `f${n}`, protocol: "tcp", ports: `${20_000 + n}` }),
-    ),
-  };
-}
 
 /** Managed networks, against the same devices made by hand. */
 const bench: Bench = async ({ skip }) => {
@@ -129,18 +104,20 @@ async function agentCost(): Promise<readonly BenchRow[]> {
     const [few = 0, many = 0] = (await inTurns(sites.map(sample), ROUNDS)).map(median);
     return atMostTimes(2, `networks: agent CPU per ${what}, 200 overlays`, "ms", many, "5 overlays", few);
   };
-  return [
+  const changes = [
     await perChange("changed rule", (site) => apply({ ...site, rule: ++site.rule })),
     await perChange(
       "created or deleted network",
       (site, at) => apply(site, ...at % 2 === 0 ? [overlay(250)] : []),
     ),
-    atMost(
-      "networks: agent at rest, 200 overlays",
-      100 * await cpuMs(2, () => delay(REST_MS)) / REST_MS,
-      "% of a core",
-      1,
-    ),
+  ];
+  const percentInAMinute = async (): Promise<number> => 100 * await cpuMs(2, () => delay(REST_MS)) / REST_MS;
+  const unit = "% of a core";
+  return [
+    ...changes,
+    // V8 collects the garbage of the changes in that time.
+    { name: "networks: agent in the minute after the changes", value: await percentInAMinute(), unit },
+    atMost("networks: agent at rest, 200 overlays", await percentInAMinute(), unit, 1),
   ];
 }
 
