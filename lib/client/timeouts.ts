@@ -40,6 +40,7 @@ export const TIMEOUTS_MS: { readonly [R in Route]?: number } = {
   "POST /cluster/recertification": CHANGE_MS,
   "POST /iscsi/discoveries": CHANGE_MS,
   "POST /vms/{uuid}/runstate/rescan": CHANGE_MS,
+  "POST /vms/{uuid}/adopt-nics": CHANGE_MS,
   "POST /networks/{name}": CHANGE_MS,
   "PUT /networks/{name}": CHANGE_MS,
   "DELETE /networks/{name}": CHANGE_MS,

@@ -234,6 +234,9 @@ export interface NetworkOptions { readonly driver?: "overlay" | "vlan" | "bridge
 export interface NetworkPoolAddition { readonly url: string; readonly key: string }
 export interface NetworkUsers { readonly items: readonly NetworkUsersItem[] }
 export interface NetworkUsersItem { readonly vm: string; readonly name: string; readonly named: boolean; readonly tags: readonly string[] }
+export interface NicAdoption { readonly nics: readonly NicAdoptionNic[]; readonly created: readonly string[]; readonly warning?: string | undefined }
+export interface NicAdoptionNic { readonly mac: string; readonly bridge: string; readonly network: string }
+export interface NicAdoptionOptions { readonly guard?: boolean | undefined }
 export interface NotifyOptions { readonly name: string; readonly url: string; readonly to?: readonly string[] | undefined; readonly from?: string | undefined; readonly user?: string | undefined; readonly password?: string | undefined; readonly plaintext?: boolean | undefined; readonly ca?: string | undefined; readonly format?: "generic" | "slack" | "teams" | "discord" | "ntfy" | undefined; readonly severity?: "critical" | "warning" | "info" | undefined; readonly only?: readonly string[] | undefined; readonly except?: readonly string[] | undefined }
 export interface NotifyTarget { readonly name: string; readonly id: string; readonly created: number; readonly url: string; readonly to: readonly string[]; readonly from?: string | undefined; readonly user?: string | undefined; readonly plaintext?: boolean | undefined; readonly ca?: string | undefined; readonly format?: "generic" | "slack" | "teams" | "discord" | "ntfy" | undefined; readonly severity: "critical" | "warning" | "info"; readonly only: readonly string[]; readonly except: readonly string[] }
 export interface NotifyTargetAdded { readonly key?: string | undefined }
@@ -633,6 +636,7 @@ export interface Routes {
   "POST /port-forwards/{name}": { name: string; query?: { defer_references?: boolean }; body: PortForwardOptions; answer: unknown };
   "PUT /port-forwards/{name}": { name: string; query?: { defer_references?: boolean }; body: PortForwardOptions; answer: unknown };
   "DELETE /port-forwards/{name}": { name: string; answer: unknown };
+  "POST /vms/{uuid}/adopt-nics": { uuid: string; body?: NicAdoptionOptions; answer: unknown };
   "GET /ha": { answer: HaStatus };
   "GET /vms/{uuid}/ha": { uuid: string; answer: HaVm | undefined };
   "PUT /vms/{uuid}/ha": { uuid: string; body?: HaPolicyChange; answer: unknown };

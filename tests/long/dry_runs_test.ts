@@ -261,6 +261,7 @@ Deno.test("a dry run changes nothing, and is refused like its change", async (t)
     const forward = { network: "lan", protocol: "tcp", ports: "443", vm: crypto.randomUUID() };
     for (const method of ["POST", "PUT"]) await fails(`${method} /port-forwards/web`, forward, /no network/);
     await fails("DELETE /port-forwards/web", null, /There is no/);
+    await fails(`POST /vms/${nobody}/adopt-nics`, null, /no_such_vm/);
     await fails("POST /networks/lan/check", null, /There is no/);
     await passesOnce("DELETE /secrets/san", null, /there is none/);
     await using smtp = await SmtpServer.start({ address: await addressTowards(lab.host(1).address) });

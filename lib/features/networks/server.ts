@@ -14,6 +14,7 @@ import { Networks } from "./server/networks.ts";
 import { ADDRESS_SETS, FIREWALL_POLICIES, FIREWALLS, FORWARDS, NETWORKS } from "./server/objects.ts";
 import { Groups } from "./server/groups.ts";
 import { NetworkRoutes } from "./routes/common.ts";
+import { addAdoptionOperation } from "./routes/adoption.ts";
 import { addFirewallOperations } from "./routes/firewall.ts";
 import { addForwardOperations } from "./routes/forwards.ts";
 
@@ -65,10 +66,12 @@ export const networksFeature: ServerFeature<Networks> = {
     return resources.use(networks);
   },
 
-  addRoutes({ endpoints, inventory, hostUuid, forwarder }, networks) {
+  addRoutes(api, networks) {
+    const { endpoints, inventory, hostUuid, forwarder } = api;
     const routes = new NetworkRoutes(endpoints, { networks, inventory, hostUuid, forwarder });
     addNetworkOperations(routes);
     addFirewallOperations(routes);
     addForwardOperations(routes);
+    addAdoptionOperation(routes, api);
   },
 };

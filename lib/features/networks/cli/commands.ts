@@ -163,7 +163,7 @@ export const NETWORK_COMMANDS: readonly Command[] = [
     arguments: [{ ...VM, many: true }],
     flags: [{
       name: "no-guard",
-      summary: "Create the network without anti-spoofing, for routers and DHCP servers",
+      summary: "Use a network without anti-spoofing, for routers and DHCP servers",
     }],
     examples: [{ command: "virtx network adopt web1", summary: "Let the groups of its tags apply" }],
     load: () => import("./adopt.ts"),

@@ -113,6 +113,12 @@ Deno.test("a managed network connects guests on two hosts, and a firewall group 
       await desk.must(`virtx firewall explain ${client} ${lab.host(1).address} tcp:2222`),
       /port 22 of db/,
     );
+    await desk.must("virtx vm create --name gone --memory 64MiB --disk size=1MiB --net lan");
+    await desk.must("virtx network forward create lan tcp:2223 gone && virtx vm delete gone --yes");
+    await desk.shows(
+      `virtx firewall explain ${client} ${lab.host(1).address} tcp:2223 || echo closed`,
+      /tcp-2223 leads to no VM[^]*closed/,
+    );
   });
 
   await step("a NIC whose move is pending follows its groups, also after a restart of virtxd", async () => {
@@ -135,8 +141,28 @@ Deno.test("a managed network connects guests on two hosts, and a firewall group 
     const remedy = /NIC \S+ of plain is on br0, where .* cannot filter it; run virtx network adopt plain/;
     assert.match((await desk.sh("virtx firewall create tagged --tag a=b")).stderr, remedy);
     await desk.shows("virtx problem list -o json || true", remedy);
-    await desk.must("virtx network adopt plain");
+    const create = "virtx vm create --host virt1 --memory 64MiB --disk size=1MiB --name";
+    await desk.must(`${create} twin --net bridge=br0 --start --cpu-model maximum`);
+    await desk.must(`${create} odd --net bridge=br0 --net bridge=br7`);
+    for (const vms of ["odd", "plain odd"]) {
+      assert.match((await desk.sh(`virtx network adopt ${vms}`)).stderr, /there is no device br7/);
+    }
+    assert.doesNotMatch(
+      await desk.must("virtx network list; virtx vm export plain"),
+      /bridge .*br0|managed: br0/,
+    );
+    // Two hosts find at once that the network is missing.
+    const said = await desk.must("virtx network adopt plain twin");
+    assert.equal(said.match(/moved to new network br0/g)?.length, 1, said);
+    assert.match(said, /twin.* network br0; .*next start/);
     await desk.shows("virtx firewall get tagged", /plain .* br0 +tag a=b +filtered/);
+    assert.match(await desk.must("virtx network adopt plain"), /has no NIC on a plain bridge/);
+  });
+
+  await step("a router is not adopted into a network with anti-spoofing", async () => {
+    await desk.must("virtx vm create --name router --memory 64MiB --disk size=1MiB --net bridge=br0");
+    assert.match(await desk.must("virtx network adopt router --no-guard"), /new network bridge1/);
+    assert.equal(JSON.parse(await desk.must("virtx network get bridge1 -o json")).guard, false);
   });
 
   await step("flushed rules and a host firewall are reported", async () => {
