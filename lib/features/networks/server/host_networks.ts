@@ -42,7 +42,7 @@ import { fixedIndex, subnetsOf } from "../model/addresses.ts";
 import { isActive } from "../../../host/local_domains.ts";
 import { HOST_FIREWALL_REMEDY } from "./host_firewall.ts";
 import { UPGRADE_MARKER } from "./objects.ts";
-import { olderHosts } from "./rollout.ts";
+import { olderHosts } from "./older_hosts.ts";
 
 const LOOK_MS = 15_000, GATHER_MS = 500;
 /** How long a migrated guest's TCP connections are picked up in mid-stream. */

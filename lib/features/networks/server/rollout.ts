@@ -1,12 +1,11 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import * as z from "zod";
-import type { HostEntry } from "../../../cluster/inventory/inventory.ts";
 import type { Mode } from "../../../model/dry_run.ts";
 import { VirtxError } from "../../../model/error.ts";
 import { listed } from "../../../std/listed.ts";
 import type { NetworkStep } from "../schema/networks.ts";
 import type { HostNetworksOptions } from "./host_networks.ts";
-import { FIREWALL_POLICIES } from "./objects.ts";
+import { olderHosts } from "./older_hosts.ts";
 
 /** Has hosts take a step, by default all. Both results are by host UUID. */
 export type AskHosts = <T>(step: NetworkStep, schema: z.ZodType<T>, hosts?: readonly string[]) => Promise<
@@ -91,14 +90,6 @@ export class Rollout {
   nameOf(host: string): string {
     return this.o.inventory.host(host)?.def.name ?? host;
   }
-}
-
-/** The hosts of 0.3. Still older ones run no VM on a managed network. */
-export function olderHosts({ inventory, cluster, monitor }: HostNetworksOptions): readonly HostEntry[] {
-  return [...inventory.hosts()].filter(({ uuid }) => {
-    const capabilities = cluster.member(uuid)?.peer.capabilities;
-    return uuid !== monitor.uuid && capabilities?.has("networks") && !capabilities.has(FIREWALL_POLICIES);
-  });
 }
 
 export function existing<T>(found: T | undefined, kind: string, name: string): T {

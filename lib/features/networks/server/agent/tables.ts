@@ -63,9 +63,7 @@ export class Tables implements Disposable {
   /** Leaves behind what an agent of 0.3 would not enforce, see rules/downgrade.ts. @throws VirtxError */
   async prepareForDowngrade(plan: Plan): Promise<void> {
     const text = this.tracking && downgradeRuleset(plan, this.tracking);
-    if (!text) return;
-    await Deno.writeTextFile(this.file, text, { mode: 0o600 });
-    await output(TOOLS.nft, "-f", this.file);
+    if (text) await this.#submit(text);
   }
 
   /** Packets by counter name, across changes of the rules. @throws VirtxError conflict */
@@ -88,12 +86,11 @@ export class Tables implements Disposable {
 
   /** Returns the generation that it has made. */
   async #load(text: string, hasTables: boolean): Promise<number> {
-    await Deno.writeTextFile(this.file, text, { mode: 0o600 });
     // They are gone after a flush.
     const counts = await this.counters().catch(() => this.#earlierCounts);
     for (let attempt = 1;; attempt++) {
       const generation = this.#generation() + 1;
-      await output(TOOLS.nft, "-f", this.file);
+      await this.#submit(text);
       this.#earlierCounts = new Map(
         text.matchAll(/^counter (\S+) \{/gm).map(([, name = ""]) => [name, counts.get(name) ?? 0]),
       );
@@ -104,6 +101,11 @@ export class Tables implements Disposable {
       this.#written = isUndisturbed && isListed ? text : "";
       if (isUndisturbed || attempt === LOAD_ATTEMPTS) return generation;
     }
+  }
+
+  async #submit(text: string): Promise<void> {
+    await Deno.writeTextFile(this.file, text, { mode: 0o600 });
+    await output(TOOLS.nft, "-f", this.file);
   }
 
   async #findHostFirewall(hasTables: boolean): Promise<void> {
