@@ -9,7 +9,7 @@ export const LONGEST_PERIOD_MS = 300_000;
 
 /**
  * Slows down a periodic scan of all VMs' files while no VM of this host changes, so that its cost at rest
- * does not grow with their number. Not for scans on which safety depends.
+ * does not grow with their number. Not for scans that report problems, or on which safety depends.
  * @param isUrgent whether it must keep its period anyway
  * @returns the task to run once in `periodMs`
  */

@@ -1,5 +1,4 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import type { Fault } from "../diagnostics/health.ts";
 import { IdleDisks } from "../host/idle_disks.ts";
 import { SerialLogs } from "../host/serial_logs.ts";
 import { IoRecovery } from "../vm/guest/io_recovery.ts";
@@ -73,16 +72,9 @@ export function startWatchers(
   const tidyLogs = () => new SerialLogs().tidy((uuid) => monitor.domain(uuid) !== undefined, clock());
 
   const every = periodicJobs(held, { timeScale, log });
-  /** A scan keeps its period while its problem is reported, so that a repair shows soon. */
-  const paced = (
-    periodMs: number,
-    what: string,
-    scan: () => Promise<void>,
-    problem?: Fault["code"],
-  ): void => {
-    const isReported = (): boolean => health.conditions.some(({ code }) => code === problem);
-    every(periodMs, what, pacedScan(monitor, periodMs, scan, isReported));
-  };
+  // An old index only makes searches slower, except that it stands in for the files of a pool that hangs.
+  const hasPools = (): boolean => storage.pools.mounted().size > 0;
+  const publishIndex = pacedScan(monitor, 15_000, () => vms.index.publish(), hasPools);
   every(1_000, "mirror TPM state", () => vms.tpmMirror.look());
   const isStorageAway = () => parts.files.refusal() !== undefined;
   const leaseWatch = { ...parts, leases: storage.leases, isStorageAway, health, log };
@@ -90,12 +82,15 @@ export function startWatchers(
   every(5_000, "look for VMs that two hosts define", () => doubleDefinitions.look());
   every(SIGN_MS, "show other hosts by the storage that this one lives", () => vms.lunGuests.tell());
   every(15_000, "tell other hosts which disks are backing files", () => vms.cloneBases.tell());
-  paced(15_000, "update the index of the registry", () => vms.index.publish());
+  every(15_000, "update the index of the registry", async () => {
+    vms.index.forgetOthers();
+    await publishIndex();
+  });
   every(15_000, "look for unfinished work on disks", () => vms.diskRecovery.resumeAll());
-  paced(15_000, "compare the registry with libvirt", () => undefinedVms.look(), "vm_undefined");
+  every(15_000, "compare the registry with libvirt", () => undefinedVms.look());
   every(15_000, "compare the registry with those of other hosts", () => doubleFiles.look());
   every(5_000, "compare the VMs with the host's memory", () => monitor.reportMemory(health));
-  paced(60_000, "look for the disks of all VMs", () => missingDisks.look(), "disk_missing");
+  every(60_000, "look for the disks of all VMs", () => missingDisks.look());
   if (parts.hypervisor.driver === "QEMU") every(60_000, "limit the logs of serial consoles", tidyLogs);
   // The other kinds have no signatures to renew, and are cached when they are read.
   for (const objects of parts.kinds.all.filter(({ kind }) => !kind.allowsUnsigned)) {

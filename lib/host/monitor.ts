@@ -335,7 +335,9 @@ export class HostMonitor implements AsyncDisposable {
   /** See {@link reportMemoryProblems}. */
   reportMemory(health: Health): void {
     const host = this.#o.inventory.host(this.uuid);
-    if (host) reportMemoryProblems(health, this.withPresentVms(host), [...this.#here.domains.demands()]);
+    if (host === undefined) return;
+    const demands = [...this.#here.domains.demands()];
+    reportMemoryProblems(health, { ...host, resources: withReservations(host.resources, demands) }, demands);
   }
 
   /** Samples all figures: one round trip to libvirt, and one for each domain that runs. */

@@ -34,6 +34,9 @@ export interface OwnDefinition {
 /** Larger than any domain definition. Larger files are not definitions. */
 const XML_LIMIT_BYTES = 4 << 20;
 
+/** A directory that changes twice within a tick of the storage's clock keeps its stamp. */
+const TICK_MS = 2_000;
+
 const SUFFIX = ".xml";
 const INDEXES = ".virtxd/index";
 
@@ -72,6 +75,8 @@ export class Registry {
    * slow the storage is.
    */
   readonly #waiting = new Map<string, { xml: string; isTrusted: boolean; written: Promise<void> }>();
+  /** The directory's last stamp, when that was first seen, and the VMs once it can be relied on. */
+  #listing: { readonly stamp: string; readonly seenAt: number; readonly vms?: readonly string[] } | undefined;
 
   constructor(options: RegistryOptions) {
     const { tree, hostUuid, fault = noFault } = this.#o = options;
@@ -324,6 +329,18 @@ export class Registry {
       return names.filter((name) => name.endsWith(SUFFIX)).map((name) => name.slice(0, -SUFFIX.length))
         .filter(isUuid);
     });
+  }
+
+  /** {@link list} for periodic work: while the directory is unchanged, it costs one stat. */
+  async glance(): Promise<readonly string[]> {
+    const [stamp = ""] = await this.directoryStamps([this.#o.hostUuid]);
+    const known = stamp !== "" && stamp !== "-" && this.#listing?.stamp === stamp ? this.#listing : undefined;
+    if (known?.vms !== undefined) return known.vms;
+    const now = performance.now();
+    const seenAt = known?.seenAt ?? now;
+    const vms = await this.list();
+    this.#listing = { stamp, seenAt, ...now - seenAt >= TICK_MS && { vms } };
+    return vms;
   }
 
   /**

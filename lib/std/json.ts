@@ -12,7 +12,8 @@ export function parseIfJson(json: string | Uint8Array): unknown {
 
 /** Whether two values of plain data are equal at any depth. Unlike Node's function, it works in browsers. */
 export function isSameData(one: unknown, other: unknown): boolean {
-  if (typeof one !== "object" || typeof other !== "object" || !one || !other) return Object.is(one, other);
+  if (Object.is(one, other)) return true;
+  if (typeof one !== "object" || typeof other !== "object" || !one || !other) return false;
   const [entries, others] = [Object.entries(one), new Map(Object.entries(other))];
   return Array.isArray(one) === Array.isArray(other) && entries.length === others.size &&
     entries.every(([key, value]) => others.has(key) && isSameData(value, others.get(key)));

@@ -3,6 +3,7 @@ import { isDefect } from "../../diagnostics/defect.ts";
 import type { Health } from "../../diagnostics/health.ts";
 import { type Tpm, tpmOf } from "../../domain_xml/copies/left_behind.ts";
 import type { DomainSummary } from "../../domain_xml/mod.ts";
+import type { LocalDomain } from "../../host/local_domains.ts";
 import type { HostMonitor } from "../../host/monitor.ts";
 import { OFF } from "../../model/cluster/desired_state.ts";
 import { errorMessage } from "../../model/error.ts";
@@ -13,7 +14,7 @@ import type { Storage } from "../../storage/host/storage.ts";
 
 /** Dependencies of {@link TpmMirror}. */
 export interface TpmMirrorOptions {
-  readonly monitor: Pick<HostMonitor, "uuid" | "domains">;
+  readonly monitor: Pick<HostMonitor, "uuid" | "domain" | "domains" | "revision">;
   readonly storage: Pick<Storage, "tpm" | "refusal">;
   readonly vmRecords: Pick<VmRecords, "read">;
   readonly locks: Pick<KeyedMutex, "isLocked">;
@@ -25,20 +26,17 @@ export class TpmMirror {
   readonly #files = new LocalFiles();
   /** The TPM of each definition, and the stamp of its file when it was last copied. */
   readonly #known = new WeakMap<DomainSummary, { readonly tpm: Tpm | undefined; stamp?: string }>();
+  /** The VMs that had a TPM at a revision of the monitor. A look each second must not visit all others. */
+  #found: { readonly revision: number; readonly vms: readonly string[] } | undefined;
 
   constructor(private readonly o: TpmMirrorOptions) {}
 
   async look(): Promise<void> {
     const { monitor, storage, vmRecords, locks, health } = this.o;
     let failure: unknown;
-    for (const domain of [...monitor.domains()]) {
-      const { uuid, summary } = domain;
-      if (this.#known.has(summary) && this.#known.get(summary)?.tpm === undefined) continue;
-      const { xml, arriving, runstate } = domain;
-      if (xml === undefined || arriving) continue;
-      const known = this.#known.get(summary) ?? { tpm: tpmOf(uuid, xml) };
-      this.#known.set(summary, known);
-      if (known.tpm === undefined) continue;
+    for (const { uuid, summary, arriving, runstate } of this.#domainsWithTpm()) {
+      const known = this.#known.get(summary);
+      if (known?.tpm === undefined || arriving) continue;
       // An operation on a VM that is off may be about to replace or delete its state.
       const isOwn = async (): Promise<boolean> =>
         (await vmRecords.read(uuid))?.value?.host === monitor.uuid &&
@@ -55,5 +53,19 @@ export class TpmMirror {
     if (failure === undefined) return void health?.clear("tpm");
     const reason = `a failover would lose recent TPM changes: ${errorMessage(failure)}`;
     health?.report("tpm", { code: "tpm_not_mirrored", reason });
+  }
+
+  #domainsWithTpm(): readonly LocalDomain[] {
+    const { monitor } = this.o;
+    if (this.#found?.revision !== monitor.revision) {
+      const vms: string[] = [];
+      for (const { uuid, summary, xml, arriving } of monitor.domains()) {
+        if (xml === undefined || arriving) continue;
+        if (!this.#known.has(summary)) this.#known.set(summary, { tpm: tpmOf(uuid, xml) });
+        if (this.#known.get(summary)?.tpm !== undefined) vms.push(uuid);
+      }
+      this.#found = { revision: monitor.revision, vms };
+    }
+    return this.#found.vms.flatMap((uuid) => monitor.domain(uuid) ?? []);
   }
 }

@@ -26,7 +26,7 @@ export interface CloneBasesOptions {
     domains(): Iterable<Pick<LocalDomain, "uuid" | "xml" | "ts">>;
     domain(uuid: string): unknown;
   };
-  readonly registry: Pick<Registry, "list" | "skim">;
+  readonly registry: Pick<Registry, "glance" | "list" | "skim">;
   readonly records: Pick<BaseRecords, "list" | "peek" | "write" | "remove">;
   readonly storage: Pick<Storage, "paths" | "refusal">;
   readonly clones: Pick<LinkedClones, "bases">;
@@ -77,10 +77,12 @@ export class CloneBases {
 
   /** Returns whether the bases of all VMs are known. */
   async #look(): Promise<boolean> {
-    const { hypervisor, monitor, clones, log } = this.#o;
+    const { hypervisor, monitor, registry, clones, log } = this.#o;
     const diskPaths = new DiskPaths(hypervisor);
     const domains = new Map(Array.from(monitor.domains(), (domain) => [domain.uuid, domain]));
-    for await (const { vm, xml } of undefinedVms(this.#o)) domains.set(vm, { uuid: vm, xml, ts: 0 });
+    for await (const { vm, xml } of undefinedVms(this.#o, await registry.glance())) {
+      domains.set(vm, { uuid: vm, xml, ts: 0 });
+    }
     const gone = [...this.#known.keys()].filter((uuid) => !domains.has(uuid));
     for (const uuid of gone) this.#known.delete(uuid);
     // They may have moved to another host, which publishes them only later.

@@ -154,7 +154,7 @@ export class DefinitionIndex {
    */
   async publish(): Promise<void> {
     const { registry, monitor, storage } = this.o;
-    this.#cache.clear();
+    this.forgetOthers();
     if (await storage.refusal({ atGlance: true }) !== undefined) return;
     const [before, published] = [this.#draft, this.#published];
     const list = async (one: Registry, known: Listing | undefined): Promise<Listing> =>
@@ -182,6 +182,11 @@ export class DefinitionIndex {
     // Comparing with the file repairs one that is damaged, or signed under a former CA.
     const text = JSON.stringify(index);
     if (text !== await registry.readIndex().catch(() => undefined)) await registry.writeIndex(text);
+  }
+
+  /** Has the next search read the indexes of other hosts again. */
+  forgetOthers(): void {
+    this.#cache.clear();
   }
 
   /**

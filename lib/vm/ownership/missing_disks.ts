@@ -19,7 +19,7 @@ const NAMED_MAX = 5;
 /** Dependencies of {@link MissingDisks}. */
 export interface MissingDisksOptions {
   readonly monitor: Pick<HostMonitor, "uuid" | "domains">;
-  readonly storage: Pick<Storage, "files" | "refusal">;
+  readonly storage: Pick<Storage, "files" | "paths" | "refusal">;
   readonly health: Health;
   readonly hostName: (uuid: string) => string;
   readonly log: Logger;
@@ -50,9 +50,19 @@ export class MissingDisks {
     const { monitor, storage } = this.#o;
     if (await storage.refusal() !== undefined) return;
     const lacking = new Map<string, string>();
-    for (const { uuid, summary, xml, arriving } of [...monitor.domains()]) {
-      const missing = xml === undefined || arriving ? [] : await this.#missing({ summary, xml });
-      if (missing.length > 0) lacking.set(uuid, `VM "${summary.name}" (${uuid}): ${missing.join(", ")}`);
+    const vms = Array.from(monitor.domains(), ({ uuid, summary, xml, arriving }) => {
+      const disks = xml === undefined || arriving ? [] : this.#managedDisks({ summary, xml });
+      return { uuid, name: summary.name, disks };
+    });
+    // Stamps are the cheapest way to look at many files. Those of a pool that hangs are left out.
+    const stamps = await storage.paths.stamps(vms.flatMap(({ disks }) => disks));
+    for (const { uuid, name, disks } of vms) {
+      const missing: string[] = [];
+      for (const path of disks) {
+        const isDoubtful = stamps.get(path) === "-" || stamps.get(path) === "";
+        if (isDoubtful && !await this.#exists(path)) missing.push(path);
+      }
+      if (missing.length > 0) lacking.set(uuid, `VM "${name}" (${uuid}): ${missing.join(", ")}`);
     }
     this.#report([...lacking].flatMap(([uuid, told]) => this.#lacking.has(uuid) ? told : []));
     this.#lacking = lacking;
@@ -71,13 +81,10 @@ export class MissingDisks {
     if (health.report(CAUSE, { code: "disk_missing", reason })) log.error("VMs lack disks", { reason });
   }
 
-  /** The managed disks in a definition that have no file. */
-  async #missing({ summary, xml }: Pick<DefinedDomain, "summary" | "xml">): Promise<readonly string[]> {
+  #managedDisks({ summary, xml }: Pick<DefinedDomain, "summary" | "xml">): readonly string[] {
     const managed = this.#managed.get(summary) ?? managedDisks(xml);
     this.#managed.set(summary, managed);
-    const missing: string[] = [];
-    for (const path of managed) if (!await this.#exists(path)) missing.push(path);
-    return missing;
+    return managed;
   }
 
   async #exists(path: string): Promise<boolean> {

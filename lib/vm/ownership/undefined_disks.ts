@@ -12,11 +12,13 @@ export interface UndefinedVmsSources {
 /**
  * Yields the definitions that this host has registered, but that its libvirt does not have, as after the host
  * was reinstalled. `virtx vm register` defines them again.
+ * @param registered the registry's VMs, if the caller has listed them
  */
 export async function* undefinedVms(
   { registry, monitor }: UndefinedVmsSources,
+  registered?: readonly string[],
 ): AsyncGenerator<{ readonly vm: string; readonly xml: string }> {
-  for (const vm of await registry.list()) {
+  for (const vm of registered ?? await registry.list()) {
     const xml = monitor.domain(vm) === undefined ? await registry.skim(vm) : undefined;
     if (xml !== undefined) yield { vm, xml };
   }

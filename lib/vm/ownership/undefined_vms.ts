@@ -57,7 +57,7 @@ export class UndefinedVms implements Disposable {
   async look(): Promise<void> {
     const { registry, timers, refusal, monitor, unsure } = this.#o;
     if (monitor.staleSince !== undefined || unsure() !== undefined || await refusal() !== undefined) return;
-    const files = (await registry.list()).filter((vm) => this.#isLost(vm));
+    const files = (await registry.glance()).filter((vm) => this.#isLost(vm));
     for (const vm of files) if (!this.#since.has(vm)) this.#since.set(vm, timers.now());
     const present = new Set(files);
     for (const vm of this.#since.keys()) if (!present.has(vm)) this.#clear(vm);

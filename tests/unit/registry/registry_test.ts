@@ -173,3 +173,22 @@ Deno.test("records of guests' disks go when another host takes their definitions
   await registry.removeIfEmpty();
   await assert.rejects(Deno.stat(dir.at(`xml/${HOST}`)), Deno.errors.NotFound);
 });
+
+Deno.test("a glance stops listing a directory that rests, and still sees every change", async () => {
+  await using dir = await TempDir.create();
+  const registry = new Registry({ tree: localTree(dir.path), hostUuid: HOST });
+  assert.deepEqual(await registry.glance(), []);
+  await registry.write(VM, "<domain/>");
+  const list = registry.list.bind(registry);
+  let lists = 0;
+  registry.list = () => (lists++, list());
+  await until("a glance without a listing", async () => {
+    lists = 0;
+    assert.deepEqual(await registry.glance(), [VM]);
+    return lists === 0 || undefined;
+  }, 30_000);
+  await Deno.writeTextFile(registry.fileOf(OTHER), "<domain/>");
+  assert.deepEqual(await registry.glance(), [VM, OTHER]);
+  await registry.remove(VM);
+  assert.deepEqual(await registry.glance(), [OTHER]);
+});

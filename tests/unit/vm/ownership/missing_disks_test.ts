@@ -92,3 +92,22 @@ Deno.test("disks that are not managed may be missing", async () => {
   await missing.look();
   assert.deepEqual(health.conditions.map(({ reason }) => reason.match(/VM "\w+"/g)), [['VM "web"']]);
 });
+
+Deno.test("a path that cannot be looked at hides no missing disk of its pool", async () => {
+  await using host = await VmHost.start();
+  const { vms, shared, host: { monitor } } = host;
+  await vms.create({ vmdef: WEB, host: "" });
+  await vms.create({
+    vmdef: { ...WEB, name: "odd", osdisk: diskAt("/vms/ds/odd/a.raw", { size: 4 }) },
+    host: "",
+  });
+  await Deno.remove(shared.at(DISK.path));
+  await Deno.remove(shared.at("/vms/ds/odd"), { recursive: true });
+  await Deno.writeTextFile(shared.at("/vms/ds/odd"), "no directory");
+  const health = new Health();
+  const storage = shared.storage();
+  const missing = new MissingDisks({ monitor, storage, health, hostName: String, log: silentLogger });
+  await missing.look();
+  await missing.look();
+  assert.deepEqual(health.conditions.map(({ reason }) => reason.match(/VM "\w+"/g)), [['VM "web"']]);
+});
