@@ -69,7 +69,8 @@ async function measure(host: SlowHost, vm: string, backup: string): Promise<Read
     "verify one": `backup verify ${vm} --backup ${backup}`,
     "backup": `vm backup ${vm}`,
     "restore": `backup restore ${vm} --yes`,
-    "list 10 of one VM": "backup list listed",
+    "list 10 of one VM": "backup list listed -o json",
+    "the same with a note on deleted VMs of its name": "backup list listed",
     "restore a deleted VM": `backup restore gone --name ${vm}-copy@`,
   };
   const costs = new Map<string, Cost>();

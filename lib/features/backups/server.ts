@@ -96,6 +96,7 @@ function registerJobs({ core, context: { log, health }, every }: FeatureHost, se
   every(15_000, "look for missed backups", () => service.reportBackupGaps(isUnsure()));
   every(60_000, "maintain the backup targets", () => service.maintainTargets(track));
   every(60_000, "verify backups", () => service.verifyBackups(track));
+  every(60_000, "check older backups", () => service.reviewOlderBackups());
   every(15_000, "look for damaged backups", async () => {
     if (await storage.refusal({ atGlance: true }) === undefined) await service.reportDamagedBackups(health);
   });

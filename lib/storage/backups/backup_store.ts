@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { logFailure } from "../../diagnostics/defect.ts";
+import { logFailure, logPeriodicFailure } from "../../diagnostics/defect.ts";
 import type { Logger } from "../../diagnostics/log.ts";
 import { type BackupTest, type Extent } from "../../model/api.gen.ts";
 import {
@@ -61,7 +61,7 @@ const DAMAGE_ERRNOS: readonly (string | undefined)[] = ["ENOENT", "EIO", "EFBIG"
 
 /** A delete only trusts outlines within a series of deletes: nobody can undo it if a directory was edited. */
 const DELETE_SERIES_MS = 10_000;
-/** How many of the newest backups are checked for missing files whenever one is made or verified. */
+/** How many of the newest backups a backup or a verification checks for missing files itself. */
 const RECENT_BACKUPS = 10;
 /** A directory that changes twice within a tick of the storage's clock keeps its stamp. */
 const SETTLED_MS = 5_000;
@@ -143,6 +143,9 @@ export class BackupStore {
   readonly #histories = new BackupHistories();
   /** By the directory of the VM's backups. */
   readonly #vmNames = new Map<string, { readonly stamp: string; readonly name: string }>();
+
+  /** The VMs whose older backups {@link reviewSome} has left out, by the directory of their backups. */
+  readonly #unreviewed = new Map<string, Omit<BackupPlace, "name">>();
 
   constructor(options: BackupStoreOptions) {
     this.#o = options;
@@ -541,12 +544,16 @@ export class BackupStore {
     return backups;
   }
 
-  /** {@link review} of some backups and the newest ones. If any damage is known or found, of all. */
+  /**
+   * {@link review} of some backups and the newest ones. If any damage is known or found, of all. Otherwise
+   * the older ones are left to {@link reviewRest}, so that the caller does not wait for a long history.
+   */
   async reviewSome(vm: string, pool: string, fresh: readonly StoredBackup[]): Promise<readonly Backup[]> {
     if (await this.#alertText(vm, pool) !== undefined) return await this.review(vm, pool, fresh);
     const history = await this.history(vm, pool);
     const known = new Map(fresh.map((backup) => [backup.name, backup]));
     const chosen = history.filter(({ name }, at) => known.has(name) || at >= history.length - RECENT_BACKUPS);
+    if (chosen.length < history.length) this.#unreviewed.set(`${rootIn(pool)}/${vm}`, { vm, pool });
     const stored = await mapConcurrently(
       PARALLEL_READS,
       chosen,
@@ -554,6 +561,17 @@ export class BackupStore {
     );
     const backups = await this.describe(stored.filter((backup) => backup !== undefined));
     return backups.every(({ flaw }) => flaw === "") ? backups : await this.review(vm, pool, fresh);
+  }
+
+  /** Reviews what {@link reviewSome} has left out. What fails remains for the next call. */
+  async reviewRest(): Promise<void> {
+    for (const [directory, { vm, pool }] of [...this.#unreviewed]) {
+      this.#unreviewed.delete(directory);
+      await this.review(vm, pool).catch((error) => {
+        this.#unreviewed.set(directory, { vm, pool });
+        logPeriodicFailure(this.#o.log, "cannot look for missing files in backups", error, { vm, pool });
+      });
+    }
   }
 
   /** Empty if it cannot be read. */

@@ -15,7 +15,7 @@ const AS_NFS_CLIENT = [
   'mount -t tmpfs modules /sys/module; mkdir /sys/module/nfs; exec "$0" "$@"',
 ];
 
-/** For what the previous command has left to the background. */
+/** After this long without a request, the previous command has left nothing to the background. */
 const SETTLE_MS = 300;
 
 /** What a command has cost. */
@@ -63,7 +63,7 @@ export async function startSlowHost(delayMs: number, executable: string = EXECUT
     return stdout;
   };
   const cost = async (line: string): Promise<Cost> => {
-    await delay(SETTLE_MS);
+    for (let bytes = -1; bytes < (bytes = Deno.statSync(log).size);) await delay(SETTLE_MS);
     let ms = 0;
     let cpuMs = 0;
     const lines = await tracedDuring(log, async () => {

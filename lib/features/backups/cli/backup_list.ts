@@ -34,7 +34,7 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
   const directory = await directoryOf(cluster);
   const { backups, owners, notes } = vm === undefined
     ? await ofAll(cluster, directory, warn)
-    : await ofName(cluster, directory, vm, warn);
+    : await ofName(cluster, directory, vm, warn, tells);
   const tellNotes = (): void => {
     for (const line of tells ? notes.flatMap((note) => note.split("\n")) : []) {
       context.err.line(sanitize(line));
@@ -130,11 +130,12 @@ async function ofName(
   directory: Directory,
   ref: string,
   suffices: Suffices,
+  wantsNotes: boolean,
 ): Promise<Listed> {
   try {
     const { vm, exists, backups } = await backupsOf(cluster, ref, { suffices }, directory);
     const owners = [{ ...vm, exists, backups }];
-    if (!exists) return { backups, owners, notes: [] };
+    if (!exists || !wantsNotes) return { backups, owners, notes: [] };
     const earlier = backups.length === 0 ? vm.earlier : await earlierVms(cluster, directory, vm.name);
     const unknown = "Could not check for backups of earlier VMs with this name; see virtx backup list.";
     return { backups, owners, notes: earlier?.map((owner) => earlierVmText(owner)) ?? [unknown] };

@@ -27,6 +27,8 @@ export class BackupService implements LazyBackups {
   #hasScheduled = false;
   #hadTargets = false;
   #planner: BackupSchedule | undefined;
+  /** Undefined until a part has been loaded. */
+  #store: BackupsOptions["store"] | undefined;
 
   constructor(options: BackupServiceOptions) {
     this.#o = options;
@@ -36,7 +38,10 @@ export class BackupService implements LazyBackups {
     return this.#o.backupServices;
   }
 
-  readonly #parts = once(async () => ({ ...this.#o, store: await this.#o.storage.backups() }));
+  readonly #parts = once(async () => {
+    this.#store = await this.#o.storage.backups();
+    return { ...this.#o, store: this.#store };
+  });
   readonly backups = once(async () => new (await import("./backups.ts")).Backups(await this.#parts()));
   readonly offsite = once(async () => new (await import("./offsite.ts")).Offsite(await this.#parts()));
   readonly drills = once(async () => new (await import("./drills.ts")).Drills(await this.#parts()));
@@ -108,6 +113,11 @@ export class BackupService implements LazyBackups {
     );
     if (verified) await (await this.#schedule()).verify(verified, track);
     if (tested) await (await this.#schedule()).test(tested, track, this.drills);
+  }
+
+  /** Looks for missing files in the older backups of the VMs that have just been backed up or verified. */
+  async reviewOlderBackups(): Promise<void> {
+    if (!this.#o.work.isClosing) await this.#store?.reviewRest();
   }
 
   /** Ends the guests of restore drills that a crash has left. */

@@ -3,6 +3,7 @@ import assert from "node:assert/strict";
 import { dirname } from "node:path/posix";
 import { joinedLists } from "../../../../../lib/features/backups/client/backup_lists.ts";
 import type { BackupPage } from "../../../../../lib/features/backups/server/listing.ts";
+import { VirtxError } from "../../../../../lib/model/error.ts";
 import { nameAt } from "../../../../../lib/model/storage/backup_order.ts";
 import { encodeManifest, type Manifest } from "../../../../../lib/storage/backups/backup_manifest.ts";
 import { addPastBackups } from "../../../../support/past_backups.ts";
@@ -94,6 +95,25 @@ Deno.test("long histories of backups", async (t) => {
     assert.deepEqual([await found("before"), await found("after")], [0, 2]);
     await backups.delete(vm, second);
     assert.deepEqual([await found("before"), await found("after")], [1, 0]);
+  });
+
+  await t.step("a manual backup has a file that is missing in any older one reported", async () => {
+    const [oldest = ""] = addPastBackups(dirname(manifestOf(web, made.name)), { uuid: web, name: "web" }, 12);
+    await Deno.remove(store.file({ vm: web, pool: "/vms", name: oldest }, "disk0.qcow2"));
+    const alert = (): Promise<string | undefined> => host.storage.backupAlerts.text(web, "/vms");
+    await backups.take(web, { pool: "/vms", full: false, exclude: [], deadline: 1 });
+    assert.equal(await alert(), undefined, "the backup does not wait for that");
+    onManifest = () => {
+      throw new VirtxError("storage_unavailable", "the pool hangs");
+    };
+    await host.vms.backupService.reviewOlderBackups();
+    let reads = 0;
+    onManifest = () => reads++;
+    await host.vms.backupService.reviewOlderBackups();
+    assert.match(await alert() ?? "", new RegExp(oldest));
+    reads = 0;
+    await host.vms.backupService.reviewOlderBackups();
+    assert.equal(reads, 0, "each backup causes one check");
   });
 
   await t.step("a list ends when its client leaves", async () => {
