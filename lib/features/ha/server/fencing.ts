@@ -66,7 +66,9 @@ export function openFencing(
     isKnown: (host) => inventory.host(host) !== undefined,
     async failoverTimes(hosts) {
       const { forecast } = await import("./forecast.ts");
-      const times = awaitedLater(forecast({ leases, devices, heartbeats, pool, libc: core.libc }, hosts));
+      const times = awaitedLater(
+        forecast({ leases, devices, heartbeats, pool, libc: core.libc, log }, hosts),
+      );
       return await settlesWithin(FORECAST_MS, times) ? await times : undefined;
     },
     async confirmDead(host, by, mode) {

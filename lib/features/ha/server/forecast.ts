@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { isDefect } from "../../../diagnostics/defect.ts";
+import { unlessDefect } from "../../../diagnostics/defect.ts";
+import type { Logger } from "../../../diagnostics/log.ts";
 import type { Leases } from "../../../lease/leases.ts";
 import type { HaFailover } from "../../../model/api.gen.ts";
 import { isPoolDevice } from "../../../model/cluster/fence.ts";
@@ -31,6 +32,7 @@ export interface ForecastOptions {
   readonly heartbeats: () => Promise<Pick<HeartbeatFile, "read">>;
   readonly pool: () => Promise<Pick<PoolFence, "heartbeat">>;
   readonly libc: Pick<Libc, "readKernelFile" | "findKernelFile">;
+  readonly log: Logger;
 }
 
 /**
@@ -56,11 +58,12 @@ async function fenceMethods(o: ForecastOptions, root: Mount | undefined): Promis
   const devices = o.devices?.all ?? [];
   // CephFS stalls when a host dies, which looks like an outage to the others.
   const usesHeartbeats = !devices.every(isPoolDevice) && !(root && isCephFs(root));
-  const beating = usesHeartbeats ? await beatingHosts(o).catch(unlessDefect) : undefined;
+  const unread = unlessDefect(o.log, "cannot read heartbeats");
+  const beating = usesHeartbeats ? await beatingHosts(o).catch(unread) : undefined;
   const methods = new Map<string, ProofMethod>();
   await forEachConcurrently(POOL_READS, devices, async (device) => {
     if (isPoolDevice(device)) {
-      const heartbeat = await (await o.pool()).heartbeat(device).catch(unlessDefect);
+      const heartbeat = await (await o.pool()).heartbeat(device).catch(unread);
       methods.set(device.host, heartbeat?.witnesses.length ? "pool" : "unusable_pool");
     } else {
       // Only a host that writes heartbeats watches those of others.
@@ -87,8 +90,4 @@ function longestNfsLease({ libc }: ForecastOptions, mounts: readonly Mount[]): n
   )
     .map(({ path }) => nfsLeaseSeconds(path, stats));
   return times.every((seconds) => seconds !== undefined) ? Math.max(0, ...times) : undefined;
-}
-
-function unlessDefect(error: unknown): undefined {
-  if (isDefect(error)) throw error;
 }

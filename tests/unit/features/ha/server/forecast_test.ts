@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
+import { silentLogger } from "../../../../../lib/diagnostics/log.ts";
 import { failoverTexts } from "../../../../../lib/cli/views/ha_status.ts";
 import { HeartbeatFile } from "../../../../../lib/features/ha/server/fence/heartbeat_file.ts";
 import { forecast } from "../../../../../lib/features/ha/server/forecast.ts";
@@ -27,6 +28,7 @@ async function predicted(file: HeartbeatFile, type: string, stats: string = ""):
     devices: { all: NAMES.slice(0, 3).map((host) => ({ ...bmc, host })) },
     heartbeats: () => Promise.resolve(file),
     pool: () => assert.fail(),
+    log: silentLogger,
     libc: {
       readKernelFile: () => `1 0 0:1 / /vms rw - ${type} nas:/vms rw`,
       findKernelFile: () => `device nas:/vms mounted on /vms with fstype nfs4\n\tnfsv4:\t${stats}\n`,
