@@ -1,7 +1,11 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
+import { delay } from "../std/delay.ts";
+
 /** Small enough to be handled in a few milliseconds, and to die in V8's young generation. */
 const BLOCK_BYTES = 64 * 1024;
 const NEWLINE = 0x0a;
+/** A read from the page cache can end without a turn of the event loop. So a reader pauses this often. */
+const SLICE_MS = 5;
 
 /**
  * Reads a text file in blocks of whole lines, from its start or from its end. What is appended meanwhile is
@@ -21,7 +25,12 @@ export async function* lineBlocks(
   let buffer = new Uint8Array(blockBytes);
   let start = 0;
   let end = (await file.stat()).size;
+  let resumedAt = performance.now();
   while (start < end) {
+    if (performance.now() - resumedAt >= SLICE_MS) {
+      await delay(1);
+      resumedAt = performance.now();
+    }
     const length = Math.min(buffer.length, end - start);
     file.seekSync(from === "start" ? start : end - length, Deno.SeekMode.Start);
     const bytes = await fill(file, buffer.subarray(0, length));
