@@ -74,8 +74,16 @@ export interface Files {
    * there is no file.
    */
   read(path: string, limitBytes: number): Promise<Uint8Array<ArrayBuffer> | undefined>;
-  /** The first bytes of a file, or those from an offset on. Fewer if it ends before. */
-  readStart(path: string, bytes: number, offset?: number): Promise<Uint8Array<ArrayBuffer>>;
+  /**
+   * The first bytes of a file, or those from an offset on. Fewer if it ends before.
+   * @param isFresh whether the caller's previous call was an {@link lstat} of it, which has renewed the cache
+   */
+  readStart(
+    path: string,
+    bytes: number,
+    offset?: number,
+    isFresh?: boolean,
+  ): Promise<Uint8Array<ArrayBuffer>>;
   /** The block checksums (block_sums.ts) of a range. */
   digests(path: string, offset: number, bytes: number): Promise<Uint8Array<ArrayBuffer>>;
   /** The names of the regular files in a directory. */

@@ -15,6 +15,7 @@ import {
 import type { FileIdentity, Libc, MountedFile } from "./libc.ts";
 import type { FileSystemFacts } from "./structs.ts";
 import { writeAll } from "../std/bytes.ts";
+import { allInOrder } from "../std/concurrently.ts";
 
 /** The functions that Deno itself lacks. */
 type Told =
@@ -169,8 +170,13 @@ export class LocalFiles implements Files {
     return content;
   }
 
-  async readStart(path: string, bytes: number, offset = 0): Promise<Uint8Array<ArrayBuffer>> {
-    await this.#revalidate(path);
+  async readStart(
+    path: string,
+    bytes: number,
+    offset = 0,
+    isFresh = false,
+  ): Promise<Uint8Array<ArrayBuffer>> {
+    if (!isFresh) await this.#revalidate(path);
     const start = offset === 0 ? await this.#libc.readUndelegated?.(path, bytes) : undefined;
     if (start !== undefined) return start.slice();
     using file = await Deno.open(path, { read: true });
@@ -392,6 +398,18 @@ export class LocalFiles implements Files {
   }
 
   /**
+   * Runs a check, and a call that does no harm if the check fails. On NFS their round trips overlap.
+   * @throws the failure of the check, or else that of the call
+   */
+  async beside(check: () => Promise<void>, call: () => Promise<unknown>): Promise<unknown> {
+    if (this.#spareThreads > 0 && this.#libc.hasNfsClient?.()) {
+      return (await this.#overlap([check, call], (task) => task()))[1];
+    }
+    await check();
+    return await call();
+  }
+
+  /**
    * Brings the kernel's cache of a file up to date, for this process and for QEMU. An NFS client believes for
    * up to a minute that a name is missing or present, and that size and times are as they were (nfs(5)). It
    * only doubts a name when it learns that the directory has changed. That directory may be cached as
@@ -423,10 +441,11 @@ export class LocalFiles implements Files {
   async #overlap<T, R>(items: readonly T[], task: (item: T) => Promise<R>): Promise<R[]> {
     const taken = Math.max(0, items.length - 1);
     this.#spareThreads -= taken;
-    const results = items.map(task);
-    await Promise.allSettled(results);
-    this.#spareThreads += taken;
-    return await Promise.all(results);
+    try {
+      return await allInOrder(items.map(task));
+    } finally {
+      this.#spareThreads += taken;
+    }
   }
 }
 

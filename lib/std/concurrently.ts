@@ -31,6 +31,17 @@ export async function mapConcurrently<T, R>(
 }
 
 /**
+ * Like Promise.all for steps that run side by side only to save time: it waits until all have ended, and
+ * throws the failure that would have come first had they run in this order.
+ */
+export async function allInOrder<T extends readonly unknown[] | []>(
+  steps: T,
+): Promise<{ -readonly [At in keyof T]: Awaited<T[At]> }> {
+  for (const result of await Promise.allSettled(steps)) if (result.status === "rejected") throw result.reason;
+  return await Promise.all(steps);
+}
+
+/**
  * When one loop over a generator breaks off, the generator ends for all loops. An array's iterator would go
  * on.
  */

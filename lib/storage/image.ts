@@ -28,7 +28,7 @@ export async function inspectImage(
   const info = await files.lstat(path);
   if (!info) throw new VirtxError("invalid", "it does not exist");
   if (!info.isFile) throw new VirtxError("invalid", "it is not a regular file");
-  const start = format === "qcow2" ? await files.readStart(path, QCOW2_START_BYTES) : undefined;
+  const start = format === "qcow2" ? await files.readStart(path, QCOW2_START_BYTES, 0, true) : undefined;
   const base = start && isAllowed && backingReference(start);
   const { virtualBytes, dirty } = start
     ? parseQcow2Header(start, info.size, { mayHaveBase: base !== undefined && isAllowed?.(base) })
@@ -51,7 +51,7 @@ export async function measureImage(files: Files, path: string, format: ImageForm
   const info = await files.lstat(path);
   if (!info?.isFile) throw new VirtxError("invalid", "there is no regular file");
   const capacity = format === "qcow2"
-    ? qcow2Capacity(await files.readStart(path, QCOW2_HEADER_BYTES))
+    ? qcow2Capacity(await files.readStart(path, QCOW2_HEADER_BYTES, 0, true))
     : info.size;
   return { capacity, allocation: info.blocks * 512, physical: info.size };
 }

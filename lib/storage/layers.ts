@@ -5,6 +5,7 @@ import { isSnapshotFile } from "../model/storage/snapshot.ts";
 import { type Files, parentOf } from "../posix/files.ts";
 import { PUNCH_STEP_BYTES } from "../posix/holes.ts";
 import type { Tree } from "../posix/tree.ts";
+import { allInOrder } from "../std/concurrently.ts";
 import { contentOf, type MeasuredContent } from "./content.ts";
 import { inspectImage, toMiB } from "./image.ts";
 import { findLayers } from "./layer_search.ts";
@@ -42,19 +43,17 @@ export class Layers {
   }
 
   async #inspect(chain: readonly string[]): Promise<{ content: MeasuredContent; image: string | undefined }> {
-    const parts: MeasuredContent[] = [];
     let image: string | undefined;
-    for (const [index, path] of chain.entries()) {
+    const parts = await allInOrder(chain.map(async (path, index): Promise<MeasuredContent[]> => {
       const [{ format }, file] = [locateImage(path), await this.#at(path)];
       // The last one must be complete, whatever its name: other tools may have cut the chain short.
       const isLayer = index < chain.length - 1;
       const facts = await inspectImage(this.#files, file, format, isLayer ? () => true : isImageFile);
-      parts.push({ file, format, bytes: facts.bytes, physicalMiB: facts.physicalMiB });
-      if (!isLayer && facts.base) {
-        image = facts.base;
-        parts.push(await contentOf(this.#files, await this.#at(image), "qcow2"));
-      }
-    }
+      const part = { file, format, bytes: facts.bytes, physicalMiB: facts.physicalMiB };
+      if (isLayer || !facts.base) return [part];
+      image = facts.base;
+      return [part, await contentOf(this.#files, await this.#at(image), "qcow2")];
+    })).then((found) => found.flat());
     const [top, ...bases] = parts;
     if (top === undefined) throw new VirtxError("internal", "a chain has no file");
     const physicalMiB = Math.min(toMiB(top.bytes), parts.reduce((sum, part) => sum + part.physicalMiB, 0));
@@ -110,14 +109,19 @@ export class Layers {
   /** Requires the room that {@link merge} may take, also if a guest does it. */
   async requireRoomToMerge([layer = "", ...bases]: readonly string[]): Promise<void> {
     const [parent = ""] = bases;
-    const unwritten = toMiB((await this.content(bases)).bytes) - await this.physicalMiB(parent);
-    await this.requireRoom(parent, Math.min(await this.physicalMiB(layer), unwritten));
+    const [{ bytes }, parentMiB, layerMiB] = await allInOrder([
+      this.content(bases),
+      this.physicalMiB(parent),
+      this.physicalMiB(layer),
+    ]);
+    await this.requireRoom(parent, Math.min(layerMiB, toMiB(bytes) - parentMiB));
   }
 
   /** Writes the first layer of a chain into the second. The first reads the same at every moment. */
   async merge(chain: readonly string[], signal?: AbortSignal): Promise<void> {
     // Only the first layer's data is copied.
-    const content = { ...await this.content(chain), physicalMiB: await this.physicalMiB(chain[0] ?? "") };
+    const [whole, physicalMiB] = await allInOrder([this.content(chain), this.physicalMiB(chain[0] ?? "")]);
+    const content = { ...whole, physicalMiB };
     await this.#o.qemuImg.commit(content, signal);
     await this.#files.sync(await this.#at(chain[1] ?? ""));
   }

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { inBackground } from "../std/background.ts";
 import type { Clock } from "../std/clock.ts";
+import { allInOrder } from "../std/concurrently.ts";
 import { regularly } from "../std/regularly.ts";
 import type { TimeScale } from "../std/time_scale.ts";
 import { SingleFlight } from "../std/single_flight.ts";
@@ -271,7 +272,8 @@ export class StorageMount implements Mounted, Disposable {
   async #find(): Promise<(FoundStorage & FoundMounts) | undefined> {
     const { root, host, files } = this.#o;
     // If a directory cannot be read, lstat reports the reason. The "." makes the root follow a symbolic link.
-    if (!(await files.lstat(`${root}/.`)) || !(await files.lstat(`${root}/ds/.`))) return undefined;
+    const directories = await allInOrder([files.lstat(`${root}/.`), files.lstat(`${root}/ds/.`)]);
+    if (directories.includes(undefined)) return undefined;
     const [at, images, file, content, format, system] = await Promise.all([
       files.mountedFile(`${root}/.`),
       files.mountedFile(`${root}/ds/.`),

@@ -6,6 +6,8 @@ import { cheapest, type Cost, type SlowHost, startSlowHost } from "./support/slo
 import { percentile } from "./support/stall.ts";
 
 const ROUNDS = 5;
+/** With a shorter delay, a request may be answered before its neighbour's thread has had a CPU. */
+const COUNTING_DELAY_MS = 8;
 const OTHER_VMS = 20;
 /** Two rounds of the daemon, after which its index has new VMs. */
 const INDEXED_MS = 35_000;
@@ -38,16 +40,7 @@ const bench: Bench = async ({ skip }) => {
         unit: "ms",
       });
     }
-    // With a shorter delay, a request may be answered before its neighbour is sent.
     if (delayMs < 2) continue;
-    for (const what of Object.keys(COMMANDS)) {
-      const { inSequence, requests } = cheapest(alone.get(what) ?? []);
-      rows.push(
-        atMost(`${what}, in sequence`, inSequence, "requests", 100),
-        { name: `${what}, all`, value: requests.length, unit: "requests" },
-        { name: `${what}, changes`, value: requests.filter(isChange).length, unit: "requests" },
-      );
-    }
     for (let n = 0; n < OTHER_VMS; n++) await host.virtx(`${CREATE} other${n} --disk size=1MiB`);
     await delay(INDEXED_MS);
     const beside = await measure(host, "beside");
@@ -60,15 +53,32 @@ const bench: Bench = async ({ skip }) => {
       );
     }
   }
-  return rows;
+  return [...rows, ...await countRequests()];
 };
 export default bench;
 
-async function measure(host: SlowHost, prefix: string): Promise<ReadonlyMap<string, readonly Cost[]>> {
+async function countRequests(): Promise<readonly BenchRow[]> {
+  await using host = await startSlowHost(COUNTING_DELAY_MS);
+  return [...await measure(host, "counted", COMMANDS)].flatMap(([what, costs]) => {
+    const { requests } = cheapest(costs);
+    const inSequence = Math.min(...costs.map((cost) => cost.inSequence));
+    return [
+      atMost(`${what}, in sequence`, inSequence, "requests", 100),
+      { name: `${what}, all`, value: requests.length, unit: "requests" },
+      { name: `${what}, changes`, value: requests.filter(isChange).length, unit: "requests" },
+    ];
+  });
+}
+
+async function measure(
+  host: SlowHost,
+  prefix: string,
+  lines: Readonly<Record<string, string>> = { ...COMMANDS, ...SEARCHES },
+): Promise<ReadonlyMap<string, readonly Cost[]>> {
   const costs = new Map<string, readonly Cost[]>();
   for (let round = 0; round < ROUNDS; round++) {
     await Deno.writeFile(`${host.exported}/ds/${prefix}${round}.raw`, new Uint8Array(1 << 20));
-    for (const [what, line] of Object.entries({ ...COMMANDS, ...SEARCHES })) {
+    for (const [what, line] of Object.entries(lines)) {
       costs.set(what, [...costs.get(what) ?? [], await host.cost(line.replaceAll("@", prefix + round))]);
     }
   }

@@ -39,7 +39,7 @@ import type { Journal } from "../../registry/journal.ts";
 import type { Registry } from "../../registry/registry.ts";
 import type { SecretDefinitions } from "../../registry/secret_definitions.ts";
 import type { Clock } from "../../std/clock.ts";
-import { forEachConcurrently } from "../../std/concurrently.ts";
+import { allInOrder, forEachConcurrently } from "../../std/concurrently.ts";
 import type { FaultHook } from "../../std/fault.ts";
 import type { FileMark } from "../../storage/drivers/file_mark.ts";
 import type { Storage } from "../../storage/host/storage.ts";
@@ -458,17 +458,18 @@ export class Changes {
 
   /** The name comes before the disks, so that two rivals for both cannot get one each. */
   async #take(change: Change, plan: ChangePlan): Promise<void> {
-    // Side by side, to spare a create the round trips. Both must have ended before an undo begins.
-    const results = await Promise.allSettled([
+    // Side by side, to spare a create the round trips. All must have ended before an undo begins.
+    const claims = allInOrder([
       change.op === "create" && this.#o.holders.take(change.vm, change.op),
       this.#claimName(plan, change.id),
     ]);
-    for (const result of results) if (result.status === "rejected") throw result.reason;
-    try {
-      await this.#o.owners.take(change.vm, gained(change), change.id);
-    } catch (error) {
-      throw VirtxError.wrap(error, `Cannot ${change.op} ${named(change)}`);
-    }
+    // Of two creates with one name, the winner must also get the disks that are named after it.
+    const disks = this.#o.owners.take(change.vm, gained(change), change.id, { after: claims }).catch(
+      (error) => {
+        throw VirtxError.wrap(error, `Cannot ${change.op} ${named(change)}`);
+      },
+    );
+    await allInOrder([claims, disks]);
   }
 
   /**

@@ -5,6 +5,7 @@ import type { Hypervisor } from "../../libvirt/hypervisor.ts";
 import { DRY_RUN } from "../../model/dry_run.ts";
 import type { Vmdef } from "../../model/vm.ts";
 import { onStorage } from "../../posix/storage_error.ts";
+import { allInOrder, forEachConcurrently } from "../../std/concurrently.ts";
 import type { Storage } from "../../storage/host/storage.ts";
 import type { ChangeOutcome } from "../interfaces/use_cases.ts";
 import type { DiskOwners } from "../ownership/disk_owners.ts";
@@ -40,13 +41,12 @@ export class OfflineEdit {
     const growing = await growingDisks(o.storage, domain.xml, def);
     // Another VM may have got a file at a path that this definition still names.
     if (growing.length > 0 || sourcesOf(def).length > 0) {
-      await o.owners.requireOwn(domain, "change", { isDryRun });
-      await onStorage(
-        `Cannot change VM "${def.name}"`,
-        () => requireKnownLayers(o.storage.layers, domain.xml),
-      );
+      await allInOrder([
+        o.owners.requireOwn(domain, "change", { isDryRun }),
+        onStorage(`Cannot change VM "${def.name}"`, () => requireKnownLayers(o.storage.layers, domain.xml)),
+        forEachConcurrently(1, growing, (disk) => o.storage.disks.resize(disk, DRY_RUN)),
+      ]);
     }
-    for (const disk of growing) await o.storage.disks.resize(disk, DRY_RUN);
     return new OfflineEdit(o, domain.uuid, def, growing);
   }
 

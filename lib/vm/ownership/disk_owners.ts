@@ -69,6 +69,11 @@ export interface DiskOwnersOptions {
   readonly log: Logger;
 }
 
+interface Precedent {
+  /** A step that is still running. Records are read meanwhile, but only written once it has succeeded. */
+  readonly after?: Promise<unknown> | undefined;
+}
+
 /**
  * Decides which VM a disk on shared storage belongs to, among all hosts. The truth is in libvirt and in the
  * registries. But that is seen late, and two hosts that look at the same instant both see nothing. So a host
@@ -105,10 +110,10 @@ export class DiskOwners {
     vm: string,
     paths: readonly string[],
     change?: string,
-    { keepsOwn = change === undefined } = {},
+    { keepsOwn = change === undefined, after }: Precedent & { readonly keepsOwn?: boolean } = {},
   ): Promise<void> {
     for (const path of paths) {
-      const user = await this.#take(vm, path, { change, keepsOwn });
+      const user = await this.#take(vm, path, { change, keepsOwn, after });
       if (user !== undefined) throw inUse(path, user);
     }
   }
@@ -123,11 +128,11 @@ export class DiskOwners {
   async requireOwn(
     { uuid, xml }: DefinedDomain,
     verb: string,
-    { running = false, isDryRun }: Mode & { readonly running?: boolean } = {},
+    { running = false, isDryRun, after }: Mode & Precedent & { readonly running?: boolean } = {},
   ): Promise<void> {
     const own = (disksOf(xml) ?? []).filter((path) => !running || !needsLease(path));
     try {
-      if (!isDryRun) await this.take(uuid, own);
+      if (!isDryRun) await this.take(uuid, own, undefined, { after });
       for (const path of [...isDryRun ? own : [], ...running ? [] : sharedDevices(xml)]) {
         const user = await this.recorded(path, uuid);
         if (user !== undefined) throw inUse(path, user);
@@ -261,7 +266,7 @@ export class DiskOwners {
   async #take(
     vm: string,
     path: string,
-    { change, keepsOwn, isBack = false, wipe }: {
+    { change, keepsOwn, isBack = false, wipe, after }: Precedent & {
       readonly wipe?: string;
       readonly change?: string | undefined;
       readonly keepsOwn: boolean;
@@ -280,6 +285,7 @@ export class DiskOwners {
       isNew = false;
       const isOthers = record !== undefined && (record.vm !== vm || record.wipe !== undefined);
       if (!isOthers && record?.path === path && (keepsOwn || isOfChange)) return undefined;
+      await after;
       user = now && isOthers ? await this.#inForce(record, now.ageMs, { isBack }) : undefined;
       isNew = record?.vm !== vm;
       return user === undefined ? { value: { path, vm, host: monitor.uuid, change, wipe } } : undefined;

@@ -13,6 +13,7 @@ import { isSound, type SnapshotTree } from "../../model/storage/snapshot_tree.ts
 import { onStorage } from "../../posix/storage_error.ts";
 import type { Registry } from "../../registry/registry.ts";
 import { awaitedLater } from "../../std/background.ts";
+import { allInOrder } from "../../std/concurrently.ts";
 import type { FaultHook } from "../../std/fault.ts";
 import type { Storage } from "../../storage/host/storage.ts";
 import { requireKnownLayers } from "../changes/layered_disks.ts";
@@ -79,8 +80,8 @@ export class LayeredVm implements AsyncDisposable {
     if (await desired.isLeftOver(uuid)) throw refuse("another host has restarted it");
     if (!await hypervisor.isPersistent(uuid)) throw refuse("it is a transient domain");
     const keeping = awaitedLater(hypervisor.kept(uuid)); // libvirt answers while the records are read
-    await (isOff ? holders.requireIdle(uuid, verb, mode) : holders.require(uuid, verb, mode));
-    await owners.requireOwn(domain, verb, { ...mode, running: true });
+    const holding = isOff ? holders.requireIdle(uuid, verb, mode) : holders.require(uuid, verb, mode);
+    await allInOrder([holding, owners.requireOwn(domain, verb, { ...mode, running: true, after: holding })]);
     const kept = await keeping;
     // That memory would go on with the files of then.
     if (kept.managedSave) {

@@ -8,6 +8,7 @@ import { patientPoll } from "../../libvirt/calls/job_poll.ts";
 import { VirtxError } from "../../model/error.ts";
 import { variablesPath } from "../../model/paths.ts";
 import * as trees from "../../model/storage/snapshot_tree.ts";
+import { allInOrder } from "../../std/concurrently.ts";
 import { delay } from "../../std/delay.ts";
 import { isSameData } from "../../std/json.ts";
 import type { OperationControl } from "../operations/operation_handle.ts";
@@ -89,9 +90,10 @@ export class Tidying {
       }
       case "forget":
         await deleteNative(this.o, xml, step.snapshot);
-        for (const kind of ["memory", "fd"] as const) {
-          await layers.remove(trees.sideFile(step.snapshot, kind));
-        }
+        await allInOrder([
+          layers.remove(trees.sideFile(step.snapshot, "memory")),
+          layers.remove(trees.sideFile(step.snapshot, "fd")),
+        ]);
         return;
       default:
         return await layers.remove(trees.fileOf(step.layer));
@@ -108,8 +110,10 @@ export class Tidying {
     const { hypervisor, storage: { layers }, cloneBases, fault } = this.o;
     const { tree, live, used } = state;
     const chain = trees.chainOf(tree, layer);
-    await cloneBases.requireNone(this.vm.domain, "merge the snapshots of");
-    await layers.requireRoomToMerge(chain);
+    await allInOrder([
+      cloneBases.requireNone(this.vm.domain, "merge the snapshots of"),
+      layers.requireRoomToMerge(chain),
+    ]);
     if (live !== undefined && used.get(layer.disk)?.includes(trees.fileOf(layer))) {
       return await this.#mergeInGuest(tree, layer, guestTarget(live, layer.disk) ?? "");
     }

@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
+import type { FileCall } from "../../../lib/posix/files.ts";
+import { replyTo } from "../../../lib/posix/files_reply.ts";
 import { Libc } from "../../../lib/posix/libc.ts";
 import { LocalFiles } from "../../../lib/posix/local_files.ts";
 import { LookingFiles } from "../../../lib/posix/thrifty_worker.ts";
@@ -125,4 +127,27 @@ Deno.test("with spare threads, revalidations overlap and the answers stay the sa
   roundTrips = 0;
   await files.lstat(directory.at("file"));
   assert.equal(roundTrips, 1, "a failure returns its threads");
+});
+
+Deno.test("on NFS a directory is synced beside the check of the storage, but nothing is written", async () => {
+  using libc = Libc.open();
+  await using directory = await TempDir.create();
+  libc.hasNfsClient = () => true;
+  const files = new LocalFiles(libc, 3);
+  const path = directory.at("id");
+  await Deno.writeTextFile(path, "");
+  const provided = { path, ...await files.mountedFile(path) ?? assert.fail() };
+  const outcome = async (call: FileCall, ...args: unknown[]): Promise<string | undefined> => {
+    const reply = await replyTo(files, { id: 1, call, args, mount: "", provided });
+    return "failure" in reply ? reply.failure.code : "done";
+  };
+  assert.equal(await outcome("syncDirectory", directory.path), "done");
+  assert.equal(await outcome("syncDirectory", directory.at("missing")), "ENOENT");
+  await Deno.remove(path);
+  for (const call of ["syncDirectory", "syncDirectoryIfAny", "mkdir"] as const) {
+    for (const target of [directory.path, directory.at("missing")]) {
+      assert.equal(await outcome(call, target, 0o755), "ESTALE");
+    }
+  }
+  assert.deepEqual(await files.directories(directory.path), []);
 });

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
-import { forEachConcurrently } from "../../../lib/std/concurrently.ts";
+import { allInOrder, forEachConcurrently } from "../../../lib/std/concurrently.ts";
 import { delay } from "../../../lib/std/delay.ts";
 
 Deno.test("each item has its turn, in order, and no more than the limit at a time", async () => {
@@ -29,4 +29,16 @@ Deno.test("after a failure no further item is begun", async () => {
   await done.promise;
   await delay(1);
   assert.deepEqual(begun, [0, 1]);
+});
+
+Deno.test("steps side by side all end, and fail as they would in order", async () => {
+  assert.deepEqual(await allInOrder([delay(1).then(() => "a"), false]), ["a", false]);
+  let hasEnded = false;
+  const steps = [
+    delay(1).then(() => Promise.reject(new Error("first"))),
+    Promise.reject(new Error("second")),
+    delay(5).then(() => hasEnded = true),
+  ];
+  await assert.rejects(allInOrder(steps), /first/);
+  assert.ok(hasEnded);
 });

@@ -10,7 +10,9 @@ import type { Change } from "../../../../lib/registry/change.ts";
 import { hostRecords } from "../../../../lib/registry/host_record.ts";
 import { Journal } from "../../../../lib/registry/journal.ts";
 import { Registry } from "../../../../lib/registry/registry.ts";
+import { awaitedLater } from "../../../../lib/std/background.ts";
 import { worldWideName } from "../../../../lib/storage/drivers/lun/block_devices.ts";
+import type { DiskOwners } from "../../../../lib/vm/ownership/disk_owners.ts";
 import { DEVICES, fakeDevices } from "../../../support/fake_devices.ts";
 import { diskAt } from "../../../support/shared_storage.ts";
 import { testDomainXml } from "../../../support/test_driver.ts";
@@ -403,4 +405,14 @@ Deno.test("a record that cannot be read blocks the disk, but not the deletion of
   await host.vms.delete(vm, { deletestorage: true });
   assert.deepEqual(await host.shared.names(), ["web.qcow2"]);
   await assert.rejects(host.vms.create({ vmdef: FOUND, host: "" }), named);
+});
+
+Deno.test("a disk's record is only written once the step before it has succeeded", async () => {
+  await using host = await VmHost.start();
+  const owners = host.vms.owners as DiskOwners;
+  const refused = awaitedLater(Promise.reject(new VirtxError("conflict", "the name is taken")));
+  await assert.rejects(owners.take(OTHER_VM, [PATH], CHANGE, { after: refused }), /name is taken/);
+  assert.equal(await host.diskRecords.read(KEY), undefined);
+  await owners.take(OTHER_VM, [PATH], CHANGE, { after: Promise.resolve() });
+  assert.equal((await host.diskRecords.read(KEY))?.value?.vm, OTHER_VM);
 });
