@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { VirtxError } from "../model/error.ts";
+import type { DirectoryEntries } from "./directory_entries.ts";
 import type { FileProgram, ProgramEnd } from "./file_programs.ts";
 import type { FileIdentity, MountedFile } from "./libc.ts";
 import type { FileSystemFacts } from "./structs.ts";
@@ -90,6 +91,11 @@ export interface Files {
   names(directory: string): Promise<string[]>;
   /** The names of the directories in a directory. */
   directories(directory: string): Promise<string[]>;
+  /**
+   * What a directory has, for reports: on NFS, sizes and times may be a minute old.
+   * @param only looks at these files instead of listing the directory
+   */
+  entries(directory: string, only?: readonly string[]): Promise<DirectoryEntries>;
   /** realpath(3): where a path leads, without symbolic links. Undefined if there is nothing. */
   realPath(path: string): Promise<string | undefined>;
   /** See Libc. */
@@ -210,6 +216,7 @@ export const CALL_KINDS: Readonly<Record<FileCall, CallKind>> = {
   digests: "read",
   names: "read",
   directories: "read",
+  entries: "read",
   realPath: "read",
   identity: "read",
   mountedFile: "read",

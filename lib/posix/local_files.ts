@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
+import { type DirectoryEntries, directoryEntries } from "./directory_entries.ts";
 import { errnoCode, PosixError } from "./errno.ts";
 import { type FileProgram, FilePrograms, type ProgramEnd } from "./file_programs.ts";
 import { punchZeros } from "./holes.ts";
@@ -203,6 +204,11 @@ export class LocalFiles implements Files {
     const names: string[] = [];
     for await (const { name, isDirectory } of Deno.readDir(directory)) if (isDirectory) names.push(name);
     return names;
+  }
+
+  async entries(directory: string, only?: readonly string[]): Promise<DirectoryEntries> {
+    if (!only) await this.#revalidate(directory);
+    return await directoryEntries(directory, only);
   }
 
   async realPath(path: string): Promise<string | undefined> {
