@@ -347,6 +347,8 @@ Deno.test("a newcomer does all jobs in a browser", async (t) => {
     await press(page, "Enter");
     await sees(rowOf(page, "db1"), /^Off$/);
     await press(page, "Delete");
+    await tabTo(page, dialog.getByRole("checkbox"));
+    await press(page, "Space");
     await tabTo(page, button(dialog, "Delete db1"));
     await press(page, "Enter");
     await sees(page, "No VM matches");
@@ -372,12 +374,10 @@ Deno.test("a newcomer does all jobs in a browser", async (t) => {
     await sees(heading, /^Off$/);
   });
 
-  await step("mouse: disks are only deleted after the name was typed", async () => {
+  await step("mouse: disks go to the trash with their VM, unless they were kept", async () => {
     await button(page, "More").click();
     await button(page, "Delete").click();
-    await dialog.getByLabel("Also delete its 2 disks").check();
-    assert.ok(await button(dialog, "Delete web2").isDisabled());
-    await dialog.getByLabel("to confirm").fill("web2");
+    assert.ok(await dialog.getByLabel("Move its 2 disks to the trash").isChecked());
     await browser.inspect(page, "delete");
     await button(dialog, "Delete web2 and its 2 disks").click();
     await sees(page, "web2 was deleted");

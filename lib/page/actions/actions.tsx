@@ -10,7 +10,8 @@ import type { IconName } from "../parts/icon.tsx";
 import type { Offer } from "../parts/list.tsx";
 import { showDialog, tell } from "../parts/overlays.tsx";
 import { stateWord } from "../parts/states.tsx";
-import { Confirmation, DeleteDialog, MigrateDialog } from "./dialogs.tsx";
+import { DeleteDialog } from "./delete_dialog.tsx";
+import { Confirmation, MigrateDialog } from "./dialogs.tsx";
 import { changeEach, SHUTDOWN_S } from "./requests.ts";
 
 /** Something that a user can do with VMs. Buttons, menus, keys and the palette all come from these. */

@@ -3,15 +3,13 @@ import { useLayoutEffect, useRef, useState } from "preact/hooks";
 import { nameList } from "../../cli/output/human.ts";
 import type { MigrationVerdict } from "../../model/api.gen.ts";
 import { Runstate } from "../../model/enums.ts";
-import { allDisks, ownsStorage } from "../../model/vm.ts";
 import { useJson } from "../live/answers.ts";
-import { go, place } from "../live/location.ts";
 import type { VmRow } from "../live/messages.ts";
 import { cluster } from "../live/store.ts";
 import { Note, type Parent } from "../parts/basics.tsx";
 import { CommandLine, vmWords } from "../parts/command_line.tsx";
 import { Dialog } from "../parts/dialog.tsx";
-import { Check, DialogButtons, Field, Form } from "../parts/forms.tsx";
+import { DialogButtons, Form } from "../parts/forms.tsx";
 import { closeDialog } from "../parts/overlays.tsx";
 import { capitalised, stateWord } from "../parts/states.tsx";
 import { changeEach, migrationBody, namesOf } from "./requests.ts";
@@ -46,57 +44,6 @@ export function Confirmation(
         <DialogButtons>
           <button type="submit" class={isDangerous ? "danger" : "primary"} autofocus>
             {label} {namesOf(vms)}
-          </button>
-        </DialogButtons>
-      </Form>
-    </Dialog>
-  );
-}
-
-/** Asks what is to be deleted. For disks, the user has to type what they belong to. */
-export function DeleteDialog({ vms }: Chosen) {
-  const [withDisks, setWithDisks] = useState(false);
-  const [typed, setTyped] = useState("");
-  const only = vms.length === 1 ? vms[0]?.uuid : undefined;
-  const { value } = useJson("GET /vms/{uuid}", only ? { uuid: only } : undefined);
-  const disks = value && allDisks(value.def).filter((disk) => ownsStorage(disk) && !disk.readonly);
-  const names = namesOf(vms);
-  const its = `${only ? "its" : "their"} ${
-    disks?.length === 1 ? "disk" : `${disks?.length ?? ""} disks`.trim()
-  }`;
-  const isReady = !withDisks || typed.trim() === names;
-  const submit = () => {
-    closeDialog();
-    changeEach(vms, "DELETE /vms/{uuid}", {
-      body: () => ({ deletestorage: withDisks }),
-      done: "deleted",
-      after: ({ uuid }) => place.value.pathname.startsWith(`/ui/vms/${uuid}`) && go("/ui/vms"),
-    });
-  };
-  return (
-    <Dialog title={`Delete ${names}?`}>
-      <Form submit={submit}>
-        <Names vms={vms} />
-        <p>
-          This deletes {only ? "this VM" : "these VMs"}. Disks stay on the storage unless you delete them too.
-        </p>
-        {disks?.length !== 0 && <Check value={withDisks} set={setWithDisks}>Also delete {its}</Check>}
-        {withDisks && (
-          <>
-            {disks && <ul class="paths">{disks.map(({ path }) => <li key={path}>{path}</li>)}</ul>}
-            <Field
-              label={`Type “${names}” to confirm`}
-              value={typed}
-              set={setTyped}
-              hint="Disks below /vms/ds go to the trash, from which virtx trash restore brings them back, usually for a day. Disks below /dev are deleted permanently."
-            />
-          </>
-        )}
-        <CommandLine words={["vm", "delete", ...vmWords(vms), ...withDisks ? ["--storage"] : []]} />
-        <DialogButtons>
-          <button type="submit" class="danger" disabled={!isReady} autofocus>
-            Delete {names}
-            {withDisks && ` and ${its}`}
           </button>
         </DialogButtons>
       </Form>

@@ -1,0 +1,118 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import type { JSX } from "preact";
+import { useEffect, useState } from "preact/hooks";
+import { nameList } from "../../cli/output/human.ts";
+import { allDisks, ownsStorage } from "../../model/vm.ts";
+import { useAnswer, useJson } from "../live/answers.ts";
+import { ask } from "../live/api.ts";
+import { call } from "../live/calls.ts";
+import { go, place } from "../live/location.ts";
+import type { VmRow } from "../live/messages.ts";
+import { Note } from "../parts/basics.tsx";
+import { CommandLine, vmWords } from "../parts/command_line.tsx";
+import { Dialog } from "../parts/dialog.tsx";
+import { Check, DialogButtons, Field, Form } from "../parts/forms.tsx";
+import { closeDialog } from "../parts/overlays.tsx";
+import { capitalised } from "../parts/states.tsx";
+import { changeEach, namesOf } from "./requests.ts";
+
+/** For VMs on more hosts, the host that serves the page answers for all. */
+const HOSTS_ASKED_MAX = 16;
+
+/** How long deleted disks can be restored, or why they may not be. */
+type Safety = { readonly hours: number; readonly loss?: undefined } | { readonly loss: string };
+
+/** Deletes VMs, by default into the trash. If disks would be lost, the user has to type the name. */
+export function DeleteDialog({ vms }: { readonly vms: readonly VmRow[] }): JSX.Element {
+  const [wantsDisks, setWantsDisks] = useState(true);
+  const [typed, setTyped] = useState("");
+  const [isSubmitted, setSubmitted] = useState(false);
+  const only = vms.length === 1 ? vms[0]?.uuid : undefined;
+  const { value } = useJson("GET /vms/{uuid}", only ? { uuid: only } : undefined);
+  const disks = value && allDisks(value.def).filter((disk) => ownsStorage(disk) && !disk.readonly);
+  const withDisks = wantsDisks && disks?.length !== 0;
+  const body = { deletestorage: withDisks };
+  const dryRun = useAnswer(
+    only && [only, body],
+    async (signal) => await call("DELETE /vms/{uuid}", { uuid: only ?? "", body }).check?.(signal),
+  );
+  const safety = useAnswer(vms.map(({ uuid }) => uuid), (signal) => safetyOf(vms, signal)).value;
+  const names = namesOf(vms);
+  const its = `${only ? "its" : "their"} ${
+    disks?.length === 1 ? "disk" : `${disks?.length ?? ""} disks`.trim()
+  }`;
+  const needsName = withDisks && safety?.loss !== undefined;
+  const isReady = !needsName || typed.trim() === names;
+  const isKnown = !withDisks || safety !== undefined;
+  // A quick Enter waits until it is known whether the disks would be lost.
+  useEffect(() => {
+    if (!isSubmitted || !isKnown) return;
+    if (!isReady) return setSubmitted(false);
+    closeDialog();
+    changeEach(vms, "DELETE /vms/{uuid}", {
+      body: () => body,
+      done: "deleted",
+      after: ({ uuid }) => place.value.pathname.startsWith(`/ui/vms/${uuid}`) && go("/ui/vms"),
+    });
+  }, [isSubmitted, isKnown]);
+  return (
+    <Dialog title={`Delete ${names}?`}>
+      <Form submit={() => setSubmitted(true)}>
+        {vms.length > 1 && <p class="muted">{nameList(vms)}</p>}
+        {disks?.length !== 0 && (
+          <Check value={wantsDisks} set={setWantsDisks}>
+            {safety?.loss ? `Also delete ${its}` : `Move ${its} to the trash`}
+          </Check>
+        )}
+        {withDisks && disks && <ul class="paths">{disks.map(({ path }) => <li key={path}>{path}</li>)}</ul>}
+        <p aria-busy={!isKnown}>
+          {!withDisks
+            ? `${only ? "The VM" : "The VMs"} cannot be restored. Disks stay in their pools, as orphans.`
+            : safety && safety.loss === undefined &&
+              `You can restore ${only ? "the VM" : "the VMs"} from the trash for ${safety.hours} hours, ` +
+                "unless a new disk needs the space."}
+        </p>
+        {dryRun.error && !dryRun.isOutdated && <Note tone="bad">{dryRun.error}</Note>}
+        {dryRun.value?.map((text) => <Note key={text} tone="warn">{capitalised(text)}</Note>)}
+        {needsName && (
+          <>
+            <Note tone="warn">{safety.loss}</Note>
+            <Field label={`Type “${names}” to confirm`} value={typed} set={setTyped} />
+          </>
+        )}
+        <CommandLine words={["vm", "delete", ...vmWords(vms), ...withDisks ? ["--storage"] : []]} />
+        <DialogButtons>
+          <button type="submit" class="danger" disabled={!isReady} autofocus>
+            Delete {names}
+            {withDisks && ` and ${its}`}
+          </button>
+        </DialogButtons>
+      </Form>
+    </Dialog>
+  );
+}
+
+/** Asks the VMs' own hosts, since each has its own `trash-hours`. */
+async function safetyOf(vms: readonly VmRow[], signal: AbortSignal): Promise<Safety> {
+  const hosts = [...new Set(vms.map(({ host }) => host))];
+  try {
+    const answers = await Promise.all(
+      (hosts.length > HOSTS_ASKED_MAX ? [undefined] : hosts).map((host) =>
+        Promise.all([
+          ask("GET /trash", { query: { host }, signal }),
+          ask("GET /storage", { query: { host }, signal }),
+        ])
+      ),
+    );
+    const hours = Math.min(...answers.map(([trash]) => trash.hours));
+    if (hours === 0) return { loss: "The trash is disabled, so the disks are deleted permanently." };
+    const withVolumes = new Set(answers.flatMap(([, { lvm = [] }]) => lvm.flatMap((pool) => pool.vms)));
+    const losing = vms.filter(({ uuid }) => withVolumes.has(uuid));
+    if (losing.length === 0) return { hours };
+    return {
+      loss: `The LVM volumes of ${nameList(losing)} are deleted permanently: LVM pools have no trash.`,
+    };
+  } catch {
+    return { loss: "It is not known whether the trash can take the disks. They may be deleted permanently." };
+  }
+}
