@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { SHARED_ROOT } from "../model/paths.ts";
-import { isPoolPath, POOL_PATH_RULE } from "../model/storage/pool.ts";
+import { exportAdvice, isPoolPath, POOL_PATH_RULE } from "../model/storage/pool.ts";
 import { int64, text, Uuid } from "./fields.ts";
 import { PoolWarningSchema } from "./storage.ts";
 import * as z from "./zod.ts";
@@ -14,10 +14,11 @@ export const LOCKS_TRIED = 3;
 
 /** The body of StorageAdd. */
 export const PoolAdditionSchema = z.strictObject({
-  path: z.string().refine(isPoolPath, POOL_PATH_RULE).openapi({
-    description: "Where all hosts have mounted it, below /vms/ds",
-    example: "/vms/ds/fast",
-  }),
+  path: z.string().refine(isPoolPath, { error: ({ input }) => exportAdvice(`${input}`) ?? POOL_PATH_RULE })
+    .openapi({
+      description: "Where all hosts have mounted it, below /vms/ds",
+      example: "/vms/ds/fast",
+    }),
 }).openapi("PoolAddition");
 
 /** What one host asks of another. */

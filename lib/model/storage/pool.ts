@@ -105,6 +105,18 @@ export function isPoolPath(path: string): boolean {
   return isBelow(path, IMAGES_ROOT) && isPlain && !isOwn(path) && path.length <= 1_024 && path.isWellFormed();
 }
 
+/** What to do if a user names an NFS export instead of a mount point. Undefined for any other text. */
+export function exportAdvice(text: string): string | undefined {
+  const match = /^(?:nfs:\/\/([^/\s]+)|([^/\s]+):(?!\/\/))(\/\S*)$/.exec(text);
+  if (match === null) return undefined;
+  const server = match[1] ?? match[2];
+  const directory = match[3] ?? "";
+  const name = /[\w.-]+(?=\/*$)/.exec(directory)?.[0].replace(/^\.+/, "") || "nfs";
+  const path = `${IMAGES_ROOT}/${name}`;
+  return `is an NFS export, which virtxd does not mount itself. On every host, add "${server}:${directory} ` +
+    `${path} nfs vers=4.2,hard,_netdev 0 0" to /etc/fstab and run "mount --mkdir ${path}". Then add ${path}`;
+}
+
 /** The id of a pool, which follows from its path: a UUID of version 5 for its file URL (RFC 9562 §5.5). */
 export function poolId(path: string): string {
   return namedUuid(inNetworkPool(path) ? path : new URL(`file://${encodeURI(path)}`).href, namedUuid.URL);

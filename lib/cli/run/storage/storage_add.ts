@@ -4,7 +4,7 @@ import { poolPath } from "../../../client/pools.ts";
 import { VirtxError } from "../../../model/error.ts";
 import { networkAddress, parsePoolUrl } from "../../../model/network_pool.ts";
 import { IMAGES_ROOT } from "../../../model/paths.ts";
-import { lunId } from "../../../model/storage/pool.ts";
+import { exportAdvice, lunId } from "../../../model/storage/pool.ts";
 import { isUuid } from "../../../model/uuid.ts";
 import { isPoolName, POOL_NAME_RULE, volumePoolPath } from "../../../model/storage/volume.ts";
 import { readPassword } from "../../changes/password_input.ts";
@@ -22,6 +22,8 @@ const LUN = /^\/dev\/|^(?:naa\.|eui\.|(?:wwn-)?0x)?[0-9a-f]{16,32}$|^uuid\./;
 /** `storage add`. */
 export async function run(context: Context, input: Input): Promise<ExitCode> {
   const ref = input.required("path");
+  const advice = exportAdvice(ref);
+  if (advice !== undefined) throw new VirtxError("invalid", `${ref} ${advice}`);
   const cluster = await context.cluster();
   const isLun = input.string("name") !== undefined || LUN.test(ref) || isUuid(ref);
   const { path, name, verdicts } =
