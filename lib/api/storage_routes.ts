@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { Responsive } from "../posix/files.ts";
 import type { DiskUseCases } from "../vm/interfaces/disk_use_cases.ts";
+import type { PoolFileUseCases } from "../vm/interfaces/pool_files.ts";
 import type {
   IscsiSessionUseCases,
   LunUseCases,
@@ -15,6 +16,7 @@ import { addIscsiSessionOperations } from "./routes/storage/iscsi_sessions.ts";
 import { addLunOperations } from "./routes/storage/luns.ts";
 import { addNetworkPoolOperations } from "./routes/storage/network_pools.ts";
 import { addPoolCheckOperations, type PoolChecking } from "./routes/storage/pool_checks.ts";
+import { addPoolFileOperations } from "./routes/storage/pool_files.ts";
 import { addStorageOperations, type NetworkPoolUseCases } from "./routes/storage/storage.ts";
 import { addTrashOperations } from "./routes/storage/trash.ts";
 import { addVolumePoolOperations } from "./routes/storage/volume_pools.ts";
@@ -31,6 +33,7 @@ export interface StorageServices {
   readonly volumePools?: VolumePoolUseCases;
   readonly networkPools?: NetworkPoolUseCases;
   readonly poolProbe?: PoolChecking["probe"];
+  readonly poolFiles?: PoolFileUseCases;
   readonly iscsiSessions?: IscsiSessionUseCases;
   readonly leases?: LeaseUseCases;
   readonly images?: ImageUseCases;
@@ -63,6 +66,7 @@ export function addStorageRoutes(api: RouteContext, o: StorageServices): void {
     }
     if (o.poolProbe) addPoolCheckOperations(endpoints, { ...lookup, probe: o.poolProbe, signer, catchUp });
   }
+  if (o.poolFiles) addPoolFileOperations(endpoints, { poolFiles: o.poolFiles, inventory, hostUuid });
   if (o.iscsiSessions) addIscsiSessionOperations(endpoints, o.iscsiSessions);
   if (o.leases) addLeaseOperations(endpoints, o.leases);
   if (o.images) addImageOperations(endpoints, { images: o.images, tracking, storage });

@@ -49,6 +49,7 @@ export const SHAPES: Readonly<Record<string, string | Readonly<Record<string, st
   ChapBinding: { portal: "string", target: "string?", user: "string" },
   ClusterCpu: { model: "string", removed: "string[]", extra: "string[]", machines: "string[]", hosts: "ClusterCpuHost[]", skipped: "string[]" },
   ClusterCpuHost: { name: "string", model: "string", machines: "string[]" },
+  ClusterHistory: { range: "string", step: "number", ts: "number[]", cpu: "number|null[]", memory: "number|null[]", memorytotal: "number|null[]", running: "number|null[]", vms: "number|null[]", hosts: "number|null[]" },
   ClusterObject: { spec: "unknown{}?", rejected: "unknown{}?", signer: "string?", hosts: "ClusterObjectHost[]" },
   ClusterObjectHost: { problem: "string", host: "string" },
   ClusterProblem: { code: "string", severity: "string", subject: "ClusterProblemSubject", since: "number", reason: "string", remedy: "string", id: "string", hosts: "ClusterProblemHost[]" },
@@ -213,6 +214,11 @@ export const SHAPES: Readonly<Record<string, string | Readonly<Record<string, st
   PoolAnswerVolume: { name: "string", size: "number", vm: "string?" },
   PoolAnswerWipe: { state: "string", host: "string" },
   PoolCheck: { uuid: "string", path: "string", hosts: "PoolVerdict[]" },
+  PoolFile: { path: "string", kind: "string", size: "number", files: "number", modified: "number?", vms: "string[]", note: "string", id: "string?" },
+  PoolFileList: { pool: "string", host: "string", ts: "number", scanning: "boolean", total: "number", kinds: "PoolFileListKind[]", items: "PoolFile[]" },
+  PoolFileListKind: { kind: "string", count: "number", size: "number" },
+  PoolForecast: { growth: "number", full: "number?" },
+  PoolHistory: { range: "string", step: "number", ts: "number[]", used: "number|null[]", capacity: "number|null[]", forecast: "PoolForecast?" },
   PoolList: { items: "Pool[]", luns: "Pool[]?", lvm: "Pool[]?", network: "Pool[]?", paused: "PoolListPausedItem[]", missing: "PoolListMissingItem[]" },
   PoolListMissingItem: { host: "string", name: "string", reason: "string" },
   PoolListPausedItem: { vm: "string", host: "string", why: "string", since: "number" },
@@ -262,12 +268,15 @@ export const SHAPES: Readonly<Record<string, string | Readonly<Record<string, st
   TrashUndo: { vm: "string", disks: "TrashUndoDisk[]", state: "string[]", entry: "string", warnings: "string[]" },
   TrashUndoDisk: { id: "string", present: "string", earlier: "string" },
   TrashedFile: { path: "string", state: "string" },
+  TrashedOrphan: { path: "string", id: "string", files: "string[]", size: "number", entry: "string?", until: "number?" },
+  TrashedOrphans: { items: "TrashedOrphan[]" },
   TrashedVm: { id: "string", vm: "string", name: "string", host: "string", deleted: "number", until: "number", definition: "boolean", kind: "string?", custom: "TrashedVmCustomItem[]?", size: "number", files: "TrashedFile[]", state: "string[]?", busy: "boolean", damage: "string" },
   TrashedVmCustomItem: { name: "string", value: "string" },
   TunnelTarget: { address: "string", overlay: "boolean" },
   Upload: { path: "string", files: "UploadedFile[]" },
   UploadedFile: { name: "string", size: "number", complete: "boolean" },
   Usage: { cpu: "number", memory: "number", read: "number", written: "number", received: "number", sent: "number" },
+  UsageHistory: { range: "string", step: "number", ts: "number[]", cpu: "number|null[]", memory: "number|null[]", read: "number|null[]", written: "number|null[]", received: "number|null[]", sent: "number|null[]" },
   Vm: { uuid: "string", def: "Vmdef", machine: "string?", libvirtname: "string?", managedsave: "boolean?", flaw: "string?", guard: "string?", pending: "PendingChange[]?", lastend: "GuestEnd?", runinfo: "Vmruninfo", stats: "Vmstats", ts: "number" },
   VmFacts: { uuid: "string", disksize: "number", started: "number?" },
   VmFirewall: { nics: "VmFirewallNic[]", log: "VmFirewallLogItem[]" },
@@ -339,6 +348,9 @@ export const ANSWERS: { readonly [Route in keyof api.Routes]?: string } = {
   "POST /iscsi/discoveries": "IscsiDiscovery",
   "POST /network-pools": "PoolCheck",
   "POST /storage/{uuid}/check": "PoolCheck",
+  "GET /storage/{uuid}/files": "PoolFileList",
+  "POST /storage/{uuid}/trash": "TrashedOrphans",
+  "POST /storage/{uuid}/trash?dry_run=true": "TrashedOrphans",
   "GET /leases": "LeaseList",
   "GET /leases/keys": "LeaseKeys",
   "POST /leases/{name}/break": "BrokenLease",
@@ -438,12 +450,16 @@ export const ANSWERS: { readonly [Route in keyof api.Routes]?: string } = {
   "GET /vms/{uuid}/tunnel/target": "TunnelTarget",
   "GET /launch": "LaunchChoices",
   "POST /launch?dry_run=true": "DefinitionVerdict",
+  "GET /vms/{uuid}/history": "UsageHistory",
+  "GET /hosts/{uuid}/history": "UsageHistory",
+  "GET /storage/{uuid}/history": "PoolHistory",
+  "GET /cluster/history": "ClusterHistory",
 };
 
 export interface Shapes {
   AddressSet: api.AddressSet; AddressSetListAnswer: api.AddressSetListAnswer; AddressSetObjectListAnswer: api.AddressSetObjectListAnswer; AddressSetObjectListAnswerItem: api.AddressSetObjectListAnswerItem; AllowedDevices: api.AllowedDevices; AuditEntry: api.AuditEntry; AuditList: api.AuditList;
   Backup: api.Backup; BackupAdoption: api.BackupAdoption; BackupDisk: api.BackupDisk; BackupFiles: api.BackupFiles; BackupFilesystem: api.BackupFilesystem; BackupJob: api.BackupJob; BackupJobKeep: api.BackupJobKeep; BackupJobList: api.BackupJobList; BackupJobListUncoveredItem: api.BackupJobListUncoveredItem; BackupJobObjectListAnswer: api.BackupJobObjectListAnswer; BackupJobObjectListAnswerItem: api.BackupJobObjectListAnswerItem; BackupJobSelector: api.BackupJobSelector; BackupJobSelectorCustom: api.BackupJobSelectorCustom; BackupList: api.BackupList; BackupTarget: api.BackupTarget; BackupTargetAdded: api.BackupTargetAdded; BackupTargetChecked: api.BackupTargetChecked; BackupTargetKeep: api.BackupTargetKeep; BackupTargetList: api.BackupTargetList; BackupTargetObjectListAnswer: api.BackupTargetObjectListAnswer; BackupTargetObjectListAnswerItem: api.BackupTargetObjectListAnswerItem; BackupTest: api.BackupTest; BackupTransfer: api.BackupTransfer; BackupVerification: api.BackupVerification; BatchOutcome: api.BatchOutcome; BatchResult: api.BatchResult; BrokenLease: api.BrokenLease;
-  CaBackup: api.CaBackup; CaHolder: api.CaHolder; CaNextExpiry: api.CaNextExpiry; CaProblem: api.CaProblem; CaStatus: api.CaStatus; CapacityPlan: api.CapacityPlan; CapacityPlanHomeles: api.CapacityPlanHomeles; ChapBinding: api.ChapBinding; ClusterCpu: api.ClusterCpu; ClusterCpuHost: api.ClusterCpuHost; ClusterObject: api.ClusterObject; ClusterObjectHost: api.ClusterObjectHost; ClusterProblem: api.ClusterProblem; ClusterProblemHost: api.ClusterProblemHost; ClusterProblemList: api.ClusterProblemList; ClusterProblemSubject: api.ClusterProblemSubject; Consistency: api.Consistency; Cpuarch: api.Cpuarch;
+  CaBackup: api.CaBackup; CaHolder: api.CaHolder; CaNextExpiry: api.CaNextExpiry; CaProblem: api.CaProblem; CaStatus: api.CaStatus; CapacityPlan: api.CapacityPlan; CapacityPlanHomeles: api.CapacityPlanHomeles; ChapBinding: api.ChapBinding; ClusterCpu: api.ClusterCpu; ClusterCpuHost: api.ClusterCpuHost; ClusterHistory: api.ClusterHistory; ClusterObject: api.ClusterObject; ClusterObjectHost: api.ClusterObjectHost; ClusterProblem: api.ClusterProblem; ClusterProblemHost: api.ClusterProblemHost; ClusterProblemList: api.ClusterProblemList; ClusterProblemSubject: api.ClusterProblemSubject; Consistency: api.Consistency; Cpuarch: api.Cpuarch;
   Death: api.Death; Defaults: api.Defaults; DefaultsPreset: api.DefaultsPreset; DefinitionIssue: api.DefinitionIssue; DefinitionVerdict: api.DefinitionVerdict; DiskBus: api.DiskBus; DiskDevice: api.DiskDevice; DiskManagement: api.DiskManagement; DiskProvisioning: api.DiskProvisioning; DiskUsage: api.DiskUsage; DiskUsageList: api.DiskUsageList; Drain: api.Drain; DrainSettings: api.DrainSettings; DrainVm: api.DrainVm;
   EditStep: api.EditStep; EmptiedTrash: api.EmptiedTrash; EmptiedTrashLeftItem: api.EmptiedTrashLeftItem; ErrorCode: api.ErrorCode; Extent: api.Extent; Extents: api.Extents;
   FenceDeviceList: api.FenceDeviceList; FenceDeviceListItem: api.FenceDeviceListItem; FenceTest: api.FenceTest; FirewallExplanation: api.FirewallExplanation; FirewallExplanationPath: api.FirewallExplanationPath; FirewallExplanationPathStep: api.FirewallExplanationPathStep; FirewallGroup: api.FirewallGroup; FirewallGroupDenyItem: api.FirewallGroupDenyItem; FirewallGroupRule: api.FirewallGroupRule; FirewallListAnswer: api.FirewallListAnswer; FirewallObjectListAnswer: api.FirewallObjectListAnswer; FirewallObjectListAnswerItem: api.FirewallObjectListAnswerItem; FirewallStatus: api.FirewallStatus; FirewallStatusNic: api.FirewallStatusNic; FirewallStatusNicGroup: api.FirewallStatusNicGroup; FirewallStatusRule: api.FirewallStatusRule;
@@ -455,11 +471,11 @@ export interface Shapes {
   ManagedNetwork: api.ManagedNetwork; MappingList: api.MappingList; MappingListItem: api.MappingListItem; MigrationInfo: api.MigrationInfo; MigrationInfoProgress: api.MigrationInfoProgress; MigrationState: api.MigrationState; MigrationVerdict: api.MigrationVerdict; MigrationVerdictObstacle: api.MigrationVerdictObstacle; Modernization: api.Modernization; ModernizationStep: api.ModernizationStep;
   NetModel: api.NetModel; NetType: api.NetType; Network: api.Network; NetworkAddresses: api.NetworkAddresses; NetworkAddressesItem: api.NetworkAddressesItem; NetworkCheck: api.NetworkCheck; NetworkCheckFinding: api.NetworkCheckFinding; NetworkList: api.NetworkList; NetworkListAnswer: api.NetworkListAnswer; NetworkObjectListAnswer: api.NetworkObjectListAnswer; NetworkObjectListAnswerItem: api.NetworkObjectListAnswerItem; NetworkUsers: api.NetworkUsers; NetworkUsersItem: api.NetworkUsersItem; NicAdoption: api.NicAdoption; NicAdoptionNic: api.NicAdoptionNic; NotifyTarget: api.NotifyTarget; NotifyTargetAdded: api.NotifyTargetAdded; NotifyTargetList: api.NotifyTargetList; NotifyTargetObjectListAnswer: api.NotifyTargetObjectListAnswer; NotifyTargetObjectListAnswerItem: api.NotifyTargetObjectListAnswerItem; NotifyTargetTested: api.NotifyTargetTested;
   OffsiteBackup: api.OffsiteBackup; OffsiteBackupList: api.OffsiteBackupList; Oidc: api.Oidc; OidcClient: api.OidcClient; OidcDeviceAnswer: api.OidcDeviceAnswer; OidcGroup: api.OidcGroup; OidcRoles: api.OidcRoles; OpenApiAnswer: api.OpenApiAnswer; Operation: api.Operation; OperationList: api.OperationList; OperationListMissingItem: api.OperationListMissingItem; OperationProgress: api.OperationProgress; OvaProposal: api.OvaProposal; OvfProperties: api.OvfProperties; OvfProperty: api.OvfProperty;
-  PendingChange: api.PendingChange; Pool: api.Pool; PoolAnswer: api.PoolAnswer; PoolAnswerMissingItem: api.PoolAnswerMissingItem; PoolAnswerVolume: api.PoolAnswerVolume; PoolAnswerWipe: api.PoolAnswerWipe; PoolCheck: api.PoolCheck; PoolList: api.PoolList; PoolListMissingItem: api.PoolListMissingItem; PoolListPausedItem: api.PoolListPausedItem; PoolOnHost: api.PoolOnHost; PoolVerdict: api.PoolVerdict; PoolVolume: api.PoolVolume; PoolWarning: api.PoolWarning; PoolWipe: api.PoolWipe; PortForward: api.PortForward; PortForwardListAnswer: api.PortForwardListAnswer; PortForwardObjectListAnswer: api.PortForwardObjectListAnswer; PortForwardObjectListAnswerItem: api.PortForwardObjectListAnswerItem; Problem: api.Problem; ProblemError: api.ProblemError; ProblemLibvirt: api.ProblemLibvirt; PrometheusTarget: api.PrometheusTarget; PrometheusTargetLabels: api.PrometheusTargetLabels;
+  PendingChange: api.PendingChange; Pool: api.Pool; PoolAnswer: api.PoolAnswer; PoolAnswerMissingItem: api.PoolAnswerMissingItem; PoolAnswerVolume: api.PoolAnswerVolume; PoolAnswerWipe: api.PoolAnswerWipe; PoolCheck: api.PoolCheck; PoolFile: api.PoolFile; PoolFileList: api.PoolFileList; PoolFileListKind: api.PoolFileListKind; PoolForecast: api.PoolForecast; PoolHistory: api.PoolHistory; PoolList: api.PoolList; PoolListMissingItem: api.PoolListMissingItem; PoolListPausedItem: api.PoolListPausedItem; PoolOnHost: api.PoolOnHost; PoolVerdict: api.PoolVerdict; PoolVolume: api.PoolVolume; PoolWarning: api.PoolWarning; PoolWipe: api.PoolWipe; PortForward: api.PortForward; PortForwardListAnswer: api.PortForwardListAnswer; PortForwardObjectListAnswer: api.PortForwardObjectListAnswer; PortForwardObjectListAnswerItem: api.PortForwardObjectListAnswerItem; Problem: api.Problem; ProblemError: api.ProblemError; ProblemLibvirt: api.ProblemLibvirt; PrometheusTarget: api.PrometheusTarget; PrometheusTargetLabels: api.PrometheusTargetLabels;
   Ranking: api.Ranking; Ready: api.Ready; Rebalancing: api.Rebalancing; RebalancingMove: api.RebalancingMove; Recertification: api.Recertification; Rescan: api.Rescan; RescanItem: api.RescanItem; RestoreVerdict: api.RestoreVerdict; RestoredDisk: api.RestoredDisk; RestoredVm: api.RestoredVm; Role: api.Role; Runstate: api.Runstate;
   Samples: api.Samples; ScheduleRuns: api.ScheduleRuns; SecretList: api.SecretList; SecretListItem: api.SecretListItem; SecureCheck: api.SecureCheck; Snapshot: api.Snapshot; SnapshotList: api.SnapshotList; Sparsified: api.Sparsified; StackMembers: api.StackMembers; StackMembersItem: api.StackMembersItem;
-  Token: api.Token; TokenList: api.TokenList; TokenScope: api.TokenScope; TokenScopeCustom: api.TokenScopeCustom; TokenScopeLimits: api.TokenScopeLimits; TrackedOperation: api.TrackedOperation; TrashList: api.TrashList; TrashUndo: api.TrashUndo; TrashUndoDisk: api.TrashUndoDisk; TrashedFile: api.TrashedFile; TrashedVm: api.TrashedVm; TrashedVmCustomItem: api.TrashedVmCustomItem; TunnelTarget: api.TunnelTarget;
-  Upload: api.Upload; UploadedFile: api.UploadedFile; Usage: api.Usage;
+  Token: api.Token; TokenList: api.TokenList; TokenScope: api.TokenScope; TokenScopeCustom: api.TokenScopeCustom; TokenScopeLimits: api.TokenScopeLimits; TrackedOperation: api.TrackedOperation; TrashList: api.TrashList; TrashUndo: api.TrashUndo; TrashUndoDisk: api.TrashUndoDisk; TrashedFile: api.TrashedFile; TrashedOrphan: api.TrashedOrphan; TrashedOrphans: api.TrashedOrphans; TrashedVm: api.TrashedVm; TrashedVmCustomItem: api.TrashedVmCustomItem; TunnelTarget: api.TunnelTarget;
+  Upload: api.Upload; UploadedFile: api.UploadedFile; Usage: api.Usage; UsageHistory: api.UsageHistory;
   Vm: api.Vm; VmFacts: api.VmFacts; VmFirewall: api.VmFirewall; VmFirewallLogItem: api.VmFirewallLogItem; VmFirewallNic: api.VmFirewallNic; VmFirewallNicDefault: api.VmFirewallNicDefault; VmFirewallNicGroup: api.VmFirewallNicGroup; VmFirewallNicRule: api.VmFirewallNicRule; VmList: api.VmList; VmListFields: api.VmListFields; VmListFieldsCustom: api.VmListFieldsCustom; VmListItem: api.VmListItem; VmRunstate: api.VmRunstate; VmUsage: api.VmUsage; Vmruninfo: api.Vmruninfo; Vmstats: api.Vmstats; VmstatsOplog: api.VmstatsOplog; VolumePoolObjectListAnswer: api.VolumePoolObjectListAnswer; VolumePoolObjectListAnswerItem: api.VolumePoolObjectListAnswerItem;
   Whoami: api.Whoami; WorkflowPlan: api.WorkflowPlan; WorkflowStep: api.WorkflowStep;
 }

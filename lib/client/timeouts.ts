@@ -7,6 +7,8 @@ export const CHANGE_MS = 120_000;
 const AGENT_MS = 40_000;
 /** A pool check has three steps, and a host that hangs delays each by half a minute. */
 const POOL_MS = 180_000;
+/** For a scan of a large pool on slow storage. */
+const SCAN_MS = 900_000;
 /** A host gives up on an iSCSI portal after two minutes. */
 const SESSION_MS = 240_000;
 /** Longer than a slow fence device takes, and than the server watches a host. */
@@ -25,6 +27,8 @@ export const TIMEOUTS_MS: { readonly [R in Route]?: number } = {
   "POST /storage/{uuid}/check": POOL_MS,
   "POST /storage/{uuid}/pool": POOL_MS,
   "DELETE /storage/{uuid}/volumes": POOL_MS,
+  "POST /storage/{uuid}/trash": SCAN_MS,
+  "POST /storage/{uuid}/trash?dry_run=true": SCAN_MS,
   "POST /hosts/{uuid}/iscsi/login": SESSION_MS,
   "POST /hosts/{uuid}/iscsi/rescan": SESSION_MS,
   "POST /hosts/{uuid}/iscsi/logout": SESSION_MS,

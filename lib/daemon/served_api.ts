@@ -23,6 +23,7 @@ import { withDuplicateNames } from "./compat.ts";
 import type { Core } from "./feature.ts";
 import type { LogThreshold } from "./log.ts";
 import type { OpenFeatures } from "./open_features.ts";
+import { lazyPoolFiles } from "./pool_files.ts";
 import { readiness } from "./readiness.ts";
 import { openScheduling } from "./scheduling.ts";
 import type { Config } from "./settings.ts";
@@ -107,6 +108,7 @@ export async function serveApi(
     volumePools: vms.volumePools,
     networkPools: vms.networkPools,
     poolProbe: lazyPoolProbe(held, context, parts),
+    poolFiles: lazyPoolFiles(held, context, parts),
     iscsiSessions: new IscsiSessions({
       initiator: new OpenIscsi(parts.libc),
       chap: parts.secrets.chap,

@@ -2,6 +2,7 @@
 import type { CliFeature } from "../cli/extension/feature.ts";
 import { BACKUPS_CLI } from "./backups/cli.ts";
 import { HA_CLI } from "./ha/cli.ts";
+import { HISTORY_CLI } from "./history/cli.ts";
 import { LAUNCH_CLI } from "./launch/cli.ts";
 import { NETWORKS_CLI } from "./networks/cli.ts";
 import { NOTIFICATIONS_CLI } from "./notifications/cli.ts";
@@ -15,4 +16,5 @@ export const CLI_FEATURES: readonly CliFeature[] = [
   NOTIFICATIONS_CLI,
   TUNNELS_CLI,
   LAUNCH_CLI,
+  HISTORY_CLI,
 ];

@@ -2,6 +2,7 @@
 import type { ServerFeature } from "../daemon/feature.ts";
 import { backupsFeature } from "./backups/server.ts";
 import { haFeature } from "./ha/server.ts";
+import { historyFeature } from "./history/server.ts";
 import { launchFeature } from "./launch/server.ts";
 import { networksFeature } from "./networks/server.ts";
 import { notificationsFeature } from "./notifications/server.ts";
@@ -15,4 +16,5 @@ export const SERVER_FEATURES: readonly ServerFeature[] = [
   haFeature,
   tunnelsFeature,
   launchFeature,
+  historyFeature,
 ];

@@ -72,6 +72,7 @@ export interface ChapBinding { readonly portal: string; readonly target?: string
 export interface CloudInitSecret { readonly value: string }
 export interface ClusterCpu { readonly model: string; readonly removed: readonly string[]; readonly extra: readonly string[]; readonly machines: readonly string[]; readonly hosts: readonly ClusterCpuHost[]; readonly skipped: readonly string[] }
 export interface ClusterCpuHost { readonly name: string; readonly model: string; readonly machines: readonly string[] }
+export interface ClusterHistory { readonly range: "hour" | "day" | "week" | "month" | "year"; readonly step: number; readonly ts: readonly number[]; readonly cpu: readonly (number | null)[]; readonly memory: readonly (number | null)[]; readonly memorytotal: readonly (number | null)[]; readonly running: readonly (number | null)[]; readonly vms: readonly (number | null)[]; readonly hosts: readonly (number | null)[] }
 export interface ClusterObject { readonly spec?: Readonly<Record<string, unknown>> | undefined; readonly rejected?: Readonly<Record<string, unknown>> | undefined; readonly signer?: string | undefined; readonly hosts: readonly ClusterObjectHost[] }
 export interface ClusterObjectHost { readonly problem: string; readonly host: string }
 export interface ClusterProblem { readonly code: string; readonly severity: "critical" | "warning" | "info"; readonly subject: ClusterProblemSubject; readonly since: number; readonly reason: string; readonly remedy: string; readonly id: string; readonly hosts: readonly ClusterProblemHost[] }
@@ -260,6 +261,8 @@ export interface Operation { readonly op: "VmBoot" | "VmMigrate" | "VmPause" | "
 export interface OperationList { readonly items: readonly TrackedOperation[]; readonly missing: readonly OperationListMissingItem[] }
 export interface OperationListMissingItem { readonly host: string; readonly name: string; readonly reason: string }
 export interface OperationProgress { readonly total: number; readonly done: number; readonly rate: number; readonly timeleft: number; readonly waitsfor?: string | undefined; readonly target?: string | undefined }
+export interface OrphanRequest { readonly files: readonly OrphanRequestFile[]; readonly host?: string | undefined; readonly now?: boolean | undefined }
+export interface OrphanRequestFile { readonly path: string; readonly id?: string | undefined }
 export interface OvaExportOptions { readonly path: string; readonly tpm_state?: boolean | undefined }
 export interface OvaImportOptions { readonly ova: string; readonly uuid?: string | undefined; readonly environment?: OvfEnvironment | undefined; readonly restore_domain?: boolean | undefined; readonly reset_nvram?: boolean | undefined; readonly vmdef: Vmdef; readonly host?: string | undefined; readonly start?: boolean | undefined }
 export interface OvaProposal { readonly restore_domain?: boolean | undefined; readonly vmdef: Vmdef; readonly warnings: readonly string[]; readonly path?: string | undefined; readonly cds?: readonly ImportedCd[] | undefined; readonly nics?: readonly ImportedNic[] | undefined; readonly uuid?: string | undefined; readonly environment?: OvfProperties | undefined }
@@ -276,6 +279,11 @@ export interface PoolAnswerMissingItem { readonly host: string; readonly name: s
 export interface PoolAnswerVolume { readonly name: string; readonly size: number; readonly vm?: string | undefined }
 export interface PoolAnswerWipe { readonly state: "running" | "unfinished"; readonly host: string }
 export interface PoolCheck { readonly uuid: string; readonly path: string; readonly hosts: readonly PoolVerdict[] }
+export interface PoolFile { readonly path: string; readonly kind: "disk" | "iso" | "image" | "backup" | "replica" | "trash" | "orphan" | "unknown" | "other"; readonly size: number; readonly files: number; readonly modified?: number | undefined; readonly vms: readonly string[]; readonly note: string; readonly id?: string | undefined }
+export interface PoolFileList { readonly pool: string; readonly host: string; readonly ts: number; readonly scanning: boolean; readonly total: number; readonly kinds: readonly PoolFileListKind[]; readonly items: readonly PoolFile[] }
+export interface PoolFileListKind { readonly kind: "disk" | "iso" | "image" | "backup" | "replica" | "trash" | "orphan" | "unknown" | "other"; readonly count: number; readonly size: number }
+export interface PoolForecast { readonly growth: number; readonly full?: number | undefined }
+export interface PoolHistory { readonly range: "hour" | "day" | "week" | "month" | "year"; readonly step: number; readonly ts: readonly number[]; readonly used: readonly (number | null)[]; readonly capacity: readonly (number | null)[]; readonly forecast?: PoolForecast | undefined }
 export interface PoolList { readonly items: readonly Pool[]; readonly luns?: readonly Pool[] | undefined; readonly lvm?: readonly Pool[] | undefined; readonly network?: readonly Pool[] | undefined; readonly paused: readonly PoolListPausedItem[]; readonly missing: readonly PoolListMissingItem[] }
 export interface PoolListMissingItem { readonly host: string; readonly name: string; readonly reason: string }
 export interface PoolListPausedItem { readonly vm: string; readonly host: string; readonly why: string; readonly since: number }
@@ -341,12 +349,15 @@ export interface TrashRestoreOptions { readonly host?: string | undefined; reado
 export interface TrashUndo { readonly vm: string; readonly disks: readonly TrashUndoDisk[]; readonly state: readonly ("variables" | "tpm")[]; readonly entry: string; readonly warnings: readonly string[] }
 export interface TrashUndoDisk { readonly id: string; readonly present: string; readonly earlier: string }
 export interface TrashedFile { readonly path: string; readonly state: "kept" | "missing" | "foreign" }
+export interface TrashedOrphan { readonly path: string; readonly id: string; readonly files: readonly string[]; readonly size: number; readonly entry?: string | undefined; readonly until?: number | undefined }
+export interface TrashedOrphans { readonly items: readonly TrashedOrphan[] }
 export interface TrashedVm { readonly id: string; readonly vm: string; readonly name: string; readonly host: string; readonly deleted: number; readonly until: number; readonly definition: boolean; readonly kind?: "vm" | "disks" | "restore" | "undo" | "leftover" | undefined; readonly custom?: readonly TrashedVmCustomItem[] | undefined; readonly size: number; readonly files: readonly TrashedFile[]; readonly state?: readonly ("variables" | "tpm")[] | undefined; readonly busy: boolean; readonly damage: string }
 export interface TrashedVmCustomItem { readonly name: string; readonly value: string }
 export interface TunnelTarget { readonly address: string; readonly overlay: boolean }
 export interface Upload { readonly path: string; readonly files: readonly UploadedFile[] }
 export interface UploadedFile { readonly name: string; readonly size: number; readonly complete: boolean }
 export interface Usage { readonly cpu: number; readonly memory: number; readonly read: number; readonly written: number; readonly received: number; readonly sent: number }
+export interface UsageHistory { readonly range: "hour" | "day" | "week" | "month" | "year"; readonly step: number; readonly ts: readonly number[]; readonly cpu: readonly (number | null)[]; readonly memory: readonly (number | null)[]; readonly read: readonly (number | null)[]; readonly written: readonly (number | null)[]; readonly received: readonly (number | null)[]; readonly sent: readonly (number | null)[] }
 export interface Vm { readonly uuid: string; readonly def: Vmdef; readonly machine?: string | undefined; readonly libvirtname?: string | undefined; readonly managedsave?: boolean | undefined; readonly flaw?: string | undefined; readonly guard?: "lease" | "records" | "lost" | undefined; readonly pending?: readonly PendingChange[] | undefined; readonly lastend?: GuestEnd | undefined; readonly runinfo: Vmruninfo; readonly stats: Vmstats; readonly ts: number }
 export interface VmBootOptions { readonly cloud_init?: readonly VmBootOptionsCloudInitItem[] | undefined; readonly once?: "cdrom" | "network" | undefined; readonly snapshot?: string | undefined }
 export interface VmBootOptionsCloudInitItem { readonly name: "ci-userdata" | "ci-metadata" | "ci-networkconfig"; readonly value: string }
@@ -477,6 +488,9 @@ export interface Routes {
   "POST /iscsi/discoveries": { body: IscsiDiscoveryOptions; answer: IscsiDiscovery };
   "POST /network-pools": { body: NetworkPoolAddition; answer: PoolCheck };
   "POST /storage/{uuid}/check": { uuid: string; answer: PoolCheck };
+  "GET /storage/{uuid}/files": { uuid: string; query?: { host?: string; kind?: string; search?: string; limit?: number | string; offset?: number | string; refresh?: boolean }; answer: PoolFileList };
+  "POST /storage/{uuid}/trash": { uuid: string; body: OrphanRequest; answer: TrashedOrphans };
+  "POST /storage/{uuid}/trash?dry_run=true": { uuid: string; body: OrphanRequest; answer: TrashedOrphans };
   "POST /hosts/{uuid}/iscsi/login": { uuid: string; body: IscsiNode; answer: unknown };
   "POST /hosts/{uuid}/iscsi/rescan": { uuid: string; answer: unknown };
   "POST /hosts/{uuid}/iscsi/logout": { uuid: string; body: IscsiNode; answer: unknown };
@@ -655,4 +669,8 @@ export interface Routes {
   "GET /launch": { answer: LaunchChoices };
   "POST /launch": { query?: { duplicate_name?: string }; body: LaunchOptions; answer: unknown };
   "POST /launch?dry_run=true": { query?: { duplicate_name?: string }; body: LaunchOptions; answer: DefinitionVerdict };
+  "GET /vms/{uuid}/history": { uuid: string; query?: { range?: string }; answer: UsageHistory };
+  "GET /hosts/{uuid}/history": { uuid: string; query?: { range?: string }; answer: UsageHistory };
+  "GET /storage/{uuid}/history": { uuid: string; query?: { range?: string; host?: string }; answer: PoolHistory };
+  "GET /cluster/history": { query?: { range?: string }; answer: ClusterHistory };
 }

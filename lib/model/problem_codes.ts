@@ -68,6 +68,7 @@ export const PROBLEM_CODES = {
   object_rejected: ["warning", "Review the setting, and set it again"],
   peer_data_invalid: ["warning", "Compare the hosts' versions, and see the log of virtxd"],
   pool_degraded: ["warning", "See the status that the storage itself reports"],
+  pool_filling: ["warning", "See virtx storage files for what takes the space, or grow the pool"],
   pool_full: ["critical", "Free space, for example with virtx trash empty --all, or grow the pool"],
   pool_slow: ["warning", "Check the load on the storage server and its network"],
   pool_unavailable: ["critical", "Check the storage server and the mount; see virtx storage get"],

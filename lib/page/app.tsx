@@ -23,6 +23,7 @@ const Vm = lazyWithSiteMap(async () => (await others()).VmScreen);
 const NewVm = lazy(async () => (await others()).NewVmScreen);
 const Hosts = lazy(async () => (await others()).HostsScreen);
 const Host = lazy(async () => (await others()).HostScreen);
+const Pool = lazy(async () => (await others()).PoolScreen);
 const Operations = lazy(async () => (await others()).OperationsScreen);
 const Problems = lazy(async () => (await others()).Problems);
 const Section = lazyWithSiteMap(async () => (await others()).SectionScreen);
@@ -90,6 +91,7 @@ function screenAt(
   if (cluster.hosts.size === 0 && !cluster.isLive) return <Heading title="No connection" />;
   const offers = features.flatMap(({ newVmOffers = [] }) => newVmOffers);
   if (section === "") return <ClusterScreen Problems={Problems} newVmOffers={offers} />;
+  if (section === "storage" && uuid === "pools" && tab) return <Pool key={tab} uuid={tab} />;
   const further = furtherSections(features).find(({ path }) => path === section);
   if (further) return <Section section={further} tab={uuid} features={features} />;
   if (section === "more") return <More features={features} />;

@@ -40,6 +40,15 @@ Deno.test("a VM on Ceph is cloned, snapshotted, migrated, backed up, reverted an
 
   await cli.must("virtx vm kill web --yes && virtx vm delete web --storage --yes");
   await cluster.agreed();
+  await cli.must("virtx vm delete copy --yes");
+  const volumes = await cli.must("virtx storage files vms -o 'template={kind} {path} {note}'");
+  assert.match(volumes, /^trash rbd:\/\/vms\/web.disk0 deleted VM web$/m);
+  assert.match(volumes, /^orphan rbd:\/\/vms\/copy.disk0 last used by copy$/m);
+  assert.match(volumes, /^image rbd:\/\/vms\/_image/m);
+  await cli.must(
+    "virtx storage trash rbd://vms/copy.disk0 --yes && virtx trash restore rbd://vms/copy.disk0",
+  );
+  await desk.has("copy.disk0", 2);
   await cli.must("virtx trash restore web && virtx snapshot revert web one --yes");
   await desk.has("web.disk0", 1);
 

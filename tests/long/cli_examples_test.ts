@@ -48,6 +48,9 @@ const PREPARATIONS: Readonly<Record<string, readonly string[]>> = {
   "vm resume": ["virtx vm start web1", "virtx vm pause web1"],
   "vm migrate": ["virtx vm start web1", "virtx vm resume web1", "virtx vm migrate web1 --host virt1"],
   "vm wait": ["virtx vm start web1", "virtx vm resume web1"],
+  "storage trash": [
+    "mkdir /vms/ds/old1; qemu-img create -f qcow2 /vms/ds/old1/disk0.qcow2 1M; touch -d yesterday /vms/ds/old1/*",
+  ],
   "trash list": ["virtx trash empty --all -y"],
   "trash restore": ["virtx vm kill -y web2", "virtx vm delete -y -s web2"],
   "trash empty": ["virtx vm delete -y -s web2"],

@@ -446,11 +446,12 @@ Deno.test("an administrator does the cluster-wide jobs in the web UI", async (t)
     const pools = async () => (await api("GET /storage")).network?.map(({ path }) => path) ?? [];
     assert.deepEqual(await pools(), [RBD]);
     await ceph.run("rbd", "create", "vms/left", "--size=8M");
-    await ui.press(`Volumes ${RBD}`);
+    await page.getByRole("link", { name: RBD, exact: true }).click();
     await page.getByRole("button", { name: "Delete left" }).waitFor();
     await ui.look("volumes");
     await does("Delete left", typed("left"));
-    await sees(page, "No volumes yet.");
+    await sees(page, "The pool is empty.");
+    await page.goto("/ui/storage");
     await does(`Remove ${RBD}`);
     await until("the pool to go", async () => (await pools()).length === 0 || undefined, PATIENCE_MS);
   });

@@ -43,6 +43,11 @@ export function featureSurfaces(members: object = {}) {
     senders: () => [],
     ha: {},
     fencing: {},
+    history: {
+      isRecording: () => false,
+      pool() {},
+      series: () => Promise.resolve({ firstMinute: 0, rows: [] }),
+    },
     objects: { forwards: { of: () => Promise.resolve(undefined) } },
     ...members,
   };
@@ -68,6 +73,10 @@ export const ALL_PARTS = {
   volumePools: {} as VolumePoolUseCases,
   networkPools: { paths: [] as readonly string[] } as NetworkPoolUseCases,
   poolProbe: () => Promise.reject(new Error("no pool is checked")),
+  poolFiles: {
+    list: () => Promise.reject(new Error("no pool is listed")),
+    trash: () => Promise.reject(new Error("no orphan is deleted")),
+  },
   mappings: () => Promise.reject(new Error("no mapping is read")),
   defaults: {} as DefaultsUseCases,
   objects: [

@@ -183,6 +183,14 @@ ha status => freeze
 ha thaw => 0.state=completed
 storage list => 0.uuid
 storage get /vms => uuid
+storage files => 0.path 0.kind
+storage files /vms --kind orphan --search raw1 => length=1 0.kind=orphan
+storage trash /vms/ds/raw1/disk0.qcow2 --dry-run => 0.files.0
+storage trash /vms/ds/raw1/disk0.qcow2 --yes => 0.trash 0.trashuntil
+storage history /vms => range=day points
+vm history web --range year => name=web stepseconds=86400
+host history $host => uuid points
+cluster history => range=day
 storage allow 600a0980* 600b0980* => length=2
 storage allow => 0.lun
 storage forbid 600a0980* => 0.name

@@ -25,6 +25,7 @@ const OWN_FILES =
 const REVIEWED: Readonly<Record<string, readonly [calls: number, why: string]>> = {
   "features/backups/cli/backup_files.ts": [1, "its own partial download"],
   "cli/run/vm/vm_edit.ts": [1, "its own temporary file"],
+  "features/history/server/store.ts": [4, "its own files of metrics"],
   "host/pause_times.ts": [2, "its own record"],
   "host/serial_logs.ts": [3, "log rotation"],
   "libvirt/apparmor.ts": [1, "a profile that libvirt generates"],
@@ -82,6 +83,7 @@ const REVIEWED: Readonly<Record<string, readonly [calls: number, why: string]>> 
   "vm/migration/migration_target.ts": [1, "the source has the VM"],
   "vm/migration/mixed_peers.ts": [1, "the source has the VM"],
   "vm/network_pools.ts": [1, "a volume without a VM, on request"],
+  "vm/pool_files/orphans.ts": [1, "a disk that nothing needs, on request; to the trash, after requireTakes"],
   "vm/snapshots/native.ts": [1, "a revert on request"],
   "vm/registration.ts": [1, "keeps TPM state and UEFI variables"],
   "vm/restarts.ts": [1, "keeps TPM state and UEFI variables"],

@@ -16,7 +16,7 @@ export type UsageUseCases = Pick<HostUsage, "figures" | "samples"> & {
 
 const HISTORY_MAX = 60;
 
-const MEANINGS: Readonly<Record<UsageFigure, string>> = {
+export const USAGE_MEANINGS: Readonly<Record<UsageFigure, string>> = {
   cpu: "Percent of one CPU: 200 means two whole ones",
   memory: "MiB. Of a VM, what its QEMU has in the host's memory; of a host, all that is used, with caches",
   read: "KiB/s from disks. Of a host, the sum of its guests, as for the next three",
@@ -25,11 +25,11 @@ const MEANINGS: Readonly<Record<UsageFigure, string>> = {
   sent: "KiB/s to the network",
 };
 
-const FIGURES = byFigure((figure) => int64(MEANINGS[figure]));
+const FIGURES = byFigure((figure) => int64(USAGE_MEANINGS[figure]));
 
 const SamplesSchema = z.object({
   ts: z.array(timestamp("The time of a sample; the oldest comes first")),
-  ...byFigure((figure) => z.array(z.number().nullable()).describe(MEANINGS[figure])),
+  ...byFigure((figure) => z.array(z.number().nullable()).describe(USAGE_MEANINGS[figure])),
 }).openapi("Samples") satisfies z.ZodType<Samples>;
 
 const FiguresSchema = z.object({

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
+import { POOL_FILE_KINDS } from "../../model/storage/pool_file.ts";
 import { WIPE_MODES } from "../../model/wipe.ts";
 import type { Argument, Command } from "../core/command.ts";
 import { WAIT_FLAGS, YES_FLAG } from "./common.ts";
@@ -45,6 +46,42 @@ export const STORAGE_COMMANDS: readonly Command[] = [
     }],
     examples: [{ command: "virtx storage get /vms", summary: "The storage that all hosts share" }],
     load: () => import("../run/storage/storage_get.ts"),
+  },
+  {
+    path: ["storage", "files"],
+    safety: "harmless",
+    summary: "List disks, ISOs, backups, trash and orphans by size",
+    description:
+      "SIZE is the space in the pool, with snapshots. An orphan is a disk that no VM, other image or " +
+      "trash entry needs. While that cannot be told, as when a host is down, its kind is unknown.",
+    arguments: [{ name: "pool", summary: "Default: all pools", kind: "storage", optional: true }],
+    flags: [
+      { name: "kind", value: "<kind>", choices: POOL_FILE_KINDS, repeat: true, summary: "Only this kind" },
+      { name: "search", value: "<text>", summary: "Only those with this in their path, note or VM's name" },
+      { name: "limit", value: "<number>", summary: "Only the largest ones" },
+      { name: "host", value: "<host>", kind: "host", summary: "Only what this host sees" },
+    ],
+    examples: [
+      { command: "virtx storage files --kind disk --limit 10", summary: "The ten largest disks" },
+      { command: "virtx storage files /vms --kind orphan", summary: "Disks that nothing needs" },
+    ],
+    load: () => import("../run/storage/storage_files.ts"),
+  },
+  {
+    path: ["storage", "trash"],
+    summary: "Move orphaned disks to the trash",
+    description:
+      "Each goes with the files of its snapshots. If one of them is not an orphan, none is moved. virtx " +
+      "trash restore brings a disk back. For LVM volumes, use virtx storage delete.",
+    arguments: [{ name: "path", summary: "As virtx storage files shows it", kind: "word", many: true }],
+    flags: [
+      { name: "host", value: "<host>", kind: "host", summary: "The host, for a local pool" },
+      { name: "now", summary: "Delete them permanently instead" },
+      { name: "dry-run", summary: "Only check them" },
+      YES_FLAG,
+    ],
+    examples: [{ command: "virtx storage trash /vms/ds/old1/disk0.qcow2 --yes", summary: "One orphan" }],
+    load: () => import("../run/storage/storage_trash.ts"),
   },
   {
     path: ["storage", "add"],

@@ -18,6 +18,8 @@ export async function poolText(
     readonly paused: readonly PoolListPausedItem[];
     /** The keys of all leases, if they are known. */
     readonly leases: ReadonlySet<string> | undefined;
+    /** When it will be full, in words. */
+    readonly forecast?: string | undefined;
     readonly now: number;
     readonly printer: Printer;
   },
@@ -43,6 +45,7 @@ export async function poolText(
         [isLun ? "World-wide name" : "Source", pool.source],
         ["Capacity", sizeText(pool.capacity)],
         ...isLun ? [] : [["Free", `${sizeText(pool.free)}, measured ${age(pool.ts, now)} ago`] as const],
+        ...o.forecast === undefined ? [] : [["Forecast", o.forecast] as const],
         ...pool.guard === undefined ? [] : [["Guard", guardText(pool, hostName)] as const],
         ...pool.wipe === undefined ? [] : [["Wipe", wipeText(pool.wipe, hostName), "red"] as const],
         ...pool.lease === undefined

@@ -1,34 +1,26 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { JSX } from "preact";
-import { amount, nameList } from "../../cli/output/human.ts";
-import { healthText, isAlarming, sizeText } from "../../cli/views/pool_words.ts";
+import { nameList } from "../../cli/output/human.ts";
+import { sizeText } from "../../cli/views/pool_words.ts";
 import { type PoolItem, poolList } from "../../client/storage.ts";
 import type { PoolCheck } from "../../model/api.gen.ts";
 import { SHARED_ROOT } from "../../model/paths.ts";
 import { isPathPattern } from "../../model/storage/device_pattern.ts";
+import { exportAdvice } from "../../model/storage/pool.ts";
 import { useJson } from "../live/answers.ts";
 import { ask } from "../live/api.ts";
 import { call, useListed } from "../live/calls.ts";
-import { parameter, setParameter } from "../live/location.ts";
 import { cluster } from "../live/store.ts";
-import { Meter, Note } from "../parts/basics.tsx";
+import { Note } from "../parts/basics.tsx";
 import { flags } from "../parts/flags.ts";
 import { FormDialog, showForm, showReport } from "../parts/form_dialog.tsx";
 import { List, type Offer } from "../parts/list.tsx";
 import { showDialog } from "../parts/overlays.tsx";
-import { Badge, VmLink } from "../parts/states.tsx";
-import { confirmed, reveal, twoLines } from "./common.tsx";
+import { Badge } from "../parts/states.tsx";
+import { confirmed, twoLines } from "./common.tsx";
 import { ISCSI, lunOffers } from "./luns.tsx";
-import { NAME } from "./values.ts";
-
-const KINDS = {
-  nfs: "NFS",
-  shared: "Shared file system",
-  local: "Local",
-  lun: "LUN",
-  lvm: "LVM",
-  rbd: "Ceph RBD",
-};
+import { POOL_KIND_WORDS, PoolHealth, PoolSpace } from "./pool_parts.tsx";
+import { invalid, NAME } from "./values.ts";
 
 export const ADD_POOL: Offer = { label: "Add pool", may: "admin", run: () => showDialog(() => <PoolForm />) };
 
@@ -62,8 +54,7 @@ export const ALLOW_LUNS: Offer = {
 export function Pools(): JSX.Element {
   const { value, error } = useListed("GET /storage", {});
   const allowed = useListed("GET /devices/allowed", cluster.may("admin") ? {} : undefined);
-  const pools = value && poolList(value).items,
-    opened = pools?.find(({ uuid }) => uuid === parameter("pool"));
+  const pools = value && poolList(value).items;
   return (
     <>
       <List
@@ -74,22 +65,15 @@ export function Pools(): JSX.Element {
         id={({ uuid }) => uuid}
         empty="No host reports any storage."
         columns={[
-          ["Path", ({ name, source }) => twoLines(name, source)],
-          ["Health", (pool) => {
-            const text = healthText(pool, (uuid) => cluster.hostName(uuid));
-            const tone = pool.health === "not_allowed"
-              ? "off"
-              : pool.health !== "ok" || isAlarming(pool)
-              ? "bad"
-              : "warn";
-            return text === "ok" ? <Badge tone="good" text="Healthy" /> : <Badge tone={tone} text={text} />;
-          }],
+          ["Path", ({ uuid, name, kind, source }) =>
+            twoLines(kind === "lun" ? name : <a href={`/ui/storage/pools/${uuid}`}>{name}</a>, source)],
+          ["Health", (pool) => <PoolHealth pool={pool} />],
           ["Type", ({ kind, guard, assigned }) =>
-            twoLines(KINDS[kind], guard === "host" && assigned && `Only ${cluster.hostName(assigned)}`)],
-          ["Space", ({ free, capacity }) =>
-            capacity && free !== undefined
-              ? <Meter share={1 - free / capacity}>{amount(free)} free of {amount(capacity)}</Meter>
-              : sizeText(capacity)],
+            twoLines(
+              POOL_KIND_WORDS[kind],
+              guard === "host" && assigned && `Only ${cluster.hostName(assigned)}`,
+            )],
+          ["Space", (pool) => <PoolSpace pool={pool} />],
           ["VMs", ({ vms }) =>
             vms.length],
         ]}
@@ -99,11 +83,6 @@ export function Pools(): JSX.Element {
       >
         {!!value?.missing.length && <Note tone="warn">No answer from {nameList(value.missing)}.</Note>}
       </List>
-      {opened && (
-        <div key={opened.uuid} ref={reveal}>
-          <Volumes {...opened} />
-        </div>
-      )}
       {cluster.may("admin") && (
         <List
           title="Allowed LUNs"
@@ -126,13 +105,8 @@ export function Pools(): JSX.Element {
   );
 }
 
-function poolOffers({ uuid, name, kind }: PoolItem): readonly Offer[] {
+export function poolOffers({ uuid, name, kind }: PoolItem): readonly Offer[] {
   return [
-    {
-      label: "Volumes",
-      may: (kind === "lvm" || kind === "rbd") && "admin",
-      run: () => setParameter("pool", uuid),
-    },
     confirmed("Check", name, {
       may: kind !== "lvm" && "admin",
       call: call("POST /storage/{uuid}/check", { uuid }),
@@ -157,32 +131,6 @@ function poolOffers({ uuid, name, kind }: PoolItem): readonly Offer[] {
   ];
 }
 
-function Volumes({ uuid, name: pool }: PoolItem): JSX.Element {
-  const { value, error } = useListed("GET /storage/{uuid}", { uuid });
-  return (
-    <List
-      title={`Volumes in ${pool}`}
-      rows={value?.volumes}
-      error={error ?? (value && !value.volumes ? "The pool does not report its volumes." : undefined)}
-      name={({ name }) => name}
-      empty="No volumes yet."
-      columns={[
-        ["Name", ({ name }) => name],
-        ["Size", ({ size }) => amount(size)],
-        ["VM", ({ vm }) => vm ? <VmLink uuid={vm} /> : "None"],
-      ]}
-      rowActions={({ name, vm }) => [confirmed("Delete", `volume ${name}`, {
-        may: !vm && "admin",
-        confirmWith: name,
-        call: call("DELETE /storage/{uuid}/volumes", { uuid, query: { name } }),
-        words: ["storage", "delete", `${pool}/${name}`],
-        effects: ["Its data is deleted permanently."],
-        done: `Volume ${name} was deleted.`,
-      })]}
-    />
-  );
-}
-
 function PoolForm(): JSX.Element {
   const luns = useJson("GET /storage", {}).value?.luns?.filter(({ vms }) => vms.length === 0) ?? [];
   return (
@@ -197,7 +145,7 @@ function PoolForm(): JSX.Element {
           label: "Type",
           options: [["files", "File system (NFS, CephFS, …)"], ["lvm", "LVM on a shared LUN"], [
             "rbd",
-            KINDS.rbd,
+            POOL_KIND_WORDS.rbd,
           ]],
         },
         kind === "files" &&
@@ -238,7 +186,7 @@ function PoolForm(): JSX.Element {
             words: ["storage", "add", lun, ...flags({ name })],
           }
           : {
-            call: call("POST /storage", { body: { path } }),
+            call: call("POST /storage", { body: { path: mountPoint(path) } }),
             words: ["storage", "add", path],
           },
         effects: [
@@ -252,6 +200,13 @@ function PoolForm(): JSX.Element {
         showVerdicts(result)}
     />
   );
+}
+
+/** The form has no dry run, so it says at once what to do with an NFS export. */
+function mountPoint(path: string): string {
+  const advice = exportAdvice(path);
+  if (advice !== undefined) throw invalid("path", `This ${advice}`);
+  return path;
 }
 
 function showVerdicts({ path, hosts }: PoolCheck): void {

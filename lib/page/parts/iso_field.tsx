@@ -5,6 +5,7 @@ import { isoNameIn } from "../../model/storage/image.ts";
 import { useJson } from "../live/answers.ts";
 import { messageOf } from "../live/api.ts";
 import { cluster } from "../live/store.ts";
+import { FileField } from "./file_field.tsx";
 import { Field } from "./forms.tsx";
 import { uploadIso } from "./iso_upload.ts";
 
@@ -57,8 +58,9 @@ export function IsoField(props: ComponentProps<typeof Field>): JSX.Element {
         }}
       />
       {isPath && (
-        <Field
+        <FileField
           {...props}
+          kinds={["iso"]}
           label="Path"
           placeholder="/vms/ds/debian.iso"
           set={(path) => [setWantsPath(true), props.set(path)]}

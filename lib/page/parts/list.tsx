@@ -38,6 +38,9 @@ export interface ListProps<Row> extends Parent {
   readonly rowActions?: (row: Row) => readonly Offer[];
   /** Shown instead of an empty table. */
   readonly empty: string;
+  /** For a list that the server filters and pages: its own search field, and what stands below the table. */
+  readonly filter?: ComponentChildren;
+  readonly footer?: ComponentChildren;
 }
 
 /** Whether the user can do it now. */
@@ -83,7 +86,7 @@ export function List<Row>(props: ListProps<Row>): JSX.Element {
   const hasActions = shown.some(({ offers }) => offers.some(isOffered));
   const tools = (
     <div class="row tools">
-      {(filter !== "" || (rows?.length ?? 0) > FILTER_FROM) && (
+      {props.filter ?? ((filter !== "" || (rows?.length ?? 0) > FILTER_FROM) && (
         <input
           type="search"
           aria-label={`Filter ${title}`}
@@ -91,7 +94,7 @@ export function List<Row>(props: ListProps<Row>): JSX.Element {
           value={filter}
           onInput={({ currentTarget }) => setFilter(currentTarget.value)}
         />
-      )}
+      ))}
       <Offers offers={actions} />
     </div>
   );
@@ -140,6 +143,7 @@ export function List<Row>(props: ListProps<Row>): JSX.Element {
           <button type="button" onClick={() => setLimit(limit + PAGE)}>Show more</button>
         </p>
       )}
+      {props.footer}
     </Card>
   );
 }

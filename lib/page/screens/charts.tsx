@@ -1,33 +1,28 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { useLayoutEffect, useRef, useState } from "preact/hooks";
-import uPlot from "uplot";
+/** The charts of VMs, hosts, pools and the cluster. They share the range, which is in the URL. */
+import type { JSX } from "preact";
 import { amount, rate } from "../../cli/output/human.ts";
-import { HISTORY_MS, type Samples, type UsageFigure } from "../../model/usage.ts";
-import { useJson } from "../live/answers.ts";
+import type { UsageHistory } from "../../model/api.gen.ts";
+import { HISTORY_RANGES, type HistoryRange, MINUTE_MS } from "../../model/history.ts";
+import { byFigure, type Samples, type UsageFigure } from "../../model/usage.ts";
+import { type Answer, type AnswerOptions, useJson } from "../live/answers.ts";
 import { FIGURES_MS } from "../live/figures.ts";
-import { Card } from "../parts/basics.tsx";
+import { parameter, setParameter } from "../live/location.ts";
+import { Chart, type Columns, type Picture } from "./chart.tsx";
 
-/** The time axis grows from this to an hour, so that a new VM has more than a dot. */
-const SPAN_MIN_MS = 300_000;
-
-interface Picture {
-  readonly title: string;
-  /** Each line with its name. */
-  readonly lines: readonly (readonly [figure: UsageFigure, name: string])[];
-  readonly format: (value: number) => string;
-  /** The end of the axis. By default it follows the values. */
-  readonly top?: number;
-}
-
-/** Four pictures of the last hour of a VM or a host. @param cpus how many it has */
-export function Charts({ uuid, cpus, isHost = false }: { uuid: string; cpus: number; isHost?: boolean }) {
-  const { value: samples, error } = useJson(`GET /${isHost ? "hosts" : "vms"}/{uuid}/samples`, { uuid }, {
+/** @param isLive whether it is being measured now */
+export function Charts(
+  { uuid, cpus, isLive, isHost = false }: { uuid: string; cpus: number; isLive: boolean; isHost?: boolean },
+): JSX.Element {
+  const range = shownRange("hour");
+  const kind = isHost ? "hosts" : "vms";
+  const history = useJson(`GET /${kind}/{uuid}/history`, { uuid, query: { range } }, REFRESH);
+  const isLatest = range === "hour" && isLive;
+  const latest = useJson(`GET /${kind}/{uuid}/samples`, isLatest ? { uuid } : undefined, {
     everyMs: FIGURES_MS,
   });
-  if (error) return <p class="muted">There are no metrics: {error}</p>;
-  if (samples === undefined) return null;
   const of = isHost ? " of its guests" : "";
-  const pictures: readonly Picture[] = [
+  const pictures: readonly Picture<UsageFigure>[] = [
     {
       title: "CPU",
       lines: [["cpu", ""]],
@@ -42,118 +37,92 @@ export function Charts({ uuid, cpus, isHost = false }: { uuid: string; cpus: num
     { title: `Disks${of}`, lines: [["read", "read"], ["written", "written"]], format: rate },
     { title: `Network${of}`, lines: [["received", "received"], ["sent", "sent"]], format: rate },
   ];
+  // The latest samples are finer, and need neither the storage nor a host that keeps history.
+  const answer = latest.value
+    ? { value: joined(history.isOutdated ? undefined : history.value, latest.value) }
+    : history;
+  return <Ranged key={cpus} range={range} answer={answer} pictures={pictures} showsEmpty={isLatest} />;
+}
+
+export function PoolCharts({ uuid, host }: { uuid: string; host: string | undefined }): JSX.Element {
+  const range = shownRange("month");
+  const answer = useJson("GET /storage/{uuid}/history", { uuid, query: { range, host } }, REFRESH);
+  const space = {
+    title: "Space",
+    lines: [["used", "used"], ["capacity", "capacity"]],
+    format: amount,
+  } as const;
+  return <Ranged range={range} answer={answer} pictures={[space]} />;
+}
+
+export function ClusterCharts(): JSX.Element {
+  const range = shownRange("day");
+  const answer = useJson("GET /cluster/history", { query: { range } }, REFRESH);
+  const count = (value: number): string => `${Math.round(value * 10) / 10}`;
+  const pictures = [
+    { title: "CPU", lines: [["cpu", ""]], format: (value: number) => `${Math.round(value)} %`, top: 100 },
+    { title: "Memory", lines: [["memory", "guests"], ["memorytotal", "hosts"]], format: amount },
+    { title: "VMs", lines: [["running", "running"], ["vms", "all"]], format: count },
+    { title: "Active hosts", lines: [["hosts", ""]], format: count },
+  ] as const;
+  return <Ranged range={range} answer={answer} pictures={pictures} />;
+}
+
+const REFRESH: AnswerOptions = { everyMs: MINUTE_MS };
+
+function shownRange(otherwise: HistoryRange): HistoryRange {
+  return HISTORY_RANGES.find((range) => range === parameter("range")) ?? otherwise;
+}
+
+/** Charts with the buttons that choose their range. */
+function Ranged<Figure extends string>(
+  { range, answer: { value, error, isOutdated }, pictures, showsEmpty = false }: {
+    readonly range: HistoryRange;
+    readonly answer: Answer<Columns<NoInfer<Figure>>>;
+    readonly pictures: readonly Picture<Figure>[];
+    readonly showsEmpty?: boolean;
+  },
+): JSX.Element {
+  const hasData = pictures.some(({ lines }) =>
+    lines.some(([figure]) => value?.[figure].some((one) => one !== null))
+  );
   return (
-    <div class="charts">
-      {pictures.map((one) => <Chart key={one.title + cpus} picture={one} samples={samples} />)}
-    </div>
+    <section class="stack" aria-label="History" aria-busy={!error && (!value || !!isOutdated)}>
+      <div class="row">
+        <div class="segments" role="group" aria-label="Range">
+          {HISTORY_RANGES.map((one) => (
+            <button
+              key={one}
+              type="button"
+              aria-pressed={one === range}
+              onClick={() => setParameter("range", one)}
+            >
+              {one[0]?.toUpperCase() + one.slice(1)}
+            </button>
+          ))}
+        </div>
+      </div>
+      {error && <p class="muted">There are no metrics: {error}</p>}
+      {value && (hasData || showsEmpty
+        ? (
+          <div class="charts">
+            {pictures.map((one) => <Chart key={one.title} picture={one} columns={value} range={range} />)}
+          </div>
+        )
+        : <p class="muted">Nothing was measured in the last {range}.</p>)}
+    </section>
   );
 }
 
-/** Its heading has the latest values, or those under the pointer. */
-function Chart({ picture, samples }: { readonly picture: Picture; readonly samples: Samples }) {
-  const element = useRef<HTMLDivElement>(null);
-  const plot = useRef<uPlot | undefined>(undefined);
-  const [pointed, point] = useState<number>();
-  useLayoutEffect(() => {
-    const box = element.current;
-    if (box === null) return;
-    const made = plot.current = new uPlot(optionsOf(picture, box, point), undefined, box);
-    const sizes = new ResizeObserver(() =>
-      made.setSize({ width: box.clientWidth, height: box.clientHeight })
-    );
-    sizes.observe(box);
-    const scheme = matchMedia("(prefers-color-scheme: dark)");
-    scheme.onchange = () => made.redraw();
-    return () => {
-      scheme.onchange = null;
-      sizes.disconnect();
-      made.destroy();
-    };
-  }, []);
-  useLayoutEffect(() => {
-    plot.current?.setData([[...samples.ts], ...picture.lines.map(([figure]) => [...samples[figure]])]);
-  }, [samples]);
-  const { title, lines, format } = picture;
-  const text = (value: number | null | undefined) => typeof value === "number" ? format(value) : "–";
-  const time = pointed === undefined ? undefined : samples.ts[pointed];
-  const values = (
-    <p>
-      {time && <span class="muted">{new Date(time).toLocaleTimeString()}</span>}
-      {lines.map(([figure, name]) => (
-        <span key={figure} class={name && "series"}>
-          <span class="muted">{name}</span> {text(samples[figure].at(pointed ?? -1))}
-        </span>
-      ))}
-    </p>
-  );
-  const most = lines.map(([figure, name]) =>
-    `${name} at most ${text(Math.max(0, ...samples[figure].map(Number)))}`
-  );
-  return (
-    <Card title={title} more={values}>
-      <div
-        ref={element}
-        class="plot"
-        role="img"
-        aria-label={`${title} in the last hour: ${most.join(", ")}`}
-      />
-    </Card>
-  );
-}
-
-function optionsOf(
-  { lines, format, top }: Picture,
-  box: HTMLElement,
-  point: (at: number | undefined) => void,
-): uPlot.Options {
-  // A canvas knows no variables of the style sheet. So the box has the colours in its unused borders.
-  const colour = (property: "color" | "borderTopColor" | "borderLeftColor" | "borderRightColor") => () =>
-    getComputedStyle(box)[property];
-  const axis = { stroke: colour("color"), font: "11px Inter, system-ui, sans-serif", ticks: { show: false } };
-  const clock = (ms: number) => new Date(ms).toLocaleTimeString([], { hour: "2-digit", minute: "2-digit" });
+/** The samples in a host's memory, after the stored minutes from before a migration or a restart. */
+function joined(history: UsageHistory | undefined, latest: Samples): Samples {
+  if (history === undefined) return latest;
+  const [first = Infinity] = latest.ts;
+  const start = history.cpu.findIndex((value) => value !== null);
+  const end = history.ts.filter((time) => time + history.step <= first).length;
+  if (start < 0) return latest;
   return {
-    width: box.clientWidth,
-    height: box.clientHeight,
-    ms: 1,
-    padding: [8, 16, 0, 0],
-    legend: { show: false },
-    cursor: { y: false, drag: { x: false, y: false }, points: { show: false } },
-    hooks: { setCursor: [({ cursor }) => point(cursor.idx ?? undefined)] },
-    scales: {
-      x: {
-        range: ({ data: [times] }) => {
-          const last = times[times.length - 1] ?? Date.now();
-          return [Math.max(last - HISTORY_MS, Math.min(times[0] ?? last, last - SPAN_MIN_MS)), last];
-        },
-      },
-      y: { range: (_plot, _min, max) => [0, top ?? 2 ** Math.ceil(Math.log2(Math.max(max, 16)))] },
-    },
-    axes: [
-      {
-        ...axis,
-        size: 24,
-        space: 80,
-        incrs: [1, 2, 5, 10, 15, 30].map((minutes) => minutes * 60_000),
-        grid: { show: false },
-        values: (_, times) => times.map(clock),
-      },
-      {
-        ...axis,
-        size: 72,
-        grid: { stroke: colour("borderTopColor"), width: 1 },
-        splits: (_plot, _axis, _min, max) => [0, max / 2, max],
-        values: (_, values) => values.map(format),
-      },
-    ],
-    series: [
-      {},
-      ...lines.map((_, at) => ({
-        width: 1.5,
-        points: { show: (plot: uPlot) => plot.data[0].length < 3 },
-        ...at === 0
-          ? { stroke: colour("borderLeftColor"), fill: "#5b7cfa1c" }
-          : { stroke: colour("borderRightColor"), dash: [5, 3] },
-      })),
-    ],
+    ts: [...history.ts.slice(start, end), ...latest.ts],
+    ...byFigure((figure) => [...history[figure].slice(start, end), ...latest[figure]]),
   };
 }

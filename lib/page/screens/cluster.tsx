@@ -12,6 +12,7 @@ import { Ago, Card, Empty, Heading, Note } from "../parts/basics.tsx";
 import { Icon } from "../parts/icon.tsx";
 import { isOffered, type Offer, Offers } from "../parts/list.tsx";
 import { OperationState, operationTitle, targetText, VmLink } from "../parts/states.tsx";
+import { ClusterHistory } from "./cluster_history.tsx";
 import { HostTable, useLoads } from "./host_table.tsx";
 import { listed } from "../../std/listed.ts";
 
@@ -100,6 +101,7 @@ export function ClusterScreen(
       <Card title="Hosts" more={hosts.length > HOSTS_MAX && <a href="/ui/hosts">All {hosts.length} hosts</a>}>
         <HostTable hosts={shown} loadOf={loadOf} />
       </Card>
+      <ClusterHistory />
       <Card title="Latest operations" more={<a href="/ui/operations">All operations</a>}>
         <ul class="lines">
           {recent.map((operation) => <OperationLine key={operation.id} operation={operation} />)}

@@ -17,7 +17,7 @@ export function Facts({ facts }: { readonly facts: Readonly<Record<string, Compo
   );
 }
 
-/** The last hour of a VM or a host. */
+/** The history of a VM or a host. */
 export const Charts = lazy(async () =>
   (await Promise.all([import("./charts.tsx"), loadStyles("uPlot.css")]))[0].Charts
 );

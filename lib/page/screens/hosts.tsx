@@ -101,7 +101,7 @@ export function HostScreen({ uuid }: { readonly uuid: string }) {
           </ul>
         </Card>
       </div>
-      {answers && <Charts uuid={uuid} cpus={cpusOf(host)} isHost />}
+      <Charts uuid={uuid} cpus={cpusOf(host)} isLive={answers} isHost />
       {answers && cluster.may("admin") && <Mappings host={host} />}
     </>
   );

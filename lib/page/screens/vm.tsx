@@ -220,7 +220,7 @@ function Overview({ row, vm }: { readonly row: VmRow; readonly vm: Vm }) {
         </Card>
         {cluster.mayOperate(row) && <Thumbnail vm={row} hasGuest={hasGuest} />}
       </div>
-      {hasGuest && <Charts uuid={uuid} cpus={cpus} />}
+      <Charts uuid={uuid} cpus={cpus} isLive={hasGuest} />
     </>
   );
 }

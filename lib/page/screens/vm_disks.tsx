@@ -8,7 +8,7 @@ import { DiskDevice, Runstate } from "../../model/enums.ts";
 import { inNetworkPool, needsLease } from "../../model/storage/disk_ref.ts";
 import { allDisks, type Disk, ownsStorage } from "../../model/vm.ts";
 import { isOff, readSizedVm, readVm, type TaggedVm, updating } from "../actions/definitions.ts";
-import { call, useListed } from "../live/calls.ts";
+import { type Call, call, useListed } from "../live/calls.ts";
 import { go } from "../live/location.ts";
 import type { VmRow } from "../live/messages.ts";
 import { cluster } from "../live/store.ts";
@@ -18,6 +18,7 @@ import { FormDialog, showForm } from "../parts/form_dialog.tsx";
 import { List } from "../parts/list.tsx";
 import { type Choices, usePoolChoices } from "../parts/pool_choices.ts";
 import { showDialog } from "../parts/overlays.tsx";
+import { FileField } from "../parts/file_field.tsx";
 import { escaped } from "./form_parts.tsx";
 
 interface Props {
@@ -81,23 +82,42 @@ function isBlockDevice({ path }: Disk): boolean {
   return needsLease(path) && !inNetworkPool(path);
 }
 
+/** The value of --disk for an existing disk. */
+export function attachedDisk(path: string, o: { readonly?: boolean; managed?: boolean }): readonly string[] {
+  return [`path=${escaped(path)}${o.readonly ? ",readonly=yes" : o.managed ? ",management=managed" : ""}`];
+}
+
+/** @param disk see {@link attachedDisk} */
+export function attaching(read: TaggedVm, disk: readonly string[]): Call {
+  return updating(read, definitionFromFlags({ disk }, read.def, read.def));
+}
+
 async function attach(vm: VmRow): Promise<void> {
-  const read = await readVm(vm.uuid), { def } = read;
+  const read = await readVm(vm.uuid);
   showForm({
     title: `Attach a disk to ${vm.name}`,
     action: "Attach",
-    initial: { disk: "", readonly: false as boolean },
-    fields: () => [
-      { key: "disk", label: "Path", isRequired: true, hint: "An existing file, volume or LUN" },
+    initial: { disk: "", readonly: false as boolean, managed: false as boolean },
+    fields: ({ readonly }) => [
+      {
+        key: "disk",
+        label: "Path",
+        isRequired: true,
+        hint: "An existing file, volume or LUN",
+        widget: (props) => <FileField {...props} kinds={["orphan", "unknown"]} host={vm.host} />,
+      },
       { key: "readonly", label: "Read-only" },
+      !readonly && { key: "managed", label: "Delete it with the VM" },
     ],
-    plan({ disk: path, readonly }) {
-      if (allDisks(def).some((one) => one.path === path)) throw new Error("This disk is already attached.");
-      const disk = [`path=${escaped(path)}${readonly ? ",readonly=yes" : ""}`];
+    plan({ disk: path, readonly, managed }) {
+      if (allDisks(read.def).some((one) => one.path === path)) {
+        throw new Error("This disk is already attached.");
+      }
+      const disk = attachedDisk(path, { readonly, managed });
       return {
-        call: updating(read, definitionFromFlags({ disk }, def, def)),
+        call: attaching(read, disk),
         words: ["vm", "update", ...vmWords([vm]), ...flags({ disk })],
-        effects: ["The disk keeps its data. It is not deleted with the VM."],
+        effects: ["The disk keeps its data.", !managed && "It is not deleted with the VM."],
         done: "The disk was attached.",
       };
     },

@@ -47,6 +47,8 @@ const PASSIVE: readonly string[] = [
     "event tail",
     "audit",
   ],
+  ...["storage files", "storage history", "vm history", "host history"],
+  "storage trash", // needs an orphan
   "placement explain",
   "firewall explain",
   "firewall log",

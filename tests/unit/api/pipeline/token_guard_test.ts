@@ -29,6 +29,7 @@ const UNCHECKED: Readonly<Record<string, RegExp>> = {
   "a part of the VM in the path":
     /^(VmBoot snapshot|Snapshot\w+ (name|description|exclude)|VmBackup exclude|Backup(Config|Screenshot|Test|Data|Extents|Verify) (name|since))$/,
   "the start of the VM in the path": /^VmMigrate start\.(cloud_init\.value|snapshot)$/,
+  "a route that no scoped token may call": /^StorageFiles (host|kind|search)$/,
   "a port of the VM in the path": /^VmTunnel port$/,
   "a VM in the scope, and a network and ports that are given to the token":
     /^PortForward(Create|Set) (ports|listen|network|vm)$/,

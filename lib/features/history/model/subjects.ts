@@ -1,0 +1,24 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+/** What has a history: the name of its file, and the order of its figures there. */
+
+/** A host that announces it records history. */
+export const HISTORY_CAPABILITY = "history";
+
+export const POOL_FIGURES = ["used", "capacity"] as const;
+export const CLUSTER_FIGURES = ["cpu", "memory", "memorytotal", "running", "vms", "hosts"] as const;
+
+export const CLUSTER_KEY = "cluster";
+export const VM_PREFIX = "vm.";
+
+export function vmKey(uuid: string): string {
+  return VM_PREFIX + uuid;
+}
+
+export function hostKey(uuid: string): string {
+  return `host.${uuid}`;
+}
+
+/** @param host only for a local pool, of which each host has its own */
+export function poolKey(id: string, host: string | undefined): string {
+  return host === undefined ? `pool.${id}` : `pool.${id}.${host}`;
+}
