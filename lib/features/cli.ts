@@ -6,6 +6,7 @@ import { HISTORY_CLI } from "./history/cli.ts";
 import { LAUNCH_CLI } from "./launch/cli.ts";
 import { NETWORKS_CLI } from "./networks/cli.ts";
 import { NOTIFICATIONS_CLI } from "./notifications/cli.ts";
+import { openTofuCli } from "./opentofu/cli.ts";
 import { TUNNELS_CLI } from "./tunnels/cli.ts";
 
 /** The features of the CLI, in the order of their lines in `vm get`. */
@@ -17,4 +18,5 @@ export const CLI_FEATURES: readonly CliFeature[] = [
   TUNNELS_CLI,
   LAUNCH_CLI,
   HISTORY_CLI,
+  openTofuCli(() => CLI_FEATURES),
 ];

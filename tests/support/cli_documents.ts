@@ -222,6 +222,7 @@ version => version
 help vm => text
 man => text
 completion bash => text
+provider install => 0.name=virtx/virtx 0.directory
 `);
 
 /** What needs real hosts: in this order on virt1 of a secured lab with leases, where web1 runs. */

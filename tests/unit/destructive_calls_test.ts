@@ -35,6 +35,8 @@ const REVIEWED: Readonly<Record<string, readonly [calls: number, why: string]>> 
   "features/networks/server/agent/data_plane.ts": [1, "its own input for ip"],
   "features/networks/server/agent/tables.ts": [1, "its own input for nft"],
   "features/networks/server/agent/dnsmasq.ts": [3, "its own input for dnsmasq"],
+  "features/opentofu/cli/install.ts": [1, "its own script"],
+  "features/opentofu/cli/resources/creations.ts": [2, "its own records"],
   "recovery/foreign_definitions.ts": [1, "its own record"],
   "recovery/preparation.ts": [3, "leases and HA records of a lost cluster"],
   "scheduler/drain/machine.ts": [1, "its own marker"],

@@ -24,6 +24,7 @@ const EXCEPTIONS: Readonly<Record<string, string>> = {
   "vm ssh": "the output is the guest's",
   "vm exec": "the output is the guest's",
   "vm cp": "the output is scp's",
+  "provider serve": "the output is the plugin protocol's handshake",
   "vm watch": "a stream; see below",
   "event tail": "a stream; see below",
 };

@@ -12,7 +12,7 @@ import { SecuredDaemon } from "../../support/secured_daemon.ts";
 
 /** Groups that are no collection of objects that users create: actions, single settings and records. */
 const NO_COLLECTIONS = [
-  ...["", "cluster", "ha", "placement", "storage iscsi", "vm guest"],
+  ...["", "cluster", "ha", "placement", "provider", "storage iscsi", "vm guest"],
   ...["ca", "image catalogue", "oidc"],
   ...["event", "lease", "operation", "problem", "trash"],
 ];

@@ -1,0 +1,100 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+/** Everything but VMs. The cluster knows these objects by their names alone. */
+import type { Kind } from "../../../../cli/apply/kind.ts";
+import { isPool, namedPool } from "../../../../client/pools.ts";
+import type { PoolItem } from "../../../../client/storage.ts";
+import type { Image } from "../../../../model/api.gen.ts";
+import { isAway, VirtxError } from "../../../../model/error.ts";
+import { output } from "../schema/block.ts";
+import type { Session, View } from "./session.ts";
+import { digestOf } from "./creations.ts";
+import type { Driver, NewObject, Target } from "./driver.ts";
+
+export function namedObjectDriver(kind: Kind): Driver {
+  const find = async (name: string, view: View): Promise<Target | undefined> =>
+    (await view.open(kind).names()).includes(name) ? { name } : undefined;
+  const digest = ({ fields }: NewObject, { cluster }: Session): string =>
+    digestOf([cluster.server.endpoint, fields]);
+  const common: Driver = {
+    options: [],
+    outputs: [],
+    sensitive: [],
+    createOnly: ["name"],
+    locate: ({ id }, view) => find(String(id), view),
+    find,
+    fieldsFor: (written) => written,
+    readOutputs: () => Promise.resolve({}),
+    changingOutputs: () => [],
+    recording: (object, send, session) => async (request, options) => {
+      object.record({ digest: digest(object, session) });
+      // The server refuses the name if someone else has just taken it.
+      const headers = { ...options?.headers, ...request.method === "PUT" && { "if-none-match": "*" } };
+      return await send(request, { ...options, headers }).catch((error) => {
+        if (!isAway(error) && !session.signal.aborted) object.record(undefined);
+        throw error;
+      });
+    },
+    async wasCreatedEarlier(object, { name }, session): Promise<boolean> {
+      if (object.earlier?.digest !== digest(object, session)) return false;
+      const view = await session.view();
+      return (await view.open(kind).plan(name, object.fields)).action === "none";
+    },
+  };
+  return kind.name === "image" ? imageDriver(common) : kind.name === "pool" ? poolDriver(common) : common;
+}
+
+function imageDriver(common: Driver): Driver {
+  const imageOf = async (name: string, { site }: View): Promise<Image | undefined> =>
+    (await site.cluster.call("GET /images")).items.find((image) => image.name === name);
+  return {
+    ...common,
+    outputs: [
+      output("size_mib", "number", "The size that a guest sees"),
+      output("iso", "string", "For an ISO image: its path, for a CD-ROM"),
+      output("added", "string", "When it was added. A later image of the same name is another one"),
+    ],
+    sensitive: ["from"], // a URL can have a password or a signature
+    createOnly: ["name", "checksum"],
+    async locate({ id, added }, view): Promise<Target | undefined> {
+      const image = await imageOf(String(id), view);
+      return image && (added === null || added === addedText(image)) ? { name: image.name } : undefined;
+    },
+    async readOutputs({ name }, view) {
+      const image = await imageOf(name, view);
+      return {
+        size_mib: image?.size ?? null,
+        iso: image?.iso ?? null,
+        added: image ? addedText(image) : null,
+      };
+    },
+    remove: async ({ name }, { site }) => void await site.cluster.call("DELETE /images/{name}", { name }),
+  };
+}
+
+function addedText({ added }: Image): string {
+  return new Date(added).toISOString();
+}
+
+function poolDriver(common: Driver): Driver {
+  const poolOf = async (name: string, { site }: View): Promise<PoolItem> => {
+    const pool = namedPool(name, (await site.cluster.storage()).items.filter(isPool));
+    if (pool === undefined) throw new VirtxError("no_such_pool", `There is no pool "${name}"`);
+    return pool;
+  };
+  return {
+    ...common,
+    outputs: [
+      output("path", "string", "What a disk's pool is set to"),
+      output("capacity_mib", "number", "Its size, if that is known"),
+    ],
+    async readOutputs({ name }, view) {
+      const pool = await poolOf(name, view);
+      return { path: pool.name, capacity_mib: pool.capacity ?? null };
+    },
+    // This keeps the data, and is refused while VMs use the pool.
+    async remove({ name }, view): Promise<void> {
+      const { uuid } = await poolOf(name, view);
+      await view.site.cluster.call("DELETE /storage/{uuid}", { uuid });
+    },
+  };
+}

@@ -1,0 +1,104 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import type { Fields, Kind, Planned, Site, Step } from "../../../../cli/apply/kind.ts";
+import { VirtxError } from "../../../../model/error.ts";
+import type { Values } from "../protocol/values.ts";
+import { type Attribute, type Block, output } from "../schema/block.ts";
+import { blockOfKind } from "../schema/derive.ts";
+import { toFields } from "../schema/fields.ts";
+import { applyFlags, type View } from "./session.ts";
+import type { Driver, Target } from "./driver.ts";
+import { namedObjectDriver } from "./named_objects.ts";
+import { VM_DRIVER } from "./vms.ts";
+
+const NAME: Attribute = {
+  name: "name",
+  type: "string",
+  role: "required",
+  description: "Its name in the cluster",
+};
+const OUTPUTS: readonly Attribute[] = [
+  output("id", "string", "The UUID of a VM, or the name of another object"),
+  output("drift", ["list", "string"], "What was changed in the cluster. Null if its host does not answer"),
+];
+
+/** A step, with what its planner has used and said. */
+export interface Plan {
+  readonly step: Planned;
+  readonly site: Site;
+  readonly warnings: string[];
+}
+
+/** A kind of `virtx apply` as a type of resource. */
+export class ResourceType {
+  /** `virtx_backup_job`. */
+  readonly name: string;
+  readonly driver: Driver;
+  /** The attributes and blocks that files have too. */
+  readonly fieldsBlock: Block;
+  readonly block: Block;
+
+  constructor(readonly kind: Kind) {
+    this.name = `virtx_${kind.name.replaceAll("-", "_")}`;
+    this.driver = kind.name === "vm" ? VM_DRIVER : namedObjectDriver(kind);
+    const { options, outputs, sensitive } = this.driver;
+    const derived = blockOfKind(kind.name);
+    const attributes = derived.attributes.map((one) =>
+      sensitive.includes(one.name) ? { ...one, isSensitive: true } : one
+    );
+    this.fieldsBlock = { ...derived, attributes };
+    this.block = {
+      description: `An object of the kind ${kind.name}, as in virtx apply`,
+      attributes: [NAME, ...attributes, ...options, ...OUTPUTS, ...outputs],
+      blocks: derived.blocks,
+    };
+  }
+
+  /** `vm "web1"`. */
+  titleOf({ name }: Values): string {
+    return typeof name === "string" ? `${this.kind.name} "${name}"` : `a ${this.kind.name}`;
+  }
+
+  /** @param prior null for a new object */
+  fieldsOf(values: Values, prior: Values | null): Fields {
+    const before = prior ? toFields(this.fieldsBlock, prior) : undefined;
+    return this.driver.fieldsFor(toFields(this.fieldsBlock, values), String(values.name), before);
+  }
+
+  /** Compares an object with a state. The planner is shared, and its warnings are dropped. */
+  async compare(target: Target, state: Values, view: View): Promise<Step> {
+    return await view.open(this.kind, target.uuid).plan(target.name, this.fieldsOf(state, state));
+  }
+
+  /**
+   * Plans a change with a planner of its own.
+   * @param fields undefined to delete the object
+   * @param values the resource's, for the provider's options
+   * @param pending what other resources have planned
+   * @throws VirtxError why it cannot be done
+   */
+  async plan(
+    { name, uuid }: Target,
+    fields: Fields | undefined,
+    values: Values,
+    view: View,
+    pending: Pick<Site, "planned" | "newVms"> = { planned: new Map(), newVms: new Map() },
+  ): Promise<Plan> {
+    const warnings: string[] = [];
+    const input = applyFlags(typeof values.force_after === "string" ? values.force_after : undefined);
+    const own = { ...pending, input, warn: (text: string): void => void warnings.push(text) };
+    const planner = view.open(this.kind, uuid, own);
+    const step = await (fields ? planner.plan(name, fields) : planner.planDeletion(name));
+    if (step.skipped !== undefined) throw new VirtxError("unavailable", step.skipped);
+    return {
+      step: { kind: this.kind.name, name, fields: fields ?? {}, ...step, after: [] },
+      site: { ...view.site, ...own },
+      warnings,
+    };
+  }
+}
+
+/** The error for a create whose name is in use. */
+export function nameTaken({ name, uuid }: Target): VirtxError {
+  const message = `is taken. Import the existing object by the ID "${uuid ?? name}", or use its data source`;
+  return new VirtxError("conflict", message, { issues: [{ field: "name", message }] });
+}

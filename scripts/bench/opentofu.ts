@@ -1,0 +1,58 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import { DaemonProcess, daemonStorage } from "../../tests/support/daemon_process.ts";
+import { Workspace } from "../../tests/support/opentofu.ts";
+import { testDomainXml } from "../../tests/support/test_driver.ts";
+import { numberedUuid } from "../../tests/support/vm_info.ts";
+import { EXECUTABLE } from "../executable.ts";
+import { atMostTimes, type Bench, type BenchRow, medianRow } from "./row.ts";
+
+const VMS = 200;
+const ROUNDS = 3;
+
+/** A plan without changes against a dry run of apply for the same VMs, on libvirt's test driver. */
+const bench: Bench = async () => {
+  await using root = await daemonStorage();
+  const vms = Array.from({ length: VMS }, (_, n) => ({ uuid: numberedUuid(n + 1), name: `vm${n}` }));
+  await Deno.writeTextFile(
+    root.at("node.xml"),
+    `<node>${vms.map((vm) => testDomainXml(vm)).join("")}</node>`,
+  );
+  await using daemon = DaemonProcess.spawn(root, ["--libvirt-uri", `test://${root.at("node.xml")}`]);
+  const tofu = await Workspace.local(root.at("site"), await daemon.ready(), [EXECUTABLE]);
+  const imports = vms.map(({ name }) => `import {\n  to = virtx_vm.${name}\n  id = "${name}"\n}`);
+  await tofu.write(imports.join("\n"), "imports.tf");
+  await tofu.must("tofu plan -generate-config-out=vms.tf -out=plan && tofu apply plan && rm imports.tf");
+  await tofu.must("virtx export files");
+
+  const millisecondsOf = async (line: string): Promise<number> => {
+    const began = performance.now();
+    await tofu.must(line);
+    return performance.now() - began;
+  };
+  const plans: BenchRow[] = [];
+  const floors: BenchRow[] = [];
+  for (let round = 0; round < ROUNDS; round++) {
+    const applyMs = await millisecondsOf("virtx apply files --dry-run");
+    const planMs = await millisecondsOf("tofu plan -detailed-exitcode");
+    const floorMs = await millisecondsOf("tofu plan -detailed-exitcode -refresh=false");
+    const plan = atMostTimes(
+      3,
+      `tofu plan of ${VMS} unchanged VMs`,
+      "ms",
+      planMs,
+      "apply --dry-run",
+      applyMs,
+    );
+    plans.push(plan);
+    floors.push({
+      name: "the same without reading the cluster",
+      unit: "ms",
+      value: floorMs,
+      comparedTo: "apply --dry-run",
+      comparedValue: applyMs,
+      ratio: floorMs / applyMs,
+    });
+  }
+  return [medianRow(plans), medianRow(floors)];
+};
+export default bench;
