@@ -4,6 +4,7 @@ import { gzipSync } from "node:zlib";
 import * as esbuild from "esbuild";
 import { must } from "../command.ts";
 import { packagesIn } from "./components.ts";
+import { packManual } from "./manual.ts";
 
 /** The scripts that browsers load. What they import by `import()` becomes files of its own. */
 const SCRIPTS = ["lib/page/page.tsx", "lib/page/live/worker.ts", "lib/page/docs/docs.tsx"];
@@ -15,6 +16,7 @@ const FILES = [
   "lib/page/page.css",
   "lib/page/others.css",
   "lib/page/objects.css",
+  "lib/page/manual.css",
   "lib/page/docs/docs.html",
   "lib/page/docs/docs.css",
   "npm:@xterm/xterm/css/xterm.css",
@@ -60,6 +62,7 @@ export async function bundleForBrowsers(
     const path = name ? `${cache}/npm/registry.npmjs.org/${name}/${version}/${inside}` : `${root}/${file}`;
     await pack(directory, basename(file).replace(".min.", "."), await Deno.readTextFile(path));
   }
+  await packManual(root, directory);
   return packages;
 }
 

@@ -49,6 +49,21 @@ Deno.test("the executable serves its page", async (t) => {
     }
   });
 
+  await t.step("the manual is served under the same policy, and nothing beside it", async () => {
+    assert.equal((await get("/manual")).headers.get("location"), "/manual/");
+    const policy = (await get("/ui/")).headers.get("content-security-policy");
+    for (
+      const [path, title] of [["/manual/", "virtxd manual"], ["/manual/vms/snapshots", "Snapshots"]] as const
+    ) {
+      const { status, headers, body } = await get(path);
+      assert.deepEqual([status, headers.get("content-security-policy")], [200, policy]);
+      assert.match(body, new RegExp(`<h1 id="[\\w-]+">${title}`));
+    }
+    for (const path of ["none", "vms", "..%2fmain.js", "__proto__"]) {
+      assert.equal((await get(`/manual/${path}`)).status, 404, path);
+    }
+  });
+
   await t.step("the first screen is small", async () => {
     const paths = new Set(["/ui/", "/ui/files/worker.js"]);
     let bytes = 0;

@@ -33,12 +33,26 @@ export const STRICT_POLICY = "default-src 'none'; script-src 'self'; style-src '
  * @throws HttpError no_such_path; VirtxError unavailable if nothing was built
  */
 export async function respondFile(request: Request, name: string, policy = STRICT_POLICY): Promise<Response> {
-  const type = TYPES[/^[\w-]{1,64}\.(css|html|js|svg)$/.exec(name)?.[1] ?? ""];
-  const packed = type === undefined ? undefined : await read(name);
-  if (type === undefined || packed === undefined) {
-    if (await read("page.html")) throw new HttpError("no_such_path", "The web UI has no such file");
-    throw new VirtxError("unavailable", "The files for browsers are missing: deno task build makes them");
+  const extension = /^[\w-]{1,64}\.(css|html|js|svg)$/.exec(name)?.[1];
+  const packed = extension === undefined ? undefined : await read(name);
+  if (extension === undefined || packed === undefined) {
+    throw await read("page.html") ? new HttpError("no_such_path", "The web UI has no such file") : unbuilt();
   }
+  return await respondPacked(request, packed, extension, policy);
+}
+
+/** The error of a daemon that runs from source before the first build. */
+export function unbuilt(): VirtxError {
+  return new VirtxError("unavailable", "The files for browsers are missing: deno task build makes them");
+}
+
+/** Answers with content that is packed by gzip, or with 304 if the browser has it. */
+export async function respondPacked(
+  request: Request,
+  packed: Uint8Array<ArrayBuffer>,
+  extension: string,
+  policy = STRICT_POLICY,
+): Promise<Response> {
   // gzip ends with the checksum and the length of the content (RFC 1952 §2.3.1).
   const tag = `W/"${packed.subarray(-8).toHex()}"`;
   const isKnown = request.headers.get("if-none-match") === tag;
@@ -47,7 +61,7 @@ export async function respondFile(request: Request, name: string, policy = STRIC
   );
   const response = isKnown
     ? respondEmpty(304)
-    : respond(200, takesPacked ? packed : await unpack(packed), type);
+    : respond(200, takesPacked ? packed : await unpack(packed), TYPES[extension] ?? "");
   const { headers } = response;
   if (takesPacked && !isKnown) headers.set("content-encoding", "gzip");
   headers.set("etag", tag);
@@ -60,7 +74,12 @@ export async function respondFile(request: Request, name: string, policy = STRIC
 }
 
 async function read(name: string): Promise<Uint8Array<ArrayBuffer> | undefined> {
-  return await unlessMissing(Deno.readFile(new URL(`browser-${name}.gz`, DIRECTORY)));
+  return await readBuilt(`browser-${name}.gz`);
+}
+
+/** Undefined if the build has no such file. */
+export async function readBuilt(file: string): Promise<Uint8Array<ArrayBuffer> | undefined> {
+  return await unlessMissing(Deno.readFile(new URL(file, DIRECTORY)));
 }
 
 async function unpack(packed: Uint8Array<ArrayBuffer>): Promise<Uint8Array<ArrayBuffer>> {
