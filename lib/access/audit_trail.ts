@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
+import { displayName } from "../model/access/principal.ts";
 import { errorMessage, VirtxError } from "../model/error.ts";
 import { inBackground } from "../std/background.ts";
 import { writeAll } from "../std/bytes.ts";
@@ -135,7 +136,13 @@ export class AuditTrail implements AsyncDisposable {
   async *entries(search: AuditSearch = {}, signal?: AbortSignal): AsyncGenerator<AuditEntry> {
     const { before = Infinity } = search;
     const filters = FILTERS.filter((field) => search[field] !== undefined);
-    const values = filters.map((field) => JSON.stringify(search[field]));
+    // A display name is only a part of the recorded one.
+    const values = filters.map((field) => {
+      const quoted = JSON.stringify(search[field]);
+      return field === "who" ? quoted.slice(1, -1) : quoted;
+    });
+    const matches = (entry: AuditEntry, field: typeof FILTERS[number]): boolean =>
+      entry[field] === search[field] || field === "who" && displayName(entry.who ?? "") === search.who;
     const mayMatch = (text: string): boolean => values.every((value) => text.includes(value));
     for (const name of (await fileNames(this.#o.directory)).reverse()) {
       if (Number.parseInt(name) >= before) continue;
@@ -144,7 +151,7 @@ export class AuditTrail implements AsyncDisposable {
         if (!mayMatch(block)) continue;
         for (const line of linesIn(block).filter(mayMatch).reverse()) {
           const entry = parseEntry(line);
-          if (entry && entry.n < before && filters.every((field) => entry[field] === search[field])) {
+          if (entry && entry.n < before && filters.every((field) => matches(entry, field))) {
             yield entry;
           }
         }

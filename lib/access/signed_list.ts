@@ -10,6 +10,7 @@ import { RECORD_FORMATS } from "../model/cluster/versions.ts";
 import { CaState } from "../pki/ca_state.ts";
 import type { Credentials } from "../pki/credentials.ts";
 import { pemBlocks } from "../pki/pem.ts";
+import { byName } from "../std/by_name.ts";
 import { parseIfJson } from "../std/json.ts";
 
 const FORMAT = RECORD_FORMATS.access;
@@ -65,9 +66,10 @@ const Scope = z.strictObject({
     memory: Amount,
     disk: Amount,
   }).optional(),
+  private: z.boolean().optional(),
 });
 
-/** A token whose scope also has hosts or limits. */
+/** A token whose scope also has hosts or limits, or is private. */
 const ConfinedToken = Token.extend({ scope: Scope }).optional().catch(undefined);
 
 /** A client certificate in the place of a token's text. */
@@ -81,6 +83,9 @@ const RevokedHost = z.object({
 });
 export type RevokedHost = Readonly<z.output<typeof RevokedHost>>;
 
+const Groups = z.array(z.object({ name: z.string(), role: z.enum(ROLES), scope: Scope })).optional()
+  .catch(undefined);
+
 const Oidc = z.object({
   issuer: z.string(),
   keys: z.string(),
@@ -92,10 +97,14 @@ const Oidc = z.object({
     admin: z.array(z.string()),
   }),
   /** Apart from `roles`, so that a version that cannot enforce a scope gives no access. */
-  groups: z.array(z.object({ name: z.string(), role: z.enum(ROLES), scope: Scope })).optional().catch(
-    undefined,
-  ),
-});
+  groups: Groups,
+  /** Apart from `groups`, all of which 0.3 would reject for one scope that it does not know. */
+  privateGroups: Groups,
+}).transform(({ privateGroups, ...settings }): OidcSettings =>
+  privateGroups
+    ? { ...settings, groups: [...settings.groups ?? [], ...privateGroups].sort(byName) }
+    : settings
+);
 
 const List = z.object({
   /** The UUID of the cluster. */
@@ -149,7 +158,12 @@ const Signed = z.object({
  */
 export function signList(list: AccessList, cluster: string, key: string): string {
   const { tokens = [], limited = [], confined = [], certified } = Object.groupBy(list.tokens, kindOf);
-  const text = JSON.stringify({ cluster, ...list, tokens, limited, confined, certified });
+  const oidc = list.oidc && storedOidc(list.oidc);
+  const text = JSON.stringify(
+    { cluster, ...list, tokens, limited, confined, certified, oidc },
+    // 0.3 would reject a scope for this field, even if it is false.
+    (key, value) => key === "private" && value === false ? undefined : value,
+  );
   const signature = sign("sha256", bytesOf(text), key).toString("base64");
   return JSON.stringify({ format: FORMAT, list: text, signature }) + "\n";
 }
@@ -190,7 +204,15 @@ export function readSignedList(
 function kindOf({ scope, certificate }: StoredToken): "tokens" | "limited" | "confined" | "certified" {
   if (certificate !== undefined) return "certified";
   if (scope === undefined) return "tokens";
-  return scope.hosts === undefined && scope.limits === undefined ? "limited" : "confined";
+  return scope.hosts === undefined && scope.limits === undefined && !scope.private ? "limited" : "confined";
+}
+
+function storedOidc(settings: OidcSettings): object {
+  const { groups = [], privateGroups } = Object.groupBy(
+    settings.groups ?? [],
+    ({ scope }) => scope.private ? "privateGroups" : "groups",
+  );
+  return privateGroups ? { ...settings, groups, privateGroups } : settings;
 }
 
 /**

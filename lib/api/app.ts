@@ -49,6 +49,9 @@ import { Sessions } from "./pipeline/sessions.ts";
 import { addStackOperations, type StackUseCases } from "./routes/stacks.ts";
 import { TokenGuard, type TokenGuardOptions } from "./pipeline/token_guard.ts";
 import type { StoredData } from "../vm/ownership/stored_data.ts";
+import { snapshotReader } from "./pipeline/snapshot_space.ts";
+import { PrivacyGuard } from "./pipeline/privacy_guard.ts";
+import { addQuotaOperation } from "./routes/cluster/quota.ts";
 import { Tracking } from "./pipeline/tracking.ts";
 import { discreet } from "./pipeline/unsure.ts";
 import { addOvaOperations } from "./routes/vms/ova.ts";
@@ -170,18 +173,21 @@ export function createApp(o: ApiOptions): Api {
     if (!success) throw new VirtxError("unreachable", "the answer of its host is not a VM");
     return data.def;
   };
+  const guard = new TokenGuard({
+    hostUuid,
+    inventory,
+    storage,
+    data: o.data,
+    compat: o.compat,
+    networks: o.ports?.networks,
+    definitionOf,
+    snapshotsOf: snapshotReader({ hostUuid, disks: o.disks, storage, forwarder, timeoutMs: READ_MS }),
+  });
   const endpoints = new Endpoints({
     routing,
     vmHosts,
-    guard: new TokenGuard({
-      hostUuid,
-      inventory,
-      storage,
-      data: o.data,
-      compat: o.compat,
-      networks: o.ports?.networks,
-      definitionOf,
-    }),
+    guard,
+    privacy: new PrivacyGuard({ inventory, unsure }),
     bodies: new BodyReader(o.bodies),
     authentication,
     auditing: o.audit?.auditing,
@@ -239,6 +245,7 @@ export function createApp(o: ApiOptions): Api {
   addEventOperations(endpoints, feed);
   addOperationOperations(endpoints, { operations, inventory, hostUuid, forwarder, others });
   addClusterRoutes(api, o, sessions);
+  addQuotaOperation(endpoints, { guard, access: o.access });
   addStorageRoutes(api, o);
   if (o.scheduling) {
     addPlacementOperations(endpoints, { ...o.scheduling, inventory, definitionOf });

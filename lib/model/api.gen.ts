@@ -303,6 +303,10 @@ export interface ProblemError { readonly field: string; readonly message: string
 export interface ProblemLibvirt { readonly code: number; readonly domain: number; readonly level: number; readonly message: string }
 export interface PrometheusTarget { readonly targets: readonly string[]; readonly labels: PrometheusTargetLabels }
 export interface PrometheusTargetLabels { readonly instance: string; readonly arch: string }
+export interface Quota { readonly name: string; readonly limits: QuotaLimits; readonly used: QuotaUsage; readonly space?: QuotaSpace | undefined }
+export interface QuotaLimits { readonly vms?: number | undefined; readonly vcpus?: number | undefined; readonly memory?: number | undefined; readonly disk?: number | undefined }
+export interface QuotaSpace { readonly disks: number; readonly snapshots: number; readonly images: number; readonly unmeasured: readonly string[] }
+export interface QuotaUsage { readonly vms: number; readonly vcpus: number; readonly memory: number; readonly disk?: number | undefined }
 export interface Ranking { readonly items: readonly MigrationVerdict[] }
 export interface Ready { readonly ready: boolean; readonly degraded: readonly string[]; readonly elsewhere?: readonly string[] | undefined }
 export interface Rebalancing { readonly moves: readonly RebalancingMove[]; readonly before: number; readonly after: number }
@@ -324,7 +328,7 @@ export interface SecretSetOptions { readonly value: string; readonly chap: ChapB
 export interface SecureCheck { readonly problems: readonly string[] }
 export interface SecureRequest { readonly token: string; readonly at: string; readonly address: string; readonly hosts: number }
 export interface Snapshot { readonly name: string; readonly description: string; readonly taken: number; readonly parent: string; readonly current: boolean; readonly consistency: Consistency; readonly disks: readonly string[]; readonly physical: number }
-export interface SnapshotList { readonly items: readonly Snapshot[]; readonly unfinished: boolean }
+export interface SnapshotList { readonly items: readonly Snapshot[]; readonly unfinished: boolean; readonly held?: number | undefined; readonly written?: number | undefined }
 export interface SnapshotName { readonly name: string; readonly stop?: boolean | undefined; readonly start?: boolean | undefined; readonly memory?: boolean | undefined }
 export interface SnapshotOptions { readonly name: string; readonly description?: string | undefined; readonly memory?: boolean | undefined; readonly exclude?: readonly string[] | undefined }
 export interface Sparsified { readonly freed: number }
@@ -340,7 +344,7 @@ export interface TemplateOptions { readonly name: string }
 export interface Token { readonly id: string; readonly name: string; readonly role: Role; readonly created: number; readonly expires: number; readonly by: string; readonly scope?: TokenScope | undefined; readonly certificate?: string | undefined }
 export interface TokenCreateOptions { readonly name: string; readonly role: Role; readonly expires: number; readonly scope?: TokenScope | undefined; readonly certificate?: string | undefined }
 export interface TokenList { readonly items: readonly Token[] }
-export interface TokenScope { readonly name?: string | undefined; readonly custom?: TokenScopeCustom | undefined; readonly hosts?: readonly string[] | undefined; readonly limits?: TokenScopeLimits | undefined }
+export interface TokenScope { readonly name?: string | undefined; readonly custom?: TokenScopeCustom | undefined; readonly hosts?: readonly string[] | undefined; readonly limits?: TokenScopeLimits | undefined; readonly private?: boolean | undefined }
 export interface TokenScopeCustom { readonly name: string; readonly value: string }
 export interface TokenScopeLimits { readonly vms?: number | undefined; readonly vcpus?: number | undefined; readonly memory?: number | undefined; readonly disk?: number | undefined }
 export interface TrackedOperation { readonly id: string; readonly op: string; readonly vm: string; readonly host: string; readonly state: "running" | "completed" | "failed" | "cancelled"; readonly started: number; readonly ended: number; readonly by?: string | undefined; readonly error?: Problem | undefined; readonly result?: unknown | undefined; readonly warning?: string | undefined; readonly progress?: OperationProgress | undefined }
@@ -475,6 +479,7 @@ export interface Routes {
   "GET /cluster/recertification": { answer: Recertification };
   "GET /cluster/secure": { query: { address: string }; answer: SecureCheck };
   "POST /cluster/secure": { body: SecureRequest; answer: unknown };
+  "GET /quota": { query?: { token?: string; group?: string }; answer: Quota };
   "GET /storage": { query?: { host?: string; path?: string }; answer: PoolList };
   "POST /storage": { body: PoolAddition; answer: PoolCheck };
   "GET /storage/{uuid}": { uuid: string; answer: PoolAnswer };

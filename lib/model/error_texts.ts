@@ -14,3 +14,7 @@ export function unknownVm(uuid: string, verb: string): VirtxError {
 export function unknownHost(what: string): VirtxError {
   return new VirtxError("no_such_host", `Cannot ${what}: there is no such host`);
 }
+
+export function unknownOperation(id: string): VirtxError {
+  return new VirtxError("no_such_operation", `Cannot get operation ${id}: it does not exist, or has expired`);
+}

@@ -22,6 +22,13 @@ function most(what: string) {
   return z.int().min(0).max(Number.MAX_SAFE_INTEGER).optional().openapi({ description: what });
 }
 
+export const LimitsSchema = z.strictObject({
+  vms: most("How many there are"),
+  vcpus: most("Their virtual CPUs"),
+  memory: most("Their memory, MiB"),
+  disk: most("The virtual size of their writable or managed disks, and what their snapshots hold, MiB"),
+});
+
 const Scope = z.strictObject({
   name: z.string().min(1).max(128).optional().openapi({
     description: "The name of the VM, in which * is a wildcard",
@@ -33,16 +40,14 @@ const Scope = z.strictObject({
   hosts: z.array(Uuid).min(1).max(SCOPE_HOSTS_MAX).readonly().optional().openapi({
     description: "The hosts of the VM. The user sees nothing of other hosts",
   }),
-  limits: z.strictObject({
-    vms: most("How many there are"),
-    vcpus: most("Their virtual CPUs"),
-    memory: most("Their memory, MiB"),
-    disk: most("The virtual size of their writable or managed disks, MiB"),
-  }).optional().openapi({
+  limits: LimitsSchema.optional().openapi({
     description:
       "Quotas for all VMs of the scope together, whether they run or not. What would exceed it is refused " +
       "(403): a VmCreate, a VmUpdate that adds to it, and a VmBoot while they have more. Changes that " +
       "are made at the same time by several hosts, or continue in the background, can exceed it together",
+  }),
+  private: z.boolean().optional().openapi({
+    description: "All other VMs are hidden from the user. Hosts up to 0.3 reject such a user",
   }),
 }).refine(
   ({ name, custom, hosts }) => name !== undefined || custom !== undefined || hosts !== undefined,
@@ -50,8 +55,8 @@ const Scope = z.strictObject({
 )
   .openapi("TokenScope", {
     description:
-      "The VMs that the user may change and create, if all that is given matches. Without `hosts`, the user " +
-      "sees all others",
+      "The VMs that the user may change and create, if all that is given matches. Without `hosts` or " +
+      "`private`, the user sees all others",
   });
 
 const TOKEN_FIELDS = {
@@ -78,7 +83,7 @@ export const TokenListSchema = z.object({ items: z.array(TokenSchema) }).openapi
 
 const SCOPE_RULE = {
   path: ["scope"],
-  message: "is only for the role operator; a viewer can have hosts alone",
+  message: "is only for the role operator; a viewer can have hosts alone, or a private scope without limits",
 };
 
 export const TokenCreateOptionsSchema = z.strictObject({
@@ -110,8 +115,10 @@ function fitsRole({ role, scope }: { role: Role; scope?: z.output<typeof Scope> 
 }
 
 /** Whether a scope only restricts what can be seen, which it can do for viewers as well. */
-function isForViewer(role: Role, { hosts, ...changes }: z.output<typeof Scope>): boolean {
-  return role === "viewer" && hosts !== undefined && Object.keys(changes).length === 0;
+function isForViewer(role: Role, { hosts, private: isPrivate, ...changes }: z.output<typeof Scope>): boolean {
+  if (role !== "viewer") return false;
+  if (isPrivate) return changes.limits === undefined;
+  return hosts !== undefined && Object.keys(changes).length === 0;
 }
 
 export const WhoamiSchema = z.object({

@@ -10,6 +10,7 @@ export const STRUCTURAL_TESTS: readonly string[] = [
   "api/pipeline/access",
   "api/pipeline/token_guard",
   "api/pipeline/token_scope",
+  "api/privacy/private_scope",
   "citations",
   "cli/documents",
   "cli/help/help",

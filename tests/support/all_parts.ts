@@ -66,7 +66,9 @@ export const ALL_PARTS = {
   } as unknown as SchedulingUseCases,
   trash: {} as TrashUseCases,
   images: {} as ImageUseCases,
-  disks: {} as DiskUseCases,
+  disks: {
+    snapshots: () => Promise.resolve({ list: () => Promise.resolve({ items: [], unfinished: false }) }),
+  } as unknown as DiskUseCases,
   pools: {} as PoolUseCases,
   iscsiSessions: {} as IscsiSessionUseCases,
   luns: {} as LunUseCases,

@@ -203,6 +203,7 @@ notify list => 0.name=ops 0.severity=warning
 notify delete ops => 0.name=ops
 token create ci => token
 whoami => name=local role=admin scope=null
+quota --of-token ci => name=ci used.vms
 token list => 0.name=ci
 token revoke ci unknown => exit=4 length=1 0.name=ci
 oidc set $issuer --viewer staff => 0.keys

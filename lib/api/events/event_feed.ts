@@ -1,10 +1,12 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { Inventory } from "../../cluster/inventory/inventory.ts";
+import { type Principal, privateScope, visibleHosts } from "../../model/access/principal.ts";
 import { VirtxError } from "../../model/error.ts";
 import { Job } from "../../std/regularly.ts";
 import type { Operations } from "../../vm/operations/operations.ts";
 import type { MemberOf } from "../lists/list_items.ts";
 import type { ApiPorts } from "../pipeline/feature_ports.ts";
+import { PrivateEvents } from "./private_events.ts";
 import { EventLog } from "./event_log.ts";
 import {
   type EventFilter,
@@ -43,8 +45,8 @@ type RelayMaker = (listener: RelayListener) => Pick<OperationRelay, "ready"> & D
 /** The stream of a client. It holds no events, only the number of the last one that was sent. */
 interface Stream {
   readonly filter: EventFilter;
-  /** Undefined if the client may see all events. */
-  readonly visible: VisibleEvents | undefined;
+  /** Each hides some events. Empty if the client may see all. */
+  readonly views: readonly (PrivateEvents | VisibleEvents)[];
   /** The client's address, or undefined on the unix socket. */
   readonly client: string | undefined;
   sent: number;
@@ -118,27 +120,36 @@ export class EventFeed implements Disposable {
    * Opens a stream of events: from now on, or resuming after the given id. Resolves once no later event can
    * be missed.
    * @param o.client its address, or undefined on the unix socket
-   * @param o.hosts the hosts of which it may see something. By default all
+   * @param o.principal its scope decides what the client sees
    * @throws VirtxError overloaded; shutting_down
    */
   async open(
     filter: EventFilter,
     lastEventId: string | null,
-    { client, hosts }: {
+    { client, principal }: {
       readonly client?: string | undefined;
-      readonly hosts?: readonly string[] | undefined;
+      readonly principal?: Principal | undefined;
     },
   ): Promise<ReadableStream<Uint8Array>> {
     const since = wantsRelayed(filter) && !this.#ended ? await this.#relay?.keep() : undefined;
     this.#requireRoom(client);
     const { last } = this.#log;
-    const visible = hosts && new VisibleEvents(hosts, this.#inventory);
+    const hosts = visibleHosts(principal);
+    const isPrivate = principal?.kind === "user" && privateScope(principal) !== undefined;
+    const views = [
+      ...isPrivate ? [new PrivateEvents(principal, this.#inventory)] : [],
+      ...hosts ? [new VisibleEvents(hosts, this.#inventory)] : [],
+    ];
     let from: number | undefined = last;
     // Which VMs a client had seen that may not see all is not known any more.
-    if (lastEventId !== null) from = visible ? undefined : this.#log.numberOf(lastEventId, since ?? 0);
+    if (lastEventId !== null) {
+      from = views.length > 0 ? undefined : this.#log.numberOf(lastEventId, since ?? 0);
+    }
     let start = `retry: ${RETRY_MS}\n`;
     start += from === undefined
-      ? this.#resync(visible ? "your token is for certain hosts" : TOO_OLD)
+      ? this.#resync(
+        hosts ? "your token is for certain hosts" : isPrivate ? "your scope is private" : TOO_OLD,
+      )
       : this.#mark(from);
     const encoder = new TextEncoder();
     let stream: Stream;
@@ -150,7 +161,7 @@ export class EventFeed implements Disposable {
         };
         stream = {
           filter,
-          visible,
+          views,
           client,
           sent: from ?? last,
           isReading: false,
@@ -233,8 +244,8 @@ export class EventFeed implements Disposable {
     }
     let text = "";
     while (stream.sent < log.last && text.length < CHUNK_LENGTH) {
-      const next = log.at(++stream.sent);
-      const event = next && stream.visible ? stream.visible.take(next) : next;
+      let event = log.at(++stream.sent);
+      for (const view of stream.views) event &&= view.take(event);
       if (event && isWanted(event, stream.filter)) {
         text += `event: ${event.type}\ndata: ${event.render(stream.filter)}\n${this.#mark(stream.sent)}`;
       }

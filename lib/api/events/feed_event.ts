@@ -31,6 +31,10 @@ export interface FeedEvent {
    * The host that it is about, or that has the VM or carries out the operation. Undefined if there is none.
    */
   readonly host: string | undefined;
+  /** For an event of type `vm`: the VM as it was then, unless it was removed. */
+  readonly entry?: VmEntry | undefined;
+  /** Who began the operation. */
+  readonly by?: string | undefined;
   /** Whether it is an operation of another host, or says that such operations are missing. */
   readonly isRelayed?: boolean;
   /**
@@ -54,13 +58,13 @@ export function wantsRelayed({ types, isOwn }: EventFilter): boolean {
 /** @param host this one */
 export function operationEvent(operation: TrackedOperation, host: string): FeedEvent {
   const render = () => JSON.stringify(toOperationJson(operation));
-  return { type: "operation", vm: operation.vm, host, render };
+  return { type: "operation", vm: operation.vm, host, by: operation.by, render };
 }
 
 /** How far an operation of this host has come. */
 export function progressEvent(operation: TrackedOperation, progress: OperationProgress): FeedEvent {
   const render = () => JSON.stringify({ ...toOperationJson(operation), progress });
-  return { type: "progress", vm: operation.vm, host: operation.host, render };
+  return { type: "progress", vm: operation.vm, host: operation.host, by: operation.by, render };
 }
 
 /** A host or a VM has entered a state, as this host's high availability sees it. */
@@ -71,9 +75,9 @@ export function haEvent(event: HaEvent): FeedEvent {
 
 /** An operation of another host, or its progress. */
 export function relayedOperationEvent(operation: TrackedOperationJson): FeedEvent {
-  const { vm, host } = operation;
+  const { vm, host, by } = operation;
   const type = operation.progress ? "progress" : "operation";
-  return { type, vm, host, isRelayed: true, render: () => JSON.stringify(operation) };
+  return { type, vm, host, by, isRelayed: true, render: () => JSON.stringify(operation) };
 }
 
 /** Says that operations of other hosts are missing. */
@@ -119,7 +123,7 @@ export class InventoryEvents {
           inventory.otherHostsOf(vm, hosts),
         )
         : removalJson(uuid);
-    return { type: "vm", vm: uuid, host: vm?.host, render };
+    return { type: "vm", vm: uuid, entry: vm, host: vm?.host, render };
   }
 }
 
@@ -147,6 +151,6 @@ export class VisibleEvents {
   }
 }
 
-function removalJson(uuid: string): string {
+export function removalJson(uuid: string): string {
   return JSON.stringify({ uuid, removed: true });
 }

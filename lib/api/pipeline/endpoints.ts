@@ -7,6 +7,7 @@ import { type BodyReader, NO_BODY } from "../../http/body.ts";
 import { problemResponse } from "../../http/problem.ts";
 import { ALWAYS_RESPONSIVE, type Responsive } from "../../posix/files.ts";
 import { UUID_PATTERN } from "../../wire/fields.ts";
+import type { PrivacyGuard } from "./privacy_guard.ts";
 import type { Auditing } from "./auditing.ts";
 import type { Authentication } from "./authentication.ts";
 import { authorize } from "./authorization.ts";
@@ -46,6 +47,7 @@ export class Endpoints {
   readonly #routing: Routing;
   readonly #vmHosts: VmHosts;
   readonly #guard: TokenGuard;
+  readonly #privacy: PrivacyGuard;
   readonly #bodies: BodyReader;
   readonly #authentication: Authentication;
   readonly #auditing: Auditing | undefined;
@@ -56,6 +58,7 @@ export class Endpoints {
       readonly routing: Routing;
       readonly vmHosts: VmHosts;
       readonly guard: TokenGuard;
+      readonly privacy: PrivacyGuard;
       readonly bodies: BodyReader;
       readonly authentication: Authentication;
       readonly auditing?: Auditing | undefined;
@@ -65,6 +68,7 @@ export class Endpoints {
     this.#routing = o.routing;
     this.#vmHosts = o.vmHosts;
     this.#guard = o.guard;
+    this.#privacy = o.privacy;
     this.#bodies = o.bodies;
     this.#authentication = o.authentication;
     this.#auditing = o.auditing;
@@ -146,7 +150,8 @@ export class Endpoints {
     operation: Operation<Query, Body>,
     handler: OperationHandler<Query, Body>,
   ): OperationHandler<Query, Body> {
-    return (input) => this.#guard.answer(operation, input, handler);
+    return (input) =>
+      this.#privacy.answer(operation, input, () => this.#guard.answer(operation, input, handler));
   }
 
   /**

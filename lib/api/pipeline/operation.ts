@@ -2,6 +2,7 @@
 import type * as z from "zod";
 import type { ErrorKind, FieldIssue } from "../../model/error.ts";
 import type { User } from "../../model/access/principal.ts";
+import type { SnapshotOptions } from "../../model/storage/snapshot.ts";
 import type { VmCreateOptions, VmUpdateOptions } from "../../model/vm.ts";
 import type { Deprecation, Exchange } from "./exchange.ts";
 import type { FilterFields } from "../../wire/filter_body.ts";
@@ -35,7 +36,7 @@ export type Tag =
 
 /** An operation of the API. Its route, validation, types and documentation all come from this definition. */
 export interface Operation<Query extends z.ZodObject, Body extends z.ZodType> {
-  /** The operationId, as in protocol.md §1. */
+  /** The operationId, as in protocol.md §1. Users with a private scope need it in privacy/routes.ts. */
   readonly id: string;
   readonly access: Access;
   readonly method: "get" | "post" | "put" | "delete";
@@ -84,6 +85,8 @@ export interface Operation<Query extends z.ZodObject, Body extends z.ZodType> {
   readonly starts?: boolean | ((input: Input<Query, Body>) => boolean);
   /** Whether it takes space that no definition shows. A token with a limit of disk space must not do that. */
   readonly takesSpace?: boolean;
+  /** The snapshot that it takes of the VM in the path, which counts towards a disk quota. */
+  readonly snapshot?: (input: Input<Query, Body>) => SnapshotOptions;
   /**
    * Whether a user asks about something that the same user began. It decides for users whose tokens are
    * limited to certain VMs. Without it, the VM in the path and the definition in the body decide.

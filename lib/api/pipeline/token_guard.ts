@@ -30,7 +30,8 @@ import type { NetworkPermissions } from "./feature_ports.ts";
 import { onStorage } from "./on_storage.ts";
 import type { Input, Operation, OperationHandler, Transfer, TrashRequest } from "./operation.ts";
 import { requireReservedKept } from "./reserved_settings.ts";
-import { type DefinedVm, TokenLimits } from "./token_limits.ts";
+import type { SnapshotReader } from "./snapshot_space.ts";
+import { type DefinedVm, type QuotaUse, TokenLimits } from "./token_limits.ts";
 import {
   definitionIn,
   isGivenTo,
@@ -47,6 +48,7 @@ import { uploadsOf } from "../../storage/images/uploads.ts";
 export interface TokenGuardOptions extends KnownObjects {
   /** Reads a definition, with the sizes of its disks. */
   readonly definitionOf: (vm: VmEntry) => Promise<Vmdef>;
+  readonly snapshotsOf: SnapshotReader;
   /** Without it, data that has no VM is closed to scoped tokens. */
   readonly data?: StoredData | undefined;
   readonly storage?: Responsive | undefined;
@@ -69,6 +71,7 @@ export class TokenGuard {
     this.#limits = new TokenLimits({
       vms: () => options.inventory.vms(),
       definitionOf: options.definitionOf,
+      snapshotsOf: options.snapshotsOf,
       countsOnlyManaged: options.compat === "0.2",
       sizeMiB: async (path) => await this.#ask((data) => data.sizeMiB(path)) ?? 0,
       transferred: async (user) => await this.#ask((data) => data.transferred(user)) ?? new Map(),
@@ -77,6 +80,11 @@ export class TokenGuard {
           data.disks((owner) => isInScope(options.inventory.vm(owner.vm) ?? owner, scope))
         ) ?? [],
     });
+  }
+
+  /** See {@link TokenLimits.usage}. */
+  usage(scope: VmScope, user: string | undefined): Promise<QuotaUse> {
+    return this.#limits.usage(scope, user);
   }
 
   /** Answers a request if its sender's scope allows it. @throws VirtxError denied, limit_exceeded */

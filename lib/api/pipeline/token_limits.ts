@@ -3,10 +3,13 @@ import { dirname } from "node:path/posix";
 import { isDeepStrictEqual } from "node:util";
 import type * as z from "zod";
 import type { VmEntry } from "../../cluster/inventory/inventory.ts";
+import type { Quota } from "../../model/api.gen.ts";
 import { backupRuleOf } from "../../model/storage/backup.ts";
 import { DiskManagement } from "../../model/enums.ts";
 import { isNotFound, VirtxError } from "../../model/error.ts";
+import { unknownVm } from "../../model/error_texts.ts";
 import { ENVIRONMENT_CD, isImportedCd } from "../../model/storage/ova.ts";
+import type { SnapshotOptions } from "../../model/storage/snapshot.ts";
 import {
   allDisks,
   type Disk,
@@ -20,6 +23,7 @@ import { isInScope, LIMITED, type VmAmounts, type VmScope } from "../../model/ac
 import { forEachConcurrently } from "../../std/concurrently.ts";
 import { KeyedMutex } from "../../std/mutex.ts";
 import type { Input, Operation, OperationHandler, Transfer } from "./operation.ts";
+import { type SnapshotReader, SnapshotSpace } from "./snapshot_space.ts";
 
 /** How many definitions are read at a time. */
 const CONCURRENCY = 16;
@@ -33,6 +37,7 @@ export interface TokenLimitsOptions {
   readonly vms: () => Iterable<VmEntry>;
   /** Reads a definition, with the sizes of its disks. */
   readonly definitionOf: (vm: VmEntry) => Promise<Vmdef>;
+  readonly snapshotsOf: SnapshotReader;
   /** Whether unmanaged and detached disks are free, as in 0.2. */
   readonly countsOnlyManaged?: boolean | undefined;
   /** The virtual size of a disk, or 0 if this host does not find it. */
@@ -44,6 +49,9 @@ export interface TokenLimitsOptions {
     scope: VmScope,
   ) => Promise<readonly { readonly path: string; readonly sizeMiB: number }[]>;
 }
+
+/** How much of a quota is used. */
+export type QuotaUse = Pick<Quota, "used" | "space">;
 
 /** A VM as a request would leave it. */
 export interface DefinedVm {
@@ -80,6 +88,9 @@ export class TokenLimits {
   readonly #open = new Set<OpenChange>();
   /** Files that are arriving count at their full size. */
   readonly #arriving = new Set<{ readonly user: string; readonly path: string; readonly sizeMiB: number }>();
+  /** So do snapshots that are being taken. */
+  readonly #snapshotting = new Set<{ readonly vm: VmEntry; readonly sizeMiB: number }>();
+  readonly #snapshots: SnapshotSpace;
   /** An entry is replaced when the definition of its VM changes. */
   readonly #definitions = new WeakMap<VmEntry, Vmdef>();
   /** Only CDs and shared read-only disks are free. */
@@ -88,6 +99,27 @@ export class TokenLimits {
 
   constructor(options: TokenLimitsOptions) {
     this.#o = options;
+    this.#snapshots = new SnapshotSpace(options.snapshotsOf);
+  }
+
+  /**
+   * What counts towards the limits of a scope. Disks are only measured if they are limited.
+   * @param user whose images and uploads count
+   */
+  async usage(scope: VmScope, user: string | undefined): Promise<QuotaUse> {
+    const vms = [...this.#o.vms()].filter((vm) => isInScope(vm, scope));
+    const used = {
+      vms: vms.length,
+      vcpus: sum(vms.values().map((vm) => vm.vcpus)),
+      memory: sum(vms.values().map((vm) => vm.memory ?? 0)),
+    };
+    if (scope.limits?.disk === undefined) return { used };
+    const { disks, snapshots, unmeasured } = await this.#space(scope, false);
+    const images = user === undefined ? 0 : await this.#storedMiB(user, {});
+    return {
+      used: { ...used, disk: disks + snapshots + images },
+      space: { disks, snapshots, images, unmeasured },
+    };
   }
 
   /**
@@ -100,7 +132,7 @@ export class TokenLimits {
     handler: OperationHandler<Query, Body>,
     defined: DefinedVm | undefined,
   ): Response | Promise<Response> {
-    const { starts = false, takesSpace = false, transfer } = operation;
+    const { starts = false, takesSpace = false, snapshot, transfer } = operation;
     const { uuid, body, exchange: { principal: user } } = input;
     if (user?.kind !== "user" || user.scope?.limits === undefined) return handler(input);
     const { name, scope } = user;
@@ -111,6 +143,7 @@ export class TokenLimits {
     }
     const moved = transfer?.(input) ?? {};
     if (scope.limits?.disk !== undefined) {
+      if (snapshot) return this.#snapshot(scope, name, uuid, snapshot(input), () => handler(input));
       if (moved.upload || moved.addsImage) {
         return this.#store(scope, name, moved, (quotaMiB) => handler({ ...input, quotaMiB }));
       }
@@ -158,16 +191,14 @@ export class TokenLimits {
     const { disk = Infinity } = scope.limits ?? {}, { upload } = moved;
     const file = { user, path: upload?.path ?? "", sizeMiB: Math.ceil((upload?.bytes || 1) / 2 ** 20) };
     const left = await this.#turns.run(user, async () => {
-      const vms = [...this.#o.vms()].filter((vm) => isInScope(vm, scope));
-      const disks = new Map((await this.#o.ownedDisks(scope)).map(({ path, sizeMiB }) => [path, sizeMiB]));
       // An upload has many parts, and each would ask the hosts of all VMs.
-      for (const def of (await this.#read(vms, upload !== undefined, { disk })).values()) {
-        for (const { path, size } of allDisks(def).filter(this.#isCounted)) disks.set(path, size);
-      }
-      const used = sum(disks.values()), stored = await this.#storedMiB(user, moved);
+      const { disks, snapshots } = await this.#space(scope, upload !== undefined);
+      const used = disks + snapshots;
+      const stored = await this.#storedMiB(user, moved);
       if (used + stored + file.sizeMiB > disk) {
-        const why = `your token is for at most ${disk} ${LIMITED.disk}; its disks have ${used}` +
-          (upload ? `, and this file has ${file.sizeMiB}` : "") + storedText(stored);
+        const why = `your token is for at most ${disk} ${LIMITED.disk}; its disks have ${disks}` +
+          (upload ? `, and this file has ${file.sizeMiB}` : "") + snapshotText(snapshots) +
+          storedText(stored);
         throw new VirtxError("limit_exceeded", `This is not allowed: ${why}`);
       }
       this.#arriving.add(file);
@@ -178,6 +209,63 @@ export class TokenLimits {
     } finally {
       this.#arriving.delete(file);
     }
+  }
+
+  /** Answers a request that takes a snapshot, if the disk quota has room. */
+  async #snapshot(
+    scope: VmScope,
+    user: string,
+    uuid: string,
+    options: SnapshotOptions,
+    answer: () => Response | Promise<Response>,
+  ): Promise<Response> {
+    const { disk = Infinity } = scope.limits ?? {};
+    const taking = await this.#turns.run(user, async () => {
+      const { definitions, disks, snapshots } = await this.#space(scope, false);
+      const [vm, def] = definitions.entries().find(([vm]) => vm.uuid === uuid) ?? [];
+      if (!vm || !def) throw unknownVm(uuid, "take a snapshot of");
+      const added = { vm, sizeMiB: await this.#snapshots.next(vm, def, options) };
+      const stored = await this.#storedMiB(user, {});
+      if (disks + snapshots + stored + added.sizeMiB > disk) {
+        const why = `your token is for at most ${disk} ${LIMITED.disk}; its disks have ${disks}, and this ` +
+          `snapshot would have ${added.sizeMiB}${snapshotText(snapshots)}${storedText(stored)}`;
+        throw new VirtxError("limit_exceeded", `This is not allowed: ${why}`);
+      }
+      this.#snapshotting.add(added);
+      return added;
+    });
+    try {
+      return await answer();
+    } finally {
+      this.#snapshotting.delete(taking);
+    }
+  }
+
+  /** The MiB of a scope's disks, attached or not, and of their snapshots. */
+  async #space(scope: VmScope, mayBeOld: boolean) {
+    const vms = [...this.#o.vms()].filter((vm) => isInScope(vm, scope));
+    const sizes = new Map((await this.#o.ownedDisks(scope)).map(({ path, sizeMiB }) => [path, sizeMiB]));
+    const definitions = await this.#read(vms, mayBeOld, scope.limits ?? {});
+    for (const def of definitions.values()) {
+      for (const { path, size } of allDisks(def).filter(this.#isCounted)) sizes.set(path, size);
+    }
+    return {
+      definitions,
+      disks: sum(sizes.values()),
+      ...await this.#snapshotsOf(scope, definitions, mayBeOld),
+    };
+  }
+
+  async #snapshotsOf(
+    scope: VmScope,
+    definitions: ReadonlyMap<VmEntry, Vmdef>,
+    mayBeOld: boolean,
+  ): Promise<{ readonly snapshots: number; readonly unmeasured: readonly string[] }> {
+    // First: a snapshot that ends while the others are measured would be in neither sum.
+    const underWay = this.#snapshotting.values().filter(({ vm }) => isInScope(vm, scope));
+    const coming = sum(underWay.map(({ sizeMiB }) => sizeMiB));
+    const { sizeMiB, unmeasured } = await this.#snapshots.measure(definitions, mayBeOld);
+    return { snapshots: sizeMiB + coming, unmeasured };
   }
 
   /** A user's other images and uploads. An upload does not count against what is made from it. */
@@ -248,9 +336,12 @@ export class TokenLimits {
       others.set(vm, largest(open.after, others.get(vm) ?? NOTHING));
     }
     others.delete(uuid);
-    // Detached disks, images and uploads keep their space, but never prevent a start.
+    // Detached disks, snapshots, images and uploads keep their space, but never prevent a start.
     const owned = definition && limits.disk !== undefined ? await this.#o.ownedDisks(scope) : [];
     const stored = definition && limits.disk !== undefined ? await this.#storedMiB(user, moved) : 0;
+    const { snapshots } = definition && limits.disk !== undefined
+      ? await this.#snapshotsOf(scope, definitions, false)
+      : { snapshots: 0 };
     const detached = detachedMiB(
       this.#isCounted,
       owned,
@@ -260,17 +351,17 @@ export class TokenLimits {
       deletestorage,
     );
     for (const what of AMOUNTS) {
-      const [left, leftBefore, files] = what === "disk"
-        ? [detached.after, detached.before, stored]
-        : [0, 0, 0];
+      const [left, leftBefore, files, frozen] = what === "disk"
+        ? [detached.after, detached.before, stored, snapshots]
+        : [0, 0, 0, 0];
       const limit = limits[what] ?? Infinity;
       const used = others.values().reduce((sum, amounts) => sum + amounts[what], 0);
       const addsNothing = definition !== undefined && after[what] + left <= before[what] + leftBefore;
-      if (used + left + files + after[what] <= limit || addsNothing) continue;
+      if (used + left + files + frozen + after[what] <= limit || addsNothing) continue;
       const unit = LIMITED[what];
       const why = `your token is for at most ${limit} ${unit}; its other VMs have ${used}, and this one ` +
         `${definition ? "would have" : "has"} ${after[what]}` +
-        (left > 0 ? `; detached disks have ${left}` : "") + storedText(files);
+        (left > 0 ? `; detached disks have ${left}` : "") + snapshotText(frozen) + storedText(files);
       throw new VirtxError("limit_exceeded", `This is not allowed: ${why}`);
     }
     return after;
@@ -339,6 +430,10 @@ function detachedMiB(
 
 function sum(sizes: IteratorObject<number>): number {
   return sizes.reduce((total, size) => total + size, 0);
+}
+
+function snapshotText(sizeMiB: number): string {
+  return sizeMiB > 0 ? `; snapshots have ${sizeMiB}` : "";
 }
 
 function storedText(sizeMiB: number): string {

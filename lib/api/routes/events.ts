@@ -5,7 +5,6 @@ import { hostHeader } from "../pipeline/exchange.ts";
 import type { EventFeed } from "../events/event_feed.ts";
 import { EVENT_TYPES, type EventType } from "../events/feed_event.ts";
 import { HEADERS } from "../../http/headers.ts";
-import { visibleHosts } from "../../model/access/principal.ts";
 import { respond } from "../../http/respond.ts";
 import { VmFieldsParameter } from "../schema/queries.ts";
 import { text, Uuid } from "../../wire/fields.ts";
@@ -65,7 +64,7 @@ export function addEventOperations(endpoints: Endpoints, feed: EventFeed): void 
     const filter = { types: new Set(types), vm, isOwn, isFull: fields === "full" };
     // Hosts do not ask for progress, because earlier versions would refuse the request.
     if (isOwn) filter.types.add("progress");
-    const to = { client: exchange.connection.client(), hosts: visibleHosts(exchange.principal) };
+    const to = { client: exchange.connection.client(), principal: exchange.principal };
     return respond(200, await feed.open(filter, headers.get("last-event-id"), to), "text/event-stream");
   });
 }

@@ -5,7 +5,7 @@ import type { Clock } from "../../std/clock.ts";
 import { settlesWithin } from "../../std/timeout.ts";
 import type { LeaseUseCases } from "./leases.ts";
 import { unknownHost, unknownVm } from "../../model/error_texts.ts";
-import { visibleHosts } from "../../model/access/principal.ts";
+import { privateScope, visibleHosts } from "../../model/access/principal.ts";
 import type { Endpoints } from "../pipeline/endpoints.ts";
 import { HOST_FILTER, VM_FILTER } from "../../wire/filter_body.ts";
 import { addressesOf, type AddressSources } from "../lists/list_addresses.ts";
@@ -83,8 +83,10 @@ export function addInventoryOperations(
     isFiltered: true,
   }, ({ request, query, exchange }) => {
     const hosts = visibleHosts(exchange.principal);
-    const wanted = { ...toVmQuery(query), hosts, isFull: query.fields === "full" };
-    if (query.addresses !== "true") return vms.answer(request, wanted, hosts?.join());
+    const scope = privateScope(exchange.principal);
+    const wanted = { ...toVmQuery(query), hosts, scope, isFull: query.fields === "full" };
+    const seen = scope ? JSON.stringify(scope) : hosts?.join();
+    if (query.addresses !== "true") return vms.answer(request, wanted, seen);
     return vms.answerWith(request, wanted, async (entries) => {
       const addresses = await addressesOf(entries, o, request.signal);
       return (vm) => ({ addresses: addresses(vm) });

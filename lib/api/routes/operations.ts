@@ -4,6 +4,7 @@ import * as z from "../../wire/zod.ts";
 import type { HostEntry, Inventory } from "../../cluster/inventory/inventory.ts";
 import { HostState } from "../../model/enums.ts";
 import { VirtxError } from "../../model/error.ts";
+import { unknownOperation } from "../../model/error_texts.ts";
 import { hostOfId } from "../../model/cluster/host_id.ts";
 import { maySee } from "../../model/access/principal.ts";
 import type { OperationFilter, Operations } from "../../vm/operations/operations.ts";
@@ -11,6 +12,7 @@ import { ANSWER_MS, askHosts } from "../pipeline/ask_hosts.ts";
 import type { Endpoints } from "../pipeline/endpoints.ts";
 import type { OtherHosts } from "../pipeline/forward_target.ts";
 import type { Forwarder } from "../pipeline/forwarder.ts";
+import { TeamView } from "../privacy/team_view.ts";
 import { HEADERS } from "../../http/headers.ts";
 import { respondJson } from "../../http/respond.ts";
 import { Uuid } from "../../wire/fields.ts";
@@ -72,10 +74,7 @@ export function addOperationOperations(endpoints: Endpoints, o: OperationLookup)
       if (!isRunning) response.headers.set(HEADERS.host, inventory.vm(operation.vm)?.host ?? o.hostUuid);
       return response;
     }
-    throw new VirtxError(
-      "no_such_operation",
-      `Cannot get operation ${uuid}: it does not exist, or has expired`,
-    );
+    throw unknownOperation(uuid);
   });
 
   endpoints.add({
@@ -114,10 +113,15 @@ export function addOperationOperations(endpoints: Endpoints, o: OperationLookup)
     answers: { 200: { description: "The operations", schema: OperationListSchema } },
   }, async ({ query: { host, limit = LIMIT, ...filter }, request, exchange }) => {
     const isVisible = (host: string) => maySee(exchange.principal, host);
-    const own = isVisible(o.hostUuid) ? operations.list({ ...filter, limit }).map(toOperationJson) : [];
+    // Operations that are hidden from the user must not fill the list.
+    const view = TeamView.of(exchange.principal, inventory);
+    const asked = { ...filter, limit: view ? LIMIT_MAX : limit };
+    const latest = (all: readonly TrackedOperationJson[]): TrackedOperationJson[] =>
+      all.filter((operation) => view?.hasOperation(operation) ?? true).slice(0, limit);
+    const own = isVisible(o.hostUuid) ? latest(operations.list(asked).map(toOperationJson)) : [];
     if (host !== undefined) return respondJson(200, { items: own, missing: [] });
     const others = [...askable(o)].filter(({ uuid }) => isVisible(uuid));
-    return respondJson(200, await collect(o, others, own, { ...filter, limit }, request.signal));
+    return respondJson(200, await collect(o, others, own, asked, latest, request.signal));
   });
 }
 
@@ -135,6 +139,7 @@ async function collect(
   others: readonly HostEntry[],
   own: readonly TrackedOperationJson[],
   { vm, state, limit }: OperationFilter,
+  latest: (sorted: readonly TrackedOperationJson[]) => TrackedOperationJson[],
   signal: AbortSignal,
 ): Promise<OperationListJson> {
   let items = [...own];
@@ -150,7 +155,7 @@ async function collect(
       const { success, data } = OperationListSchema.safeParse(answer);
       if (!success) throw new VirtxError("unreachable", "its answer is not a list of operations");
       const theirs = data.items.filter((operation) => operation.host === host);
-      items = [...items, ...theirs].sort((a, b) => b.started - a.started).slice(0, limit);
+      items = latest([...items, ...theirs].sort((a, b) => b.started - a.started));
     },
     signal,
   });

@@ -2,7 +2,7 @@
 import { ONLY_THE_REQUEST } from "../pipeline/dry_run.ts";
 import * as z from "../../wire/zod.ts";
 import { VirtxError } from "../../model/error.ts";
-import { visibleHosts } from "../../model/access/principal.ts";
+import { privateScope, visibleHosts } from "../../model/access/principal.ts";
 import { LOG_LEVELS, type LogLevel } from "../../diagnostics/log.ts";
 import { type Metrics, METRICS_TYPE } from "../../diagnostics/metrics.ts";
 import { respondFile } from "../browser/files.ts";
@@ -79,7 +79,7 @@ export function addServiceOperations(
   }, ({ exchange }) => {
     const { ready, reasons, degraded, elsewhere = [] } = o.readiness();
     const { principal } = exchange;
-    const seesAll = principal !== undefined && visibleHosts(principal) === undefined;
+    const seesAll = principal !== undefined && !visibleHosts(principal) && !privateScope(principal);
     if (ready && !seesAll) return respondJson(200, { ready, degraded: [] });
     if (ready) return respondJson(200, { ready, degraded, ...(elsewhere.length > 0 && { elsewhere }) });
     // Returned rather than thrown, since an answer "not ready" is no failed request and need not be logged.

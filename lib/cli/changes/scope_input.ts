@@ -20,6 +20,7 @@ export async function scopeIn(given: Input, cluster: Cluster): Promise<VmScope |
     custom: custom === undefined ? undefined : { name: custom.slice(0, at), value: custom.slice(at + 1) },
     hosts: refs.length > 0 ? (await cluster.findHosts(refs, known)).map(({ uuid }) => uuid) : undefined,
     limits: limitsIn(input),
+    private: input.flag("private") || undefined,
   };
   return Object.values(scope).every((part) => part === undefined) ? undefined : scope;
 }

@@ -153,6 +153,20 @@ export const generalCommands = (features: readonly CliFeature[]): readonly Comma
     load: () => import("../run/access/whoami.ts"),
   },
   {
+    path: ["quota"],
+    summary: "Show a team's quotas and how much of them is used",
+    description: "By default your own. An administrator can name a token or an SSO group.",
+    flags: [
+      { name: "of-token", value: "<token>", kind: "token", summary: "Those of this token" },
+      { name: "of-group", value: "<group>", summary: "Those of this SSO group" },
+    ],
+    examples: [
+      { command: "virtx quota", summary: "Your own" },
+      { command: "virtx quota --of-token blue", summary: "Those of a team" },
+    ],
+    load: () => import("../run/access/quota.ts"),
+  },
+  {
     path: ["completion"],
     summary: "Print a shell completion script",
     description: "Install it for your shell:\n\n" +

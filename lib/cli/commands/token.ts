@@ -26,10 +26,15 @@ export const SCOPE_FLAGS: readonly Flag[] = [
     repeat: true,
     summary: "Restrict it to one host: other hosts' resources cannot be seen or changed; also for viewers",
   },
+  { name: "private", summary: "Hide all VMs outside its scope; also for viewers" },
   { name: "max-vms", value: "<number>", summary: "Quota: number of VMs in its scope" },
   { name: "max-vcpus", value: "<number>", summary: "Quota: total vCPUs of these VMs" },
   { name: "max-memory", value: "<size>", summary: "Quota: total memory, such as 64GiB" },
-  { name: "max-disk", value: "<size>", summary: "Quota: total size of writable disks, such as 2TiB" },
+  {
+    name: "max-disk",
+    value: "<size>",
+    summary: "Quota: total size of writable disks and snapshots, such as 2TiB",
+  },
 ];
 
 export const TOKEN_COMMANDS: readonly Command[] = [
@@ -74,6 +79,10 @@ export const TOKEN_COMMANDS: readonly Command[] = [
         command:
           "virtx token create green --role operator --custom team=green --max-vms 10 --max-memory 64GiB",
         summary: "For a team with a quota",
+      },
+      {
+        command: "virtx token create red --role operator --tag team=red --private",
+        summary: "For a team that sees only its own VMs",
       },
       {
         command: "virtx token create watch --host virt1",

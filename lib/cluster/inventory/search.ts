@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
+import { isInScope, type VmScope } from "../../model/access/vm_scope.ts";
 import type { HostState, Runstate } from "../../model/enums.ts";
 import { decodeCursor, encodeCursor } from "./cursor.ts";
 import type { HostEntry, HostKey, Inventory, VmEntry, VmKey } from "./inventory.ts";
@@ -31,6 +32,8 @@ export interface VmQuery extends PageOptions<VmKey> {
   readonly host?: string | undefined;
   /** The hosts whose VMs may be seen. By default all. */
   readonly hosts?: readonly string[] | undefined;
+  /** Only VMs in this scope may be seen. */
+  readonly scope?: VmScope | undefined;
   readonly runstate?: Runstate | undefined;
   /** The run state that its host sent last. */
   readonly lastrunstate?: Runstate | undefined;
@@ -70,7 +73,7 @@ export interface HostQuery extends PageOptions<HostKey> {
 
 /** Returns a page of the matching VMs. @throws VirtxError `invalid` if the cursor is not for this sort */
 export function searchVms(inventory: Inventory, query: VmQuery): Page<VmEntry> {
-  const { name, host, hosts, runstate, lastrunstate, cstate, vlanid, custom, ts } = query;
+  const { name, host, hosts, scope, runstate, lastrunstate, cstate, vlanid, custom, ts } = query;
   const matches = (vm: VmEntry) =>
     (runstate === undefined || vm.runstate === runstate) &&
     (lastrunstate === undefined || vm.lastrunstate === lastrunstate) &&
@@ -78,11 +81,12 @@ export function searchVms(inventory: Inventory, query: VmQuery): Page<VmEntry> {
     (vlanid === undefined || vm.vlanid === vlanid) &&
     (ts === undefined || vm.ts <= ts) &&
     (hosts === undefined || hosts.includes(vm.host)) &&
+    (scope === undefined || isInScope(vm, scope)) &&
     (name === undefined || vm.name.includes(name)) &&
     (custom === undefined || vm.custom.some((field) =>
       field.name === custom.name && (custom.value === undefined || field.value === custom.value)
     ));
-  const isFiltered = [name, hosts, runstate, lastrunstate, cstate, vlanid, custom, ts].some((filter) =>
+  const isFiltered = [name, hosts, scope, runstate, lastrunstate, cstate, vlanid, custom, ts].some((filter) =>
     filter !== undefined
   );
   return page(inventory.vmTable, {

@@ -27,6 +27,11 @@ export function visibleHosts(principal: Principal | undefined): readonly string[
   return principal?.kind === "user" ? principal.scope?.hosts : undefined;
 }
 
+/** A principal's scope, if that hides all other VMs. */
+export function privateScope(principal: Principal | undefined): VmScope | undefined {
+  return principal?.kind === "user" && principal.scope?.private ? principal.scope : undefined;
+}
+
 /** Whether a principal may see the host with this UUID. */
 export function maySee(principal: Principal | undefined, host: string): boolean {
   return visibleHosts(principal)?.includes(host) ?? true;
@@ -35,6 +40,14 @@ export function maySee(principal: Principal | undefined, host: string): boolean 
 /** How logs and operations name a principal: a user by name, a host by its UUID. */
 export function nameOf(principal: Principal): string {
   return principal.kind === "user" ? principal.name : principal.uuid;
+}
+
+/**
+ * A user's name without what only makes it unique: the subject of an SSO user, and the random part of the
+ * token that `virtx ui` creates. Two users can have the same.
+ */
+export function displayName(name: string): string {
+  return (/^([^#]+)#/.exec(name) ?? /^ui-(.+)-[0-9a-f]{6}$/.exec(name))?.[1] ?? name;
 }
 
 /** Whoever may open the unix socket. */

@@ -10,6 +10,8 @@ export interface VmScope {
   readonly hosts?: readonly string[] | undefined;
   /** The limits for all of these VMs together. */
   readonly limits?: VmAmounts | undefined;
+  /** Whether all other VMs are hidden from that user. */
+  readonly private?: boolean | undefined;
 }
 
 /** The amounts that can be limited, with their names in messages. Memory and disks are in MiB. */
@@ -40,7 +42,7 @@ export function isInScope(vm: Scoped, { name, custom, hosts }: VmScope): boolean
  * @param nameOf the name of a host
  */
 export function scopeText(
-  { name, custom, hosts, limits = {} }: VmScope,
+  { name, custom, hosts, limits = {}, private: isPrivate }: VmScope,
   nameOf: (host: string) => string | undefined = () => undefined,
 ): string {
   const most = Object.entries(LIMITED).flatMap(([what, unit]) => {
@@ -52,12 +54,22 @@ export function scopeText(
     ...custom === undefined ? [] : [`${custom.name}=${custom.value}`],
     ...hosts === undefined ? [] : [`host ${hosts.map((host) => nameOf(host) ?? host).join(" or ")}`],
     ...most.length === 0 ? [] : [`at most ${most.join(" and ")}`],
+    ...isPrivate ? ["private"] : [],
   ].join(", ");
 }
 
 /** Whether a text matches a pattern in which `*` stands for anything. */
 export function matchesPattern(text: string, pattern: string): boolean {
-  // Not RegExp.escape: this also runs in browsers.
-  const parts = pattern.split("*").map((part) => part.replaceAll(/[\\^$.+?()[\]{}|]/g, "\\$&"));
-  return new RegExp(`^${parts.join("[^]*")}$`).test(text);
+  // No regular expression: lists of 10,000 VMs are filtered by this, and each would compile its own.
+  const [first = "", ...rest] = pattern.split("*");
+  const last = rest.pop();
+  if (last === undefined) return text === first;
+  if (!text.startsWith(first)) return false;
+  let end = first.length;
+  for (const part of rest) {
+    const at = text.indexOf(part, end);
+    if (at < 0) return false;
+    end = at + part.length;
+  }
+  return text.slice(end).endsWith(last);
 }

@@ -29,6 +29,7 @@ import { LayeredVm, type LayeredVmOptions } from "./layered_vm.ts";
 import { planResumption } from "./resuming.ts";
 import { checkRevert, disksBeside, layersOf } from "./reverting.ts";
 import { checkSnapshot, takeSnapshot, withNewTops } from "./taking.ts";
+import { layerSpace } from "./space.ts";
 import { ALL, QUICK, Tidying, URGENT } from "./tidying.ts";
 import { alsoAbortedBy } from "../../std/notices.ts";
 
@@ -76,7 +77,11 @@ export class Snapshots implements SnapshotUseCases {
           physical: sizes.reduce((sum, mib) => sum + mib, 0),
         };
       });
-      return { items: await Promise.all(items), unfinished: trees.nextStep(tree) !== undefined };
+      const [listed, space] = await Promise.all([
+        Promise.all(items),
+        layerSpace(tree, imageDisks(xml), (file) => layers.physicalMiB(file)),
+      ]);
+      return { items: listed, unfinished: trees.nextStep(tree) !== undefined, ...space };
     });
   }
 

@@ -195,6 +195,17 @@ Deno.test("a search matches whole fields across blocks, and ends when its client
     await assert.rejects(trail.flaw(AbortSignal.abort()), /cancelled/);
   }));
 
+Deno.test("a user is also found by the name that the web UI shows", () =>
+  inDirectory(async (directory) => {
+    await using trail = await AuditTrail.open({ directory, clock });
+    for (const who of ["ada#1", "ui-ada-7c9547", "adam", "eve#ada"]) {
+      await trail.append({ request: "r", who });
+    }
+    const found = async (who: string) =>
+      (await Array.fromAsync(trail.entries({ who }))).map(({ who }) => who);
+    assert.deepEqual([await found("ada"), await found("ada#1")], [["ui-ada-7c9547", "ada#1"], ["ada#1"]]);
+  }));
+
 Deno.test("blocks of any size give the whole text in both directions, and split no line", () =>
   inDirectory(async (path) => {
     assert.deepEqual(await Array.fromAsync(lineBlocks(path, "end")), []);

@@ -14,7 +14,9 @@ const AuditListQuery = z.strictObject({
   host: Uuid.optional().openapi({
     description: "The host whose log is read. By default the one that is asked",
   }),
-  who: z.string().optional().openapi({ description: "Only entries of this user or host" }),
+  who: z.string().optional().openapi({
+    description: "Only entries of this user or host. `ada` also finds the SSO user `ada#SUBJECT`",
+  }),
   operation: z.string().optional().openapi({ description: "Only entries of this operation: VmDelete" }),
   target: Uuid.optional().openapi({
     description: "Only entries about the VM, host or operation with this UUID",

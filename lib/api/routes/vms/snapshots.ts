@@ -51,6 +51,8 @@ const SnapshotListSchema = z.object({
     }).openapi("Snapshot"),
   ),
   unfinished: flag("Whether files of deleted snapshots are still to be merged or removed"),
+  held: int64("MiB in the files of all snapshots, with what deleted ones have left to them").optional(),
+  written: int64("MiB in the files that the guest writes to, which the next snapshot would hold").optional(),
 }).openapi("SnapshotList");
 
 const SnapshotOptionsSchema = z.strictObject({
@@ -119,7 +121,7 @@ export function addSnapshotOperations(
       "detached.",
     body: { schema: SnapshotOptionsSchema, example: { name: "before-upgrade" } },
     answers: { 204: { description: "It is taken" } },
-    takesSpace: true,
+    snapshot: ({ body }) => body,
     dryRun: async ({ uuid, body }) => (await disks.snapshots()).check.take(uuid, body),
   }, (input) => change(input, (snapshots, uuid, control) => snapshots.take(uuid, input.body, control)));
 

@@ -23,6 +23,7 @@ import { onStorage } from "../../../posix/storage_error.ts";
 import { flag, hostWish, int32, int64, text, timestamp, Uuid } from "../../../wire/fields.ts";
 import * as z from "../../../wire/zod.ts";
 import type { Endpoints } from "../../../api/pipeline/endpoints.ts";
+import { TeamView } from "../../../api/privacy/team_view.ts";
 import { integer } from "../../../api/schema/queries.ts";
 import { VmdefSchema } from "../../../api/schema/vms.ts";
 import { ConsistencySchema, ExcludeSchema } from "../../../api/routes/vms/snapshots.ts";
@@ -143,7 +144,7 @@ export function addBackupOperations(
   o: {
     readonly service: LazyBackups;
     readonly tracking: Tracking;
-    readonly inventory: Pick<Inventory, "vm">;
+    readonly inventory: Pick<Inventory, "vm" | "vms" | "hosts">;
   },
 ): void {
   const { service, tracking } = o;
@@ -158,8 +159,16 @@ export function addBackupOperations(
     { partial, ...query }: BackupQuery & { readonly partial?: string | undefined },
   ) => {
     const isPartial = partial === "true";
-    const isVisible = (vm: string): boolean => maySee(user, o.inventory.vm(vm)?.host ?? "");
     const { vm: wanted = () => true } = query;
+    const view = TeamView.of(user, o.inventory);
+    const isOwn = ({ vm, vmdef }: Backup): boolean => view?.hasVm(vm, vmdef) ?? true;
+    // Only its backups tell whose a deleted VM was.
+    const gone = view && deletedAmong(wanted, o.inventory);
+    const ofDeleted = gone &&
+      await use("list backups", (all) => all.page({ vm: gone, isPartial, signal: query.signal }));
+    const ownDeleted = new Set(ofDeleted ? ofDeleted.items.filter(isOwn).map(({ vm }) => vm) : []);
+    const isVisible = (vm: string): boolean =>
+      maySee(user, o.inventory.vm(vm)?.host ?? "") && (!view || view.hasVm(vm) || ownDeleted.has(vm));
     // Filtered first, so that no cursor names a VM that the user may not see.
     const vm: BackupOwners = typeof wanted !== "string"
       ? (one) => wanted(one) && isVisible(one)
@@ -168,10 +177,15 @@ export function addBackupOperations(
       : () => false;
     const [{ items, missing, next }, unseen] = await use(
       "list backups",
-      (all) => Promise.all([all.page({ ...query, vm, isPartial }), all.outOfSight(wanted)]),
+      (all) => Promise.all([all.page({ ...query, vm, isPartial }), all.outOfSight(view ? vm : wanted)]),
     );
     const unread = [...new Set([...missing, ...unseen])];
-    return respondJson(200, { missing: isPartial || unread.length > 0 ? unread : undefined, items, next });
+    const shown = items.filter(isOwn);
+    return respondJson(200, {
+      missing: isPartial || unread.length > 0 ? unread : undefined,
+      items: shown,
+      next,
+    });
   };
   const listing = {
     ...common,
@@ -495,4 +509,10 @@ export function addBackupOperations(
     response.headers.set("content-range", `bytes ${offset}-${offset + bytes.length - 1}/${size}`);
     return response;
   });
+}
+
+/** Those of the wanted VMs that no host has. Undefined if there can be none. */
+function deletedAmong(wanted: BackupOwners, inventory: Pick<Inventory, "vm">): BackupOwners | undefined {
+  if (typeof wanted !== "string") return (vm) => wanted(vm) && !inventory.vm(vm);
+  return inventory.vm(wanted) ? undefined : wanted;
 }

@@ -215,12 +215,13 @@ Deno.test("a token for another host is good for no operation that shows or chang
     const headers = { "authorization": `Bearer ${text}`, "content-type": "application/json" };
     for (const [path, item] of Object.entries<Record<string, Described>>(paths)) {
       for (const [method, { operationId, requestBody, "x-virtx-access": needed }] of Object.entries(item)) {
-        // Images, presets, schedules, sessions and the locks of stacks belong to no host.
+        // Images, presets, quotas, schedules, sessions and the locks of stacks belong to no host.
         if (
           needed === "public" || path.startsWith("/stack-locks/") || path === "/schedule-runs" ||
-          ["ImageList", "LaunchChoicesGet", "DefaultsGet", "SessionBegin", "SessionLink"].includes(
-            operationId,
-          )
+          ["ImageList", "LaunchChoicesGet", "DefaultsGet", "QuotaGet", "SessionBegin", "SessionLink"]
+            .includes(
+              operationId,
+            )
         ) {
           continue;
         }

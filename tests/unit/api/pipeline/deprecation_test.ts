@@ -6,6 +6,8 @@ import { BrowserGuard } from "../../../../lib/api/pipeline/browser_guard.ts";
 import { Endpoints } from "../../../../lib/api/pipeline/endpoints.ts";
 import { RequestPipeline } from "../../../../lib/api/pipeline/request_pipeline.ts";
 import { TokenGuard, type TokenGuardOptions } from "../../../../lib/api/pipeline/token_guard.ts";
+import { PrivacyGuard } from "../../../../lib/api/pipeline/privacy_guard.ts";
+import { Inventory } from "../../../../lib/cluster/inventory/inventory.ts";
 import { Metrics } from "../../../../lib/diagnostics/metrics.ts";
 import { respondEmpty } from "../../../../lib/http/respond.ts";
 import { recordingLogger } from "../../../support/api_fixture.ts";
@@ -13,8 +15,11 @@ import { recordingLogger } from "../../../support/api_fixture.ts";
 Deno.test("a deprecated operation says so in the document, and in its answers and errors", async () => {
   const authentication = new Authentication(undefined);
   const guard = new TokenGuard({} as TokenGuardOptions);
+  const privacy = new PrivacyGuard({ inventory: new Inventory(), unsure: () => undefined });
   // A read that is not forwarded needs nothing else.
-  const endpoints = new Endpoints({ authentication, guard } as ConstructorParameters<typeof Endpoints>[0]);
+  const endpoints = new Endpoints(
+    { authentication, guard, privacy } as ConstructorParameters<typeof Endpoints>[0],
+  );
   const common = { access: "viewer", method: "get", tag: "Service", summary: "Ask", answers: {} } as const;
   const deprecated = { since: "2027-01-31", instead: "Use New." };
   endpoints.add({ ...common, id: "Old", path: "/old", deprecated }, () => respondEmpty(204));

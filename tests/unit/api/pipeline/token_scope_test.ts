@@ -111,7 +111,12 @@ Deno.test("a star in a name stands for anything, and nothing else has a meaning"
   for (const [name, pattern] of [["web1", "web*"], ["web", "web*"], ["a.b", "a.b"], ["x-db-1", "*db*"]]) {
     assert.ok(matches(name ?? "", pattern ?? ""), pattern);
   }
-  for (const [name, pattern] of [["aweb1", "web*"], ["axb", "a.b"], ["web", "we"], ["a\nb", "a.b"]]) {
+  for (
+    const [name, pattern] of [["aweb1", "web*"], ["axb", "a.b"], ["web", "we"], ["a\nb", "a.b"], [
+      "aba",
+      "ab*ba",
+    ], ["ba", "*a*b*"]]
+  ) {
     assert.ok(!matches(name ?? "", pattern ?? ""), pattern);
   }
 });

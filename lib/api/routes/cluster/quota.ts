@@ -1,0 +1,84 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import { respondJson } from "../../../http/respond.ts";
+import type { Principal } from "../../../model/access/principal.ts";
+import type { VmScope } from "../../../model/access/vm_scope.ts";
+import { VirtxError } from "../../../model/error.ts";
+import { int64, text } from "../../../wire/fields.ts";
+import { LimitsSchema } from "../../../wire/tokens.ts";
+import * as z from "../../../wire/zod.ts";
+import type { Endpoints } from "../../pipeline/endpoints.ts";
+import type { TokenGuard } from "../../pipeline/token_guard.ts";
+import type { AccessUseCases } from "./tokens.ts";
+
+const QuotaQuery = z.strictObject({
+  token: z.string().optional().openapi({ description: "For administrators: the name or ID of a token" }),
+  group: z.string().optional().openapi({ description: "For administrators: the name of an SSO group" }),
+});
+
+const QuotaSchema = z.object({
+  name: text("The user, token or group"),
+  limits: LimitsSchema.describe("What is missing is unlimited"),
+  used: z.object({
+    vms: int64("The VMs in the scope, whether they run or not"),
+    vcpus: int64("Their virtual CPUs"),
+    memory: int64("Their memory, MiB"),
+    disk: int64("The sum of `space`, MiB. Only with a disk quota").optional(),
+  }).openapi("QuotaUsage"),
+  space: z.object({
+    disks: int64("The virtual size of attached and detached disks, MiB"),
+    snapshots: int64("What their snapshots hold, MiB"),
+    images: int64("The user's images and uploads, MiB. 0 for a group, whose members each have their own"),
+    unmeasured: z.array(text("A VM whose snapshots count as they did when its host last answered")),
+  }).openapi("QuotaSpace").optional(),
+}).openapi("Quota");
+
+/** Whose quota it is. */
+interface Holder {
+  readonly name: string;
+  readonly scope?: VmScope | undefined;
+}
+
+/** The operation that tells how much of a quota is used. */
+export function addQuotaOperation(
+  endpoints: Endpoints,
+  { guard, access }: { readonly guard: TokenGuard; readonly access: AccessUseCases | undefined },
+): void {
+  endpoints.add({
+    id: "QuotaGet",
+    access: "viewer",
+    method: "get",
+    path: "/quota",
+    tag: "Tokens",
+    summary: "Get the quotas of the sender, and their usage",
+    description: "They are counted as for a change. With a disk quota, the hosts of the VMs are asked.",
+    query: QuotaQuery,
+    isFiltered: true,
+    answers: { 200: { description: "The limits and the usage", schema: QuotaSchema } },
+    failures: ["not_found", "storage", "unavailable", "unreachable", "timeout"],
+  }, async ({ query, exchange: { principal } }) => {
+    const { name, scope = {} } = holderOf(query, principal, access);
+    const usage = await guard.usage(scope, query.group === undefined ? name : undefined);
+    return respondJson(200, { name, limits: scope.limits ?? {}, ...usage });
+  });
+}
+
+/** @throws VirtxError role_required, invalid, no_such_token, not_found */
+function holderOf(
+  { token, group }: z.output<typeof QuotaQuery>,
+  principal: Principal | undefined,
+  access: AccessUseCases | undefined,
+): Holder {
+  const user = principal?.kind === "user" ? principal : undefined;
+  if (token === undefined && group === undefined) return user ?? { name: "" };
+  if (user?.role !== "admin") throw new VirtxError("role_required", "Others' quotas need the admin role");
+  if (token !== undefined && group !== undefined) {
+    throw new VirtxError("invalid", "Specify either a token or a group");
+  }
+  const found = group === undefined
+    ? access?.tokens.find(({ id, name }) => id === token || name === token)
+    : access?.oidc?.groups?.find(({ name }) => name === group);
+  if (found) return found;
+  throw group === undefined
+    ? new VirtxError("no_such_token", "There is no such token")
+    : new VirtxError("not_found", `There is no scoped group "${group}"`);
+}

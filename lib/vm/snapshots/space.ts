@@ -1,0 +1,23 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import { fileOf, sideFile, type SnapshotTree } from "../../model/storage/snapshot_tree.ts";
+
+/**
+ * The MiB in the files that snapshots have frozen, and in those that the guest writes to. The former include
+ * what is left of deleted snapshots, which stays while two branches need it.
+ * @param disks the paths of the VM's image files
+ */
+export async function layerSpace(
+  tree: SnapshotTree,
+  disks: readonly string[],
+  physicalMiB: (file: string) => Promise<number>,
+): Promise<{ readonly held: number; readonly written: number }> {
+  const total = async (files: readonly string[]): Promise<number> =>
+    (await Promise.all(files.map(physicalMiB))).reduce((sum, mib) => sum + mib, 0);
+  const frozen = Object.entries(tree.disks).flatMap(([disk, { top, parents }]) =>
+    [...new Set(Object.entries(parents).flat())].filter((id) => id !== top).map((id) => fileOf({ disk, id }))
+  );
+  const memories = tree.snapshots.filter(({ consistency }) => consistency === "memory")
+    .map((snapshot) => sideFile(snapshot, "memory"));
+  const tops = disks.map((disk) => fileOf({ disk, id: tree.disks[disk]?.top ?? "" }));
+  return { held: await total([...frozen, ...memories]), written: await total(tops) };
+}
