@@ -11,8 +11,11 @@ import { useKeys } from "./parts/keys.ts";
 import { lazy, loadStyles } from "./parts/lazy.tsx";
 import { closeDialog, Overlays, showDialog, tell } from "./parts/overlays.tsx";
 import { ClusterScreen } from "./screens/cluster.tsx";
+import { TeamScreen } from "./screens/team.tsx";
+import { ManualLink } from "./parts/manual_link.tsx";
+import { UserName } from "./parts/user_name.tsx";
 import { furtherSections, maySee } from "./parts/sections.ts";
-import type { SiteMap, WebFeature, WithSiteMap } from "./parts/feature.ts";
+import type { SiteMap, WebFeature, WithFeatures, WithSiteMap } from "./parts/feature.ts";
 
 /** The first screen is small. The others come after it, and together, since they share most of their code. */
 const others = async () =>
@@ -25,16 +28,11 @@ const Hosts = lazy(async () => (await others()).HostsScreen);
 const Host = lazy(async () => (await others()).HostScreen);
 const Pool = lazy(async () => (await others()).PoolScreen);
 const Operations = lazy(async () => (await others()).OperationsScreen);
-const Problems = lazy(async () => (await others()).Problems);
 const Section = lazyWithSiteMap(async () => (await others()).SectionScreen);
 const More = lazyWithSiteMap<object>(async () => (await others()).MoreScreen);
 const Console = lazy(async () => (await others()).ConsoleScreen);
 const Palette = lazyWithSiteMap<object>(async () => (await others()).Palette);
 const Shortcuts = lazy(async () => (await others()).Shortcuts);
-
-interface WithFeatures {
-  readonly features: readonly WebFeature[];
-}
 
 async function loadSiteMap(features: readonly WebFeature[]): Promise<SiteMap> {
   const [{ siteMapOf }, ...tabs] = await Promise.all([
@@ -90,7 +88,9 @@ function screenAt(
 ): ComponentChildren {
   if (cluster.hosts.size === 0 && !cluster.isLive) return <Heading title="No connection" />;
   const offers = features.flatMap(({ newVmOffers = [] }) => newVmOffers);
-  if (section === "") return <ClusterScreen Problems={Problems} newVmOffers={offers} />;
+  if (section === "") {
+    return cluster.isTeam ? <TeamScreen features={features} /> : <ClusterScreen features={features} />;
+  }
   if (section === "storage" && uuid === "pools" && tab) return <Pool key={tab} uuid={tab} />;
   const further = furtherSections(features).find(({ path }) => path === section);
   if (further) return <Section section={further} tab={uuid} features={features} />;
@@ -158,13 +158,14 @@ function Shell({ section, features, children }: Parent & WithFeatures & { readon
           <span>Find or do anything</span>
           <kbd aria-hidden="true">Ctrl K</kbd>
         </button>
+        <ManualLink />
         <span class={`badge ${cluster.isLive ? "good" : "bad"} link-state`}>
           {cluster.isLive ? "Live" : "Not live"}
         </span>
         {user && !isInsecure && (
           <>
             <span class="user">
-              {user.name} <span class="muted">· {user.role}</span>
+              <UserName id={user.name} /> <span class="muted">· {user.role}</span>
             </span>
             <button type="button" class="quiet" aria-label="Sign out" title="Sign out" onClick={signOut}>
               <Icon name="leave" />
@@ -181,7 +182,7 @@ function Shell({ section, features, children }: Parent & WithFeatures & { readon
             aria-current={path === section ? "page" : undefined}
           >
             <Icon name={icon} />
-            {title}
+            {path === "" && cluster.isTeam ? "Overview" : title}
           </a>
         ))}
         <a

@@ -8,6 +8,5 @@ export { HostScreen, HostsScreen } from "./screens/hosts.tsx";
 export { NewVmScreen } from "./screens/new_vm.tsx";
 export { OperationsScreen } from "./screens/operations.tsx";
 export { PoolScreen } from "./screens/pool.tsx";
-export { Problems } from "./screens/problems.tsx";
 export { VmScreen } from "./screens/vm.tsx";
 export { VmsScreen } from "./screens/vms.tsx";

@@ -93,6 +93,21 @@ Deno.test("a team does a day's work with a scoped token, and reaches nothing of 
     assert.match(await team.does("vm update web3 --file web3.yaml 2>&1"), /^(Nothing changes|No changes)/m);
   });
 
+  await step("a private token has a home page with its quota, and sees no other VM", async () => {
+    await admin.must("virtx vm create --name crimson --memory 64MiB --disk size=8MiB --host virt2");
+    const hidden = await login("hidden", "--custom team=green --max-vms 3 --private");
+    assert.equal(await hidden.does("vm list -o name"), "web3\n");
+    assert.match(await hidden.does("quota"), /VMs +1 of 3/);
+    assert.doesNotMatch(await hidden.does("operation list") + await hidden.does("cluster status"), /crimson/);
+    const page = await lab.visit(1);
+    await signIn(page, hidden.token);
+    await sees(page, "1 of 3");
+    await sees(page, "web3");
+    assert.doesNotMatch(await page.content(), /crimson/);
+    lab.browser.assertBlameless();
+    await page.context().close();
+  });
+
   await step("cluster status works, also with a token for one host", async () => {
     assert.match(await team.does("cluster status"), /2 active/);
     const local = await login("local1", "--host virt1");

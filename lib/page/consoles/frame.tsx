@@ -9,6 +9,7 @@ import type { VmRow } from "../live/messages.ts";
 import { cluster } from "../live/store.ts";
 import type { Parent } from "../parts/basics.tsx";
 import { Icon } from "../parts/icon.tsx";
+import { ManualLink } from "../parts/manual_link.tsx";
 import { stateWord } from "../parts/states.tsx";
 import { activityOf, VmState } from "../parts/vm_state.tsx";
 import { type ConnectionState, hasGuest } from "./connection.ts";
@@ -79,6 +80,7 @@ export function Frame(
         <div class="row">
           {button(ACTIONS.resume)}
           {tools}
+          <ManualLink />
           {document.fullscreenEnabled && (
             <button type="button" aria-label="Full screen" title="Full screen" onClick={fill}>
               <Icon name="full" />

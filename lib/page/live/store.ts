@@ -100,9 +100,20 @@ class Cluster {
     return ROLES.indexOf(this.link.user?.role ?? "viewer") >= ROLES.indexOf(role);
   }
 
+  /** Whether the user's scope is more than a choice of hosts. */
+  get isTeam(): boolean {
+    const { name, custom, limits } = this.link.user?.scope ?? {};
+    return (name ?? custom ?? limits) !== undefined;
+  }
+
+  /** Whether a VM is in the user's scope. */
+  isOwn({ name, host, customs: custom }: VmRow): boolean {
+    return isInScope({ name, host, custom }, this.link.user?.scope ?? {});
+  }
+
   /** Whether the user may change a VM and open its consoles. */
-  mayOperate({ name, host, customs: custom }: VmRow): boolean {
-    return this.may("operator") && isInScope({ name, host, custom }, this.link.user?.scope ?? {});
+  mayOperate(vm: VmRow): boolean {
+    return this.may("operator") && this.isOwn(vm);
   }
 
   /** Backups and trash belong to their VM, and after its deletion to what they recorded of it. */

@@ -14,6 +14,7 @@ import { Note } from "../parts/basics.tsx";
 import { Field } from "../parts/forms.tsx";
 import { List } from "../parts/list.tsx";
 import { Badge, operationTitle } from "../parts/states.tsx";
+import { UserName } from "../parts/user_name.tsx";
 import { dateText, twoLines } from "./common.tsx";
 
 const LIMIT = 200;
@@ -48,7 +49,7 @@ export function Audit(): JSX.Element {
       empty="No entries."
       columns={[
         ["Action", (entry) => twoLines(actionOf(entry), nameOf(entry.target))],
-        ["User", ({ who, from }) => twoLines(nameOf(who) || "Unknown", from)],
+        ["User", ({ who, from }) => twoLines(who ? <UserName id={who} /> : "Unknown", from)],
         [
           "Result",
           (entry) =>

@@ -10,15 +10,17 @@ import { SizeField } from "../widgets/units.tsx";
 import { TagField } from "../widgets/vms.tsx";
 
 /** The scope and quotas of a token or an SSO group, by the names of their flags. */
-type Texts = Record<"vms" | "custom" | "host" | `max-${keyof VmAmounts}`, string>;
+type Texts = Record<"vms" | "custom" | "host" | `max-${keyof VmAmounts}`, string> & { private: boolean };
 
 export const ROLE_OPTIONS = [["viewer", "Viewer: reads"], ["operator", "Operator: manages VMs"], [
   "admin",
   "Admin: manages everything",
 ]] as const;
 
-export function scopeValues({ name = "", custom, hosts = [], limits = {} }: VmScope = {}): Texts {
+export function scopeValues(scope: VmScope = {}): Texts {
+  const { name = "", custom, hosts = [], limits = {} } = scope;
   return {
+    "private": scope.private ?? false,
     "vms": name,
     "custom": custom ? `${custom.name}=${custom.value}` : "",
     "host": hosts.map((uuid) => cluster.hosts.get(uuid)?.name ?? uuid).join(", "),
@@ -29,7 +31,9 @@ export function scopeValues({ name = "", custom, hosts = [], limits = {} }: VmSc
   };
 }
 
-export function scopeFields(role: string): readonly FieldSpec<Texts>[] {
+export function scopeFields(
+  { role, private: isPrivate }: Pick<Texts, "private"> & { readonly role: string },
+): readonly FieldSpec<Texts>[] {
   const host = {
     key: "host",
     label: "Only on these hosts",
@@ -39,8 +43,12 @@ export function scopeFields(role: string): readonly FieldSpec<Texts>[] {
     suggestions: cluster.hostsByName.map(({ name }) => name),
   } as const;
   const quota = { placeholder: "Unlimited", isHalf: true };
-  return role === "admin" ? [] : role === "viewer" ? [host] : [
-    host,
+  const hidden = {
+    key: "private",
+    label: "Hide all other VMs",
+    hint: "They appear in no list, event, metric or message.",
+  } as const;
+  const selection = [
     {
       key: "custom",
       label: "Only VMs with this tag",
@@ -49,10 +57,17 @@ export function scopeFields(role: string): readonly FieldSpec<Texts>[] {
       hint: "Such as team=blue. New VMs get it.",
     },
     { key: "vms", label: "Only VMs with this name", isHalf: true, hint: "Such as web*" },
+  ] as const;
+  if (role === "admin") return [];
+  if (role === "viewer") return [host, hidden, ...isPrivate ? selection : []];
+  return [
+    host,
+    ...selection,
     { key: "max-vms", label: "VM quota", ...quota },
     { key: "max-vcpus", label: "vCPU quota", ...quota },
     { key: "max-memory", label: "Memory quota", ...quota, widget: SizeField },
     { key: "max-disk", label: "Disk quota", ...quota, widget: SizeField },
+    hidden,
   ];
 }
 
@@ -61,7 +76,7 @@ export function scopeOf(
   values: Texts & { readonly role: string },
 ): { readonly scope: VmScope | undefined; readonly words: readonly string[] } {
   const v: Partial<Texts> = Object.fromEntries(
-    scopeFields(values.role).flatMap(({ key }) => values[key] ? [[key, values[key]]] : []),
+    scopeFields(values).flatMap(({ key }) => values[key] ? [[key, values[key]]] : []),
   );
   const unlessEmpty = <T extends object>(all: T): T | undefined =>
     Object.values(all).some((one) => one !== undefined) ? all : undefined;
@@ -79,7 +94,11 @@ export function scopeOf(
       memory: sizeIn(v, "max-memory"),
       disk: sizeIn(v, "max-disk"),
     }),
+    private: v.private || undefined,
   });
+  if (scope?.private && !(scope.name ?? scope.custom ?? scope.hosts)) {
+    throw new Error("To hide all other VMs, choose a tag, a name or some hosts.");
+  }
   return { scope, words: flags({ role: values.role, ...v, host: parsed(v, "host", itemsOf) }) };
 }
 

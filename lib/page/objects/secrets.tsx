@@ -2,6 +2,7 @@
 import type { JSX } from "preact";
 import type { SecretListItem } from "../../model/api.gen.ts";
 import { ask } from "../live/api.ts";
+import { displayName } from "../../model/access/principal.ts";
 import { call, useListed } from "../live/calls.ts";
 import { Ago } from "../parts/basics.tsx";
 import { flags } from "../parts/flags.ts";
@@ -32,7 +33,7 @@ export function Secrets(): JSX.Element {
         ["VMs", ({ vms }) =>
           vms.length],
         ["Changed", (secret) =>
-          twoLines(<Ago time={secret.changed} />, `by ${secret.by}`)],
+          twoLines(<Ago time={secret.changed} />, `by ${displayName(secret.by)}`)],
       ]}
       actions={[ADD_SECRET]}
       rowActions={(secret) =>

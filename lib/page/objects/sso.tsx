@@ -12,6 +12,7 @@ import { type Column, List, type Offer } from "../parts/list.tsx";
 import { capitalised } from "../parts/states.tsx";
 import { linesOf } from "../parts/tags.tsx";
 import { confirmed, twoLines, unlessTaken } from "./common.tsx";
+import { quotaOffers } from "./quotas.tsx";
 import { ROLE_OPTIONS, scopeFields, scopeOf, scopeValues, scopeWords } from "./scopes.ts";
 import { invalid, NAME } from "./values.ts";
 import type { FieldProps } from "../parts/forms.tsx";
@@ -65,6 +66,7 @@ export function Sso(): JSX.Element {
           ]]}
           actions={[{ label: "Add scoped group", may: "admin", run: () => editGroup() }]}
           rowActions={(group) => [
+            ...quotaOffers({ group: group.name }, group.scope),
             {
               label: "Edit",
               may: "admin",
@@ -168,10 +170,10 @@ function editGroup(old?: OidcGroup): void {
     title: old ? `Edit group ${old.name}` : "Add a scoped group",
     action: old ? "Save" : "Add group",
     initial: { name: old?.name ?? "", role: old?.role ?? "operator", ...scopeValues(old?.scope) },
-    fields: ({ role }) => [
+    fields: (values) => [
       !old && { ...NAME, isHalf: false, hint: "A value of the role claim" },
       { key: "role", label: "Role", isHalf: true, options: ROLE_OPTIONS.slice(0, 2) },
-      ...scopeFields(role),
+      ...scopeFields(values),
     ],
     plan(v) {
       const { name, role } = v, { scope, words } = scopeOf(v);

@@ -8,8 +8,10 @@ import { flags } from "../parts/flags.ts";
 import { showForm } from "../parts/form_dialog.tsx";
 import { List, type Offer } from "../parts/list.tsx";
 import { capitalised } from "../parts/states.tsx";
+import { UserName } from "../parts/user_name.tsx";
 import { confirmed, dateText, showSecret, twoLines } from "./common.tsx";
 import { ROLE_OPTIONS, scopeFields, scopeOf, scopeValues, scopeWords } from "./scopes.ts";
+import { quotaOffers } from "./quotas.tsx";
 import { NAME, parsed } from "./values.ts";
 import { DurationField } from "../widgets/units.tsx";
 
@@ -21,7 +23,7 @@ export const ADD_TOKEN: Offer = {
       title: "Create a token",
       action: "Create token",
       initial: { name: "", role: "viewer", expires: "30d", ...scopeValues() },
-      fields: ({ role }) => [
+      fields: (values) => [
         NAME,
         { key: "role", label: "Role", isHalf: true, options: ROLE_OPTIONS },
         {
@@ -32,7 +34,7 @@ export const ADD_TOKEN: Offer = {
           widget: DurationField,
           hint: "At most 366 days",
         },
-        ...scopeFields(role),
+        ...scopeFields(values),
       ],
       plan(v) {
         const { name, role } = v, { scope, words } = scopeOf(v);
@@ -67,20 +69,31 @@ export function Tokens(): JSX.Element {
         ["Name", ({ name, certificate }) => twoLines(name, certificate && "Client certificate")],
         ["Role", ({ role }) => capitalised(role)],
         ["Scope", ({ scope }) => scope ? scopeWords(scope) : "Unlimited"],
-        ["Created", ({ created, by }) => twoLines(<Ago time={created} />, `by ${by}`)],
+        ["Created", ({ created, by }) =>
+          twoLines(
+            <Ago time={created} />,
+            <>
+              by <UserName id={by} />
+            </>,
+          )],
         ["Expires", ({ expires }) => dateText(expires)],
       ]}
       actions={[ADD_TOKEN]}
-      rowActions={({ name }) => [confirmed("Revoke", `token ${name}`, {
-        isDangerous: true,
-        call: call("DELETE /tokens/{name}", { name }),
-        words: ["token", "revoke", name],
-        effects: [
-          "Within 5 seconds, all hosts reject it and close its sessions and consoles.",
-          name === cluster.link.user?.name && "This signs you out.",
-        ],
-        done: `Token ${name} was revoked.`,
-      })]}
+      rowActions={(
+        { name, scope },
+      ) => [
+        ...quotaOffers({ token: name }, scope),
+        confirmed("Revoke", `token ${name}`, {
+          isDangerous: true,
+          call: call("DELETE /tokens/{name}", { name }),
+          words: ["token", "revoke", name],
+          effects: [
+            "Within 5 seconds, all hosts reject it and close its sessions and consoles.",
+            name === cluster.link.user?.name && "This signs you out.",
+          ],
+          done: `Token ${name} was revoked.`,
+        }),
+      ]}
     />
   );
 }

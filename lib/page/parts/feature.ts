@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { FunctionComponent } from "preact";
+import type { ClusterProblem } from "../../model/api.gen.ts";
 import type { Positioned } from "../../std/inserted.ts";
 import type { VmRow } from "../live/messages.ts";
 import type { Offer } from "./list.tsx";
@@ -11,7 +12,27 @@ export interface WebFeature {
   readonly sections?: readonly Positioned<Section>[];
   /** Buttons beside "New VM". A cluster without VMs offers them as its first step. */
   readonly newVmOffers?: readonly Offer[];
+  /** A figure on the cluster's home page. */
+  readonly HomeTile?: FunctionComponent<HomeTileProps>;
+  /** Its part of a new cluster's checklist. */
+  readonly firstSteps?: readonly FirstStep[];
   readonly load?: () => Promise<FeatureTabs>;
+}
+
+export interface WithFeatures {
+  readonly features: readonly WebFeature[];
+}
+
+export interface HomeTileProps {
+  readonly problems: readonly ClusterProblem[];
+}
+
+/** Something that the administrator of a new cluster should set up. */
+export interface FirstStep {
+  readonly title: string;
+  readonly text: string;
+  readonly link: readonly [label: string, path: string];
+  readonly isDone: (signal: AbortSignal) => Promise<boolean>;
 }
 
 export interface FeatureTabs {

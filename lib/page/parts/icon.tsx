@@ -34,6 +34,7 @@ const PATHS = {
   keys: "M3 6h18v12H3zM7 10h.01M12 10h.01M17 10h.01M8 14h8",
   full: "M4 9V4h5M20 9V4h-5M4 15v5h5M20 15v5h-5",
   book: "M6 3h13v18H6zM10 8h5M10 12h5",
+  help: "M12 3a9 9 0 100 18 9 9 0 000-18zM9.5 9.5a2.5 2.5 0 114 2c-1 .7-1.5 1.2-1.5 2.2M12 17h.01",
   leave: "M10 4H5v16h5M10 12h10M16 8l4 4-4 4",
 } as const;
 

@@ -3,8 +3,8 @@ import { cluster } from "../live/store.ts";
 import type { IconName } from "./icon.tsx";
 import { inserted, type Positioned } from "../../std/inserted.ts";
 
-/** "all hosts" excludes users who are limited to some hosts. */
-export type Need = "admin" | "all hosts";
+/** "all hosts" excludes users who are limited to some hosts, and "all VMs" also private scopes. */
+export type Need = "admin" | "all hosts" | "all VMs";
 
 /** An entry of the main navigation. */
 export interface Section {
@@ -28,5 +28,7 @@ export function furtherSections(
 }
 
 export function maySee({ needs }: { readonly needs?: Need }): boolean {
-  return needs === "admin" ? cluster.may(needs) : !needs || !cluster.link.user?.scope?.hosts;
+  if (needs === "admin") return cluster.may(needs);
+  const { hosts, private: isPrivate } = cluster.link.user?.scope ?? {};
+  return !needs || !hosts && !(needs === "all VMs" && isPrivate);
 }

@@ -29,11 +29,15 @@ export function stateWord(runstate: Runstate): string {
 }
 
 /** The state of a host, and what does not work there. */
-export function HostBadge({ host }: { readonly host: HostRow }) {
+export function HostBadge(
+  { host, isInMaintenance }: { readonly host: HostRow; readonly isInMaintenance?: boolean },
+) {
   const { cstate, conditions } = host;
-  const active = conditions.length === 0 ? "good" : "warn";
+  const active = conditions.length === 0 && !isInMaintenance ? "good" : "warn";
   const tone = cstate === HostState.active ? active : cstate === HostState.left ? "off" : "bad";
-  return <Badge tone={tone} text={hostStateText(host)} />;
+  const state = hostStateText(host);
+  const text = !isInMaintenance ? state : state === "active" ? "maintenance" : `${state}, maintenance`;
+  return <Badge tone={tone} text={text} />;
 }
 
 /** How far an operation is, such as " 42 %". Empty if it does not tell. */

@@ -3,6 +3,7 @@ import { amount } from "../../cli/output/human.ts";
 import { hostVersionText } from "../../client/words.ts";
 import { useFigures } from "../live/figures.ts";
 import { searchPath } from "../live/location.ts";
+import type { Maintenances } from "../live/maintenance.ts";
 import type { HostRow } from "../live/messages.ts";
 import { cluster } from "../live/store.ts";
 import { Ago, Meter } from "../parts/basics.tsx";
@@ -53,7 +54,12 @@ export function useLoads(hosts: readonly HostRow[]): LoadOf {
 
 /** Hosts with their load. Nothing is shown of the load of one that does not answer. */
 export function HostTable(
-  { hosts, loadOf, isFull = false }: { hosts: readonly HostRow[]; loadOf: LoadOf; isFull?: boolean },
+  { hosts, loadOf, maintenances, isFull = false }: {
+    hosts: readonly HostRow[];
+    loadOf: LoadOf;
+    maintenances: Maintenances;
+    isFull?: boolean;
+  },
 ) {
   const vms = Map.groupBy(cluster.vms.values(), ({ host }) => host);
   return (
@@ -80,7 +86,7 @@ export function HostTable(
                 <HostLink uuid={uuid} />
               </th>
               <td>
-                <HostBadge host={host} />
+                <HostBadge host={host} isInMaintenance={maintenances.has(uuid)} />
               </td>
               <td data-label="CPU">
                 {load === undefined ? "–" : (

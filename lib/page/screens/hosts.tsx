@@ -4,6 +4,7 @@ import { hostVersionText } from "../../client/words.ts";
 import { MaintenanceButton } from "../actions/maintenance.tsx";
 import { changesMade, useListed } from "../live/calls.ts";
 import { searchPath } from "../live/location.ts";
+import { useMaintenances } from "../live/maintenance.ts";
 import { cluster } from "../live/store.ts";
 import { ADD_HOST, hostOffers, Mappings } from "../objects/hosts.tsx";
 import { Ago, Card, Empty, Heading, Note } from "../parts/basics.tsx";
@@ -24,7 +25,12 @@ export function HostsScreen() {
         {!cluster.link.isInsecure && <Offers offers={[ADD_HOST]} />}
       </Heading>
       <div class="card">
-        <HostTable hosts={cluster.hostsByName} loadOf={useLoads(cluster.hostsByName)} isFull />
+        <HostTable
+          hosts={cluster.hostsByName}
+          loadOf={useLoads(cluster.hostsByName)}
+          maintenances={useMaintenances()}
+          isFull
+        />
       </div>
     </>
   );
@@ -50,7 +56,11 @@ export function HostScreen({ uuid }: { readonly uuid: string }) {
   const { cpudef, cpuarch, hptotal } = host;
   return (
     <>
-      <Heading title={host.name} above={above} beside={<HostBadge host={host} />}>
+      <Heading
+        title={host.name}
+        above={above}
+        beside={<HostBadge host={host} isInMaintenance={!!settings?.maintenance} />}
+      >
         <Offers offers={hostOffers(host)} />
         {all && (
           <MaintenanceButton

@@ -17,6 +17,7 @@ import {
   targetText,
   VmLink,
 } from "../parts/states.tsx";
+import { UserName } from "../parts/user_name.tsx";
 
 const STATES = ["", "running", "failed", "completed"];
 /** How many are shown at first, and how many more by each click. */
@@ -126,7 +127,9 @@ function Row({ operation }: { readonly operation: Operation }) {
       <td data-label="Host">
         <HostLink uuid={host} />
       </td>
-      <td data-label="By">{by}</td>
+      <td data-label="By">
+        <UserName id={by} />
+      </td>
       <td data-label="Started">
         <Ago time={started} />
       </td>

@@ -13,7 +13,7 @@ import { Icon } from "../parts/icon.tsx";
 import { useKeys } from "../parts/keys.ts";
 import { type Offer, Offers, take } from "../parts/list.tsx";
 import { OperationState } from "../parts/states.tsx";
-import { NewVmButton } from "./cluster.tsx";
+import { NewVmButton } from "./home_parts.tsx";
 import { addressIn, parseSearch, type SearchFacts } from "./search.ts";
 import { sorted, VmGrid } from "./vm_grid.tsx";
 
@@ -41,7 +41,12 @@ export function VmsScreen({ newVmOffers }: { readonly newVmOffers: readonly Offe
     const { items } = await ask("GET /vms", { query: { addresses: true }, signal });
     return new Map(items.map(({ uuid, fields }) => [uuid, fields.addresses ?? []]));
   }, { everyMs: ADDRESSES_MS });
+  // A private scope has only its own VMs anyway.
+  const seesOthers = cluster.isTeam && !cluster.link.user?.scope?.private;
+  const isOwnOnly = seesOthers && parameter("owner") !== "all";
+  const all = isOwnOnly ? cluster.vmsByName.filter((vm) => cluster.isOwn(vm)) : cluster.vmsByName;
   const { found, problem = addresses.isOutdated ? "Asking the guests…" : addresses.error } = find(
+    all,
     search,
     addresses.value,
   );
@@ -72,7 +77,7 @@ export function VmsScreen({ newVmOffers }: { readonly newVmOffers: readonly Offe
   };
   const state = STATE_FILTER.exec(search)?.[2] ?? "";
   const withState = (word: string) => `${search.replace(STATE_FILTER, "")} ${word && `state=${word}`}`.trim();
-  const total = cluster.vms.size;
+  const total = all.length;
   const count = found.length === total ? counted(total, "VM") : `${found.length} of ${total}`;
   const creations = cluster.underWay.filter(({ op, vm }) =>
     ["VmCreate", "VmLaunch", "BackupRestore"].includes(op) && !cluster.vms.has(vm)
@@ -101,6 +106,16 @@ export function VmsScreen({ newVmOffers }: { readonly newVmOffers: readonly Offe
             onKeyDown={leaveSearch}
           />
         </div>
+        {seesOthers && (
+          <div class="segments" role="group" aria-label="Owner">
+            <button type="button" aria-pressed={isOwnOnly} onClick={() => setParameter("owner", "")}>
+              Mine
+            </button>
+            <button type="button" aria-pressed={!isOwnOnly} onClick={() => setParameter("owner", "all")}>
+              All teams
+            </button>
+          </div>
+        )}
         <div class="segments" role="group" aria-label="State">
           {STATES.map(([word, text]) => (
             <button
@@ -146,6 +161,7 @@ export function VmsScreen({ newVmOffers }: { readonly newVmOffers: readonly Offe
 }
 
 function find(
+  vms: readonly VmRow[],
   search: string,
   addresses: SearchFacts["addresses"],
 ): { readonly found: readonly VmRow[]; readonly problem?: string } {
@@ -153,7 +169,7 @@ function find(
     const hasTag = (tag: string) =>
       cluster.vmsByName.some(({ customs }) => customs.some(({ name }) => name === tag));
     const matches = parseSearch(search, cluster.hostsByName, { hasTag, addresses });
-    return { found: sorted(search === "" ? cluster.vmsByName : cluster.vmsByName.filter(matches)) };
+    return { found: sorted(search === "" ? vms : vms.filter(matches)) };
   } catch (error) {
     return { found: [], problem: messageOf(error) };
   }

@@ -21,7 +21,7 @@ export const TABS: FeatureTabs = {
       Screen: BackupJobs,
       command: "backup job list",
       keywords: "schedules retention run",
-      needs: "all hosts",
+      needs: "all VMs",
       forms: [[ADD_JOB, "backup job set"]],
     },
     {

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { JSX } from "preact";
+import { displayName } from "../../../model/access/principal.ts";
 import { span } from "../../../cli/output/human.ts";
 import { parseDuration } from "../../../cli/output/units.ts";
 import type { FenceDeviceListItem, HaHost } from "../../../model/api.gen.ts";
@@ -100,7 +101,7 @@ export function HighAvailability(): JSX.Element {
       >
         {freeze && (
           <Note tone="warn">
-            Frozen until {dateText(freeze.until)} by {freeze.by}
+            Frozen until {dateText(freeze.until)} by {displayName(freeze.by)}
             {freeze.reason && `: ${freeze.reason}`}
           </Note>
         )}

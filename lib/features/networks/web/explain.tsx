@@ -5,6 +5,7 @@ import { call } from "../../../page/live/calls.ts";
 import { countIn, parsed, uuidOf } from "../../../page/objects/values.ts";
 import { showForm, showReport } from "../../../page/parts/form_dialog.tsx";
 import type { Offer } from "../../../page/parts/list.tsx";
+import { maySee } from "../../../page/parts/sections.ts";
 import { Badge, capitalised } from "../../../page/parts/states.tsx";
 import { VERDICT_WORDS } from "../model/rules.ts";
 import { VmField } from "../../../page/widgets/vms.tsx";
@@ -15,7 +16,9 @@ const TONES = { allow: "good", drop: "bad", reject: "bad", unknown: "warn" } as 
 
 export const EXPLAIN: Offer = {
   label: "Explain a connection",
-  may: "viewer",
+  get may() {
+    return maySee({ needs: "all VMs" });
+  },
   run() {
     const field = { hint: "A VM or an IP address", widget: VmField, isRequired: true, isHalf: true };
     showForm({

@@ -31,6 +31,7 @@ export const TABS: FeatureTabs = {
       Screen: AddressSets,
       command: "firewall address-set list",
       keywords: "IP sets aliases",
+      needs: "all VMs",
       forms: [[ADD_ADDRESS_SET, "firewall address-set create"]],
     },
     {

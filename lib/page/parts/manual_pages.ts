@@ -1,0 +1,45 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+
+/** The page of the manual for each section and tab. A tab that is not listed has that of its section. */
+export const MANUAL_PAGES: Readonly<Record<string, string>> = {
+  "": "cluster/web-ui#the-home-page",
+  "vms": "vms/create",
+  "vms/edit": "vms/hotplug-resize",
+  "vms/options": "vms/hardware",
+  "vms/cloud-init": "vms/images-cloud-init",
+  "vms/disks": "vms/hotplug-resize",
+  "vms/snapshots": "vms/snapshots",
+  "vms/backups": "vms/backups",
+  "vms/firewall": "cluster/firewall",
+  "vms/screen": "vms/consoles",
+  "vms/serial": "vms/consoles",
+  "hosts": "cluster/hosts",
+  "operations": "troubleshooting",
+  "storage": "storage/overview",
+  "storage/images": "vms/images-cloud-init",
+  "storage/trash": "storage/trash",
+  "storage/offers": "security/teams#disks-backups-and-the-trash",
+  "backups": "vms/backups",
+  "backups/jobs": "vms/backup-jobs",
+  "backups/targets": "vms/offsite",
+  "networks": "cluster/managed-networks",
+  "networks/firewall": "cluster/firewall",
+  "networks/address-sets": "cluster/firewall",
+  "networks/forwards": "cluster/port-forwards",
+  "ha": "cluster/high-availability",
+  "access": "security/authentication",
+  "access/sso": "security/authentication#single-sign-on-sso",
+  "access/audit": "security/audit",
+  "settings": "vms/create",
+  "settings/secrets": "security/secrets",
+  "settings/notifications": "cluster/notifications",
+};
+
+/** The URL of the manual's page for a screen. @param pathname such as /ui/vms/UUID/snapshots */
+export function manualUrl(pathname: string): string {
+  const [section = "", tab = ""] = pathname.split("/").slice(2).filter((part) =>
+    !/^[0-9a-f-]{36}$/.test(part)
+  );
+  const key = [`${section}/${tab}`, section].find((key) => Object.hasOwn(MANUAL_PAGES, key));
+  return `/manual/${key === undefined ? "cluster/web-ui" : MANUAL_PAGES[key]}`;
+}
