@@ -37,22 +37,17 @@ export async function bundleForBrowsers(
   directory: string,
 ): Promise<readonly string[]> {
   await Deno.mkdir(directory, { recursive: true });
-  const scratch = await Deno.makeTempDir({ dir: directory });
-  // One by one: scripts that share files would need more requests.
-  for (const script of SCRIPTS) {
-    const flags = ["--quiet", "--platform=browser", "--code-splitting", `--outdir=${scratch}`];
-    await must([Deno.execPath(), "bundle", ...flags, script], { cwd: root, timeoutMs: 600_000 });
-  }
   const packages: string[] = [];
-  for await (const { name } of Deno.readDir(scratch)) {
-    const code = await Deno.readTextFile(`${scratch}/${name}`);
+  for (const [name, code] of await bundleScripts(root, directory, [])) {
     const [, source, module] = /^\/\/ (.*)\nimport .* from "(node:.*)";$/m.exec(code) ?? [];
     if (module) throw new Error(`The page imports ${source}, which needs ${module}`);
     if (code.includes("React.createElement")) throw new Error(`The JSX of ${name} lacks its web/deno.json`);
     packages.push(...packagesIn(code));
+  }
+  // Only the bundler can shorten the names that files import. That drops the comments which are read above.
+  for (const [name, code] of await bundleScripts(root, directory, ["--minify"])) {
     await pack(directory, name, code);
   }
-  await Deno.remove(scratch, { recursive: true });
   const { denoDir: cache } = JSON.parse(await must([Deno.execPath(), "info", "--json"]));
   const { imports } = JSON.parse(await Deno.readTextFile(`${root}/deno.json`));
   for (const file of FILES) {
@@ -64,6 +59,26 @@ export async function bundleForBrowsers(
   }
   await packManual(root, directory);
   return packages;
+}
+
+/** The code of the scripts and their chunks, by file name. @param directory gets a temporary one */
+async function bundleScripts(
+  root: string,
+  directory: string,
+  options: readonly string[],
+): Promise<ReadonlyMap<string, string>> {
+  const scratch = await Deno.makeTempDir({ dir: directory });
+  // One by one: scripts that share files would need more requests.
+  for (const script of SCRIPTS) {
+    const flags = ["--quiet", "--platform=browser", "--code-splitting", `--outdir=${scratch}`, ...options];
+    await must([Deno.execPath(), "bundle", ...flags, script], { cwd: root, timeoutMs: 600_000 });
+  }
+  const files = new Map<string, string>();
+  for await (const { name } of Deno.readDir(scratch)) {
+    files.set(name, await Deno.readTextFile(`${scratch}/${name}`));
+  }
+  await Deno.remove(scratch, { recursive: true });
+  return files;
 }
 
 /** Writes a file as small as it can be. `virtxd licences` has the notices that are left out. */
