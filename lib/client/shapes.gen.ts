@@ -236,6 +236,10 @@ export const SHAPES: Readonly<Record<string, string | Readonly<Record<string, st
   ProblemLibvirt: { code: "number", domain: "number", level: "number", message: "string" },
   PrometheusTarget: { targets: "string[]", labels: "PrometheusTargetLabels" },
   PrometheusTargetLabels: { instance: "string", arch: "string" },
+  Quota: { name: "string", limits: "QuotaLimits", used: "QuotaUsage", space: "QuotaSpace?" },
+  QuotaLimits: { vms: "number?", vcpus: "number?", memory: "number?", disk: "number?" },
+  QuotaSpace: { disks: "number", snapshots: "number", images: "number", unmeasured: "string[]" },
+  QuotaUsage: { vms: "number", vcpus: "number", memory: "number", disk: "number?" },
   Ranking: { items: "MigrationVerdict[]" },
   Ready: { ready: "boolean", degraded: "string[]", elsewhere: "string[]?" },
   Rebalancing: { moves: "RebalancingMove[]", before: "number", after: "number" },
@@ -254,13 +258,13 @@ export const SHAPES: Readonly<Record<string, string | Readonly<Record<string, st
   SecretListItem: { name: "string", chap: "ChapBinding?", cloud_init: "boolean?", changed: "number", by: "string", vms: "string[]" },
   SecureCheck: { problems: "string[]" },
   Snapshot: { name: "string", description: "string", taken: "number", parent: "string", current: "boolean", consistency: "Consistency", disks: "string[]", physical: "number" },
-  SnapshotList: { items: "Snapshot[]", unfinished: "boolean" },
+  SnapshotList: { items: "Snapshot[]", unfinished: "boolean", held: "number?", written: "number?" },
   Sparsified: { freed: "number" },
   StackMembers: { items: "StackMembersItem[]" },
   StackMembersItem: { name: "string", stack: "string" },
   Token: { id: "string", name: "string", role: "Role", created: "number", expires: "number", by: "string", scope: "TokenScope?", certificate: "string?" },
   TokenList: { items: "Token[]" },
-  TokenScope: { name: "string?", custom: "TokenScopeCustom?", hosts: "string[]?", limits: "TokenScopeLimits?" },
+  TokenScope: { name: "string?", custom: "TokenScopeCustom?", hosts: "string[]?", limits: "TokenScopeLimits?", private: "boolean?" },
   TokenScopeCustom: { name: "string", value: "string" },
   TokenScopeLimits: { vms: "number?", vcpus: "number?", memory: "number?", disk: "number?" },
   TrackedOperation: { id: "string", op: "string", vm: "string", host: "string", state: "string", started: "number", ended: "number", by: "string?", error: "Problem?", result: "unknown?", warning: "string?", progress: "OperationProgress?" },
@@ -341,6 +345,7 @@ export const ANSWERS: { readonly [Route in keyof api.Routes]?: string } = {
   "POST /cluster/recertification": "Recertification",
   "GET /cluster/recertification": "Recertification",
   "GET /cluster/secure": "SecureCheck",
+  "GET /quota": "Quota",
   "GET /storage": "PoolList",
   "POST /storage": "PoolCheck",
   "GET /storage/{uuid}": "PoolAnswer",
@@ -472,6 +477,7 @@ export interface Shapes {
   NetModel: api.NetModel; NetType: api.NetType; Network: api.Network; NetworkAddresses: api.NetworkAddresses; NetworkAddressesItem: api.NetworkAddressesItem; NetworkCheck: api.NetworkCheck; NetworkCheckFinding: api.NetworkCheckFinding; NetworkList: api.NetworkList; NetworkListAnswer: api.NetworkListAnswer; NetworkObjectListAnswer: api.NetworkObjectListAnswer; NetworkObjectListAnswerItem: api.NetworkObjectListAnswerItem; NetworkUsers: api.NetworkUsers; NetworkUsersItem: api.NetworkUsersItem; NicAdoption: api.NicAdoption; NicAdoptionNic: api.NicAdoptionNic; NotifyTarget: api.NotifyTarget; NotifyTargetAdded: api.NotifyTargetAdded; NotifyTargetList: api.NotifyTargetList; NotifyTargetObjectListAnswer: api.NotifyTargetObjectListAnswer; NotifyTargetObjectListAnswerItem: api.NotifyTargetObjectListAnswerItem; NotifyTargetTested: api.NotifyTargetTested;
   OffsiteBackup: api.OffsiteBackup; OffsiteBackupList: api.OffsiteBackupList; Oidc: api.Oidc; OidcClient: api.OidcClient; OidcDeviceAnswer: api.OidcDeviceAnswer; OidcGroup: api.OidcGroup; OidcRoles: api.OidcRoles; OpenApiAnswer: api.OpenApiAnswer; Operation: api.Operation; OperationList: api.OperationList; OperationListMissingItem: api.OperationListMissingItem; OperationProgress: api.OperationProgress; OvaProposal: api.OvaProposal; OvfProperties: api.OvfProperties; OvfProperty: api.OvfProperty;
   PendingChange: api.PendingChange; Pool: api.Pool; PoolAnswer: api.PoolAnswer; PoolAnswerMissingItem: api.PoolAnswerMissingItem; PoolAnswerVolume: api.PoolAnswerVolume; PoolAnswerWipe: api.PoolAnswerWipe; PoolCheck: api.PoolCheck; PoolFile: api.PoolFile; PoolFileList: api.PoolFileList; PoolFileListKind: api.PoolFileListKind; PoolForecast: api.PoolForecast; PoolHistory: api.PoolHistory; PoolList: api.PoolList; PoolListMissingItem: api.PoolListMissingItem; PoolListPausedItem: api.PoolListPausedItem; PoolOnHost: api.PoolOnHost; PoolVerdict: api.PoolVerdict; PoolVolume: api.PoolVolume; PoolWarning: api.PoolWarning; PoolWipe: api.PoolWipe; PortForward: api.PortForward; PortForwardListAnswer: api.PortForwardListAnswer; PortForwardObjectListAnswer: api.PortForwardObjectListAnswer; PortForwardObjectListAnswerItem: api.PortForwardObjectListAnswerItem; Problem: api.Problem; ProblemError: api.ProblemError; ProblemLibvirt: api.ProblemLibvirt; PrometheusTarget: api.PrometheusTarget; PrometheusTargetLabels: api.PrometheusTargetLabels;
+  Quota: api.Quota; QuotaLimits: api.QuotaLimits; QuotaSpace: api.QuotaSpace; QuotaUsage: api.QuotaUsage;
   Ranking: api.Ranking; Ready: api.Ready; Rebalancing: api.Rebalancing; RebalancingMove: api.RebalancingMove; Recertification: api.Recertification; Rescan: api.Rescan; RescanItem: api.RescanItem; RestoreVerdict: api.RestoreVerdict; RestoredDisk: api.RestoredDisk; RestoredVm: api.RestoredVm; Role: api.Role; Runstate: api.Runstate;
   Samples: api.Samples; ScheduleRuns: api.ScheduleRuns; SecretList: api.SecretList; SecretListItem: api.SecretListItem; SecureCheck: api.SecureCheck; Snapshot: api.Snapshot; SnapshotList: api.SnapshotList; Sparsified: api.Sparsified; StackMembers: api.StackMembers; StackMembersItem: api.StackMembersItem;
   Token: api.Token; TokenList: api.TokenList; TokenScope: api.TokenScope; TokenScopeCustom: api.TokenScopeCustom; TokenScopeLimits: api.TokenScopeLimits; TrackedOperation: api.TrackedOperation; TrashList: api.TrashList; TrashUndo: api.TrashUndo; TrashUndoDisk: api.TrashUndoDisk; TrashedFile: api.TrashedFile; TrashedOrphan: api.TrashedOrphan; TrashedOrphans: api.TrashedOrphans; TrashedVm: api.TrashedVm; TrashedVmCustomItem: api.TrashedVmCustomItem; TunnelTarget: api.TunnelTarget;

@@ -39,7 +39,7 @@ export interface PrivacyRule {
 /** They are about the VM in their path. */
 const OWN_VM = `
   VmGet VmUpdate VmDelete VmModernize VmRunstateGet VmBoot VmShutdown VmRestart VmPause VmResume VmReset
-  VmInterrupt VmKeys VmRescan VmMigrate VmMigrateGet VmMigrateAbort VmPlacement VmSamples
+  VmInterrupt VmKeys VmRescan VmMigrate VmMigrateGet VmMigrateAbort VmPlacement VmSamples VmHistory
   VmGuestGet VmGuestPassword VmGuestKeys VmGuestTrim VmGuestTime
   VmConsole VmConsoleLog VmScreen VmScreenshot VmTunnel VmTunnelTarget
   VmDiskList VmSparsify SnapshotList SnapshotCreate SnapshotDelete SnapshotRevert SnapshotForget
@@ -56,7 +56,8 @@ const CONFINED = `
 const WITHOUT_VMS = `
   Ready Whoami QuotaGet SessionBegin SessionLink DefaultsGet LaunchChoicesGet ScheduleRuns StackMemberList
   HostList HostGet HostSamples HostNetworks HostMappingList HostSettingsList HaHostGet PrometheusTargets
-  PlacementRank ClusterCpu NetworkList NetworkGet FirewallList FirewallGet`;
+  HostHistory StorageHistory ClusterHistory PlacementRank ClusterCpu
+  NetworkList NetworkGet FirewallList FirewallGet`;
 
 /** They are paged or streamed, so they cannot be filtered afterwards. The document is the same for all. */
 const BY_HANDLER = "VmList Events BackupList VmBackupList OpenApi";
