@@ -15,7 +15,7 @@ export function lazy<Props extends object>(
     useLayoutEffect(() => {
       if (Loaded) return;
       load(props).then((component) => {
-        Loaded = component;
+        Loaded ??= component; // a second one would replace the screen, with all that was typed into it
         setLoaded(true);
       }, () => setFailed(true));
     }, [cluster.epoch]);
