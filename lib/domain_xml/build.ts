@@ -10,7 +10,7 @@ import { cpuElement, effectiveCpuModel } from "./build_cpu.ts";
 import { layOutDisks } from "./build_disks.ts";
 import type { DomainContext } from "./context.ts";
 import { XmlDocument } from "./xml/document.ts";
-import { child, children, element, printXml, type XmlElement } from "./xml/element.ts";
+import { element, printXml, type XmlElement } from "./xml/element.ts";
 import { identitiesIn, writeIdentities } from "./identities.ts";
 import { policyElement } from "./error_policy.ts";
 import { type Asked, metadataElement } from "./metadata.ts";
@@ -18,6 +18,7 @@ import { vlanElement } from "./devices/net_settings.ts";
 import { firmwareElement } from "./trusted_boot.ts";
 import { rootPorts, SPARE_PORTS } from "./devices/pci.ts";
 import { NO_LISTENER } from "./devices/screens.ts";
+import { writeBootOrder } from "./boot_order.ts";
 import { writeSettings } from "./settings.ts";
 import { STANDARD_DEVICES } from "./devices/standard_devices.ts";
 import { writeTuning } from "./tuning.ts";
@@ -48,7 +49,8 @@ export function buildDomainXml(
   const document = XmlDocument.parse(printXml(domainElement(uuid, def, context, operations)), "domain");
   writeSettings(document.root, def, context);
   writeTuning(document.root, def, context);
-  const disks = children(child(document.root, "devices"), "disk");
+  const disks = document.root.child("devices")?.children.filter(({ name }) => name === "disk") ?? [];
+  writeBootOrder(document.root, disks, def);
   writeIdentities(document.root, identitiesIn(def, document.root, disks), new Map(), context.seed);
   return document.print();
 }

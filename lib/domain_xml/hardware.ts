@@ -3,6 +3,7 @@
 import { GIANT_PAGE_MIB, type Hardware, VIDEO_MODELS, type VideoModel } from "../model/hardware.ts";
 import type { Vmdef } from "../model/vm.ts";
 import { given } from "../std/given.ts";
+import { readBootOrder } from "./boot_order.ts";
 import { readCloudInitSecret, writeCloudInitSecret } from "./cloud_init.ts";
 import { readCpuTuning, writeCpuTuning } from "./cpu_tuning.ts";
 import { readDeletionProtection, writeDeletionProtection } from "./deletion_protection.ts";
@@ -22,6 +23,7 @@ export function readHardware(domain: XmlElement): Hardware {
     ...given({
       hugepage_size: hasGiantPages(domain) ? GIANT_PAGE_MIB : undefined,
       machine: readChosenMachine(domain),
+      boot_order: readBootOrder(devices),
       video: readVideo(devices),
       serial_ports: ports > 1 ? ports : undefined,
       smbios: readSmbios(domain),

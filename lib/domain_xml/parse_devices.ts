@@ -40,17 +40,28 @@ export function disksOfElements(nodes: readonly XmlElement[], disks: readonly Di
 }
 
 /**
- * The devices that are disks in the model, the OS disk first. That is the disk that boots first, or else the
- * first that is not a CD-ROM. Seeds and floppies are not part of the model.
+ * The devices that are disks in the model, the OS disk first. That is the marked one, the disk that boots
+ * first, or else the first that is not a CD-ROM. Seeds and floppies are not part of the model.
  */
 export function diskElements<E extends XmlElement>(devices: readonly E[]): E[] {
   const entries = devices.filter((device) =>
     device.name === "disk" && !isSeed(device) && attribute(device, "device") !== "floppy"
   );
-  const osdisk = firstBootable(entries) ??
+  const osdisk = entries.find(isMarkedOsDisk) ?? firstBootable(entries) ??
     entries.find((disk) => attribute(disk, "device") !== "cdrom") ?? entries[0];
   if (osdisk === undefined) return [];
   return [osdisk, ...inDefinitionOrder(entries).filter((disk) => disk !== osdisk)];
+}
+
+/**
+ * A chosen boot order counts 1100, 1200 and so on, and the OS disk, which need not be first, has 50 more.
+ * Unlike metadata, this mark cannot outlive an order that another tool replaces.
+ */
+export const CHOSEN_ORDER = { base: 1_000, step: 100, osDisk: 50 } as const;
+
+export function isMarkedOsDisk(disk: XmlElement): boolean {
+  const order = integer(attribute(child(disk, "boot"), "order")) ?? 0;
+  return order > CHOSEN_ORDER.base && order % CHOSEN_ORDER.step === CHOSEN_ORDER.osDisk;
 }
 
 function firstBootable<E extends XmlElement>(disks: readonly E[]): E | undefined {

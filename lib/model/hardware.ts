@@ -37,6 +37,8 @@ export interface Hardware {
   readonly hugepage_size?: number | undefined;
   /** QEMU's machine type: pc-q35-7.2, or an alias for the newest version that all hosts have. */
   readonly machine?: string | undefined;
+  /** The devices that it boots from, see definition/boot_order.ts. It takes the place of `network_boot`. */
+  readonly boot_order?: readonly string[] | undefined;
   readonly video?: VideoModel | undefined;
   readonly serial_ports?: number | undefined;
   /** False switches these defaults off. `hyperv` covers the enlightenments and timers for Windows. */
@@ -59,6 +61,7 @@ export const NEUTRAL_HARDWARE = {
   cpu_features: [],
   hugepage_size: 0,
   machine: "",
+  boot_order: [],
   video: "virtio",
   serial_ports: 1,
   free_page_reporting: true,

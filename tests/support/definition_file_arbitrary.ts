@@ -95,6 +95,7 @@ const anySettings = withOneOf(
     mappings: [[], ["usb", "gpu"]],
     custom: [{ tier: " app ", empty: "", 1: "one" }, [{ name: "virtx.autostart", value: "no" }]],
   }),
+  { network_boot: "none", boot_order: ["net0", "cdrom0", "disk1"] },
   { firmware: "uefi" },
   { firmware: "uefi", secure_boot: true },
   { memory: { size: "2GiB", hugepages: true }, hugepage_size: "1GiB" },

@@ -16,6 +16,7 @@ export const TUNED_VMDEF: Vmdef = {
   hugepage_size: 1024,
   video: "vga",
   machine: "pc-i440fx-6.2",
+  boot_order: ["disk0"],
   serial_ports: 3,
   free_page_reporting: false,
   hyperv: false,

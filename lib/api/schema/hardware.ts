@@ -24,6 +24,11 @@ export const HARDWARE = {
   machine: text(
     `QEMU's machine type: pc-q35-7.2, or pc or q35 for the newest that all hosts have; empty: not pinned. ${KEPT}`,
   ).optional(),
+  boot_order: names(
+    "disk0, cdrom0 or net0: a kind, and the position among the VM's devices of that kind",
+    "The devices that it boots from, instead of network_boot; empty: the OS disk, then the CD-ROMs. Absent devices " +
+      `are skipped, and the OS disk comes last unless it is named. ${KEPT}`,
+  ),
   video: z.enum(VIDEO_MODELS).optional().openapi({
     description: `Its video card; virtio by default. ${KEPT}`,
   }),

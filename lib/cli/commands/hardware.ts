@@ -19,6 +19,11 @@ export const MACHINE_FLAGS: readonly Flag[] = [
     summary: "Machine type: pc, q35, a version such as pc-q35-7.2, or none",
   },
   {
+    name: "boot-order",
+    value: "<devices>",
+    summary: "The devices that it boots from: cdrom0,net0,disk0; or none for the default",
+  },
+  {
     name: "video",
     value: "<model>",
     choices: ["virtio", "vga", "bochs", "qxl", "cirrus", "none"],

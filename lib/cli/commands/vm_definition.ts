@@ -179,6 +179,8 @@ const REMOVAL_FLAGS: readonly Flag[] = [
     summary: "Remove the NIC with this name, MAC address, ID, bridge or network",
   },
   { name: "remove-custom", alias: "remove-tag", value: "<name>", repeat: true, summary: "Remove this tag" },
+  { name: "no-hugepages", summary: "Stop using hugepages" },
+  { name: "no-numa-placement", summary: "Stop the placement by numad" },
   { name: "no-tpm", summary: "Remove its TPM; the keys in it may be lost permanently" },
 ];
 

@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { COMPAT_VERSIONS, type CompatVersion } from "../../model/compat.ts";
 import { VirtxError } from "../../model/error.ts";
-import type { Command } from "./command.ts";
 import type { Input } from "./input.ts";
 
 const VMS = ["NAME", "STATE", "HOST", "VLAN", "UPDATED", "SEEN", "CUSTOM", "UUID"];
@@ -43,6 +42,9 @@ export function isCompat(input: Input, ...versions: readonly CompatVersion[]): b
 }
 
 /** The only columns that a command may list. Undefined if it may list all. */
-export function compatHeadings({ path }: Command, input: Input): readonly string[] | undefined {
+export function compatHeadings(
+  { path }: { readonly path: readonly string[] },
+  input: Input,
+): readonly string[] | undefined {
   return isCompat(input, "0.1") ? HEADINGS[path.join(" ")] : undefined;
 }

@@ -107,6 +107,7 @@ const USUAL: Words = {
   "Hyper-V": "on",
   discard: "no discard",
   iothread: "its own",
+  "Boot order": "the default",
   Video: "virtio",
   "Serial ports": "1",
 };

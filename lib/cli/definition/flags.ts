@@ -3,6 +3,7 @@ import { DiskDevice, Firmware } from "../../model/enums.ts";
 import { VirtxError } from "../../model/error.ts";
 import { IMAGE_FIELD, imageNameProblem, isoPath } from "../../model/storage/image.ts";
 import { MEMORY_MAX_MIB } from "../../model/limits.ts";
+import { bootDevices, keptBootOrder, withBootOrder } from "../../model/definition/boot_order.ts";
 import { normaliseCloudInit } from "../../model/definition/normalise.ts";
 import { Issues } from "../../model/rules.ts";
 import { didYouMean } from "../../model/suggest.ts";
@@ -202,7 +203,30 @@ class FlagReader {
       custom: this.#custom(),
     };
     const isOwn = (vlan: number | undefined) => vlan !== undefined && vlan !== def.vlanid;
-    return { ...def, nets: def.nets.map(({ vlan, ...net }) => isOwn(vlan) ? { ...net, vlan } : net) };
+    const nets = def.nets.map(({ vlan, ...net }) => isOwn(vlan) ? { ...net, vlan } : net);
+    return withBootOrder({ ...def, nets }, this.#bootOrder(def));
+  }
+
+  #bootOrder(def: Vmdef): readonly string[] | undefined {
+    const { hardware, networkBoot } = this.#flags;
+    if (hardware?.boot_order === undefined) {
+      return keptBootOrder(
+        def,
+        this.#base,
+        networkBoot === undefined ? undefined : def.network_boot ?? "none",
+      );
+    }
+    const names = [...bootDevices(def).keys()];
+    for (const name of def.boot_order?.filter((name) => !names.includes(name)) ?? []) {
+      this.#issues.add("--boot-order", `names ${JSON.stringify(name)}, but the VM has ${names.join(", ")}`);
+    }
+    if (def.boot_order && def.network_boot && networkBoot !== undefined) {
+      this.#issues.add(
+        "--boot-order",
+        "cannot be combined with --network-boot; put net0 into the order instead",
+      );
+    }
+    return def.boot_order;
   }
 
   #field(name: string, value: unknown): Field {

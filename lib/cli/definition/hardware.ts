@@ -24,6 +24,7 @@ export const HARDWARE_FLAGS: Readonly<Record<keyof Hardware, string>> = {
   cpu_features: "cpu-features",
   hugepage_size: "hugepage-size",
   machine: "machine",
+  boot_order: "boot-order",
   video: "video",
   serial_ports: "serial-ports",
   free_page_reporting: "free-page-reporting",
@@ -57,6 +58,7 @@ export function readHardware(get: (key: keyof Hardware) => Field | undefined): H
     cpu_features: texts(get("cpu_features")),
     hugepage_size: get("hugepage_size")?.size(0, GIANT_PAGE_MIB),
     machine: get("machine")?.text(),
+    boot_order: texts(get("boot_order")),
     video: readChoice(get("video"), VIDEO_MODELS),
     serial_ports: get("serial_ports")?.count(),
     free_page_reporting: get("free_page_reporting")?.flag(),
@@ -83,7 +85,7 @@ export function hardwareFromFlags(issues: Issues, flags: HardwareFlags, base: Ha
 function valueOf(key: keyof Hardware, texts: readonly string[], base: Hardware): unknown {
   const last = texts.at(-1) ?? "";
   if (last === "none" && key !== "video") return undefined;
-  if (key === "cpu_features" || key === "mappings") return texts.flatMap((text) => text.split(","));
+  if (Array.isArray(NEUTRAL_HARDWARE[key])) return texts.flatMap((text) => text.split(","));
   if (typeof NEUTRAL_HARDWARE[key] === "boolean") return SWITCHES.get(last) ?? last;
   if (key !== "smbios") return typeof NEUTRAL_HARDWARE[key] === "number" ? numeric(last) : last;
   const pairs = texts.map((text) => text.split(/=(.*)/s, 2));
@@ -115,6 +117,7 @@ export function hardwareWords(def: Hardware): Readonly<Record<string, string>> {
     "CPU features": cpu_features?.join(" "),
     "Hugepage size": hugepage_size && formatSize(hugepage_size),
     "Machine type": others.machine,
+    "Boot order": others.boot_order?.join(", "),
     "Video": others.video === "none" ? "no card" : others.video,
     "Serial ports": others.serial_ports,
     "Free page reporting": others.free_page_reporting === false && "off",

@@ -57,6 +57,11 @@ function startFields(input: Input): readonly string[] {
   return Object.entries(fields).map(([name, value]) => `${name}=${value}`);
 }
 
+/** The value of --NAME and --no-NAME. */
+function pairedSwitch(input: Input, flag: string): boolean | undefined {
+  return input.flag(`no-${flag}`) ? false : input.flag(flag) || undefined;
+}
+
 function hardwareFlags(input: Input): HardwareFlags | undefined {
   const named = Object.entries(HARDWARE_FLAGS).filter(([, flag]) => input.flag(flag));
   return named.length > 0
@@ -78,8 +83,8 @@ export function plainFlags(input: Input): DefinitionFlags {
     cdrom: input.string("cdrom"),
     os: input.string("os"),
     description: input.string("description"),
-    hugepages: input.flag("hugepages") ? true : undefined,
-    numaPlacement: input.flag("numa-placement") ? true : undefined,
+    hugepages: pairedSwitch(input, "hugepages"),
+    numaPlacement: pairedSwitch(input, "numa-placement"),
     firmware: input.string("firmware"),
     disk: input.strings("disk"),
     net: input.strings("net"),
@@ -87,7 +92,7 @@ export function plainFlags(input: Input): DefinitionFlags {
     genid: input.string("genid"),
     onIoError: input.string("on-io-error"),
     watchdog: input.string("watchdog"),
-    tpm: input.flag("no-tpm") ? false : input.flag("tpm") || undefined,
+    tpm: pairedSwitch(input, "tpm"),
     secureBoot: input.flag("secure-boot") || undefined,
     networkBoot: input.string("network-boot"),
     hardware: hardwareFlags(input),

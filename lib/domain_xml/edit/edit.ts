@@ -4,6 +4,7 @@ import { VirtxError } from "../../model/error.ts";
 import { withoutIds } from "../../model/definition/identity.ts";
 import { withKeptSettings } from "../../model/definition/settings.ts";
 import { allDisks, type Vmdef } from "../../model/vm.ts";
+import { writeBootOrder } from "../boot_order.ts";
 import { askedOf } from "../build.ts";
 import type { DomainContext } from "../context.ts";
 import { XmlDocument } from "../xml/document.ts";
@@ -50,6 +51,7 @@ export function editDomainXml(xml: string, request: Vmdef, context: DomainContex
   const disks = editDisks(edit);
   editErrorPolicy(edit);
   editNets(edit);
+  writeBootOrder(domain, disks, to, from);
   editWatchdog(edit);
   editMetadata(edit);
   writeSettings(domain, to, context, from);

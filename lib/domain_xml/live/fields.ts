@@ -23,6 +23,7 @@ const FIXED: readonly (readonly [string, string, (def: Vmdef) => unknown])[] = [
   ["watchdog", "the watchdog", ({ watchdog }) => watchdog],
   ["tpm", "the TPM", ({ tpm }) => tpm],
   ["network_boot", "whether it boots from the network", ({ network_boot }) => network_boot],
+  ["boot_order", "the boot order", ({ boot_order }) => boot_order],
   ["cloud_init", "its cloud-init settings", ({ cloud_init }) => cloud_init],
   ["cloud_init_secret", "the secret for cloud-init", ({ cloud_init_secret }) => cloud_init_secret],
   ["cpu_pin", "its CPU pinning", ({ cpu_pin }) => cpu_pin],

@@ -125,6 +125,7 @@ export function normaliseHardware(loose: Loose<Hardware>): Hardware {
       oem: smbios.oem?.length ? list(smbios.oem) : undefined,
     }),
     machine: loose?.machine,
+    boot_order: list(loose?.boot_order),
     free_page_reporting: loose?.free_page_reporting,
     hyperv: loose?.hyperv,
     mappings: list(loose?.mappings),

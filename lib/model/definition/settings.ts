@@ -8,6 +8,7 @@
 import { isSameData } from "../../std/json.ts";
 import { NEUTRAL_HARDWARE } from "../hardware.ts";
 import { networkOf } from "../network.ts";
+import { keptBootOrder, withBootOrder } from "./boot_order.ts";
 import { DEVICE_ID, type Identity, RECORDED_FIELDS } from "./identity.ts";
 import { matchDisks, matchNets, surelySameNets } from "./same_devices.ts";
 import { allDisks, type Disk, type Net, vcpus, type Vmdef } from "../vm.ts";
@@ -61,7 +62,10 @@ export function withKeptSettings(request: Vmdef, old?: Vmdef): Vmdef {
     old,
     (wanted, before, neutral) => isSameData(wanted ?? before, neutral) ? undefined : wanted ?? before,
   );
-  const def = { ...chosen, ...identified(chosen, request, old) };
+  const def = withBootOrder(
+    { ...chosen, ...identified(chosen, request, old) },
+    request.boot_order ? chosen.boot_order : keptBootOrder(request, old, request.network_boot),
+  );
   const { cpudef } = def;
   return cpudef.online
     ? { ...def, cpudef: { ...cpudef, online: Math.min(cpudef.online, vcpus(cpudef)) } }

@@ -92,6 +92,7 @@ function unsized(disk: Disk): Disk {
 function partOf(def: Vmdef, field: string): unknown {
   const { cpudef, memory } = def;
   if (field === "hugepage_size") return [def.hugepage_size, memory, cpudef.nodes];
+  if (field === "boot_order") return [def.boot_order, def.network_boot];
   const setting = HARDWARE_FIELDS.find((name) => name === field);
   if (setting !== undefined) return def[setting];
   if (field.startsWith("cloud_init")) return [def.cloud_init, def.nets.length];

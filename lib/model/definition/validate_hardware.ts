@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
+import { BOOT_NAME } from "./boot_order.ts";
 import { cpusIn } from "./cpu_list.ts";
 import { GIANT_PAGE_MIB, HARDWARE_ITEMS_MAX, type Smbios } from "../hardware.ts";
 import { MAPPING_NAME, MAPPING_NAME_RULE } from "../cluster/mapping.ts";
@@ -30,6 +31,7 @@ export function validateHardware(issues: Issues, def: Vmdef): void {
     "machine",
     "must be a machine type of QEMU: pc, q35, pc-q35-7.2",
   );
+  validateBootOrder(issues, def);
   validatePages(issues, def);
   issues.range("serial_ports", serial_ports, 1, SERIAL_PORTS_MAX);
   validateSmbios(issues, def.smbios ?? {});
@@ -43,6 +45,19 @@ export function validateHardware(issues: Issues, def: Vmdef): void {
 
 function isShortSet(names: readonly string[]): boolean {
   return names.length <= HARDWARE_ITEMS_MAX && duplicates(names).length === 0;
+}
+
+function validateBootOrder(issues: Issues, { boot_order: order = [], network_boot = "none" }: Vmdef): void {
+  issues.check(
+    order.every((name) => BOOT_NAME.test(name)) && isShortSet(order),
+    "boot_order",
+    `must be at most ${HARDWARE_ITEMS_MAX} different devices, such as cdrom0, disk0 or net0`,
+  );
+  issues.check(
+    order.length === 0 || network_boot === "none",
+    "boot_order",
+    "cannot be combined with network boot; put net0 into the order instead",
+  );
 }
 
 function validatePages(issues: Issues, { hugepage_size: size, memory, cpudef }: Vmdef): void {

@@ -12,7 +12,7 @@ import { storedVmdef } from "../../storage/stored_vmdef.ts";
 import type { ForeignVm } from "./foreign_vm.ts";
 
 /** Anybody can forge an export, so only a trusted one gets host resources, a team or placement rules. */
-const WITHHELD = [...RESERVED_FIELDS, "custom", "network_boot"] as const;
+const WITHHELD = [...RESERVED_FIELDS, "custom", "network_boot", "boot_order"] as const;
 
 const Extras = z.object({
   xml: z.string(),

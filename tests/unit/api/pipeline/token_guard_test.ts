@@ -13,7 +13,7 @@ const CD = { device: DiskDevice.cdrom, bus: DiskBus.sata };
 /** The text fields of a definition that cannot name stored data. */
 const PLAIN_SETTING = new RegExp(
   "^vmdef\\.(name|description|genid|machine|cpudef\\.model|cpu_pin|cpu_features|(osdisk|disks)\\.serial|" +
-    "(osdisk|disks|nets)\\.(id|label)|nets\\.(name|mac|ip|firewall)|custom\\.(name|value)|smbios\\.\\w+|" +
+    "boot_order|(osdisk|disks|nets)\\.(id|label)|nets\\.(name|mac|ip|firewall)|custom\\.(name|value)|smbios\\.\\w+|" +
     "cloud_init\\.(user|ssh_keys|packages|address|gateway|dns|extra_addresses|extra_gateway))$",
 );
 

@@ -28,6 +28,7 @@ Deno.test("flags set the hardware, leave the rest alone, and remove it", () => {
     free_page_reporting: ["no"],
     hyperv: ["no"],
     machine: ["pc-i440fx-6.2"],
+    boot_order: ["disk0"],
     smbios: ["manufacturer=A <&> B", "serial=ds=nocloud", "oem=a,b", "oem=c"],
     mappings: ["gpu", "data"],
     cloud_init_secret: ["login"],
