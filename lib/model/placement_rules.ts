@@ -6,7 +6,7 @@ import type { CustomField } from "./vm.ts";
  * custom fields and gossips them, so each host knows the rules of all VMs without asking. Each value is a
  * list of labels, separated by commas.
  */
-const RULE_FIELDS = {
+export const RULE_FIELDS = {
   /** Groups whose VMs must be on one host. */
   affinity: "virtx.affinity",
   /** Groups whose VMs must be on different hosts. */
@@ -58,7 +58,7 @@ export function labelsIn(list: string): string[] {
 }
 
 /** The custom field that says what a drain may do with a VM, as a list of {@link DRAIN_POLICIES}. */
-const DRAIN_FIELD = "virtx.drain";
+export const DRAIN_FIELD = "virtx.drain";
 
 /**
  * - `postcopy`: let it run on the target before all its memory is there. It is lost if either host fails
@@ -67,7 +67,7 @@ const DRAIN_FIELD = "virtx.drain";
  * - `shutdown`: the same, and if no host can take it, leave it off until its host is resumed.
  * - `keep-running`: never shut it down, whatever the drain allows.
  */
-const DRAIN_POLICIES = ["postcopy", "restart", "shutdown", "keep-running"] as const;
+export const DRAIN_POLICIES = ["postcopy", "restart", "shutdown", "keep-running"] as const;
 export type DrainPolicy = (typeof DRAIN_POLICIES)[number];
 
 /** What a drain may do with a VM. Words of later versions are left out. */

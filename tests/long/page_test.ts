@@ -62,8 +62,8 @@ Deno.test("a newcomer does all jobs in a browser", async (t) => {
     await button(page, "Create VM").click();
     await sees(page, "Required");
     await page.getByLabel("Name").fill("web1");
-    await page.getByLabel("Memory").fill("128");
-    await sees(page, "Must have a unit");
+    await page.getByLabel("Memory").fill("lots");
+    await sees(page, "Must be a size");
     await page.getByLabel("Memory").fill("128 MiB");
     await page.getByLabel("Host").selectOption({ label: "virt2" });
     await sees(page, "web1 will be created on virt2");

@@ -115,3 +115,8 @@ export function family(address: string): number {
 export function unlessEmpty(settings: CloudInit): CloudInit | undefined {
   return Object.keys(settings).length > 0 ? settings : undefined;
 }
+
+/** The vendor-data that gives the guest's account a password. JSON is YAML, too. */
+export function passwordDocument(password: string): string {
+  return `#cloud-config\n${JSON.stringify({ password, chpasswd: { expire: false } })}\n`;
+}

@@ -17,6 +17,16 @@ import type { SiteMap, WithSiteMap } from "../parts/feature.ts";
 
 const SHOWN_MAX = 9;
 
+/** A VM's tabs with settings: the path, the title, and the words that find it. */
+const SETTINGS_TABS = [
+  [
+    "options",
+    "Options",
+    "start at boot autostart order delay pxe cpu type pinning rate limits iops affinity deletion protection",
+  ],
+  ["cloud-init", "Cloud-init", "password ssh keys static ip address gateway dns packages"],
+] as const;
+
 interface Entry {
   readonly icon: IconName;
   readonly title: string;
@@ -52,7 +62,8 @@ function* entries(words: readonly string[], siteMap: SiteMap): Generator<Entry> 
   yield link("alert", "Problems", "", "problem", "list");
   for (const section of siteMap.sections) yield* entriesOf(section, siteMap);
   // 10,000 VMs have too many actions to try them all at each key.
-  const ofName = words.filter((word) => !ALL_ACTIONS.some(({ label }) => label.toLowerCase().includes(word)));
+  const labels = [...ALL_ACTIONS.map(({ label }) => label), ...SETTINGS_TABS.flat(), "of"];
+  const ofName = words.filter((word) => !labels.some((label) => label.toLowerCase().includes(word)));
   for (const vm of cluster.vmsByName) {
     if (vm !== shown && ofName.every((word) => vm.name.toLowerCase().includes(word))) yield* actionsOf(vm);
   }
@@ -88,6 +99,10 @@ function* actionsOf(vm: VmRow): Generator<Entry> {
       words: () => commandOf(action, [vm]),
       run: () => perform(action, [vm]),
     };
+  }
+  for (const [path, title, keywords] of cluster.mayOperate(vm) ? SETTINGS_TABS : []) {
+    const tab = link("settings", `${title} of ${vm.name}`, `vms/${vm.uuid}/${path}`);
+    yield { ...tab, keywords, words: () => ["vm", "update", ...vmWords([vm])] };
   }
 }
 

@@ -98,10 +98,21 @@ export function Suggestions(
 }
 
 /** A checkbox with its label. */
-export function Check({ value, set, children }: Parent & { value: boolean; set: (value: boolean) => void }) {
+export function Check(
+  { value, set, isDisabled, children }: Parent & {
+    value: boolean;
+    set: (value: boolean) => void;
+    isDisabled?: boolean;
+  },
+) {
   return (
     <label class="check">
-      <input type="checkbox" checked={value} onChange={({ currentTarget }) => set(currentTarget.checked)} />
+      <input
+        type="checkbox"
+        checked={value}
+        disabled={isDisabled}
+        onChange={({ currentTarget }) => set(currentTarget.checked)}
+      />
       <span>{children}</span>
     </label>
   );

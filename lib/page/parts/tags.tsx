@@ -3,8 +3,6 @@ import type { JSX } from "preact";
 import { type CustomField, isTag } from "../../model/vm.ts";
 import { searchPath } from "../live/location.ts";
 
-export const TAGS_HINT = "One name=value on each line.";
-
 export function tagText({ name, value }: CustomField): string {
   return `${name}=${value}`;
 }

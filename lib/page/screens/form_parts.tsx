@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { netSettingWords } from "../../cli/definition/diff.ts";
-import { type DefinitionFlags, definitionFromFlags } from "../../cli/definition/flags.ts";
+import type { DefinitionFlags } from "../../cli/definition/flags.ts";
 import type { DefinitionVerdict } from "../../model/api.gen.ts";
 import { type FieldIssue, VirtxError } from "../../model/error.ts";
 import { SHARED_ROOT } from "../../model/paths.ts";
@@ -10,8 +10,6 @@ import { Note } from "../parts/basics.tsx";
 import { capitalised } from "../parts/states.tsx";
 import { escaped } from "../parts/flags.ts";
 import { networkTitle } from "../parts/network_choices.ts";
-
-export { escaped };
 
 /**
  * The forms fill in the flags of the client, and the client's own code makes the definition of them. So the
@@ -27,12 +25,7 @@ export interface Draft {
   readonly issues: readonly FieldIssue[];
 }
 
-/** @param base the definition that the flags change */
-export function draftOf(flags: DefinitionFlags, base?: Vmdef): Draft {
-  return drafted(() => definitionFromFlags(flags, base, base));
-}
-
-/** The same for any way to build a definition. */
+/** @param define may throw a VirtxError */
 export function drafted(define: () => Vmdef): Draft {
   try {
     return { vmdef: define(), issues: [] };

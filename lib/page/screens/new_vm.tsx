@@ -1,15 +1,13 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { useLayoutEffect, useState } from "preact/hooks";
 import { diffDefinitions } from "../../cli/definition/diff.ts";
-import { type DefinitionFlags, definitionFromFlags } from "../../cli/definition/flags.ts";
+import { definitionFromFlags } from "../../cli/definition/flags.ts";
 import { templateDefinition, withLinkedDisks } from "../../cli/definition/template.ts";
 import { similarDefinition, unrepeatableDevices } from "../../cli/definition/similar.ts";
 import { amount } from "../../cli/output/human.ts";
-import { formatSize } from "../../cli/output/units.ts";
-import { Firmware } from "../../model/enums.ts";
 import { SHARED_ROOT } from "../../model/paths.ts";
-import { type Image, IMAGE_FIELD } from "../../model/storage/image.ts";
-import { vcpus, type Vmdef } from "../../model/vm.ts";
+import type { Image } from "../../model/storage/image.ts";
+import type { Vmdef } from "../../model/vm.ts";
 import { inBackground } from "../../std/background.ts";
 import { advise, create as createVm } from "../actions/definitions.ts";
 import { useAnswer, useJson } from "../live/answers.ts";
@@ -23,45 +21,27 @@ import { IsoField, isUsable } from "../parts/iso_field.tsx";
 import { tell } from "../parts/overlays.tsx";
 import { usePoolChoices } from "../parts/pool_choices.ts";
 import { capitalised } from "../parts/states.tsx";
-import { linesOf, TAGS_HINT } from "../parts/tags.tsx";
+import { linesOf } from "../parts/tags.tsx";
 import { activityOf } from "../parts/vm_state.tsx";
-import { type Network, networkTitle, networkWord, useNetworks } from "../parts/network_choices.ts";
+import { networkTitle, networkWord, useNetworks } from "../parts/network_choices.ts";
+import { drafted, Objections, problemOf, TYPING_MS } from "./form_parts.tsx";
+import { commandWords, definitionFlagsOf } from "../settings/setting.ts";
+import { ChipsField } from "../widgets/chips.tsx";
+import { SizeField } from "../widgets/units.tsx";
+import { TagsField } from "../widgets/vms.tsx";
 import {
-  drafted,
-  flagWords,
-  newDiskWord,
-  Objections,
-  problemOf,
-  sizeWord,
-  TYPING_MS,
-} from "./form_parts.tsx";
-import { type Nic, NicFields, nicOf, nicWord } from "./nic_fields.tsx";
-
-/** The choices of a system beside images, whose names have no spaces. */
-const FROM_CD = " cd", EMPTY = "";
-
-/** What Windows 11 needs. Its installer has no virtio drivers. */
-const WINDOWS = { cpus: "2", memory: "4 GiB", firmware: "secure", tpm: "on", model: "e1000e", bus: "sata" };
-
-/** The fields of the form. A checkbox is "on" or empty. */
-interface Values extends Nic {
-  readonly name: string;
-  readonly system: string;
-  readonly cdrom: string;
-  readonly cpus: string;
-  readonly memory: string;
-  readonly disk: string;
-  readonly pool: string;
-  readonly bus: string;
-  readonly linked: string;
-  readonly os: string;
-  readonly tpm: string;
-  readonly custom: string;
-  readonly host: string;
-  readonly firmware: string;
-  readonly user: string;
-  readonly key: string;
-}
+  defaultsOf,
+  EMPTY,
+  flagsOf,
+  FROM_CD,
+  isDecided,
+  presetFlagsOf,
+  takesStaticAddress,
+  templateFlagsOf,
+  type Values,
+} from "./new_vm_values.ts";
+import { NicFields } from "./nic_fields.tsx";
+import { SecretField } from "./secret_field.tsx";
 
 /** The form for a new VM. `?like=` names a VM to begin with, and `?source=` an image or template. */
 export function NewVmScreen() {
@@ -102,18 +82,29 @@ function NewVmForm(
   useLayoutEffect(() => document.querySelector<HTMLElement>("main input")?.focus(), []);
   const hosts = cluster.hostsByName.filter(({ uuid }) => cluster.answers(uuid));
   const networks = useNetworks(typed.host || hosts[0]?.uuid);
-  const values = { ...defaultsOf(images, networks ?? [], like, typed), ...typed };
+  const presets = useJson("GET /defaults", like ? undefined : {}).value?.presets ?? [];
+  // A template takes no preset.
+  const isTemplate = images.some(({ name, vmdef }) =>
+    vmdef && name === (typed.system ?? parameter("source"))
+  );
+  const chosen = isTemplate ? undefined : presets.find(({ name }) => name === typed.preset);
+  const preset = chosen?.flags ?? {};
+  const values = { ...defaultsOf({ images, networks: networks ?? [], like, preset }, typed), ...typed };
   const source = images.find(({ name }) => name === values.system);
   const template = source?.vmdef && !like ? source : undefined;
   const pools = usePoolChoices(typed.host || hosts[0]?.uuid, source ? "copy" : "empty");
   if (pools.length > 0 && pools.every(([path]) => path !== values.pool)) values.pool = SHARED_ROOT;
-  const flags = template ? templateFlagsOf(typed) : flagsOf(values, images);
+  const isImage = source !== undefined;
+  const flags = template ? templateFlagsOf(typed) : flagsOf(values, isImage, preset);
+  const presetFlags = presetFlagsOf(preset, pools.map(([path]) => path));
+  const asks = (flag: string): boolean => !template && !isDecided(flag, preset);
   const isLinked = source !== undefined && values.linked !== "";
   const draft = drafted(() => {
     // Disks are named after the VM, so without a name they would seem to be at fault.
-    const name = flags.name || "unnamed";
+    const name = values.name.trim() || "unnamed";
+    const imageSizes = new Map(images.map(({ name, size }) => [name, size]));
     const def = definitionFromFlags(
-      { ...flags, name },
+      { ...definitionFlagsOf(new Map([...presetFlags, ...flags])), name, imageSizes },
       template && templateDefinition(template, name, values.pool),
     );
     return isLinked ? withLinkedDisks(def) : def;
@@ -124,7 +115,7 @@ function NewVmForm(
     ? diffDefinitions(shown, whole.vmdef).filter(({ after }) => after)
     : [];
   const leftOut = like ? unrepeatableDevices(like) : [];
-  const vmdef = flags.name ? whole.vmdef : undefined;
+  const vmdef = flags.has("name") ? whole.vmdef : undefined;
   const advice = useAnswer(
     vmdef && !sent?.isBusy ? [vmdef, values.host] : undefined,
     async (signal) => vmdef && await advise({ vmdef, host: values.host }, signal),
@@ -179,7 +170,6 @@ function NewVmForm(
     [...networks ?? [], ...like?.nets ?? []].map((net) => [networkWord(net), networkTitle(net)]),
   );
   if (values.net !== "" && !nets.has(values.net)) nets.set(values.net, values.net); // of another host
-  const isImage = source !== undefined;
   // A template or a similar VM brings the rest of the hardware.
   const isFresh = !template && !like;
   return (
@@ -188,7 +178,23 @@ function NewVmForm(
         <div class="whole">
           <Field label="Name" placeholder="web1" {...field("name")} />
         </div>
-        <div class={isFresh ? "half" : "whole"}>
+        {isFresh && presets.length > 0 && (
+          <div class="whole">
+            <Field
+              label="Preset"
+              options={[["", "None"], ...presets.map(({ name }) => [name, name] as const)]}
+              hint={chosen && (
+                <code>
+                  {commandWords(
+                    new Map(Object.entries(preset).map(([flag, words]) => [flag, words.filter(Boolean)])),
+                  ).join(" ")}
+                </code>
+              )}
+              {...field("preset")}
+            />
+          </div>
+        )}
+        <div class={isFresh && asks("os") ? "half" : "whole"}>
           <Field
             label="Source"
             options={[
@@ -200,8 +206,11 @@ function NewVmForm(
                   })`,
                 ] as const
               ),
-              [FROM_CD, "Install from an ISO file"],
-              [EMPTY, isLoaded ? "None: an empty disk" : "Looking for images…"],
+              // No flag takes a preset's image away.
+              ...preset.image ? [] : [
+                [FROM_CD, "Install from an ISO file"] as const,
+                [EMPTY, isLoaded ? "None: an empty disk" : "Looking for images…"] as const,
+              ],
             ]}
             hint={isLoaded && images.length === 0 && (
               <>
@@ -211,12 +220,12 @@ function NewVmForm(
             {...field("system")}
           />
         </div>
-        {isFresh && (
+        {isFresh && asks("os") && (
           <div class="half">
             <Field
               label="Guest OS"
               options={[["", "Linux or other"], ["windows", "Windows"]]}
-              hint={values.os && "Presets Secure Boot, a TPM, and devices that need no extra drivers."}
+              hint={values.os && "Chooses Secure Boot, a TPM, and devices that need no extra drivers."}
               {...field("os")}
             />
           </div>
@@ -227,9 +236,9 @@ function NewVmForm(
           </div>
         )}
         <Field label="vCPUs" type="number" {...field("cpus")} />
-        <Field label="Memory" {...field("memory")} />
-        {!template && <Field label="Disk" {...field("disk")} />}
-        {!like && (
+        <SizeField label="Memory" {...field("memory")} />
+        {asks("disk") && <SizeField label="Disk" {...field("disk")} />}
+        {!like && !isDecided("disk", preset) && (
           <div class="half">
             <Field label="Pool" options={pools} {...field("pool")} />
           </div>
@@ -244,20 +253,61 @@ function NewVmForm(
             {...field("host")}
           />
         </div>
-        {!template && (
+        {asks("net") && (
           <div class={like ? "half" : "whole"}>
             <Field label="Network" options={[...nets, ["", "None"]]} {...field("net")} problem={undefined} />
           </div>
         )}
-        {isFresh && values.net && <NicFields nic={values} set={enter} tags={linesOf(values.custom)} />}
+        {isFresh && asks("net") && values.net && (
+          <NicFields nic={values} set={enter} tags={linesOf(values.custom)} />
+        )}
         {isImage && !like && (
           <div class="whole">
             <Check {...check("linked")}>Linked clone: saves space, but depends on {values.system}</Check>
           </div>
         )}
+        {isImage && (
+          <fieldset class="whole pair">
+            <legend>Cloud-init</legend>
+            <div class="across">
+              <Field label="User" placeholder="The image's default" {...field("user")} />
+            </div>
+            <div class="across">
+              <Field
+                label="Public SSH key"
+                rows={2}
+                placeholder="ssh-ed25519 AAAA…"
+                {...field("key", "--ssh-key")}
+              />
+            </div>
+            {!like && (
+              <div class="across">
+                <SecretField
+                  label="Password or secret"
+                  vmName={values.name}
+                  {...field("secret", "--cloud-init-secret")}
+                />
+              </div>
+            )}
+            {takesStaticAddress(values) && (
+              <>
+                <Field
+                  label="Static address"
+                  placeholder="DHCP"
+                  hint="Such as 192.0.2.10/24"
+                  {...field("address")}
+                />
+                <Field label="Gateway" {...field("gateway")} />
+                <div class="across">
+                  <ChipsField label="DNS servers" {...field("dns")} />
+                </div>
+              </>
+            )}
+          </fieldset>
+        )}
         <details class="whole" open={values.os !== ""}>
           <summary>More options</summary>
-          {!template && (
+          {asks("firmware") && (
             <Field
               label="Firmware"
               options={[
@@ -268,26 +318,18 @@ function NewVmForm(
               {...field("firmware")}
             />
           )}
-          {isFresh && <Check {...check("tpm")}>TPM 2.0</Check>}
-          {isFresh && <Field label="Bus" options={[["", "VirtIO"], ["sata", "SATA"]]} {...field("bus")} />}
-          {!like && (
-            <Field label="Tags" rows={2} placeholder="tier=web" hint={TAGS_HINT} {...field("custom")} />
+          {isFresh && asks("tpm") && <Check {...check("tpm")}>TPM 2.0</Check>}
+          {isFresh && <Check {...check("autostart")}>Start at boot</Check>}
+          {isFresh && asks("disk") && (
+            <Field label="Bus" options={[["", "VirtIO"], ["sata", "SATA"]]} {...field("bus")} />
           )}
-          {isImage && (
-            <Field label="User" hint="cloud-init in the image creates this account." {...field("user")} />
-          )}
-          {isImage && (
-            <Field
-              label="Public SSH key"
-              rows={2}
-              placeholder="ssh-ed25519 AAAA…"
-              {...field("key", "--ssh-key")}
-            />
-          )}
+          {!like && <TagsField label="Tags" placeholder="tier=web" {...field("custom")} />}
         </details>
       </div>
       <Card title="What will happen">
         <div class="stack">
+          {isImage && vmdef && !vmdef.cloud_init?.ssh_keys?.length && !vmdef.cloud_init_secret && !template &&
+            <p class="hint">A stock cloud image has no login without an SSH key or a password.</p>}
           <p role="status">
             {sent?.isBusy
               ? <span class="activity">{activityOf(sent.vm ?? "") ?? "Waiting"}</span>
@@ -310,7 +352,8 @@ function NewVmForm(
             ? <Note tone="bad">{sent?.failure ?? advice.error}</Note>
             : <Objections verdict={verdict} />}
           {whole.issues.filter(({ field }) =>
-            whole !== draft || !/^--(name|cpus|memory|disk|cdrom|custom|user|ssh)/.test(field)
+            whole !== draft || chosen ||
+            !/^--(name|cpus|memory|disk|cdrom|custom|user|ssh|address|gateway|dns|cloud-init)/.test(field)
           ).map(({ field, message }) => (
             <Note key={field} tone="bad">{capitalised(field.replace("--", ""))} {message}</Note>
           ))}
@@ -341,10 +384,9 @@ function NewVmForm(
                 ...["vm", "create"],
                 ...inherited.length > 0 ? ["-f", "-"] : [
                   ...template ? ["--template", template.name, "--pool", values.pool] : [],
-                  ...flagWords(flags),
+                  ...chosen ? ["--preset", chosen.name] : [],
+                  ...commandWords(flags),
                   ...isLinked ? ["--linked"] : [],
-                  ...values.user && isImage ? ["--user", values.user] : [],
-                  ...values.key && isImage ? ["--ssh-key", "KEY-FILE"] : [],
                 ],
                 ...values.host ? ["--host", cluster.hostName(values.host)] : [],
                 ...start ? ["--start"] : [],
@@ -355,62 +397,4 @@ function NewVmForm(
       </Card>
     </Form>
   );
-}
-
-function defaultsOf(
-  images: readonly Image[],
-  networks: readonly Network[],
-  like: Vmdef | undefined,
-  typed: Partial<Values>,
-): Values {
-  const wanted = typed.system ?? like?.custom.find(({ name }) => name === IMAGE_FIELD)?.value ??
-    (parameter("source") || undefined);
-  const image = images.find(({ name, owner, vmdef }) =>
-    like || typed.os || wanted !== undefined ? name === wanted : !owner && !vmdef
-  );
-  const base = like ?? image?.vmdef, isWindows = typed.os === "windows" && !base;
-  const net = like ? like.nets[0] : networks[0];
-  return {
-    ...nicOf(),
-    ...{ name: "", pool: SHARED_ROOT, bus: "", linked: "", os: "", tpm: "", custom: "" },
-    system: image?.name ?? (isWindows ? FROM_CD : EMPTY),
-    cdrom: "",
-    cpus: String(base ? base.cpudef.online ?? vcpus(base.cpudef) : 1),
-    memory: formatSize(base?.memory.total ?? 1024),
-    disk: formatSize(like?.osdisk.size || Math.max((isWindows ? 64 : 10) * 1024, image?.size ?? 0)),
-    net: net ? networkWord(net) : "",
-    host: "",
-    firmware: like?.firmware === Firmware.uefi ? "uefi" : "bios",
-    user: base?.cloud_init?.user ?? "",
-    key: base?.cloud_init?.ssh_keys?.join("\n") ?? "",
-    ...isWindows && WINDOWS,
-  };
-}
-
-function flagsOf(values: Values, images: readonly Image[]): DefinitionFlags {
-  const image = images.find(({ name }) => name === values.system)?.name;
-  return {
-    name: values.name.trim(),
-    cpus: values.cpus,
-    memory: sizeWord(values.memory),
-    image,
-    disk: [newDiskWord(values.disk, values.pool) + (values.bus && `,bus=${values.bus}`)],
-    cdrom: values.system === FROM_CD ? values.cdrom.trim() || "?" : undefined,
-    net: values.net === "" ? [] : [nicWord(values)],
-    firmware: values.firmware === "uefi" ? "uefi" : undefined,
-    secureBoot: values.firmware === "secure",
-    tpm: values.tpm !== "",
-    os: values.os || undefined,
-    custom: linesOf(values.custom),
-    cloudInit: image === undefined ? undefined : { user: values.user, ssh_keys: linesOf(values.key) },
-    imageSizes: new Map(images.map(({ name, size }) => [name, size])),
-  };
-}
-
-/** Only what the user has changed, so that the rest is the template's. */
-function templateFlagsOf(
-  { name = "", cpus, memory, custom = "", user, key }: Partial<Values>,
-): DefinitionFlags {
-  const cloudInit = { ...user !== undefined && { user }, ...key !== undefined && { ssh_keys: linesOf(key) } };
-  return { name: name.trim(), cpus, memory: memory && sizeWord(memory), custom: linesOf(custom), cloudInit };
 }

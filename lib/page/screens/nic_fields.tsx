@@ -6,7 +6,7 @@ import { useJson } from "../live/answers.ts";
 import { Note } from "../parts/basics.tsx";
 import { Check, Field } from "../parts/forms.tsx";
 import { networkWord } from "../parts/network_choices.ts";
-import { escaped } from "./form_parts.tsx";
+import { escaped } from "../parts/flags.ts";
 
 /** A NIC in a form, in the words of --net. */
 export type Nic = Readonly<Record<"net" | "model" | "vlan" | "ip" | "firewall", string>>;
@@ -64,7 +64,16 @@ export function NicFields(
     <div class="pair whole">
       {isManaged(nic)
         ? <Field label="IP address" placeholder="Automatic" value={nic.ip} set={(ip) => set({ ip })} />
-        : <Field label="VLAN" placeholder="Untagged" value={nic.vlan} set={(vlan) => set({ vlan })} />}
+        : (
+          <Field
+            label="VLAN"
+            placeholder="Untagged"
+            hint={nic.vlan &&
+              "On a Linux bridge this needs libvirt 11. A managed VLAN (see Networks) does not."}
+            value={nic.vlan}
+            set={(vlan) => set({ vlan })}
+          />
+        )}
       <Field
         label="NIC model"
         options={Object.keys(NetModel).map((name) => [name, name])}

@@ -31,7 +31,16 @@ const THUMBNAIL_MS = 5_000;
 const DEFINITION_MS = 30_000;
 
 const Disks = lazy(async () => (await import("./vm_disks.tsx")).Disks);
+const Options = lazy(async () => (await import("./vm_settings.tsx")).OptionsForm);
+const CloudInit = lazy(async () => (await import("./vm_settings.tsx")).CloudInitForm);
 const Snapshots = lazy(async () => (await import("./vm_snapshots.tsx")).Snapshots);
+
+/** The tabs that change its definition. */
+const FORM_TABS = [
+  { path: "edit", title: "Edit", Form: EditForm },
+  { path: "options", title: "Options", Form: Options },
+  { path: "cloud-init", title: "Cloud-init", Form: CloudInit },
+] as const;
 
 /** One VM: its state and actions, and a tab. */
 export function VmScreen(
@@ -55,9 +64,11 @@ export function VmScreen(
     );
   }
   const activity = activityOf(uuid) ?? (isAwaited(uuid) && "Waiting");
+  const formTabs = cluster.mayOperate(vm) ? FORM_TABS : [];
+  const formTab = formTabs.find(({ path }) => path === tab);
   const tabs = [
     { path: "", title: "Overview" },
-    ...cluster.mayOperate(vm) ? [{ path: "edit", title: "Edit" }] : [],
+    ...formTabs,
     { path: "disks", title: "Disks" },
     { path: "snapshots", title: "Snapshots" },
     ...siteMap.vmTabs,
@@ -111,8 +122,8 @@ export function VmScreen(
         ? <Snapshots vm={vm} />
         : featureTab
         ? <featureTab.Screen vm={vm} />
-        : tab === "edit" && cluster.mayOperate(vm)
-        ? <EditForm vm={vm} latest={value} />
+        : formTab
+        ? <formTab.Form vm={vm} latest={value} />
         : value && <Overview row={vm} vm={value} />}
     </>
   );
@@ -196,6 +207,7 @@ function Overview({ row, vm }: { readonly row: VmRow; readonly vm: Vm }) {
                 def.secure_boot && "Secure Boot",
                 def.tpm && "TPM 2.0",
               ].filter(Boolean).join(", "),
+              "Boot order": def.boot_order && <>{def.boot_order.join(", ")} {later("boot_order")}</>,
               "High availability": ha !== undefined && (
                 <div class="device">
                   <p>

@@ -13,13 +13,12 @@ import { go } from "../live/location.ts";
 import type { VmRow } from "../live/messages.ts";
 import { cluster } from "../live/store.ts";
 import { vmWords } from "../parts/command_line.tsx";
-import { flags } from "../parts/flags.ts";
+import { escaped, flags } from "../parts/flags.ts";
 import { FormDialog, showForm } from "../parts/form_dialog.tsx";
 import { List } from "../parts/list.tsx";
 import { type Choices, usePoolChoices } from "../parts/pool_choices.ts";
 import { showDialog } from "../parts/overlays.tsx";
 import { FileField } from "../parts/file_field.tsx";
-import { escaped } from "./form_parts.tsx";
 
 interface Props {
   readonly vm: VmRow;

@@ -11,13 +11,12 @@ import { ask } from "../live/api.ts";
 import { call } from "../live/calls.ts";
 import { go } from "../live/location.ts";
 import { cluster } from "../live/store.ts";
-import { flags } from "../parts/flags.ts";
+import { escaped, flags } from "../parts/flags.ts";
 import { FormDialog, type Plan, showForm } from "../parts/form_dialog.tsx";
 import { hostChoices } from "../parts/host_choices.ts";
 import { uploadFile, uploadImage } from "../parts/iso_upload.ts";
 import { showDialog } from "../parts/overlays.tsx";
 import { networkTitle, networkWord, useNetworks } from "../parts/network_choices.ts";
-import { escaped } from "./form_parts.tsx";
 
 const DISK_FILE = /\.(qcow2?|raw|img|vmdk|vdi|vhdx?)(\.\w+)?$/i;
 

@@ -8,6 +8,7 @@ import type { Context } from "../../core/command.ts";
 import { ExitCode } from "../../core/exit_code.ts";
 import type { Input } from "../../core/input.ts";
 import { sanitize } from "../../output/sanitize.ts";
+import { passwordDocument } from "../../../model/definition/cloud_init.ts";
 
 /** `secret set`. */
 export async function run(context: Context, input: Input): Promise<ExitCode> {
@@ -39,11 +40,8 @@ async function forCloudInit(context: Context, input: Input): Promise<ExitCode> {
   }
   const [name, file] = [input.required("name"), input.string("file")];
   const cluster = await context.cluster();
-  // JSON is YAML, too.
-  const settings = async () =>
-    JSON.stringify({ password: await readPassword(context, file), chpasswd: { expire: false } });
   const value = input.string("cloud-init") === "password"
-    ? `#cloud-config\n${await settings()}\n`
+    ? passwordDocument(await readPassword(context, file))
     : await readText(file);
   const { headers } = await cluster.send("PUT /secrets/{name}/cloud-init", { name, body: { value } });
   const warning = warningIn(headers);

@@ -6,11 +6,11 @@ import type { Direction } from "../schema/rule_terms.ts";
 
 export const PEER_KINDS = {
   any: "Anywhere",
-  address: "Address or subnet",
-  network: "Managed network",
-  group: "Firewall group",
+  address: "Address",
+  network: "Network",
+  group: "Group",
   set: "Address set",
-  tag: "VMs with a tag",
+  tag: "Tag",
 } as const;
 
 export interface RuleRow {

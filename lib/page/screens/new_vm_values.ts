@@ -1,0 +1,186 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+/** The fields of the form for a new VM, and the flags of `vm create` that they stand for. */
+import { keyedNet } from "../../cli/definition/flag_values.ts";
+import { formatSize } from "../../cli/output/units.ts";
+import type { Preset } from "../../model/definition/defaults.ts";
+import { Firmware } from "../../model/enums.ts";
+import { SHARED_ROOT } from "../../model/paths.ts";
+import { type Image, IMAGE_FIELD } from "../../model/storage/image.ts";
+import { vcpus, type Vmdef } from "../../model/vm.ts";
+import { parameter } from "../live/location.ts";
+import { linesOf } from "../parts/tags.tsx";
+import { entriesOf, type FlagValues } from "../settings/setting.ts";
+import { type Network, networkWord } from "../parts/network_choices.ts";
+import { newDiskWord, sizeWord } from "./form_parts.tsx";
+import { type Nic, nicOf, nicWord } from "./nic_fields.tsx";
+
+/** The choices of a system beside images, whose names have no spaces. */
+export const FROM_CD = " cd";
+export const EMPTY = "";
+
+/** What Windows 11 needs. Its installer has no virtio drivers. */
+const WINDOWS = { cpus: "2", memory: "4GiB", firmware: "secure", tpm: "on", model: "e1000e", bus: "sata" };
+
+/** A checkbox is "on" or empty. */
+export type Values =
+  & Nic
+  & Readonly<
+    Record<
+      | "name"
+      | "preset"
+      | "system"
+      | "cdrom"
+      | "cpus"
+      | "memory"
+      | "disk"
+      | "pool"
+      | "bus"
+      | "linked"
+      | "os"
+      | "tpm"
+      | "autostart"
+      | "custom"
+      | "host"
+      | "firmware"
+      | "user"
+      | "key"
+      | "secret"
+      | "address"
+      | "gateway"
+      | "dns",
+      string
+    >
+  >;
+
+/** What the form begins with, besides what the user has typed. */
+export interface Origin {
+  readonly images: readonly Image[];
+  readonly networks: readonly Network[];
+  readonly like: Vmdef | undefined;
+  readonly preset: Preset["flags"];
+}
+
+export function defaultsOf({ images, networks, like, preset }: Origin, typed: Partial<Values>): Values {
+  const given = (flag: string): string | undefined => preset[flag]?.at(-1);
+  const wanted = typed.system ?? given("image") ??
+    like?.custom.find(({ name }) => name === IMAGE_FIELD)?.value ??
+    (parameter("source") || undefined);
+  const hasOwnSystem = like || typed.os || preset.cdrom || wanted !== undefined;
+  const image = images.find(({ name, owner, vmdef }) => hasOwnSystem ? name === wanted : !owner && !vmdef);
+  const base = like ?? image?.vmdef;
+  const isWindows = typed.os === "windows" && !base;
+  const net = like ? like.nets[0] : networks[0];
+  const usual = {
+    ...nicOf(),
+    ...{ name: "", preset: "", pool: SHARED_ROOT, bus: "", linked: "", os: "", tpm: "", host: "" },
+    ...{ cdrom: "", address: "", gateway: "" },
+    system: image?.name ?? (isWindows ? FROM_CD : EMPTY),
+    cpus: String(base ? base.cpudef.online ?? vcpus(base.cpudef) : 1),
+    memory: formatSize(base?.memory.total ?? 1024, ""),
+    disk: formatSize(like?.osdisk.size || Math.max((isWindows ? 64 : 10) * 1024, image?.size ?? 0), ""),
+    net: net ? networkWord(net) : "",
+    firmware: like?.firmware === Firmware.uefi ? "uefi" : "bios",
+    key: base?.cloud_init?.ssh_keys?.join("\n") ?? "",
+    ...isWindows && WINDOWS,
+  };
+  return {
+    ...usual,
+    net: preset.net?.[0] ? keyedNet(preset.net[0]) : usual.net,
+    cpus: given("cpus") ?? usual.cpus,
+    memory: given("memory") ?? usual.memory,
+    autostart: given("autostart") === "yes" ? "on" : "",
+    custom: preset.custom?.join("\n") ?? "",
+    user: given("user") ?? base?.cloud_init?.user ?? "",
+    secret: given("cloud-init-secret") ?? base?.cloud_init_secret ?? "",
+    dns: (preset.dns ?? base?.cloud_init?.dns ?? []).join(", "),
+  };
+}
+
+/** The flags whose fields the form hides if a preset has them. The others show the preset's value. */
+const DECIDED_BY_PRESET = ["disk", "net", "os", "firmware", "secure-boot", "tpm"];
+
+/** Whether the form leaves a flag to the preset. Secure Boot and the firmware share a field. */
+export function isDecided(flag: string, preset: Preset["flags"]): boolean {
+  const related = ["firmware", "secure-boot"].includes(flag) ? ["firmware", "secure-boot"] : [flag];
+  return DECIDED_BY_PRESET.includes(flag) && related.some((name) => name in preset);
+}
+
+/** The flags for a VM from an image, an ISO or nothing. What the preset has already is left out. */
+export function flagsOf(values: Values, isImage: boolean, preset: Preset["flags"]): FlagValues {
+  const off = (flag: string, word: string): string => flag in preset ? word : "";
+  const own = flagValues({
+    "name": values.name,
+    "cpus": values.cpus || "?",
+    "memory": sizeWord(values.memory) || "?",
+    "image": isImage && values.system,
+    "disk": newDiskWord(values.disk, values.pool) + (values.bus && `,bus=${values.bus}`),
+    "cdrom": values.system === FROM_CD && (values.cdrom.trim() || "?"),
+    "net": values.net && nicWord(values),
+    "firmware": values.firmware === "uefi" && "uefi",
+    "secure-boot": values.firmware === "secure",
+    "tpm": values.tpm !== "",
+    "os": values.os,
+    "autostart": values.autostart ? "yes" : off("autostart", "no"),
+    "custom": linesOf(values.custom),
+    ...isImage && {
+      "user": values.user || off("user", "none"),
+      "ssh-key": linesOf(values.key),
+      "cloud-init-secret": values.secret || off("cloud-init-secret", "none"),
+      ...networkFlags(values, off("dns", "none")),
+    },
+  });
+  return new Map(
+    [...own].filter(([flag, words]) => !isDecided(flag, preset) && words.join() !== preset[flag]?.join()),
+  );
+}
+
+/** Only what the user has changed, so that the rest is the template's. */
+export function templateFlagsOf(typed: Partial<Values>): FlagValues {
+  const cleared = (text: string | undefined): string | undefined => text === "" ? "none" : text;
+  return flagValues({
+    "name": typed.name,
+    "cpus": typed.cpus === "" ? "?" : typed.cpus,
+    "memory": typed.memory === undefined ? undefined : sizeWord(typed.memory) || "?",
+    "custom": linesOf(typed.custom ?? ""),
+    "user": cleared(typed.user?.trim()),
+    "ssh-key": linesOf(cleared(typed.key?.trim()) ?? ""),
+    "cloud-init-secret": cleared(typed.secret),
+    ...networkFlags(typed, typed.dns === "" ? "none" : ""),
+  });
+}
+
+/** Whether the guest's first NIC can get its address from cloud-init. A managed network assigns its own. */
+export function takesStaticAddress({ net }: Partial<Values>): boolean {
+  return net !== "" && !net?.startsWith("managed=");
+}
+
+function networkFlags(values: Partial<Values>, noDns: string): Readonly<Record<string, string>> {
+  const list = (text = ""): string => entriesOf(text).join();
+  if (!takesStaticAddress(values)) return {};
+  return { address: list(values.address), gateway: list(values.gateway), dns: list(values.dns) || noDns };
+}
+
+/** Empty and false values are left out. */
+function flagValues(
+  all: Readonly<Record<string, string | boolean | undefined | readonly string[]>>,
+): FlagValues {
+  return new Map(
+    Object.entries(all).flatMap(([flag, given]): [string, readonly string[]][] => {
+      if (given === true) return [[flag, []]];
+      const words = [given || []].flat().map((word) => word.trim()).filter(Boolean);
+      return words.length === 0 ? [] : [[flag, words]];
+    }),
+  );
+}
+
+/** A preset's flags with the paths of the pools that its disks name, as the CLI resolves them. */
+export function presetFlagsOf(preset: Preset["flags"], poolPaths: readonly string[]): FlagValues {
+  const pathOf = (name: string): string => {
+    const [path, another] = poolPaths.filter((path) =>
+      path.endsWith(`/${name}`) || path.endsWith(`.${name}`)
+    );
+    return path !== undefined && another === undefined ? path : name;
+  };
+  const disks = preset.disk?.map((disk) => disk.replace(/(?<=(?:^|,)pool=)[^,]+/, pathOf));
+  return new Map(Object.entries({ ...preset, ...disks && { disk: disks } }));
+}

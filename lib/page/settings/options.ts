@@ -1,0 +1,257 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+/** The settings on a VM's Options tab. */
+import { formatSize } from "../../cli/output/units.ts";
+import { defaultBootOrder } from "../../model/definition/boot_order.ts";
+import { START_FIELDS } from "../../model/definition/start_order.ts";
+import { GIANT_PAGE_MIB, SMBIOS_FIELDS, VIDEO_MODELS } from "../../model/hardware.ts";
+import { LEASE_FIELD } from "../../model/lease.ts";
+import { DRAIN_FIELD, DRAIN_POLICIES, RULE_FIELDS } from "../../model/placement_rules.ts";
+import { BACKUP_FIELDS, BACKUP_PLAIN_FIELD, DEFAULT_KEEP } from "../../model/storage/backup.ts";
+import { vcpus, type Vmdef } from "../../model/vm.ts";
+import { deviceGroups, rateLimits } from "./devices.ts";
+import { customSetting, flagSetting, type Setting, type SettingGroup } from "./setting.ts";
+
+const SMBIOS_LABELS = {
+  manufacturer: "Manufacturer",
+  product: "Product",
+  version: "Version",
+  serial: "Serial number",
+  sku: "SKU",
+  family: "Family",
+} as const;
+
+export function optionGroups(def: Vmdef): readonly SettingGroup[] {
+  return [
+    { title: "Startup", settings: startup(def) },
+    { title: "CPU", settings: cpu(def) },
+    { title: "Rate limits", settings: rateLimits(def) },
+    { title: "Placement", settings: placement(def) },
+    { title: "Protection", settings: [deletionProtection(def)] },
+    { title: "Memory", settings: memory(def), isAdvanced: true },
+    { title: "Machine", settings: machine(def), isAdvanced: true },
+    { title: "Failures", settings: failures(def), isAdvanced: true },
+    ...deviceGroups(def),
+    { title: "Backup interval", settings: backups(def), isAdvanced: true },
+    { title: "SMBIOS", settings: smbios(def), isAdvanced: true },
+  ];
+}
+
+/** A switch with the flags --NAME and --no-NAME. */
+function pairedSwitch(flag: string, label: string, isOn: boolean | undefined, hint = ""): Setting {
+  return {
+    key: flag,
+    label,
+    hint,
+    control: "switch",
+    value: isOn ? "yes" : "no",
+    flags: (value) => [[value === "yes" ? flag : `no-${flag}`]],
+  };
+}
+
+function startup(def: Vmdef): readonly Setting[] {
+  const delay = customSetting(def, START_FIELDS.delay, "Start delay", {
+    flag: "start-delay",
+    control: "duration",
+    placeholder: "None",
+    hint: "How long later VMs wait after its start.",
+  });
+  const usual = defaultBootOrder({ ...def, network_boot: undefined }).join();
+  return [
+    customSetting(def, START_FIELDS.autostart, "Start at boot", {
+      flag: "autostart",
+      control: "switch",
+      absent: "no",
+      hint: "It starts when its host has booted. A VM with high availability ignores this.",
+    }),
+    customSetting(def, START_FIELDS.order, "Start order", {
+      flag: "start-order",
+      placeholder: "Last",
+      hint: "Lower numbers start first, and stop last.",
+    }),
+    { ...delay, value: delay.value && `${delay.value}s` },
+    {
+      key: "boot-order",
+      label: "Boot order",
+      control: "bootOrder",
+      value: (def.boot_order ?? defaultBootOrder(def)).join(),
+      flags: (order) => [["boot-order", def.boot_order && order === usual ? "none" : order]],
+    },
+  ];
+}
+
+function cpu({ cpudef, ...def }: Vmdef): readonly Setting[] {
+  return [
+    flagSetting("cpu-model", "CPU type", cpudef.model, { control: "cpuModel" }),
+    flagSetting("cpu-features", "CPU flags", def.cpu_features?.join(", "), {
+      control: "list",
+      placeholder: "+aes or -hle",
+    }),
+    flagSetting("cpu-quota", "CPU limit", def.cpu_quota, {
+      placeholder: "Unlimited",
+      hint: "In percent of one CPU: 150 is 1.5 CPUs.",
+    }),
+    flagSetting("cpu-shares", "CPU weight", def.cpu_shares, {
+      placeholder: "Default",
+      hint: "2 to 10000, relative to other guests.",
+    }),
+    flagSetting("cpu-pin", "Pin to host CPUs", def.cpu_pin, { placeholder: "All", hint: "Such as 2-5,8" }),
+    flagSetting("max-cpus", "Maximum vCPUs", cpudef.online && vcpus(cpudef), {
+      placeholder: "No hotplug",
+      hint: "vCPUs can be added up to this while it runs.",
+    }),
+    {
+      key: "cpus",
+      label: "Topology",
+      control: "topology",
+      value: `nodes=${cpudef.nodes},sockets=${cpudef.sockets},cores=${cpudef.cores}`,
+      flags: (topology) => [["cpus", topology]],
+    },
+  ];
+}
+
+function placement(def: Vmdef): readonly Setting[] {
+  const group = (name: string, label: string, hint: string): Setting =>
+    customSetting(def, name, label, { control: "group", placeholder: "A group's name", hint });
+  return [
+    group(RULE_FIELDS.affinity, "Affinity groups", "The VMs of a group must share a host."),
+    group(RULE_FIELDS.antiAffinity, "Anti-affinity groups", "The VMs of a group must not share a host."),
+    group(RULE_FIELDS.softAffinity, "Soft affinity groups", "Together where possible."),
+    group(RULE_FIELDS.softAntiAffinity, "Soft anti-affinity groups", "Apart where possible."),
+    group(RULE_FIELDS.spread, "Spread groups", "Spread evenly over the failure domains."),
+    customSetting(def, RULE_FIELDS.hostTags, "Required host tags", {
+      control: "group",
+      placeholder: "Any host",
+      hint: "It only runs on hosts with all of these.",
+    }),
+    customSetting(def, DRAIN_FIELD, "When its host is drained", {
+      control: "list",
+      suggestions: DRAIN_POLICIES,
+      placeholder: "Migrate it live",
+    }),
+  ];
+}
+
+function deletionProtection({ deletion_protection: isOn }: Vmdef): Setting {
+  return flagSetting("deletion-protection", "Deletion protection", isOn ? "yes" : "no", {
+    control: "switch",
+    hint: "Nobody can delete the VM, or remove or overwrite its disks.",
+  });
+}
+
+function memory(def: Vmdef): readonly Setting[] {
+  const giant = formatSize(GIANT_PAGE_MIB, "");
+  return [
+    flagSetting("max-memory", "Maximum memory", def.memory.max && formatSize(def.memory.max, ""), {
+      control: "size",
+      placeholder: "No hotplug",
+      hint: "Memory can be added up to this while it runs.",
+    }),
+    flagSetting("hugepage-size", "Hugepage size", def.hugepage_size && giant, {
+      options: [["", "The host's default"], [giant, formatSize(GIANT_PAGE_MIB)]],
+    }),
+    pairedSwitch("hugepages", "Use hugepages", def.memory.hp),
+    pairedSwitch("numa-placement", "Let numad place it on NUMA nodes", def.numa.placement),
+    flagSetting(
+      "free-page-reporting",
+      "Return free memory to the host",
+      def.free_page_reporting === false ? "no" : "yes",
+      {
+        control: "switch",
+      },
+    ),
+  ];
+}
+
+function machine(def: Vmdef): readonly Setting[] {
+  const generations = new Map([["", "None"], ["auto", "Generate one"]]);
+  return [
+    flagSetting("os", "Guest OS", def.os ?? "other", {
+      options: [["other", "Other"], ["linux", "Linux"], ["windows", "Windows"]],
+    }),
+    flagSetting("machine", "Machine type", def.machine, { control: "machine", placeholder: "Not pinned" }),
+    flagSetting("video", "Video card", def.video ?? "virtio", {
+      options: VIDEO_MODELS.map((model) => [model, model]),
+    }),
+    flagSetting("serial-ports", "Serial ports", def.serial_ports ?? 1, {
+      options: ["1", "2", "3", "4"].map((count) => [count, count]),
+    }),
+    flagSetting("genid", "Generation ID", def.genid, {
+      options: [...generations.set(def.genid, generations.get(def.genid) ?? def.genid)],
+    }),
+    flagSetting("vlan", "Default VLAN", def.vlanid || "", {
+      placeholder: "Untagged",
+      hint: "For NICs without one of their own.",
+    }),
+    pairedSwitch("tpm", "TPM 2.0", def.tpm, def.tpm ? "Removing it may lose its keys permanently." : ""),
+    flagSetting("hyperv", "Hyper-V enlightenments for Windows", def.hyperv === false ? "no" : "yes", {
+      control: "switch",
+    }),
+  ];
+}
+
+function failures(def: Vmdef): readonly Setting[] {
+  return [
+    flagSetting("watchdog", "If the guest hangs", def.watchdog ?? "none", {
+      options: [["none", "No watchdog"], ["reset", "Reset it"], ["poweroff", "Power it off"], [
+        "pause",
+        "Pause it",
+      ]],
+    }),
+    flagSetting("on-io-error", "After an I/O error", def.on_io_error ?? "resume", {
+      options: [
+        ["resume", "Pause, then resume"],
+        ["leave", "Pause, and stay paused"],
+        ["kill", "Pause, then force off"],
+        ["report", "Report it to the guest"],
+      ],
+    }),
+    customSetting(def, LEASE_FIELD, "Run under a lease, if the cluster has leases", {
+      flag: "lease",
+      control: "switch",
+      absent: "yes",
+      hint: "Without one it survives an outage of /vms, but only file locks keep it from running twice.",
+    }),
+  ];
+}
+
+function backups(def: Vmdef): readonly Setting[] {
+  const interval = (key: "every" | "verify" | "test", label: string): Setting =>
+    customSetting(def, BACKUP_FIELDS[key], label, {
+      flag: `backup-${key}`,
+      control: "duration",
+      placeholder: "Never",
+    });
+  return [
+    { ...interval("every", "Back up every"), hint: "For a time of day, use a backup job." },
+    customSetting(def, BACKUP_FIELDS.keep, "Backups to keep", {
+      flag: "backup-keep",
+      placeholder: `${DEFAULT_KEEP}`,
+    }),
+    interval("verify", "Verify every"),
+    interval("test", "Boot-test every"),
+    customSetting(def, BACKUP_FIELDS.pool, "Backup pool", { flag: "backup-pool", control: "pool" }),
+    customSetting(def, BACKUP_PLAIN_FIELD, "Allow unencrypted backups of encrypted disks", {
+      control: "switch",
+      absent: "no",
+    }),
+  ];
+}
+
+function smbios({ smbios = {} }: Vmdef): readonly Setting[] {
+  return [
+    ...SMBIOS_FIELDS.map((name): Setting => ({
+      key: `smbios ${name}`,
+      label: SMBIOS_LABELS[name],
+      value: smbios[name] ?? "",
+      flags: (text) => [["smbios", `${name}=${text.trim()}`]],
+    })),
+    {
+      key: "smbios oem",
+      label: "OEM strings",
+      control: "lines",
+      hint: "One on each line.",
+      value: smbios.oem?.join("\n") ?? "",
+      flags: (text) => [["smbios", ...text.trim().split(/\s*\n\s*/).map((line) => `oem=${line}`)]],
+    },
+  ];
+}
