@@ -1,9 +1,13 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
 import { existsSync } from "node:fs";
+import { silentLogger } from "../../../lib/diagnostics/log.ts";
 import { ApiClient } from "../../../lib/http/client.ts";
 import type { PoolFileList } from "../../../lib/model/api.gen.ts";
 import { exportAdvice, poolId } from "../../../lib/model/storage/pool.ts";
+import { LocalFiles } from "../../../lib/posix/local_files.ts";
+import { Tree } from "../../../lib/posix/tree.ts";
+import { baseRecords } from "../../../lib/registry/base_record.ts";
 import { must } from "../../../scripts/command.ts";
 import { runInProcess } from "../../support/cli_in_process.ts";
 import { SecuredDaemon } from "../../support/secured_daemon.ts";
@@ -121,7 +125,11 @@ Deno.test("a pool's files are listed, and only orphans go to the trash", async (
           disk("clone.qcow2", "qcow2")
         }</devices></domain>`,
     );
+    await raw("published.raw"); // its overlay is on that host's own disk
+    const bases = baseRecords({ tree: new Tree(daemon.root.path, new LocalFiles()), log: silentLogger });
+    await bases.write({ host, bases: ["/vms/ds/published.raw"] });
     const reasons = {
+      "published.raw": /backing file of a VM on host/,
       "base.raw": /backing file of "\/vms\/ds\/clone.qcow2"/,
       "spare-base.raw": /backing file of \/vms\/ds\/spare.qcow2/,
       "trashed-base.raw": /backing file of a disk of trashed in the trash/,
