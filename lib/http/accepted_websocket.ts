@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { IncomingMessage } from "node:http";
 import { inBackground } from "../std/background.ts";
-import type { ByteStream } from "../std/bytes.ts";
+import { type ByteStream, release } from "../std/bytes.ts";
 import { BROKEN, WebSocketConnection, type WebSocketEnd } from "./websocket_connection.ts";
 import { duplexOf, loadWs, WS_OPTIONS } from "./ws.ts";
 
@@ -17,6 +17,7 @@ export interface ServerWebSocket {
   onmessage: ((event: MessageEvent) => void) | null;
   onclose: ((event: CloseEvent) => void) | null;
   onerror: ((event: Event) => void) | null;
+  /** It copies the message, so the caller may free it at once. */
   send(message: string | Uint8Array<ArrayBuffer>): void;
   close(code: number, reason: string): void;
   /** Replaces {@link CONFIRM_BYTES}. The runtime needs no confirmations. */
@@ -73,7 +74,8 @@ export class AcceptedWebSocket implements ServerWebSocket {
 
   send(message: string | Uint8Array<ArrayBuffer>): void {
     if (this.#connection === undefined) return;
-    inBackground(this.#connection.send(message));
+    const copy = typeof message === "string" ? message : new Uint8Array(message);
+    inBackground(this.#connection.send(copy).then(() => typeof copy === "string" || release(copy)));
     this.#bufferedAmount += message.length;
     this.#unasked += message.length;
     if (this.#unasked < this.#confirmBytes) return;

@@ -7,7 +7,8 @@ import type { WebSocketConnection, WebSocketEnd } from "./websocket_connection.t
 
 /**
  * A console of this host's libvirt, or of another host over a WebSocket. In a tunnel, an empty piece ends its
- * direction, and writing one resolves when all input has reached the guest's socket.
+ * direction, and writing one resolves when all input has reached the guest's socket. A tunnel keeps no piece
+ * that it has returned or written, so the caller may free it.
  */
 export interface ConsoleStream {
   /** The next output of the guest, or undefined after the end. */
@@ -21,7 +22,7 @@ export interface ConsoleStream {
 }
 
 /** Well below the largest message that a host accepts. */
-const MESSAGE_BYTES = 256 * 1024;
+const MESSAGE_BYTES = 512 * 1024;
 
 /** A console over a WebSocket. Input is only acknowledged while somebody reads. */
 export class RemoteConsole implements ConsoleStream {

@@ -144,8 +144,7 @@ export class WebSocketConnection implements AsyncDisposable {
     if (received.kind === "end") return void this.#finish(received.end);
     const { kind, data } = received;
     if (kind === "binary") this.#countData(data.length);
-    // A copy, since `data` is a view of a shared buffer.
-    if (kind === "binary" && data.length > 0) return { kind, bytes: new Uint8Array(data) };
+    if (kind === "binary" && data.length > 0) return { kind, bytes: withOwnBuffer(data) };
     const isPaid = this.#paidEmptyFrames >= 1;
     if (isPaid) this.#paidEmptyFrames--;
     if (!isPaid && this.#emptyFrames.exceeded()) {
@@ -187,4 +186,10 @@ export class WebSocketConnection implements AsyncDisposable {
     this.#arrived();
     this.#ending.resolve(end);
   }
+}
+
+/** Copies a message only if it shares its buffer. */
+function withOwnBuffer(data: Uint8Array): Uint8Array<ArrayBuffer> {
+  const isWhole = data.buffer instanceof ArrayBuffer && data.length === data.buffer.byteLength;
+  return isWhole ? new Uint8Array(data.buffer) : new Uint8Array(data);
 }

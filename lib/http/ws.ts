@@ -4,6 +4,7 @@ import type { EventEmitter } from "node:events";
 import type { IncomingMessage } from "node:http";
 import { Duplex } from "node:stream";
 import { type ByteStream, writeAll } from "../std/bytes.ts";
+import { BatchReader } from "./batch_reader.ts";
 
 /** What we use of the package `ws`. @types/ws would replace the runtime's own types of Node's API. */
 export interface Ws extends EventEmitter {
@@ -32,7 +33,8 @@ export const WS_OPTIONS = {
   closeTimeout: 2_000,
 };
 
-const CHUNK_BYTES = 64 * 1024;
+/** Up to this size, a copy costs less than another write. */
+const JOINED_MAX_BYTES = 64 * 1024;
 
 /** Loads `ws` on first use, so that a host at rest does not pay for it. */
 export async function loadWs(): Promise<WsModule> {
@@ -47,19 +49,19 @@ export async function loadWs(): Promise<WsModule> {
  * is paused.
  */
 export function duplexOf(connection: ByteStream): Duplex {
-  const chunk = new Uint8Array(CHUNK_BYTES);
+  const reader = new BatchReader(connection);
   let hasData = false;
   return new Duplex({
     read() {
       // A reset must not discard what is still to be read, such as the other end's close frame.
-      connection.read(chunk).then((count) => {
+      reader.read().then((bytes) => {
         hasData = true;
-        this.push(count === null ? null : chunk.slice(0, count));
+        this.push(bytes);
       }, (error) => hasData ? this.push(null) : this.destroy(error));
     },
     writev(parts, done) {
       // The reader reports a failure.
-      writeAll(connection, Buffer.concat(parts.map(({ chunk }) => chunk))).then(() => done(), () => done());
+      writeParts(connection, parts.map(({ chunk }) => chunk)).then(() => done(), () => done());
     },
     final(done) {
       done();
@@ -70,6 +72,11 @@ export function duplexOf(connection: ByteStream): Duplex {
       done(error);
     },
   }).on("error", () => {}); // nobody else listens once a handshake is abandoned
+}
+
+async function writeParts(connection: ByteStream, parts: readonly Uint8Array[]): Promise<void> {
+  const isSmall = parts.every(({ length }) => length <= JOINED_MAX_BYTES);
+  for (const part of isSmall ? [Buffer.concat(parts)] : parts) await writeAll(connection, part);
 }
 
 /** Closes a connection that may be closed already. */

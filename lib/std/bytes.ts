@@ -71,6 +71,11 @@ export class ByteBuffer {
   }
 }
 
+/** Frees the buffer of a piece that nobody uses any more. V8 would let tens of MiB pile up. */
+export function release({ buffer }: Uint8Array<ArrayBuffer>): void {
+  buffer.transfer(0);
+}
+
 /** A connection that carries bytes. Deno.Conn is one. */
 export interface ByteStream {
   /** Resolves with the number of bytes that were read, or with null at the end. */

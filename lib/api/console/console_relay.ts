@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { Logger } from "../../diagnostics/log.ts";
-import { ByteBuffer } from "../../std/bytes.ts";
+import { ByteBuffer, release } from "../../std/bytes.ts";
 import { delay } from "../../std/delay.ts";
 import { RateLimit } from "../../std/rate_limit.ts";
 import { Job } from "../../std/regularly.ts";
@@ -40,6 +40,8 @@ const MESSAGES_MAX = 10_000;
 const UNSEEN_WINDOWS = 4;
 const UNSEEN_PER_MINUTE = 16 * 1024;
 const LOOK_MS = 100;
+/** Smaller messages that have to wait are joined. */
+const BULK_BYTES = 32 * 1024;
 /** The longest reason in a close frame (RFC 6455 §5.5). */
 const REASON_BYTES = 123;
 
@@ -69,7 +71,7 @@ export class ConsoleRelay {
   #base: { readonly bytes: number; readonly atMs: number } | undefined;
   readonly #messages = new RateLimit(MESSAGES_MAX);
   /** Input that the console has not begun to take. */
-  #input = new ByteBuffer();
+  #input: ByteBuffer[] = [];
   /** Bytes of input that the console has not taken, including those that it is taking. */
   #waiting = 0;
   readonly #inputWindow: number;
@@ -142,7 +144,7 @@ export class ConsoleRelay {
     clearTimeout(this.#opening);
     this.#looking?.[Symbol.dispose]();
     this.#end ??= end;
-    this.#input = new ByteBuffer();
+    this.#input = [];
     this.#line.close();
     this.#done.resolve({ ...this.#end, sentBytes: this.#sent, receivedBytes: this.#received });
   }
@@ -154,6 +156,7 @@ export class ConsoleRelay {
       if (bytes === undefined || this.#end !== undefined) break;
       this.#socket.send(this.#kind.isTcp && bytes.length === 0 ? EOF_TEXT : bytes);
       this.#sent += bytes.length;
+      if (this.#kind.isTcp) release(bytes);
     }
     const end = await this.#line.ended;
     this.end(end);
@@ -198,18 +201,19 @@ export class ConsoleRelay {
       const why = `more than ${this.#inputWindow} bytes of input that were not taken yet`;
       return this.end({ code: TOO_MUCH, reason: why });
     }
-    this.#input.appendOwned(new Uint8Array(data));
+    if (this.#input.length === 0 || data.byteLength >= BULK_BYTES) this.#input.push(new ByteBuffer());
+    this.#input.at(-1)?.appendOwned(new Uint8Array(data));
     if (!this.#typing) this.#carry(this.#type());
   }
 
   async #type(): Promise<void> {
     this.#typing = true;
-    while (this.#input.length > 0) {
-      const bytes = this.#input.bytes;
-      this.#input = new ByteBuffer();
+    for (let next = this.#input.shift(); next; next = this.#input.shift()) {
+      const { bytes } = next;
       await this.#line.write(bytes);
       this.#waiting -= bytes.length;
       this.#received += bytes.length;
+      if (this.#kind.isTcp) release(bytes);
       if (this.#kind.tellsTaken) this.#tell();
     }
     this.#typing = false;

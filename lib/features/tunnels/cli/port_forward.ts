@@ -13,14 +13,13 @@ import { isUuid } from "../../../model/uuid.ts";
 import { reasonOf } from "../../../posix/reason.ts";
 import { inBackground } from "../../../std/background.ts";
 import { writeAll } from "../../../std/bytes.ts";
-import { copy, type LocalEnd, splice } from "../client/splice.ts";
+import { copy, splice } from "../client/splice.ts";
+import { stdio } from "../client/stdio.ts";
 import { TUNNEL } from "../model/protocol.ts";
 import { parsePorts, type PortPair } from "./arguments.ts";
 
 const LOOPBACK = "127.0.0.1";
 const DIRECT_MS = 1_000;
-
-const STDIO: LocalEnd = { read: (into) => Deno.stdin.read(into), write: (bytes) => Deno.stdout.write(bytes) };
 
 /** `vm port-forward`. */
 export async function run(context: Context, input: Input): Promise<ExitCode> {
@@ -46,6 +45,7 @@ async function forwardStdio(
   direct: string | undefined,
 ): Promise<void> {
   context.printer.raw();
+  const local = stdio();
   using socket = direct === undefined
     ? undefined
     : await Deno.connect({ hostname: direct, port, signal: AbortSignal.timeout(DIRECT_MS) }).catch(() =>
@@ -53,14 +53,14 @@ async function forwardStdio(
     );
   if (socket === undefined) {
     const uuid = isUuid(vm) ? vm : (await findVm(await context.cluster(), vm)).uuid;
-    return await splice(STDIO, await dial(context, uuid, port));
+    return await splice(local, await dial(context, uuid, port));
   }
   socket.setNoDelay();
   // The other direction reports a broken connection.
   inBackground(
-    copy(STDIO, (bytes) => writeAll(socket, bytes)).then(() => socket.closeWrite()).catch(() => {}),
+    copy(local, (bytes) => writeAll(socket, bytes)).then(() => socket.closeWrite()).catch(() => {}),
   );
-  await copy(socket, (bytes) => writeAll(STDIO, bytes)).catch((cause) => {
+  await copy(socket, (bytes) => writeAll(local, bytes)).catch((cause) => {
     throw new VirtxError("unreachable", `Lost the connection to ${direct}: ${reasonOf(cause)}`, { cause });
   });
 }

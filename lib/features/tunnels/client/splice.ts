@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { ConsoleStream } from "../../../http/console_stream.ts";
 import { VirtxError } from "../../../model/error.ts";
-import { writeAll } from "../../../std/bytes.ts";
+import { release, writeAll } from "../../../std/bytes.ts";
 import { CHUNK_BYTES } from "../model/protocol.ts";
 
 /** A socket, or standard input and output. */
@@ -17,8 +17,10 @@ export async function splice(local: LocalEnd, tunnel: ConsoleStream): Promise<vo
   const receive = async (): Promise<void> => {
     // Acknowledgements of our input still arrive after the guest's output has ended.
     for (let bytes = await tunnel.read(); bytes !== undefined; bytes = await tunnel.read()) {
-      if (bytes.length > 0) await writeAll(local, bytes);
-      else if (local.closeWrite) outputEnded.resolve(await local.closeWrite());
+      if (bytes.length > 0) {
+        await writeAll(local, bytes);
+        release(bytes);
+      } else if (local.closeWrite) outputEnded.resolve(await local.closeWrite());
       else return;
     }
     throw new VirtxError("unreachable", `The tunnel was closed: ${(await tunnel.ended).reason}`);

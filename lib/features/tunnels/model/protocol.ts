@@ -16,4 +16,4 @@ export const TUNNEL: ConsoleKind = {
 };
 
 /** How much is read from a socket at a time. */
-export const CHUNK_BYTES = 256 * 1024;
+export const CHUNK_BYTES = 512 * 1024;
