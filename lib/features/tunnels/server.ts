@@ -4,7 +4,8 @@
  *
  * A tunnel is a WebSocket like a console's, and shares its authorization, audit, forwarding and flow control.
  * The VM's host opens the connection (server/tunnels.ts). A guest can claim any address, so
- * server/packet_path.ts asks the kernel whether packets to that address end at the VM's own tap.
+ * server/packet_path.ts asks the kernel whether packets to that address end at the VM's own tap. The tunnel
+ * ends as soon as that changes.
  */
 import type { ServerFeature } from "../../daemon/feature.ts";
 import { once } from "../../std/once.ts";

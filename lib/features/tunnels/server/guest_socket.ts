@@ -14,17 +14,21 @@ export class GuestSocket implements VmConsole {
   readonly #ending = Promise.withResolvers<ConsoleEnding>();
   readonly ended: Promise<ConsoleEnding> = this.#ending.promise;
   readonly #buffer = new Uint8Array(CHUNK_BYTES);
-  readonly #watch: Disposable;
   #hasOutputEnded = false;
 
-  /** @param departure tells when the guest has stopped or migrated, which closes no socket */
-  constructor(private readonly socket: Deno.TcpConn, departure: () => ConsoleEnding | undefined) {
+  /**
+   * @param obstacle tells why no more data may pass, such as a guest that has stopped, which closes no socket
+   * @param held is disposed at the end
+   */
+  constructor(
+    private readonly socket: Deno.TcpConn,
+    private readonly obstacle: () => ConsoleEnding | undefined,
+    private readonly held: DisposableStack = new DisposableStack(),
+  ) {
+    held.defer(() => closeQuietly(socket));
     socket.setNoDelay();
     socket.setKeepAlive();
-    this.#watch = regularly(WATCH_MS, () => {
-      const ending = departure();
-      if (ending) this.#end(ending);
-    });
+    held.use(regularly(WATCH_MS, () => void this.#mayContinue()));
   }
 
   async read(): Promise<Uint8Array<ArrayBuffer> | undefined> {
@@ -32,13 +36,14 @@ export class GuestSocket implements VmConsole {
     try {
       const count = await this.socket.read(this.#buffer);
       this.#hasOutputEnded = count === null;
-      return this.#buffer.slice(0, count ?? 0);
+      return this.#mayContinue() ? this.#buffer.slice(0, count ?? 0) : undefined;
     } catch (error) {
       this.#fail(error);
     }
   }
 
   async write(bytes: Uint8Array<ArrayBuffer>): Promise<void> {
+    if (!this.#mayContinue()) return;
     try {
       await (bytes.length === 0 ? this.socket.closeWrite() : writeAll(this.socket, bytes));
     } catch (error) {
@@ -50,13 +55,19 @@ export class GuestSocket implements VmConsole {
     this.#end({ fate: "closed", reason: "" });
   }
 
+  #mayContinue(): boolean {
+    const ending = this.obstacle();
+    if (ending) this.#end(ending);
+    return !this.held.disposed;
+  }
+
   #fail(error: unknown): void {
+    if (!this.#mayContinue()) return; // a stranger's reset is only the symptom
     this.#end({ fate: "lost", reason: `Lost the connection to the guest: ${reasonOf(error)}` });
   }
 
   #end(ending: ConsoleEnding): void {
     this.#ending.resolve(ending);
-    this.#watch[Symbol.dispose]();
-    closeQuietly(this.socket);
+    this.held.dispose();
   }
 }

@@ -12,10 +12,19 @@ import { NetType } from "../../../model/enums.ts";
 import { VirtxError } from "../../../model/error.ts";
 import { unknownVm } from "../../../model/error_texts.ts";
 import { reachableAddresses } from "../../../model/guest.ts";
+import { NeighbourWatch } from "../../../posix/neighbour_watch.ts";
 import { reasonOf } from "../../../posix/reason.ts";
+import type { ConsoleEnding } from "../../../vm/guest/console_fate.ts";
 import type { VmConsole } from "../../../vm/guest/consoles.ts";
 import { GuestSocket } from "./guest_socket.ts";
-import { type Destination, destinationOf, deviceTowards, type NicAddress } from "./packet_path.ts";
+import {
+  type Destination,
+  deviceTowards,
+  diverts,
+  type NicAddress,
+  type PacketPath,
+  pathTo,
+} from "./packet_path.ts";
 
 const CONNECT_MS = 5_000;
 /** Knocking at this port makes the kernel resolve an address. */
@@ -34,6 +43,13 @@ const OBSTACLES: Readonly<Record<Exclude<Destination, "nic"> | "unrouted", strin
 
 interface Candidate extends NicAddress {
   readonly isOverlay: boolean;
+}
+
+interface CheckedConnection {
+  readonly socket: Deno.TcpConn;
+  readonly address: string;
+  /** Whether its packets may have gone to another machine since the last call. */
+  readonly isDiverted: () => boolean;
 }
 
 /** Connects to this host's guests, and to nothing else. */
@@ -66,35 +82,68 @@ export class Tunnels implements GuestPorts {
   }
 
   async connect(vm: string, port: number): Promise<Deno.TcpConn> {
+    using held = new DisposableStack();
+    return (await this.#connect(vm, port, held)).socket;
+  }
+
+  async open(vm: string, port: number): Promise<VmConsole> {
+    const name = this.#nameOf(vm);
+    using held = new DisposableStack();
+    const { socket, address, isDiverted } = await this.#connect(vm, port, held);
+    const obstacle = (): ConsoleEnding | undefined => {
+      const domain = this.core.monitor.domain(vm);
+      if (domain === undefined) return { fate: "moved", reason: `VM "${name}" has left its host` };
+      if (!isActive(domain)) return { fate: "stopped", reason: `VM "${name}" has stopped` };
+      return isDiverted()
+        ? { fate: "lost", reason: `${address} no longer leads to VM "${name}"` }
+        : undefined;
+    };
+    return new GuestSocket(socket, obstacle, held.move());
+  }
+
+  /**
+   * A forged ARP reply or source MAC address can redirect packets between two checks. So the kernel's tables
+   * are read before and after the handshake, and watched from before the first reading.
+   * @param held gets the watch, which `isDiverted` needs
+   */
+  async #connect(vm: string, port: number, held: DisposableStack): Promise<CheckedConnection> {
     const target = await this.target(vm);
+    const { address } = target;
+    const watch = held.use(new NeighbourWatch(address, target.mac));
+    const requirePath = async ({ mayFlood }: { readonly mayFlood: boolean }): Promise<PacketPath> => {
+      const device = await deviceTowards(address);
+      if (device === undefined) throw this.#refusal(vm, `${address} ${OBSTACLES.unrouted}`);
+      const path = await pathTo(target, device);
+      const { destination } = path;
+      if (destination === "nic" || (mayFlood && destination === "flooded")) return path;
+      throw this.#refusal(vm, `${address} ${OBSTACLES[destination]}`);
+    };
+    const hasLeft = (path: PacketPath): boolean =>
+      watch.changes().some((change) => diverts(change, target, path));
+    const requireKept = (path: PacketPath): void => {
+      if (hasLeft(path)) throw this.#refusal(vm, `${address} is also claimed by another machine`);
+    };
+
+    const before = await requirePath({ mayFlood: true });
     const signal = AbortSignal.timeout(CONNECT_MS);
-    const socket = await Deno.connect({ hostname: target.address, port, signal }).catch((error) => {
+    const socket = await Deno.connect({ hostname: address, port, signal }).catch((error) => {
+      requireKept(before); // otherwise the reason would tell about another machine's port
       const why = signal.aborted
         ? "does not answer; check the VM's firewall"
         : error instanceof Deno.errors.ConnectionRefused
         ? "is closed"
         : `is unreachable: ${reasonOf(error)}`;
-      throw this.#refusal(vm, `port ${port} of ${target.address} ${why}`);
+      throw this.#refusal(vm, `port ${port} of ${address} ${why}`);
     });
     try {
-      // The handshake has refreshed the kernel's tables, so they now tell who has answered.
-      const device = await deviceTowards(target.address);
-      const destination = device === undefined ? "unrouted" : await destinationOf(target, device);
-      if (destination !== "nic") throw this.#refusal(vm, `${target.address} ${OBSTACLES[destination]}`);
-      return socket;
+      // The handshake has taught the bridges, so the path is now complete.
+      const path = await requirePath({ mayFlood: false });
+      requireKept(path);
+      return { socket, address, isDiverted: () => hasLeft(path) };
     } catch (error) {
       socket.close();
       throw error;
     }
-  }
-
-  async open(vm: string, port: number): Promise<VmConsole> {
-    const name = this.#nameOf(vm);
-    return new GuestSocket(await this.connect(vm, port), () => {
-      const domain = this.core.monitor.domain(vm);
-      if (domain === undefined) return { fate: "moved", reason: `VM "${name}" has left its host` };
-      return isActive(domain) ? undefined : { fate: "stopped", reason: `VM "${name}" has stopped` };
-    });
   }
 
   /** Assigned and static addresses come first, so that the guest is seldom asked. */
@@ -144,10 +193,10 @@ function isPlainAddress(address: string): boolean {
 async function resolve(nic: NicAddress): Promise<Destination | "unrouted"> {
   const device = await deviceTowards(nic.address);
   if (device === undefined) return "unrouted";
-  const destination = await destinationOf(nic, device);
+  const { destination } = await pathTo(nic, device);
   if (destination !== "unresolved" && destination !== "elsewhere") return destination;
   // The neighbour entry may be missing, or left over from the address's last owner.
   await Deno.connect({ hostname: nic.address, port: DISCARD_PORT, signal: AbortSignal.timeout(RESOLVE_MS) })
     .then((socket) => socket.close(), () => {});
-  return await destinationOf(nic, device);
+  return (await pathTo(nic, device)).destination;
 }
