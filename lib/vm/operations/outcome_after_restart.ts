@@ -24,29 +24,29 @@ export function outcomeAfterRestart(
     case "VmImportOva":
     case "BackupRestore":
       if (domain) return vm;
-      throw interrupted(op, "it was undone");
+      throw interrupted("it was undone");
     case "VmDelete":
       if (!domain) return {};
-      throw interrupted(op, "it was undone");
+      throw interrupted("it was undone");
     case "VmMigrate":
       if (domain) throw stayed(domain, started);
       return {};
     case "SnapshotRevert":
       if (before !== undefined && domain?.xml && wasReverted(domain.xml, before)) return undefined;
-      throw interrupted(op, "see the VM for whether it took effect");
+      throw interrupted("check the VM to see whether it took effect");
     default:
-      throw interrupted(op, "see the VM for whether it took effect");
+      throw interrupted("check the VM to see whether it took effect");
   }
 }
 
 /** Why a VM that was to migrate is still here. */
 function stayed({ xml }: LocalDomain, started: number): VirtxError {
-  if (xml === undefined) return interrupted("VmMigrate", "see the VM for whether it took effect");
+  if (xml === undefined) return interrupted("check the VM to see whether it took effect");
   const record = operationsOf(xml).find(({ op, ts }) => op === "VmMigrate" && ts >= started);
-  if (!record || record.status !== "failed") return interrupted("VmMigrate", "it was not started");
+  if (!record || record.status !== "failed") return interrupted("it was not started");
   return new VirtxError("refused", `Cannot migrate: ${record.msg}`);
 }
 
-function interrupted(op: string, what: string): VirtxError {
-  return new VirtxError("interrupted", `virtxd ended before ${op} was done: ${what}`);
+function interrupted(what: string): VirtxError {
+  return new VirtxError("interrupted", `virtxd ended before the operation was done: ${what}`);
 }

@@ -40,11 +40,14 @@ Deno.test("the result of an interrupted operation is told by whether the VM is t
   assert.equal(aftermath("VmCreate", domain), domain.uuid);
   assert.equal(
     aftermath("VmCreate", undefined),
-    "unavailable: virtxd ended before VmCreate was done: it was undone",
+    "unavailable: virtxd ended before the operation was done: it was undone",
   );
   assert.deepEqual(aftermath("VmDelete", undefined), {});
   assert.match(String(aftermath("VmDelete", domain)), /^unavailable: .*it was undone$/);
-  assert.match(String(aftermath("VmBoot", domain)), /^unavailable: .*see the VM for whether it took effect$/);
+  assert.match(
+    String(aftermath("VmBoot", domain)),
+    /^unavailable: .*check the VM to see whether it took effect$/,
+  );
 });
 
 Deno.test("the result of a migration is told by whether the VM is gone, or by its record", async () => {
