@@ -76,7 +76,9 @@ async function follow(
     async () => {
       const { deadafter, hosts, vms } = await three.rest.get("/ha") as Status;
       if (deadafter !== undefined) {
-        tellOnce(`waiting ${deadafter} s for virt2's lease to expire, so that web1 never runs twice`);
+        tellOnce(
+          `web1 must never run twice: it waits until the BMC reports virt2 off, or ${deadafter} s for its lease to expire`,
+        );
       }
       const lost = hosts.find((host) => host.uuid === two.host.record.uuid);
       if (lost !== undefined && lost.state !== "active") tellOnce(`virt2 is ${lost.state}`);

@@ -8,6 +8,7 @@ import { inBackground } from "../../lib/std/background.ts";
 import { Lab } from "../lab/lab.ts";
 import { fallSilent, print, seconds } from "../progress.ts";
 import { beginCluster, heading, LAB, lockDemo, prepare, waitForAll, waitForLeases } from "./demo_lab.ts";
+import { addFenceDevice, removeFenceDevice } from "./fence_device.ts";
 import { powerCut } from "./power_cut.ts";
 import { undo } from "./undo.ts";
 
@@ -33,6 +34,7 @@ async function demonstrate(keep: boolean): Promise<void> {
     if (!one || !two || !three) throw new Error("The demo needs three hosts");
     const cast: Cast = { lab, one, two, three };
     await showCommand(three, "virtx host list");
+    await using _bmc = await addFenceDevice(cast);
     const uuid = await launch(cast);
     await migrate(cast, uuid);
     await undo(cast, uuid);
@@ -41,6 +43,7 @@ async function demonstrate(keep: boolean): Promise<void> {
     if (keep) {
       await outage[Symbol.asyncDispose]();
       await waitForAll(hosts);
+      await removeFenceDevice(cast);
     }
     heading(
       `Done in ${
