@@ -203,6 +203,31 @@ export class AccessControl implements AsyncDisposable {
   }
 
   /**
+   * Changes what a token allows, and for how long. Returns the result.
+   * @param given its id, its name, or its text
+   * @throws VirtxError no_such_token; see SharedList.change
+   */
+  async updateToken(
+    given: string,
+    edit: (token: StoredToken) => Pick<TokenRequest, "role" | "expires" | "scope">,
+    mode?: Mode,
+  ): Promise<StoredToken> {
+    const ref = idOfToken(given) ?? given;
+    const find = (tokens: readonly StoredToken[]): StoredToken => {
+      const found = tokens.find((token) => (token.id === ref || token.name === ref) && this.#isValid(token));
+      if (found) return found;
+      throw new VirtxError("no_such_token", "there is none");
+    };
+    let updated: StoredToken | undefined;
+    await this.#list.change(`Cannot update token "${ref}"`, (list) => {
+      const token = find(list.tokens);
+      updated = { ...token, ...edit(token) };
+      return { ...list, tokens: list.tokens.with(list.tokens.indexOf(token), updated) };
+    }, mode);
+    return updated ?? find(this.tokens);
+  }
+
+  /**
    * Revokes a token.
    * @param given its id, its name, or its text. What was in a request may be in logs, so the text has to be
    * revoked too.

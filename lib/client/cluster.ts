@@ -41,6 +41,7 @@ export type DeletedVmSource = (cluster: Cluster, timeoutMs: number) => Promise<r
 /** The typed client of a virtxd cluster. Failures are VirtxErrors. */
 export class Cluster {
   readonly #guard: PrefixGuard | undefined;
+  #onlyCreates = false;
 
   /** @param guard decides on prefixes of names. Without it, only exact names are found */
   constructor(
@@ -49,6 +50,13 @@ export class Cluster {
     readonly deletedVmSources: readonly DeletedVmSource[] = [],
   ) {
     this.#guard = guard;
+  }
+
+  /** A client whose changes never replace an object. Hosts up to 0.3.0 ignore that. */
+  onlyCreating(): Cluster {
+    const cluster = new Cluster(this.server, this.#guard, this.deletedVmSources);
+    cluster.#onlyCreates = true;
+    return cluster;
   }
 
   /** Calls a route, and returns its checked answer. */
@@ -67,6 +75,7 @@ export class Cluster {
     const reply = await this.server.request(method, path, body, {
       ...timeoutMs && { timeoutMs },
       ...options,
+      ...this.#onlyCreates && method !== "GET" && { headers: { ...options.headers, "if-none-match": "*" } },
     });
     return { ...reply, body: readAnswer(route, reply.body) };
   }

@@ -330,6 +330,7 @@ export const ANSWERS: { readonly [Route in keyof api.Routes]?: string } = {
   "GET /audit": "AuditList",
   "POST /tokens": "IssuedToken",
   "GET /tokens": "TokenList",
+  "PUT /tokens/{name}": "Token",
   "GET /whoami": "Whoami",
   "POST /session/link": "LoginLink",
   "POST /session/authorize": "LoginAttempt",

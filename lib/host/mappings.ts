@@ -5,7 +5,7 @@ import type { Hypervisor } from "../libvirt/hypervisor.ts";
 import { ignoreNotFound } from "../libvirt/ignore_not_found.ts";
 import type { Mapping } from "../model/api.gen.ts";
 import { OFF } from "../model/cluster/desired_state.ts";
-import type { Mode } from "../model/dry_run.ts";
+import type { Mode, SetMode } from "../model/dry_run.ts";
 import { VirtxError } from "../model/error.ts";
 import { MAPPING_KINDS, type MappingInfo, sourceProblem } from "../model/cluster/mapping.ts";
 import { isBelow } from "../model/paths.ts";
@@ -50,9 +50,12 @@ export class Mappings {
   }
 
   /** Makes or replaces one, for what is at its source now. */
-  async set(mapping: Mapping, mode?: Mode): Promise<void> {
+  async set(mapping: Mapping, mode?: SetMode): Promise<void> {
     await this.#change(`Cannot set mapping "${mapping.name}"`, async (all) => {
       const others = all.filter(({ name }) => name !== mapping.name);
+      if (mode?.mustBeNew && others.length < all.length) {
+        throw new VirtxError("already_exists", "it already exists");
+      }
       if (others.length >= MAPPINGS_MAX) {
         throw new VirtxError("conflict", `there are ${MAPPINGS_MAX} already`);
       }

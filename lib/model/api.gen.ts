@@ -245,6 +245,7 @@ export interface NotifyTargetList { readonly items: readonly NotifyTarget[]; rea
 export interface NotifyTargetObjectListAnswer { readonly items: readonly NotifyTargetObjectListAnswerItem[] }
 export interface NotifyTargetObjectListAnswerItem { readonly name: string; readonly spec: Readonly<Record<string, unknown>> }
 export interface NotifyTargetTested { readonly sender: string }
+export interface NotifyUpdate { readonly to?: readonly string[] | undefined; readonly from?: string | undefined; readonly password?: string | undefined; readonly ca?: string | undefined; readonly format?: "generic" | "slack" | "teams" | "discord" | "ntfy" | undefined; readonly severity?: "critical" | "warning" | "info" | undefined; readonly only?: readonly string[] | undefined; readonly except?: readonly string[] | undefined }
 export interface OffsiteBackup { readonly vm: string; readonly vmname: string; readonly name: string; readonly taken: number; readonly job: string; readonly size: number; readonly snapshot: string; readonly cluster?: string | undefined; readonly host?: string | undefined; readonly own?: boolean | undefined }
 export interface OffsiteBackupList { readonly items: readonly OffsiteBackup[] }
 export interface Oidc { readonly issuer: string; readonly keys: string; readonly client: string; readonly claim: string; readonly roles: OidcRoles; readonly groups?: readonly OidcGroup[] | undefined }
@@ -328,6 +329,7 @@ export interface SecretSetOptions { readonly value: string; readonly chap: ChapB
 export interface SecureCheck { readonly problems: readonly string[] }
 export interface SecureRequest { readonly token: string; readonly at: string; readonly address: string; readonly hosts: number }
 export interface Snapshot { readonly name: string; readonly description: string; readonly taken: number; readonly parent: string; readonly current: boolean; readonly consistency: Consistency; readonly disks: readonly string[]; readonly physical: number }
+export interface SnapshotLabels { readonly name?: string | undefined; readonly description?: string | undefined }
 export interface SnapshotList { readonly items: readonly Snapshot[]; readonly unfinished: boolean; readonly held?: number | undefined; readonly written?: number | undefined }
 export interface SnapshotName { readonly name: string; readonly stop?: boolean | undefined; readonly start?: boolean | undefined; readonly memory?: boolean | undefined }
 export interface SnapshotOptions { readonly name: string; readonly description?: string | undefined; readonly memory?: boolean | undefined; readonly exclude?: readonly string[] | undefined }
@@ -347,6 +349,10 @@ export interface TokenList { readonly items: readonly Token[] }
 export interface TokenScope { readonly name?: string | undefined; readonly custom?: TokenScopeCustom | undefined; readonly hosts?: readonly string[] | undefined; readonly limits?: TokenScopeLimits | undefined; readonly private?: boolean | undefined }
 export interface TokenScopeCustom { readonly name: string; readonly value: string }
 export interface TokenScopeLimits { readonly vms?: number | undefined; readonly vcpus?: number | undefined; readonly memory?: number | undefined; readonly disk?: number | undefined }
+export interface TokenUpdateOptions { readonly role?: Role | undefined; readonly expires?: number | undefined; readonly scope?: TokenUpdateOptionsScope | undefined; readonly reset_scope?: boolean | undefined }
+export interface TokenUpdateOptionsScope { readonly name?: string | undefined; readonly custom?: TokenUpdateOptionsScopeCustom | undefined; readonly hosts?: readonly string[] | undefined; readonly limits?: TokenUpdateOptionsScopeLimits | undefined }
+export interface TokenUpdateOptionsScopeCustom { readonly name: string; readonly value: string }
+export interface TokenUpdateOptionsScopeLimits { readonly vms?: number | undefined; readonly vcpus?: number | undefined; readonly memory?: number | undefined; readonly disk?: number | undefined }
 export interface TrackedOperation { readonly id: string; readonly op: string; readonly vm: string; readonly host: string; readonly state: "running" | "completed" | "failed" | "cancelled"; readonly started: number; readonly ended: number; readonly by?: string | undefined; readonly error?: Problem | undefined; readonly result?: unknown | undefined; readonly warning?: string | undefined; readonly progress?: OperationProgress | undefined }
 export interface TrashList { readonly hours: number; readonly items: readonly TrashedVm[] }
 export interface TrashRestoreOptions { readonly host?: string | undefined; readonly name?: string | undefined }
@@ -448,6 +454,7 @@ export interface Routes {
   "GET /audit": { query?: { host?: string; who?: string; operation?: string; target?: string; before?: number | string; limit?: number | string; check?: boolean }; answer: AuditList };
   "POST /tokens": { body: TokenCreateOptions; answer: IssuedToken };
   "GET /tokens": { answer: TokenList };
+  "PUT /tokens/{name}": { name: string; body: TokenUpdateOptions; answer: Token };
   "DELETE /tokens/{name}": { name: string; answer: unknown };
   "GET /whoami": { answer: Whoami };
   "POST /session": { answer: unknown };
@@ -512,6 +519,7 @@ export interface Routes {
   "GET /vms/{uuid}/snapshots": { uuid: string; answer: SnapshotList };
   "POST /vms/{uuid}/snapshots": { uuid: string; body: SnapshotOptions; answer: unknown };
   "DELETE /vms/{uuid}/snapshots": { uuid: string; query: { name: string }; answer: unknown };
+  "PUT /vms/{uuid}/snapshots": { uuid: string; query: { name: string }; body: SnapshotLabels; answer: unknown };
   "POST /vms/{uuid}/snapshots/revert": { uuid: string; body: SnapshotName; answer: unknown };
   "POST /vms/{uuid}/snapshots/revert?dry_run=true": { uuid: string; body: SnapshotName; answer: WorkflowPlan };
   "POST /vms/{uuid}/snapshots/forget": { uuid: string; answer: unknown };
@@ -582,6 +590,7 @@ export interface Routes {
   "GET /objects/notify/{name}": { name: string; answer: ClusterObject };
   "GET /notify/targets": { answer: NotifyTargetList };
   "POST /notify/targets": { body: NotifyOptions; answer: NotifyTargetAdded };
+  "PUT /notify/targets/{name}": { name: string; body: NotifyUpdate; answer: unknown };
   "DELETE /notify/targets/{name}": { name: string; answer: unknown };
   "POST /notify/targets/{name}/test": { name: string; answer: NotifyTargetTested };
   "GET /objects/backup-jobs": { answer: BackupJobObjectListAnswer };

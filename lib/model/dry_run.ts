@@ -8,5 +8,11 @@ export interface Mode {
   readonly isAhead?: boolean | undefined;
 }
 
+/** The mode of a change that creates or replaces an object. */
+export interface SetMode extends Mode {
+  /** Whether an existing object is refused with already_exists, in the same step that would write it. */
+  readonly mustBeNew?: boolean | undefined;
+}
+
 export const DRY_RUN: Mode = { isDryRun: true };
 export const AHEAD: Mode = { isDryRun: true, isAhead: true };

@@ -69,6 +69,7 @@ export const SPECIFIC_CODES = {
   stack_locked: { kind: "conflict", meaning: "Another virtx apply holds the lock of the stack" },
   token_exists: { kind: "conflict", meaning: "Another token has that name" },
   idempotency_key_reused: { kind: "conflict", meaning: "The Idempotency-Key belongs to a different request" },
+  already_exists: { kind: "stale", meaning: "The request has If-None-Match: *, and the object exists" },
   prototype_host: { kind: "unimplemented", meaning: "The host runs openSUSE/virtx, which cannot do this" },
   vm_busy: { kind: "unavailable", meaning: "Another operation on the VM is in progress" },
   host_unavailable: {

@@ -3,7 +3,7 @@ import { showDomain } from "../domain_xml/show.ts";
 import { ifReadable } from "../domain_xml/xml/if_readable.ts";
 import { iscsiDisks } from "../domain_xml/devices/iscsi.ts";
 import type { SecretList } from "../model/api.gen.ts";
-import type { Mode } from "../model/dry_run.ts";
+import type { Mode, SetMode } from "../model/dry_run.ts";
 import { parseIscsi } from "../model/storage/iscsi.ts";
 import type { Inventory } from "../cluster/inventory/inventory.ts";
 import type { Logger } from "../diagnostics/log.ts";
@@ -68,7 +68,7 @@ export class SecretService {
     binding: Pick<SecretInfo, "chap" | "fence" | "pool" | "cloud_init">,
     value: string,
     by: string,
-    mode: Mode = {},
+    mode: SetMode = {},
   ): Promise<string | undefined> {
     const { secrets, clock, log } = this.#o;
     const wasThere = secrets.items.some((item) => item.name === name);

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { AccessList } from "../access/signed_list.ts";
 import type { SharedList } from "../access/shared_list.ts";
-import type { Mode } from "../model/dry_run.ts";
+import type { Mode, SetMode } from "../model/dry_run.ts";
 import { VirtxError } from "../model/error.ts";
 import { peerText, type SecretInfo, TPM_SECRET } from "../model/access/secret.ts";
 import { RECORD_FORMATS } from "../model/cluster/versions.ts";
@@ -43,10 +43,13 @@ export class SecretWriter {
    * Makes or replaces a secret.
    * @throws VirtxError conflict: another one is bound there, or there are too many
    */
-  async set(secret: SecretInfo, value: string, mode?: Mode): Promise<void> {
+  async set(secret: SecretInfo, value: string, mode?: SetMode): Promise<void> {
     const { name, chap, fence, pool } = secret;
     await this.#change(`Cannot set secret "${name}"`, ({ items, readers, values }) => {
       const others = items.filter((other) => other.name !== name);
+      if (mode?.mustBeNew && others.length < items.length) {
+        throw new VirtxError("already_exists", "it already exists");
+      }
       const rival = chap && others.find((other) => other.chap && peerText(other.chap) === peerText(chap));
       if (rival) {
         throw new VirtxError(

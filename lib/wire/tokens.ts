@@ -71,7 +71,7 @@ const TOKEN_FIELDS = {
     .optional(),
 };
 
-const TokenSchema = z.object(TOKEN_FIELDS).openapi("Token");
+export const TokenSchema = z.object(TOKEN_FIELDS).openapi("Token");
 export type TokenJson = z.output<typeof TokenSchema>;
 
 export const NewTokenSchema = z.object({

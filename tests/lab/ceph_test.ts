@@ -3,6 +3,7 @@ import assert from "node:assert/strict";
 import { awaitedLater } from "../../lib/std/background.ts";
 import { must } from "../../scripts/command.ts";
 import { Ceph } from "../../scripts/lab/ceph.ts";
+import { checkScene } from "../support/cli_documents.ts";
 import { CephDesk } from "./support/ceph_desk.ts";
 import { LabCluster } from "./support/lab_cluster.ts";
 import { TestLab } from "./support/test_lab.ts";
@@ -22,6 +23,12 @@ Deno.test("a VM on Ceph is cloned, snapshotted, migrated, backed up, reverted an
   await cli.must("virtx vm backup web && virtx backup restore web --name copy --pool vms");
   assert.deepEqual(await desk.increments(vm), [[false], [true]]);
   await desk.has("copy.disk0", 2);
+
+  await cli.host.exec(["tee", "/tmp/key"], { stdin: ceph.login.key });
+  checkScene(
+    "storage update",
+    await cli.must(`virtx storage update ${ceph.login.url} --file /tmp/key -o json`),
+  );
 
   const futureKey = Uint8Array.of(9, ...Array(9).fill(0), 32, 0, ...Array(32).fill(7)).toBase64();
   await desk.refuses(

@@ -112,6 +112,7 @@ const ELSEWHERE: ReadonlySet<string> = new Set([
   "cluster backup",
   "token create",
   "token list",
+  "token update",
   "token revoke",
   "login",
   "logout",
@@ -122,6 +123,7 @@ const ELSEWHERE: ReadonlySet<string> = new Set([
   "ui",
   "oidc remove",
   "notify add", // problems_test.ts
+  "notify update",
   "notify test",
   "notify delete",
   "secret set", // secrets_test.ts
@@ -141,6 +143,7 @@ const ELSEWHERE: ReadonlySet<string> = new Set([
   "vm guest trim",
   "storage iscsi discover",
   "storage add",
+  "storage update",
   "storage forget",
   "storage delete",
   "storage allow",

@@ -132,6 +132,7 @@ Deno.test("a dry run changes nothing, and is refused like its change", async (t)
 
   await step("snapshots and backups", async () => {
     await passesOnce(`POST ${vm}/snapshots`, { name: "a", memory: true }, /duplicate/);
+    await passes(`PUT ${vm}/snapshots?name=a`, { description: "tested" });
     await fails(`POST ${vm}/snapshots/revert`, { name: "a" }, /wrong_state/);
     await fails(`POST ${vm}/snapshots/forget`, null, /still has their overlays/);
     await fails(`POST ${vm}/backups`, { pool: "/vms/ds/none" }, /no_such_pool/);
@@ -217,6 +218,7 @@ Deno.test("a dry run changes nothing, and is refused like its change", async (t)
   await step("access and secrets", async () => {
     const token = { name: "ci", role: "viewer", expires: Date.now() + 3_600_000 };
     await passesOnce("POST /tokens", token, /token_exists/);
+    await passes("PUT /tokens/ci", { role: "operator" });
     await passesOnce("DELETE /tokens/ci", null, /no_such_token/);
     const issuer = "https://id.example.org";
     await passes("PUT /oidc", {
@@ -268,6 +270,8 @@ Deno.test("a dry run changes nothing, and is refused like its change", async (t)
     const target = { name: "ops", url: smtp.url, to: ["ops@example.org"], ca: smtp.ca, only: ["ha_restart"] };
     await passesOnce("POST /notify/targets", target, /already exists/);
     const cacheTargets = () => cluster.daemon(1).json("GET", "/notify/targets");
+    await cacheTargets();
+    await passes("PUT /notify/targets/ops", { severity: "critical" });
     await cacheTargets();
     await passes("POST /notify/targets/ops/test");
     await passesOnce("DELETE /notify/targets/ops", null, /no notification target/);

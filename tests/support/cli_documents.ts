@@ -108,6 +108,7 @@ backup target remove far --yes => 0.name=far
 backup delete web --all --yes => length=2 0.name
 backup delete web --all --yes => length=0
 snapshot create web a => 0.snapshot=a
+snapshot update web a --description tested => 0.snapshot=a
 snapshot list web => 0.name=a
 snapshot revert web a --dry-run => 0.snapshot=a 0.steps.0.action=revert 0.steps.0.disk
 snapshot revert web a --yes => 0.snapshot=a
@@ -200,10 +201,12 @@ secret delete pw => 0.name=pw
 problem list => length
 notify add ops smtp://127.0.0.1:9 --to ops@example.org --only ha_restart => 0.name=ops
 notify list => 0.name=ops 0.severity=warning
+notify update ops --severity critical => 0.name=ops
 notify delete ops => 0.name=ops
 token create ci => token
 whoami => name=local role=admin scope=null
 quota --of-token ci => name=ci used.vms
+token update ci --expires 1d => 0.name=ci 0.role=viewer
 token list => 0.name=ci
 token revoke ci unknown => exit=4 length=1 0.name=ci
 oidc set $issuer --viewer staff => 0.keys
@@ -292,6 +295,7 @@ export const SCENE_CASES = {
   "cluster reboot": { file: "long/drain_test.ts", checks: "0.name" },
   "notify test": { file: "unit/features/notifications/delivery_test.ts", checks: "0.name=ops 0.sender" },
   "ha evict": { file: "long/features/ha/ha_policies_test.ts", checks: "0.name=db1 0.refusal=" },
+  "storage update": { file: "lab/ceph_test.ts", checks: "0.verdict=ok" },
   "storage delete": { file: "long/support/volume_steps.ts", checks: "0.name=/dev/virtxd.san/rest" },
   "storage iscsi login": { file: "long/support/lun_steps.ts", checks: "length=2 0.state=completed" },
   "storage iscsi rescan": { file: "long/support/lun_steps.ts", checks: "length=2 0.state=completed" },

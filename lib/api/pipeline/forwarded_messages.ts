@@ -14,7 +14,7 @@ import { type Exchange, hasQuota, hostHeader } from "./exchange.ts";
  * The headers that are forwarded. Tokens are not among them, so a false host cannot collect any: the header
  * {@link HEADERS.principal} names the user instead.
  */
-const REQUEST_HEADERS = ["accept", "if-match", "prefer", "idempotency-key"];
+const REQUEST_HEADERS = ["accept", "if-match", "if-none-match", "prefer", "idempotency-key"];
 const ANSWER_HEADERS = [
   "etag",
   "link",

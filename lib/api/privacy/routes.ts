@@ -43,6 +43,7 @@ const OWN_VM = `
   VmGuestGet VmGuestPassword VmGuestKeys VmGuestTrim VmGuestTime
   VmConsole VmConsoleLog VmScreen VmScreenshot VmTunnel VmTunnelTarget
   VmDiskList VmSparsify SnapshotList SnapshotCreate SnapshotDelete SnapshotRevert SnapshotForget
+  SnapshotUpdate
   VmBackup VmRestore VmFirewallGet HaVmGet HaEnable HaDisable`;
 
 /** TokenGuard confines them to the user's VMs and data, and they answer with nothing else. */

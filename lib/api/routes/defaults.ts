@@ -68,6 +68,7 @@ export function addDefaultsOperations(endpoints: Endpoints, objects: DefaultsUse
     method: "put",
     path: "/defaults/presets/{name}",
     summary: "Make or replace a preset",
+    exists: (now, { name }) => now.presets.some((preset) => preset.name === name),
     description: "Clients apply it. It allows nobody anything, and VMs that exist do not change.",
     body: {
       schema: z.strictObject({ flags: Flags }).openapi("PresetOptions"),

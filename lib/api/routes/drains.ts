@@ -66,7 +66,7 @@ export function addDrainOperations(endpoints: Endpoints, { scheduler }: Scheduli
     method: "delete",
     path: PATH,
     tag: "Hosts",
-    summary: "End the maintenance of a host, and restore what was there",
+    summary: "Exit maintenance, and restore what the host had",
     description:
       "Ends a drain in progress. In the background the VMs that have moved are brought back, and those " +
       "that the drain has shut down are started.",

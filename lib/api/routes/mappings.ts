@@ -11,6 +11,7 @@ import {
 import { text } from "../../wire/fields.ts";
 import * as z from "../../wire/zod.ts";
 import type { Endpoints } from "../pipeline/endpoints.ts";
+import { IF_NONE_MATCH, setMode } from "../pipeline/if_match.ts";
 
 /** Loads the mappings of this host. */
 export type MappingUseCases = () => Promise<Pick<Mappings, "list" | "set" | "delete">>;
@@ -63,9 +64,11 @@ export function addMappingOperations(endpoints: Endpoints, mappings: MappingUseC
     },
     answers: { 204: { description: "It is stored on that host, in the place of one with that name" } },
     target: ({ uuid, body }) => `${body.name} for ${body.source} on ${uuid}`,
-    dryRun: async ({ body }) => (await mappings()).set(body, DRY_RUN),
-  }, async ({ body }) => {
-    await (await mappings()).set(body);
+    headers: IF_NONE_MATCH,
+    failures: [...common.failures, "stale"],
+    dryRun: async ({ body, request }) => (await mappings()).set(body, setMode(request, DRY_RUN)),
+  }, async ({ body, request }) => {
+    await (await mappings()).set(body, setMode(request));
     return respondEmpty(204);
   });
 

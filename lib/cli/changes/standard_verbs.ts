@@ -49,18 +49,20 @@ export async function get(context: Context, input: Input, derivation: Derivation
   return ExitCode.ok;
 }
 
-/** `<kind> create`. */
+/** `<kind> create`. The server decides. The look-up spares a password prompt, and covers older hosts. */
 export async function create(context: Context, input: Input, derivation: Derivation): Promise<ExitCode> {
   const { base, kind } = derivation;
   const { name, row } = await findRow(context, input, derivation);
-  if (row) {
-    const instead = `${context.program} ${base.path.with(-1, "update").join(" ")}`;
-    throw new VirtxError(
-      "conflict",
-      `The ${kind.what} ${JSON.stringify(name)} already exists; use ${instead}`,
-    );
-  }
-  return await (await base.load()).run(context, input);
+  const instead = `${context.program} ${base.path.with(-1, "update").join(" ")}`;
+  const taken = new VirtxError(
+    "already_exists",
+    `The ${kind.what} ${JSON.stringify(name)} already exists; use ${instead}`,
+  );
+  if (row) throw taken;
+  const cluster: Context["cluster"] = async () => (await context.cluster()).onlyCreating();
+  return await (await base.load()).run({ ...context, cluster }, input).catch((error) => {
+    throw error instanceof VirtxError && error.code === "already_exists" ? taken : error;
+  });
 }
 
 /** `<kind> update`. */

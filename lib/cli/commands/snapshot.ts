@@ -40,6 +40,21 @@ export const SNAPSHOT_COMMANDS: readonly Command[] = [
     load: () => import("../run/storage/snapshot_create.ts"),
   },
   {
+    path: ["snapshot", "update"],
+    summary: "Rename a snapshot, or change its description",
+    arguments: [VM, NAME],
+    flags: [
+      { name: "name", value: "<name>", summary: "Its new name" },
+      { name: "description", value: "<text>", summary: "A free-text description" },
+      ...WAIT_FLAGS,
+    ],
+    examples: [{
+      command: "virtx snapshot update web2 before-upgrade --description tested",
+      summary: "Add a note",
+    }],
+    load: () => import("../run/storage/snapshot_update.ts"),
+  },
+  {
     path: ["snapshot", "revert"],
     destroys: "everything that the VM wrote after the snapshot",
     synonyms: ["snapshot rollback", "snapshot restore"],

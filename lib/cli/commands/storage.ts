@@ -93,8 +93,7 @@ export const STORAGE_COMMANDS: readonly Command[] = [
       "and not checked.\n\n" +
       "A LUN must be allowed and empty. All hosts must reach it, use leases, and have lvm2. Each disk in " +
       "it is an LVM volume, which is only active on the host where its VM runs.\n\n" +
-      "A Ceph pool is given as rbd://USER@MONITOR[,MONITOR…]/POOL, with the key of that user. Repeat " +
-      "the command to change the monitors or the key.",
+      "A Ceph pool is given as rbd://USER@MONITOR[,MONITOR…]/POOL, with the key of that user.",
     arguments: [{
       name: "path",
       summary: "A mount point, where fast stands for /vms/ds/fast; the path or WWN of a LUN; or a URL",
@@ -117,6 +116,23 @@ export const STORAGE_COMMANDS: readonly Command[] = [
       },
     ],
     load: () => import("../run/storage/storage_add.ts"),
+  },
+  {
+    path: ["storage", "update"],
+    summary: "Change the monitors, user or key of a Ceph pool",
+    description: "The new login is tried first. File and LVM pools have no settings.",
+    arguments: [{ name: "url", summary: "rbd://USER@MONITOR[,MONITOR…]/POOL", kind: "word" }],
+    flags: [{
+      name: "file",
+      value: "<file>",
+      kind: "file",
+      summary: "The key or keyring. Default: standard input, or a prompt",
+    }],
+    examples: [{
+      command: "virtx storage update rbd://virtx@10.0.0.4/vms --file virtx.keyring",
+      summary: "Use another monitor",
+    }],
+    load: () => import("../run/storage/storage_update.ts"),
   },
   {
     path: ["storage", "check"],

@@ -99,6 +99,22 @@ export const TOKEN_COMMANDS: readonly Command[] = [
     load: () => import("../run/access/token_list.ts"),
   },
   {
+    path: ["token", "update"],
+    summary: "Change a token's role, scope, quotas or expiry",
+    description:
+      "Its secret stays the same, and flags that you omit keep their values. A token expires at most 366 " +
+      "days after it was created. The expiry of a client certificate can only be moved earlier.",
+    arguments: [{ name: "token", summary: "Its name or id", kind: "token" }],
+    flags: [
+      { name: "role", value: "<role>", choices: ROLES, summary: "viewer, operator or admin" },
+      ...SCOPE_FLAGS,
+      { name: "reset-scope", summary: "Remove its scope and quotas, except those that you give now" },
+      { name: "expires", value: "<time>", summary: "Time from now until expiry, such as 30d" },
+    ],
+    examples: [{ command: "virtx token update blue --max-vms 20", summary: "Raise a team's quota" }],
+    load: () => import("../run/access/token_update.ts"),
+  },
+  {
     path: ["token", "revoke"],
     synonyms: ["token delete", "token remove"],
     summary: "Revoke tokens",

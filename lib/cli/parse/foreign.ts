@@ -76,10 +76,6 @@ const FIRST_WORDS: readonly (readonly [words: string, ours: string])[] = [
 export const IMMUTABLE: ReadonlyMap<string, string> = new Map([
   ["backup", "backups cannot be changed; for schedules and retention, use virtx backup job update"],
   ["image", "images cannot be changed; add a new one with virtx image create"],
-  ["notify", "notification targets cannot be changed; use virtx notify delete, then virtx notify create"],
-  ["snapshot", "snapshots cannot be changed; take a new one with virtx snapshot create"],
-  ["storage", "pools cannot be changed; to resize a disk, use virtx vm update"],
-  ["token", "tokens cannot be changed; use virtx token create, then virtx token delete"],
 ]);
 
 /** The command here for a word of other tools, or undefined if none is known to have it. */

@@ -12,6 +12,7 @@ import { UserName } from "../parts/user_name.tsx";
 import { confirmed, dateText, showSecret, twoLines } from "./common.tsx";
 import { ROLE_OPTIONS, scopeFields, scopeOf, scopeValues, scopeWords } from "./scopes.ts";
 import { quotaOffers } from "./quotas.tsx";
+import { editToken } from "./token_edit.ts";
 import { NAME, parsed } from "./values.ts";
 import { DurationField } from "../widgets/units.tsx";
 
@@ -80,20 +81,21 @@ export function Tokens(): JSX.Element {
       ]}
       actions={[ADD_TOKEN]}
       rowActions={(
-        { name, scope },
-      ) => [
-        ...quotaOffers({ token: name }, scope),
-        confirmed("Revoke", `token ${name}`, {
-          isDangerous: true,
-          call: call("DELETE /tokens/{name}", { name }),
-          words: ["token", "revoke", name],
-          effects: [
-            "Within 5 seconds, all hosts reject it and close its sessions and consoles.",
-            name === cluster.link.user?.name && "This signs you out.",
-          ],
-          done: `Token ${name} was revoked.`,
-        }),
-      ]}
+        token,
+      ) => [...quotaOffers({ token: token.name }, token.scope), editToken(token), revoke(token)]}
     />
   );
+}
+
+function revoke({ name }: { readonly name: string }): Offer {
+  return confirmed("Revoke", `token ${name}`, {
+    isDangerous: true,
+    call: call("DELETE /tokens/{name}", { name }),
+    words: ["token", "revoke", name],
+    effects: [
+      "Within 5 seconds, all hosts reject it and close its sessions and consoles.",
+      name === cluster.link.user?.name && "This signs you out.",
+    ],
+    done: `Token ${name} was revoked.`,
+  });
 }

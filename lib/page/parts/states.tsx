@@ -78,6 +78,7 @@ const TITLES: Readonly<Record<string, string>> = {
   HostConfirmDead: "Confirm host is off",
   HostCertificatesRenewExpired: "Renew expired host certificates",
   NotifyAdd: "Add notification target",
+  NotifyUpdate: "Update notification target",
   NotifyDelete: "Delete notification target",
   NotifyTest: "Test notification",
   SecretSetCloudInit: "Save secret",

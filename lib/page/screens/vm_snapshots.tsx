@@ -54,6 +54,7 @@ export function Snapshots({ vm }: { readonly vm: VmRow }): JSX.Element {
         snapshot
           ? [
             { label: "Revert", may, run: () => revert(vm, snapshot) },
+            { label: "Edit", may, run: () => edit(vm, snapshot) },
             { label: "Delete", may, isDangerous: true, run: () => remove(vm, snapshot) },
           ]
           : []}
@@ -98,6 +99,31 @@ function revert(vm: VmRow, { name, consistency }: Snapshot): void {
         start && `It then ${memory ? "resumes from the saved memory" : "boots"}.`,
       ],
       done: `${vm.name} was reverted to ${name}.`,
+    }),
+  });
+}
+
+function edit(vm: VmRow, { name, description }: Snapshot): void {
+  showForm({
+    title: `Edit snapshot ${name}`,
+    action: "Save",
+    initial: { name, description },
+    fields:
+      () => [{ key: "name", label: "Name", isRequired: true }, { key: "description", label: "Description" }],
+    plan: (body) => ({
+      call: call("PUT /vms/{uuid}/snapshots", { uuid: vm.uuid, query: { name }, body }),
+      words: [
+        "snapshot",
+        "update",
+        ...vmWords([vm]),
+        name,
+        "--name",
+        body.name,
+        "--description",
+        body.description,
+      ],
+      effects: ["Its data stays the same."],
+      done: `Snapshot ${body.name} was updated.`,
     }),
   });
 }

@@ -26,6 +26,8 @@ export interface SnapshotUseCases {
   revert(uuid: string, name: string, control?: OperationControl): Promise<void>;
   /** The workflow around {@link revert}. It has the dry run. */
   reverting(uuid: string, options: RevertOptions): Promise<Workflow>;
+  /** Renames a snapshot or changes its description. No file is touched. */
+  update(uuid: string, name: string, labels: SnapshotLabels, mode?: Mode): Promise<void>;
   /** The snapshot is gone at once. If its files cannot be merged now, it warns, and they are merged later. */
   delete(uuid: string, name: string, control?: OperationControl): Promise<void>;
   /** Drops the list of snapshots after other tools have merged their layers. It deletes no file. */
@@ -56,4 +58,10 @@ export interface DiskUseCases {
   snapshots(): Promise<SnapshotUseCases>;
   templates(): Promise<TemplateUseCases>;
   space(): Promise<DiskSpaceUseCases>;
+}
+
+/** What can change in a snapshot. */
+export interface SnapshotLabels {
+  readonly name?: string | undefined;
+  readonly description?: string | undefined;
 }

@@ -22,7 +22,7 @@ import type { Start } from "../attach/attachments.ts";
 import type { Resumption } from "../guest/guests.ts";
 import { offOrAhead } from "../local/local_vms.ts";
 import type { CheckedChange, Workflow } from "../interfaces/workflow.ts";
-import type { RevertOptions, SnapshotUseCases } from "../interfaces/disk_use_cases.ts";
+import type { RevertOptions, SnapshotLabels, SnapshotUseCases } from "../interfaces/disk_use_cases.ts";
 import type { VmTurns } from "../local/turns.ts";
 import type { OperationControl } from "../operations/operation_handle.ts";
 import { LayeredVm, type LayeredVmOptions } from "./layered_vm.ts";
@@ -162,6 +162,24 @@ export class Snapshots implements SnapshotUseCases {
       this.#o.log.info("snapshot deleted", { vm: uuid, name });
       const failure = await this.#tidyOrLeave(vm, ALL, control);
       if (failure !== undefined) control?.warn(`its files are merged later: ${failure}`);
+    });
+  }
+
+  async update(uuid: string, name: string, labels: SnapshotLabels, mode: Mode = {}): Promise<void> {
+    await this.#change(uuid, "update a snapshot of", STEADY, mode, async (vm) => {
+      const { tree } = mode.isDryRun ? await vm.read() : await new Tidying(this.#o, vm).prepare(URGENT);
+      const snapshot = find(tree, name);
+      const { name: newName = name, description = snapshot.description } = labels;
+      if (snapshot.isTemporary) throw new VirtxError("conflict", `snapshot "${name}" belongs to a clone`);
+      if (newName !== name && trees.named(tree).some((one) => one.name === newName)) {
+        throw new VirtxError("duplicate", `it already has a snapshot "${newName}"`);
+      }
+      if (mode.isDryRun) return;
+      const snapshots = tree.snapshots.map((one) =>
+        one === snapshot ? { ...one, name: newName, description } : one
+      );
+      await vm.save({ ...tree, snapshots }, "updated");
+      this.#o.log.info("snapshot updated", { vm: uuid, name, newName });
     });
   }
 

@@ -138,13 +138,14 @@ Deno.test("a request without any query is refused if a parameter is required", a
   const { call } = cluster.host(0);
   let tried = 0;
   for (
-    const { operationId, method, path, parameters = [] } of operationsOf(
+    const { operationId, method, path, parameters = [], requestBody } of operationsOf(
       JSON.parse(fixture("api/openapi.json")),
     )
   ) {
     const required = parameters.filter((one) => one.in === "query" && one.required).map(({ name }) => name);
     if (required.length === 0) continue;
-    const response = await call(method, path.replace(/\{\w+\}/, numberedUuid(1)));
+    const body = requestBody?.content["application/json"]?.example;
+    const response = await call(method, path.replace(/\{\w+\}/, numberedUuid(1)), body);
     const { errors = [] } = await response.json();
     assert.deepEqual([response.status, errors.map(({ field = "" }) => field)], [400, required], operationId);
     tried++;

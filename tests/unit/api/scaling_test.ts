@@ -142,6 +142,7 @@ const LINES = [
   "secret list",
   "secret delete san",
   "notify add ops $hook",
+  "notify update ops --severity critical",
   "notify test ops",
   "notify delete ops",
   "backup target add far $dir/far --password-file $dir/password",

@@ -4,11 +4,13 @@ import { parseSelector } from "../../../lib/cli/changes/selector.ts";
 import { paragraphsOf } from "../../../lib/cli/help/help.ts";
 import { IMMUTABLE } from "../../../lib/cli/parse/foreign.ts";
 import { findCommand, STANDARD_VERBS } from "../../../lib/cli/parse/synonyms.ts";
+import { Server } from "../../../lib/client/server.ts";
 import { BMC_PASSWORD, BMC_USER, emptyMachine, RedfishBmc } from "../../support/bmc.ts";
 import { CATALOGUE } from "../../support/cli_catalogue.ts";
-import { runInProcess } from "../../support/cli_in_process.ts";
+import { replaced, runInProcess } from "../../support/cli_in_process.ts";
 import { OidcIssuer } from "../../support/oidc_issuer.ts";
 import { SecuredDaemon } from "../../support/secured_daemon.ts";
+import { TempDir } from "../../support/temp_dir.ts";
 
 /** Groups that are no collection of objects that users create: actions, single settings and records. */
 const NO_COLLECTIONS = [
@@ -17,12 +19,19 @@ const NO_COLLECTIONS = [
   ...["event", "lease", "operation", "problem", "trash"],
 ];
 
+/** The kinds without `update`, and why nothing in them can change. */
+const UNCHANGING = {
+  backup: "it is a checksummed record of one moment, which later backups and off-site copies build on",
+  image: "it is only a name and a content, and linked clones read that content by a path with that name",
+};
+
 Deno.test("every kind of object has create, update, delete, list and get", () => {
   const groups = new Set(CATALOGUE.all.map(({ path }) => path.slice(0, -1).join(" ")));
   const missing = [...groups.difference(new Set(NO_COLLECTIONS))]
     .flatMap((group) => STANDARD_VERBS.map((verb) => `${group} ${verb}`))
     .filter((name) => findCommand(name.split(" "), CATALOGUE)?.length !== name.split(" ").length);
-  assert.deepEqual(missing.sort(), [...IMMUTABLE.keys()].map((group) => `${group} update`));
+  assert.deepEqual(missing.sort(), Object.keys(UNCHANGING).map((group) => `${group} update`));
+  assert.deepEqual([...IMMUTABLE.keys()], Object.keys(UNCHANGING));
 });
 
 Deno.test("a command that destroys data warns in its help, and asks", () => {
@@ -46,6 +55,16 @@ Deno.test("a selector takes tags, but no mistyped keys or other operators", () =
   }
   assert.throws(() => parseSelector("env=prod,tier=web", String), /only have one/);
 });
+
+/** Has somebody else make the same change after the client's look-up, so that only the server can refuse. */
+async function afterRival<T>(command: () => Promise<T>): Promise<T> {
+  const { request } = Server.prototype;
+  using _ = replaced(Server.prototype, "request", async function (this: Server, method, ...rest) {
+    if (method !== "GET") await request.call(this, method, rest[0], rest[1]);
+    return await request.call(this, method, ...rest);
+  });
+  return await command();
+}
 
 Deno.test("the standard verbs work on a daemon", async (t) => {
   await using daemon = await SecuredDaemon.start();
@@ -104,7 +123,13 @@ Deno.test("the standard verbs work on a daemon", async (t) => {
         assert.deepEqual([JSON.parse(await virtx(`${group} get ${name} -o json`))], listed);
       }
       await virtx(`${group} delete ${name}`);
+      if (group === "config") continue; // a local file
+      assert.match(await afterRival(() => virtx(`${group} create ${name} ${settings}`, 5)), /already exists/);
+      await virtx(`${group} delete ${name}`);
     }
+    await using share = await TempDir.create("/srv");
+    const mapping = `host mapping create ${host} data directory ${share.path}`;
+    assert.match(await afterRival(() => virtx(mapping, 5)), /already exists/);
     await virtx("preset create small --cpus 2");
     await virtx("preset update small --memory 1GiB");
     assert.match(await virtx("preset get small"), /--cpus 2 --memory 1GiB/);
@@ -130,6 +155,6 @@ Deno.test("the standard verbs work on a daemon", async (t) => {
     }
     assert.match(await virtx("storage delete /vms", 64), /Remove pool \/vms\?/);
     assert.match(await virtx("storage delete san/ --yes", 64), /POOL\/NAME/);
-    assert.match(await virtx("token update ci", 64), /tokens cannot be changed/);
+    assert.match(await virtx("image update base", 64), /images cannot be changed/);
   });
 });

@@ -245,3 +245,13 @@ Deno.test("a host's report carries the digest, or none from an earlier version",
     assert.deepEqual(HostReportSchema.parse(report), report);
   }
 });
+
+Deno.test("a changed filter applies without a restart, and repeats nothing", async () => {
+  const scene = new Scene(1, { except: ["pool_full"] });
+  scene.at(0).health.report("pool", FULL);
+  assert.deepEqual(await scene.pass(40), []);
+  Object.assign(scene.filter, { except: [] });
+  assert.deepEqual(await scene.pass(40), ["problem pool_full"]);
+  Object.assign(scene.filter, { severity: "info" });
+  assert.deepEqual(await scene.pass(40), []);
+});

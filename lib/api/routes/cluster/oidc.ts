@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { respondEmpty, respondJson } from "../../../http/respond.ts";
 import type { OidcGroupOptions, OidcOptions } from "../../../model/api.gen.ts";
-import { DRY_RUN, type Mode } from "../../../model/dry_run.ts";
+import { DRY_RUN, type Mode, type SetMode } from "../../../model/dry_run.ts";
 import { VirtxError } from "../../../model/error.ts";
 import type { OidcSettings } from "../../../model/access/oidc.ts";
 import { nameOf, ROLES } from "../../../model/access/principal.ts";
@@ -16,6 +16,7 @@ import {
 } from "../../../wire/oidc.ts";
 import { OidcGroupOptionsSchema } from "../../../wire/tokens.ts";
 import type { Endpoints } from "../../pipeline/endpoints.ts";
+import { IF_NONE_MATCH, setMode } from "../../pipeline/if_match.ts";
 import { type AccessUseCases, requireSecured } from "./tokens.ts";
 
 /** Operations on the issuer whose people can use the cluster. */
@@ -54,11 +55,14 @@ export function addOidcOperations(
     await setSettings(next, mode);
     if (!mode.isDryRun) await o.secret?.keepOnly(value === "" ? undefined : next);
   };
-  const setGroup = (name: string, grant: OidcGroupOptions | undefined, mode?: Mode): Promise<void> =>
+  const setGroup = (name: string, grant: OidcGroupOptions | undefined, mode?: SetMode): Promise<void> =>
     change((now) => {
       const { groups = [], ...rest } = existing(now), others = groups.filter((group) => group.name !== name);
       if (!grant && others.length === groups.length) {
         throw new VirtxError("not_found", `there is no group "${name}"`);
+      }
+      if (mode?.mustBeNew && others.length < groups.length) {
+        throw new VirtxError("already_exists", `the group "${name}" already exists`);
       }
       return { ...rest, groups: [...others, ...grant ? [{ name, ...grant }] : []].sort(byName) };
     }, mode);
@@ -186,8 +190,10 @@ export function addOidcOperations(
     method: "put",
     summary: "Give a group of the identity provider a scope and quotas",
     body: { schema: OidcGroupOptionsSchema, example: { role: "operator", scope: { name: "web*" } } },
-    dryRun: ({ name, body }) => setGroup(name, body, DRY_RUN),
-  }, ({ name, body }) => setGroup(name, body).then(() => respondEmpty(204)));
+    headers: IF_NONE_MATCH,
+    failures: [...group.failures, "stale"],
+    dryRun: ({ name, body, request }) => setGroup(name, body, setMode(request, DRY_RUN)),
+  }, ({ name, body, request }) => setGroup(name, body, setMode(request)).then(() => respondEmpty(204)));
 
   endpoints.add({
     ...group,

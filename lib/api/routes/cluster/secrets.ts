@@ -17,6 +17,7 @@ import {
 } from "../../../wire/secrets.ts";
 import * as z from "../../../wire/zod.ts";
 import type { Endpoints } from "../../pipeline/endpoints.ts";
+import { IF_NONE_MATCH, setMode } from "../../pipeline/if_match.ts";
 
 /** The part of {@link SecretService} that the API uses. */
 export type SecretUseCases = Pick<SecretService, "list" | "set" | "delete" | "addReader" | "addTpmKey">;
@@ -85,12 +86,19 @@ export function addSecretOperations(
     at,
     catchUp,
     target: ({ name, body }) => `${name} for ${peerText(body.chap)}`,
-    failures,
-    dryRun: ({ name, body: { value, chap } }) =>
-      required("set a secret").set(checked(name), bindingOf(chap), value, "", DRY_RUN),
-  }, async ({ name, body: { value, chap }, exchange: { principal } }) => {
+    headers: IF_NONE_MATCH,
+    failures: [...failures, "stale"],
+    dryRun: ({ name, body: { value, chap }, request }) =>
+      required("set a secret").set(checked(name), bindingOf(chap), value, "", setMode(request, DRY_RUN)),
+  }, async ({ name, body: { value, chap }, request, exchange: { principal } }) => {
     const by = principal ? nameOf(principal) : "";
-    const warning = await required("set a secret").set(checked(name), bindingOf(chap), value, by);
+    const warning = await required("set a secret").set(
+      checked(name),
+      bindingOf(chap),
+      value,
+      by,
+      setMode(request),
+    );
     return addWarning(respondEmpty(204), warning);
   });
 
@@ -108,12 +116,19 @@ export function addSecretOperations(
     answers: { 204: { description: "It is stored", headers: { Warning: "As for SecretSet" } } },
     at,
     catchUp,
-    failures,
-    dryRun: ({ name, body: { value } }) =>
-      required("set a secret").set(checked(name), { cloud_init: true }, value, "", DRY_RUN),
-  }, async ({ name, body: { value }, exchange: { principal } }) => {
+    headers: IF_NONE_MATCH,
+    failures: [...failures, "stale"],
+    dryRun: ({ name, body: { value }, request }) =>
+      required("set a secret").set(checked(name), { cloud_init: true }, value, "", setMode(request, DRY_RUN)),
+  }, async ({ name, body: { value }, request, exchange: { principal } }) => {
     const by = principal ? nameOf(principal) : "";
-    const warning = await required("set a secret").set(checked(name), { cloud_init: true }, value, by);
+    const warning = await required("set a secret").set(
+      checked(name),
+      { cloud_init: true },
+      value,
+      by,
+      setMode(request),
+    );
     return addWarning(respondEmpty(204), warning);
   });
 

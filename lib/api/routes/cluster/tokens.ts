@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type * as z from "zod";
-import type { AccessControl } from "../../../access/access_control.ts";
+import type { AccessControl, TokenRequest } from "../../../access/access_control.ts";
 import type { StoredToken } from "../../../access/signed_list.ts";
 import { respondEmpty, respondJson } from "../../../http/respond.ts";
 import { DRY_RUN, type Mode } from "../../../model/dry_run.ts";
@@ -14,8 +14,10 @@ import {
   TokenCreateOptionsSchema,
   type TokenJson,
   TokenListSchema,
+  TokenSchema,
   WhoamiSchema,
 } from "../../../wire/tokens.ts";
+import { type TokenUpdateOptions, TokenUpdateOptionsSchema } from "../../../wire/token_update.ts";
 import { roleOf } from "../../pipeline/authorization.ts";
 import type { Endpoints } from "../../pipeline/endpoints.ts";
 import type { Exchange } from "../../pipeline/exchange.ts";
@@ -35,6 +37,7 @@ export type AccessUseCases = Pick<
   | "tokens"
   | "createToken"
   | "registerCertificate"
+  | "updateToken"
   | "revokeToken"
   | "oidc"
   | "logins"
@@ -115,6 +118,27 @@ export function addTokenOperations(
     failures: ["unimplemented"],
   }, () => respondJson(200, { items: required("list the tokens").tokens.map(toJson) }));
 
+  const update = (name: string, body: TokenUpdateOptions, mode?: Mode): Promise<StoredToken> =>
+    required("update a token").updateToken(name, (token) => updated(token, body, o.clock()), mode);
+
+  endpoints.add({
+    id: "TokenUpdate",
+    access: "admin",
+    method: "put",
+    path: "/tokens/{name}",
+    tag: "Tokens",
+    summary: "Change the role, scope, quotas or expiry of a token",
+    description:
+      "Its secret and the omitted fields stay. All hosts know the change within 5 s. A new role or scope " +
+      "ends its event streams, consoles and tunnels.",
+    body: { schema: TokenUpdateOptionsSchema, example: { scope: { limits: { vms: 20 } } } },
+    answers: { 200: { description: "The token as it is now", schema: TokenSchema } },
+    at: o.signer,
+    catchUp,
+    failures: ["not_found", "conflict", "unimplemented", "storage", "unavailable", "timeout"],
+    dryRun: ({ name, body }) => update(name, body, DRY_RUN),
+  }, async ({ name, body }) => respondJson(200, toJson(await update(name, body))));
+
   endpoints.add({
     id: "TokenRevoke",
     access: "admin",
@@ -146,6 +170,29 @@ export function addTokenOperations(
     const scope = principal?.kind === "user" ? principal.scope : undefined;
     return respondJson(200, principal && { name: nameOf(principal), role: roleOf(principal), scope });
   });
+}
+
+/** Applies an update, and checks the result as if it were a new token. @throws VirtxError invalid */
+function updated(
+  token: StoredToken,
+  { role = token.role, expires, scope: parts, reset_scope }: TokenUpdateOptions,
+  now: number,
+): Pick<TokenRequest, "role" | "expires" | "scope"> {
+  // When the certificate itself expires is not recorded.
+  const latest = token.certificate ? token.expires : token.created + LIFE_MAX_DAYS * DAY_MS;
+  if (expires !== undefined && (expires <= now || expires > latest)) {
+    throw new VirtxError("invalid", `its expiry must be between now and ${dayOf(latest)}`);
+  }
+  const kept = reset_scope ? undefined : token.scope;
+  const limits = parts?.limits && { limits: { ...kept?.limits, ...parts.limits } };
+  const grant = {
+    role,
+    expires: expires ?? token.expires,
+    scope: parts ? { ...kept, ...parts, ...limits } : kept,
+  };
+  const [issue] = TokenCreateOptionsSchema.safeParse({ name: token.name, ...grant }).error?.issues ?? [];
+  if (issue) throw new VirtxError("invalid", `its ${issue.path.join(" ")} ${issue.message}`);
+  return grant;
 }
 
 /** @throws VirtxError invalid */

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { respondEmpty, respondJson } from "../../../http/respond.ts";
+import { DRY_RUN } from "../../../model/dry_run.ts";
 import { EXTRA_DISKS_MAX } from "../../../model/limits.ts";
 import { LABEL, LABEL_RULE } from "../../../model/placement_rules.ts";
 import { textProblem } from "../../../model/rules.ts";
@@ -55,12 +56,17 @@ const SnapshotListSchema = z.object({
   written: int64("MiB in the files that the guest writes to, which the next snapshot would hold").optional(),
 }).openapi("SnapshotList");
 
+const Description = text("A free-text description").refine(
+  (note) => textProblem(note, SNAPSHOT_DESCRIPTION_MAX) === undefined,
+  `must be one line of at most ${SNAPSHOT_DESCRIPTION_MAX} characters`,
+);
+
+const SnapshotLabelsSchema = z.strictObject({ name: Name.optional(), description: Description.optional() })
+  .openapi("SnapshotLabels");
+
 const SnapshotOptionsSchema = z.strictObject({
   name: Name,
-  description: text("A free-text description").default("").refine(
-    (note) => textProblem(note, SNAPSHOT_DESCRIPTION_MAX) === undefined,
-    `must be one line of at most ${SNAPSHOT_DESCRIPTION_MAX} characters`,
-  ),
+  description: Description.default(""),
   memory: flag("Also save the guest's memory. The guest is paused while that is written").default(false),
   exclude: ExcludeSchema,
 }).openapi("SnapshotOptions") satisfies z.ZodType<SnapshotOptions>;
@@ -176,6 +182,20 @@ export function addSnapshotOperations(
     },
     (input) => change(input, (snapshots, uuid, control) => snapshots.delete(uuid, input.query.name, control)),
   );
+
+  endpoints.add({
+    ...changing,
+    id: "SnapshotUpdate",
+    method: "put",
+    path: "/vms/{uuid}/snapshots",
+    summary: "Update a snapshot of a VM",
+    description: "Renames it, or changes its description.",
+    query: Named,
+    body: { schema: SnapshotLabelsSchema, example: { description: "Before the upgrade to 16" } },
+    answers: { 204: { description: "It is changed" } },
+    dryRun: async ({ uuid, query, body }) =>
+      (await disks.snapshots()).update(uuid, query.name, body, DRY_RUN),
+  }, (input) => change(input, (snapshots, uuid) => snapshots.update(uuid, input.query.name, input.body)));
 
   endpoints.add({
     ...changing,

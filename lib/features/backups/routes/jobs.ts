@@ -94,6 +94,7 @@ export function addBackupJobOperations(
     id: "BackupJobSet",
     method: "put",
     summary: "Create or change a backup job",
+    exists: (now) => now !== undefined,
     description: "Omitted fields keep their values, also within keep. A new job needs selector and schedule.",
     body: { schema: OptionsSchema, example: { selector: {}, schedule: "02:30", keep: { daily: 7 } } },
     async check({ name, body: { schedule, pool = SHARED_ROOT, target } }) {

@@ -2,11 +2,12 @@
 import type * as z from "zod";
 import { respondEmpty, respondJson } from "../../../http/respond.ts";
 import { addWarning } from "../../../http/warning.ts";
-import { DRY_RUN, type Mode } from "../../../model/dry_run.ts";
+import { DRY_RUN, type Mode, type SetMode } from "../../../model/dry_run.ts";
 import { VirtxError } from "../../../model/error.ts";
 import { nameOf } from "../../../model/access/principal.ts";
 import { onStorage } from "../../../posix/storage_error.ts";
 import type { Endpoints } from "../../../api/pipeline/endpoints.ts";
+import { IF_NONE_MATCH, setMode } from "../../../api/pipeline/if_match.ts";
 import {
   DeathSchema,
   FenceDeviceListSchema,
@@ -50,7 +51,7 @@ export function addFencingOperations(
     host: string,
     { password, system = host, poweron = false, ...rest }: z.output<typeof FenceDeviceOptionsSchema>,
     by: string,
-    mode?: Mode,
+    mode: SetMode,
   ) =>
     withDevices(
       "set",
@@ -109,11 +110,12 @@ export function addFencingOperations(
       at,
       catchUp,
       target: ({ uuid, body }) => `${fencing.nameOf(uuid)} (${uuid}) at ${body.address}`,
-      failures: deviceFailures,
-      dryRun: ({ uuid, body }) => setDevice(uuid, body, "", DRY_RUN),
+      headers: IF_NONE_MATCH,
+      failures: [...deviceFailures, "stale"],
+      dryRun: ({ uuid, body, request }) => setDevice(uuid, body, "", setMode(request, DRY_RUN)),
     },
-    async ({ uuid, body, exchange: { principal } }) => {
-      const warning = await setDevice(uuid, body, principal ? nameOf(principal) : "");
+    async ({ uuid, body, request, exchange: { principal } }) => {
+      const warning = await setDevice(uuid, body, principal ? nameOf(principal) : "", setMode(request));
       return addWarning(respondEmpty(204), warning);
     },
   );

@@ -1,6 +1,19 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import type { Command } from "../../../cli/core/command.ts";
+import type { Command, Flag } from "../../../cli/core/command.ts";
 import { SEVERITY } from "../../../cli/commands/problem.ts";
+
+const TRUST: Flag = {
+  name: "trust",
+  value: "<file>",
+  kind: "file",
+  summary: "The receiver's private CA, or its self-signed certificate",
+};
+const FORMAT: Flag = {
+  name: "format",
+  value: "<format>",
+  choices: ["generic", "slack", "teams", "discord", "ntfy"],
+  summary: "The body of a webhook (default: generic, except at the URLs of Slack and Discord)",
+};
 
 export const NOTIFY_COMMANDS: readonly Command[] = [
   {
@@ -20,18 +33,8 @@ export const NOTIFY_COMMANDS: readonly Command[] = [
       { name: "user", value: "<name>", summary: "The SMTP login; asks for the password" },
       { name: "file", value: "<file>", kind: "file", summary: "Read the password from this file" },
       { name: "plaintext", summary: "Send mail without TLS, to a local relay (port 25)" },
-      {
-        name: "trust",
-        value: "<file>",
-        kind: "file",
-        summary: "The receiver's private CA, or its self-signed certificate",
-      },
-      {
-        name: "format",
-        value: "<format>",
-        choices: ["generic", "slack", "teams", "discord", "ntfy"],
-        summary: "The body of a webhook (default: generic, except at the URLs of Slack and Discord)",
-      },
+      TRUST,
+      FORMAT,
       { ...SEVERITY, summary: "Only this severity and worse (default: warning)" },
       {
         name: "only",
@@ -49,6 +52,37 @@ export const NOTIFY_COMMANDS: readonly Command[] = [
       },
     ],
     load: () => import("./notify_add.ts"),
+  },
+  {
+    path: ["notify", "update"],
+    summary: "Change the recipients, filters or password of a notification target",
+    description:
+      "Flags that you omit keep their values. For another URL or login name, create a new target: a stored " +
+      "password never goes to another server.",
+    arguments: [{ name: "name", summary: "The target", kind: "word" }],
+    flags: [
+      { name: "to", value: "<address>", repeat: true, summary: "Replace the mail recipients" },
+      { name: "from", value: "<address>", summary: "The mail sender" },
+      { name: "password", summary: "Ask for a new SMTP password" },
+      { name: "file", value: "<file>", kind: "file", summary: "Read a new SMTP password from this file" },
+      TRUST,
+      { ...FORMAT, summary: "The body of a webhook" },
+      { ...SEVERITY, summary: "Only this severity and worse" },
+      {
+        name: "only",
+        value: "<code>",
+        repeat: true,
+        summary: "Only these problem codes; none: no such filter",
+      },
+      {
+        name: "except",
+        value: "<code>",
+        repeat: true,
+        summary: "Not these problem codes; none: no exceptions",
+      },
+    ],
+    examples: [{ command: "virtx notify update ops --severity critical", summary: "Send less" }],
+    load: () => import("./notify_update.ts"),
   },
   {
     path: ["notify", "list"],

@@ -11,6 +11,7 @@ import {
   LedgerSchema,
   NotifyOptionsSchema,
   NotifyTargetSchema,
+  NotifyUpdateSchema,
 } from "../schema/targets.ts";
 import * as z from "../../../wire/zod.ts";
 import type { Endpoints } from "../../../api/pipeline/endpoints.ts";
@@ -67,6 +68,23 @@ export function addNotifyOperations(
     async ({ body, exchange: { principal } }) =>
       respondJson(201, { key: await change((all) => all.add(body, principal ? nameOf(principal) : "")) }),
   );
+
+  endpoints.add({
+    ...common,
+    id: "NotifyUpdate",
+    method: "put",
+    path: `${path}/{name}`,
+    summary: "Change a notification target",
+    description: "Omitted fields keep their values. Its URL and login name cannot be changed.",
+    body: { schema: NotifyUpdateSchema, example: { severity: "critical" } },
+    answers: { 204: { description: "It is changed" } },
+    at: ({ body }) => body.password ? signer() : undefined,
+    failures: ["not_found", ...failures],
+    dryRun: ({ name, body }) => change((all) => all.update(name, body, "", DRY_RUN)),
+  }, async ({ name, body, exchange: { principal } }) => {
+    await change((all) => all.update(name, body, principal ? nameOf(principal) : ""));
+    return respondEmpty(204);
+  });
 
   endpoints.add({
     ...common,

@@ -75,6 +75,16 @@ export const NotifyOptionsSchema = z.strictObject({
 }).openapi("NotifyOptions");
 export type NotifyOptions = z.DataOf<typeof NotifyOptionsSchema>;
 
+/** Not the URL or the user: a stored password must never go to another server. */
+export const NotifyUpdateSchema = NotifyOptionsSchema.omit({
+  name: true,
+  url: true,
+  user: true,
+  plaintext: true,
+})
+  .openapi("NotifyUpdate");
+export type NotifyUpdate = z.DataOf<typeof NotifyUpdateSchema>;
+
 /** By problem ID: the number of its latest notification, and the problem while it is open. */
 export const LedgerSchema = z.array(
   z.object({ id: z.string(), n: z.int(), open: ClusterProblemSchema.optional() }),

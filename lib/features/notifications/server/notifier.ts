@@ -79,7 +79,11 @@ export class Notifier implements AsyncDisposable {
       if (!targets.has(id) && this.#channels.delete(id)) health.clear(id);
     }
     for (const [id, target] of targets) {
-      if (this.#channels.has(id)) continue;
+      const channel = this.#channels.get(id);
+      if (channel) {
+        channel.outbox.target = target;
+        continue;
+      }
       const outbox = new Outbox(target, timers.now(), this.#stored[id]);
       this.#channels.set(id, { outbox, notBefore: 0, failures: 0 });
       delete this.#stored[id];

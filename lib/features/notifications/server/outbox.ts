@@ -37,7 +37,8 @@ export class Outbox {
   /** Since when each transition has been waiting for its delay. */
   #changing = new Map<string, number>();
 
-  constructor(readonly target: NotifyTarget, now: number, stored?: z.DataOf<typeof StoredOutbox>) {
+  /** @param target is replaced when its settings change */
+  constructor(public target: NotifyTarget, now: number, stored?: z.DataOf<typeof StoredOutbox>) {
     this.#seen = new Map(stored?.seen.map((entry) => [entry.id, entry]));
     this.#delivered = new Map(stored?.delivered.map((entry) => [entry.id, entry]));
     this.queue = stored?.queue.map((notice) => ({ ...notice, at: now })) ?? [];

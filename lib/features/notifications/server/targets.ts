@@ -11,7 +11,13 @@ import type { SecretService } from "../../../secrets/secret_service.ts";
 import { byName } from "../../../std/by_name.ts";
 import type { Clock } from "../../../std/clock.ts";
 import { settlesWithin } from "../../../std/timeout.ts";
-import { hasSecret, isWebhook, type NotifyOptions, type NotifyTarget } from "../schema/targets.ts";
+import {
+  hasSecret,
+  isWebhook,
+  type NotifyOptions,
+  type NotifyTarget,
+  type NotifyUpdate,
+} from "../schema/targets.ts";
 import { formatAt } from "./formats.ts";
 import type { Batch } from "./message.ts";
 
@@ -31,7 +37,7 @@ interface TargetsOptions {
   readonly clock: Clock;
 }
 
-/** The notification targets with their secrets. Only adding and deleting need the shared storage. */
+/** The notification targets with their secrets. Only changes need the shared storage. */
 export class Targets {
   readonly #o: TargetsOptions;
 
@@ -84,7 +90,10 @@ export class Targets {
     // The object comes first: a crash then leaves a target that fails visibly, not an invisible secret.
     await objects.change(name, (now) => {
       if (now === undefined || now.id === id) return target;
-      throw new VirtxError("duplicate", `Notification target "${name}" already exists; delete it first`);
+      throw new VirtxError(
+        "duplicate",
+        `Notification target "${name}" already exists; use virtx notify update`,
+      );
     }, mode);
     if (mode.isDryRun) return undefined;
     await store(mode).catch(async (error) => {
@@ -92,6 +101,26 @@ export class Targets {
       throw error;
     });
     return key && `whsec_${key}`;
+  }
+
+  /** The target keeps its ID, and so its queue and its signing key. */
+  async update(
+    name: string,
+    { password, ...changes }: NotifyUpdate,
+    by: string,
+    mode: Mode = {},
+  ): Promise<void> {
+    const { objects, secrets: { service } } = this.#o;
+    const edit = (now: NotifyTarget | undefined): NotifyTarget => {
+      const target = { ...now ?? notFound(name), ...changes } as NotifyTarget;
+      // The stored password is not read for the check.
+      const issues = [...issuesOf({ ...target, password: password ?? (target.user && "stored") })];
+      if (issues.length > 0) throw invalidRequest(issues);
+      return target;
+    };
+    const { id } = await objects.change(name, edit, DRY_RUN) ?? notFound(name);
+    if (password) await service?.set(NOTIFY_SECRET + id, {}, password, by, mode);
+    await objects.change(name, (now) => edit(now?.id === id ? now : undefined), mode);
   }
 
   async delete(name: string, mode: Mode = {}): Promise<void> {

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { JSX } from "preact";
+import type { NotifyTarget } from "../../../model/api.gen.ts";
 import { call, useListed } from "../../../page/live/calls.ts";
 import { flags } from "../../../page/parts/flags.ts";
 import { showForm } from "../../../page/parts/form_dialog.tsx";
@@ -40,7 +41,8 @@ export function Notifications(): JSX.Element {
           )],
       ]}
       actions={[ADD_NOTIFICATION]}
-      rowActions={({ name }) => [
+      rowActions={({ name, ...settings }) => [
+        { label: "Edit", may: "admin", run: () => edit({ name, ...settings }) },
         confirmed("Test", name, {
           call: call("POST /notify/targets/{name}/test", { name }),
           words: ["notify", "test", name],
@@ -57,6 +59,43 @@ export function Notifications(): JSX.Element {
       ]}
     />
   );
+}
+
+function edit({ name, user, ...target }: NotifyTarget): void {
+  const isMail = target.to.length > 0;
+  const codes = { isHalf: true, hint: "Comma-separated, such as backup_*" };
+  showForm({
+    title: `Edit target ${name}`,
+    action: "Save",
+    initial: {
+      to: target.to.join(", "),
+      password: "",
+      format: target.format ?? "generic",
+      severity: target.severity,
+      only: target.only.join(", "),
+      except: target.except.join(", "),
+    },
+    fields: () => [
+      isMail && { key: "to", label: "Recipients", isRequired: true },
+      user !== undefined &&
+      { key: "password", label: "Password", type: "password", placeholder: "Unchanged" },
+      !isMail && { key: "format", label: "Format", options: Object.entries(FORMATS) },
+      { key: "severity", label: "Send", options: Object.entries(SEVERITIES) },
+      { key: "only", label: "Only these problem codes", ...codes },
+      { key: "except", label: "Except these codes", ...codes },
+    ],
+    plan({ to, password, format, severity, only, except }) {
+      const same = { severity, ...isMail ? { to: itemsOf(to) } : { format } };
+      const body = { ...same, only: itemsOf(only), except: itemsOf(except), password: password || undefined };
+      const others = { only: only || "none", except: except || "none", password: password !== "" };
+      return {
+        call: call("PUT /notify/targets/{name}", { name, body }),
+        words: ["notify", "update", name, ...flags({ ...same, ...others })],
+        effects: ["Notifications that are already queued are still sent."],
+        done: `Target ${name} was updated.`,
+      };
+    },
+  });
 }
 
 function add(): void {

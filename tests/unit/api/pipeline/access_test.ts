@@ -171,6 +171,7 @@ const QUERIES: Readonly<Record<string, string>> = {
   ScheduleRuns: "?schedule=02:30",
   FirewallExplain: "?from=192.0.2.1&to=192.0.2.2&protocol=icmp",
   SnapshotDelete: "?name=first",
+  SnapshotUpdate: "?name=first",
   HostDomains: "?name=small",
   OvaGet: "?path=/vms/ds/a.ova",
   UploadPut: "?file=a&size=1",

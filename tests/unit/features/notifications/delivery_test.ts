@@ -66,6 +66,16 @@ Deno.test("notifications reach real receivers", async (t) => {
     });
   }
 
+  await t.step("an update replaces a wrong password", async () => {
+    await Deno.writeTextFile(dir.at("wrong"), "wrong");
+    await does(`notify add ops ${at(tls)} --user ${SMTP_LOGIN.user} --file ${dir.at("wrong")}`);
+    await fails("notify test ops", /Invalid login/);
+    await does(`notify update ops --file ${dir.at("password")} --to new@example.org`);
+    await does("notify test ops");
+    assert.deepEqual(tls.mails.at(-1)?.to, ["new@example.org"]);
+    await does("notify delete ops");
+  });
+
   await t.step("bad input is refused, and is no problem of the cluster", async () => {
     for (
       const [target, why] of [

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { X509Certificate } from "node:crypto";
-import type { Mode } from "../../../../model/dry_run.ts";
+import type { Mode, SetMode } from "../../../../model/dry_run.ts";
 import { VirtxError } from "../../../../model/error.ts";
 import {
   type FenceDevice,
@@ -63,7 +63,7 @@ export class FenceDevices {
    * @returns a warning, if there is one
    * @throws VirtxError no_such_host; invalid; as {@link test} and SecretService.set
    */
-  async set(given: FenceDevice, password: string, by: string, mode?: Mode): Promise<string | undefined> {
+  async set(given: FenceDevice, password: string, by: string, mode?: SetMode): Promise<string | undefined> {
     const { service, hosts, presence } = this.#o;
     const device = { ...given, authority: given.authority && certificatesIn(given.authority) };
     const { host, system } = device;

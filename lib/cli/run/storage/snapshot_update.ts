@@ -1,0 +1,25 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import { findVm } from "../../../client/directory.ts";
+import { requestFor } from "../../../client/routes.ts";
+import { changeEach } from "../../changes/bulk.ts";
+import { requireChange } from "../../changes/require_change.ts";
+import type { Context } from "../../core/command.ts";
+import type { ExitCode } from "../../core/exit_code.ts";
+import type { Input } from "../../core/input.ts";
+
+/** `snapshot update`. */
+export async function run(context: Context, input: Input): Promise<ExitCode> {
+  const name = input.required("name");
+  const body = { name: input.string("name"), description: input.string("description") };
+  requireChange(body, "--description");
+  const cluster = await context.cluster();
+  const vm = await findVm(cluster, input.required("vm"));
+  return await changeEach({ context, input, cluster, vms: [vm] }, () => ({
+    vm,
+    title: `Updating snapshot ${name} of ${vm.name}`,
+    ...requestFor("PUT /vms/{uuid}/snapshots", { uuid: vm.uuid, query: { name }, body }),
+    done: () => `snapshot ${name} ${body.name === undefined ? "updated" : `renamed to ${body.name}`}`,
+    details: () => ({ snapshot: body.name ?? name }),
+    begun: "updating a snapshot",
+  }));
+}

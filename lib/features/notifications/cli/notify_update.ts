@@ -1,0 +1,36 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import { readPassword } from "../../../cli/changes/password_input.ts";
+import { requireChange } from "../../../cli/changes/require_change.ts";
+import { readText } from "../../../cli/changes/text_input.ts";
+import type { Context } from "../../../cli/core/command.ts";
+import { ExitCode } from "../../../cli/core/exit_code.ts";
+import type { Input } from "../../../cli/core/input.ts";
+
+/** `notify update`. */
+export async function run(context: Context, input: Input): Promise<ExitCode> {
+  const name = input.required("name");
+  const file = input.string("file");
+  const trust = input.string("trust");
+  const cluster = await context.cluster();
+  const body = {
+    to: listIn(input, "to"),
+    from: input.string("from"),
+    password: input.flag("password") || file ? await readPassword(context, file) : undefined,
+    ca: trust && await readText(trust),
+    format: input.string("format"),
+    severity: input.string("severity"),
+    only: listIn(input, "only"),
+    except: listIn(input, "except"),
+  };
+  requireChange(body, "--severity");
+  await cluster.call("PUT /notify/targets/{name}", { name, body });
+  context.printer.done({ name }, `${name}: updated; try it with virtx notify test ${name}`);
+  return ExitCode.ok;
+}
+
+/** Undefined if the flag was not given. */
+function listIn(input: Input, flag: string): readonly string[] | undefined {
+  if (!input.flag(flag)) return undefined;
+  return input.strings(flag).flatMap((value) => value.split(",")).map((item) => item.trim())
+    .filter((item) => item !== "none");
+}
