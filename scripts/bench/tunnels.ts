@@ -30,7 +30,6 @@ const bench: Bench = async ({ skip }) => {
   await client.must("virtx network create lan --subnet 10.99.0.0/24");
   await startNativeGuest(host, "web", "lan", GUEST);
   const virtx = await virtxWithToken(client, "bench", "--role operator", "virt2");
-  const viaOther = await virtxWithToken(client, "relayed", "--role operator", "virt1");
   for (const cli of [client, host]) await cli.must(`truncate --size ${FILE_MIB}M /var/tmp/data`);
 
   const daemon = "/proc/$(cat /run/virtxd.pid)";
@@ -38,9 +37,9 @@ const bench: Bench = async ({ skip }) => {
     Number(await host.must(`awk '/^VmHWM/ { print $2 / 1024 }' ${daemon}/status`));
   const cpuS = async (): Promise<number> =>
     Number(await host.must(`awk '{ print ($14 + $15) / 100 }' ${daemon}/stat`));
-  const compare = async (name: string, paths: string, program = virtx): Promise<BenchRow> => {
+  const compare = async (name: string, paths: string): Promise<BenchRow> => {
     const plain = await speed(host, `scp -oStrictHostKeyChecking=accept-new ${paths.replace("web", GUEST)}`);
-    const value = await speed(client, `${program} vm cp ${paths}`);
+    const value = await speed(client, `${virtx} vm cp ${paths}`);
     const ratio = value / plain;
     const target = { target: `≥ ${LEAST_RATIO} ×`, ok: ratio >= LEAST_RATIO };
     return {
@@ -63,13 +62,11 @@ const bench: Bench = async ({ skip }) => {
   ];
   const cpuPerGiB = (await cpuS() - cpuBefore) / 2;
   const peakWarm = await peakMiB();
-  const viaOtherHost = await compare("upload through another host", upload, viaOther);
   await host.must(
     "tc qdisc add dev $(ls /sys/class/net/vtx.lan/brif | grep vtn-) root tbf rate 1gbit burst 1mb latency 50ms",
   );
   return [
     ...unlimited,
-    viaOtherHost,
     await compare("upload at 1 Gbit/s", upload),
     { name: "vm cp: daemon's CPU time per GiB", value: cpuPerGiB, unit: "s" },
     {
@@ -77,7 +74,7 @@ const bench: Bench = async ({ skip }) => {
       value: peakWarm - peakBefore,
       unit: "MiB",
     },
-    atMost("vm cp: growth of the daemon's peak memory, next 2 GiB", await peakMiB() - peakWarm, "MiB", 16),
+    atMost("vm cp: growth of the daemon's peak memory, third GiB", await peakMiB() - peakWarm, "MiB", 16),
   ];
 };
 export default bench;

@@ -31,7 +31,6 @@ export async function undo({ one, two, three }: Cast, uuid: string): Promise<voi
 /** Shows the guest's note, which must be this word. */
 async function note({ host }: DemoHost, uuid: string, word: string, { writes = false } = {}): Promise<void> {
   await using terminal = await GuestConsole.open(host, uuid);
-  if (writes) await terminal.send("status"); // it has booted long ago, and would not say so by itself
   await terminal.up(PATIENCE_MS);
   const write = writes ? `echo ${word} | dd of=${DISK} conv=fsync 2> /dev/null; ` : "";
   await terminal.send(`run ${write}head -n 1 ${DISK}`);

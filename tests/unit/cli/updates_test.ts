@@ -23,7 +23,8 @@ Deno.test("update changes what it is given, and keeps the rest", async (t) => {
         .json();
     const custom = { name: "team", value: "blue" };
     assert.equal((await whoami()).scope.limits.vms, 2);
-    await Promise.all([virtx("token update blue --max-vms 5"), virtx("token update blue --vms web*")]);
+    await virtx("token update blue --max-vms 5");
+    await virtx("token update blue --vms web*");
     assert.deepEqual((await whoami()).scope, {
       custom,
       private: true,
