@@ -322,7 +322,8 @@ export class TokenGuard {
     const sizes = new Map([...entry.sizes, ...await this.#checkDisks(scope, kept, host)]);
     const def = { ...entry.def, name: name ?? entry.def.name };
     // Beside a VM with its UUID, a renamed one counts as a new VM.
-    return { uuid: vm && name !== undefined ? "" : entry.vm, def, sizes, isRestored: true };
+    const uuid = vm && name !== undefined ? "" : entry.vm;
+    return { uuid, def, sizes, isRestored: true, snapshotsMiB: entry.snapshotsMiB };
   }
 
   /** Checks existing disks that a VM on `host` gets. Returns their recorded sizes in MiB. */

@@ -62,6 +62,8 @@ export interface DefinedVm {
   readonly sizes: ReadonlyMap<string, number>;
   /** Whether it comes back from the trash. */
   readonly isRestored?: boolean;
+  /** What the snapshots hold that come back with it. */
+  readonly snapshotsMiB?: number | undefined;
 }
 
 /** A change that is not answered yet. */
@@ -156,7 +158,7 @@ export class TokenLimits {
     }
     if (defined === undefined) return handler(input);
     return this.#turns.run(name, async () => {
-      const { uuid, def, sizes, isRestored = false } = defined;
+      const { uuid, def, sizes, isRestored = false, snapshotsMiB = 0 } = defined;
       const { apply, deletestorage = false } = body as Partial<VmUpdateOptions>, isLive = apply !== undefined;
       const definition = scope.limits?.disk === undefined ? def : await this.#measured(def, sizes);
       const after = await this.#require(scope, {
@@ -165,6 +167,7 @@ export class TokenLimits {
         definition,
         isLive,
         isRestored,
+        snapshotsMiB,
         deletestorage,
         moved,
       });
@@ -283,7 +286,17 @@ export class TokenLimits {
    */
   async #require(
     scope: VmScope,
-    { user, uuid, definition, isLive = false, isRestored = false, deletestorage = false, moved = {} }: {
+    {
+      user,
+      uuid,
+      definition,
+      isLive = false,
+      isRestored = false,
+      deletestorage = false,
+      moved = {},
+      snapshotsMiB = 0,
+    }: {
+      readonly snapshotsMiB?: number;
       readonly moved?: Transfer;
       readonly deletestorage?: boolean;
       readonly isRestored?: boolean;
@@ -352,7 +365,7 @@ export class TokenLimits {
     );
     for (const what of AMOUNTS) {
       const [left, leftBefore, files, frozen] = what === "disk"
-        ? [detached.after, detached.before, stored, snapshots]
+        ? [detached.after, detached.before, stored, snapshots + snapshotsMiB]
         : [0, 0, 0, 0];
       const limit = limits[what] ?? Infinity;
       const used = others.values().reduce((sum, amounts) => sum + amounts[what], 0);

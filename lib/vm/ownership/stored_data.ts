@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { ifReadable } from "../../domain_xml/xml/if_readable.ts";
 import { parseDomainXml } from "../../domain_xml/parse.ts";
+import { readTree } from "../../domain_xml/copies/snapshots.ts";
+import { layerSpace } from "../../model/storage/layer_space.ts";
 import type { Defaults } from "../../model/api.gen.ts";
 import { ignoring, VirtxError } from "../../model/error.ts";
 import type { Vmdef } from "../../model/vm.ts";
@@ -36,6 +38,8 @@ export interface TrashedData {
   readonly def: Vmdef | undefined;
   /** The virtual size of each file in MiB, by its original path. */
   readonly sizes: ReadonlyMap<string, number>;
+  /** What the snapshots of a deleted VM hold. */
+  readonly snapshotsMiB?: number;
 }
 
 /** Tells the owner and the size of data that may have no VM. The API decides who may use it. */
@@ -134,7 +138,10 @@ export class StoredData {
     }
     if (xml !== undefined) {
       const def = ifReadable(() => parseDomainXml(xml).def);
-      return def && { vm, owner: { ...def, host }, def, sizes };
+      const tree = ifReadable(() => readTree(xml));
+      const lengthMiB = (file: string) => toMiB(info.files.find(({ path }) => path === file)?.sizeBytes ?? 0);
+      const snapshotsMiB = tree ? (await layerSpace(tree, [], lengthMiB)).held : 0;
+      return def && { vm, owner: { ...def, host }, def, sizes, snapshotsMiB };
     }
     const last = info.files[0] && await lastOwners.recorded(info.files[0].path);
     return { vm, owner: last?.vm === vm ? last : undefined, def: undefined, sizes, replaced: info.replaced };

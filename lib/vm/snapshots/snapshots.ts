@@ -29,7 +29,7 @@ import { LayeredVm, type LayeredVmOptions } from "./layered_vm.ts";
 import { planResumption } from "./resuming.ts";
 import { checkRevert, disksBeside, layersOf } from "./reverting.ts";
 import { checkSnapshot, takeSnapshot, withNewTops } from "./taking.ts";
-import { layerSpace } from "./space.ts";
+import { layerSpace } from "../../model/storage/layer_space.ts";
 import { ALL, QUICK, Tidying, URGENT } from "./tidying.ts";
 import { alsoAbortedBy } from "../../std/notices.ts";
 

@@ -281,6 +281,17 @@ Deno.test("snapshots count towards a disk quota, whose usage the team can read",
     assert.equal(status, 403, text);
     assert.match(text, /its disks have 8, and this snapshot would have 7; snapshots have 7/);
   }
+
+  await blue.does(`DELETE /vms/${vm}`, { deletestorage: true });
+  const other: string = await blue.does("POST /vms", defined("navy"));
+  const restore = `POST /trash/${(await blue.does("GET /trash")).items[0].id}/restore`;
+  assert.match(
+    (await blue.send(restore)).text,
+    /other VMs have 8, and this one would have 8; snapshots have 7/,
+  );
+  await blue.does(`DELETE /vms/${other}`, { deletestorage: true });
+  await blue.does(restore);
+
   await blue.does(`DELETE /vms/${vm}/snapshots?name=one`);
   assert.equal((await blue.does("GET /quota")).used.disk, 8);
   assert.equal((await blue.send("GET /quota?token=root")).status, 403);

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { fileOf, sideFile, type SnapshotTree } from "../../model/storage/snapshot_tree.ts";
+import { fileOf, sideFile, type SnapshotTree } from "./snapshot_tree.ts";
 
 /**
  * The MiB in the files that snapshots have frozen, and in those that the guest writes to. The former include
@@ -9,7 +9,7 @@ import { fileOf, sideFile, type SnapshotTree } from "../../model/storage/snapsho
 export async function layerSpace(
   tree: SnapshotTree,
   disks: readonly string[],
-  physicalMiB: (file: string) => Promise<number>,
+  physicalMiB: (file: string) => number | Promise<number>,
 ): Promise<{ readonly held: number; readonly written: number }> {
   const total = async (files: readonly string[]): Promise<number> =>
     (await Promise.all(files.map(physicalMiB))).reduce((sum, mib) => sum + mib, 0);
