@@ -5,7 +5,7 @@ import { atMost, type Bench } from "./row.ts";
 
 const WATCHED_MS = 15_000;
 
-/** The processor time that the list of 10,000 VMs takes in Chromium, while 100 of them change a second. */
+/** The processor time that 10,000 VMs take in the web UI in Chromium, while 100 of them change a second. */
 const bench: Bench = async () => {
   await using crowd = await crowdedPage();
   const { page } = crowd;
@@ -18,14 +18,19 @@ const bench: Bench = async () => {
   };
   using _churn = crowd.churn();
   const rows = [];
-  for (const order of ["Name", "State"]) {
-    if (order !== "Name") await page.getByRole("button", { name: order }).click();
+  const views = {
+    "by name": () => Promise.resolve(),
+    "by state": () => page.getByRole("button", { name: "State" }).click(),
+    "on the home page": () => page.getByRole("link", { name: "Cluster" }).click(),
+  };
+  for (const [view, show] of Object.entries(views)) {
+    await show();
     await delay(2_000);
     const before = await seconds();
     await delay(WATCHED_MS);
     const after = await seconds();
     const share = (of: "script" | "all") => 100 * (after[of] - before[of]) / (after.passed - before.passed);
-    const what = `10,000 VMs by ${order.toLowerCase()}, 100 changes a second`;
+    const what = `10,000 VMs ${view}, 100 changes a second`;
     rows.push(atMost(`${what}: script of the tab`, share("script"), "% of a core", 5));
     rows.push({ name: `${what}: all of its main thread`, value: share("all"), unit: "% of a core" });
   }
