@@ -41,10 +41,21 @@ Deno.test("a team does a day's work with a scoped token, and reaches nothing of 
     await sees(page, "team=green");
     await button(page, "Shut down").waitFor();
     const actions = button(page, "(Start|Migrate|More)").or(
-      page.getByRole("link", { name: /^Edit|VNC console/ }),
+      page.getByRole("link", { name: /^Edit|^Options|VNC console/ }),
     );
     assert.ok(await actions.count() >= 3);
     await team.does("vm stop shop --force");
+
+    await page.getByRole("link", { name: "Options" }).click();
+    await page.getByLabel("Start at boot").check();
+    await page.getByLabel("PXE on br0").check();
+    await button(page, "Move net0 up").click();
+    await button(page, "Save changes").click();
+    await sees(page, "shop was changed");
+    assert.partialDeepStrictEqual((await lab.vm("shop")).def, {
+      boot_order: ["net0", "disk0"],
+      custom: [{ name: "virtx.autostart", value: "yes" }],
+    });
 
     await page.goto(`/ui/vms/${await lab.uuidOf("red")}`);
     await sees(page, "/vms/ds/red/disk0.qcow2");
