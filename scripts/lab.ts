@@ -23,7 +23,7 @@ import { throughSudo } from "./root.ts";
 
 const USAGE = `deno task lab COMMAND [--name LAB]
 
-  up [--hosts N] [--insecure] [--real] [--sanlock] [--watchdog] [--ceph] [--time-scale FACTOR]
+  up [--hosts N] [--sites N] [--insecure] [--real] [--sanlock] [--watchdog] [--ceph] [--time-scale FACTOR]
                                       starts a lab, adds hosts to it, or repairs it. The hosts are a secure
                                       cluster of the virtxd that deno task build has made; with --insecure
                                       they have only libvirt and Serf, which let everybody in. With --real
@@ -31,7 +31,8 @@ const USAGE = `deno task lab COMMAND [--name LAB]
                                       and systemd; without KVM they take minutes to boot. With --sanlock
                                       they have sanlock, for leases; --watchdog adds an emulated watchdog.
                                       --ceph starts a Ceph cluster, and adds its pool rbd://vms. With
-                                      --time-scale 0.2, virtxd polls and retries five times as often
+                                      --time-scale 0.2, virtxd polls and retries five times as often. With
+                                      --sites 2, virt1 and virt2 are two clusters that share no storage
   page                                prints the address of a secure lab's web page and a token for it, and
                                       adds a small Linux as an image for new VMs
   down [--all]                        ends a lab, or all of them, and removes their files
@@ -152,6 +153,7 @@ async function main([command = "", ...args]: readonly string[]): Promise<void> {
     options: {
       name: { type: "string" },
       hosts: { type: "string", default: "1" },
+      sites: { type: "string" },
       insecure: { type: "boolean", default: false },
       real: { type: "boolean", default: false },
       sanlock: { type: "boolean", default: false },
@@ -170,6 +172,7 @@ async function main([command = "", ...args]: readonly string[]): Promise<void> {
       return await up({
         name,
         hosts: integer(values.hosts),
+        sites: values.sites === undefined ? undefined : integer(values.sites),
         secure: !values.insecure,
         real,
         sanlock,

@@ -15,7 +15,7 @@ import {
   stopDaemon,
 } from "./services.ts";
 import { installBare, SYSTEMCTL } from "./bare_host.ts";
-import { type HostRecord, labDirectory, type LabRecord } from "./state.ts";
+import { type HostRecord, labDirectory, type LabRecord, storageOf } from "./state.ts";
 import { plugInWatchdog } from "./watchdog.ts";
 
 /** The environment of all programs on a host. */
@@ -74,7 +74,7 @@ export class LabHost implements ServiceHost {
    */
   async up(lan: Realm, prepare?: (host: LabHost) => Promise<void>): Promise<void> {
     const hasSanlock = this.lab.sanlock ?? false;
-    const directories = { host: this.directory, vms: `${labDirectory(this.lab.name)}/vms`, hasSanlock };
+    const directories = { host: this.directory, vms: storageOf(this.lab, this.record), hasSanlock };
     const found = await this.ready();
     const realm = found ?? await this.restart(["mount", "uts", "ipc", "net"]);
     if (!found) {

@@ -14,6 +14,7 @@ import { aliveMembers } from "./services.ts";
 import {
   BASE,
   checkName,
+  clusterOf,
   type HostRecord,
   labDirectory,
   labNames,
@@ -21,6 +22,8 @@ import {
   lockLab,
   lockLabs,
   readLab,
+  siteOf,
+  storageOf,
   writeLab,
 } from "./state.ts";
 import { until } from "./until.ts";
@@ -32,6 +35,8 @@ export interface LabOptions {
   readonly name: string;
   /** The minimum number of hosts. A lab that has more keeps them. */
   readonly hosts: number;
+  /** See {@link LabRecord.sites}. Only for a new lab. It has at least one host for each. */
+  readonly sites?: number | undefined;
   /** The UUIDs of the first hosts, instead of random ones. */
   readonly uuids?: readonly string[];
   readonly progress: Progress;
@@ -93,7 +98,10 @@ export class Lab {
       ),
     );
     const leases = lab.record.sanlock ? [lab.record.watchdog ? "--leases" : "--no-watchdog"] : [];
-    if (options.secure) await secureCluster(lab.hosts, progress, leases);
+    const sites = Map.groupBy(lab.hosts, (host) => siteOf(lab.record, host));
+    for (const members of options.secure ? sites.values() : []) {
+      await secureCluster(members, progress, leases);
+    }
     if (lab.hosts.length > 1 && !lab.record.bare && !lab.record.real) {
       await progress.step(`Serf: ${lab.hosts.length} members know each other`, () => lab.#joined());
     }
@@ -154,7 +162,9 @@ export class Lab {
   async #joined(): Promise<void> {
     await until("the Serf agents to know each other", async () => {
       const seen = await Promise.all(this.hosts.map(aliveMembers));
-      return seen.every((names) => this.hosts.every((host) => names.includes(host.name))) || undefined;
+      return this.hosts.every(({ record }, at) =>
+        clusterOf(this.record, record).every(({ name }) => seen[at]?.includes(name))
+      ) || undefined;
     }, 120_000);
   }
 
@@ -194,11 +204,19 @@ async function plan(options: LabOptions): Promise<LabRecord> {
   for (const part of ["sanlock", "watchdog"] as const) {
     if (old && options[part] && !old[part]) throw new Error(`Lab ${name} has no ${part}: end it first`);
   }
+  const sites = (old ?? options).sites ?? 1;
+  if ((options.sites ?? sites) !== sites) throw new Error(`Lab ${name} has ${sites} site(s): end it first`);
+  if (!(sites >= 1 && sites <= MOST_HOSTS)) {
+    throw new Error(`A lab has 1 to ${MOST_HOSTS} sites, not ${sites}`);
+  }
+  if (sites > 1 && real) {
+    throw new Error("Real hosts share one NFS server, so they cannot form several sites");
+  }
   const watchdog = (old ?? options).watchdog ?? false;
   const sanlock = watchdog || ((old ?? options).sanlock ?? false);
   const subnet = old?.subnet ?? await chooseSubnet(name, others);
   const hosts: HostRecord[] = [...(old?.hosts ?? [])];
-  for (let n = hosts.length + 1; n <= options.hosts; n++) {
+  for (let n = hosts.length + 1; n <= Math.max(options.hosts, sites); n++) {
     hosts.push({
       name: `virt${n}`,
       uuid: options.uuids?.[n - 1] ?? crypto.randomUUID(),
@@ -217,6 +235,7 @@ async function plan(options: LabOptions): Promise<LabRecord> {
     uplink: uplinkName(id),
     hosts,
     bare,
+    ...(sites > 1 && { sites }),
     ...(real && { real }),
     ...(sanlock && { sanlock }),
     ...(watchdog && { watchdog }),
@@ -224,7 +243,7 @@ async function plan(options: LabOptions): Promise<LabRecord> {
     ...(owner && { owner }),
   };
   await writeLab(record);
-  await Deno.mkdir(`${labDirectory(name)}/vms/ds`, { recursive: true });
+  for (const host of hosts) await Deno.mkdir(`${storageOf(record, host)}/ds`, { recursive: true });
   return record;
 }
 

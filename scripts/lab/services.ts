@@ -2,7 +2,7 @@
 import { exists } from "../files.ts";
 import { DRIVERS } from "./rootfs.ts";
 import { SHARED_STORAGE } from "./shared_storage.ts";
-import type { HostRecord, LabRecord } from "./state.ts";
+import { clusterOf, type HostRecord, type LabRecord } from "./state.ts";
 import { until } from "./until.ts";
 
 /** The services of each lab host: its own libvirtd and Serf agent, with the settings that a lab needs. */
@@ -100,7 +100,9 @@ export async function configureServices(host: ServiceHost, lab: LabRecord): Prom
     bind: host.record.address,
     rpc_addr: SERF_RPC,
     user_event_size_limit: 1024, // protocol.md §2
-    retry_join: lab.hosts.filter((other) => other.name !== host.record.name).map((other) => other.address),
+    retry_join: clusterOf(lab, host.record).filter((other) => other.name !== host.record.name).map((other) =>
+      other.address
+    ),
     retry_interval: "1s",
   };
   await Deno.writeTextFile(`${host.disk}/etc/serf/agent.json`, JSON.stringify(agent, undefined, 2) + "\n");

@@ -36,6 +36,8 @@ export interface LabRecord {
    * Whether hosts begin as new Debian machines: virtxd lies there, and nothing is configured for clusters.
    */
   readonly bare?: boolean;
+  /** The number of separate clusters, each with its own /vms. The hosts take turns; see {@link siteOf}. */
+  readonly sites?: number;
   /** Whether hosts are virtual machines, see real_host.ts. */
   readonly real?: boolean;
   /** Whether hosts have sanlock and libvirt's plugin for it. On bare hosts it is installed, and no more. */
@@ -59,6 +61,22 @@ export function checkName(name: string): string {
 /** The directory of a lab. */
 export function labDirectory(name: string): string {
   return `${BASE}/${checkName(name)}`;
+}
+
+/** The site of a host, counted from 1: with two sites, virt1 and virt3 are in the first. */
+export function siteOf({ hosts, sites = 1 }: LabRecord, { name }: Pick<HostRecord, "name">): number {
+  return hosts.findIndex((host) => host.name === name) % sites + 1;
+}
+
+/** The hosts of a host's cluster, with itself. */
+export function clusterOf(lab: LabRecord, host: HostRecord): readonly HostRecord[] {
+  return lab.hosts.filter((other) => siteOf(lab, other) === siteOf(lab, host));
+}
+
+/** The directory that is /vms on a host. */
+export function storageOf(lab: LabRecord, host: HostRecord): string {
+  const site = siteOf(lab, host);
+  return `${labDirectory(lab.name)}/vms${site === 1 ? "" : site}`;
 }
 
 /** Returns the names of all labs that have files, sorted. */
