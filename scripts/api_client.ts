@@ -31,7 +31,7 @@ interface Route {
 
 /** The text of each generated file, by its path below lib/. */
 export function clientFiles(document: OpenApiDocument): Readonly<Record<string, string>> {
-  const routes = operationsOf(document).filter((operation) => operation["x-virtx-access"] !== "peer")
+  const routes = operationsOf(document).filter(({ tags }) => !tags?.some((tag) => tag.startsWith("Between ")))
     .flatMap(routesOf);
   const results = routes.flatMap(({ operation }) =>
     Object.values(operation.responses).map(({ content }) => jsonOf(content))

@@ -2,19 +2,13 @@
 import { inNetworkPool } from "../model/storage/disk_ref.ts";
 import { VirtxError } from "../model/error.ts";
 import { networkAddress } from "../model/network_pool.ts";
-import { IMAGES_ROOT } from "../model/paths.ts";
 import { volumePoolPath } from "../model/storage/volume.ts";
 import type { Cluster } from "./cluster.ts";
 import { ASIDE_MS, ifKnown, orTell, type TellUnknown } from "./optional.ts";
+import { poolPath } from "./pool_path.ts";
 import type { PoolItem } from "./storage.ts";
 
-/** The path that a user means by the name of a pool: "fast" and "/vms/ds/fast/" are /vms/ds/fast. */
-export function poolPath(name: string): string {
-  return (name.startsWith("/") || inNetworkPool(name) ? name : `${IMAGES_ROOT}/${name}`).replace(
-    /(?<=.)\/+$/,
-    "",
-  );
-}
+export { poolPath };
 
 /**
  * Finds a pool by its path or its name: "fast" is /vms/ds/fast, or the pool of volumes /dev/virtxd.fast.

@@ -245,6 +245,19 @@ export const SHAPES: Readonly<Record<string, string | Readonly<Record<string, st
   Rebalancing: { moves: "RebalancingMove[]", before: "number", after: "number" },
   RebalancingMove: { vm: "string", name: "string", source: "string", target: "string", live: "boolean", sent: "number", gain: "string" },
   Recertification: { phase: "string", waiting: "string[]", signsFrom: "number", fingerprint: "string" },
+  Remote: { name: "string", state: "string", error: "string", address: "string", host: "string", pool: "string", quota: "number", sending: "number", receiving: "number", hosts: "RemoteHost[]", downuntil: "number" },
+  RemoteHost: { name: "string", fenced: "boolean" },
+  RemoteInvitation: { token: "string", address: "string", expires: "number" },
+  RemoteList: { items: "Remote[]" },
+  RemoteObjectListAnswer: { items: "RemoteObjectListAnswerItem[]" },
+  RemoteObjectListAnswerItem: { name: "string", spec: "unknown{}" },
+  Replica: { uuid: "string", synced: "number", late: "boolean", activity: "string", error: "string", obstacle: "string", sent: "number", size: "number", points: "ReplicaPoint[]", order: "number?", delay: "number?", name: "string", remote: "string", role: "string", generation: "number", every: "number", keep: "number", bandwidth: "number", pools: "string{}", networks: "string{}" },
+  ReplicaList: { items: "Replica[]" },
+  ReplicaPoint: { id: "string", taken: "number" },
+  ReplicaSynced: { sent: "number" },
+  ReplicaTested: { seconds: "number" },
+  ReplicationObjectListAnswer: { items: "ReplicationObjectListAnswerItem[]" },
+  ReplicationObjectListAnswerItem: { name: "string", spec: "unknown{}" },
   Rescan: { items: "RescanItem[]" },
   RescanItem: { path: "string", before: "number", size: "number" },
   RestoreVerdict: { host: "string", name: "string", fits: "boolean", obstacles: "DefinitionIssue[]", warnings: "DefinitionIssue[]", steps: "EditStep[]?", disks: "RestoredDisk[]", vmdef: "Vmdef", plan: "string" },
@@ -460,6 +473,13 @@ export const ANSWERS: { readonly [Route in keyof api.Routes]?: string } = {
   "GET /hosts/{uuid}/history": "UsageHistory",
   "GET /storage/{uuid}/history": "PoolHistory",
   "GET /cluster/history": "ClusterHistory",
+  "GET /objects/remotes": "RemoteObjectListAnswer",
+  "GET /objects/remotes/{name}": "ClusterObject",
+  "GET /objects/replications": "ReplicationObjectListAnswer",
+  "GET /objects/replications/{name}": "ClusterObject",
+  "GET /remotes": "RemoteList",
+  "POST /remotes/{name}/invitation": "RemoteInvitation",
+  "GET /replicas": "ReplicaList",
 };
 
 export interface Shapes {
@@ -479,7 +499,7 @@ export interface Shapes {
   OffsiteBackup: api.OffsiteBackup; OffsiteBackupList: api.OffsiteBackupList; Oidc: api.Oidc; OidcClient: api.OidcClient; OidcDeviceAnswer: api.OidcDeviceAnswer; OidcGroup: api.OidcGroup; OidcRoles: api.OidcRoles; OpenApiAnswer: api.OpenApiAnswer; Operation: api.Operation; OperationList: api.OperationList; OperationListMissingItem: api.OperationListMissingItem; OperationProgress: api.OperationProgress; OvaProposal: api.OvaProposal; OvfProperties: api.OvfProperties; OvfProperty: api.OvfProperty;
   PendingChange: api.PendingChange; Pool: api.Pool; PoolAnswer: api.PoolAnswer; PoolAnswerMissingItem: api.PoolAnswerMissingItem; PoolAnswerVolume: api.PoolAnswerVolume; PoolAnswerWipe: api.PoolAnswerWipe; PoolCheck: api.PoolCheck; PoolFile: api.PoolFile; PoolFileList: api.PoolFileList; PoolFileListKind: api.PoolFileListKind; PoolForecast: api.PoolForecast; PoolHistory: api.PoolHistory; PoolList: api.PoolList; PoolListMissingItem: api.PoolListMissingItem; PoolListPausedItem: api.PoolListPausedItem; PoolOnHost: api.PoolOnHost; PoolVerdict: api.PoolVerdict; PoolVolume: api.PoolVolume; PoolWarning: api.PoolWarning; PoolWipe: api.PoolWipe; PortForward: api.PortForward; PortForwardListAnswer: api.PortForwardListAnswer; PortForwardObjectListAnswer: api.PortForwardObjectListAnswer; PortForwardObjectListAnswerItem: api.PortForwardObjectListAnswerItem; Problem: api.Problem; ProblemError: api.ProblemError; ProblemLibvirt: api.ProblemLibvirt; PrometheusTarget: api.PrometheusTarget; PrometheusTargetLabels: api.PrometheusTargetLabels;
   Quota: api.Quota; QuotaLimits: api.QuotaLimits; QuotaSpace: api.QuotaSpace; QuotaUsage: api.QuotaUsage;
-  Ranking: api.Ranking; Ready: api.Ready; Rebalancing: api.Rebalancing; RebalancingMove: api.RebalancingMove; Recertification: api.Recertification; Rescan: api.Rescan; RescanItem: api.RescanItem; RestoreVerdict: api.RestoreVerdict; RestoredDisk: api.RestoredDisk; RestoredVm: api.RestoredVm; Role: api.Role; Runstate: api.Runstate;
+  Ranking: api.Ranking; Ready: api.Ready; Rebalancing: api.Rebalancing; RebalancingMove: api.RebalancingMove; Recertification: api.Recertification; Remote: api.Remote; RemoteHost: api.RemoteHost; RemoteInvitation: api.RemoteInvitation; RemoteList: api.RemoteList; RemoteObjectListAnswer: api.RemoteObjectListAnswer; RemoteObjectListAnswerItem: api.RemoteObjectListAnswerItem; Replica: api.Replica; ReplicaList: api.ReplicaList; ReplicaPoint: api.ReplicaPoint; ReplicaSynced: api.ReplicaSynced; ReplicaTested: api.ReplicaTested; ReplicationObjectListAnswer: api.ReplicationObjectListAnswer; ReplicationObjectListAnswerItem: api.ReplicationObjectListAnswerItem; Rescan: api.Rescan; RescanItem: api.RescanItem; RestoreVerdict: api.RestoreVerdict; RestoredDisk: api.RestoredDisk; RestoredVm: api.RestoredVm; Role: api.Role; Runstate: api.Runstate;
   Samples: api.Samples; ScheduleRuns: api.ScheduleRuns; SecretList: api.SecretList; SecretListItem: api.SecretListItem; SecureCheck: api.SecureCheck; Snapshot: api.Snapshot; SnapshotList: api.SnapshotList; Sparsified: api.Sparsified; StackMembers: api.StackMembers; StackMembersItem: api.StackMembersItem;
   Token: api.Token; TokenList: api.TokenList; TokenScope: api.TokenScope; TokenScopeCustom: api.TokenScopeCustom; TokenScopeLimits: api.TokenScopeLimits; TrackedOperation: api.TrackedOperation; TrashList: api.TrashList; TrashUndo: api.TrashUndo; TrashUndoDisk: api.TrashUndoDisk; TrashedFile: api.TrashedFile; TrashedOrphan: api.TrashedOrphan; TrashedOrphans: api.TrashedOrphans; TrashedVm: api.TrashedVm; TrashedVmCustomItem: api.TrashedVmCustomItem; TunnelTarget: api.TunnelTarget;
   Upload: api.Upload; UploadedFile: api.UploadedFile; Usage: api.Usage; UsageHistory: api.UsageHistory;

@@ -6,9 +6,10 @@ import { readXml } from "./xml/read.ts";
 
 /**
  * `frozen`: the guest's file systems may be frozen. `backup`: a backup has begun. `forgotten` stays: it has
- * the ids of layers that were given up.
+ * the ids of layers that were given up. So does `replicated`, with the bitmaps that track changes for a
+ * replica.
  */
-export type MarkKind = "frozen" | "backup" | "forgotten";
+export type MarkKind = "frozen" | "backup" | "forgotten" | "replicated";
 
 /** The text of a mark, or undefined if the definition has none. */
 export function readMark(xml: string | undefined, kind: MarkKind): string | undefined {

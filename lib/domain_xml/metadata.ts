@@ -26,6 +26,7 @@ export const WORK_NAMESPACES = {
   frozen: "virtxd-frozen",
   backup: "virtxd-backup",
   forgotten: "virtxd-forgotten",
+  replicated: "virtxd-replicated",
 } as const;
 
 /** A block device to which a path in the definition led when the VM last started, or when it got it. */

@@ -7,6 +7,7 @@ import { LAUNCH_CLI } from "./launch/cli.ts";
 import { NETWORKS_CLI } from "./networks/cli.ts";
 import { NOTIFICATIONS_CLI } from "./notifications/cli.ts";
 import { openTofuCli } from "./opentofu/cli.ts";
+import { REPLICATION_CLI } from "./replication/cli.ts";
 import { TUNNELS_CLI } from "./tunnels/cli.ts";
 
 /** The features of the CLI, in the order of their lines in `vm get`. */
@@ -19,4 +20,5 @@ export const CLI_FEATURES: readonly CliFeature[] = [
   LAUNCH_CLI,
   HISTORY_CLI,
   openTofuCli(() => CLI_FEATURES),
+  REPLICATION_CLI,
 ];

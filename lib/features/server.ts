@@ -6,6 +6,7 @@ import { historyFeature } from "./history/server.ts";
 import { launchFeature } from "./launch/server.ts";
 import { networksFeature } from "./networks/server.ts";
 import { notificationsFeature } from "./notifications/server.ts";
+import { replicationFeature } from "./replication/server.ts";
 import { tunnelsFeature } from "./tunnels/server.ts";
 
 /** The daemon's features, in the order in which they are opened and started. */
@@ -17,4 +18,5 @@ export const SERVER_FEATURES: readonly ServerFeature[] = [
   tunnelsFeature,
   launchFeature,
   historyFeature,
+  replicationFeature,
 ];

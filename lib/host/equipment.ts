@@ -11,6 +11,7 @@ import {
   needText,
   parseNeed,
   PROTECTION_NEED,
+  REPLICATION_NEED,
   SNAPSHOTS_NEED,
   TPM_NEED,
 } from "../model/definition/needs.ts";
@@ -145,7 +146,9 @@ export class Equipment {
         return void await this.secret(value);
       case "format":
       case undefined:
-        if ([SNAPSHOTS_NEED, COPIES_NEED, TPM_NEED, PROTECTION_NEED].includes(need)) return undefined;
+        if ([SNAPSHOTS_NEED, COPIES_NEED, TPM_NEED, PROTECTION_NEED, REPLICATION_NEED].includes(need)) {
+          return undefined;
+        }
         return "the version of virtxd on this host does not know that";
     }
   }

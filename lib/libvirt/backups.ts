@@ -35,21 +35,31 @@ export class GuestBackups {
   /**
    * virDomainBackupBegin: QEMU copies the disks as they are now, as the domain's job.
    * @param checkpoint records the changes of these disks from the same instant on
-   * @param since the checkpoint from which changes are copied, and one of its disks
+   * @param since the checkpoints from which changes are copied, each with one of its disks
    */
   async begin(
     uuid: string,
     xml: string,
     checkpoint: { readonly name: string; readonly disks: readonly string[] },
-    since?: { readonly name: string; readonly disk: string },
+    ...since: readonly ({ readonly name: string; readonly disk: string } | undefined)[]
   ): Promise<void> {
     const { name, disks } = checkpoint;
     const [backup, bitmaps] = [cString(xml), optionalCString(disks[0] && checkpointXml(name, disks))];
     await this.#scheduler.change("back up", uuid, async (domain) => {
-      if (since) await redefine(domain, since.name, since.disk, 0);
+      for (const base of since) if (base) await redefine(domain, base.name, base.disk, 0);
       await domain.call((libvirt, d) => libvirt.virDomainBackupBegin(d, backup, bitmaps, REUSE));
       await forget(domain, name);
-      if (since) await forget(domain, since.name);
+      for (const base of since) if (base) await forget(domain, base.name);
+    });
+  }
+
+  /** virDomainCheckpointCreateXML: records the changes of these disks from now on, and copies nothing. */
+  async track(uuid: string, name: string, disks: readonly string[]): Promise<void> {
+    const xml = cString(checkpointXml(name, disks));
+    await this.#scheduler.change("make a checkpoint of", uuid, async (domain) => {
+      const made = await domain.object((libvirt, d) => libvirt.virDomainCheckpointCreateXML(d, xml, 0));
+      domain.libvirt.virDomainCheckpointFree(made);
+      await forget(domain, name);
     });
   }
 

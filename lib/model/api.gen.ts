@@ -304,6 +304,7 @@ export interface ProblemError { readonly field: string; readonly message: string
 export interface ProblemLibvirt { readonly code: number; readonly domain: number; readonly level: number; readonly message: string }
 export interface PrometheusTarget { readonly targets: readonly string[]; readonly labels: PrometheusTargetLabels }
 export interface PrometheusTargetLabels { readonly instance: string; readonly arch: string }
+export interface PromoteOptions { readonly point?: string | undefined; readonly name?: string | undefined; readonly networks?: Readonly<Record<string, string>> | undefined; readonly start?: boolean | undefined; readonly fence?: boolean | undefined; readonly confirm?: boolean | undefined }
 export interface Quota { readonly name: string; readonly limits: QuotaLimits; readonly used: QuotaUsage; readonly space?: QuotaSpace | undefined }
 export interface QuotaLimits { readonly vms?: number | undefined; readonly vcpus?: number | undefined; readonly memory?: number | undefined; readonly disk?: number | undefined }
 export interface QuotaSpace { readonly disks: number; readonly snapshots: number; readonly images: number; readonly unmeasured: readonly string[] }
@@ -314,6 +315,25 @@ export interface Rebalancing { readonly moves: readonly RebalancingMove[]; reado
 export interface RebalancingLimits { readonly moves?: number | undefined; readonly gain?: number | undefined }
 export interface RebalancingMove { readonly vm: string; readonly name: string; readonly source: string; readonly target: string; readonly live: boolean; readonly sent: number; readonly gain: string }
 export interface Recertification { readonly phase: "none" | "trust" | "renew" | "forget"; readonly waiting: readonly string[]; readonly signsFrom: number; readonly fingerprint: string }
+export interface Remote { readonly name: string; readonly state: "invited" | "online" | "unreachable"; readonly error: string; readonly address: string; readonly host: string; readonly pool: string; readonly quota: number; readonly sending: number; readonly receiving: number; readonly hosts: readonly RemoteHost[]; readonly downuntil: number }
+export interface RemoteAddOptions { readonly quota?: number | undefined; readonly pool?: string | undefined; readonly host?: string | undefined; readonly token: string; readonly address: string; readonly ownaddress?: string | undefined }
+export interface RemoteFenceOptions { readonly host?: string | undefined; readonly address: string; readonly user?: string | undefined; readonly password?: string | undefined; readonly system?: string | undefined; readonly fingerprint?: string | undefined }
+export interface RemoteHost { readonly name: string; readonly fenced: boolean }
+export interface RemoteInvitation { readonly token: string; readonly address: string; readonly expires: number }
+export interface RemoteInviteOptions { readonly quota?: number | undefined; readonly pool?: string | undefined; readonly host?: string | undefined; readonly address?: string | undefined }
+export interface RemoteList { readonly items: readonly Remote[] }
+export interface RemoteObjectListAnswer { readonly items: readonly RemoteObjectListAnswerItem[] }
+export interface RemoteObjectListAnswerItem { readonly name: string; readonly spec: Readonly<Record<string, unknown>> }
+export interface RemoteUpdateOptions { readonly quota?: number | undefined; readonly pool?: string | undefined; readonly host?: string | undefined; readonly address?: string | undefined }
+export interface Replica { readonly uuid: string; readonly synced: number; readonly late: boolean; readonly activity: string; readonly error: string; readonly obstacle: string; readonly sent: number; readonly size: number; readonly points: readonly ReplicaPoint[]; readonly order?: number | undefined; readonly delay?: number | undefined; readonly name: string; readonly remote: string; readonly role: "source" | "yielded" | "superseded" | "replica" | "promoting"; readonly generation: number; readonly every: number; readonly keep: number; readonly bandwidth: number; readonly pools: Readonly<Record<string, string>>; readonly networks: Readonly<Record<string, string>> }
+export interface ReplicaList { readonly items: readonly Replica[] }
+export interface ReplicaPoint { readonly id: string; readonly taken: number }
+export interface ReplicaSynced { readonly sent: number }
+export interface ReplicaTestOptions { readonly point?: string | undefined; readonly deadline?: number | undefined }
+export interface ReplicaTested { readonly seconds: number }
+export interface ReplicateOptions { readonly every?: number | undefined; readonly keep?: number | undefined; readonly bandwidth?: number | undefined; readonly pools?: Readonly<Record<string, string>> | undefined; readonly networks?: Readonly<Record<string, string>> | undefined; readonly remote?: string | undefined }
+export interface ReplicationObjectListAnswer { readonly items: readonly ReplicationObjectListAnswerItem[] }
+export interface ReplicationObjectListAnswerItem { readonly name: string; readonly spec: Readonly<Record<string, unknown>> }
 export interface Rescan { readonly items: readonly RescanItem[] }
 export interface RescanItem { readonly path: string; readonly before: number; readonly size: number }
 export interface RestoreVerdict { readonly host: string; readonly name: string; readonly fits: boolean; readonly obstacles: readonly DefinitionIssue[]; readonly warnings: readonly DefinitionIssue[]; readonly steps?: readonly EditStep[] | undefined; readonly disks: readonly RestoredDisk[]; readonly vmdef: Vmdef; readonly plan: string }
@@ -342,6 +362,7 @@ export interface StopOptions { readonly force?: 0 | 1 | 2 | undefined; readonly 
 export interface StorageAssignment { readonly host: string }
 export interface StorageFenceOptions { readonly fence: boolean; readonly host?: string | undefined }
 export interface StorageWipeOptions { readonly mode: "discard" | "zero"; readonly rate?: number | undefined; readonly partitioned?: boolean | undefined; readonly host?: string | undefined }
+export interface SwitchoverOptions { readonly force?: number | undefined; readonly force_after?: number | undefined }
 export interface TemplateOptions { readonly name: string }
 export interface Token { readonly id: string; readonly name: string; readonly role: Role; readonly created: number; readonly expires: number; readonly by: string; readonly scope?: TokenScope | undefined; readonly certificate?: string | undefined }
 export interface TokenCreateOptions { readonly name: string; readonly role: Role; readonly expires: number; readonly scope?: TokenScope | undefined; readonly certificate?: string | undefined }
@@ -687,4 +708,23 @@ export interface Routes {
   "GET /hosts/{uuid}/history": { uuid: string; query?: { range?: string }; answer: UsageHistory };
   "GET /storage/{uuid}/history": { uuid: string; query?: { range?: string; host?: string }; answer: PoolHistory };
   "GET /cluster/history": { query?: { range?: string }; answer: ClusterHistory };
+  "GET /objects/remotes": { answer: RemoteObjectListAnswer };
+  "GET /objects/remotes/{name}": { name: string; answer: ClusterObject };
+  "GET /objects/replications": { answer: ReplicationObjectListAnswer };
+  "GET /objects/replications/{name}": { name: string; answer: ClusterObject };
+  "GET /remotes": { answer: RemoteList };
+  "POST /remotes/{name}/invitation": { name: string; body?: RemoteInviteOptions; answer: RemoteInvitation };
+  "POST /remotes/{name}": { name: string; body: RemoteAddOptions; answer: unknown };
+  "PUT /remotes/{name}": { name: string; body: RemoteUpdateOptions; answer: unknown };
+  "DELETE /remotes/{name}": { name: string; query?: { force?: boolean }; answer: unknown };
+  "POST /remotes/{name}/confirm-down": { name: string; answer: unknown };
+  "PUT /remotes/{name}/fence-device": { name: string; body: RemoteFenceOptions; answer: unknown };
+  "GET /replicas": { answer: ReplicaList };
+  "PUT /vms/{uuid}/replication": { uuid: string; body: ReplicateOptions; answer: unknown };
+  "POST /vms/{uuid}/switchover": { uuid: string; body?: SwitchoverOptions; answer: unknown };
+  "POST /replicas/{uuid}/sync": { uuid: string; answer: unknown };
+  "POST /replicas/{uuid}/promote": { uuid: string; body?: PromoteOptions; answer: unknown };
+  "POST /replicas/{uuid}/test": { uuid: string; body?: ReplicaTestOptions; answer: unknown };
+  "POST /replicas/{uuid}/failback": { uuid: string; answer: unknown };
+  "DELETE /replicas/{uuid}": { uuid: string; query?: { force?: boolean }; answer: unknown };
 }

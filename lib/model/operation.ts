@@ -43,4 +43,7 @@ export const CANCELLABLE: readonly string[] = [
   "VmSparsify",
   "SnapshotDelete",
   "VmBatch",
+  "VmSwitchover",
+  "ReplicaSync",
+  "ReplicaTest",
 ];

@@ -309,6 +309,8 @@ export interface VmDeleteOptions {
   /** How its managed block devices are wiped, if at all, and at most how many MiB per second. */
   readonly wipe?: WipeMode | undefined;
   readonly wiperate?: number | undefined;
+  /** Another cluster has the VM with all of its data, and its deletion protection. No request can set it. */
+  readonly hasMoved?: boolean | undefined;
 }
 
 /** The NoCloud documents that a boot request may carry. */

@@ -8,11 +8,13 @@ import { NETWORKS_WEB } from "../features/networks/web/index.ts";
 import { HA_WEB } from "../features/ha/web/index.ts";
 import { LAUNCH_WEB } from "../features/launch/web/index.ts";
 import { NOTIFICATIONS_WEB } from "../features/notifications/web/index.ts";
+import { REPLICATION_WEB } from "../features/replication/web/index.ts";
 import type { WebFeature } from "./parts/feature.ts";
 
 /** The features of the web UI, in the order of the navigation. */
 const FEATURES: readonly WebFeature[] = [
   BACKUPS_WEB,
+  REPLICATION_WEB,
   NETWORKS_WEB,
   HA_WEB,
   NOTIFICATIONS_WEB,

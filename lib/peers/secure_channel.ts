@@ -2,7 +2,7 @@
 import type { X509Certificate } from "node:crypto";
 import type { ClientRequest } from "node:http";
 import type { Agent } from "node:https";
-import type { TLSSocket } from "node:tls";
+import type { ConnectionOptions, TLSSocket } from "node:tls";
 import type { Peer } from "../cluster/members/ports.ts";
 import { sendRequest } from "../http/node_messages.ts";
 import { exchange, type Outgoing } from "../http/transport.ts";
@@ -60,23 +60,11 @@ export class SecureChannel implements Disposable {
   open(peer: SecuredPeer): TLSSocket {
     const fault = this.#credentials.fault(Date.now());
     if (fault !== undefined) throw new Error(fault);
-    let isChecked = false;
-    const socket: TLSSocket = connectTls({
-      ...tlsOptions(this.#credentials.current),
-      host: peer.address,
-      port: peer.hostPort,
-      // The name in the certificate is the host's UUID. Its address may have changed since.
-      checkServerIdentity: () => {
-        isChecked = true;
-        return this.#objection(peerCertificate(socket), peer);
-      },
-    });
-    socket.cork(); // node:tls would send it together with the end of the handshake
-    socket.once("secureConnect", () => {
-      if (isChecked) socket.uncork();
-      else socket.destroy(new Error("it resumed a session")); // node:tls does not check who that is
-    });
-    return socket;
+    // The name in the certificate is the host's UUID. Its address may have changed since.
+    return openChecked(
+      { ...tlsOptions(this.#credentials.current), host: peer.address, port: peer.hostPort },
+      (certificate) => this.#objection(certificate, peer),
+    );
   }
 
   /**
@@ -151,8 +139,32 @@ export class SecureChannel implements Disposable {
   }
 }
 
+/**
+ * Opens a connection on which nothing is sent before the other end's certificate is accepted.
+ * @param objection takes the place of the check of its name
+ */
+export function openChecked(
+  options: ConnectionOptions,
+  objection: (certificate: X509Certificate | undefined) => Error | undefined,
+): TLSSocket {
+  let isChecked = false;
+  const socket: TLSSocket = connectTls({
+    ...options,
+    checkServerIdentity: () => {
+      isChecked = true;
+      return objection(peerCertificate(socket));
+    },
+  });
+  socket.cork(); // node:tls would send it together with the end of the handshake
+  socket.once("secureConnect", () => {
+    if (isChecked) socket.uncork();
+    else socket.destroy(new Error("it resumed a session")); // node:tls does not check who that is
+  });
+  return socket;
+}
+
 /** Connections to one host that are used again. It is no subclass of Agent, which is loaded on demand. */
-class ReadPool {
+export class ReadPool {
   readonly agent: Agent;
   readonly #reused = new WeakSet<ClientRequest>();
 

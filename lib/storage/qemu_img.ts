@@ -240,6 +240,12 @@ export class QemuImg {
     await this.#run({ path: content.file, args, content, maxMiB: DISK_MAX_MIB }, signal);
   }
 
+  /** Adds or removes a bitmap in which QEMU records the writes to a qcow2 image. Throws as {@link fill}. */
+  async bitmap(path: string, action: "add" | "remove", name: string): Promise<void> {
+    const args = ["bitmap", `--${action}`, opened({ file: path, format: "qcow2" })];
+    await this.#run({ path, args, literal: [name], others: [path], maxMiB: DISK_MAX_MIB });
+  }
+
   /** Enlarges an image. qemu-img refuses to make it smaller. Throws as {@link fill}. */
   async grow(image: NewImage): Promise<void> {
     const { path, format } = image;

@@ -22,7 +22,7 @@ export const RUNTIME_FLAGS: readonly string[] = [
   "--allow-run=/usr/bin/guestfish,/usr/bin/ipmitool,/usr/bin/qemu-img,/usr/sbin/dmsetup," +
   "/usr/sbin/iscsiadm,/usr/sbin/lvm," +
   "/usr/bin/gzip,/usr/bin/xz,/usr/bin/zstd,/usr/bin/bzip2,/usr/bin/lzop," +
-  "/usr/sbin/sanlock,/usr/bin/qemu-io,/usr/bin/ceph," +
+  "/usr/sbin/sanlock,/usr/bin/qemu-io,/usr/bin/qemu-nbd,/usr/bin/ceph," +
   "/usr/sbin/bridge,/usr/sbin/dnsmasq,/usr/sbin/ip,/usr/sbin/nft,/usr/sbin/sysctl," +
   "/usr/bin/restic,/usr/bin/systemctl,/proc/self/exe",
   "--unstable-net", // a listener with a new certificate takes over without a gap (SO_REUSEPORT)

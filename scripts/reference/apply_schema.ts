@@ -79,6 +79,7 @@ const SHORTHANDS: readonly (readonly [RegExp, (schema: Json) => Json])[] = [
       key_file: text("A local file with that user's key or keyring. It is only read to add the pool"),
     }),
   ],
+  [/^replication\.(every|bandwidth)$/, or("string")],
   [/^backup-job\.selector$/, () => text("all, or a selector such as custom.tier=db")],
   [/^backup-job\.exclude\[\]$/, () => text("The name of a VM")],
 ];

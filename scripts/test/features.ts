@@ -19,6 +19,7 @@ const FEATURES: readonly RegExp[] = [
   words("networks?|firewalls?|vlans?"),
   words("notify|notifications?"),
   words("page|browser"),
+  words("replicas?|replicate|remotes?|switchover"),
   words("snapshots?"),
 ];
 

@@ -133,6 +133,10 @@ const ELSEWHERE: ReadonlySet<string> = new Set([
   ...["add", "set", "upload", "backups", "fetch", "adopt", "check", "forget", "remove"].map((verb) =>
     `backup target ${verb}`
   ),
+  // features/replication/
+  ...["invite", "add", "get", "update", "fence", "confirm-down", "delete"].map((verb) => `remote ${verb}`),
+  ...["get", "sync", "test", "promote", "failback", "delete"].map((verb) => `replica ${verb}`),
+  ...["vm replicate", "vm switchover"],
   "vm rescan",
   "launch", // its examples would download from the internet; see features/launch/
   ...["vm exec", "vm cp", "vm port-forward"], // features/tunnels/

@@ -320,6 +320,23 @@ Deno.test("a dry run changes nothing, and is refused like its change", async (t)
     await passes(`DELETE /vms/${other}/ha`);
   });
 
+  // features/replication/guards_test.ts has the dry runs that need a second cluster.
+  await step("replication", async () => {
+    const { answer: { token, address } } = await passes("POST /remotes/b/invitation", {});
+    await fails("POST /remotes/c", { token, address, host: nobody }, /no_such_host/);
+    await passes("PUT /remotes/b", { quota: 1_024 });
+    await passesOnce("DELETE /remotes/b", null, /not_found/);
+    await fails("POST /remotes/b/confirm-down", null, /not_found/);
+    await fails("PUT /remotes/b/fence-device", { address: "" }, /not_found/);
+    await fails(`PUT /vms/${nobody}/replication`, { remote: "b" }, /no_such_vm/);
+    await fails(`POST /vms/${nobody}/switchover`, {}, /no_such_vm/);
+    await fails(`POST /replicas/${nobody}/sync`, null, /not replicated/);
+    for (const verb of ["promote", "test", "failback"]) {
+      await fails(`POST /replicas/${nobody}/${verb}`, {}, /not_found/);
+    }
+    await fails(`DELETE /replicas/${nobody}`, null, /not_found/);
+  });
+
   await step("no operation is left out", async () => {
     type Paths = Record<string, Record<string, { parameters?: { description?: string }[] }>>;
     const { paths } = await cluster.daemon(1).json<{ paths: Paths }>("GET", "/openapi.json");

@@ -54,6 +54,14 @@ vm template web base => 0.template=base
 vm export-ova web /vms/ds/web.ova => 0.path
 vm import-ova /vms/ds/web.ova --name ova --dry-run => name=ova
 vm import-ova /vms/ds/web.ova --name ova => 0.uuid
+remote invite far --address 127.0.0.1:8080 => name=far command token
+remote update far --quota 1GiB => 0.name=far
+remote list => 0.state=invited 0.quota=1024
+remote get far => name=far
+remote delete far => 0.result=deleted
+replica list => length=0
+vm replicate web --dry-run => 0.name=web
+vm switchover web --dry-run => 0.name=web
 vm backup web --no-wait => 0.operation 0.backup=null
 operation wait $operation => 0.result.name
 vm backup web => 0.backup
@@ -296,6 +304,20 @@ export const SCENE_CASES = {
   "notify test": { file: "unit/features/notifications/delivery_test.ts", checks: "0.name=ops 0.sender" },
   "ha evict": { file: "long/features/ha/ha_policies_test.ts", checks: "0.name=db1 0.refusal=" },
   "storage update": { file: "lab/ceph_test.ts", checks: "0.verdict=ok" },
+  "remote add": { file: "lab/support/two_sites.ts", checks: "0.name=b" },
+  "remote confirm-down": { file: "long/features/replication/guards_test.ts", checks: "0.name=b" },
+  "remote fence": { file: "long/features/replication/guards_test.ts", checks: "0.name=a" },
+  "vm replicate": { file: "lab/support/two_sites.ts", checks: "0.uuid 0.state=completed" },
+  "vm switchover": { file: "lab/features/replication/replication_test.ts", checks: "0.name=web 0.operation" },
+  "replica sync": { file: "lab/support/two_sites.ts", checks: "0.sent" },
+  "replica get": {
+    file: "lab/features/replication/replication_test.ts",
+    checks: "role=replica points.1.taken",
+  },
+  "replica test": { file: "long/features/replication/guest_test.ts", checks: "0.seconds" },
+  "replica promote": { file: "lab/features/replication/replication_test.ts", checks: "0.name=web" },
+  "replica failback": { file: "lab/features/replication/replication_test.ts", checks: "0.name=web" },
+  "replica delete": { file: "lab/features/replication/replication_test.ts", checks: "0.name=web" },
   "storage delete": { file: "long/support/volume_steps.ts", checks: "0.name=/dev/virtxd.san/rest" },
   "storage iscsi login": { file: "long/support/lun_steps.ts", checks: "length=2 0.state=completed" },
   "storage iscsi rescan": { file: "long/support/lun_steps.ts", checks: "length=2 0.state=completed" },

@@ -51,9 +51,11 @@ const TAGS: Readonly<Record<Tag, string>> = {
   "Trash": "Deleted VMs and disks that can still be restored",
   "Storage": "Pools, LUNs and leases",
   "Networks": "Managed networks and firewall groups",
+  "Replication": "Copies of VMs in another cluster, and moving the VMs there",
   "High availability": "Restarts of VMs after a crash or the loss of their host",
   "Tokens": "Who may use the cluster",
   "Service": "The daemon that answers",
+  "Between clusters": "What remotes ask each other, with their own key. Programs have no use for it",
   "Between hosts": "What hosts ask each other. Programs have no use for it",
 };
 

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
+import type { FenceDevice, PowerState } from "../../model/cluster/fence.ts";
 import type { HaEvent, OwnerPolicy } from "../../model/cluster/ha.ts";
 import type { Mode } from "../../model/dry_run.ts";
 import type { Forwarder } from "./forwarder.ts";
@@ -33,6 +34,11 @@ export interface ApiPorts {
   guestPorts?: GuestPorts;
   /** A VM's HA policy, which its export carries. */
   haPolicyOf?: (vm: string) => Promise<OwnerPolicy | undefined>;
+  /** Opens the BMC of a machine. Each call first makes sure that the device belongs to that machine. */
+  powerSwitchOf?: (
+    device: FenceDevice,
+    password: string,
+  ) => Promise<{ state(): Promise<PowerState>; turn(to: "off"): Promise<void> }>;
   /** Calls the watcher whenever a host or VM changes its HA state, until disposed. */
   watchHa?: (watcher: (event: HaEvent) => void) => Disposable;
 }

@@ -27,12 +27,14 @@ export type Tag =
   | "Images"
   | "Snapshots"
   | "Backups"
+  | "Replication"
   | "Trash"
   | "Storage"
   | "Networks"
   | "High availability"
   | "Service"
-  | "Between hosts";
+  | "Between hosts"
+  | "Between clusters";
 
 /** An operation of the API. Its route, validation, types and documentation all come from this definition. */
 export interface Operation<Query extends z.ZodObject, Body extends z.ZodType> {

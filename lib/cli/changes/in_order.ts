@@ -18,14 +18,16 @@ import { Detached } from "./task.ts";
  * As doEach, by the start order of the VMs. A VM begins when all before it have ended, also with a failure.
  * A start waits for their delays, too. With --no-wait, nothing waits.
  * @param direction a stop has the reverse order
+ * @param knownRule for what is no VM of the cluster yet
  */
 export async function doInOrder<T extends Named>(
   o: BulkOptions<T>,
   direction: "start" | "stop",
   act: (vm: T, options: ChangeOptions) => Promise<Outcome>,
+  knownRule?: (vm: T) => StartRule,
 ): Promise<ExitCode> {
   if (o.vms.length < 2 || isNoWait(o.input)) return await doEach(o, act);
-  const ruleOf = await startRules(o.cluster);
+  const ruleOf = knownRule ?? await startRules(o.cluster);
   const rising = inStartOrder(o.vms, ruleOf);
   const groups = direction === "start" ? rising : rising.toReversed();
   /** When the next group may begin as far as this VM is concerned (performance.now). */

@@ -1,7 +1,13 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { CLUSTER_CPU } from "../../model/cluster/cluster_cpu.ts";
 import { canonicalCpus } from "../../model/definition/cpu_list.ts";
-import { NEED_MAX, NEEDS_MAX, needsIn, SNAPSHOTS_NEED } from "../../model/definition/needs.ts";
+import {
+  NEED_MAX,
+  NEEDS_MAX,
+  needsIn,
+  REPLICATION_NEED,
+  SNAPSHOTS_NEED,
+} from "../../model/definition/needs.ts";
 import { SAFE_CHAIN_MAX } from "../../model/storage/chain_limit.ts";
 import type { Vmdef } from "../../model/vm.ts";
 import { addressBitsOf, CPU_MODES, DEFAULT_ADDRESS_BITS } from "../build_cpu.ts";
@@ -27,7 +33,9 @@ export function needsInXml(xml: string): readonly string[] {
     const pins = new Set([...def.cpu_pin ? [def.cpu_pin] : [], ...threadPins(domain)]);
     const needs = needsIn({ ...def, cpu_pin: canonicalCpus([...pins].join()) });
     const hasSnapshots = metadataEntry(domain, WORK_NAMESPACES.snapshots) !== undefined;
-    return hasSnapshots ? [SNAPSHOTS_NEED, ...needs].slice(0, NEEDS_MAX) : needs;
+    const isReplicated = metadataEntry(domain, WORK_NAMESPACES.replicated) !== undefined;
+    const formats = [...hasSnapshots ? [SNAPSHOTS_NEED] : [], ...isReplicated ? [REPLICATION_NEED] : []];
+    return [...formats, ...needs].slice(0, NEEDS_MAX);
   }) ?? [];
 }
 

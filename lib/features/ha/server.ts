@@ -10,6 +10,7 @@
 import type { FeatureHost, ServerFeature } from "../../daemon/feature.ts";
 import { addFencingOperations } from "./routes/fencing.ts";
 import { addHaOperations } from "./routes/ha.ts";
+import { powerSwitchOf } from "./server/fence/power_switch.ts";
 import { openFencing } from "./server/fencing.ts";
 import { HaService } from "./server/service.ts";
 import type { FencingUseCases, HaUseCases } from "./server/use_cases.ts";
@@ -23,6 +24,7 @@ export const haFeature: ServerFeature<{ readonly ha: HaUseCases; readonly fencin
     host.apiPorts.watchHa = (watcher) => ha.watch(watcher);
     host.apiPorts.haPolicyOf = async (vm) =>
       (await ha.glance(vm)).vms.find(({ uuid }) => uuid === vm)?.policy;
+    host.apiPorts.powerSwitchOf = powerSwitchOf;
     host.on("started", () => ha.start());
     // A VM that it claimed now would wait for the next virtxd.
     host.on("stopping", () => ha[Symbol.dispose]());

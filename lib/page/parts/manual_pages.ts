@@ -27,6 +27,7 @@ export const MANUAL_PAGES: Readonly<Record<string, string>> = {
   "networks/address-sets": "cluster/firewall",
   "networks/forwards": "cluster/port-forwards",
   "ha": "cluster/high-availability",
+  "replication": "vms/replication",
   "access": "security/authentication",
   "access/sso": "security/authentication#single-sign-on-sso",
   "access/audit": "security/audit",

@@ -115,6 +115,7 @@ export class Storage {
   /** Their code is loaded by the first call. */
   readonly backups: () => Promise<BackupStore>;
   readonly workDirectories: WorkDirectories;
+  readonly qemuImg: QemuImg;
   readonly #tree: Tree;
   readonly #mount: Mounted;
   /** The deleted files. */
@@ -149,7 +150,7 @@ export class Storage {
       fault: (point) => fault(`trash.${point}`),
     });
     this.room = new PoolRoom({ images, trash: this.trash });
-    const qemuImg = new QemuImg({
+    const qemuImg = this.qemuImg = new QemuImg({
       program: options.qemuImg ?? "qemu-img",
       concurrency,
       subclusters: options.subclusters,

@@ -402,14 +402,14 @@ export class Updates {
 
   async delete(
     uuid: string,
-    { deletestorage, now, wipe, wiperate }: VmDeleteOptions,
+    { deletestorage, now, wipe, wiperate, hasMoved }: VmDeleteOptions,
     precondition?: Precondition,
     control?: OperationControl,
   ): Promise<ChangeOutcome> {
     const { vms, work, changes, log, clock } = this.#o;
     return await work.onStorage(uuid, "delete", async () => {
       const started = clock();
-      const { domain, def } = await this.#requireDeletable(uuid, deletestorage, precondition);
+      const { domain, def } = await this.#requireDeletable(uuid, deletestorage, precondition, { hasMoved });
       await vms.endCrashed(domain);
       const own = deletestorage
         ? allDisks(def).filter((disk) => ownsStorage(disk) && !(wipe && isWipedWithVm(disk)))
@@ -512,12 +512,17 @@ export class Updates {
     );
   }
 
-  async #requireDeletable(uuid: string, withStorage: boolean, precondition: Precondition, mode: Mode = {}) {
+  async #requireDeletable(
+    uuid: string,
+    withStorage: boolean,
+    precondition: Precondition,
+    mode: Mode & Pick<VmDeleteOptions, "hasMoved"> = {},
+  ) {
     const { vms, holders } = this.#o;
     // Before its state, so that nobody stops a guest only to be refused then.
     const isCached = vms.find(uuid, "delete").xml !== undefined;
     const xml = await (isCached ? this.#o.hypervisor.definition(uuid) : vms.askDefinition(uuid, "delete"));
-    requireUnprotected(xml, vms.what(uuid, "delete"));
+    if (!mode.hasMoved) requireUnprotected(xml, vms.what(uuid, "delete"));
     const domain = await vms.require(uuid, "delete", offOrAhead(mode));
     await holders.requireIdle(uuid, "delete", mode);
     if (withStorage) await holders.requireSole(uuid);

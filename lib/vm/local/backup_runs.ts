@@ -6,7 +6,7 @@ interface Run {
   readonly stop: AbortController;
   readonly ended: Promise<void>;
   readonly deadlineMs: number;
-  readonly done: "backed up" | "cloned";
+  readonly done: "backed up" | "cloned" | "replicated";
 }
 
 /** The backups and live clones under way on this host. They do not hold their VM's lock while they copy. */

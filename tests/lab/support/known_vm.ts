@@ -32,10 +32,11 @@ export class KnownVm {
     cluster: LabCluster,
     random: () => number,
     directory = "/vms/ds/known",
+    { second = "b.raw", more = "" } = {},
   ): Promise<KnownVm> {
     const desks = await Promise.all(cluster.numbers.map((n) => CliHost.set(cluster, n)));
     const name = directory.split("/").at(-1) ?? "";
-    const disks = `--disk ${directory}/a.qcow2,size=2MiB --disk ${directory}/b.raw,size=2MiB`;
+    const disks = `--disk ${directory}/a.qcow2,size=2MiB --disk ${directory}/${second},size=2MiB ${more}`;
     const flags = `--host virt1 --cpu-model maximum --memory 64MiB ${disks} --start -q`;
     const uuid = await desks[0]?.must(`virtx vm create --name ${name} ${flags}`);
     return new KnownVm(desks, name, uuid?.trim() ?? "", random);

@@ -85,11 +85,14 @@ export async function askAsHost(from: LabHost, to: LabHost, request: PeerRequest
  * `virtxd join` do: virtxd, libvirt and QEMU get certificates, and virt1 gets the authority. Serf does not
  * encrypt.
  */
-export async function certifier(): Promise<(host: LabHost) => Promise<void>> {
-  const authority = await foundAuthority(CLUSTER, Date.now());
+export async function certifier(
+  cluster = CLUSTER,
+  holder = "virt1",
+): Promise<(host: LabHost) => Promise<void>> {
+  const authority = await foundAuthority(cluster, Date.now());
   return async (host) => {
     await admit(host, authority);
-    if (host.name === "virt1") await new AuthorityFile(`${host.disk}${PKI}`).write(authority);
+    if (host.name === holder) await new AuthorityFile(`${host.disk}${PKI}`).write(authority);
   };
 }
 

@@ -48,6 +48,8 @@ Deno.test("every operation says whom it is meant for: viewers only read, and onl
   for (const [method, { operationId, tags, "x-virtx-access": access }] of operations) {
     const allowed = operationId === "HostJoin" || operationId === "HostCertificatesRenewExpired"
       ? ["public"] // such a host has no valid certificate
+      : String(tags) === "Between clusters"
+      ? ["public"] // their handlers check the key of a remote
       : String(tags) === "Between hosts"
       ? ["peer"]
       : method === "get" || [...QUESTIONS, ...OF_SESSIONS].includes(String(operationId))
@@ -102,7 +104,7 @@ Deno.test("a change that has no dry run refuses the parameter, before anything i
     );
   // The others change nothing, or only the sender's own membership or session.
   assert.deepEqual(
-    changes.filter(({ tags }) => !tags?.includes("Between hosts")).map((one) => one.operationId).sort(),
+    changes.filter(({ tags }) => !String(tags).startsWith("Between ")).map((one) => one.operationId).sort(),
     [
       "IscsiDiscover",
       "StorageCheck",

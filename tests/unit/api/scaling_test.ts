@@ -24,6 +24,11 @@ import { securedHost } from "../pki/support/credentials.ts";
 const UNCOUNTED = Object.values({
   "need an iSCSI portal, or change the machine's sessions":
     "IscsiDiscover IscsiLogin IscsiRescan IscsiLogout",
+  "need a second cluster": `RemoteInvite RemoteAdd RemoteUpdate RemoteDelete RemoteConfirmDown RemoteFenceSet
+    RemotePair RemoteGreet VmReplicate VmSwitchover ReplicaSync ReplicaPromote ReplicaTest ReplicaFailback
+    ReplicaDelete ReplicaAsk ReplicaBegin ReplicaExtents ReplicaDigests ReplicaWrite ReplicaWriteState
+    ReplicaRecord ReplicaCommit ReplicaCheckTakeover ReplicaTakeover ReplicaRelease ReplicaReleaseHere
+    ReplicaDiscard`,
   "needs Ceph": "StorageAddNetwork",
   "exists only on hosts that run with --insecure": "HostSecure",
 }).flatMap((routes) => routes.split(/\s+/));

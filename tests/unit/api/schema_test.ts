@@ -42,7 +42,10 @@ const SAME: readonly true[] = [
     Omit<model.VmCreateOptions, "ova" | "environment" | "reset_nvram" | "restore_domain">
   >,
   true satisfies Same<WithoutStep<typeof VmUpdateOptionsSchema, "restart">, model.VmUpdateOptions>,
-  true satisfies Same<WithoutStep<typeof VmDeleteOptionsSchema, "stop">, model.VmDeleteOptions>,
+  true satisfies Same<
+    WithoutStep<typeof VmDeleteOptionsSchema, "stop">,
+    Omit<model.VmDeleteOptions, "hasMoved">
+  >,
   true satisfies Same<z.input<typeof VmBootOptionsSchema>, Omit<model.VmBootOptions, "hasQuota">>,
   true satisfies Same<z.input<typeof VmShutdownOptionsSchema>, Omit<model.StopOptions, "deadline">>,
   true satisfies Same<WithoutStep<typeof VmMigrateOptionsSchema, "start">, model.VmMigrateOptions>,

@@ -17,6 +17,7 @@ const NO_COLLECTIONS = [
   ...["", "cluster", "ha", "placement", "provider", "storage iscsi", "vm guest"],
   ...["ca", "image catalogue", "oidc"],
   ...["event", "lease", "operation", "problem", "trash"],
+  "replica", // made and changed by vm replicate, at the source
 ];
 
 /** The kinds without `update`, and why nothing in them can change. */

@@ -70,6 +70,8 @@ export class Model {
   trash: TrashEntry[] = [];
   /** Disks that belong to no VM, by path. */
   readonly keptFiles = new Map<string, ModelDisk>();
+  /** The UUIDs of the VMs that are replicated. */
+  readonly replicated = new Set<string>();
   /** The last name of every VM that has existed, by UUID. */
   readonly lastNames = new Map<string, string>();
   #counter = 0;

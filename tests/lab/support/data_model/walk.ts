@@ -9,12 +9,15 @@ import { seededRandom } from "../../../support/virtual_time.ts";
 import { CliHost } from "../cli_host.ts";
 import { LabCluster } from "../lab_cluster.ts";
 import { TestLab } from "../test_lab.ts";
+import { TwoSites } from "../two_sites.ts";
 import { BACKUP_ACTIONS, restoreAsCopy } from "./backup_actions.ts";
+import { REPLICA_ACTIONS, verifyReplicas } from "./replica_actions.ts";
 import { STACK_ACTIONS } from "./stack_actions.ts";
 import { deleteForGood, removeKeptFiles, undelete, VM_ACTIONS } from "./vm_actions.ts";
 import { World } from "./world.ts";
 
-const ACTIONS = { ...VM_ACTIONS, ...BACKUP_ACTIONS, ...STACK_ACTIONS };
+const LOCAL_ACTIONS = { ...VM_ACTIONS, ...BACKUP_ACTIONS, ...STACK_ACTIONS };
+const ACTIONS = { ...LOCAL_ACTIONS, ...REPLICA_ACTIONS };
 export type ActionName = keyof typeof ACTIONS;
 
 const REPORTED_COMMANDS = 40;
@@ -27,6 +30,8 @@ export interface WalkOptions {
   readonly actions?: readonly ActionName[];
   /** The share of workflows whose client is killed half-way. */
   readonly killRate: number;
+  /** Adds a second cluster, and the actions of replication. */
+  readonly hasRemote?: boolean;
   /** Another version than the one that was built. */
   readonly executable?: string;
 }
@@ -39,10 +44,14 @@ export interface WalkResult {
 /** @throws with the seed, the step and the last commands, if the host departs from the model */
 export async function walk(options: WalkOptions): Promise<WalkResult> {
   const { seed, steps, killRate, executable } = options;
-  await using lab = await TestLab.up({ hosts: 1 });
-  await using cluster = await LabCluster.start(lab, executable ? { executable } : {});
-  const world = new World(await CliHost.set(cluster), cluster.daemon(1), seededRandom(seed), killRate);
-  const names = options.actions ?? Object.keys(ACTIONS) as ActionName[];
+  await using held = new AsyncDisposableStack();
+  const sites = options.hasRemote ? held.use(await TwoSites.up()) : undefined;
+  const cluster = sites?.hosts ??
+    held.use(
+      await LabCluster.start(held.use(await TestLab.up({ hosts: 1 })), executable ? { executable } : {}),
+    );
+  const world = new World(await CliHost.set(cluster), cluster.daemon(1), seededRandom(seed), killRate, sites);
+  const names = options.actions ?? Object.keys(sites ? ACTIONS : LOCAL_ACTIONS) as ActionName[];
   const counts = new Map(names.map((name) => [name, 0]));
   let position = "";
   try {
@@ -55,6 +64,7 @@ export async function walk(options: WalkOptions): Promise<WalkResult> {
       await world.verify();
     }
     position = "the final recovery";
+    await verifyReplicas(world);
     await recoverEverything(world);
   } catch (error) {
     const commands = world.history.slice(-REPORTED_COMMANDS).join("\n");

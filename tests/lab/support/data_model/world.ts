@@ -6,6 +6,7 @@ import type { Backup } from "../../../../lib/model/storage/backup.ts";
 import { allDisks, type Vmdef } from "../../../../lib/model/vm.ts";
 import type { CliHost } from "../cli_host.ts";
 import type { LabDaemon } from "../lab_daemon.ts";
+import type { TwoSites } from "../two_sites.ts";
 import { runAndKill } from "./dying_client.ts";
 import { readDisks, readDomains, readTpm, readVariables, writeMarkers } from "./markers.ts";
 import { type MachineState, Model, type ModelVm, type Summary, type VmSummary } from "./model.ts";
@@ -25,6 +26,7 @@ export class World {
     readonly daemon: LabDaemon,
     readonly random: () => number,
     private readonly killRate: number,
+    readonly sites?: TwoSites,
   ) {}
 
   chance(share: number): boolean {

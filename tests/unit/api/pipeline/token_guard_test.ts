@@ -149,7 +149,11 @@ Deno.test("a scoped token reaches only data that it made, that its VMs had, or t
   await t.step("every route refuses the VMs, backups and trash of others", async () => {
     const entry = (await restoring(gone)).split("/")[2] ?? "";
     assert.ok(routes.length > 100);
+    // No token opens the operations between clusters. They all check a remote's key in the same place.
+    await blue.isRefused(`POST /replication/vms/${live}/release`, {}, /key of a remote/, 401);
+    await blue.isRefused(`POST /replication/vms/${own}/discard`, { generation: 1 }, /key of a remote/, 401);
     for (const { line, access, query, json, responses } of routes) {
+      if (access === "public" && line.startsWith("POST /replication/")) continue;
       if (access === "viewer" || access === "public") {
         const types = Object.values(responses).flatMap(({ content = {} }) => Object.keys(content));
         assert.deepEqual(

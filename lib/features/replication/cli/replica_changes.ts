@@ -1,0 +1,214 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import { changeEach } from "../../../cli/changes/bulk.ts";
+import { carryOut } from "../../../cli/changes/change.ts";
+import { doInOrder } from "../../../cli/changes/in_order.ts";
+import { confirm } from "../../../cli/changes/prompt.ts";
+import { selectVms } from "../../../cli/changes/select.ts";
+import type { Context } from "../../../cli/core/command.ts";
+import type { ExitCode } from "../../../cli/core/exit_code.ts";
+import type { Input } from "../../../cli/core/input.ts";
+import { age, amount, instant, nameList } from "../../../cli/output/human.ts";
+import { sanitize } from "../../../cli/output/sanitize.ts";
+import { countOf, durationOf, sizeOf } from "../../../cli/output/units.ts";
+import type { Cluster } from "../../../client/cluster.ts";
+import { poolPath } from "../../../client/pools.ts";
+import { readAs } from "../../../client/read.ts";
+import { requestFor } from "../../../client/routes.ts";
+import type { Replica } from "../../../model/api.gen.ts";
+import { VirtxError } from "../../../model/error.ts";
+import { isUuid } from "../../../model/uuid.ts";
+import { parseMap } from "../client/replicas.ts";
+import { findReplica } from "./replica_list.ts";
+
+/** `vm replicate`. */
+export async function replicate(context: Context, input: Input): Promise<ExitCode> {
+  const body = {
+    remote: input.string("to"),
+    every: secondsOf(input, "every"),
+    keep: countOf(input.string("keep"), "--keep"),
+    bandwidth: sizeOf(input.string("bandwidth")?.replace(/\/s$/, ""), "--bandwidth"),
+    pools: input.flag("pool") ? parseMap(input.strings("pool"), "--pool", poolPath) : undefined,
+    networks: input.flag("net") ? parseMap(input.strings("net"), "--net") : undefined,
+  };
+  const { cluster, vms } = await selectVms(context, input);
+  return await changeEach({ context, input, cluster, vms }, (vm) => ({
+    vm,
+    title: `Replicating ${vm.name}`,
+    ...requestFor("PUT /vms/{uuid}/replication", { uuid: vm.uuid, body }),
+    done: () => "replication enabled; see virtx replica list",
+    begun: "",
+  }));
+}
+
+/** `vm switchover`. */
+export async function switchover(context: Context, input: Input): Promise<ExitCode> {
+  const body = { force: input.flag("force") ? 1 : 0, force_after: secondsOf(input, "force-after") };
+  const { cluster, vms } = await selectVms(context, input);
+  if (vms.length > 0) {
+    await requireConsent(context, input, `Stop ${nameList(vms)} here, and start at the remote?`);
+  }
+  return await doInOrder({ context, input, cluster, vms }, "start", (vm, options) =>
+    carryOut({
+      vm,
+      title: `Switching ${vm.name} over`,
+      ...requestFor("POST /vms/{uuid}/switchover", { uuid: vm.uuid, body }),
+      done: (_result, warning) => withWarning("switched over", warning),
+      begun: "switching over",
+      hasSteps: true,
+    }, options));
+}
+
+/** `replica sync`. */
+export async function sync(context: Context, input: Input): Promise<ExitCode> {
+  const { cluster, vms } = await selectReplicas(context, input);
+  const sentOf = (result: unknown): number => readAs("ReplicaSynced", result).sent;
+  return await changeEach({ context, input, cluster, vms, parallel: 2 }, (vm) => ({
+    vm,
+    title: `Updating the replica of ${vm.name}`,
+    ...requestFor("POST /replicas/{uuid}/sync", { uuid: vm.uuid }),
+    done: (result) => `replica updated, ${amount(Math.round(sentOf(result) / 2 ** 20))} sent`,
+    details: (result) => ({ sent: result === undefined ? null : sentOf(result) }),
+    begun: "updating",
+  }));
+}
+
+/** `replica test`. */
+export async function test(context: Context, input: Input): Promise<ExitCode> {
+  const { cluster, vms } = await selectReplicas(context, input);
+  const deadline = secondsOf(input, "deadline");
+  const points = new Map(vms.map((vm) => [vm, pointOf(vm, input)?.id]));
+  const tookOf = (result: unknown): number => readAs("ReplicaTested", result).seconds;
+  return await changeEach({ context, input, cluster, vms, parallel: 1 }, (vm) => ({
+    vm,
+    title: `Testing the replica of ${vm.name}`,
+    ...requestFor("POST /replicas/{uuid}/test", { uuid: vm.uuid, body: { point: points.get(vm), deadline } }),
+    done: (result) => `replica booted in ${tookOf(result)} s`,
+    details: (result) => ({ seconds: result === undefined ? null : tookOf(result) }),
+    begun: "testing",
+  }));
+}
+
+/** `replica promote`. */
+export async function promote(context: Context, input: Input): Promise<ExitCode> {
+  const { cluster, vms } = await selectReplicas(context, input);
+  if (vms.length > 1 && input.flag("name")) throw new VirtxError("invalid", "--name is for one replica");
+  const body = {
+    name: input.string("name"),
+    networks: parseMap(input.strings("net"), "--net"),
+    start: !input.flag("no-start"),
+    fence: input.flag("fence"),
+    confirm: input.flag("confirm-down"),
+  };
+  const points = new Map(vms.map((vm) => [vm, pointOf(vm, input)]));
+  for (const vm of context.options.quiet ? [] : vms) {
+    const taken = points.get(vm)?.taken ?? vm.synced;
+    const data = taken
+      ? `its data is ${age(taken, context.now())} old (${instant(taken)})`
+      : "it has no complete copy";
+    if (vm.role === "replica") context.err.line(sanitize(`${vm.name}: ${data}`));
+  }
+  const risk = body.confirm ? " A VM that still runs at the source will run twice." : "";
+  const lost = input.flag("point") ? "Later writes and all newer points" : "Later writes";
+  await requireConsent(context, input, `${lost} are lost.${risk} Promote ${nameList(vms)}?`);
+  return await doInOrder(
+    { context, input, cluster, vms },
+    "start",
+    (vm, options) =>
+      carryOut({
+        vm,
+        title: `Promoting ${vm.name}`,
+        ...requestFor("POST /replicas/{uuid}/promote", {
+          uuid: vm.uuid,
+          body: { ...body, point: points.get(vm)?.id },
+        }),
+        done: (_result, warning) => withWarning("promoted", warning),
+        begun: "promoting",
+        hasSteps: true,
+      }, options),
+    ({ order = Infinity, delay = 0 }) => ({
+      autostart: false,
+      order,
+      delayMs: body.start ? 1_000 * delay : 0,
+    }),
+  );
+}
+
+/** `replica failback`. */
+export async function failback(context: Context, input: Input): Promise<ExitCode> {
+  const { cluster, vms } = await selectReplicas(context, input);
+  await requireConsent(context, input, `Move the outdated ${nameList(vms)} to the trash?`);
+  return await changeEach({ context, input, cluster, vms, parallel: 2 }, (vm) => ({
+    vm,
+    title: `Turning ${vm.name} into a replica`,
+    ...requestFor("POST /replicas/{uuid}/failback", { uuid: vm.uuid }),
+    done: (_result, warning) =>
+      withWarning(`now a replica; a switchover at ${vm.remote} brings it back`, warning),
+    begun: "failing back",
+  }));
+}
+
+/** `replica delete`. */
+export async function remove(context: Context, input: Input): Promise<ExitCode> {
+  const cluster = await context.cluster();
+  const refs = input.words("replica");
+  // A record that this cluster rejects is in no list.
+  const isByUuid = input.flag("force") && refs.every(isUuid);
+  const vms = isByUuid
+    ? refs.map((uuid) => ({ uuid, name: uuid }))
+    : (await selectReplicas(context, input)).vms;
+  const risk = input.flag("force") ? " A VM whose replica was promoted can then run twice." : "";
+  await requireConsent(
+    context,
+    input,
+    `Replicas do not go to the trash.${risk} Delete that of ${nameList(vms)}?`,
+  );
+  const query = { force: input.flag("force") };
+  return await changeEach({ context, input, cluster, vms }, (vm) => ({
+    vm,
+    title: `Deleting the replica of ${vm.name}`,
+    ...requestFor("DELETE /replicas/{uuid}", { uuid: vm.uuid, query }),
+    done: (_result, warning) => withWarning("replica deleted", warning),
+    begun: "",
+  }));
+}
+
+async function selectReplicas(
+  context: Context,
+  input: Input,
+): Promise<{ readonly cluster: Cluster; readonly vms: readonly Replica[] }> {
+  const refs = input.words("replica");
+  const from = input.string("from");
+  if (refs.length > 0 === (from !== undefined)) throw new VirtxError("invalid", "Specify replicas or --from");
+  const cluster = await context.cluster();
+  const { items } = await cluster.call("GET /replicas");
+  if (from === undefined) return { cluster, vms: [...new Set(refs.map((ref) => findReplica(ref, items)))] };
+  const vms = items.filter(({ remote, role }) => remote === from && role === "replica");
+  if (vms.length > 0) return { cluster, vms };
+  throw new VirtxError("not_found", `There is no replica from ${JSON.stringify(from)}`);
+}
+
+/** The point that --point names by its ID, or by the eight digits that `replica get` shows. */
+function pointOf({ name, points }: Replica, input: Input): Replica["points"][number] | undefined {
+  const ref = input.string("point");
+  const point = points.find(({ id }) => id === ref || id.slice(0, 8) === ref);
+  if (point || ref === undefined) return point;
+  throw new VirtxError(
+    "not_found",
+    `Replica "${name}" has no point ${JSON.stringify(ref)}; see virtx replica get`,
+  );
+}
+
+function secondsOf(input: Input, flag: string): number | undefined {
+  const ms = durationOf(input.string(flag), `--${flag}`);
+  return ms && Math.ceil(ms / 1_000);
+}
+
+function withWarning(text: string, warning: string): string {
+  return warning === "" ? text : `${text}; ${warning}`;
+}
+
+async function requireConsent(context: Context, input: Input, question: string): Promise<void> {
+  if (!await confirm(context, sanitize(question), input.flag("yes"))) {
+    throw new VirtxError("cancelled", "Nothing was changed");
+  }
+}

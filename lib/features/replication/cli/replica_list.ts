@@ -1,0 +1,88 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import type { Context } from "../../../cli/core/command.ts";
+import { ExitCode } from "../../../cli/core/exit_code.ts";
+import type { Input } from "../../../cli/core/input.ts";
+import { type DetailLine, renderDetails } from "../../../cli/output/details.ts";
+import { age, amount, instant, instantOrNull } from "../../../cli/output/human.ts";
+import { exactMatch } from "../../../client/resolve.ts";
+import type { Replica } from "../../../model/api.gen.ts";
+import { VirtxError } from "../../../model/error.ts";
+import { didYouMean } from "../../../model/suggest.ts";
+import { directionOf, intervalText, mapPairs, stateOf } from "../client/replicas.ts";
+
+/** Finds a replica by the name or UUID of its VM. @throws VirtxError not_found, ambiguous_name */
+export function findReplica(ref: string, all: readonly Replica[]): Replica {
+  const replica = exactMatch(ref, all, "VM");
+  if (replica) return replica;
+  const hint = didYouMean(ref, all.map(({ name }) => name));
+  throw new VirtxError("not_found", `There is no replica ${JSON.stringify(ref)}${hint}`);
+}
+
+/** `replica list`. */
+export async function list({ cluster, printer, now }: Context): Promise<ExitCode> {
+  await printer.list({
+    name: ({ name }) => name,
+    columns: [
+      { heading: "NAME", text: ({ name }) => name },
+      { heading: "DIRECTION", text: directionOf },
+      { heading: "STATE", text: stateOf },
+      { heading: "AGE", text: ({ synced }) => synced ? age(synced, now()) : "", right: true },
+      { heading: "EVERY", text: ({ every }) => intervalText(every), right: true, spare: 1 },
+      { heading: "GENERATION", text: ({ generation }) => String(generation), right: true, wide: true },
+      { heading: "UUID", text: ({ uuid }) => uuid, wide: true },
+      {
+        heading: "NOTE",
+        text: ({ error, obstacle, activity }) => error || obstacle || activity,
+        minWidth: 10,
+        wraps: true,
+      },
+    ],
+    record: recordOf,
+  }, (await (await cluster()).call("GET /replicas")).items);
+  return ExitCode.ok;
+}
+
+/** `replica get`. */
+export async function get({ cluster, printer, out, now }: Context, input: Input): Promise<ExitCode> {
+  const replica = findReplica(
+    input.required("replica"),
+    (await (await cluster()).call("GET /replicas")).items,
+  );
+  const { synced, sent, size, bandwidth } = replica;
+  const dated = (time: number): string => `${instant(time)}, ${age(time, now())} ago`;
+  const lines: readonly DetailLine[] = [
+    ["Name", replica.name],
+    ["UUID", replica.uuid],
+    ["Replicated", `${directionOf(replica)}, every ${intervalText(replica.every)}`],
+    ["State", [stateOf(replica), replica.activity].filter(Boolean).join(", ")],
+    ["Error", replica.error],
+    ["Obstacle", replica.obstacle],
+    ["Data of", synced ? dated(synced) : ""],
+    ["Last sent", sent ? amount(Math.ceil(sent / 2 ** 20)) : ""],
+    ["Size", size ? amount(Math.ceil(size / 2 ** 20)) : ""],
+    ["Generation", String(replica.generation)],
+    ["Earlier points", `up to ${replica.keep}`],
+    ["Bandwidth", bandwidth ? `${bandwidth} MiB/s` : ""],
+    ["Pools", mapPairs(replica.pools).join(", ")],
+    ["Networks", mapPairs(replica.networks).join(", ")],
+    ...replica.points.toReversed().map((
+      { id, taken },
+    ): DetailLine => [`Point ${id.slice(0, 8)}`, dated(taken)]),
+  ];
+  const details = (): string =>
+    renderDetails([{ lines: lines.filter(([, text]) => text !== "") }], out.colours);
+  await printer.one({ name: ({ name }: Replica) => name, record: recordOf }, replica, details);
+  return ExitCode.ok;
+}
+
+function recordOf(replica: Replica): Readonly<Record<string, unknown>> {
+  const { order = null, delay = 0, synced, points } = replica;
+  return {
+    ...replica,
+    order,
+    delay,
+    state: stateOf(replica),
+    synced: instantOrNull(synced),
+    points: points.map(({ id, taken }) => ({ id, taken: instant(taken) })),
+  };
+}

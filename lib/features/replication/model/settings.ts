@@ -1,0 +1,36 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+/** How a VM is replicated. */
+export interface Settings {
+  /** Seconds between two cycles. */
+  readonly every: number;
+  /** How many earlier points in time the replica keeps. */
+  readonly keep: number;
+  /** MiB/s, or 0 for no limit. */
+  readonly bandwidth: number;
+  /** The pools at the remote, by the pools of the VM's disks. Both are paths. */
+  readonly pools: Readonly<Record<string, string>>;
+  /** The networks at the remote, by the names of the VM's: NAME, bridge:NAME or network:NAME. */
+  readonly networks: Readonly<Record<string, string>>;
+}
+
+export const DEFAULT_SETTINGS: Settings = { every: 300, keep: 2, bandwidth: 0, pools: {}, networks: {} };
+
+export const EVERY_MIN_S = 10;
+export const EVERY_MAX_S = 7 * 86_400;
+/** Each point is a layer, and libvirt limits the layers of a drill's disk. */
+export const KEEP_MAX = 12;
+
+/** How long the confirmation that a remote is down allows starts. */
+export const CONFIRMATION_MS = 3_600_000;
+
+const LATE_MIN_MS = 300_000;
+
+/** From what age on a replica is a problem. A single slow or failed cycle is none. */
+export function lateAfterMs({ every }: Pick<Settings, "every">): number {
+  return Math.max(LATE_MIN_MS, 3_000 * every);
+}
+
+/** The value of a map for a key. The keys come from users, so inherited properties do not count. */
+export function mapped(map: Readonly<Record<string, string>>, key: string): string | undefined {
+  return Object.hasOwn(map, key) ? map[key] : undefined;
+}

@@ -1,0 +1,282 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+/**
+ * What another cluster may ask. A remote's key is no token: it opens only these operations, and each of them
+ * only for the VMs whose records name that remote.
+ */
+import type { Input, Operation } from "../../../api/pipeline/operation.ts";
+import type { RouteContext } from "../../../api/route_context.ts";
+import { binaryBody } from "../../../http/body.ts";
+import { respondJson } from "../../../http/respond.ts";
+import { VirtxError } from "../../../model/error.ts";
+import { BODY_MAX_BYTES as JSON_MAX_BYTES } from "../../../model/limits.ts";
+import { VARIABLES_MAX_BYTES } from "../../../storage/firmware_variables.ts";
+import { STATE_PARTS } from "../../../storage/state_files.ts";
+import * as z from "../../../wire/zod.ts";
+import { BODY_MAX_BYTES } from "../model/pieces.ts";
+import type { Remote } from "../schema/objects.ts";
+import * as protocol from "../schema/protocol.ts";
+import type { LazyReplicator, Replicator } from "../server/replicator.ts";
+
+const RELEASE_PATH = "/replication/releases";
+const RELEASE_MS = 20_000;
+
+const DryRunQuery = z.strictObject({ dry_run: z.enum(["true", "false"]).optional() });
+
+type Declared<Query extends z.ZodObject, Body extends z.ZodType> =
+  & Pick<Operation<Query, Body>, "id" | "path" | "summary" | "query" | "hasBinaryBody">
+  & {
+    readonly request?: Body;
+    readonly answer: z.ZodType;
+    /** Whether it changes who has a VM or a replica. The others come with every cycle. */
+    readonly isAudited?: boolean;
+  };
+
+export function addProtocolOperations(
+  { endpoints, signer, forwarder }: RouteContext,
+  replicator: LazyReplicator,
+): void {
+  const common = { access: "public", method: "post", tag: "Between clusters" } as const;
+  const failures = ["conflict", "storage", "unavailable", "timeout"] as const;
+
+  function add<Query extends z.ZodObject, Body extends z.ZodType>(
+    { request, answer, isAudited, path, ...operation }: Declared<Query, Body>,
+    handle: (service: Replicator, remote: Remote, input: Input<Query, Body>) => Promise<object | void>,
+  ): void {
+    endpoints.add<Query, Body>({
+      ...common,
+      ...operation,
+      path: `/replication${path}`,
+      ...request && { body: { schema: request } },
+      headers: {
+        [protocol.CREDENTIAL_HEADER]: {
+          description: "The remote's ID, a dot, and its key",
+          example: "ID.KEY",
+        },
+      },
+      answers: { 200: { description: "Done", schema: answer } },
+      failures: [...failures, "unauthenticated"],
+    }, async (input) => {
+      const { request: { headers }, exchange } = input;
+      const credential = headers.get(protocol.CREDENTIAL_HEADER);
+      if (credential === null) throw new VirtxError("unauthenticated", "This needs the key of a remote");
+      const service = await replicator();
+      const remote = await service.remotes.authenticate(
+        credential,
+        !isAudited && path.startsWith("/sessions/"),
+      );
+      exchange.note = `remote ${remote.name}`;
+      if (!isAudited) exchange.readsOnly = true;
+      return respondJson(200, await handle(service, remote, input) ?? {});
+    });
+  }
+
+  endpoints.add({
+    ...common,
+    id: "RemotePair",
+    path: "/replication/pair",
+    summary: "Accept an invitation",
+    body: { schema: protocol.Pairing },
+    answers: { 200: { description: "The clusters are paired", schema: protocol.Paired } },
+    failures: [...failures, "denied"],
+    at: signer,
+  }, async ({ body }) => respondJson(200, await (await replicator()).administration.accept(body)));
+
+  add({
+    id: "RemoteGreet",
+    path: "/hello",
+    summary: "Exchange CAs and the names of hosts",
+    request: protocol.Hello,
+    answer: protocol.Hello,
+  }, async ({ remotes }, remote, { body }) => {
+    await remotes.learn(remote, body);
+    return remotes.greeting;
+  });
+
+  add({
+    id: "ReplicaAsk",
+    path: "/vms/{uuid}/standing",
+    summary: "Ask who has a VM",
+    request: protocol.Question,
+    answer: protocol.StandingSchema,
+  }, async ({ remotes, replicas }, remote, { uuid, body }) => {
+    if (!body.settles) return await remotes.standing(remote, uuid, body.generation);
+    return await replicas.exclusively(uuid, "settle a switchover", async () => {
+      if (replicas.sessions.get(uuid)?.record.remote === remote.id) await replicas.endSession(uuid);
+      return await remotes.standing(remote, uuid);
+    });
+  });
+
+  add({
+    id: "ReplicaBegin",
+    path: "/vms/{uuid}/begin",
+    summary: "Begin a transfer",
+    request: protocol.Begin,
+    answer: protocol.Begun,
+  }, async (service, remote, { uuid, body }) => {
+    if (remote.quota > 0) await service.loadReplicas();
+    return await service.receiver.begin(remote, uuid, body);
+  });
+
+  add(
+    {
+      id: "ReplicaExtents",
+      path: "/sessions/{uuid}/extents",
+      summary: "List the blocks of a replica's disk that have data",
+      request: protocol.ExtentsQuestion,
+      answer: protocol.Extents,
+    },
+    ({ receiver }, remote, { uuid, body }) =>
+      receiver.within(remote, uuid, ({ session }) => session.extents(body.disk, body.offset)),
+  );
+
+  add(
+    {
+      id: "ReplicaDigests",
+      path: "/sessions/{uuid}/digests",
+      summary: "Get the SHA-256 of blocks of a replica's disk",
+      request: protocol.DigestsQuestion,
+      answer: protocol.Digests,
+    },
+    ({ receiver }, remote, { uuid, body }) =>
+      receiver.within(
+        remote,
+        uuid,
+        async ({ session }) => ({ items: await session.digests(body.disk, body.ranges) }),
+      ),
+  );
+
+  add({
+    id: "ReplicaWrite",
+    path: "/sessions/{uuid}/data",
+    summary: "Write to a replica's disk",
+    query: z.strictObject({ disk: protocol.DiskKey }),
+    hasBinaryBody: true,
+    answer: protocol.Done,
+  }, async ({ receiver }, remote, input) => {
+    const body = await wholeBody(input, BODY_MAX_BYTES);
+    await receiver.write(remote, input.uuid, input.query.disk, body);
+    body.buffer.transfer(0); // V8 would let tens of MiB pile up before it collects them
+  });
+
+  add({
+    id: "ReplicaWriteState",
+    path: "/sessions/{uuid}/state",
+    summary: "Send a replica's definition, UEFI variables or TPM state",
+    query: z.strictObject({ part: z.enum(["xml", ...STATE_PARTS]) }),
+    hasBinaryBody: true,
+    answer: protocol.Done,
+  }, async ({ receiver }, remote, input) => {
+    const { part } = input.query;
+    const content = await wholeBody(input, part === "uefi" ? VARIABLES_MAX_BYTES : 4 * JSON_MAX_BYTES);
+    await receiver.putState(remote, input.uuid, part, content);
+  });
+
+  add(
+    {
+      id: "ReplicaRecord",
+      path: "/sessions/{uuid}/bases",
+      summary: "Record the checkpoints that a replica's disks correspond to",
+      request: protocol.Bases,
+      answer: protocol.Done,
+    },
+    ({ receiver }, remote, { uuid, body }) =>
+      receiver.within(remote, uuid, ({ session }) => session.record(body.bases)),
+  );
+
+  add({
+    id: "ReplicaCommit",
+    path: "/sessions/{uuid}/commit",
+    summary: "Publish a transfer as a point in time",
+    request: protocol.Commit,
+    answer: protocol.Committed,
+  }, ({ receiver }, remote, { uuid, body }) => receiver.commit(remote, uuid, body));
+
+  add({
+    id: "ReplicaCheckTakeover",
+    path: "/vms/{uuid}/check",
+    summary: "Ask whether a switchover would work",
+    request: protocol.OfGeneration,
+    answer: protocol.Outcome,
+  }, ({ promotions }, remote, { uuid, body }) => promotions.checkTakeover(remote, uuid, body.generation));
+
+  add({
+    id: "ReplicaTakeover",
+    path: "/sessions/{uuid}/takeover",
+    summary: "Promote the point with which a transfer has ended",
+    request: protocol.Takeover,
+    answer: protocol.Outcome,
+    isAudited: true,
+  }, async ({ receiver, promotions }, remote, { uuid, body }) => {
+    const { vm, warnings } = await receiver.within(remote, uuid, async ({ record, point }) => {
+      if (point !== body.point) throw new VirtxError("conflict", "that is not the latest point");
+      return { vm: record.vm, warnings: await promotions.takeOver(record, body) };
+    }, true);
+    return { warnings, failure: body.starts ? await promotions.start(vm) : undefined };
+  });
+
+  add({
+    id: "ReplicaRelease",
+    path: "/vms/{uuid}/release",
+    summary: "Ask for the promise that a VM stays off",
+    query: DryRunQuery,
+    answer: protocol.Done,
+    request: protocol.Done,
+    isAudited: true,
+  }, async ({ site, remotes, handovers }, remote, { uuid, query }) => {
+    const { role, hasVm } = await remotes.standing(remote, uuid);
+    if (role === "none" && hasVm) {
+      throw new VirtxError("conflict", "it has the VM, and no longer replicates it");
+    }
+    if (role === "none") return;
+    const host = site.inventory.vm(uuid)?.host;
+    const { unsure } = site.cluster;
+    if (host === undefined && unsure) throw new VirtxError("inventory_incomplete", unsure);
+    const isDryRun = query.dry_run === "true";
+    if (host === undefined || host === site.hostUuid) return await handovers.release(uuid, { isDryRun });
+    const signal = AbortSignal.timeout(RELEASE_MS);
+    await forwarder.read(host, `${RELEASE_PATH}/${uuid}`, RELEASE_MS, signal, JSON.stringify({ isDryRun }));
+  });
+
+  endpoints.add({
+    id: "ReplicaReleaseHere",
+    access: "peer",
+    method: "post",
+    path: `${RELEASE_PATH}/{uuid}`,
+    tag: "Between hosts",
+    summary: "Promise a remote that a VM of this host stays off",
+    body: { schema: z.object({ isDryRun: z.boolean() }).openapi("ReplicaRelease") },
+    answers: { 200: { description: "It is recorded", schema: protocol.Done } },
+    failures,
+  }, async ({ uuid, body }) => {
+    await (await replicator()).handovers.release(uuid, body);
+    return respondJson(200, {});
+  });
+
+  add({
+    id: "ReplicaDiscard",
+    path: "/vms/{uuid}/discard",
+    summary: "Delete a replica at the request of its source",
+    request: protocol.OfGeneration,
+    answer: protocol.Done,
+    isAudited: true,
+  }, ({ receiver }, remote, { uuid, body }) => receiver.discard(remote, uuid, body.generation));
+}
+
+/** @throws VirtxError invalid: it does not announce its length, or is too long */
+async function wholeBody(
+  { request, exchange }: Pick<Input<z.ZodObject, z.ZodType>, "request" | "exchange">,
+  maxBytes: number,
+): Promise<Uint8Array<ArrayBuffer>> {
+  const length = Number(request.headers.get("content-length"));
+  if (!(length > 0 && length <= maxBytes)) {
+    throw new VirtxError("invalid", `The body must have a Content-Length of 1 to ${maxBytes} bytes`);
+  }
+  const body = new Uint8Array(length);
+  let received = 0;
+  for await (const chunk of binaryBody(request, (bytes) => exchange.connection.held?.streamed?.(bytes))) {
+    if (received + chunk.length <= length) body.set(chunk, received);
+    received += chunk.length;
+  }
+  if (received !== length) throw new VirtxError("invalid", "The body does not have its announced length");
+  return body;
+}

@@ -1,0 +1,236 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import { askHosts } from "../../../api/pipeline/ask_hosts.ts";
+import type { RouteContext } from "../../../api/route_context.ts";
+import { respondEmpty, respondJson } from "../../../http/respond.ts";
+import { addWarning } from "../../../http/warning.ts";
+import { DRY_RUN } from "../../../model/dry_run.ts";
+import { byName } from "../../../std/by_name.ts";
+import { parse } from "../../../wire/check.ts";
+import type * as z from "../../../wire/zod.ts";
+import { receives } from "../model/roles.ts";
+import * as api from "../schema/api.ts";
+import type { LazyReplicator, Replicator } from "../server/replicator.ts";
+import { ForceQuery } from "./remotes.ts";
+
+const PROGRESS_PATH = "/replication/progress";
+const UNKNOWN = {
+  synced: 0,
+  late: false,
+  activity: "",
+  error: "",
+  obstacle: "",
+  sent: 0,
+  size: 0,
+  points: [],
+};
+
+/** Operations on replicated VMs and on replicas. The host that looks after one answers. */
+export function addReplicaOperations(context: RouteContext, replicator: LazyReplicator): void {
+  const { endpoints, tracking } = context;
+  const failures = ["not_found", "conflict", "unreachable", "storage", "unavailable", "timeout"] as const;
+  const common = { access: "admin", tag: "Replication", failures } as const;
+  const hostOf = ({ uuid }: { readonly uuid: string }): Promise<string | undefined> =>
+    endpoints.onStorage("find a replica", async () => {
+      const service = await replicator();
+      const record = await service.site.replications.of(uuid);
+      if (record) await service.remotes.withId(record.remote);
+      return record && service.hostOf(record);
+    });
+  const lengthy = {
+    ...common,
+    method: "post",
+    tracked: true,
+    timeoutClass: "storage",
+    failures: [...failures, "cancelled"],
+    at: hostOf,
+  } as const;
+  const done = { 204: { description: "Done", headers: { Warning: "What may surprise" } } };
+  const empty = (): Response => respondEmpty(204);
+
+  endpoints.add({
+    ...common,
+    id: "ReplicaList",
+    method: "get",
+    path: "/replicas",
+    summary: "List the replicated VMs, and the replicas in this cluster",
+    answers: { 200: { description: "Sorted by name", schema: api.ReplicaList } },
+  }, async ({ request }) => {
+    const { signal } = request;
+    return respondJson(
+      200,
+      await endpoints.onStorage("list the replicas", async () => list(context, await replicator(), signal)),
+    );
+  });
+
+  endpoints.add({
+    id: "ReplicaProgress",
+    access: "peer",
+    method: "get",
+    path: PROGRESS_PATH,
+    tag: "Between hosts",
+    summary: "Report the replications that this host looks after",
+    answers: { 200: { description: "Their state", schema: api.ProgressList } },
+  }, async () => respondJson(200, { items: await progressOf(await replicator()) }));
+
+  endpoints.add({
+    ...common,
+    id: "VmReplicate",
+    method: "put",
+    path: "/vms/{uuid}/replication",
+    summary: "Replicate a VM to a remote, or change how",
+    description: "Omitted fields keep their values. The first copy begins within seconds; see ReplicaList.",
+    body: { schema: api.ReplicateOptions, example: { remote: "b", every: 60 } },
+    answers: done,
+    at: "vm",
+    dryRun: async ({ uuid, body }) => await (await replicator()).replicate(uuid, body, DRY_RUN),
+  }, async ({ uuid, body }) => await (await replicator()).replicate(uuid, body).then(empty));
+
+  endpoints.add({
+    ...lengthy,
+    id: "VmSwitchover",
+    path: "/vms/{uuid}/switchover",
+    summary: "Move a VM to its remote, and replicate it back",
+    description: "Stops the guest, sends the last changes, and starts it there. Nothing is lost.",
+    body: { schema: api.SwitchoverOptions, optional: true, example: { force_after: 300 } },
+    answers: done,
+    at: "vm",
+    dryRun: async ({ uuid, body }) =>
+      (await (await replicator()).handovers.check(uuid, body)).join("; ") || undefined,
+  }, (input) =>
+    tracking.answer(input, {
+      run: async (vm, control) => await (await replicator()).handovers.switchOver(vm, input.body, control),
+      needsStorage: true,
+      answer: empty,
+    }));
+
+  endpoints.add({
+    ...lengthy,
+    id: "ReplicaSync",
+    path: "/replicas/{uuid}/sync",
+    summary: "Update a replica now, at its source",
+    answers: { 200: { description: "It shows the time of the request, or a later one", schema: api.Synced } },
+    dryRun: async ({ uuid }) => await (await replicator()).sync(uuid, undefined, DRY_RUN),
+  }, (input) =>
+    tracking.answer(input, {
+      run: async (vm, control) => ({ sent: await (await replicator()).sync(vm, control) }),
+      needsStorage: true,
+      answer: (result) => respondJson(200, result),
+    }));
+
+  endpoints.add({
+    ...lengthy,
+    id: "ReplicaPromote",
+    path: "/replicas/{uuid}/promote",
+    summary: "Turn a replica into a VM",
+    description:
+      "It needs the source's word that the VM is off, or else fence or confirm. What the source has " +
+      "written since the point in time is not in the VM, and the replica's other points are discarded.",
+    body: { schema: api.PromoteOptions, optional: true, example: { confirm: true } },
+    answers: done,
+    dryRun: async ({ uuid, body }) =>
+      (await (await replicator()).promotions.promote(uuid, body, undefined, DRY_RUN)).join("; ") || undefined,
+  }, (input) =>
+    tracking.answer(input, {
+      async run(vm, control) {
+        for (const warning of await (await replicator()).promotions.promote(vm, input.body, control)) {
+          control.warn(warning);
+        }
+      },
+      needsStorage: true,
+      answer: empty,
+    }));
+
+  endpoints.add({
+    ...lengthy,
+    id: "ReplicaTest",
+    path: "/replicas/{uuid}/test",
+    summary: "Boot a replica without a network, and wait for its guest agent",
+    body: { schema: api.TestOptions, optional: true, example: { deadline: 120 } },
+    answers: { 200: { description: "It has booted, and is unchanged", schema: api.Tested } },
+    dryRun: async ({ uuid, body }) => await (await replicator()).test(uuid, body, undefined, DRY_RUN),
+  }, (input) =>
+    tracking.answer(input, {
+      run: async (vm, control) => ({ seconds: await (await replicator()).test(vm, input.body, control) }),
+      needsStorage: true,
+      answer: (result) => respondJson(200, result),
+    }));
+
+  endpoints.add({
+    ...lengthy,
+    id: "ReplicaFailback",
+    path: "/replicas/{uuid}/failback",
+    summary: "Replace an outdated VM by a replica of the promoted one",
+    description: "The outdated VM goes to the trash. A switchover at the remote then brings the VM back.",
+    answers: done,
+    dryRun: async ({ uuid }) => await (await replicator()).failBack(uuid, DRY_RUN),
+  }, (input) =>
+    tracking.answer(input, {
+      async run(vm, control) {
+        const warning = await (await replicator()).failBack(vm);
+        if (warning) control.warn(warning);
+      },
+      needsStorage: true,
+      answer: empty,
+    }));
+
+  endpoints.add(
+    {
+      ...common,
+      id: "ReplicaDelete",
+      method: "delete",
+      path: "/replicas/{uuid}",
+      summary: "Delete a replica",
+      description: "At the source, this also ends the replication. The VM stays.",
+      query: ForceQuery,
+      answers: done,
+      timeoutClass: "storage",
+      at: hostOf,
+      dryRun: async ({ uuid, query }) =>
+        await (await replicator()).delete(uuid, query.force === "true", DRY_RUN),
+    },
+    async ({ uuid, query }) =>
+      addWarning(empty(), await (await replicator()).delete(uuid, query.force === "true")),
+  );
+}
+
+async function progressOf(replicator: Replicator): Promise<readonly api.Progress[]> {
+  await replicator.loadReplicas();
+  return replicator.statuses().map(({ record: _record, sentTotal: _total, ...progress }) => progress);
+}
+
+async function list(
+  { inventory, forwarder, hostUuid }: RouteContext,
+  replicator: Replicator,
+  signal: AbortSignal,
+): Promise<z.DataOf<typeof api.ReplicaList>> {
+  const { remotes, replications } = replicator.site;
+  const names = new Map((await remotes.all()).values().map(({ id, name }) => [id, name]));
+  const records = [...(await replications.all()).values()];
+  const progress = new Map((await progressOf(replicator)).map((item) => [item.uuid, item]));
+  const hosts = new Map(records.map((record) => [record.vm, replicator.hostOf(record) ?? hostUuid]));
+  const others = [...new Set(hosts.values())].flatMap((host) =>
+    host !== hostUuid && inventory.host(host) || []
+  );
+  const missing = await askHosts(others, {
+    forwarder,
+    signal,
+    path: () => PROGRESS_PATH,
+    take(answer, host) {
+      for (const item of parse(api.ProgressList, answer, "its answer").items) {
+        if (hosts.get(item.uuid) === host) progress.set(item.uuid, item);
+      }
+    },
+  });
+  const items = records.map(({ vm, name, remote, role, generation, settings }) => {
+    const error = missing.find(({ host }) => host === hosts.get(vm))?.reason ?? "";
+    return {
+      ...progress.get(vm) ?? { ...UNKNOWN, uuid: vm, error },
+      ...settings,
+      name: !receives(role) && inventory.vm(vm)?.name || name,
+      remote: names.get(remote) ?? "",
+      role,
+      generation,
+    };
+  });
+  return { items: items.sort(byName) };
+}

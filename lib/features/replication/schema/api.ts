@@ -1,0 +1,124 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+/** The requests and answers for users. */
+import { deviceAddress } from "../../../model/cluster/fence.ts";
+import { newNameProblem } from "../../../model/definition/validate.ts";
+import { flag, int32, int64, text, timestamp, Uuid } from "../../../wire/fields.ts";
+import * as z from "../../../wire/zod.ts";
+import { ROLES } from "../model/roles.ts";
+import { Address, FilePool, SettingsSchema } from "./objects.ts";
+
+const RemoteSettings = z.strictObject({
+  quota: int64("MiB that its replicas may take here; 0: unlimited").optional(),
+  pool: FilePool.openapi({ description: "The pool for disks that its map does not name" }).optional(),
+  host: Uuid.openapi({ description: "The host that serves it and keeps its replicas" }).optional(),
+});
+
+export const RemoteInviteOptions = RemoteSettings.extend({
+  address: Address.openapi({ description: "Where the other cluster reaches this one" }).optional(),
+}).openapi("RemoteInviteOptions");
+
+export const RemoteInvitation = z.object({
+  token: text("It works once"),
+  address: text("HOST:PORT"),
+  expires: timestamp("When the token expires"),
+}).openapi("RemoteInvitation");
+
+export const RemoteAddOptions = RemoteSettings.extend({
+  token: text("From the other cluster's invitation")
+    .regex(/^vxr_[0-9a-f]{96}$/, "must be the whole token that virtx remote invite has printed"),
+  address: Address,
+  ownaddress: Address.openapi({ description: "Where the other cluster reaches this one" }).optional(),
+}).openapi("RemoteAddOptions");
+
+export const RemoteUpdateOptions = RemoteSettings.extend({ address: Address.optional() })
+  .openapi("RemoteUpdateOptions");
+
+export const RemoteFenceOptions = z.strictObject({
+  host: text("The name of the remote's host; by default its only one").optional(),
+  address: text("redfish://HOST[:PORT] or ipmi://HOST[:PORT]; empty removes the device")
+    .refine((address) => address === "" || deviceAddress(address), "must begin with redfish:// or ipmi://"),
+  user: text("The device's user").max(128).optional(),
+  password: z.string().max(128).openapi({ description: "No answer ever has it", writeOnly: true }).optional(),
+  system: Uuid.openapi({ description: "The UUID that the device reports; by default the host's" }).optional(),
+  fingerprint: text("For Redfish: the SHA-256 of the device's certificate")
+    .regex(/^(?:[0-9A-Fa-f]{2}:?){32}$/, "must be a SHA-256 in hexadecimal digits").optional(),
+}).openapi("RemoteFenceOptions");
+
+export const RemoteList = z.object({
+  items: z.array(
+    z.object({
+      name: text("Its name in this cluster"),
+      state: z.enum(["invited", "online", "unreachable"]),
+      error: text("Why it is unreachable"),
+      address: text("HOST:PORT; empty while it is only invited"),
+      host: Uuid.openapi({ description: "The host that serves it" }),
+      pool: text("The pool for disks that its map does not name"),
+      quota: int64("MiB; 0: unlimited"),
+      sending: int32("How many VMs are replicated to it"),
+      receiving: int32("How many replicas it has here"),
+      hosts: z.array(z.object({ name: text("Its name"), fenced: flag("Whether it has a fence device") })),
+      downuntil: timestamp("Until when VMs start without its answer"),
+    }).openapi("Remote"),
+  ),
+}).openapi("RemoteList");
+
+export const ReplicateOptions = SettingsSchema.partial()
+  .extend({ remote: text("The name of the remote. Needed at first").optional() })
+  .strict().openapi("ReplicateOptions");
+
+/** What only the host that sends or keeps a replica knows. */
+const ProgressSchema = z.object({
+  uuid: Uuid,
+  synced: timestamp("The time that the replica shows"),
+  late: flag("Whether that is too long ago"),
+  activity: text("What is being done, or empty"),
+  error: text("Why the last cycle has failed, or empty"),
+  obstacle: text("What would prevent a promotion, or empty"),
+  sent: int64("Bytes that the last cycle has sent"),
+  size: int64("Bytes that the replica takes here"),
+  points: z.array(z.object({ id: Uuid, taken: timestamp("The time that it shows") }))
+    .openapi({ description: "For a replica here, the oldest first" }),
+  order: int32("The VM's start order").optional(),
+  delay: int32("Its start delay in seconds").optional(),
+});
+export type Progress = z.DataOf<typeof ProgressSchema>;
+
+export const ProgressList = z.object({ items: z.array(ProgressSchema) }).openapi("ReplicaProgressList");
+
+export const ReplicaList = z.object({
+  items: z.array(
+    ProgressSchema.extend({
+      name: text("The VM's name"),
+      remote: text("The name of the remote; empty if that was deleted"),
+      role: z.enum(ROLES).openapi({ description: "This cluster's part" }),
+      generation: int32("Each promotion raises it"),
+      ...SettingsSchema.shape,
+    }).openapi("Replica"),
+  ),
+}).openapi("ReplicaList");
+
+export const Synced = z.object({ sent: int64("Bytes that were sent") }).openapi("ReplicaSynced");
+
+export const SwitchoverOptions = z.strictObject({
+  force: z.int().min(0).max(1).openapi({ description: "1: stop the guest by force" }).optional(),
+  force_after: int32("Stop it by force after so many seconds", 86_400, 1).optional(),
+}).openapi("SwitchoverOptions");
+
+const PointChoice = Uuid.openapi({ description: "The point in time; by default the latest" }).optional();
+
+export const PromoteOptions = z.strictObject({
+  point: PointChoice,
+  name: text("Another name for the VM").refine((name) => !newNameProblem(name), "must be a name for a VM")
+    .optional(),
+  networks: SettingsSchema.shape.networks.optional(),
+  start: flag("Whether to start it. Default: true").optional(),
+  fence: flag("If the source does not answer, power its hosts off by their fence devices").optional(),
+  confirm: flag("If the source does not answer, you vouch that the VM does not run there").optional(),
+}).openapi("PromoteOptions");
+
+export const TestOptions = z.strictObject({
+  point: PointChoice,
+  deadline: int32("Seconds for its guest agent to answer. Default: 300", 3_600, 1).optional(),
+}).openapi("ReplicaTestOptions");
+
+export const Tested = z.object({ seconds: int32("How long the boot took") }).openapi("ReplicaTested");

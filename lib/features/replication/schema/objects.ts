@@ -1,0 +1,113 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import { isPoolPath } from "../../../model/definition/new_paths.ts";
+import { SHARED_ROOT } from "../../../model/paths.ts";
+import { pathProblem } from "../../../model/rules.ts";
+import { diskRef } from "../../../model/storage/disk_ref.ts";
+import { BY_NAME, type ObjectKind } from "../../../registry/cluster_objects.ts";
+import { parseAddress } from "../../../std/address.ts";
+import { int32, text, Uuid } from "../../../wire/fields.ts";
+import * as z from "../../../wire/zod.ts";
+import { ROLES } from "../model/roles.ts";
+import { EVERY_MAX_S, EVERY_MIN_S, KEEP_MAX } from "../model/settings.ts";
+
+const MAP_ENTRIES_MAX = 32;
+
+export const Digest = z.string().regex(/^[0-9a-f]{64}$/, "must be 64 hexadecimal digits");
+
+export const FilePool = z.string().max(1_024).refine(
+  (path) => path === SHARED_ROOT || isPoolPath(path) && diskRef(path).inFilePool && !pathProblem(path),
+  "must be the path of a file pool",
+);
+
+export const Address = text("HOST:PORT of its API").max(300)
+  .refine((address) => parseAddress(address) !== undefined, "must be HOST:PORT");
+
+const NetworkName = z.string()
+  .regex(/^((bridge|network):)?[\w.-]{1,64}$/, "must be NAME, bridge:NAME or network:NAME");
+
+function mapTo(value: z.ZodString, description: string): z.ZodRecord<z.ZodString, z.ZodString> {
+  return z.record(z.string().max(1_024), value)
+    .refine(
+      (map) => Object.keys(map).length <= MAP_ENTRIES_MAX,
+      `must have at most ${MAP_ENTRIES_MAX} entries`,
+    )
+    .openapi({ description });
+}
+
+export const SettingsSchema = z.object({
+  every: int32("Seconds between two cycles", EVERY_MAX_S, EVERY_MIN_S),
+  keep: int32("How many earlier points in time the replica keeps", KEEP_MAX),
+  bandwidth: int32("MiB/s; 0: unlimited", 1_000_000),
+  pools: mapTo(FilePool, "The remote's pools, by the paths of the VM's pools"),
+  networks: mapTo(NetworkName, "The remote's networks (NAME, bridge:NAME, network:NAME), by the VM's"),
+});
+
+export const RemoteHosts = z.array(z.object({ uuid: Uuid, name: z.string().max(255) })).max(2_000);
+
+const RemoteSchema = z.object({
+  name: z.string(),
+  /** Both clusters know each other by the same ID. */
+  id: Uuid,
+  /** The host of this cluster that serves the remote and keeps its replicas. */
+  host: Uuid,
+  /** MiB, or 0 for no limit. */
+  quota: z.int().min(0),
+  pool: FilePool,
+  invitation: z.object({ digest: Digest, expires: z.int() }).optional(),
+  /** Missing until the other cluster has accepted the invitation. */
+  peer: z.object({
+    address: z.string(),
+    /** Its CAs, as PEM. */
+    authorities: z.string(),
+    /** Of the key that both clusters present. */
+    keyDigest: Digest,
+    hosts: RemoteHosts,
+  }).optional(),
+  /** Until when VMs may start without its answer. */
+  downUntil: z.int().optional(),
+});
+export type Remote = z.DataOf<typeof RemoteSchema>;
+
+export const REMOTES: ObjectKind<Remote | undefined> = {
+  name: "remotes",
+  called: "the remotes",
+  schema: RemoteSchema,
+  absent: undefined,
+  naming: BY_NAME,
+};
+
+const ReplicationSchema = z.object({
+  vm: Uuid,
+  name: z.string(),
+  /** The ID of the remote. */
+  remote: Uuid,
+  role: z.enum(ROLES),
+  generation: z.int().min(1),
+  settings: SettingsSchema,
+  /** Whether the remote may have a point of this generation. Until then it has nothing to promote. */
+  isArmed: z.boolean(),
+  /** See Standing. */
+  origin: Uuid.optional(),
+  /** For the role `yielded`. A switchover adds its last point, and the state of the disks at that point. */
+  promise: z.object({ id: Uuid, host: Uuid, point: Uuid.optional(), stamp: z.string().optional() })
+    .optional(),
+  /** For the role `promoting`: all that was decided. */
+  promotion: z.object({
+    point: Uuid,
+    name: z.string(),
+    networks: SettingsSchema.shape.networks,
+    /** By the keys of the disks. */
+    paths: z.record(z.string(), z.string()),
+    isSwitchover: z.boolean(),
+    starts: z.boolean(),
+  }).optional(),
+});
+export type Replication = z.DataOf<typeof ReplicationSchema>;
+
+/** This cluster's part in the replication of a VM, by the VM's UUID. */
+export const REPLICATIONS: ObjectKind<Replication | undefined> = {
+  name: "replications",
+  called: "the replications",
+  schema: ReplicationSchema,
+  absent: undefined,
+};

@@ -1,0 +1,97 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+/** What two clusters ask each other. Unknown fields are ignored, since their versions may differ. */
+import { DISK_MAX_MIB } from "../../../model/limits.ts";
+import { Uuid } from "../../../wire/fields.ts";
+import * as z from "../../../wire/zod.ts";
+import { BATCH_PIECES, BLOCK_BYTES } from "../model/pieces.ts";
+import { ROLES } from "../model/roles.ts";
+import { Address, Digest, FilePool, RemoteHosts, SettingsSchema } from "./objects.ts";
+
+/** Carries `<ID of the remote>.<key>`. */
+export const CREDENTIAL_HEADER = "x-virtx-remote";
+
+const DISKS_MAX = 64;
+
+const Offset = z.int().min(0);
+const Generation = z.int().min(1).max(2 ** 31);
+const Line = z.string().max(4_096).regex(/^\P{Cc}*$/u, "must not have control characters");
+const Basis = z.string().regex(/^([0-9a-f-]{36})?$/);
+
+export const DiskKey = z.string().regex(/^[A-Za-z0-9][\w.-]{0,63}$/);
+export const StateDigestsSchema = z.object({
+  xml: Digest,
+  uefi: Digest.optional(),
+  tpm2: Digest.optional(),
+  tpm12: Digest.optional(),
+});
+export const DiskSchema = z.object({
+  key: DiskKey,
+  path: Line,
+  bytes: z.int().min(512).max(DISK_MAX_MIB * 2 ** 20).multipleOf(512),
+});
+
+export const Hello = z.object({ authorities: z.string().max(32_768), hosts: RemoteHosts }).openapi(
+  "RemoteHello",
+);
+export const Pairing = Hello.extend({ secret: Digest, key: Digest, address: Address, cluster: Uuid })
+  .openapi("RemotePairing");
+export const Paired = Hello.extend({ id: Uuid }).openapi("RemotePaired");
+
+export const Question = z.object({
+  /** The asker's, if it is the source. */
+  generation: Generation.optional(),
+  /** Ends the asker's session first, and waits for a promotion that has begun. */
+  settles: z.boolean().optional(),
+}).openapi("ReplicaQuestion");
+export const StandingSchema = z.object({
+  role: z.enum([...ROLES, "none"]),
+  generation: z.int().min(0),
+  hasVm: z.boolean(),
+  isRunning: z.boolean(),
+  origin: Uuid.optional(),
+}).openapi("ReplicaStanding");
+export const OfGeneration = z.object({ generation: Generation }).openapi("ReplicaGeneration");
+
+export const Begin = z.object({
+  generation: Generation,
+  name: Line.max(255),
+  settings: SettingsSchema,
+  disks: z.array(DiskSchema.extend({ pool: FilePool.optional() })).min(1).max(DISKS_MAX)
+    .refine((disks) => new Set(disks.map(({ key }) => key)).size === disks.length, "must have distinct keys"),
+}).openapi("ReplicaBegin");
+export const Begun = z.object({
+  session: Uuid,
+  point: Uuid.optional(),
+  /** `isPartial`: an earlier session has written to the disk. */
+  disks: z.array(z.object({ key: DiskKey, basis: Basis, isPartial: z.boolean() })),
+  /** The digests of the state that the replica has. */
+  state: z.array(Digest),
+}).openapi("ReplicaBegun");
+
+export const ExtentsQuestion = z.object({ disk: DiskKey, offset: Offset }).openapi("ReplicaExtentsQuestion");
+export const Extents = z.object({ items: z.array(z.object({ offset: Offset, length: Offset })), end: Offset })
+  .openapi("ReplicaExtents");
+
+export const DigestsQuestion = z.object({
+  disk: DiskKey,
+  ranges: z.array(z.object({ offset: Offset, length: z.int().min(1).max(BLOCK_BYTES) })).max(BATCH_PIECES),
+}).openapi("ReplicaDigestsQuestion");
+export const Digests = z.object({ items: z.array(z.string()) }).openapi("ReplicaDigests");
+
+export const Bases = z.object({ bases: z.record(DiskKey, Basis) }).openapi("ReplicaBases");
+export const Commit = Bases.extend({
+  /** How long ago the VM was like this. The clocks of two clusters need not agree. */
+  ageMs: Offset,
+  state: StateDigestsSchema,
+  /** Instead of the setting. */
+  keep: SettingsSchema.shape.keep.optional(),
+}).openapi("ReplicaCommit");
+export const Committed = z.object({ point: Uuid, obstacle: z.string() }).openapi("ReplicaCommitted");
+
+export const Takeover = z.object({ point: Uuid, starts: z.boolean() }).openapi("ReplicaTakeover");
+export const Outcome = z.object({
+  warnings: z.array(z.string()),
+  /** Why the VM has not started, although it is there. */
+  failure: z.string().optional(),
+}).openapi("ReplicaOutcome");
+export const Done = z.object({}).openapi("ReplicaDone");

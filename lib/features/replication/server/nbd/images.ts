@@ -1,0 +1,129 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import { VirtxError } from "../../../../model/error.ts";
+import { DISK_MAX_MIB } from "../../../../model/limits.ts";
+import { FilePrograms, theOther } from "../../../../posix/file_programs.ts";
+import { unlessMissing } from "../../../../posix/unless_missing.ts";
+import { awaitedLater } from "../../../../std/background.ts";
+import { settlesWithin } from "../../../../std/timeout.ts";
+import type { Content } from "../../../../storage/content.ts";
+import { addBlocks, type Range } from "../../model/pieces.ts";
+import { NbdClient } from "./client.ts";
+
+const QEMU_NBD = "/usr/bin/qemu-nbd";
+const LIMITS = { memoryBytes: 2 * 2 ** 30, cpuSeconds: 30 * 86_400, fileBytes: 2 * DISK_MAX_MIB * 2 ** 20 };
+const CONNECT_POLL_MS = 4;
+const START_MS = 60_000;
+const END_MS = 30_000;
+
+const ALLOCATION = "base:allocation";
+const READS_AS_ZERO = 2;
+const DIRTY = 1;
+
+/** A disk as a guest would see it. */
+export interface OpenImage extends AsyncDisposable, Pick<NbdClient, "bytes" | "read" | "write" | "flush"> {
+  /** The whole blocks of a range that may have data. */
+  data(range: Range): Promise<Range[]>;
+  /** The parts that the bitmap marks. */
+  changes(): AsyncIterable<Range>;
+}
+
+export interface ImageUse {
+  /** `peek` takes no locks, so a guest may have the files open. */
+  readonly access: "peek" | "read" | "write";
+  /** A bitmap of the top file. Opening fails if it is missing or broken. */
+  readonly bitmap?: string;
+}
+
+/** Opens images through qemu-nbd. Each process ends with its only connection, and so with virtxd. */
+export class Images {
+  readonly #programs = new FilePrograms();
+  readonly #directory: string;
+  #isPrepared: Promise<void> | undefined;
+
+  /** @param directory for the sockets */
+  constructor(directory: string) {
+    this.#directory = directory;
+  }
+
+  /** Opens exactly the files of the content, whatever their headers name. @throws VirtxError storage */
+  async open(content: Content, { access, bitmap }: ImageUse): Promise<OpenImage> {
+    await (this.#isPrepared ??= this.#prepare());
+    const id = crypto.randomUUID().slice(0, 13);
+    const socket = `${this.#directory}/${id}`;
+    const chain = [content, ...content.bases ?? []];
+    const locking = access === "peek" ? "off" : "auto";
+    const node = chain.reduceRight<object | null>((below, { format }, at) => ({
+      driver: format,
+      backing: format === "qcow2" ? below : undefined,
+      file: { driver: "file", filename: theOther(at), locking },
+    }), null);
+    const ended = awaitedLater(this.#programs.run(content.file, id, {
+      program: QEMU_NBD,
+      args: [
+        `--socket=${socket}`,
+        ...access === "write" ? [] : ["--read-only"],
+        ...bitmap ? [`--bitmap=${bitmap}`] : [],
+        `json:${JSON.stringify(node)}`,
+      ],
+      others: chain.map(({ file }) => file),
+      limits: LIMITS,
+    }));
+    const changed = `qemu:dirty-bitmap:${bitmap}`;
+    let client: NbdClient | undefined;
+    const close = async (patienceMs: number): Promise<void> => {
+      client?.[Symbol.dispose]();
+      if (!await settlesWithin(patienceMs, ended)) this.#programs.stop(id);
+      await unlessMissing(Deno.remove(socket));
+    };
+    try {
+      client = new NbdClient(await connect(socket, ended));
+      await client.negotiate([ALLOCATION, ...bitmap ? [changed] : []]);
+    } catch (cause) {
+      await close(1_000);
+      const said = await settlesWithin(1_000, ended) ? (await ended).stderr.trim().split("\n")[0] : "";
+      throw new VirtxError("storage", said || "qemu-nbd does not start", { cause });
+    }
+    return imageOf(client, changed, () => close(END_MS));
+  }
+
+  /** A process whose virtxd was killed before it connected still waits, and holds its locks. */
+  async #prepare(): Promise<void> {
+    await Deno.mkdir(this.#directory, { recursive: true, mode: 0o700 });
+    for await (const { name } of Deno.readDir(this.#directory)) {
+      const path = `${this.#directory}/${name}`;
+      const connection = await Deno.connect({ transport: "unix", path }).catch(() => undefined);
+      using client = connection && new NbdClient(connection);
+      await client?.negotiate([]).catch(() => {}); // it ends either way
+      await unlessMissing(Deno.remove(path));
+    }
+  }
+}
+
+async function connect(path: string, ended: Promise<unknown>): Promise<Deno.Conn> {
+  for (const end = performance.now() + START_MS;;) {
+    try {
+      return await Deno.connect({ transport: "unix", path });
+    } catch (error) {
+      if (await settlesWithin(CONNECT_POLL_MS, ended) || performance.now() > end) throw error;
+    }
+  }
+}
+
+function imageOf(client: NbdClient, changed: string, close: () => Promise<void>): OpenImage {
+  const { bytes } = client;
+  return {
+    bytes,
+    read: (into, offset) => client.read(into, offset),
+    write: (range, data) => client.write(range, data),
+    flush: () => client.flush(),
+    async data(range) {
+      const blocks: Range[] = [];
+      for await (const part of client.marked(ALLOCATION, range, (flags) => !(flags & READS_AS_ZERO))) {
+        addBlocks(blocks, part, bytes);
+      }
+      return blocks;
+    },
+    changes: () => client.marked(changed, { offset: 0, length: bytes }, (flags) => Boolean(flags & DIRTY)),
+    [Symbol.asyncDispose]: close,
+  };
+}

@@ -1,0 +1,260 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import { randomBytes } from "node:crypto";
+import { readAuthorities } from "../../../../client/authority.ts";
+import type { Mode } from "../../../../model/dry_run.ts";
+import { errorMessage, isAway, VirtxError } from "../../../../model/error.ts";
+import { SHARED_ROOT } from "../../../../model/paths.ts";
+import { LABEL, LABEL_RULE } from "../../../../model/placement_rules.ts";
+import { fingerprintOf } from "../../../../pki/join_token.ts";
+import { pemBlocks } from "../../../../pki/pem.ts";
+import type { SecretService } from "../../../../secrets/secret_service.ts";
+import { formatAddress, parseAddress } from "../../../../std/address.ts";
+import { byName } from "../../../../std/by_name.ts";
+import { listed } from "../../../../std/listed.ts";
+import type * as z from "../../../../wire/zod.ts";
+import { receives } from "../../model/roles.ts";
+import { CONFIRMATION_MS } from "../../model/settings.ts";
+import type * as api from "../../schema/api.ts";
+import type { Remote } from "../../schema/objects.ts";
+import { Paired, type Pairing } from "../../schema/protocol.ts";
+import { filePools, sha256, type Site } from "../common/site.ts";
+import { fenceSecret } from "./fences.ts";
+import { Link } from "./link.ts";
+import { isDigestOf, keySecret, QUESTION_MS, type Remotes } from "./remotes.ts";
+
+const INVITATION_MS = 3_600_000;
+/** How long the list waits for each remote. */
+const GLANCE_MS = 4_000;
+
+type Settings = Pick<z.DataOf<typeof api.RemoteUpdateOptions>, "quota" | "pool" | "host">;
+
+/** Pairs this cluster with others, and changes and ends those pairings. */
+export class RemoteAdministration {
+  readonly #site: Site;
+  readonly #remotes: Remotes;
+
+  constructor(site: Site, remotes: Remotes) {
+    this.#site = site;
+    this.#remotes = remotes;
+  }
+
+  async list(): Promise<z.DataOf<typeof api.RemoteList>> {
+    const { remotes, replications, secrets, clock } = this.#site;
+    const records = [...(await replications.all()).values()];
+    const items = await Promise.all(Array.from((await remotes.all()).values(), async (remote) => {
+      const { name, id, host, pool, quota, peer, downUntil = 0 } = remote;
+      const error = peer
+        ? await this.#remotes.greet(remote, { timeoutMs: GLANCE_MS }).then(() => "", errorMessage)
+        : "";
+      const own = records.filter((record) => record.remote === id);
+      const receiving = own.filter(({ role }) => receives(role)).length;
+      const hosts = (peer?.hosts ?? []).map(({ uuid, name }) => ({
+        name,
+        fenced: secrets.stored?.items.some((item) => item.name === fenceSecret(id, uuid)) ?? false,
+      }));
+      return {
+        name,
+        state: !peer ? "invited" as const : error ? "unreachable" as const : "online" as const,
+        error,
+        address: peer?.address ?? "",
+        host,
+        pool,
+        quota,
+        sending: own.length - receiving,
+        receiving,
+        hosts,
+        downuntil: downUntil > clock() ? downUntil : 0,
+      };
+    }));
+    return { items: items.sort(byName) };
+  }
+
+  /** For a remote that exists, the invitation replaces its key once it is accepted. */
+  async invite(
+    name: string,
+    { address, ...settings }: z.DataOf<typeof api.RemoteInviteOptions>,
+    mode?: Mode,
+  ): Promise<z.DataOf<typeof api.RemoteInvitation>> {
+    const { remotes, clock } = this.#site;
+    this.#secrets();
+    const [authority = ""] = pemBlocks(this.#remotes.greeting.authorities);
+    const secret = randomBytes(32).toString("hex");
+    const invitation = { digest: sha256(secret), expires: clock() + INVITATION_MS };
+    const id = crypto.randomUUID();
+    const planned = this.#withSettings(name, id, await remotes.of(name), settings);
+    const reachable = address ?? this.#addressOf(planned.host, "--address");
+    await remotes.change(
+      name,
+      (now) => ({ ...this.#withSettings(name, id, now, settings), invitation }),
+      mode,
+    );
+    return {
+      token: `vxr_${secret}${fingerprintText(authority)}`,
+      address: reachable,
+      expires: invitation.expires,
+    };
+  }
+
+  /** Answers the cluster that was invited. It may repeat its request. Needs a holder of the CA. */
+  async accept(
+    { secret, key, address, cluster, authorities, hosts }: z.DataOf<typeof Pairing>,
+  ): Promise<z.DataOf<typeof Paired>> {
+    const { remotes, credentials, clock, log } = this.#site;
+    const keyDigest = sha256(key);
+    const isInvited = (remote: Remote | undefined): remote is Remote =>
+      isDigestOf(secret, remote?.invitation?.digest) && clock() < (remote?.invitation?.expires ?? 0);
+    const refusal = new VirtxError(
+      "denied",
+      "The token is unknown, used or expired; run virtx remote invite again",
+    );
+    const all = [...(await remotes.all()).values()];
+    const accepted = all.find(({ peer }) => peer?.keyDigest === keyDigest);
+    if (accepted) return { id: accepted.id, ...this.#remotes.greeting };
+    const remote = all.find(isInvited);
+    if (remote === undefined) throw refusal;
+    if (cluster === credentials?.current.cluster) {
+      throw new VirtxError("conflict", "A cluster cannot be its own remote; run this in the other one");
+    }
+    await this.#secrets().set(keySecret(remote.id), {}, key, `remote ${remote.name}`);
+    await remotes.change(remote.name, (now) => {
+      if (now?.peer?.keyDigest === keyDigest) return now;
+      if (!isInvited(now)) throw refusal;
+      return { ...now, invitation: undefined, peer: { address, authorities, keyDigest, hosts } };
+    });
+    log.info("a remote has accepted its invitation", { remote: remote.name, address });
+    return { id: remote.id, ...this.#remotes.greeting };
+  }
+
+  /** Accepts the invitation of another cluster. Needs a holder of the CA. A dry run contacts nobody. */
+  async add(
+    name: string,
+    { token, address, ownaddress, ...settings }: z.DataOf<typeof api.RemoteAddOptions>,
+    by: string,
+    { isDryRun }: Mode = {},
+  ): Promise<void> {
+    const { remotes, credentials } = this.#site;
+    const secrets = this.#secrets();
+    const old = await remotes.of(name);
+    const { host } = this.#withSettings(name, "", old, settings);
+    const request = {
+      ...this.#remotes.greeting,
+      secret: token.slice(4, 68),
+      key: randomBytes(32).toString("hex"),
+      address: ownaddress ?? this.#addressOf(host, "--own-address"),
+      cluster: credentials?.current.cluster,
+    };
+    if (isDryRun) return;
+    using link = new Link({ name, address, authorities: await findAuthority(address, token.slice(68)) });
+    const { id, authorities, hosts } = await link.call("/pair", request, Paired, {
+      timeoutMs: 4 * QUESTION_MS,
+    });
+    const twin = await this.#remotes.withId(id);
+    if (twin && twin.name !== name || old?.peer && old.id !== id) {
+      const why = twin ? `it is known here as "${twin.name}"` : "that name belongs to another cluster";
+      throw new VirtxError(
+        "duplicate",
+        `Cannot add remote "${name}": ${why}; get a new invitation, and retry`,
+      );
+    }
+    await secrets.set(keySecret(id), {}, request.key, by);
+    const peer = { address, authorities, keyDigest: sha256(request.key), hosts };
+    await remotes.change(
+      name,
+      (now) => ({ ...this.#withSettings(name, id, now, settings), id, invitation: undefined, peer }),
+    );
+  }
+
+  async update(
+    name: string,
+    { address, ...settings }: z.DataOf<typeof api.RemoteUpdateOptions>,
+    mode?: Mode,
+  ): Promise<void> {
+    const { id } = await this.#remotes.named(name);
+    await this.#site.remotes.change(name, (now) =>
+      now && {
+        ...this.#withSettings(name, id, now, settings),
+        peer: now.peer && { ...now.peer, address: address ?? now.peer.address },
+      }, mode);
+  }
+
+  /** Lets VMs start without the remote's answer for a while. @throws VirtxError conflict: it answers */
+  async confirmDown(name: string, mode?: Mode): Promise<void> {
+    const { remotes, clock } = this.#site;
+    const remote = await this.#remotes.named(name);
+    const isDown = await this.#remotes.greet(remote).then(
+      () => false,
+      (error) => isAway(error) || Promise.reject(error),
+    );
+    if (!isDown) {
+      throw new VirtxError("conflict", `Remote "${name}" answers, so VMs can ask it before they start`);
+    }
+    await remotes.change(name, (now) => now && { ...now, downUntil: clock() + CONFIRMATION_MS }, mode);
+  }
+
+  /** Revokes the remote's key. Needs a holder of the CA. Replicas and the guards of VMs stay. */
+  async delete(name: string, force: boolean, mode: Mode = {}): Promise<void> {
+    const { remotes, replications, secrets } = this.#site;
+    const { spec: remote, flaw } = await remotes.find(name);
+    const id = flaw === undefined ? (await this.#remotes.named(name)).id : remote?.id;
+    const users = [...(await replications.all()).values()].filter((record) => record.remote === id);
+    if (users.length > 0 && !force) {
+      const why = `it replicates ${listed(users.map((record) => record.name))}`;
+      throw new VirtxError(
+        "conflict",
+        `Cannot delete remote "${name}": ${why}; run virtx replica delete, or use --force`,
+      );
+    }
+    await remotes.change(name, () => undefined, mode);
+    await secrets.stored?.refresh();
+    for (const item of secrets.stored?.items ?? []) {
+      if (id && item.name.startsWith(keySecret(id))) await this.#secrets().delete(item.name, true, mode);
+    }
+  }
+
+  #withSettings(name: string, id: string, old: Remote | undefined, { quota, pool, host }: Settings): Remote {
+    const { hostUuid, inventory, cluster } = this.#site;
+    if (!LABEL.test(name)) throw new VirtxError("invalid", `The name of a remote ${LABEL_RULE}`);
+    if (host !== undefined && inventory.host(host) === undefined) {
+      throw new VirtxError("no_such_host", `There is no host ${host}`);
+    }
+    if (host !== undefined && cluster.member(host)?.peer.capabilities.has("replication") === false) {
+      throw new VirtxError("conflict", "The version of that host does not support replication");
+    }
+    const remote = {
+      ...old,
+      name,
+      id: old?.id ?? id,
+      host: host ?? old?.host ?? hostUuid,
+      quota: quota ?? old?.quota ?? 0,
+      pool: pool ?? old?.pool ?? SHARED_ROOT,
+    };
+    if (pool !== undefined && remote.host === hostUuid && !filePools(this.#site).includes(pool)) {
+      throw new VirtxError("no_such_pool", `There is no file pool at ${pool}`);
+    }
+    return remote;
+  }
+
+  #addressOf(host: string, flag: string): string {
+    const peer = this.#site.cluster.member(host)?.peer;
+    if (peer) return formatAddress({ hostname: peer.address, port: peer.port });
+    throw new VirtxError("conflict", `The address of this cluster is not known; give it with ${flag}`);
+  }
+
+  #secrets(): SecretService {
+    const { service } = this.#site.secrets;
+    if (service) return service;
+    throw new VirtxError("unimplemented", "Remotes need a secured cluster; see virtx cluster secure");
+  }
+}
+
+function fingerprintText(certificate: string): string {
+  return fingerprintOf(certificate).reduce((text, byte) => text + byte.toString(16).padStart(2, "0"), "");
+}
+
+async function findAuthority(address: string, fingerprint: string): Promise<string> {
+  const at = parseAddress(address);
+  const { certificates = [] } = at ? await readAuthorities(at, AbortSignal.timeout(QUESTION_MS)) : {};
+  const authority = certificates.find((certificate) => fingerprintText(certificate) === fingerprint);
+  if (authority) return authority;
+  throw new VirtxError("conflict", `The token was not issued by the cluster at ${address}`);
+}

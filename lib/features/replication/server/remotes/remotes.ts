@@ -1,0 +1,168 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import { timingSafeEqual } from "node:crypto";
+import { Runstate } from "../../../../model/enums.ts";
+import { ignoring, VirtxError } from "../../../../model/error.ts";
+import { RateLimit } from "../../../../std/rate_limit.ts";
+import type * as z from "../../../../wire/zod.ts";
+import type { Standing } from "../../model/roles.ts";
+import type { Remote, Replication } from "../../schema/objects.ts";
+import { Hello, type Question, StandingSchema } from "../../schema/protocol.ts";
+import { replaceRecord, sha256, type Site } from "../common/site.ts";
+import { type CallOptions, Link } from "./link.ts";
+
+/** How long a question may take that the remote answers from a record. */
+export const QUESTION_MS = 15_000;
+
+type Greeting = z.DataOf<typeof Hello>;
+
+/** The name of the cluster secret with a remote's key. */
+export function keySecret(id: string): string {
+  return `remote:${id}`;
+}
+
+export function isDigestOf(secret: string, digest: string | undefined): boolean {
+  const encoder = new TextEncoder();
+  return digest !== undefined && timingSafeEqual(encoder.encode(sha256(secret)), encoder.encode(digest));
+}
+
+/** Knows the other clusters: who is calling, how to reach them, and what they say about a VM. */
+export class Remotes implements Disposable {
+  readonly #site: Site;
+  readonly #links = new Map<string, { readonly link: Link; readonly peer: string }>();
+  /** Strangers must not be able to keep the storage busy. */
+  readonly #rereads = new RateLimit(5, 1_000);
+
+  constructor(site: Site) {
+    this.#site = site;
+  }
+
+  [Symbol.dispose](): void {
+    for (const { link } of this.#links.values()) link[Symbol.dispose]();
+  }
+
+  /** @throws VirtxError not_found */
+  async named(name: string): Promise<Remote> {
+    const remote = await this.#site.remotes.of(name);
+    if (remote) return remote;
+    throw new VirtxError("not_found", `There is no remote "${name}"; see virtx remote list`);
+  }
+
+  /** Undefined if it was deleted. */
+  async withId(id: string): Promise<Remote | undefined> {
+    const { remotes } = this.#site;
+    const known = this.#cached(id);
+    const current = known && await remotes.of(known.name);
+    return current?.id === id ? current : (await remotes.all()).values().find((remote) => remote.id === id);
+  }
+
+  /**
+   * The remote whose credential this is.
+   * @param isOngoing whether the request continues a session, for which the cached remote is recent enough
+   * @throws VirtxError unauthenticated; conflict: another host serves it
+   */
+  async authenticate(credential: string | null, isOngoing: boolean): Promise<Remote> {
+    const [id = "", key = ""] = credential?.split(".") ?? [];
+    const fits = (remote: Remote | undefined): remote is Remote => isDigestOf(key, remote?.peer?.keyDigest);
+    let remote = this.#cached(id);
+    if (fits(remote) ? !isOngoing : key !== "" && !this.#rereads.exceeded()) remote = await this.withId(id);
+    if (!fits(remote)) throw new VirtxError("unauthenticated", "The key is unknown, or was revoked");
+    const { hostUuid, inventory } = this.#site;
+    if (remote.host === hostUuid) return remote;
+    const host = inventory.host(remote.host)?.def.name ?? remote.host;
+    throw new VirtxError(
+      "unavailable",
+      `Its host ${host} serves this remote; see virtx remote update --address`,
+    );
+  }
+
+  /** @throws VirtxError unreachable: it was deleted, or is only invited */
+  async link(id: string): Promise<Link> {
+    const remote = await this.withId(id);
+    if (remote === undefined) throw new VirtxError("unreachable", "its remote was deleted");
+    const { name, peer } = remote;
+    if (peer === undefined) {
+      throw new VirtxError("unreachable", `remote "${name}" has not accepted its invitation`);
+    }
+    const { address, authorities, keyDigest } = peer;
+    const wanted = JSON.stringify([name, address, authorities, keyDigest]);
+    const known = this.#links.get(id);
+    if (known?.peer === wanted) return known.link;
+    await this.#site.secrets.stored?.refresh();
+    const key = await this.secret(keySecret(id));
+    if (key === undefined || !isDigestOf(key, keyDigest)) {
+      throw new VirtxError("unreachable", `the key of remote "${name}" is missing; invite it again`);
+    }
+    const link = new Link({ name, address, authorities, credential: `${id}.${key}` });
+    this.#links.get(id)?.link[Symbol.dispose]();
+    this.#links.set(id, { link, peer: wanted });
+    return link;
+  }
+
+  async secret(name: string): Promise<string | undefined> {
+    return (await this.#site.secrets.stored?.reveal((items) => items.find((item) => item.name === name)))
+      ?.value;
+  }
+
+  /** What the other cluster has to know of this one, and keep current. */
+  get greeting(): Greeting {
+    const { credentials, inventory } = this.#site;
+    const hosts = Array.from(inventory.hosts(), ({ uuid, def: { name } }) => ({ uuid, name }));
+    return {
+      authorities: credentials?.current.trusted ?? "",
+      hosts: hosts.sort((a, b) => a.uuid.localeCompare(b.uuid)),
+    };
+  }
+
+  /** Exchanges greetings, which is how each cluster follows a rotation of the other's CA. */
+  async greet(remote: Remote, options: CallOptions = { timeoutMs: QUESTION_MS }): Promise<void> {
+    const link = await this.link(remote.id);
+    await this.learn(remote, await link.call("/hello", this.greeting, Hello, options));
+  }
+
+  async learn({ name, id, peer }: Remote, { authorities, hosts }: Greeting): Promise<void> {
+    if (JSON.stringify([authorities, hosts]) === JSON.stringify([peer?.authorities, peer?.hosts])) return;
+    await this.#site.remotes.change(
+      name,
+      (now) => now?.id === id && now.peer ? { ...now, peer: { ...now.peer, authorities, hosts } } : now,
+    );
+  }
+
+  /** Asks the remote about a VM. A source that learns of a later generation records that it is superseded. */
+  async consult(record: Replication, settles: boolean = false): Promise<Standing> {
+    const { vm, role, generation } = record;
+    const question: z.input<typeof Question> = { settles, ...role === "source" && { generation } };
+    const link = await this.link(record.remote);
+    const standing = await link.call(`/vms/${vm}/standing`, question, StandingSchema, {
+      timeoutMs: QUESTION_MS,
+    });
+    await this.#notice(record, standing.generation);
+    return standing;
+  }
+
+  /** What this cluster tells a remote about a VM. @param generation the remote's, if it is the source */
+  async standing(remote: Remote, vm: string, generation?: number): Promise<Standing> {
+    const { replications, inventory } = this.#site;
+    const record = await replications.of(vm);
+    const entry = inventory.vm(vm);
+    const presence = { hasVm: entry !== undefined, isRunning: entry?.runstate === Runstate.running };
+    if (record?.remote !== remote.id) {
+      // A VM that was promoted here and is no longer replicated may be on a host that has not reported yet.
+      const { unsure } = this.#site.cluster;
+      if (!entry && unsure) throw new VirtxError("inventory_incomplete", unsure);
+      return { role: "none", generation: 0, ...presence };
+    }
+    await this.#notice(record, generation ?? 0).catch(ignoring("storage"));
+    return { role: record.role, generation: record.generation, origin: record.origin, ...presence };
+  }
+
+  async #notice(record: Replication, generation: number): Promise<void> {
+    if (record.role !== "source" || generation <= record.generation) return;
+    if (await replaceRecord(this.#site, record, { role: "superseded" })) {
+      this.#site.log.warn("the remote has promoted its replica of a VM", { vm: record.vm, generation });
+    }
+  }
+
+  #cached(id: string): Remote | undefined {
+    return this.#site.remotes.cached.values().find((remote) => remote.id === id);
+  }
+}

@@ -1,0 +1,259 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import { logFailure } from "../../../diagnostics/defect.ts";
+import type { Mode } from "../../../model/dry_run.ts";
+import { Runstate } from "../../../model/enums.ts";
+import { errorMessage, VirtxError } from "../../../model/error.ts";
+import { inBackground } from "../../../std/background.ts";
+import { alsoAbortedBy } from "../../../std/notices.ts";
+import type { OperationControl } from "../../../vm/operations/operation_handle.ts";
+import type * as z from "../../../wire/zod.ts";
+import { receives } from "../model/roles.ts";
+import type { RemoteFenceOptions, ReplicateOptions, TestOptions } from "../schema/api.ts";
+import type { Replication } from "../schema/objects.ts";
+import { RemoteAdministration } from "./remotes/administration.ts";
+import { setFence } from "./remotes/fences.ts";
+import { Remotes } from "./remotes/remotes.ts";
+import type { Site } from "./common/site.ts";
+import { failBack } from "./source/demotion.ts";
+import { enrol, unawareHosts, withdraw } from "./source/enrolment.ts";
+import { requireRightToStart } from "./source/guard.ts";
+import { Handovers } from "./source/handovers.ts";
+import { Senders } from "./source/senders.ts";
+import { endStaging } from "./source/staging.ts";
+import { faultsOf, replicaStatus, sourceStatus, type Status } from "./status.ts";
+import { testReplica } from "./target/drill.ts";
+import { Promotions } from "./target/promotions.ts";
+import { Receiver } from "./target/receiver.ts";
+import { Replicas } from "./target/replicas.ts";
+
+const GREETING_MS = 60_000;
+
+/** Loads the code at its first call, which a cluster without remotes never makes. */
+export type LazyReplicator = () => Promise<Replicator>;
+
+/** Wires the parts of replication on one host, and runs their periodic work. */
+export class Replicator implements AsyncDisposable {
+  readonly site: Site;
+  readonly remotes: Remotes;
+  readonly administration: RemoteAdministration;
+  readonly senders: Senders;
+  readonly handovers: Handovers;
+  readonly replicas: Replicas;
+  readonly receiver: Receiver;
+  readonly promotions: Promotions;
+  #causes: readonly string[] = [];
+  #greetedAt = -Infinity;
+  /** Outdated VMs whose guests were paused. An administrator may resume one to rescue its data. */
+  readonly #paused = new Set<string>();
+  /** Why the unfinished work on a VM has failed last. */
+  readonly #failures = new Map<string, string>();
+
+  constructor(site: Site) {
+    this.site = site;
+    this.remotes = new Remotes(site);
+    this.administration = new RemoteAdministration(site, this.remotes);
+    this.senders = new Senders(site, this.remotes);
+    this.handovers = new Handovers(site, this.remotes, this.senders);
+    this.replicas = new Replicas(site);
+    this.receiver = new Receiver(site, this.replicas);
+    this.promotions = new Promotions(site, this.remotes, this.replicas);
+  }
+
+  async [Symbol.asyncDispose](): Promise<void> {
+    for (const vm of [...this.replicas.sessions.keys()]) await this.replicas.endSession(vm);
+    this.remotes[Symbol.dispose]();
+  }
+
+  /** The host that looks after a replication. Undefined if any will do. */
+  hostOf({ vm, role, remote, promise }: Replication): string | undefined {
+    const { inventory, remotes } = this.site;
+    const serving = remotes.cached.values().find(({ id }) => id === remote)?.host;
+    return receives(role) ? serving : inventory.vm(vm)?.host ?? promise?.host ?? serving;
+  }
+
+  /** Those of the replications that this host looks after. */
+  statuses(): readonly Status[] {
+    const { clock, inventory } = this.site;
+    return this.#own().map((record) => {
+      const { vm, role } = record;
+      const status = receives(role)
+        ? replicaStatus(record, this.replicas.summaries.get(vm), this.receiver.obstacleOf(vm), clock())
+        : sourceStatus(record, this.senders.stateOf(record), clock());
+      if (role === "source" && inventory.vm(vm) === undefined) {
+        return { ...status, late: false, error: "the VM was deleted; its replica is kept" };
+      }
+      return role === "source" ? status : { ...status, error: this.#failures.get(vm) ?? "" };
+    });
+  }
+
+  /** Reads the replicas that this host has not looked at yet. */
+  async loadReplicas(): Promise<void> {
+    const { summaries, locks } = this.replicas;
+    const kept = this.#own().filter(({ role }) => receives(role));
+    const vms = new Set(kept.map(({ vm }) => vm));
+    for (const vm of summaries.keys()) if (!vms.has(vm) && !locks.isLocked(vm)) summaries.delete(vm);
+    for (const record of kept.filter(({ vm }) => !summaries.has(vm) && !locks.isLocked(vm))) {
+      await this.#reporting(record.vm, () =>
+        locks.run(record.vm, async () => {
+          await this.replicas.summarise(record, await this.replicas.store(record.vm).read());
+        }));
+    }
+  }
+
+  /** Begins what is due, and finishes what was interrupted. */
+  async tick(): Promise<void> {
+    const { monitor, health, work } = this.site;
+    if (work.isClosing) return;
+    const own = this.#own();
+    this.senders.runDue(own.filter(({ vm, role }) => role === "source" && monitor.domain(vm) !== undefined));
+    for (const record of own) this.#attend(record);
+    this.receiver.endIdleSessions();
+    this.#greet();
+    const faults = faultsOf(this.site, this.statuses(), unawareHosts(this.site));
+    for (const cause of this.#causes) if (!faults.has(cause)) health.clear(cause);
+    for (const [cause, fault] of faults) health.report(cause, fault);
+    this.#causes = [...faults.keys()];
+    await this.loadReplicas();
+  }
+
+  requireRightToStart(vm: string, cannot: string): Promise<void> {
+    return requireRightToStart(this.site, this.remotes, vm, cannot);
+  }
+
+  /** Ends the copy of a VM's changes that a crash has interrupted. */
+  async recoverStaging(vm: string): Promise<void> {
+    const { work, runs } = this.site;
+    await work.onStorage(
+      vm,
+      "end the replication cycle of",
+      async () => runs.has(vm) || await endStaging(this.site, vm),
+    );
+  }
+
+  async setFence(
+    name: string,
+    options: z.DataOf<typeof RemoteFenceOptions>,
+    by: string,
+    mode?: Mode,
+  ): Promise<void> {
+    await setFence(this.site, await this.remotes.named(name), options, by, mode);
+  }
+
+  replicate(vm: string, options: z.DataOf<typeof ReplicateOptions>, mode?: Mode): Promise<void> {
+    return enrol(this.site, this.remotes, this.senders, vm, options, mode);
+  }
+
+  /** Runs a cycle now, in the place of a scheduled one. Returns the bytes that it has sent. */
+  async sync(vm: string, control?: OperationControl, { isDryRun }: Mode = {}): Promise<number> {
+    const { senders, site: { vms } } = this;
+    try {
+      await senders.source(vm);
+      vms.find(vm, "replicate");
+      if (isDryRun) return 0;
+      senders.interrupt(vm);
+      return (await senders.exclusively(vm, () => senders.sync(vm, { control }), control?.signal)).sent;
+    } catch (error) {
+      throw VirtxError.wrap(error, `Cannot update the replica of "${await this.#nameOf(vm)}"`);
+    }
+  }
+
+  /** See {@link testReplica}. */
+  async test(
+    vm: string,
+    options: z.DataOf<typeof TestOptions>,
+    control?: OperationControl,
+    mode?: Mode,
+  ): Promise<number> {
+    const { work } = this.site;
+    const signal = alsoAbortedBy(control?.signal, work.closing);
+    try {
+      return await work.awaited(testReplica(this.site, this.replicas, vm, options, signal, mode));
+    } catch (error) {
+      throw VirtxError.wrap(error, `The test of replica "${await this.#nameOf(vm)}" has failed`);
+    }
+  }
+
+  /** @returns a warning */
+  failBack(vm: string, mode?: Mode): Promise<string | undefined> {
+    return this.senders.exclusively(vm, () => failBack(this.site, this.remotes, vm, mode));
+  }
+
+  /** Deletes a replica here, or ends the replication of a VM. @returns a warning */
+  async delete(vm: string, force: boolean, mode: Mode = {}): Promise<string | undefined> {
+    const { spec: record, flaw } = await this.site.replications.find(vm);
+    if (record === undefined && flaw === undefined) {
+      throw new VirtxError("not_found", `There is no replica ${vm}`);
+    }
+    try {
+      if (record === undefined || !receives(record.role)) {
+        return await withdraw(this.site, this.remotes, this.senders, vm, force, mode);
+      }
+      await this.replicas.exclusively(vm, "delete a replica", async () => {
+        if ((await this.site.replications.of(vm))?.role !== "replica") {
+          throw new VirtxError("conflict", "it is being promoted");
+        }
+        if (!mode.isDryRun) await this.receiver.delete(record);
+      });
+      return "a source that still replicates the VM will send it again";
+    } catch (error) {
+      throw VirtxError.wrap(error, `Cannot delete the replica of "${record?.name ?? vm}"`);
+    }
+  }
+
+  async #nameOf(vm: string): Promise<string> {
+    return (await this.site.replications.of(vm))?.name ?? this.site.vms.nameOf(vm);
+  }
+
+  #own(): readonly Replication[] {
+    const { replications, hostUuid } = this.site;
+    return [...replications.cached.values()].filter((record) =>
+      (this.hostOf(record) ?? hostUuid) === hostUuid
+    );
+  }
+
+  #attend({ vm, role }: Replication): void {
+    const { monitor, useCases, log } = this.site;
+    if (role === "yielded" && !this.senders.isBusy(vm)) {
+      inBackground(this.#reporting(vm, () => this.senders.exclusively(vm, () => this.handovers.settle(vm))));
+    }
+    if (role === "promoting" && !this.replicas.locks.isLocked(vm)) {
+      inBackground(this.#reporting(vm, () => this.promotions.resume(vm)));
+    }
+    const runstate = monitor.domain(vm)?.runstate;
+    const hasGuest = runstate === Runstate.running || runstate === Runstate.paused;
+    if (role !== "superseded" || !hasGuest) this.#paused.delete(vm);
+    else if (runstate === Runstate.running && !this.#paused.has(vm)) {
+      this.#paused.add(vm);
+      log.error("pausing a VM whose replica was promoted while it ran", { vm });
+      inBackground(this.#reporting(vm, () =>
+        useCases.pause(vm).catch((error) => {
+          this.#paused.delete(vm);
+          throw error;
+        })));
+    }
+  }
+
+  async #reporting(vm: string, task: () => Promise<unknown>): Promise<void> {
+    try {
+      await task();
+      this.#failures.delete(vm);
+    } catch (error) {
+      const isNew = this.#failures.get(vm) !== errorMessage(error);
+      this.#failures.set(vm, errorMessage(error));
+      if (isNew) logFailure(this.site.log, "warn", "cannot finish the work on a replica yet", error, { vm });
+    }
+  }
+
+  #greet(): void {
+    const { remotes, hostUuid, log } = this.site;
+    if (performance.now() - this.#greetedAt < GREETING_MS) return;
+    this.#greetedAt = performance.now();
+    for (const remote of remotes.cached.values().filter(({ host, peer }) => host === hostUuid && peer)) {
+      inBackground(
+        this.remotes.greet(remote).catch((error) =>
+          logFailure(log, "debug", "cannot reach a remote", error, { remote: remote.name })
+        ),
+      );
+    }
+  }
+}

@@ -1,0 +1,117 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+/** One cycle: brings a VM's replica up to date. */
+import { isAway, VirtxError } from "../../../../model/error.ts";
+import { mapped } from "../../model/settings.ts";
+import type { Replication } from "../../schema/objects.ts";
+import { Begun, Committed, Done } from "../../schema/protocol.ts";
+import type { Remotes } from "../remotes/remotes.ts";
+import { poolOf, replaceRecord, type Site } from "../common/site.ts";
+import { capture } from "./capture.ts";
+import { requireNoAutostart, sourceDisks, stampOf } from "./disks.ts";
+import { Transfer } from "./transfer.ts";
+
+/** A comparison, the changes made during it, and room for a start or a lost bitmap in between. */
+const PASSES_MAX = 4;
+
+export interface CycleOptions {
+  readonly signal: AbortSignal;
+  /** The result of the VM's last cycle on this host. */
+  readonly previous: CycleResult | undefined;
+  /** Instead of the setting. */
+  readonly keep?: number | undefined;
+  readonly beforeComparison: () => void;
+  readonly onProgress: (done: number, total: number) => void;
+}
+
+export interface CycleResult {
+  readonly point: string;
+  readonly session: string;
+  /** The time that the point shows, UTC milliseconds. */
+  readonly taken: number;
+  readonly sent: number;
+  /** See {@link stampOf}. Only if the VM was off. */
+  readonly stamp: string | undefined;
+  /** What would keep the remote from promoting the point. */
+  readonly obstacle: string;
+}
+
+/** Fault points: `replication.` and `compared`, `sent`, `committed`. */
+export async function runCycle(
+  site: Site,
+  remotes: Remotes,
+  record: Replication,
+  { signal, previous, keep, beforeComparison, onProgress }: CycleOptions,
+): Promise<CycleResult> {
+  const { hypervisor, vms, clock, fault } = site;
+  const { vm, generation, settings } = record;
+  await requireNoAutostart(site, vm);
+  const link = await remotes.link(record.remote);
+  const disks = await sourceDisks(site, vm);
+  const wanted = disks.map(({ key, path, bytes }) => ({
+    key,
+    path,
+    bytes,
+    pool: mapped(settings.pools, poolOf(site, path)),
+  }));
+  const request = { generation, name: vms.nameOf(vm), settings, disks: wanted };
+  // The session comes before the capture. So no sender can publish an earlier instant after a later one.
+  const begun = await link.call(`/vms/${vm}/begin`, request, Begun, { signal }).catch(async (error) => {
+    if (!isAway(error) && !signal.aborted) await remotes.consult(record);
+    throw error;
+  });
+  const transfer = new Transfer({
+    link,
+    session: begun.session,
+    bandwidth: settings.bandwidth,
+    signal,
+    onProgress,
+  });
+  const isResumed = begun.disks.some(({ isPartial, basis }) => isPartial && basis !== "");
+  const isAsLeft = begun.point === previous?.point &&
+    begun.disks.every((disk) => !disk.isPartial && disk.basis);
+  let bases = Object.fromEntries(begun.disks.map(({ key, basis }) => [key, basis]));
+
+  for (let pass = 0; pass < PASSES_MAX; pass++) {
+    await using held = new AsyncDisposableStack();
+    const knownStamp = pass === 0 && isAsLeft ? previous?.stamp : undefined;
+    const { changes, instant, bases: next } = await capture(site, {
+      vm,
+      disks,
+      bases,
+      isResumed,
+      knownStamp,
+      beforeComparison,
+      held,
+      signal,
+    });
+    // What a comparison writes is no longer covered by the old bitmap, should that ever come back.
+    const compared = changes.filter(({ pieces }) => pieces === undefined).map(({ key }) => [key, ""]);
+    if (compared.length > 0) await transfer.call("bases", { bases: Object.fromEntries(compared) }, Done);
+    for (const disk of changes) await transfer.sendDisk(disk);
+    bases = next;
+    const isExact = instant !== undefined &&
+      (instant.stamp === undefined ||
+        !await hypervisor.isActive(vm) && instant.stamp === await stampOf(site, disks));
+    if (!isExact) {
+      await transfer.call("bases", { bases }, Done);
+      await fault?.("replication.compared");
+      continue;
+    }
+    const state = await transfer.sendState(instant.state, begun.state);
+    await fault?.("replication.sent");
+    if (!record.isArmed) await arm(site, record);
+    const ageMs = Math.ceil(performance.now() - instant.at);
+    const taken = clock() - ageMs;
+    const { point, obstacle } = await transfer.call("commit", { bases, ageMs, state, keep }, Committed);
+    await fault?.("replication.committed");
+    return { point, session: begun.session, taken, sent: transfer.sent, stamp: instant.stamp, obstacle };
+  }
+  throw new VirtxError("conflict", "its changes can neither be tracked nor staged; is its pool nearly full?");
+}
+
+/** From the first point on, the remote can promote, so starts have to ask it. */
+async function arm(site: Site, record: Replication): Promise<void> {
+  if (!await replaceRecord(site, record, { isArmed: true })) {
+    throw new VirtxError("conflict", "this cluster is no longer its source");
+  }
+}

@@ -1,0 +1,168 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+/** Turns the VM that a remote has taken into the beginning of its replica. */
+import { parseDomainXml } from "../../../../domain_xml/parse.ts";
+import { OFF } from "../../../../model/cluster/desired_state.ts";
+import type { Mode } from "../../../../model/dry_run.ts";
+import { ignoring, VirtxError } from "../../../../model/error.ts";
+import { allDisks, ownsStorage } from "../../../../model/vm.ts";
+import { nameBelowRoot } from "../../../../storage/location.ts";
+import type { ReplicaDisk } from "../../model/points.ts";
+import type { Remote, Replication } from "../../schema/objects.ts";
+import type { Remotes } from "../remotes/remotes.ts";
+import { poolOf, replaceRecord, type Site } from "../common/site.ts";
+import { EMPTY, ReplicaStore } from "../target/store.ts";
+import { type SourceDisk, sourceDisks, sourceState } from "./disks.ts";
+import { bitmapOf, readTracking } from "../common/tracking.ts";
+
+/**
+ * After a switchover, the disks equal the remote's first checkpoint, and become the first point. After a
+ * promotion they have diverged: they go to the trash, and a copy saves most of the first transfer.
+ * May be repeated. Fault points: `demotion.` and `seeded`, `deleted`.
+ * @param generation the remote's
+ * @returns a warning
+ */
+export async function demote(
+  site: Site,
+  record: Replication,
+  generation: number,
+  remote: Remote | undefined,
+): Promise<string | undefined> {
+  const { monitor, hypervisor, useCases, fault, log } = site;
+  const { vm, name } = record;
+  const store = new ReplicaStore(site, vm);
+  const point = record.role === "yielded" ? record.promise?.point : undefined;
+  const warnings: string[] = [];
+  let bitmaps: readonly string[] = [];
+  if (monitor.domain(vm) !== undefined) {
+    const xml = await hypervisor.definition(vm);
+    bitmaps = Object.keys(readTracking(xml)?.checkpoints ?? {}).map(bitmapOf);
+    await store.remove();
+    const isMoved = await seed(site, store, record, xml, point, remote).catch(async (error) => {
+      if (!(error instanceof VirtxError) || !["storage", "conflict"].includes(error.kind)) throw error;
+      await store.remove();
+      warnings.push(`its disks are sent here in full: ${error.message}`);
+      return false;
+    });
+    await fault?.("demotion.seeded");
+    const { warning, trash } = await useCases.delete(vm, {
+      deletestorage: true,
+      now: isMoved,
+      hasMoved: point !== undefined,
+    });
+    if (warning) warnings.push(warning);
+    if (trash) warnings.push(`the old VM is in the trash until ${new Date(trash.until).toISOString()}`);
+    await fault?.("demotion.deleted");
+  }
+  await takeFiles(site, store, bitmaps);
+  const replica = {
+    role: "replica",
+    generation,
+    isArmed: false,
+    promise: undefined,
+    origin: undefined,
+  } as const;
+  await replaceRecord(site, record, replica);
+  log.info("a VM has become a replica", { vm, name, generation });
+  return warnings.join("; ") || undefined;
+}
+
+/** Demotes a VM whose replica the remote has promoted. Needs Senders.exclusively. @returns a warning */
+export async function failBack(
+  site: Site,
+  remotes: Remotes,
+  vm: string,
+  mode: Mode = {},
+): Promise<string | undefined> {
+  const { replications, monitor, inventory, vms, useCases, storage } = site;
+  const known = await replications.of(vm);
+  if (known === undefined) throw new VirtxError("not_found", `VM ${vms.nameOf(vm)} is not replicated`);
+  try {
+    const standing = await remotes.consult(known);
+    const record = await replications.of(vm);
+    if (record?.role !== "superseded") {
+      throw new VirtxError("conflict", "the remote has not promoted its replica");
+    }
+    if (!standing.hasVm) {
+      const way = "virtx replica delete --force lets it start here again";
+      throw new VirtxError("conflict", `the remote no longer has the VM; ${way}`);
+    }
+    const options = { deletestorage: true };
+    if (monitor.domain(vm) ?? inventory.vm(vm)) {
+      await vms.require(vm, "fail back", OFF);
+      if (storage.trash.graceMs === 0) {
+        throw new VirtxError(
+          "conflict",
+          "the trash is disabled; save what has diverged, and delete the VM first",
+        );
+      }
+      await useCases.check.delete(vm, options);
+    }
+    if (mode.isDryRun) return undefined;
+    const generation = Math.max(standing.generation, record.generation);
+    return await demote(site, record, generation, await remotes.withId(record.remote));
+  } catch (error) {
+    throw VirtxError.wrap(error, `Cannot fail back VM "${known.name}"`);
+  }
+}
+
+/** Returns whether the replica has the VM's own files, so that nothing is lost with their names. */
+async function seed(
+  site: Site,
+  store: ReplicaStore,
+  { vm }: Replication,
+  xml: string,
+  point: string | undefined,
+  remote: Remote | undefined,
+): Promise<boolean> {
+  const { storage, tree, hostUuid, clock } = site;
+  const disks = await sourceDisks(site, vm);
+  if (remote?.host !== hostUuid && disks.some(({ path }) => storage.pools.isLocal(path))) {
+    throw new VirtxError("conflict", "another host serves the remote, and cannot reach this host's pools");
+  }
+  const owned = allDisks(parseDomainXml(xml).def).filter(ownsStorage).map(({ path }) => path);
+  const contents = await Array.fromAsync(disks, ({ chain }) => storage.layers.content(chain));
+  const isMoved = point !== undefined &&
+    disks.every(({ path }, index) => owned.includes(path) && contents[index]?.bases === undefined);
+  const linked = async (source: SourceDisk, disk: Omit<ReplicaDisk, "files">): Promise<ReplicaDisk> => {
+    const name = await store.newName(disk.pool);
+    await tree.files.link(tree.at(nameBelowRoot(source.path)), store.file(disk.pool, name));
+    await store.sync(disk.pool, name);
+    return { ...disk, files: [name] };
+  };
+  // From here on, the manifest names all pools that may have files.
+  const empty = await store.write({
+    ...EMPTY,
+    pools: [...EMPTY.pools, ...disks.map(({ path }) => poolOf(site, path))],
+  });
+  const seeded: ReplicaDisk[] = [];
+  for (const source of disks) {
+    const { key, path, bytes, chain } = source;
+    const disk = { key, path, bytes, pool: poolOf(site, path), basis: point ?? "" };
+    seeded.push(
+      isMoved ? await linked(source, disk) : await store.copyOf(disk, await storage.layers.content(chain)),
+    );
+  }
+  if (point === undefined) return await store.write({ ...empty, incoming: seeded }).then(() => false);
+  const state = { xml: "" };
+  for (const [part, content] of await sourceState(site, vm)) {
+    Object.assign(state, { [part]: await store.putState(part, content) });
+  }
+  await store.write({ ...empty, points: [{ id: point, taken: clock(), disks: seeded, state }] });
+  return isMoved;
+}
+
+/** Merges write to the replica's files, so none may still have another name, as in the trash. */
+async function takeFiles(
+  { tree, storage }: Site,
+  store: ReplicaStore,
+  bitmaps: readonly string[],
+): Promise<void> {
+  const [point] = (await store.read()).points;
+  const files = point?.disks.flatMap(({ pool, files }) => files.map((name) => store.file(pool, name))) ?? [];
+  for (const file of files) if ((await tree.files.lstat(file))?.links !== 1) return await store.remove();
+  for (const file of files) {
+    for (const bitmap of bitmaps) {
+      await storage.qemuImg.bitmap(file, "remove", bitmap).catch(ignoring("storage"));
+    }
+  }
+}

@@ -1,0 +1,115 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+/** What is replicated of a VM, and what keeps a VM from being replicated. */
+import { layersOver, plainImageProblem, writtenDisks } from "../../../../domain_xml/checks/disk_files.ts";
+import { guestDisks } from "../../../../domain_xml/copies/backups.ts";
+import { withoutPast } from "../../../../domain_xml/copies/clone.ts";
+import { tpmOf } from "../../../../domain_xml/copies/left_behind.ts";
+import { variablesFile } from "../../../../domain_xml/copies/variables.ts";
+import { parseDomainXml } from "../../../../domain_xml/parse.ts";
+import { ignoring, VirtxError } from "../../../../model/error.ts";
+import { diskRef, hostFileProblem } from "../../../../model/storage/disk_ref.ts";
+import { allDisks } from "../../../../model/vm.ts";
+import { type StatePart, TPM_PARTS } from "../../../../storage/state_files.ts";
+import { DiskKey } from "../../schema/protocol.ts";
+import type { Site } from "../common/site.ts";
+import { bitmapOf, type Tracking } from "../common/tracking.ts";
+
+const UNSERVED: Readonly<Record<string, string>> = {
+  lun: "a LUN",
+  iscsi: "an iSCSI LUN",
+  lvm: "an LVM volume",
+  rbd: "a Ceph image",
+};
+
+export interface SourceDisk {
+  readonly key: string;
+  readonly path: string;
+  /** libvirt's name for it: vda. */
+  readonly target: string;
+  readonly bytes: number;
+  /** The file to which a guest writes. */
+  readonly top: string;
+  /** That file, the layers of snapshots, and the disk's own file. */
+  readonly chain: readonly string[];
+}
+
+/** The definition, UEFI variables and TPM state. */
+export type SourceState = ReadonlyMap<"xml" | StatePart, Uint8Array<ArrayBuffer>>;
+
+/** The disks that the guest writes to, or would. @throws VirtxError conflict, which names the disk */
+export async function sourceDisks({ hypervisor, storage }: Site, vm: string): Promise<readonly SourceDisk[]> {
+  const isActive = await hypervisor.isActive(vm);
+  const xml = await (isActive ? hypervisor.liveXml(vm) : hypervisor.definition(vm));
+  const defined = allDisks(parseDomainXml(isActive ? await hypervisor.definition(vm) : xml).def);
+  const devices = guestDisks(xml);
+  const disks: SourceDisk[] = [];
+  for (const path of writtenDisks(xml)) {
+    const problem = problemOf(xml, path);
+    if (problem !== undefined) throw new VirtxError("conflict", `disk "${path}" ${problem}`);
+    const target = devices.find((device) => device.path === path)?.target ?? "";
+    const chain = [...layersOver(xml, path), path];
+    const key = DiskKey.safeParse(defined.find((disk) => disk.path === path)?.id).data ?? target;
+    const bytes = isActive
+      ? await hypervisor.diskCapacity(vm, target)
+      : (await storage.layers.content(chain)).bytes;
+    disks.push({ key, path, target, bytes, top: chain[0] ?? path, chain });
+  }
+  if (disks.length === 0) throw new VirtxError("conflict", "it has no disk to replicate");
+  return disks;
+}
+
+function problemOf(xml: string, path: string): string | undefined {
+  const { kind } = diskRef(path);
+  const rule = "only qcow2 files record their changes, see virtx vm move-disk";
+  if (kind !== "file") return hostFileProblem(path) ?? `is ${UNSERVED[kind] ?? "no file"}; ${rule}`;
+  return plainImageProblem(xml, path) ?? (path.endsWith(".qcow2") ? undefined : `is a raw file; ${rule}`);
+}
+
+/** @throws VirtxError conflict: libvirt would start the VM without asking the remote */
+export async function requireNoAutostart({ hypervisor }: Site, vm: string): Promise<void> {
+  if (!(await hypervisor.kept(vm)).autostart) return;
+  const way = `run virsh autostart --disable ${vm}, and use virtx vm update --autostart yes`;
+  throw new VirtxError("conflict", `libvirt would start it without asking the remote; ${way}`);
+}
+
+export async function sourceState({ hypervisor, storage }: Site, vm: string): Promise<SourceState> {
+  const xml = await hypervisor.definition(vm);
+  const file = variablesFile(xml);
+  const tpm = tpmOf(vm, xml);
+  const state = new Map<"xml" | StatePart, Uint8Array<ArrayBuffer>>();
+  state.set("xml", new TextEncoder().encode(withoutPast(xml, vm)));
+  // A VM that has never run has neither.
+  const variables = file && await storage.variables.read(file);
+  if (variables) state.set("uefi", variables);
+  const secrets = await storage.tpm.read(tpm);
+  if (tpm && secrets) state.set(TPM_PARTS[tpm.version], secrets);
+  return state;
+}
+
+/** A text that changes when one of the files is written to or replaced. */
+export async function stampOf({ storage }: Site, disks: readonly SourceDisk[]): Promise<string> {
+  const files = disks.flatMap(({ chain }) => chain);
+  return (await Array.fromAsync(files, async (path) => `${path} ${await storage.contents.stamp(path)}`))
+    .join();
+}
+
+/** Removes the bitmaps of all checkpoints but these, and returns what is left. Needs the VM's lock. */
+export async function dropCheckpoints(
+  { hypervisor, storage }: Site,
+  vm: string,
+  disks: readonly SourceDisk[],
+  { checkpoints }: Tracking,
+  kept: readonly string[],
+): Promise<Tracking["checkpoints"]> {
+  for (const id of Object.keys(checkpoints).filter((id) => !kept.includes(id))) {
+    if (await hypervisor.isActive(vm)) {
+      await hypervisor.backups.drop(vm, bitmapOf(id), disks.map(({ target }) => target));
+      continue;
+    }
+    for (const { chain } of disks) {
+      const { file } = await storage.layers.content(chain);
+      await storage.qemuImg.bitmap(file, "remove", bitmapOf(id)).catch(ignoring("storage")); // it may lack it
+    }
+  }
+  return Object.fromEntries(Object.entries(checkpoints).filter(([id]) => kept.includes(id)));
+}

@@ -1,0 +1,143 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+/** Begins, changes and ends the replication of a VM, on the VM's host. */
+import type { Mode } from "../../../../model/dry_run.ts";
+import { ignoring, isAway, VirtxError } from "../../../../model/error.ts";
+import { listed } from "../../../../std/listed.ts";
+import type * as z from "../../../../wire/zod.ts";
+import { DEFAULT_SETTINGS, type Settings } from "../../model/settings.ts";
+import type { ReplicateOptions } from "../../schema/api.ts";
+import type { Replication } from "../../schema/objects.ts";
+import { Done } from "../../schema/protocol.ts";
+import type { Remotes } from "../remotes/remotes.ts";
+import { replaceRecord, type Site } from "../common/site.ts";
+import { dropCheckpoints, requireNoAutostart, sourceDisks } from "./disks.ts";
+import type { Senders } from "./senders.ts";
+import { readTracking, writeTracking } from "../common/tracking.ts";
+
+const VERB = "replicate";
+
+/** The names of the hosts that would start a replicated VM without asking its remote. */
+export function unawareHosts({ inventory, cluster }: Site): readonly string[] {
+  return [...inventory.hosts()]
+    .filter(({ uuid }) => cluster.member(uuid)?.peer.capabilities.has("replication") === false)
+    .map(({ def }) => def.name);
+}
+
+export async function enrol(
+  site: Site,
+  remotes: Remotes,
+  senders: Senders,
+  vm: string,
+  { remote: name, ...given }: z.DataOf<typeof ReplicateOptions>,
+  mode: Mode = {},
+): Promise<void> {
+  const { replications, vms, work, hypervisor } = site;
+  vms.find(vm, VERB);
+  const withGiven = (old: Settings): Settings => ({
+    every: given.every ?? old.every,
+    keep: given.keep ?? old.keep,
+    bandwidth: given.bandwidth ?? old.bandwidth,
+    pools: given.pools ?? old.pools,
+    networks: given.networks ?? old.networks,
+  });
+  const remote = name === undefined ? undefined : await remotes.named(name);
+  try {
+    const isNew = await replications.of(vm) === undefined;
+    const record = isNew ? await firstRecord(site, remotes, vm, remote?.id) : await senders.source(vm);
+    if (remote && remote.id !== record.remote) {
+      throw new VirtxError("conflict", "it is replicated to another remote; run virtx replica delete first");
+    }
+    await work.onStorage(vm, VERB, async () => {
+      if (mode.isDryRun) return;
+      // The mark comes first: it makes every host read the record before a start.
+      if (!readTracking(await hypervisor.definition(vm))) await writeTracking(site, vm, { checkpoints: {} });
+      await replications.change(
+        vm,
+        (now) => ({ ...now ?? record, settings: withGiven((now ?? record).settings) }),
+      );
+    }, mode);
+  } catch (error) {
+    throw VirtxError.wrap(error, `Cannot ${vms.what(vm, VERB)}`);
+  }
+  if (!mode.isDryRun) senders.interrupt(vm);
+}
+
+async function firstRecord(
+  site: Site,
+  remotes: Remotes,
+  vm: string,
+  remote: string | undefined,
+): Promise<Replication> {
+  if (remote === undefined) throw new VirtxError("invalid", "name a remote with --to; see virtx remote list");
+  const unaware = unawareHosts(site);
+  if (unaware.length > 0) {
+    throw new VirtxError(
+      "conflict",
+      `${listed(unaware)} could start it without asking the remote; upgrade first`,
+    );
+  }
+  await sourceDisks(site, vm);
+  await requireNoAutostart(site, vm);
+  const record = {
+    vm,
+    name: site.vms.nameOf(vm),
+    remote,
+    generation: 1,
+    settings: DEFAULT_SETTINGS,
+    isArmed: false,
+  };
+  const { role, generation, hasVm } = await remotes.consult({ ...record, role: "replica" });
+  if (hasVm || role !== "none" && role !== "replica") {
+    throw new VirtxError(
+      "conflict",
+      "the remote has a VM with its UUID; delete that and its replication there",
+    );
+  }
+  // A replica that an earlier replication has left is brought up to date.
+  return { ...record, role: "source", generation: Math.max(1, generation), isArmed: role === "replica" };
+}
+
+/**
+ * Ends the replication, and has the remote delete the replica.
+ * @param force also if that fails, or if the remote may have the VM
+ * @returns a warning
+ */
+export async function withdraw(
+  site: Site,
+  remotes: Remotes,
+  senders: Senders,
+  vm: string,
+  force: boolean,
+  mode: Mode = {},
+): Promise<string | undefined> {
+  const { replications, monitor, work, hypervisor } = site;
+  const requireDeletable = async (): Promise<Replication | undefined> =>
+    force ? await replications.of(vm) : await senders.source(vm);
+  if (mode.isDryRun) return void await requireDeletable();
+  senders.interrupt(vm);
+  return await senders.exclusively(vm, async () => {
+    const record = await requireDeletable();
+    const warning = record && await discardReplica(remotes, record).catch((error) => {
+      if (!(error instanceof VirtxError)) throw error;
+      if (force) return `the remote may still have the replica: ${error.message}`;
+      const advice = isAway(error) ? "; --force ends the replication here only" : "";
+      throw new VirtxError(error.code, error.message + advice);
+    });
+    if (force || !record) await replications.change(vm, () => undefined);
+    else if (!await replaceRecord(site, record, undefined)) {
+      throw new VirtxError("conflict", "its role has changed");
+    }
+    if (monitor.domain(vm) === undefined) return warning;
+    await work.onStorage(vm, "end the replication of", async () => {
+      const tracking = readTracking(await hypervisor.definition(vm));
+      const disks = await sourceDisks(site, vm).catch(ignoring("conflict")) ?? [];
+      if (tracking) await dropCheckpoints(site, vm, disks, tracking, []);
+      await writeTracking(site, vm, undefined);
+    });
+    return warning;
+  });
+}
+
+async function discardReplica(remotes: Remotes, { vm, remote, generation }: Replication): Promise<undefined> {
+  await (await remotes.link(remote)).call(`/vms/${vm}/discard`, { generation }, Done);
+}

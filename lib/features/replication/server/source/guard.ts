@@ -1,0 +1,48 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import { isAway, VirtxError } from "../../../../model/error.ts";
+import { objectionToStart } from "../../model/roles.ts";
+import type { Remotes } from "../remotes/remotes.ts";
+import type { Site } from "../common/site.ts";
+
+const SUPERSEDED = "its replica was promoted, so this VM is outdated; see virtx replica failback";
+
+/**
+ * Refuses the start of a replicated VM unless this cluster is known to be its source. It runs under the
+ * VM's lock, as does the promise not to start it. Autostart gives up at `vm_on_other_host`, and retries after
+ * `unavailable`.
+ * @param cannot how the message begins
+ */
+export async function requireRightToStart(
+  site: Site,
+  remotes: Remotes,
+  vm: string,
+  cannot: string,
+): Promise<void> {
+  const final = (why: string): VirtxError => new VirtxError("vm_on_other_host", `${cannot}: ${why}`);
+  const passing = (why: string): VirtxError =>
+    new VirtxError("unavailable", `${cannot}: ${why}`, { retryAfterS: 10 });
+  const { spec: record, flaw } = await site.replications.find(vm);
+  if (flaw !== undefined) {
+    throw final(`${flaw}; if its replica was not promoted, run virtx replica delete --force ${vm}`);
+  }
+  if (record === undefined) return;
+  if (record.role === "superseded") throw final(SUPERSEDED);
+  if (record.role === "replica") throw final("it runs at the remote, and this cluster keeps its replica");
+  if (record.role !== "source") throw passing("it is being handed over between this cluster and its remote");
+  if (!record.isArmed) return;
+  const remote = await remotes.withId(record.remote);
+  const standing = await remotes.consult(record).catch((error) => {
+    if (!isAway(error)) throw VirtxError.wrap(error, cannot);
+    if (site.clock() < (remote?.downUntil ?? 0)) return undefined;
+    const way = remote ? `virtx remote confirm-down ${remote.name}` : "virtx replica delete --force";
+    throw passing(
+      `its replica may have been promoted, and ${error.message}; if you know it was not, run ${way}`,
+    );
+  });
+  const objection = standing && objectionToStart(record.generation, standing);
+  if (objection === "superseded") throw final(SUPERSEDED);
+  if (objection === "promoting") throw passing("its replica is being promoted");
+  if (objection === "rival") {
+    throw passing(`remote "${remote?.name}" has this VM too; stop or delete it there`);
+  }
+}

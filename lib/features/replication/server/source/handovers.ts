@@ -1,0 +1,177 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import { OFF } from "../../../../model/cluster/desired_state.ts";
+import type { Mode } from "../../../../model/dry_run.ts";
+import { errorMessage, VirtxError } from "../../../../model/error.ts";
+import type { Workflow } from "../../../../vm/interfaces/workflow.ts";
+import type { WorkflowControl } from "../../../../vm/operations/operation_handle.ts";
+import type * as z from "../../../../wire/zod.ts";
+import { afterYielding } from "../../model/roles.ts";
+import type { SwitchoverOptions } from "../../schema/api.ts";
+import type { Replication } from "../../schema/objects.ts";
+import { Outcome } from "../../schema/protocol.ts";
+import type { Remotes } from "../remotes/remotes.ts";
+import { replaceRecord, type Site } from "../common/site.ts";
+import { demote } from "./demotion.ts";
+import { sourceDisks, stampOf } from "./disks.ts";
+import type { Senders } from "./senders.ts";
+
+const VERB = "switch over";
+
+/** Gives VMs of this host to their remotes. Fault points: `switchover.` and `yielded`, `taken`. */
+export class Handovers {
+  readonly #site: Site;
+  readonly #remotes: Remotes;
+  readonly #senders: Senders;
+
+  constructor(site: Site, remotes: Remotes, senders: Senders) {
+    this.#site = site;
+    this.#remotes = remotes;
+    this.#senders = senders;
+  }
+
+  /** The dry run of {@link switchOver}. Returns warnings. */
+  async check(vm: string, options: z.DataOf<typeof SwitchoverOptions>): Promise<readonly string[]> {
+    const { useCases, vms } = this.#site;
+    vms.find(vm, VERB);
+    const warnings = await this.#explained(vm, () => this.#checkRemote(vm));
+    await useCases.workflows.plan(vm, this.#workflow(options, () => Promise.resolve()));
+    return warnings;
+  }
+
+  /** Stops the guest, sends the rest, has the remote start it, and keeps the disks as its replica. */
+  async switchOver(
+    vm: string,
+    options: z.DataOf<typeof SwitchoverOptions>,
+    control: WorkflowControl,
+  ): Promise<void> {
+    const { useCases, vms, runs } = this.#site;
+    const senders = this.#senders;
+    vms.find(vm, VERB);
+    runs.requireNone(vm, vms.what(vm, VERB));
+    await this.#explained(vm, async () => {
+      senders.interrupt(vm);
+      // Most changes are sent, and the earlier points merged, while the guest still runs.
+      await senders.exclusively(vm, async () => {
+        // An obstacle should not cost the earlier points.
+        if (senders.stateOf(await senders.source(vm)).last) await this.#checkRemote(vm);
+        await senders.sync(vm, { control, keep: 0 });
+      }, control.signal);
+      await this.#checkRemote(vm);
+    });
+    const starts = !OFF.includes(vms.find(vm, VERB).runstate);
+    const handOver = (): Promise<void> => {
+      senders.interrupt(vm);
+      return this.#explained(vm, () => senders.exclusively(vm, () => this.#handOver(vm, starts, control)));
+    };
+    await useCases.workflows.run(vm, this.#workflow(options, handOver), control);
+    await senders.exclusively(vm, () => this.settle(vm)).then(
+      (warning) => warning && control.warn(warning),
+      (error) => {
+        if (!(error instanceof VirtxError)) throw error;
+        control.warn(`the direction is not reversed yet: ${error.message}`);
+      },
+    );
+  }
+
+  /** Promises a remote that wants to promote its replica that the VM will not start here. */
+  async release(vm: string, mode: Mode = {}): Promise<void> {
+    const { replications, hypervisor, monitor, work, vms, hostUuid, inventory } = this.#site;
+    await work.exclusively(vm, "release", async () => {
+      const isHere = monitor.domain(vm) !== undefined;
+      if (!isHere && (inventory.vm(vm)?.host ?? hostUuid) !== hostUuid) {
+        throw new VirtxError("vm_busy", "the VM has just moved to another host");
+      }
+      if (isHere && await hypervisor.isActive(vm)) {
+        const way = "use virtx vm switchover there, or stop it first";
+        throw new VirtxError("conflict", `VM "${vms.nameOf(vm)}" is still running; ${way}`);
+      }
+      const id = crypto.randomUUID();
+      await replications.change(vm, (now) => {
+        if (now?.role === "promoting") throw new VirtxError("conflict", "it is promoting its own replica");
+        if (now?.role !== "source" && now?.role !== "yielded") return now;
+        return { ...now, role: "yielded", promise: { ...now.promise, id, host: hostUuid } };
+      }, mode);
+    }, mode);
+  }
+
+  /**
+   * Finds out what has become of a VM that this cluster has yielded, and acts on that. May be repeated.
+   * Needs Senders.exclusively.
+   * @returns a warning
+   */
+  async settle(vm: string): Promise<string | undefined> {
+    const site = this.#site;
+    const record = await site.replications.of(vm);
+    if (record?.role !== "yielded") return undefined;
+    const standing = await this.#remotes.consult(record, true);
+    const outcome = afterYielding(record.generation, record.promise?.point, standing);
+    if (outcome === "wait") throw new VirtxError("unavailable", "the remote is still promoting its replica");
+    if (outcome === "retire" && await this.#isAsHandedOver(record)) {
+      return await demote(site, record, standing.generation, await this.#remotes.withId(record.remote));
+    }
+    await replaceRecord(site, record, {
+      role: outcome === "resume" ? "source" : "superseded",
+      promise: undefined,
+    });
+  }
+
+  async #isAsHandedOver({ vm, promise }: Replication): Promise<boolean> {
+    const site = this.#site;
+    if (site.monitor.domain(vm) === undefined) return true;
+    return !await site.hypervisor.isActive(vm) &&
+      await stampOf(site, await sourceDisks(site, vm)) === promise?.stamp;
+  }
+
+  async #handOver(vm: string, starts: boolean, control: WorkflowControl): Promise<void> {
+    const site = this.#site;
+    const { point, session, stamp } = await this.#senders.sync(vm, { control, keep: 0 });
+    const record = await this.#senders.source(vm);
+    const link = await this.#remotes.link(record.remote);
+    const promise = { id: crypto.randomUUID(), host: site.hostUuid, point, stamp };
+    await site.work.onStorage(vm, VERB, async () => {
+      const isYielded = await this.#isAsHandedOver({ ...record, promise }) &&
+        await replaceRecord(site, record, { role: "yielded", promise });
+      if (!isYielded) throw new VirtxError("conflict", "it was started or changed meanwhile");
+    });
+    await site.fault?.("switchover.yielded");
+    try {
+      const { warnings, failure } = await link.call(
+        `/sessions/${session}/takeover`,
+        { point, starts },
+        Outcome,
+      );
+      for (const warning of warnings) control.warn(warning);
+      if (failure) control.leftUndone(new VirtxError("conflict", `the remote has the VM, but: ${failure}`));
+    } catch (error) {
+      // Only the remote knows whether it has the VM. Until it tells, the VM cannot start here.
+      const isAnswered = await this.settle(vm).then(() => true, () => false);
+      const role = (await site.replications.of(vm))?.role;
+      if (role === "replica") {
+        return control.warn(`see the remote for whether it runs: ${errorMessage(error)}`);
+      }
+      if (isAnswered || !(error instanceof VirtxError)) throw error;
+      throw new VirtxError(
+        error.code,
+        `${error.message}; it stays off here until the remote tells whether it has it`,
+      );
+    }
+    await site.fault?.("switchover.taken");
+  }
+
+  async #checkRemote(vm: string): Promise<readonly string[]> {
+    const { remote, generation } = await this.#senders.source(vm);
+    const link = await this.#remotes.link(remote);
+    return (await link.call(`/vms/${vm}/check`, { generation }, Outcome)).warnings;
+  }
+
+  #workflow({ force, force_after }: z.DataOf<typeof SwitchoverOptions>, run: () => Promise<void>): Workflow {
+    return { verb: VERB, stop: { force: force ? 1 : 0, force_after }, change: { run } };
+  }
+
+  async #explained<T>(vm: string, task: () => Promise<T>): Promise<T> {
+    const cannot = `Cannot ${this.#site.vms.what(vm, VERB)}`;
+    return await task().catch((error) => {
+      throw VirtxError.wrap(error, cannot);
+    });
+  }
+}

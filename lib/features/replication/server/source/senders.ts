@@ -1,0 +1,176 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import { logFailure } from "../../../../diagnostics/defect.ts";
+import { errorMessage, VirtxError } from "../../../../model/error.ts";
+import { inBackground } from "../../../../std/background.ts";
+import { KeyedMutex } from "../../../../std/mutex.ts";
+import { toMiB } from "../../../../storage/drivers/driver.ts";
+import type { OperationControl } from "../../../../vm/operations/operation_handle.ts";
+import type { Replication } from "../../schema/objects.ts";
+import type { Remotes } from "../remotes/remotes.ts";
+import { filePools, type Site } from "../common/site.ts";
+import { type CycleResult, runCycle } from "./cycle.ts";
+import { sweepStages } from "./staging.ts";
+
+/** How many scheduled cycles run at a time, and how many of them may read whole disks. */
+const CYCLES_MAX = 8;
+const COMPARISONS_MAX = 2;
+/** The first retry comes soon: after a switchover, the former source needs a moment to become a replica. */
+const RETRY_MIN_MS = 1_000;
+const RETRY_MAX_MS = 30_000;
+
+/** What this host knows about sending one VM. */
+export interface Sending {
+  /** When this host began to look after it, UTC milliseconds. */
+  readonly since: number;
+  readonly generation: number;
+  last?: CycleResult;
+  /** On the monotonic clock. */
+  dueAt: number;
+  retryMs: number;
+  error: string;
+  activity: string;
+  sentTotal: number;
+  /** Set during a scheduled cycle. */
+  scheduled?: AbortController | undefined;
+  isComparing: boolean;
+}
+
+export interface SyncOptions {
+  readonly control?: OperationControl | undefined;
+  readonly keep?: number;
+}
+
+/** Runs the cycles of this host's VMs. */
+export class Senders {
+  readonly #site: Site;
+  readonly #remotes: Remotes;
+  /** One cycle, or one change of role, at a time for each VM. */
+  readonly #locks = new KeyedMutex();
+  readonly #states = new Map<string, Sending>();
+  #swept: Promise<unknown> | undefined;
+
+  constructor(site: Site, remotes: Remotes) {
+    this.#site = site;
+    this.#remotes = remotes;
+  }
+
+  stateOf({ vm, generation }: Replication): Sending {
+    const known = this.#states.get(vm);
+    if (known?.generation === generation) return known;
+    const state = {
+      since: this.#site.clock(),
+      generation,
+      dueAt: 0,
+      retryMs: RETRY_MIN_MS,
+      error: "",
+      activity: "",
+      sentTotal: 0,
+      isComparing: false,
+    };
+    this.#states.set(vm, state);
+    return state;
+  }
+
+  isBusy(vm: string): boolean {
+    return this.#locks.isLocked(vm);
+  }
+
+  /** Runs a task while the VM has no cycle. virtxd waits for it before it stops. */
+  exclusively<T>(vm: string, task: () => Promise<T>, signal?: AbortSignal): Promise<T> {
+    return this.#site.work.awaited(this.#locks.run(vm, task, { signal }));
+  }
+
+  /** Ends a scheduled cycle, and makes the next one due. What it has sent is not sent again. */
+  interrupt(vm: string): void {
+    const state = this.#states.get(vm);
+    state?.scheduled?.abort(new VirtxError("cancelled", "it was interrupted"));
+    if (state) state.dueAt = 0;
+  }
+
+  /** Begins the cycles that are due, the longest overdue first. @param records of all that this host sends */
+  runDue(records: readonly Replication[]): void {
+    const vms = new Set(records.map(({ vm }) => vm));
+    for (const vm of this.#states.keys()) if (!vms.has(vm) && !this.isBusy(vm)) this.#states.delete(vm);
+    const states = records.map((record) => ({ vm: record.vm, state: this.stateOf(record) }));
+    const free = CYCLES_MAX - states.filter(({ state }) => state.scheduled).length;
+    const due = states.filter(({ vm, state }) => state.dueAt <= performance.now() && !this.isBusy(vm));
+    for (const { vm, state } of due.sort((a, b) => a.state.dueAt - b.state.dueAt).slice(0, free)) {
+      const stop = state.scheduled = new AbortController();
+      const cycle = this.exclusively(vm, () => this.#cycle(vm, stop.signal, {}));
+      // The state has the failure, and the log got it when it was new.
+      inBackground(cycle.catch(() => {}).then(() => state.scheduled = undefined));
+    }
+  }
+
+  /** Runs a cycle now. Needs {@link exclusively}. */
+  async sync(vm: string, options: SyncOptions = {}): Promise<CycleResult> {
+    return await this.#cycle(vm, options.control?.signal, options);
+  }
+
+  /** @throws VirtxError conflict: this cluster does not send the VM */
+  async source(vm: string): Promise<Replication> {
+    const record = await this.#site.replications.of(vm);
+    if (record?.role === "source") return record;
+    const why = record === undefined
+      ? "it is not replicated; see virtx vm replicate"
+      : record.role === "superseded"
+      ? "the remote has promoted its replica; see virtx replica failback"
+      : record.role === "yielded"
+      ? "it is being handed over to the remote"
+      : "this cluster has its replica, so run that at the source";
+    throw new VirtxError("conflict", why);
+  }
+
+  async #cycle(
+    vm: string,
+    cancelled: AbortSignal | undefined,
+    { control, keep }: SyncOptions,
+  ): Promise<CycleResult> {
+    const site = this.#site;
+    const record = await this.source(vm);
+    const state = this.stateOf(record);
+    const began = performance.now();
+    const everyMs = 1_000 * record.settings.every;
+    const signal = AbortSignal.any([site.work.closing, ...cancelled ? [cancelled] : []]);
+    try {
+      await (this.#swept ??= Promise.allSettled(filePools(site).map((pool) => sweepStages(site, pool))));
+      state.activity = "sending changes";
+      const result = await runCycle(site, this.#remotes, record, {
+        signal,
+        keep,
+        previous: state.last,
+        beforeComparison: () => this.#beginComparison(state, control === undefined),
+        onProgress(done, total) {
+          if (state.isComparing) state.activity = `comparing disks, ${Math.floor(100 * done / total)}%`;
+          control?.follow(() => ({ done: toMiB(done), total: toMiB(total), rate: 0, timeleft: 0 }));
+        },
+      });
+      if (state.error !== "") site.log.info("a VM is replicated again", { vm });
+      Object.assign(state, { last: result, error: "", dueAt: began + everyMs, retryMs: RETRY_MIN_MS });
+      state.sentTotal += result.sent;
+      return result;
+    } catch (error) {
+      if (signal.aborted) throw signal.reason;
+      if (state.error !== errorMessage(error)) {
+        logFailure(site.log, "warn", "cannot replicate a VM", error, { vm });
+      }
+      Object.assign(state, {
+        error: errorMessage(error),
+        dueAt: performance.now() + Math.min(everyMs, state.retryMs),
+        retryMs: Math.min(RETRY_MAX_MS, 2 * state.retryMs),
+      });
+      throw error;
+    } finally {
+      Object.assign(state, { activity: "", isComparing: false });
+    }
+  }
+
+  /** First copies must not take all turns from the VMs that only have changes. */
+  #beginComparison(state: Sending, mayWait: boolean): void {
+    const others = [...this.#states.values()].filter((other) => other !== state && other.isComparing);
+    if (mayWait && others.length >= COMPARISONS_MAX) {
+      throw new VirtxError("vm_busy", "it waits for the first copies of other VMs");
+    }
+    Object.assign(state, { isComparing: true, activity: "comparing disks" });
+  }
+}

@@ -1,0 +1,87 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+/** What this host reports about its replicas and replicated VMs: lists, problems and metrics. */
+import type { Fault } from "../../../diagnostics/health.ts";
+import { Runstate } from "../../../model/enums.ts";
+import { listed } from "../../../std/listed.ts";
+import { receives } from "../model/roles.ts";
+import { lateAfterMs } from "../model/settings.ts";
+import type { Progress } from "../schema/api.ts";
+import type { Replication } from "../schema/objects.ts";
+import type { Site } from "./common/site.ts";
+import type { Sending } from "./source/senders.ts";
+import type { Summary } from "./target/replicas.ts";
+
+/** A replication that this host looks after. */
+export interface Status extends Progress {
+  readonly record: Replication;
+  readonly sentTotal: number;
+}
+
+const NOTHING = { activity: "", error: "", obstacle: "", sent: 0, sentTotal: 0, size: 0, points: [] };
+
+export function sourceStatus(record: Replication, state: Sending, now: number): Status {
+  const { last, since, activity, error, sentTotal } = state;
+  const { taken = 0, sent = 0, obstacle = "" } = last ?? {};
+  // A first copy may take days. It is only late while it fails.
+  const isFirstCopy = !record.isArmed && state.isComparing && error === "";
+  const late = !isFirstCopy && now - (taken || since) > lateAfterMs(record.settings);
+  return {
+    ...NOTHING,
+    record,
+    uuid: record.vm,
+    synced: taken,
+    late,
+    activity,
+    error,
+    obstacle,
+    sent,
+    sentTotal,
+  };
+}
+
+export function replicaStatus(
+  record: Replication,
+  summary: Summary | undefined,
+  obstacle: string,
+  now: number,
+): Status {
+  const { remote: _remote, ...facts } = summary ?? { remote: "" };
+  const synced = summary?.points.at(-1)?.taken ?? 0;
+  const late = synced > 0 && now - synced > lateAfterMs(record.settings);
+  return { ...NOTHING, ...facts, record, uuid: record.vm, synced, late, obstacle };
+}
+
+/** The faults by their causes. @param unaware the hosts of older versions */
+export function faultsOf(
+  { monitor, clock }: Pick<Site, "monitor" | "clock">,
+  statuses: readonly Status[],
+  unaware: readonly string[],
+): ReadonlyMap<string, Fault> {
+  const faults = new Map<string, Fault>();
+  for (const { record: { vm, name, role }, synced, late, error, obstacle } of statuses) {
+    const subject = receives(role) ? `object:replicas/${name}` as const : `vm:${vm}` as const;
+    const report = (code: Fault["code"], reason: string): unknown =>
+      faults.set(`replication ${vm} ${code}`, { code, subject, reason });
+    if (role === "superseded") {
+      const hasGuest = [Runstate.running, Runstate.paused].some((state) =>
+        state === monitor.domain(vm)?.runstate
+      );
+      report(
+        "replica_promoted",
+        `the remote has promoted the replica of "${name}"${
+          hasGuest ? ", but the VM still has a guest here" : ""
+        }`,
+      );
+    } else if (late) {
+      const minutes = Math.floor((clock() - synced) / 60_000);
+      const age = synced > 0 ? `is ${minutes} minutes old` : "is not being updated";
+      report("replica_late", `the replica of "${name}" ${age}${error && `: ${error}`}`);
+    }
+    if (obstacle !== "") report("replica_unfit", `the replica of "${name}" could not take over: ${obstacle}`);
+  }
+  if (unaware.length > 0 && statuses.some(({ record }) => !receives(record.role))) {
+    const reason = `${listed(unaware)} could start replicated VMs without asking their remotes`;
+    faults.set("replication hosts", { code: "replication_unguarded", subject: "cluster", reason });
+  }
+  return faults;
+}

@@ -1,0 +1,295 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import { tpmOf } from "../../../../domain_xml/copies/left_behind.ts";
+import { parseDomainXml } from "../../../../domain_xml/parse.ts";
+import type { Mode } from "../../../../model/dry_run.ts";
+import { errorMessage, ignoring, isAway, orRefusal, VirtxError } from "../../../../model/error.ts";
+import { parentOf } from "../../../../posix/files.ts";
+import { IMAGE_DIRECTORY_MODE } from "../../../../storage/image_files.ts";
+import { nameBelowRoot, splitName } from "../../../../storage/location.ts";
+import { Generations } from "../../../../vm/changes/generations.ts";
+import type { WorkflowControl } from "../../../../vm/operations/operation_handle.ts";
+import type * as z from "../../../../wire/zod.ts";
+import type { Point } from "../../model/points.ts";
+import { mapped } from "../../model/settings.ts";
+import type { PromoteOptions } from "../../schema/api.ts";
+import type { Remote, Replication } from "../../schema/objects.ts";
+import { Done, type Outcome, type Takeover } from "../../schema/protocol.ts";
+import { fenceRemote } from "../remotes/fences.ts";
+import { QUESTION_MS, type Remotes } from "../remotes/remotes.ts";
+import { replaceRecord, type Site } from "../common/site.ts";
+import { bitmapOf, writeTracking } from "../common/tracking.ts";
+import { localDefinition, planPromotion, type PromotionPlan, reversed } from "./definition.ts";
+import { requireCurrent } from "./receiver.ts";
+import { pointOf, type Replicas } from "./replicas.ts";
+
+type Promotion = NonNullable<Replication["promotion"]>;
+type Request = z.DataOf<typeof PromoteOptions>;
+
+/** Turns replicas into VMs. Fault points: `promotion.` and `recorded`, `moved`, `defined`, `done`. */
+export class Promotions {
+  readonly #site: Site;
+  readonly #remotes: Remotes;
+  readonly #replicas: Replicas;
+
+  constructor(site: Site, remotes: Remotes, replicas: Replicas) {
+    this.#site = site;
+    this.#remotes = remotes;
+    this.#replicas = replicas;
+  }
+
+  /**
+   * Promotes a replica for an administrator. The lock is held from the question to the source until the
+   * record is written, so a source that has yielded cannot be told in between that nothing has happened.
+   * @returns warnings
+   */
+  async promote(
+    vm: string,
+    request: Request,
+    control?: WorkflowControl,
+    mode: Mode = {},
+  ): Promise<readonly string[]> {
+    const replicas = this.#replicas;
+    const { name } = await this.#replica(vm);
+    const starts = request.start ?? true;
+    const warnings = await replicas.exclusively(vm, `promote replica "${name}"`, async () => {
+      const record = await this.#replica(vm);
+      if (record.role === "promoting") return mode.isDryRun ? [] : await this.#finish(record);
+      const { point, plan } = await this.#plan(record, request.point, request);
+      const proof = await this.#prove(record, request, mode);
+      if (mode.isDryRun) return plan.warnings;
+      this.#site.log.warn("promoting a replica", {
+        vm,
+        name,
+        proof,
+        taken: new Date(point.taken).toISOString(),
+      });
+      await this.#begin(record, point, plan, starts);
+      return plan.warnings;
+    }).catch((error) => {
+      throw VirtxError.wrap(error, `Cannot promote replica "${name}"`);
+    });
+    const failure = starts && !mode.isDryRun ? await this.#start(vm, control) : undefined;
+    if (failure) control?.leftUndone(failure);
+    return warnings;
+  }
+
+  /** The checks of {@link takeOver}, for a source that has not stopped its guest yet. */
+  async checkTakeover(remote: Remote, vm: string, generation: number): Promise<z.DataOf<typeof Outcome>> {
+    return await this.#replicas.exclusively(vm, "check a switchover", async () => {
+      const record = await this.#site.replications.of(vm);
+      if (record?.remote !== remote.id) throw new VirtxError("conflict", "it has no replica of the VM yet");
+      requireCurrent(record, generation);
+      const { plan } = await this.#planTakeover(record, undefined);
+      if (plan.hindrances.length > 0) throw new VirtxError("conflict", plan.hindrances.join("; "));
+      // The VM will ask its former cluster before it starts here.
+      await this.#remotes.greet(remote).catch((error) => {
+        throw new VirtxError("conflict", `it cannot reach this cluster: ${errorMessage(error)}`);
+      });
+      return { warnings: plan.warnings };
+    });
+  }
+
+  /** Promotes the last point of a source that has yielded. Needs the lock. */
+  async takeOver(
+    record: Replication,
+    { point: id, starts }: z.DataOf<typeof Takeover>,
+  ): Promise<readonly string[]> {
+    const { point, plan } = await this.#planTakeover(record, id);
+    await this.#begin(record, point, plan, starts);
+    return plan.warnings;
+  }
+
+  /** Finishes or undoes a promotion that a crash has interrupted. */
+  async resume(vm: string): Promise<void> {
+    const starts = await this.#replicas.exclusively(vm, "promote a replica", async () => {
+      const record = await this.#site.replications.of(vm);
+      if (record?.role !== "promoting") return false;
+      await this.#finish(record);
+      return record.promotion?.starts;
+    });
+    const failure = starts ? await this.#start(vm) : undefined;
+    if (failure) throw failure;
+  }
+
+  /** Returns why the promoted VM has not started. */
+  async start(vm: string): Promise<string | undefined> {
+    return (await this.#start(vm))?.message;
+  }
+
+  async #start(vm: string, control?: WorkflowControl): Promise<VirtxError | undefined> {
+    try {
+      await this.#site.useCases.boot(vm, { cloud_init: [] }, control);
+    } catch (error) {
+      if (error instanceof VirtxError) return error;
+      throw error;
+    }
+  }
+
+  async #replica(vm: string): Promise<Replication> {
+    const record = await this.#site.replications.of(vm);
+    if (record === undefined) throw new VirtxError("not_found", `There is no replica ${vm}`);
+    if (record.role === "replica" || record.role === "promoting") return record;
+    throw new VirtxError("conflict", `This cluster has VM "${record.name}" itself, not its replica`);
+  }
+
+  async #plan(
+    record: Replication,
+    id: string | undefined,
+    choices: Parameters<typeof planPromotion>[4],
+  ): Promise<{ readonly point: Point; readonly plan: PromotionPlan }> {
+    const store = this.#replicas.store(record.vm);
+    this.#replicas.requireNoDrill(record.vm);
+    const manifest = await store.read();
+    const point = pointOf(manifest, id);
+    for (const disk of point.disks) await store.content(disk);
+    await store.machineState(point);
+    const plan = await planPromotion(this.#site, store, record, point, choices);
+    const loss = point.id === manifest.points.at(-1)?.id ? [] : ["its newer points are deleted permanently"];
+    return { point, plan: { ...plan, warnings: [...loss, ...plan.warnings] } };
+  }
+
+  async #planTakeover(
+    record: Replication,
+    id: string | undefined,
+  ): Promise<{ point: Point; plan: PromotionPlan }> {
+    const planned = await this.#plan(record, id, { isSwitchover: true });
+    const { def } = parseDomainXml(await this.#replicas.store(record.vm).definition(planned.point));
+    if (!def.mappings?.length && !def.cloud_init_secret) return planned;
+    throw new VirtxError(
+      "conflict",
+      "a remote cannot give a VM devices or secrets of this cluster; " +
+        "stop the VM, run virtx replica sync, and then virtx replica promote there",
+    );
+  }
+
+  /** Makes sure that the source does not run the VM, and returns how that is known. */
+  async #prove(record: Replication, { fence, confirm }: Request, mode: Mode): Promise<string> {
+    const { vm } = record;
+    try {
+      const link = await this.#remotes.link(record.remote);
+      const path = `/vms/${vm}/release${mode.isDryRun ? "?dry_run=true" : ""}`;
+      await link.call(path, {}, Done, { timeoutMs: QUESTION_MS });
+      return "the source's word";
+    } catch (error) {
+      if (!isAway(error)) throw error;
+      if (fence) {
+        await fenceRemote(this.#site, this.#remotes, await this.#remotes.withId(record.remote), mode);
+      }
+      if (fence || confirm) return fence ? "fence devices" : "a confirmation";
+      const way = "if you know that it is not running there, use --confirm-down; or use --fence";
+      throw new VirtxError("conflict", `${errorMessage(error)}; ${way}`);
+    }
+  }
+
+  async #begin(record: Replication, point: Point, plan: PromotionPlan, starts: boolean): Promise<void> {
+    const { name, networks, paths, isSwitchover } = plan;
+    const promotion = { point: point.id, name, networks, paths, isSwitchover, starts };
+    await this.#replicas.endSession(record.vm);
+    if (!await replaceRecord(this.#site, record, { role: "promoting", promotion })) {
+      throw new VirtxError("conflict", "its record has changed meanwhile");
+    }
+    await this.#site.fault?.("promotion.recorded");
+    await this.#finish({ ...record, role: "promoting", promotion });
+  }
+
+  /** Each step may be repeated. The generation is raised last, so a refusal can still undo everything. */
+  async #finish(record: Replication): Promise<readonly string[]> {
+    const { hypervisor, monitor, fault, log } = this.#site;
+    const { vm, promotion } = record;
+    if (promotion === undefined) throw new VirtxError("conflict", "its record is damaged");
+    const store = this.#replicas.store(vm);
+    const manifest = await store.read();
+    const chosen = { ...manifest, points: [pointOf(manifest, promotion.point)], incoming: undefined };
+    const point = pointOf(await store.compact(await store.write(chosen)), promotion.point);
+    const saved = await store.definition(point);
+    if (monitor.domain(vm) === undefined) {
+      const refusal = await orRefusal(this.#define(vm, saved, point, promotion));
+      if (refusal instanceof VirtxError) {
+        await this.#undo(record, point, promotion);
+        throw refusal;
+      }
+    }
+    await fault?.("promotion.defined");
+    const { isSwitchover, name, paths, networks } = promotion;
+    await this.#site.work.onStorage(vm, "promote", async () => {
+      await hypervisor.definition(vm); // an interrupted creation has just been settled, perhaps by its undo
+      await writeTracking(this.#site, vm, { checkpoints: isSwitchover ? { [point.id]: paths } : {} });
+    });
+    await replaceRecord(this.#site, record, {
+      role: "source",
+      name,
+      generation: record.generation + 1,
+      settings: reversed(record.settings, saved, networks),
+      // The former source keeps its disks as the first point.
+      isArmed: isSwitchover,
+      origin: isSwitchover ? point.id : undefined,
+      promotion: undefined,
+    });
+    await fault?.("promotion.done");
+    await this.#replicas.remove(vm);
+    log.info("replica promoted", { vm, name, generation: record.generation + 1 });
+    return [];
+  }
+
+  async #define(vm: string, saved: string, point: Point, promotion: Promotion): Promise<void> {
+    const { storage, tree, useCases, fault } = this.#site;
+    const store = this.#replicas.store(vm);
+    const { xml } = await localDefinition(this.#site, vm, saved, point, promotion);
+    for (const { base, path } of this.#moves(vm, point, promotion)) {
+      if (!await tree.files.lstat(base)) continue;
+      if (promotion.isSwitchover) {
+        // What the guest writes here is then all that the former source needs.
+        await storage.qemuImg.bitmap(base, "remove", bitmapOf(point.id)).catch(ignoring("storage"));
+        await storage.qemuImg.bitmap(base, "add", bitmapOf(point.id));
+      }
+      await tree.make(splitName(nameBelowRoot(path)).directory, IMAGE_DIRECTORY_MODE);
+      await this.#move(base, tree.at(nameBelowRoot(path)));
+    }
+    await fault?.("promotion.moved");
+    const state = await store.machineState(point);
+    const isRetired = await storage.tpm.isRetired(vm);
+    await storage.tpm.fetch(tpmOf(vm, xml), "arriving");
+    if (state.uefi) await storage.variables.prepare();
+    await new Generations(storage).takeOver({ vm, name: promotion.name }, state, { isRetired });
+    await useCases.import({ host: "", vm: "", xml, newids: false }, vm);
+  }
+
+  /** Makes it a replica again. No guest has had its disks. */
+  async #undo(record: Replication, point: Point, promotion: Promotion): Promise<void> {
+    const { tree, useCases, inventory } = this.#site;
+    const { vm } = record;
+    if (inventory.vm(vm) !== undefined || await useCases.isOpen(vm)) return;
+    for (const { base, path } of this.#moves(vm, point, promotion)) {
+      const placed = tree.at(nameBelowRoot(path));
+      const isOurs = !await tree.files.lstat(base) || await this.#isSameFile(base, placed);
+      if (isOurs) await this.#move(placed, base);
+      await tree.files.rmdirIfEmpty(parentOf(placed));
+    }
+    await replaceRecord(this.#site, record, { role: "replica", promotion: undefined });
+    await this.#replicas.summarise(record, await this.#replicas.store(vm).read());
+  }
+
+  #moves(vm: string, { disks }: Point, { paths }: Promotion): readonly { base: string; path: string }[] {
+    const store = this.#replicas.store(vm);
+    return disks.map(({ key, pool, files: [base = ""] }) => ({
+      base: store.file(pool, base),
+      path: mapped(paths, key) ?? "",
+    }));
+  }
+
+  /** Unlike rename(2), it never replaces another file. */
+  async #move(from: string, to: string): Promise<void> {
+    const { files } = this.#site.tree;
+    if (!await files.lstat(to)) await files.link(from, to);
+    else if (!await this.#isSameFile(from, to)) throw new VirtxError("conflict", `"${to}" exists`);
+    await files.syncDirectory(parentOf(to));
+    await files.unlink(from);
+    await files.syncDirectory(parentOf(from));
+  }
+
+  async #isSameFile(one: string, other: string): Promise<boolean> {
+    const { files } = this.#site.tree;
+    const [first, second] = await Promise.all([files.identity(one), files.identity(other)]);
+    return first !== undefined && first.device === second?.device && first.inode === second.inode;
+  }
+}

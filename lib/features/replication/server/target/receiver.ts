@@ -1,0 +1,271 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import { logFailure } from "../../../../diagnostics/defect.ts";
+import { domainIds } from "../../../../domain_xml/copies/fresh_ids.ts";
+import { parseDomainXml } from "../../../../domain_xml/parse.ts";
+import { errorMessage, orRefusal, VirtxError } from "../../../../model/error.ts";
+import { BODY_MAX_BYTES } from "../../../../model/limits.ts";
+import { inBackground } from "../../../../std/background.ts";
+import { isSameData } from "../../../../std/json.ts";
+import { requireVariables } from "../../../../storage/firmware_variables.ts";
+import type { StatePart } from "../../../../storage/state_files.ts";
+import type * as z from "../../../../wire/zod.ts";
+import { hasOwnLayer, type Point, withPoint } from "../../model/points.ts";
+import type { Remote, Replication } from "../../schema/objects.ts";
+import type { Begin, Begun, Commit, Committed } from "../../schema/protocol.ts";
+import { replaceRecord, type Site } from "../common/site.ts";
+import { planPromotion } from "./definition.ts";
+import type { OpenSession, Replicas } from "./replicas.ts";
+import { Session } from "./session.ts";
+
+/** A session without requests ends after this. Its sender may be staging a large change meanwhile. */
+const SESSION_IDLE_MS = 3_600_000;
+/** What a new replica counts against a quota before it has data. */
+const NEW_REPLICA_BYTES = 1 << 20;
+/** How long the verdict on an unchanged definition holds. */
+const VERDICT_MS = 600_000;
+
+interface Verdict {
+  readonly about: string;
+  readonly at: number;
+  readonly obstacle: string;
+}
+
+/** Takes what remotes send. Each can only reach the replicas that it has created. */
+export class Receiver {
+  readonly #site: Site;
+  readonly #replicas: Replicas;
+  readonly #verdicts = new Map<string, Verdict>();
+
+  constructor(site: Site, replicas: Replicas) {
+    this.#site = site;
+    this.#replicas = replicas;
+  }
+
+  /** What would prevent the promotion of a replica, as of its last cycles. */
+  obstacleOf(vm: string): string {
+    return this.#verdicts.get(vm)?.obstacle ?? "";
+  }
+
+  /** Begins a session, and ends any earlier one. @throws VirtxError conflict: the sender is outdated */
+  async begin(remote: Remote, vm: string, request: z.DataOf<typeof Begin>): Promise<z.DataOf<typeof Begun>> {
+    const replicas = this.#replicas;
+    return await replicas.exclusively(vm, "receive a replica", async () => {
+      await this.#site.work.requireStorage("receive a replica");
+      const record = await this.#admit(remote, vm, request);
+      await replicas.endSession(vm);
+      const store = replicas.store(vm);
+      const session = await Session.open(this.#site, store, request.disks, remote.pool);
+      const { manifest } = session;
+      await replicas.summarise(record, manifest);
+      replicas.sessions.set(vm, { session, record, usedAt: performance.now() });
+      return {
+        session: session.id,
+        point: manifest.points.at(-1)?.id,
+        disks: (manifest.incoming ?? []).map((disk) => ({
+          key: disk.key,
+          basis: disk.basis,
+          isPartial: hasOwnLayer(manifest, disk),
+        })),
+        state: await store.stateDigests(),
+      };
+    });
+  }
+
+  /**
+   * Runs a request of a session under its replica's lock.
+   * @param isFinished whether the request is for a session that has its point
+   * @throws VirtxError conflict: the session has ended
+   */
+  async within<T>(
+    remote: Remote,
+    id: string,
+    task: (open: OpenSession) => Promise<T>,
+    isFinished = false,
+  ): Promise<T> {
+    const { sessions } = this.#replicas;
+    const ended = new VirtxError("conflict", "the transfer was ended; the next one resumes it");
+    const open = sessions.values().find(({ session, record }) =>
+      session.id === id && record.remote === remote.id
+    );
+    if (open === undefined) throw ended;
+    const { vm } = open.record;
+    return await this.#replicas.exclusively(vm, "receive a replica", async () => {
+      if (sessions.get(vm) !== open || (open.point !== undefined) !== isFinished) throw ended;
+      open.usedAt = performance.now();
+      try {
+        return await task(open);
+      } catch (error) {
+        // After a failed write or flush, nothing is known of what is durable.
+        await this.#replicas.endSession(vm);
+        throw error;
+      }
+    });
+  }
+
+  async write(remote: Remote, id: string, disk: string, body: Uint8Array): Promise<void> {
+    await this.within(remote, id, async ({ session, record }) => {
+      await session.write(disk, body, (bytes) => this.#charge(remote, record.vm, bytes));
+      await this.#site.fault?.("replica.written");
+    });
+  }
+
+  async putState(
+    remote: Remote,
+    id: string,
+    part: "xml" | StatePart,
+    content: Uint8Array<ArrayBuffer>,
+  ): Promise<void> {
+    await this.within(remote, id, async ({ record: { vm } }) => {
+      if (part === "xml") requireDefinition(vm, content);
+      if (part === "uefi") requireVariables(content);
+      this.#charge(remote, vm, content.length);
+      await this.#replicas.store(vm).putState(part, content);
+    });
+  }
+
+  /** Publishes the incoming disks and their state as the latest point, by one rename. */
+  async commit(
+    remote: Remote,
+    id: string,
+    { bases, ageMs, state, keep }: z.DataOf<typeof Commit>,
+  ): Promise<z.DataOf<typeof Committed>> {
+    const { clock, fault } = this.#site;
+    const taken = Math.max(1, clock() - ageMs);
+    return await this.within(remote, id, async (open) => {
+      const { session, record } = open;
+      const store = this.#replicas.store(record.vm);
+      const stored = await store.stateDigests();
+      if (Object.values(state).some((digest) => digest !== undefined && !stored.includes(digest))) {
+        throw new VirtxError("conflict", "a part of the VM's state has not arrived");
+      }
+      const arrived = { id: crypto.randomUUID(), taken, disks: await session.finish(bases), state };
+      // A definition that cannot be read must not displace the points that can.
+      requireDefinition(record.vm, new TextEncoder().encode(await store.definition(arrived)));
+      await fault?.("replica.flushed");
+      const history = withPoint(session.manifest, arrived, keep ?? record.settings.keep);
+      const manifest = await store.write({ ...session.manifest, ...history });
+      const point = manifest.points.at(-1) ?? arrived;
+      open.point = point.id;
+      await fault?.("replica.published");
+      await this.#replicas.summarise(record, manifest);
+      inBackground(this.#compact(record));
+      return { point: point.id, obstacle: await this.#judge(record, point) };
+    });
+  }
+
+  /** Deletes a replica at the request of its source. */
+  async discard(remote: Remote, vm: string, generation: number): Promise<void> {
+    await this.#replicas.exclusively(vm, "delete a replica", async () => {
+      const record = await this.#site.replications.of(vm);
+      if (record?.remote !== remote.id) return;
+      requireCurrent(record, generation);
+      await this.delete(record);
+    });
+  }
+
+  /** Deletes a replica and its record. Needs the lock. */
+  async delete(record: Replication): Promise<void> {
+    this.#replicas.requireNoDrill(record.vm);
+    await this.#replicas.remove(record.vm);
+    await replaceRecord(this.#site, record, undefined);
+    this.#verdicts.delete(record.vm);
+  }
+
+  /** Frees what senders have left open. */
+  endIdleSessions(): void {
+    const { sessions, locks } = this.#replicas;
+    for (const [vm, open] of sessions) {
+      if (performance.now() - open.usedAt < SESSION_IDLE_MS || locks.isLocked(vm)) continue;
+      inBackground(locks.run(vm, () => this.#replicas.endSession(vm)));
+    }
+  }
+
+  async #admit(
+    remote: Remote,
+    vm: string,
+    { generation, name, settings }: z.DataOf<typeof Begin>,
+  ): Promise<Replication> {
+    const { replications, inventory } = this.#site;
+    const admitted = (old: Replication | undefined): Replication => {
+      if (old === undefined ? inventory.vm(vm) !== undefined : old.remote !== remote.id) {
+        throw new VirtxError("conflict", `it has another VM or replica with the UUID ${vm}`);
+      }
+      if (old) requireCurrent(old, generation);
+      return { vm, remote: remote.id, role: "replica", isArmed: false, ...old, name, generation, settings };
+    };
+    const old = await replications.of(vm);
+    const record = admitted(old);
+    if (old === undefined) {
+      this.#charge(remote, vm, NEW_REPLICA_BYTES);
+      await this.#replicas.remove(vm); // what an earlier replica has left says nothing about this one
+    }
+    if (!isSameData(old, record)) await replications.change(vm, admitted);
+    return record;
+  }
+
+  #charge({ id, quota }: Remote, vm: string, bytes: number): void {
+    const { summaries } = this.#replicas;
+    const used = summaries.values().reduce((sum, { remote, size }) => remote === id ? sum + size : sum, 0);
+    if (quota > 0 && used + bytes > quota * 2 ** 20) {
+      throw new VirtxError(
+        "no_space",
+        `the quota of ${quota} MiB is used up; see virtx remote update --quota there`,
+      );
+    }
+    const summary = summaries.get(vm);
+    if (summary) summary.size += bytes;
+  }
+
+  async #compact(record: Replication): Promise<void> {
+    const { vm } = record;
+    const replicas = this.#replicas;
+    const store = replicas.store(vm);
+    await replicas.exclusively(vm, "merge a replica", async () => {
+      // A session that has begun since has layers open, and will merge after its own commit.
+      if (replicas.drilled.has(vm) || replicas.sessions.get(vm)?.point === undefined) return;
+      await replicas.summarise(record, await store.compact(await store.read()));
+    }).catch((error) =>
+      logFailure(this.#site.log, "warn", "cannot merge the layers of a replica yet", error, { vm })
+    );
+  }
+
+  /** A promotion must not be the first time that anybody learns of a missing network. */
+  async #judge(record: Replication, point: Point): Promise<string> {
+    const about = JSON.stringify([point.state.xml, record.settings.networks]);
+    const known = this.#verdicts.get(record.vm);
+    const isRecent = known?.about === about && performance.now() - known.at < VERDICT_MS;
+    if (isRecent && known.obstacle === "") return "";
+    const store = this.#replicas.store(record.vm);
+    // The point is published, whatever this check finds or fails to find.
+    const plan = await orRefusal(planPromotion(this.#site, store, record, point, {})).catch(() => undefined);
+    if (plan === undefined) return known?.obstacle ?? "";
+    const obstacle = plan instanceof VirtxError ? plan.message : plan.hindrances.join("; ");
+    this.#verdicts.set(record.vm, { about, at: performance.now(), obstacle });
+    return obstacle;
+  }
+}
+
+/** @throws VirtxError conflict: a source of this generation may not write to the replica */
+export function requireCurrent({ role, generation }: Replication, senders: number): void {
+  if (senders < generation) {
+    throw new VirtxError("conflict", `it has generation ${generation} of the VM, so ${senders} is outdated`);
+  }
+  if (role === "replica") return;
+  const why = role === "promoting"
+    ? "the replica is being promoted"
+    : role === "yielded"
+    ? "it has not finished its switchover yet"
+    : "it still has the outdated VM; run virtx replica failback there";
+  throw new VirtxError("conflict", why);
+}
+
+function requireDefinition(vm: string, content: Uint8Array): void {
+  try {
+    if (content.length > BODY_MAX_BYTES) throw new Error("it is too large");
+    const xml = new TextDecoder().decode(content);
+    parseDomainXml(xml);
+    if (domainIds(xml).uuid !== vm) throw new Error("it is that of another VM");
+  } catch (cause) {
+    throw new VirtxError("invalid", `the definition cannot be used: ${errorMessage(cause)}`, { cause });
+  }
+}

@@ -1,0 +1,195 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import { VirtxError } from "../../../../model/error.ts";
+import type * as z from "../../../../wire/zod.ts";
+import { BATCH_BYTES, BLOCK_BYTES, type Frame, parseFrames, type Range } from "../../model/pieces.ts";
+import { hasOwnLayer, type ReplicaDisk } from "../../model/points.ts";
+import type { Begin, Extents } from "../../schema/protocol.ts";
+import type { OpenImage } from "../nbd/images.ts";
+import { sha256, type Site } from "../common/site.ts";
+import type { Manifest, ReplicaStore } from "./store.ts";
+
+/** One answer covers a disk in such steps, until it has enough extents or steps. */
+const WINDOW_BYTES = 1 << 30;
+const WINDOWS_MAX = 256;
+const EXTENTS_ENOUGH = 1_024;
+/** The free space is checked whenever this much was written. */
+const ROOM_STEP_MIB = 64;
+const CLUSTER_BYTES = 65_536;
+/** What one cluster of qcow2's tables maps. */
+const TABLE_SPAN_BYTES = 512 << 20;
+
+/**
+ * The writes of one sender to the incoming disks of a replica. It only exists in memory: writes that were
+ * not flushed may be lost with virtxd, so their sender has to begin anew. Needs the replica's lock.
+ */
+export class Session implements AsyncDisposable {
+  readonly id: string = crypto.randomUUID();
+  readonly #site: Site;
+  readonly #store: ReplicaStore;
+  readonly #images = new Map<string, OpenImage>();
+  #manifest: Manifest;
+  #uncheckedBytes = Infinity;
+
+  private constructor(site: Site, store: ReplicaStore, manifest: Manifest) {
+    this.#site = site;
+    this.#store = store;
+    this.#manifest = manifest;
+  }
+
+  /** Goes on from what earlier sessions have written, or else from the latest point. */
+  static async open(
+    site: Site,
+    store: ReplicaStore,
+    wanted: z.DataOf<typeof Begin>["disks"],
+    defaultPool: string,
+  ): Promise<Session> {
+    const manifest = await store.read();
+    const incoming: ReplicaDisk[] = [];
+    for (const { key, path, bytes, pool = defaultPool } of wanted) {
+      const partial = manifest.incoming?.find((disk) => disk.key === key && disk.bytes === bytes);
+      // A layer can be larger than its base, but a merge never shrinks that.
+      const complete = manifest.points.at(-1)?.disks.find((disk) => disk.key === key && disk.bytes <= bytes);
+      const known = await firstIntact(store, [partial, complete]);
+      incoming.push(
+        known?.bytes === bytes
+          ? { ...known, path }
+          : await store.withLayer({ key, pool, files: [], ...known, path, bytes, basis: "" }),
+      );
+    }
+    return new Session(site, store, { ...manifest, incoming });
+  }
+
+  /** With the incoming disks as they are now. */
+  get manifest(): Manifest {
+    return this.#manifest;
+  }
+
+  async [Symbol.asyncDispose](): Promise<void> {
+    for (const image of this.#images.values()) await image[Symbol.asyncDispose]();
+    this.#images.clear();
+  }
+
+  /** The blocks with data, from an offset up to `end`. */
+  async extents(key: string, offset: number): Promise<z.DataOf<typeof Extents>> {
+    const image = await this.#image(key);
+    const items: Range[] = [];
+    let end = Math.min(offset, image.bytes);
+    for (let count = 0; count < WINDOWS_MAX && end < image.bytes && items.length < EXTENTS_ENOUGH; count++) {
+      const length = Math.min(WINDOW_BYTES, image.bytes - end);
+      items.push(...await image.data({ offset: end, length }));
+      end += length;
+    }
+    return { items, end };
+  }
+
+  async digests(key: string, ranges: readonly Range[]): Promise<string[]> {
+    const image = await this.#image(key);
+    const total = ranges.reduce((sum, { length }) => sum + length, 0);
+    if (total > BATCH_BYTES || ranges.some(({ offset, length }) => offset + length > image.bytes)) {
+      throw new VirtxError("invalid", "the ranges do not fit the disk, or one request");
+    }
+    const buffer = new Uint8Array(BLOCK_BYTES);
+    return await Array.fromAsync(ranges, async ({ offset, length }) => {
+      await image.read(buffer.subarray(0, length), offset);
+      return sha256(buffer.subarray(0, length));
+    });
+  }
+
+  /** @param charge gets the most space that the frames can take, and throws to refuse them */
+  async write(key: string, body: Uint8Array, charge: (bytes: number) => void): Promise<void> {
+    const disk = this.#disk(key);
+    const frames = parseFrames(body, disk.bytes);
+    const bytes = spaceFor(frames);
+    charge(bytes);
+    this.#uncheckedBytes += bytes;
+    if (this.#uncheckedBytes >= ROOM_STEP_MIB * 2 ** 20) {
+      await this.#store.requirePool(disk.pool, ROOM_STEP_MIB);
+      this.#uncheckedBytes = 0;
+    }
+    if (!hasOwnLayer(this.#manifest, disk)) {
+      await this.#images.get(key)?.[Symbol.asyncDispose]();
+      this.#images.delete(key);
+      const layered = await this.#store.withLayer(disk);
+      await this.#save((one) => one.key === key ? layered : one);
+    }
+    const image = await this.#image(key);
+    for (const frame of frames) await image.write(frame, frame.data);
+  }
+
+  /** Makes all writes durable, and only then records the checkpoints that the disks correspond to. */
+  async record(bases: Readonly<Record<string, string>>): Promise<void> {
+    await this.#save(await this.#flushed(bases));
+  }
+
+  /** The same, but the caller records the disks as a point. */
+  async finish(bases: Readonly<Record<string, string>>): Promise<readonly ReplicaDisk[]> {
+    const disks = this.#manifest.incoming?.map(await this.#flushed(bases)) ?? [];
+    await this[Symbol.asyncDispose]();
+    return disks;
+  }
+
+  async #flushed(bases: Readonly<Record<string, string>>): Promise<(disk: ReplicaDisk) => ReplicaDisk> {
+    for (const disk of this.#manifest.incoming ?? []) {
+      if (!hasOwnLayer(this.#manifest, disk)) continue;
+      await this.#images.get(disk.key)?.flush();
+      // What an earlier session has written, and this one has only compared, may still be in the page cache.
+      await this.#store.sync(disk.pool, disk.files.at(-1) ?? "");
+    }
+    const given = new Map(Object.entries(bases));
+    return (disk) => ({ ...disk, basis: given.get(disk.key) ?? disk.basis });
+  }
+
+  async #save(change: (disk: ReplicaDisk) => ReplicaDisk): Promise<void> {
+    const incoming = this.#manifest.incoming?.map(change);
+    this.#manifest = await this.#store.write({ ...this.#manifest, incoming });
+  }
+
+  async #image(key: string): Promise<OpenImage> {
+    const known = this.#images.get(key);
+    if (known) return known;
+    const disk = this.#disk(key);
+    const access = hasOwnLayer(this.#manifest, disk) ? "write" : "read";
+    const image = await this.#site.images.open(await this.#store.content(disk), { access });
+    this.#images.set(key, image);
+    return image;
+  }
+
+  #disk(key: string): ReplicaDisk {
+    const disk = this.#manifest.incoming?.find((one) => one.key === key);
+    if (disk) return disk;
+    throw new VirtxError("invalid", `the session has no disk ${key}`);
+  }
+}
+
+/** A disk whose files were lost or damaged is copied anew. */
+async function firstIntact(
+  store: ReplicaStore,
+  disks: readonly (ReplicaDisk | undefined)[],
+): Promise<ReplicaDisk | undefined> {
+  for (const disk of disks) {
+    if (disk === undefined) continue;
+    await store.requirePool(disk.pool);
+    try {
+      await store.content(disk);
+      return disk;
+    } catch (error) {
+      if (!(error instanceof VirtxError) || error.kind !== "conflict") throw error;
+    }
+  }
+}
+
+/** The clusters that the frames touch, and the tables that map them. */
+function spaceFor(frames: readonly Frame[]): number {
+  const tables = new Set<number>();
+  let clusters = 0;
+  for (const { offset, length, data } of frames) {
+    const end = offset + length;
+    for (let table = Math.floor(offset / TABLE_SPAN_BYTES); table * TABLE_SPAN_BYTES < end; table++) {
+      tables.add(table);
+    }
+    const isPartial = offset % CLUSTER_BYTES !== 0 || end % CLUSTER_BYTES !== 0;
+    if (data) clusters += Math.ceil(end / CLUSTER_BYTES) - Math.floor(offset / CLUSTER_BYTES);
+    else if (isPartial) clusters += 2;
+  }
+  return (clusters + tables.size) * CLUSTER_BYTES;
+}

@@ -1,0 +1,241 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import type { JSX } from "preact";
+import { counted } from "../../../cli/output/human.ts";
+import { formatSize } from "../../../cli/output/units.ts";
+import type { Remote } from "../../../model/api.gen.ts";
+import { SHARED_ROOT } from "../../../model/paths.ts";
+import { call, useListed } from "../../../page/live/calls.ts";
+import { cluster } from "../../../page/live/store.ts";
+import { confirmed, dateText, showSecret, twoLines } from "../../../page/objects/common.tsx";
+import { filePools } from "../../../page/objects/pools.tsx";
+import { invalid, NAME, sizeFlag, sizeIn } from "../../../page/objects/values.ts";
+import { flags } from "../../../page/parts/flags.ts";
+import { showForm } from "../../../page/parts/form_dialog.tsx";
+import { List, type Offer } from "../../../page/parts/list.tsx";
+import { Badge } from "../../../page/parts/states.tsx";
+import { SizeField } from "../../../page/widgets/units.tsx";
+
+const TRUST = "Each cluster can then keep replicas in the other, and start them there by a switchover.";
+const QUOTA = {
+  key: "quota",
+  label: "Quota for its replicas",
+  placeholder: "None",
+  isHalf: true,
+  widget: SizeField,
+} as const;
+const POOL = { key: "pool", label: "Pool for its replicas", isHalf: true } as const;
+const OWN_ADDRESS = {
+  label: "Address of this cluster",
+  placeholder: "As its hosts use it",
+  isAdvanced: true,
+} as const;
+
+export const INVITE_REMOTE: Offer = { label: "Invite a cluster", may: "admin", run: invite };
+export const ADD_REMOTE: Offer = { label: "Accept an invitation", may: "admin", run: add };
+
+export function Remotes(): JSX.Element {
+  const { value, error } = useListed("GET /remotes", {});
+  return (
+    <List
+      title="Remotes"
+      rows={value?.items}
+      error={error}
+      name={({ name }) => name}
+      empty="No remotes yet. Invite the other cluster here, and accept the invitation there."
+      columns={[
+        ["Name", ({ name, address }) => twoLines(name, address)],
+        ["State", ({ state, error, downuntil }) =>
+          twoLines(
+            <Badge tone={state === "online" ? "good" : state === "invited" ? "off" : "bad"} text={state} />,
+            downuntil ? `Confirmed down until ${dateText(downuntil)}` : error,
+          )],
+        ["Sends", ({ sending }) => counted(sending, "VM")],
+        ["Keeps here", ({ receiving, quota, pool }) =>
+          twoLines(
+            counted(receiving, "replica"),
+            quota ? `Up to ${formatSize(quota)} in ${pool}` : `In ${pool}`,
+          )],
+        ["Served by", ({ host }) => cluster.hosts.get(host)?.name ?? host],
+      ]}
+      actions={[INVITE_REMOTE, ADD_REMOTE]}
+      rowActions={(remote) => [
+        confirmed("Confirm down", remote.name, {
+          may: remote.state === "unreachable" && "admin",
+          confirmWith: remote.name,
+          skipsDryRun: true,
+          call: call("POST /remotes/{name}/confirm-down", { name: remote.name }),
+          words: ["remote", "confirm-down", remote.name, "--yes"],
+          effects: [
+            "For an hour, VMs start without its answer. One whose replica was promoted there runs twice.",
+          ],
+          done: `VMs start without the answer of ${remote.name}.`,
+        }),
+        {
+          label: "Edit",
+          may: "admin",
+          run: () => edit(remote),
+        },
+        { label: "Fence device", may: remote.hosts.length > 0 && "admin", run: () => setFence(remote) },
+        { label: "Delete", may: "admin", isDangerous: true, run: () => remove(remote) },
+      ]}
+    />
+  );
+}
+
+async function invite(): Promise<void> {
+  const options = await filePools(SHARED_ROOT);
+  showForm({
+    title: "Invite a cluster",
+    action: "Invite",
+    initial: { name: "", quota: "", pool: SHARED_ROOT, address: "" },
+    fields:
+      () => [{ ...NAME, isHalf: false }, QUOTA, { ...POOL, options }, { ...OWN_ADDRESS, key: "address" }],
+    plan({ name, quota, pool, address }) {
+      const body = { quota: sizeIn({ quota }, "quota"), pool, address: address || undefined };
+      return {
+        call: call("POST /remotes/{name}/invitation", { name, body }),
+        words: ["remote", "invite", name, ...flags({ quota, pool, address })],
+        effects: ["You get a command for the other cluster, which works once and for an hour.", TRUST],
+        done: "",
+      };
+    },
+    after({ result: { token, address } }) {
+      const [own] = cluster.hosts.values();
+      const advice = "Run it in the other cluster, or paste it there under Remotes, Accept an invitation.";
+      showSecret("Invitation", `virtx remote add ${own?.name ?? "site"} ${token} ${address}`, advice);
+    },
+  });
+}
+
+async function add(): Promise<void> {
+  const options = await filePools(SHARED_ROOT);
+  showForm({
+    title: "Accept an invitation",
+    action: "Add remote",
+    initial: { token: "", name: "", quota: "", pool: SHARED_ROOT, ownaddress: "" },
+    fields: () => [
+      {
+        key: "token",
+        label: "Invitation",
+        rows: 3,
+        isRequired: true,
+        hint: "The command that the other cluster has shown",
+      },
+      { ...NAME, isHalf: false },
+      QUOTA,
+      { ...POOL, options },
+      { ...OWN_ADDRESS, key: "ownaddress" },
+    ],
+    plan({ token: pasted, name, quota, pool, ownaddress }) {
+      const [, token, address] = /(vxr_\S+)\s+(\S+)/.exec(pasted) ?? [];
+      if (!token || !address) throw invalid("token", "It must have a token and an address");
+      const body = {
+        token,
+        address,
+        quota: sizeIn({ quota }, "quota"),
+        pool,
+        ownaddress: ownaddress || undefined,
+      };
+      return {
+        call: call("POST /remotes/{name}", { name, body }),
+        words: [
+          "remote",
+          "add",
+          name,
+          "TOKEN",
+          address,
+          ...flags({ quota, pool, "own-address": ownaddress }),
+        ],
+        effects: [TRUST],
+        done: `Remote ${name} was added.`,
+      };
+    },
+  });
+}
+
+async function edit({ name, ...old }: Remote): Promise<void> {
+  const options = await filePools(old.pool);
+  const hosts = Array.from(cluster.hosts.values(), (host) => [host.uuid, host.name] as const);
+  showForm({
+    title: `Edit remote ${name}`,
+    action: "Save",
+    initial: {
+      quota: sizeFlag(old.quota || undefined),
+      pool: old.pool,
+      address: old.address,
+      host: old.host,
+    },
+    fields: () => [
+      QUOTA,
+      { ...POOL, options },
+      old.address !== "" && { key: "address", label: "Its address", isRequired: true, isHalf: true },
+      { key: "host", label: "Served by", isHalf: true, options: hosts },
+    ],
+    plan({ quota, pool, address, host }) {
+      const body = { quota: sizeIn({ quota }, "quota", 0), pool, address: address || undefined, host };
+      return {
+        call: call("PUT /remotes/{name}", { name, body }),
+        words: ["remote", "update", name, ...flags({ ...body, quota: quota || "0" })],
+        effects: [host !== old.host && `${name} has to be told the address of that host.`],
+        done: `Remote ${name} was saved.`,
+      };
+    },
+  });
+}
+
+function setFence({ name, hosts }: Remote): void {
+  const options = hosts.map((host) =>
+    [host.name, host.fenced ? `${host.name} (has a device)` : host.name] as const
+  );
+  showForm({
+    title: `Fence device at ${name}`,
+    action: "Save",
+    initial: { host: hosts[0]?.name ?? "", address: "", user: "", password: "", fingerprint: "", system: "" },
+    fields: ({ address }) => [
+      { key: "host", label: "Host", isHalf: true, options },
+      { key: "address", label: "Address", isHalf: true, placeholder: "redfish://bmc1 or ipmi://bmc1" },
+      address !== "" && { key: "user", label: "User", isRequired: true, isHalf: true },
+      address !== "" &&
+      { key: "password", label: "Password", type: "password", isRequired: true, isHalf: true },
+      address.startsWith("redfish") && { key: "fingerprint", label: "Certificate fingerprint" },
+      address !== "" &&
+      { key: "system", label: "System UUID", placeholder: "That of the host", isAdvanced: true },
+    ],
+    plan({ host, address, user, password, fingerprint, system }) {
+      const given = {
+        host,
+        user: user || undefined,
+        fingerprint: fingerprint || undefined,
+        system: system || undefined,
+      };
+      return {
+        call: call("PUT /remotes/{name}/fence-device", { name, body: { ...given, address, password } }),
+        words: ["remote", "fence", name, address || "none", ...flags(given)],
+        effects: [
+          address ? `A promotion can then power ${host} off.` : `${host} is left without a fence device.`,
+        ],
+        done: "The fence device was saved.",
+      };
+    },
+  });
+}
+
+function remove({ name, sending, receiving }: Remote): void {
+  showForm({
+    title: `Delete remote ${name}?`,
+    action: "Delete",
+    isDangerous: true,
+    initial: { force: false },
+    fields: () => [sending + receiving > 0 && { key: "force", label: "Although VMs are replicated" }],
+    plan: ({ force }) => ({
+      call: call("DELETE /remotes/{name}", { name, query: { force } }),
+      words: ["remote", "delete", name, ...flags({ force })],
+      effects: [
+        "Its key is revoked.",
+        force &&
+        "Its replicas here stay. VMs that were replicated to it cannot start until you delete their replicas.",
+      ],
+      done: `Remote ${name} was deleted.`,
+    }),
+  });
+}

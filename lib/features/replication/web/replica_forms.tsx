@@ -1,0 +1,230 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import { age } from "../../../cli/output/human.ts";
+import { parseDuration } from "../../../cli/output/units.ts";
+import { poolPath } from "../../../client/pool_path.ts";
+import type { Replica } from "../../../model/api.gen.ts";
+import { ask } from "../../../page/live/api.ts";
+import { call } from "../../../page/live/calls.ts";
+import { dateText } from "../../../page/objects/common.tsx";
+import { countIn, orNone, parsed, sizeFlag, sizeIn, uuidOf } from "../../../page/objects/values.ts";
+import { flags } from "../../../page/parts/flags.ts";
+import { showForm } from "../../../page/parts/form_dialog.tsx";
+import type { Offer } from "../../../page/parts/list.tsx";
+import { linesOf } from "../../../page/parts/tags.tsx";
+import { DurationField, RateField } from "../../../page/widgets/units.tsx";
+import { VmField } from "../../../page/widgets/vms.tsx";
+import { intervalText, mapPairs, parseMap } from "../client/replicas.ts";
+import { DEFAULT_SETTINGS } from "../model/settings.ts";
+
+const NETWORKS = {
+  key: "networks",
+  label: "Networks",
+  rows: 2,
+  placeholder: "The same names",
+  hint: "One on each line, such as br0=br1 or br0=network:lan",
+  isAdvanced: true,
+} as const;
+
+export const REPLICATE: Offer = { label: "Replicate a VM", may: "admin", run: () => editReplication() };
+
+export async function editReplication(old?: Replica): Promise<void> {
+  const remotes = old ? [] : (await ask("GET /remotes")).items.filter(({ state }) => state !== "invited");
+  if (!old && remotes.length === 0) {
+    throw new Error("There is no remote yet. Add one under Replication, Remotes.");
+  }
+  const { every, keep, bandwidth, pools, networks } = old ?? DEFAULT_SETTINGS;
+  showForm({
+    title: old ? `Edit the replication of ${old.name}` : "Replicate a VM",
+    action: old ? "Save" : "Replicate",
+    initial: {
+      vm: old?.name ?? "",
+      remote: old?.remote ?? remotes[0]?.name ?? "",
+      every: intervalText(every),
+      keep: `${keep}`,
+      bandwidth: sizeFlag(bandwidth || undefined),
+      pools: mapPairs(pools).join("\n"),
+      networks: mapPairs(networks).join("\n"),
+    },
+    fields: () => [
+      !old && { key: "vm", label: "VM", isRequired: true, isHalf: true, widget: VmField },
+      !old &&
+      {
+        key: "remote",
+        label: "Remote",
+        isHalf: true,
+        options: remotes.map(({ name }) => [name, name] as const),
+      },
+      { key: "every", label: "Interval", isRequired: true, isHalf: true, widget: DurationField },
+      { key: "keep", label: "Earlier points in time", isHalf: true },
+      {
+        key: "bandwidth",
+        label: "Bandwidth limit",
+        placeholder: "None",
+        isAdvanced: true,
+        widget: RateField,
+      },
+      {
+        key: "pools",
+        label: "Pools",
+        rows: 2,
+        placeholder: "The remote's default",
+        hint: "One on each line, such as fast=slow",
+        isAdvanced: true,
+      },
+      NETWORKS,
+    ],
+    plan(values) {
+      const { vm, remote } = values;
+      const body = {
+        remote: old ? undefined : remote,
+        every: parsed(values, "every", (text) => Math.ceil(parseDuration(text, "") / 1_000)),
+        keep: countIn(values, "keep", 0),
+        bandwidth: sizeIn(values, "bandwidth", 0),
+        pools: parsed(values, "pools", (text) => parseMap(linesOf(text), "Each line", poolPath)),
+        networks: parsed(values, "networks", (text) => parseMap(linesOf(text), "Each line")),
+      };
+      const uuid = old?.uuid ?? parsed(values, "vm", (ref) => uuidOf(ref, "VM")) ?? "";
+      const pairs = (text: string): readonly string[] | string | undefined =>
+        old ? orNone(linesOf(text)) : linesOf(text);
+      const own = flags({
+        to: body.remote,
+        every: values.every,
+        keep: body.keep,
+        bandwidth: values.bandwidth || old && "0",
+        pool: pairs(values.pools),
+        net: pairs(values.networks),
+      });
+      return {
+        call: call("PUT /vms/{uuid}/replication", { uuid, body }),
+        words: ["vm", "replicate", vm, ...own],
+        effects: [
+          `The changes of ${vm} are sent to ${remote} every ${values.every}. A promotion loses later writes.`,
+          !old && `${vm} then only starts if ${remote} answers, or if you confirm that it is down.`,
+        ],
+        done: `${vm} is replicated to ${remote}.`,
+      };
+    },
+  });
+}
+
+export function switchOver({ uuid, name, remote }: Replica): void {
+  showForm({
+    title: `Switch ${name} over to ${remote}?`,
+    action: "Switch over",
+    initial: { force: false },
+    fields: () => [{ key: "force", label: "Stop the guest by force" }],
+    plan: ({ force }) => ({
+      call: call("POST /vms/{uuid}/switchover", { uuid, body: { force: Number(force) } }),
+      words: ["vm", "switchover", name, ...flags({ force, yes: true })],
+      effects: [
+        `${name} ${
+          force ? "is powered off" : "shuts down"
+        } here, and starts at ${remote} with all of its data.`,
+        "This cluster keeps its replica from then on. Snapshots and HA settings do not move.",
+      ],
+      done: `${name} is now at ${remote}.`,
+    }),
+  });
+}
+
+export function test(replica: Replica): void {
+  const { uuid, name } = replica;
+  showForm({
+    title: `Test the replica of ${name}`,
+    action: "Test",
+    initial: { point: "" },
+    fields: () => [{ key: "point", label: "Point in time", options: pointOptions(replica) }],
+    plan: ({ point }) => ({
+      call: call("POST /replicas/{uuid}/test", { uuid, body: { point: point || undefined } }),
+      words: ["replica", "test", name, ...flags({ point })],
+      effects: ["It boots without a network until its guest agent answers. The replica stays unchanged."],
+      done: `The replica of ${name} boots.`,
+    }),
+  });
+}
+
+export function promote(replica: Replica): void {
+  const { uuid, name, points, synced } = replica;
+  showForm({
+    title: `Promote the replica of ${name}`,
+    action: "Promote",
+    confirmWith: name,
+    initial: { point: "", proof: "", start: true, name: "", networks: "" },
+    fields: () => [
+      { key: "point", label: "Point in time", options: pointOptions(replica) },
+      {
+        key: "proof",
+        label: "If the source does not answer",
+        options: [
+          ["", "Do not promote"],
+          ["fence", "Power its hosts off"],
+          ["confirm", "I know that the VM is not running there"],
+        ],
+      },
+      { key: "start", label: "Start the VM" },
+      { key: "name", label: "Name", placeholder: name, isAdvanced: true },
+      NETWORKS,
+    ],
+    plan(values) {
+      const { point, proof, start } = values;
+      const taken = points.find(({ id }) => id === point)?.taken ?? synced;
+      const body = {
+        point: point || undefined,
+        name: values.name || undefined,
+        networks: parsed(values, "networks", (text) => parseMap(linesOf(text), "Each line")),
+        start,
+        fence: proof === "fence",
+        confirm: proof === "confirm",
+      };
+      const own = flags({
+        point,
+        name: body.name,
+        net: linesOf(values.networks),
+        "no-start": !start,
+        fence: body.fence,
+        "confirm-down": body.confirm,
+        yes: true,
+      });
+      return {
+        call: call("POST /replicas/{uuid}/promote", { uuid, body }),
+        words: ["replica", "promote", name, ...own],
+        effects: [
+          `The data is ${age(taken, Date.now())} old. Later writes and the other points are lost.`,
+          body.confirm && "If the VM still runs at its source, it will run twice.",
+        ],
+        done: `${body.name ?? name} is now a VM of this cluster.`,
+      };
+    },
+  });
+}
+
+export function remove({ uuid, name, role }: Replica): void {
+  const isHere = role === "replica";
+  showForm({
+    title: `Delete the replica of ${name}?`,
+    action: "Delete",
+    confirmWith: name,
+    initial: { force: false },
+    fields:
+      () => [!isHere && { key: "force", label: "Also if the remote does not answer, or has promoted it" }],
+    plan: ({ force }) => ({
+      call: call("DELETE /replicas/{uuid}", { uuid, query: { force } }),
+      words: ["replica", "delete", name, ...flags({ force, yes: true })],
+      effects: [
+        "The replica is deleted permanently.",
+        isHere
+          ? "A source that still replicates the VM sends it again."
+          : `${name} stays, and is no longer replicated.`,
+        force && "If its replica was promoted, the VM can then run twice.",
+      ],
+      done: `The replica of ${name} was deleted.`,
+    }),
+  });
+}
+
+function pointOptions({ points }: Replica): readonly (readonly [string, string])[] {
+  const earlier = points.slice(0, -1).reverse().map(({ id, taken }) =>
+    [id, dateText(taken, "medium")] as const
+  );
+  return [["", "The latest"], ...earlier];
+}

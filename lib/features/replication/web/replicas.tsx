@@ -1,0 +1,85 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import type { JSX } from "preact";
+import { age, amount, counted } from "../../../cli/output/human.ts";
+import type { Replica } from "../../../model/api.gen.ts";
+import { call, useListed } from "../../../page/live/calls.ts";
+import { confirmed, dateText, twoLines } from "../../../page/objects/common.tsx";
+import { Note } from "../../../page/parts/basics.tsx";
+import { List, type Offer } from "../../../page/parts/list.tsx";
+import { Badge } from "../../../page/parts/states.tsx";
+import { directionOf, intervalText, stateOf } from "../client/replicas.ts";
+import { editReplication, promote, remove, REPLICATE, switchOver, test } from "./replica_forms.tsx";
+
+const REFRESH_MS = 5_000;
+
+export function Replicas(): JSX.Element {
+  const { value, error } = useListed("GET /replicas", {}, REFRESH_MS);
+  return (
+    <List
+      title="Replicas"
+      rows={value?.items}
+      error={error}
+      name={({ name }) => name}
+      id={({ uuid }) => uuid}
+      empty="No VM is replicated. Pair this cluster with another one under Remotes first."
+      columns={[
+        ["VM", ({ name }) => name],
+        ["Direction", (replica) => twoLines(directionOf(replica), `Every ${intervalText(replica.every)}`)],
+        ["State", (replica) =>
+          twoLines(<State replica={replica} />, replica.error || replica.obstacle || replica.activity)],
+        ["Data of", ({ synced }) =>
+          synced > 0 && twoLines(`${age(synced, Date.now())} ago`, dateText(synced, "medium"))],
+        ["Size here", ({ size, points }) =>
+          size > 0 && twoLines(amount(Math.ceil(size / 2 ** 20)), counted(points.length, "point"))],
+      ]}
+      actions={[REPLICATE]}
+      rowActions={offersFor}
+    >
+      {value?.items.some(({ role }) =>
+        role === "superseded"
+      ) && (
+        <Note tone="bad">
+          Outdated VMs were promoted at their remote, and cannot start here. Fail them back.
+        </Note>
+      )}
+    </List>
+  );
+}
+
+function State({ replica }: { readonly replica: Replica }): JSX.Element {
+  const state = stateOf(replica);
+  const isBusy = ["waiting", "copying", "handing over", "promoting"].includes(state);
+  const tone = state === "ok" ? "good" : state === "outdated" ? "bad" : isBusy ? "busy" : "warn";
+  return <Badge tone={tone} text={state === "ok" ? "OK" : state} />;
+}
+
+function offersFor(replica: Replica): readonly Offer[] {
+  const { uuid, name, role, remote, points } = replica;
+  const isSource = role === "source";
+  const isComplete = role === "replica" && points.length > 0;
+  return [
+    confirmed("Sync", `${name} now`, {
+      may: isSource && "admin",
+      call: call("POST /replicas/{uuid}/sync", { uuid }),
+      words: ["replica", "sync", name],
+      effects: [`The changes of ${name} are sent to ${remote}.`],
+      done: `The replica of ${name} is up to date.`,
+    }),
+    { label: "Switch over", may: isSource && "admin", run: () => switchOver(replica) },
+    { label: "Edit", may: isSource && "admin", run: () => editReplication(replica) },
+    { label: "Test", may: isComplete && "admin", run: () => test(replica) },
+    { label: "Promote", may: isComplete && "admin", isDangerous: true, run: () => promote(replica) },
+    confirmed("Fail back", name, {
+      may: role === "superseded" && "admin",
+      isDangerous: true,
+      call: call("POST /replicas/{uuid}/failback", { uuid }),
+      words: ["replica", "failback", name, "--yes"],
+      effects: [
+        `The outdated ${name} goes to the trash, with what it wrote after its last cycle.`,
+        `This cluster then gets a replica, and a switchover at ${remote} brings the VM back.`,
+      ],
+      done: `${name} is now replicated from ${remote}.`,
+    }),
+    { label: "Delete", may: role !== "promoting" && "admin", isDangerous: true, run: () => remove(replica) },
+  ];
+}

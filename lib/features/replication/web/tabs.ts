@@ -1,0 +1,28 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import type { FeatureTabs } from "../../../page/parts/feature.ts";
+import { ADD_REMOTE, INVITE_REMOTE, Remotes } from "./remotes.tsx";
+import { REPLICATE } from "./replica_forms.tsx";
+import { Replicas } from "./replicas.tsx";
+
+export const TABS: FeatureTabs = {
+  tabs: [
+    {
+      path: "replication/replicas",
+      title: "Replicas",
+      Screen: Replicas,
+      command: "replica list",
+      keywords: "switchover promote failback disaster recovery second site",
+      needs: "admin",
+      forms: [[REPLICATE, "vm replicate"]],
+    },
+    {
+      path: "replication/remotes",
+      title: "Remotes",
+      Screen: Remotes,
+      command: "remote list",
+      keywords: "pair other cluster site",
+      needs: "admin",
+      forms: [[INVITE_REMOTE, "remote invite"], [ADD_REMOTE, "remote add"]],
+    },
+  ],
+};

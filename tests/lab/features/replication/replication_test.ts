@@ -1,0 +1,94 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import assert from "node:assert/strict";
+import { checkScene } from "../../../support/cli_documents.ts";
+import { dependentSteps } from "../../../support/dependent_steps.ts";
+import { BLOCK_BYTES } from "../../support/known_vm.ts";
+import { TwoSites } from "../../support/two_sites.ts";
+
+Deno.test("a VM is replicated to another cluster, switched over, promoted and failed back", async (t) => {
+  const step = dependentSteps(t);
+  await using sites = await TwoSites.up();
+  const vm = await sites.replicatedVm("web");
+  const [a, b] = [sites.desk(1), sites.desk(2)];
+
+  await step("the first copy of a running guest is complete, and is no VM", async () => {
+    await sites.requirePoint(2, vm, vm.content);
+    assert.equal((await b.must("virsh list --all --name")).trim(), "");
+    assert.match(await b.must("virtx replica list"), /web +from a +ok/);
+  });
+
+  await step("a cycle sends only the changes, and keeps the earlier point", async () => {
+    const before = vm.content;
+    await vm.write(2);
+    const sent = await sites.sync(vm);
+    assert.ok(sent > 0 && sent < 2.1 * BLOCK_BYTES, `${sent} bytes`);
+    await sites.requirePoint(2, vm, vm.content);
+    await sites.requirePoint(2, vm, before, -2);
+    assert.ok(await sites.sync(vm) < 1_000);
+    checkScene("replica get", await b.must("virtx replica get web -o json"));
+  });
+
+  await step("after a crash of QEMU, hashes find that nothing has to be sent", async () => {
+    await vm.must("vm kill --yes");
+    await vm.must("vm start"); // QEMU marks the stored bitmap as in use
+    await sites.crash(vm);
+    assert.ok(await sites.sync(vm) < BLOCK_BYTES);
+    await sites.requirePoint(2, vm, vm.content);
+  });
+
+  await step("a replica is not promoted while its source runs, even with a confirmation", async () => {
+    await sites.refuses(2, "virtx replica promote web --confirm-down --yes", /is still running/);
+  });
+
+  await step("a switchover loses nothing, and reverses the direction without a full copy", async () => {
+    await vm.write();
+    checkScene("vm switchover", await vm.must("vm switchover --force --yes -o json"));
+    vm.at = 2;
+    assert.deepEqual(await sites.running(vm), [2]);
+    await vm.check("after the switchover");
+    assert.equal((await a.must("virtx vm list -o name; virtx trash list -o name")).trim(), "");
+    await sites.until(2, "web", ({ synced }) => synced > 0);
+    await vm.write(2);
+    assert.ok(await sites.sync(vm) < 2.1 * BLOCK_BYTES);
+    await sites.requirePoint(1, vm, vm.content);
+  });
+
+  const replicated = vm.content;
+  await step("after a power cut, a promotion needs a confirmation", async () => {
+    await vm.write();
+    await using _cut = await sites.powerCut(2);
+    await sites.refuses(
+      1,
+      "virtx replica promote web --yes",
+      /its data is .* old[^]*does not answer.*--confirm-down/,
+    );
+    checkScene("replica promote", await a.must("virtx replica promote web --confirm-down --yes -o json"));
+    vm.at = 1;
+    await vm.check("after the promotion", replicated);
+  });
+
+  await step("the source that returns does not start the VM", async () => {
+    await sites.refuses(2, "virtx vm start web", /replica was promoted/);
+    assert.deepEqual(await sites.running(vm), [1]);
+    await b.shows("virtx problem list", /replica_promoted|has promoted the replica/);
+  });
+
+  await step("a failback keeps what has diverged in the trash", async () => {
+    const diverged = vm.content;
+    vm.content = replicated;
+    checkScene("replica failback", await b.must("virtx replica failback web --yes -o json"));
+    await sites.sync(vm);
+    await sites.requirePoint(2, vm, replicated);
+    await b.must("virtx trash restore web --name diverged");
+    vm.at = 2;
+    await (await vm.copy("diverged", diverged)).check("from the trash");
+    vm.at = 1;
+  });
+
+  await step("ending the replication leaves nothing at the remote", async () => {
+    checkScene("replica delete", await vm.must("replica delete --yes -o json"));
+    assert.equal(await b.must("find /vms/ds/.virtxd/replicas -mindepth 1; virtx replica list -o name"), "");
+    await a.must("virtx remote delete b");
+    assert.match(await b.must("virtx remote list"), /unreachable.*revoked/s);
+  });
+});

@@ -1,0 +1,77 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import assert from "node:assert/strict";
+import { ServingGuest } from "../../../lab/support/serving_guest.ts";
+import { TwoSites } from "../../../lab/support/two_sites.ts";
+import { checkScene } from "../../../support/cli_documents.ts";
+import { dependentSteps } from "../../../support/dependent_steps.ts";
+
+const MOUNT = "mkdir -p /data; grep -q /data /proc/mounts || mount -t ext4 /dev/vdb /data";
+/** Keeps the journal busy, so that each point in time falls into the middle of something. */
+const CHURN =
+  "(while :; do mkdir /data/d; cp /bin/busybox /data/d/a; sync; rm -r /data/d; done) >/dev/null 2>&1 & echo on";
+
+Deno.test("a guest's ext4 survives a switchover, a power cut with a promotion, and a failback", async (t) => {
+  const step = dependentSteps(t);
+  await using sites = await TwoSites.up();
+  const [a, b] = [sites.desk(1), sites.desk(2)];
+  await a.must("mke2fs -q -t ext4 data.raw 48M && qemu-img convert -O qcow2 data.raw /vms/ds/data.qcow2");
+  await using guest = await ServingGuest.start(a, "--disk path=/vms/ds/data.qcow2,man=managed");
+  const sums = new Map<string, string>();
+  const write = async (name: string) => {
+    await guest.run(`${MOUNT}; head -c 300000 /dev/urandom > /data/${name}; sync`);
+    sums.set(name, await guest.run(`md5sum < /data/${name}`));
+    assert.match(sums.get(name) ?? "", /^[0-9a-f]{32} /);
+  };
+  const requireFiles = async () => {
+    for (const [name, sum] of sums) {
+      assert.equal(await guest.run(`${MOUNT}; md5sum < /data/${name}`), sum, name);
+    }
+  };
+
+  await step("the first copy is made while the guest writes, and boots in a drill", async () => {
+    await write("first");
+    await guest.run(CHURN);
+    await a.must("virtx vm replicate web1 --to b --every 1d && virtx replica sync web1");
+    checkScene("replica test", await b.must("virtx replica test web1 -o json"));
+    assert.equal((await b.must("virsh list --all --name")).trim(), "");
+  });
+
+  await step("a switchover shuts it down, and loses nothing", async () => {
+    await write("before-switchover");
+    await a.must("virtx vm switchover web1 --yes");
+    await guest.follow(b.host);
+    await requireFiles();
+  });
+
+  await step("a promotion has all that was replicated", async () => {
+    await write("before-cut");
+    await guest.run(CHURN);
+    await b.must(
+      "virtx replica sync web1 && virtx vm update web1 --autostart yes && virtx replica sync web1",
+    );
+    await guest.run("echo lost > /data/lost; sync");
+    await using _cut = await sites.powerCut(2);
+    await a.must("virtx replica promote web1 --confirm-down --yes");
+    await guest.follow(a.host);
+    await requireFiles();
+    assert.match(await guest.run("cat /data/lost"), /No such file/);
+  });
+
+  await step("autostart leaves the outdated VM off", async () => {
+    await sites.hosts.daemon(2).says("cannot start a VM with its host");
+    assert.deepEqual(await sites.running(guest), [1]);
+  });
+
+  await step("after the failback, the file system has all files and no error", async () => {
+    await write("after-promotion");
+    await b.must("virtx replica failback web1 --yes");
+    await a.must("virtx vm switchover web1 --yes");
+    await guest.follow(b.host);
+    await requireFiles();
+    assert.equal(await guest.run("umount /data; grep -c /data /proc/mounts"), "0");
+    const disk = (await b.must(`virsh domblklist ${guest.uuid}`)).match(/vdb +(\S+)/)?.[1];
+    await b.must(
+      `virtx vm kill web1 --yes && qemu-img convert -O raw ${disk} data.raw && e2fsck -fn data.raw`,
+    );
+  });
+});
