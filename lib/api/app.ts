@@ -30,6 +30,7 @@ import { addDumpOperation, type DumpUseCase } from "./routes/vms/dumps.ts";
 import { addDiscoveryOperation } from "./routes/discovery.ts";
 import { addScheduleOperation } from "./routes/schedules.ts";
 import { addDrainOperations } from "./routes/drains.ts";
+import { addRollingRebootOperations } from "./routes/rolling_reboot.ts";
 import { addPlacementOperations, type SchedulingUseCases } from "./routes/placement.ts";
 import { addObjectOperations, type ServedKind } from "./routes/objects.ts";
 import { addOperationOperations } from "./routes/operations.ts";
@@ -250,6 +251,7 @@ export function createApp(o: ApiOptions): Api {
   if (o.scheduling) {
     addPlacementOperations(endpoints, { ...o.scheduling, inventory, definitionOf });
     addDrainOperations(endpoints, o.scheduling);
+    addRollingRebootOperations(endpoints, o.scheduling);
   }
   if (o.defaults) addDefaultsOperations(endpoints, o.defaults);
   for (const kind of o.objects ?? []) addObjectOperations(endpoints, kind, api);

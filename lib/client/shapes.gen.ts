@@ -17,7 +17,7 @@ export const SHAPES: Readonly<Record<string, string | Readonly<Record<string, st
   BackupDisk: { path: "string", id: "string?", bytes: "number", physical: "number", parent: "string", why: "string" },
   BackupFiles: { items: "GuestFile[]", filesystems: "BackupFilesystem[]" },
   BackupFilesystem: { device: "string", type: "string" },
-  BackupJob: { selector: "BackupJobSelector", exclude: "string[]", schedule: "string", timezone: "string", pool: "string", keep: "BackupJobKeep", bandwidth: "number", parallel: "number", maxhosts: "number", target: "string", allowstall: "boolean?", enabled: "boolean", name: "string", since: "number", requested: "number", vms: "number", next: "number" },
+  BackupJob: { selector: "BackupJobSelector", exclude: "string[]", schedule: "string", timezone: "string", keep: "BackupJobKeep", enabled: "boolean", pool: "string", bandwidth: "number", parallel: "number", maxhosts: "number", target: "string", allowstall: "boolean?", name: "string", since: "number", requested: "number", vms: "number", next: "number" },
   BackupJobKeep: { last: "number?", daily: "number?", weekly: "number?", monthly: "number?", yearly: "number?" },
   BackupJobList: { items: "BackupJob[]", uncovered: "BackupJobListUncoveredItem[]" },
   BackupJobListUncoveredItem: { uuid: "string", name: "string" },
@@ -244,6 +244,7 @@ export const SHAPES: Readonly<Record<string, string | Readonly<Record<string, st
   Ready: { ready: "boolean", degraded: "string[]", elsewhere: "string[]?" },
   Rebalancing: { moves: "RebalancingMove[]", before: "number", after: "number" },
   RebalancingMove: { vm: "string", name: "string", source: "string", target: "string", live: "boolean", sent: "number", gain: "string" },
+  RebootedHost: { host: "string", name: "string", state: "string", previous: "number?" },
   Recertification: { phase: "string", waiting: "string[]", signsFrom: "number", fingerprint: "string" },
   Remote: { name: "string", state: "string", error: "string", address: "string", host: "string", pool: "string", quota: "number", sending: "number", receiving: "number", hosts: "RemoteHost[]", downuntil: "number" },
   RemoteHost: { name: "string", fenced: "boolean" },
@@ -264,13 +265,24 @@ export const SHAPES: Readonly<Record<string, string | Readonly<Record<string, st
   RestoredDisk: { action: "string", present: "string", saved: "string", path: "string" },
   RestoredVm: { vm: "string", files: "string[]", warnings: "string[]" },
   Role: "string",
+  RollingReboot: { id: "string", state: "string", problem: "string", coordinator: "string", by: "string", started: "number", ended: "number", expires: "number", options: "DrainSettings", endmaintenance: "boolean", hosts: "RebootedHost[]" },
+  RollingRebootPlan: { hosts: "RollingRebootPlanHost[]" },
+  RollingRebootPlanHost: { host: "string", name: "string", vms: "RollingRebootPlanHostVm[]" },
+  RollingRebootPlanHostVm: { vm: "string", name: "string", state: "string", host: "string", reason: "string", interrupted: "boolean" },
   Runstate: "number",
   Samples: { ts: "number[]", cpu: "number|null[]", memory: "number|null[]", read: "number|null[]", written: "number|null[]", received: "number|null[]", sent: "number|null[]" },
   ScheduleRuns: { items: "number[]" },
   SecretList: { items: "SecretListItem[]", lacking: "string[]" },
   SecretListItem: { name: "string", chap: "ChapBinding?", cloud_init: "boolean?", changed: "number", by: "string", vms: "string[]" },
   SecureCheck: { problems: "string[]" },
-  Snapshot: { name: "string", description: "string", taken: "number", parent: "string", current: "boolean", consistency: "Consistency", disks: "string[]", physical: "number" },
+  Snapshot: { name: "string", description: "string", taken: "number", parent: "string", current: "boolean", consistency: "Consistency", job: "string?", disks: "string[]", physical: "number" },
+  SnapshotJob: { selector: "SnapshotJobSelector", exclude: "string[]", schedule: "string", timezone: "string", keep: "SnapshotJobKeep", enabled: "boolean", only: "string[]", name: "string", since: "number", requested: "number", id: "string", vms: "number", next: "number" },
+  SnapshotJobKeep: { last: "number?", daily: "number?", weekly: "number?", monthly: "number?", yearly: "number?" },
+  SnapshotJobList: { items: "SnapshotJob[]" },
+  SnapshotJobObjectListAnswer: { items: "SnapshotJobObjectListAnswerItem[]" },
+  SnapshotJobObjectListAnswerItem: { name: "string", spec: "unknown{}" },
+  SnapshotJobSelector: { name: "string?", host: "string?", runstate: "Runstate?", lastrunstate: "Runstate?", vlanid: "number?", custom: "SnapshotJobSelectorCustom?" },
+  SnapshotJobSelectorCustom: { name: "string", value: "string" },
   SnapshotList: { items: "Snapshot[]", unfinished: "boolean", held: "number?", written: "number?" },
   Sparsified: { freed: "number" },
   StackMembers: { items: "StackMembersItem[]" },
@@ -395,6 +407,9 @@ export const ANSWERS: { readonly [Route in keyof api.Routes]?: string } = {
   "POST /hosts/{uuid}/drain?dry_run=true": "HostDrainAnswer",
   "GET /hosts/{uuid}/drain": "Drain",
   "DELETE /hosts/{uuid}/drain": "Drain",
+  "POST /cluster/reboot": "RollingReboot",
+  "POST /cluster/reboot?dry_run=true": "RollingRebootPlan",
+  "GET /cluster/reboot": "RollingReboot",
   "GET /defaults": "Defaults",
   "GET /objects/volume-pools": "VolumePoolObjectListAnswer",
   "GET /objects/volume-pools/{name}": "ClusterObject",
@@ -435,6 +450,9 @@ export const ANSWERS: { readonly [Route in keyof api.Routes]?: string } = {
   "PUT /backup-targets/{name}": "BackupTargetAdded",
   "GET /backup-targets/{name}/backups": "OffsiteBackupList",
   "POST /backup-targets/{name}/adopt": "BackupAdoption",
+  "GET /objects/snapshot-jobs": "SnapshotJobObjectListAnswer",
+  "GET /objects/snapshot-jobs/{name}": "ClusterObject",
+  "GET /snapshot-jobs": "SnapshotJobList",
   "GET /objects/networks": "NetworkObjectListAnswer",
   "GET /objects/networks/{name}": "ClusterObject",
   "GET /objects/firewalls": "FirewallObjectListAnswer",
@@ -499,8 +517,8 @@ export interface Shapes {
   OffsiteBackup: api.OffsiteBackup; OffsiteBackupList: api.OffsiteBackupList; Oidc: api.Oidc; OidcClient: api.OidcClient; OidcDeviceAnswer: api.OidcDeviceAnswer; OidcGroup: api.OidcGroup; OidcRoles: api.OidcRoles; OpenApiAnswer: api.OpenApiAnswer; Operation: api.Operation; OperationList: api.OperationList; OperationListMissingItem: api.OperationListMissingItem; OperationProgress: api.OperationProgress; OvaProposal: api.OvaProposal; OvfProperties: api.OvfProperties; OvfProperty: api.OvfProperty;
   PendingChange: api.PendingChange; Pool: api.Pool; PoolAnswer: api.PoolAnswer; PoolAnswerMissingItem: api.PoolAnswerMissingItem; PoolAnswerVolume: api.PoolAnswerVolume; PoolAnswerWipe: api.PoolAnswerWipe; PoolCheck: api.PoolCheck; PoolFile: api.PoolFile; PoolFileList: api.PoolFileList; PoolFileListKind: api.PoolFileListKind; PoolForecast: api.PoolForecast; PoolHistory: api.PoolHistory; PoolList: api.PoolList; PoolListMissingItem: api.PoolListMissingItem; PoolListPausedItem: api.PoolListPausedItem; PoolOnHost: api.PoolOnHost; PoolVerdict: api.PoolVerdict; PoolVolume: api.PoolVolume; PoolWarning: api.PoolWarning; PoolWipe: api.PoolWipe; PortForward: api.PortForward; PortForwardListAnswer: api.PortForwardListAnswer; PortForwardObjectListAnswer: api.PortForwardObjectListAnswer; PortForwardObjectListAnswerItem: api.PortForwardObjectListAnswerItem; Problem: api.Problem; ProblemError: api.ProblemError; ProblemLibvirt: api.ProblemLibvirt; PrometheusTarget: api.PrometheusTarget; PrometheusTargetLabels: api.PrometheusTargetLabels;
   Quota: api.Quota; QuotaLimits: api.QuotaLimits; QuotaSpace: api.QuotaSpace; QuotaUsage: api.QuotaUsage;
-  Ranking: api.Ranking; Ready: api.Ready; Rebalancing: api.Rebalancing; RebalancingMove: api.RebalancingMove; Recertification: api.Recertification; Remote: api.Remote; RemoteHost: api.RemoteHost; RemoteInvitation: api.RemoteInvitation; RemoteList: api.RemoteList; RemoteObjectListAnswer: api.RemoteObjectListAnswer; RemoteObjectListAnswerItem: api.RemoteObjectListAnswerItem; Replica: api.Replica; ReplicaList: api.ReplicaList; ReplicaPoint: api.ReplicaPoint; ReplicaSynced: api.ReplicaSynced; ReplicaTested: api.ReplicaTested; ReplicationObjectListAnswer: api.ReplicationObjectListAnswer; ReplicationObjectListAnswerItem: api.ReplicationObjectListAnswerItem; Rescan: api.Rescan; RescanItem: api.RescanItem; RestoreVerdict: api.RestoreVerdict; RestoredDisk: api.RestoredDisk; RestoredVm: api.RestoredVm; Role: api.Role; Runstate: api.Runstate;
-  Samples: api.Samples; ScheduleRuns: api.ScheduleRuns; SecretList: api.SecretList; SecretListItem: api.SecretListItem; SecureCheck: api.SecureCheck; Snapshot: api.Snapshot; SnapshotList: api.SnapshotList; Sparsified: api.Sparsified; StackMembers: api.StackMembers; StackMembersItem: api.StackMembersItem;
+  Ranking: api.Ranking; Ready: api.Ready; Rebalancing: api.Rebalancing; RebalancingMove: api.RebalancingMove; RebootedHost: api.RebootedHost; Recertification: api.Recertification; Remote: api.Remote; RemoteHost: api.RemoteHost; RemoteInvitation: api.RemoteInvitation; RemoteList: api.RemoteList; RemoteObjectListAnswer: api.RemoteObjectListAnswer; RemoteObjectListAnswerItem: api.RemoteObjectListAnswerItem; Replica: api.Replica; ReplicaList: api.ReplicaList; ReplicaPoint: api.ReplicaPoint; ReplicaSynced: api.ReplicaSynced; ReplicaTested: api.ReplicaTested; ReplicationObjectListAnswer: api.ReplicationObjectListAnswer; ReplicationObjectListAnswerItem: api.ReplicationObjectListAnswerItem; Rescan: api.Rescan; RescanItem: api.RescanItem; RestoreVerdict: api.RestoreVerdict; RestoredDisk: api.RestoredDisk; RestoredVm: api.RestoredVm; Role: api.Role; RollingReboot: api.RollingReboot; RollingRebootPlan: api.RollingRebootPlan; RollingRebootPlanHost: api.RollingRebootPlanHost; RollingRebootPlanHostVm: api.RollingRebootPlanHostVm; Runstate: api.Runstate;
+  Samples: api.Samples; ScheduleRuns: api.ScheduleRuns; SecretList: api.SecretList; SecretListItem: api.SecretListItem; SecureCheck: api.SecureCheck; Snapshot: api.Snapshot; SnapshotJob: api.SnapshotJob; SnapshotJobKeep: api.SnapshotJobKeep; SnapshotJobList: api.SnapshotJobList; SnapshotJobObjectListAnswer: api.SnapshotJobObjectListAnswer; SnapshotJobObjectListAnswerItem: api.SnapshotJobObjectListAnswerItem; SnapshotJobSelector: api.SnapshotJobSelector; SnapshotJobSelectorCustom: api.SnapshotJobSelectorCustom; SnapshotList: api.SnapshotList; Sparsified: api.Sparsified; StackMembers: api.StackMembers; StackMembersItem: api.StackMembersItem;
   Token: api.Token; TokenList: api.TokenList; TokenScope: api.TokenScope; TokenScopeCustom: api.TokenScopeCustom; TokenScopeLimits: api.TokenScopeLimits; TrackedOperation: api.TrackedOperation; TrashList: api.TrashList; TrashUndo: api.TrashUndo; TrashUndoDisk: api.TrashUndoDisk; TrashedFile: api.TrashedFile; TrashedOrphan: api.TrashedOrphan; TrashedOrphans: api.TrashedOrphans; TrashedVm: api.TrashedVm; TrashedVmCustomItem: api.TrashedVmCustomItem; TunnelTarget: api.TunnelTarget;
   Upload: api.Upload; UploadedFile: api.UploadedFile; Usage: api.Usage; UsageHistory: api.UsageHistory;
   Vm: api.Vm; VmFacts: api.VmFacts; VmFirewall: api.VmFirewall; VmFirewallLogItem: api.VmFirewallLogItem; VmFirewallNic: api.VmFirewallNic; VmFirewallNicDefault: api.VmFirewallNicDefault; VmFirewallNicGroup: api.VmFirewallNicGroup; VmFirewallNicRule: api.VmFirewallNicRule; VmList: api.VmList; VmListFields: api.VmListFields; VmListFieldsCustom: api.VmListFieldsCustom; VmListItem: api.VmListItem; VmRunstate: api.VmRunstate; VmUsage: api.VmUsage; Vmruninfo: api.Vmruninfo; Vmstats: api.Vmstats; VmstatsOplog: api.VmstatsOplog; VolumePoolObjectListAnswer: api.VolumePoolObjectListAnswer; VolumePoolObjectListAnswerItem: api.VolumePoolObjectListAnswerItem;

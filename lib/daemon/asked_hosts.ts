@@ -17,12 +17,12 @@ export function askedHosts({ cluster, peers }: OtherHosts): AskedHosts {
       return cluster.unsure === undefined;
     },
     isPrototype: (host) => cluster.member(host)?.peer.prototype ?? false,
-    async ask(host, { method, path, body, timeoutMs, by }) {
+    async ask(host, { method, path, body, timeoutMs, by, role = "operator" }) {
       const member = cluster.member(host);
       if (member?.cstate !== HostState.active) {
         throw new VirtxError("unreachable", `${cannotAsk(member?.peer ?? host, path)}: it is not active`);
       }
-      const user = by === undefined ? undefined : formatUser({ kind: "user", name: by, role: "operator" });
+      const user = by === undefined ? undefined : formatUser({ kind: "user", name: by, role });
       const headers = user === undefined ? {} : { [HEADERS.principal]: user };
       // The prototype wants a body with each request.
       const text = method === "GET" ? undefined : JSON.stringify(body ?? null);

@@ -3,13 +3,16 @@ import { onStorage } from "../api/pipeline/on_storage.ts";
 import { logFailure, logPeriodicFailure } from "../diagnostics/defect.ts";
 import { VirtxError } from "../model/error.ts";
 import { readIfAny } from "../posix/read_if_any.ts";
+import { LAST_REBOOT } from "../registry/rolling_reboot.ts";
 import { AdmissionControl } from "../scheduler/admission_control.ts";
+import { faultOf } from "../scheduler/reboot/status.ts";
 import { regularly } from "../std/regularly.ts";
 import type { Scheduler } from "../scheduler/scheduler.ts";
 import { inBackground } from "../std/background.ts";
 import { askedHosts } from "./asked_hosts.ts";
 import type { OtherHosts } from "./cluster.ts";
 import type { LocalHost } from "./local_host.ts";
+import { periodicJobs } from "./periodic_jobs.ts";
 import type { SharedStorage } from "./shared_storage.ts";
 import type { StartContext } from "./start_context.ts";
 import type { VmManagement } from "./vm_management.ts";
@@ -24,13 +27,13 @@ export interface Scheduling {
   readonly scheduler: () => Promise<Scheduler>;
 }
 
-/** Continues an interrupted drain, and starts the rebalancing if it is configured. */
+/** Continues an interrupted drain or rolling reboot, and starts the rebalancing if it is configured. */
 export function openScheduling(
   held: AsyncDisposableStack,
-  { config, directories, clock, log }: StartContext,
+  { config, directories, clock, log, health, timeScale }: StartContext,
   parts: LocalHost & OtherHosts & SharedStorage & VmManagement,
 ): Scheduling {
-  const { hostUuid, files, storage } = parts;
+  const { hostUuid, files, storage, objects: { rollingReboot } } = parts;
   const drainPath = directories.stateFile(hostUuid, "drain");
   let loaded: Scheduler | undefined;
   held.defer(() => loaded?.[Symbol.dispose]());
@@ -46,6 +49,7 @@ export function openScheduling(
           if (refusal) throw VirtxError.wrap(refusal, `Cannot ${what}`);
           await task();
         }),
+      rollingReboot,
       drainPath,
       bootMarkPath: `${directories.run}/${hostUuid}.reboot`,
       clock,
@@ -57,6 +61,13 @@ export function openScheduling(
     if (last !== undefined && !/"phase":"(drained|resumed)"/.test(last)) await (await scheduler()).drains();
   };
   inBackground(continueDrain().catch((error) => logFailure(log, "error", "cannot continue a drain", error)));
+  periodicJobs(held, { timeScale, log })(15_000, "continue the rolling reboot", async () => {
+    const reboot = rollingReboot.cached.get(LAST_REBOOT);
+    const fault = reboot && faultOf(reboot, clock());
+    if (fault) health.report("rolling reboot", fault);
+    else health.clear("rolling reboot");
+    if (reboot?.state === "running" && reboot.coordinator === hostUuid) (await scheduler()).reboots.follow();
+  });
   const failed = (message: string) => (error: unknown) => logPeriodicFailure(log, message, error);
   const unpublished = failed("cannot record the CPU models and machine types of this host");
   held.use(regularly(PLATFORM_MS, () => parts.platform.publish(), unpublished)).run();

@@ -14,6 +14,7 @@ import { HOST_SETTINGS, type HostSettingsRecords } from "../registry/host_settin
 import { machineRecords } from "../registry/machine_record.ts";
 import { ObjectCache } from "../registry/object_cache.ts";
 import { ObjectKinds } from "../registry/object_kinds.ts";
+import { ROLLING_REBOOT, type RollingRebootRecords } from "../registry/rolling_reboot.ts";
 import { StackLocks } from "../registry/stack_locks.ts";
 import { STACKS } from "../registry/stacks.ts";
 import { VOLUME_POOLS, volumePoolRecords } from "../registry/volume_pool_record.ts";
@@ -55,6 +56,7 @@ export interface SharedStorage {
     readonly hostSettings: HostSettingsRecords;
     readonly stacks: ClusterObjects<typeof STACKS.absent>;
     readonly defaults: ClusterObjects<Defaults>;
+    readonly rollingReboot: RollingRebootRecords;
   };
 }
 
@@ -125,6 +127,7 @@ export async function openStorage(
     hostSettings: kinds.of(HOST_SETTINGS),
     stacks: kinds.of(STACKS),
     defaults: kinds.of(DEFAULTS),
+    rollingReboot: kinds.of(ROLLING_REBOOT),
   };
   const storage = new Storage({
     libc,

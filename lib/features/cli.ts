@@ -8,12 +8,14 @@ import { NETWORKS_CLI } from "./networks/cli.ts";
 import { NOTIFICATIONS_CLI } from "./notifications/cli.ts";
 import { openTofuCli } from "./opentofu/cli.ts";
 import { REPLICATION_CLI } from "./replication/cli.ts";
+import { SNAPSHOT_JOBS_CLI } from "./snapshot_jobs/cli.ts";
 import { TUNNELS_CLI } from "./tunnels/cli.ts";
 
 /** The features of the CLI, in the order of their lines in `vm get`. */
 export const CLI_FEATURES: readonly CliFeature[] = [
   HA_CLI,
   BACKUPS_CLI,
+  SNAPSHOT_JOBS_CLI,
   NETWORKS_CLI,
   NOTIFICATIONS_CLI,
   TUNNELS_CLI,

@@ -7,12 +7,14 @@ import { launchFeature } from "./launch/server.ts";
 import { networksFeature } from "./networks/server.ts";
 import { notificationsFeature } from "./notifications/server.ts";
 import { replicationFeature } from "./replication/server.ts";
+import { snapshotJobsFeature } from "./snapshot_jobs/server.ts";
 import { tunnelsFeature } from "./tunnels/server.ts";
 
 /** The daemon's features, in the order in which they are opened and started. */
 export const SERVER_FEATURES: readonly ServerFeature[] = [
   notificationsFeature,
   backupsFeature,
+  snapshotJobsFeature,
   networksFeature,
   haFeature,
   tunnelsFeature,

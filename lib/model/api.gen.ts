@@ -19,13 +19,13 @@ export interface BackupDisk { readonly path: string; readonly id?: string | unde
 export interface BackupFetchOptions { readonly target: string; readonly name: string; readonly pool?: string | undefined; readonly snapshot?: string | undefined }
 export interface BackupFiles { readonly items: readonly GuestFile[]; readonly filesystems: readonly BackupFilesystem[] }
 export interface BackupFilesystem { readonly device: string; readonly type: string }
-export interface BackupJob { readonly selector: BackupJobSelector; readonly exclude: readonly string[]; readonly schedule: string; readonly timezone: string; readonly pool: string; readonly keep: BackupJobKeep; readonly bandwidth: number; readonly parallel: number; readonly maxhosts: number; readonly target: string; readonly allowstall?: boolean | undefined; readonly enabled: boolean; readonly name: string; readonly since: number; readonly requested: number; readonly vms: number; readonly next: number }
+export interface BackupJob { readonly selector: BackupJobSelector; readonly exclude: readonly string[]; readonly schedule: string; readonly timezone: string; readonly keep: BackupJobKeep; readonly enabled: boolean; readonly pool: string; readonly bandwidth: number; readonly parallel: number; readonly maxhosts: number; readonly target: string; readonly allowstall?: boolean | undefined; readonly name: string; readonly since: number; readonly requested: number; readonly vms: number; readonly next: number }
 export interface BackupJobKeep { readonly last?: number | undefined; readonly daily?: number | undefined; readonly weekly?: number | undefined; readonly monthly?: number | undefined; readonly yearly?: number | undefined }
 export interface BackupJobList { readonly items: readonly BackupJob[]; readonly uncovered: readonly BackupJobListUncoveredItem[] }
 export interface BackupJobListUncoveredItem { readonly uuid: string; readonly name: string }
 export interface BackupJobObjectListAnswer { readonly items: readonly BackupJobObjectListAnswerItem[] }
 export interface BackupJobObjectListAnswerItem { readonly name: string; readonly spec: Readonly<Record<string, unknown>> }
-export interface BackupJobOptions { readonly selector?: BackupJobOptionsSelector | undefined; readonly exclude?: readonly string[] | undefined; readonly schedule?: string | undefined; readonly timezone?: string | undefined; readonly pool?: string | undefined; readonly keep?: BackupJobOptionsKeep | undefined; readonly bandwidth?: number | undefined; readonly parallel?: number | undefined; readonly maxhosts?: number | undefined; readonly target?: string | undefined; readonly allowstall?: boolean | undefined; readonly enabled?: boolean | undefined }
+export interface BackupJobOptions { readonly selector?: BackupJobOptionsSelector | undefined; readonly exclude?: readonly string[] | undefined; readonly schedule?: string | undefined; readonly timezone?: string | undefined; readonly keep?: BackupJobOptionsKeep | undefined; readonly enabled?: boolean | undefined; readonly pool?: string | undefined; readonly bandwidth?: number | undefined; readonly parallel?: number | undefined; readonly maxhosts?: number | undefined; readonly target?: string | undefined; readonly allowstall?: boolean | undefined }
 export interface BackupJobOptionsKeep { readonly last?: number | undefined; readonly daily?: number | undefined; readonly weekly?: number | undefined; readonly monthly?: number | undefined; readonly yearly?: number | undefined }
 export interface BackupJobOptionsSelector { readonly name?: string | undefined; readonly host?: string | undefined; readonly runstate?: Runstate | undefined; readonly lastrunstate?: Runstate | undefined; readonly vlanid?: number | undefined; readonly custom?: BackupJobOptionsSelectorCustom | undefined }
 export interface BackupJobOptionsSelectorCustom { readonly name: string; readonly value: string }
@@ -51,7 +51,7 @@ export interface BackupTestOptions { readonly host?: string | undefined; readonl
 export interface BackupTransfer { readonly snapshot: string; readonly bytes: number }
 export interface BackupUploadOptions { readonly target: string; readonly name: string }
 export interface BackupVerification { readonly verified: readonly string[]; readonly unchecked: readonly string[] }
-export interface Batch { readonly route: "POST /vms/{uuid}/runstate/boot" | "DELETE /vms/{uuid}/runstate/boot" | "POST /vms/{uuid}/runstate/restart" | "POST /vms/{uuid}/runstate/reset" | "POST /vms/{uuid}/runstate/pause" | "DELETE /vms/{uuid}/runstate/pause" | "POST /vms/{uuid}/runstate/migrate" | "DELETE /vms/{uuid}"; readonly items: readonly BatchItem[]; readonly parallel?: number | undefined }
+export interface Batch { readonly route: "POST /vms/{uuid}/runstate/boot" | "DELETE /vms/{uuid}/runstate/boot" | "POST /vms/{uuid}/runstate/restart" | "POST /vms/{uuid}/runstate/reset" | "POST /vms/{uuid}/runstate/pause" | "DELETE /vms/{uuid}/runstate/pause" | "POST /vms/{uuid}/runstate/migrate" | "DELETE /vms/{uuid}"; readonly items: readonly BatchItem[]; readonly parallel?: number | undefined; readonly stoponerror?: boolean | undefined }
 export interface BatchItem { readonly uuid: string; readonly body?: Readonly<Record<string, unknown>> | undefined }
 export interface BatchOutcome { readonly uuid: string; readonly warning?: string | undefined; readonly error?: Problem | undefined }
 export interface BatchResult { readonly items: readonly BatchOutcome[] }
@@ -314,6 +314,7 @@ export interface Ready { readonly ready: boolean; readonly degraded: readonly st
 export interface Rebalancing { readonly moves: readonly RebalancingMove[]; readonly before: number; readonly after: number }
 export interface RebalancingLimits { readonly moves?: number | undefined; readonly gain?: number | undefined }
 export interface RebalancingMove { readonly vm: string; readonly name: string; readonly source: string; readonly target: string; readonly live: boolean; readonly sent: number; readonly gain: string }
+export interface RebootedHost { readonly host: string; readonly name: string; readonly state: "waiting" | "starting" | "draining" | "rebooting" | "resuming" | "done" | "failed"; readonly previous?: number | undefined }
 export interface Recertification { readonly phase: "none" | "trust" | "renew" | "forget"; readonly waiting: readonly string[]; readonly signsFrom: number; readonly fingerprint: string }
 export interface Remote { readonly name: string; readonly state: "invited" | "online" | "unreachable"; readonly error: string; readonly address: string; readonly host: string; readonly pool: string; readonly quota: number; readonly sending: number; readonly receiving: number; readonly hosts: readonly RemoteHost[]; readonly downuntil: number }
 export interface RemoteAddOptions { readonly quota?: number | undefined; readonly pool?: string | undefined; readonly host?: string | undefined; readonly token: string; readonly address: string; readonly ownaddress?: string | undefined }
@@ -340,6 +341,11 @@ export interface RestoreVerdict { readonly host: string; readonly name: string; 
 export interface RestoredDisk { readonly action: "replace" | "add" | "keep" | "omit"; readonly present: string; readonly saved: string; readonly path: string }
 export interface RestoredVm { readonly vm: string; readonly files: readonly string[]; readonly warnings: readonly string[] }
 export type Role = "viewer" | "operator" | "admin";
+export interface RollingReboot { readonly id: string; readonly state: "running" | "completed" | "failed" | "cancelled"; readonly problem: string; readonly coordinator: string; readonly by: string; readonly started: number; readonly ended: number; readonly expires: number; readonly options: DrainSettings; readonly endmaintenance: boolean; readonly hosts: readonly RebootedHost[] }
+export interface RollingRebootOptions { readonly deadline?: number | undefined; readonly parallel?: number | undefined; readonly pertarget?: number | undefined; readonly bandwidth?: number | undefined; readonly connections?: number | undefined; readonly postcopy?: boolean | undefined; readonly shutdown?: boolean | undefined; readonly force?: boolean | undefined; readonly hosts?: readonly string[] | undefined; readonly endmaintenance?: boolean | undefined }
+export interface RollingRebootPlan { readonly hosts: readonly RollingRebootPlanHost[] }
+export interface RollingRebootPlanHost { readonly host: string; readonly name: string; readonly vms: readonly RollingRebootPlanHostVm[] }
+export interface RollingRebootPlanHostVm { readonly vm: string; readonly name: string; readonly state: "waiting" | "migrating" | "stopping" | "relocating" | "starting" | "returning" | "moved" | "restarted" | "stopped" | "off" | "stayed" | "gone" | "back" | "away"; readonly host: string; readonly reason: string; readonly interrupted: boolean }
 export type Runstate = 0 | 1 | 2 | 3 | 4 | 5 | 6 | 7 | 8 | 9;
 export interface Samples { readonly ts: readonly number[]; readonly cpu: readonly (number | null)[]; readonly memory: readonly (number | null)[]; readonly read: readonly (number | null)[]; readonly written: readonly (number | null)[]; readonly received: readonly (number | null)[]; readonly sent: readonly (number | null)[] }
 export interface ScheduleRuns { readonly items: readonly number[] }
@@ -348,7 +354,18 @@ export interface SecretListItem { readonly name: string; readonly chap?: ChapBin
 export interface SecretSetOptions { readonly value: string; readonly chap: ChapBinding }
 export interface SecureCheck { readonly problems: readonly string[] }
 export interface SecureRequest { readonly token: string; readonly at: string; readonly address: string; readonly hosts: number }
-export interface Snapshot { readonly name: string; readonly description: string; readonly taken: number; readonly parent: string; readonly current: boolean; readonly consistency: Consistency; readonly disks: readonly string[]; readonly physical: number }
+export interface Snapshot { readonly name: string; readonly description: string; readonly taken: number; readonly parent: string; readonly current: boolean; readonly consistency: Consistency; readonly job?: string | undefined; readonly disks: readonly string[]; readonly physical: number }
+export interface SnapshotJob { readonly selector: SnapshotJobSelector; readonly exclude: readonly string[]; readonly schedule: string; readonly timezone: string; readonly keep: SnapshotJobKeep; readonly enabled: boolean; readonly only: readonly string[]; readonly name: string; readonly since: number; readonly requested: number; readonly id: string; readonly vms: number; readonly next: number }
+export interface SnapshotJobKeep { readonly last?: number | undefined; readonly daily?: number | undefined; readonly weekly?: number | undefined; readonly monthly?: number | undefined; readonly yearly?: number | undefined }
+export interface SnapshotJobList { readonly items: readonly SnapshotJob[] }
+export interface SnapshotJobObjectListAnswer { readonly items: readonly SnapshotJobObjectListAnswerItem[] }
+export interface SnapshotJobObjectListAnswerItem { readonly name: string; readonly spec: Readonly<Record<string, unknown>> }
+export interface SnapshotJobOptions { readonly selector?: SnapshotJobOptionsSelector | undefined; readonly exclude?: readonly string[] | undefined; readonly schedule?: string | undefined; readonly timezone?: string | undefined; readonly keep?: SnapshotJobOptionsKeep | undefined; readonly enabled?: boolean | undefined; readonly only?: readonly string[] | undefined }
+export interface SnapshotJobOptionsKeep { readonly last?: number | undefined; readonly daily?: number | undefined; readonly weekly?: number | undefined; readonly monthly?: number | undefined; readonly yearly?: number | undefined }
+export interface SnapshotJobOptionsSelector { readonly name?: string | undefined; readonly host?: string | undefined; readonly runstate?: Runstate | undefined; readonly lastrunstate?: Runstate | undefined; readonly vlanid?: number | undefined; readonly custom?: SnapshotJobOptionsSelectorCustom | undefined }
+export interface SnapshotJobOptionsSelectorCustom { readonly name: string; readonly value: string }
+export interface SnapshotJobSelector { readonly name?: string | undefined; readonly host?: string | undefined; readonly runstate?: Runstate | undefined; readonly lastrunstate?: Runstate | undefined; readonly vlanid?: number | undefined; readonly custom?: SnapshotJobSelectorCustom | undefined }
+export interface SnapshotJobSelectorCustom { readonly name: string; readonly value: string }
 export interface SnapshotLabels { readonly name?: string | undefined; readonly description?: string | undefined }
 export interface SnapshotList { readonly items: readonly Snapshot[]; readonly unfinished: boolean; readonly held?: number | undefined; readonly written?: number | undefined }
 export interface SnapshotName { readonly name: string; readonly stop?: boolean | undefined; readonly start?: boolean | undefined; readonly memory?: boolean | undefined }
@@ -566,6 +583,10 @@ export interface Routes {
   "POST /hosts/{uuid}/drain?dry_run=true": { uuid: string; body?: DrainOptions; answer: HostDrainAnswer };
   "GET /hosts/{uuid}/drain": { uuid: string; answer: Drain };
   "DELETE /hosts/{uuid}/drain": { uuid: string; query?: { bringback?: boolean }; answer: Drain };
+  "POST /cluster/reboot": { body?: RollingRebootOptions; answer: RollingReboot };
+  "POST /cluster/reboot?dry_run=true": { body?: RollingRebootOptions; answer: RollingRebootPlan };
+  "GET /cluster/reboot": { answer: RollingReboot };
+  "DELETE /cluster/reboot": { answer: unknown };
   "GET /defaults": { answer: Defaults };
   "PUT /defaults/presets/{name}": { name: string; body: PresetOptions; answer: unknown };
   "DELETE /defaults/presets/{name}": { name: string; answer: unknown };
@@ -650,6 +671,12 @@ export interface Routes {
   "POST /backup-targets/{name}/adopt": { name: string; body: BackupAdoptionOptions; answer: BackupAdoption };
   "POST /vms/{uuid}/backups/upload": { uuid: string; body: BackupUploadOptions; answer: unknown };
   "POST /vms/{uuid}/backups/fetch": { uuid: string; body: BackupFetchOptions; answer: unknown };
+  "GET /objects/snapshot-jobs": { answer: SnapshotJobObjectListAnswer };
+  "GET /objects/snapshot-jobs/{name}": { name: string; answer: ClusterObject };
+  "GET /snapshot-jobs": { answer: SnapshotJobList };
+  "PUT /snapshot-jobs/{name}": { name: string; body: SnapshotJobOptions; answer: unknown };
+  "DELETE /snapshot-jobs/{name}": { name: string; answer: unknown };
+  "POST /snapshot-jobs/{name}/run": { name: string; answer: unknown };
   "GET /objects/networks": { answer: NetworkObjectListAnswer };
   "GET /objects/networks/{name}": { name: string; answer: ClusterObject };
   "GET /objects/firewalls": { answer: FirewallObjectListAnswer };

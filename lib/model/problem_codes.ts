@@ -72,6 +72,10 @@ export const PROBLEM_CODES = {
   pool_full: ["critical", "Free space, for example with virtx trash empty --all, or grow the pool"],
   pool_slow: ["warning", "Check the load on the storage server and its network"],
   pool_unavailable: ["critical", "Check the storage server and the mount; see virtx storage get"],
+  reboot_failed: [
+    "warning",
+    "See virtx cluster reboot --status; reboot the remaining hosts, or dismiss it with --cancel",
+  ],
   record_unreadable: ["warning", "Upgrade the host if a later version wrote the file; otherwise inspect it"],
   replica_late: ["warning", "See virtx replica get at the source for the cause; cycles retry automatically"],
   replica_promoted: ["critical", "Stop the outdated VM, then run virtx replica failback"],
@@ -81,6 +85,12 @@ export const PROBLEM_CODES = {
   secrets_unavailable: ["warning", "Make sure that the host can reach a host with the CA"],
   serf_unavailable: ["critical", "Start the host's Serf agent"],
   site_certificate: ["warning", "Renew or correct the files of tls-certificate and tls-key"],
+  snapshot_failed: ["warning", "Fix the cause; the job retries automatically"],
+  snapshot_job_incomplete: [
+    "warning",
+    "Upgrade the hosts that it names, or correct or delete the job; see virtx snapshot job list",
+  ],
+  snapshot_late: ["warning", "See virtx operation list for what holds it up"],
   state_unwritable: ["warning", "Free space in /var/lib/virtxd on the host"],
   storage_mismatch: ["critical", "Mount the same storage at /vms on all hosts"],
   storage_unavailable: ["critical", "Check the storage server, and the mount at /vms"],

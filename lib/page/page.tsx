@@ -9,12 +9,14 @@ import { HA_WEB } from "../features/ha/web/index.ts";
 import { LAUNCH_WEB } from "../features/launch/web/index.ts";
 import { NOTIFICATIONS_WEB } from "../features/notifications/web/index.ts";
 import { REPLICATION_WEB } from "../features/replication/web/index.ts";
+import { SNAPSHOT_JOBS_WEB } from "../features/snapshot_jobs/web/index.ts";
 import type { WebFeature } from "./parts/feature.ts";
 
 /** The features of the web UI, in the order of the navigation. */
 const FEATURES: readonly WebFeature[] = [
   BACKUPS_WEB,
   REPLICATION_WEB,
+  SNAPSHOT_JOBS_WEB,
   NETWORKS_WEB,
   HA_WEB,
   NOTIFICATIONS_WEB,

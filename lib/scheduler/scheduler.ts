@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { DrainedVm, DrainOptions } from "../model/cluster/drain.ts";
 import type { HostSettingsRecords } from "../registry/host_settings.ts";
+import type { RollingRebootRecords } from "../registry/rolling_reboot.ts";
+import { delay } from "../std/delay.ts";
 import { Advisor } from "./advisor.ts";
 import { ClusterFacts, type ClusterFactsOptions } from "./cluster_facts.ts";
 import { DrainFile } from "./drain/drain_file.ts";
@@ -10,11 +12,14 @@ import type { DrainedHost } from "./drain/ports.ts";
 import { preview } from "./drain/preview.ts";
 import { thisHost, type ThisHostOptions } from "./drain/this_host.ts";
 import { OwnSurvey, type OwnSurveyOptions } from "./own_survey.ts";
+import { rebootedHosts } from "./reboot/hosts.ts";
+import { RollingReboots } from "./reboot/rolling_reboots.ts";
 import { rebalanceOnce } from "./timed_rebalancing.ts";
 
 /** Dependencies of {@link Scheduler}. */
 export type SchedulerOptions = OwnSurveyOptions & Omit<ClusterFactsOptions, "own"> & ThisHostOptions & {
   readonly hostSettings: HostSettingsRecords;
+  readonly rollingReboot: RollingRebootRecords;
   /** Runs a task on the shared storage, and fails instead of hanging with it. */
   readonly onStorage: (what: string, task: () => Promise<void>) => Promise<void>;
   /** The file of the last drain, and one that the next boot removes. */
@@ -26,6 +31,7 @@ export type SchedulerOptions = OwnSurveyOptions & Omit<ClusterFactsOptions, "own
 export class Scheduler implements Disposable {
   readonly survey: OwnSurvey;
   readonly advisor: Advisor;
+  readonly reboots: RollingReboots;
   readonly #o: SchedulerOptions;
   readonly #facts: ClusterFacts;
   readonly #host: DrainedHost;
@@ -39,6 +45,19 @@ export class Scheduler implements Disposable {
     this.#facts = new ClusterFacts({ ...options, own: this.survey });
     this.advisor = new Advisor(this.#facts, options.inventory);
     this.#host = thisHost(options);
+    this.reboots = new RollingReboots({
+      records: options.rollingReboot,
+      hosts: rebootedHosts({
+        ...options,
+        self: this.#host.uuid,
+        drains: () => this.drains(),
+        preview: (drain) => this.previewDrain(drain),
+      }),
+      clock: options.clock,
+      pause: delay,
+      stopped: this.#stopped.signal,
+      log: options.log,
+    });
   }
 
   [Symbol.dispose](): void {

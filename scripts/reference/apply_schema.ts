@@ -80,8 +80,8 @@ const SHORTHANDS: readonly (readonly [RegExp, (schema: Json) => Json])[] = [
     }),
   ],
   [/^replication\.(every|bandwidth)$/, or("string")],
-  [/^backup-job\.selector$/, () => text("all, or a selector such as custom.tier=db")],
-  [/^backup-job\.exclude\[\]$/, () => text("The name of a VM")],
+  [/^\w+-job\.selector$/, () => text("all, or a selector such as custom.tier=db")],
+  [/^\w+-job\.(exclude|only)\[\]$/, () => text("The name of a VM")],
 ];
 
 export function applySchemaSource(api: OpenApiDocument): string {

@@ -51,4 +51,20 @@ Deno.test("VMs go where their rules allow, leave a host that is drained, and com
     await desk.must("virtx host resume virt2");
     await shows("a running virt2", "b running virt2");
   });
+
+  await step("a rolling reboot that would leave a guest behind does not begin", async () => {
+    const body = JSON.stringify({ hosts: [cluster.uuid(2)] });
+    const headers = { "content-type": "application/json" };
+    const answer = await cluster.daemon(1).fetch("/cluster/reboot", { method: "POST", headers, body });
+    assert.match((await answer.json()).detail, /host "virt2": a would stay there/);
+    await refused("virtx cluster reboot --status", /has had no rolling reboot/);
+  });
+
+  await step("the server carries out a rebalancing", async () => {
+    await desk.must("virtx host set virt1 --tags ssd && virtx host set virt2 --tags ''");
+    const { code, stderr } = await desk.sh("virtx cluster rebalance --gain 100 --apply --yes");
+    assert.equal(code, 0, stderr);
+    assert.match(stderr, /^a: migrated from virt2 to virt1$/m);
+    await shows("a running virt1", "b running virt2");
+  });
 });

@@ -8,6 +8,7 @@ import type { LabCluster } from "../lab/support/lab_cluster.ts";
 import { MigrationCluster, Traveller } from "../lab/support/migration_cluster.ts";
 import { dependentSteps } from "../support/dependent_steps.ts";
 import { checkScene } from "../support/cli_documents.ts";
+import { awaitRebootRequest, interceptReboot } from "./support/reboots.ts";
 
 const PATIENCE_MS = 1_800_000;
 const SMALL = "--cpu-model maximum --memory 16MiB -q";
@@ -160,22 +161,11 @@ Deno.test("guests that cannot migrate live are shut down, hosts reboot in turn, 
   });
 
   await step("the hosts reboot one after the other", async () => {
-    // The lab has no systemd. The test cuts the power of a host that has asked for its reboot.
-    for (const { host } of [desk, second]) {
-      await host.exec(["tee", "/tmp/systemctl"], { stdin: '#!/bin/sh\necho "$@" >/run/asked\n' });
-      await host.exec([
-        "sh",
-        "-c",
-        "chmod +x /tmp/systemctl && mount --bind /tmp/systemctl /usr/bin/systemctl",
-      ]);
-    }
+    for (const { host } of [desk, second]) await interceptReboot(host);
     const before = await whereabouts(desk);
     const command = desk.sh("virtx cluster reboot --shutdown --yes -o json", PATIENCE_MS);
     for (const n of [2, 1]) {
-      await until(`virt${n} to ask for its reboot`, async () => {
-        return (await cluster.host(n).run(["cat", "/run/asked"])).stdout === "reboot\n" || undefined;
-      }, PATIENCE_MS);
-      assert.equal((await cluster.host(n).exec(["virsh", "list", "--name"])).trim(), "");
+      await awaitRebootRequest(cluster.host(n));
       if (n === 1) assert.equal((await command).code, 0, (await command).stderr);
       await cluster.host(n).crash();
       await cluster.boot(n);

@@ -255,6 +255,9 @@ Deno.test("a dry run changes nothing, and is refused like its change", async (t)
     await fails(`DELETE ${far}`, null, /uses it/);
     await passesOnce(`DELETE ${job}`, null, /no backup job/);
     await passesOnce(`DELETE ${far}`, null, /no backup target/);
+    await passes("PUT /snapshot-jobs/night", { selector: { name: "nothing" }, schedule: "2:30" });
+    await passes("POST /snapshot-jobs/night/run");
+    await passesOnce("DELETE /snapshot-jobs/night", null, /no snapshot job/);
     for (const path of ["/networks/lan", "/firewalls/web", "/address-sets/office"]) {
       await passesOnce(`POST ${path}`, {}, /it exists/);
       await passes(`PUT ${path}`, {});
@@ -299,6 +302,7 @@ Deno.test("a dry run changes nothing, and is refused like its change", async (t)
     await passesOnce(`DELETE /hosts/${two}/fence-device`, null, /no fence device/);
     await fails(`POST /hosts/${one}/confirm-dead`, null, /host_alive/);
     await fails(`DELETE /hosts/${one}`, null, /active/);
+    await fails("DELETE /cluster/reboot", null, /No rolling reboot/);
     assert.equal(await dry(`DELETE /hosts/${two}?force=true`), undefined);
     await dry("POST /cluster/gossip-key");
     assert.equal(await dry("PUT /cluster/ca/holders", { auto: true }), undefined);

@@ -121,7 +121,7 @@ Deno.test("an administrator does the cluster-wide jobs in the web UI", async (t)
     await does("Edit far", { "Keep monthly": "6" });
     assert.deepEqual((await api("GET /backup-targets")).items[0]?.keep, { daily: 30, monthly: 6 });
 
-    await page.getByRole("link", { name: "Jobs" }).click();
+    await page.getByRole("link", { name: "Jobs", exact: true }).click();
     await sees(page, "No job backs up scratch and shop.");
     const job = async () => ({
       ...(await api("GET /backup-jobs")).items[0],

@@ -85,6 +85,10 @@ backup job list => 0.keep.last=7 0.keep.weekly=4 0.selector.custom.value=prod 0.
 backup job uncovered => 0.uuid
 backup job run night => 0.name=night
 backup job delete night => 0.name=night
+snapshot job set night --selector name=none --schedule 2:30 --keep-daily 3 => 0.vms=0 0.next
+snapshot job list => 0.keep.daily=3 0.selector.name=none 0.id
+snapshot job run night => 0.name=night
+snapshot job delete night => 0.name=night
 network create lan --no-nat => 0.name=lan 0.warning
 network update lan --user ci => 0.name=lan
 network list => 0.driver=overlay 0.users.0=ci

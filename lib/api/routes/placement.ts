@@ -104,7 +104,7 @@ export function addPlacementOperations(
       path: "/placement/rebalancing",
       tag: "Hosts",
       summary: "Plan migrations that fix rule violations and balance the load",
-      description: "Nothing is moved. Carry the moves out by VmMigrate, one after the other.",
+      description: "Nothing is moved. Carry the moves out by a VmBatch with parallel 1 and stoponerror.",
       body: { schema: RebalancingLimitsSchema, optional: true, example: { moves: 10, gain: 0.05 } },
       readsOnly: true,
       answers: { 200: { description: "The moves, with cost and gain", schema: RebalancingSchema } },

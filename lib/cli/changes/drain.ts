@@ -3,8 +3,15 @@ import type { Cluster } from "../../client/cluster.ts";
 import type { Directory } from "../../client/directory.ts";
 import type { Named } from "../../client/resolve.ts";
 import type { Drain } from "../../model/api.gen.ts";
-import { DEFAULT_DRAIN, type DrainOptions, isOutcome } from "../../model/cluster/drain.ts";
-import { isAway, VirtxError } from "../../model/error.ts";
+import {
+  DEFAULT_DRAIN,
+  type DrainOptions,
+  isOutcome,
+  isSilence,
+  leftOff,
+  SILENT_MS,
+} from "../../model/cluster/drain.ts";
+import { VirtxError } from "../../model/error.ts";
 import { delay } from "../../std/delay.ts";
 import type { Context } from "../core/command.ts";
 import { ExitCode } from "../core/exit_code.ts";
@@ -14,9 +21,7 @@ import { sanitize } from "../output/sanitize.ts";
 import { countOf, parseDuration, sizeOf } from "../output/units.ts";
 import { drainSummary, drainView } from "../views/drain.ts";
 
-const POLL_MS = 500;
-/** How long a host may be silent while it is followed. A server can take many minutes to boot. */
-const SILENT_MS = 20 * 60_000;
+export const POLL_MS = 500;
 
 /** A host whose drain is followed. */
 export interface FollowedHost {
@@ -73,9 +78,7 @@ export async function followDrain(
         status = await cluster.call("GET /hosts/{uuid}/drain", { uuid: host.uuid });
         silentSince = undefined;
       } catch (error) {
-        // A host that has just started may not know the others yet.
-        const isSilent = isAway(error) || (error instanceof VirtxError && error.code === "no_such_host");
-        if (context.signal.aborted || !isSilent) throw error;
+        if (context.signal.aborted || !isSilence(error)) throw error;
         if (silentSince === undefined) tell(`${host.name} does not answer; waiting for it`);
         if (performance.now() - (silentSince ??= performance.now()) > SILENT_MS) throw error;
       }
@@ -100,9 +103,7 @@ export async function printDrain(
     await context.printer.list(drainView(hostName), vms);
   }
   if (!context.options.quiet) context.err.line(sanitize(drainSummary(host.name, status)));
-  const isDown = vms.some(({ state, host: at, interrupted }) =>
-    interrupted && (phase === "resumed" || (state === "stopped" && at !== host.uuid))
-  );
+  const isDown = leftOff(status, host.uuid).length > 0;
   return problem !== "" || isDown || (phase === "drained" && guests.length > 0)
     ? ExitCode.refused
     : ExitCode.ok;

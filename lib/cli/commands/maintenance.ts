@@ -114,7 +114,7 @@ export const CLUSTER_MAINTENANCE_COMMANDS: readonly Command[] = [
       "greater of its shares of reserved memory and of used CPU. The setting rebalance-interval of virtxd does " +
       "this regularly.",
     flags: [
-      { name: "apply", summary: "Run the migrations, one at a time" },
+      { name: "apply", summary: "Have the server run the migrations, one at a time" },
       { name: "moves", value: "<number>", summary: "Maximum number of migrations (default: 10)" },
       {
         name: "gain",
@@ -135,9 +135,15 @@ export const CLUSTER_MAINTENANCE_COMMANDS: readonly Command[] = [
     description:
       "Each host is drained as for an upgrade, reboots, and gets its VMs back before the next one begins. " +
       "It stops at the first host that cannot be emptied or does not come back; that host stays in maintenance. The " +
-      "host on which this command runs comes last, and finishes by itself.",
+      "host on which this command runs comes last. The server carries it out, so it continues if this command ends.",
     arguments: [{ ...HOST, many: true, optional: true, summary: "Only these hosts" }],
-    flags: [...DRAIN_FLAGS, YES_FLAG],
+    flags: [
+      ...DRAIN_FLAGS,
+      { name: "status", summary: "Only show the last rolling reboot" },
+      { name: "cancel", summary: "Reboot no further host, or dismiss a failure; the current host finishes" },
+      NO_WAIT,
+      YES_FLAG,
+    ],
     examples: [{
       command: "virtx cluster reboot --shutdown",
       summary: "After a new kernel was installed everywhere",

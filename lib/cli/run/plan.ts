@@ -7,7 +7,8 @@ import { ExitCode } from "../core/exit_code.ts";
 import type { Input } from "../core/input.ts";
 import { sanitize } from "../output/sanitize.ts";
 import { sizeOf } from "../output/units.ts";
-import { HOMELESS_VIEW, planText } from "../views/capacity.ts";
+import { HOMELESS_VIEW } from "../views/capacity.ts";
+import { planText } from "../views/plan_text.ts";
 
 /** `plan`. */
 export async function run(context: Context, input: Input): Promise<ExitCode> {

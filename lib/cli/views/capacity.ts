@@ -4,7 +4,7 @@ import type { HomelessVm } from "../../model/cluster/capacity.ts";
 import type { HostSettings } from "../../model/cluster/host_settings.ts";
 import { listed } from "../../std/listed.ts";
 import type { DetailLine } from "../output/details.ts";
-import { age, amount, counted, instantOrNull, percent } from "../output/human.ts";
+import { age, amount, counted, instantOrNull } from "../output/human.ts";
 import type { View } from "../output/printer.ts";
 
 /** The VMs without a host in a plan. Equal ones are one row. */
@@ -15,24 +15,6 @@ export const HOMELESS_VIEW: Pick<View<readonly HomelessVm[]>, "columns"> = {
     { heading: "WHY", text: ([vm]) => vm?.reason ?? "", minWidth: 20, wraps: true },
   ],
 };
-
-/** The answer of a plan in sentences. */
-export function planText(
-  { fits, lost, vms, unplaced, load, cases, failing, exhaustive, unchecked }: CapacityPlan,
-): string[] {
-  const without = lost.length === 0 ? "" : ` without ${listed(lost)}`;
-  const outcome = fits
-    ? `${counted(vms, "VM")} would get a host, and the highest load would be ${percent(load, 1)}`
-    : `${unplaced} of ${counted(vms, "VM")} would have no host`;
-  const tried = `${cases} cases${exhaustive ? "" : " with the largest hosts"}`;
-  return [
-    `${fits ? "Fits" : "Does not fit"}${without}: ${outcome}.`,
-    ...cases > 1
-      ? [`That is the worst of ${tried}; ${fits ? "all fit" : `${cases - failing} of them would fit`}.`]
-      : [],
-    ...unchecked.length > 0 ? [`The networks and the storage of ${listed(unchecked)} were not checked.`] : [],
-  ];
-}
 
 /** Whether the cluster can lose any one host, as a line of its status. */
 export function redundancyLine({ fits, lost, unplaced }: CapacityPlan): DetailLine {

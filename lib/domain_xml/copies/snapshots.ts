@@ -51,6 +51,7 @@ const StoredTree: z.ZodType<SnapshotTree> = z.looseObject({
     layers: z.record(z.string(), LayerId),
     volumes: z.array(z.string()).optional(),
     isTemporary: z.literal(true).optional(),
+    job: z.looseObject({ id: z.string(), name: z.string() }).optional(),
   })),
   current: Id.optional(),
   isReverting: z.literal(true).optional(),

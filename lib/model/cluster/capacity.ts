@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import type { CapacityPlan, RebalancingMove } from "../api.gen.ts";
+import type { Batch, CapacityPlan, RebalancingMove } from "../api.gen.ts";
 import { MigrationType } from "../enums.ts";
 import { COLD_MIGRATION, type VmMigrateOptions } from "../vm.ts";
 
@@ -41,4 +41,10 @@ export function migrationFor({ target: host, live }: RebalancingMove): VmMigrate
   return live
     ? { ...cold, migration_type: MigrationType.live, deadline: 1_800, convergence: ["giveup"] }
     : cold;
+}
+
+/** A move may need the room that the one before it makes, so the first failure ends the batch. */
+export function batchFor(moves: readonly RebalancingMove[]): Batch {
+  const items = moves.map((move) => ({ uuid: move.vm, body: { ...migrationFor(move) } }));
+  return { route: "POST /vms/{uuid}/runstate/migrate", items, parallel: 1, stoponerror: true };
 }

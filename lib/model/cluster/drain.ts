@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { DrainVm } from "../api.gen.ts";
+import { isAway, VirtxError } from "../error.ts";
 
 /** The drain of a host, named as in JSON. Times are UTC milliseconds. */
 
@@ -80,6 +81,21 @@ export interface Drain {
   /** What went wrong for the whole host, or empty. */
   readonly problem: string;
   readonly vms: readonly DrainedVm[];
+}
+
+/** How long a host may be silent while it is followed. A server can take many minutes to boot. */
+export const SILENT_MS = 20 * 60_000;
+
+/** Whether a reboot can explain this failure. A host that has just started may not know the others yet. */
+export function isSilence(error: unknown): boolean {
+  return isAway(error) || (error instanceof VirtxError && error.code === "no_such_host");
+}
+
+/** The VMs that a drain of this host has shut down, and that nothing is going to start again. */
+export function leftOff({ phase, vms }: Pick<Drain, "phase" | "vms">, host: string): readonly DrainedVm[] {
+  return vms.filter((vm) =>
+    vm.interrupted && (phase === "resumed" || (vm.state === "stopped" && vm.host !== host))
+  );
 }
 
 /** A drain, with the names of the guests that are on its host now. */

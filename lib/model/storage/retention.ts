@@ -38,6 +38,12 @@ export function retained<B extends { readonly taken: number }>(
   }));
 }
 
+/** Such as "3 last, 7 daily". */
+export function keepText({ keep }: { readonly keep: Keep }): string {
+  return KEEP_PERIODS.flatMap((period) => keep[period] ? `${keep[period]} ${period}` : []).join(", ") ||
+    "all";
+}
+
 export function isTimeZone(name: string): boolean {
   try {
     Temporal.Now.zonedDateTimeISO(name);

@@ -19,6 +19,14 @@ export interface SnapshotOptions {
   readonly memory: boolean;
   /** The paths of disks that are left out. */
   readonly exclude: readonly string[];
+  /** Set if a job takes it. No request can set this. */
+  readonly job?: SnapshotMaker | undefined;
+}
+
+/** The job that has taken a snapshot, and may delete it. A later job of the same name has another ID. */
+export interface SnapshotMaker {
+  readonly id: string;
+  readonly name: string;
 }
 
 const SNAPSHOT_FILE = /\.layer-([0-9a-f]{8})\.(qcow2|memory|fd)$/;

@@ -10,7 +10,7 @@
  * a crash, and {@link nextStep} finds that on any host.
  */
 import { VARIABLES_ROOT } from "../paths.ts";
-import { type Consistency, snapshotFile } from "./snapshot.ts";
+import { type Consistency, snapshotFile, type SnapshotMaker } from "./snapshot.ts";
 
 /** The id of the layer that is the disk's own file. */
 const ROOT = "";
@@ -37,6 +37,7 @@ export interface SnapshotRecord {
   readonly volumes?: readonly string[] | undefined;
   /** It only serves a clone. Any host deletes it once that has ended. */
   readonly isTemporary?: true | undefined;
+  readonly job?: SnapshotMaker | undefined;
 }
 
 export interface SnapshotTree {

@@ -101,7 +101,7 @@ export function useListed<R extends Route>(
 ): Answer<AnswerOf<R>> {
   const changes = useObserved(changesMade);
   return useAnswer(
-    input && [route, input, changes],
+    input && [route, input, changes, everyMs],
     (signal) => ask<Route>(route, { ...input as object, signal }) as Promise<AnswerOf<R>>,
     { everyMs },
   );

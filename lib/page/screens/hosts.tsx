@@ -2,6 +2,8 @@
 import { amount, counted } from "../../cli/output/human.ts";
 import { hostVersionText } from "../../client/words.ts";
 import { MaintenanceButton } from "../actions/maintenance.tsx";
+import { REBALANCE } from "../actions/rebalance.ts";
+import { ROLLING_REBOOT, RollingRebootCard } from "../actions/rolling_reboot.tsx";
 import { changesMade, useListed } from "../live/calls.ts";
 import { searchPath } from "../live/location.ts";
 import { useMaintenances } from "../live/maintenance.ts";
@@ -9,8 +11,10 @@ import { cluster } from "../live/store.ts";
 import { ADD_HOST, hostOffers, Mappings } from "../objects/hosts.tsx";
 import { Ago, Card, Empty, Heading, Note } from "../parts/basics.tsx";
 import { Offers } from "../parts/list.tsx";
+import { maySee } from "../parts/sections.ts";
 import { capitalised, HostBadge, VmLink } from "../parts/states.tsx";
 import { VmState } from "../parts/vm_state.tsx";
+import { CapacityCard } from "./capacity.tsx";
 import { Charts, Facts } from "./facts.tsx";
 import { networkTitle, useNetworks } from "../parts/network_choices.ts";
 import { cpusOf, HostTable, MemoryMeter, useLoads } from "./host_table.tsx";
@@ -19,11 +23,13 @@ const VMS_MAX = 8;
 
 /** All hosts. */
 export function HostsScreen() {
+  const seesAll = maySee({ needs: "all VMs" });
   return (
     <>
       <Heading title="Hosts" beside={<span class="muted">{counted(cluster.hosts.size, "host")}</span>}>
-        {!cluster.link.isInsecure && <Offers offers={[ADD_HOST]} />}
+        <Offers offers={[REBALANCE, ROLLING_REBOOT, ...cluster.link.isInsecure ? [] : [ADD_HOST]]} />
       </Heading>
+      {seesAll && <RollingRebootCard />}
       <div class="card">
         <HostTable
           hosts={cluster.hostsByName}
@@ -32,6 +38,7 @@ export function HostsScreen() {
           isFull
         />
       </div>
+      {seesAll && <CapacityCard />}
     </>
   );
 }

@@ -7,6 +7,7 @@ import { ACTIONS, offerOf } from "../actions/actions.tsx";
 import { isOff } from "../actions/definitions.ts";
 import { reverting } from "../actions/reverts.ts";
 import { call, useListed } from "../live/calls.ts";
+import { go } from "../live/location.ts";
 import type { VmRow } from "../live/messages.ts";
 import { cluster } from "../live/store.ts";
 import { Ago, Note } from "../parts/basics.tsx";
@@ -49,7 +50,10 @@ export function Snapshots({ vm }: { readonly vm: VmRow }): JSX.Element {
         ["Guest", ({ snapshot }) => snapshot && capitalised(CONSISTENCY_WORDS[snapshot.consistency])],
         ["On storage", ({ snapshot }) => snapshot && amount(snapshot.physical)],
       ]}
-      actions={[offerOf(ACTIONS.snapshot, vm)]}
+      actions={[
+        { label: "Schedule", may: "admin", run: () => go(`/ui/backups/snapshot-jobs?vm=${vm.uuid}`) },
+        offerOf(ACTIONS.snapshot, vm),
+      ]}
       rowActions={({ snapshot }) =>
         snapshot
           ? [
@@ -64,12 +68,18 @@ export function Snapshots({ vm }: { readonly vm: VmRow }): JSX.Element {
   );
 }
 
-function branches(all: readonly Snapshot[], parent = "", depth = 0): readonly Branch[] {
-  return all.filter((one) => one.parent === parent).flatMap((snapshot) => [
-    { snapshot, parent, depth },
-    ...branches(all, snapshot.name, depth + 1),
-    ...snapshot.current ? [{ parent: snapshot.name, depth: depth + 1 }] : [],
-  ]);
+function branches(all: readonly Snapshot[], parent?: Snapshot, depth = 0): readonly Branch[] {
+  const children = all.filter((one) => one.parent === (parent?.name ?? ""));
+  return children.flatMap((snapshot) => {
+    // A job's snapshots in a row would otherwise form a staircase.
+    const isInRow = children.length === 1 && !parent?.current && !!snapshot.job && !!parent?.job;
+    const own = isInRow ? depth - 1 : depth;
+    return [
+      { snapshot, parent: snapshot.parent, depth: own },
+      ...branches(all, snapshot, own + 1),
+      ...snapshot.current ? [{ parent: snapshot.name, depth: own + 1 }] : [],
+    ];
+  });
 }
 
 function revert(vm: VmRow, { name, consistency }: Snapshot): void {

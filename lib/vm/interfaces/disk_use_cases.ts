@@ -28,8 +28,11 @@ export interface SnapshotUseCases {
   reverting(uuid: string, options: RevertOptions): Promise<Workflow>;
   /** Renames a snapshot or changes its description. No file is touched. */
   update(uuid: string, name: string, labels: SnapshotLabels, mode?: Mode): Promise<void>;
-  /** The snapshot is gone at once. If its files cannot be merged now, it warns, and they are merged later. */
-  delete(uuid: string, name: string, control?: OperationControl): Promise<void>;
+  /**
+   * The snapshot is gone at once. If its files cannot be merged now, it warns, and they are merged later.
+   * @param id refuses a snapshot that has got the name since
+   */
+  delete(uuid: string, name: string, control?: OperationControl, id?: string): Promise<void>;
   /** Drops the list of snapshots after other tools have merged their layers. It deletes no file. */
   forget(uuid: string, control?: OperationControl): Promise<void>;
   /** Their dry runs. */

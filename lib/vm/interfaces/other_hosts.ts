@@ -8,6 +8,8 @@ export interface HostRequest {
   readonly timeoutMs: number;
   /** The user for whom a VM is changed. Hosts change nothing on their own behalf. */
   readonly by?: string;
+  /** The role that this user was checked for; operator by default. */
+  readonly role?: "operator" | "admin";
 }
 
 /** The other hosts of the cluster. */

@@ -73,6 +73,7 @@ export class Snapshots implements SnapshotUseCases {
           ...{ name, description, taken, consistency },
           parent: tree.snapshots.find((one) => one.id === snapshot.parent)?.name ?? "",
           current: id === tree.current,
+          ...snapshot.job && { job: snapshot.job.name },
           disks: [...Object.keys(snapshot.layers), ...snapshot.volumes ?? []],
           physical: sizes.reduce((sum, mib) => sum + mib, 0),
         };
@@ -128,10 +129,7 @@ export class Snapshots implements SnapshotUseCases {
     await this.#change(uuid, "revert", OFF, control, async (vm) => {
       const state = await new Tidying(this.#o, vm).prepare(QUICK);
       const { tree, xml } = state;
-      const snapshot = find(tree, name);
-      if (snapshot.id !== (id ?? snapshot.id)) {
-        throw new VirtxError("conflict", `snapshot "${name}" was replaced meanwhile`);
-      }
+      const snapshot = find(tree, name, id);
       await checkRevert(this.#o, uuid, state, snapshot);
       let failure: string | undefined;
       try {
@@ -155,10 +153,10 @@ export class Snapshots implements SnapshotUseCases {
     });
   }
 
-  async delete(uuid: string, name: string, control?: OperationControl): Promise<void> {
+  async delete(uuid: string, name: string, control?: OperationControl, id?: string): Promise<void> {
     await this.#change(uuid, "delete a snapshot of", STEADY, control, async (vm) => {
       const { tree } = await new Tidying(this.#o, vm).prepare(URGENT);
-      await vm.save(trees.deleted(tree, find(tree, name)), "deleted");
+      await vm.save(trees.deleted(tree, find(tree, name, id)), "deleted");
       this.#o.log.info("snapshot deleted", { vm: uuid, name });
       const failure = await this.#tidyOrLeave(vm, ALL, control);
       if (failure !== undefined) control?.warn(`its files are merged later: ${failure}`);
@@ -298,8 +296,12 @@ async function requireSnapshot(vm: LayeredVm, name: string): Promise<void> {
   find((await vm.read()).tree, name);
 }
 
-function find(tree: trees.SnapshotTree, name: string): trees.SnapshotRecord {
+/** @param id of the snapshot that had the name when the caller chose it */
+function find(tree: trees.SnapshotTree, name: string, id?: string): trees.SnapshotRecord {
   const found = trees.named(tree).find((one) => one.name === name);
+  if (found !== undefined && found.id !== (id ?? found.id)) {
+    throw new VirtxError("conflict", `snapshot "${name}" was replaced meanwhile`);
+  }
   if (found !== undefined) return found;
   throw new VirtxError("no_such_snapshot", `it has no snapshot "${name}"; see virtx snapshot list`);
 }

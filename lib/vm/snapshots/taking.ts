@@ -56,6 +56,7 @@ export async function takeSnapshot(
     layers: Object.fromEntries(below.map(({ disk, id }) => [disk, id])),
     ...volumes.length > 0 && { volumes },
     ...options.isTemporary && { isTemporary: true },
+    ...options.job && { job: options.job },
   };
   const memory = options.memory ? trees.sideFile(snapshot, "memory") : undefined;
   if (memory) await layers.requireRoom(memory, parseDomainXml(state.live ?? "").def.memory.total);

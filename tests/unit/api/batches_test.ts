@@ -50,6 +50,14 @@ Deno.test("a batch goes on after its answer, and after a VM that fails", async (
   assert.deepEqual(running(), ["a", "b", "c"]);
 });
 
+Deno.test("with stoponerror, the VMs after a failure are skipped", async () => {
+  const { call, vms, items, running } = await site("a", "b", "c");
+  await vms.boot(items[1]?.uuid ?? "", { cloud_init: [] });
+  const answer = await call("POST", "/batches", { route: START, items, parallel: 1, stoponerror: true });
+  assert.deepEqual(await codesOf(answer), [undefined, "conflict", "cancelled"]);
+  assert.deepEqual(running(), ["a", "b"]);
+});
+
 Deno.test("a cancelled batch finishes the VM in progress, and begins no other", async () => {
   const { call, vms, operations, items, running } = await site("a", "b");
   const gate = Promise.withResolvers<void>();

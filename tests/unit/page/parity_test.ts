@@ -22,7 +22,6 @@ const NOT_IN_WEB_UI: Exceptions = {
 
 const NOT_IN_CLI: Exceptions = {
   "trash empty deletes exactly the entries that it has asked about, one by one": "TrashEmptyAll",
-  "it sends the request for each VM itself, so that Ctrl-C can stop between them": "VmBatch",
   "debugging of one daemon": "LogLevelSet",
 };
 

@@ -8,7 +8,7 @@ import { isAway, VirtxError } from "../../../model/error.ts";
 import { forEachConcurrently } from "../../../std/concurrently.ts";
 import { delay } from "../../../std/delay.ts";
 import { looseFields } from "../../../std/fields.ts";
-import { int32, text, Uuid } from "../../../wire/fields.ts";
+import { flag, int32, text, Uuid } from "../../../wire/fields.ts";
 import { TrackedOperationSchema } from "../../../wire/operations.ts";
 import { ProblemSchema } from "../../../wire/problem.ts";
 import * as z from "../../../wire/zod.ts";
@@ -42,6 +42,7 @@ const BatchSchema = z.strictObject({
     }).openapi("BatchItem"),
   ).min(1).max(ITEMS_MAX),
   parallel: int32("How many are in progress at a time", PARALLEL_MAX, 1).default(4),
+  stoponerror: flag("After a failure, skip the VMs whose turn has not come").default(false),
 }).openapi("Batch");
 
 const OutcomeSchema = z.object({
@@ -76,8 +77,8 @@ export function addBatchOperation(endpoints: Endpoints, { tracking, send, stoppi
     summary: "Change several VMs",
     description:
       "This host sends the request for each VM in your name, a few at a time. Each is checked by itself, and " +
-      "is an operation of its own. If one fails, the others go on. If the batch is cancelled or virtxd " +
-      "ends, the VMs whose turn has not come stay as they are. The `vm` of the batch means nothing.",
+      "is an operation of its own. If one fails, the others go on, unless stoponerror is set. If the batch " +
+      "is cancelled or virtxd ends, the VMs whose turn has not come stay as they are. The `vm` of the batch means nothing.",
     query: BatchQuerySchema,
     body: {
       schema: BatchSchema,
@@ -103,7 +104,12 @@ export function addBatchOperation(endpoints: Endpoints, { tracking, send, stoppi
     }
     return await tracking.answer(input, {
       async run(_id, control) {
-        const result = await runBatch(batch, "", ask, control.signal, stopping);
+        let turn = 0;
+        const waitsfor = () => `VM ${turn} of ${batch.items.length}`;
+        if (batch.parallel === 1) {
+          control.follow(() => ({ total: 0, done: 0, rate: 0, timeleft: 0, waitsfor: waitsfor() }));
+        }
+        const result = await runBatch(batch, "", ask, control.signal, stopping, () => turn++);
         const failed = result.items.filter(({ error }) => error !== undefined);
         const [first] = failed;
         if (first) control.warn(`${failed.length} of ${batch.items.length} failed: ${first.error?.detail}`);
@@ -115,11 +121,12 @@ export function addBatchOperation(endpoints: Endpoints, { tracking, send, stoppi
 }
 
 async function runBatch(
-  { route, items, parallel }: Batch,
+  { route, items, parallel, stoponerror }: Batch,
   query: string,
   ask: Ask,
   cancelled: AbortSignal,
   stopping: AbortSignal,
+  onTurn?: () => void,
 ): Promise<z.output<typeof ResultSchema>> {
   const [method = "", template = ""] = route.split(" ");
   const ended = AbortSignal.any([cancelled, stopping]);
@@ -127,8 +134,14 @@ async function runBatch(
   let begun = 0;
   await forEachConcurrently(parallel, [...items.entries()], async ([at, { uuid, body }]) => {
     if (ended.aborted) return;
-    begun++;
     const path = template.replace("{uuid}", uuid) + query;
+    if (stoponerror && outcomes.some(({ error }) => error !== undefined)) {
+      const skipped = new VirtxError("cancelled", "It was skipped, because an earlier VM failed");
+      outcomes[at] = { uuid, error: problemOf(skipped, path) };
+      return;
+    }
+    begun++;
+    onTurn?.();
     try {
       outcomes[at] = { uuid, ...await outcomeOf(await ask(method, path, body), ask, ended) };
     } catch (error) {

@@ -47,6 +47,7 @@ const SnapshotListSchema = z.object({
       parent: text("The snapshot from which the VM had come, or empty"),
       current: flag("Whether the VM's present state comes from it"),
       consistency: ConsistencySchema,
+      job: text("The snapshot job that took it").optional(),
       disks: z.array(text("The path of a disk in it")),
       physical: int64("MiB on the storage: what the guest had written since its parent, and its memory"),
     }).openapi("Snapshot"),

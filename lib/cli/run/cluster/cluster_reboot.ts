@@ -2,11 +2,20 @@
 import { beginDrain } from "../../../client/drains.ts";
 import { type HostItem, hostNames } from "../../../client/hosts.ts";
 import { hostSettingsIfKnown } from "../../../client/placement.ts";
+import { requestFor } from "../../../client/routes.ts";
 import { hostStateText, isInOrder } from "../../../client/words.ts";
+import type { Drain, RollingReboot } from "../../../model/api.gen.ts";
 import { VirtxError } from "../../../model/error.ts";
 import { ownAddresses } from "../../../posix/this_machine.ts";
 import { drainOptions, followDrain, printDrain, unlessTooOld } from "../../changes/drain.ts";
 import { confirm } from "../../changes/prompt.ts";
+import {
+  awaitReboot,
+  beginReboot,
+  hasBegun,
+  printReboot,
+  rebootSummary,
+} from "../../changes/rolling_reboot.ts";
 import type { Context } from "../../core/command.ts";
 import { ExitCode } from "../../core/exit_code.ts";
 import type { Input } from "../../core/input.ts";
@@ -18,10 +27,15 @@ const SETTINGS_MS = 30_000;
 
 /** `cluster reboot`. */
 export async function run(context: Context, input: Input): Promise<ExitCode> {
-  const options = { ...drainOptions(input), purpose: "upgrade", reboot: true } as const;
+  const { purpose: _purpose, reboot: _reboot, ...settings } = drainOptions(input);
+  const options = { ...settings, purpose: "upgrade", reboot: true } as const;
   const cluster = await context.cluster();
+  if (input.flag("cancel")) await cluster.change(requestFor("DELETE /cluster/reboot"));
+  if (input.flag("cancel") || input.flag("status")) {
+    return await printReboot(context, await cluster.call("GET /cluster/reboot"));
+  }
   let unknown: string | undefined;
-  const [all, settings] = await Promise.all([
+  const [all, hostSettings] = await Promise.all([
     cluster.hosts(),
     hostSettingsIfKnown(cluster, (_, why) => unknown = why, SETTINGS_MS),
   ]);
@@ -40,7 +54,7 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
   for (const host of hosts) {
     const why = !isInOrder(host)
       ? `it is ${hostStateText(host)}`
-      : named.length === 0 && settings.get(host.uuid)?.maintenance &&
+      : named.length === 0 && hostSettings.get(host.uuid)?.maintenance &&
         "it is in maintenance, which a rolling reboot would end";
     if (why) {
       throw new VirtxError("conflict", `Cannot reboot host "${host.name}": ${why}; name the hosts to reboot`);
@@ -66,18 +80,60 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
     return ExitCode.refused;
   }
 
-  for (const [position, host] of hosts.entries()) {
-    const followed = { context, cluster, host, hostName };
-    if (!context.options.quiet) {
-      context.err.line(`${sanitize(host.name)} is draining (${position + 1} of ${hosts.length})`);
-    }
-    const begun = await beginDrain(cluster, host.uuid, options);
-    const status = await followDrain(followed, begun, ({ phase }) => phase === "rebooting" && isHere(host));
-    const code = await printDrain(followed, status);
-    if (code === ExitCode.ok) continue;
-    const rest = hosts.slice(position + 1);
+  const uuids = hosts.map(({ uuid }) => uuid);
+  const reboot = await beginReboot(cluster, { ...settings, hosts: uuids, endmaintenance: named.length > 0 });
+  if (input.flag("no-wait")) {
+    if (reboot) return await printReboot(context, reboot);
+    throw new VirtxError(
+      "unimplemented",
+      "The queried host runs an earlier version, which needs this command to wait",
+    );
+  }
+
+  const stopAt = (position: number, code: ExitCode): ExitCode => {
+    const rest = hosts.slice(position);
     if (rest.length > 0) context.err.line(`Not rebooted: ${sanitize(nameList(rest))}.`);
     return code;
+  };
+  const stopped = (ended: RollingReboot, position: number): ExitCode => {
+    context.err.line(rebootSummary(ended));
+    return stopAt(position, ExitCode.refused);
+  };
+  try {
+    for (const [position, host] of hosts.entries()) {
+      const now = reboot && await awaitReboot(context, cluster, reboot, (now) => hasBegun(now, host.uuid));
+      if (now && !hasBegun(now, host.uuid)) return stopped(now, position);
+      if (!context.options.quiet) {
+        context.err.line(`${sanitize(host.name)} is draining (${position + 1} of ${hosts.length})`);
+      }
+      const followed = { context, cluster, host, hostName };
+      const begun = now ? justBegun(now) : await beginDrain(cluster, host.uuid, options);
+      const status = await followDrain(followed, begun, ({ phase }) => phase === "rebooting" && isHere(host));
+      const code = await printDrain(followed, status);
+      if (code !== ExitCode.ok) return stopAt(position + 1, code);
+      if (status.phase === "rebooting") return code;
+    }
+    const ended = reboot && await awaitReboot(context, cluster, reboot);
+    return ended?.state === "failed" ? stopped(ended, hosts.length) : ExitCode.ok;
+  } catch (error) {
+    if (reboot) {
+      context.err.line("The rolling reboot goes on without this command; see virtx cluster reboot --status.");
+    }
+    throw error;
   }
-  return ExitCode.ok;
+}
+
+/** Stands in for the first report of a drain, since its host may be rebooting already. */
+function justBegun({ options, by, started }: RollingReboot): Drain {
+  return {
+    phase: "draining",
+    options,
+    by,
+    started,
+    ended: 0,
+    bringback: true,
+    problem: "",
+    vms: [],
+    guests: [],
+  };
 }

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { Argument, Command, Flag } from "../../../cli/core/command.ts";
 import { WAIT_FLAGS, YES_FLAG } from "../../../cli/commands/common.ts";
+import { COVERAGE_FLAGS, ENABLE_FLAGS, JOB, retentionFlags } from "../../../cli/commands/jobs.ts";
 
-const JOB: Argument = { name: "name", summary: "The name of the job", kind: "word" };
 const TARGET: Argument = { name: "target", summary: "The name of the target", kind: "word" };
 const VM: Argument = { name: "vm", summary: "Its full name or UUID in the target", kind: "word" };
 const BACKUP: Argument = {
@@ -24,15 +24,7 @@ const WRITER: Flag = {
   summary: "Only backups of this writer, as backup target backups shows it",
 };
 
-const RETENTION: readonly Flag[] = [
-  ...Object.entries({ last: "runs", daily: "days", weekly: "weeks", monthly: "months", yearly: "years" })
-    .map(([period, unit]) => ({
-      name: `keep-${period}`,
-      value: "<n>",
-      summary: `Keep one backup for each of the last n ${unit}`,
-    })),
-  { name: "timezone", value: "<zone>", summary: "Such as Europe/Berlin (default: UTC)" },
-];
+const RETENTION = retentionFlags("backup");
 
 const TARGET_SETTINGS: readonly Flag[] = [
   ...RETENTION,
@@ -64,15 +56,7 @@ export const BACKUP_JOB_COMMANDS: readonly Command[] = [
       "flag it keeps the last 7 backups. Omitted flags keep their values.",
     arguments: [JOB],
     flags: [
-      { name: "all", summary: "All VMs" },
-      {
-        name: "selector",
-        value: "<filters>",
-        repeat: true,
-        summary: "The VMs that match, such as env=prod",
-      },
-      { name: "exclude", value: "<vm>", kind: "vm", repeat: true, summary: "Leave these VMs out; or none" },
-      { name: "schedule", value: "<when>", summary: '02:30, "mon-fri 21:00", or five cron fields' },
+      ...COVERAGE_FLAGS,
       POOL,
       { name: "target", value: "<target>", summary: "Upload each backup to this target; or none" },
       ...RETENTION,
@@ -81,8 +65,7 @@ export const BACKUP_JOB_COMMANDS: readonly Command[] = [
       { name: "max-hosts", value: "<n>", summary: "Hosts that run it at a time; 0: all" },
       { name: "allow-stall", summary: "Run without staging space; a hung pool then stalls the guest" },
       { name: "no-allow-stall", summary: "Fail instead (default)" },
-      { name: "disable", summary: "Suspend the job" },
-      { name: "enable", summary: "Resume it" },
+      ...ENABLE_FLAGS,
     ],
     examples: [{
       command: "virtx backup job set nightly --all --schedule 02:30 --keep-daily 7",

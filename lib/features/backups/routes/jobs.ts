@@ -9,31 +9,19 @@ import {
   DEFAULT_KEEP,
 } from "../../../model/storage/backup.ts";
 import { JOB_DEFAULTS } from "../model/backup_job.ts";
+import { JobEdits } from "../../../api/routes/job_edits.ts";
 import { VirtxError } from "../../../model/error.ts";
 import { SHARED_ROOT } from "../../../model/paths.ts";
-import { LABEL, LABEL_RULE } from "../../../model/placement_rules.ts";
-import { isTimeZone, keepTotal } from "../../../model/storage/retention.ts";
 import type { BackupObjects } from "../server/objects.ts";
 import { byName } from "../../../std/by_name.ts";
 import type { Clock } from "../../../std/clock.ts";
-import { vmsOfJob } from "../server/plans.ts";
-import {
-  JobSettingsSchema,
-  KeepSchema,
-  SelectorSchema,
-  type StoredJob,
-  StoredJobSchema,
-} from "../schema/jobs.ts";
+import { vmsOfJob } from "../../../scheduler/jobs/coverage.ts";
+import { JobSettingsSchema, type StoredJob, StoredJobSchema } from "../schema/jobs.ts";
+import { RETENTION_FIELDS, SelectorSchema } from "../../../wire/jobs.ts";
 import { int32, text, timestamp, Uuid } from "../../../wire/fields.ts";
 import * as z from "../../../wire/zod.ts";
 import type { Endpoints } from "../../../api/pipeline/endpoints.ts";
 import { addObjectChange } from "../../../api/pipeline/object_change.ts";
-
-/** Strict, because a misspelt key would delete backups. */
-export const RETENTION_FIELDS = {
-  keep: KeepSchema.strict(),
-  timezone: text("An IANA time zone").refine(isTimeZone, "must be a time zone such as Europe/Berlin"),
-};
 
 const OptionsSchema = JobSettingsSchema.extend({ ...RETENTION_FIELDS, selector: SelectorSchema.strict() })
   .partial().strict().openapi("BackupJobOptions");
@@ -57,6 +45,7 @@ export function addBackupJobOperations(
     readonly runsJobs: (host: string) => boolean;
   },
 ): void {
+  const edits = new JobEdits<StoredJob>("backup", clock);
   const changing = {
     objects: backupJobs,
     nameIn: ({ name }: { readonly name: string }): string => name,
@@ -97,27 +86,16 @@ export function addBackupJobOperations(
     exists: (now) => now !== undefined,
     description: "Omitted fields keep their values, also within keep. A new job needs selector and schedule.",
     body: { schema: OptionsSchema, example: { selector: {}, schedule: "02:30", keep: { daily: 7 } } },
-    async check({ name, body: { schedule, pool = SHARED_ROOT, target } }) {
-      if (!LABEL.test(name)) throw invalidRequest([{ field: "name", message: LABEL_RULE }]);
+    async check(input) {
+      const { pool = SHARED_ROOT, target } = input.body;
+      await edits.check(input);
       const message = backupRuleProblem({ name: BACKUP_FIELDS.pool, value: pool });
       if (message) throw invalidRequest([{ field: "pool", message }]);
-      if (schedule !== undefined) {
-        (await import("../../../model/storage/calendar.ts")).nextRun({ schedule, timezone: "UTC" }, clock());
-      }
       if (target && !await backupTargets.of(target)) {
         throw new VirtxError("not_found", `There is no backup target "${target}"`);
       }
     },
-  }, (now, { name, body }) => {
-    const keep = now || body.keep ? { ...now?.keep, ...body.keep } : { last: DEFAULT_KEEP };
-    const job = { ...JOB_DEFAULTS, requested: 0, ...now, ...body, name, keep } as StoredJob;
-    if (!job.selector || !job.schedule) {
-      throw new VirtxError("invalid", "A new backup job needs a schedule, and a selector or all VMs");
-    }
-    if (keepTotal(keep) === 0) throw new VirtxError("invalid", "A backup job must keep at least one backup");
-    const isSame = (["schedule", "timezone", "enabled"] as const).every((key) => job[key] === now?.[key]);
-    return isSame ? job : { ...job, since: clock() };
-  });
+  }, (now, input) => edits.set(now, input, { ...JOB_DEFAULTS, keep: { last: DEFAULT_KEEP } }));
 
   addObjectChange(endpoints, {
     ...changing,
@@ -126,11 +104,7 @@ export function addBackupJobOperations(
     path: "/backup-jobs/{name}/run",
     summary: "Request an extra run of a backup job",
     description: "Hosts start it within 30 seconds. Each backup is an operation.",
-  }, (now, { name }) => {
-    const job = existing(now, name);
-    if (!job.enabled) throw new VirtxError("conflict", `Backup job "${name}" is disabled`);
-    return { ...job, requested: clock() };
-  });
+  }, (now, { name }) => edits.run(now, name));
 
   addObjectChange(endpoints, {
     ...changing,
@@ -138,10 +112,5 @@ export function addBackupJobOperations(
     method: "delete",
     summary: "Delete a backup job",
     description: "Its backups stay, and are no longer pruned.",
-  }, (now, { name }) => void existing(now, name));
-}
-
-function existing(job: StoredJob | undefined, name: string): StoredJob {
-  if (job === undefined) throw new VirtxError("not_found", `There is no backup job "${name}"`);
-  return job;
+  }, (now, { name }) => edits.delete(now, name));
 }

@@ -21,7 +21,7 @@ import * as z from "../../../wire/zod.ts";
 import type { Endpoints } from "../../../api/pipeline/endpoints.ts";
 import { addObjectChange } from "../../../api/pipeline/object_change.ts";
 import type { Tracking } from "../../../api/pipeline/tracking.ts";
-import { RETENTION_FIELDS } from "./jobs.ts";
+import { RETENTION_FIELDS } from "../../../wire/jobs.ts";
 
 interface OffsiteUseCases extends BackupObjects {
   readonly offsite: () => Promise<Offsite>;

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { KeepSchema } from "./jobs.ts";
+import { KeepSchema } from "../../../wire/jobs.ts";
 import { flag, int32, text } from "../../../wire/fields.ts";
 import * as z from "../../../wire/zod.ts";
 

@@ -52,7 +52,7 @@ import { endGuestBackup, type PlannedBackupDisk } from "./guest_backup.ts";
 import { alsoAbortedBy } from "../../../std/notices.ts";
 import { saveMachineState } from "../../../vm/changes/machine_state.ts";
 import { beginLiveBackup, endNativeBackup } from "./native_backup.ts";
-import { vmsOfJob } from "./plans.ts";
+import { vmsOfJob } from "../../../scheduler/jobs/coverage.ts";
 import { SpaceReservations } from "./reservation.ts";
 import { type BackupOwners, type BackupPage, type BackupQuery, listPage } from "./listing.ts";
 import type { BackupUseCases } from "./use_cases.ts";

@@ -4,22 +4,19 @@ import { logPeriodicFailure } from "../../../diagnostics/defect.ts";
 import type { Fault, Health } from "../../../diagnostics/health.ts";
 import type { Logger } from "../../../diagnostics/log.ts";
 import { Runstate } from "../../../model/enums.ts";
-import type { ProblemCode } from "../../../model/problem_codes.ts";
 import { backupRuleOf } from "../../../model/storage/backup.ts";
 import { nextRun } from "../../../model/storage/calendar.ts";
+import { coversNoVm, inAnyState, vmsOfJob } from "../../../scheduler/jobs/coverage.ts";
+import { GapReports } from "../../../scheduler/jobs/gap_reports.ts";
+import { isLate, timeText } from "../../../scheduler/jobs/timing.ts";
 import type { Clock } from "../../../std/clock.ts";
 import type { BackupStore } from "../../../storage/backups/backup_store.ts";
 import type { StoredJob } from "../schema/jobs.ts";
-import { jobOf, keyOf, type PlanStatus, vmsOfJob } from "./plans.ts";
+import { jobOf, keyOf, type PlanStatus } from "./plans.ts";
 
-/** A backup is late once the next one is due too, but within these bounds. The upper one is the alert's. */
-const LATE_MIN_MS = 900_000;
-const LATE_MAX_MS = 6 * 3_600_000;
 const UPLOAD_LATE_MS = 86_400_000;
 /** How often the backups of a VM that has left its job are read again. Somebody may have deleted them. */
 const REREAD_MS = 900_000;
-/** The most VMs with a problem of one code that a host names. It can only report so many in all. */
-const NAMED_MAX = 20;
 
 const STAGES = {
   slot: "other hosts have all of the job's slots (--max-hosts)",
@@ -58,7 +55,7 @@ interface History {
  */
 export class BackupGaps {
   readonly #o: BackupGapsOptions;
-  readonly #reported = new Map<ProblemCode, ReadonlySet<string>>();
+  readonly #reports: GapReports;
   #watched = new Map<string, Watched>();
   /** By VM and pool. */
   readonly #histories = new Map<string, History>();
@@ -66,6 +63,7 @@ export class BackupGaps {
 
   constructor(options: BackupGapsOptions) {
     this.#o = options;
+    this.#reports = new GapReports(options.health);
   }
 
   /** Reports this host's backups and uploads that are late. */
@@ -93,10 +91,10 @@ export class BackupGaps {
       // A VM that is off may need no new backup, which the schedule finds out anew after each restart.
       const isOff = this.#o.inventory.vm(plan.vm)?.runstate === Runstate.poweroff;
       const lateMs = now - (isOff ? Math.max(due, known.seen) : due);
-      const isLate = known.missed === due && lateMs > 0 || lateMs >= LATE_MAX_MS ||
-        lateMs >= LATE_MIN_MS && plan.stage !== "running" && now >= next(plan, due);
-      known.missed = isLate ? due : undefined;
-      if (isLate) {
+      const isMissed = known.missed === due && lateMs > 0 ||
+        isLate(lateMs, () => plan.stage !== "running" && now >= next(plan, due));
+      known.missed = isMissed ? due : undefined;
+      if (isMissed) {
         const whose = job ? `the backup of job "${job.name}"` : "its scheduled backup";
         report(
           "backup",
@@ -113,7 +111,7 @@ export class BackupGaps {
       }
     }
     this.#watched = watched;
-    this.#report("backup_late", faults);
+    this.#reports.replace("backup_late", faults);
   }
 
   /**
@@ -122,24 +120,17 @@ export class BackupGaps {
    */
   async reportUncovered(all: Iterable<StoredJob>, isUnsure: boolean): Promise<void> {
     const { inventory, monitor, log } = this.#o;
-    // A job for running VMs is meant to skip those that are off.
-    const jobs = [...all].filter(({ enabled }) => enabled)
-      .map((job) => ({
-        ...job,
-        selector: { ...job.selector, runstate: undefined, lastrunstate: undefined },
-      }));
+    const jobs = [...all].filter(({ enabled }) => enabled).map(inAnyState);
     const covered = new Set<string>();
     const empty = new Map<string, Fault>();
     for (const job of jobs) {
       const own = vmsOfJob(inventory, job, monitor.uuid);
       for (const { uuid } of own) covered.add(uuid);
-      // A new cluster gets its jobs before its first VM.
-      if (own.length > 0 || Iterator.from(inventory.vms()).take(1).toArray().length === 0) continue;
-      if (vmsOfJob(inventory, job).length > 0) continue;
+      if (own.length > 0 || !coversNoVm(inventory, job, monitor.uuid)) continue;
       const reason = `backup job "${job.name}" covers no VM`;
       empty.set(job.name, { code: "backup_job_empty", subject: `object:backup-jobs/${job.name}`, reason });
     }
-    if (!isUnsure) this.#report("backup_job_empty", empty);
+    if (!isUnsure) this.#reports.replace("backup_job_empty", empty);
 
     if (this.#isReading) return;
     const vms = [...inventory.vmsOf(monitor.uuid)]
@@ -148,7 +139,7 @@ export class BackupGaps {
     await this.#read(vms, new Set(jobs.map(({ pool }) => pool)))
       .catch((error) => logPeriodicFailure(log, "cannot look for VMs that have left their backup job", error))
       .finally(() => this.#isReading = false);
-    this.#report(
+    this.#reports.replace(
       "backup_uncovered",
       new Map(vms.flatMap((vm) => jobs.flatMap((job) => this.#dropped(vm, job)))),
     );
@@ -188,22 +179,4 @@ export class BackupGaps {
       }
     }
   }
-
-  /** Replaces the faults of a code. */
-  #report(code: ProblemCode, faults: ReadonlyMap<string, Fault>): void {
-    const { health } = this.#o;
-    const all = [...faults];
-    const named = new Map(all.slice(0, NAMED_MAX));
-    if (all.length > NAMED_MAX) {
-      const reason = `${all.length - NAMED_MAX} more than are listed, such as: ${all[NAMED_MAX]?.[1].reason}`;
-      named.set("more", { code, reason });
-    }
-    for (const key of this.#reported.get(code) ?? []) if (!named.has(key)) health?.clear(`${code} ${key}`);
-    for (const [key, fault] of named) health?.report(`${code} ${key}`, fault);
-    this.#reported.set(code, new Set(named.keys()));
-  }
-}
-
-function timeText(time: number): string {
-  return `${new Date(time).toISOString().slice(0, 16).replace("T", " ")} UTC`;
 }

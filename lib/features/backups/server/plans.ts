@@ -1,6 +1,4 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import type { Inventory, VmEntry } from "../../../cluster/inventory/inventory.ts";
-import { searchVms } from "../../../cluster/inventory/search.ts";
 import type { BackupRule } from "../../../model/storage/backup.ts";
 import type { StoredJob } from "../schema/jobs.ts";
 import type { OperationControl } from "../../../vm/operations/operation_handle.ts";
@@ -32,18 +30,6 @@ export function jobOf({ rule }: BackupPlan): StoredJob | undefined {
 /** Identifies a plan. */
 export function keyOf(plan: BackupPlan): string {
   return `${plan.vm} ${jobOf(plan)?.name ?? ""}`.trim();
-}
-
-/** The VMs that a job backs up, on one host or on all. */
-export function vmsOfJob(inventory: Inventory, job: StoredJob, host?: string): readonly VmEntry[] {
-  const { selector, enabled } = job, excluded = new Set(job.exclude);
-  if (!enabled) return [];
-  const { items } = searchVms(inventory, {
-    ...selector,
-    host,
-    hosts: selector.host ? [selector.host] : undefined,
-  });
-  return items.filter(({ uuid }) => !excluded.has(uuid));
 }
 
 /** Carries work out as an operation that people can see and cancel. */

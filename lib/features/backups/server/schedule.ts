@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { isDefect, logFailure } from "../../../diagnostics/defect.ts";
+import { logFailure } from "../../../diagnostics/defect.ts";
 import type { Health } from "../../../diagnostics/health.ts";
 import type { Logger } from "../../../diagnostics/log.ts";
 import {
@@ -13,6 +13,8 @@ import { drillFailure } from "../../../model/storage/drill.ts";
 import { errorMessage } from "../../../model/error.ts";
 import { type Keep, keepTotal } from "../../../model/storage/retention.ts";
 import type { HeldSlot, WorkSlots } from "../../../registry/work_slots.ts";
+import { Deferrals, RETRY_MS } from "../../../scheduler/jobs/deferrals.ts";
+import { dueTime } from "../../../scheduler/jobs/timing.ts";
 import { forEachConcurrently } from "../../../std/concurrently.ts";
 import { KeyedMutex } from "../../../std/mutex.ts";
 import type { Clock } from "../../../std/clock.ts";
@@ -22,8 +24,6 @@ import type { Offsite } from "./offsite.ts";
 import { type BackupPlan, jobOf, keyOf, type PlanStatus, type Track } from "./plans.ts";
 import type { DrillUseCases } from "./use_cases.ts";
 
-/** How long after a failure the next attempt comes, at most. */
-const RETRY_MS = 900_000;
 /** How many of a job's slots a waiting host tries at each pass. */
 const SLOT_TRIES = 4;
 
@@ -39,12 +39,6 @@ export interface BackupScheduleOptions {
 }
 
 export type { Track };
-
-/** A VM's rule, and before when nothing is due by that. */
-interface Deferral {
-  readonly rule: string;
-  readonly until: number;
-}
 
 type PlanState = { -readonly [K in keyof PlanStatus]: PlanStatus[K] } & {
   readonly key: string;
@@ -66,8 +60,8 @@ type Kind = "backup" | "upload" | "verification" | "drill";
  */
 export class BackupSchedule {
   readonly #o: BackupScheduleOptions;
-  /** By kind and key, which is also the cause in Health. */
-  readonly #deferrals = new Map<string, Deferral>();
+  /** By kind and key. */
+  readonly #deferrals: Deferrals;
   #plans = new Map<string, PlanState>();
   #lastPass = 0;
   readonly #lanes = new KeyedMutex();
@@ -75,6 +69,7 @@ export class BackupSchedule {
 
   constructor(options: BackupScheduleOptions) {
     this.#o = options;
+    this.#deferrals = new Deferrals(options);
   }
 
   get status(): Iterable<PlanStatus> {
@@ -154,11 +149,7 @@ export class BackupSchedule {
   }
 
   #forget(kind: Kind, stays: (key: string) => boolean): void {
-    for (const cause of this.#deferrals.keys()) {
-      if (!cause.startsWith(`${kind} `) || stays(cause.slice(kind.length + 1))) continue;
-      this.#deferrals.delete(cause);
-      this.#o.health?.clear(cause);
-    }
+    this.#deferrals.forget((cause) => cause.startsWith(`${kind} `) && !stays(cause.slice(kind.length + 1)));
   }
 
   /**
@@ -169,26 +160,15 @@ export class BackupSchedule {
     { key, vm, rule }: { key: string; vm: string; rule: { everyMs?: number; name?: string } },
     run: () => Promise<number | undefined>,
   ): Promise<void> {
-    const { clock, health, log } = this.#o, { everyMs = RETRY_MS, name: job } = rule;
-    const cause = `${kind} ${key}`, deferral = this.#deferrals.get(cause), text = JSON.stringify(rule);
-    const leftMs = deferral?.rule === text ? deferral.until - clock() : 0;
-    if (leftMs > 0 && leftMs <= everyMs) return; // the clock may have been set back
-    try {
-      const until = await run();
-      if (until === undefined) return;
-      this.#deferrals.set(cause, { rule: text, until });
-      health?.clear(cause);
-    } catch (error) {
-      if (isDefect(error)) throw error;
-      this.#deferrals.set(cause, { rule: text, until: clock() + Math.min(RETRY_MS, everyMs) });
-      const reason = `a scheduled ${kind}${job ? ` of job "${job}"` : ""} has failed: ${errorMessage(error)}`;
-      health?.report(cause, {
+    const { name: job } = rule;
+    await this.#deferrals.unlessDeferred(`${kind} ${key}`, rule, run, (error) => {
+      logFailure(this.#o.log, "warn", `a scheduled ${kind} has failed`, error, { vm, job });
+      return {
         code: kind === "upload" ? "backup_upload_failed" : "backup_failed",
         subject: `vm:${vm}`,
-        reason,
-      });
-      logFailure(log, "warn", `a scheduled ${kind} has failed`, error, { vm, job });
-    }
+        reason: `a scheduled ${kind}${job ? ` of job "${job}"` : ""} has failed: ${errorMessage(error)}`,
+      };
+    });
   }
 
   /** @param plans those of one job, or all VMs' own */
@@ -261,11 +241,7 @@ export class BackupSchedule {
     const times = [plan.ran, own.at(-1)?.manifest.taken ?? 0];
     const last = Math.max(0, ...times.filter((time) => time < horizon));
     if ("everyMs" in rule) plan.due = last ? last + rule.everyMs : Math.min(plan.due, now);
-    else {
-      const { nextRun } = await import("../../../model/storage/calendar.ts"), after = last || plan.addedAt;
-      const next = nextRun(rule, Math.max(after, rule.since < horizon ? rule.since : 0));
-      plan.due = rule.requested > after ? Math.min(next, rule.requested) : next;
-    }
+    else plan.due = dueTime(rule, last || plan.addedAt, horizon);
     plan.good = all.findLast(({ flaw }) => flaw === "")?.taken ?? 0;
     const id = target ? await (await offsite()).targets.idOf(target) : undefined;
     const isUploaded = ({ uploaded }: StoredBackup): boolean => id === undefined || !!uploaded?.includes(id);

@@ -1,26 +1,26 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { JSX } from "preact";
-import { keepText } from "../cli/backup_flags.ts";
-import { parseSelector } from "../../../cli/changes/selector.ts";
-import { selectorText, storedSelector } from "../cli/stored_selector.ts";
 import { counted, nameList } from "../../../cli/output/human.ts";
 import type { BackupJob } from "../../../model/api.gen.ts";
 import { JOB_DEFAULTS } from "../model/backup_job.ts";
 import { ask } from "../../../page/live/api.ts";
 import { call, readTagged, useListed } from "../../../page/live/calls.ts";
-import { cluster } from "../../../page/live/store.ts";
 import { Note } from "../../../page/parts/basics.tsx";
 import { flags } from "../../../page/parts/flags.ts";
 import { showForm } from "../../../page/parts/form_dialog.tsx";
 import { List, type Offer } from "../../../page/parts/list.tsx";
-import { Badge } from "../../../page/parts/states.tsx";
-import { linesOf } from "../../../page/parts/tags.tsx";
-import { confirmed, dateText, twoLines, unlessTaken } from "../../../page/objects/common.tsx";
+import { confirmed, twoLines, unlessTaken } from "../../../page/objects/common.tsx";
+import {
+  coverageChange,
+  coverageValues,
+  JOB_COLUMNS,
+  scheduleField,
+  selectorFields,
+} from "../../../page/objects/jobs.tsx";
 import { filePools } from "../../../page/objects/pools.tsx";
 import { retentionChange, retentionEffect, retentionFields, retentionValues } from "./retention.ts";
-import { changed, countIn, NAME, orNone, parsed, uuidOf } from "../../../page/objects/values.ts";
-import { localTimeZone, ScheduleField } from "../../../page/widgets/schedule.tsx";
-import { SelectorField, VmsField } from "../../../page/widgets/vms.tsx";
+import { changed, countIn, NAME, orNone } from "../../../page/objects/values.ts";
+import { localTimeZone } from "../../../page/widgets/schedule.tsx";
 
 export const ADD_JOB: Offer = { label: "Add backup job", may: "admin", run: () => edit() };
 
@@ -34,18 +34,8 @@ export function BackupJobs(): JSX.Element {
       name={({ name }) => name}
       empty="No jobs yet. A job backs up VMs on a schedule."
       columns={[
-        ["Name", ({ name }) => name],
-        ["VMs", ({ vms, selector, exclude }) =>
-          twoLines(
-            vms,
-            (filtersOf(selector) || "All") + (exclude.length > 0 ? ` except ${exclude.length}` : ""),
-          )],
-        ["Schedule", ({ schedule, timezone }) => twoLines(schedule, timezone)],
-        ["Next run", ({ next }) =>
-          next ? twoLines(dateText(next), "Your time") : <Badge tone="off" text="Disabled" />],
-        ["Keeps", keepText],
-        ["Stored in", ({ pool, target }) =>
-          twoLines(pool, target && `and off-site in ${target}`)],
+        ...JOB_COLUMNS,
+        ["Stored in", ({ pool, target }) => twoLines(pool, target && `and off-site in ${target}`)],
       ]}
       actions={[ADD_JOB]}
       rowActions={({ name, vms, enabled }) => [
@@ -71,45 +61,27 @@ export function BackupJobs(): JSX.Element {
   );
 }
 
-function filtersOf(selector: BackupJob["selector"]): string {
-  const host = cluster.hosts.get(selector.host ?? "")?.name ?? selector.host;
-  return selectorText({ ...selector, host }).replace(/^all$/, "");
-}
-
 async function edit(old?: string): Promise<void> {
   const read = old ? await readTagged("GET /objects/backup-jobs/{name}", { name: old }) : undefined;
   const job = { ...JOB_DEFAULTS, ...read?.value.spec as Partial<BackupJob> };
   const [pools, targets] = await Promise.all([filePools(job.pool), ask("GET /backup-targets")]);
   const before = {
     ...retentionValues(job),
+    ...coverageValues(job),
     name: old ?? "",
-    selector: filtersOf(job.selector ?? {}),
-    exclude: job.exclude.map((uuid) => cluster.vms.get(uuid)?.name ?? uuid).join("\n"),
-    schedule: job.schedule ?? "",
     pool: job.pool,
     target: job.target,
     parallel: `${job.parallel}`,
-    enabled: job.enabled,
   };
   const timezone = localTimeZone();
   showForm({
     title: old ? `Edit job ${old}` : "Add a backup job",
     action: old ? "Save" : "Add job",
     initial: old ? before : { ...before, schedule: "02:30", timezone, daily: "7" },
-    fields: ({ exclude, timezone }) => [
+    fields: (values) => [
       !old && { ...NAME, isHalf: false },
-      {
-        key: "selector",
-        label: "VMs",
-        widget: (props) => <SelectorField {...props} except={linesOf(exclude)} />,
-      },
-      { key: "exclude", label: "Excluded VMs", placeholder: "None", widget: VmsField },
-      {
-        key: "schedule",
-        label: "Schedule",
-        isRequired: true,
-        widget: (props) => <ScheduleField {...props} timezone={timezone} />,
-      },
+      ...selectorFields(values),
+      scheduleField(values.timezone),
       ...retentionFields().map((field) => ({ ...field, isHalf: !!field.isAdvanced })),
       { key: "pool", label: "Pool", isHalf: true, options: pools },
       {
@@ -123,36 +95,13 @@ async function edit(old?: string): Promise<void> {
     ],
     plan(v) {
       const edits = { ...!old && { selector: "" }, ...changed(before, v) }, shared = retentionChange(edits);
-      const { name } = v,
-        { schedule, pool, target, enabled, selector } = edits,
-        parallel = countIn(edits, "parallel", 1);
-      const body = {
-        ...shared.body,
-        schedule,
-        pool,
-        target,
-        enabled,
-        parallel,
-        selector: parsed(
-          edits,
-          "selector",
-          (text) =>
-            text ? storedSelector(parseSelector(text, (ref) => uuidOf(ref, "host"), "The selector")) : {},
-        ),
-        exclude: parsed(edits, "exclude", (text) => linesOf(text).map((ref) => uuidOf(ref, "VM"))),
-      };
+      const { name } = v;
+      const { pool, target } = edits;
+      const parallel = countIn(edits, "parallel", 1);
+      const coverage = coverageChange(edits);
+      const body = { ...shared.body, ...coverage.body, pool, target, parallel };
       const change = call("PUT /backup-jobs/{name}", { name, body }, read?.etag);
-      const own = flags({
-        all: selector === "",
-        selector,
-        exclude: orNone(parsed(edits, "exclude", linesOf)),
-        schedule,
-        pool,
-        target: orNone(target),
-        parallel,
-        enable: enabled,
-        disable: enabled === false,
-      });
+      const own = [...coverage.words, ...flags({ pool, target: orNone(target), parallel })];
       return {
         call: old ? change : unlessTaken(change, name, async () => (await ask("GET /backup-jobs")).items),
         words: ["backup", "job", "set", name, ...own, ...shared.words],

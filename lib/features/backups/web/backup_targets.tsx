@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { JSX } from "preact";
-import { keepText } from "../cli/backup_flags.ts";
+import { keepText } from "../../../model/storage/retention.ts";
 import { amount } from "../../../cli/output/human.ts";
 import type { BackupTarget, BackupTargetSettings, OffsiteBackup } from "../../../model/api.gen.ts";
 import { SHARED_ROOT } from "../../../model/paths.ts";

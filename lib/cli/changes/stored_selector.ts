@@ -1,21 +1,21 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import type { BackupJob } from "../../../model/api.gen.ts";
-import { enumName, Runstate } from "../../../model/enums.ts";
-import { VirtxError } from "../../../model/error.ts";
-import { countOf } from "../../../cli/output/units.ts";
-import { parseSelector } from "../../../cli/changes/selector.ts";
+import { enumName, Runstate } from "../../model/enums.ts";
+import { VirtxError } from "../../model/error.ts";
+import type { JobSelector } from "../../model/storage/job.ts";
+import { countOf } from "../output/units.ts";
+import { parseSelector } from "./selector.ts";
 
 /** A selector as the API stores it. */
 export async function selectorOf(
   directory: { host(ref: string): Promise<{ readonly uuid: string }> },
   text: string,
-): Promise<BackupJob["selector"]> {
+): Promise<JobSelector> {
   const query = parseSelector(text, (ref) => ref);
   return storedSelector({ ...query, ...query.host && { host: (await directory.host(query.host)).uuid } });
 }
 
 /** The same for a parsed selector, whose host is a UUID. */
-export function storedSelector(query: Readonly<Record<string, string>>): BackupJob["selector"] {
+export function storedSelector(query: Readonly<Record<string, string>>): JobSelector {
   const { "custom.name": field, "custom.value": value = "" } = query;
   return {
     name: query.name,
@@ -33,7 +33,7 @@ function stateOf(word: string | undefined): Runstate | undefined {
   throw new VirtxError("invalid", `--selector: there is no state ${JSON.stringify(word)}`);
 }
 
-export function selectorText({ custom, ...others }: BackupJob["selector"]): string {
+export function selectorText({ custom, ...others }: JobSelector): string {
   const filters = Object.entries({ ...others, [`custom.${custom?.name}`]: custom?.value })
     .filter(([, value]) => value !== undefined)
     .map(([key, value]) =>

@@ -1,0 +1,76 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import { respondEmpty, respondJson } from "../../http/respond.ts";
+import { ANYONE, nameOf } from "../../model/access/principal.ts";
+import { DRY_RUN } from "../../model/dry_run.ts";
+import type { RollingReboots } from "../../scheduler/reboot/rolling_reboots.ts";
+import { DrainSchema } from "../../wire/drains.ts";
+import { text, Uuid } from "../../wire/fields.ts";
+import { RollingRebootOptionsSchema, RollingRebootSchema } from "../../wire/rolling_reboot.ts";
+import * as z from "../../wire/zod.ts";
+import type { Endpoints } from "../pipeline/endpoints.ts";
+import type { SchedulingUseCases } from "./placement.ts";
+
+const PlanSchema = z.object({
+  hosts: z.array(z.object({ host: Uuid, name: text("The name of the host"), vms: DrainSchema.shape.vms })),
+}).openapi("RollingRebootPlan");
+
+/** Operations on the cluster's rolling reboot. Any host answers. */
+export function addRollingRebootOperations(endpoints: Endpoints, { scheduler }: SchedulingUseCases): void {
+  const common = {
+    path: "/cluster/reboot",
+    tag: "Hosts",
+    failures: ["not_found", "conflict", "storage", "unavailable", "timeout"],
+  } as const;
+  const use = <T>(what: string, task: (reboots: RollingReboots) => Promise<T>): Promise<T> =>
+    endpoints.onStorage(what, async () => await task((await scheduler()).reboots));
+
+  endpoints.add({
+    ...common,
+    id: "RollingRebootStart",
+    access: "admin",
+    method: "post",
+    summary: "Reboot hosts one after the other, while their VMs keep running",
+    description:
+      "Each host is drained as for an upgrade, reboots, and gets its VMs back before the next one begins. " +
+      "It is refused if a guest would stay on its host, and stops at the first host that fails. The host " +
+      "that is asked carries it out in the background, also across its own reboot.",
+    query: z.strictObject({
+      dry_run: z.enum(["true", "false"]).optional().openapi({
+        description: "Only report what would happen to each VM",
+      }),
+    }),
+    body: { schema: RollingRebootOptionsSchema, optional: true, example: { shutdown: true } },
+    answers: {
+      200: { description: "With dry_run: the hosts in their order", schema: PlanSchema },
+      202: { description: "It has begun", schema: RollingRebootSchema },
+    },
+  }, async ({ query, body, exchange: { principal = ANYONE } }) => {
+    const by = nameOf(principal);
+    return query.dry_run === "true"
+      ? respondJson(200, { hosts: await use("plan a rolling reboot", (reboots) => reboots.plan(body, by)) })
+      : respondJson(202, await use("start a rolling reboot", (reboots) => reboots.begin(body, by)));
+  });
+
+  endpoints.add({
+    ...common,
+    id: "RollingRebootGet",
+    access: "viewer",
+    method: "get",
+    summary: "Get the last rolling reboot",
+    answers: { 200: { description: "Its state, and that of each host", schema: RollingRebootSchema } },
+  }, async () => respondJson(200, await use("read the rolling reboot", (reboots) => reboots.last())));
+
+  endpoints.add({
+    ...common,
+    id: "RollingRebootCancel",
+    access: "admin",
+    method: "delete",
+    summary: "Cancel the rolling reboot, or dismiss one that has failed",
+    description: "A host whose turn has begun finishes by itself, unless it gets a HostResume.",
+    answers: { 204: { description: "No further host is rebooted" } },
+    dryRun: async () => await (await scheduler()).reboots.cancel(DRY_RUN),
+  }, async () => {
+    await use("cancel the rolling reboot", (reboots) => reboots.cancel());
+    return respondEmpty(204);
+  });
+}

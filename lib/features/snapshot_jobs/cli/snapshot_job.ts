@@ -1,0 +1,44 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import { eitherFlag } from "../../../cli/changes/either_flag.ts";
+import { coverageIn, retentionIn, uuidsOf } from "../../../cli/changes/job_input.ts";
+import type { Context } from "../../../cli/core/command.ts";
+import { ExitCode } from "../../../cli/core/exit_code.ts";
+import type { Input } from "../../../cli/core/input.ts";
+import { jobView, reportJob } from "../../../cli/changes/job_output.ts";
+
+/** `snapshot job set`. */
+export async function set(context: Context, input: Input): Promise<ExitCode> {
+  const name = input.required("name");
+  const isByName = eitherFlag(input, "vm", "all") === true;
+  const cluster = await context.cluster();
+  const coverage = await coverageIn(input, cluster);
+  // Each way to choose the VMs replaces the other, unless both are given.
+  const selector = coverage.selector ?? (isByName ? {} : undefined);
+  const only = selector && await uuidsOf(input.strings("vm"), cluster);
+  const body = { ...retentionIn(input), ...coverage, selector, only };
+  await cluster.call("PUT /snapshot-jobs/{name}", { name, body });
+  reportJob(context.printer, name, (await cluster.call("GET /snapshot-jobs")).items);
+  return ExitCode.ok;
+}
+
+/** `snapshot job list`. */
+export async function list({ cluster, printer }: Context): Promise<ExitCode> {
+  await printer.list(jobView(), (await (await cluster()).call("GET /snapshot-jobs")).items);
+  return ExitCode.ok;
+}
+
+/** `snapshot job run`. */
+export async function start({ cluster, printer }: Context, input: Input): Promise<ExitCode> {
+  const name = input.required("name");
+  await (await cluster()).call("POST /snapshot-jobs/{name}/run", { name });
+  printer.done({ name }, `${name}: starts within 30 seconds; see virtx operation list`);
+  return ExitCode.ok;
+}
+
+/** `snapshot job delete`. */
+export async function remove({ cluster, printer }: Context, input: Input): Promise<ExitCode> {
+  const name = input.required("name");
+  await (await cluster()).call("DELETE /snapshot-jobs/{name}", { name });
+  printer.done({ name }, `${name}: deleted; its snapshots stay`);
+  return ExitCode.ok;
+}

@@ -1,0 +1,68 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+/**
+ * Snapshot jobs: snapshots on a schedule, with retention.
+ *
+ * A job is a cluster object. server/schedule.ts runs it for this host's VMs through the core's snapshots, and
+ * server/retention.ts chooses what to delete. Coverage, timing and retries are those of backup jobs, in
+ * scheduler/jobs/.
+ */
+import type { FeatureHost, ServerFeature } from "../../daemon/feature.ts";
+import { logPeriodicFailure } from "../../diagnostics/defect.ts";
+import { newIdOfHost } from "../../model/cluster/host_id.ts";
+import { Runstate } from "../../model/enums.ts";
+import type { ClusterObjects } from "../../registry/cluster_objects.ts";
+import { inBackground } from "../../std/background.ts";
+import { once } from "../../std/once.ts";
+import { addSnapshotJobOperations } from "./routes/jobs.ts";
+import { SNAPSHOT_JOBS, type StoredJob } from "./schema/job.ts";
+import type { JobRunner } from "./server/runner.ts";
+
+const CAPABILITY = "snapshot_jobs";
+
+export const snapshotJobsFeature: ServerFeature<{ readonly jobs: ClusterObjects<StoredJob | undefined> }> = {
+  capabilities: [CAPABILITY],
+  objectKinds: [{ id: "SnapshotJobObject", kind: SNAPSHOT_JOBS }],
+
+  open(host) {
+    const jobs = host.core.kinds.of(SNAPSHOT_JOBS);
+    const runner = once(() => openRunner(host));
+    let hadJobs = false;
+    const pass = async (): Promise<void> => {
+      const all = [...jobs.cached.values()];
+      hadJobs ||= all.length > 0;
+      if (hadJobs && !host.core.vms.primitives.work.isClosing) await (await runner()).pass(all);
+    };
+    const logFailure = (error: unknown): void =>
+      logPeriodicFailure(host.context.log, "cannot run a snapshot job", error);
+    // Not awaited, so that a long merge delays no other VM.
+    host.every(15_000, "take the scheduled snapshots", () => inBackground(pass().catch(logFailure)));
+    return { jobs };
+  },
+
+  addRoutes({ endpoints, inventory, clock, peerOf }, { jobs }) {
+    const runsJobs = (host: string): boolean => peerOf(host)?.capabilities.has(CAPABILITY) ?? true;
+    addSnapshotJobOperations(endpoints, { jobs, inventory, clock, runsJobs });
+  },
+};
+
+async function openRunner({ core, context: { clock, log, health } }: FeatureHost): Promise<JobRunner> {
+  const { hostUuid, inventory, hypervisor, operations, cluster, hosts, vms } = core;
+  const { JobRunner } = await import("./server/runner.ts");
+  return new JobRunner({
+    snapshots: await vms.disks.snapshots(),
+    definitionOf: (vm) => hypervisor.definition(vm),
+    whyBusy(vm) {
+      if (vms.primitives.runs.has(vm)) return "it is being backed up";
+      return inventory.vm(vm)?.runstate === Runstate.migrating ? "it is migrating" : undefined;
+    },
+    track: (op, vm, work) => operations.run({ id: newIdOfHost(hostUuid), op, vm, by: "schedule" }, work).done,
+    runsJobs: (host) =>
+      host === hostUuid || (cluster.member(host)?.peer.capabilities.has(CAPABILITY) ?? true),
+    isUnsure: () => (cluster.unsure ?? hosts.unsure) !== undefined,
+    inventory,
+    hostUuid,
+    clock,
+    log,
+    health,
+  });
+}

@@ -1,0 +1,172 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import { logFailure } from "../../../diagnostics/defect.ts";
+import type { Fault, Health } from "../../../diagnostics/health.ts";
+import type { Logger } from "../../../diagnostics/log.ts";
+import { errorMessage, VirtxError } from "../../../model/error.ts";
+import { nextRun } from "../../../model/storage/calendar.ts";
+import { Deferrals, RETRY_MS } from "../../../scheduler/jobs/deferrals.ts";
+import { dueTime, isLate, timeText } from "../../../scheduler/jobs/timing.ts";
+import type { Clock } from "../../../std/clock.ts";
+import { KeyedMutex } from "../../../std/mutex.ts";
+import { Semaphore } from "../../../std/semaphore.ts";
+import type { SnapshotUseCases } from "../../../vm/interfaces/disk_use_cases.ts";
+import type { OperationControl } from "../../../vm/operations/operation_handle.ts";
+import type { StoredJob } from "../schema/job.ts";
+import { expired, isAtLimit, snapshotsOf } from "./retention.ts";
+
+/** VMs at a time on one host. Merges load the storage. */
+const PARALLEL = 2;
+/** Leaves room for the time in a snapshot's name. */
+const NAME_PREFIX_MAX = 47;
+
+export interface SnapshotScheduleOptions {
+  readonly snapshots: Pick<SnapshotUseCases, "take" | "delete">;
+  /** The present definition of a VM of this host. */
+  readonly definitionOf: (vm: string) => Promise<string>;
+  /** What keeps a VM from getting a snapshot for now: "it is being backed up". */
+  readonly whyBusy: (vm: string) => string | undefined;
+  /** Carries work out as an operation that people can see. */
+  readonly track: (
+    op: "SnapshotCreate" | "SnapshotDelete",
+    vm: string,
+    work: (control: OperationControl) => Promise<void>,
+  ) => Promise<void>;
+  readonly clock: Clock;
+  readonly log: Logger;
+  readonly health: Health;
+}
+
+/** A job, and a VM of this host that it covers. */
+export interface SnapshotPlan {
+  readonly vm: string;
+  readonly job: StoredJob;
+}
+
+/** Times are UTC milliseconds. */
+interface PlanState {
+  readonly key: string;
+  readonly vm: string;
+  job: StoredJob;
+  /** The last pass without this plan. A new VM has not missed the runs before that. */
+  readonly addedAt: number;
+  /** When it last ran here. A user may have deleted that snapshot. */
+  ran: number;
+  /** It stays in the past until a snapshot is taken. */
+  due?: number;
+  /** Set from a snapshot until retention has been applied after it. */
+  mustPrune?: boolean;
+  stage?: "queued" | "running" | undefined;
+}
+
+/**
+ * Takes and prunes the snapshots of this host's VMs. Each snapshot records its job in the VM's definition,
+ * which tells what is due, so the schedule follows a VM to any host.
+ */
+export class SnapshotSchedule {
+  readonly #o: SnapshotScheduleOptions;
+  readonly #deferrals: Deferrals;
+  readonly #slots = new Semaphore(PARALLEL);
+  readonly #vms = new KeyedMutex();
+  #plans = new Map<string, PlanState>();
+  #lastPass = 0;
+
+  constructor(options: SnapshotScheduleOptions) {
+    this.#o = options;
+    this.#deferrals = new Deferrals(options);
+  }
+
+  /** Runs what is due. Calls may overlap. @param plans all of this host */
+  async runDue(plans: readonly SnapshotPlan[]): Promise<void> {
+    this.#plans = new Map(plans.map(({ vm, job }) => {
+      const key = `snapshot ${vm} ${job.id}`;
+      const known = this.#plans.get(key) ?? { key, vm, job, addedAt: this.#lastPass, ran: 0 };
+      return [key, Object.assign(known, { job })];
+    }));
+    this.#lastPass = this.#o.clock();
+    this.#deferrals.forget((key) => !this.#plans.has(key));
+    const idle = [...this.#plans.values()].filter(({ stage }) => stage === undefined);
+    await Promise.all(idle.map(async (plan) => {
+      plan.stage = "queued";
+      await this.#deferrals
+        .unlessDeferred(plan.key, plan.job, () => this.#attempt(plan), (error) => this.#failure(plan, error))
+        .finally(() => plan.stage = undefined);
+    }));
+  }
+
+  /** The runs that are overdue although they may not have failed, by plan. */
+  late(): ReadonlyMap<string, Fault> {
+    const now = this.#o.clock();
+    const faults = new Map<string, Fault>();
+    for (const { key, vm, job, due, stage } of this.#plans.values()) {
+      if (due === undefined || !isLate(now - due, () => now >= nextRun(job, due))) continue;
+      const why = this.#o.whyBusy(vm) ?? (stage === "running" ? "it is still running" : undefined);
+      const reason = `the snapshot of job "${job.name}" was due at ${timeText(due)}${why ? `; ${why}` : ""}`;
+      faults.set(key, { code: "snapshot_late", subject: `vm:${vm}`, reason });
+    }
+    return faults;
+  }
+
+  /** Returns when to look again, or undefined if the VM is busy and the run still due. */
+  async #attempt(plan: PlanState): Promise<number | undefined> {
+    const { clock, whyBusy } = this.#o;
+    const due = await this.#refreshDue(plan);
+    if (due > clock() && !plan.mustPrune) return Math.min(due, clock() + RETRY_MS);
+    return await this.#vms.run(plan.vm, () =>
+      this.#slots.run(async () => {
+        // The VM or the job may have gone while it waited.
+        if (this.#plans.get(plan.key) !== plan || whyBusy(plan.vm)) return undefined;
+        plan.stage = "running";
+        try {
+          if (due <= clock()) await this.#take(plan);
+          await this.#prune(plan);
+        } catch (error) {
+          if (error instanceof VirtxError && error.code === "vm_busy") return undefined;
+          throw error;
+        }
+        plan.mustPrune = false;
+        return Math.min(await this.#refreshDue(plan), clock() + RETRY_MS);
+      }));
+  }
+
+  async #refreshDue(plan: PlanState): Promise<number> {
+    const own = snapshotsOf(plan.job, await this.#o.definitionOf(plan.vm));
+    const now = this.#o.clock();
+    // A snapshot from the future, by a wrong clock, must not suspend the schedule.
+    const horizon = now + RETRY_MS;
+    const last = Math.max(0, ...[plan.ran, own.at(-1)?.taken ?? 0].filter((time) => time < horizon));
+    return plan.due = dueTime(plan.job, last || Math.min(plan.addedAt, now), horizon);
+  }
+
+  async #take(plan: PlanState): Promise<void> {
+    const { snapshots, definitionOf, track, clock } = this.#o;
+    const { vm, job: { id, name } } = plan;
+    if (isAtLimit(await definitionOf(vm))) await this.#prune(plan, clock());
+    const now = clock();
+    const time = new Date(now).toISOString().slice(0, 19).replace(/[-:]/g, "").replace("T", "-");
+    const options = {
+      name: `${name.slice(0, NAME_PREFIX_MAX)}-${time}`,
+      description: `Taken by job ${name}`,
+      memory: false,
+      exclude: [],
+      job: { id, name },
+    };
+    await track("SnapshotCreate", vm, (control) => snapshots.take(vm, options, control));
+    plan.ran = now;
+    plan.mustPrune = true;
+    await this.#refreshDue(plan);
+  }
+
+  /** @param upcoming see {@link expired} */
+  async #prune({ vm, job }: PlanState, upcoming?: number): Promise<void> {
+    const { snapshots, definitionOf, track } = this.#o;
+    for (const { name, id } of expired(job, await definitionOf(vm), upcoming)) {
+      await track("SnapshotDelete", vm, (control) => snapshots.delete(vm, name, control, id));
+    }
+  }
+
+  #failure({ vm, job }: PlanState, error: unknown): Fault {
+    logFailure(this.#o.log, "warn", "a snapshot job has failed", error, { vm, job: job.name });
+    const reason = `snapshot job "${job.name}" has failed: ${errorMessage(error)}`;
+    return { code: "snapshot_failed", subject: `vm:${vm}`, reason };
+  }
+}

@@ -1,0 +1,99 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import type { JSX } from "preact";
+import { useState } from "preact/hooks";
+import { amount } from "../../cli/output/human.ts";
+import { countOf, formatSize, sizeOf } from "../../cli/output/units.ts";
+import { planText } from "../../cli/views/plan_text.ts";
+import type { AddedVms } from "../../model/cluster/capacity.ts";
+import { useAnswer } from "../live/answers.ts";
+import { ask, messageOf } from "../live/api.ts";
+import { changesMade } from "../live/calls.ts";
+import { useObserved } from "../live/observable.ts";
+import { cluster } from "../live/store.ts";
+import { Card, Note } from "../parts/basics.tsx";
+import { CommandLine } from "../parts/command_line.tsx";
+import { flags } from "../parts/flags.ts";
+import { explained } from "../parts/form_dialog.tsx";
+import { Field } from "../parts/forms.tsx";
+import { Badge, capitalised } from "../parts/states.tsx";
+import { SizeField } from "../widgets/units.tsx";
+
+/** A plan asks every host, so it is renewed less often than lists are. */
+const PLAN_MS = 60_000;
+const ANY_HOSTS = [["1", "Any one host (N+1)"], ["2", "Any two hosts (N+2)"], ["0", "No host"]] as const;
+const NO_VMS = { count: "", vcpus: "2", memory: "4GiB" };
+
+/** Whether all VMs would still find a host after a failure, and with more VMs. */
+export function CapacityCard(): JSX.Element {
+  const [lose, setLose] = useState("1");
+  const [typed, setTyped] = useState(NO_VMS);
+  const { added, mistake } = addedIn(typed);
+  const lost = cluster.hosts.get(lose);
+  const body = { lose: lost ? [lost.uuid] : [], loseany: lost ? 0 : Number(lose), add: added ? [added] : [] };
+  const changes = useObserved(changesMade);
+  const { value, error, isOutdated } = useAnswer(
+    mistake === undefined ? [body, changes] : undefined,
+    (signal) =>
+      ask("POST /placement/plan", { body, signal }).catch((error) =>
+        Promise.reject(new Error(explained(error)))
+      ),
+    { afterMs: 300, everyMs: PLAN_MS },
+  );
+  const entry = (key: keyof typeof NO_VMS) => ({
+    value: typed[key],
+    set: (text: string) => setTyped({ ...typed, [key]: text }),
+  });
+  const add = added && `${added.count}x(${added.vcpus}cpu,${formatSize(added.memory, "")})`;
+  const homeless = Map.groupBy(value?.homeless ?? [], ({ uuid, name }) => uuid || name);
+  const verdict = value && (
+    <Badge tone={value.fits ? "good" : "warn"} text={value.fits ? "fits" : "does not fit"} />
+  );
+  return (
+    <Card title="Capacity" more={verdict}>
+      <div class="stack">
+        <div class="what-if">
+          <Field
+            label="If the cluster loses"
+            options={[...ANY_HOSTS, ...cluster.hostsByName.map(({ uuid, name }) => [uuid, name] as const)]}
+            value={lose}
+            set={setLose}
+          />
+          <Field label="And gets new VMs" placeholder="How many" {...entry("count")} />
+          {typed.count.trim() !== "" && (
+            <>
+              <Field label="vCPUs of each" {...entry("vcpus")} />
+              <SizeField label="Memory of each" {...entry("memory")} />
+            </>
+          )}
+        </div>
+        {(mistake ?? error) && <Note tone="bad">{mistake ?? error}</Note>}
+        <p aria-live="polite" aria-busy={!!isOutdated}>{value && planText(value).join(" ")}</p>
+        {homeless.size > 0 && (
+          <ul class="steps" aria-label="VMs without a host">
+            {Array.from(homeless, ([key, [vm]]) => (
+              <li key={key}>
+                <p>
+                  {vm?.name}
+                  <span class="hint">{vm?.reason}</span>
+                </p>
+                <span class="muted">{amount(vm?.memory ?? 0)}</span>
+              </li>
+            ))}
+          </ul>
+        )}
+        <CommandLine words={["plan", ...flags({ lose: lost?.name ?? lose, add })]} />
+      </div>
+    </Card>
+  );
+}
+
+function addedIn(typed: typeof NO_VMS): { readonly added?: AddedVms; readonly mistake?: string } {
+  try {
+    const count = countOf(typed.count.trim() || undefined, "the number of VMs");
+    if (!count) return {};
+    const vcpus = countOf(typed.vcpus.trim(), "the number of vCPUs") ?? 1;
+    return { added: { count, vcpus, memory: sizeOf(typed.memory, "the memory") ?? 0 } };
+  } catch (error) {
+    return { mistake: capitalised(messageOf(error)) };
+  }
+}

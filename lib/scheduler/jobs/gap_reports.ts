@@ -1,0 +1,27 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import type { Fault, Health } from "../../diagnostics/health.ts";
+import type { ProblemCode } from "../../model/problem_codes.ts";
+
+/** The most VMs with a problem of one code that a host names. It can only report so many in all. */
+const NAMED_MAX = 20;
+
+/** Reports scheduled work that does not happen, which may concern all VMs of a host at once. */
+export class GapReports {
+  readonly #reported = new Map<ProblemCode, ReadonlySet<string>>();
+
+  constructor(private readonly health: Health | undefined) {}
+
+  /** Replaces the faults of a code. @param faults by any key that stays the same */
+  replace(code: ProblemCode, faults: ReadonlyMap<string, Fault>): void {
+    const { health } = this;
+    const all = [...faults];
+    const named = new Map(all.slice(0, NAMED_MAX));
+    if (all.length > NAMED_MAX) {
+      const reason = `${all.length - NAMED_MAX} more than are listed, such as: ${all[NAMED_MAX]?.[1].reason}`;
+      named.set("more", { code, reason });
+    }
+    for (const key of this.#reported.get(code) ?? []) if (!named.has(key)) health?.clear(`${code} ${key}`);
+    for (const [key, fault] of named) health?.report(`${code} ${key}`, fault);
+    this.#reported.set(code, new Set(named.keys()));
+  }
+}
