@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
+import { ApiClient } from "../../lib/http/client.ts";
 import { DiskManagement, DiskProvisioning } from "../../lib/model/enums.ts";
 import { delay } from "../../lib/std/delay.ts";
 import { CliHost } from "../../tests/lab/support/cli_host.ts";
@@ -12,7 +13,7 @@ import { percentile } from "./support/stall.ts";
 
 const ROUNDS = 7, BURSTS = 3, AT_ONCE = 30;
 
-/** API requests that move no data, in turns with virsh and qemu-img. disks.ts has the CLI's times. */
+/** API requests that move no data, in turns with virsh and qemu-img. commands.ts has the CLI's times. */
 const bench: Bench = async ({ skip }) => {
   if (Deno.uid() !== 0) {
     skip("fixed costs", "a lab needs root");
@@ -21,14 +22,12 @@ const bench: Bench = async ({ skip }) => {
   await using lab = await TestLab.up({ hosts: 1 });
   await using cluster = await LabCluster.start(lab);
   const desk = await CliHost.set(cluster), daemon = cluster.daemon(1), pairs: BenchRow[] = [];
-  const api = async (method: string, path: string, body: object | null = null): Promise<string> => {
-    const headers = { "content-type": "application/json" };
-    const response = await daemon.fetch(path, { method, headers, body: JSON.stringify(body) }),
-      text = await response.text();
-    if (!response.ok || response.status === 202) {
-      throw new Error(`${method} ${path}: ${response.status} ${text}`);
-    }
-    return text;
+  // The lab's own client would add the time of checking each answer against the OpenAPI document.
+  using client = new ApiClient({ address: daemon.endpoint });
+  const api = async (method: string, path: string, body?: object): Promise<string> => {
+    const reply = await client.request(method, path, body, { timeoutMs: 300_000 });
+    if (reply.status === 202) throw new Error(`${method} ${path} has not waited for its operation`);
+    return String(reply.body);
   };
   const compare = async (
     most: number,
@@ -59,7 +58,7 @@ const bench: Bench = async ({ skip }) => {
   const define = (name: string): string =>
     `qemu-img create -f qcow2 /vms/ds/${name}.qcow2 1G && sed s/ours/${name}/ model.xml > ${name}.xml && virsh define ${name}.xml`;
 
-  const uuid: string = JSON.parse(await create("ours")), vm = `/vms/${uuid}`;
+  const uuid = await create("ours"), vm = `/vms/${uuid}`;
   await desk.must(
     `virsh dumpxml ${uuid} | sed '/<metadata>/,/<.metadata>/d; /<uuid>/d; /<genid>/d; ` +
       `s/<name>.*</<name>ours</; s/${uuid}/ours/' > model.xml && ${define("plain")}`,
@@ -67,11 +66,11 @@ const bench: Bench = async ({ skip }) => {
   const take = () => api("POST", `${vm}/snapshots`, { name: "a" }),
     drop = () => api("DELETE", `${vm}/snapshots?name=a`);
   for (let n = 0; n < ROUNDS; n++) {
-    await compare(2, "create", () => create(`one${n}`), define(`plain${n}`));
+    await compare(1.5, "create", () => create(`one${n}`), define(`plain${n}`));
     await compare(1.2, "start", () => api("POST", `${vm}/runstate/boot`), "virsh start plain");
-    await compare(2, "snapshot", take, "virsh snapshot-create-as plain a --disk-only --no-metadata");
+    await compare(1.5, "snapshot", take, "virsh snapshot-create-as plain a --disk-only --no-metadata");
     await compare(
-      3,
+      2.5,
       "snapshot delete",
       drop,
       "virsh blockcommit plain /vms/ds/plain.a --active --pivot && rm /vms/ds/plain.a",
