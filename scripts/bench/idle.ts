@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { ALERT_MS, LONGEST_PERIOD_MS } from "../../lib/daemon/paced_scan.ts";
 import { DiskManagement, DiskProvisioning } from "../../lib/model/enums.ts";
+import { forEachConcurrently } from "../../lib/std/concurrently.ts";
 import { delay } from "../../lib/std/delay.ts";
 import { LabCluster } from "../../tests/lab/support/lab_cluster.ts";
 import { TestLab } from "../../tests/lab/support/test_lab.ts";
@@ -12,7 +13,6 @@ import { cpuMs } from "./support/cpu_time.ts";
 const FEW = 10;
 const MANY = 500;
 const THIN = { man: DiskManagement.managed, prov: DiskProvisioning.thin, size: 1 };
-const MODEL = "original";
 const UNIT = "% of a core";
 
 /** The CPU use of two idle hosts, with few and with many stopped VMs, during the same five minutes. */
@@ -45,20 +45,9 @@ export default bench;
 
 async function hostWith(vms: number, held: AsyncDisposableStack): Promise<LabCluster> {
   const cluster = held.use(await LabCluster.start(held.use(await TestLab.up({ hosts: 1 }))));
-  const host = cluster.host(1);
-  const vmdef = { ...SMALL_VMDEF, name: MODEL, osdisk: disk(`/vms/ds/${MODEL}.qcow2`, THIN) };
-  const uuid = await cluster.daemon(1).json<string>("POST", "/vms", { vmdef, host: cluster.uuid(1) });
-  const xml = (await host.exec(["virsh", "dumpxml", uuid])).replace(/<mac [^>]*>|<genid>.*/g, "");
-  // Copies of that VM take a fraction of the time of creates.
-  const names = Array.from({ length: vms - 1 }, (_, n) => `vm${n}`);
-  const root = await host.path("");
-  for (const name of names) {
-    await Deno.copyFile(`${root}/vms/ds/${MODEL}.qcow2`, `${root}/vms/ds/${name}.qcow2`);
-    const copy = xml.replaceAll(uuid, crypto.randomUUID()).replaceAll(MODEL, name);
-    await Deno.writeTextFile(`${root}/tmp/${name}.xml`, copy);
-  }
-  await host.exec(["virsh", names.map((name) => `define /tmp/${name}.xml`).join(";")], {
-    timeoutMs: 300_000,
+  await forEachConcurrently(8, Array.from({ length: vms }, (_, n) => `vm${n}`), async (name) => {
+    const vmdef = { ...SMALL_VMDEF, name, osdisk: disk(`/vms/ds/${name}.qcow2`, THIN) };
+    await cluster.daemon(1).json("POST", "/vms", { vmdef, host: cluster.uuid(1) });
   });
   return cluster;
 }
