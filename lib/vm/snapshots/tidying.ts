@@ -90,10 +90,9 @@ export class Tidying {
       }
       case "forget":
         await deleteNative(this.o, xml, step.snapshot);
-        await allInOrder([
-          layers.remove(trees.sideFile(step.snapshot, "memory")),
-          layers.remove(trees.sideFile(step.snapshot, "fd")),
-        ]);
+        await allInOrder(
+          (["memory", "fd"] as const).map((kind) => layers.remove(trees.sideFile(step.snapshot, kind))),
+        );
         return;
       default:
         return await layers.remove(trees.fileOf(step.layer));
