@@ -246,6 +246,31 @@ Deno.test("OpenTofu manages a site", async (t) => {
   });
 });
 
+Deno.test("what someone else makes under the same name is never taken", async () => {
+  await using daemon = await SecuredDaemon.start();
+  const { virtx, names } = applying(daemon);
+  const tofu = await Workspace.local(daemon.root.at("site"), `unix:${daemon.socket}`);
+  await tofu.write('resource "virtx_network" "lan" { name = "lan" }', "site.tf");
+  await tofu.apply();
+  await virtx("network delete lan");
+  await virtx("network create lan");
+  assert.match(await tofu.fails("tofu plan"), /name is taken/);
+  await tofu.must("tofu destroy -auto-approve");
+  assert.equal(await names("network list"), "lan");
+
+  await using mirror = Deno.serve(
+    { hostname: "127.0.0.1", port: 0, onListen() {} },
+    () => new Response("other"),
+  );
+  const from = `http://127.0.0.1:${mirror.addr.port}/os.qcow2`;
+  await tofu.write(
+    `resource "virtx_image" "os" {\n name = "os"\n from = "${from}"\n checksum = "${"0".repeat(64)}"\n}`,
+    "site.tf",
+  );
+  assert.match(await tofu.fails("tofu apply -auto-approve"), /Cannot create image "os"/);
+  assert.equal(await tofu.must("ls .terraform/virtx"), "");
+});
+
 Deno.test("a token's scope holds for OpenTofu", async () => {
   await using daemon = await SecuredDaemon.start();
   const { names, signIn } = applying(daemon);

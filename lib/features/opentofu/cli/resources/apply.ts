@@ -3,6 +3,7 @@
 import { idOf } from "../../../../cli/apply/kind.ts";
 import { settle } from "../../../../cli/apply/settle.ts";
 import { durationOf } from "../../../../cli/output/units.ts";
+import { isAway, VirtxError } from "../../../../model/error.ts";
 import { UNKNOWN, type Values } from "../protocol/values.ts";
 import type { Report } from "./report.ts";
 import type { Session } from "./session.ts";
@@ -34,9 +35,14 @@ export async function create(
     return null;
   }
   const created: { target?: Target } = {};
-  await report.attempt(() =>
-    createOrFinish(type, object, planned, session, (target) => created.target = target)
-  );
+  try {
+    await createOrFinish(type, object, planned, session, (target) => created.target = target);
+  } catch (error) {
+    report.fail(error);
+    // A create that was refused must not vouch for an object that someone else makes later.
+    const isRefused = error instanceof VirtxError && !isAway(error) && !session.signal.aborted;
+    if (isRefused && created.target === undefined) object.record(object.earlier);
+  }
   session.removePlanned(type.kind.name, name);
   if (created.target === undefined) return null;
   creations.complete(id);

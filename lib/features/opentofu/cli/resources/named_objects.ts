@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-/** Everything but VMs. The cluster knows these objects by their names alone. */
+/** Everything but VMs. These objects have no UUIDs, and most are known by their names alone. */
 import type { Kind } from "../../../../cli/apply/kind.ts";
 import { isPool, namedPool } from "../../../../client/pools.ts";
 import type { PoolItem } from "../../../../client/storage.ts";
 import type { Image } from "../../../../model/api.gen.ts";
-import { isAway, VirtxError } from "../../../../model/error.ts";
+import { VirtxError } from "../../../../model/error.ts";
 import { output } from "../schema/block.ts";
 import type { Session, View } from "./session.ts";
 import { digestOf } from "./creations.ts";
@@ -29,10 +29,7 @@ export function namedObjectDriver(kind: Kind): Driver {
       object.record({ digest: digest(object, session) });
       // The server refuses the name if someone else has just taken it.
       const headers = { ...options?.headers, ...request.method === "PUT" && { "if-none-match": "*" } };
-      return await send(request, { ...options, headers }).catch((error) => {
-        if (!isAway(error) && !session.signal.aborted) object.record(undefined);
-        throw error;
-      });
+      return await send(request, { ...options, headers });
     },
     async wasCreatedEarlier(object, { name }, session): Promise<boolean> {
       if (object.earlier?.digest !== digest(object, session)) return false;
@@ -40,7 +37,28 @@ export function namedObjectDriver(kind: Kind): Driver {
       return (await view.open(kind).plan(name, object.fields)).action === "none";
     },
   };
-  return kind.name === "image" ? imageDriver(common) : kind.name === "pool" ? poolDriver(common) : common;
+  return SPECIAL_DRIVERS.get(kind.name)?.(common) ?? common;
+}
+
+const SPECIAL_DRIVERS: ReadonlyMap<string, (common: Driver) => Driver> = new Map([
+  ["image", imageDriver],
+  ["network", networkDriver],
+  ["pool", poolDriver],
+]);
+
+function networkDriver(common: Driver): Driver {
+  const idOf = async (name: string, { site }: View): Promise<number | undefined> =>
+    (await site.cluster.call("GET /networks")).items.find((network) => network.name === name)?.id;
+  return {
+    ...common,
+    outputs: [output("network_id", "number", "Its ID. A later network of the same name is another one")],
+    async locate({ id, network_id: recorded }, view): Promise<Target | undefined> {
+      const name = String(id);
+      const current = await idOf(name, view);
+      return current !== undefined && (recorded === null || recorded === current) ? { name } : undefined;
+    },
+    readOutputs: async ({ name }, view) => ({ network_id: await idOf(name, view) ?? null }),
+  };
 }
 
 function imageDriver(common: Driver): Driver {
@@ -87,6 +105,12 @@ function poolDriver(common: Driver): Driver {
       output("path", "string", "What a disk's pool is set to"),
       output("capacity_mib", "number", "Its size, if that is known"),
     ],
+    async locate(state, view): Promise<Target | undefined> {
+      const target = await common.locate(state, view);
+      const [silent] = target ? [] : (await view.site.cluster.storage()).missing;
+      if (silent === undefined) return target;
+      throw new VirtxError("unavailable", `Host ${silent.name} may have it, but does not answer`);
+    },
     async readOutputs({ name }, view) {
       const pool = await poolOf(name, view);
       return { path: pool.name, capacity_mib: pool.capacity ?? null };

@@ -69,7 +69,7 @@ export async function planUpdate(
   // The client plans again when it knows the values.
   if (!isKnown(config)) {
     addUnchecked(type, String(prior.name), "update", session);
-    return planned;
+    return prior.drift === null ? { ...planned, drift: UNKNOWN } : planned;
   }
 
   const view = await session.view();
