@@ -22,8 +22,7 @@ export function openTofuCli(features: () => readonly CliFeature[]): CliFeature {
           safety: "harmless",
           summary: "Let tofu init and terraform init find the provider virtx/virtx",
           description:
-            "Writes a small script that runs the virtx on the PATH, so an upgrade of virtx also upgrades the " +
-            "provider. No registry is needed.",
+            "Writes a small script that runs this program from the PATH, so the provider is upgraded with it. No registry is needed.",
           flags: [{
             name: "directory",
             value: "<path>",

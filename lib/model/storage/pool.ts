@@ -114,7 +114,7 @@ export function exportAdvice(text: string): string | undefined {
   const name = /[\w.-]+(?=\/*$)/.exec(directory)?.[0].replace(/^\.+/, "") || "nfs";
   const path = `${IMAGES_ROOT}/${name}`;
   return `is an NFS export, which virtxd does not mount itself. On every host, add "${server}:${directory} ` +
-    `${path} nfs vers=4.2,hard,_netdev 0 0" to /etc/fstab and run "mount --mkdir ${path}". Then add ${path}`;
+    `${path} nfs vers=4.2,hard,_netdev 0 0" to /etc/fstab and run "mkdir -p ${path} && mount ${path}". Then add ${path}`;
 }
 
 /** The id of a pool, which follows from its path: a UUID of version 5 for its file URL (RFC 9562 §5.5). */

@@ -11,7 +11,7 @@ import { isKnown, type Values } from "./protocol/values.ts";
 import type { Block } from "./schema/block.ts";
 
 export const PROVIDER_BLOCK: Block = {
-  description: "Without settings, it uses the same cluster and credentials as the virtx command",
+  description: "Without settings, it uses the same cluster and credentials as the CLI",
   attributes: [
     {
       name: "profile",
