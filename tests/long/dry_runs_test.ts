@@ -335,9 +335,9 @@ Deno.test("a dry run changes nothing, and is refused like its change", async (t)
     await fails(`PUT /vms/${nobody}/replication`, { remote: "b" }, /no_such_vm/);
     await fails(`POST /vms/${nobody}/switchover`, {}, /no_such_vm/);
     await fails(`POST /replicas/${nobody}/sync`, null, /not replicated/);
-    for (const verb of ["promote", "test", "failback"]) {
-      await fails(`POST /replicas/${nobody}/${verb}`, {}, /not_found/);
-    }
+    await fails(`POST /replicas/${nobody}/promote`, {}, /not_found/);
+    await fails(`POST /replicas/${nobody}/test`, {}, /no replica here/);
+    await fails(`POST /replicas/${nobody}/failback`, null, /not replicated/);
     await fails(`DELETE /replicas/${nobody}`, null, /not_found/);
   });
 

@@ -42,10 +42,13 @@ Deno.test("a VM is replicated to another cluster, switched over, promoted and fa
 
   await step("a switchover loses nothing, and reverses the direction without a full copy", async () => {
     await vm.write();
+    await vm.must("vm update --deletion-protection yes");
     checkScene("vm switchover", await vm.must("vm switchover --force --yes -o json"));
     vm.at = 2;
     assert.deepEqual(await sites.running(vm), [2]);
     await vm.check("after the switchover");
+    assert.match(await b.must(`virsh dumpxml --inactive ${vm.uuid}`), /deletion-protection/);
+    await vm.must("vm update --deletion-protection no");
     assert.equal((await a.must("virtx vm list -o name; virtx trash list -o name")).trim(), "");
     await sites.until(2, "web", ({ synced }) => synced > 0);
     await vm.write(2);
@@ -56,12 +59,13 @@ Deno.test("a VM is replicated to another cluster, switched over, promoted and fa
   const replicated = vm.content;
   await step("after a power cut, a promotion needs a confirmation", async () => {
     await vm.write();
-    await using _cut = await sites.powerCut(2);
+    await sites.hosts.killDaemon(2); // a refused connection is quicker than a timeout
     await sites.refuses(
       1,
       "virtx replica promote web --yes",
       /its data is .* old[^]*does not answer.*--confirm-down/,
     );
+    await using _cut = await sites.powerCut(2);
     checkScene("replica promote", await a.must("virtx replica promote web --confirm-down --yes -o json"));
     vm.at = 1;
     await vm.check("after the promotion", replicated);
