@@ -24,6 +24,7 @@ export function lazyPoolFiles(
       lastOwners,
       bases: baseRecords({ tree, log }),
       poolWatch,
+      index: vms.index,
       owners: vms.primitives.owners,
       volumePools: vms.volumePools,
       networkPools: vms.networkPools,

@@ -15,6 +15,7 @@ import { forEachConcurrently } from "../../std/concurrently.ts";
 import { isSameData } from "../../std/json.ts";
 import type { Storage } from "../../storage/host/storage.ts";
 import type { LinkedClones } from "./linked_clones.ts";
+import { pathsIn } from "./named_paths.ts";
 
 /** Raise it for a new kind of ID. Hosts with another version are scanned. */
 const VERSION = 2;
@@ -31,6 +32,8 @@ interface Entry {
   readonly files: readonly { path: string; stamp: string; kind: "raw" | "open" | "closed" }[];
   /** All other disks. */
   readonly others: readonly string[];
+  /** See {@link pathsIn}. Older hosts omit it. */
+  readonly named?: readonly string[];
   /** The gossiped timestamp of the running guest, or 0. */
   readonly run: number;
 }
@@ -64,6 +67,8 @@ export interface Wanted {
   readonly isPreliminary?: boolean | undefined;
   /** Also yields all of Registry.live. */
   readonly live?: boolean;
+  /** Gets the paths that each skipped definition names. One whose entry lacks them is not skipped. */
+  readonly onIndexed?: (vm: string, host: string, paths: readonly string[]) => void;
 }
 
 /** Whether a search can skip a disk of a VM. */
@@ -120,6 +125,10 @@ export class DefinitionIndex {
         listed === index.defined &&
         (!(checked.disks ?? checked.isDisk) || this.#stateOf(vm, host) !== Runstate.none);
       const skipped = await this.#current(host, unrelated, checked, isUnchanged);
+      for (const vm of wanted.onIndexed ? listed.vms : []) {
+        const named = skipped.get(vm)?.named;
+        if (named) wanted.onIndexed?.(vm, host, named);
+      }
       defined.set(host, listed.vms.filter((vm) => !skipped.has(vm)));
       if (wanted.live) live.set(host, (await listing(theirs.live, index.live, liveStamps[at])).vms);
     });
@@ -215,7 +224,7 @@ export class DefinitionIndex {
   /** The entries that have nothing of what is wanted. */
   async #unrelated(
     index: Index,
-    { ids = [], disks = [], isDisk, isVm }: Wanted,
+    { ids = [], disks = [], isDisk, isVm, onIndexed }: Wanted,
     inodes: readonly string[],
   ): Promise<[string, Entry][]> {
     const entries = Object.entries(index.entries);
@@ -226,7 +235,7 @@ export class DefinitionIndex {
     // Which LUN such a disk is may only be known after a login.
     const mayMatch = (path: string) => diskRef(path).access === "login" && disks.some(needsLease);
     return entries.filter(([vm, entry]) =>
-      !isVm?.(vm) && !entry.ids.some((id) => ids.includes(id)) &&
+      !isVm?.(vm) && (!onIndexed || entry.named !== undefined) && !entry.ids.some((id) => ids.includes(id)) &&
       !entry.files.some(({ path, stamp }) => matches(path) || inodes.includes(inodeOf(stamp))) &&
       !entry.others.some((path) => matches(path) || mayMatch(path))
     );
@@ -293,7 +302,7 @@ export class DefinitionIndex {
       ...networkIdsIn(xml),
       ...xml.includes("iscsi") ? ["iscsi"] : [],
     ];
-    return { stamp, ids, files, others: sources.filter((path) => !isFile(path)), run };
+    return { stamp, ids, files, others: sources.filter((path) => !isFile(path)), named: pathsIn(xml), run };
   }
 
   #runOf(uuid: string, host: string): number {
@@ -317,7 +326,7 @@ function parseIndex(text: string): Index | undefined {
     hasStamp(file) && isText(file.path) && ["raw", "open", "closed"].includes(file.kind);
   const isEntry = (entry: Entry): boolean =>
     hasStamp(entry) && typeof entry.run === "number" && entry.ids.every(isText) &&
-    entry.others.every(isText) && entry.files.every(isFile);
+    entry.others.every(isText) && (entry.named ?? []).every(isText) && entry.files.every(isFile);
   const isListing = (one?: Listing): boolean => one === undefined || hasStamp(one) && one.vms.every(isVm);
   const isValid = version === VERSION && isListing(defined) && isListing(live) &&
     Object.keys(entries).every(isVm) && Object.values(entries).every(isEntry);

@@ -1,14 +1,10 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { heldDisks } from "../../domain_xml/writable_disks.ts";
-import { ifReadable } from "../../domain_xml/xml/if_readable.ts";
 import type { HostMonitor } from "../../host/monitor.ts";
 import type { Registry } from "../../registry/registry.ts";
 import type { TrashEntry } from "../../storage/trash_entries.ts";
+import type { DefinitionIndex } from "../ownership/definition_index.ts";
+import { pathsIn } from "../ownership/named_paths.ts";
 import { undefinedVms } from "../ownership/undefined_disks.ts";
-
-/** These parts of a definition may mention files that its VM no longer has. */
-const PROSE = /<(metadata|description|title)>[^]*?<\/\1>/g;
-const POOL_PATH = /\/vms\/ds\/[^'"<>,]+/g;
 
 /** For each path, the VMs whose definitions name it, each with its host. */
 export type References = ReadonlyMap<string, ReadonlyMap<string, string>>;
@@ -16,11 +12,12 @@ export type References = ReadonlyMap<string, ReadonlyMap<string, string>>;
 export interface ReferenceSources {
   readonly monitor: Pick<HostMonitor, "uuid" | "domains" | "domain" | "guestDisks">;
   readonly registry: Registry;
+  readonly index: Pick<DefinitionIndex, "search">;
 }
 
-/** Reads the definitions of all hosts once. It tells whose a file is, but not that it is nobody's. */
+/** Collects what the VMs of all hosts name. It tells whose a file is, but not that it is nobody's. */
 export async function readReferences(sources: ReferenceSources, signal: AbortSignal): Promise<References> {
-  const { monitor, registry } = sources;
+  const { monitor, index } = sources;
   const references = new Map<string, Map<string, string>>();
   const note = (vm: string, host: string, paths: readonly string[]): void => {
     signal.throwIfAborted();
@@ -30,9 +27,9 @@ export async function readReferences(sources: ReferenceSources, signal: AbortSig
     note(uuid, monitor.uuid, [...pathsIn(xml), ...monitor.guestDisks(uuid) ?? []]);
   }
   for await (const { vm, xml } of undefinedVms(sources)) note(vm, monitor.uuid, pathsIn(xml));
-  for (const definitions of [registry, registry.live]) {
-    for await (const { vm, host, xml } of definitions.ofOthers()) note(vm, host, pathsIn(xml));
-  }
+  // A search for disks also notices a definition that was edited in place.
+  const unindexed = index.search({ isDisk: () => false, live: true, onIndexed: note });
+  for await (const { vm, host, xml } of unindexed) note(vm, host, pathsIn(xml));
   return references;
 }
 
@@ -46,9 +43,4 @@ export function neededByTrash(entries: readonly TrashEntry[]): ReadonlyMap<strin
     }
   }
   return needed;
-}
-
-/** A definition's disks, and all else that it has in a file pool, such as a kernel or a QEMU argument. */
-function pathsIn(xml: string): readonly string[] {
-  return [...ifReadable(() => heldDisks(xml, "any")) ?? [], ...xml.replace(PROSE, "").match(POOL_PATH) ?? []];
 }

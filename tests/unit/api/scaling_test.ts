@@ -185,9 +185,12 @@ const LINES = [
   "cluster recertify",
 ];
 
-/** These take or delete existing disks. Only a stat shows that no tool has linked or rebased another VM's. */
+/**
+ * These take or delete existing disks, or call them unused. Only a stat shows that no tool has linked or
+ * rebased another VM's.
+ */
 const MAY_STAT =
-  /^(vm (delete|move-disk|import|register)|backup restore|trash restore|image (dependents|delete)) |--disk path=/;
+  /^(vm (delete|move-disk|import|register)|backup restore|trash restore|image (dependents|delete)) |--disk path=|^storage (files|trash)/;
 
 /** The reading routes that answer JSON, about the cluster, a host or a VM. */
 const READING = Object.entries(openapi.paths)
