@@ -20,6 +20,13 @@ const MAIL_SERVERS: readonly Scheme[] = [
   { prefix: "smtps://", title: "TLS (port 465)", example: "mail.example.org" },
 ];
 
+const CODES_FIELD = {
+  isHalf: true,
+  hint: "* is a wildcard, as in backup_*",
+  widget: ChipsField,
+  suggestions: Object.keys({ ...PROBLEM_CODES, ...EVENT_CODES }),
+};
+
 export const ADD_NOTIFICATION: Offer = { label: "Add notification target", may: "admin", run: add };
 
 export function Notifications(): JSX.Element {
@@ -63,7 +70,6 @@ export function Notifications(): JSX.Element {
 
 function edit({ name, user, ...target }: NotifyTarget): void {
   const isMail = target.to.length > 0;
-  const codes = { isHalf: true, hint: "Comma-separated, such as backup_*" };
   showForm({
     title: `Edit target ${name}`,
     action: "Save",
@@ -76,13 +82,13 @@ function edit({ name, user, ...target }: NotifyTarget): void {
       except: target.except.join(", "),
     },
     fields: () => [
-      isMail && { key: "to", label: "Recipients", isRequired: true },
+      isMail && { key: "to", label: "Recipients", isRequired: true, widget: ChipsField },
       user !== undefined &&
       { key: "password", label: "Password", type: "password", placeholder: "Unchanged" },
       !isMail && { key: "format", label: "Format", options: Object.entries(FORMATS) },
       { key: "severity", label: "Send", options: Object.entries(SEVERITIES) },
-      { key: "only", label: "Only these problem codes", ...codes },
-      { key: "except", label: "Except these codes", ...codes },
+      { key: "only", label: "Only these problem codes", ...CODES_FIELD },
+      { key: "except", label: "Except these codes", ...CODES_FIELD },
     ],
     plan({ to, password, format, severity, only, except }) {
       const same = { severity, ...isMail ? { to: itemsOf(to) } : { format } };
@@ -120,13 +126,7 @@ function add(): void {
     },
     fields({ kind }) {
       const isMail = kind === "mail";
-      const codes = {
-        isHalf: true,
-        isAdvanced: true,
-        hint: "* is a wildcard, as in backup_*",
-        widget: ChipsField,
-        suggestions: Object.keys({ ...PROBLEM_CODES, ...EVENT_CODES }),
-      };
+      const codes = { ...CODES_FIELD, isAdvanced: true };
       return [
         NAME,
         { key: "kind", label: "Type", isHalf: true, options: [["mail", "Mail"], ["webhook", "Webhook"]] },
