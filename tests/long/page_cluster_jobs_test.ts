@@ -296,7 +296,7 @@ Deno.test("an administrator does the cluster-wide jobs in the web UI", async (t)
       for (
         const [secret, offered] of [[token, ["Upload image or ISO"]], [
           await lab.tokenOf("eve", "viewer"),
-          [],
+          ["Explain a connection"],
         ]] as const
       ) {
         const other = await lab.visit(1), buttons: string[] = [], paths = new Set(["/ui/more"]);
@@ -312,7 +312,8 @@ Deno.test("an administrator does the cluster-wide jobs in the web UI", async (t)
           }
         }
         assert.ok(paths.has("/ui/storage/trash") && !paths.has("/ui/access"));
-        assert.deepEqual(buttons.filter((text) => text !== "Addresses"), offered);
+        // These two only show details, and are there if earlier steps have left their rows.
+        assert.deepEqual(buttons.filter((text) => !["Addresses", "Status"].includes(text)), offered);
         await other.context().close();
       }
 
@@ -320,6 +321,12 @@ Deno.test("an administrator does the cluster-wide jobs in the web UI", async (t)
       assert.equal(await scope(), undefined);
       await replay(create);
       assert.deepEqual(await scope(), expected);
+      await page.reload();
+      const edit = await does("Edit blue", { "VM quota": "5", "Only on these hosts": "" }, "token-edit");
+      const edited = { custom: expected.custom, limits: { vms: 5, memory: 2_048 } };
+      assert.deepEqual(await scope(), edited);
+      await replay(["token", "update", "blue", "--max-vcpus", "1"], edit);
+      assert.deepEqual(await scope(), edited);
       await page.getByRole("link", { name: "Audit log" }).click();
       await page.getByLabel("User").fill("ada");
       await page.getByRole("row", { name: /Revoke token blue ada .*Done virt1/ }).first().waitFor();
@@ -371,6 +378,17 @@ Deno.test("an administrator does the cluster-wide jobs in the web UI", async (t)
     }, "notify-form");
     await does("Test ops");
     assert.partialDeepStrictEqual(smtp.mails, [{ to: ["a@example.org", "b@example.org"], isLoggedIn: true }]);
+    const edit = await does("Edit ops", {
+      "Recipients": "c@example.org",
+      "Send": "Critical only",
+      "Except these codes": "backup_*, host_*",
+    }, "notify-edit");
+    const edited = [{ severity: "critical", only: ["ha_*"], except: ["backup_*", "host_*"] }];
+    assert.partialDeepStrictEqual((await api("GET /notify/targets")).items, edited);
+    await replay(["notify", "update", "ops", "--except", "none"], edit);
+    assert.partialDeepStrictEqual((await api("GET /notify/targets")).items, edited);
+    await does("Test ops");
+    assert.partialDeepStrictEqual(smtp.mails.at(-1), { to: ["c@example.org"], isLoggedIn: true });
     const webhook = { Name: "pager", Type: "webhook", URL: `${site}/hook`, ...rare };
     assert.doesNotMatch(`${await does("Add notification target", webhook)}`, /hook/);
     assert.match(await dialog.locator("samp").innerText(), /^\S{20,}$/);

@@ -60,7 +60,11 @@ Deno.test("the page stays true", async (t) => {
     const viewer = await lab.signedIn(1, "vic", "viewer");
     await viewer.goto(`/ui/vms/${web1}`);
     await sees(viewer, "128 MiB");
-    assert.equal(await viewer.getByRole("main").getByRole("button").count(), 0);
+    await viewer.getByRole("group", { name: "Range" }).waitFor();
+    assert.deepEqual(
+      await viewer.getByRole("main").getByRole("button").allInnerTexts(),
+      ["Hour", "Day", "Week", "Month", "Year"],
+    );
     await press(viewer, "X");
     await sees(viewer, "it needs the operator role");
     await cluster.daemon(1).json("DELETE", "/tokens/vic");
@@ -100,7 +104,7 @@ Deno.test("the page stays true", async (t) => {
     await page.getByRole("link", { name: "Cluster" }).click();
     await sees(page, /Host virt3: (Serf does not reach it|virtxd on it does not answer)/);
     await browser.inspect(page, "attention");
-    await page.getByRole("link", { name: "1 VM" }).click();
+    await page.getByRole("link", { name: "1 VM", exact: true }).click();
     await sees(page, "1 of 4");
     await button(page, "All").click();
   });

@@ -5,7 +5,7 @@ import { button, pageLab, sees } from "../lab/support/page_lab.ts";
 import { publicKey } from "../support/ssh_keys.ts";
 
 Deno.test("forms keep what they do not show", async (t) => {
-  await using lab = await pageLab();
+  await using lab = await pageLab(1);
   const host = await CliHost.set(lab.cluster);
   await host.must(
     `printf '${publicKey()} ann\\n${publicKey("B")} bob\\n' > keys; ` +
@@ -50,4 +50,23 @@ Deno.test("forms keep what they do not show", async (t) => {
       disks: ["/vms/ds/shop1/disk2.qcow2"],
     });
   });
+
+  await t.step("without a trash, disks are only deleted after the VM's name is typed", async () => {
+    await lab.cluster.startDaemon(1, { args: ["--trash-hours", "0"] });
+    await page.goto(`/ui/vms/${await lab.uuidOf("shop2")}`);
+    await button(page, "More").click();
+    await button(page, "Delete").click();
+    const dialog = page.getByRole("dialog");
+    const confirm = button(dialog, "Delete shop2 and its 2 disks");
+    await sees(dialog, "The trash is disabled, so the disks are deleted permanently.");
+    await dialog.getByLabel("Type “shop2” to confirm").fill("shop1");
+    assert.ok(await confirm.isDisabled());
+    await lab.browser.inspect(page, "delete-permanently");
+    await dialog.getByLabel("Type “shop2” to confirm").fill("shop2");
+    await confirm.click();
+    await sees(page, "shop2 was deleted");
+    assert.equal(await host.must("find /vms/ds -path '*shop2*' -name '*.qcow2'"), "");
+    assert.deepEqual((await lab.api("GET /trash")).items, []);
+  });
+  lab.browser.assertBlameless();
 });

@@ -99,6 +99,9 @@ Deno.test("an administrator does the jobs of a VM in a browser", async (t) => {
     await ui.press("Delete first-try");
     await ui.submit();
     assert.deepEqual(await tree(), [">base memory", "base>second-try crash"]);
+    await ui.does("Edit base", { Name: "v1", Description: "Known to work" }, "snapshot-edit");
+    assert.deepEqual(await tree(), [">v1 memory", "v1>second-try crash"]);
+    await sees(page, "Known to work");
     await vm.must("vm kill --yes");
   });
 
