@@ -34,7 +34,7 @@ function showEditor(token: Token): void {
     plan(values) {
       const { role } = values;
       const { scope, words } = scopeOf(values);
-      const lifeMs = parsed(values, "expires", (text) => parseDuration(text, ""));
+      const lifeMs = parsed(values, "expires", (text) => text ? parseDuration(text, "") : undefined);
       const expires = lifeMs === undefined ? undefined : Math.floor(cluster.now) + lifeMs;
       return {
         call: call("PUT /tokens/{name}", {
