@@ -16,7 +16,8 @@ export function synonymsOf({ path, synonyms = [] }: Command): readonly string[] 
   const name = path.join(" ");
   const verb = VERBS[path.at(-1) ?? ""];
   const others = [...verb ? [path.with(-1, verb).join(" ")] : [], ...synonyms];
-  const nested = [name, ...others].filter((each) => each.startsWith("snapshot ")).map((each) => `vm ${each}`);
+  // Not the jobs: `vm snapshot job list` takes a snapshot of the VM "job".
+  const nested = [name, ...others].filter((each) => /^snapshot \S+$/.test(each)).map((each) => `vm ${each}`);
   return [...others, ...nested];
 }
 

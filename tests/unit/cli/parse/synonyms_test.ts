@@ -13,6 +13,7 @@ Deno.test("an alias runs its command with the same arguments", () => {
     ["vm snapshot --description list web1 before", "snapshot create", "web1"],
     ["vm -o json snapshot list web1", "snapshot list", "web1"],
     ["vm snapshot rollback web1 before", "snapshot revert", "web1"],
+    ["vm snapshot job list", "snapshot create", "job"],
     ["vm backup list", "vm backup", "list"],
     ["vm show web1", "vm get", "web1"],
     ["vm shutdown web1", "vm stop", "web1"],
