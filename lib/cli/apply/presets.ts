@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { plainFlags } from "../definition/plain_flags.ts";
+import { plainFlags } from "../changes/plain_flags.ts";
 import { Input } from "../core/input.ts";
 import { checkPreset } from "../definition/preset.ts";
 import { type Fields, requireNone } from "./kind.ts";

@@ -16,7 +16,7 @@ import type { ReadOptions } from "../definition/read.ts";
 import { sanitize } from "../output/sanitize.ts";
 import { pathOfPool, withPoolPaths } from "./disk_pools.ts";
 import { readPublicKeys, readText } from "./text_input.ts";
-import { listFlag, plainCloudInit, plainFlags } from "../definition/plain_flags.ts";
+import { listFlag, plainCloudInit, plainFlags } from "./plain_flags.ts";
 
 /**
  * The flags that describe a definition. The cluster is only asked if they name a pool or an image.

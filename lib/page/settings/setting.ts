@@ -2,7 +2,7 @@
 /** A setting of a VM in a form, and the flags of `vm update` that change it. */
 import { Input } from "../../cli/core/input.ts";
 import type { DefinitionFlags } from "../../cli/definition/flags.ts";
-import { listFlag, plainCloudInit, plainFlags } from "../../cli/definition/plain_flags.ts";
+import { listFlag, plainCloudInit, plainFlags } from "../../cli/changes/plain_flags.ts";
 import type { Vmdef } from "../../model/vm.ts";
 import { flags } from "../parts/flags.ts";
 

@@ -3,8 +3,8 @@ import type { Logger } from "../../diagnostics/log.ts";
 import type { TrashedOrphan } from "../../model/api.gen.ts";
 import type { Mode } from "../../model/dry_run.ts";
 import { VirtxError } from "../../model/error.ts";
-import { IMAGES_ROOT, isBelow } from "../../model/paths.ts";
-import { supports } from "../../model/storage/disk_ref.ts";
+import { IMAGES_ROOT } from "../../model/paths.ts";
+import { diskRef, supports } from "../../model/storage/disk_ref.ts";
 import { toMiB } from "../../storage/drivers/driver.ts";
 import type { Storage } from "../../storage/host/storage.ts";
 import type { Removal } from "../../storage/trash_removal.ts";
@@ -82,7 +82,7 @@ async function discard(
     if (mark === undefined || part === path && !isMarked(item, mark)) throw changed(part);
     files.push({ path: part, mark });
   }
-  const name = isBelow(path, IMAGES_ROOT) ? path.slice(IMAGES_ROOT.length + 1) : path;
+  const name = diskRef(path).inFilePool ? path.slice(IMAGES_ROOT.length + 1) : path;
   // The entry is no VM's, so it stands in for one itself.
   const removal = { id, vm: id, name, host: monitor.uuid, xml: undefined, files, now };
   const { failures, until } = await storage.files.discard(removal);

@@ -10,9 +10,9 @@ import { given } from "../../std/given.ts";
 import { isCompat } from "../core/compat.ts";
 import type { Input } from "../core/input.ts";
 import { durationOf } from "../output/units.ts";
-import type { DefinitionFlags } from "./flags.ts";
-import { HARDWARE_FLAGS, type HardwareFlags } from "./hardware.ts";
-import { macOf } from "./nets.ts";
+import type { DefinitionFlags } from "../definition/flags.ts";
+import { HARDWARE_FLAGS, type HardwareFlags } from "../definition/hardware.ts";
+import { macOf } from "../definition/nets.ts";
 
 /** The values of a flag, which `none` empties. Undefined if it was not given. */
 export function listFlag(input: Input, flag: string): readonly string[] | undefined {
