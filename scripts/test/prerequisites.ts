@@ -3,6 +3,7 @@ import { CEPH_PACKAGES } from "../lab/ceph.ts";
 import { BROWSER_PACKAGES, ensurePackages, FRESH_ROOT_PACKAGES } from "../packages.ts";
 import type { Progress } from "../progress.ts";
 import { asRoot } from "../root.ts";
+import { guestfsEnvironment } from "./guestfs.ts";
 import { keycloakArchive } from "./keycloak.ts";
 
 /** Installs and downloads what these test files need. */
@@ -15,5 +16,7 @@ export async function installFor(files: readonly string[], progress: Progress): 
     ...has(/^tests\/(lab\/(.*\/)?(ceph|rbd)|long\/)/) ? CEPH_PACKAGES : [],
   ]);
   if (has(/^tests\/long\/page_sso/)) await keycloakArchive(progress);
+  // Browser tests have no network.
+  if (has(/^tests\/long\/page_weekly_cluster/)) await guestfsEnvironment();
   await asRoot([]); // sudo asks now, rather than when all is built
 }

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
+import { EXECUTABLE } from "../../scripts/executable.ts";
 import { joinCommand, secureCluster } from "../../scripts/lab/bare_host.ts";
 import { until } from "../../scripts/lab/until.ts";
 import { silentProgress } from "../../scripts/progress.ts";
@@ -8,6 +9,10 @@ import { CliHost } from "../lab/support/cli_host.ts";
 import { PageJobs } from "../lab/support/page_jobs.ts";
 import { pageLab, sees } from "../lab/support/page_lab.ts";
 import { TestLab } from "../lab/support/test_lab.ts";
+import { runInProcess } from "../support/cli_in_process.ts";
+import { DaemonProcess, daemonStorage } from "../support/daemon_process.ts";
+import { run } from "../support/run.ts";
+import { guestfsEnvironment } from "../../scripts/test/guestfs.ts";
 import { awaitRebootRequest, hasAskedForReboot, interceptReboot } from "./support/reboots.ts";
 
 const PATIENCE_MS = 600_000;
@@ -147,6 +152,35 @@ Deno.test("an administrator looks after the cluster in the web UI", async (t) =>
       await cluster.settled();
     },
   );
+});
+
+/** On libvirt's test driver, since lab hosts cannot build the appliance of libguestfs. */
+Deno.test("an administrator restores one file in the web UI", async (t) => {
+  const env = await guestfsEnvironment();
+  await using root = await daemonStorage({ forExecutable: true });
+  await using daemon = DaemonProcess.spawn(root, [], env, EXECUTABLE);
+  const server = await daemon.ready();
+  const name = "Q3 <b> & 100%.txt";
+  await Deno.mkdir(root.at("guest/reports/old"), { recursive: true });
+  await Deno.writeFile(root.at(`guest/reports/${name}`), crypto.getRandomValues(new Uint8Array(60_000)));
+  await run("mke2fs", "-q", "-t", "ext4", "-d", root.at("guest"), root.at("ds/web.raw"), "16M");
+  for (const line of ["vm create web --memory 64MiB --disk path=/vms/ds/web.raw", "vm backup web"]) {
+    assert.equal((await runInProcess(`${line} --server ${server}`)).code, 0, line);
+  }
+  await using browser = await Browser.start();
+  const page = await (await browser.person(server)).newPage();
+  page.setDefaultTimeout(PATIENCE_MS);
+  const ui = new PageJobs(t, browser, page);
+
+  await ui.job("restore one file", "/ui/backups", async () => {
+    await ui.press(/^Files web/);
+    await ui.press("reports/");
+    const downloading = page.waitForEvent("download");
+    await page.getByRole("link", { name: `Download ${name}` }).click();
+    await run("cmp", await (await downloading).path(), root.at(`guest/reports/${name}`));
+    assert.deepEqual((await ui.command()).slice(0, 4), ["backup", "files", "web", `/reports/${name}`]);
+    await ui.look("backup-files");
+  });
 });
 
 Deno.test("an administrator adds a host in the web UI", async (t) => {

@@ -7,6 +7,7 @@ import type { Backup } from "../../../model/api.gen.ts";
 import { fileName } from "../../../model/definition/new_paths.ts";
 import { omittedDisks } from "../../../model/storage/backup.ts";
 import { ACTIONS, offerOf } from "../../../page/actions/actions.tsx";
+import { browse } from "./backup_files.tsx";
 import { remove, restore, restoreAsNew, upload, verify, vmNameOf } from "./backup_forms.tsx";
 import { useJson } from "../../../page/live/answers.ts";
 import { useListed } from "../../../page/live/calls.ts";
@@ -31,6 +32,7 @@ export function Backups({ vm }: { readonly vm?: VmRow }): JSX.Element {
     return [
       { label: "Restore", may: isSound, run: () => restore(backup) },
       { label: "Restore as new", may: isSound, run: () => restoreAsNew(backup) },
+      { label: "Files", may: isSound && "admin", run: () => browse(backup) },
       { label: "Verify", may, run: () => verify(backup) },
       { label: "Upload", may: isSound && targets.length > 0, run: () => upload(backup, targets) },
       { label: "Delete", may: "admin", isDangerous: true, run: () => remove(backup) },

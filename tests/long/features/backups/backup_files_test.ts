@@ -4,13 +4,11 @@
  */
 import assert from "node:assert/strict";
 import { EXECUTABLE } from "../../../../scripts/executable.ts";
-import { kernelTree } from "../../../../scripts/kernel_guest/image.ts";
-import { ensureOnly } from "../../../../scripts/packages.ts";
-import { silentProgress } from "../../../../scripts/progress.ts";
 import { checkScene } from "../../../support/cli_documents.ts";
 import { runInProcess } from "../../../support/cli_in_process.ts";
 import { DaemonProcess, daemonStorage } from "../../../support/daemon_process.ts";
 import { run } from "../../../support/run.ts";
+import { guestfsEnvironment } from "../../../../scripts/test/guestfs.ts";
 
 const NAMES = ['it\'s "a" | b', "two\nlines", "Grüße", "back\\", "a\\'b", "!x;}", "-"];
 const DISKS = `
@@ -23,17 +21,7 @@ ln -s /srv/big os/link
 for disk in os data; do mke2fs -q -t ext4 -L $disk -d $disk ds/$disk.raw 32M; done`;
 
 Deno.test("single files of a backup", async (t) => {
-  await ensureOnly(silentProgress, ["guestfish", "e2fsprogs"]);
-  // This machine may have no kernel of its own.
-  const tree = await kernelTree("linux-image-cloud-amd64"),
-    [modules] = Deno.readDirSync(`${tree}/usr/lib/modules`);
-  await Deno.mkdir("/lib/modules", { recursive: true });
-  const env = [
-    "env",
-    "LIBGUESTFS_BACKEND_SETTINGS=force_tcg", // nested KVM may not run Linux
-    `SUPERMIN_KERNEL=${tree}/boot/vmlinuz-${modules?.name}`,
-    `SUPERMIN_MODULES=${tree}/usr/lib/modules/${modules?.name}`,
-  ];
+  const env = await guestfsEnvironment();
   await using root = await daemonStorage({ forExecutable: true });
   await using daemon = DaemonProcess.spawn(root, [], env, EXECUTABLE);
   const server = await daemon.ready();
