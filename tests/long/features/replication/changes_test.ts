@@ -1,0 +1,88 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import assert from "node:assert/strict";
+import { BLOCK_BYTES } from "../../../lab/support/known_vm.ts";
+import { TwoSites } from "../../../lab/support/two_sites.ts";
+import { dependentSteps } from "../../../support/dependent_steps.ts";
+
+Deno.test("replication goes on through all that happens to a VM", async (t) => {
+  const step = dependentSteps(t);
+  await using sites = await TwoSites.up(3);
+  const [a, b] = [sites.desk(1), sites.desk(2)];
+  await a.shows("virtx host list --state active -o name", /virt3/);
+  const vm = await sites.replicatedVm("web", "--net bridge=br0");
+  /** Writes, and expects that a cycle only sends that. */
+  const follows = async (isIncremental = true) => {
+    await vm.write(2);
+    const sent = await sites.sync(vm);
+    if (isIncremental) assert.ok(sent < 2.2 * BLOCK_BYTES, `${sent} bytes`);
+    await sites.requirePoint(2, vm, vm.content);
+  };
+
+  await step("backups, which stay incremental", async () => {
+    await vm.must("vm backup");
+    await follows();
+    assert.match(await vm.must("vm backup"), /only the changes/);
+    await follows();
+  });
+
+  await step("a snapshot, a revert and its deletion", async () => {
+    const saved = vm.content;
+    await vm.must("snapshot create one");
+    await follows(false);
+    await follows();
+    await vm.must("vm kill --yes");
+    await vm.must("snapshot revert one --yes");
+    vm.content = saved;
+    await sites.sync(vm);
+    await sites.requirePoint(2, vm, saved);
+    await vm.must("vm start");
+    await follows();
+    await vm.must("snapshot delete one --yes");
+    await vm.snapshots();
+    await follows(false);
+  });
+
+  await step("a live migration to a host that does not serve the remote", async () => {
+    await vm.must("vm migrate --host virt3");
+    vm.at = 3;
+    await follows(false);
+    await follows();
+    await sites.refuses(2, "virtx replica promote web --yes", /is still running/);
+    await vm.must("vm migrate --host virt1");
+    vm.at = 1;
+  });
+
+  await step("a resize", async () => {
+    await vm.must("vm update --disk /vms/ds/web/b.qcow2,size=4MiB");
+    const [first = [], second = []] = vm.content;
+    vm.content = [first, [...second, ...second.map(() => 0)]];
+    await follows(false);
+    await follows();
+  });
+
+  await step("apply changes the settings, and export shows them", async () => {
+    const file =
+      "kind: replication\nname: web\nremote: b\nevery: 12h\nkeep: 3\nnetworks: {br0: 'network:default'}\n";
+    await a.host.exec(["tee", "/tmp/desk/web.yaml"], { stdin: file });
+    await a.must("virtx apply web.yaml --yes");
+    assert.match(await a.must("virtx export --kind replication"), /every: 12h[^]*br0: .?network:default/);
+    assert.doesNotMatch(await a.must("virtx apply web.yaml --dry-run"), /every|networks/);
+  });
+
+  await step("an earlier point is promoted with its networks mapped, by the source's word", async () => {
+    await follows();
+    const earlier = vm.content;
+    await follows();
+    await vm.must("vm kill --yes");
+    const point = (await sites.points(2, vm)).at(-2)?.id.slice(0, 8);
+    assert.match(
+      await b.must(`virtx replica promote web --point ${point} --yes`),
+      /newer points are deleted/,
+    );
+    vm.at = 2;
+    await vm.check("the earlier point", earlier);
+    assert.match(await b.must(`virsh dumpxml --inactive ${vm.uuid}`), /<source network='default'/);
+    assert.deepEqual((await sites.replica(2, "web"))?.networks, { default: "bridge:br0" });
+    await sites.refuses(1, "virtx vm start web", /promoted|handed over/);
+  });
+});
