@@ -255,7 +255,8 @@ Deno.test("what someone else makes under the same name is never taken", async ()
   await virtx("network delete lan");
   await virtx("network create lan");
   assert.match(await tofu.fails("tofu plan"), /name is taken/);
-  await tofu.must("tofu destroy -auto-approve");
+  assert.match(await tofu.fails("tofu destroy -auto-approve"), /name is taken/);
+  await tofu.must("tofu destroy -auto-approve -refresh=false");
   assert.equal(await names("network list"), "lan");
 
   await using mirror = Deno.serve(
