@@ -79,6 +79,7 @@ export class SharedList implements AsyncDisposable {
   #isMember = false;
   /** Whether a change that an earlier process left half done has been looked for. */
   #isRecovered = false;
+  #isClosed = false;
 
   private constructor(options: SharedListOptions, onChange: (list: AccessList) => void) {
     this.#o = options;
@@ -102,8 +103,11 @@ export class SharedList implements AsyncDisposable {
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
+    this.#isClosed = true;
     this.#reads[Symbol.dispose]();
-    await settlesWithin(this.#o.closeMs ?? CLOSE_MS, this.#reads.idle);
+    // Requests start reads too, and do not always wait for them. Any read may write the list again.
+    const idle = this.#reads.idle.then(() => this.#changes.run(() => Promise.resolve()));
+    await settlesWithin(this.#o.closeMs ?? CLOSE_MS, idle);
   }
 
   get current(): AccessList {
@@ -214,7 +218,7 @@ export class SharedList implements AsyncDisposable {
 
   /** Reads the list now, after another host has changed it. Failures are reported like others. */
   async refresh(): Promise<void> {
-    await this.#readOrReport();
+    if (!this.#isClosed) await this.#readOrReport();
   }
 
   async #readOrReport(): Promise<void> {

@@ -166,6 +166,26 @@ Deno.test("closing waits for a slow read, which would publish the list again", a
   assert.equal(open, 0);
 });
 
+Deno.test("closing waits for the reads that requests have started, and none starts afterwards", async () => {
+  await using hosts = await AccessHosts.create();
+  let started = 0;
+  let ended = 0;
+  const files = new class extends LocalFiles {
+    override async read(path: string, limitBytes: number) {
+      started++;
+      await delay(100);
+      return await super.read(path, limitBytes).finally(() => ended++);
+    }
+  }();
+  await Deno.mkdir(hosts.dir.at(".virtxd/access"), { recursive: true });
+  const host = await hosts.open({ files });
+  const queued = [host.access.refresh(), host.access.refresh()];
+  await host[Symbol.asyncDispose]();
+  const endedAtClose = ended;
+  await Promise.all([...queued, host.access.refresh()]);
+  assert.equal(started, endedAtClose);
+});
+
 Deno.test("no file has the text of a token", async () => {
   await using hosts = await AccessHosts.create();
   await using signer = await hosts.open({ isSigner: true });
