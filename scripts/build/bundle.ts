@@ -3,6 +3,7 @@ import * as esbuild from "esbuild";
 import { must } from "../command.ts";
 import { bundleForBrowsers } from "./browser.ts";
 import { type Component, noticesText, packagesIn, readComponents } from "./components.ts";
+import { type LoadedParts, mergeClientChunks } from "./merge.ts";
 import { tune } from "./tune.ts";
 
 /** The entry point of a bundle. */
@@ -16,6 +17,22 @@ const GO_SETTINGS = { GOGC: "off", GOMEMLIMIT: "1GiB" };
 
 /** The files of the project that a bundle is made from. */
 const SOURCES = ["deno.json", "deno.lock", "main.ts", "lib"];
+
+const CLIENT_START = ["lib/cli/main.ts", "lib/features/cli.ts"];
+const CONNECTED = [...CLIENT_START, "lib/cli/config/servers.ts"];
+const VM_DETAILS = ["backups", "ha", "networks"].map((name) => `lib/features/${name}/cli/vm_details.ts`);
+const PARTS: LoadedParts = {
+  commands: [
+    CLIENT_START,
+    [...CONNECTED, "lib/cli/run/vm/vm_create.ts"],
+    [...CONNECTED, "lib/cli/run/vm/vm_delete.ts"],
+    [...CONNECTED, "lib/cli/run/vm/vm_get.ts", ...VM_DETAILS],
+    [...CONNECTED, "lib/cli/run/vm/vm_list.ts"],
+    [...CONNECTED, "lib/cli/run/storage/snapshot_create.ts", "lib/cli/run/storage/snapshot_delete.ts"],
+  ],
+  daemon: ["lib/serve/serve.ts"],
+  workers: ["lib/posix/files_worker.ts", "lib/posix/device_worker.ts", "lib/pki/signing_worker.ts"],
+};
 
 /**
  * Bundles main.ts and its imports into a directory of JavaScript files, one for each part that is loaded
@@ -45,11 +62,16 @@ export async function bundle(root: string, directory: string): Promise<readonly 
       `--outdir=${directory}`,
       "main.ts",
     ], { cwd: copy, timeoutMs: 600_000 });
-    for await (const { name } of Deno.readDir(directory)) {
+    const chunks = new Map<string, string>();
+    for (const { name } of await Array.fromAsync(Deno.readDir(directory))) {
       const path = `${directory}/${name}`;
       const code = await Deno.readTextFile(path);
       for (const found of packagesIn(code)) packages.add(found);
-      await Deno.writeTextFile(path, await compact(tune(code, name)));
+      chunks.set(name, tune(code, name));
+      await Deno.remove(path);
+    }
+    for (const [name, code] of await mergeClientChunks(chunks, BUNDLE_MAIN, PARTS)) {
+      await Deno.writeTextFile(`${directory}/${name}`, await compact(code));
     }
     for (const found of await bundleForBrowsers(copy, directory)) packages.add(found);
   } finally {
