@@ -115,9 +115,14 @@ export class Generations<T> {
 
   /** Returns the current generation of a key, or undefined if it never had a value. */
   async read(key: string): Promise<Generation<T> | undefined> {
+    return await this.#read(key, false);
+  }
+
+  /** @param trustsAbsence whether a missing directory is believed, although that may come from a cache */
+  async #read(key: string, trustsAbsence: boolean): Promise<Generation<T> | undefined> {
     return await onStorage(`Cannot read ${this.#o.called}`, async () => {
       for (let attempt = 0; attempt < ATTEMPTS; attempt++) {
-        const found = await this.#look(this.#directory(key));
+        const found = await this.#look(this.#directory(key), trustsAbsence);
         if (found !== "changing") return found;
       }
       throw new VirtxError("unavailable", `${this.#directory(key)} keeps changing; try again`);
@@ -171,9 +176,21 @@ export class Generations<T> {
     decide: (now: Generation<T> | undefined) => Promise<{ readonly value: T | undefined } | undefined>,
   ): Promise<Generation<T> | undefined> {
     for (let attempt = 0; attempt < ATTEMPTS; attempt++) {
-      const now = await this.read(key);
-      const next = await decide(now);
-      if (next === undefined) return now;
+      // A new key's absence needs no proof if a write follows: it loses if the key exists after all.
+      const now = await this.#read(key, attempt === 0);
+      const wasMisled = async (): Promise<boolean> =>
+        attempt === 0 && now === undefined && await this.read(key) !== undefined;
+      let next: Awaited<ReturnType<typeof decide>>;
+      try {
+        next = await decide(now);
+      } catch (error) {
+        if (await wasMisled()) continue;
+        throw error;
+      }
+      if (next === undefined) {
+        if (await wasMisled()) continue;
+        return now;
+      }
       if (await this.replace(key, now?.generation ?? 0, next.value, now?.write)) return now;
     }
     const message = `Cannot record ${this.#o.called}: other hosts keep changing it; try again`;
@@ -295,9 +312,9 @@ export class Generations<T> {
     }
   }
 
-  async #look(directory: string): Promise<Generation<T> | undefined | "changing"> {
+  async #look(directory: string, trustsAbsence: boolean): Promise<Generation<T> | undefined | "changing"> {
     const { tree } = this.#o;
-    if (!await this.#exists(directory)) return undefined;
+    if (!await this.#exists(directory, trustsAbsence)) return undefined;
     const now = await this.#refresh(directory);
     if (now === undefined) return "changing";
     const names = await this.#files.names(tree.at(directory));
@@ -315,11 +332,11 @@ export class Generations<T> {
     return { generation, write, value: value ?? undefined, ageMs, ...after && { signature, after } };
   }
 
-  /** Whether a key has a directory, without relying on a cache. */
-  async #exists(directory: string): Promise<boolean> {
+  /** Whether a key has a directory. Unless it may, it does not rely on a cache. */
+  async #exists(directory: string, trustsAbsence: boolean): Promise<boolean> {
     const { tree } = this.#o;
     const missing = await tree.missing(directory);
-    if (missing.length === 0) return true;
+    if (missing.length === 0 || trustsAbsence) return missing.length === 0;
     if (missing.length > 1) await tree.make(this.#o.directory, DIRECTORY_MODE);
     await this.#refresh(this.#o.directory);
     return (await tree.missing(directory)).length === 0;

@@ -38,8 +38,9 @@ export interface ChangePlan {
   /**
    * Called before anything is created or defined, and after the existing disks have been recorded for this
    * VM. It checks again whether another VM has one of them, or prepares what the new definition needs.
+   * @param recorded the disks whose records the change has just taken
    */
-  readonly confirm?: () => Promise<void>;
+  readonly confirm?: (recorded: readonly string[]) => Promise<void>;
   /** See {@link Change.copies}. */
   readonly copies?: Change["copies"];
   /**

@@ -158,7 +158,7 @@ export class Changes {
       await this.#faultPoint(prepared, "prepared");
       await this.#take(prepared, plan);
       await this.#faultPoint(prepared, "taken");
-      await plan.confirm?.();
+      await plan.confirm?.(gained(prepared));
       hasFiles = true;
       for (const { disk, created } of plan.provision) {
         await this.#o.storage.disks.provision(created, disk, control?.signal);

@@ -135,7 +135,8 @@ export class Creations {
           complete: () => staged.requireUnchanged().then(own?.complete).then(made.complete),
         },
         remove: new Map(),
-        confirm: async () => requireNone(await this.#o.checker.taken(uuid, vmdef, undefined, plan, []), verb),
+        confirm: async (recorded) =>
+          requireNone(await this.#o.checker.taken(uuid, vmdef, undefined, plan, [], { recorded }), verb),
       };
       if (original?.running) await (await this.#o.liveClones()).apply(original.running, change, control);
       else await changes.apply(change, control);

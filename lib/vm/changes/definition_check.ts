@@ -123,7 +123,7 @@ export class DefinitionChecker {
     // A wipe comes before the second check, and a refusal should name the VM that has the disk.
     const isPreliminary = isConfirmed && !this.#o.wipesLuns && obstacles.length + aliased.length === 0;
     const [used, namesakes] = await Promise.all([
-      this.taken(vm, def, old, plan, mayBeBases, isPreliminary),
+      this.taken(vm, def, old, plan, mayBeBases, { isPreliminary }),
       duplicateName || def.name === old?.name ? [] : this.#namesakes(vm, def.name, isPreliminary),
     ]);
     const elsewhere = [...used, ...ids].filter(({ field }) => !here.has(field));
@@ -202,6 +202,7 @@ export class DefinitionChecker {
    * VM's image: the VM's first write would corrupt that image, and QEMU's locks only protect the images of
    * running guests. virtxd does not create images with backing files, so another host cannot add one at this
    * instant.
+   * @param options recorded: disks whose records this VM has just taken, which are not read again
    */
   async taken(
     vm: string,
@@ -209,7 +210,10 @@ export class DefinitionChecker {
     old: Vmdef | undefined,
     plan: DiskPlan,
     mayBeBases?: readonly string[],
-    isPreliminary?: boolean,
+    { isPreliminary, recorded = [] }: {
+      readonly isPreliminary?: boolean | undefined;
+      readonly recorded?: readonly string[];
+    } = {},
   ): Promise<readonly DefinitionObstacle[]> {
     const { diskUsers, owners } = this.#o;
     const gained = gainedDisks(def, old, plan);
@@ -222,7 +226,8 @@ export class DefinitionChecker {
     const obstacles: DefinitionObstacle[] = [];
     const refuse = (field: string, message: string) =>
       obstacles.push({ code: "disk_in_use", field, message });
-    for (const { field, path } of gained) {
+    for (const { field, path, isMade } of gained) {
+      if (isMade && recorded.includes(path)) continue;
       // A request cannot declare a device as shared. So no other VM may write to it, even if that one shares
       // it.
       const users = needsLease(path) ? found.write : found.own;

@@ -137,8 +137,8 @@ export class GuestEdit {
         ...plan,
         newXml: defined,
         secret: plan.secret && { ...plan.secret, newXml: leased(plan.secret.newXml) },
-        confirm: async () => {
-          await plan.confirm?.();
+        confirm: async (recorded) => {
+          await plan.confirm?.(recorded);
           await this.#take(planned.filter(({ isRemoval }) => isRemoval));
           held.use(await holdLeases());
         },

@@ -251,8 +251,11 @@ export class Updates {
           hasGuest,
           ...replaces && { replaces },
           duplicateName,
-          confirm: async () =>
-            requireNone(await checker.taken(uuid, vmdef, old, plan, []), `change VM "${old.name}"`),
+          confirm: async (recorded) =>
+            requireNone(
+              await checker.taken(uuid, vmdef, old, plan, [], { recorded }),
+              `change VM "${old.name}"`,
+            ),
         },
         holdLeases: () => holdEndingLeases(this.#o.storage, loss),
         apply: (change) => changes.apply(change, control),

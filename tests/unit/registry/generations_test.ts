@@ -218,6 +218,32 @@ Deno.test("neither a cached directory nor a cached absence hides what another ho
   assert.equal(await there.replace(KEY, 1, TWO), false);
 });
 
+Deno.test("an update never ends on a cached absence, whatever it decides about that", async (t) => {
+  const decisions = {
+    "it writes": () => ({ value: ONE }),
+    "it leaves the key alone": () => undefined,
+    "it fails": () => assert.fail("there is no record"),
+  };
+  for (const [name, ifAbsent] of Object.entries(decisions)) {
+    await t.step(name, async () => {
+      await using dir = await TempDir.create();
+      const here = store(new Tree(dir.path, new StaleFiles()));
+      const there = store(localTree(dir.path));
+      assert.equal(await here.read(KEY), undefined);
+      await there.replace(KEY, 0, ONE);
+      await there.replace(KEY, 1, TWO);
+      const seen: unknown[] = [];
+      const found = await here.update(KEY, (now) => {
+        seen.push(now?.value);
+        return Promise.resolve(now === undefined ? ifAbsent() : undefined);
+      });
+      assert.deepEqual(seen, [undefined, TWO]);
+      assert.deepEqual(found?.value, TWO);
+      assert.deepEqual(await filesOf(dir), ["2.json"]);
+    });
+  }
+});
+
 Deno.test("a record that cannot be understood, or has a newer format, is never replaced", async () => {
   const valid = { format: 1, write: "11111111-1111-4111-8111-111111111111", value: ONE };
   const cases: [text: string, message: RegExp][] = [
