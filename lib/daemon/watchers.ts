@@ -7,7 +7,7 @@ import { DoubleFiles } from "../vm/ownership/double_files.ts";
 import { SIGN_MS } from "../vm/ownership/lun_guests.ts";
 import { MissingDisks } from "../vm/ownership/missing_disks.ts";
 import { UndefinedVms } from "../vm/ownership/undefined_vms.ts";
-import { UnrecordedDisks } from "../vm/ownership/unrecorded_disks.ts";
+import { RECORD_DISKS_MS, UnrecordedDisks } from "../vm/ownership/unrecorded_disks.ts";
 import type { OtherHosts } from "./cluster.ts";
 import type { LocalHost } from "./local_host.ts";
 import { keepMemoryLow } from "./memory.ts";
@@ -97,6 +97,5 @@ export function startWatchers(
     const refresh = async () => await storage.refusal({ atGlance: true }) ?? await objects.refresh();
     every(15_000, `refresh ${objects.kind.called}`, refresh).run();
   }
-  // No hurry: definitions protect disks as well, unless two hosts want one disk at the same instant.
-  every(300_000, "record the disks of VMs", () => unrecordedDisks.look());
+  every(RECORD_DISKS_MS, "record the disks of VMs", () => unrecordedDisks.look());
 }

@@ -59,7 +59,9 @@ export class IdleDisks implements Disposable {
     const { monitor, storage, log } = this.#o;
     const domains = [...monitor.domains()];
     const unchanged = domains.filter(({ uuid, ts }) => this.#measured.get(uuid) === ts);
-    this.#measured = new Map(unchanged.map(({ uuid, ts }) => [uuid, ts]));
+    if (unchanged.length < this.#measured.size) {
+      this.#measured = new Map(unchanged.map(({ uuid, ts }) => [uuid, ts]));
+    }
     for (const domain of domains) {
       const { uuid, xml, ts } = domain;
       if (xml === undefined || isActive(domain) || this.#measured.has(uuid)) continue;

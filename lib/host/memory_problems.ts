@@ -19,8 +19,7 @@ export function reportMemoryProblems(
 ): void {
   for (const [kind, what] of [["memory", "memory"], ["hp", "hugepages"]] as const) {
     const { total, availablevms } = resources[kind];
-    const users = vms.filter(({ hugepages, memoryMiB }) => memoryMiB > 0 && hugepages === (kind === "hp"))
-      .sort((a, b) => b.memoryMiB - a.memoryMiB);
+    const users = vms.filter(({ hugepages, memoryMiB }) => memoryMiB > 0 && hugepages === (kind === "hp"));
     const oversized = users.filter((vm) => isOversized(vm, total));
     const counted = users.filter((vm) => !isOversized(vm, total));
     if (oversized.length > 0) {
@@ -37,6 +36,8 @@ export function reportMemoryProblems(
 }
 
 function listed(vms: readonly NamedDemand[]): string {
-  const named = vms.slice(0, NAMED_MAX).map(({ name, memoryMiB }) => `VM "${name}" (${memoryMiB} MiB)`);
+  const named = vms.toSorted((a, b) => b.memoryMiB - a.memoryMiB).slice(0, NAMED_MAX).map((
+    { name, memoryMiB },
+  ) => `VM "${name}" (${memoryMiB} MiB)`);
   return named.join(", ") + (vms.length > NAMED_MAX ? ` and ${vms.length - NAMED_MAX} more` : "");
 }

@@ -142,6 +142,8 @@ export class HostMonitor implements AsyncDisposable {
   #before: HostSample | undefined;
   #staleSince: number | undefined;
   #lockid = 0;
+  /** What {@link reportMemory} has last looked at. */
+  #reported: { readonly host: Host; readonly revision: number } | undefined;
 
   constructor(options: HostMonitorOptions) {
     this.#o = options;
@@ -335,7 +337,11 @@ export class HostMonitor implements AsyncDisposable {
   /** See {@link reportMemoryProblems}. */
   reportMemory(health: Health): void {
     const host = this.#o.inventory.host(this.uuid);
-    if (host === undefined) return;
+    // Each sample makes a new host.
+    if (host === undefined || host === this.#reported?.host && this.#revision === this.#reported.revision) {
+      return;
+    }
+    this.#reported = { host, revision: this.#revision };
     const demands = [...this.#here.domains.demands()];
     reportMemoryProblems(health, { ...host, resources: withReservations(host.resources, demands) }, demands);
   }

@@ -3,6 +3,7 @@ import { ALERT_MS, LONGEST_PERIOD_MS } from "../../lib/daemon/paced_scan.ts";
 import { DiskManagement, DiskProvisioning } from "../../lib/model/enums.ts";
 import { forEachConcurrently } from "../../lib/std/concurrently.ts";
 import { delay } from "../../lib/std/delay.ts";
+import { RECORD_DISKS_MS } from "../../lib/vm/ownership/unrecorded_disks.ts";
 import { LabCluster } from "../../tests/lab/support/lab_cluster.ts";
 import { TestLab } from "../../tests/lab/support/test_lab.ts";
 import { disk, SMALL_VMDEF } from "../../tests/support/vmdef_examples.ts";
@@ -24,7 +25,11 @@ const bench: Bench = async ({ skip }) => {
   await using held = new AsyncDisposableStack();
   const small = await hostWith(FEW, held);
   const large = await hostWith(MANY, held);
-  await delay(ALERT_MS + 20_000);
+  // A new VM is indexed, and its disk records are checked once. That belongs to its creation, not to rest.
+  const daemon = `/proc/${large.daemon(1).process.pid}`;
+  const createdMs = cpuMs(daemon);
+  await delay(Math.max(ALERT_MS, RECORD_DISKS_MS) + 20_000);
+  const settlingMs = cpuMs(daemon) - createdMs;
   const [few, many] = await Promise.all([idleShares(small), idleShares(large)]);
   const name = `idle with ${MANY} stopped VMs`;
   const total = many.virtxd + many.libvirtd;
@@ -38,6 +43,7 @@ const bench: Bench = async ({ skip }) => {
       comparedTo: `${FEW} VMs`,
       comparedValue: few[program],
     })),
+    { name: `the five minutes after creating ${MANY} VMs, virtxd`, value: settlingMs, unit: "ms of CPU" },
     atMost(`${name}, an edit by virsh is in the registry`, await editNoticedS(large), "s", 20),
   ];
 };

@@ -86,7 +86,12 @@ export class LiveDisks implements AsyncDisposable {
   }
 
   async #look(): Promise<void> {
-    const here = Array.from(this.#o.monitor.domains(), ({ uuid }) => uuid);
+    const { monitor } = this.#o;
+    const here: string[] = [];
+    for (const { uuid, summary } of monitor.domains()) {
+      // Most VMs that are off have nothing to tell, and this runs after each sample.
+      if (monitor.guestDisks(uuid)?.length !== 0 || this.#common.get(summary)?.size !== 0) here.push(uuid);
+    }
     for (const vm of new Set([...here, ...this.#recorded.keys()])) {
       const beyond = this.#beyondDefinition(vm);
       if (beyond === undefined) continue;

@@ -13,6 +13,8 @@ import type { Storage } from "../../storage/host/storage.ts";
 import { sharingHint } from "./disk_users.ts";
 import { disksOf, mayHold } from "./registered_disks.ts";
 
+/** No hurry: definitions protect disks as well, unless two hosts want one disk at the same instant. */
+export const RECORD_DISKS_MS = 300_000;
 /** How many VMs are looked at at a time. */
 const VMS = 8;
 /** The condition's name in {@link Health}. */
