@@ -1,5 +1,4 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { baseRecords } from "../registry/base_record.ts";
 import { once } from "../std/once.ts";
 import type { PoolFileUseCases } from "../vm/interfaces/pool_files.ts";
 import type { Core } from "./feature.ts";
@@ -11,7 +10,7 @@ export function lazyPoolFiles(
   { clock, log }: StartContext,
   core: Core,
 ): PoolFileUseCases {
-  const { tree, storage, monitor, registry, inventory, lastOwners, poolWatch, cluster, hosts, vms } = core;
+  const { tree, storage, monitor, registry, inventory, lastOwners, poolWatch, unsure, vms } = core;
   const loaded = held.use(new DisposableStack());
   const load = once(async () => {
     const { PoolFiles } = await import("../vm/pool_files/pool_files.ts");
@@ -22,13 +21,12 @@ export function lazyPoolFiles(
       registry,
       inventory,
       lastOwners,
-      bases: baseRecords({ tree, log }),
       poolWatch,
       index: vms.index,
       owners: vms.primitives.owners,
       volumePools: vms.volumePools,
       networkPools: vms.networkPools,
-      unsure: () => cluster.unsure ?? hosts.unsure,
+      unsure,
       clock,
       log,
     });

@@ -47,6 +47,8 @@ export interface VmManagement {
   readonly platform: ClusterPlatform;
   readonly operations: Operations;
   readonly hosts: KnownHosts;
+  /** Why this host may not know all hosts and VMs. Undefined if it does. */
+  readonly unsure: () => string | undefined;
   readonly deleted: DeletedVms;
   readonly lastOwners: LastOwners;
   readonly autostart: Autostart;
@@ -213,6 +215,7 @@ export async function openVms(
     platform,
     operations,
     hosts,
+    unsure: () => cluster.unsure ?? hosts.unsure,
     deleted,
     lastOwners,
     autostart,

@@ -27,7 +27,7 @@ export function startWatchers(
   parts: LocalHost & OtherHosts & SharedStorage & VmManagement,
 ): void {
   const { libc, monitor, inventory, cluster } = parts;
-  const { storage, vms, hosts, deleted, registry, ownership } = parts;
+  const { storage, vms, deleted, registry, ownership } = parts;
   const { timers } = timeScale;
   const hostName = (uuid: string) => inventory.host(uuid)?.def.name ?? uuid;
   held.use(followFaults(footingsOf(parts), (faults) => cluster.tellFaults(faults)));
@@ -50,7 +50,7 @@ export function startWatchers(
     monitor,
     registry,
     isOpen: (vm: string) => vms.isOpen(vm),
-    unsure: () => cluster.unsure ?? hosts.unsure,
+    unsure: parts.unsure,
     refusal: () => storage.refusal({ atGlance: true }),
     hostName,
     health,

@@ -85,11 +85,11 @@ function clusterServices({ core, context: { directories } }: FeatureHost): Backu
 }
 
 function registerJobs({ core, context: { log, health }, every }: FeatureHost, service: BackupService): void {
-  const { hostUuid, operations, cluster, hosts, storage } = core;
+  const { hostUuid, operations, storage } = core;
   const track: Track = (op, vm, work) =>
     operations.run({ id: newIdOfHost(hostUuid), op, vm, by: "schedule" }, work).done;
   const logFailure = (error: unknown): void => logPeriodicFailure(log, "cannot run a backup job", error);
-  const isUnsure = (): boolean => (cluster.unsure ?? hosts.unsure) !== undefined;
+  const isUnsure = (): boolean => core.unsure() !== undefined;
 
   // Not awaited, so that a long backup or upload does not delay other jobs.
   every(15_000, "make the scheduled backups", () => inBackground(service.backUp(track).catch(logFailure)));

@@ -28,7 +28,7 @@ export const networksFeature: ServerFeature<Networks> = {
   ],
 
   open({ core, context, apiPorts, resources, every, on }) {
-    const { kinds, store, libc, monitor, inventory, cluster, hosts, registry, storage, vms, hooks } = core;
+    const { kinds, store, libc, monitor, inventory, cluster, registry, storage, vms, hooks } = core;
     let isRecovered = false;
     const networks = new Networks({
       networks: kinds.of(NETWORKS),
@@ -38,7 +38,7 @@ export const networksFeature: ServerFeature<Networks> = {
       hypervisor: core.hypervisor,
       ownPorts: [context.config.hostPort, ...context.config.listen.map(({ port }) => port)],
       search: (id, isVm) => vms.index.search({ ids: [id], isVm }),
-      isUnsure: () => !isRecovered || (cluster.unsure ?? hosts.unsure) !== undefined,
+      isUnsure: () => !isRecovered || core.unsure() !== undefined,
       testRoot: context.directories.testRoot,
       health: context.health,
       log: context.log,

@@ -46,7 +46,7 @@ export const snapshotJobsFeature: ServerFeature<{ readonly jobs: ClusterObjects<
 };
 
 async function openRunner({ core, context: { clock, log, health } }: FeatureHost): Promise<JobRunner> {
-  const { hostUuid, inventory, hypervisor, operations, cluster, hosts, vms } = core;
+  const { hostUuid, inventory, hypervisor, operations, cluster, vms } = core;
   const { JobRunner } = await import("./server/runner.ts");
   return new JobRunner({
     snapshots: await vms.disks.snapshots(),
@@ -58,7 +58,7 @@ async function openRunner({ core, context: { clock, log, health } }: FeatureHost
     track: (op, vm, work) => operations.run({ id: newIdOfHost(hostUuid), op, vm, by: "schedule" }, work).done,
     runsJobs: (host) =>
       host === hostUuid || (cluster.member(host)?.peer.capabilities.has(CAPABILITY) ?? true),
-    isUnsure: () => (cluster.unsure ?? hosts.unsure) !== undefined,
+    isUnsure: () => core.unsure() !== undefined,
     inventory,
     hostUuid,
     clock,

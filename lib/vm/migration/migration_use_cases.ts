@@ -27,6 +27,7 @@ import { readable } from "../local/readable.ts";
 import type { BegunMigration } from "../interfaces/use_cases.ts";
 import type { BackupRuns } from "../local/backup_runs.ts";
 import type { VmWork } from "../changes/work.ts";
+import type { CloneBases } from "../ownership/clone_bases.ts";
 import { beginCopies } from "./disk_copies.ts";
 import type { Migrations } from "./migrations.ts";
 import type { MigrationPlanner } from "./migration_planner.ts";
@@ -44,6 +45,7 @@ export interface MigrationUseCasesOptions {
   readonly migrations: Migrations;
   readonly variables: Variables;
   readonly attachments: Pick<Attachments, "leave">;
+  readonly cloneBases: Pick<CloneBases, "requireNone">;
   readonly iscsiLogins: Pick<IscsiLogins, "forHost">;
   readonly powerOffs: PowerOffs;
   readonly runs: BackupRuns;
@@ -85,6 +87,8 @@ export class MigrationUseCases {
       const verb = `migrate VM "${name}"`;
       const { target, dataAddress, unlocked, autostart, initiator, copied, transport, loss } = await planner
         .plan(uuid, domain.xml, options, verb);
+      // The originals of copied disks go to the trash.
+      if (copied.length > 0) await this.#o.cloneBases.requireNone(domain, "migrate");
       const copies = await beginCopies(this.#o.storage, uuid, copied);
       unlessCancelled(control, `Cannot ${verb}`);
       // The VM may have changed while other hosts were asked.

@@ -11,10 +11,12 @@ import { errorMessage, VirtxError } from "../../model/error.ts";
 import { isSnapshotFile } from "../../model/storage/snapshot.ts";
 import type { BaseRecords } from "../../registry/base_record.ts";
 import type { Registry } from "../../registry/registry.ts";
+import { isSameData } from "../../std/json.ts";
 import type { Storage } from "../../storage/host/storage.ts";
 import { DiskPaths } from "./disk_paths.ts";
 import type { DiskUsers } from "./disk_users.ts";
 import { baseOfClone, type LinkedClones } from "./linked_clones.ts";
+import { isLocalFile } from "./published_bases.ts";
 import { disksOf } from "./registered_disks.ts";
 import { undefinedVms } from "./undefined_disks.ts";
 
@@ -28,7 +30,7 @@ export interface CloneBasesOptions {
   };
   readonly registry: Pick<Registry, "glance" | "list" | "skim">;
   readonly records: Pick<BaseRecords, "list" | "peek" | "write" | "remove">;
-  readonly storage: Pick<Storage, "paths" | "refusal">;
+  readonly storage: Pick<Storage, "paths" | "pools" | "refusal">;
   readonly clones: Pick<LinkedClones, "bases">;
   readonly diskUsers: Pick<DiskUsers, "find">;
   /** The name of a VM, for messages. */
@@ -39,6 +41,8 @@ export interface CloneBasesOptions {
 /** The backing files of a VM's images, with the state of the VM when they were read. */
 interface KnownBases extends Pick<LocalDomain, "xml" | "ts"> {
   readonly bases: readonly string[];
+  /** Those that other hosts cannot find by themselves. See BaseRecord.local. */
+  readonly hidden: readonly string[];
 }
 
 /**
@@ -67,12 +71,17 @@ export class CloneBases {
     const { monitor, records, storage } = this.#o;
     if (await storage.refusal({ atGlance: true }) !== undefined) return;
     const isComplete = await this.#look();
-    const told = (await records.peek(monitor.uuid))?.bases ?? [];
+    const told = await records.peek(monitor.uuid);
     const known = [...this.#known.values()].flatMap(({ bases }) => bases);
-    const bases = [...new Set([...known, ...isComplete ? [] : told])].sort();
-    if (JSON.stringify(bases) === JSON.stringify(told)) return;
-    if (bases.length > 0) await records.write({ host: monitor.uuid, bases });
-    else await records.remove(monitor.uuid);
+    const bases = [...new Set([...known, ...isComplete ? [] : told?.bases ?? []])].sort();
+    const hidden = new Map(isComplete ? [] : told?.local?.map(({ vm, bases }) => [vm, bases]));
+    for (const [vm, known] of this.#known) if (known.hidden.length > 0) hidden.set(vm, known.hidden);
+    const local = [...hidden.keys()].sort().map((vm) => ({ vm, bases: hidden.get(vm) ?? [] }));
+    if (bases.length === 0) {
+      if (told !== undefined) await records.remove(monitor.uuid);
+    } else if (!isSameData([bases, local], [told?.bases, told?.local])) {
+      await records.write({ host: monitor.uuid, bases, local });
+    }
   }
 
   /** Returns whether the bases of all VMs are known. */
@@ -102,7 +111,8 @@ export class CloneBases {
         for (const error of unread.values()) throw error;
         // The disk's ownership record protects the files below the VM's own snapshot overlays.
         const own = [...ifReadable(() => chainsIn(xml))?.values() ?? []].flatMap((chain) => chain.slice(1));
-        this.#known.set(uuid, { xml, ts, bases: [...bases.keys()].filter((base) => !own.includes(base)) });
+        const foreign = [...bases.keys()].filter((base) => !own.includes(base));
+        this.#known.set(uuid, { xml, ts, bases: foreign, hidden: await this.#hidden(images, foreign) });
       } catch (error) {
         if (isDefect(error)) throw error;
         isComplete = false;
@@ -117,22 +127,56 @@ export class CloneBases {
     return isComplete;
   }
 
+  /** The backing files of a VM by their common paths, unless every host can follow the chains. */
+  async #hidden(images: readonly string[], bases: readonly string[]): Promise<readonly string[]> {
+    const { storage } = this.#o;
+    if (bases.length === 0 || ![...images, ...bases].some((path) => isLocalFile(storage, path))) return [];
+    const common = await Promise.all(
+      bases.map(async (path) => diskRef(path).isCommon ? path : await storage.paths.commonPath(path)),
+    );
+    return common.filter((path) => path !== undefined).sort();
+  }
+
   /**
    * Makes sure that a VM may start, or that its disks may be written to in another way.
    * @throws VirtxError disk_in_use if the VM writes to the backing file of an image, which the message names
    */
   async requireNone({ uuid, xml }: DefinedDomain, verb = "start"): Promise<void> {
-    const { monitor, records, storage, diskUsers, vmName } = this.#o;
-    const told = (await records.list()).flatMap(({ host, bases }) =>
-      host === monitor.uuid ? bases : bases.filter((path) => diskRef(path).isCommon)
-    );
     const disks = disksOf(xml) ?? [];
-    const same = told.length === 0 ? [] : await storage.paths.sameFiles(disks, new Set(told));
     // No host publishes snapshot overlays, but virsh can give one to another VM.
-    const suspects = new Set([...same.map(({ path }) => path), ...disks.filter(isSnapshotFile)]);
-    const { base, perhaps } = await diskUsers.find([...suspects], uuid, { bases: true });
-    const [clone] = [...base, ...perhaps];
+    const clone = await this.#cloneOf(uuid, [
+      ...await this.#published(disks),
+      ...disks.filter(isSnapshotFile),
+    ]);
     if (clone === undefined) return;
-    throw new VirtxError("disk_in_use", `Cannot ${verb} VM "${vmName(uuid)}": ${baseOfClone(...clone)}`);
+    throw new VirtxError("disk_in_use", `Cannot ${verb} VM "${this.#o.vmName(uuid)}": ${clone}`);
+  }
+
+  /**
+   * Makes sure that a snapshot layer which its VM no longer needs may be removed.
+   * @throws VirtxError disk_in_use if it is the backing file of another VM's image
+   */
+  async requireUnneeded(vm: string, layer: string): Promise<void> {
+    const clone = await this.#cloneOf(vm, await this.#published([layer]));
+    if (clone !== undefined) throw new VirtxError("disk_in_use", clone);
+  }
+
+  /** The disks that a host has published as backing files, by any path. */
+  async #published(disks: readonly string[]): Promise<readonly string[]> {
+    const { monitor, records, storage } = this.#o;
+    const told = (await records.list()).flatMap(({ host, bases, local = [] }) =>
+      host === monitor.uuid
+        ? bases
+        : [...bases.filter((path) => diskRef(path).isCommon), ...local.flatMap((vm) => vm.bases)]
+    );
+    const same = told.length === 0 ? [] : await storage.paths.sameFiles(disks, new Set(told));
+    return same.map(({ path }) => path);
+  }
+
+  /** Says which of these disks another VM's image builds on, if any. */
+  async #cloneOf(vm: string, suspects: readonly string[]): Promise<string | undefined> {
+    const { base, perhaps } = await this.#o.diskUsers.find([...new Set(suspects)], vm, { bases: true });
+    const [clone] = [...base, ...perhaps];
+    return clone && baseOfClone(...clone);
   }
 }

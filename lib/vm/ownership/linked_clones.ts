@@ -103,13 +103,13 @@ export class LinkedClones {
   }
 
   /**
-   * Whether an image may have a backing file. A raw one cannot, and its guest could forge a header. For
-   * images of other tools, outside /vms/ds, only the name tells the format. Images on other shared storage
-   * are not read, since it may hang.
+   * Whether an image may have a backing file. A raw one cannot, and its guest could forge a header.
+   * Images on shared storage outside /vms/ds are not read, since it may hang.
    */
   #isLayered(path: string): boolean {
-    if (diskRef(path).inFilePool) return !/\.(?:raw|iso)$/.test(path);
-    return path.endsWith(".qcow2") && !this.#o.storage.paths.isOnSharedMount(path);
+    const { medium, inFilePool } = diskRef(path);
+    if (medium !== "file" || /\.(?:raw|iso)$/.test(path)) return false;
+    return inFilePool || !this.#o.storage.paths.isOnSharedMount(path);
   }
 }
 

@@ -35,7 +35,7 @@ export function createMigrationParts(
   const { hypervisor, monitor, equipment, inventory, storage, registry, hostSettings } = options;
   const { rekeyRecords, peers, clock, log, fault } = options;
   const { vms, locks, locked, turns, runs, vmName, desired, operationLog, variables } = local;
-  const { localDisks, owners, holders, lunGuests } = ownership;
+  const { localDisks, owners, holders, lunGuests, cloneBases } = ownership;
   const { work } = journaling;
   const { lunHosts, fences, iscsiLogins, attachments } = devices;
 
@@ -114,6 +114,7 @@ export function createMigrationParts(
     vms,
     work,
     attachments,
+    cloneBases,
     iscsiLogins,
     runs,
     clock,

@@ -10,6 +10,7 @@ import { LiveDisks } from "../ownership/live_disks.ts";
 import { LocalDisks } from "../ownership/local_disks.ts";
 import { LunGuests } from "../ownership/lun_guests.ts";
 import { NameClaims } from "../ownership/name_claims.ts";
+import { PublishedBases } from "../ownership/published_bases.ts";
 import { RegisteredDisks } from "../ownership/registered_disks.ts";
 import { UndefinedDisks } from "../ownership/undefined_disks.ts";
 import { VmHolders } from "../ownership/vm_holders.ts";
@@ -48,6 +49,7 @@ export function createOwnershipParts(options: VmServiceOptions, local: LocalPart
       new LocalDisks({ hypervisor, monitor, inventory, index }),
       new UndefinedDisks({ registry, monitor }),
       new RegisteredDisks({ hypervisor, storage, hostName, index }),
+      new PublishedBases({ records: baseRecords, registry, storage, host: monitor.uuid, vmName, hostName }),
     ],
     clones: { bases: (images) => clones.bases(images, (image) => index.recallBases(image)) },
   });

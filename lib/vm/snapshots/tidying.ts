@@ -29,6 +29,9 @@ export const ALL: readonly trees.TidyStep["kind"][] = [...QUICK, "merge"];
  * it.
  */
 export class Tidying {
+  /** Whether it is known that no overlay of another VM builds on this VM's files. */
+  #hasNoClones = false;
+
   /** @param signal ends a merge */
   constructor(
     private readonly o: LayeredVmOptions,
@@ -95,6 +98,7 @@ export class Tidying {
         );
         return;
       default:
+        if (!this.#hasNoClones) await this.o.cloneBases.requireUnneeded(uuid, trees.fileOf(step.layer));
         return await layers.remove(trees.fileOf(step.layer));
     }
   }
@@ -113,6 +117,7 @@ export class Tidying {
       cloneBases.requireNone(this.vm.domain, "merge the snapshots of"),
       layers.requireRoomToMerge(chain),
     ]);
+    this.#hasNoClones = true;
     if (live !== undefined && used.get(layer.disk)?.includes(trees.fileOf(layer))) {
       return await this.#mergeInGuest(tree, layer, guestTarget(live, layer.disk) ?? "");
     }

@@ -127,9 +127,10 @@ Deno.test("a pool's files are listed, and only orphans go to the trash", async (
     );
     await raw("published.raw"); // its overlay is on that host's own disk
     const bases = baseRecords({ tree: new Tree(daemon.root.path, new LocalFiles()), log: silentLogger });
-    await bases.write({ host, bases: ["/vms/ds/published.raw"] });
+    const published = ["/vms/ds/published.raw"];
+    await bases.write({ host, bases: published, local: [{ vm, bases: published }] });
     const reasons = {
-      "published.raw": /backing file of a VM on host/,
+      "published.raw": /backing file of an image on that host's own disk/,
       "base.raw": /backing file of "\/vms\/ds\/clone.qcow2"/,
       "spare-base.raw": /backing file of \/vms\/ds\/spare.qcow2/,
       "trashed-base.raw": /backing file of a disk of trashed in the trash/,

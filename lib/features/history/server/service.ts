@@ -94,7 +94,7 @@ export class HistoryService {
 
   /** All that needs the storage. It touches nothing unless there is work. */
   async maintain(): Promise<void> {
-    const { storage, cluster, hosts } = this.#host.core;
+    const { storage, unsure } = this.#host.core;
     const isReviewDue = performance.now() - this.#reviewedAt >= REVIEW_MS && this.#pools.minute > 0;
     if (!isReviewDue && this.#departed.size === 0 && this.#recorder.due().length === 0) return;
     if (await storage.refusal({ atGlance: true }) !== undefined) return;
@@ -105,7 +105,7 @@ export class HistoryService {
     if (!isReviewDue) return;
     this.#reviewedAt = performance.now();
     await this.#reportFillingPools();
-    if (this.#recordsForAll && (cluster.unsure ?? hosts.unsure) === undefined) await sweepAll(this.#sweeper);
+    if (this.#recordsForAll && unsure() === undefined) await sweepAll(this.#sweeper);
   }
 
   /** Writes the samples that are only in memory, unless the storage is away. */

@@ -239,7 +239,7 @@ Deno.test("the backing files of a VM that only the registry has after its host w
   await registry.write(CLONE, XML);
   await vms.cloneBases.tell();
   const bases = ["/vms/ds/middle.qcow2", "/vms/ds/tmpl.qcow2"];
-  assert.deepEqual(await records.list(), [{ host: monitor.uuid, bases }]);
+  assert.deepEqual(await records.list(), [{ host: monitor.uuid, bases, local: [] }]);
   await assert.rejects(vms.boot(vm, { cloud_init: [] }), { message: /must stay as it is for VM "clone"/ });
   const { warning } = await vms.delete(vm, { deletestorage: true, now: true });
   assert.match(warning ?? "", /is kept: .*, which is registered, but not defined, as the backing file of /);
@@ -269,7 +269,7 @@ Deno.test("what a guest writes to a raw disk keeps no other VM from its own", as
   await hypervisor.define(XML);
   await monitor.refresh(CLONE);
   await vms.cloneBases.tell();
-  assert.deepEqual(await records.list(), [{ host: monitor.uuid, bases: [forged] }]);
+  assert.deepEqual(await records.list(), [{ host: monitor.uuid, bases: [forged], local: [] }]);
   await vms.boot(CLONE, { cloud_init: [] });
   await new Registry({ tree: shared.tree, hostUuid: OTHER_HOST }).write(CLONE, xml);
   await records.write({ host: OTHER_HOST, bases: ["/vms/ds/tmpl.qcow2"] });
@@ -287,7 +287,7 @@ Deno.test("each host publishes the backing files of its VMs, as long as they are
   await hypervisor.define(XML);
   await monitor.refresh(CLONE);
   await vms.cloneBases.tell();
-  const told = [{ host: monitor.uuid, bases: ["/vms/ds/middle.qcow2", "/vms/ds/tmpl.qcow2"] }];
+  const told = [{ host: monitor.uuid, bases: ["/vms/ds/middle.qcow2", "/vms/ds/tmpl.qcow2"], local: [] }];
   assert.deepEqual(await records.list(), told);
   await hypervisor.undefine(CLONE);
   await monitor.refresh(CLONE);

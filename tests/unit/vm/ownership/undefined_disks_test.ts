@@ -25,7 +25,7 @@ Deno.test("a damaged definition of a VM that libvirt does not have keeps nobody 
   await monitor.refresh(CLONE);
   await vms.cloneBases.tell();
   const records = baseRecords({ tree: shared.tree, log: silentLogger });
-  assert.deepEqual(await records.list(), [{ host: monitor.uuid, bases: ["/vms/ds/web.qcow2"] }]);
+  assert.deepEqual(await records.list(), [{ host: monitor.uuid, bases: ["/vms/ds/web.qcow2"], local: [] }]);
 
   await hypervisor.undefine(CLONE);
   await monitor.refresh(CLONE);

@@ -1,0 +1,108 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+/** Overlays that only another host can read. */
+import assert from "node:assert/strict";
+import { silentLogger } from "../../../../lib/diagnostics/log.ts";
+import { layersOver } from "../../../../lib/domain_xml/checks/disk_files.ts";
+import { DiskProvisioning } from "../../../../lib/model/enums.ts";
+import { baseRecords } from "../../../../lib/registry/base_record.ts";
+import { Registry } from "../../../../lib/registry/registry.ts";
+import { CloneBases } from "../../../../lib/vm/ownership/clone_bases.ts";
+import { LinkedClones } from "../../../../lib/vm/ownership/linked_clones.ts";
+import { run } from "../../../support/run.ts";
+import { diskAt } from "../../../support/shared_storage.ts";
+import { testDomainXml } from "../../../support/test_driver.ts";
+import { VmHost } from "../../../support/vm_host.ts";
+import { numberedUuid } from "../../../support/vm_info.ts";
+import { SMALL_VMDEF } from "../../../support/vmdef_examples.ts";
+
+const OTHER_HOST = numberedUuid(2);
+const CLONE = numberedUuid(9);
+const BASE = "/vms/ds/tmpl.qcow2";
+const TEMPLATE = { ...SMALL_VMDEF, name: "tmpl", osdisk: diskAt(BASE, { size: 8 }) };
+const NEEDED = new RegExp(`\\(${CLONE}\\) of host .* the backing file of an image on that host's own disk`);
+
+/** Gives another host a VM with an overlay, as virsh would, and has that host publish its backing files. */
+async function cloneElsewhere({ shared }: VmHost, overlay: string, base: string): Promise<Registry> {
+  const file = shared.at(overlay);
+  await run("qemu-img", "create", "-q", "-f", "qcow2", "-u", "-b", base, "-F", "qcow2", file, "8M");
+  const xml = testDomainXml({ uuid: CLONE, name: "clone" }).replace("/vms/ds/clone.qcow2", overlay);
+  const registry = new Registry({ tree: shared.tree, hostUuid: OTHER_HOST });
+  await registry.write(CLONE, xml);
+  const storage = shared.storage();
+  storage.pools.isLocal = (path) => path.startsWith("/vms/ds/local-");
+  await new CloneBases({
+    hypervisor: { poolDirectory: () => assert.fail("no disk is in a pool of libvirt") },
+    monitor: { uuid: OTHER_HOST, domains: () => [{ uuid: CLONE, xml, ts: 1 }], domain: () => true },
+    registry,
+    records: baseRecords({ tree: shared.tree, log: silentLogger }),
+    storage,
+    clones: new LinkedClones({ storage, log: silentLogger }),
+    diskUsers: { find: () => assert.fail("nobody starts") },
+    vmName: (uuid) => uuid,
+    log: silentLogger,
+  }).tell();
+  await Deno.remove(file); // this host does not see it
+  return registry;
+}
+
+Deno.test("the backing file of an overlay on another host's own disk is neither deleted nor written to", async (t) => {
+  const cases = {
+    "outside the pools": ({ shared }: VmHost) => [shared.dir.at("clone.qcow2"), BASE],
+    "with any name, by another path": ({ shared }: VmHost) => [shared.dir.at("clone.img"), shared.at(BASE)],
+    "in a local pool": () => ["/vms/ds/local-clone.qcow2", BASE],
+  };
+  for (const [name, pathsOn] of Object.entries(cases)) {
+    await t.step(name, async () => {
+      await using host = await VmHost.start();
+      const { vms, shared } = host;
+      const vm = await vms.create({ vmdef: TEMPLATE, host: "" });
+      const [overlay = "", base = ""] = pathsOn(host);
+      await cloneElsewhere(host, overlay, base);
+
+      const { warning } = await vms.delete(vm, { deletestorage: true, now: true });
+      assert.deepEqual(await shared.names(), ["tmpl.qcow2"]);
+      assert.match(warning ?? "", NEEDED);
+      const osdisk = diskAt(BASE, { size: 0, prov: DiskProvisioning.none });
+      await assert.rejects(vms.create({ vmdef: { ...TEMPLATE, osdisk }, host: "" }), { message: NEEDED });
+    });
+  }
+});
+
+Deno.test("a published backing file is free as soon as the overlay's VM is gone", async () => {
+  await using host = await VmHost.start();
+  const { vms, shared } = host;
+  const vm = await vms.create({ vmdef: TEMPLATE, host: "" });
+  const there = await cloneElsewhere(host, shared.dir.at("clone.qcow2"), BASE);
+  await assert.rejects(vms.boot(vm, { cloud_init: [] }), { message: NEEDED });
+  await there.remove(CLONE);
+  await vms.delete(vm, { deletestorage: true, now: true });
+  assert.deepEqual(await shared.names(), []);
+});
+
+Deno.test("what a host of 0.3 publishes counts while it has a VM with a local image", async () => {
+  await using host = await VmHost.start();
+  const { vms, shared } = host;
+  const vm = await vms.create({ vmdef: TEMPLATE, host: "" });
+  const there = await cloneElsewhere(host, shared.dir.at("clone.qcow2"), BASE);
+  await baseRecords({ tree: shared.tree, log: silentLogger }).write({ host: OTHER_HOST, bases: [BASE] });
+  assert.match((await vms.owners.users([BASE], vm, "any")).get(BASE) ?? "", NEEDED);
+  await there.write(CLONE, testDomainXml({ uuid: CLONE, name: "clone" }));
+  assert.equal((await vms.owners.users([BASE], vm, "any")).size, 0);
+});
+
+Deno.test("a revert keeps the snapshot layer that another VM's overlay builds on", async () => {
+  await using host = await VmHost.start();
+  const { vms, shared, host: { hypervisor } } = host;
+  const vm = await vms.create({ vmdef: TEMPLATE, host: "" });
+  const snapshots = await vms.disks.snapshots();
+  await snapshots.take(vm, { name: "a", description: "", memory: false, exclude: [] });
+  const [layer = assert.fail()] = layersOver(await hypervisor.definition(vm), BASE);
+  const there = await cloneElsewhere(host, shared.dir.at("clone.qcow2"), layer);
+  const hasLayer = async () => (await shared.names()).includes(layer.replace("/vms/ds/", ""));
+
+  await snapshots.revert(vm, "a");
+  assert.ok(await hasLayer());
+  await there.remove(CLONE);
+  await snapshots.revert(vm, "a");
+  assert.ok(!await hasLayer());
+});
