@@ -10,6 +10,7 @@ import type { CurrentCredentials } from "../pki/current_credentials.ts";
 import { awaitedLater } from "../std/background.ts";
 import { delay } from "../std/delay.ts";
 import { settlesWithin } from "../std/timeout.ts";
+import { countsSnapshots, withSnapshotQuotas } from "./disk_quotas.ts";
 import { People } from "./oidc/people.ts";
 import { SharedList, type SharedListOptions } from "./shared_list.ts";
 import type { Proof, StoredToken } from "./signed_list.ts";
@@ -197,7 +198,7 @@ export class AccessControl implements AsyncDisposable {
       if (rival?.name === name) throw new VirtxError("token_exists", "another token has this name");
       if (rival) throw new VirtxError("token_exists", `the token "${rival.name}" has this certificate`);
       const others = this.#withRoom(list.tokens.filter((other) => !isRival(other)));
-      return { ...list, tokens: [...others, token] };
+      return withSnapshotQuotas(list, { ...list, tokens: [...others, token] });
     }, mode);
     return token;
   }
@@ -222,7 +223,10 @@ export class AccessControl implements AsyncDisposable {
     await this.#list.change(`Cannot update token "${ref}"`, (list) => {
       const token = find(list.tokens);
       updated = { ...token, ...edit(token) };
-      return { ...list, tokens: list.tokens.with(list.tokens.indexOf(token), updated) };
+      return withSnapshotQuotas(list, {
+        ...list,
+        tokens: list.tokens.with(list.tokens.indexOf(token), updated),
+      });
     }, mode);
     return updated ?? find(this.tokens);
   }
@@ -248,6 +252,11 @@ export class AccessControl implements AsyncDisposable {
     return this.#people;
   }
 
+  /** Whether a user's disk quota counts snapshots. One from 0.3 does not. */
+  countsSnapshots(user: Pick<User, "name" | "group">): boolean {
+    return countsSnapshots(this.#list.current, user);
+  }
+
   /** How people log in by OpenID Connect. Undefined if they cannot. */
   get oidc(): OidcSettings | undefined {
     return this.#list.current.oidc;
@@ -263,7 +272,8 @@ export class AccessControl implements AsyncDisposable {
   ): Promise<void> {
     await this.#list.change(
       "Cannot change how users log in",
-      (list) => ({ ...list, oidc: typeof next === "function" ? next(list.oidc) : next }),
+      (list) =>
+        withSnapshotQuotas(list, { ...list, oidc: typeof next === "function" ? next(list.oidc) : next }),
       mode,
     );
   }

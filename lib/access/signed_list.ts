@@ -124,6 +124,7 @@ const List = z.object({
   oidc: Oidc.optional().catch(undefined),
   /** Likewise. */
   devices: z.array(z.string()).optional().catch(undefined),
+  snapshotQuotas: z.array(z.string()).optional().catch(undefined),
   ca: CaState.optional().catch(undefined),
   /** Kept as it is, so that a change of tokens loses nothing of a later version. */
   secrets: z.unknown().optional(),
@@ -140,6 +141,8 @@ export interface AccessList {
   readonly oidc?: OidcSettings | undefined;
   /** Patterns of the block devices that VMs may use on every host. */
   readonly devices?: readonly string[] | undefined;
+  /** The holders of the disk quotas that count snapshots, see disk_quotas.ts. */
+  readonly snapshotQuotas?: readonly string[] | undefined;
   readonly ca?: CaState | undefined;
   /** The encrypted secrets of the cluster, which lib/secrets reads. Undefined if there are none. */
   readonly secrets?: unknown;
@@ -195,6 +198,7 @@ export function readSignedList(
     ...(list.writes && { writes: list.writes }),
     ...(oidc && { oidc }),
     ...(devices && { devices }),
+    ...(list.snapshotQuotas && { snapshotQuotas: list.snapshotQuotas }),
     ...(list.ca && { ca: list.ca }),
     ...(list.secrets !== undefined && { secrets: list.secrets }),
   };

@@ -180,6 +180,7 @@ export function createApp(o: ApiOptions): Api {
     storage,
     data: o.data,
     compat: o.compat,
+    countsSnapshots: (user) => o.access?.countsSnapshots(user) ?? true,
     networks: o.ports?.networks,
     definitionOf,
     snapshotsOf: snapshotReader({ hostUuid, disks: o.disks, storage, forwarder, timeoutMs: READ_MS }),

@@ -238,7 +238,7 @@ export const SHAPES: Readonly<Record<string, string | Readonly<Record<string, st
   PrometheusTargetLabels: { instance: "string", arch: "string" },
   Quota: { name: "string", limits: "QuotaLimits", used: "QuotaUsage", space: "QuotaSpace?" },
   QuotaLimits: { vms: "number?", vcpus: "number?", memory: "number?", disk: "number?" },
-  QuotaSpace: { disks: "number", snapshots: "number", images: "number", unmeasured: "string[]" },
+  QuotaSpace: { disks: "number", snapshots: "number", images: "number", unmeasured: "string[]", ignoressnapshots: "boolean?" },
   QuotaUsage: { vms: "number", vcpus: "number", memory: "number", disk: "number?" },
   Ranking: { items: "MigrationVerdict[]" },
   Ready: { ready: "boolean", degraded: "string[]", elsewhere: "string[]?" },

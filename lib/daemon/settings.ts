@@ -259,7 +259,8 @@ export const SETTINGS = {
     default: null,
     help: "Behave like this version for old API clients. 0.1: VMs may have duplicate names. " +
       "0.2: scoped tokens may attach any file that no other team owns, only managed disks count for their " +
-      "quota, and VMs start with a partial CPU model. Set it on all hosts.",
+      "quota, and VMs start with a partial CPU model. 0.2 and 0.3: no disk quota counts snapshots. " +
+      "Set it on all hosts.",
   }),
   shutdownTimeout: setting({
     group: "operation",

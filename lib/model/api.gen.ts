@@ -307,7 +307,7 @@ export interface PrometheusTargetLabels { readonly instance: string; readonly ar
 export interface PromoteOptions { readonly point?: string | undefined; readonly name?: string | undefined; readonly networks?: Readonly<Record<string, string>> | undefined; readonly start?: boolean | undefined; readonly fence?: boolean | undefined; readonly confirm?: boolean | undefined }
 export interface Quota { readonly name: string; readonly limits: QuotaLimits; readonly used: QuotaUsage; readonly space?: QuotaSpace | undefined }
 export interface QuotaLimits { readonly vms?: number | undefined; readonly vcpus?: number | undefined; readonly memory?: number | undefined; readonly disk?: number | undefined }
-export interface QuotaSpace { readonly disks: number; readonly snapshots: number; readonly images: number; readonly unmeasured: readonly string[] }
+export interface QuotaSpace { readonly disks: number; readonly snapshots: number; readonly images: number; readonly unmeasured: readonly string[]; readonly ignoressnapshots?: boolean | undefined }
 export interface QuotaUsage { readonly vms: number; readonly vcpus: number; readonly memory: number; readonly disk?: number | undefined }
 export interface Ranking { readonly items: readonly MigrationVerdict[] }
 export interface Ready { readonly ready: boolean; readonly degraded: readonly string[]; readonly elsewhere?: readonly string[] | undefined }

@@ -60,7 +60,7 @@ Deno.test("VMs go where their rules allow, leave a host that is drained, and com
     await refused("virtx cluster reboot --status", /has had no rolling reboot/);
   });
 
-  await step("the server carries out a rebalancing", async () => {
+  await step("a rebalancing reports each migration", async () => {
     await desk.must("virtx host set virt1 --tags ssd && virtx host set virt2 --tags ''");
     const { code, stderr } = await desk.sh("virtx cluster rebalance --gain 100 --apply --yes");
     assert.equal(code, 0, stderr);

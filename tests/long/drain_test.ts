@@ -13,9 +13,9 @@ import { awaitRebootRequest, interceptReboot } from "./support/reboots.ts";
 const PATIENCE_MS = 1_800_000;
 const SMALL = "--cpu-model maximum --memory 16MiB -q";
 
-/** The drain of host 1, or undefined while that host does not tell. */
-function reportOf(cluster: LabCluster): Promise<DrainReport | undefined> {
-  return cluster.daemon(1).json<DrainReport>("GET", `/hosts/${cluster.uuid(1)}/drain`).catch(() => undefined);
+/** The drain of a host, or undefined while that host does not tell. */
+function reportOf(cluster: LabCluster, n = 1): Promise<DrainReport | undefined> {
+  return cluster.daemon(n).json<DrainReport>("GET", `/hosts/${cluster.uuid(n)}/drain`).catch(() => undefined);
 }
 
 /**
@@ -176,7 +176,30 @@ Deno.test("guests that cannot migrate live are shut down, hosts reboot in turn, 
       async () => (await reportOf(cluster))?.phase === "resumed" || undefined,
       PATIENCE_MS,
     );
-    assert.deepEqual(await whereabouts(await CliHost.set(cluster, 2)), before);
+    const after = await CliHost.set(cluster, 2);
+    assert.deepEqual(await whereabouts(after), before);
+    await after.shows("virtx cluster reboot --status", /has completed: 2 of 2 done/);
+  });
+
+  await step("SIGTERM lets the current host finish, and no other begin", async () => {
+    const again = await CliHost.set(cluster, 1);
+    for (const n of [1, 2]) await interceptReboot(cluster.host(n));
+    const { started } = await reportOf(cluster) ?? assert.fail();
+    const command = again.sh("echo $$ >/run/pid; exec virtx cluster reboot --shutdown --yes", PATIENCE_MS);
+    await awaitRebootRequest(cluster.host(2));
+    await again.must("kill $(cat /run/pid)");
+    const { code, stderr } = await command;
+    assert.equal(code, 130, stderr);
+    await again.shows("virtx cluster reboot --status", /was cancelled: 0 of 2 done/);
+    await cluster.host(2).crash();
+    await cluster.boot(2);
+    await until(
+      "virt2 to resume",
+      async () => (await reportOf(cluster, 2))?.phase === "resumed" || undefined,
+      PATIENCE_MS,
+    );
+    await whereabouts(again);
+    assert.equal((await reportOf(cluster))?.started, started);
   });
 
   await step("a rebalancing mends a rule that is broken, on request and on a timer", async () => {

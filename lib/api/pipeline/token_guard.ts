@@ -31,7 +31,7 @@ import { onStorage } from "./on_storage.ts";
 import type { Input, Operation, OperationHandler, Transfer, TrashRequest } from "./operation.ts";
 import { requireReservedKept } from "./reserved_settings.ts";
 import type { SnapshotReader } from "./snapshot_space.ts";
-import { type DefinedVm, type QuotaUse, TokenLimits } from "./token_limits.ts";
+import { type DefinedVm, type QuotaHolder, type QuotaUse, TokenLimits } from "./token_limits.ts";
 import {
   definitionIn,
   isGivenTo,
@@ -53,7 +53,11 @@ export interface TokenGuardOptions extends KnownObjects {
   readonly data?: StoredData | undefined;
   readonly storage?: Responsive | undefined;
   readonly networks?: NetworkPermissions | undefined;
-  /** With 0.2, files that nobody owns are open to scoped tokens, and only managed disks count for quotas. */
+  readonly countsSnapshots: (holder: QuotaHolder) => boolean;
+  /**
+   * With 0.2, files that nobody owns are open to scoped tokens, and only managed disks count for quotas. With
+   * 0.2 and 0.3, no quota counts snapshots.
+   */
   readonly compat?: CompatVersion | null | undefined;
 }
 
@@ -73,6 +77,9 @@ export class TokenGuard {
       definitionOf: options.definitionOf,
       snapshotsOf: options.snapshotsOf,
       countsOnlyManaged: options.compat === "0.2",
+      countsSnapshots: options.compat === "0.2" || options.compat === "0.3"
+        ? undefined
+        : options.countsSnapshots,
       sizeMiB: async (path) => await this.#ask((data) => data.sizeMiB(path)) ?? 0,
       transferred: async (user) => await this.#ask((data) => data.transferred(user)) ?? new Map(),
       ownedDisks: async (scope) =>
@@ -83,8 +90,8 @@ export class TokenGuard {
   }
 
   /** See {@link TokenLimits.usage}. */
-  usage(scope: VmScope, user: string | undefined): Promise<QuotaUse> {
-    return this.#limits.usage(scope, user);
+  usage(holder: QuotaHolder, user: string | undefined): Promise<QuotaUse> {
+    return this.#limits.usage(holder, user);
   }
 
   /** Answers a request if its sender's scope allows it. @throws VirtxError denied, limit_exceeded */

@@ -3,6 +3,7 @@ import { dirname } from "node:path/posix";
 import { isDeepStrictEqual } from "node:util";
 import type * as z from "zod";
 import type { VmEntry } from "../../cluster/inventory/inventory.ts";
+import type { User } from "../../model/access/principal.ts";
 import type { Quota } from "../../model/api.gen.ts";
 import { backupRuleOf } from "../../model/storage/backup.ts";
 import { DiskManagement } from "../../model/enums.ts";
@@ -40,6 +41,8 @@ export interface TokenLimitsOptions {
   readonly snapshotsOf: SnapshotReader;
   /** Whether unmanaged and detached disks are free, as in 0.2. */
   readonly countsOnlyManaged?: boolean | undefined;
+  /** Whether a disk quota counts snapshots. Without it none does, as up to 0.3. */
+  readonly countsSnapshots: ((holder: QuotaHolder) => boolean) | undefined;
   /** The virtual size of a disk, or 0 if this host does not find it. */
   readonly sizeMiB: (path: string) => Promise<number>;
   /** A user's uploaded files by path, and images by name, in MiB. */
@@ -48,6 +51,14 @@ export interface TokenLimitsOptions {
   readonly ownedDisks: (
     scope: VmScope,
   ) => Promise<readonly { readonly path: string; readonly sizeMiB: number }[]>;
+}
+
+/** A token, or a user of a group. */
+export type QuotaHolder = Pick<User, "name" | "group" | "scope">;
+
+interface LimitedScope extends VmScope {
+  /** Whether snapshots are free, and therefore cannot be taken. */
+  readonly ignoresSnapshots: boolean;
 }
 
 /** How much of a quota is used. */
@@ -108,7 +119,8 @@ export class TokenLimits {
    * What counts towards the limits of a scope. Disks are only measured if they are limited.
    * @param user whose images and uploads count
    */
-  async usage(scope: VmScope, user: string | undefined): Promise<QuotaUse> {
+  async usage(holder: QuotaHolder, user: string | undefined): Promise<QuotaUse> {
+    const scope = this.#scopeOf(holder);
     const vms = [...this.#o.vms()].filter((vm) => isInScope(vm, scope));
     const used = {
       vms: vms.length,
@@ -120,7 +132,13 @@ export class TokenLimits {
     const images = user === undefined ? 0 : await this.#storedMiB(user, {});
     return {
       used: { ...used, disk: disks + snapshots + images },
-      space: { disks, snapshots, images, unmeasured },
+      space: {
+        disks,
+        snapshots,
+        images,
+        unmeasured,
+        ...scope.ignoresSnapshots && { ignoressnapshots: true },
+      },
     };
   }
 
@@ -137,7 +155,8 @@ export class TokenLimits {
     const { starts = false, takesSpace = false, snapshot, transfer } = operation;
     const { uuid, body, exchange: { principal: user } } = input;
     if (user?.kind !== "user" || user.scope?.limits === undefined) return handler(input);
-    const { name, scope } = user;
+    const { name } = user;
+    const scope = this.#scopeOf(user);
     if (takesSpace && scope.limits?.disk !== undefined) throw uncounted("this");
     if (typeof starts === "function" ? starts(input) : starts) {
       return this.#require(scope, { user: name, uuid })
@@ -145,6 +164,10 @@ export class TokenLimits {
     }
     const moved = transfer?.(input) ?? {};
     if (scope.limits?.disk !== undefined) {
+      if (snapshot && scope.ignoresSnapshots) {
+        const remedy = "; it does once an administrator has changed that limit";
+        throw uncounted("a snapshot", this.#o.countsSnapshots ? remedy : "");
+      }
       if (snapshot) return this.#snapshot(scope, name, uuid, snapshot(input), () => handler(input));
       if (moved.upload || moved.addsImage) {
         return this.#store(scope, name, moved, (quotaMiB) => handler({ ...input, quotaMiB }));
@@ -167,7 +190,7 @@ export class TokenLimits {
         definition,
         isLive,
         isRestored,
-        snapshotsMiB,
+        snapshotsMiB: scope.ignoresSnapshots ? 0 : snapshotsMiB,
         deletestorage,
         moved,
       });
@@ -184,9 +207,14 @@ export class TokenLimits {
     });
   }
 
+  #scopeOf(holder: QuotaHolder): LimitedScope {
+    const isLimited = holder.scope?.limits?.disk !== undefined;
+    return { ...holder.scope, ignoresSnapshots: isLimited && !this.#o.countsSnapshots?.(holder) };
+  }
+
   /** Answers a request that uploads a file or adds an image, if the disk quota has room. */
   async #store(
-    scope: VmScope,
+    scope: LimitedScope,
     user: string,
     moved: Transfer,
     answer: (quotaMiB: number) => Response | Promise<Response>,
@@ -216,7 +244,7 @@ export class TokenLimits {
 
   /** Answers a request that takes a snapshot, if the disk quota has room. */
   async #snapshot(
-    scope: VmScope,
+    scope: LimitedScope,
     user: string,
     uuid: string,
     options: SnapshotOptions,
@@ -245,7 +273,7 @@ export class TokenLimits {
   }
 
   /** The MiB of a scope's disks, attached or not, and of their snapshots. */
-  async #space(scope: VmScope, mayBeOld: boolean) {
+  async #space(scope: LimitedScope, mayBeOld: boolean) {
     const vms = [...this.#o.vms()].filter((vm) => isInScope(vm, scope));
     const sizes = new Map((await this.#o.ownedDisks(scope)).map(({ path, sizeMiB }) => [path, sizeMiB]));
     const definitions = await this.#read(vms, mayBeOld, scope.limits ?? {});
@@ -260,10 +288,11 @@ export class TokenLimits {
   }
 
   async #snapshotsOf(
-    scope: VmScope,
+    scope: LimitedScope,
     definitions: ReadonlyMap<VmEntry, Vmdef>,
     mayBeOld: boolean,
   ): Promise<{ readonly snapshots: number; readonly unmeasured: readonly string[] }> {
+    if (scope.ignoresSnapshots) return { snapshots: 0, unmeasured: [] };
     // First: a snapshot that ends while the others are measured would be in neither sum.
     const underWay = this.#snapshotting.values().filter(({ vm }) => isInScope(vm, scope));
     const coming = sum(underWay.map(({ sizeMiB }) => sizeMiB));
@@ -285,7 +314,7 @@ export class TokenLimits {
    * @returns what the VM is to have
    */
   async #require(
-    scope: VmScope,
+    scope: LimitedScope,
     {
       user,
       uuid,

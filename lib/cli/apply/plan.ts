@@ -2,6 +2,7 @@
 import { isAway, VirtxError } from "../../model/error.ts";
 import { forEachConcurrently } from "../../std/concurrently.ts";
 import { listed } from "../../std/listed.ts";
+import { isCompat } from "../core/compat.ts";
 import type { Declaration } from "./declared.ts";
 import {
   type Declared,
@@ -122,9 +123,9 @@ async function checkOwners(
     if (!owner) continue;
     const why = `it belongs to stack "${owner}", which the files do not name; if they are part of it, ` +
       `pass --stack ${owner}`;
-    for (const step of own) if (step.changes.length > 0) refuse(step, "", why);
-    const same = own.filter(({ changes }) => changes.length === 0);
-    warnOf(site, same, `in stack "${owner}", which the files do not name (see --stack)`);
+    const isAllowed = ({ changes }: Planned): boolean => changes.length === 0 || isCompat(input, "0.3");
+    for (const step of own) if (!isAllowed(step)) refuse(step, "", why);
+    warnOf(site, own.filter(isAllowed), `in stack "${owner}", which the files do not name (see --stack)`);
   }
   const added = steps.filter(({ action, owner }) => action === "create" && owner !== undefined);
   if (added.length > 0 && await hasStacks()) warnOf(site, added, "will be in no stack (see --stack)");

@@ -9,21 +9,62 @@ import { VirtxError } from "../../model/error.ts";
 import { delay } from "../../std/delay.ts";
 import type { Context } from "../core/command.ts";
 import { ExitCode } from "../core/exit_code.ts";
+import { shortFailure } from "../core/failure.ts";
+import { Interrupted } from "../core/interrupts.ts";
 import { instantOrNull } from "../output/human.ts";
 import { sanitize } from "../output/sanitize.ts";
 import { POLL_MS } from "./drain.ts";
 
-/** Undefined if the server's version leaves the sequence to its clients. */
+const STOP_MS = 10_000;
+const HOW_TO_STOP = "To stop it: virtx cluster reboot --cancel";
+
+/**
+ * Undefined if the server's version leaves the sequence to its clients. It waits for the answer even after
+ * Ctrl-C, because the server would begin all the same, and {@link stopReboot} must come after that.
+ */
 export async function beginReboot(
+  context: Context,
   cluster: Cluster,
   body: BodyOf<"POST /cluster/reboot">,
 ): Promise<RollingReboot | undefined> {
+  context.signal.throwIfAborted();
+  const request = requestFor("POST /cluster/reboot", { body });
   try {
-    return readAs("RollingReboot", (await cluster.change(requestFor("POST /cluster/reboot", { body }))).body);
+    const reply = await despiteInterrupt(context, (signal) => cluster.change(request, { signal }));
+    return readAs("RollingReboot", reply.body);
   } catch (error) {
     if (error instanceof VirtxError && error.code === "not_found") return undefined;
+    if (error instanceof Interrupted) context.err.line(`The rolling reboot may have begun. ${HOW_TO_STOP}`);
     throw error;
   }
+}
+
+/** Keeps further hosts from rebooting when the command ends early, and tells the user. Never throws. */
+export async function stopReboot(context: Context, cluster: Cluster, { id }: RollingReboot): Promise<void> {
+  try {
+    await despiteInterrupt(context, async (signal) => {
+      const options = { signal, timeoutMs: STOP_MS };
+      const now = await cluster.call("GET /cluster/reboot", options);
+      const hasMore = now.hosts.some(({ host }) => !hasBegun(now, host));
+      if (now.id !== id || now.state !== "running" || !hasMore) return;
+      await cluster.change(requestFor("DELETE /cluster/reboot"), options);
+      context.err.line("The rolling reboot is cancelled: no further host begins.");
+    });
+  } catch (error) {
+    context.err.line(`Cannot cancel the rolling reboot: ${shortFailure(error)}. ${HOW_TO_STOP}`);
+  }
+}
+
+/** Runs requests that outlast Ctrl-C and --timeout. Only another Ctrl-C aborts them. */
+async function despiteInterrupt<T>(
+  { interrupts, signal }: Context,
+  requests: (signal: AbortSignal) => Promise<T>,
+): Promise<T> {
+  const insisted = new AbortController();
+  using _diverted = interrupts.divert(() =>
+    signal.aborted ? insisted.abort(new Interrupted()) : interrupts.abort()
+  );
+  return await requests(insisted.signal);
 }
 
 /** Whether a host's last drain is that of the rolling reboot. */

@@ -31,6 +31,7 @@ export function quotaLines({ limits, used }: Quota): readonly QuotaLine[] {
 }
 
 /** What takes the disk space. */
-export function spaceText({ disks, snapshots, images }: QuotaSpace): string {
-  return `disks ${amount(disks)}, snapshots ${amount(snapshots)}, images and uploads ${amount(images)}`;
+export function spaceText({ disks, snapshots, images, ignoressnapshots }: QuotaSpace): string {
+  const held = ignoressnapshots ? "not counted" : amount(snapshots);
+  return `disks ${amount(disks)}, snapshots ${held}, images and uploads ${amount(images)}`;
 }

@@ -102,3 +102,8 @@ export function leftOff({ phase, vms }: Pick<Drain, "phase" | "vms">, host: stri
 export interface DrainReport extends Drain {
   readonly guests: readonly string[];
 }
+
+/** A drain that has just begun, before its VMs are listed. */
+export function newDrain(options: DrainOptions, by: string, started: number): Drain {
+  return { phase: "draining", options, by, started, ended: 0, bringback: true, problem: "", vms: [] };
+}

@@ -7,6 +7,7 @@ import {
   type DrainOptions,
   type DrainReport,
   isOutcome,
+  newDrain,
 } from "../../model/cluster/drain.ts";
 import { errorMessage, VirtxError } from "../../model/error.ts";
 import type { Maintenance } from "../../model/cluster/host_settings.ts";
@@ -96,16 +97,7 @@ export class Drains implements Disposable {
     await mark({ purpose: options.purpose, by, since: started });
     this.#work.abort();
     const earlier = file.drain?.phase === "resumed" ? [] : file.drain?.vms ?? [];
-    const begun: Drain = {
-      phase: "draining",
-      options,
-      by,
-      started,
-      ended: 0,
-      bringback: true,
-      problem: "",
-      vms: [],
-    };
+    const begun = newDrain(options, by, started);
     const here = inOrder(host.vms()).map((vm) => waiting(vm, host.uuid));
     await this.#begin(withVms(begun, [...here, ...earlier.flatMap((entry) => this.#carriedOver(entry))]));
     return this.report();

@@ -19,7 +19,7 @@ Deno.test("--compat is off unless the flag or VIRTX_COMPAT names a known version
   for (const old of [withCompat(input, "0.1"), withCompat(parsed("--compat 0.1 vm create").input, "none")]) {
     assert.ok(old.flag("compat") && old.flag("allow-duplicate-name"));
   }
-  assert.throws(() => withCompat(input, "1"), /VIRTX_COMPAT must be 0\.1, 0\.2 or none, not "1"/);
+  assert.throws(() => withCompat(input, "1"), /VIRTX_COMPAT must be 0\.1, 0\.2, 0\.3 or none, not "1"/);
 });
 
 Deno.test("--compat lets a prefix stop a VM, but never delete data", () => {

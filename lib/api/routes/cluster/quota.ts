@@ -1,13 +1,13 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { respondJson } from "../../../http/respond.ts";
 import type { Principal } from "../../../model/access/principal.ts";
-import type { VmScope } from "../../../model/access/vm_scope.ts";
 import { VirtxError } from "../../../model/error.ts";
-import { int64, text } from "../../../wire/fields.ts";
+import { flag, int64, text } from "../../../wire/fields.ts";
 import { LimitsSchema } from "../../../wire/tokens.ts";
 import * as z from "../../../wire/zod.ts";
 import type { Endpoints } from "../../pipeline/endpoints.ts";
 import type { TokenGuard } from "../../pipeline/token_guard.ts";
+import type { QuotaHolder } from "../../pipeline/token_limits.ts";
 import type { AccessUseCases } from "./tokens.ts";
 
 const QuotaQuery = z.strictObject({
@@ -29,14 +29,10 @@ const QuotaSchema = z.object({
     snapshots: int64("What their snapshots hold, MiB"),
     images: int64("The user's images and uploads, MiB. 0 for a group, whose members each have their own"),
     unmeasured: z.array(text("A VM whose snapshots count as they did when its host last answered")),
+    ignoressnapshots: flag("The quota has the meaning of 0.3: snapshots do not count, and cannot be taken")
+      .optional(),
   }).openapi("QuotaSpace").optional(),
 }).openapi("Quota");
-
-/** Whose quota it is. */
-interface Holder {
-  readonly name: string;
-  readonly scope?: VmScope | undefined;
-}
 
 /** The operation that tells how much of a quota is used. */
 export function addQuotaOperation(
@@ -56,8 +52,9 @@ export function addQuotaOperation(
     answers: { 200: { description: "The limits and the usage", schema: QuotaSchema } },
     failures: ["not_found", "storage", "unavailable", "unreachable", "timeout"],
   }, async ({ query, exchange: { principal } }) => {
-    const { name, scope = {} } = holderOf(query, principal, access);
-    const usage = await guard.usage(scope, query.group === undefined ? name : undefined);
+    const holder = holderOf(query, principal, access);
+    const { name, scope = {} } = holder;
+    const usage = await guard.usage(holder, query.group === undefined ? name : undefined);
     return respondJson(200, { name, limits: scope.limits ?? {}, ...usage });
   });
 }
@@ -67,7 +64,7 @@ function holderOf(
   { token, group }: z.output<typeof QuotaQuery>,
   principal: Principal | undefined,
   access: AccessUseCases | undefined,
-): Holder {
+): QuotaHolder {
   const user = principal?.kind === "user" ? principal : undefined;
   if (token === undefined && group === undefined) return user ?? { name: "" };
   if (user?.role !== "admin") throw new VirtxError("role_required", "Others' quotas need the admin role");
@@ -77,7 +74,7 @@ function holderOf(
   const found = group === undefined
     ? access?.tokens.find(({ id, name }) => id === token || name === token)
     : access?.oidc?.groups?.find(({ name }) => name === group);
-  if (found) return found;
+  if (found) return group === undefined ? found : { ...found, group };
   throw group === undefined
     ? new VirtxError("no_such_token", "There is no such token")
     : new VirtxError("not_found", `There is no scoped group "${group}"`);

@@ -35,6 +35,7 @@ export type AccessUseCases = Pick<
   | "holderOf"
   | "learnHolders"
   | "tokens"
+  | "countsSnapshots"
   | "createToken"
   | "registerCertificate"
   | "updateToken"

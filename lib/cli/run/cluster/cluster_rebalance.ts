@@ -1,12 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { hostNames } from "../../../client/hosts.ts";
-import { readAs } from "../../../client/read.ts";
-import { requestFor } from "../../../client/routes.ts";
-import { problemError } from "../../../http/answer_error.ts";
-import type { BatchOutcome, RebalancingMove } from "../../../model/api.gen.ts";
-import { batchFor, DEFAULT_REBALANCING, migrationFor } from "../../../model/cluster/capacity.ts";
-import { VirtxError } from "../../../model/error.ts";
-import { carryOut, type ChangeOptions } from "../../changes/change.ts";
+import { DEFAULT_REBALANCING, migrationFor } from "../../../model/cluster/capacity.ts";
+import { carryOut } from "../../changes/change.ts";
 import { migrating } from "../../changes/migration.ts";
 import { outcomeLine } from "../../changes/outcome.ts";
 import { confirm } from "../../changes/prompt.ts";
@@ -49,40 +44,17 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
   if (moves.length === 0 || !input.flag("apply")) return ExitCode.ok;
   if (!await confirm(context, "Move these VMs?", input.flag("yes"))) return ExitCode.refused;
 
+  // A move may need the room that the one before it makes, so the first failure ends it.
   await using tracker = await Tracker.start(context, cluster, moves.map(({ name }) => name));
-  const options = { context, cluster, tracker, noWait: false };
-  const outcomes = await moveOnServer(moves, options);
-  for (const [at, move] of moves.entries()) {
-    const vm = { uuid: move.vm, name: move.name, host: move.source };
-    const change = migrating(vm, migrationFor(move), hostName);
-    const { error, warning = "" } = outcomes?.[at] ?? {};
-    if (error) throw problemError(error);
-    if (!outcomes && !await tracker.mayBegin()) return ExitCode.interrupted;
-    const outcome = outcomes
-      ? { vm, said: change.done(undefined, warning), operation: undefined, state: "completed" } as const
-      : await carryOut(change, options);
+  for (const move of moves) {
+    if (!await tracker.mayBegin()) return ExitCode.interrupted;
+    const change = migrating(
+      { uuid: move.vm, name: move.name, host: move.source },
+      migrationFor(move),
+      hostName,
+    );
+    const outcome = await carryOut(change, { context, cluster, tracker, noWait: false });
     if (!quiet) tracker.printError(outcomeLine(outcome));
   }
   return ExitCode.ok;
-}
-
-/** The outcome of each move. Undefined if the server's version has no batches, and has done nothing. */
-async function moveOnServer(
-  moves: readonly RebalancingMove[],
-  options: ChangeOptions,
-): Promise<readonly BatchOutcome[] | undefined> {
-  try {
-    const { details } = await carryOut({
-      ...requestFor("POST /batches", { body: batchFor(moves) }),
-      vm: { uuid: "", name: "rebalancing" },
-      title: `Migrating ${counted(moves.length, "VM")}`,
-      done: () => "",
-      details: (result) => ({ result }),
-      begun: "",
-    }, options);
-    return readAs("BatchResult", details?.result).items;
-  } catch (error) {
-    if (error instanceof VirtxError && error.code === "not_found") return undefined;
-    throw error;
-  }
 }

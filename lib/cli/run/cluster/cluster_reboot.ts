@@ -5,6 +5,7 @@ import { hostSettingsIfKnown } from "../../../client/placement.ts";
 import { requestFor } from "../../../client/routes.ts";
 import { hostStateText, isInOrder } from "../../../client/words.ts";
 import type { Drain, RollingReboot } from "../../../model/api.gen.ts";
+import { type DrainOptions, newDrain } from "../../../model/cluster/drain.ts";
 import { VirtxError } from "../../../model/error.ts";
 import { ownAddresses } from "../../../posix/this_machine.ts";
 import { drainOptions, followDrain, printDrain, unlessTooOld } from "../../changes/drain.ts";
@@ -15,8 +16,10 @@ import {
   hasBegun,
   printReboot,
   rebootSummary,
+  stopReboot,
 } from "../../changes/rolling_reboot.ts";
 import type { Context } from "../../core/command.ts";
+import { isCompat } from "../../core/compat.ts";
 import { ExitCode } from "../../core/exit_code.ts";
 import type { Input } from "../../core/input.ts";
 import { nameList } from "../../output/human.ts";
@@ -81,8 +84,11 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
   }
 
   const uuids = hosts.map(({ uuid }) => uuid);
-  const reboot = await beginReboot(cluster, { ...settings, hosts: uuids, endmaintenance: named.length > 0 });
-  if (input.flag("no-wait")) {
+  // Up to 0.3 the client took each step, so even SIGKILL ended the sequence.
+  const isByClient = isCompat(input, "0.2", "0.3") && !input.flag("no-wait");
+  const body = { ...settings, hosts: uuids, endmaintenance: named.length > 0 };
+  const reboot = isByClient ? undefined : await beginReboot(context, cluster, body);
+  if (input.flag("no-wait") && !context.signal.aborted) {
     if (reboot) return await printReboot(context, reboot);
     throw new VirtxError(
       "unimplemented",
@@ -100,6 +106,7 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
     return stopAt(position, ExitCode.refused);
   };
   try {
+    context.signal.throwIfAborted();
     for (const [position, host] of hosts.entries()) {
       const now = reboot && await awaitReboot(context, cluster, reboot, (now) => hasBegun(now, host.uuid));
       if (now && !hasBegun(now, host.uuid)) return stopped(now, position);
@@ -107,7 +114,7 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
         context.err.line(`${sanitize(host.name)} is draining (${position + 1} of ${hosts.length})`);
       }
       const followed = { context, cluster, host, hostName };
-      const begun = now ? justBegun(now) : await beginDrain(cluster, host.uuid, options);
+      const begun = now ? justBegun(now, options) : await beginDrain(cluster, host.uuid, options);
       const status = await followDrain(followed, begun, ({ phase }) => phase === "rebooting" && isHere(host));
       const code = await printDrain(followed, status);
       if (code !== ExitCode.ok) return stopAt(position + 1, code);
@@ -116,24 +123,12 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
     const ended = reboot && await awaitReboot(context, cluster, reboot);
     return ended?.state === "failed" ? stopped(ended, hosts.length) : ExitCode.ok;
   } catch (error) {
-    if (reboot) {
-      context.err.line("The rolling reboot goes on without this command; see virtx cluster reboot --status.");
-    }
+    if (reboot) await stopReboot(context, cluster, reboot);
     throw error;
   }
 }
 
 /** Stands in for the first report of a drain, since its host may be rebooting already. */
-function justBegun({ options, by, started }: RollingReboot): Drain {
-  return {
-    phase: "draining",
-    options,
-    by,
-    started,
-    ended: 0,
-    bringback: true,
-    problem: "",
-    vms: [],
-    guests: [],
-  };
+function justBegun({ by, started }: RollingReboot, options: DrainOptions): Drain {
+  return { ...newDrain(options, by, started), vms: [], guests: [] };
 }

@@ -1,12 +1,15 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
+import { signList } from "../../../../lib/access/signed_list.ts";
+import { newToken } from "../../../../lib/access/token.ts";
 import { PRIVACY_RULES } from "../../../../lib/api/privacy/routes.ts";
 import { DiskManagement, DiskProvisioning } from "../../../../lib/model/enums.ts";
 import { run } from "../../../support/run.ts";
 import { EventReader } from "../../../support/event_reader.ts";
-import { SecuredDaemon } from "../../../support/secured_daemon.ts";
+import { SecuredDaemon, type SecuredDaemonOptions } from "../../../support/secured_daemon.ts";
 import { numberedUuid } from "../../../support/vm_info.ts";
 import { disk, SMALL_VMDEF } from "../../../support/vmdef_examples.ts";
+import { CLUSTER } from "../../pki/support/credentials.ts";
 
 const NEW = { man: DiskManagement.managed, prov: DiskProvisioning.thin, size: 8 };
 const BLUE = { name: "team", value: "blue" };
@@ -25,9 +28,9 @@ function defined(name: string, more: object = {}) {
   return { vmdef: { ...SMALL_VMDEF, name, osdisk: disk(`/vms/ds/${name}.qcow2`, NEW), ...more } };
 }
 
-async function scene() {
+async function scene(options?: SecuredDaemonOptions) {
   await using held = new AsyncDisposableStack();
-  const host = held.use(await SecuredDaemon.start());
+  const host = held.use(await SecuredDaemon.start(options));
   const client = held.use(Deno.createHttpClient({ caCerts: [host.authority.certificate] }));
   const userOf = (token: string) => {
     const open = (line: string, body?: unknown) => {
@@ -57,7 +60,7 @@ async function scene() {
     return userOf((await admin.does("POST /tokens", request)).token);
   };
   const moved = held.move();
-  return { host, admin, team, [Symbol.asyncDispose]: () => moved.disposeAsync() };
+  return { host, admin, team, userOf, [Symbol.asyncDispose]: () => moved.disposeAsync() };
 }
 
 Deno.test("a private scope shows nothing of other teams' VMs", async (t) => {
@@ -296,4 +299,45 @@ Deno.test("snapshots count towards a disk quota, whose usage the team can read",
   assert.equal((await blue.does("GET /quota")).used.disk, 8);
   assert.equal((await blue.send("GET /quota?token=root")).status, 403);
   assert.equal((await admin.send("GET /quota?group=none")).status, 404);
+});
+
+Deno.test("a disk quota from 0.3 ignores snapshots until it is resized", async () => {
+  const { text, id, hash } = newToken();
+  const scope = { name: "navy*", limits: { disk: 16 } };
+  await using started = await scene({
+    async prepare(root, { key }) {
+      const token = { id, hash, name: "old", created: Date.now(), expires: Date.now() + 3_600_000, by: "" };
+      const list = signList(
+        { number: 1, tokens: [{ ...token, role: "operator", scope }], revoked: [] },
+        CLUSTER,
+        key,
+      );
+      await Deno.mkdir(`${root}/.virtxd/access`, { recursive: true });
+      for (const name of ["1", "latest"]) {
+        await Deno.writeTextFile(`${root}/.virtxd/access/${name}.json`, list);
+      }
+    },
+  });
+  const { host, admin } = started;
+  const old = started.userOf(text);
+  const vm = await old.does("POST /vms", defined("navy1"));
+  await run("qemu-io", "-c", "write -P 7 0 6M", host.root.at("ds/navy1.qcow2"));
+  await admin.does(`POST /vms/${vm}/snapshots`, { name: "one" });
+
+  await admin.does("PUT /tokens/old", { scope: { limits: { vms: 5, disk: 16 } } });
+  await old.does("POST /vms", defined("navy2"));
+  const { used, space } = await admin.does("GET /quota?token=old");
+  assert.deepEqual([used.disk, space.ignoressnapshots], [16, true]);
+  const snapshot = [`POST /vms/${vm}/snapshots`, { name: "two" }] as const;
+  assert.match((await old.send(...snapshot)).text, /a snapshot would not count for it; it does once/);
+
+  await admin.does("PUT /tokens/old", { scope: { limits: { disk: 30 } } });
+  assert.match((await old.send("POST /vms", defined("navy3"))).text, /snapshots have 7/);
+  await old.does(...snapshot);
+});
+
+Deno.test("under --compat 0.3, no disk quota counts snapshots", async () => {
+  await using started = await scene({ args: ["--compat", "0.3"] });
+  const team = await started.team("new", { name: "navy*", limits: { disk: 16 } });
+  assert.equal((await team.does("GET /quota")).space.ignoressnapshots, true);
 });
