@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { ClientRequest, IncomingMessage } from "node:http";
 
+const PIECE_BYTES = 256 * 1024;
+
 /** The headers of a message as they arrived. */
 export function headersOf({ rawHeaders }: IncomingMessage): Headers {
   const headers = new Headers();
@@ -74,8 +76,16 @@ export async function sendRequest(
   const bytes = typeof body === "string" ? new TextEncoder().encode(body) : body;
   // With some methods, node:http sends a body without its length, and the server takes it for a request.
   if (bytes !== undefined) outgoing.setHeader("content-length", bytes.byteLength);
-  outgoing.end(bytes);
+  endInPieces(outgoing, bytes);
   return await promise;
+}
+
+/** The runtime copies each write several times. Large copies get fresh pages, which costs more than TLS. */
+function endInPieces(outgoing: ClientRequest, bytes: Uint8Array | undefined): void {
+  if (bytes === undefined || bytes.length <= PIECE_BYTES) return void outgoing.end(bytes);
+  outgoing.write(bytes.subarray(0, PIECE_BYTES), (error) => {
+    if (!error && !outgoing.destroyed) endInPieces(outgoing, bytes.subarray(PIECE_BYTES));
+  });
 }
 
 /** @throws RangeError or TypeError if Response does not permit the status, or Headers a header */

@@ -20,6 +20,8 @@ export interface FileProgram {
   readonly others?: readonly string[] | undefined;
   /** Further arguments, in which nothing is replaced. */
   readonly literal?: readonly string[] | undefined;
+  /** Its environment, beside the locale. */
+  readonly env?: Readonly<Record<string, string>> | undefined;
 }
 
 /** How a program ended. */
@@ -36,7 +38,7 @@ export class FilePrograms {
   readonly #pids = new Map<string, number>();
 
   async run(path: string, id: string, options: FileProgram): Promise<ProgramEnd> {
-    const { program, args, limits, others = [], literal = [] } = options;
+    const { program, args, limits, others = [], literal = [], env } = options;
     const stop = new AbortController();
     this.#running.set(id, stop);
     try {
@@ -56,7 +58,7 @@ export class FilePrograms {
         args: [...args.map((arg) => arg.replace(/\{file(?: (\d+))?\}/g, heldFor)), ...literal],
         cwd: "/", // the current directory may be on storage that hangs
         clearEnv: true,
-        env: { LC_ALL: "C" },
+        env: { ...env, LC_ALL: "C" },
         stdin: "null",
         stdout: "null",
         stderr: "piped",

@@ -37,6 +37,8 @@ export function addProtocolOperations(
 ): void {
   const common = { access: "public", method: "post", tag: "Between clusters" } as const;
   const failures = ["conflict", "storage", "unavailable", "timeout"] as const;
+  /** For disk data. New ones would have to be zeroed, and would pile up. An idle host frees them. */
+  const spareBuffers: WeakRef<Uint8Array<ArrayBuffer>>[] = [];
 
   function add<Query extends z.ZodObject, Body extends z.ZodType>(
     { request, answer, isAudited, path, ...operation }: Declared<Query, Body>,
@@ -153,9 +155,14 @@ export function addProtocolOperations(
     hasBinaryBody: true,
     answer: protocol.Done,
   }, async ({ receiver }, remote, input) => {
-    const body = await wholeBody(input, BODY_MAX_BYTES);
-    await receiver.write(remote, input.uuid, input.query.disk, body);
-    body.buffer.transfer(0); // V8 would let tens of MiB pile up before it collects them
+    const buffer = spareBuffers.pop()?.deref() ?? new Uint8Array(BODY_MAX_BYTES);
+    await receiver.write(
+      remote,
+      input.uuid,
+      input.query.disk,
+      await wholeBody(input, BODY_MAX_BYTES, buffer),
+    );
+    spareBuffers.push(new WeakRef(buffer));
   });
 
   add({
@@ -262,16 +269,20 @@ export function addProtocolOperations(
   }, ({ receiver }, remote, { uuid, body }) => receiver.discard(remote, uuid, body.generation));
 }
 
-/** @throws VirtxError invalid: it does not announce its length, or is too long */
+/**
+ * @param buffer of `maxBytes`, to use instead of a new one
+ * @throws VirtxError invalid: it does not announce its length, or is too long
+ */
 async function wholeBody(
   { request, exchange }: Pick<Input<z.ZodObject, z.ZodType>, "request" | "exchange">,
   maxBytes: number,
+  buffer?: Uint8Array<ArrayBuffer>,
 ): Promise<Uint8Array<ArrayBuffer>> {
   const length = Number(request.headers.get("content-length"));
   if (!(length > 0 && length <= maxBytes)) {
     throw new VirtxError("invalid", `The body must have a Content-Length of 1 to ${maxBytes} bytes`);
   }
-  const body = new Uint8Array(length);
+  const body = buffer?.subarray(0, length) ?? new Uint8Array(length);
   let received = 0;
   for await (const chunk of binaryBody(request, (bytes) => exchange.connection.held?.streamed?.(bytes))) {
     if (received + chunk.length <= length) body.set(chunk, received);

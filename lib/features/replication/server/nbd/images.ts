@@ -11,6 +11,8 @@ import { NbdClient } from "./client.ts";
 
 const QEMU_NBD = "/usr/bin/qemu-nbd";
 const LIMITS = { memoryBytes: 2 * 2 ** 30, cpuSeconds: 30 * 86_400, fileBytes: 2 * DISK_MAX_MIB * 2 ** 20 };
+/** Otherwise glibc maps and unmaps the buffer of each request, see mallopt(3). */
+const KEEPS_BUFFERS = { MALLOC_MMAP_THRESHOLD_: `${8 << 20}`, MALLOC_TRIM_THRESHOLD_: `${16 << 20}` };
 const CONNECT_POLL_MS = 4;
 const START_MS = 60_000;
 const END_MS = 30_000;
@@ -67,6 +69,7 @@ export class Images {
       ],
       others: chain.map(({ file }) => file),
       limits: LIMITS,
+      env: KEEPS_BUFFERS,
     }));
     const changed = `qemu:dirty-bitmap:${bitmap}`;
     let client: NbdClient | undefined;
