@@ -38,6 +38,11 @@ export const replicationFeature: ServerFeature<LazyReplicator> = {
       if (readMark(xml, "replicated") === undefined && !replications.cached.has(vm)) return;
       await (await replicator()).requireRightToStart(vm, cannot);
     });
+    hooks.resumeChecks.push(async (vm, cannot) => {
+      if (replications.cached.get(vm)?.role === "superseded") {
+        await (await replicator()).requireRightToStart(vm, cannot);
+      }
+    });
     hooks.diskCleanups.push({
       isNeeded: (xml) => readMark(xml, "replicated")?.includes('"isStaging":true') ?? false,
       run: async (vm) => await (await replicator()).recoverStaging(vm),
@@ -99,7 +104,7 @@ function addMetrics({ context: { metrics } }: FeatureHost, statuses: () => reado
     ],
     ["interval_seconds", "How often it is to be updated", ({ record }) => record.settings.every],
     ["late", "Whether it is older than three intervals and five minutes", ({ late }) => Number(late)],
-    ["sent_bytes_total", "What this host has sent for it", ({ sentTotal }) => sentTotal],
+    ["sent_bytes_total", "The disk data that this host has sent for it", ({ sentTotal }) => sentTotal],
     ["size_bytes", "The space that it takes on this host", ({ size }) => size],
   ]);
 }

@@ -4,7 +4,11 @@ import { searchVms } from "../../cluster/inventory/search.ts";
 import type { ScheduledJob } from "../../model/storage/job.ts";
 
 /** The VMs that a job covers, on one host or on all. */
-export function vmsOfJob(inventory: Inventory, job: ScheduledJob, host?: string): readonly VmEntry[] {
+export function vmsOfJob(
+  inventory: Inventory,
+  job: Pick<ScheduledJob, "selector" | "only" | "exclude" | "enabled">,
+  host?: string,
+): readonly VmEntry[] {
   const { selector, enabled } = job;
   if (!enabled) return [];
   const excluded = new Set(job.exclude);

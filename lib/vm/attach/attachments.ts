@@ -141,6 +141,7 @@ export class Attachments {
         { hold: (resume) => resumeAfterIoError(hypervisor, uuid, { resume, what, hasNfs: hasNfs() }) },
       ),
       { check: (mode) => holders[requireGuest](uuid, "resume", mode) },
+      ...o.hooks.resumeChecks.map((check) => ({ check: () => check(uuid, `Cannot ${what}`) })),
       ...afterError({ acquire: () => regainImages(o, uuid, what) }),
       { acquire: () => o.guestLeases.resume(domain, () => hypervisor.resume(uuid)) },
     ], mode);

@@ -38,6 +38,8 @@ interface DiskCleanup {
 export class VmHooks {
   /** Run before each start of a guest. */
   readonly attachSteps: AttachStep[] = [];
+  /** Run before a paused guest is resumed, and throw to refuse that. */
+  readonly resumeChecks: ((vm: string, cannot: string) => Promise<void>)[] = [];
   /** Run when the daemon starts, before temporary files are removed and the journal is replayed. */
   readonly recoverySteps: Recoverable[] = [];
   readonly diskCleanups: DiskCleanup[] = [];

@@ -12,7 +12,7 @@ import { FAST_POLLING, TestLab } from "./test_lab.ts";
 
 const PATIENCE_MS = 180_000;
 const STOP_FILE = "/var/lib/virtxd/stop-at";
-const DAEMON = { env: { VIRTX_TEST_STOP_AT: `@${STOP_FILE}` } };
+const DAEMON = { args: ["--ha-cold-start", "0s"], env: { VIRTX_TEST_STOP_AT: `@${STOP_FILE}` } };
 
 interface StoredPoint {
   readonly id: string;
@@ -45,7 +45,7 @@ export class TwoSites implements AsyncDisposable {
     private readonly held: AsyncDisposableStack,
   ) {}
 
-  static async up(count = 2): Promise<TwoSites> {
+  static async up(count = 2, { sanlock = false } = {}): Promise<TwoSites> {
     await using held = new AsyncDisposableStack();
     const certifiers = await Promise.all(
       ["virt1", "virt2"].map((holder) => certifier(crypto.randomUUID(), holder)),
@@ -54,6 +54,7 @@ export class TwoSites implements AsyncDisposable {
       await TestLab.up({
         hosts: count,
         sites: 2,
+        sanlock,
         timeScale: FAST_POLLING,
         certified: false, // each site has a CA of its own
         prepare: async (host) => await certifiers[(Number(host.name.slice(4)) - 1) % 2]?.(host),

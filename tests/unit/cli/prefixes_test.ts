@@ -151,10 +151,12 @@ Deno.test("no command harms an object that was only named by a prefix", async (t
     );
     const found: string[] = [];
     for (const slot of slots) {
+      const needsSelector = command === "vm replicate" && slot.name === "exclude";
       const line = (value: string, override = "") =>
         [
           command,
-          ...args.filter(({ optional, kind }) => !optional || kind in names)
+          needsSelector ? "--selector name=web --to b" : "",
+          ...args.filter(({ optional, kind }) => !optional || kind in names && !needsSelector)
             .map((arg) =>
               arg === slot ? value : WORDS[arg.name] ?? names[arg.kind] ?? arg.choices?.[0] ?? "x"
             ),

@@ -73,7 +73,15 @@ export const REMOTE_COMMANDS: readonly Command[] = [
     path: ["remote", "update"],
     summary: "Change a remote",
     arguments: [REMOTE],
-    flags: [...REMOTE_SETTINGS, { name: "address", value: "<host:port>", summary: "Its new address" }],
+    flags: [
+      ...REMOTE_SETTINGS,
+      { name: "address", value: "<host:port>", summary: "Its new address" },
+      {
+        name: "remove-selector",
+        value: "<filters>",
+        summary: "Replicate no further VMs that match; see vm replicate",
+      },
+    ],
     examples: [{ command: "virtx remote update berlin --quota 4TiB", summary: "Give it more space" }],
     load: remote("update"),
   },
@@ -200,10 +208,18 @@ export const VM_COMMANDS: readonly Command[] = [
     summary: "Keep copies of VMs in another cluster",
     description:
       "This is not HA: a person promotes a replica, and the writes since its last cycle are lost. " +
-      "Omitted flags keep their values. virtx replica delete ends it.",
+      "A selector also covers the VMs that match it later. Omitted flags keep their values. " +
+      "virtx replica delete ends it.",
     arguments: [VMS],
     flags: [
       SELECTOR_FLAG,
+      {
+        name: "exclude",
+        value: "<vm>",
+        kind: "vm",
+        repeat: true,
+        summary: "Leave these VMs out of the selector; or none",
+      },
       { name: "to", value: "<remote>", summary: "The other cluster; see remote list" },
       { name: "every", value: "<time>", summary: "The interval, at least 10s (default: 5m)" },
       { name: "keep", value: "<n>", summary: "Earlier points in time (default: 2)" },
@@ -223,7 +239,8 @@ export const VM_COMMANDS: readonly Command[] = [
     path: ["vm", "switchover"],
     summary: "Move replicated VMs to their remote, and replicate them back",
     description:
-      "Each guest is shut down, and starts there with all of its data. VMs go in their start order.",
+      "Each guest is shut down, and starts there with all of its data. VMs go in their start order. " +
+      "Snapshots and HA settings do not move.",
     arguments: [VMS],
     flags: [
       SELECTOR_FLAG,

@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { readPassword } from "../../../cli/changes/password_input.ts";
 import { confirm } from "../../../cli/changes/prompt.ts";
+import { parseSelector } from "../../../cli/changes/selector.ts";
+import { storedSelector } from "../../../cli/changes/stored_selector.ts";
 import type { Context } from "../../../cli/core/command.ts";
 import { ExitCode } from "../../../cli/core/exit_code.ts";
 import type { Input } from "../../../cli/core/input.ts";
@@ -11,6 +13,7 @@ import type { Cluster } from "../../../client/cluster.ts";
 import { findPool, poolsIfKnown } from "../../../client/pools.ts";
 import type { BodyOf } from "../../../client/routes.ts";
 import { VirtxError } from "../../../model/error.ts";
+import { selectionText } from "../client/replicas.ts";
 
 /** `remote invite`. */
 export async function invite(
@@ -60,6 +63,12 @@ export async function list({ cluster: connect, printer }: Context): Promise<Exit
       { heading: "ADDRESS", text: ({ address }) => address },
       { heading: "SENDING", text: ({ sending }) => String(sending), right: true },
       { heading: "RECEIVING", text: ({ receiving }) => String(receiving), right: true },
+      {
+        heading: "SELECTORS",
+        text: ({ selections }) => selections.map((one) => selectionText(one, hostName)).join("; "),
+        minWidth: 10,
+        wraps: true,
+      },
       { heading: "QUOTA", text: ({ quota }) => quota ? formatSize(quota) : "", right: true, spare: 1 },
       { heading: "HOST", text: ({ host }) => hostName(host), spare: 2 },
       { heading: "POOL", text: ({ pool }) => pool, wide: true },
@@ -83,7 +92,17 @@ export async function list({ cluster: connect, printer }: Context): Promise<Exit
 export async function update(context: Context, input: Input): Promise<ExitCode> {
   const name = input.required("name");
   const cluster = await context.cluster();
-  const body = { ...await settingsOf(cluster, input), address: input.string("address") };
+  const removed = input.string("remove-selector");
+  const hosts = removed === undefined ? [] : await cluster.hosts();
+  // A selector may name a host that has left the cluster, by its UUID.
+  const hostOf = (ref: string): string => hosts.find((host) => host.name === ref)?.uuid ?? ref;
+  const body = {
+    ...await settingsOf(cluster, input),
+    address: input.string("address"),
+    deselect: removed === undefined
+      ? undefined
+      : storedSelector(parseSelector(removed, hostOf, "--remove-selector")),
+  };
   await cluster.call("PUT /remotes/{name}", { name, body });
   context.printer.done({ name }, `${name}: updated`);
   return ExitCode.ok;

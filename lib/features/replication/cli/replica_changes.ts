@@ -7,7 +7,7 @@ import { selectVms } from "../../../cli/changes/select.ts";
 import type { Context } from "../../../cli/core/command.ts";
 import type { ExitCode } from "../../../cli/core/exit_code.ts";
 import type { Input } from "../../../cli/core/input.ts";
-import { age, amount, instant, nameList } from "../../../cli/output/human.ts";
+import { age, instant, nameList } from "../../../cli/output/human.ts";
 import { sanitize } from "../../../cli/output/sanitize.ts";
 import { countOf, durationOf, sizeOf } from "../../../cli/output/units.ts";
 import type { Cluster } from "../../../client/cluster.ts";
@@ -17,8 +17,9 @@ import { requestFor } from "../../../client/routes.ts";
 import type { Replica } from "../../../model/api.gen.ts";
 import { VirtxError } from "../../../model/error.ts";
 import { isUuid } from "../../../model/uuid.ts";
-import { parseMap } from "../client/replicas.ts";
+import { bytesText, parseMap, startRuleOfReplica } from "../client/replicas.ts";
 import { findReplica } from "./replica_list.ts";
+import { storeSelector } from "./selectors.ts";
 
 /** `vm replicate`. */
 export async function replicate(context: Context, input: Input): Promise<ExitCode> {
@@ -30,12 +31,21 @@ export async function replicate(context: Context, input: Input): Promise<ExitCod
     pools: input.flag("pool") ? parseMap(input.strings("pool"), "--pool", poolPath) : undefined,
     networks: input.flag("net") ? parseMap(input.strings("net"), "--net") : undefined,
   };
-  const { cluster, vms } = await selectVms(context, input);
+  if (input.flag("exclude") && !input.flag("selector")) {
+    throw new VirtxError("invalid", "--exclude needs --selector");
+  }
+  const { cluster, directory, vms: matching } = await selectVms(context, input);
+  const excluded = input.flag("selector") ? await storeSelector(context, input, directory, body) : [];
+  const vms = matching.filter(({ uuid }) => !excluded.includes(uuid));
   return await changeEach({ context, input, cluster, vms }, (vm) => ({
     vm,
     title: `Replicating ${vm.name}`,
     ...requestFor("PUT /vms/{uuid}/replication", { uuid: vm.uuid, body }),
-    done: () => "replication enabled; see virtx replica list",
+    done: (_result, warning) =>
+      withWarning(
+        body.remote ? "replication enabled; see virtx replica list" : "replication updated",
+        warning,
+      ),
     begun: "",
   }));
 }
@@ -66,7 +76,7 @@ export async function sync(context: Context, input: Input): Promise<ExitCode> {
     vm,
     title: `Updating the replica of ${vm.name}`,
     ...requestFor("POST /replicas/{uuid}/sync", { uuid: vm.uuid }),
-    done: (result) => `replica updated, ${amount(Math.round(sentOf(result) / 2 ** 20))} sent`,
+    done: (result) => `replica updated, ${bytesText(sentOf(result))} sent`,
     details: (result) => ({ sent: result === undefined ? null : sentOf(result) }),
     begun: "updating",
   }));
@@ -125,11 +135,7 @@ export async function promote(context: Context, input: Input): Promise<ExitCode>
         begun: "promoting",
         hasSteps: true,
       }, options),
-    ({ order = Infinity, delay = 0 }) => ({
-      autostart: false,
-      order,
-      delayMs: body.start ? 1_000 * delay : 0,
-    }),
+    (vm) => startRuleOfReplica(body.start ? vm : { ...vm, delay: 0 }),
   );
 }
 

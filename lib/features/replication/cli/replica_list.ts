@@ -3,12 +3,12 @@ import type { Context } from "../../../cli/core/command.ts";
 import { ExitCode } from "../../../cli/core/exit_code.ts";
 import type { Input } from "../../../cli/core/input.ts";
 import { type DetailLine, renderDetails } from "../../../cli/output/details.ts";
-import { age, amount, instant, instantOrNull } from "../../../cli/output/human.ts";
+import { age, instant, instantOrNull } from "../../../cli/output/human.ts";
 import { exactMatch } from "../../../client/resolve.ts";
 import type { Replica } from "../../../model/api.gen.ts";
 import { VirtxError } from "../../../model/error.ts";
 import { didYouMean } from "../../../model/suggest.ts";
-import { directionOf, intervalText, mapPairs, stateOf } from "../client/replicas.ts";
+import { bytesText, directionOf, intervalText, mapPairs, noteOf, stateOf } from "../client/replicas.ts";
 
 /** Finds a replica by the name or UUID of its VM. @throws VirtxError not_found, ambiguous_name */
 export function findReplica(ref: string, all: readonly Replica[]): Replica {
@@ -32,7 +32,7 @@ export async function list({ cluster, printer, now }: Context): Promise<ExitCode
       { heading: "UUID", text: ({ uuid }) => uuid, wide: true },
       {
         heading: "NOTE",
-        text: ({ error, obstacle, activity }) => error || obstacle || activity,
+        text: noteOf,
         minWidth: 10,
         wraps: true,
       },
@@ -57,9 +57,9 @@ export async function get({ cluster, printer, out, now }: Context, input: Input)
     ["State", [stateOf(replica), replica.activity].filter(Boolean).join(", ")],
     ["Error", replica.error],
     ["Obstacle", replica.obstacle],
-    ["Data of", synced ? dated(synced) : ""],
-    ["Last sent", sent ? amount(Math.ceil(sent / 2 ** 20)) : ""],
-    ["Size", size ? amount(Math.ceil(size / 2 ** 20)) : ""],
+    ["Data as of", synced ? dated(synced) : ""],
+    ["Last sent", sent ? bytesText(sent) : ""],
+    ["Size", size ? bytesText(size) : ""],
     ["Generation", String(replica.generation)],
     ["Earlier points", `up to ${replica.keep}`],
     ["Bandwidth", bandwidth ? `${bandwidth} MiB/s` : ""],

@@ -1,6 +1,9 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 /** Words and flags that the CLI and the web UI share. */
-import type { Replica } from "../../../model/api.gen.ts";
+import { selectorText } from "../../../cli/changes/stored_selector.ts";
+import { amount } from "../../../cli/output/human.ts";
+import type { Remote, Replica } from "../../../model/api.gen.ts";
+import type { StartRule } from "../../../model/definition/start_order.ts";
 import { VirtxError } from "../../../model/error.ts";
 
 /** The state in a word or two. */
@@ -10,13 +13,35 @@ export function stateOf({ role, late, error, activity, synced, obstacle }: Repli
   if (role === "promoting") return "promoting";
   if (late) return "late";
   if (error !== "") return "failing";
-  if (synced === 0) return activity === "" && role === "source" ? "waiting" : "copying";
+  if (synced === 0) return role === "source" && /^($|waiting)/.test(activity) ? "waiting" : "copying";
   return obstacle === "" ? "ok" : "unfit";
 }
 
 /** "to berlin", or "from berlin". */
 export function directionOf({ role, remote }: Replica): string {
   return `${role === "source" || role === "yielded" ? "to" : "from"} ${remote || "a deleted remote"}`;
+}
+
+/** A selector of a remote as a flag takes it. @param hostName gets a UUID */
+export function selectionText(
+  { selector }: Remote["selections"][number],
+  hostName: (uuid: string) => string,
+): string {
+  return selectorText({ ...selector, host: selector.host && hostName(selector.host) });
+}
+
+export function startRuleOfReplica({ order = Infinity, delay = 0 }: Replica): StartRule {
+  return { autostart: false, order, delayMs: 1_000 * delay };
+}
+
+/** Most cycles send less than a MiB. */
+export function bytesText(bytes: number): string {
+  return bytes < 2 ** 20 ? `${Math.ceil(bytes / 1_024)} KiB` : amount(bytes / 2 ** 20);
+}
+
+/** What there is to know or do about a replica, beside its state. */
+export function noteOf({ role, error, obstacle, activity }: Replica): string {
+  return error || (role === "superseded" ? "the remote has promoted it; fail it back" : obstacle || activity);
 }
 
 /** Reads FROM=TO pairs. `none` stands for no pair. @throws VirtxError invalid */

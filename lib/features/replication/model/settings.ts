@@ -15,6 +15,19 @@ export interface Settings {
 
 export const DEFAULT_SETTINGS: Settings = { every: 300, keep: 2, bandwidth: 0, pools: {}, networks: {} };
 
+/** Settings in which omitted fields keep their values. */
+export type SettingsChange = { readonly [Key in keyof Settings]?: Settings[Key] | undefined };
+
+export function withChange(old: Settings, given: SettingsChange): Settings {
+  return {
+    every: given.every ?? old.every,
+    keep: given.keep ?? old.keep,
+    bandwidth: given.bandwidth ?? old.bandwidth,
+    pools: given.pools ?? old.pools,
+    networks: given.networks ?? old.networks,
+  };
+}
+
 export const EVERY_MIN_S = 10;
 export const EVERY_MAX_S = 7 * 86_400;
 /** Each point is a layer, and libvirt limits the layers of a drill's disk. */

@@ -83,7 +83,7 @@ export function addReplicaOperations(context: RouteContext, replicator: LazyRepl
     answers: done,
     at: "vm",
     dryRun: async ({ uuid, body }) => await (await replicator()).replicate(uuid, body, DRY_RUN),
-  }, async ({ uuid, body }) => await (await replicator()).replicate(uuid, body).then(empty));
+  }, async ({ uuid, body }) => addWarning(empty(), await (await replicator()).replicate(uuid, body)));
 
   endpoints.add({
     ...lengthy,
@@ -204,10 +204,11 @@ async function list(
   signal: AbortSignal,
 ): Promise<z.DataOf<typeof api.ReplicaList>> {
   const { remotes, replications } = replicator.site;
-  const names = new Map((await remotes.all()).values().map(({ id, name }) => [id, name]));
+  const known = await remotes.all();
+  const names = new Map(known.values().map(({ id, name }) => [id, name]));
   const records = [...(await replications.all()).values()];
   const progress = new Map((await progressOf(replicator)).map((item) => [item.uuid, item]));
-  const hosts = new Map(records.map((record) => [record.vm, replicator.hostOf(record) ?? hostUuid]));
+  const hosts = new Map(records.map((record) => [record.vm, replicator.hostOf(record, known) ?? hostUuid]));
   const others = [...new Set(hosts.values())].flatMap((host) =>
     host !== hostUuid && inventory.host(host) || []
   );

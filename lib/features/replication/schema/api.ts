@@ -3,9 +3,10 @@
 import { deviceAddress } from "../../../model/cluster/fence.ts";
 import { newNameProblem } from "../../../model/definition/validate.ts";
 import { flag, int32, int64, text, timestamp, Uuid } from "../../../wire/fields.ts";
+import { JOB_SETTINGS, SelectorSchema } from "../../../wire/jobs.ts";
 import * as z from "../../../wire/zod.ts";
 import { ROLES } from "../model/roles.ts";
-import { Address, FilePool, SettingsSchema } from "./objects.ts";
+import { Address, FilePool, SelectionSchema, SettingsSchema } from "./objects.ts";
 
 const RemoteSettings = z.strictObject({
   quota: int64("MiB that its replicas may take here; 0: unlimited").optional(),
@@ -30,8 +31,16 @@ export const RemoteAddOptions = RemoteSettings.extend({
   ownaddress: Address.openapi({ description: "Where the other cluster reaches this one" }).optional(),
 }).openapi("RemoteAddOptions");
 
-export const RemoteUpdateOptions = RemoteSettings.extend({ address: Address.optional() })
-  .openapi("RemoteUpdateOptions");
+const Selector = SelectorSchema.strict()
+  .refine((filters) => Object.keys(filters).length > 0, "must have at least one filter");
+
+export const RemoteUpdateOptions = RemoteSettings.extend({
+  address: Address.optional(),
+  select: SettingsSchema.partial().extend({ selector: Selector, exclude: JOB_SETTINGS.exclude.optional() })
+    .strict().optional()
+    .openapi({ description: "Adds or changes a selector. VMs are replicated as soon as they match it" }),
+  deselect: Selector.optional().openapi({ description: "Removes a selector. Its VMs stay replicated" }),
+}).openapi("RemoteUpdateOptions");
 
 export const RemoteFenceOptions = z.strictObject({
   host: text("The name of the remote's host; by default its only one").optional(),
@@ -58,6 +67,7 @@ export const RemoteList = z.object({
       receiving: int32("How many replicas it has here"),
       hosts: z.array(z.object({ name: text("Its name"), fenced: flag("Whether it has a fence device") })),
       downuntil: timestamp("Until when VMs start without its answer"),
+      selections: z.array(SelectionSchema).openapi({ description: "VMs that match are replicated to it" }),
     }).openapi("Remote"),
   ),
 }).openapi("RemoteList");

@@ -6,6 +6,7 @@ import { diskRef } from "../../../model/storage/disk_ref.ts";
 import { BY_NAME, type ObjectKind } from "../../../registry/cluster_objects.ts";
 import { parseAddress } from "../../../std/address.ts";
 import { int32, text, Uuid } from "../../../wire/fields.ts";
+import { SelectorSchema } from "../../../wire/jobs.ts";
 import * as z from "../../../wire/zod.ts";
 import { ROLES } from "../model/roles.ts";
 import { EVERY_MAX_S, EVERY_MIN_S, KEEP_MAX } from "../model/settings.ts";
@@ -44,6 +45,14 @@ export const SettingsSchema = z.object({
 
 export const RemoteHosts = z.array(z.object({ uuid: Uuid, name: z.string().max(255) })).max(2_000);
 
+/** VMs that are replicated as soon as they match. */
+export const SelectionSchema = z.object({
+  selector: SelectorSchema,
+  exclude: z.array(Uuid).openapi({ description: "VMs that are left out" }),
+  settings: SettingsSchema,
+});
+export type Selection = z.DataOf<typeof SelectionSchema>;
+
 const RemoteSchema = z.object({
   name: z.string(),
   /** Both clusters know each other by the same ID. */
@@ -65,6 +74,7 @@ const RemoteSchema = z.object({
   }).optional(),
   /** Until when VMs may start without its answer. */
   downUntil: z.int().optional(),
+  selections: z.array(SelectionSchema).optional(),
 });
 export type Remote = z.DataOf<typeof RemoteSchema>;
 

@@ -3,30 +3,39 @@ import { logFailure } from "../../../diagnostics/defect.ts";
 import type { Mode } from "../../../model/dry_run.ts";
 import { Runstate } from "../../../model/enums.ts";
 import { errorMessage, VirtxError } from "../../../model/error.ts";
+import { GapReports } from "../../../scheduler/jobs/gap_reports.ts";
 import { inBackground } from "../../../std/background.ts";
 import { alsoAbortedBy } from "../../../std/notices.ts";
 import type { OperationControl } from "../../../vm/operations/operation_handle.ts";
 import type * as z from "../../../wire/zod.ts";
 import { receives } from "../model/roles.ts";
 import type { RemoteFenceOptions, ReplicateOptions, TestOptions } from "../schema/api.ts";
-import type { Replication } from "../schema/objects.ts";
+import type { Remote, Replication } from "../schema/objects.ts";
 import { RemoteAdministration } from "./remotes/administration.ts";
 import { setFence } from "./remotes/fences.ts";
-import { Remotes } from "./remotes/remotes.ts";
+import { QUESTION_MS, Remotes } from "./remotes/remotes.ts";
 import type { Site } from "./common/site.ts";
 import { failBack } from "./source/demotion.ts";
 import { enrol, unawareHosts, withdraw } from "./source/enrolment.ts";
 import { requireRightToStart } from "./source/guard.ts";
 import { Handovers } from "./source/handovers.ts";
+import { Selections } from "./source/selections.ts";
 import { Senders } from "./source/senders.ts";
 import { endStaging } from "./source/staging.ts";
 import { faultsOf, replicaStatus, sourceStatus, type Status } from "./status.ts";
 import { testReplica } from "./target/drill.ts";
 import { Promotions } from "./target/promotions.ts";
 import { Receiver } from "./target/receiver.ts";
-import { Replicas } from "./target/replicas.ts";
+import { Replicas, startFieldsOf } from "./target/replicas.ts";
 
 const GREETING_MS = 60_000;
+const PROBLEMS = [
+  "replica_late",
+  "replica_missing",
+  "replica_promoted",
+  "replica_unfit",
+  "replication_unguarded",
+] as const;
 
 /** Loads the code at its first call, which a cluster without remotes never makes. */
 export type LazyReplicator = () => Promise<Replicator>;
@@ -41,10 +50,11 @@ export class Replicator implements AsyncDisposable {
   readonly replicas: Replicas;
   readonly receiver: Receiver;
   readonly promotions: Promotions;
-  #causes: readonly string[] = [];
+  readonly #selections: Selections;
+  readonly #reports: GapReports;
   #greetedAt = -Infinity;
-  /** Outdated VMs whose guests were paused. An administrator may resume one to rescue its data. */
-  readonly #paused = new Set<string>();
+  /** Outdated VMs whose guests are being paused. */
+  readonly #pausing = new Set<string>();
   /** Why the unfinished work on a VM has failed last. */
   readonly #failures = new Map<string, string>();
 
@@ -57,6 +67,8 @@ export class Replicator implements AsyncDisposable {
     this.replicas = new Replicas(site);
     this.receiver = new Receiver(site, this.replicas);
     this.promotions = new Promotions(site, this.remotes, this.replicas);
+    this.#selections = new Selections(site, this.remotes, this.senders);
+    this.#reports = new GapReports(site.health);
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
@@ -64,17 +76,22 @@ export class Replicator implements AsyncDisposable {
     this.remotes[Symbol.dispose]();
   }
 
-  /** The host that looks after a replication. Undefined if any will do. */
-  hostOf({ vm, role, remote, promise }: Replication): string | undefined {
-    const { inventory, remotes } = this.site;
-    const serving = remotes.cached.values().find(({ id }) => id === remote)?.host;
-    return receives(role) ? serving : inventory.vm(vm)?.host ?? promise?.host ?? serving;
+  /**
+   * The host that looks after a replication. Undefined if any will do.
+   * @param remotes for many calls, since each look at the cache visits all cluster objects
+   */
+  hostOf(
+    { vm, role, remote, promise }: Replication,
+    remotes: ReadonlyMap<string, Remote> = this.site.remotes.cached,
+  ): string | undefined {
+    const serving = remotes.values().find(({ id }) => id === remote)?.host;
+    return receives(role) ? serving : this.site.inventory.vm(vm)?.host ?? promise?.host ?? serving;
   }
 
   /** Those of the replications that this host looks after. */
-  statuses(): readonly Status[] {
+  statuses(own: readonly Replication[] = this.#own()): readonly Status[] {
     const { clock, inventory } = this.site;
-    return this.#own().map((record) => {
+    return own.map((record) => {
       const { vm, role } = record;
       const status = receives(role)
         ? replicaStatus(record, this.replicas.summaries.get(vm), this.receiver.obstacleOf(vm), clock())
@@ -82,14 +99,15 @@ export class Replicator implements AsyncDisposable {
       if (role === "source" && inventory.vm(vm) === undefined) {
         return { ...status, late: false, error: "the VM was deleted; its replica is kept" };
       }
-      return role === "source" ? status : { ...status, error: this.#failures.get(vm) ?? "" };
+      if (role === "source") return { ...status, ...startFieldsOf(inventory.vm(vm)?.custom ?? []) };
+      return { ...status, error: this.#failures.get(vm) ?? "" };
     });
   }
 
   /** Reads the replicas that this host has not looked at yet. */
-  async loadReplicas(): Promise<void> {
+  async loadReplicas(own: readonly Replication[] = this.#own()): Promise<void> {
     const { summaries, locks } = this.replicas;
-    const kept = this.#own().filter(({ role }) => receives(role));
+    const kept = own.filter(({ role }) => receives(role));
     const vms = new Set(kept.map(({ vm }) => vm));
     for (const vm of summaries.keys()) if (!vms.has(vm) && !locks.isLocked(vm)) summaries.delete(vm);
     for (const record of kept.filter(({ vm }) => !summaries.has(vm) && !locks.isLocked(vm))) {
@@ -102,18 +120,23 @@ export class Replicator implements AsyncDisposable {
 
   /** Begins what is due, and finishes what was interrupted. */
   async tick(): Promise<void> {
-    const { monitor, health, work } = this.site;
+    const { monitor, work } = this.site;
     if (work.isClosing) return;
     const own = this.#own();
     this.senders.runDue(own.filter(({ vm, role }) => role === "source" && monitor.domain(vm) !== undefined));
     for (const record of own) this.#attend(record);
     this.receiver.endIdleSessions();
     this.#greet();
-    const faults = faultsOf(this.site, this.statuses(), unawareHosts(this.site));
-    for (const cause of this.#causes) if (!faults.has(cause)) health.clear(cause);
-    for (const [cause, fault] of faults) health.report(cause, fault);
-    this.#causes = [...faults.keys()];
-    await this.loadReplicas();
+    this.#selections.enrolNew();
+    const faults = [
+      ...faultsOf(this.site, this.statuses(own), unawareHosts(this.site)),
+      ...this.#selections.faults,
+    ];
+    // A link that is down makes all replicas late at once, which must not crowd out the other problems.
+    for (const code of PROBLEMS) {
+      this.#reports.replace(code, new Map(faults.filter(([, fault]) => fault.code === code)));
+    }
+    await this.loadReplicas(own);
   }
 
   requireRightToStart(vm: string, cannot: string): Promise<void> {
@@ -139,7 +162,12 @@ export class Replicator implements AsyncDisposable {
     await setFence(this.site, await this.remotes.named(name), options, by, mode);
   }
 
-  replicate(vm: string, options: z.DataOf<typeof ReplicateOptions>, mode?: Mode): Promise<void> {
+  /** @returns a warning */
+  replicate(
+    vm: string,
+    options: z.DataOf<typeof ReplicateOptions>,
+    mode?: Mode,
+  ): Promise<string | undefined> {
     return enrol(this.site, this.remotes, this.senders, vm, options, mode);
   }
 
@@ -205,9 +233,9 @@ export class Replicator implements AsyncDisposable {
   }
 
   #own(): readonly Replication[] {
-    const { replications, hostUuid } = this.site;
+    const { replications, remotes: { cached: remotes }, hostUuid } = this.site;
     return [...replications.cached.values()].filter((record) =>
-      (this.hostOf(record) ?? hostUuid) === hostUuid
+      (this.hostOf(record, remotes) ?? hostUuid) === hostUuid
     );
   }
 
@@ -219,17 +247,12 @@ export class Replicator implements AsyncDisposable {
     if (role === "promoting" && !this.replicas.locks.isLocked(vm)) {
       inBackground(this.#reporting(vm, () => this.promotions.resume(vm)));
     }
-    const runstate = monitor.domain(vm)?.runstate;
-    const hasGuest = runstate === Runstate.running || runstate === Runstate.paused;
-    if (role !== "superseded" || !hasGuest) this.#paused.delete(vm);
-    else if (runstate === Runstate.running && !this.#paused.has(vm)) {
-      this.#paused.add(vm);
+    if (
+      role === "superseded" && monitor.domain(vm)?.runstate === Runstate.running && !this.#pausing.has(vm)
+    ) {
+      this.#pausing.add(vm);
       log.error("pausing a VM whose replica was promoted while it ran", { vm });
-      inBackground(this.#reporting(vm, () =>
-        useCases.pause(vm).catch((error) => {
-          this.#paused.delete(vm);
-          throw error;
-        })));
+      inBackground(this.#reporting(vm, () => useCases.pause(vm).finally(() => this.#pausing.delete(vm))));
     }
   }
 
@@ -245,14 +268,14 @@ export class Replicator implements AsyncDisposable {
   }
 
   #greet(): void {
-    const { remotes, hostUuid, log } = this.site;
+    const { remotes, hostUuid, log, work } = this.site;
     if (performance.now() - this.#greetedAt < GREETING_MS) return;
     this.#greetedAt = performance.now();
     for (const remote of remotes.cached.values().filter(({ host, peer }) => host === hostUuid && peer)) {
       inBackground(
-        this.remotes.greet(remote).catch((error) =>
-          logFailure(log, "debug", "cannot reach a remote", error, { remote: remote.name })
-        ),
+        work.awaited(this.remotes.greet(remote, { timeoutMs: QUESTION_MS, signal: work.closing })).catch((
+          error,
+        ) => logFailure(log, "debug", "cannot reach a remote", error, { remote: remote.name })),
       );
     }
   }

@@ -23,7 +23,7 @@ export function sourceStatus(record: Replication, state: Sending, now: number): 
   const { last, since, activity, error, sentTotal } = state;
   const { taken = 0, sent = 0, obstacle = "" } = last ?? {};
   // A first copy may take days. It is only late while it fails.
-  const isFirstCopy = !record.isArmed && state.isComparing && error === "";
+  const isFirstCopy = !record.isArmed && (state.isComparing || state.isQueued) && error === "";
   const late = !isFirstCopy && now - (taken || since) > lateAfterMs(record.settings);
   return {
     ...NOTHING,
@@ -61,7 +61,7 @@ export function faultsOf(
   for (const { record: { vm, name, role }, synced, late, error, obstacle } of statuses) {
     const subject = receives(role) ? `object:replicas/${name}` as const : `vm:${vm}` as const;
     const report = (code: Fault["code"], reason: string): unknown =>
-      faults.set(`replication ${vm} ${code}`, { code, subject, reason });
+      faults.set(`${vm} ${code}`, { code, subject, reason });
     if (role === "superseded") {
       const hasGuest = [Runstate.running, Runstate.paused].some((state) =>
         state === monitor.domain(vm)?.runstate
@@ -81,7 +81,7 @@ export function faultsOf(
   }
   if (unaware.length > 0 && statuses.some(({ record }) => !receives(record.role))) {
     const reason = `${listed(unaware)} could start replicated VMs without asking their remotes`;
-    faults.set("replication hosts", { code: "replication_unguarded", subject: "cluster", reason });
+    faults.set("hosts", { code: "replication_unguarded", subject: "cluster", reason });
   }
   return faults;
 }

@@ -14,8 +14,11 @@ import { showForm } from "../../../page/parts/form_dialog.tsx";
 import { List, type Offer } from "../../../page/parts/list.tsx";
 import { Badge } from "../../../page/parts/states.tsx";
 import { SizeField } from "../../../page/widgets/units.tsx";
+import { selectionText } from "../client/replicas.ts";
+import { promoteAll, switchAllOver } from "./whole_site.ts";
 
 const TRUST = "Each cluster can then keep replicas in the other, and start them there by a switchover.";
+const REMOTE_NAME = { ...NAME, isHalf: false, hint: "What this cluster calls the other one" } as const;
 const QUOTA = {
   key: "quota",
   label: "Quota for its replicas",
@@ -49,16 +52,31 @@ export function Remotes(): JSX.Element {
             <Badge tone={state === "online" ? "good" : state === "invited" ? "off" : "bad"} text={state} />,
             downuntil ? `Confirmed down until ${dateText(downuntil)}` : error,
           )],
-        ["Sends", ({ sending }) => counted(sending, "VM")],
+        ["Sends", ({ sending, selections }) =>
+          twoLines(
+            counted(sending, "VM"),
+            selections.map((one) => `Selector ${selectionText(one, hostName)}`).join("; "),
+          )],
         ["Keeps here", ({ receiving, quota, pool }) =>
           twoLines(
             counted(receiving, "replica"),
             quota ? `Up to ${formatSize(quota)} in ${pool}` : `In ${pool}`,
           )],
-        ["Served by", ({ host }) => cluster.hosts.get(host)?.name ?? host],
+        ["Served by", ({ host }) => hostName(host)],
       ]}
       actions={[INVITE_REMOTE, ADD_REMOTE]}
       rowActions={(remote) => [
+        {
+          label: "Switch all over",
+          may: remote.sending > 0 && remote.state === "online" && "admin",
+          run: () => switchAllOver(remote),
+        },
+        {
+          label: "Promote all",
+          may: remote.receiving > 0 && "admin",
+          isDangerous: true,
+          run: () => promoteAll(remote),
+        },
         confirmed("Confirm down", remote.name, {
           may: remote.state === "unreachable" && "admin",
           confirmWith: remote.name,
@@ -66,7 +84,7 @@ export function Remotes(): JSX.Element {
           call: call("POST /remotes/{name}/confirm-down", { name: remote.name }),
           words: ["remote", "confirm-down", remote.name, "--yes"],
           effects: [
-            "For an hour, VMs start without its answer. One whose replica was promoted there runs twice.",
+            "For an hour, or until it is back, VMs start without its answer. One whose replica was promoted there runs twice.",
           ],
           done: `VMs start without the answer of ${remote.name}.`,
         }),
@@ -74,6 +92,11 @@ export function Remotes(): JSX.Element {
           label: "Edit",
           may: "admin",
           run: () => edit(remote),
+        },
+        {
+          label: "Remove selector",
+          may: remote.selections.length > 0 && "admin",
+          run: () => removeSelector(remote),
         },
         { label: "Fence device", may: remote.hosts.length > 0 && "admin", run: () => setFence(remote) },
         { label: "Delete", may: "admin", isDangerous: true, run: () => remove(remote) },
@@ -88,8 +111,7 @@ async function invite(): Promise<void> {
     title: "Invite a cluster",
     action: "Invite",
     initial: { name: "", quota: "", pool: SHARED_ROOT, address: "" },
-    fields:
-      () => [{ ...NAME, isHalf: false }, QUOTA, { ...POOL, options }, { ...OWN_ADDRESS, key: "address" }],
+    fields: () => [REMOTE_NAME, QUOTA, { ...POOL, options }, { ...OWN_ADDRESS, key: "address" }],
     plan({ name, quota, pool, address }) {
       const body = { quota: sizeIn({ quota }, "quota"), pool, address: address || undefined };
       return {
@@ -121,7 +143,7 @@ async function add(): Promise<void> {
         isRequired: true,
         hint: "The command that the other cluster has shown",
       },
-      { ...NAME, isHalf: false },
+      REMOTE_NAME,
       QUOTA,
       { ...POOL, options },
       { ...OWN_ADDRESS, key: "ownaddress" },
@@ -180,6 +202,31 @@ async function edit({ name, ...old }: Remote): Promise<void> {
         done: `Remote ${name} was saved.`,
       };
     },
+  });
+}
+
+function hostName(uuid: string): string {
+  return cluster.hosts.get(uuid)?.name ?? uuid;
+}
+
+function removeSelector({ name, selections }: Remote): void {
+  const selectors = new Map(selections.map((one) => [selectionText(one, hostName), one.selector]));
+  const texts = [...selectors.keys()];
+  showForm({
+    title: `Remove a selector of ${name}`,
+    action: "Remove",
+    initial: { selector: texts[0] ?? "" },
+    fields: () => [{
+      key: "selector",
+      label: "Selector",
+      options: texts.map((text) => [text, text] as const),
+    }],
+    plan: ({ selector }) => ({
+      call: call("PUT /remotes/{name}", { name, body: { deselect: selectors.get(selector) } }),
+      words: ["remote", "update", name, ...flags({ "remove-selector": selector })],
+      effects: ["VMs that match it later are not replicated. Those that are replicated stay so."],
+      done: "The selector was removed.",
+    }),
   });
 }
 

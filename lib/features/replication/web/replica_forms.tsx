@@ -6,13 +6,14 @@ import type { Replica } from "../../../model/api.gen.ts";
 import { ask } from "../../../page/live/api.ts";
 import { call } from "../../../page/live/calls.ts";
 import { dateText } from "../../../page/objects/common.tsx";
+import { coverageChange } from "../../../page/objects/jobs.tsx";
 import { countIn, orNone, parsed, sizeFlag, sizeIn, uuidOf } from "../../../page/objects/values.ts";
 import { flags } from "../../../page/parts/flags.ts";
 import { showForm } from "../../../page/parts/form_dialog.tsx";
 import type { Offer } from "../../../page/parts/list.tsx";
 import { linesOf } from "../../../page/parts/tags.tsx";
 import { DurationField, RateField } from "../../../page/widgets/units.tsx";
-import { VmField } from "../../../page/widgets/vms.tsx";
+import { SelectorField, VmField, VmsField } from "../../../page/widgets/vms.tsx";
 import { intervalText, mapPairs, parseMap } from "../client/replicas.ts";
 import { DEFAULT_SETTINGS } from "../model/settings.ts";
 
@@ -25,19 +26,40 @@ const NETWORKS = {
   isAdvanced: true,
 } as const;
 
+export const FORCE = { key: "force", label: "Stop by force" } as const;
+export const PROOF = {
+  key: "proof",
+  label: "If the source does not answer",
+  options: [
+    ["", "Do not promote"],
+    ["fence", "Power its hosts off"],
+    ["confirm", "I know that it is down"],
+  ],
+} as const;
+
 export const REPLICATE: Offer = { label: "Replicate a VM", may: "admin", run: () => editReplication() };
 
-export async function editReplication(old?: Replica): Promise<void> {
+export const REPLICATE_MATCHING: Offer = {
+  label: "Replicate by selector",
+  may: "admin",
+  run: () => editReplication(undefined, true),
+};
+
+export async function editReplication(old?: Replica, isBySelector: boolean = false): Promise<void> {
   const remotes = old ? [] : (await ask("GET /remotes")).items.filter(({ state }) => state !== "invited");
   if (!old && remotes.length === 0) {
     throw new Error("There is no remote yet. Add one under Replication, Remotes.");
   }
   const { every, keep, bandwidth, pools, networks } = old ?? DEFAULT_SETTINGS;
   showForm({
-    title: old ? `Edit the replication of ${old.name}` : "Replicate a VM",
+    title: old
+      ? `Edit the replication of ${old.name}`
+      : (isBySelector ? REPLICATE_MATCHING : REPLICATE).label,
     action: old ? "Save" : "Replicate",
     initial: {
       vm: old?.name ?? "",
+      selector: "",
+      exclude: "",
       remote: old?.remote ?? remotes[0]?.name ?? "",
       every: intervalText(every),
       keep: `${keep}`,
@@ -45,8 +67,16 @@ export async function editReplication(old?: Replica): Promise<void> {
       pools: mapPairs(pools).join("\n"),
       networks: mapPairs(networks).join("\n"),
     },
-    fields: () => [
-      !old && { key: "vm", label: "VM", isRequired: true, isHalf: true, widget: VmField },
+    fields: ({ exclude }) => [
+      isBySelector && {
+        key: "selector",
+        label: "VMs",
+        isRequired: true,
+        widget: (props) => <SelectorField {...props} except={linesOf(exclude)} />,
+      },
+      isBySelector &&
+      { key: "exclude", label: "Excluded VMs", placeholder: "None", isHalf: true, widget: VmsField },
+      !old && !isBySelector && { key: "vm", label: "VM", isRequired: true, isHalf: true, widget: VmField },
       !old &&
       {
         key: "remote",
@@ -55,7 +85,7 @@ export async function editReplication(old?: Replica): Promise<void> {
         options: remotes.map(({ name }) => [name, name] as const),
       },
       { key: "every", label: "Interval", isRequired: true, isHalf: true, widget: DurationField },
-      { key: "keep", label: "Earlier points in time", isHalf: true },
+      { key: "keep", label: "Earlier points to keep", isHalf: true },
       {
         key: "bandwidth",
         label: "Bandwidth limit",
@@ -75,25 +105,41 @@ export async function editReplication(old?: Replica): Promise<void> {
     ],
     plan(values) {
       const { vm, remote } = values;
-      const body = {
-        remote: old ? undefined : remote,
+      const settings = {
         every: parsed(values, "every", (text) => Math.ceil(parseDuration(text, "") / 1_000)),
         keep: countIn(values, "keep", 0),
         bandwidth: sizeIn(values, "bandwidth", 0),
         pools: parsed(values, "pools", (text) => parseMap(linesOf(text), "Each line", poolPath)),
         networks: parsed(values, "networks", (text) => parseMap(linesOf(text), "Each line")),
       };
-      const uuid = old?.uuid ?? parsed(values, "vm", (ref) => uuidOf(ref, "VM")) ?? "";
       const pairs = (text: string): readonly string[] | string | undefined =>
         old ? orNone(linesOf(text)) : linesOf(text);
       const own = flags({
-        to: body.remote,
+        to: old ? undefined : remote,
         every: values.every,
-        keep: body.keep,
+        keep: settings.keep,
         bandwidth: values.bandwidth || old && "0",
         pool: pairs(values.pools),
         net: pairs(values.networks),
       });
+      if (isBySelector) {
+        const excluded = linesOf(values.exclude);
+        const { selector = {}, exclude } =
+          coverageChange({ selector: values.selector, exclude: values.exclude }).body;
+        const select = { ...settings, selector, exclude: excluded.length > 0 ? exclude : undefined };
+        return {
+          call: call("PUT /remotes/{name}", { name: remote, body: { select } }),
+          words: ["vm", "replicate", ...flags({ selector: values.selector, exclude: excluded }), ...own],
+          effects: [
+            `VMs that match, now or later, are sent to ${remote} every ${values.every}.`,
+            `They then only start if ${remote} answers, or if you confirm that it is down.`,
+            "Those that are replicated already keep their settings.",
+          ],
+          done: `Matching VMs are replicated to ${remote}.`,
+        };
+      }
+      const uuid = old?.uuid ?? parsed(values, "vm", (ref) => uuidOf(ref, "VM")) ?? "";
+      const body = { ...settings, remote: old ? undefined : remote };
       return {
         call: call("PUT /vms/{uuid}/replication", { uuid, body }),
         words: ["vm", "replicate", vm, ...own],
@@ -112,14 +158,14 @@ export function switchOver({ uuid, name, remote }: Replica): void {
     title: `Switch ${name} over to ${remote}?`,
     action: "Switch over",
     initial: { force: false },
-    fields: () => [{ key: "force", label: "Stop the guest by force" }],
+    fields: () => [FORCE],
     plan: ({ force }) => ({
       call: call("POST /vms/{uuid}/switchover", { uuid, body: { force: Number(force) } }),
       words: ["vm", "switchover", name, ...flags({ force, yes: true })],
       effects: [
         `${name} ${
           force ? "is powered off" : "shuts down"
-        } here, and starts at ${remote} with all of its data.`,
+        } here, and starts at ${remote} with all that is on its disks.`,
         "This cluster keeps its replica from then on. Snapshots and HA settings do not move.",
       ],
       done: `${name} is now at ${remote}.`,
@@ -152,15 +198,7 @@ export function promote(replica: Replica): void {
     initial: { point: "", proof: "", start: true, name: "", networks: "" },
     fields: () => [
       { key: "point", label: "Point in time", options: pointOptions(replica) },
-      {
-        key: "proof",
-        label: "If the source does not answer",
-        options: [
-          ["", "Do not promote"],
-          ["fence", "Power its hosts off"],
-          ["confirm", "I know that the VM is not running there"],
-        ],
-      },
+      PROOF,
       { key: "start", label: "Start the VM" },
       { key: "name", label: "Name", placeholder: name, isAdvanced: true },
       NETWORKS,
@@ -201,8 +239,8 @@ export function promote(replica: Replica): void {
 export function remove({ uuid, name, role }: Replica): void {
   const isHere = role === "replica";
   showForm({
-    title: `Delete the replica of ${name}?`,
-    action: "Delete",
+    title: isHere ? `Delete the replica of ${name}?` : `End the replication of ${name}?`,
+    action: isHere ? "Delete" : "End replication",
     confirmWith: name,
     initial: { force: false },
     fields:

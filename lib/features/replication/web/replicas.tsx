@@ -1,14 +1,22 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { JSX } from "preact";
-import { age, amount, counted } from "../../../cli/output/human.ts";
+import { age, counted } from "../../../cli/output/human.ts";
 import type { Replica } from "../../../model/api.gen.ts";
 import { call, useListed } from "../../../page/live/calls.ts";
 import { confirmed, dateText, twoLines } from "../../../page/objects/common.tsx";
 import { Note } from "../../../page/parts/basics.tsx";
 import { List, type Offer } from "../../../page/parts/list.tsx";
 import { Badge } from "../../../page/parts/states.tsx";
-import { directionOf, intervalText, stateOf } from "../client/replicas.ts";
-import { editReplication, promote, remove, REPLICATE, switchOver, test } from "./replica_forms.tsx";
+import { bytesText, directionOf, intervalText, noteOf, stateOf } from "../client/replicas.ts";
+import {
+  editReplication,
+  promote,
+  remove,
+  REPLICATE,
+  REPLICATE_MATCHING,
+  switchOver,
+  test,
+} from "./replica_forms.tsx";
 
 const REFRESH_MS = 5_000;
 
@@ -21,25 +29,25 @@ export function Replicas(): JSX.Element {
       error={error}
       name={({ name }) => name}
       id={({ uuid }) => uuid}
-      empty="No VM is replicated. Pair this cluster with another one under Remotes first."
+      empty="No VM is replicated. Replicas are kept in another cluster, which you add under Remotes."
       columns={[
         ["VM", ({ name }) => name],
         ["Direction", (replica) => twoLines(directionOf(replica), `Every ${intervalText(replica.every)}`)],
-        ["State", (replica) =>
-          twoLines(<State replica={replica} />, replica.error || replica.obstacle || replica.activity)],
-        ["Data of", ({ synced }) =>
+        ["State", (replica) => twoLines(<State replica={replica} />, noteOf(replica))],
+        ["Data as of", ({ synced }) =>
           synced > 0 && twoLines(`${age(synced, Date.now())} ago`, dateText(synced, "medium"))],
-        ["Size here", ({ size, points }) =>
-          size > 0 && twoLines(amount(Math.ceil(size / 2 ** 20)), counted(points.length, "point"))],
+        !!value?.items.some(({ size }) =>
+          size > 0
+        ) && ["Size here", ({ size, points }) =>
+          size > 0 && twoLines(bytesText(size), counted(points.length, "point"))],
       ]}
-      actions={[REPLICATE]}
+      actions={[REPLICATE, REPLICATE_MATCHING]}
       rowActions={offersFor}
     >
-      {value?.items.some(({ role }) =>
-        role === "superseded"
-      ) && (
+      {value?.items.some(({ role }) => role === "superseded") && (
         <Note tone="bad">
-          Outdated VMs were promoted at their remote, and cannot start here. Fail them back.
+          An outdated VM cannot start here, because its replica was promoted. Fail it back to replicate it
+          again.
         </Note>
       )}
     </List>
@@ -80,6 +88,11 @@ function offersFor(replica: Replica): readonly Offer[] {
       ],
       done: `${name} is now replicated from ${remote}.`,
     }),
-    { label: "Delete", may: role !== "promoting" && "admin", isDangerous: true, run: () => remove(replica) },
+    {
+      label: role === "replica" ? "Delete" : "End replication",
+      may: role !== "promoting" && "admin",
+      isDangerous: true,
+      run: () => remove(replica),
+    },
   ];
 }

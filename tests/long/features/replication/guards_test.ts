@@ -31,9 +31,20 @@ Deno.test("what replication refuses", async (t) => {
 
   await step("a raw disk and libvirt's autostart, by name", async () => {
     await a.must(`${CREATE} raw --disk /vms/ds/raw.raw,size=1MiB`);
-    await sites.refuses(1, "virtx vm replicate raw --to b", /"\/vms\/ds\/raw.raw" is a raw file/);
+    await sites.refuses(1, "virtx vm replicate raw --to b", /"\/vms\/ds\/raw.raw" is a raw file.*move-disk/);
+    await a.must("virtx vm move-disk raw /vms/ds/raw.raw /vms/ds/raw.qcow2 && virtx vm replicate raw --to b");
+    await a.must("virtx replica delete raw --yes");
     await a.must(`virsh autostart $(${CREATE} auto --disk size=1MiB -q)`);
     await sites.refuses(1, "virtx vm replicate auto --to b", /libvirt would start it/);
+  });
+
+  await step("a read-only disk that a switchover would delete; one that it would not is named", async () => {
+    await a.must("for n in own lent; do qemu-img create -f qcow2 /vms/ds/$n.qcow2 1M; done");
+    await a.must(`${CREATE} own --disk size=1MiB --disk path=/vms/ds/own.qcow2,man=managed,readonly=yes`);
+    await sites.refuses(1, "virtx vm replicate own --to b", /own.qcow2" is read-only/);
+    await a.must(`${CREATE} lent --disk size=1MiB --disk path=/vms/ds/lent.qcow2,readonly=yes`);
+    assert.match(await a.must("virtx vm replicate lent --to b"), /lent.qcow2 is left out/);
+    await a.must("virtx replica delete lent --yes");
   });
 
   await step("an invitation that was used, and the cluster's own", async () => {
@@ -73,6 +84,16 @@ Deno.test("what replication refuses", async (t) => {
     await vm.must("vm start");
   });
 
+  await step("a start during the next outage, which nobody has confirmed", async () => {
+    await a.shows("virtx remote list", /online/);
+    await vm.must("vm kill --yes");
+    {
+      await using _down = await sites.withoutDaemon(2);
+      await sites.refuses(1, "virtx vm start web", /may have been promoted/);
+    }
+    await vm.must("vm start");
+  });
+
   await step("a promotion whose fence device does not exist; one that does is used", async () => {
     const machine = emptyMachine(sites.hosts.uuid(1));
     await using bmc = await RedfishBmc.start([machine], { hostname: a.host.address.replace(/\d+$/, "1") });
@@ -95,6 +116,9 @@ Deno.test("what replication refuses", async (t) => {
     await a.shows("virtx problem list", /still has a guest/);
     await sites.refuses(1, "virtx replica sync web", /has promoted its replica/);
     await sites.refuses(1, "virtx replica delete web --yes", /has promoted its replica/);
+    await sites.refuses(1, "virtx vm resume web", /Cannot resume.*outdated/);
+    await a.must(`virsh resume ${vm.uuid}`);
+    await a.shows(`virsh domstate ${vm.uuid}`, /paused/);
     assert.deepEqual(await sites.running(vm), [2]);
   });
 
@@ -107,6 +131,11 @@ Deno.test("what replication refuses", async (t) => {
   });
 
   await step("the failback of a VM that is protected from deletion", async () => {
+    await sites.refuses(
+      1,
+      "virtx replica failback web --yes",
+      /^virtx: Cannot fail back VM "web": it still has a guest/,
+    );
     await a.must("virtx vm kill web --yes && virtx vm update web --deletion-protection yes");
     await sites.refuses(1, "virtx replica failback web --yes", /protect/);
     assert.equal((await sites.replica(1, "web"))?.role, "superseded");

@@ -41,11 +41,21 @@ Deno.test("an administrator pairs two clusters and moves a VM between them in th
     await a.look("remotes");
   });
 
+  await a.job("a selector", REPLICAS, async () => {
+    await a.does("Replicate by selector", { "Name contains": "db" }, "replicate-selector");
+    await a.page.goto(REMOTES);
+    await a.page.getByText("name=db").waitFor();
+    await a.look("remote-selectors");
+    await a.does("Remove selector b", {}, "remove-selector");
+    assert.doesNotMatch(await sites.desk(1).must("virtx remote list"), /name=db/);
+  });
+
   await a.job("replicating a VM, and switching it over", REPLICAS, async () => {
     await a.does("Replicate a VM", { VM: "web" }, "replicate");
     await sites.until(1, "web", ({ synced }) => synced > 0);
+    await a.page.getByText("OK", { exact: true }).waitFor();
     await a.look("replicas");
-    await a.does("Switch over web", { "Stop the guest by force": true }, "switchover");
+    await a.does("Switch over web", { "Stop by force": true }, "switchover");
     vm.at = 2;
     await vm.check("after the switchover");
     await sites.sync(vm);
@@ -53,6 +63,8 @@ Deno.test("an administrator pairs two clusters and moves a VM between them in th
   });
 
   await a.job("a promotion", REPLICAS, async () => {
+    await a.page.getByRole("button", { name: "Promote web" }).waitFor();
+    await a.look("kept-replicas");
     await a.press("Promote web");
     await a.page.getByRole("dialog").getByLabel(/^Type /).fill("web");
     await a.submit({}, "promote");
@@ -61,7 +73,35 @@ Deno.test("an administrator pairs two clusters and moves a VM between them in th
   });
 
   await b.job("a failback", REPLICAS, async () => {
+    await b.look("outdated-replicas");
     await b.does("Fail back web", {}, "failback");
     assert.equal((await sites.replica(2, "web"))?.role, "replica");
+  });
+
+  const confirms = async (jobs: PageJobs, remote: string) =>
+    await jobs.page.getByRole("dialog").getByLabel(/^Type /).fill(remote);
+  let db = { uuid: "" };
+  await a.job("switching a whole site over", REMOTES, async () => {
+    const flags = "--cpu-model maximum --memory 64MiB --disk size=1MiB --start-order 1 --start -q";
+    db = { uuid: (await sites.desk(1).must(`virtx vm create --name db ${flags}`)).trim() };
+    await sites.desk(1).must("virtx vm replicate db --to b && virtx replica sync web db");
+    assert.equal((await sites.replica(1, "db"))?.order, 1);
+    await a.press("Switch all over b");
+    await confirms(a, "b");
+    await a.submit({ "Stop by force": true }, "switch-all");
+    assert.deepEqual([await sites.running(db), await sites.running(vm)], [[2], [2]]);
+  });
+
+  await a.job("promoting a whole site", REMOTES, async () => {
+    await sites.desk(2).must("virtx replica sync web db");
+    await b.page.close();
+    await sites.hosts.killDaemon(2);
+    await sites.desk(2).must(`virsh destroy ${db.uuid} && virsh destroy ${vm.uuid}`);
+    await a.page.reload();
+    await a.look("lost-remote");
+    await a.press("Promote all b");
+    await confirms(a, "b");
+    await a.submit({ "If the source does not answer": "confirm" }, "promote-all");
+    assert.deepEqual([await sites.running(db), await sites.running(vm)], [[1], [1]]);
   });
 });

@@ -150,6 +150,7 @@ Deno.test("a late replica is a problem on both sides, but a first copy that goes
     activity: "",
     sentTotal: 0,
     isComparing: true,
+    isQueued: false,
   };
   const site = { monitor: { domain: () => undefined }, clock: () => now } as unknown as Parameters<
     typeof faultsOf
@@ -168,6 +169,9 @@ Deno.test("a late replica is a problem on both sides, but a first copy that goes
   assert.deepEqual(reasons(sourceStatus(record, { ...sending, error: "no line" }, now)), [
     'replica_late: the replica of "web" is not being updated: no line',
   ]);
+  const queued = { ...sending, isComparing: false, isQueued: true };
+  assert.deepEqual(reasons(sourceStatus(record, queued, now)), []);
+  assert.equal(reasons(sourceStatus({ ...record, isArmed: true }, queued, now)).length, 1);
   assert.deepEqual(reasons(kept(now - 240_000)), []);
   assert.deepEqual(reasons(kept(now - 360_000)), ['replica_late: the replica of "web" is 6 minutes old']);
   assert.match(

@@ -20,6 +20,7 @@ import { Paired, type Pairing } from "../../schema/protocol.ts";
 import { filePools, sha256, type Site } from "../common/site.ts";
 import { fenceSecret } from "./fences.ts";
 import { Link } from "./link.ts";
+import { changedSelections } from "./selections.ts";
 import { isDigestOf, keySecret, QUESTION_MS, type Remotes } from "./remotes.ts";
 
 const INVITATION_MS = 3_600_000;
@@ -42,7 +43,7 @@ export class RemoteAdministration {
     const { remotes, replications, secrets, clock } = this.#site;
     const records = [...(await replications.all()).values()];
     const items = await Promise.all(Array.from((await remotes.all()).values(), async (remote) => {
-      const { name, id, host, pool, quota, peer, downUntil = 0 } = remote;
+      const { name, id, host, pool, quota, peer, downUntil = 0, selections = [] } = remote;
       const error = peer
         ? await this.#remotes.greet(remote, { timeoutMs: GLANCE_MS }).then(() => "", errorMessage)
         : "";
@@ -63,7 +64,8 @@ export class RemoteAdministration {
         sending: own.length - receiving,
         receiving,
         hosts,
-        downuntil: downUntil > clock() ? downUntil : 0,
+        downuntil: error !== "" && downUntil > clock() ? downUntil : 0,
+        selections,
       };
     }));
     return { items: items.sort(byName) };
@@ -166,7 +168,7 @@ export class RemoteAdministration {
 
   async update(
     name: string,
-    { address, ...settings }: z.DataOf<typeof api.RemoteUpdateOptions>,
+    { address, select, deselect, ...settings }: z.DataOf<typeof api.RemoteUpdateOptions>,
     mode?: Mode,
   ): Promise<void> {
     const { id } = await this.#remotes.named(name);
@@ -174,6 +176,7 @@ export class RemoteAdministration {
       now && {
         ...this.#withSettings(name, id, now, settings),
         peer: now.peer && { ...now.peer, address: address ?? now.peer.address },
+        selections: changedSelections(now, { select, deselect }),
       }, mode);
   }
 

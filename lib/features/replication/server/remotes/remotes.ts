@@ -117,6 +117,7 @@ export class Remotes implements Disposable {
   async greet(remote: Remote, options: CallOptions = { timeoutMs: QUESTION_MS }): Promise<void> {
     const link = await this.link(remote.id);
     await this.learn(remote, await link.call("/hello", this.greeting, Hello, options));
+    await this.#endConfirmation(remote);
   }
 
   async learn({ name, id, peer }: Remote, { authorities, hosts }: Greeting): Promise<void> {
@@ -136,6 +137,7 @@ export class Remotes implements Disposable {
       timeoutMs: QUESTION_MS,
     });
     await this.#notice(record, standing.generation);
+    await this.#endConfirmation(this.#cached(record.remote));
     return standing;
   }
 
@@ -153,6 +155,15 @@ export class Remotes implements Disposable {
     }
     await this.#notice(record, generation ?? 0).catch(ignoring("storage"));
     return { role: record.role, generation: record.generation, origin: record.origin, ...presence };
+  }
+
+  /** An administrator has vouched for one outage. During the next one, the remote may promote replicas. */
+  async #endConfirmation(seen: Remote | undefined): Promise<void> {
+    if (seen?.downUntil === undefined) return;
+    await this.#site.remotes.change(
+      seen.name,
+      (now) => now && now.downUntil === seen.downUntil ? { ...now, downUntil: undefined } : now,
+    );
   }
 
   async #notice(record: Replication, generation: number): Promise<void> {

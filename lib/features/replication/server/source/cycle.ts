@@ -8,7 +8,7 @@ import type { Remotes } from "../remotes/remotes.ts";
 import { poolOf, replaceRecord, type Site } from "../common/site.ts";
 import { capture } from "./capture.ts";
 import { requireNoAutostart, sourceDisks, stampOf } from "./disks.ts";
-import { Transfer } from "./transfer.ts";
+import { Transfer, type TransferOptions } from "./transfer.ts";
 
 /** A comparison, the changes made during it, and room for a start or a lost bitmap in between. */
 const PASSES_MAX = 4;
@@ -20,7 +20,8 @@ export interface CycleOptions {
   /** Instead of the setting. */
   readonly keep?: number | undefined;
   readonly beforeComparison: () => void;
-  readonly onProgress: (done: number, total: number) => void;
+  readonly onProgress: TransferOptions["onProgress"];
+  readonly onWritten: TransferOptions["onWritten"];
 }
 
 export interface CycleResult {
@@ -40,7 +41,7 @@ export async function runCycle(
   site: Site,
   remotes: Remotes,
   record: Replication,
-  { signal, previous, keep, beforeComparison, onProgress }: CycleOptions,
+  { signal, previous, keep, beforeComparison, onProgress, onWritten }: CycleOptions,
 ): Promise<CycleResult> {
   const { hypervisor, vms, clock, fault } = site;
   const { vm, generation, settings } = record;
@@ -65,6 +66,7 @@ export async function runCycle(
     bandwidth: settings.bandwidth,
     signal,
     onProgress,
+    onWritten,
   });
   const isResumed = begun.disks.some(({ isPartial, basis }) => isPartial && basis !== "");
   const isAsLeft = begun.point === previous?.point &&
@@ -102,7 +104,8 @@ export async function runCycle(
     if (!record.isArmed) await arm(site, record);
     const ageMs = Math.ceil(performance.now() - instant.at);
     const taken = clock() - ageMs;
-    const { point, obstacle } = await transfer.call("commit", { bases, ageMs, state, keep }, Committed);
+    const { point, obstacle: told } = await transfer.call("commit", { bases, ageMs, state, keep }, Committed);
+    const obstacle = told && `remote "${link.target.name}": ${told}`;
     await fault?.("replication.committed");
     return { point, session: begun.session, taken, sent: transfer.sent, stamp: instant.stamp, obstacle };
   }

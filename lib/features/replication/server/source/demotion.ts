@@ -88,7 +88,9 @@ export async function failBack(
     }
     const options = { deletestorage: true };
     if (monitor.domain(vm) ?? inventory.vm(vm)) {
-      await vms.require(vm, "fail back", OFF);
+      if (!OFF.includes(vms.find(vm, "fail back").runstate)) {
+        throw new VirtxError("conflict", "it still has a guest here; end that with virtx vm kill");
+      }
       if (storage.trash.graceMs === 0) {
         throw new VirtxError(
           "conflict",

@@ -7,19 +7,17 @@ import { tpmOf } from "../../../../domain_xml/copies/left_behind.ts";
 import { variablesFile } from "../../../../domain_xml/copies/variables.ts";
 import { parseDomainXml } from "../../../../domain_xml/parse.ts";
 import { ignoring, VirtxError } from "../../../../model/error.ts";
+import { IMAGES_ROOT } from "../../../../model/paths.ts";
 import { diskRef, hostFileProblem } from "../../../../model/storage/disk_ref.ts";
-import { allDisks } from "../../../../model/vm.ts";
+import { allDisks, isWritten, ownsStorage } from "../../../../model/vm.ts";
 import { type StatePart, TPM_PARTS } from "../../../../storage/state_files.ts";
 import { DiskKey } from "../../schema/protocol.ts";
 import type { Site } from "../common/site.ts";
 import { bitmapOf, type Tracking } from "../common/tracking.ts";
 
-const UNSERVED: Readonly<Record<string, string>> = {
-  lun: "a LUN",
-  iscsi: "an iSCSI LUN",
-  lvm: "an LVM volume",
-  rbd: "a Ceph image",
-};
+const RULE = "only qcow2 files can be replicated";
+/** These disks cannot be moved, but a restore turns them into files. */
+const BY_RESTORE = "back the running VM up, and restore that as a new VM, which gets files";
 
 export interface SourceDisk {
   readonly key: string;
@@ -41,6 +39,15 @@ export async function sourceDisks({ hypervisor, storage }: Site, vm: string): Pr
   const isActive = await hypervisor.isActive(vm);
   const xml = await (isActive ? hypervisor.liveXml(vm) : hypervisor.definition(vm));
   const defined = allDisks(parseDomainXml(isActive ? await hypervisor.definition(vm) : xml).def);
+  // A switchover would delete it with the VM, although the remote has no copy.
+  const stranded = defined.find((disk) => ownsStorage(disk) && disk.path !== "" && !isWritten(disk));
+  if (stranded) {
+    const way = "make it writable, or detach it";
+    throw new VirtxError(
+      "conflict",
+      `disk "${stranded.path}" is read-only, and cannot be replicated; ${way}`,
+    );
+  }
   const devices = guestDisks(xml);
   const disks: SourceDisk[] = [];
   for (const path of writtenDisks(xml)) {
@@ -58,11 +65,28 @@ export async function sourceDisks({ hypervisor, storage }: Site, vm: string): Pr
   return disks;
 }
 
-function problemOf(xml: string, path: string): string | undefined {
-  const { kind } = diskRef(path);
-  const rule = "only qcow2 files record their changes, see virtx vm move-disk";
-  if (kind !== "file") return hostFileProblem(path) ?? `is ${UNSERVED[kind] ?? "no file"}; ${rule}`;
-  return plainImageProblem(xml, path) ?? (path.endsWith(".qcow2") ? undefined : `is a raw file; ${rule}`);
+/** Why a disk that the guest writes to cannot be replicated, and the remedy. */
+export function problemOf(xml: string, path: string): string | undefined {
+  const byMove = `run virtx vm move-disk VM ${path} NEW.qcow2, with a path below ${IMAGES_ROOT}`;
+  switch (diskRef(path).kind) {
+    case "lun":
+    case "iscsi":
+      return `is a LUN; ${RULE}, so ${BY_RESTORE}`;
+    case "lvm":
+      return `is an LVM volume; ${RULE}, so ${BY_RESTORE}`;
+    case "rbd":
+      return `is a Ceph image; ${RULE}, so ${byMove}`;
+    case "hostFile":
+    case "foreign":
+      return hostFileProblem(path) ?? `is in no pool; ${RULE}, so copy it into one with qemu-img`;
+    case "file": {
+      const oddity = plainImageProblem(xml, path);
+      if (oddity) {
+        return `${oddity}; only plain qcow2 files of one VM can be replicated, so replace or detach it`;
+      }
+      return path.endsWith(".qcow2") ? undefined : `is a raw file; ${RULE}, so ${byMove}`;
+    }
+  }
 }
 
 /** @throws VirtxError conflict: libvirt would start the VM without asking the remote */

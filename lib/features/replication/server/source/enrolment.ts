@@ -1,15 +1,20 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 /** Begins, changes and ends the replication of a VM, on the VM's host. */
+import { parseDomainXml } from "../../../../domain_xml/parse.ts";
 import type { Mode } from "../../../../model/dry_run.ts";
+import { DiskDevice } from "../../../../model/enums.ts";
 import { ignoring, isAway, VirtxError } from "../../../../model/error.ts";
+import { allDisks, isWritten } from "../../../../model/vm.ts";
+import { isSameData } from "../../../../std/json.ts";
 import { listed } from "../../../../std/listed.ts";
 import type * as z from "../../../../wire/zod.ts";
-import { DEFAULT_SETTINGS, type Settings } from "../../model/settings.ts";
+import { DEFAULT_SETTINGS, type SettingsChange, withChange } from "../../model/settings.ts";
 import type { ReplicateOptions } from "../../schema/api.ts";
 import type { Replication } from "../../schema/objects.ts";
 import { Done } from "../../schema/protocol.ts";
 import type { Remotes } from "../remotes/remotes.ts";
-import { replaceRecord, type Site } from "../common/site.ts";
+import { excludeFromSelections } from "../remotes/selections.ts";
+import { filePools, replaceRecord, type Site } from "../common/site.ts";
 import { dropCheckpoints, requireNoAutostart, sourceDisks } from "./disks.ts";
 import type { Senders } from "./senders.ts";
 import { readTracking, writeTracking } from "../common/tracking.ts";
@@ -23,23 +28,20 @@ export function unawareHosts({ inventory, cluster }: Site): readonly string[] {
     .map(({ def }) => def.name);
 }
 
+/**
+ * @param mode.keepsSettings whether those of a VM that is replicated already stay
+ * @returns a warning
+ */
 export async function enrol(
   site: Site,
   remotes: Remotes,
   senders: Senders,
   vm: string,
   { remote: name, ...given }: z.DataOf<typeof ReplicateOptions>,
-  mode: Mode = {},
-): Promise<void> {
+  mode: Mode & { readonly keepsSettings?: boolean } = {},
+): Promise<string | undefined> {
   const { replications, vms, work, hypervisor } = site;
   vms.find(vm, VERB);
-  const withGiven = (old: Settings): Settings => ({
-    every: given.every ?? old.every,
-    keep: given.keep ?? old.keep,
-    bandwidth: given.bandwidth ?? old.bandwidth,
-    pools: given.pools ?? old.pools,
-    networks: given.networks ?? old.networks,
-  });
   const remote = name === undefined ? undefined : await remotes.named(name);
   try {
     const isNew = await replications.of(vm) === undefined;
@@ -53,13 +55,38 @@ export async function enrol(
       if (!readTracking(await hypervisor.definition(vm))) await writeTracking(site, vm, { checkpoints: {} });
       await replications.change(
         vm,
-        (now) => ({ ...now ?? record, settings: withGiven((now ?? record).settings) }),
+        (now) =>
+          now && mode.keepsSettings
+            ? now
+            : { ...now ?? record, settings: withChange((now ?? record).settings, given) },
       );
     }, mode);
+    if (!mode.isDryRun) senders.interrupt(vm);
+    return warningsOf(site, await hypervisor.definition(vm), isNew ? undefined : record, given).join("; ") ||
+      undefined;
   } catch (error) {
     throw VirtxError.wrap(error, `Cannot ${vms.what(vm, VERB)}`);
   }
-  if (!mode.isDryRun) senders.interrupt(vm);
+}
+
+/** What the replica will lack, and which entries of the pool map have no effect. */
+function warningsOf(
+  site: Site,
+  xml: string,
+  old: Replication | undefined,
+  { pools }: SettingsChange,
+): readonly string[] {
+  const disks = old ? [] : allDisks(parseDomainXml(xml).def);
+  const leftOut = disks.filter((disk) =>
+    disk.device === DiskDevice.disk && disk.path !== "" && !isWritten(disk)
+  );
+  const unknown = Object.keys(pools ?? {}).filter((pool) => !filePools(site).includes(pool));
+  const isRemapped = old?.isArmed && pools !== undefined && !isSameData(pools, old.settings.pools);
+  return [
+    ...leftOut.map(({ path }) => `the read-only disk ${path} is left out`),
+    ...unknown.map((pool) => `the map names ${pool}, which is no file pool of its host`),
+    ...isRemapped ? ["the disks that the replica already has stay in their pools"] : [],
+  ];
 }
 
 async function firstRecord(
@@ -123,6 +150,7 @@ export async function withdraw(
       const advice = isAway(error) ? "; --force ends the replication here only" : "";
       throw new VirtxError(error.code, error.message + advice);
     });
+    if (site.inventory.vm(vm) !== undefined) await excludeFromSelections(site, vm);
     if (force || !record) await replications.change(vm, () => undefined);
     else if (!await replaceRecord(site, record, undefined)) {
       throw new VirtxError("conflict", "its role has changed");

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { OFF } from "../../../../model/cluster/desired_state.ts";
-import type { Mode } from "../../../../model/dry_run.ts";
+import { DRY_RUN, type Mode } from "../../../../model/dry_run.ts";
 import { errorMessage, VirtxError } from "../../../../model/error.ts";
 import type { Workflow } from "../../../../vm/interfaces/workflow.ts";
 import type { WorkflowControl } from "../../../../vm/operations/operation_handle.ts";
@@ -75,7 +75,7 @@ export class Handovers {
 
   /** Promises a remote that wants to promote its replica that the VM will not start here. */
   async release(vm: string, mode: Mode = {}): Promise<void> {
-    const { replications, hypervisor, monitor, work, vms, hostUuid, inventory } = this.#site;
+    const { replications, hypervisor, monitor, work, vms, hostUuid, inventory, holders } = this.#site;
     await work.exclusively(vm, "release", async () => {
       const isHere = monitor.domain(vm) !== undefined;
       if (!isHere && (inventory.vm(vm)?.host ?? hostUuid) !== hostUuid) {
@@ -91,6 +91,8 @@ export class Handovers {
         if (now?.role !== "source" && now?.role !== "yielded") return now;
         return { ...now, role: "yielded", promise: { ...now.promise, id, host: hostUuid } };
       }, mode);
+      // This host may only have an old definition. One that takes the VM over from now on sees the promise.
+      if (isHere) await holders.requireIdle(vm, "release", DRY_RUN);
     }, mode);
   }
 

@@ -18,6 +18,11 @@ const COMPARISONS_MAX = 2;
 const RETRY_MIN_MS = 1_000;
 const RETRY_MAX_MS = 30_000;
 
+const QUEUED = "waiting for the copies of other VMs";
+
+/** Puts a cycle off. It is no failure. */
+class NoTurn extends VirtxError {}
+
 /** What this host knows about sending one VM. */
 export interface Sending {
   /** When this host began to look after it, UTC milliseconds. */
@@ -33,6 +38,8 @@ export interface Sending {
   /** Set during a scheduled cycle. */
   scheduled?: AbortController | undefined;
   isComparing: boolean;
+  /** Whether its last cycle has found no free turn to compare the disks. */
+  isQueued: boolean;
 }
 
 export interface SyncOptions {
@@ -66,6 +73,7 @@ export class Senders {
       activity: "",
       sentTotal: 0,
       isComparing: false,
+      isQueued: false,
     };
     this.#states.set(vm, state);
     return state;
@@ -89,6 +97,7 @@ export class Senders {
 
   /** Begins the cycles that are due, the longest overdue first. @param records of all that this host sends */
   runDue(records: readonly Replication[]): void {
+    inBackground(this.#sweep());
     const vms = new Set(records.map(({ vm }) => vm));
     for (const vm of this.#states.keys()) if (!vms.has(vm) && !this.isBusy(vm)) this.#states.delete(vm);
     const states = records.map((record) => ({ vm: record.vm, state: this.stateOf(record) }));
@@ -133,13 +142,18 @@ export class Senders {
     const everyMs = 1_000 * record.settings.every;
     const signal = AbortSignal.any([site.work.closing, ...cancelled ? [cancelled] : []]);
     try {
-      await (this.#swept ??= Promise.allSettled(filePools(site).map((pool) => sweepStages(site, pool))));
-      state.activity = "sending changes";
+      await this.#sweep();
+      if (!state.isQueued) state.activity = "sending changes";
       const result = await runCycle(site, this.#remotes, record, {
         signal,
         keep,
         previous: state.last,
         beforeComparison: () => this.#beginComparison(state, control === undefined),
+        onWritten(bytes) {
+          state.sentTotal += bytes;
+          // A first copy may go on for days after one failure.
+          if (state.isComparing) state.error = "";
+        },
         onProgress(done, total) {
           if (state.isComparing) state.activity = `comparing disks, ${Math.floor(100 * done / total)}%`;
           control?.follow(() => ({ done: toMiB(done), total: toMiB(total), rate: 0, timeleft: 0 }));
@@ -147,30 +161,38 @@ export class Senders {
       });
       if (state.error !== "") site.log.info("a VM is replicated again", { vm });
       Object.assign(state, { last: result, error: "", dueAt: began + everyMs, retryMs: RETRY_MIN_MS });
-      state.sentTotal += result.sent;
+      state.isQueued = false;
       return result;
     } catch (error) {
       if (signal.aborted) throw signal.reason;
-      if (state.error !== errorMessage(error)) {
+      state.isQueued = error instanceof NoTurn;
+      const message = state.isQueued ? "" : errorMessage(error);
+      if (message !== "" && message !== state.error) {
         logFailure(site.log, "warn", "cannot replicate a VM", error, { vm });
       }
       Object.assign(state, {
-        error: errorMessage(error),
+        error: message,
         dueAt: performance.now() + Math.min(everyMs, state.retryMs),
         retryMs: Math.min(RETRY_MAX_MS, 2 * state.retryMs),
       });
       throw error;
     } finally {
-      Object.assign(state, { activity: "", isComparing: false });
+      Object.assign(state, { activity: state.isQueued ? QUEUED : "", isComparing: false });
     }
+  }
+
+  /** Once, and before the first cycle. The VMs of an earlier virtxd may be on other hosts by now. */
+  #sweep(): Promise<unknown> {
+    const site = this.#site;
+    return this.#swept ??= site.work.awaited(
+      Promise.allSettled(filePools(site).map((pool) => sweepStages(site, pool))),
+    );
   }
 
   /** First copies must not take all turns from the VMs that only have changes. */
   #beginComparison(state: Sending, mayWait: boolean): void {
     const others = [...this.#states.values()].filter((other) => other !== state && other.isComparing);
-    if (mayWait && others.length >= COMPARISONS_MAX) {
-      throw new VirtxError("vm_busy", "it waits for the first copies of other VMs");
-    }
-    Object.assign(state, { isComparing: true, activity: "comparing disks" });
+    if (mayWait && others.length >= COMPARISONS_MAX) throw new NoTurn("vm_busy", QUEUED);
+    Object.assign(state, { isComparing: true, isQueued: false, activity: "comparing disks" });
   }
 }

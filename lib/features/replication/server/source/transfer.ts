@@ -33,6 +33,8 @@ export interface TransferOptions {
   readonly signal: AbortSignal;
   /** Gets how far a disk is, in bytes. */
   readonly onProgress: (done: number, total: number) => void;
+  /** Gets the bytes of each batch that the remote has written. */
+  readonly onWritten: (bytes: number) => void;
 }
 
 /** The requests of one session. */
@@ -115,7 +117,9 @@ export class Transfer {
       writeHeader(body, length, piece, isZero);
       length = isZero ? start : start + data.length;
     }
-    if (length > 0) await this.call(`data?disk=${disk}`, body.subarray(0, length), Done);
+    if (length === 0) return;
+    await this.call(`data?disk=${disk}`, body.subarray(0, length), Done);
+    this.#o.onWritten(length);
   }
 
   async #pace(bytes: number): Promise<void> {

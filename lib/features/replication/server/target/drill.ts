@@ -36,7 +36,7 @@ export async function testReplica(
   await using held = new AsyncDisposableStack();
   const { point, saved, state } = await replicas.exclusively(vm, "test a replica", async () => {
     if ((await replications.of(vm))?.role !== "replica") {
-      throw new VirtxError("conflict", "it is no replica here");
+      throw new VirtxError("conflict", "there is no replica here; run that in the cluster that keeps it");
     }
     replicas.requireNoDrill(vm);
     const point = pointOf(await store.read(), id);

@@ -64,13 +64,11 @@ export class Replicas {
     const xml = latest && await store.definition(latest).catch((error) => {
       if (!(error instanceof VirtxError) || error.kind !== "conflict") throw error;
     });
-    const { order, delayMs } = startRuleOf(xml ? parseSummary(xml).custom : []);
     const summary = {
       remote,
       size: await store.size(manifest),
       points: manifest.points.map(({ id, taken }) => ({ id, taken })),
-      ...order < Infinity && { order },
-      delay: delayMs / 1_000,
+      ...startFieldsOf(xml ? parseSummary(xml).custom : []),
     };
     this.summaries.set(vm, summary);
     return summary;
@@ -87,6 +85,12 @@ export class Replicas {
   requireNoDrill(vm: string): void {
     if (this.drilled.has(vm)) throw new VirtxError("vm_busy", "it is being tested", { retryAfterS: 30 });
   }
+}
+
+/** A VM's start order and delay as the list of replicas has them. */
+export function startFieldsOf(custom: Parameters<typeof startRuleOf>[0]): Pick<Progress, "order" | "delay"> {
+  const { order, delayMs } = startRuleOf(custom);
+  return { ...order < Infinity && { order }, delay: delayMs / 1_000 };
 }
 
 /** @param id by default the latest @throws VirtxError conflict */

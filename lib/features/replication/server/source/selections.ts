@@ -1,0 +1,103 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import { logFailure } from "../../../../diagnostics/defect.ts";
+import type { Fault } from "../../../../diagnostics/health.ts";
+import { errorMessage, VirtxError } from "../../../../model/error.ts";
+import { vmsOfJob } from "../../../../scheduler/jobs/coverage.ts";
+import { inBackground } from "../../../../std/background.ts";
+import { byName } from "../../../../std/by_name.ts";
+import type { Remote, Selection } from "../../schema/objects.ts";
+import type { Site } from "../common/site.ts";
+import type { Remotes } from "../remotes/remotes.ts";
+import { enrol } from "./enrolment.ts";
+import type { Senders } from "./senders.ts";
+
+const RETRY_MS = 30_000;
+
+/** A VM of this host that a selector matches. */
+interface Match {
+  readonly name: string;
+  readonly remote: string;
+  readonly settings: Selection["settings"];
+}
+
+/** Begins the replication of this host's VMs once they match the selector of a remote. */
+export class Selections {
+  readonly #site: Site;
+  readonly #remotes: Remotes;
+  readonly #senders: Senders;
+  /** By VM. The time is on the monotonic clock. */
+  readonly #failures = new Map<string, { readonly at: number; readonly fault: Fault }>();
+  #isEnrolling = false;
+
+  constructor(site: Site, remotes: Remotes, senders: Senders) {
+    this.#site = site;
+    this.#remotes = remotes;
+    this.#senders = senders;
+  }
+
+  /** Why matching VMs are not replicated, by VM. */
+  get faults(): ReadonlyMap<string, Fault> {
+    return new Map(this.#failures.entries().map(([vm, { fault }]) => [vm, fault]));
+  }
+
+  /** Goes on in the background. virtxd waits for that before it stops. */
+  enrolNew(): void {
+    const { remotes, replications, work } = this.#site;
+    const matches = this.#matches(remotes.cached.values());
+    const replicated = matches.size > 0 ? replications.cached : undefined;
+    const isMissing = (vm: string): boolean => matches.has(vm) && !replicated?.has(vm);
+    for (const vm of this.#failures.keys()) if (!isMissing(vm)) this.#failures.delete(vm);
+    const due = [...matches].filter(([vm]) =>
+      isMissing(vm) && performance.now() - (this.#failures.get(vm)?.at ?? -Infinity) >= RETRY_MS
+    );
+    if (due.length === 0 || this.#isEnrolling) return;
+    this.#isEnrolling = true;
+    inBackground(work.awaited(this.#enrolAll(due).finally(() => this.#isEnrolling = false)));
+  }
+
+  /** By VM. Of several selectors, the earliest of the first remote by name wins. */
+  #matches(remotes: Iterable<Remote>): ReadonlyMap<string, Match> {
+    const { inventory, hostUuid } = this.#site;
+    const matches = new Map<string, Match>();
+    for (const { name: remote, selections = [] } of [...remotes].sort(byName)) {
+      for (const { settings, ...coverage } of selections) {
+        for (const { uuid, name } of vmsOfJob(inventory, { ...coverage, enabled: true }, hostUuid)) {
+          if (!matches.has(uuid)) matches.set(uuid, { name, remote, settings });
+        }
+      }
+    }
+    return matches;
+  }
+
+  async #enrolAll(due: readonly (readonly [string, Match])[]): Promise<void> {
+    const { work, log } = this.#site;
+    for (const [vm, { name, remote }] of due) {
+      if (work.isClosing) return;
+      try {
+        await this.#enrol(vm, remote);
+      } catch (error) {
+        if (error instanceof VirtxError && error.code === "vm_busy") continue;
+        const reason = `"${name}" matches a selector of remote "${remote}", but: ${errorMessage(error)}`;
+        if (reason !== this.#failures.get(vm)?.fault.reason) {
+          logFailure(log, "warn", "cannot replicate a VM that a selector matches", error, { vm });
+        }
+        const fault = { code: "replica_missing", subject: `vm:${vm}`, reason } as const;
+        this.#failures.set(vm, { at: performance.now(), fault });
+      }
+    }
+  }
+
+  /** The cache may be behind. The record is read first: it is only removed after the VM was excluded. */
+  async #enrol(vm: string, remote: string): Promise<void> {
+    const site = this.#site;
+    const { spec: record, flaw } = await site.replications.find(vm);
+    if (record !== undefined || flaw !== undefined) return;
+    const current = await site.remotes.of(remote);
+    const match = current && this.#matches([current]).get(vm);
+    if (match === undefined) return;
+    await enrol(site, this.#remotes, this.#senders, vm, { ...match.settings, remote }, {
+      keepsSettings: true,
+    });
+    site.log.info("a VM that a selector matches is replicated", { vm, name: match.name, remote });
+  }
+}
