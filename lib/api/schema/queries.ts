@@ -155,6 +155,9 @@ export const MigrateQuerySchema = dryRun("only say whether and where it would be
 /** The query parameter of TrashUndo. */
 export const TrashUndoQuery = dryRun("only check it, and say what would replace what");
 
+/** The query parameter of StorageTrash. */
+export const StorageTrashQuery = dryRun("only list what would be moved, and change nothing").strict();
+
 /** The query parameter of VmRestart. */
 export const RestartQuerySchema = dryRun("only check it and list its steps").strict();
 

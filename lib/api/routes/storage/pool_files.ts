@@ -2,7 +2,6 @@
 import type { Inventory } from "../../../cluster/inventory/inventory.ts";
 import { respondJson } from "../../../http/respond.ts";
 import type { PoolFile } from "../../../model/api.gen.ts";
-import { DRY_RUN } from "../../../model/dry_run.ts";
 import { INT32_MAX } from "../../../model/limits.ts";
 import {
   ORPHANS_PER_REQUEST,
@@ -13,7 +12,7 @@ import type { PoolFileUseCases } from "../../../vm/interfaces/pool_files.ts";
 import { hostWish, int64, text, timestamp, Uuid } from "../../../wire/fields.ts";
 import * as z from "../../../wire/zod.ts";
 import type { Endpoints } from "../../pipeline/endpoints.ts";
-import { integer } from "../../schema/queries.ts";
+import { integer, StorageTrashQuery } from "../../schema/queries.ts";
 
 const PAGE_DEFAULT = 100;
 const WHICH_HOST = "The host that looks, which matters for a local pool. By default the one that is asked";
@@ -137,6 +136,7 @@ export function addPoolFileOperations(
     summary: "Move orphaned disks to the trash",
     description: "The pool is scanned again. Unless all of them are orphans, none is moved. Each becomes " +
       "an entry of the trash, with the files of its snapshots. For LVM, see StorageDeleteVolume.",
+    query: StorageTrashQuery,
     body: { schema: OrphanRequestSchema, example: { files: [{ path: "/vms/ds/old1/disk0.qcow2" }] } },
     at: ({ body }) => body.host,
     target: ({ body }) => body.files.map(({ path }) => path).join(" ").slice(0, 1_024),
@@ -145,9 +145,9 @@ export function addPoolFileOperations(
       200: { description: "What was moved, or with dry_run what would be", schema: TrashedOrphansSchema },
     },
     failures: ["not_found", "conflict", "storage", "unavailable", "unreachable", "timeout"],
-    dryRun: async ({ uuid, body }) => respondJson(200, { items: await poolFiles.trash(uuid, body, DRY_RUN) }),
-  }, async ({ uuid, body }) => {
-    const items = await endpoints.onStorage("delete orphaned disks", () => poolFiles.trash(uuid, body));
+  }, async ({ uuid, query, body }) => {
+    const mode = { isDryRun: query.dry_run === "true" };
+    const items = await endpoints.onStorage("delete orphaned disks", () => poolFiles.trash(uuid, body, mode));
     return respondJson(200, { items });
   });
 }
