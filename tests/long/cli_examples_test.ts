@@ -24,6 +24,7 @@ const PREPARATIONS: Readonly<Record<string, readonly string[]>> = {
   "apply": [
     "echo '{name: applied, memory: 64MiB, cpus: {model: maximum}, disks: [{size: 1MiB}]}' > site.yaml",
   ],
+  "quota": ["virtx token create blue --role operator --custom team=blue --max-vms 10"],
   "vm clone": ["virtx vm kill -y web2"],
   "vm move-disk": ["virtx vm move-disk web2 web2.qcow2 /vms/ds/web2/disk0.qcow2"],
   "vm sparsify": ["virtx vm kill -y web2"],

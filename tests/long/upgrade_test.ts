@@ -153,12 +153,14 @@ Deno.test("a cluster is upgraded host by host while a VM runs, and taken back", 
   });
 
   await t.step("the new client finds nothing wrong with either, and changes what either has", async () => {
-    for (const n of [1, 2]) {
-      const desk = await CliHost.set(cluster, n);
-      const said = await desk.must("virtx cluster verify");
+    const desk = await CliHost.set(cluster, 1);
+    for (const server of ["virt1", "virt2"]) {
+      const said = await desk.must(`virtx --server ${server} cluster verify`);
       assert.match(said, /^3 hosts agree on 3 hosts and 2 VMs\.$/m);
     }
-    const desk = await CliHost.set(cluster, 1);
+    // The second host still has the old client too.
+    const oldDesk = await CliHost.set(cluster, 2);
+    assert.match(await oldDesk.must("virtx cluster verify"), /^3 hosts agree upon 3 hosts and 2 VMs\.$/m);
     // Of a host of the version before there is no tag of a definition to go by.
     await desk.must("virtx vm update uefi --memory 192MiB");
     assert.match(await desk.must("virtx vm get uefi"), /^Memory +192 MiB$/m);
