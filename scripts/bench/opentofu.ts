@@ -8,6 +8,7 @@ import { atMostTimes, type Bench, type BenchRow, medianRow } from "./row.ts";
 
 const VMS = 200;
 const ROUNDS = 3;
+const PLAN = "tofu plan -detailed-exitcode";
 
 /** A plan without changes against a dry run of apply for the same VMs, on libvirt's test driver. */
 const bench: Bench = async () => {
@@ -22,7 +23,8 @@ const bench: Bench = async () => {
   const imports = vms.map(({ name }) => `import {\n  to = virtx_vm.${name}\n  id = "${name}"\n}`);
   await tofu.write(imports.join("\n"), "imports.tf");
   await tofu.must("tofu plan -generate-config-out=vms.tf -out=plan && tofu apply plan && rm imports.tf");
-  await tofu.must("virtx export files");
+  // Like the exported files, a configuration that people write leaves out what is not set.
+  await tofu.must("virtx export files && cp vms.tf generated && grep -v ' = null$' generated > written");
 
   const millisecondsOf = async (line: string): Promise<number> => {
     const began = performance.now();
@@ -31,28 +33,27 @@ const bench: Bench = async () => {
   };
   const plans: BenchRow[] = [];
   const floors: BenchRow[] = [];
+  const generated: BenchRow[] = [];
   for (let round = 0; round < ROUNDS; round++) {
     const applyMs = await millisecondsOf("virtx apply files --dry-run");
-    const planMs = await millisecondsOf("tofu plan -detailed-exitcode");
-    const floorMs = await millisecondsOf("tofu plan -detailed-exitcode -refresh=false");
-    const plan = atMostTimes(
-      3,
-      `tofu plan of ${VMS} unchanged VMs`,
-      "ms",
-      planMs,
-      "apply --dry-run",
-      applyMs,
+    const planMs = await millisecondsOf(`cp written vms.tf && ${PLAN}`);
+    plans.push(atMostTimes(3, `tofu plan of ${VMS} unchanged VMs`, "ms", planMs, "apply --dry-run", applyMs));
+    const rowOf = async (name: string, line: string): Promise<BenchRow> => {
+      const value = await millisecondsOf(line);
+      return {
+        name,
+        unit: "ms",
+        value,
+        comparedTo: "apply --dry-run",
+        comparedValue: applyMs,
+        ratio: value / applyMs,
+      };
+    };
+    floors.push(await rowOf("the same without reading the cluster", `${PLAN} -refresh=false`));
+    generated.push(
+      await rowOf("the same with every attribute written out", `cp generated vms.tf && ${PLAN}`),
     );
-    plans.push(plan);
-    floors.push({
-      name: "the same without reading the cluster",
-      unit: "ms",
-      value: floorMs,
-      comparedTo: "apply --dry-run",
-      comparedValue: applyMs,
-      ratio: floorMs / applyMs,
-    });
   }
-  return [medianRow(plans), medianRow(floors)];
+  return [medianRow(plans), medianRow(floors), medianRow(generated)];
 };
 export default bench;

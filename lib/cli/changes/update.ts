@@ -84,12 +84,18 @@ export async function withFreePaths(
   },
   define: (taken: ReadonlySet<string>) => Promise<Vmdef>,
 ): Promise<Vmdef> {
-  const taken = await takenPaths(read.def, define, async (def) => {
+  let last: { readonly taken: ReadonlySet<string>; readonly def: Vmdef } | undefined;
+  const remembering = async (taken: ReadonlySet<string>): Promise<Vmdef> => {
+    last = { taken, def: await define(taken) };
+    return last.def;
+  };
+  const taken = await takenPaths(read.def, remembering, async (def) => {
     if (!read.tag) return []; // a host of the prototype would ignore dry_run and change the VM
     // The update itself reports errors.
     return (await ifAnswered(cluster.verdictOn(updating(vm, read, def, input))))?.obstacles ?? [];
   });
-  return await define(taken);
+  // The set is the same unless the search gave up. Building a definition is the main cost of a plan.
+  return last?.taken === taken ? last.def : await define(taken);
 }
 
 /**

@@ -72,6 +72,12 @@ resource "virtx_backup_job" "nightly" {
   schedule = "0 0 29 2 *"
   exclude  = [virtx_vm.db.name]
   keep { daily = 7 }
+}
+resource "virtx_snapshot_job" "hourly" {
+  name     = "hourly"
+  only     = [virtx_vm.web.name]
+  schedule = "0 0 29 2 *"
+  keep { last = 3 }
 }`;
 
 Deno.test("OpenTofu manages a site", async (t) => {
@@ -96,7 +102,7 @@ Deno.test("OpenTofu manages a site", async (t) => {
 
   await step("it creates every kind, and the second plan is empty", async () => {
     await tofu.write(config);
-    assert.equal((await tofu.apply()).filter((done) => done.startsWith("create ")).length, 9);
+    assert.equal((await tofu.apply()).filter((done) => done.startsWith("create ")).length, 10);
     await tofu.assertNoChanges();
     assert.equal(await names("vm list -l name=db,state=running"), "db");
     assert.equal((await get("db")).disks.length, 2);
@@ -123,6 +129,7 @@ Deno.test("OpenTofu manages a site", async (t) => {
     assert.match((await tofu.sh("tofu plan")).stdout, /"memory is 2 GiB, but should be 1 GiB"/);
     assert.deepEqual(await tofu.apply(), [
       "update virtx_backup_job.nightly",
+      "update virtx_snapshot_job.hourly",
       "update virtx_vm.db",
       "update virtx_vm.web",
     ]);
@@ -134,7 +141,8 @@ Deno.test("OpenTofu manages a site", async (t) => {
     const { id } = (await tofu.state())["virtx_vm.web"];
     config = edited('size  = "4MiB"', 'size  = "8MiB"');
     await tofu.write(config = edited('name   = "web"', 'name   = "www"'));
-    assert.deepEqual(await tofu.apply(), ["update virtx_vm.web"]);
+    assert.deepEqual(await tofu.apply(), ["update virtx_snapshot_job.hourly", "update virtx_vm.web"]);
+    assert.match((await virtx("export --kind snapshot-job")).stdout, /only:\s+(- |\[ ?)www/);
     assert.equal((await get(id)).name, "www");
     assert.equal((await get(id)).disks[0].size, "8MiB");
     await tofu.assertNoChanges();
@@ -185,7 +193,7 @@ Deno.test("OpenTofu manages a site", async (t) => {
     await other.write(`provider "virtx" {}\n${imports.join("\n")}`, "imports.tf");
     assert.match(
       await other.must("tofu plan -generate-config-out=generated.tf"),
-      /10 to import, 0 to add, 0 to change/,
+      /11 to import, 0 to add, 0 to change/,
     );
   });
 
@@ -239,7 +247,7 @@ Deno.test("OpenTofu manages a site", async (t) => {
     assert.doesNotMatch(output, /s3cr3t/);
     assert.equal(await names("vm list"), "test");
     assert.equal(await names("image list"), "next");
-    for (const kind of ["network", "firewall", "preset", "backup job"]) {
+    for (const kind of ["network", "firewall", "preset", "backup job", "snapshot job"]) {
       assert.equal(await names(`${kind} list`), "");
     }
     await virtx("trash restore db");

@@ -49,11 +49,13 @@ export interface Driver {
   readOutputs(target: Target, view: View, step?: Step): Promise<Values>;
   /** The outputs that an update may change. */
   changingOutputs(edits: readonly Edit[], hasDrift: boolean): readonly string[];
+  /** For an object that is named after another. @throws VirtxError invalid: it will not have that name */
+  readonly requireName?: (target: Target, name: string, session: Session) => void;
 
   /** Wraps the requests of a create, so that a later run can recognise the object. */
   recording(object: NewObject, send: Send, session: Session): Send;
   /** Whether an interrupted run has created the object that has this name now. */
   wasCreatedEarlier(object: NewObject, existing: Target, session: Session): Promise<boolean>;
-  /** Deletes an object that apply never prunes. */
-  readonly remove?: (target: Target, view: View) => Promise<void>;
+  /** Deletes an object in place of apply's planner, which never prunes some kinds. */
+  readonly remove?: (target: Target, view: View, state: Values) => Promise<void>;
 }

@@ -9,6 +9,7 @@ import { output } from "../schema/block.ts";
 import type { Session, View } from "./session.ts";
 import { digestOf } from "./creations.ts";
 import type { Driver, NewObject, Target } from "./driver.ts";
+import { replicationDriver } from "./replications.ts";
 
 export function namedObjectDriver(kind: Kind): Driver {
   const find = async (name: string, view: View): Promise<Target | undefined> =>
@@ -44,11 +45,12 @@ const SPECIAL_DRIVERS: ReadonlyMap<string, (common: Driver) => Driver> = new Map
   ["image", imageDriver],
   ["network", networkDriver],
   ["pool", poolDriver],
+  ["replication", replicationDriver],
 ]);
 
 function networkDriver(common: Driver): Driver {
-  const idOf = async (name: string, { site }: View): Promise<number | undefined> =>
-    (await site.cluster.call("GET /networks")).items.find((network) => network.name === name)?.id;
+  const idOf = async (name: string, view: View): Promise<number | undefined> =>
+    (await view.list("GET /networks")).items.find((network) => network.name === name)?.id;
   return {
     ...common,
     outputs: [output("network_id", "number", "Its ID. A later network of the same name is another one")],
@@ -62,8 +64,8 @@ function networkDriver(common: Driver): Driver {
 }
 
 function imageDriver(common: Driver): Driver {
-  const imageOf = async (name: string, { site }: View): Promise<Image | undefined> =>
-    (await site.cluster.call("GET /images")).items.find((image) => image.name === name);
+  const imageOf = async (name: string, view: View): Promise<Image | undefined> =>
+    (await view.list("GET /images")).items.find((image) => image.name === name);
   return {
     ...common,
     outputs: [

@@ -74,12 +74,15 @@ export async function planUpdate(
 
   const view = await session.view();
   const target = await requireTarget(type, prior, view);
+  type.driver.requireName?.(target, String(config.name), session);
   const plan = await type.plan(target, type.fieldsOf(config, prior), config, view, pendingIn(session));
   await refuseIgnoredEdits(type, target, prior, edits, plan, view, report);
   if (report.hasErrors) return planned;
   const wasCompared = session.refreshed.has(target.uuid ?? idOf(plan.step)) && prior.drift !== null;
   if (plan.step.action === "none" && wasCompared && !hasDrift && edits.every(isRespelling)) return prior;
   await check(plan, session, type.titleOf(config), report);
+  // Jobs and forwards may already refer to the VM by its new name.
+  if (target.uuid && config.name !== target.name) session.plannedVms.set(String(config.name), target.uuid);
   return planned;
 }
 

@@ -17,7 +17,14 @@ export async function refresh(
   report: Report,
 ): Promise<Values | null> {
   const view = await session.view();
-  const target = await type.driver.locate(state, view);
+  let target: Target | undefined;
+  try {
+    target = await type.driver.locate(state, view);
+  } catch (error) {
+    if (!(error instanceof VirtxError) || error.code !== "role_required") throw error;
+    report.warn(`Cannot compare ${type.titleOf(state)} with the cluster`, error.message);
+    return { ...state, drift: null };
+  }
   if (target === undefined) return null;
   const id = idOf({ kind: type.kind.name, name: String(state.name) });
   session.refreshed.add(target.uuid ?? id);

@@ -13,6 +13,7 @@ import type { Context } from "../../../../cli/core/command.ts";
 import { Input } from "../../../../cli/core/input.ts";
 import type { Cluster } from "../../../../client/cluster.ts";
 import { addressesOf } from "../../../../client/guest.ts";
+import type { AnswerOf } from "../../../../client/routes.ts";
 import type { VmItem } from "../../../../client/vms.ts";
 import { Mutex } from "../../../../std/mutex.ts";
 import { once } from "../../../../std/once.ts";
@@ -25,11 +26,14 @@ export function applyFlags(forceAfter?: string): Input {
   return new Input("provider", new Map(), flags);
 }
 
+type ListRoute = "GET /images" | "GET /networks" | "GET /replicas";
+
 /** The cluster between two changes. Each list is read once, however many resources ask. */
 export class View {
   readonly #vms: ReadonlyMap<string, VmItem>;
   readonly #vmsByName: ReadonlyMap<string, readonly VmItem[]>;
   readonly #kinds = new Map<Kind, OpenKind>();
+  readonly #lists = new Map<ListRoute, Promise<unknown>>();
   readonly #addresses = new Map<string, Promise<ReadonlyMap<string, readonly string[]> | undefined>>();
 
   constructor(readonly site: Site) {
@@ -43,6 +47,11 @@ export class View {
 
   vmsNamed(name: string): readonly VmItem[] {
     return this.#vmsByName.get(name) ?? [];
+  }
+
+  list<R extends ListRoute>(route: R): Promise<AnswerOf<R>> {
+    const answer = this.#lists.getOrInsertComputed(route, () => this.site.cluster.call<ListRoute>(route));
+    return answer as Promise<AnswerOf<R>>;
   }
 
   /**
@@ -79,7 +88,7 @@ export class Session implements AsyncDisposable {
   readonly placement = new Mutex();
   /** The UUIDs and IDs of the objects that were refreshed, and so are in the state. */
   readonly refreshed = new Set<string>();
-  /** Placeholders for the UUIDs of planned VMs, by name. */
+  /** By their future names: the UUIDs of VMs that will be renamed, and placeholders for new ones. */
   readonly plannedVms = new Map<string, string>();
   /** A viewer can look for drift, but may not send dry runs. */
   readonly isViewer = once(async () => (await this.cluster.call("GET /whoami")).role === "viewer");
