@@ -23,6 +23,7 @@ const NOT_IN_WEB_UI: Exceptions = {
 const NOT_IN_CLI: Exceptions = {
   "trash empty deletes exactly the entries that it has asked about, one by one": "TrashEmptyAll",
   "debugging of one daemon": "LogLevelSet",
+  "commands send each request themselves, to show its progress and to stop at Ctrl-C": "VmBatch",
 };
 
 interface Described {
