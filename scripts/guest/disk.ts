@@ -50,7 +50,8 @@ export async function buildDisk(parts: DiskParts, work: string, image: string): 
   } finally {
     disk.close();
   }
-  await must(["qemu-img", "convert", "-f", "raw", "-O", "qcow2", "-c", `${work}/disk`, image]);
+  // Not compressed: QEMU would unpack it at each boot, and its two large files are compressed already.
+  await must(["qemu-img", "convert", "-f", "raw", "-O", "qcow2", `${work}/disk`, image]);
 }
 
 async function buildPartition(parts: DiskParts, work: string, partition: string): Promise<void> {

@@ -48,8 +48,8 @@ export async function buildInitramfs(parts: InitramfsParts, work: string): Promi
   const names = await must(["find", "."], { cwd: tree });
   await must([parts.busybox, "cpio", "-o", "-H", "newc", "-F", archive], { cwd: tree, stdin: names });
   // Without KVM, a boot loader needs longer to read 2 MB than the kernel to unpack them.
-  await must([parts.busybox, "gzip", "-9", archive]);
-  return `${archive}.gz`;
+  await must(["zstd", "--quiet", "-9", archive]);
+  return `${archive}.zst`;
 }
 
 /**
