@@ -8,7 +8,7 @@ import { percentile } from "./support/stall.ts";
 const DATA_MIB = 600;
 const CHANGED_BLOCKS = 128;
 const BLOCK_BYTES = 65_536;
-const IDLE_ROUNDS = 5;
+const IDLE_ROUNDS = 15;
 const COPY_ROUNDS = 3;
 const NBD_PORT = 10_809;
 

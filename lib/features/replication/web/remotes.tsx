@@ -78,7 +78,7 @@ export function Remotes(): JSX.Element {
           run: () => promoteAll(remote),
         },
         confirmed("Confirm down", remote.name, {
-          may: remote.state === "unreachable" && "admin",
+          may: remote.state === "unreachable" && remote.sending > 0 && "admin",
           confirmWith: remote.name,
           skipsDryRun: true,
           call: call("POST /remotes/{name}/confirm-down", { name: remote.name }),
