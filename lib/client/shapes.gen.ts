@@ -252,7 +252,7 @@ export const SHAPES: Readonly<Record<string, string | Readonly<Record<string, st
   RemoteList: { items: "Remote[]" },
   RemoteObjectListAnswer: { items: "RemoteObjectListAnswerItem[]" },
   RemoteObjectListAnswerItem: { name: "string", spec: "unknown{}" },
-  RemoteSelection: { selector: "RemoteSelectionSelector", exclude: "string[]", settings: "RemoteSelectionSettings" },
+  RemoteSelection: { name: "string", selector: "RemoteSelectionSelector", exclude: "string[]", settings: "RemoteSelectionSettings" },
   RemoteSelectionSelector: { name: "string?", host: "string?", runstate: "Runstate?", lastrunstate: "Runstate?", vlanid: "number?", custom: "RemoteSelectionSelectorCustom?" },
   RemoteSelectionSelectorCustom: { name: "string", value: "string" },
   RemoteSelectionSettings: { every: "number", keep: "number", bandwidth: "number", pools: "string{}", networks: "string{}" },

@@ -79,9 +79,10 @@ const SHORTHANDS: readonly (readonly [RegExp, (schema: Json) => Json])[] = [
       key_file: text("A local file with that user's key or keyring. It is only read to add the pool"),
     }),
   ],
-  [/^replication\.(every|bandwidth)$/, or("string")],
+  [/^replication(-selector)?\.(every|bandwidth)$/, or("string")],
+  [/^replication-selector\.selector$/, () => text("A selector such as custom.tier=db")],
   [/^\w+-job\.selector$/, () => text("all, or a selector such as custom.tier=db")],
-  [/^\w+-job\.(exclude|only)\[\]$/, () => text("The name of a VM")],
+  [/^\w+-(job|selector)\.(exclude|only)\[\]$/, () => text("The name of a VM")],
 ];
 
 export function applySchemaSource(api: OpenApiDocument): string {
@@ -107,6 +108,10 @@ export function applySchemaSource(api: OpenApiDocument): string {
   const bodies: Readonly<Record<string, Schema>> = {
     vm: { allOf: [named("Vmdef")], properties: { ha: named("HaPolicy") } },
     image: named("ImageAddOptions"),
+    "replication-selector": {
+      allOf: [named("ReplicationSelectorOptions")],
+      properties: { remote: { type: "string", description: "The name of the remote" } },
+    },
   };
   const lines = [{ name: "stack", put: "" }, ...KINDS].map(({ name, put = "" }) => {
     const body = bodies[name] ?? api.paths[put]?.put?.requestBody?.content["application/json"]?.schema;

@@ -47,7 +47,8 @@ export async function jobBody(job: Fields, site: Site): Promise<Fields> {
   return { ...job, keep: { ...KEEP_NONE, ...Object(job.keep) }, ...await withUuids(job, site) };
 }
 
-function withNames({ selector, exclude, only }: Selection, { directory, newVms }: Site): Fields {
+/** The selector and the lists of VMs as a file writes them. */
+export function withNames({ selector, exclude, only }: Selection, { directory, newVms }: Site): Fields {
   const vms = [...directory.vms, ...Array.from(newVms, ([name, uuid]) => ({ name, uuid }))];
   const nameIn = (all: readonly { name: string; uuid: string }[], uuid: string): string => {
     const name = all.find((one) => one.uuid === uuid)?.name;
@@ -70,7 +71,8 @@ function withNames({ selector, exclude, only }: Selection, { directory, newVms }
   };
 }
 
-async function withUuids(job: Fields, site: Site): Promise<Selection> {
+/** The same as the API takes them. @throws VirtxError invalid */
+export async function withUuids(job: Fields, site: Site): Promise<Selection> {
   return {
     selector: await selectorIn(String(job.selector), site),
     exclude: await uuidsIn(job, "exclude", site),

@@ -6,7 +6,6 @@ import type { Input } from "../../../cli/core/input.ts";
 import { sanitize } from "../../../cli/output/sanitize.ts";
 import type { Finder } from "../../../client/directory.ts";
 import type { BodyOf } from "../../../client/routes.ts";
-import { VirtxError } from "../../../model/error.ts";
 
 /**
  * Stores the selector of `vm replicate` with its remote, so that it covers the VMs that match later.
@@ -25,15 +24,11 @@ export async function storeSelector(
     ? await uuidsOf(input.strings("exclude").filter((vm) => vm !== "none"), cluster)
     : undefined;
   const stored = (await cluster.call("GET /remotes")).items
-    .flatMap(({ name, selections }) => selections.map((selection) => ({ name, ...selection })))
+    .flatMap(({ name, selections }) => selections.map((selection) => ({ ...selection, remote: name })))
     .find((selection) => selectorText(selection.selector) === selectorText(selector));
-  const name = given ?? stored?.name;
+  const name = given ?? stored?.remote;
   // Without a remote, it only changes the settings of VMs that are replicated already.
   if (name === undefined) return exclude ?? [];
-  if (stored && stored.name !== name) {
-    const way = `remove it first with virtx remote update ${stored.name} --remove-selector`;
-    throw new VirtxError("conflict", `That selector replicates to "${stored.name}"; ${way}`);
-  }
   await cluster.call("PUT /remotes/{name}", { name, body: { select: { ...settings, selector, exclude } } });
   if (!options.quiet) {
     const end = `virtx remote update ${name} --remove-selector ${text}`;

@@ -2,6 +2,7 @@
 /** The requests and answers for users. */
 import { deviceAddress } from "../../../model/cluster/fence.ts";
 import { newNameProblem } from "../../../model/definition/validate.ts";
+import { LABEL, LABEL_RULE } from "../../../model/placement_rules.ts";
 import { flag, int32, int64, text, timestamp, Uuid } from "../../../wire/fields.ts";
 import { JOB_SETTINGS, SelectorSchema } from "../../../wire/jobs.ts";
 import * as z from "../../../wire/zod.ts";
@@ -34,10 +35,16 @@ export const RemoteAddOptions = RemoteSettings.extend({
 const Selector = SelectorSchema.strict()
   .refine((filters) => Object.keys(filters).length > 0, "must have at least one filter");
 
+const SelectOptions = SettingsSchema.partial().extend({
+  name: text("By default that of the selector with these filters, or one that is derived from them")
+    .regex(LABEL, LABEL_RULE).optional(),
+  selector: Selector,
+  exclude: JOB_SETTINGS.exclude.optional(),
+}).strict().openapi("ReplicationSelectorOptions");
+
 export const RemoteUpdateOptions = RemoteSettings.extend({
   address: Address.optional(),
-  select: SettingsSchema.partial().extend({ selector: Selector, exclude: JOB_SETTINGS.exclude.optional() })
-    .strict().optional()
+  select: SelectOptions.optional()
     .openapi({ description: "Adds or changes a selector. VMs are replicated as soon as they match it" }),
   deselect: Selector.optional().openapi({ description: "Removes a selector. Its VMs stay replicated" }),
 }).openapi("RemoteUpdateOptions");

@@ -47,6 +47,7 @@ export const RemoteHosts = z.array(z.object({ uuid: Uuid, name: z.string().max(2
 
 /** VMs that are replicated as soon as they match. */
 export const SelectionSchema = z.object({
+  name: text("Unique among the selectors of all remotes"),
   selector: SelectorSchema,
   exclude: z.array(Uuid).openapi({ description: "VMs that are left out" }),
   settings: SettingsSchema,

@@ -89,8 +89,44 @@ Deno.test("a VM is replicated to another cluster, switched over, promoted and fa
     vm.at = 1;
   });
 
+  const declare = (...selectors: string[]) => {
+    const documents = selectors.map((fields) => `{kind: replication-selector, remote: b, ${fields}}`);
+    const stdin = ["{kind: stack, name: site}", ...documents].join("\n---\n");
+    return a.host.exec(["tee", "/tmp/desk/site.yaml"], { stdin });
+  };
+  const selections = async () => JSON.parse(await a.must("virtx remote list -o json"))[0].selections;
+  const exported = async () => JSON.parse(await a.must("virtx export --kind replication-selector -o json"));
+  const requireNoChanges = async (file: string) =>
+    assert.equal((await a.sh(`virtx apply ${file} --dry-run`)).code, 0, file);
+
+  await step("selectors are applied, exported and pruned", async () => {
+    await declare("name: gold, selector: tier=gold, exclude: [web], every: 90, bandwidth: 1GiB");
+    assert.equal((await a.sh("virtx apply site.yaml --dry-run")).code, 2);
+    await a.must("virtx apply site.yaml --yes");
+    await requireNoChanges("site.yaml");
+    const [{ name, exclude, settings }] = await selections();
+    assert.deepEqual([name, exclude, settings.every, settings.bandwidth], ["gold", [vm.uuid], 90, 1_024]);
+
+    await a.must("virtx vm replicate -l name=web --to b");
+    assert.deepEqual(
+      (await exported()).map(({ name, selector, exclude }) => [name, selector, exclude]),
+      [["gold", "custom.tier=gold", ["web"]], ["b-web", "name=web", []]],
+    );
+    await a.must("virtx export --kind replication-selector > exported.yaml");
+    await requireNoChanges("exported.yaml");
+
+    await declare("name: twin, selector: name=web", "name: every, selector: all");
+    await sites.refuses(1, "virtx apply site.yaml --yes", /"b-web" already has[^]*every: selector must have/);
+    await declare("name: iron, selector: tier=iron");
+    await a.must("virtx apply site.yaml --prune --yes");
+    await declare("name: iron, selector: tier=steel");
+    await a.must("virtx apply site.yaml --yes");
+    assert.deepEqual((await exported()).map(({ selector }) => selector), ["name=web", "custom.tier=steel"]);
+  });
+
   await step("ending the replication leaves nothing at the remote", async () => {
     checkScene("replica delete", await vm.must("replica delete --yes -o json"));
+    assert.deepEqual((await exported()).map(({ exclude }) => exclude), [["web"], []]);
     assert.equal(await b.must("find /vms/ds/.virtxd/replicas -mindepth 1; virtx replica list -o name"), "");
     await a.must("virtx remote delete b");
     assert.match(await b.must("virtx remote list"), /unreachable.*revoked/s);

@@ -9,7 +9,7 @@ import { output } from "../schema/block.ts";
 import type { Session, View } from "./session.ts";
 import { digestOf } from "./creations.ts";
 import type { Driver, NewObject, Target } from "./driver.ts";
-import { replicationDriver } from "./replications.ts";
+import { replicationDriver, selectorDriver } from "./replications.ts";
 
 export function namedObjectDriver(kind: Kind): Driver {
   const find = async (name: string, view: View): Promise<Target | undefined> =>
@@ -46,6 +46,7 @@ const SPECIAL_DRIVERS: ReadonlyMap<string, (common: Driver) => Driver> = new Map
   ["network", networkDriver],
   ["pool", poolDriver],
   ["replication", replicationDriver],
+  ["replication-selector", selectorDriver],
 ]);
 
 function networkDriver(common: Driver): Driver {

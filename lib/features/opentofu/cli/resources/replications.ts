@@ -38,6 +38,18 @@ export function replicationDriver(common: Driver): Driver {
   };
 }
 
+export function selectorDriver(common: Driver): Driver {
+  return {
+    ...common,
+    // Apply's list is empty for a user who may not see them, which would drop them from the state.
+    async locate({ id }, view): Promise<Target | undefined> {
+      const { items } = await view.list("GET /remotes");
+      const found = items.flatMap(({ selections }) => selections).find(({ name }) => name === id);
+      return found && { name: found.name };
+    },
+  };
+}
+
 /** Unlike apply's list, this one fails for a user who may not see them: they are not gone. */
 async function sourcesIn(view: View): Promise<readonly Replica[]> {
   return (await view.list("GET /replicas")).items.filter(({ role }) => role === "source");

@@ -172,11 +172,13 @@ export class RemoteAdministration {
     mode?: Mode,
   ): Promise<void> {
     const { id } = await this.#remotes.named(name);
+    const all = select ? [...(await this.#site.remotes.all(() => undefined)).values()] : [];
+    const others = all.filter((remote) => remote.name !== name);
     await this.#site.remotes.change(name, (now) =>
       now && {
         ...this.#withSettings(name, id, now, settings),
         peer: now.peer && { ...now.peer, address: address ?? now.peer.address },
-        selections: changedSelections(now, { select, deselect }),
+        selections: changedSelections(now, { select, deselect }, others),
       }, mode);
   }
 
