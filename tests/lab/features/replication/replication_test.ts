@@ -95,7 +95,8 @@ Deno.test("a VM is replicated to another cluster, switched over, promoted and fa
     return a.host.exec(["tee", "/tmp/desk/site.yaml"], { stdin });
   };
   const selections = async () => JSON.parse(await a.must("virtx remote list -o json"))[0].selections;
-  const exported = async () => JSON.parse(await a.must("virtx export --kind replication-selector -o json"));
+  const exported = async (): Promise<Record<string, unknown>[]> =>
+    JSON.parse(await a.must("virtx export --kind replication-selector -o json"));
   const requireNoChanges = async (file: string) =>
     assert.equal((await a.sh(`virtx apply ${file} --dry-run`)).code, 0, file);
 

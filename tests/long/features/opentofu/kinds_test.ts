@@ -60,6 +60,22 @@ Deno.test("OpenTofu manages a replication", async (t) => {
     await tofu.write(site("www"), "site.tf");
   });
 
+  await step("a selector is created, and its drift is undone", async () => {
+    await tofu.write(
+      `resource "virtx_replication_selector" "gold" {
+        name     = "gold"
+        remote   = "b"
+        selector = "tier=gold"
+        exclude  = [virtx_vm.web.name]
+      }`,
+      "selector.tf",
+    );
+    assert.deepEqual(await tofu.apply(), ["create virtx_replication_selector.gold"]);
+    await tofu.assertNoChanges();
+    await desk.must("virtx remote update b --remove-selector tier=gold");
+    assert.deepEqual(await tofu.apply(), ["create virtx_replication_selector.gold"]);
+  });
+
   await step("a viewer, who cannot list replications, does not take it for deleted", async () => {
     const token = (await desk.must("virtx token create watch --role viewer -o name")).trim();
     await tofu.write(
@@ -80,6 +96,7 @@ Deno.test("OpenTofu manages a replication", async (t) => {
     await tofu.assertNoChanges();
     await tofu.must("tofu destroy -auto-approve");
     for (const n of [1, 2]) assert.equal(await sites.desk(n).must("virtx replica list -o name"), "");
+    assert.doesNotMatch(await desk.must("virtx remote list"), /tier=gold/);
   });
 });
 
