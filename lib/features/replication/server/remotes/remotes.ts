@@ -128,17 +128,25 @@ export class Remotes implements Disposable {
     );
   }
 
-  /** Asks the remote about a VM. A source that learns of a later generation records that it is superseded. */
+  /** Does {@link ask} and {@link recordAnswer}. */
   async consult(record: Replication, settles: boolean = false): Promise<Standing> {
+    const standing = await this.ask(record, settles);
+    await this.recordAnswer(record, standing);
+    return standing;
+  }
+
+  /** Asks the remote about a VM. It only fails if there is no answer. */
+  async ask(record: Replication, settles: boolean = false): Promise<Standing> {
     const { vm, role, generation } = record;
     const question: z.input<typeof Question> = { settles, ...role === "source" && { generation } };
     const link = await this.link(record.remote);
-    const standing = await link.call(`/vms/${vm}/standing`, question, StandingSchema, {
-      timeoutMs: QUESTION_MS,
-    });
+    return await link.call(`/vms/${vm}/standing`, question, StandingSchema, { timeoutMs: QUESTION_MS });
+  }
+
+  /** Records that the remote is up, and that a source which learns of a later generation is superseded. */
+  async recordAnswer(record: Replication, standing: Standing): Promise<void> {
     await this.#notice(record, standing.generation);
     await this.#endConfirmation(this.#cached(record.remote));
-    return standing;
   }
 
   /** What this cluster tells a remote about a VM. @param generation the remote's, if it is the source */

@@ -31,7 +31,7 @@ export async function requireRightToStart(
   if (record.role !== "source") throw passing("it is being handed over between this cluster and its remote");
   if (!record.isArmed) return;
   const remote = await remotes.withId(record.remote);
-  const standing = await remotes.consult(record).catch((error) => {
+  const standing = await remotes.ask(record).catch((error) => {
     if (!isAway(error)) throw VirtxError.wrap(error, cannot);
     if (site.clock() < (remote?.downUntil ?? 0)) return undefined;
     const way = remote ? `virtx remote confirm-down ${remote.name}` : "virtx replica delete --force";
@@ -39,7 +39,12 @@ export async function requireRightToStart(
       `its replica may have been promoted, and ${error.message}; if you know it was not, run ${way}`,
     );
   });
-  const objection = standing && objectionToStart(record.generation, standing);
+  if (standing === undefined) return;
+  // Not with the question: a storage that fails here must not be taken for a remote that is down.
+  await remotes.recordAnswer(record, standing).catch((error) => {
+    throw VirtxError.wrap(error, cannot);
+  });
+  const objection = objectionToStart(record.generation, standing);
   if (objection === "superseded") throw final(SUPERSEDED);
   if (objection === "promoting") throw passing("its replica is being promoted");
   if (objection === "rival") {
