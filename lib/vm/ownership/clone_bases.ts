@@ -76,11 +76,15 @@ export class CloneBases {
     const bases = [...new Set([...known, ...isComplete ? [] : told?.bases ?? []])].sort();
     const hidden = new Map(isComplete ? [] : told?.local?.map(({ vm, bases }) => [vm, bases]));
     for (const [vm, known] of this.#known) if (known.hidden.length > 0) hidden.set(vm, known.hidden);
-    const local = [...hidden.keys()].sort().map((vm) => ({ vm, bases: hidden.get(vm) ?? [] }));
+    // A record of 0.3 does not say which VM needs a file. It has to keep that form until all are known.
+    const isVague = !isComplete && told !== undefined && told.local === undefined;
+    const local = isVague
+      ? undefined
+      : [...hidden.keys()].sort().map((vm) => ({ vm, bases: hidden.get(vm) ?? [] }));
     if (bases.length === 0) {
       if (told !== undefined) await records.remove(monitor.uuid);
     } else if (!isSameData([bases, local], [told?.bases, told?.local])) {
-      await records.write({ host: monitor.uuid, bases, local });
+      await records.write({ host: monitor.uuid, bases, ...local && { local } });
     }
   }
 

@@ -22,7 +22,12 @@ const TEMPLATE = { ...SMALL_VMDEF, name: "tmpl", osdisk: diskAt(BASE, { size: 8 
 const NEEDED = new RegExp(`\\(${CLONE}\\) of host .* the backing file of an image on that host's own disk`);
 
 /** Gives another host a VM with an overlay, as virsh would, and has that host publish its backing files. */
-async function cloneElsewhere({ shared }: VmHost, overlay: string, base: string): Promise<Registry> {
+async function cloneElsewhere(
+  { shared }: VmHost,
+  overlay: string,
+  base: string,
+  isDefinitionKnown = true,
+): Promise<Registry> {
   const file = shared.at(overlay);
   await run("qemu-img", "create", "-q", "-f", "qcow2", "-u", "-b", base, "-F", "qcow2", file, "8M");
   const xml = testDomainXml({ uuid: CLONE, name: "clone" }).replace("/vms/ds/clone.qcow2", overlay);
@@ -32,7 +37,11 @@ async function cloneElsewhere({ shared }: VmHost, overlay: string, base: string)
   storage.pools.isLocal = (path) => path.startsWith("/vms/ds/local-");
   await new CloneBases({
     hypervisor: { poolDirectory: () => assert.fail("no disk is in a pool of libvirt") },
-    monitor: { uuid: OTHER_HOST, domains: () => [{ uuid: CLONE, xml, ts: 1 }], domain: () => true },
+    monitor: {
+      uuid: OTHER_HOST,
+      domains: () => [{ uuid: CLONE, xml: isDefinitionKnown ? xml : undefined, ts: 1 }],
+      domain: () => true,
+    },
     registry,
     records: baseRecords({ tree: shared.tree, log: silentLogger }),
     storage,
@@ -88,6 +97,15 @@ Deno.test("what a host of 0.3 publishes counts while it has a VM with a local im
   assert.match((await vms.owners.users([BASE], vm, "any")).get(BASE) ?? "", NEEDED);
   await there.write(CLONE, testDomainXml({ uuid: CLONE, name: "clone" }));
   assert.equal((await vms.owners.users([BASE], vm, "any")).size, 0);
+});
+
+Deno.test("an upgraded host keeps its record of 0.3 in force until it has read all of its VMs", async () => {
+  await using host = await VmHost.start();
+  const { vms, shared } = host;
+  const vm = await vms.create({ vmdef: TEMPLATE, host: "" });
+  await baseRecords({ tree: shared.tree, log: silentLogger }).write({ host: OTHER_HOST, bases: [BASE] });
+  await cloneElsewhere(host, shared.dir.at("clone.qcow2"), BASE, false);
+  assert.match((await vms.owners.users([BASE], vm, "any")).get(BASE) ?? "", NEEDED);
 });
 
 Deno.test("a revert keeps the snapshot layer that another VM's overlay builds on", async () => {
