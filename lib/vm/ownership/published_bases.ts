@@ -78,7 +78,8 @@ export class PublishedBases implements DiskHolders {
 
 /** Whether other hosts may have another file at this path, or none. */
 export function isLocalFile({ pools }: Pick<Storage, "pools">, path: string): boolean {
-  return diskRef(path).kind === "hostFile" || pools.isLocal(path);
+  const { medium, isCommon } = diskRef(path);
+  return medium === "file" && !isCommon || pools.isLocal(path);
 }
 
 function basesOfLocalImages({ bases, local }: BaseRecord): readonly string[] {
