@@ -72,6 +72,7 @@ const FLAGS: Readonly<Record<string, string>> = {
   "host fence set": "--user me --file FILE",
   "host set": "--tags a",
   "backup delete": "--all",
+  "backup files": "--backup none", // a real one would boot the appliance of libguestfs
   "snapshot update": "--name y",
   "cluster reboot": "--shutdown",
 };
