@@ -574,7 +574,7 @@ export interface Routes {
   "GET /images/{name}/dependents": { name: string; answer: ImageDependents };
   "GET /vms/{uuid}/disks": { uuid: string; answer: DiskUsageList };
   "POST /vms/{uuid}/disks/sparsify": { uuid: string; answer: unknown };
-  "GET /trash": { query?: { host?: string }; answer: TrashList };
+  "GET /trash": { query?: { host?: string; vm?: string; vmname?: string }; answer: TrashList };
   "DELETE /trash": { answer: EmptiedTrash };
   "POST /trash/{uuid}/restore": { uuid: string; body?: TrashRestoreOptions; answer: RestoredVm };
   "POST /trash/{uuid}/undo": { uuid: string; answer: TrashUndo };
@@ -648,7 +648,7 @@ export interface Routes {
   "GET /objects/backup-jobs/{name}": { name: string; answer: ClusterObject };
   "GET /objects/backup-targets": { answer: BackupTargetObjectListAnswer };
   "GET /objects/backup-targets/{name}": { name: string; answer: ClusterObject };
-  "GET /backups": { query?: { partial?: boolean; limit?: number | string; cursor?: string; deleted?: boolean; vmname?: string }; answer: BackupList };
+  "GET /backups": { query?: { partial?: boolean; limit?: number | string; cursor?: string; deleted?: boolean; vmname?: string; cached?: boolean }; answer: BackupList };
   "GET /vms/{uuid}/backups": { uuid: string; query?: { partial?: boolean; limit?: number | string; cursor?: string; name?: string }; answer: BackupList };
   "POST /vms/{uuid}/backups": { uuid: string; body?: BackupOptions; answer: unknown };
   "DELETE /vms/{uuid}/backups": { uuid: string; query: { name: string }; answer: unknown };

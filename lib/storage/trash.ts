@@ -23,6 +23,7 @@ import {
   type TrashedVolumes,
   TrashEntries,
   type TrashEntry,
+  type TrashOwner,
 } from "./trash_entries.ts";
 import type { RestoreTarget, TrashInfo } from "./trash_info.ts";
 import { type Removal, type RemovalOutcome, TrashRemoval } from "./trash_removal.ts";
@@ -141,9 +142,9 @@ export class Trash {
       }));
   }
 
-  /** All entries, the oldest first. Those of unknown age come before the others. */
-  async list(): Promise<TrashEntry[]> {
-    return await onStorage("Cannot read the trash", () => this.#entries.all());
+  /** See {@link TrashEntries.all}. */
+  async list(wanted?: (owner: TrashOwner) => boolean): Promise<TrashEntry[]> {
+    return await onStorage("Cannot read the trash", () => this.#entries.all(wanted));
   }
 
   /** The backing files that deleted images name, each with its entry and the name of its VM. */

@@ -58,6 +58,9 @@ export interface TrashEntry {
   readonly bytes: number;
 }
 
+/** Whose files an entry has. That never changes. */
+export type TrashOwner = Pick<TrashInfo, "vm" | "name">;
+
 /** Volumes of network pools are listed in entries like files, but stay in the trash of their pools. */
 export interface TrashedVolumes {
   mark(path: string): Promise<FileMark | undefined>;
@@ -80,6 +83,8 @@ export class TrashEntries {
   readonly #pools: Pick<Pools, "requireRight" | "isLocal">;
   readonly #host: string;
   readonly #images: ImageFiles;
+  /** By the ID of the entry. */
+  readonly #owners = new Map<string, TrashOwner>();
 
   /** @param tree /vms/ds */
   constructor(
@@ -94,24 +99,33 @@ export class TrashEntries {
     this.#images = new ImageFiles(tree);
   }
 
-  /** All entries, the oldest first. Those of unknown age come before the others. */
-  async all(): Promise<TrashEntry[]> {
+  /**
+   * All entries, the oldest first. Those of unknown age come before the others.
+   * @param wanted leaves out the entries of other owners, each of which is then only read once
+   */
+  async all(wanted: (owner: TrashOwner) => boolean = () => true): Promise<TrashEntry[]> {
+    const mayBeWanted = ({ id }: { readonly id: string }): boolean => {
+      const owner = this.#owners.get(id);
+      return owner === undefined || wanted(owner);
+    };
     for (let look = 1;; look++) {
       const names = (await this.#tree.directories(TRASH)).sort();
       const listed = names.flatMap((name) => {
         const id = entryOf(name);
         return id === undefined ? [] : { id, name };
       });
+      const ids = new Set(listed.map(({ id }) => id));
+      for (const id of this.#owners.keys()) if (!ids.has(id)) this.#owners.delete(id);
       const found = await mapConcurrently(
         READS,
-        listed,
+        listed.filter(mayBeWanted),
         ({ id, name }) => this.#entry(id, `${TRASH}/${name}`),
       );
       const entries = found.filter((entry) => entry !== undefined);
       const isWhole = entries.length === found.length;
       // An entry that has vanished may have been claimed or released, which changes its name.
       if (!isWhole && look < LOOKS) continue;
-      return entries.sort((a, b) => (a.info?.deletedAt ?? 0) - (b.info?.deletedAt ?? 0));
+      return entries.filter(mayBeWanted).sort((a, b) => (a.info?.deletedAt ?? 0) - (b.info?.deletedAt ?? 0));
     }
   }
 
@@ -295,6 +309,7 @@ export class TrashEntries {
         if (await this.#files.lstat(this.#tree.at(directory)) === undefined) return undefined;
         return { id, info, damage: "it has no info.json", busy, files: [], bytes: 0 };
       }
+      this.#owners.set(id, { vm: info.vm, name: info.name });
       const located = await this.there(id, directory, info);
       const files = info.files.map(({ n, path }) => {
         const found = located.find((file) => file.n === n);

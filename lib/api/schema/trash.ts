@@ -47,6 +47,10 @@ export const TrashListSchema = z.object({
 
 export const TrashListQuery = z.strictObject({
   host: Uuid.optional().openapi({ description: "The host that is to answer. All see the same trash" }),
+  vm: Uuid.optional().openapi({ description: "Only the entries of this VM, and those that cannot be read" }),
+  vmname: z.string().optional().openapi({
+    description: "Only the entries that record this name, and those that cannot be read",
+  }),
 });
 
 export const TrashEmptyQuery = z.strictObject({

@@ -25,7 +25,7 @@ import { BackupService } from "./server/service.ts";
 import type { BackupServices } from "./server/targets.ts";
 
 export const backupsFeature: ServerFeature<BackupService> = {
-  capabilities: ["backup_jobs"],
+  capabilities: ["backup_jobs", "backup_renames"],
   objectKinds: [
     { id: "BackupJobObject", kind: BACKUP_JOBS },
     { id: "BackupTargetObject", kind: BACKUP_TARGETS },
@@ -56,7 +56,11 @@ export const backupsFeature: ServerFeature<BackupService> = {
     const { endpoints, tracking, inventory, vms, scheduling, definitionOf, signer, catchUp, clock } = api;
     const { objects, offsite } = service;
     const runsJobs = (host: string): boolean => api.peerOf(host)?.capabilities.has("backup_jobs") ?? true;
-    addBackupOperations(endpoints, { service, tracking, inventory });
+    const allAnnounceRenames = (): boolean =>
+      [...inventory.hosts()].every(({ uuid }) =>
+        api.peerOf(uuid)?.capabilities.has("backup_renames") ?? true
+      );
+    addBackupOperations(endpoints, { service, tracking, inventory, allAnnounceRenames });
     addRestoreOperations(endpoints, { service, vms, tracking, inventory, definitionOf, scheduling });
     addBackupJobOperations(endpoints, { ...objects, inventory, runsJobs, clock });
     addBackupTargetOperations(endpoints, { ...objects, offsite, tracking, signer, catchUp });

@@ -12,6 +12,8 @@ const KEPT_MAX = 20_000;
 export interface Outline {
   readonly name: string;
   readonly id: string;
+  /** The name that the VM had. Undefined if the manifest is damaged. */
+  readonly vmName?: unknown;
   readonly follows: Manifest["follows"];
   readonly parents: readonly { readonly name: string; readonly id: string }[];
 }
@@ -56,7 +58,8 @@ export class BackupHistories {
       const manifest = await read(name);
       if (manifest === undefined) return;
       const { id, follows, disks, vmdef } = manifest;
-      const outline = { name, id, follows, parents: disks.flatMap(({ parent }) => parent ?? []) };
+      const parents = disks.flatMap(({ parent }) => parent ?? []);
+      const outline = { name, id, vmName: vmNameIn(manifest), follows, parents };
       // A damaged manifest may be repaired, and a name from a wrong clock may be given again.
       if (vmdef === undefined || follows !== undefined || isAhead(name, now)) others.push(outline);
       else lasting.set(name, outline);
@@ -84,6 +87,11 @@ export class BackupHistories {
     return [...lasting.values(), ...others];
   }
 
+  /** The outlines that the last call of {@link outlines} has kept, if they are still there. */
+  remembered(directory: string): readonly Outline[] | undefined {
+    return this.#kept.get(directory)?.outlines.values().toArray();
+  }
+
   #evict(): void {
     let count = this.#kept.values().reduce((sum, { outlines }) => sum + outlines.size, 0);
     for (const [directory, { outlines }] of this.#kept) {
@@ -92,4 +100,9 @@ export class BackupHistories {
       this.#kept.delete(directory);
     }
   }
+}
+
+/** Only for comparisons, since the definition is not checked. */
+export function vmNameIn({ vmdef }: Manifest): unknown {
+  return Object(vmdef).name;
 }

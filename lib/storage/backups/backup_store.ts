@@ -24,7 +24,7 @@ import { parseIfJson } from "../../std/json.ts";
 import { alsoAbortedBy } from "../../std/notices.ts";
 import { settlesWithin } from "../../std/timeout.ts";
 import type { BackupAlerts } from "./backup_alerts.ts";
-import { BackupHistories, type Outline, PARALLEL_READS } from "./backup_history.ts";
+import { BackupHistories, type Outline, PARALLEL_READS, vmNameIn } from "./backup_history.ts";
 import {
   decodeManifest,
   encodeManifest,
@@ -32,6 +32,7 @@ import {
   placeholderManifest,
   StoredTest,
 } from "./backup_manifest.ts";
+import { BackupNames, type NameSearch } from "./backup_names.ts";
 import { type Checksum, type Hashing, matchesChecksums, readChecked, writeChecksums } from "./checksums.ts";
 import { contentOf, type MeasuredContent } from "../content.ts";
 import { inspectImage, toMiB } from "../image.ts";
@@ -63,10 +64,6 @@ const DAMAGE_ERRNOS: readonly (string | undefined)[] = ["ENOENT", "EIO", "EFBIG"
 const DELETE_SERIES_MS = 10_000;
 /** How many of the newest backups a backup or a verification checks for missing files itself. */
 const RECENT_BACKUPS = 10;
-/** A directory that changes twice within a tick of the storage's clock keeps its stamp. */
-const SETTLED_MS = 5_000;
-/** How many names of VMs are remembered. */
-const VM_NAMES_MAX = 20_000;
 
 /** Where a backup is, or will be. */
 export interface BackupPlace {
@@ -141,14 +138,14 @@ export interface BackupStoreOptions {
 export class BackupStore {
   readonly #o: BackupStoreOptions;
   readonly #histories = new BackupHistories();
-  /** By the directory of the VM's backups. */
-  readonly #vmNames = new Map<string, { readonly stamp: string; readonly name: string }>();
+  readonly #vmNames: BackupNames;
 
   /** The VMs whose older backups {@link reviewSome} has left out, by the directory of their backups. */
   readonly #unreviewed = new Map<string, Omit<BackupPlace, "name">>();
 
   constructor(options: BackupStoreOptions) {
     this.#o = options;
+    this.#vmNames = new BackupNames(options.tree);
   }
 
   /** The backups of one VM or of all, the oldest first. */
@@ -197,26 +194,21 @@ export class BackupStore {
     return inOrder(entries, ({ follows }) => follows);
   }
 
-  /** For each VM, the name that its newest readable backup records. An unchanged VM costs one stat. */
-  async vmNames(vms: readonly string[], pool: string, signal?: AbortSignal): Promise<(string | undefined)[]> {
-    const { tree } = this.#o;
-    const pathOf = (vm: string): string => tree.at(`${rootIn(pool)}/${vm}`);
-    const settled = Date.now() - SETTLED_MS;
-    const stamps = await tree.files.stamps(vms.map(pathOf));
-    if (this.#vmNames.size > VM_NAMES_MAX) this.#vmNames.clear();
-    return await mapConcurrently(PARALLEL_READS, [...vms.entries()], async ([at, vm]) => {
-      const stamp = stamps[at] ?? "";
-      const known = this.#vmNames.get(pathOf(vm));
-      if (known?.stamp === stamp) return known.name;
-      const [, , modified] = stamp.split(" ");
+  /** For each VM, the name that its newest readable backup records. */
+  async vmNames(vms: readonly string[], pool: string, search?: NameSearch): Promise<(string | undefined)[]> {
+    return await this.#vmNames.of(vms, rootIn(pool), async (vm) => {
       for (const [skipped, backup] of (await this.#names(vm, pool)).sort().reverse().entries()) {
         const name = storedVmdef((await this.#readListed({ pool, vm, name: backup }))?.manifest.vmdef)?.name;
-        if (name === undefined) continue;
-        // A newer backup can become complete without a change of this directory.
-        if (skipped === 0 && Number(modified) < settled) this.#vmNames.set(pathOf(vm), { stamp, name });
-        return name;
+        if (name !== undefined) return { name, isNewest: skipped === 0 };
       }
-    }, signal);
+    }, search);
+  }
+
+  /** Tells all hosts that {@link vmNames} may have changed in a pool. A full pool must not fail a delete. */
+  async announceRename(pool: string): Promise<void> {
+    await this.guard({ pool }, () => this.#vmNames.announce(rootIn(pool))).catch((error) =>
+      logFailure(this.#o.log, "warn", "cannot tell other hosts of a change of backups", error, { pool })
+    );
   }
 
   /** The UUIDs of the VMs that may have backups. */
@@ -785,6 +777,8 @@ export class BackupStore {
     for (const { path } of disks) await this.chain(backup, path); // a parent may have been deleted meanwhile
     const content = encodeManifest(backup.manifest);
     await this.guard(place, () => this.#directory(place).write(MANIFEST, () => content, PRIVATE_FILE));
+    const earlier = this.#histories.remembered(`${rootIn(place.pool)}/${place.vm}`);
+    if (!earlier?.length || hasOtherName(earlier, backup)) await this.announceRename(place.pool);
     return backup;
   }
 
@@ -795,13 +789,15 @@ export class BackupStore {
       parents.some((parent) =>
         backup.damaged.includes(MANIFEST) ? parent.name === name : parent.id === backup.manifest.id
       );
-    for (const child of (await this.history(vm, pool, { maxAgeMs: DELETE_SERIES_MS })).filter(needs)) {
+    const history = await this.history(vm, pool, { maxAgeMs: DELETE_SERIES_MS });
+    for (const child of history.filter(needs)) {
       // It may have lost its manifest since it was outlined.
       if ((await child.read())?.manifest.id !== child.id) continue;
       throw new VirtxError("conflict", `backup ${child.name} builds on it; delete that first`);
     }
     if (isDryRun) return;
     await this.guard(backup, () => this.#directory(backup).remove(MANIFEST));
+    if (hasOtherName(history, backup)) await this.announceRename(pool);
     await this.discard(backup);
     const alert = await this.#alertText(vm, pool);
     if (alert === "" || alert?.includes(name)) await this.review(vm, pool);
@@ -888,6 +884,11 @@ export class BackupStore {
   get pools(): readonly string[] {
     return [SHARED_ROOT, ...this.#o.pools.mounted().keys()];
   }
+}
+
+function hasOtherName(history: readonly Outline[], { manifest }: StoredBackup): boolean {
+  const own = vmNameIn(manifest);
+  return history.some(({ vmName }) => vmName !== own);
 }
 
 function damageOf(backup: BackupPlace, file: string): VirtxError {

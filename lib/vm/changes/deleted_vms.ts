@@ -23,7 +23,7 @@ import type { Storage } from "../../storage/host/storage.ts";
 import type { MachineState } from "../../storage/state_copies.ts";
 import { copyPath, isStateCopy, stateNames, statePartAt } from "../../storage/state_files.ts";
 import type { Trash } from "../../storage/trash.ts";
-import type { TrashEntry } from "../../storage/trash_entries.ts";
+import type { TrashEntry, TrashOwner } from "../../storage/trash_entries.ts";
 import type { RestoreTarget, TrashInfo } from "../../storage/trash_info.ts";
 import type { TrashUseCases, UndeleteOptions } from "../interfaces/use_cases.ts";
 import type { DiskOwners } from "../ownership/disk_owners.ts";
@@ -91,8 +91,8 @@ export class DeletedVms implements TrashUseCases {
     return this.#o.trash.graceMs / HOUR_MS;
   }
 
-  async list(): Promise<readonly TrashedVm[]> {
-    const entries = await this.#o.trash.list();
+  async list(wanted?: (owner: TrashOwner) => boolean): Promise<readonly TrashedVm[]> {
+    const entries = await this.#o.trash.list(wanted);
     return entries.map(({ id, info, damage, busy, files, bytes }) => ({
       id,
       vm: info?.vm ?? "",

@@ -30,6 +30,7 @@ import type { GuestSignal } from "../../model/keys.ts";
 import type { OvaChoice, OvaExport, OvaProposal } from "../../model/storage/ova.ts";
 import type { PoolView } from "../../model/storage/pool.ts";
 import type { WipeOptions } from "../../model/wipe.ts";
+import type { TrashOwner } from "../../storage/trash_entries.ts";
 import type { LunView } from "../../storage/drivers/lun/luns.ts";
 import type { IscsiNode } from "../../storage/drivers/iscsi/open_iscsi.ts";
 import type { Precondition } from "../local/definition_tag.ts";
@@ -319,7 +320,8 @@ export interface UndeleteOptions {
 export interface TrashUseCases {
   /** How many hours this host keeps what it deletes, or 0 if it keeps nothing. */
   readonly hours: number;
-  list(): Promise<readonly TrashedVm[]>;
+  /** Entries whose VM is unknown are always listed. */
+  list(wanted?: (owner: TrashOwner) => boolean): Promise<readonly TrashedVm[]>;
   /** Puts all files back, or none. Defines the VM on this host if it was deleted and no host has it. */
   restore(id: string, options?: UndeleteOptions): Promise<RestoredVm>;
   /** The host that has the VM of an entry, as far as this one knows. */

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 /** Work on one thing must not cost more beside 10 n backups, snapshots, networks or deleted VMs. */
 import assert from "node:assert/strict";
+import { ApiClient } from "../../../lib/http/client.ts";
 import { runInProcess } from "../../support/cli_in_process.ts";
 import { DaemonProcess, daemonStorage } from "../../support/daemon_process.ts";
 import { addPastBackups } from "../../support/past_backups.ts";
@@ -28,9 +29,14 @@ Deno.test("commands for one thing do not read all of its kind", async (t) => {
   const log = dir.at("strace");
   await using daemon = DaemonProcess.spawn(root, [], tracingOpens(log));
   const env = { VIRTX_API_SERVER: await daemon.ready(), HOME: dir.path };
+  using api = new ApiClient({ address: env.VIRTX_API_SERVER });
   const virtx = async (lines: string): Promise<string> => {
     let output = "";
     for (const line of lines.split("; ")) {
+      if (line.startsWith("GET ")) {
+        await api.request("GET", line.slice("GET ".length));
+        continue;
+      }
       const { code, stdout, stderr } = await runInProcess(line, { env });
       assert.equal(code, 0, `${line}: ${stderr}`);
       output = stdout;
@@ -55,7 +61,25 @@ Deno.test("commands for one thing do not read all of its kind", async (t) => {
         "vm backup web",
         "backup list db",
         "backup restore gone --dry-run",
+        "GET /backups/latest",
+        `GET /vms/${uuid}/backups?limit=1`,
+        `GET /vms/${uuid}/backups?name=${backup}`,
       ],
+    },
+    "deleted VMs with backups": {
+      paths: /\/backups\b/,
+      add: (batch) => {
+        for (let n = 0; n < 10; n++) {
+          addPastBackups(model, { uuid: crypto.randomUUID(), name: `deleted${batch}-${n}` }, 1);
+        }
+        // Names are only remembered from directories that have not just changed.
+        const all = root.at("ds/.virtxd/backups");
+        for (const { name } of Deno.readDirSync(all)) Deno.utimeSync(`${all}/${name}`, 1, 1);
+        Deno.utimeSync(all, 1, 1);
+        return virtx("backup list db");
+      },
+      lines: ["backup list db", "GET /backups?deleted=true&vmname=gone&cached=true"],
+      linear: ["backup restore gone --dry-run"],
     },
     snapshots: {
       paths: /\/ds\/db\//,
@@ -66,13 +90,24 @@ Deno.test("commands for one thing do not read all of its kind", async (t) => {
     networks: {
       paths: /\/networks\//,
       add: (batch) => virtx(`network create lan${batch} --no-nat`),
-      lines: ["network get lan0", `${CREATE} nic --net network=lan0; vm delete nic --yes`],
+      lines: [
+        "network get lan0",
+        "GET /networks/lan0",
+        `${CREATE} nic --net network=lan0; vm delete nic --yes`,
+      ],
     },
     trash: {
       paths: /trash\//,
-      add: (batch) => virtx(`${CREATE} old${batch}; vm delete old${batch} --storage --yes`),
-      lines: ["vm get web", `${CREATE} new; vm delete new --storage --yes`],
-      linear: ["trash restore old0 --dry-run"],
+      // Each new entry is read once.
+      add: (batch) => virtx(`${CREATE} old${batch}; vm delete old${batch} --storage --yes; backup list db`),
+      lines: [
+        "backup list db",
+        "backup restore gone --dry-run",
+        "GET /trash?vmname=old0",
+        "vm get web",
+        `${CREATE} new; vm delete new --storage --yes`,
+      ],
+      linear: ["trash restore old0 --dry-run", "trash list"],
     },
   };
   for (const [name, { paths, add, linear = [], ...kind }] of Object.entries(kinds)) {

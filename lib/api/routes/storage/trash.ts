@@ -30,8 +30,11 @@ export function addTrashOperations(endpoints: Endpoints, trash: TrashUseCases): 
     isFiltered: true,
     answers: { 200: { description: "The trash", schema: TrashListSchema } },
     failures: ["not_found", "storage", "unavailable", "timeout"],
-  }, async ({ exchange }) => {
-    const all = await endpoints.onStorage("list the trash", () => trash.list());
+  }, async ({ exchange, query }) => {
+    const all = await endpoints.onStorage(
+      "list the trash",
+      () => trash.list(({ vm, name }) => vm === (query.vm ?? vm) && name === (query.vmname ?? name)),
+    );
     const items = all.filter(({ host }) => maySee(exchange.principal, host));
     return respondJson(200, { hours: trash.hours, items });
   });

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 /** Finds the VM whose backups a user means. It may be deleted. */
 import type { BackupList, TrashedVm } from "../../../model/api.gen.ts";
-import { ignoring, isNotFound, VirtxError } from "../../../model/error.ts";
+import { ignoring, isInvalid, isNotFound, VirtxError } from "../../../model/error.ts";
 import type { Backup } from "../../../model/storage/backup.ts";
 import { isUuid } from "../../../model/uuid.ts";
 import { type BackupFilter, despiteHungPools, joinedLists, listBackups, readList } from "./backup_lists.ts";
@@ -9,7 +9,13 @@ import type { Cluster } from "../../../client/cluster.ts";
 import { DELETED_LOOKUP_MS, type Directory, directoryOf, uniquelyNamed } from "../../../client/directory.ts";
 import { ifAnswered } from "../../../client/optional.ts";
 import type { Named } from "../../../client/resolve.ts";
+import type { QueryOf } from "../../../client/routes.ts";
 import { exactOwner, type Owner, ownersOf, refuseFormerName } from "./owner_names.ts";
+
+/** For more VMs than this, the whole trash is read. */
+const TRASH_QUERIES_MAX = 8;
+
+type NameFilter = Pick<BackupFilter, "suffices" | "timeoutMs" | "cached">;
 
 /** What a command needs of a VM's backups. */
 export interface BackupNeeds {
@@ -63,15 +69,14 @@ export async function backupsOf(
   const exact = await directory.exactVm(ref);
   if (exact) return await ofExisting(exact);
   directory.requireComplete(ref);
-  const trash = await trashOf(cluster, { isFinal: isFinal && !isUuid(ref.toLowerCase()) });
-  const deletedOwners = (backups: readonly Backup[]): readonly Owner<Backup>[] =>
-    ownersOf(backups, nameInBackup, { vms: directory.vms, trash }).filter(({ exists }) => !exists);
-  const called = deletedOwners(await backupsCalled(cluster, ref, directory.vms, trash, { suffices }))
-    .filter(({ name, uuid }) => name === ref || uuid === ref.toLowerCase());
+  const insists = isFinal && !isUuid(ref.toLowerCase());
+  const { owners: called } = await deletedVmsCalled(cluster, ref, directory.vms, { suffices, insists });
   // Only a prefix or a former name needs the backups of all deleted VMs.
-  const deleted = called.length > 0
-    ? called
-    : deletedOwners(await listBackups(cluster, { deleted: true, suffices }));
+  const deleted = called.length > 0 ? called : ownersOf(
+    await listBackups(cluster, { deleted: true, suffices }),
+    nameInBackup,
+    { vms: directory.vms, trash: await trashOf(cluster, { isFinal: insists }) },
+  ).filter(({ exists }) => !exists);
   let found = exactOwner(ref, deleted, { isFinal });
   if (found === undefined) {
     refuseFormerName(ref, deleted, nameInBackup);
@@ -91,19 +96,39 @@ export async function backupsOf(
   return { vm: { uuid: found.uuid, name: found.name }, exists: false, backups: found.backups };
 }
 
-/** The deleted VMs of a name that have backups. Undefined if the server does not tell in time. */
+/** The deleted VMs of a name that have backups, for a note. Undefined if the server does not tell in time. */
 export async function earlierVms(
   cluster: Cluster,
   { vms }: Pick<Directory, "vms">,
   name: string,
 ): Promise<readonly Owner<Backup>[] | undefined> {
-  const filter = { suffices: () => true, timeoutMs: DELETED_LOOKUP_MS };
-  const trash = await trashOf(cluster);
-  const backups = await ifAnswered(backupsCalled(cluster, name, vms, trash, filter));
-  return backups &&
-    ownersOf(backups, nameInBackup, { vms, trash }).filter((owner) =>
-      !owner.exists && owner.name === name && owner.backups.length > 0
-    );
+  const search = { suffices: () => true, timeoutMs: DELETED_LOOKUP_MS, cached: true };
+  const found = await ifAnswered(deletedVmsCalled(cluster, name, vms, search));
+  const earlier = found?.owners.filter((owner) => owner.name === name && owner.backups.length > 0);
+  return earlier?.length || found?.hasReadTrash ? earlier : undefined;
+}
+
+/** The deleted VMs that have this UUID or last name. Its cost depends on those alone. */
+async function deletedVmsCalled(
+  cluster: Cluster,
+  ref: string,
+  vms: readonly Named[],
+  { insists, ...filter }: NameFilter & { readonly insists?: boolean | undefined },
+): Promise<{ readonly owners: readonly Owner<Backup>[]; readonly hasReadTrash: boolean }> {
+  const named = await readTrash(cluster, { vmname: ref }, insists);
+  const backups = await backupsCalled(cluster, ref, vms, named ?? [], filter);
+  const uuids = new Set([
+    ...[ref.toLowerCase()].filter(isUuid),
+    ...(named ?? []).filter(({ name }) => name === ref).map(({ vm }) => vm),
+    ...backups.filter((backup) => nameInBackup(backup) === ref).map(({ vm }) => vm),
+  ]).difference(new Set(vms.map(({ uuid }) => uuid)));
+  // A later entry of such a VM may have another name. An older host has sent all entries already.
+  const isEnough = named === undefined || named.some(({ name }) => name !== ref && name !== "");
+  const queries = isEnough ? [] : uuids.size > TRASH_QUERIES_MAX ? [{}] : [...uuids].map((vm) => ({ vm }));
+  const lists = [named, ...await Promise.all(queries.map((query) => readTrash(cluster, query, insists)))];
+  const owners = ownersOf(backups, nameInBackup, { vms, trash: lists.flatMap((list) => list ?? []) })
+    .filter(({ exists, name, uuid }) => !exists && (name === ref || uuid === ref.toLowerCase()));
+  return { owners, hasReadTrash: !lists.includes(undefined) };
 }
 
 /** All backups of each deleted VM that has this UUID or last name, and perhaps those of other VMs. */
@@ -112,13 +137,13 @@ async function backupsCalled(
   ref: string,
   vms: readonly Named[],
   trash: readonly TrashedVm[],
-  { suffices, ...options }: Pick<BackupFilter, "suffices" | "timeoutMs">,
+  { suffices, cached, ...options }: NameFilter,
 ): Promise<readonly Backup[]> {
   // A VM that was renamed after its last backup has that name only in the trash.
   const uuids = new Set([ref.toLowerCase(), ...trash.filter(({ name }) => name === ref).map(({ vm }) => vm)]);
   const candidates = [...uuids].filter((uuid) => isUuid(uuid) && !vms.some((vm) => vm.uuid === uuid));
   return await despiteHungPools(suffices, async (query) => {
-    const lists = [await readList(cluster, { deleted: true, vmname: ref, ...options }, query)];
+    const lists = [await readList(cluster, { deleted: true, vmname: ref, cached, ...options }, query)];
     for (const uuid of candidates.filter((uuid) => !lists[0]?.items.some(({ vm }) => vm === uuid))) {
       // A token for certain hosts may not ask about a VM that is on none.
       const list = await readList(cluster, { uuid, ...options }, query).catch(
@@ -135,10 +160,22 @@ export async function trashOf(
   cluster: Cluster,
   { isFinal }: { readonly isFinal?: boolean | undefined } = {},
 ): Promise<readonly TrashedVm[]> {
-  const trash = isFinal
-    ? await cluster.call("GET /trash").catch(ignoring("not_found", "unimplemented", "denied"))
-    : await ifAnswered(cluster.call("GET /trash", { timeoutMs: DELETED_LOOKUP_MS }));
-  return trash?.items ?? [];
+  return await readTrash(cluster, {}, isFinal) ?? [];
+}
+
+/** The wanted entries, and perhaps others. Undefined if the server has a trash, and fails to read it. */
+async function readTrash(
+  cluster: Cluster,
+  query: QueryOf<"GET /trash">,
+  insists: boolean | undefined,
+): Promise<readonly TrashedVm[] | undefined> {
+  const options = insists ? {} : { timeoutMs: DELETED_LOOKUP_MS };
+  const entries = cluster.call("GET /trash", { query, ...options })
+    // Older hosts refuse the parameters that they do not know.
+    .catch((error) => isInvalid(error) ? cluster.call("GET /trash", options) : Promise.reject(error))
+    .catch(ignoring("not_found", "unimplemented", "denied"))
+    .then((trash) => trash?.items ?? []);
+  return await (insists ? entries : ifAnswered(entries));
 }
 
 export function nameInBackup({ vmdef }: Backup): string {

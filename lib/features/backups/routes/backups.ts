@@ -145,6 +145,8 @@ export function addBackupOperations(
     readonly service: LazyBackups;
     readonly tracking: Tracking;
     readonly inventory: Pick<Inventory, "vm" | "vms" | "hosts">;
+    /** Whether every host tells the others when a VM's backups change their name. */
+    readonly allAnnounceRenames: () => boolean;
   },
 ): void {
   const { service, tracking } = o;
@@ -223,11 +225,16 @@ export function addBackupOperations(
         vmname: z.string().optional().openapi({
           description: "Only those of VMs whose newest backup in some pool records this name",
         }),
+        cached: z.enum(["true", "false"]).optional().openapi({
+          description:
+            "true: `vmname` is faster, but may miss for an hour what was changed in a pool by hand",
+        }),
       }),
     },
-    ({ exchange, request: { signal }, query: { deleted, vmname: vmName, ...query } }) => {
+    ({ exchange, request: { signal }, query: { deleted, vmname: vmName, cached, ...query } }) => {
       const vm = deleted === "true" ? (vm: string) => !o.inventory.vm(vm) : undefined;
-      return list(exchange.principal, { ...query, vm, vmName, signal });
+      const isCached = cached === "true" && o.allAnnounceRenames();
+      return list(exchange.principal, { ...query, vm, vmName, isCached, signal });
     },
   );
   endpoints.add(

@@ -172,6 +172,7 @@ export class Offsite {
           const place = { vm, pool, name: basename(path) };
           const replaced = local.find((one) => one.name === place.name && !one.damaged.includes(MANIFEST));
           await this.#staging.install(staged.name + path, place, replaced?.manifest.id, signal);
+          await store.announceRename(pool);
           await this.#mark(place, UPLOADED + target.id);
         }
       }
