@@ -21,7 +21,12 @@ Deno.test("a stored name never selects a VM that has another name now", async (t
     assert.notEqual(code, 0, line);
     return stderr;
   };
-  const json = async (line: string) => JSON.parse(await must(`${line} -o json`));
+  // On a busy machine, a change reports its progress on standard error.
+  const json = async (line: string) => {
+    const { code, stdout, stderr } = await virtx(`${line} -o json`);
+    assert.equal(code, 0, `${line}: ${stderr}`);
+    return JSON.parse(stdout);
+  };
   const create = (name: string) => must(`vm create --name ${name} --memory 64MiB --disk size=1MiB -q`);
   const backUp = async (vm: string): Promise<string> => (await json(`vm backup ${vm}`))[0].backup;
 

@@ -22,7 +22,7 @@ Deno.test("remembered names hide no backups of a deleted VM", async (t) => {
     const env = { VIRTX_API_SERVER: server, HOME: home.path };
     const { code, stdout, stderr } = await runInProcess(line, { env });
     assert.equal(code, 0, `${line}: ${stderr}`);
-    return stdout + stderr;
+    return line.startsWith("backup list") ? stdout + stderr : stdout;
   };
   const create = async (name: string) =>
     (await virtx(`vm create --name ${name} --memory 64MiB --disk size=1MiB -q`)).trim();
