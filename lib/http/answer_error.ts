@@ -38,7 +38,7 @@ export class AnswerError extends VirtxError {
  * Converts an answer to the error that it describes, by its problem details (RFC 9457), or by its status and
  * text if it has none.
  */
-export function toError(response: Response, text: string): AnswerError {
+export function toError(response: Pick<Response, "status" | "headers">, text: string): AnswerError {
   const problem = looseFields(parseIfJson(text));
   const detail = problem.text("detail");
   const retryAfter = Number(response.headers.get("retry-after") ?? NaN);

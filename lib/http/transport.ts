@@ -2,6 +2,7 @@
 import { VirtxError } from "../model/error.ts";
 import { reasonOf } from "../posix/reason.ts";
 import { getWithBody } from "./get_with_body.ts";
+import { NotConnected, requestOnSocket, type TextAnswer } from "./socket_request.ts";
 
 /** A request to a server. */
 export interface Outgoing {
@@ -32,7 +33,8 @@ const IDLE_MS = 60_000;
  * Sends HTTP requests over connections that are reused, with deadlines, and with VirtxErrors for failures.
  */
 export class Transport implements Disposable {
-  readonly #client: Deno.HttpClient;
+  /** For a unix socket it is only made when a stream needs it. */
+  #client: Deno.HttpClient | undefined;
   readonly #options: Deno.CreateHttpClientOptions;
   /** HTTP/2 takes nearly twice the CPU time for bulk data. */
   #bulk: Deno.HttpClient | undefined;
@@ -52,25 +54,23 @@ export class Transport implements Disposable {
     } = {},
   ) {
     this.#socket = socket;
-    try {
-      this.#options = {
-        poolMaxIdlePerHost: IDLE_CONNECTIONS,
-        poolIdleTimeout: IDLE_MS,
-        ...(authorities !== undefined && { caCerts: [authorities] }),
-        ...identity,
-        ...(socket !== undefined && { proxy: { transport: "unix", path: socket } }),
-      };
-      this.#client = Deno.createHttpClient(this.#options);
-    } catch (cause) {
-      if (!(cause instanceof Deno.errors.NotCapable)) throw cause;
-      throw new VirtxError("invalid", `Cannot use the socket ${socket}: it has to be below /run/virtxd`, {
-        cause,
-      });
+    if (
+      socket !== undefined && Deno.permissions.querySync({ name: "write", path: socket }).state !== "granted"
+    ) {
+      throw new VirtxError("invalid", `Cannot use the socket ${socket}: it has to be below /run/virtxd`);
     }
+    this.#options = {
+      poolMaxIdlePerHost: IDLE_CONNECTIONS,
+      poolIdleTimeout: IDLE_MS,
+      ...(authorities !== undefined && { caCerts: [authorities] }),
+      ...identity,
+      ...(socket !== undefined && { proxy: { transport: "unix", path: socket } }),
+    };
+    if (socket === undefined) this.#client = Deno.createHttpClient(this.#options);
   }
 
   [Symbol.dispose](): void {
-    this.#client.close();
+    this.#client?.close();
     this.#bulk?.close();
   }
 
@@ -80,6 +80,19 @@ export class Transport implements Disposable {
    */
   async exchange<T>(request: Outgoing, read: (response: Response) => Promise<T>): Promise<T> {
     return await exchange(request, (signal) => this.#send(request, signal), read);
+  }
+
+  /** {@link exchange} for an answer that is text. @param use gets the whole answer */
+  async exchangeText<T>(request: Outgoing, use: (answer: TextAnswer) => T): Promise<T> {
+    const socket = this.#socket;
+    const { body, stream } = request;
+    if (socket === undefined || stream || body instanceof Uint8Array || request.method === "GET" && body) {
+      return await this.exchange(request, async (response) => {
+        const { status, headers } = response;
+        return use({ status, headers, text: await response.text() });
+      });
+    }
+    return await exchange(request, (signal) => requestOnSocket(socket, { ...request, body }, signal), use);
   }
 
   async #send({ method, url, headers, body, stream }: Outgoing, signal: AbortSignal): Promise<Response> {
@@ -92,7 +105,7 @@ export class Transport implements Disposable {
       signal,
       client: stream
         ? this.#bulk ??= Deno.createHttpClient({ ...this.#options, http2: false })
-        : this.#client,
+        : this.#client ??= Deno.createHttpClient(this.#options),
       redirect: "manual",
       body: stream ?? body ?? null,
     });
@@ -105,10 +118,10 @@ export class Transport implements Disposable {
  * @throws VirtxError unreachable if there is no complete answer; timeout; the errors of `read`. An abort by
  * the caller's signal throws the signal's reason.
  */
-export async function exchange<T>(
+export async function exchange<T, Answer = Response>(
   { timeoutMs, signal, what }: Outgoing,
-  send: (signal: AbortSignal) => Promise<Response>,
-  read: (response: Response) => Promise<T>,
+  send: (signal: AbortSignal) => Promise<Answer>,
+  read: (response: Answer) => T | Promise<T>,
 ): Promise<T> {
   signal?.throwIfAborted();
   const ended = new AbortController();
@@ -138,7 +151,7 @@ export async function exchange<T>(
 /** Whether the connection failed, so that the request certainly did not reach the server. */
 export function neverSent(error: unknown): boolean {
   for (let at = error; at instanceof Error; at = at.cause) {
-    if (at.message.includes("client error (Connect)")) return true;
+    if (at instanceof NotConnected || at.message.includes("client error (Connect)")) return true;
   }
   return false;
 }

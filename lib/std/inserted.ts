@@ -13,13 +13,16 @@ export function inserted<Item>(
   keyOf: (item: Item) => string,
 ): readonly Item[] {
   const all = [...items];
+  if (additions.length === 0) return all;
+  const keys = all.map(keyOf);
   for (const addition of additions) {
     const { before } = addition;
     const key = keyOf(addition);
-    if (all.some((item) => keyOf(item) === key)) throw new Error(`"${key}" is declared twice`);
-    const index = before === undefined ? all.length : all.findIndex((item) => keyOf(item) === before);
+    if (keys.includes(key)) throw new Error(`"${key}" is declared twice`);
+    const index = before === undefined ? all.length : keys.indexOf(before);
     if (index === -1) throw new Error(`"${key}" cannot precede "${before}", which does not exist`);
     all.splice(index, 0, addition);
+    keys.splice(index, 0, key);
   }
   return all;
 }

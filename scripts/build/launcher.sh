@@ -32,14 +32,14 @@ is_private() {
 # Whether the runtime and each file of the program lie in $dir, whole and as they were unpacked: what cleans directories of old
 # files may take some and leave others. One process and no loop, as every start needs it.
 is_unpacked() {
-  found=$(cd "$dir" 2>/dev/null && exec stat -c '%a %s' "$base" deno $program_files 2>/dev/null) || return
+  found=$(cd "$dir" 2>/dev/null && LC_ALL=C exec stat -c '%a %s' "$base" deno $program_files 2>/dev/null) || return
   case ${found%%" "*} in *7[0145][0145]) ;; *) return 1 ;; esac
   [ "${found#*"$newline"}" = "500 $runtime_bytes$newline$program_stats" ]
 }
 
 # Keeps a lock on the runtime, as long as the program runs, from the cleaning in unpack(). Fails if that came first.
 hold() {
-  command exec 9<"$dir/deno" && flock --shared 9 && is_unpacked
+  command exec 9<"$dir/deno" && LC_ALL=C flock --shared 9 && is_unpacked
 } 2>/dev/null
 
 # Unpacks into $dir: under a lock, aside, and then by one rename, so that nobody ever finds half of it.

@@ -66,8 +66,7 @@ export class Tracker implements AsyncDisposable {
     this.#batch = batch;
     this.#live = this.#held.use(live);
     this.#held.use(context.interrupts.divert((signal) => this.#interrupted(signal)));
-    const redraw = setInterval(() => this.#draw(), REDRAW_MS);
-    this.#held.defer(() => clearInterval(redraw));
+    this.#redrawLater();
     const { signal } = context;
     const onAbort = () => {
       const timer = setTimeout(() => this.#cutOff.abort(signal.reason), ANSWER_MS);
@@ -296,6 +295,15 @@ export class Tracker implements AsyncDisposable {
       this.#detach(before);
     }, POLL_MS);
     this.#held.defer(() => clearInterval(timer));
+  }
+
+  /** The first use of setInterval would load Node's timers, which costs a short command 10 ms. */
+  #redrawLater(): void {
+    AbortSignal.timeout(REDRAW_MS).addEventListener("abort", () => {
+      if (this.#held.disposed) return;
+      this.#redrawLater();
+      this.#draw();
+    }, { once: true });
   }
 
   #detach(before: string): void {

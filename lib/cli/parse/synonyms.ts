@@ -35,9 +35,17 @@ export function findCommand(
   words: readonly string[],
   { all }: Catalogue,
 ): { readonly command: Command; readonly length: number } | undefined {
-  return withDerivedVerbs(all).flatMap((command) =>
+  return withDerivedVerbs(all.filter((command) => mayBeNamed(command, words))).flatMap((command) =>
     [command.path, ...synonymsOf(command).map((name) => name.split(" "))]
       .filter((path) => path.every((word, i) => word === words[i]))
       .map(({ length }) => ({ command, length }))
   ).sort((a, b) => b.length - a.length)[0];
+}
+
+/** Rules most commands out, because listing all their names takes a noticeable part of a short command. */
+function mayBeNamed({ path, synonyms, derives }: Command, words: readonly string[]): boolean {
+  if (synonyms?.some((name) => words.includes(name.slice(name.lastIndexOf(" ") + 1)))) return true;
+  if (path.length > 1 && !words.includes(path[0] ?? "")) return false;
+  const verb = path.at(-1) ?? "";
+  return derives !== undefined || words.includes(verb) || words.includes(VERBS[verb] ?? verb);
 }
