@@ -6,7 +6,7 @@ import type { Hostresource } from "../model/api.gen.ts";
 import { enumName, HostState, Runstate } from "../model/enums.ts";
 import type { MigrationInfo } from "../model/vm.ts";
 import { Sockets } from "../posix/sockets.ts";
-import { Job } from "../std/regularly.ts";
+import { regularly } from "../std/regularly.ts";
 import type { OtherHosts } from "./cluster.ts";
 import type { LocalHost } from "./local_host.ts";
 import { footingsOf } from "./own_faults.ts";
@@ -265,7 +265,7 @@ function addStalls(held: AsyncDisposableStack, { metrics }: StartContext): void 
     stalls.observe(Math.max(0, performance.now() - due) / 1_000, []);
     due = performance.now() + TICK_MS;
   };
-  held.use(new Job(tick, { pauseMs: () => TICK_MS })).runIn(TICK_MS);
+  held.use(regularly(TICK_MS, tick));
 }
 
 /** How often each state occurs, including those that do not. */

@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { IdleDisks } from "../host/idle_disks.ts";
 import { SerialLogs } from "../host/serial_logs.ts";
+import { OWN_DIRECTORY } from "../model/paths.ts";
+import { sharedCall } from "../std/shared_call.ts";
 import { IoRecovery } from "../vm/guest/io_recovery.ts";
 import { DoubleDefinitions } from "../vm/ownership/double_definitions.ts";
 import { DoubleFiles } from "../vm/ownership/double_files.ts";
@@ -92,9 +94,16 @@ export function startWatchers(
   every(5_000, "compare the VMs with the host's memory", () => monitor.reportMemory(health));
   every(60_000, "look for the disks of all VMs", () => missingDisks.look());
   if (parts.hypervisor.driver === "QEMU") every(60_000, "limit the logs of serial consoles", tidyLogs);
+  // Most kinds are never used. One listing shows which of them have no directory.
+  const kindsOnStorage = sharedCall(async () =>
+    await storage.refusal({ atGlance: true }) ? undefined : await parts.tree.directories(OWN_DIRECTORY)
+  );
   // The other kinds have no signatures to renew, and are cached when they are read.
   for (const objects of parts.kinds.all.filter(({ kind }) => !kind.allowsUnsigned)) {
-    const refresh = async () => await storage.refusal({ atGlance: true }) ?? await objects.refresh();
+    const refresh = async (): Promise<void> => {
+      const present = await kindsOnStorage();
+      if (present && (present.includes(objects.kind.name) || !objects.isUnused)) await objects.refresh();
+    };
     every(15_000, `refresh ${objects.kind.called}`, refresh).run();
   }
   every(RECORD_DISKS_MS, "record the disks of VMs", () => unrecordedDisks.look());

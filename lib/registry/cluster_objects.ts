@@ -92,6 +92,12 @@ export class ClusterObjects<Spec> {
     return this.#byName(this.#cachedKeys().map((key) => [key, this.#cachedSpec(key)]));
   }
 
+  /** Whether this host knows of no object, not even a damaged or deleted one. */
+  get isUnused(): boolean {
+    return this.#flaws.size === 0 && this.#cachedKeys().length === 0 &&
+      this.#found.values().every(({ stored }) => stored === undefined);
+  }
+
   /** Why {@link cached} lacks an object that {@link all} has come across. */
   get gap(): string | undefined {
     return this.#flaws.entries().find(([key]) => this.#cachedSpec(key) === undefined)?.[1];

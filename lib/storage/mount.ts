@@ -4,6 +4,7 @@ import type { Clock } from "../std/clock.ts";
 import { allInOrder } from "../std/concurrently.ts";
 import { regularly } from "../std/regularly.ts";
 import type { TimeScale } from "../std/time_scale.ts";
+import { sharedCall } from "../std/shared_call.ts";
 import { SingleFlight } from "../std/single_flight.ts";
 import { isDefect, logFailure } from "../diagnostics/defect.ts";
 import { errorMessage, VirtxError } from "../model/error.ts";
@@ -166,6 +167,7 @@ export class StorageMount implements Mounted, Disposable {
   #refusal: VirtxError | undefined;
   #fault: PoolFault | undefined;
   readonly #looks = new SingleFlight(() => this.#look());
+  readonly #glance = sharedCall(() => this.#isAsAccepted());
   /** The content of the file, unless it could not be written. */
   #remembered: RememberedStorage | undefined;
   #isKept = true;
@@ -199,7 +201,7 @@ export class StorageMount implements Mounted, Disposable {
   }
 
   async check({ atGlance = false }: CheckDepth = {}): Promise<VirtxError | undefined> {
-    if (atGlance && await this.#isAsAccepted()) return undefined;
+    if (atGlance && await this.#glance()) return undefined;
     const { running } = this.#looks;
     if (running !== undefined) {
       // That look may have begun before a mount or an unmount. It only counts if the storage hangs.

@@ -6,7 +6,9 @@ import { delay } from "../../lib/std/delay.ts";
 import { RECORD_DISKS_MS } from "../../lib/vm/ownership/unrecorded_disks.ts";
 import { LabCluster } from "../../tests/lab/support/lab_cluster.ts";
 import { TestLab } from "../../tests/lab/support/test_lab.ts";
+import { TempDir } from "../../tests/support/temp_dir.ts";
 import { disk, SMALL_VMDEF } from "../../tests/support/vmdef_examples.ts";
+import { RUNTIME_FLAGS } from "../build/runtime_flags.ts";
 import { until } from "../lab/until.ts";
 import { atMost, atMostTimes, type Bench } from "./row.ts";
 import { cpuMs } from "./support/cpu_time.ts";
@@ -25,12 +27,17 @@ const bench: Bench = async ({ skip }) => {
   await using held = new AsyncDisposableStack();
   const small = await hostWith(FEW, held);
   const large = await hostWith(MANY, held);
+  const floors = [await bareProcess(FEW, held), await bareProcess(MANY, held)];
   // A new VM is indexed, and its disk records are checked once. That belongs to its creation, not to rest.
   const daemon = `/proc/${large.daemon(1).process.pid}`;
   const createdMs = cpuMs(daemon);
   await delay(Math.max(ALERT_MS, RECORD_DISKS_MS) + 20_000);
   const settlingMs = cpuMs(daemon) - createdMs;
-  const [few, many] = await Promise.all([idleShares(small), idleShares(large)]);
+  const [few, many, fewFloor = NaN, manyFloor = NaN] = await Promise.all([
+    idleShares(small),
+    idleShares(large),
+    ...floors.map(share),
+  ]);
   const name = `idle with ${MANY} stopped VMs`;
   const total = many.virtxd + many.libvirtd;
   return [
@@ -43,6 +50,13 @@ const bench: Bench = async ({ skip }) => {
       comparedTo: `${FEW} VMs`,
       comparedValue: few[program],
     })),
+    {
+      name: `${name}, a bare process`,
+      value: manyFloor,
+      unit: UNIT,
+      comparedTo: `${FEW} VMs`,
+      comparedValue: fewFloor,
+    },
     { name: `the five minutes after creating ${MANY} VMs, virtxd`, value: settlingMs, unit: "ms of CPU" },
     atMost(`${name}, an edit by virsh is in the registry`, await editNoticedS(large), "s", 20),
   ];
@@ -58,13 +72,24 @@ async function hostWith(vms: number, held: AsyncDisposableStack): Promise<LabClu
   return cluster;
 }
 
+/** Starts support/idle_floor.ts, and returns its directory in /proc. */
+async function bareProcess(disks: number, held: AsyncDisposableStack): Promise<string> {
+  const directory = held.use(await TempDir.create());
+  const script = import.meta.resolve("./support/idle_floor.ts");
+  const flags = RUNTIME_FLAGS.filter((flag) => flag.startsWith("--v8-flags"));
+  const args = ["run", "--allow-all", ...flags, script, directory.path, String(disks)];
+  return `/proc/${held.use(new Deno.Command(Deno.execPath(), { args }).spawn()).pid}`;
+}
+
+/** @param directory of a process, in /proc */
+async function share(directory: string): Promise<number> {
+  const before = cpuMs(directory);
+  await delay(LONGEST_PERIOD_MS);
+  return 100 * (cpuMs(directory) - before) / LONGEST_PERIOD_MS;
+}
+
 async function idleShares(cluster: LabCluster): Promise<Record<"virtxd" | "libvirtd" | "serf", number>> {
   const host = cluster.host(1);
-  const share = async (directory: string): Promise<number> => {
-    const before = cpuMs(directory);
-    await delay(LONGEST_PERIOD_MS);
-    return 100 * (cpuMs(directory) - before) / LONGEST_PERIOD_MS;
-  };
   const shareOf = async (program: string): Promise<number> =>
     await share(await host.path(`/proc/${(await host.exec(["pgrep", "-ox", program])).trim()}`));
   const [virtxd, libvirtd, serf] = await Promise.all([
