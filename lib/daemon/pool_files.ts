@@ -1,5 +1,4 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { baseRecords } from "../registry/base_record.ts";
 import { once } from "../std/once.ts";
 import type { PoolFileUseCases } from "../vm/interfaces/pool_files.ts";
 import type { Core } from "./feature.ts";
@@ -22,7 +21,6 @@ export function lazyPoolFiles(
       registry,
       inventory,
       lastOwners,
-      bases: baseRecords({ tree, log }),
       poolWatch,
       index: vms.index,
       owners: vms.primitives.owners,

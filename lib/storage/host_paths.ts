@@ -264,6 +264,15 @@ export class HostPaths {
     });
   }
 
+  /** Where symbolic links lead from a path below /vms/ds. Undefined if to no file, or to one elsewhere. */
+  async targetInPools(path: string): Promise<string | undefined> {
+    const { files, root } = this.tree;
+    return await onStorage(`Cannot determine where "${path}" leads`, async () => {
+      const [file, pools] = await Promise.all([files.realPath(this.#at(path)), files.realPath(root)]);
+      return file && pools && isBelow(file, pools) ? IMAGES_ROOT + file.slice(pools.length) : undefined;
+    });
+  }
+
   /**
    * When a file was last written to, in UTC milliseconds on the clock of the storage. Undefined if it is
    * gone.

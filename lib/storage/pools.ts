@@ -129,6 +129,12 @@ export class Pools {
     return paths;
   }
 
+  /** Those of them at which this host has nothing mounted. */
+  async unmounted(): Promise<readonly string[]> {
+    const mounted = this.mounted();
+    return (await this.recorded()).filter((path) => !mounted.has(path));
+  }
+
   /**
    * Makes sure that the file system at a path is the recorded one, not another one in its place.
    * @throws VirtxError storage, which names the mount point

@@ -177,10 +177,12 @@ export function deleted(tree: SnapshotTree, { id, parent }: SnapshotRecord): Sna
  * The next step towards a tree without litter, the most urgent first. Undefined if there is none. A layer
  * with several children stays, also without a name.
  * @param present the chain that each disk really has, by default that of the tree. See {@link isSound}
+ * @param kept the files of layers that must not be removed or merged
  */
 export function nextStep(
   tree: SnapshotTree,
   present: ReadonlyMap<string, readonly string[]> = new Map(),
+  kept: readonly string[] = [],
 ): TidyStep | undefined {
   const mergeable = layersOf(tree).filter((layer) => isMergeable(tree, layer));
   const merged = mergeable.find((layer) => isSame(present.get(layer.disk), chainWithout(tree, layer)));
@@ -189,9 +191,12 @@ export function nextStep(
   if (tree.isReverting) return { kind: "variables" };
   const snapshot = tree.snapshots.find(({ name }) => name === "");
   if (snapshot) return { kind: "forget", snapshot };
-  const leaf = layersOf(tree).find((layer) => isLitter(tree, layer) && childrenOf(tree, layer).length === 0);
+  const isFree = (layer: Layer): boolean => !kept.includes(fileOf(layer));
+  const leaf = layersOf(tree).filter(isFree)
+    .find((layer) => isLitter(tree, layer) && childrenOf(tree, layer).length === 0);
   if (leaf) return { kind: "remove", layer: leaf };
-  return mergeable[0] && { kind: "merge", layer: mergeable[0] };
+  const layer = mergeable.find(isFree);
+  return layer && { kind: "merge", layer };
 }
 
 /** The tree after a step. */

@@ -16,7 +16,7 @@ import type { Storage } from "../../storage/host/storage.ts";
 import { DiskPaths } from "./disk_paths.ts";
 import type { DiskUsers } from "./disk_users.ts";
 import { baseOfClone, type LinkedClones } from "./linked_clones.ts";
-import { isLocalFile } from "./published_bases.ts";
+import { isLocalFile, poolOfImageIn } from "./published_bases.ts";
 import { disksOf } from "./registered_disks.ts";
 import { undefinedVms } from "./undefined_disks.ts";
 
@@ -70,9 +70,12 @@ export class CloneBases {
   async tell(): Promise<void> {
     const { monitor, records, storage } = this.#o;
     if (await storage.refusal({ atGlance: true }) !== undefined) return;
-    const isComplete = await this.#look();
+    const hasReadAll = await this.#look();
     const told = await records.peek(monitor.uuid);
     const known = [...this.#known.values()].flatMap(({ bases }) => bases);
+    const wouldShrink = told?.bases.some((path) => !known.includes(path)) ?? false;
+    const hasUnmounted = wouldShrink && await this.#forgetUnmounted();
+    const isComplete = hasReadAll && !hasUnmounted;
     const bases = [...new Set([...known, ...isComplete ? [] : told?.bases ?? []])].sort();
     const hidden = new Map(isComplete ? [] : told?.local?.map(({ vm, bases }) => [vm, bases]));
     for (const [vm, known] of this.#known) if (known.hidden.length > 0) hidden.set(vm, known.hidden);
@@ -86,6 +89,18 @@ export class CloneBases {
     } else if (!isSameData([bases, local], [told?.bases, told?.local])) {
       await records.write({ host: monitor.uuid, bases, ...local && { local } });
     }
+  }
+
+  /**
+   * An image in a pool that is not mounted looks like one without a backing file, so it has to be read again.
+   * Returns whether a VM has one.
+   */
+  async #forgetUnmounted(): Promise<boolean> {
+    const unmounted = await this.#o.storage.pools.unmounted();
+    if (unmounted.length === 0) return false;
+    const unread = [...this.#known].filter(([, { xml = "" }]) => poolOfImageIn(xml, unmounted) !== undefined);
+    for (const [vm] of unread) this.#known.delete(vm);
+    return unread.length > 0;
   }
 
   /** Returns whether the bases of all VMs are known. */
@@ -153,16 +168,17 @@ export class CloneBases {
       ...disks.filter(isSnapshotFile),
     ]);
     if (clone === undefined) return;
-    throw new VirtxError("disk_in_use", `Cannot ${verb} VM "${this.#o.vmName(uuid)}": ${clone}`);
+    throw new VirtxError(
+      "disk_in_use",
+      `Cannot ${verb} VM "${this.#o.vmName(uuid)}": ${baseOfClone(...clone)}`,
+    );
   }
 
-  /**
-   * Makes sure that a snapshot layer which its VM no longer needs may be removed.
-   * @throws VirtxError disk_in_use if it is the backing file of another VM's image
-   */
-  async requireUnneeded(vm: string, layer: string): Promise<void> {
-    const clone = await this.#cloneOf(vm, await this.#published([layer]));
-    if (clone !== undefined) throw new VirtxError("disk_in_use", clone);
+  /** Why a snapshot layer that its VM no longer needs has to stay. Undefined if it may be removed. */
+  async whyNeeded(vm: string, layer: string): Promise<string | undefined> {
+    const [, user] = await this.#cloneOf(vm, await this.#published([layer])) ?? [];
+    return user &&
+      `"${layer}" is kept for ${user}; delete that VM, or flatten its image (qemu-img rebase -b "")`;
   }
 
   /** The disks that a host has published as backing files, by any path. */
@@ -177,10 +193,10 @@ export class CloneBases {
     return same.map(({ path }) => path);
   }
 
-  /** Says which of these disks another VM's image builds on, if any. */
-  async #cloneOf(vm: string, suspects: readonly string[]): Promise<string | undefined> {
+  /** One of these disks that another VM's image builds on, if any, with a description of that VM. */
+  async #cloneOf(vm: string, suspects: readonly string[]): Promise<[string, string] | undefined> {
     const { base, perhaps } = await this.#o.diskUsers.find([...new Set(suspects)], vm, { bases: true });
     const [clone] = [...base, ...perhaps];
-    return clone && baseOfClone(...clone);
+    return clone;
   }
 }

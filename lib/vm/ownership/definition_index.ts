@@ -55,6 +55,8 @@ export interface Wanted {
    * `secret NAME` for a cloud-init secret, `network NAME`, `firewall NAME`, and `iscsi` for any iSCSI disk.
    */
   readonly ids?: readonly string[];
+  /** Searches only these hosts. */
+  readonly hosts?: readonly string[];
   /** VMs, whatever they have. */
   readonly isVm?: ((uuid: string) => boolean) | undefined;
   /** Disks, by any path that leads to them. */
@@ -106,7 +108,12 @@ export class DefinitionIndex {
     const [defined, live] = [new Map<string, readonly string[]>(), new Map<string, readonly string[]>()];
     const checked: Wanted = wanted.isPreliminary ? {} : wanted;
     let inodes: Promise<readonly string[]> | undefined;
-    const hosts = (await registry.hosts()).filter((host) => host !== monitor.uuid);
+    const others = (await registry.hosts()).filter((host) => host !== monitor.uuid);
+    const { hosts = [], ignored = [] } = Object.groupBy(
+      others,
+      (host) => wanted.hosts?.includes(host) === false ? "ignored" : "hosts",
+    );
+    for (const host of ignored) for (const picked of [defined, live]) picked.set(host, []);
     const stamps = await registry.directoryStamps(hosts);
     const liveStamps = wanted.live ? await registry.live.directoryStamps(hosts) : [];
     await forEachConcurrently(READS, hosts.entries(), async ([at, host]) => {

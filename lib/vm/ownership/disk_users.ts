@@ -42,6 +42,15 @@ export interface DiskHolders {
  */
 export type FoundUsers = Readonly<Record<HeldDisk["use"] | "read", ReadonlyMap<string, string>>>;
 
+/** Knows of overlays whose headers this host cannot read. */
+export interface UnseenOverlays {
+  /**
+   * The wanted disks that are, or may be, their backing files.
+   * @param seen what this host finds by itself. The backing files among that are left out
+   */
+  held(wanted: readonly string[], except: string, seen: Promise<FoundUsers>): Promise<readonly HeldDisk[]>;
+}
+
 /** Dependencies of {@link DiskUsers}. */
 export interface DiskUsersOptions {
   /** If several sources know the VM of a disk, the first one describes it. */
@@ -51,6 +60,7 @@ export interface DiskUsersOptions {
   };
   /** Finds backing files. Undefined if they do not matter. */
   readonly clones?: Pick<LinkedClones, "bases"> | undefined;
+  readonly unseen?: UnseenOverlays | undefined;
 }
 
 /**
@@ -89,6 +99,20 @@ export class DiskUsers {
    * @param depth bases: also find disks that are backing files, for which most images have to be read
    */
   async find(paths: readonly string[], except: string, depth: Depth = {}): Promise<FoundUsers> {
+    const seen = this.#findSeen(paths, except, depth);
+    const unseen = paths.length > 0 && depth.bases && !depth.isPreliminary ? this.#o.unseen : undefined;
+    const [found, hidden = []] = await Promise.all([seen, unseen?.held(paths, except, seen)]);
+    for (const { path, use, user } of hidden) {
+      for (const users of [found[use], found.any]) users.getOrInsert(path, user);
+    }
+    return found;
+  }
+
+  async #findSeen(
+    paths: readonly string[],
+    except: string,
+    depth: Depth,
+  ): Promise<Record<keyof FoundUsers, Map<string, string>>> {
     const { sources, storage, clones } = this.#o;
     const found = {
       ...{ own: new Map(), write: new Map(), any: new Map() },

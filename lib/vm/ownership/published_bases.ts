@@ -1,78 +1,138 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
+import type { HostMonitor } from "../../host/monitor.ts";
+import { VirtxError } from "../../model/error.ts";
+import { isBelow } from "../../model/paths.ts";
 import { diskRef } from "../../model/storage/disk_ref.ts";
 import type { BaseRecord, BaseRecords } from "../../registry/base_record.ts";
 import type { Registry } from "../../registry/registry.ts";
 import type { Storage } from "../../storage/host/storage.ts";
-import { type Depth, type DiskHolders, disksIn, type HeldDisk } from "./disk_users.ts";
+import type { DefinitionIndex } from "./definition_index.ts";
+import { disksIn, type FoundUsers, type HeldDisk, type UnseenOverlays } from "./disk_users.ts";
+import type { LinkedClones } from "./linked_clones.ts";
+
+const ON_OWN_DISK = "an image on that host's own disk";
 
 /** Dependencies of {@link PublishedBases}. */
 export interface PublishedBasesOptions {
   readonly records: Pick<BaseRecords, "list">;
   readonly registry: Registry;
+  readonly index: Pick<DefinitionIndex, "search">;
+  readonly clones: Pick<LinkedClones, "bases">;
   readonly storage: Pick<Storage, "paths" | "pools">;
-  /** The UUID of this host. */
-  readonly host: string;
+  readonly monitor: Pick<HostMonitor, "uuid" | "domains">;
   /** The names of a VM and of a host, for messages. */
   readonly vmName: (uuid: string) => string;
   readonly hostName: (uuid: string) => string;
 }
 
+/** A VM with an image whose backing files this host cannot find. */
+interface Suspect {
+  readonly vm: string;
+  /** Describes the image. */
+  readonly image: string;
+}
+
 /**
- * Finds the backing files of overlays on other hosts' own disks. Only those hosts can read the overlays, so
- * this goes by what they publish, see CloneBases. A record lags, so it only counts while its VM exists.
+ * Finds the backing files of overlays that this host cannot read: on another host's own disk, behind a
+ * symbolic link that leads there, or in a pool that is not mounted here. It goes by what the hosts publish,
+ * see CloneBases. A record lags, so a file in it only counts while its host has a VM that may need it.
  */
-export class PublishedBases implements DiskHolders {
+export class PublishedBases implements UnseenOverlays {
   readonly #o: PublishedBasesOptions;
 
   constructor(options: PublishedBasesOptions) {
     this.#o = options;
   }
 
-  async held(wanted: readonly string[], except: string, depth: Depth = {}): Promise<readonly HeldDisk[]> {
-    if (!depth.bases || depth.isPreliminary) return [];
-    const { records, storage, host, vmName, hostName } = this.#o;
-    const others = (await records.list()).filter((record) => record.host !== host);
-    const published = new Set(others.flatMap(basesOfLocalImages).filter((path) => diskRef(path).isCommon));
+  async held(wanted: readonly string[], except: string, seen: Promise<FoundUsers>): Promise<HeldDisk[]> {
+    const { records, storage } = this.#o;
+    const all = await records.list();
+    const published = new Set(all.flatMap(basesIn).filter((path) => diskRef(path).isCommon));
     if (published.size === 0) return [];
     const same = await storage.paths.sameFiles(wanted, published);
-    const open = new Set(same.map(({ other }) => other));
+    const { base: explained } = await seen;
     const held: HeldDisk[] = [];
-    for (const record of others) {
-      if (!basesOfLocalImages(record).some((path) => open.has(path))) continue;
-      for (const { vm, bases } of record.local ?? await this.#suspectsOn(record)) {
-        const needed = bases.filter((path) => open.has(path));
-        if (vm === except || needed.length === 0 || !await this.#exists(vm)) continue;
-        const use = record.local ? "base" : "perhaps";
-        const user = `VM "${vmName(vm)}" (${vm}) of host ${hostName(record.host)}, ` +
-          `${record.local ? "" : "perhaps "}as the backing file of an image on that host's own disk`;
-        for (const path of needed) {
-          // The record has the whole chain, so the header need not be read.
-          held.push({ path, use, user, isRaw: true });
-          if (record.local) open.delete(path);
-        }
+    const openAmong = (bases: readonly string[]): readonly string[] =>
+      same.filter(({ path, other }) => bases.includes(other) && !explained.has(path)).map(({ path }) => path)
+        .filter((path) => !held.some((one) => one.path === path));
+
+    for (const { host, local = [] } of all.filter(({ host }) => host !== this.#o.monitor.uuid)) {
+      for (const { vm, bases } of local) {
+        const paths = openAmong(bases);
+        if (vm === except || paths.length === 0 || !await this.#exists(vm)) continue;
+        const user = `${this.#describe(vm, host)}, as the backing file of ${ON_OWN_DISK}`;
+        for (const path of paths) held.push({ path, use: "base", user });
       }
+    }
+    // Only a published file for which no overlay was found makes this look at the VMs of a host.
+    for (const record of all) {
+      const paths = openAmong(record.bases);
+      const suspect = paths.length === 0 ? undefined : await this.#suspectOn(record, except);
+      if (suspect === undefined) continue;
+      const user = `${
+        this.#describe(suspect.vm, record.host)
+      }, perhaps as the backing file of ${suspect.image}`;
+      for (const path of paths) held.push({ path, use: "perhaps", user });
     }
     return held;
   }
 
-  /** Hosts up to 0.3 do not tell which VM needs a file. It may be any that has a local image. */
-  async #suspectsOn({ host, bases }: BaseRecord): Promise<NonNullable<BaseRecord["local"]>> {
-    const { registry, storage } = this.#o;
-    const theirs = registry.of(host);
-    const suspects: string[] = [];
-    for (const vm of await theirs.list()) {
-      const { disks } = disksIn(await theirs.skim(vm) ?? "", []);
-      const hasLocalImage = disks.some(({ source, isRaw }) =>
-        !isRaw && (typeof source !== "string" || isLocalFile(storage, source))
-      );
-      if (hasLocalImage) suspects.push(vm);
+  async #suspectOn(record: BaseRecord, except: string): Promise<Suspect | undefined> {
+    const { index, storage, monitor } = this.#o;
+    if (record.host === monitor.uuid) return await this.#suspectHere(except);
+    // The index rules out the VMs whose files this host sees as their own host does.
+    const isDisk = (path: string): boolean => isLocalFile(storage, path);
+    const found = index.search({ hosts: [record.host], isDisk, bases: true, live: true });
+    for await (const { host, vm, xml } of found) {
+      if (vm === except || host !== record.host) continue;
+      for (const { source, isRaw } of disksIn(xml, []).disks) {
+        if (isRaw) continue;
+        if (typeof source !== "string") return { vm, image: `a volume of its storage pool "${source.pool}"` };
+        const { medium, isCommon } = diskRef(source);
+        if (medium !== "file") continue;
+        // Hosts up to 0.3 do not tell which VMs have images there.
+        if (!isCommon && record.local === undefined) return { vm, image: ON_OWN_DISK };
+        const unseen = isCommon ? await this.#unseenInChain(source) : undefined;
+        if (unseen !== undefined) return { vm, image: `"${unseen}", which this host cannot read` };
+      }
     }
-    return suspects.map((vm) => ({ vm, bases }));
+    return undefined;
+  }
+
+  async #suspectHere(except: string): Promise<Suspect | undefined> {
+    const { storage, monitor } = this.#o;
+    const unmounted = await storage.pools.unmounted();
+    for (const { uuid: vm, xml = "" } of unmounted.length === 0 ? [] : monitor.domains()) {
+      const pool = vm === except ? undefined : poolOfImageIn(xml, unmounted);
+      if (pool !== undefined) return { vm, image: `an image in "${pool}", which is not mounted` };
+    }
+    return undefined;
+  }
+
+  /** The first file of an image's chain in a pool that this host lacks, or may have another one in place of. */
+  async #unseenInChain(image: string): Promise<string | undefined> {
+    const { storage, clones } = this.#o;
+    try {
+      const { bases, unread } = await clones.bases(new Map([[image, ""]]));
+      if (unread.size > 0) return image;
+      for (const path of [image, ...bases.keys()].filter((path) => diskRef(path).inFilePool)) {
+        const target = await storage.paths.targetInPools(path);
+        if (target === undefined || storage.pools.isLocal(target)) return path;
+      }
+      return undefined;
+    } catch (error) {
+      if (!(error instanceof VirtxError)) throw error;
+      return image;
+    }
   }
 
   async #exists(vm: string): Promise<boolean> {
     const { registry } = this.#o;
     return (await registry.everywhere(vm)).length > 0 || (await registry.live.everywhere(vm)).length > 0;
+  }
+
+  #describe(vm: string, host: string): string {
+    return `VM "${this.#o.vmName(vm)}" (${vm}) of host ${this.#o.hostName(host)}`;
   }
 }
 
@@ -82,6 +142,14 @@ export function isLocalFile({ pools }: Pick<Storage, "pools">, path: string): bo
   return medium === "file" && !isCommon || pools.isLocal(path);
 }
 
-function basesOfLocalImages({ bases, local }: BaseRecord): readonly string[] {
-  return local?.flatMap((vm) => vm.bases) ?? bases;
+/** The first of these pools in which a definition has an image that can have a backing file. */
+export function poolOfImageIn(xml: string, pools: readonly string[]): string | undefined {
+  const images = disksIn(xml, []).disks.filter(({ isRaw }) => !isRaw);
+  return pools.find((pool) =>
+    images.some(({ source }) => typeof source === "string" && isBelow(source, pool))
+  );
+}
+
+function basesIn({ bases, local = [] }: BaseRecord): readonly string[] {
+  return [...bases, ...local.flatMap((vm) => vm.bases)];
 }

@@ -10,7 +10,6 @@ import { errorMessage, isAway, VirtxError } from "../../model/error.ts";
 import { diskRef, inNetworkPool } from "../../model/storage/disk_ref.ts";
 import { errnoCode } from "../../posix/errno.ts";
 import type { Tree } from "../../posix/tree.ts";
-import type { BaseRecords } from "../../registry/base_record.ts";
 import type { Clock } from "../../std/clock.ts";
 import { forEachConcurrently } from "../../std/concurrently.ts";
 import { listed } from "../../std/listed.ts";
@@ -33,7 +32,6 @@ export interface SurveyOptions extends ReferenceSources {
   readonly storage: Pick<Storage, "disks" | "paths" | "pools" | "trash">;
   readonly inventory: Pick<Inventory, "hosts" | "host" | "vm">;
   readonly owners: Pick<DiskOwners, "find">;
-  readonly bases: Pick<BaseRecords, "list">;
   readonly lastOwners: Pick<LastOwners, "find">;
   /** Why this host may not know all hosts and VMs. */
   readonly unsure: () => string | undefined;
@@ -65,7 +63,6 @@ export async function surveyPool(
   await protectBases(o, all, trash, signal);
   const items = all.filter(({ path, parts }) => only === undefined || only.has(path) && parts.length > 0);
   await protectOwned(o, items, signal);
-  await protectPublished(o, items);
   const unknown = whyUnknown(o);
   await forEachConcurrently(PARALLEL_READS, orphansIn(items), async (item) => {
     signal.throwIfAborted();
@@ -155,23 +152,6 @@ async function protectOwned(
       if (perhaps.get(path) === any.get(path)) doubt(item, `may belong to ${any.get(path)}`);
       else keep(item, `belongs to ${any.get(path)}`);
     }
-  }
-}
-
-/**
- * Keeps all backing files that other hosts publish. The owners' check only has those of overlays that are
- * known to be local, but this host also cannot read one in a pool that it has not mounted.
- */
-async function protectPublished(
-  { bases, inventory, monitor }: SurveyOptions,
-  items: readonly Item[],
-): Promise<void> {
-  const orphans = orphansIn(items);
-  for (const record of orphans.length === 0 ? [] : await bases.list()) {
-    if (record.host === monitor.uuid) continue;
-    const needed = new Set(record.bases);
-    const why = `backing file of a VM on host ${inventory.host(record.host)?.def.name ?? record.host}`;
-    for (const item of orphans) if (item.parts.some((path) => needed.has(path))) keep(item, why);
   }
 }
 

@@ -49,8 +49,17 @@ export function createOwnershipParts(options: VmServiceOptions, local: LocalPart
       new LocalDisks({ hypervisor, monitor, inventory, index }),
       new UndefinedDisks({ registry, monitor }),
       new RegisteredDisks({ hypervisor, storage, hostName, index }),
-      new PublishedBases({ records: baseRecords, registry, storage, host: monitor.uuid, vmName, hostName }),
     ],
+    unseen: new PublishedBases({
+      records: baseRecords,
+      registry,
+      index,
+      clones,
+      storage,
+      monitor,
+      vmName,
+      hostName,
+    }),
     clones: { bases: (images) => clones.bases(images, (image) => index.recallBases(image)) },
   });
   const owners = new DiskOwners({

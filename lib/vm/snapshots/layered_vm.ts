@@ -38,7 +38,7 @@ export interface LayeredVmOptions {
   readonly vms: LocalVms;
   readonly holders: Pick<VmHolders, "require" | "requireIdle">;
   readonly owners: Pick<DiskOwners, "requireOwn">;
-  readonly cloneBases: Pick<CloneBases, "requireNone" | "requireUnneeded">;
+  readonly cloneBases: Pick<CloneBases, "requireNone" | "whyNeeded">;
   readonly desired: Pick<DesiredStates, "isLeftOver">;
   readonly log: Logger;
   /** Fault points: `snapshot.` and the name of each step. */

@@ -31,6 +31,8 @@ export const ALL: readonly trees.TidyStep["kind"][] = [...QUICK, "merge"];
 export class Tidying {
   /** Whether it is known that no overlay of another VM builds on this VM's files. */
   #hasNoClones = false;
+  /** The files of the layers that such overlays need, each with the reason. */
+  readonly #kept = new Map<string, string>();
 
   /** @param signal ends a merge */
   constructor(
@@ -40,32 +42,53 @@ export class Tidying {
     private readonly control?: OperationControl,
   ) {}
 
-  /** Like {@link run}, for a caller that saves before it touches a file. A tidy VM then needs no write. */
+  /**
+   * Like {@link run}, for a caller that saves before it touches a file. A tidy VM then needs no write. A layer
+   * that has to stay is no obstacle.
+   */
   async prepare(kinds: readonly trees.TidyStep["kind"][]): Promise<LayerState> {
     const state = await this.vm.read();
-    return trees.nextStep(state.tree, state.chains) ? await this.run(kinds) : state;
+    return trees.nextStep(state.tree, state.chains) ? await this.#run(kinds) : state;
   }
 
-  /** Takes steps until none of these kinds is next. Returns the state then. */
-  async run(kinds: readonly trees.TidyStep["kind"][]): Promise<LayerState> {
+  /**
+   * Takes steps until none of these kinds is next.
+   * @throws VirtxError disk_in_use, at the end, if a layer has to stay for another VM's overlay
+   */
+  async run(kinds: readonly trees.TidyStep["kind"][]): Promise<void> {
+    await this.#run(kinds);
+    const [reason] = this.#kept.values();
+    if (reason !== undefined) throw new VirtxError("disk_in_use", reason);
+  }
+
+  /** Returns the state at the end. */
+  async #run(kinds: readonly trees.TidyStep["kind"][]): Promise<LayerState> {
     for (;;) {
       const state = await this.vm.read();
-      const step = trees.nextStep(state.tree, state.chains);
+      const kept = [...this.#kept.keys()];
+      const step = trees.nextStep(state.tree, state.chains, kept);
       // The guest may be paused for this step, which touches no file: one write, after it, is enough.
       const isPivot = step?.kind === "merged" && trees.childrenOf(state.tree, step.layer).length === 0;
       if (!isPivot) await this.vm.record(state.xml);
       if (step === undefined || !kinds.includes(step.kind)) return state;
+      if (step.kind === "remove" && await this.#mustStay(trees.fileOf(step.layer))) continue;
       if (step.kind === "merge") await this.#merge(state, step.layer);
       else {
         await this.#take(state, step);
         await this.o.fault?.(`snapshot.${step.kind}.done`);
-        const tree = trees.after(state.tree, step), next = trees.nextStep(tree, state.chains);
+        const tree = trees.after(state.tree, step), next = trees.nextStep(tree, state.chains, kept);
         // Forgetting can be repeated, so it need not be saved before a merge that saves the tree anyway.
         const isSavedNext = step.kind === "forget" && next?.kind === "merge" && kinds.includes("merge") &&
           trees.childrenOf(tree, next.layer).length === 0;
         await (isSavedNext ? this.#merge({ ...state, tree }, next.layer) : this.vm.save(tree, step.kind));
       }
     }
+  }
+
+  async #mustStay(file: string): Promise<boolean> {
+    const reason = this.#hasNoClones ? undefined : await this.o.cloneBases.whyNeeded(this.vm.uuid, file);
+    if (reason !== undefined) this.#kept.set(file, reason);
+    return reason !== undefined;
   }
 
   async #take({ xml, live, tree, used }: LayerState, step: trees.TidyStep): Promise<void> {
@@ -98,7 +121,6 @@ export class Tidying {
         );
         return;
       default:
-        if (!this.#hasNoClones) await this.o.cloneBases.requireUnneeded(uuid, trees.fileOf(step.layer));
         return await layers.remove(trees.fileOf(step.layer));
     }
   }
@@ -191,7 +213,7 @@ export class Tidying {
       await this.vm.save(trees.after(tree, { kind: "merged", layer }), "merged"); // it also clears isPaused
       isDone = true;
     } finally {
-      if (!isDone) await this.run(URGENT);
+      if (!isDone) await this.#run(URGENT);
     }
   }
 }

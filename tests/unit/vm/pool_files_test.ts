@@ -121,15 +121,21 @@ Deno.test("a pool's files are listed, and only orphans go to the trash", async (
     await Deno.writeTextFile(
       daemon.root.at(`xml/${host}/${vm}.xml`),
       `<domain><name>far</name><uuid>${vm}</uuid><os><kernel>/vms/ds/kernel.raw</kernel></os><devices>` +
-        `${disk("far.raw", "raw")}${disk("alias.raw", "raw")}${
-          disk("clone.qcow2", "qcow2")
+        `${disk("far.raw", "raw")}${disk("alias.raw", "raw")}${disk("clone.qcow2", "qcow2")}${
+          disk("unmounted/clone.qcow2", "qcow2")
         }</devices></domain>`,
     );
     await raw("published.raw"); // its overlay is on that host's own disk
     const bases = baseRecords({ tree: new Tree(daemon.root.path, new LocalFiles()), log: silentLogger });
     const published = ["/vms/ds/published.raw"];
-    await bases.write({ host, bases: published, local: [{ vm, bases: published }] });
+    await raw("unseen.raw"); // its overlay is in a pool that only that host has mounted
+    await bases.write({
+      host,
+      bases: [...published, "/vms/ds/unseen.raw"],
+      local: [{ vm, bases: published }],
+    });
     const reasons = {
+      "unseen.raw": /backing file of "\/vms\/ds\/unmounted\/clone.qcow2", which this host cannot read/,
       "published.raw": /backing file of an image on that host's own disk/,
       "base.raw": /backing file of "\/vms\/ds\/clone.qcow2"/,
       "spare-base.raw": /backing file of \/vms\/ds\/spare.qcow2/,

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-/** Overlays that only another host can read. */
+/** Overlays that this host cannot read. */
 import assert from "node:assert/strict";
 import { silentLogger } from "../../../../lib/diagnostics/log.ts";
 import { layersOver } from "../../../../lib/domain_xml/checks/disk_files.ts";
@@ -20,6 +20,13 @@ const CLONE = numberedUuid(9);
 const BASE = "/vms/ds/tmpl.qcow2";
 const TEMPLATE = { ...SMALL_VMDEF, name: "tmpl", osdisk: diskAt(BASE, { size: 8 }) };
 const NEEDED = new RegExp(`\\(${CLONE}\\) of host .* the backing file of an image on that host's own disk`);
+const UNREADABLE = new RegExp(
+  `\\(${CLONE}\\) of host .* the backing file of ".*", which this host cannot read`,
+);
+
+function createOverlay(file: string, base: string) {
+  return run("qemu-img", "create", "-q", "-f", "qcow2", "-u", "-b", base, "-F", "qcow2", file, "8M");
+}
 
 /** Gives another host a VM with an overlay, as virsh would, and has that host publish its backing files. */
 async function cloneElsewhere(
@@ -29,7 +36,7 @@ async function cloneElsewhere(
   isDefinitionKnown = true,
 ): Promise<Registry> {
   const file = shared.at(overlay);
-  await run("qemu-img", "create", "-q", "-f", "qcow2", "-u", "-b", base, "-F", "qcow2", file, "8M");
+  await createOverlay(file, base);
   const xml = testDomainXml({ uuid: CLONE, name: "clone" }).replace("/vms/ds/clone.qcow2", overlay);
   const registry = new Registry({ tree: shared.tree, hostUuid: OTHER_HOST });
   await registry.write(CLONE, xml);
@@ -77,6 +84,62 @@ Deno.test("the backing file of an overlay on another host's own disk is neither 
   }
 });
 
+Deno.test("the backing file of an overlay that is missing on this host is kept", async (t) => {
+  const overlay = "/vms/ds/clone.qcow2";
+  const cases = {
+    "in a pool that is not mounted": () => Promise.resolve(),
+    "behind a link to another host's own disk": ({ shared }: VmHost) =>
+      Deno.symlink(shared.dir.at("own.qcow2"), shared.at(overlay)),
+    "where this host has another file behind that link": async ({ shared }: VmHost) => {
+      await run("qemu-img", "create", "-q", "-f", "qcow2", shared.dir.at("own.qcow2"), "8M");
+      await Deno.symlink(shared.dir.at("own.qcow2"), shared.at(overlay));
+    },
+    "in the middle of a chain": ({ shared }: VmHost) =>
+      createOverlay(shared.at(overlay), "/vms/ds/far/middle.qcow2"),
+  };
+  for (const [name, prepare] of Object.entries(cases)) {
+    await t.step(name, async () => {
+      await using host = await VmHost.start();
+      const { vms, shared } = host;
+      const vm = await vms.create({ vmdef: TEMPLATE, host: "" });
+      const there = await cloneElsewhere(host, overlay, BASE);
+      await prepare(host);
+
+      await assert.rejects(vms.boot(vm, { cloud_init: [] }), { message: UNREADABLE });
+      const { warning } = await vms.delete(vm, { deletestorage: true, now: true });
+      assert.ok((await shared.names()).includes("tmpl.qcow2"));
+      assert.match(warning ?? "", UNREADABLE);
+      await there.remove(CLONE);
+      assert.equal((await vms.owners.users([BASE], "", "any")).get(BASE)?.includes(CLONE) ?? false, false);
+    });
+  }
+});
+
+Deno.test("a host keeps the backing file of its own overlay while that one's pool is not mounted", async () => {
+  await using host = await VmHost.start();
+  const { shared, host: { hypervisor, monitor } } = host;
+  const records = baseRecords({ tree: shared.tree, log: silentLogger });
+  const published = async () => (await records.list()).flatMap(({ bases }) => bases);
+  const vm = await host.vms.create({ vmdef: TEMPLATE, host: "" });
+  await Deno.mkdir(shared.at("/vms/ds/fast"));
+  await shared.storage().pools.add("/vms/ds/fast");
+  await createOverlay(shared.at("/vms/ds/fast/clone.qcow2"), BASE);
+  await hypervisor.define(testDomainXml({ uuid: CLONE, name: "clone" }).replace("ds/clone", "ds/fast/clone"));
+  await monitor.refresh(CLONE);
+  await host.vms.cloneBases.tell();
+
+  await Deno.rename(shared.at("/vms/ds/fast"), shared.dir.at("unmounted"));
+  const vms = await host.restart();
+  await vms.cloneBases.tell();
+  assert.deepEqual(await published(), [BASE]);
+  const { warning } = await vms.delete(vm, { deletestorage: true, now: true });
+  assert.match(warning ?? "", /VM "clone".* an image in "\/vms\/ds\/fast", which is not mounted/);
+
+  await Deno.rename(shared.dir.at("unmounted"), shared.at("/vms/ds/fast"));
+  await vms.cloneBases.tell();
+  assert.deepEqual(await published(), [BASE]);
+});
+
 Deno.test("a published backing file is free as soon as the overlay's VM is gone", async () => {
   await using host = await VmHost.start();
   const { vms, shared } = host;
@@ -95,6 +158,7 @@ Deno.test("what a host of 0.3 publishes counts while it has a VM with a local im
   const there = await cloneElsewhere(host, shared.dir.at("clone.qcow2"), BASE);
   await baseRecords({ tree: shared.tree, log: silentLogger }).write({ host: OTHER_HOST, bases: [BASE] });
   assert.match((await vms.owners.users([BASE], vm, "any")).get(BASE) ?? "", NEEDED);
+  await run("qemu-img", "create", "-q", "-f", "qcow2", shared.at("/vms/ds/clone.qcow2"), "8M");
   await there.write(CLONE, testDomainXml({ uuid: CLONE, name: "clone" }));
   assert.equal((await vms.owners.users([BASE], vm, "any")).size, 0);
 });
@@ -108,7 +172,7 @@ Deno.test("an upgraded host keeps its record of 0.3 in force until it has read a
   assert.match((await vms.owners.users([BASE], vm, "any")).get(BASE) ?? "", NEEDED);
 });
 
-Deno.test("a revert keeps the snapshot layer that another VM's overlay builds on", async () => {
+Deno.test("a revert keeps the snapshot layer that another VM's overlay builds on, and snapshots go on", async () => {
   await using host = await VmHost.start();
   const { vms, shared, host: { hypervisor } } = host;
   const vm = await vms.create({ vmdef: TEMPLATE, host: "" });
@@ -120,6 +184,15 @@ Deno.test("a revert keeps the snapshot layer that another VM's overlay builds on
 
   await snapshots.revert(vm, "a");
   assert.ok(await hasLayer());
+  const before = layersOver(await hypervisor.definition(vm), BASE);
+  await snapshots.take(vm, { name: "b", description: "", memory: false, exclude: [] });
+  const [unneeded = assert.fail()] = layersOver(await hypervisor.definition(vm), BASE).filter((file) =>
+    !before.includes(file)
+  );
+  await snapshots.revert(vm, "a");
+  assert.ok(await hasLayer());
+  assert.ok(!(await shared.names()).includes(unneeded.replace("/vms/ds/", "")));
+  await assert.rejects(snapshots.tidy(vm), { message: /is kept for VM .*; delete that VM, or flatten/ });
   await there.remove(CLONE);
   await snapshots.revert(vm, "a");
   assert.ok(!await hasLayer());
