@@ -109,6 +109,8 @@ export interface ApiOptions extends ServiceOptions, ClusterServices, StorageServ
   readonly storageMiB?: () => Promise<number | undefined>;
   /** Since when libvirt has been away, UTC milliseconds; undefined while it is connected. */
   readonly stale: () => number | undefined;
+  /** Why this host may not know all hosts and VMs. Without it, it always does. */
+  readonly unsure?: () => string | undefined;
   readonly log: Logger;
   /** What /metrics shows. Without it, only the API's own figures. */
   readonly metrics?: Metrics;
@@ -141,7 +143,7 @@ export function createApp(o: ApiOptions): Api {
     change: CHANGE_MS,
     storage: LONG_WORK_MS,
   };
-  const unsure = discreet(() => cluster?.unsure ?? o.hosts?.unsure);
+  const unsure = discreet(() => o.unsure?.());
   const forwarder = new Forwarder({ inventory, others, unsure, timeoutsMs });
   const routing = new Routing({ hostUuid, forwarder, unsure });
   const vmHosts = new VmHosts({ inventory, hostUuid, vms, isSecured: o.access !== undefined });

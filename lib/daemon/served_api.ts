@@ -68,6 +68,7 @@ export async function serveApi(
     compat: config.compat,
     scheduling: { scheduler, hostSettings: parts.hostSettings, platform: parts.platform },
     hosts,
+    unsure: parts.unsure,
     operations,
     admission: parts.admission,
     ca: parts.ca,

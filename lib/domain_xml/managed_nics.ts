@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 /** NICs on managed networks. Their rules exist before the guest does, so their taps have fixed names. */
-import { createHash } from "node:crypto";
 import { networkOf } from "../model/network.ts";
 import type { Net } from "../model/vm.ts";
 import { given } from "../std/given.ts";
 import { isSameData } from "../std/json.ts";
+import { sha256 } from "../std/sha256.ts";
 import type { XmlNode } from "./xml/document.ts";
 import {
   attribute,
@@ -23,7 +23,7 @@ const NAMESPACE = "virtxd-nics";
 export const TAP_PREFIX = "vtn-";
 
 export function tapOf(network: string, mac: string): string {
-  return TAP_PREFIX + BigInt(`0x${digest(`${network} ${mac}`)}`).toString(36).slice(-11);
+  return TAP_PREFIX + BigInt(`0x${sha256(`${network} ${mac}`)}`).toString(36).slice(-11);
 }
 
 /** All NICs, with the settings that the metadata has for those on managed networks. */
@@ -92,7 +92,7 @@ export function requireMac(domain: XmlNode, node: XmlNode): void {
 /** Not random, because an update edits two copies of the XML. libvirt's 24 bits collide in large networks. */
 function freeMac(domain: XmlElement, nodes: readonly XmlElement[]): string {
   for (let attempt = 0;; attempt++) {
-    const bits = digest(`${trimmedText(child(domain, "uuid"))} ${attempt}`).slice(0, 10);
+    const bits = sha256(`${trimmedText(child(domain, "uuid"))} ${attempt}`).slice(0, 10);
     const mac = `52${bits.replace(/../g, ":$&")}`;
     if (nodes.every((node) => macIn(node) !== mac)) return mac;
   }
@@ -104,8 +104,4 @@ export function macIn(node: XmlElement): string {
 
 function tapIn(node: XmlElement): string | undefined {
   return attribute(child(node, "target"), "dev");
-}
-
-function digest(text: string): string {
-  return createHash("sha256").update(text).digest("hex");
 }

@@ -1,11 +1,11 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { createHash } from "node:crypto";
 import type * as z from "zod";
 import { VirtxError } from "../model/error.ts";
 import { readPrivateFile, replacePrivateFile } from "../posix/private_file.ts";
 import { unlessMissing } from "../posix/unless_missing.ts";
 import type { Clock } from "../std/clock.ts";
 import { parseIfJson } from "../std/json.ts";
+import { sha256 } from "../std/sha256.ts";
 import { type SharedCa, StoredInvitation } from "./ca_state.ts";
 import { newSecret } from "./join_token.ts";
 
@@ -64,7 +64,7 @@ export class Invitations {
       if (kept.length >= INVITATIONS_MAX) {
         throw new VirtxError("unavailable", `there are ${INVITATIONS_MAX} recent invitations already`);
       }
-      kept.push([hashOf(secret), { expiresAt: now + INVITATION_MS }]);
+      kept.push([sha256(secret), { expiresAt: now + INVITATION_MS }]);
       return { ...state, invitations: Object.fromEntries(kept) };
     });
     return secret;
@@ -83,7 +83,7 @@ export class Invitations {
    * @throws VirtxError denied with the reason; the errors of `check`
    */
   async use(secret: Uint8Array, invitee: Invitee, check: (isFirst: boolean) => void): Promise<void> {
-    const id = hashOf(secret), request = hashOf(invitee.request);
+    const id = sha256(secret), request = sha256(invitee.request);
     const local = await this.local(secret);
     const find = (state = this.ca.state) => state?.invitations?.[id] ?? local;
     if (find() === undefined) await this.ca.learn();
@@ -115,10 +115,6 @@ export class Invitations {
   }
 }
 
-function hashOf(data: Uint8Array | string): string {
-  return createHash("sha256").update(data).digest("hex");
-}
-
 function pathOf(directory: string, secret: Uint8Array): string {
-  return `${directory}/${hashOf(secret)}.json`;
+  return `${directory}/${sha256(secret)}.json`;
 }

@@ -63,6 +63,7 @@ export function apiFixture(overrides: Partial<ApiOptions> = {}): ApiFixture {
     inventory,
     hostUuid,
     stale: () => undefined,
+    unsure: () => overrides.cluster?.unsure ?? overrides.hosts?.unsure,
     readiness: () => ({ ready: true, reasons: [], degraded: [] }),
     log,
     logLevel: { get: () => level, set: (wanted) => level = wanted },

@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { createHash } from "node:crypto";
 import type { Credential } from "../../access/oidc/code_flow.ts";
 import { seal, type Session, SessionStore, unseal } from "../../access/session_store.ts";
 import { inBackground } from "../../std/background.ts";
 import type { Clock } from "../../std/clock.ts";
+import { sha256 } from "../../std/sha256.ts";
 import { isFromOwnPage } from "./browser_guard.ts";
 
 /** With this prefix, browsers take the cookie only by TLS, and only from this very host (RFC 6265bis). */
@@ -46,20 +46,20 @@ export class Sessions {
   async begin(credential: Credential, user: string): Promise<string> {
     for (const [key, session] of this.#sessions) if (this.#hasEnded(session)) this.#sessions.delete(key);
     const now = this.#clock(), cookie = newSecret(this.#sessions, user);
-    this.#sessions.set(hashOf(cookie), { user, began: now, used: now, sealed: seal(credential, cookie) });
+    this.#sessions.set(sha256(cookie), { user, began: now, used: now, sealed: seal(credential, cookie) });
     await this.#sessions.save();
     return `${COOKIE}=${cookie}; ${ATTRIBUTES}`;
   }
 
   /** Ends the session of a request, if it has one. Returns the value of Set-Cookie. */
   async end(request: Request): Promise<string> {
-    if (this.#sessions.delete(hashOf(cookieIn(request) ?? ""))) await this.#sessions.save();
+    if (this.#sessions.delete(sha256(cookieIn(request) ?? ""))) await this.#sessions.save();
     return `${COOKIE}=; Max-Age=0; ${ATTRIBUTES}`;
   }
 
   /** The token that a cookie stands for, or undefined if its session has ended. It counts as a use. */
   tokenOf(cookie: string): string | undefined {
-    const key = hashOf(cookie), session = this.#sessions.get(key);
+    const key = sha256(cookie), session = this.#sessions.get(key);
     if (session === undefined || this.#hasEnded(session)) return void this.#sessions.delete(key);
     const now = this.#clock(), isDue = session.used < now - now % SAVE_USE_MS;
     session.used = now;
@@ -69,7 +69,7 @@ export class Sessions {
 
   /** Replaces an ID token. Requests share one attempt, because a refresh token may work only once. */
   async renew(cookie: string, next: (old: Credential) => Promise<Credential | undefined>): Promise<void> {
-    const key = hashOf(cookie), session = this.#sessions.get(key), old = session?.credential;
+    const key = sha256(cookie), session = this.#sessions.get(key), old = session?.credential;
     if (!session || !old?.renewal) return;
     if (session.renewal && this.#clock() < session.renewal.retryAt) return await session.renewal.done;
     const done = next(old).then(async (credential) => {
@@ -86,13 +86,13 @@ export class Sessions {
   /** Makes a code that {@link redeem} exchanges for the token, once. */
   link(token: string, user: string): { readonly code: string; readonly expires: number } {
     const code = newSecret(this.#links, user), expires = this.#clock() + LINK_MS;
-    this.#links.set(hashOf(code), { user, token, expires });
+    this.#links.set(sha256(code), { user, token, expires });
     return { code, expires };
   }
 
   redeem(code: string): string | undefined {
-    const link = this.#links.get(hashOf(code));
-    this.#links.delete(hashOf(code));
+    const link = this.#links.get(sha256(code));
+    this.#links.delete(sha256(code));
     return link && this.#clock() < link.expires ? link.token : undefined;
   }
 
@@ -122,8 +122,4 @@ export function cookieIn(request: Request): string | undefined {
   if (headers.get("authorization") !== null) return undefined;
   const cookie = IN_HEADER.exec(headers.get("cookie") ?? "")?.[1];
   return cookie !== undefined && isFromOwnPage(request) ? cookie : undefined;
-}
-
-function hashOf(cookie: string): string {
-  return createHash("sha256").update(cookie).digest("hex");
 }

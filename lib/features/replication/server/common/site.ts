@@ -1,5 +1,4 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { createHash } from "node:crypto";
 import type { ApiPorts } from "../../../../api/pipeline/feature_ports.ts";
 import type { Core } from "../../../../daemon/feature.ts";
 import type { StartContext } from "../../../../daemon/start_context.ts";
@@ -41,10 +40,6 @@ export function filePools({ storage }: Pick<Site, "storage">): readonly string[]
 
 export function poolOf(site: Pick<Site, "storage">, path: string): string {
   return filePools(site).findLast((pool) => path.startsWith(`${pool}/`)) ?? SHARED_ROOT;
-}
-
-export function sha256(content: string | Uint8Array): string {
-  return createHash("sha256").update(content).digest("hex");
 }
 
 /** Changes the record of a VM if it is still the one that was seen. Returns whether it was. */

@@ -7,7 +7,8 @@ import type * as z from "../../../../wire/zod.ts";
 import type { Standing } from "../../model/roles.ts";
 import type { Remote, Replication } from "../../schema/objects.ts";
 import { Hello, type Question, StandingSchema } from "../../schema/protocol.ts";
-import { replaceRecord, sha256, type Site } from "../common/site.ts";
+import { replaceRecord, type Site } from "../common/site.ts";
+import { sha256 } from "../../../../std/sha256.ts";
 import { type CallOptions, Link } from "./link.ts";
 
 /** How long a question may take that the remote answers from a record. */

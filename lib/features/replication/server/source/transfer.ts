@@ -16,7 +16,7 @@ import type { StateDigests } from "../../model/points.ts";
 import { Digests, Done, Extents } from "../../schema/protocol.ts";
 import type { OpenImage } from "../nbd/images.ts";
 import type { Link } from "../remotes/link.ts";
-import { sha256 } from "../common/site.ts";
+import { sha256 } from "../../../../std/sha256.ts";
 import type { DiskChanges } from "./capture.ts";
 import type { SourceState } from "./disks.ts";
 

@@ -5,7 +5,8 @@ import { BATCH_BYTES, BLOCK_BYTES, type Frame, parseFrames, type Range } from ".
 import { hasOwnLayer, type ReplicaDisk } from "../../model/points.ts";
 import type { Begin, Extents } from "../../schema/protocol.ts";
 import type { OpenImage } from "../nbd/images.ts";
-import { sha256, type Site } from "../common/site.ts";
+import type { Site } from "../common/site.ts";
+import { sha256 } from "../../../../std/sha256.ts";
 import type { Manifest, ReplicaStore } from "./store.ts";
 
 /** One answer covers a disk in such steps, until it has enough extents or steps. */

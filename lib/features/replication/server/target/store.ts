@@ -16,7 +16,8 @@ import * as z from "../../../../wire/zod.ts";
 import { disksOf, nextMerge, type Point, type ReplicaDisk, withoutLayer } from "../../model/points.ts";
 import { FilePool } from "../../schema/objects.ts";
 import { DiskSchema, StateDigestsSchema } from "../../schema/protocol.ts";
-import { directoryIn, filePools, sha256, type Site } from "../common/site.ts";
+import { directoryIn, filePools, type Site } from "../common/site.ts";
+import { sha256 } from "../../../../std/sha256.ts";
 
 const MANIFEST = "replica.json";
 const MANIFEST_MAX_BYTES = 16 << 20;
