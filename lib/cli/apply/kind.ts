@@ -109,10 +109,12 @@ export interface VmPlan {
   readonly inherited: Set<string>;
 }
 
-/** A kind of object in one cluster. It reads what it needs once. */
+/** A kind of object in one cluster. It reads what it needs once, and throws if it may not. */
 export interface OpenKind {
   names(): Promise<readonly string[]>;
   read(name: string): Promise<Fields>;
+  /** For objects that belong to a VM: its UUID, by their names. */
+  readonly vms?: () => Promise<ReadonlyMap<string, string>>;
   plan(name: string, fields: Fields): Promise<Step>;
   /** The stacks of those that belong to one, by name. */
   owners(): Promise<ReadonlyMap<string, string>>;

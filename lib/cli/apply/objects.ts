@@ -18,10 +18,20 @@ import {
 } from "./kind.ts";
 import { KIND_SCHEMAS } from "./schema.gen.ts";
 
+/** An object as it was listed for the plan. */
+interface Listed {
+  readonly name: string;
+}
+
 /** How the API handles a kind of named object. */
-export interface ObjectApi {
-  /** The objects as files write them. Fields that the JSON Schema lacks are ignored. */
-  readonly list: (site: Site) => Promise<readonly { readonly name: string }[]>;
+export interface ObjectApi<Item extends Listed = Listed> {
+  /**
+   * The objects as files write them. Fields that the JSON Schema lacks are not compared.
+   * @throws VirtxError if they are not known, as for a user who may not see them
+   */
+  readonly list: (site: Site) => Promise<readonly Item[]>;
+  /** For objects that belong to a VM: its UUID. */
+  readonly vmOf?: (item: Item) => string;
   /** Adds defaults to a file's fields, and spells them as `list` does. @throws VirtxError */
   readonly complete?: (fields: Fields, site: Site, now: Fields | undefined) => Fields | Promise<Fields>;
   /** Leaves secrets out of the diff. */
@@ -32,9 +42,9 @@ export interface ObjectApi {
   readonly inFile?: (field: string, written: Fields) => string;
   /** A change that has to precede its deletion. */
   readonly release?: (name: string, now: Fields, site: Site) => ApiRequest | undefined;
-  readonly write: (name: string, fields: Fields, site: Site) => ApiRequest | Promise<ApiRequest>;
+  readonly write: (name: string, fields: Fields, site: Site, item?: Item) => ApiRequest | Promise<ApiRequest>;
   /** Missing for objects that hold data. They are never changed or pruned. */
-  readonly remove?: (name: string, site: Site) => ApiRequest | Promise<ApiRequest>;
+  readonly remove?: (name: string, site: Site, item: Item) => ApiRequest | Promise<ApiRequest>;
 }
 
 type Collection<R> = R extends `PUT ${infer Path}/{name}` ? Path : never;
@@ -61,7 +71,7 @@ export function clusterObject(
   };
 }
 
-export function namedObject(kind: string, api: ObjectApi): Kind {
+export function namedObject<Item extends Listed>(kind: string, api: ObjectApi<Item>): Kind {
   const open: Kind["open"] = (site) => {
     const { cluster } = site, keys = Object.keys(KIND_SCHEMAS[kind]?.properties ?? {});
     const fieldsOf = (item: object): Fields =>
@@ -70,11 +80,11 @@ export function namedObject(kind: string, api: ObjectApi): Kind {
           keys.includes(key) && value !== undefined && value !== null
         ),
       );
-    const all = once(async () => new Map((await api.list(site)).map((item) => [item.name, fieldsOf(item)])));
+    const all = once(async () => new Map((await api.list(site)).map((item) => [item.name, item])));
     const owners = once(async () => {
-      // A token for certain hosts can still prune its VMs, and older hosts have no stacks.
+      // Older hosts have no stacks.
       const listing = api.remove && cluster.call("GET /stack-members");
-      const { items = [] } = await listing?.catch(ignoring("denied", "not_found", "unimplemented")) ?? {};
+      const { items = [] } = await listing?.catch(ignoring("not_found", "unimplemented")) ?? {};
       return new Map(
         items.filter(({ name }) => name.startsWith(`${kind}/`))
           .map(({ name, stack }) => [name.slice(kind.length + 1), stack]),
@@ -101,7 +111,9 @@ export function namedObject(kind: string, api: ObjectApi): Kind {
         Object.keys(fields).filter((key) => !keys.includes(key))
           .map((field) => ({ field, message: `is not known${didYouMean(field, keys)}` })),
       );
-      const now = (await all()).get(name), owner = (await owners()).get(name);
+      const item = (await all()).get(name);
+      const now = item && fieldsOf(item);
+      const owner = (await owners()).get(name);
       const wanted = {
         ...emptied(now),
         ...await api.complete?.(fieldsOf(fields), site, now) ?? fieldsOf(fields),
@@ -119,12 +131,12 @@ export function namedObject(kind: string, api: ObjectApi): Kind {
       if (now && changes.length === 0) return { ...common, action: "none", phases: {} };
       const early = needs.filter(({ id }) => isAwaited(site, id)).map(({ field }) => field);
       const today = Object.fromEntries(Object.entries(wanted).filter(([field]) => !early.includes(field)));
-      const request = await api.write(name, today, site);
+      const request = await api.write(name, today, site, item);
       const run = async (options: ChangeOptions): Promise<Outcome> => {
         // Built again, since new VMs have their UUIDs by now.
         const outcome = await send(
           name,
-          await api.write(name, wanted, site),
+          await api.write(name, wanted, site, item),
           now ? "changed" : "created",
           options,
         );
@@ -144,8 +156,9 @@ export function namedObject(kind: string, api: ObjectApi): Kind {
     }
 
     async function planDeletion(name: string): Promise<Step> {
-      const now = (await all()).get(name);
-      const request = now && await api.remove?.(name, site);
+      const item = (await all()).get(name);
+      const now = item && fieldsOf(item);
+      const request = item && await api.remove?.(name, site, item);
       const change = async (options: ChangeOptions): Promise<Outcome> => {
         const release = now && api.release?.(name, now, site);
         if (release) await send(name, release, "released", options);
@@ -156,9 +169,13 @@ export function namedObject(kind: string, api: ObjectApi): Kind {
       return { action: "delete", changes: diffFields(now, undefined), phases: { change } };
     }
 
+    const { vmOf } = api;
     return {
       names: async () => [...(await all()).keys()],
-      read: async (name) => (await all()).get(name) ?? {},
+      read: async (name) => fieldsOf((await all()).get(name) ?? {}),
+      ...vmOf && {
+        vms: once(async () => new Map((await all()).entries().map(([name, item]) => [name, vmOf(item)]))),
+      },
       plan,
       owners,
       planDeletion,

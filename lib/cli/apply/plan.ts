@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { isAway, VirtxError } from "../../model/error.ts";
+import { ignoring, isAway, VirtxError } from "../../model/error.ts";
 import { forEachConcurrently } from "../../std/concurrently.ts";
 import { listed } from "../../std/listed.ts";
 import { isCompat } from "../core/compat.ts";
@@ -56,6 +56,7 @@ export async function plan(
   const groups = new Map<string, Planned[]>();
   const deletions: Planned[][] = [];
   const undeclared: Declared[][] = [];
+  const unknown: string[] = [];
   const kinds = declaration.kinds.map(({ name, open }) => ({ kind: name, objects: open(site) }));
   for (const { kind, objects } of kinds) {
     const own = declaration.objects.filter((one) => one.kind === kind);
@@ -63,9 +64,10 @@ export async function plan(
     groups.set(kind, await planEach(own, ({ name, fields }) => objects.plan(name, fields)));
     if (!listsStack) continue;
     const names = new Set(own.map(({ name }) => name));
-    const gone = [...await objects.owners()].filter(([name, owner]) =>
-      owner === site.stack && !names.has(name)
-    )
+    // A token for certain hosts can still prune its VMs.
+    const owners = await objects.owners().catch(ignoring("denied"));
+    if (owners === undefined) unknown.push(kind);
+    const gone = [...owners ?? []].filter(([name, owner]) => owner === site.stack && !names.has(name))
       .map(([name]) => ({ kind, name, fields: {} }));
     meter.begin(`Reading ${kind}s to prune`, gone.length);
     if (site.input.flag("prune")) {
@@ -74,7 +76,11 @@ export async function plan(
   }
   const steps = [...groups.values(), ...deletions].flat();
   const hasStacks = async (): Promise<boolean> =>
-    (await Promise.all(kinds.map(({ objects }) => objects.owners()))).some(({ size }) => size > 0);
+    (await Promise.all(kinds.map(({ objects }) => objects.owners().catch(ignoring("denied")))))
+      .some((owners) => owners !== undefined && owners.size > 0);
+  if (unknown.length > 0 && site.input.flag("prune")) {
+    site.warn(`not pruned, since you may not see their stacks: objects of the kinds ${listed(unknown, 20)}`);
+  }
   await checkOwners(steps, site, refuse, hasStacks);
   warnOf(site, undeclared.flat(), `in stack "${site.stack}", but not in the files (--prune deletes them)`);
   const replaced = await checkWhole(steps, declaration, site, refuse);

@@ -2,6 +2,7 @@
 import { VirtxError } from "../../model/error.ts";
 import { UserFiles } from "../../posix/user_files.ts";
 import { forEachConcurrently } from "../../std/concurrently.ts";
+import { listed } from "../../std/listed.ts";
 import { type Fields, type Kind, openSite, READS_AT_ONCE, type Site } from "../apply/kind.ts";
 import { kindsOf } from "../apply/kinds.ts";
 import { selectorQuery } from "../changes/select.ts";
@@ -59,9 +60,16 @@ async function exported(site: Site, allKinds: readonly Kind[]): Promise<Exported
   const { items, incomplete } = await cluster.vmList(await selectorQuery(cluster, input));
   if (incomplete !== undefined && kinds.includes("vm")) warn(`VMs may be missing: ${incomplete}`);
   const selected = new Set(items.map(({ name }) => name)), found: Exported[][] = [];
+  const hidden: string[] = [];
   for (const { name: kind, open } of allKinds.filter(({ name }) => kinds.includes(name))) {
     const objects = open(site), first = found.length;
-    const names = (await objects.names()).filter((name) => kind !== "vm" || selected.has(name));
+    const all = await objects.names().catch((error) => {
+      // A viewer's export of everything succeeds, as it did before there were kinds for administrators.
+      if (input.flag("kind") || !(error instanceof VirtxError) || error.code !== "role_required") throw error;
+      hidden.push(kind);
+      return [];
+    });
+    const names = all.filter((name) => kind !== "vm" || selected.has(name));
     await forEachConcurrently(READS_AT_ONCE, names.entries(), async ([at, name]) => {
       try {
         found[first + at] = [{ kind, name, ...await objects.read(name) }];
@@ -71,5 +79,6 @@ async function exported(site: Site, allKinds: readonly Kind[]): Promise<Exported
       }
     });
   }
+  if (hidden.length > 0) site.err.line(`Not exported, since only administrators see them: ${listed(hidden)}`);
   return found.flat();
 }

@@ -109,7 +109,7 @@ export class PublishedBases implements UnseenOverlays {
     return undefined;
   }
 
-  /** The first file of an image's chain in a pool that this host lacks, or may have another one in place of. */
+  /** The first file of an image's chain that this host lacks, or in whose place it may have another. */
   async #unseenInChain(image: string): Promise<string | undefined> {
     const { storage, clones } = this.#o;
     try {

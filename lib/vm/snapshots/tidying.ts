@@ -43,8 +43,8 @@ export class Tidying {
   ) {}
 
   /**
-   * Like {@link run}, for a caller that saves before it touches a file. A tidy VM then needs no write. A layer
-   * that has to stay is no obstacle.
+   * Like {@link run}, for a caller that saves before it touches a file. A tidy VM then needs no write.
+   * A layer that has to stay is no obstacle.
    */
   async prepare(kinds: readonly trees.TidyStep["kind"][]): Promise<LayerState> {
     const state = await this.vm.read();

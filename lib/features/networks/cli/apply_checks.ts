@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { ifAnswered } from "../../../client/optional.ts";
+import { ignoring } from "../../../model/error.ts";
 import { networkOf } from "../../../model/network.ts";
 import { listed } from "../../../std/listed.ts";
 import type { Planned, Refuse, Site } from "../../../cli/apply/kind.ts";
@@ -46,7 +46,8 @@ async function checkUnused(
   const { kind, name } = step;
   const route = kind === "network" ? "GET /networks/{name}/vms" : "GET /firewalls/{name}/vms";
   // Older hosts only tell when it is deleted.
-  const { items = [] } = await ifAnswered(site.cluster.call(route, { name })) ?? {};
+  const { items = [] } =
+    await site.cluster.call(route, { name }).catch(ignoring("not_found", "unimplemented")) ?? {};
   const byUuid = new Map(vms.map((vm) => [vm.uuid, vm]));
   const kept = tagsKept(site);
   const naming: string[] = [];

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { type Fields, idOf, type Planned, type Refuse, type Site } from "../../../cli/apply/kind.ts";
-import { ifAnswered } from "../../../client/optional.ts";
+import { ignoring, VirtxError } from "../../../model/error.ts";
 import { networkOf } from "../../../model/network.ts";
 import { listenersOverlap } from "../model/forwards.ts";
 import { namedPeer } from "../schema/rule_terms.ts";
@@ -25,9 +25,17 @@ export async function checkReferences(
     steps.filter(({ kind, action }) => kind in LISTS && action !== "none").map((step) => [idOf(step), step]),
   );
   const objects = new Map<string, Fields>();
+  const hidden: string[] = [];
+  const prunes = own.values().some(({ action }) => action === "delete");
   for (const [kind, route] of Object.entries(LISTS)) {
-    const { items = [] } = await ifAnswered(site.cluster.call(route)) ?? {};
-    for (const item of items) objects.set(`${kind}/${item.name}`, { ...item });
+    const listing = await site.cluster.call(route).catch(ignoring("not_found", "unimplemented")).catch(
+      (error) => {
+        // A private team sees no address sets, but may add forwards. What is hidden may need what is pruned.
+        if (!(error instanceof VirtxError) || error.kind !== "denied" || prunes) throw error;
+        hidden.push(`${kind}/`);
+      },
+    );
+    for (const item of listing?.items ?? []) objects.set(`${kind}/${item.name}`, { ...item });
   }
   for (const [id, { wanted }] of own) {
     if (wanted) objects.set(id, wanted);
@@ -35,6 +43,7 @@ export async function checkReferences(
   }
   for (const [id, fields] of objects) {
     for (const named of flawed.has(id) ? [] : referencesOf(fields)) {
+      if (hidden.some((kind) => named.startsWith(kind))) continue;
       const why = !flawed.has(named) && whyUnfit(id, named, objects.get(named));
       const user = own.get(id);
       const used = own.get(named);

@@ -6,45 +6,26 @@ import { parseDuration, sizeOf } from "../../../cli/output/units.ts";
 import { poolPath } from "../../../client/pools.ts";
 import { type BodyOf, requestFor } from "../../../client/routes.ts";
 import type { Remote } from "../../../model/api.gen.ts";
-import { ignoring, VirtxError } from "../../../model/error.ts";
+import { ignoring } from "../../../model/error.ts";
 import { isUuid } from "../../../model/uuid.ts";
 import { intervalText } from "../client/replicas.ts";
 import { DEFAULT_SETTINGS } from "../model/settings.ts";
 
 /** The replication of the VM with the same name. Remotes have keys, and so are in no file. */
 const REPLICATION = namedObject("replication", {
-  async list({ cluster }) {
-    // Only administrators see replicas, and older hosts have none.
-    const listing = cluster.call("GET /replicas").catch(ignoring("denied", "not_found", "unimplemented"));
-    const { items = [] } = await listing ?? {};
-    return items.filter(({ role }) => role === "source").map((item) => ({
-      ...item,
-      every: intervalText(item.every),
-    }));
-  },
+  list: sourcesIn,
+  vmOf: ({ uuid }) => uuid,
   complete: withSettings,
-  async write(name, fields, site) {
+  write(name, fields, site, source) {
     const body = { ...fields, every: secondsOf(fields.every) } as BodyOf<"PUT /vms/{uuid}/replication">;
-    return requestFor("PUT /vms/{uuid}/replication", { uuid: await uuidOf(name, site), body });
+    return requestFor("PUT /vms/{uuid}/replication", { uuid: source?.uuid ?? uuidOf(name, site), body });
   },
-  async remove(name, { cluster }) {
-    const { items } = await cluster.call("GET /replicas");
-    const uuid = items.find((item) => item.name === name && item.role === "source")?.uuid ?? "";
-    return requestFor("DELETE /replicas/{uuid}", { uuid });
-  },
+  remove: (_name, _site, { uuid }) => requestFor("DELETE /replicas/{uuid}", { uuid }),
 });
 
 /** A selector of a remote. It only begins replications, so those of its VMs outlast it. */
 const SELECTOR = namedObject("replication-selector", {
-  async list(site) {
-    return (await selectionsIn(site)).map(({ name, remote, settings, ...selection }) => ({
-      name,
-      remote,
-      ...withNames(selection, site),
-      ...settings,
-      every: intervalText(settings.every),
-    }));
-  },
+  list: selectionsIn,
   async complete(fields, site, now) {
     if (typeof fields.selector !== "string") {
       requireNone([{ field: "selector", message: "must be text such as custom.tier=db" }]);
@@ -68,19 +49,51 @@ const SELECTOR = namedObject("replication-selector", {
     const body = { select } as BodyOf<"PUT /remotes/{name}">;
     return requestFor("PUT /remotes/{name}", { name: String(remote), body });
   },
-  async remove(name, site) {
-    const found = (await selectionsIn(site)).find((selection) => selection.name === name);
-    if (found === undefined) throw new VirtxError("not_found", `There is no selector "${name}"`);
-    return requestFor("PUT /remotes/{name}", { name: found.remote, body: { deselect: found.selector } });
-  },
+  remove: (_name, _site, { remote, filters }) =>
+    requestFor("PUT /remotes/{name}", { name: remote, body: { deselect: filters } }),
 });
 
-async function selectionsIn(
-  { cluster }: Site,
-): Promise<readonly (Remote["selections"][number] & { readonly remote: string })[]> {
-  const listing = cluster.call("GET /remotes").catch(ignoring("denied", "not_found", "unimplemented"));
-  const { items = [] } = await listing ?? {};
-  return items.flatMap(({ name, selections }) => selections.map((one) => ({ ...one, remote: name })));
+type Source = Fields & { readonly name: string; readonly uuid: string };
+
+/**
+ * A replication has the name of its VM only if that name means this VM, and otherwise the VM's UUID. It
+ * outlasts the VM, whose name may pass to another one.
+ */
+async function sourcesIn({ cluster, directory, newVms }: Site): Promise<readonly Source[]> {
+  // Older hosts have no replicas.
+  const listing = await cluster.call("GET /replicas").catch(ignoring("not_found", "unimplemented"));
+  const sources = listing?.items.filter(({ role }) => role === "source") ?? [];
+  const names = new Map([...sources, ...directory.vms].map(({ uuid, name }) => [uuid, name]));
+  const vmsByName = Map.groupBy(directory.vms, ({ name }) => name);
+  const sourcesByName = Map.groupBy(sources, ({ uuid }) => names.get(uuid));
+  return sources.map((source) => {
+    const { uuid, every } = source;
+    const name = names.get(uuid) ?? source.name;
+    const bearers = vmsByName.get(name) ?? sourcesByName.get(name) ?? [];
+    const isMeant = newVms.has(name) ? newVms.get(name) === uuid : bearers.every((vm) => vm.uuid === uuid);
+    return { ...source, name: isMeant ? name : uuid, every: intervalText(every) };
+  });
+}
+
+type Selection = Fields & {
+  readonly name: string;
+  readonly remote: string;
+  /** The selector as the API has it. */
+  readonly filters: Remote["selections"][number]["selector"];
+};
+
+async function selectionsIn(site: Site): Promise<readonly Selection[]> {
+  const listing = await site.cluster.call("GET /remotes").catch(ignoring("not_found", "unimplemented"));
+  return (listing?.items ?? []).flatMap(({ name: remote, selections }) =>
+    selections.map(({ name, settings, ...selection }) => ({
+      name,
+      remote,
+      filters: selection.selector,
+      ...withNames(selection, site),
+      ...settings,
+      every: intervalText(settings.every),
+    }))
+  );
 }
 
 /** Adds the default settings to a file's fields, and spells them as the lists do. */
@@ -108,12 +121,16 @@ function secondsOf(every: Fields[string]): number {
   return Math.ceil(parseDuration(String(every), "every") / 1_000);
 }
 
-async function uuidOf(name: string, { newVms, directory }: Site): Promise<string> {
-  const uuid = newVms.get(name) ?? (await directory.exactVm(name))?.uuid;
-  if (uuid === undefined) {
-    requireNone([{ field: "name", message: `must be a VM, but "${name}" was not found` }]);
+/** It only goes by the VMs that the plan has seen or creates, so a step cannot find another one. */
+function uuidOf(name: string, { newVms, directory }: Site): string {
+  const created = newVms.get(name);
+  if (created !== undefined) return created;
+  const [vm, twin] = directory.vms.filter((vm) => vm.name === name || vm.uuid === name);
+  if (vm === undefined || twin) {
+    const found = twin ? `several are called "${name}"` : `"${name}" was not found`;
+    requireNone([{ field: "name", message: `must be a VM, but ${found}` }]);
   }
-  return uuid ?? "";
+  return vm?.uuid ?? "";
 }
 
 export const KINDS: readonly Kind[] = [{

@@ -179,6 +179,32 @@ Deno.test("apply and export", async (t) => {
     );
   });
 
+  await t.step("what a token may not list is not taken for missing", async () => {
+    const files = [stack("blue"), vm("mine", "custom: {x: y}")];
+    for (
+      const hidden of [
+        "kind: replication\nname: mine",
+        "kind: replication-selector\nname: all\nselector: a=b",
+      ]
+    ) {
+      const { stderr, steps } = await apply(
+        [...files, `${hidden}\nremote: b\n`],
+        "--profile watch --dry-run",
+        77,
+      );
+      assert.match(stderr, /Nothing was changed: .*replication.*admin/s);
+      assert.deepEqual(steps, []);
+    }
+    await virtx("export --kind replication --profile watch", 77);
+    const { stdout, stderr } = await virtx("export --profile watch");
+    assert.match(stdout, /name: mine/);
+    assert.match(stderr, /only administrators see them: replication.*replication-selector/);
+
+    await signIn("here", `operator --host ${await names("host list")}`);
+    const pruned = await apply(files, "--profile here --prune --dry-run", 2);
+    assert.match(pruned.stderr, /not pruned, since you may not see their stacks: .*network/);
+  });
+
   await t.step("a network is given to an SSO group, not to a name that a member may choose", async () => {
     await using issuer = await OidcIssuer.start();
     await virtx(`oidc set ${issuer.url} --admin ops`);

@@ -110,7 +110,7 @@ export async function remove(
     const view = await session.freshView();
     const target = await type.driver.locate(prior, view);
     if (target === undefined) return;
-    if (type.driver.remove) await type.driver.remove(target, view, prior);
+    if (type.driver.remove) await type.driver.remove(target, view);
     else {
       const plan = await type.plan(target, undefined, prior, view);
       await plan.step.check?.();

@@ -57,5 +57,5 @@ export interface Driver {
   /** Whether an interrupted run has created the object that has this name now. */
   wasCreatedEarlier(object: NewObject, existing: Target, session: Session): Promise<boolean>;
   /** Deletes an object in place of apply's planner, which never prunes some kinds. */
-  readonly remove?: (target: Target, view: View, state: Values) => Promise<void>;
+  readonly remove?: (target: Target, view: View) => Promise<void>;
 }

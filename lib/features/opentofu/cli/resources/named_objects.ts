@@ -9,7 +9,7 @@ import { output } from "../schema/block.ts";
 import type { Session, View } from "./session.ts";
 import { digestOf } from "./creations.ts";
 import type { Driver, NewObject, Target } from "./driver.ts";
-import { replicationDriver, selectorDriver } from "./replications.ts";
+import { replicationDriver } from "./replications.ts";
 
 export function namedObjectDriver(kind: Kind): Driver {
   const find = async (name: string, view: View): Promise<Target | undefined> =>
@@ -38,15 +38,14 @@ export function namedObjectDriver(kind: Kind): Driver {
       return (await view.open(kind).plan(name, object.fields)).action === "none";
     },
   };
-  return SPECIAL_DRIVERS.get(kind.name)?.(common) ?? common;
+  return SPECIAL_DRIVERS.get(kind.name)?.(common, kind) ?? common;
 }
 
-const SPECIAL_DRIVERS: ReadonlyMap<string, (common: Driver) => Driver> = new Map([
+const SPECIAL_DRIVERS: ReadonlyMap<string, (common: Driver, kind: Kind) => Driver> = new Map([
   ["image", imageDriver],
   ["network", networkDriver],
   ["pool", poolDriver],
   ["replication", replicationDriver],
-  ["replication-selector", selectorDriver],
 ]);
 
 function networkDriver(common: Driver): Driver {

@@ -26,7 +26,7 @@ export function applyFlags(forceAfter?: string): Input {
   return new Input("provider", new Map(), flags);
 }
 
-type ListRoute = "GET /images" | "GET /networks" | "GET /remotes" | "GET /replicas";
+type ListRoute = "GET /images" | "GET /networks";
 
 /** The cluster between two changes. Each list is read once, however many resources ask. */
 export class View {
