@@ -2,7 +2,8 @@
 import { type FaultHook, noFault } from "../std/fault.ts";
 import { KeyedMutex } from "../std/mutex.ts";
 import { errnoCode } from "./errno.ts";
-import { type Files, JUST_WRITTEN, parentOf } from "./files.ts";
+import { trySteps } from "./file_steps.ts";
+import { type Files, type FileStep, JUST_WRITTEN, parentOf } from "./files.ts";
 import type { Tree } from "./tree.ts";
 
 const TEMP_NAME = /^\..+\.tmp$/;
@@ -55,17 +56,26 @@ export class AtomicDirectory {
       const content = compose();
       const path = this.#path(name);
       const temp = this.#path(`.${name}.tmp`);
+      const directory = parentOf(path);
+      const steps: readonly (FileStep | string)[] = [
+        ["write", temp, content, mode],
+        "written",
+        ["rename", temp, path, JUST_WRITTEN],
+        "renamed",
+        ["syncDirectory", directory],
+      ];
       try {
-        await this.#making(this.#directory, () => this.#files.write(temp, content, mode));
-        await this.#fault("written");
-        await this.#files.rename(temp, path, JUST_WRITTEN);
+        const failure = await this.#making(this.#directory, async () => {
+          const { failure } = await trySteps(this.#files, directory, steps, this.#fault);
+          if (failure?.at === "write") throw failure.error; // only that is tried again
+          return failure;
+        });
+        if (failure) throw failure.error;
       } catch (error) {
         // the first failure is the one to report
         await this.#files.unlink(temp).catch(() => this.#littered.add(name));
         throw error;
       }
-      await this.#fault("renamed");
-      await this.#files.syncDirectory(parentOf(path));
     });
     await this.#tidy();
   }
@@ -172,7 +182,7 @@ export class AtomicDirectory {
    * Creates a directory and then runs a task that creates a name in it. Tries again if the directory is
    * removed in between.
    */
-  async #making(directory: string, task: () => Promise<void>): Promise<void> {
+  async #making<T>(directory: string, task: () => Promise<T>): Promise<T> {
     for (let attempt = 1;; attempt++) {
       await this.#tree.make(directory, this.#mode);
       try {

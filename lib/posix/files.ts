@@ -44,6 +44,26 @@ export type FileUse = "read" | "write";
  */
 export type Taken = "taken" | "usable" | "foreign";
 
+/** An error as plain data, which can be sent between threads. */
+export interface FileFailure {
+  readonly message: string;
+  /** The errno's name. */
+  readonly code: string | undefined;
+  /** The kind of a VirtxError. Undefined for other errors. */
+  readonly kind: VirtxError["kind"] | undefined;
+}
+
+type StepCall = "mkdir" | "write" | "rename" | "link" | "unlink" | "names" | "syncDirectory";
+
+/** A call in {@link Files.sequence}: its name and its arguments. */
+export type FileStep = { [C in StepCall]: readonly [C, ...Parameters<Files[C]>] }[StepCall];
+
+/** The results of the first steps of a sequence, and why the next one failed, if it did. */
+export interface StepResults {
+  readonly results: readonly unknown[];
+  readonly failure?: FileFailure;
+}
+
 /**
  * File operations on shared storage. A missing file is a value, not an error, and durability is explicit.
  * Paths are absolute and on one file system. Errors carry the name of an errno, see errnoCode. If the storage
@@ -105,8 +125,11 @@ export interface Files {
   /** See Libc. */
   fileSystem(path: string): Promise<FileSystemFacts | undefined>;
 
-  /** Creates an empty file. The name must be free. */
-  create(path: string, mode: number): Promise<void>;
+  /**
+   * Creates a file. The name must be free.
+   * @param content is on stable storage when this resolves. If it cannot be written, the file is removed
+   */
+  create(path: string, mode: number, content?: Uint8Array<ArrayBuffer>): Promise<void>;
   /**
    * Creates and removes a file, which invalidates the cache of its directory. Returns the time on the
    * storage's clock.
@@ -149,6 +172,13 @@ export interface Files {
   syncDirectory(path: string): Promise<void>;
   /** The same for a directory that may be gone. */
   syncDirectoryIfAny(path: string): Promise<void>;
+  /**
+   * Makes calls on small files in order, until one fails or they have taken a while; trySteps goes on from
+   * there. The mount is checked before each write, but an NFS server is only asked which storage it has
+   * before the first. So each later write must need what an earlier one has created.
+   * @param directory where the files are
+   */
+  sequence(directory: string, steps: readonly FileStep[]): Promise<StepResults>;
 
   /** fsync(2) of a file that may be large. */
   sync(path: string): Promise<void>;
@@ -235,6 +265,7 @@ export const CALL_KINDS: Readonly<Record<FileCall, CallKind>> = {
   rmdirIfEmpty: "write",
   syncDirectory: "write",
   syncDirectoryIfAny: "write",
+  sequence: "write",
   sync: "bulk",
   run: "program",
   activity: "bulk", // NFS flushes a file before it tells its size

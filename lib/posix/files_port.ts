@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { errorMessage, VirtxError } from "../model/error.ts";
 import { errnoCode, PosixError } from "./errno.ts";
-import type { FileCall } from "./files.ts";
+import type { FileCall, FileFailure } from "./files.ts";
 import type { MountedFile } from "./libc.ts";
 
 /** A request to the Worker that serves files. `args` are the arguments of the operation. */
@@ -52,15 +52,6 @@ export interface FilesPort {
   onerror: ((event: ErrorEvent) => void) | null;
   postMessage(request: FileRequest): void;
   terminate(): void;
-}
-
-/** An error as plain data, which can be sent between threads. */
-export interface FileFailure {
-  readonly message: string;
-  /** The errno's name. */
-  readonly code: string | undefined;
-  /** The kind of a VirtxError. Undefined for other errors. */
-  readonly kind: VirtxError["kind"] | undefined;
 }
 
 export function toFailure(error: unknown): FileFailure {

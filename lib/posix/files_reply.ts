@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { PosixError } from "./errno.ts";
-import { CALL_KINDS, type FileCall, type Files } from "./files.ts";
+import { runSteps } from "./file_steps.ts";
+import { CALL_KINDS, type FileCall, type FileStep } from "./files.ts";
 import { type FileReply, type FileRequest, isAsGuarded, toFailure, type WriteGuard } from "./files_port.ts";
 import type { LocalFiles } from "./local_files.ts";
 
@@ -13,27 +14,42 @@ export async function replyTo(
   { id, call, args, provided }: FileRequest,
 ): Promise<FileReply> {
   try {
-    const isRead = CALL_KINDS[call] === "read";
-    const operation: (...args: never[]) => Promise<unknown> = files[call];
-    const carryOut = (): Promise<unknown> => operation.apply(files, args as never[]);
-    if (provided && HARMLESS_WRITES.includes(call)) {
-      return { id, value: await files.beside(() => requireUnchanged(files, provided), carryOut) };
-    }
-    if (provided && !isRead) await requireUnchanged(files, provided);
-    const value = await carryOut();
-    if (provided && isRead && Array.isArray(value) && value.includes(undefined)) {
-      await requireUnchanged(files, provided); // otherwise the storage itself may be missing
-    }
+    const value = call === "sequence"
+      ? await runSteps(
+        args[1] as readonly FileStep[],
+        ([call, ...args], isFirst) => guarded(files, { call, args, provided }, !isFirst),
+      )
+      : await guarded(files, { call, args, provided });
     return { id, value };
   } catch (error) {
     return { id, failure: toFailure(error) };
   }
 }
 
+/** Makes a call, with the check that it needs. @param isFresh see Files.sequence */
+async function guarded(
+  files: LocalFiles,
+  { call, args, provided }: Pick<FileRequest, "call" | "args" | "provided">,
+  isFresh: boolean = false,
+): Promise<unknown> {
+  const isRead = CALL_KINDS[call] === "read";
+  const operation: (...args: never[]) => Promise<unknown> = files[call];
+  const carryOut = (): Promise<unknown> => operation.apply(files, args as never[]);
+  if (provided && HARMLESS_WRITES.includes(call)) {
+    return await files.beside(() => requireUnchanged(files, provided), carryOut);
+  }
+  if (provided && !isRead) await requireUnchanged(files, provided, isFresh);
+  const value = await carryOut();
+  if (provided && isRead && Array.isArray(value) && value.includes(undefined)) {
+    await requireUnchanged(files, provided); // otherwise the storage itself may be missing
+  }
+  return value;
+}
+
 /** Checks that the file is still as it was. @throws PosixError unavailable */
-async function requireUnchanged(files: Files, guard: WriteGuard): Promise<void> {
+async function requireUnchanged(files: LocalFiles, guard: WriteGuard, isFresh?: boolean): Promise<void> {
   const { path } = guard;
-  if (isAsGuarded(await files.mountedFile(path), guard)) return;
+  if (isAsGuarded(await files.mountedFile(path, isFresh), guard)) return;
   throw new PosixError(
     "ESTALE",
     `"${path}" is not there as it was: is the storage still mounted?`,

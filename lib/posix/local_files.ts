@@ -2,15 +2,18 @@
 import { type DirectoryEntries, directoryEntries } from "./directory_entries.ts";
 import { errnoCode, PosixError } from "./errno.ts";
 import { type FileProgram, FilePrograms, type ProgramEnd } from "./file_programs.ts";
+import { runSteps } from "./file_steps.ts";
 import { punchZeros } from "./holes.ts";
 import {
   type FileFacts,
   type FileKind,
   type Files,
+  type FileStep,
   type FileUse,
   JUST_WRITTEN,
   type JustWritten,
   parentOf,
+  type StepResults,
   type Taken,
 } from "./files.ts";
 import type { FileIdentity, Libc, MountedFile } from "./libc.ts";
@@ -221,8 +224,9 @@ export class LocalFiles implements Files {
     return await this.#libc.identity(path, options);
   }
 
-  async mountedFile(path: string): Promise<MountedFile | undefined> {
-    await this.#revalidate(path);
+  /** @param isFresh whether it has just been revalidated. The mount never comes from a cache */
+  async mountedFile(path: string, isFresh: boolean = false): Promise<MountedFile | undefined> {
+    if (!isFresh) await this.#revalidate(path);
     return await this.#libc.mountedFile(path);
   }
 
@@ -230,8 +234,17 @@ export class LocalFiles implements Files {
     return await this.#libc.fileSystem(path);
   }
 
-  async create(path: string, mode: number): Promise<void> {
-    (await Deno.open(path, { write: true, createNew: true, mode })).close();
+  async create(path: string, mode: number, content?: Uint8Array<ArrayBuffer>): Promise<void> {
+    const created = await Deno.open(path, { write: true, createNew: true, mode });
+    if (content === undefined) return created.close();
+    try {
+      using file = created;
+      await writeAll(file, content);
+      await file.sync();
+    } catch (error) {
+      await this.unlink(path).catch(() => {}); // the first failure is the one to report
+      throw error;
+    }
   }
 
   async probe(path: string): Promise<number | undefined> {
@@ -359,6 +372,10 @@ export class LocalFiles implements Files {
   async syncDirectoryIfAny(path: string): Promise<void> {
     await this.#revalidate(path);
     await absentAs(undefined, this.syncDirectory(path));
+  }
+
+  async sequence(_directory: string, steps: readonly FileStep[]): Promise<StepResults> {
+    return await runSteps(steps, ([call, ...args]) => Reflect.apply(this[call], this, args));
   }
 
   async sync(path: string): Promise<void> {

@@ -5,7 +5,8 @@ import { type FaultHook, noFault } from "../std/fault.ts";
 import { isUuid } from "../model/uuid.ts";
 import { RECORD_FORMATS } from "../model/cluster/versions.ts";
 import { errnoCode } from "../posix/errno.ts";
-import { type Files, JUST_WRITTEN, type JustWritten } from "../posix/files.ts";
+import { trySteps } from "../posix/file_steps.ts";
+import { type Files, type FileStep, JUST_WRITTEN } from "../posix/files.ts";
 import { onStorage } from "../posix/storage_error.ts";
 import type { Tree } from "../posix/tree.ts";
 import { parseIfJson } from "../std/json.ts";
@@ -228,22 +229,10 @@ export class Generations<T> {
       const { tree } = this.#o;
       const directory = this.#directory(key);
       const { write } = next;
-      const temp = tree.at(`${directory}/.${write}.tmp`);
       const target = tree.at(`${directory}/${expected + 1}.json`);
-      await tree.make(directory, DIRECTORY_MODE);
-      let linked = false;
-      try {
-        await this.#files.write(temp, new TextEncoder().encode(text), FILE_MODE);
-        await this.#fault("written");
-        linked = await this.#link(temp, target, write);
-      } catch (error) {
-        if (errnoCode(error) !== "ENOENT") throw error; // the directory was removed in the meantime
-      } finally {
-        await this.#discard(temp, linked ? JUST_WRITTEN : undefined);
-      }
-      if (!linked) return false;
-      await this.#fault("linked");
-      const numbers = generationsIn(await this.#files.names(tree.at(directory)));
+      const names = await this.#publish(directory, target, text, write);
+      if (names === undefined) return false;
+      const numbers = generationsIn(names);
       const isNext = Math.max(...numbers) === expected + 1 && (expected === 0 || numbers.includes(expected));
       const before = tree.at(`${directory}/${expected}.json`);
       if (!isNext || (seen !== undefined && !await this.#isOf(before, seen))) {
@@ -358,8 +347,8 @@ export class Generations<T> {
   }
 
   /** Removes a temporary file, or remembers it if the storage hangs. */
-  async #discard(temp: string, known?: JustWritten): Promise<void> {
-    await this.#files.unlink(temp, known).catch(() => this.#remember(temp));
+  async #discard(temp: string): Promise<void> {
+    await this.#files.unlink(temp).catch(() => this.#remember(temp));
   }
 
   #remember(temp: string): void {
@@ -380,16 +369,47 @@ export class Generations<T> {
     if (facts && now - facts.modifiedAt > LEFTOVER_MS) await this.#files.unlink(temp);
   }
 
-  /** Links the file to its generation. Returns whether this write has created the generation. */
-  async #link(temp: string, target: string, write: string): Promise<boolean> {
-    try {
-      await this.#files.link(temp, target, JUST_WRITTEN);
-      return true;
-    } catch (error) {
-      if (await this.#isOf(target, write)) return true;
-      if (errnoCode(error) === "EEXIST") return false;
-      throw error;
+  /**
+   * Writes a temporary file, and links it to its generation.
+   * @returns the names in the directory afterwards, or undefined if this write has not created the generation
+   */
+  async #publish(
+    directory: string,
+    target: string,
+    text: string,
+    write: string,
+  ): Promise<readonly string[] | undefined> {
+    const { tree } = this.#o;
+    const path = tree.at(directory);
+    const temp = `${path}/.${write}.tmp`;
+    const missing = await tree.missing(directory);
+    const { results, failure } = await trySteps(this.#files, path, [
+      ...missing.map((name): FileStep => ["mkdir", tree.at(name), DIRECTORY_MODE]),
+      ["write", temp, new TextEncoder().encode(text), FILE_MODE],
+      "written",
+      ["link", temp, target, JUST_WRITTEN],
+      ["unlink", temp, JUST_WRITTEN],
+      "linked",
+      ["names", path],
+    ], this.#fault);
+    if (failure === undefined) return results.at(-1) as string[];
+    const { at, error } = failure;
+    if (["mkdir", "linked", "names"].includes(at)) throw error;
+    if (at === "unlink") this.#remember(temp);
+    else {
+      let isLinked: boolean;
+      try {
+        isLinked = at === "link" && await this.#isOf(target, write);
+      } finally {
+        await this.#discard(temp);
+      }
+      // ENOENT: the directory was removed in the meantime.
+      const isLost = errnoCode(error) === "ENOENT" || at === "link" && errnoCode(error) === "EEXIST";
+      if (!isLinked && isLost) return undefined;
+      if (!isLinked) throw error;
     }
+    await this.#fault("linked");
+    return await this.#files.names(path);
   }
 
   /** Whether the file exists and was created by this write. */

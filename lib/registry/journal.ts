@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import * as z from "zod";
 import { VirtxError } from "../model/error.ts";
-import { type FaultHook, noFault } from "../std/fault.ts";
+import { type FaultHook, withPrefix } from "../std/fault.ts";
 import type { Health } from "../diagnostics/health.ts";
 import type { Logger } from "../diagnostics/log.ts";
 import { isUuid } from "../model/uuid.ts";
@@ -55,7 +55,7 @@ export class Journal {
   /** The VM of each record that may exist, by its id. Only this process writes them. */
   readonly #vms = new Map<string, string>();
 
-  constructor({ tree, hostUuid, log, seal, health, fault = noFault }: JournalOptions) {
+  constructor({ tree, hostUuid, log, seal, health, fault }: JournalOptions) {
     this.#tree = tree;
     this.#records = new RecordDirectory({
       tree,
@@ -68,7 +68,7 @@ export class Journal {
       log,
       seal,
       health,
-      fault: (point) => fault(`journal.${point}`),
+      fault: withPrefix("journal", fault),
     });
   }
 

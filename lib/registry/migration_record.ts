@@ -2,7 +2,7 @@
 import * as z from "zod";
 import { MigrationType } from "../model/enums.ts";
 import { VirtxError } from "../model/error.ts";
-import { type FaultHook, noFault } from "../std/fault.ts";
+import { type FaultHook, withPrefix } from "../std/fault.ts";
 import type { Health } from "../diagnostics/health.ts";
 import type { Logger } from "../diagnostics/log.ts";
 import { isUuid } from "../model/uuid.ts";
@@ -99,7 +99,7 @@ export class MigrationRecords extends RecordDirectory<MigrationRecord> {
   readonly #options: MigrationRecordsOptions;
 
   constructor(options: MigrationRecordsOptions) {
-    const { tree, hostUuid, log, seal, health, fault = noFault } = options;
+    const { tree, hostUuid, log, seal, health, fault } = options;
     if (!isUuid(hostUuid)) throw new VirtxError("internal", `"${hostUuid}" is not the UUID of a host`);
     super({
       tree,
@@ -110,7 +110,7 @@ export class MigrationRecords extends RecordDirectory<MigrationRecord> {
       log,
       seal,
       health,
-      fault: (point) => fault(`migrations.${point}`),
+      fault: withPrefix("migrations", fault),
     });
     this.#options = options;
   }

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { VirtxError } from "../model/error.ts";
-import { type FaultHook, noFault } from "../std/fault.ts";
+import { type FaultHook, withPrefix } from "../std/fault.ts";
 import { isUuid } from "../model/uuid.ts";
 import { AtomicDirectory } from "../posix/atomic_directory.ts";
 import { errnoCode } from "../posix/errno.ts";
@@ -79,11 +79,11 @@ export class Registry {
   #listing: { readonly stamp: string; readonly seenAt: number; readonly vms?: readonly string[] } | undefined;
 
   constructor(options: RegistryOptions) {
-    const { tree, hostUuid, fault = noFault } = this.#o = options;
+    const { tree, hostUuid, fault } = this.#o = options;
     this.#files = new AtomicDirectory({
       tree,
       directory: this.#directoryOf(hostUuid),
-      fault: (point) => fault(`registry.${point}`),
+      fault: withPrefix("registry", fault),
     });
   }
 

@@ -7,3 +7,8 @@
 export type FaultHook = (point: string) => void | Promise<void>;
 
 export const noFault: FaultHook = () => {};
+
+/** Adds a prefix to the points of a hook. {@link noFault} stays itself, so that callers can tell. */
+export function withPrefix(prefix: string, fault: FaultHook = noFault): FaultHook {
+  return fault === noFault ? noFault : (point) => fault(`${prefix}.${point}`);
+}
