@@ -117,6 +117,8 @@ export class HostMonitor implements AsyncDisposable {
   readonly #unread = new Set<string>();
   /** See {@link expectRefresh}. */
   readonly #expected = new Map<string, ReturnType<typeof setTimeout>>();
+  /** Those of them whose block jobs have had events, which one sample covers at the end. */
+  readonly #unsampled = new Set<string>();
   /** Makes an event wait while everything is read, so that it is applied on top of the result. */
   readonly #turns = new Mutex();
   readonly #sampling = new Mutex();
@@ -316,7 +318,11 @@ export class HostMonitor implements AsyncDisposable {
   async refresh(uuid: string): Promise<LocalDomain | undefined> {
     clearTimeout(this.#expected.get(uuid));
     this.#expected.delete(uuid);
-    await this.#readings.run(uuid);
+    try {
+      await this.#readings.run(uuid);
+    } finally {
+      if (this.#unsampled.delete(uuid)) this.#sampleSoon();
+    }
     return this.domain(uuid);
   }
 
@@ -325,6 +331,7 @@ export class HostMonitor implements AsyncDisposable {
     const late = (): void => {
       this.#expected.delete(uuid);
       this.#readSoon(uuid);
+      if (this.#unsampled.delete(uuid)) this.#sampleSoon();
     };
     if (!this.#expected.has(uuid)) this.#expected.set(uuid, setTimeout(late, REFRESH_MS));
   }
@@ -452,8 +459,12 @@ export class HostMonitor implements AsyncDisposable {
     if (event.kind === "device") this.#sampleSoon();
     if (event.kind === "watchdog") this.#o.log.warn("the watchdog of a guest has fired", { vm: event.uuid });
     if (event.kind === "block_job") { // the guest may have other images now, in its definition too
-      if (!this.#expected.has(event.uuid)) this.#readSoon(event.uuid);
-      this.#sampleSoon();
+      // A sample of all guests would compete with the operation for their QEMU.
+      if (this.#expected.has(event.uuid)) this.#unsampled.add(event.uuid);
+      else {
+        this.#readSoon(event.uuid);
+        this.#sampleSoon();
+      }
     }
     if (event.kind === "ended") {
       domains.ended(event.uuid, event.at);
