@@ -140,6 +140,7 @@ export async function openStorage(
     deviceWorker: () => new Worker(Deno.mainModule, { type: "module", name: "device" }),
     qemuImg: QEMU_IMG,
     scratch: `${directories.run}/${hostUuid}.pools`,
+    drafts: `${directories.run}/${hostUuid}.drafts`,
     concurrency: config.provisionConcurrency,
     subclusters: config.subclusters,
     timeoutMs: config.provisionTimeout,

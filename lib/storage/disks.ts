@@ -66,6 +66,11 @@ export class Disks {
     return this.#on("create", disk.path, (driver) => creatorOf(driver).plan(disk, tag));
   }
 
+  /** See {@link DiskCreator.draft}. */
+  draft(disk: NewDisk, signal?: AbortSignal): Promise<NewDisk["draft"]> {
+    return this.#on("create", disk.path, async (driver) => await creatorOf(driver).draft?.(disk, signal));
+  }
+
   /** Creates a disk as planned. If it throws, it has undone what it could; call {@link undo} to make sure. */
   async provision(created: CreatedDisk, disk: NewDisk, signal?: AbortSignal): Promise<void> {
     const { path, size, prov } = disk, began = performance.now();

@@ -2,12 +2,15 @@
 import { VirtxError } from "../model/error.ts";
 import { isImageFile } from "../model/storage/image.ts";
 import { isSnapshotFile } from "../model/storage/snapshot.ts";
+import { systemReason } from "../posix/errno.ts";
 import { type Files, parentOf } from "../posix/files.ts";
 import { PUNCH_STEP_BYTES } from "../posix/holes.ts";
 import type { Tree } from "../posix/tree.ts";
 import { allInOrder } from "../std/concurrently.ts";
 import { contentOf, type MeasuredContent } from "./content.ts";
+import { isDiskFull } from "./disk_full.ts";
 import { inspectImage, toMiB } from "./image.ts";
+import type { ImageDrafts } from "./image_drafts.ts";
 import { findLayers } from "./layer_search.ts";
 import { locateImage, nameBelowRoot, splitName } from "./location.ts";
 import type { PoolRoom } from "./pool_room.ts";
@@ -23,6 +26,15 @@ export interface LayersOptions {
   readonly pools: Pick<Pools, "requireRight" | "requireMounted">;
   readonly room: Pick<PoolRoom, "poolOf" | "freeMiB" | "spareMiB">;
   readonly qemuImg: QemuImg;
+  readonly drafts: ImageDrafts;
+}
+
+/** See {@link Layers.prepare}. */
+export interface PreparedLayer {
+  /** The image of a linked clone. */
+  readonly image: string | undefined;
+  /** Creates the layer, on stable storage. */
+  readonly create: () => Promise<void>;
 }
 
 /**
@@ -60,11 +72,22 @@ export class Layers {
     return { content: bases.length === 0 ? top : { ...top, bases, physicalMiB }, image };
   }
 
-  /** Creates an empty layer over a chain, on stable storage. Returns the image of a linked clone. */
-  async create(path: string, chain: readonly string[], subclusters: boolean): Promise<string | undefined> {
+  /** Prepares an empty layer over a chain. It writes nothing to the storage. */
+  async prepare(path: string, chain: readonly string[], subclusters: boolean): Promise<PreparedLayer> {
+    const { tree, drafts, qemuImg } = this.#o;
     const { content: { bytes }, image } = await this.#inspect(chain);
-    await this.fill(path, (file) => this.#o.qemuImg.createOverlay(file, chain[0] ?? "", bytes, subclusters));
-    return image;
+    const write = (file: string): Promise<void> =>
+      qemuImg.createOverlay(file, chain[0] ?? "", bytes, subclusters);
+    const draft = await drafts.make({ path: tree.at(nameBelowRoot(path)), sizeMiB: toMiB(bytes) }, write);
+    const create = async (): Promise<void> => {
+      if (draft === undefined) return await this.fill(path, write);
+      const file = await this.#own(path);
+      await this.#files.create(file, PRIVATE_FILE, draft).catch((cause) => {
+        throw isDiskFull(cause) ? new VirtxError("no_space", systemReason(cause), { cause }) : cause;
+      });
+      await this.#files.syncDirectory(parentOf(file));
+    };
+    return { image, create };
   }
 
   /** Creates a file of a snapshot, whose name must be free. It is on stable storage when this resolves. */

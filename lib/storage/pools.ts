@@ -72,6 +72,11 @@ export class Pools {
     return /^(xfs|btrfs|zfs|ocfs2|ceph|cifs|smb3)$/.test(source.type) || source.options.includes("vers=4.2");
   }
 
+  /** The type of the file system of an absolute path. */
+  typeOf(path: string): string | undefined {
+    return mountOf(path, this.#mountsIn(this.#o.libc.readKernelFile(MOUNTS_FILE)))?.type;
+  }
+
   /** Records what this host has mounted below /vms/ds. */
   async remember(): Promise<void> {
     const mounted = this.mounted();

@@ -54,6 +54,8 @@ export type NewDisk = Disk & {
   readonly staged?: MeasuredContent;
   readonly isMirror?: boolean;
   readonly layers?: readonly string[];
+  /** The result of {@link DiskCreator.draft}. */
+  readonly draft?: Uint8Array<ArrayBuffer> | undefined;
 };
 
 /**
@@ -64,6 +66,8 @@ export type NewDisk = Disk & {
 export interface DiskCreator {
   /** @param tag letters, digits, "-" and "."; must be unique */
   plan(disk: Disk, tag: string): Promise<CreatedDisk>;
+  /** Prepares an empty disk in memory, if that speeds up {@link create}. It leaves nothing to undo. */
+  draft?(disk: NewDisk, signal?: AbortSignal): Promise<Uint8Array<ArrayBuffer> | undefined>;
   create(created: CreatedDisk, disk: NewDisk, signal?: AbortSignal): Promise<void>;
   /** How much of a disk that is being created has been written so far, in MiB. */
   writtenMiB(created: CreatedDisk): Promise<number>;

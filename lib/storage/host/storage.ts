@@ -21,6 +21,7 @@ import { Layers } from "../layers.ts";
 import type { CheckDepth } from "../drivers/driver.ts";
 import { FirmwareVariables } from "../firmware_variables.ts";
 import { ImageCatalogue } from "../images/image_catalogue.ts";
+import { ImageDrafts } from "../image_drafts.ts";
 import { ImageFiles } from "../image_files.ts";
 import { ImageReach } from "../image_reach.ts";
 import { IscsiDisks, type IscsiDisksOptions } from "../drivers/iscsi/iscsi_disks.ts";
@@ -57,6 +58,8 @@ export interface StorageOptions {
   readonly tpmRoot?: string | undefined;
   /** A private directory in memory, for the logins that qemu-img reads. Default: /run/virtxd/pools. */
   readonly scratch?: string | undefined;
+  /** Another one, for {@link ImageDrafts}. By default all images are created in their place. */
+  readonly drafts?: string | undefined;
   /** The qemu-img program. Default: "qemu-img". */
   readonly qemuImg?: string | undefined;
   /** Asks iSCSI targets. See {@link IscsiDisksOptions}. */
@@ -170,7 +173,8 @@ export class Storage {
     });
     this.appliances = new Appliances(tools);
     const { pools } = this;
-    this.layers = new Layers({ ...tools, pools });
+    const drafts = new ImageDrafts({ directory: options.drafts, pools, log: options.log });
+    this.layers = new Layers({ ...tools, pools, drafts });
     this.arriving = new ArrivingDisks({ ...tools, pools, fault: (point) => fault(`arriving.${point}`) });
     const alerts = this.backupAlerts = new BackupAlerts(this.#tree);
     this.backups = once(async () =>
@@ -187,6 +191,7 @@ export class Storage {
       images,
       trash: this.trash,
       layers: this.layers,
+      drafts,
       arriving: this.arriving,
       log: options.log,
       contentFor: (disk) => this.contents.contentFor(disk),

@@ -70,6 +70,7 @@ export function lost({ oldXml, newXml }: Change): readonly string[] {
 
 /** The disks with a lease that ends with the change, see {@link lostLeases}. */
 export function unleased({ oldXml, newXml }: Change): readonly string[] {
+  if (oldXml === undefined) return [];
   const [before, after] = [oldXml, newXml].map((xml) => ifReadable(() => parseDomainXml(xml ?? "").def));
   const isTold = before !== undefined && (newXml === undefined || after !== undefined);
   return isTold ? [...lostLeases(before, after).values()] : [];

@@ -38,9 +38,11 @@ import type { Change } from "../../registry/change.ts";
 import type { Journal } from "../../registry/journal.ts";
 import type { Registry } from "../../registry/registry.ts";
 import type { SecretDefinitions } from "../../registry/secret_definitions.ts";
+import { awaitedLater } from "../../std/background.ts";
 import type { Clock } from "../../std/clock.ts";
 import { allInOrder, forEachConcurrently } from "../../std/concurrently.ts";
 import type { FaultHook } from "../../std/fault.ts";
+import { alsoAbortedBy } from "../../std/notices.ts";
 import type { FileMark } from "../../storage/drivers/file_mark.ts";
 import type { Storage } from "../../storage/host/storage.ts";
 import { type OperationControl, unlessCancelled } from "../operations/operation_handle.ts";
@@ -148,6 +150,16 @@ export class Changes {
       return await this.#carryOut(committed);
     }
     control?.follow(() => provisioned(this.#o.storage, plan.provision));
+    // qemu-img works in memory while the change is recorded and takes its disks.
+    await using drafting = new AsyncDisposableStack();
+    const ended = new AbortController();
+    const drafts = plan.provision.map(({ disk }) =>
+      awaitedLater(this.#o.storage.disks.draft(disk, alsoAbortedBy(control?.signal, ended.signal)))
+    );
+    drafting.defer(async () => {
+      ended.abort();
+      await Promise.allSettled(drafts);
+    });
     if (plan.secret) await this.#o.secrets.write(prepared.id, plan.secret);
     await this.#begin(prepared);
     let hasFiles = false;
@@ -160,8 +172,8 @@ export class Changes {
       await this.#faultPoint(prepared, "taken");
       await plan.confirm?.(gained(prepared));
       hasFiles = true;
-      for (const { disk, created } of plan.provision) {
-        await this.#o.storage.disks.provision(created, disk, control?.signal);
+      for (const [at, { disk, created }] of plan.provision.entries()) {
+        await this.#o.storage.disks.provision(created, { ...disk, draft: await drafts[at] }, control?.signal);
         await this.#faultPoint(prepared, "provisioned");
       }
       unlessCancelled(control, `Cannot ${plan.op} ${named(plan)}`);

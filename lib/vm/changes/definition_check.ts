@@ -232,7 +232,9 @@ export class DefinitionChecker {
       // it.
       const users = needsLease(path) ? found.write : found.own;
       const description = users.get(path);
-      const owner = description === undefined ? await owners.recorded(path, vm) : { description, isVm: true };
+      const owner = description === undefined
+        ? await owners.recorded(path, vm, isMade && isPreliminary)
+        : { description, isVm: true };
       const clone = found.base.get(path);
       if (owner !== undefined) refuse(field, belongsTo(path, owner));
       else if (mayBeBases?.includes(path)) continue;

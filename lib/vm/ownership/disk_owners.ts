@@ -254,9 +254,11 @@ export class DiskOwners {
 
   /**
    * Who has a disk according to a valid record, or undefined if there is none, or if it is the VM `except`.
+   * @param isPreliminary whether {@link take} follows. Then it needs no proof that there never was a record
    */
-  async recorded(path: string, except: string): Promise<DiskOwner | undefined> {
+  async recorded(path: string, except: string, isPreliminary = false): Promise<DiskOwner | undefined> {
     const key = this.#keyOf(path);
+    if (key && isPreliminary && await this.#o.records.glance(key) === 0) return undefined;
     const now = key && await this.#o.records.read(key);
     if (!now || now.value === undefined || now.value.vm === except) return undefined;
     return await this.#inForce(now.value, now.ageMs);

@@ -17,6 +17,7 @@ import { type Consistency, type SnapshotOptions, SNAPSHOTS_MAX } from "../../mod
 import * as trees from "../../model/storage/snapshot_tree.ts";
 import { nameBelowRoot } from "../../storage/location.ts";
 import { inBackground } from "../../std/background.ts";
+import { allInOrder } from "../../std/concurrently.ts";
 import type { Clock } from "../../std/clock.ts";
 import { whileFrozen, whileStill } from "../guest/freezes.ts";
 import type { OperationControl } from "../operations/operation_handle.ts";
@@ -100,10 +101,14 @@ export async function withNewTops(
   for (const top of tops) nameBelowRoot(`${trees.fileOf(top)}y`); // it may be too long, and ".memory" is longer
   const tree = trees.withLayers(before, tops);
   const subclusters = await platform.readsSubclusters();
-  await vm.save(tree, "listed");
-  for (const top of tops) {
-    const image = await layers.create(trees.fileOf(top), trees.chainOf(tree, top).slice(1), subclusters);
-    if (image) vm.images.set(top.disk, image);
+  const preparing = tops.map(async (top) => ({
+    disk: top.disk,
+    ...await layers.prepare(trees.fileOf(top), trees.chainOf(tree, top).slice(1), subclusters),
+  }));
+  const [, prepared] = await allInOrder([vm.save(tree, "listed"), allInOrder(preparing)]);
+  for (const { disk, image, create } of prepared) {
+    await create();
+    if (image) vm.images.set(disk, image);
     await fault?.("snapshot.created");
   }
   return trees.withTops(tree, tops);

@@ -5,6 +5,7 @@ import { ApiClient } from "../../../lib/http/client.ts";
 import { runInProcess } from "../../support/cli_in_process.ts";
 import { DaemonProcess, daemonStorage } from "../../support/daemon_process.ts";
 import { addPastBackups } from "../../support/past_backups.ts";
+import { run } from "../../support/run.ts";
 import { TempDir } from "../../support/temp_dir.ts";
 import { tracedDuring, tracingOpens } from "../../support/traced.ts";
 
@@ -110,6 +111,17 @@ Deno.test("commands for one thing do not read all of its kind", async (t) => {
       linear: ["trash restore old0 --dry-run", "trash list"],
     },
   };
+  await t.step({
+    name: "a new disk or layer is written at once, without qemu-img on the storage",
+    ignore: (await run("stat", "--file-system", "--format=%T", root.path)).trim() === "xfs",
+    fn: async () => {
+      const calls = await tracedDuring(log, () => virtx(`${CREATE} once; snapshot create once s`));
+      const writes = calls.filter((call) =>
+        /openat\(.*\/ds\/once\/.*qcow2/.test(call) && /O_CREAT|O_PATH/.test(call)
+      );
+      assert.equal(writes.length, 2, writes.join("\n"));
+    },
+  });
   for (const [name, { paths, add, linear = [], ...kind }] of Object.entries(kinds)) {
     await t.step(name, async () => {
       const lines = [...kind.lines, ...linear];

@@ -162,6 +162,35 @@ Deno.test("qemu-img is killed when the caller gives up or the time is over, and 
   assert.deepEqual(await shared.names(), []);
 });
 
+Deno.test("an empty qcow2 disk that is drafted in memory equals one that is made in its place", async () => {
+  await using shared = await SharedStorage.create();
+  const drafts = shared.dir.at("drafts");
+  await Deno.mkdir(drafts);
+  await Deno.writeTextFile(`${drafts}/leftover`, "");
+  const { disks, pools } = shared.storage({ drafts });
+  pools.typeOf = () => "nfs4";
+  const disk = diskAt("/vms/ds/a.qcow2", { prov: thin, size: 10 << 20 });
+  const draft = await disks.draft(disk) ?? assert.fail("there is no draft");
+  assert.deepEqual([await shared.names(), [...Deno.readDirSync(drafts)]], [[], []]);
+  const created = await disks.plan(disk, "tag");
+  await disks.provision(created, { ...disk, draft });
+  await disks.commit(created);
+  await make(shared.storage(), { ...disk, path: "/vms/ds/b.qcow2" });
+  await run("cmp", shared.at(disk.path), shared.at("/vms/ds/b.qcow2"));
+  assert.equal(((await Deno.stat(shared.at(disk.path))).mode ?? 0) & 0o777, 0o600);
+
+  for (
+    const other of [{ prov: thick }, { path: "/vms/ds/c.raw" }, { source: disk.path }, { size: 65 << 20 }]
+  ) {
+    assert.equal(await disks.draft({ ...disk, ...other }), undefined);
+  }
+  pools.typeOf = () => "xfs";
+  assert.equal(await disks.draft(disk), undefined);
+  pools.typeOf = () => "ext4";
+  await Deno.remove(drafts);
+  assert.equal(await disks.draft(disk), undefined, "a failure leaves the work to provision");
+});
+
 Deno.test("a missing qemu-img is reported, with nothing left behind", async () => {
   await using shared = await SharedStorage.create();
   const missing = shared.storage({ qemuImg: shared.dir.at("no-qemu-img") });

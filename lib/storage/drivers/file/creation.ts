@@ -2,9 +2,10 @@
 import { VirtxError } from "../../../model/error.ts";
 import type { FaultHook } from "../../../std/fault.ts";
 import { errnoCode } from "../../../posix/errno.ts";
-import { type Files, parentOf } from "../../../posix/files.ts";
+import { type Files, JUST_WRITTEN, type JustWritten, parentOf } from "../../../posix/files.ts";
 import type { Tree } from "../../../posix/tree.ts";
 import type { CreatedDisk } from "../driver.ts";
+import type { Draft } from "../../image_drafts.ts";
 import { locateImage, nameBelowRoot, pathOf, splitName } from "../../location.ts";
 
 /** The allowed characters of a tag, which makes temporary names unique among all changes of all hosts. */
@@ -57,18 +58,21 @@ export class Creation {
   /**
    * Creates the file. If anything fails, it is undone as far as possible; the caller repeats that with
    * {@link undo}, which throws if it fails.
-   * @param fill writes the content; it gets the absolute temporary path of an empty file
+   * @param content or a function that writes it, and gets the absolute temporary path of an empty file
    */
-  async create(created: CreatedDisk, fill: (path: string) => Promise<void>): Promise<void> {
+  async create(created: CreatedDisk, content: Draft | ((path: string) => Promise<void>)): Promise<void> {
     const names = this.#resolve(created);
     const { path, temp } = names;
-    await this.#reserve(names);
+    const isDraft = typeof content !== "function";
+    await this.#reserve(names, isDraft ? content : undefined);
     try {
       await this.#fault("reserved");
-      await fill(temp);
-      await this.#files.sync(temp);
+      if (!isDraft) {
+        await content(temp);
+        await this.#files.sync(temp);
+      }
       await this.#fault("created");
-      await this.#link(temp, path);
+      await this.#link(temp, path, isDraft ? JUST_WRITTEN : undefined);
       await this.#fault("linked");
       await this.#files.syncDirectory(parentOf(path));
     } catch (error) {
@@ -113,11 +117,11 @@ export class Creation {
   }
 
   /** Creates the temporary file. If the name is taken, that file is not ours and must not be undone. */
-  async #reserve({ path, temp, directory, directories }: Names): Promise<void> {
+  async #reserve({ path, temp, directory, directories }: Names, content: Draft | undefined): Promise<void> {
     try {
       await this.#tree.make(directory, DIRECTORY_MODE);
       if (await this.#files.lstat(path)) throw taken();
-      await this.#createTemp(temp, directory);
+      await this.#createTemp(temp, directory, content);
     } catch (error) {
       await this.#removeDirectories(directories);
       throw error;
@@ -125,13 +129,13 @@ export class Creation {
   }
 
   /** Another host may be removing the directory, after deleting the last disk in it. */
-  async #createTemp(temp: string, directory: string): Promise<void> {
+  async #createTemp(temp: string, directory: string, content: Draft | undefined): Promise<void> {
     try {
-      await this.#files.create(temp, FILE_MODE);
+      await this.#files.create(temp, FILE_MODE, content);
     } catch (error) {
       if (errnoCode(error) !== "ENOENT") throw error;
       await this.#tree.make(directory, DIRECTORY_MODE);
-      await this.#files.create(temp, FILE_MODE);
+      await this.#files.create(temp, FILE_MODE, content);
     }
   }
 
@@ -139,9 +143,9 @@ export class Creation {
     for (const name of names.toReversed()) await this.#files.rmdirIfEmpty(this.#tree.at(name));
   }
 
-  async #link(temp: string, path: string): Promise<void> {
+  async #link(temp: string, path: string, known: JustWritten | undefined): Promise<void> {
     try {
-      await this.#files.link(temp, path);
+      await this.#files.link(temp, path, known);
     } catch (error) {
       if (errnoCode(error) !== "EEXIST") throw error;
       // NFS repeats a call whose answer was lost, and then finds the result of the first one.

@@ -26,6 +26,7 @@ import type {
 import type { FileMark } from "../file_mark.ts";
 import { Slice } from "../../formats/slice.ts";
 import { inspectImage, measureImage, toMiB } from "../../image.ts";
+import type { Draft, ImageDrafts } from "../../image_drafts.ts";
 import { imageAt, type ImageFiles } from "../../image_files.ts";
 import type { Layers } from "../../layers.ts";
 import { type ImageFormat, locateDisk, locateImage, nameBelowRoot, splitName } from "../../location.ts";
@@ -46,6 +47,7 @@ export interface FileDriverOptions {
   readonly room: PoolRoom;
   readonly qemuImg: QemuImg;
   readonly images: ImageFiles;
+  readonly drafts: ImageDrafts;
   readonly trash: Trash;
   readonly layers: Pick<Layers, "content">;
   readonly arriving: Pick<ArrivingDisks, "isUnfinished">;
@@ -107,6 +109,17 @@ export class FileDriver implements StorageDriver, DiskCreator {
     return await this.#creation.plan(disk.path, tag);
   }
 
+  async draft(disk: NewDisk, signal?: AbortSignal): Promise<Draft | undefined> {
+    const { tree, drafts, qemuImg } = this.#o;
+    if ((disk.source ?? disk.image ?? disk.backup ?? disk.staged) !== undefined) return undefined;
+    const image = newImage(disk);
+    if (image.format !== "qcow2" || image.thick) return undefined;
+    return await drafts.make(
+      { ...image, path: tree.at(nameBelowRoot(disk.path)) },
+      (path) => qemuImg.create({ ...image, path }, signal),
+    );
+  }
+
   async create(created: CreatedDisk, disk: NewDisk, signal?: AbortSignal): Promise<void> {
     const { pools, room, qemuImg, contentFor } = this.#o;
     const isImported = inOva(disk.source ?? "") !== undefined && disk.backup === undefined;
@@ -140,7 +153,7 @@ export class FileDriver implements StorageDriver, DiskCreator {
       const isOffloaded = !image.thick && !disk.staged && pools.copiesItself(content.file, path);
       await qemuImg.fill(content, { ...image, path, maxMiB, isOffloaded }, signal);
     };
-    await room.making(image, () => this.#creation.create(created, fill), signal);
+    await room.making(image, () => this.#creation.create(created, disk.draft ?? fill), signal);
   }
 
   async writtenMiB(created: CreatedDisk): Promise<number> {
