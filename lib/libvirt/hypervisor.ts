@@ -20,9 +20,7 @@ import { DomainCalls } from "./calls/domain_calls.ts";
 import {
   createDomain,
   defineDomain,
-  defineValidDomain,
   type DiskError,
-  type Domain,
   type DomainGlimpse,
   type KeptState,
   type KnownDomain,
@@ -40,7 +38,6 @@ import { Figures } from "./figures.ts";
 import { ForcedEnds } from "./forced_ends.ts";
 import { GuestAgents } from "./guest_agents.ts";
 import { HostSchema } from "./host_schema.ts";
-import { ValidShapes } from "./valid_shapes.ts";
 import { requireObject } from "./bindings/host_objects.ts";
 import type { DomainJob } from "./bindings/job.ts";
 import { Link } from "./calls/link.ts";
@@ -127,7 +124,6 @@ export class Hypervisor implements AsyncDisposable {
   readonly backups: GuestBackups;
   readonly screens: Screens;
   readonly schema: HostSchema;
-  readonly #validShapes = new ValidShapes();
   readonly #uri: string;
   readonly #log: Logger;
   readonly #clock: Clock;
@@ -391,22 +387,13 @@ export class Hypervisor implements AsyncDisposable {
   }
 
   /**
-   * Creates or replaces a persistent domain, after libvirt has validated the XML, or one of the same shape,
-   * against its schema. Returns its UUID.
+   * Creates or replaces a persistent domain, after libvirt has validated the XML against its schema. Returns
+   * its UUID.
    * @param present the definition that it has now, with passwords; see {@link defineDomain}
    */
   define(xml: string, present?: string): Promise<string> {
     return this.#scheduler.use("changes", "define the domain", async (connection) => {
-      const defineNew = (fitted: string): Promise<Domain> =>
-        this.#validShapes.defining(
-          fitted,
-          this.libvirtVersion,
-          (validates) => (validates ? defineDomain : defineValidDomain)(connection, fitted),
-        );
-      using domain = await this.schema.defining(
-        xml,
-        (fitted) => present === undefined ? defineNew(fitted) : defineDomain(connection, fitted, present),
-      );
+      using domain = await this.schema.defining(xml, (fitted) => defineDomain(connection, fitted, present));
       return domain.uuid;
     });
   }

@@ -608,11 +608,6 @@ export async function defineDomain(connection: Connection, xml: string, present?
   }
 }
 
-/** The same without validation, for a definition that is known to be valid. */
-export function defineValidDomain(connection: Connection, xml: string): Promise<Domain> {
-  return defineWith(connection, xml, 0);
-}
-
 /** Validates the definition that a domain has now, by defining it again, which changes nothing. */
 async function isValid(connection: Connection, present: string): Promise<boolean> {
   try {
