@@ -59,6 +59,11 @@ export class Tracker implements AsyncDisposable {
   #question: { readonly answered: Promise<void>; readonly withdraw: AbortController } | undefined;
   #cancelling = false;
   #leaving = false;
+  #redrawDue: AbortSignal | undefined;
+  readonly #redraw = (): void => {
+    this.#redrawLater();
+    this.#draw();
+  };
 
   private constructor(context: Context, cluster: Cluster, live: LiveLines, batch: BatchStatus | undefined) {
     this.#context = context;
@@ -67,6 +72,7 @@ export class Tracker implements AsyncDisposable {
     this.#live = this.#held.use(live);
     this.#held.use(context.interrupts.divert((signal) => this.#interrupted(signal)));
     this.#redrawLater();
+    this.#held.defer(() => this.#redrawDue?.removeEventListener("abort", this.#redraw));
     const { signal } = context;
     const onAbort = () => {
       const timer = setTimeout(() => this.#cutOff.abort(signal.reason), ANSWER_MS);
@@ -299,11 +305,8 @@ export class Tracker implements AsyncDisposable {
 
   /** The first use of setInterval would load Node's timers, which costs a short command 10 ms. */
   #redrawLater(): void {
-    AbortSignal.timeout(REDRAW_MS).addEventListener("abort", () => {
-      if (this.#held.disposed) return;
-      this.#redrawLater();
-      this.#draw();
-    }, { once: true });
+    this.#redrawDue = AbortSignal.timeout(REDRAW_MS);
+    this.#redrawDue.addEventListener("abort", this.#redraw, { once: true });
   }
 
   #detach(before: string): void {
