@@ -53,8 +53,13 @@ const bench: Bench = async ({ skip }) => {
     );
   }
   const perDelete = async (count: number): Promise<number> => {
-    await addVm(`has${count}`, count);
-    return (await host.cost(`backup delete has${count} --all --yes`)).requests.length / count;
+    // The background check of the 1,000 backups can fall into one round, but not into two.
+    const rounds: Cost[] = [];
+    for (const vm of [`first${count}`, `second${count}`]) {
+      await addVm(vm, count);
+      rounds.push(await host.cost(`backup delete ${vm} --all --yes`));
+    }
+    return cheapest(rounds).requests.length / count;
   };
   rows.push(
     atMostTimes(1.5, "delete 100 backups, each", "requests", await perDelete(100), "10", await perDelete(10)),
