@@ -54,6 +54,7 @@ const REVIEWED: Readonly<Record<string, readonly [calls: number, why: string]>> 
   "storage/firmware_variables.ts": [2, "both write to new names"],
   "storage/images/image_catalogue.ts": [10, "new files, and an unused image on request"],
   "storage/formats/staging.ts": [1, "files in its work directory"],
+  "storage/image_drafts.ts": [3, "its own empty images in memory"],
   "storage/tpm_states.ts": [5, "keeps replaced state; removes that of drills and of VMs deleted for good"],
   "storage/images/uploads.ts": [3, "copies of files that their user still has"],
   "storage/layers.ts": [2, "holes for zeros, and files of snapshots"],
