@@ -9,8 +9,8 @@
  */
 import { DaemonProcess, daemonStorage } from "../tests/support/daemon_process.ts";
 import { recordCommandLines } from "../tests/support/releases/command_lines.ts";
-import { FIRST_RELEASE, RECORDINGS } from "../tests/support/releases/recordings.ts";
-import { recordDay, recordSession } from "../tests/support/releases/session.ts";
+import { FIRST_RELEASE, isSince, RECORDINGS } from "../tests/support/releases/recordings.ts";
+import { recordDay, recordSession, recordSites } from "../tests/support/releases/session.ts";
 import { recordSettings } from "../tests/support/releases/settings.ts";
 import { recordState } from "../tests/support/releases/stored_state.ts";
 import { buildIn, checkOut } from "./checkout.ts";
@@ -54,6 +54,7 @@ async function record(version: string, commit: string, built: string | undefined
     await write("state.json", () => recordState(executable, `${directory}/state.tar.gz`));
     await write("day.json", () => recordDay(version, executable));
   }
+  if (isSince(version, "0.4.0")) await write("sites.json", () => recordSites(executable));
   await write("session.json", () => recordSession(version, executable));
 }
 

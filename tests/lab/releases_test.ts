@@ -1,19 +1,22 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 /** Scripts and data of earlier releases still work. If not, fix the product, never the recordings. */
 import assert from "node:assert/strict";
+import type { VmListItem } from "../../lib/model/api.gen.ts";
+import { COMPAT_VERSIONS } from "../../lib/model/compat.ts";
 import { HostProcess } from "../../scripts/lab/host_process.ts";
 import { until } from "../../scripts/lab/until.ts";
-import { FIRST_RELEASE, RECORDINGS, recordings } from "../support/releases/recordings.ts";
-import { covers, type Exchange, replay, SESSION_FLAGS } from "../support/releases/session.ts";
+import { FIRST_RELEASE, isSince, RECORDINGS, recordings } from "../support/releases/recordings.ts";
+import { covers, deskOf, type Exchange, replay, SESSION_FLAGS } from "../support/releases/session.ts";
 import { lostValues } from "../support/releases/shape.ts";
 import { openState, type StoredState } from "../support/releases/stored_state.ts";
 import { CliHost } from "./support/cli_host.ts";
 import { LabCluster } from "./support/lab_cluster.ts";
 import { untilJoined } from "./support/leased_lab.ts";
 import { TestLab } from "./support/test_lab.ts";
+import { TwoSites } from "./support/two_sites.ts";
 
-/** What follows from the daemon's start, or from the time and inode of an unpacked file. */
-const NOT_STORED = /\.(since|added) is "|\.files\.0\.state is "foreign"/;
+/** What follows from the daemon's start, or from the time, inode and allocation of an unpacked file. */
+const NOT_STORED = /\.(since|added) is "|\.files\.0\.state is "foreign"|^\$\.size is /;
 
 /** The listener settings of the first release, on a host without certificates. */
 async function listensAsBefore(desk: CliHost): Promise<void> {
@@ -37,6 +40,39 @@ async function listensAsBefore(desk: CliHost): Promise<void> {
   }
 }
 
+/** The stored formats that 0.4.0 has added. */
+async function opensFormatsOfFourth(
+  t: Deno.TestContext,
+  must: (line: string) => Promise<string>,
+  { recordedAt }: StoredState,
+): Promise<void> {
+  await t.step("a private token sees only its VMs, and a protected VM stays", async () => {
+    const listed = await must("curl -sSk --oauth2-bearer $(cat hidden.token) https://127.0.0.1:8080/vms");
+    assert.deepEqual(JSON.parse(listed).items.map(({ fields }: VmListItem) => fields.name), ["layered"]);
+    assert.match(await must("! virtx vm delete named --yes 2>&1"), /protect/);
+  });
+
+  await t.step("the history has its points, and the stack its members", async () => {
+    const history = await must(
+      "curl -sS --unix-socket /run/virtxd/virtxd.sock localhost/cluster/history?range=hour",
+    );
+    const { ts, hosts } = JSON.parse(history);
+    assert.ok(ts.some((time: number, at: number) => time <= recordedAt && hosts[at] === 1), history);
+    await must("echo '{kind: stack, name: shop}' > shop.yaml");
+    assert.match(await must("virtx apply shop.yaml --prune --yes -o json"), /"name": "pruned"/);
+  });
+
+  await t.step("the trash undoes a restore, and has UEFI variables and TPM state", async () => {
+    await must("has undone 0 8 && virtx trash restore undone --yes && has undone 0 9");
+    await must("virtx trash restore secure && sha256sum -c secure.sums");
+  });
+
+  await t.step("a replica is promoted, and a replicated VM does not start unasked", async () => {
+    assert.match(await must("! virtx vm start sent 2>&1"), /confirm-down/);
+    await must("virtx replica promote received --confirm-down --no-start --yes && has received 0 11");
+  });
+}
+
 const SESSIONS = recordings<readonly Exchange[]>("session.json");
 for (const [at, [release, session]] of SESSIONS.entries()) {
   const isFirst = release === FIRST_RELEASE;
@@ -53,16 +89,25 @@ for (const [at, [release, session]] of SESSIONS.entries()) {
   });
 }
 
+const SITES = recordings<readonly Exchange[]>("sites.json", "0.4.0");
+for (const [at, [release, session]] of SITES.entries()) {
+  if (SITES.slice(at + 1).some(([, later]) => covers(later, session))) continue;
+  Deno.test(`a script for ${release} replicates, switches over and fails back`, async () => {
+    await using sites = await TwoSites.up();
+    assert.deepEqual(await replay(deskOf(sites), session), []);
+  });
+}
+
 for (const [release, day] of recordings<readonly Exchange[]>("day.json")) {
-  const compat = release === "0.2.0" ? "0.2" : "none";
+  const compat = COMPAT_VERSIONS.find((version) => release.startsWith(`${version}.`)) ?? "none";
   Deno.test(`a scoped token and a script of ${release} get their results with --compat ${compat}`, async () => {
     await using lab = await TestLab.up({ hosts: 1, certified: true });
     await using cluster = await LabCluster.start(lab, { args: ["--compat", compat] });
     const desk = await CliHost.set(cluster);
     assert.deepEqual(await replay(desk, day, `export VIRTX_COMPAT=${compat}; `), []);
-    if (compat !== "none") return;
+    if (compat === "0.2") return;
     const advice =
-      /token "team" cannot attach the ISO \/vms\/ds\/install\.iso[^]*storage offer '\/vms\/ds\/inst/;
+      /token "team".* cannot attach the ISO \/vms\/ds\/install\.iso[^]*storage offer '\/vms\/ds\/inst/;
     assert.match((await desk.sh("virtxd doctor")).stdout, advice);
   });
 }
@@ -70,7 +115,8 @@ for (const [release, day] of recordings<readonly Exchange[]>("day.json")) {
 for (const [release, state] of recordings<StoredState>("state.json")) {
   Deno.test(`what ${release} has stored opens whole`, async (t) => {
     await using held = new AsyncDisposableStack();
-    const must = await openState(held, state, `${RECORDINGS}/${release}/state.tar.gz`);
+    const isSinceFourth = isSince(release, "0.4.0");
+    const must = await openState(held, state, `${RECORDINGS}/${release}/state.tar.gz`, isSinceFourth);
 
     await t.step("definitions and records read as they did", async () => {
       for (const [line, old] of Object.entries(state.listings)) {
@@ -126,6 +172,8 @@ for (const [release, state] of recordings<StoredState>("state.json")) {
       await must("virtx vm start seeded && grep -q recorded-secret /vms/ds/ci/*/seed.iso");
       await must("virtx vm kill seeded --yes");
     });
+
+    if (isSinceFourth) await opensFormatsOfFourth(t, must, state);
 
     await t.step("a VM with HA is restarted after a crash", async () => {
       await must("has guarded 0 6 && virtx vm start guarded");

@@ -45,7 +45,10 @@ export class TwoSites implements AsyncDisposable {
     private readonly held: AsyncDisposableStack,
   ) {}
 
-  static async up(count = 2, { sanlock = false } = {}): Promise<TwoSites> {
+  static async up(
+    count = 2,
+    { sanlock = false, executable }: { sanlock?: boolean; executable?: string } = {},
+  ): Promise<TwoSites> {
     await using held = new AsyncDisposableStack();
     const certifiers = await Promise.all(
       ["virt1", "virt2"].map((holder) => certifier(crypto.randomUUID(), holder)),
@@ -61,7 +64,9 @@ export class TwoSites implements AsyncDisposable {
       }),
     );
     const hosts = held.use(LabCluster.running(lab));
-    await Promise.all(hosts.numbers.map((n) => hosts.startDaemon(n, DAEMON)));
+    await Promise.all(
+      hosts.numbers.map((n) => hosts.startDaemon(n, { ...DAEMON, ...executable && { executable } })),
+    );
     const desks = await Promise.all(hosts.numbers.map((n) => CliHost.set(hosts, n)));
     const invitation = await desks[1]?.must("virtx remote invite a");
     checkScene(

@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 /**
  * Calls whose outcome differs between releases, on one host. Where a value matters, grep turns it into an
- * exit code. Add a line for every behaviour that --compat restores.
+ * exit code. Add a line for every behaviour that --compat restores. Only a rolling reboot has none, since it
+ * needs several hosts: see reboot_interrupt_test.ts.
  */
 
 const SMALL = "--memory 64MiB --cpu-model maximum";
@@ -43,6 +44,25 @@ virtx vm export-ova webserver /vms/ds/web.ova -q && virtx vm delete webserver --
 virtx vm import-ova /vms/ds/web.ova --net bridge=br0 --dry-run -o json > imported
 grep 52:54:00:00:00:07 imported
 grep e1000 imported
+${TEAM} vm create --name team-db ${SMALL} --disk size=1MiB -q
+${TEAM} snapshot create team-db first -q
+`.trim().split("\n");
+
+const DB = "name: db\\nmemory: 64MiB\\ndisks: [{ size: 1MiB }]\\n";
+
+/** Signs in with a new token, and leaves the shell with its profile. */
+function signIn(name: string, flags: string): string {
+  return `virtx token create ${name} ${flags} > ${name}.token 2> told; export VIRTX_CONFIG=$PWD/${name}/config.toml; ` +
+    `virtx login virt1 $(grep -om1 -e '--fingerprint [^ ]*' told) < ${name}.token`;
+}
+
+/** Since 0.3.0. The last two work without --compat, although these tokens may not list every kind. */
+export const APPLY_LINES: readonly string[] = `
+printf 'kind: stack\\nname: shop\\n---\\n${DB}' > shop.yaml; virtx apply shop.yaml -q
+virtx vm delete db --storage --yes -q && virtx apply shop.yaml -o json | grep '"action": "create"'
+printf '${DB}cpus: 2\\n' > db.yaml; virtx apply db.yaml -q
+${signIn("watch", "--role viewer")} && VIRTX_COMPAT=none virtx export | grep 'name: db'
+${signIn("here", "--role operator --host virt1")} && VIRTX_COMPAT=none virtx apply shop.yaml --prune --yes -q
 `.trim().split("\n");
 
 /** What 0.3.0 refused although it is harmless. It has to work without --compat. */

@@ -1,13 +1,24 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
+import type { CommandOutput } from "../../../scripts/command.ts";
 import { Deadline } from "../../../scripts/deadline.ts";
+import { stderr } from "node:process";
 import { setTimeout as sleep } from "node:timers/promises";
 import { CliHost } from "../../lab/support/cli_host.ts";
 import { LabCluster } from "../../lab/support/lab_cluster.ts";
 import { untilJoined } from "../../lab/support/leased_lab.ts";
 import { TestLab } from "../../lab/support/test_lab.ts";
-import { DAY_LINES, HARMLESS_LINES } from "./day_lines.ts";
-import { FIRST_RELEASE } from "./recordings.ts";
-import { COMMON_LINES, FIRST_LINES, LATER_LINES, THIRD_LINES } from "./session_lines.ts";
+import { TwoSites } from "../../lab/support/two_sites.ts";
+import { APPLY_LINES, DAY_LINES, HARMLESS_LINES } from "./day_lines.ts";
+import { FIRST_RELEASE, isSince } from "./recordings.ts";
+import {
+  AT_B,
+  COMMON_LINES,
+  FIRST_LINES,
+  FOURTH_LINES,
+  LATER_LINES,
+  SITE_LINES,
+  THIRD_LINES,
+} from "./session_lines.ts";
 import { shapeOf } from "./shape.ts";
 
 /** A shell line, with the exit code and the shape of the output that a release gave. */
@@ -17,12 +28,26 @@ export interface Exchange {
   readonly shape: readonly string[];
 }
 
+/** Where lines run. */
+interface Desk {
+  sh(line: string): Promise<CommandOutput>;
+  readonly cluster: { agreed(): Promise<unknown> };
+}
+
+/** Two clusters of one host each, which have nobody to agree with. */
+export function deskOf(sites: TwoSites): Desk {
+  return {
+    sh: (line) => sites.desk(line.endsWith(AT_B) ? 2 : 1).sh(line),
+    cluster: { agreed: () => Promise.resolve() },
+  };
+}
+
 /** Daemon flags for a session, so that statistics arrive soon. */
 export const SESSION_FLAGS: readonly string[] = ["--sample-interval", "1s"];
 
 /** Lines that only read. Their output can lag behind a change, by gossip or sampling. */
 const READS =
-  /^virtx (\w+ ){0,2}(list|get|log|top|status|verify|inventory|explain|plan|audit|disks|check)\b|--dry-run|\/metrics$/;
+  /^virtx (\w+ ){0,2}(list|get|log|top|status|verify|inventory|explain|plan|audit|disks|check)\b|^virtx storage files|--dry-run|\/metrics$/;
 const LAG_MS = 30_000;
 
 /** A field's type implies that the field exists. */
@@ -36,25 +61,41 @@ export async function recordSession(release: string, executable: string): Promis
   await using lab = await TestLab.up({ hosts: 2, certified: !isFirst, sanlock: !isFirst });
   await using cluster = await LabCluster.start(lab, { executable, args: SESSION_FLAGS });
   if (!isFirst) await untilJoined(cluster);
-  const later = release === "0.2.0" ? LATER_LINES : [...LATER_LINES, ...THIRD_LINES];
-  return await record(cluster, [...COMMON_LINES, ...isFirst ? FIRST_LINES : later]);
+  return await record(await CliHost.set(cluster), [
+    ...COMMON_LINES,
+    ...isFirst ? FIRST_LINES : LATER_LINES,
+    ...isSince(release, "0.3.0") ? THIRD_LINES : [],
+    ...isSince(release, "0.4.0") ? FOURTH_LINES : [],
+  ]);
+}
+
+/** Runs the lines of replication with the executable of a release, on a new lab. */
+export async function recordSites(executable: string): Promise<Exchange[]> {
+  await using sites = await TwoSites.up(2, { executable });
+  return await record(deskOf(sites), SITE_LINES);
 }
 
 /** Runs the lines of day_lines.ts with the executable of a release, on a new lab. */
 export async function recordDay(release: string, executable: string): Promise<Exchange[]> {
   await using lab = await TestLab.up({ hosts: 1, certified: true });
   await using cluster = await LabCluster.start(lab, { executable });
-  return await record(cluster, [...DAY_LINES, ...release === "0.3.0" ? [] : HARMLESS_LINES], 0);
+  const lines = [
+    ...DAY_LINES,
+    ...isSince(release, "0.3.0") ? APPLY_LINES : [],
+    ...release === "0.3.0" ? [] : HARMLESS_LINES,
+  ];
+  return await record(await CliHost.set(cluster), lines, 0);
 }
 
-async function record(cluster: LabCluster, lines: readonly string[], settleMs = 2_500): Promise<Exchange[]> {
-  const desk = await CliHost.set(cluster);
+async function record(desk: Desk, lines: readonly string[], settleMs = 2_500): Promise<Exchange[]> {
   const session: Exchange[] = [];
   for (const line of lines) {
-    await cluster.agreed();
+    await desk.cluster.agreed();
     // Record the settled output, which a replay can wait for.
     if (READS.test(line) && !READS.test(session.at(-1)?.line ?? "")) await sleep(settleMs);
-    const { code, stdout } = await desk.sh(line);
+    const { code, stdout, stderr: reason } = await desk.sh(line);
+    // A mistake in a line would be recorded as a promise.
+    if (code !== 0) stderr.write(`Recorded exit code ${code} for: ${line}\n${reason}`);
     const facts = shapeOf(stdout);
     session.push({ line, code, shape: facts.filter((fact) => !isImplied(fact, facts)) });
   }
@@ -74,7 +115,7 @@ export function covers(later: readonly Exchange[], earlier: readonly Exchange[])
  * Runs a recorded session again, and returns what a program would miss.
  * @param prelude shell commands before each line
  */
-export async function replay(desk: CliHost, session: readonly Exchange[], prelude = ""): Promise<string[]> {
+export async function replay(desk: Desk, session: readonly Exchange[], prelude = ""): Promise<string[]> {
   const breaks: string[] = [];
   for (const { line, code, shape } of session) {
     await desk.cluster.agreed();

@@ -178,3 +178,100 @@ virtx vm delete app --storage --now --yes -o json
 virtx firewall delete web -o json
 virtx network delete lan -o json
 `.trim().split("\n");
+
+/** Commands since 0.4.0. Those that need a second cluster are in {@link SITE_LINES}. */
+export const FOURTH_LINES: readonly string[] = `
+virtx network create nat -o json
+virtx vm create --name shop --host virt1 ${SMALL} --disk size=1MiB,name=system --net nat --custom team=green -o json
+virtx network forward create nat tcp:20443 shop -o json
+virtx network forward update tcp-20443 shop:443 -o json
+virtx network forward list -o json
+virtx network forward list
+virtx network forward get tcp-20443 -o json
+virtx firewall address-set create office 192.0.2.1 -o json
+virtx firewall address-set update office --address 192.0.2.2 -o json
+virtx firewall address-set list -o json
+virtx firewall address-set get office -o json
+virtx firewall explain 192.0.2.1 shop tcp:443 -o json
+virtx firewall log shop -o json
+virtx firewall address-set delete office -o json
+virtx network forward delete tcp-20443 -o json
+virtx snapshot create shop first -o json
+virtx snapshot update shop first --description tested -o json
+virtx snapshot get shop first -o json
+virtx snapshot job create daily --selector custom.team=red --schedule 2:30 --keep-daily 3 -o json
+virtx snapshot job update daily --keep-daily 4 -o json
+virtx snapshot job list -o json
+virtx snapshot job list
+virtx snapshot job get daily -o json
+virtx snapshot job run daily -o json
+virtx snapshot job delete daily -o json
+virtx token create green --role operator --tag team=green --private --max-disk 1GiB -o json
+virtx token update green --max-vms 5 -o json
+virtx token get green -o json
+virtx quota --of-token green -o json
+virtx vm backup shop -q && virtx backup get shop $(ls /vms/ds/.virtxd/backups/$(virtx vm get shop -o template={uuid})) -o json
+virtx backup job create weekly --selector custom.team=red --schedule 2:30 -o json
+virtx backup job update weekly --keep-daily 4 -o json
+virtx backup job get weekly -o json
+virtx backup target get far -o json
+virtx backup target adopt far --yes -o json
+virtx vm history shop -o json
+virtx host history virt1 -o json
+virtx storage history /vms -o json
+virtx cluster history -o json
+virtx vm exec shop -- true
+virtx vm cp shop:/etc/hosts .
+virtx vm delete shop --storage --yes -q && virtx trash get $(virtx trash list -o name | head -1) -o json
+truncate -s 1M /vms/ds/orphan.raw && touch -d yesterday /vms/ds/orphan.raw
+virtx storage files /vms --kind orphan -o json
+virtx storage files /vms --kind orphan
+virtx storage trash /vms/ds/orphan.raw --yes -o json
+truncate -s 1M /vms/ds/plain.raw && virtx image add plain /vms/ds/plain.raw -o json
+virtx launch plain first ${SMALL} --net bridge=br0 --user none --ssh-key none --ssh-timeout none -o json
+virtx vm kill first --yes -q && virtx network adopt first -o json
+virtx image get base -o json
+virtx preset update small --memory 96MiB -o json
+virtx preset get small -o json
+virtx secret get san -o json
+virtx host mapping get virt1 media -o json
+virtx host fence get virt2 -o json
+virtx oidc group list -o json
+virtx notify add chat https://127.0.0.1:9/hook --format ntfy --only ha_restart -o json
+virtx notify update chat --severity critical -o json
+virtx notify get chat -o json
+virtx config create lab virt1 -o json
+virtx config update lab virt2 -o json > shown && virtx config delete lab -q && cat shown
+virtx provider install -o json
+virtx remote invite spare --address 127.0.0.1:9 -o json
+virtx remote update spare --quota 1GiB -o json
+virtx remote delete spare -o json
+`.trim().split("\n");
+
+/** Ends a line of {@link SITE_LINES} that runs in the second cluster. */
+export const AT_B = "# at b";
+
+const UNTIL_COPIED = `until virtx replica get web -o json | grep '"state": "ok"'; do sleep 1; done`;
+
+/** Since 0.4.0, on two paired clusters, "a" and "b". */
+export const SITE_LINES: readonly string[] = `
+virtx vm create --name web ${SMALL} --disk size=1MiB -q
+virtx vm replicate web --to b --every 1d -o json
+${UNTIL_COPIED}
+virtx replica sync web -o json
+virtx replica list -o json
+virtx replica list
+virtx remote list -o json
+virtx remote list
+virtx remote get b -o json
+virtx replica get web -o json ${AT_B}
+virtx remote confirm-down b --yes
+virtx vm switchover web --force --yes -o json
+${UNTIL_COPIED} ${AT_B}
+virtx vm kill web --yes -q; true ${AT_B}
+virtx replica promote web --no-start --yes -o json
+virtx vm start web ${AT_B}
+virtx replica failback web --yes -o json ${AT_B}
+${UNTIL_COPIED}
+virtx replica delete web --yes -o json
+`.trim().split("\n");

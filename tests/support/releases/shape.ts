@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 /** Fields whose values are keywords that scripts compare. */
 const KEYWORD = /\.(state|hoststate|op|role|class)$|^\$\.(status|code)$/;
-/** Fields whose content depends on the load and the file systems of the machine, or on the version. */
-const VOLATILE = /\.(obstacles|warnings|flaws|conditions|versions)$/;
+/** Fields whose content depends on the machine's load and file systems, on the time, or on the version. */
+const VOLATILE = /\.(obstacles|warnings|flaws|conditions|versions|points)$/;
 const UUID = /[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}/g;
 
 /**

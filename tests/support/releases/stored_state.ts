@@ -23,9 +23,10 @@ put() { qemu-io -f qcow2 -c "write -P $3 $(($2 * 64))k 64k" "$(disk "$1")"; }
 has() { qemu-io -f qcow2 -r -c "read -P $3 $(($2 * 64))k 64k" "$(disk "$1")"; }
 `;
 
+const INIT = `virtxd init --force --no-watchdog &&
+until virtx host get $(hostname) -o template={lockid} | grep -v ^0; do sleep 2; done`;
+
 const SETUP: readonly string[] = `
-virtxd init --force --no-watchdog
-until virtx host get virt1 -o template={lockid} | grep -v ^0; do sleep 2; done
 ${CREATE} layered --net bridge=br0 --custom team=blue --description 'Zürich <&>'
 put layered 0 1 && virtx snapshot create layered one
 put layered 1 2 && virtx snapshot create layered two --description second
@@ -52,6 +53,22 @@ echo twelve-letters > password && mkdir /vms/far && virtx backup target add far 
 virtx backup target upload far saved
 virtx backup job set night --selector custom.team=red --schedule 2:30 --target far
 virtx notify add ops smtp://127.0.0.1:9 --to ops@example.org --only ha_restart
+virtx notify add chat https://127.0.0.1:9/hook --format ntfy --only ha_restart
+virtx network create nat && virtx firewall address-set create office 192.0.2.1
+virtx firewall create mail --in log:tcp:22@set:office --out reject:tcp:25
+${CREATE} named --disk size=2MiB,name=data --net nat,name=front --boot-order net0,disk1 --deletion-protection yes
+virtx network forward create nat tcp:20443 named
+virtx snapshot job create daily --vm named --schedule 2:30 --keep-daily 3 && virtx snapshot job run daily
+virtx token create hidden --role operator --tag team=blue --private --max-disk 1GiB -q > hidden.token
+printf 'kind: stack\\nname: shop\\n---\\nkind: preset\\nname: pruned\\nflags: { cpus: 2 }\\n' > shop.yaml && virtx apply shop.yaml
+${CREATE} undone && put undone 0 8 && virtx vm backup undone && put undone 0 9 && virtx backup restore undone --yes
+${CREATE} secure --firmware uefi --tpm && virtx vm start secure && virtx vm kill secure --yes
+sha256sum /vms/ds/nvram/$(virtx vm get secure -o template={uuid}).fd $(find /var/lib/libvirt/swtpm -name '*.permall') > secure.sums
+virtx vm delete secure --storage --yes
+${CREATE} sent --custom tier=gold && put sent 0 10 && virtx vm replicate -l tier=gold --to b --every 1d
+until virtx snapshot list named -o name | grep .; do sleep 2; done
+until [ $(virtx replica list -o json | grep -c '"state": "ok"') = 2 ]; do sleep 2; done
+virtx remote update b --address 127.0.0.1:9
 `.trim().split("\n");
 
 const LISTINGS: readonly string[] = [
@@ -65,19 +82,37 @@ const LISTINGS: readonly string[] = [
   "virtx backup target backups far -o json",
   "virtx notify list -o json",
   "virtx audit --vm layered -o json",
+  "virtx vm export named --format json",
+  "virtx snapshot list named -o json",
+  "virtx quota --of-token hidden -o json",
+  "virtx remote list -o json",
+  "virtx replica get received -o json",
 ];
 
 /** Fields with prose, or with what the file system has allocated. */
-const UNSTABLE: readonly string[] = ["why", "reason", "warnings", "physical"];
+const UNSTABLE: readonly string[] = ["why", "reason", "warnings", "physical", "used", "space", "error"];
 
-const FILES = "vms var/lib/virtxd etc/libvirt/qemu/*.xml run/virtxd/*.operations tmp/desk/*.token";
+const FILES =
+  "vms var/lib/virtxd etc/libvirt/qemu/*.xml run/virtxd/*.operations tmp/desk/*.token tmp/desk/*.sums";
 
-/** Sets up a host with the executable of a release, uses it, and writes its files to an archive. */
+/**
+ * Sets up a host with the executable of a release, uses it, and writes its files to an archive. A second
+ * cluster is only there to replicate a VM each way.
+ */
 export async function recordState(executable: string, archive: string): Promise<StoredState> {
-  await using lab = await TestLab.up({ hosts: 1, bare: true, sanlock: true });
-  const host = lab.host();
-  await host.install(executable, "/usr/local/bin/virtxd");
-  const desk = await CliHost.set(LabCluster.running(lab));
+  await using lab = await TestLab.up({ hosts: 2, sites: 2, bare: true, sanlock: true });
+  const initialised = async (n: number): Promise<CliHost> => {
+    await lab.host(n).install(executable, "/usr/local/bin/virtxd");
+    const desk = await CliHost.set(LabCluster.running(lab), n);
+    await desk.must(INIT);
+    return desk;
+  };
+  const [desk, remote] = await Promise.all([initialised(1), initialised(2)]);
+  const { host } = desk;
+  await desk.must((await remote.must("virtx remote invite a")).trim().replace(" virt2 ", " b "));
+  await remote.must(
+    `${PATTERNS}${CREATE} received && put received 0 11 && virtx vm replicate received --to a --every 1d`,
+  );
   for (const line of SETUP) await desk.must(PATTERNS + line);
   await desk.shows("virtx ha status", /guarded.*stopped/);
   const listings: Record<string, unknown> = {};
@@ -99,11 +134,13 @@ export async function recordState(executable: string, archive: string): Promise<
 /**
  * Starts the built executable on the files of an archive. Its clock goes on from the time of the recording,
  * so certificates, tokens and the trash never expire. Returns a strict shell with that clock.
+ * @param keepsTrashTimes otherwise the files in the trash are `foreign`, as after a copy without their times
  */
 export async function openState(
   held: AsyncDisposableStack,
   { hostUuid, recordedAt }: StoredState,
   archive: string,
+  keepsTrashTimes: boolean,
 ): Promise<(line: string) => Promise<string>> {
   const lab = held.use(
     await TestLab.up({
@@ -114,6 +151,9 @@ export async function openState(
       prepare: async (host) => {
         await host.install(archive, "/tmp/state");
         await host.exec(["tar", "-xzf", "/tmp/state", "--touch", "-C", "/"]);
+        if (keepsTrashTimes) {
+          await host.exec(["tar", "-xzf", "/tmp/state", "-C", "/", "vms/ds/.virtxd/trash"]);
+        }
       },
     }),
   );
