@@ -282,6 +282,12 @@ export class HostPaths {
     return (await onStorage(what, () => this.tree.files.lstat(this.#at(path))))?.modifiedAt;
   }
 
+  /** Whether a path leads to a file, also through symbolic links. */
+  async exists(path: string): Promise<boolean> {
+    const file = await onStorage(`Cannot look for "${path}"`, () => this.tree.files.realPath(this.#at(path)));
+    return file !== undefined;
+  }
+
   /** An image's backing file, as its header has it. Undefined if the image has none, or does not exist. */
   async backingFile(path: string): Promise<BackingFile | undefined> {
     return await onStorage(`Cannot read the header of "${path}"`, async () => {

@@ -63,9 +63,9 @@ export class CloneBases {
   }
 
   /**
-   * Brings this host's record up to date. Only images of VMs that have changed or run are looked at. While
-   * the backing files of some images are unknown, nothing is taken out of the record: a needless entry only
-   * causes a check, but a missing one may let a VM destroy the clones.
+   * Brings this host's record up to date. Only images of VMs that have changed or run, or that have hidden
+   * backing files, are looked at. While the backing files of some images are unknown, nothing is taken out of
+   * the record: a needless entry only causes a check, but a missing one may let a VM destroy the clones.
    */
   async tell(): Promise<void> {
     const { monitor, records, storage } = this.#o;
@@ -118,7 +118,9 @@ export class CloneBases {
     let failure: unknown;
     for (const { uuid, xml, ts } of domains.values()) {
       const known = this.#known.get(uuid);
-      if (known?.xml === xml && known?.ts === ts) continue; // the clock may have been set back
+      const isUnchanged = known?.xml === xml && known?.ts === ts; // the clock may have been set back
+      // Other hosts cannot check hidden backing files, so only this one notices that an image was flattened.
+      if (isUnchanged && known.hidden.length === 0) continue;
       if (xml === undefined) { // libvirt does not tell it now
         isComplete = false;
         continue;
@@ -126,6 +128,8 @@ export class CloneBases {
       const layered = ifReadable(() => usedDisks(xml))?.disks.filter(({ isRaw }) => !isRaw) ?? [];
       try {
         const images = await diskPaths.ofAll(layered.map(({ source }) => source));
+        // A missing file, as on a disk that is not mounted, must not pass for a flattened one.
+        if (isUnchanged && !await this.#allExist([...images, ...known.bases])) continue;
         const { bases, unread } = await clones.bases(new Map(images.map((image) => [image, ""])));
         for (const error of unread.values()) throw error;
         // The disk's ownership record protects the files below the VM's own snapshot overlays.
@@ -144,6 +148,12 @@ export class CloneBases {
     }
     this.#failure = reason;
     return isComplete;
+  }
+
+  async #allExist(paths: readonly string[]): Promise<boolean> {
+    const files = paths.filter((path) => diskRef(path).medium === "file");
+    const found = await Promise.all(files.map((path) => this.#o.storage.paths.exists(path)));
+    return !found.includes(false);
   }
 
   /** The backing files of a VM by their common paths, unless every host can follow the chains. */

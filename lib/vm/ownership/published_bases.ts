@@ -90,9 +90,10 @@ export class PublishedBases implements UnseenOverlays {
         if (typeof source !== "string") return { vm, image: `a volume of its storage pool "${source.pool}"` };
         const { medium, isCommon } = diskRef(source);
         if (medium !== "file") continue;
-        // Hosts up to 0.3 do not tell which VMs have images there.
-        if (!isCommon && record.local === undefined) return { vm, image: ON_OWN_DISK };
-        const unseen = isCommon ? await this.#unseenInChain(source) : undefined;
+        // The record names the VMs that need files for such images, unless its host has 0.3.
+        if (record.local !== undefined && isLocalFile(storage, source)) continue;
+        if (!isCommon) return { vm, image: ON_OWN_DISK };
+        const unseen = await this.#unseenInChain(source);
         if (unseen !== undefined) return { vm, image: `"${unseen}", which this host cannot read` };
       }
     }

@@ -28,21 +28,15 @@ function createOverlay(file: string, base: string) {
   return run("qemu-img", "create", "-q", "-f", "qcow2", "-u", "-b", base, "-F", "qcow2", file, "8M");
 }
 
-/** Gives another host a VM with an overlay, as virsh would, and has that host publish its backing files. */
-async function cloneElsewhere(
-  { shared }: VmHost,
-  overlay: string,
-  base: string,
-  isDefinitionKnown = true,
-): Promise<Registry> {
-  const file = shared.at(overlay);
-  await createOverlay(file, base);
+/** Gives another host a VM with an overlay, as virsh would. That host publishes at each call of `tell`. */
+async function hostWithClone({ shared }: VmHost, overlay: string, base: string, isDefinitionKnown = true) {
+  await createOverlay(shared.at(overlay), base);
   const xml = testDomainXml({ uuid: CLONE, name: "clone" }).replace("/vms/ds/clone.qcow2", overlay);
   const registry = new Registry({ tree: shared.tree, hostUuid: OTHER_HOST });
   await registry.write(CLONE, xml);
   const storage = shared.storage();
   storage.pools.isLocal = (path) => path.startsWith("/vms/ds/local-");
-  await new CloneBases({
+  const bases = new CloneBases({
     hypervisor: { poolDirectory: () => assert.fail("no disk is in a pool of libvirt") },
     monitor: {
       uuid: OTHER_HOST,
@@ -56,8 +50,15 @@ async function cloneElsewhere(
     diskUsers: { find: () => assert.fail("nobody starts") },
     vmName: (uuid) => uuid,
     log: silentLogger,
-  }).tell();
-  await Deno.remove(file); // this host does not see it
+  });
+  return { registry, tell: () => bases.tell() };
+}
+
+/** The same, published, and with an overlay that this host does not see. */
+async function cloneElsewhere(host: VmHost, overlay: string, base: string, isDefinitionKnown = true) {
+  const { registry, tell } = await hostWithClone(host, overlay, base, isDefinitionKnown);
+  await tell();
+  await Deno.remove(host.shared.at(overlay));
   return registry;
 }
 
@@ -147,6 +148,34 @@ Deno.test("a published backing file is free as soon as the overlay's VM is gone"
   const there = await cloneElsewhere(host, shared.dir.at("clone.qcow2"), BASE);
   await assert.rejects(vms.boot(vm, { cloud_init: [] }), { message: NEEDED });
   await there.remove(CLONE);
+  await vms.delete(vm, { deletestorage: true, now: true });
+  assert.deepEqual(await shared.names(), []);
+});
+
+Deno.test("a published backing file is free once its overlay is flattened", async () => {
+  await using host = await VmHost.start();
+  const vm = await host.vms.create({ vmdef: TEMPLATE, host: "" });
+  const overlay = host.shared.dir.at("clone.qcow2");
+  const { tell } = await hostWithClone(host, overlay, BASE);
+  await tell();
+  await Deno.rename(overlay, `${overlay}.unmounted`);
+  await tell();
+  assert.match((await host.vms.owners.users([BASE], vm, "any")).get(BASE) ?? "", NEEDED);
+  await Deno.rename(`${overlay}.unmounted`, overlay);
+  await run("qemu-img", "rebase", "-u", "-b", "", overlay);
+  await tell();
+  assert.equal((await host.vms.owners.users([BASE], vm, "any")).size, 0);
+});
+
+Deno.test("an outdated record does not hold a file for an unrelated VM in a local pool", async () => {
+  await using host = await VmHost.start();
+  const { vms, shared } = host;
+  const vm = await vms.create({ vmdef: TEMPLATE, host: "" });
+  const there = await cloneElsewhere(host, "/vms/ds/clone.qcow2", BASE);
+  await there.remove(CLONE);
+  const unrelated = numberedUuid(10);
+  await there.write(unrelated, testDomainXml({ uuid: unrelated, name: "local-db" }));
+  host.storage.pools.isLocal = (path) => path.startsWith("/vms/ds/local-");
   await vms.delete(vm, { deletestorage: true, now: true });
   assert.deepEqual(await shared.names(), []);
 });
