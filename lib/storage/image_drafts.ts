@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { logFailure } from "../diagnostics/defect.ts";
 import type { Logger } from "../diagnostics/log.ts";
+import { VirtxError } from "../model/error.ts";
 import type { Pools } from "./pools.ts";
 import { PRIVATE_FILE } from "./work_directories.ts";
 
@@ -48,21 +49,18 @@ export class ImageDrafts {
     try {
       // There qemu-img also gives the file an extent size hint, against fragmentation.
       if (pools.typeOf(image.path) === "xfs") return undefined;
-      await (this.#emptied ??= makeEmpty(directory));
+      // Removes the drafts of a process that was killed. Usually there are none.
+      await (this.#emptied ??= Deno.remove(directory, { recursive: true }).catch(() => {}));
+      await Deno.mkdir(directory, { recursive: true, mode: DIRECTORY_MODE });
       await Deno.writeFile(file, new Uint8Array(), { createNew: true, mode: PRIVATE_FILE });
       await create(file);
       return await Deno.readFile(file);
     } catch (error) {
+      if (error instanceof VirtxError && error.kind === "timeout") throw error; // not worth a second wait
       logFailure(log, "debug", "cannot prepare an image in memory", error, { path: image.path });
       return undefined;
     } finally {
       await Deno.remove(file).catch(() => {}); // it may not have been created
     }
   }
-}
-
-/** Removes the drafts of a process that was killed. */
-async function makeEmpty(directory: string): Promise<void> {
-  await Deno.remove(directory, { recursive: true }).catch(() => {}); // usually there is none
-  await Deno.mkdir(directory, { recursive: true, mode: DIRECTORY_MODE });
 }

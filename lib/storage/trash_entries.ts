@@ -125,7 +125,8 @@ export class TrashEntries {
       const isWhole = entries.length === found.length;
       // An entry that has vanished may have been claimed or released, which changes its name.
       if (!isWhole && look < LOOKS) continue;
-      return entries.filter(mayBeWanted).sort((a, b) => (a.info?.deletedAt ?? 0) - (b.info?.deletedAt ?? 0));
+      return entries.filter(({ info }) => info === undefined || wanted(info))
+        .sort((a, b) => (a.info?.deletedAt ?? 0) - (b.info?.deletedAt ?? 0));
     }
   }
 

@@ -188,7 +188,10 @@ Deno.test("an empty qcow2 disk that is drafted in memory equals one that is made
   assert.equal(await disks.draft(disk), undefined);
   pools.typeOf = () => "ext4";
   await Deno.remove(drafts);
+  await Deno.writeTextFile(drafts, "");
   assert.equal(await disks.draft(disk), undefined, "a failure leaves the work to provision");
+  await Deno.remove(drafts);
+  assert.deepEqual(await disks.draft(disk), draft, "and does not last");
 });
 
 Deno.test("a missing qemu-img is reported, with nothing left behind", async () => {
