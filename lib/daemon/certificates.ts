@@ -2,6 +2,7 @@
 import type { RecertificationUseCases } from "../api/routes/cluster/recertifying.ts";
 import type { GossipKeys } from "../cluster/gossip_keys.ts";
 import { logFailure } from "../diagnostics/defect.ts";
+import { CertificateReloads } from "../host/certificate_reloads.ts";
 import { LibvirtCertificates } from "../host/libvirt_certificates.ts";
 import { VirtxError } from "../model/error.ts";
 import { requestLateRenewal, requestRenewal, requestRevoked } from "../peers/http_renewal.ts";
@@ -24,10 +25,11 @@ const CHECK_MS = 3_600_000;
  * hypervisor cannot migrate.
  */
 export function libvirtCertificates(
-  { config, credentials, clock, health, log }: StartContext,
+  { config, credentials, directories, clock, health, log }: StartContext,
 ): LibvirtCertificates | undefined {
   if (credentials === undefined || !config.libvirtUri.startsWith("qemu")) return undefined;
-  return new LibvirtCertificates({ credentials, files: new LibvirtFiles(), clock, health, log });
+  const reloads = new CertificateReloads(`${directories.run}/libvirt.certificates`);
+  return new LibvirtCertificates({ credentials, files: new LibvirtFiles(), reloads, clock, health, log });
 }
 
 /** What keeps the certificates of this host current. */

@@ -8,11 +8,13 @@ import type { CurrentCredentials } from "../pki/current_credentials.ts";
 import type { LibvirtFiles } from "../pki/libvirt_files.ts";
 import type { RevocationLists } from "../pki/authority.ts";
 import type { Clock } from "../std/clock.ts";
+import type { CertificateReloads } from "./certificate_reloads.ts";
 
 /** Dependencies of {@link LibvirtCertificates}. */
 export interface LibvirtCertificatesOptions {
   readonly credentials: CurrentCredentials;
   readonly files: LibvirtFiles;
+  readonly reloads: CertificateReloads;
   readonly clock: Clock;
   readonly health: Health;
   readonly log: Logger;
@@ -75,7 +77,8 @@ export class LibvirtCertificates {
 
   async #load(libvirt: Pick<Hypervisor, "updateCertificates">): Promise<void> {
     if (this.#isLoaded) return;
-    await libvirt.updateCertificates(this.#o.credentials.removed);
+    const { credentials: { removed }, files, reloads } = this.#o;
+    await reloads.unlessDone(files.readByLibvirt, removed, () => libvirt.updateCertificates(removed));
     this.#isLoaded = true;
     this.#o.log.info("libvirt uses the certificates of this host");
   }

@@ -96,6 +96,13 @@ export class LibvirtFiles {
     this.#ownedByQemu = root + OWNED_BY_QEMU;
   }
 
+  /** The paths at which libvirt looks for its certificates. */
+  get readByLibvirt(): readonly string[] {
+    const { trusted, identity, revoked } = LIBVIRT;
+    return [trusted, identity, revoked].flatMap(({ links }) => Object.keys(links))
+      .map((link) => this.#path(link));
+  }
+
   /** The files and links that the other methods make, without those that an administrator has replaced. */
   async paths(): Promise<readonly string[]> {
     const places = [LIBVIRT, QEMU].flatMap(({ trusted, identity, revoked }) => [trusted, identity, revoked]);

@@ -26,6 +26,7 @@ const REVIEWED: Readonly<Record<string, readonly [calls: number, why: string]>> 
   "features/backups/cli/backup_files.ts": [1, "its own partial download"],
   "cli/run/vm/vm_edit.ts": [1, "its own temporary file"],
   "features/history/server/store.ts": [4, "its own files of metrics"],
+  "host/certificate_reloads.ts": [1, "its own record"],
   "host/pause_times.ts": [2, "its own record"],
   "host/serial_logs.ts": [3, "log rotation"],
   "libvirt/apparmor.ts": [1, "a profile that libvirt generates"],

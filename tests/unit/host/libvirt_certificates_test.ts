@@ -2,6 +2,7 @@
 import assert from "node:assert/strict";
 import { Health } from "../../../lib/diagnostics/health.ts";
 import { silentLogger } from "../../../lib/diagnostics/log.ts";
+import { CertificateReloads } from "../../../lib/host/certificate_reloads.ts";
 import { LibvirtCertificates } from "../../../lib/host/libvirt_certificates.ts";
 import { VirtxError } from "../../../lib/model/error.ts";
 import { revokeCertificates } from "../../../lib/pki/authority.ts";
@@ -19,6 +20,7 @@ Deno.test("libvirt gets the certificates of its host, and uses new ones when the
   const certificates = new LibvirtCertificates({
     credentials: held,
     files: new LibvirtFiles(root.path),
+    reloads: new CertificateReloads(root.at("reloads"), []),
     clock: Date.now,
     health,
     log: silentLogger,
@@ -71,6 +73,7 @@ Deno.test("libvirt refuses removed hosts as soon as the list of their certificat
   const certificates = new LibvirtCertificates({
     credentials: held,
     files: new LibvirtFiles(root.path),
+    reloads: new CertificateReloads(root.at("reloads"), []),
     clock: Date.now,
     health,
     log: silentLogger,
@@ -105,4 +108,42 @@ Deno.test("libvirt refuses removed hosts as soon as the list of their certificat
   for (const path of ["CA/cacrl.pem", "qemu/ca-crl.pem"]) {
     assert.match(await Deno.readTextFile(root.at(`etc/pki/${path}`)), /^-----BEGIN X509 CRL-----/);
   }
+});
+
+Deno.test("a restart of virtxd makes libvirt reload only if something has changed", async () => {
+  await using root = await TempDir.create();
+  await Deno.mkdir(root.at("var/lib/libvirt/qemu"), { recursive: true });
+  const pidFile = root.at("libvirtd.pid");
+  await Deno.writeTextFile(pidFile, "1");
+  const { authority, credentials } = await securedHost();
+  const held = new CurrentCredentials({ ...credentials, qemu: await certifiedQemu(authority) });
+  const start = () =>
+    new LibvirtCertificates({
+      credentials: held,
+      files: new LibvirtFiles(root.path),
+      reloads: new CertificateReloads(root.at("reloads"), [pidFile]),
+      clock: Date.now,
+      health: new Health(),
+      log: silentLogger,
+    });
+  const reloadsAtStart = async () => {
+    let hasReloaded = false;
+    assert.ok(await start().update({ updateCertificates: () => Promise.resolve(void (hasReloaded = true)) }));
+    return hasReloaded;
+  };
+  assert.deepEqual([await reloadsAtStart(), await reloadsAtStart()], [true, false]);
+
+  held.replace({ ...(await securedHost({ authority })).credentials, qemu: held.current.qemu });
+  const refusing = { updateCertificates: () => Promise.reject(new VirtxError("refused", "no")) };
+  assert.equal(await start().update(refusing), false);
+  assert.deepEqual(
+    [await reloadsAtStart(), await reloadsAtStart()],
+    [true, false],
+    "written, but not loaded",
+  );
+
+  await Deno.utime(pidFile, 1, 1);
+  assert.deepEqual([await reloadsAtStart(), await reloadsAtStart()], [true, false], "another libvirtd");
+  await Deno.remove(pidFile);
+  assert.deepEqual([await reloadsAtStart(), await reloadsAtStart()], [true, true], "an unknown one");
 });
