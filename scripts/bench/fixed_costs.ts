@@ -57,6 +57,8 @@ const bench: Bench = async ({ skip }) => {
     });
   const define = (name: string): string =>
     `qemu-img create -f qcow2 /vms/ds/${name}.qcow2 1G && sed s/ours/${name}/ model.xml > ${name}.xml && virsh define ${name}.xml`;
+  // virtxd always has libvirt validate a definition, and virsh only on request.
+  const defineValidated = (name: string): string => `${define(name)} --validate`;
 
   const uuid = await create("ours"), vm = `/vms/${uuid}`;
   await desk.must(
@@ -67,6 +69,7 @@ const bench: Bench = async ({ skip }) => {
     drop = () => api("DELETE", `${vm}/snapshots?name=a`);
   for (let n = 0; n < ROUNDS; n++) {
     await compare(1.5, "create", () => create(`one${n}`), define(`plain${n}`));
+    await compare(1.5, "create, both validate", () => create(`two${n}`), defineValidated(`valid${n}`));
     await compare(1.2, "start", () => api("POST", `${vm}/runstate/boot`), "virsh start plain");
     await compare(1.5, "snapshot", take, "virsh snapshot-create-as plain a --disk-only --no-metadata");
     await compare(
@@ -83,13 +86,16 @@ const bench: Bench = async ({ skip }) => {
   await take();
   await delay(2_000);
   const count = await countCalls(daemon.process.pid, () => drop().then(() => delay(2_000)));
-  for (let n = 0; n < BURSTS; n++) {
-    await compare(
+  const burst = (name: string, prefix: string, theirs: (name: string) => string): Promise<void> =>
+    compare(
       1.5,
-      `${AT_ONCE} creates at once`,
-      () => Promise.all(Array.from({ length: AT_ONCE }, (_, at) => create(`many${n}-${at}`))),
-      `seq ${AT_ONCE} | xargs -P ${AT_ONCE} -I @ sh -c '${define(`plain${n}-@`)}'`,
+      name,
+      () => Promise.all(Array.from({ length: AT_ONCE }, (_, at) => create(`${prefix}-${at}`))),
+      `seq ${AT_ONCE} | xargs -P ${AT_ONCE} -I @ sh -c '${theirs(`plain-${prefix}-@`)}'`,
     );
+  for (let n = 0; n < BURSTS; n++) {
+    await burst(`${AT_ONCE} creates at once`, `many${n}`, define);
+    await burst(`${AT_ONCE} creates at once, both validate`, `more${n}`, defineValidated);
   }
   // virsh sleeps for 500 ms if a merge is not ready at its first poll, which would flatter the ratio.
   const fair = pairs.filter(({ name, comparedValue = 0 }) =>
