@@ -7,7 +7,7 @@ const PID_FILES: readonly string[] = ["/run/libvirtd.pid", "/run/virtproxyd.pid"
 
 /**
  * Remembers across restarts of virtxd which certificates libvirt has loaded. libvirtd 9.0 crashes if it
- * reloads them during a TLS handshake, and peers connect just when virtxd returns, to settle their migrations.
+ * reloads them during a TLS handshake, and peers connect just when virtxd returns, to settle migrations.
  */
 export class CertificateReloads {
   readonly #record: string;
