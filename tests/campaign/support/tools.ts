@@ -107,7 +107,8 @@ export class OtherTools {
 
   async #alone(vm: VmNote, task: (host: LabHost) => Promise<void>): Promise<void> {
     const { ledger } = this.cluster;
-    if (vm.reserved || ledger.isBusy(vm)) return;
+    // A migration goes on after its request has been answered.
+    if (vm.reserved || ledger.isBusy(vm) || ledger.mayMove(vm)) return;
     vm.reserved = true;
     try {
       const host = await this.hostOf(vm);
