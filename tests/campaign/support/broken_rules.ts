@@ -25,8 +25,8 @@ export const BROKEN_RULES: readonly BrokenRule[] = [
     name: "a record is made by a plain write instead of link(2)",
     replacements: [{
       file: "lib/registry/generations.ts",
-      find: "await this.#files.link(temp, target, JUST_WRITTEN);",
-      put: "await this.#files.rename(temp, target);",
+      find: '["link", temp, target, JUST_WRITTEN],',
+      put: '["rename", temp, target],',
     }],
     drill: drills.overtake,
     account: /is a disk of VMs/,
