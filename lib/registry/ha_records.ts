@@ -7,7 +7,7 @@ import { HA_PHASES, type HaRecord } from "../model/cluster/ha_record.ts";
 import { isUuid } from "../model/uuid.ts";
 import type { Tree } from "../posix/tree.ts";
 import { forEachConcurrently } from "../std/concurrently.ts";
-import type { FaultHook } from "../std/fault.ts";
+import { type FaultHook, withPrefix } from "../std/fault.ts";
 import { Generations } from "./generations.ts";
 import type { RecordSeal } from "./record_seal.ts";
 
@@ -117,7 +117,7 @@ export class HaRecords {
       directory: HA_RECORDS,
       schema: z.object({ content: z.unknown(), signature: z.string().optional() }),
       called: "what high availability has recorded",
-      fault: fault && ((point) => fault(`ha.${point}`)),
+      fault: withPrefix("ha", fault),
     });
   }
 

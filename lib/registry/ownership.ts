@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import * as z from "zod";
-import type { FaultHook } from "../std/fault.ts";
+import { type FaultHook, withPrefix } from "../std/fault.ts";
 import { isUuid } from "../model/uuid.ts";
 import type { CustomField } from "../model/vm.ts";
 import type { Tree } from "../posix/tree.ts";
@@ -83,7 +83,7 @@ export function diskRecords({ tree, fault }: Place): DiskRecords {
       wipe: Uuid.optional(),
     }),
     called: "which VM has a disk",
-    fault: fault && ((point) => fault(`disks.${point}`)),
+    fault: withPrefix("disks", fault),
   });
 }
 
@@ -94,7 +94,7 @@ export function vmRecords({ tree, fault }: Place): VmRecords {
     directory: ".virtxd/vms",
     schema: z.object({ vm: Uuid, host: Uuid }),
     called: "which host has a VM",
-    fault: fault && ((point) => fault(`vms.${point}`)),
+    fault: withPrefix("vms", fault),
   });
 }
 

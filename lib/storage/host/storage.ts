@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { VirtxError } from "../../model/error.ts";
 import { type Clock, systemClock } from "../../std/clock.ts";
-import { type FaultHook, noFault } from "../../std/fault.ts";
+import { type FaultHook, noFault, withPrefix } from "../../std/fault.ts";
 import type { Health } from "../../diagnostics/health.ts";
 import type { Logger } from "../../diagnostics/log.ts";
 import { Leases } from "../../lease/leases.ts";
@@ -135,7 +135,7 @@ export class Storage {
     this.paths = new HostPaths(options.libc, this.#tree, this.devices, this.iscsi);
     const images = new ImageFiles(this.#tree);
     this.reach = new ImageReach(this.#tree, (path) => this.devices.allows(path));
-    this.variables = new FirmwareVariables(this.#tree, (point) => fault(`variables.${point}`));
+    this.variables = new FirmwareVariables(this.#tree, withPrefix("variables", fault));
     this.tpm = new TpmStates(tree, options.hostUuid, options.tpmRoot);
     this.states = new StateCopies(this.#tree, this.variables, this.tpm);
     this.trash = new Trash({
@@ -150,7 +150,7 @@ export class Storage {
       clock: options.clock ?? systemClock,
       log: options.log,
       health: options.health,
-      fault: (point) => fault(`trash.${point}`),
+      fault: withPrefix("trash", fault),
     });
     this.room = new PoolRoom({ images, trash: this.trash });
     const qemuImg = this.qemuImg = new QemuImg({
@@ -169,13 +169,13 @@ export class Storage {
     this.images = new ImageCatalogue({
       ...tools,
       trash: this.trash,
-      fault: (point) => fault(`image.${point}`),
+      fault: withPrefix("image", fault),
     });
     this.appliances = new Appliances(tools);
     const { pools } = this;
     const drafts = new ImageDrafts({ directory: options.drafts, pools, log: options.log });
     this.layers = new Layers({ ...tools, pools, drafts });
-    this.arriving = new ArrivingDisks({ ...tools, pools, fault: (point) => fault(`arriving.${point}`) });
+    this.arriving = new ArrivingDisks({ ...tools, pools, fault: withPrefix("arriving", fault) });
     const alerts = this.backupAlerts = new BackupAlerts(this.#tree);
     this.backups = once(async () =>
       new (await import("../backups/backup_store.ts")).BackupStore({
@@ -195,7 +195,7 @@ export class Storage {
       arriving: this.arriving,
       log: options.log,
       contentFor: (disk) => this.contents.contentFor(disk),
-      fault: (point) => fault(`storage.${point}`),
+      fault: withPrefix("storage", fault),
     });
     this.volumePools = options.volumePools ?? NO_VOLUME_POOLS;
     const { volumePools: records, leases } = this;
@@ -221,7 +221,7 @@ export class Storage {
       }),
     };
     this.disks = new Disks({ drivers, room: this.room, log: options.log });
-    this.seeds = new Seeds(this.#tree, (point) => fault(`seed.${point}`));
+    this.seeds = new Seeds(this.#tree, withPrefix("seed", fault));
   }
 
   /** The id of the storage, or undefined if it is not known. */
