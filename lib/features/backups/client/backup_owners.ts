@@ -17,6 +17,13 @@ const TRASH_QUERIES_MAX = 8;
 
 type NameFilter = Pick<BackupFilter, "suffices" | "timeoutMs" | "cached">;
 
+/** Entries of the trash. */
+interface TrashPart {
+  readonly items: readonly TrashedVm[];
+  /** False if the server cannot filter, and has sent all entries. */
+  readonly isFiltered: boolean;
+}
+
 /** What a command needs of a VM's backups. */
 export interface BackupNeeds {
   /** The backups that the user has named. If they are found, a hung pool does not matter. */
@@ -116,17 +123,17 @@ async function deletedVmsCalled(
   { insists, ...filter }: NameFilter & { readonly insists?: boolean | undefined },
 ): Promise<{ readonly owners: readonly Owner<Backup>[]; readonly hasReadTrash: boolean }> {
   const named = await readTrash(cluster, { vmname: ref }, insists);
-  const backups = await backupsCalled(cluster, ref, vms, named ?? [], filter);
+  const backups = await backupsCalled(cluster, ref, vms, named?.items ?? [], filter);
   const uuids = new Set([
     ...[ref.toLowerCase()].filter(isUuid),
-    ...(named ?? []).filter(({ name }) => name === ref).map(({ vm }) => vm),
+    ...(named?.items ?? []).filter(({ name }) => name === ref).map(({ vm }) => vm),
     ...backups.filter((backup) => nameInBackup(backup) === ref).map(({ vm }) => vm),
   ]).difference(new Set(vms.map(({ uuid }) => uuid)));
   // A later entry of such a VM may have another name. An older host has sent all entries already.
-  const isEnough = named === undefined || named.some(({ name }) => name !== ref && name !== "");
+  const isEnough = !named?.isFiltered;
   const queries = isEnough ? [] : uuids.size > TRASH_QUERIES_MAX ? [{}] : [...uuids].map((vm) => ({ vm }));
   const lists = [named, ...await Promise.all(queries.map((query) => readTrash(cluster, query, insists)))];
-  const owners = ownersOf(backups, nameInBackup, { vms, trash: lists.flatMap((list) => list ?? []) })
+  const owners = ownersOf(backups, nameInBackup, { vms, trash: lists.flatMap((list) => list?.items ?? []) })
     .filter(({ exists, name, uuid }) => !exists && (name === ref || uuid === ref.toLowerCase()));
   return { owners, hasReadTrash: !lists.includes(undefined) };
 }
@@ -160,7 +167,7 @@ export async function trashOf(
   cluster: Cluster,
   { isFinal }: { readonly isFinal?: boolean | undefined } = {},
 ): Promise<readonly TrashedVm[]> {
-  return await readTrash(cluster, {}, isFinal) ?? [];
+  return (await readTrash(cluster, {}, isFinal))?.items ?? [];
 }
 
 /** The wanted entries, and perhaps others. Undefined if the server has a trash, and fails to read it. */
@@ -168,13 +175,17 @@ async function readTrash(
   cluster: Cluster,
   query: QueryOf<"GET /trash">,
   insists: boolean | undefined,
-): Promise<readonly TrashedVm[] | undefined> {
+): Promise<TrashPart | undefined> {
   const options = insists ? {} : { timeoutMs: DELETED_LOOKUP_MS };
+  let isFiltered = true;
   const entries = cluster.call("GET /trash", { query, ...options })
-    // Older hosts refuse the parameters that they do not know.
-    .catch((error) => isInvalid(error) ? cluster.call("GET /trash", options) : Promise.reject(error))
+    .catch((error) => {
+      if (!isInvalid(error)) throw error;
+      isFiltered = false; // older hosts refuse the parameters that they do not know
+      return cluster.call("GET /trash", options);
+    })
     .catch(ignoring("not_found", "unimplemented", "denied"))
-    .then((trash) => trash?.items ?? []);
+    .then((trash) => ({ items: trash?.items ?? [], isFiltered }));
   return await (insists ? entries : ifAnswered(entries));
 }
 
