@@ -621,6 +621,7 @@ export class HostMonitor implements AsyncDisposable {
 
   /** A guest may have got a disk or an image, which other hosts must not use from now on. */
   #sampleSoon(): void {
+    if (this.#stopped.signal.aborted) return; // a refresh may end later, and nobody would await the sample
     this.#samples.run("all").catch((error) => {
       logFailure(this.#o.log, "debug", "cannot sample at once", error); // the next sample tells
     });

@@ -160,6 +160,54 @@ Deno.test("a sample of unchanged VMs changes nothing but the host's figures", as
   assert.ok((inventory.host(monitor.uuid)?.ts ?? 0) >= ts);
 });
 
+Deno.test("the events of a merge of snapshots cause one sample, at its end", async (t) => {
+  await using libvirt = await TestDriverHost.create([RUNNING, OFF]);
+  await using host = await MonitoredHost.start(libvirt.uri);
+  const { hypervisor, monitor } = host;
+  const { uuid } = RUNNING;
+  let samples = 0;
+  monitor.sample = () => Promise.resolve(void samples++);
+  const blockJob = async (uuid: string) => {
+    const heard = Promise.withResolvers<void>();
+    using _listening = monitor.onEvent(({ kind }) => kind === "block_job" && heard.resolve());
+    hypervisor.events.push({ kind: "block_job", uuid, disk: "vda", type: 2, status: 3 });
+    await heard.promise;
+  };
+  /** It only waits for promises, so the monitor's timer cannot come in between. */
+  const merge = async () => {
+    samples = 0;
+    monitor.expectRefresh(uuid);
+    for (let event = 0; event < 3; event++) await blockJob(uuid);
+    assert.equal(samples, 0);
+  };
+
+  await t.step("while other block jobs are sampled at once", async () => {
+    monitor.expectRefresh(uuid);
+    await blockJob(OFF.uuid);
+    await monitor.refresh(uuid);
+    assert.equal(samples, 1);
+  });
+
+  await t.step("with the refresh", async () => {
+    await merge();
+    await monitor.refresh(uuid);
+    assert.equal(samples, 1);
+    await monitor.refresh(uuid);
+    assert.equal(samples, 1);
+  });
+
+  await t.step("also if the refresh never comes", async () => {
+    await merge();
+    await eventually("the sample", () => samples === 1);
+  });
+
+  await t.step("but not once the monitor is stopped", async () => {
+    await merge();
+    await Promise.all([monitor.refresh(uuid), monitor[Symbol.asyncDispose]()]);
+    assert.equal(samples, 0);
+  });
+});
+
 Deno.test("a thousand domains are all there from the start", async () => {
   await using libvirt = await TestDriverHost.create(manyTestDomains(1000));
   await using host = await MonitoredHost.start(libvirt.uri);
