@@ -194,6 +194,20 @@ Deno.test("an empty qcow2 disk that is drafted in memory equals one that is made
   assert.deepEqual(await disks.draft(disk), draft, "and does not last");
 });
 
+Deno.test("a draft that times out fails, so that qemu-img is not waited for twice", async () => {
+  await using shared = await SharedStorage.create();
+  const qemuImg = shared.dir.at("hanging-qemu-img");
+  await Deno.writeTextFile(qemuImg, "#!/bin/sh\nexec sleep 300\n", { mode: 0o755 });
+  const drafts = shared.dir.at("drafts");
+  const { disks, pools } = shared.storage({ drafts, qemuImg, timeoutMs: 40 });
+  pools.typeOf = () => "nfs4";
+  await assert.rejects(disks.draft(diskAt("/vms/ds/a.qcow2")), {
+    kind: "timeout",
+    message: /a\.qcow2".*no progress for/,
+  });
+  assert.deepEqual([await shared.names(), [...Deno.readDirSync(drafts)]], [[], []]);
+});
+
 Deno.test("a missing qemu-img is reported, with nothing left behind", async () => {
   await using shared = await SharedStorage.create();
   const missing = shared.storage({ qemuImg: shared.dir.at("no-qemu-img") });

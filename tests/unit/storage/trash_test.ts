@@ -10,6 +10,8 @@ import { LocalFiles } from "../../../lib/posix/local_files.ts";
 import { Tree } from "../../../lib/posix/tree.ts";
 import type { Storage } from "../../../lib/storage/host/storage.ts";
 import type { KnownVms } from "../../../lib/storage/trash.ts";
+import { entryName } from "../../../lib/storage/trash_claims.ts";
+import { TrashEntries } from "../../../lib/storage/trash_entries.ts";
 import type { Removal } from "../../../lib/storage/trash_removal.ts";
 import { OperationHandle } from "../../../lib/vm/operations/operation_handle.ts";
 import { until } from "../../../scripts/lab/until.ts";
@@ -773,4 +775,24 @@ Deno.test("a dry run finds a trash that cannot take the files, and leaves nothin
       await assert.rejects(trash.requireTakes([OS], "", { isDryRun: true }), /the trash cannot take/, fault);
     }
   }
+});
+
+Deno.test("a filtered list has no entry of another owner, although a second list misses that entry", async () => {
+  await using shared = await SharedStorage.create();
+  await make(shared, "old", OS);
+  const storage = shared.storage();
+  await storage.files.discard(await decide(storage, [OS]));
+  const entries = new TrashEntries(new Tree(shared.at("/vms/ds"), shared.tree.files), storage.pools, HERE);
+  const there = entries.there.bind(entries);
+  entries.there = async (...entry) => {
+    // The first list has just learnt the owner. The second one forgets it, as if the entry was being renamed.
+    entries.there = there;
+    await Deno.rename(shared.at(`/vms/ds/${entryName(ID)}`), shared.dir.at("away"));
+    assert.deepEqual(await entries.all(), []);
+    await Deno.rename(shared.dir.at("away"), shared.at(`/vms/ds/${entryName(ID)}`));
+    return await there(...entry);
+  };
+  assert.deepEqual(await entries.all(({ name }) => name === "db"), []);
+  assert.equal(entries.there, there, "the second list has run");
+  assert.deepEqual((await entries.all(({ name }) => name === "web")).map(({ id }) => id), [ID]);
 });
