@@ -43,6 +43,12 @@ interface KnownBases extends Pick<LocalDomain, "xml" | "ts"> {
   readonly bases: readonly string[];
   /** Those that other hosts cannot find by themselves. See BaseRecord.local. */
   readonly hidden: readonly string[];
+  /** The files of the images and of their whole chains. */
+  readonly files: readonly string[];
+  /** The stamps of those files before their headers were read. See {@link stampOf}. */
+  readonly stamp: string | undefined;
+  /** Whether the look before had the same stamp. Two writes within a tick of the clock get the same one. */
+  readonly isSettled: boolean;
 }
 
 /**
@@ -64,8 +70,9 @@ export class CloneBases {
 
   /**
    * Brings this host's record up to date. Only images of VMs that have changed or run, or that have hidden
-   * backing files, are looked at. While the backing files of some images are unknown, nothing is taken out of
-   * the record: a needless entry only causes a check, but a missing one may let a VM destroy the clones.
+   * backing files and were written to, are read. While the backing files of some images are unknown, nothing
+   * is taken out of the record: a needless entry only causes a check, but a missing one may let a VM destroy
+   * the clones.
    */
   async tell(): Promise<void> {
     const { monitor, records, storage } = this.#o;
@@ -116,11 +123,15 @@ export class CloneBases {
     // They may have moved to another host, which publishes them only later.
     let isComplete = gone.length === 0;
     let failure: unknown;
+    const stamps = await this.#stamps();
     for (const { uuid, xml, ts } of domains.values()) {
       const known = this.#known.get(uuid);
       const isUnchanged = known?.xml === xml && known?.ts === ts; // the clock may have been set back
       // Other hosts cannot check hidden backing files, so only this one notices that an image was flattened.
       if (isUnchanged && known.hidden.length === 0) continue;
+      const stamp = isUnchanged ? stampOf(known.files, stamps) : undefined;
+      const isSettled = stamp !== undefined && stamp === known?.stamp;
+      if (isSettled && known?.isSettled) continue;
       if (xml === undefined) { // libvirt does not tell it now
         isComplete = false;
         continue;
@@ -135,7 +146,9 @@ export class CloneBases {
         // The disk's ownership record protects the files below the VM's own snapshot overlays.
         const own = [...ifReadable(() => chainsIn(xml))?.values() ?? []].flatMap((chain) => chain.slice(1));
         const foreign = [...bases.keys()].filter((base) => !own.includes(base));
-        this.#known.set(uuid, { xml, ts, bases: foreign, hidden: await this.#hidden(images, foreign) });
+        const hidden = await this.#hidden(images, foreign);
+        const files = [...images, ...bases.keys()].filter((path) => diskRef(path).medium === "file");
+        this.#known.set(uuid, { xml, ts, bases: foreign, hidden, files, stamp, isSettled });
       } catch (error) {
         if (isDefect(error)) throw error;
         isComplete = false;
@@ -150,8 +163,19 @@ export class CloneBases {
     return isComplete;
   }
 
+  /** For the VMs with hidden backing files. Leaves out shared storage outside /vms/ds, which may hang. */
+  async #stamps(): Promise<ReadonlyMap<string, string>> {
+    const watched = this.#known.values().filter(({ hidden }) => hidden.length > 0);
+    const files = [...new Set(watched.flatMap(({ files }) => files))];
+    return await this.#o.storage.paths.stamps(files, files.filter((path) => diskRef(path).inFilePool));
+  }
+
+  /** It does not ask shared storage outside /vms/ds either, where no header is read. */
   async #allExist(paths: readonly string[]): Promise<boolean> {
-    const files = paths.filter((path) => diskRef(path).medium === "file");
+    const files = paths.filter((path) => {
+      const { medium, inFilePool } = diskRef(path);
+      return medium === "file" && (inFilePool || !this.#o.storage.paths.isOnSharedMount(path));
+    });
     const found = await Promise.all(files.map((path) => this.#o.storage.paths.exists(path)));
     return !found.includes(false);
   }
@@ -209,4 +233,10 @@ export class CloneBases {
     const [clone] = [...base, ...perhaps];
     return clone;
   }
+}
+
+/** Changes when one of the files is written to or replaced. Undefined if it might not, as behind a link. */
+function stampOf(files: readonly string[], stamps: ReadonlyMap<string, string>): string | undefined {
+  const found = files.map((path) => stamps.get(path));
+  return found.includes("") ? undefined : JSON.stringify(found);
 }

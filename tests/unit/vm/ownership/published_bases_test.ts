@@ -4,12 +4,14 @@ import assert from "node:assert/strict";
 import { silentLogger } from "../../../../lib/diagnostics/log.ts";
 import { layersOver } from "../../../../lib/domain_xml/checks/disk_files.ts";
 import { DiskProvisioning } from "../../../../lib/model/enums.ts";
+import type { Files } from "../../../../lib/posix/files.ts";
+import { MOUNTS_FILE } from "../../../../lib/posix/mounts.ts";
 import { baseRecords } from "../../../../lib/registry/base_record.ts";
 import { Registry } from "../../../../lib/registry/registry.ts";
 import { CloneBases } from "../../../../lib/vm/ownership/clone_bases.ts";
 import { LinkedClones } from "../../../../lib/vm/ownership/linked_clones.ts";
 import { run } from "../../../support/run.ts";
-import { diskAt } from "../../../support/shared_storage.ts";
+import { diskAt, SharedStorage } from "../../../support/shared_storage.ts";
 import { testDomainXml } from "../../../support/test_driver.ts";
 import { VmHost } from "../../../support/vm_host.ts";
 import { numberedUuid } from "../../../support/vm_info.ts";
@@ -28,13 +30,33 @@ function createOverlay(file: string, base: string) {
   return run("qemu-img", "create", "-q", "-f", "qcow2", "-u", "-b", base, "-F", "qcow2", file, "8M");
 }
 
+/** A list that grows by the paths of these calls. */
+function pathsOfCalls(files: Files, ...calls: (keyof Files)[]): string[] {
+  const paths: string[] = [];
+  for (const call of calls) {
+    const original = files[call] as (...args: unknown[]) => unknown;
+    const spy = (path: string | string[], ...more: unknown[]) => {
+      paths.push(...[path].flat());
+      return original.call(files, path, ...more);
+    };
+    Object.assign(files, { [call]: spy });
+  }
+  return paths;
+}
+
 /** Gives another host a VM with an overlay, as virsh would. That host publishes at each call of `tell`. */
-async function hostWithClone({ shared }: VmHost, overlay: string, base: string, isDefinitionKnown = true) {
+async function hostWithClone(
+  { shared }: Pick<VmHost, "shared">,
+  overlay: string,
+  base: string,
+  isDefinitionKnown = true,
+) {
   await createOverlay(shared.at(overlay), base);
   const xml = testDomainXml({ uuid: CLONE, name: "clone" }).replace("/vms/ds/clone.qcow2", overlay);
   const registry = new Registry({ tree: shared.tree, hostUuid: OTHER_HOST });
   await registry.write(CLONE, xml);
-  const storage = shared.storage();
+  const { tree } = shared;
+  const storage = shared.storage({ tree });
   storage.pools.isLocal = (path) => path.startsWith("/vms/ds/local-");
   const bases = new CloneBases({
     hypervisor: { poolDirectory: () => assert.fail("no disk is in a pool of libvirt") },
@@ -51,7 +73,7 @@ async function hostWithClone({ shared }: VmHost, overlay: string, base: string, 
     vmName: (uuid) => uuid,
     log: silentLogger,
   });
-  return { registry, tell: () => bases.tell() };
+  return { registry, files: tree.files, tell: () => bases.tell() };
 }
 
 /** The same, published, and with an overlay that this host does not see. */
@@ -165,6 +187,51 @@ Deno.test("a published backing file is free once its overlay is flattened", asyn
   await run("qemu-img", "rebase", "-u", "-b", "", overlay);
   await tell();
   assert.equal((await host.vms.owners.users([BASE], vm, "any")).size, 0);
+});
+
+Deno.test("the headers of a local overlay's chain are only read again after a write", async (t) => {
+  for (const isLinked of [false, true]) {
+    await t.step(isLinked ? "or always behind a symbolic link" : "a plain file", async () => {
+      await using shared = await SharedStorage.create();
+      await run("qemu-img", "create", "-q", "-f", "qcow2", shared.at(BASE), "8M");
+      const overlay = shared.dir.at("clone.qcow2");
+      const { files, tell } = await hostWithClone({ shared }, overlay, BASE);
+      await Deno.utime(overlay, 1, 1); // so that the next write has another time
+      if (isLinked) {
+        await Deno.rename(overlay, `${overlay}.real`);
+        await Deno.symlink(`${overlay}.real`, overlay);
+      }
+      const records = baseRecords({ tree: shared.tree, log: silentLogger });
+      const read = pathsOfCalls(files, "readStart");
+      const reads: number[] = [];
+      for (let look = 0; look < 4; look++) {
+        await tell();
+        reads.push(read.splice(0).filter((path) => path.includes(".qcow2")).length);
+      }
+      assert.deepEqual(reads, [2, 2, 2, isLinked ? 2 : 0]);
+      assert.deepEqual((await records.peek(OTHER_HOST))?.local, [{ vm: CLONE, bases: [BASE] }]);
+
+      await run("qemu-img", "rebase", "-u", "-b", "", overlay);
+      await tell();
+      assert.deepEqual(await records.list(), []);
+    });
+  }
+});
+
+Deno.test("the checks of a local overlay stay away from shared storage outside /vms/ds", async () => {
+  await using shared = await SharedStorage.create();
+  const far = "/mnt/may-hang/golden.qcow2";
+  const { libc } = shared;
+  const readKernelFile = libc.readKernelFile.bind(libc);
+  const mount = "9999 1 0:9999 / /mnt/may-hang rw - nfs4 nas:/images rw\n";
+  libc.readKernelFile = (path) => readKernelFile(path) + (path === MOUNTS_FILE ? mount : "");
+  await createOverlay(shared.at(BASE), far);
+  const { files, tell } = await hostWithClone({ shared }, shared.dir.at("clone.qcow2"), BASE);
+  const asked = pathsOfCalls(files, "realPath", "stamps", "lstat", "identity");
+  await tell();
+  await tell();
+  assert.ok(asked.includes(shared.at(BASE)));
+  assert.ok(!asked.includes(far));
 });
 
 Deno.test("an outdated record does not hold a file for an unrelated VM in a local pool", async () => {
