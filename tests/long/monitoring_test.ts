@@ -12,9 +12,11 @@ import { ALERTS, DASHBOARD, unpackPrometheus } from "./support/prometheus.ts";
 
 /** Figures are measured every 15 s, and a guest takes a while to start. */
 const PATIENCE_MS = 240_000;
-/** The guest reads its disk for ever. */
-const USER_DATA =
-  "#cloud-config\n# guest: run while dd if=/dev/vda of=/dev/null bs=64k count=16 iflag=direct 2> /dev/null; do sleep 1; done\n";
+/** The guest reads its disk for ever, and dirties its memory too fast for a slow migration to end. */
+const USER_DATA = `#cloud-config
+# guest: dirty 64 16
+# guest: run while dd if=/dev/vda of=/dev/null bs=64k count=16 iflag=direct 2> /dev/null; do sleep 1; done
+`;
 
 interface Panel {
   readonly title: string;
@@ -111,7 +113,7 @@ Deno.test("Prometheus, set up as the guide says, finds secured hosts and has wha
     async () => {
       await sh("echo password | virtx backup target add far /vms/far");
       await sh("virtx backup job set leap --all --schedule '0 0 29 2 *' --target far");
-      await sh("virtx vm migrate web1 --host virt1 --bandwidth 1MiB --no-wait");
+      await sh("virtx vm migrate web1 --host virt1 --bandwidth 1MiB --converge downtime --no-wait");
       const panels: readonly Panel[] = JSON.parse(await Deno.readTextFile(DASHBOARD)).panels;
       const cells = panels.flatMap(({ gridPos: { x, y, w, h } }) =>
         Array.from({ length: w * h }, (_, n) => 24 * (y + Math.floor(n / w)) + x + n % w)
