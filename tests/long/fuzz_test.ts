@@ -32,7 +32,7 @@ function tamer(): (request: DrawnRequest) => DrawnRequest | undefined {
   let boots = 0, creations = 0;
   return (request) => {
     const { operationId } = request.operation;
-    if (operationId === "VmBoot" && ++boots > MOST_BOOTS) return undefined;
+    if (["VmBoot", "VmLaunch"].includes(operationId) && ++boots > MOST_BOOTS) return undefined;
     // The host would ask the random issuer for its keys.
     if (operationId === "OidcSet" && !request.body?.includes('"keys":')) return undefined;
     // It would connect to the random address.
@@ -55,7 +55,9 @@ function tamer(): (request: DrawnRequest) => DrawnRequest | undefined {
 Deno.test("5,000 random requests to the executable on a real host bring no defect and no stall", async () => {
   await using lab = await TestLab.up({ hosts: 1 });
   const host = lab.host();
-  await using daemon = await LabDaemon.start(host, { args: ["--log-level", "warn"] });
+  // A launch of a built-in distribution must not ask its public server.
+  const args = ["--log-level", "warn", "--image-mirror", "http://127.0.0.1:9/"];
+  await using daemon = await LabDaemon.start(host, { args });
   const known = [host.record.uuid];
   for (const name of ["one", "two", "three"]) {
     const osdisk = disk(`/vms/ds/${name}.qcow2`, { man: 1, prov: 1, size: 4 });

@@ -2,6 +2,7 @@
 import assert from "node:assert/strict";
 import fc from "fast-check";
 import type { OperationList, TrackedOperation } from "../../lib/model/api.gen.ts";
+import { seedFor } from "./drawn_seed.ts";
 import { type DrawnRequest, drawnRequest, KNOWN, type OpenApiDocument } from "./openapi_arbitrary.ts";
 
 /** If a request takes longer than this, something hangs. */
@@ -9,6 +10,9 @@ const PATIENCE_MS = 60_000;
 
 /** How often a request without an answer is checked for waiting for a guest. */
 const LOOK_MS = 200;
+
+/** What an operation may wait for as long as its request says. */
+const WAITS_FOR_GUESTS = ["the guest to shut down", "the guest to boot and start SSH"];
 
 /** The statuses that are allowed for any request, whatever its operation declares. */
 const ALWAYS = ["400", "403", "404", "405", "413", "415"];
@@ -50,7 +54,7 @@ export async function fuzzApi(o: FuzzOptions): Promise<FuzzTally> {
       o.known.push(JSON.parse(text));
     }
   });
-  await fc.assert(property, { numRuns: o.runs });
+  await fc.assert(property, { numRuns: o.runs, seed: seedFor(`${o.runs} random requests`) });
   await cancelWaitsForGuests(o); // those of requests that were answered at once
   return tally;
 }
@@ -78,7 +82,7 @@ async function answered(
 
 /**
  * Sends a request, and throws if it hangs. A request may wait as long as it says for a guest that ignores its
- * shutdown, so such a wait is cancelled, as a user would. The answer is then due like any other.
+ * shutdown or has no SSH server, so such a wait is cancelled, as a user would. The answer is then due.
  */
 export async function answerTo(request: Request, api: Api): Promise<Response> {
   const answer = Promise.resolve(api.send(request));
@@ -108,7 +112,7 @@ async function cancelWaitsForGuests({ send, base }: Api): Promise<void> {
   const { items }: OperationList = await call("GET", "?state=running&limit=1000");
   for (const { id } of items) {
     const { progress }: TrackedOperation = await call("GET", `/${id}`);
-    if (progress?.waitsfor === "the guest to shut down") await call("DELETE", `/${id}`);
+    if (WAITS_FOR_GUESTS.includes(progress?.waitsfor ?? "")) await call("DELETE", `/${id}`);
   }
 }
 

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import fc from "fast-check";
-import { print } from "../../../scripts/progress.ts";
+import { seedFor } from "../drawn_seed.ts";
 
 /** Pieces that mean something to a program behind virtxd, or that a program may not expect. */
 const PIECES: readonly string[] = [
@@ -47,11 +47,7 @@ export function damaged(whole: string): fc.Arbitrary<string> {
   ).filter((text) => text.replace(/^\ufeff/, "") !== whole);
 }
 
-/** One for all draws of a process, so that one command repeats them. */
-const SEED = Number(Deno.env.get("VIRTX_TEST_SEED") ?? Math.floor(Math.random() * 1e6));
-
 /** Draws values, and prints the seed with which `deno task test … --seed` draws them again. */
 export function draw<T>(arbitrary: fc.Arbitrary<T>, count: number): readonly T[] {
-  print(`${count} hostile inputs with --seed ${SEED}\n`);
-  return fc.sample(arbitrary, { seed: SEED, numRuns: count });
+  return fc.sample(arbitrary, { seed: seedFor(`${count} hostile inputs`), numRuns: count });
 }
