@@ -2,8 +2,10 @@
 /** The real daemon on libvirt's test driver, with a mirror on loopback. */
 import assert from "node:assert/strict";
 import { createHash } from "node:crypto";
+import { NetModel, NetType } from "../../../../lib/model/enums.ts";
 import { must } from "../../../../scripts/command.ts";
 import { until } from "../../../../scripts/lab/until.ts";
+import { answerTo } from "../../../support/api_fuzz.ts";
 import { runInProcess } from "../../../support/cli_in_process.ts";
 import { SecuredDaemon } from "../../../support/secured_daemon.ts";
 import { TempDir } from "../../../support/temp_dir.ts";
@@ -161,6 +163,22 @@ Deno.test("launch", async (t) => {
     );
     assert.match(said, /^exit .*no answer within 1 s.*vm console mute --log/s);
     assert.equal(await virtx("vm get mute -o template={state}"), "running");
+  });
+
+  await t.step("the fuzzer can cancel a wait for SSH, which leaves the guest running", async () => {
+    const osdisk = { ...SMALL_VMDEF.osdisk, image: "debian-13", man: 1, prov: 1, size: 64 };
+    const nets = [{ name: "default", nettype: NetType.network, model: NetModel.virtio, mac: "" }];
+    const body = JSON.stringify({
+      vmdef: { ...SMALL_VMDEF, name: "slow", osdisk, nets },
+      ssh_timeout: 3_600,
+    });
+    const headers = { "content-type": "application/json" };
+    const request = new Request("http://localhost/launch", { method: "POST", headers, body });
+    using client = Deno.createHttpClient({ proxy: { transport: "unix", path: daemon.socket } });
+    const send = (request: Request) => fetch(request, { client });
+    const answer = await answerTo(request, { base: "http://localhost", send });
+    assert.match(`${await answer.text()} ${[...answer.headers]}`, /wait for SSH ended: .*cancelled/);
+    assert.equal(await virtx("vm get slow -o template={state}"), "running");
   });
 
   await t.step("a VM that cannot start is deleted", async () => {
