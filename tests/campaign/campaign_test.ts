@@ -1,10 +1,9 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { print } from "../../scripts/progress.ts";
+import { SEED } from "../support/drawn_seed.ts";
 import { Campaign } from "./support/campaign.ts";
 
 const MINUTES = Number(Deno.env.get("VIRTX_TEST_CAMPAIGN_MINUTES") ?? 10);
-/** The seed of the random acts. A new one each time, unless a campaign is to be repeated. */
-const SEED = Number(Deno.env.get("VIRTX_TEST_SEED") ?? Math.floor(Math.random() * 1e6));
 /**
  * The path of an executable of an earlier version, which one of the hosts gets. It must have the present
  * cluster protocol: earlier versions ignore the records of disks, so the campaign would report broken rules.

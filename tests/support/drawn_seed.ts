@@ -2,7 +2,7 @@
 import { print } from "../../scripts/progress.ts";
 
 /** One for all draws of a process, so that one command repeats them. */
-const SEED = Number(Deno.env.get("VIRTX_TEST_SEED") ?? Math.floor(Math.random() * 1e6));
+export const SEED: number = Number(Deno.env.get("VIRTX_TEST_SEED") ?? Math.floor(Math.random() * 1e6));
 
 /** Returns the seed, and prints it for `deno task test … --seed`. */
 export function seedFor(what: string): number {
