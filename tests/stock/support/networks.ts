@@ -6,6 +6,10 @@ import { StockVm } from "./stock_vm.ts";
 /** CAP_KILL, SETGID, SETUID, NET_BIND_SERVICE, NET_ADMIN and NET_RAW. */
 const CAPABILITIES = "00000000000034e0";
 
+/** An overlay's dnsmasq runs only on hosts that have one of its guests. */
+const DNSMASQ_USER = `agent=$(systemctl show virtxd-network --value --property MainPID)
+  ps -o user= -p "$(pgrep -nP $agent dnsmasq)"`;
+
 /** virtxd starts the confined agent, which sets up a VLAN and an overlay. A guest migrates on both. */
 export async function managedNetworks(host: StockHost, other: StockHost): Promise<void> {
   const id = host.host.name.replace(/\D/g, ""), [vlan, overlay] = [`vlan${id}`, `lan${id}`];
@@ -19,9 +23,8 @@ export async function managedNetworks(host: StockHost, other: StockHost): Promis
   const confined = await host.must(`pid=$(systemctl show virtxd-network --value --property MainPID)
     awk '/^(CapBnd|NoNewPrivs|Seccomp):/ { print $2 }' /proc/$pid/status
     ls /proc/$pid/root/var/lib/virtxd | wc -l
-    ps -o user= -p "$(pgrep -nP $pid dnsmasq)"
     systemctl is-enabled virtxd-network`);
-  assert.deepEqual(confined.split(/\s+/), [CAPABILITIES, "1", "2", "0", "nobody", "enabled"]);
+  assert.deepEqual(confined.split(/\s+/), [CAPABILITIES, "1", "2", "0", "enabled"]);
   assert.doesNotMatch(await host.property("CapabilityBoundingSet"), /net_admin/);
 
   await using vm = await StockVm.create(
@@ -29,7 +32,9 @@ export async function managedNetworks(host: StockHost, other: StockHost): Promis
     "wired",
     `--net ${vlan},firewall=${vlan} --net ${overlay} --start`,
   );
+  await host.shows(DNSMASQ_USER, /^nobody$/m);
   await vm.virtx(`vm migrate @ --host ${other.host.name}`);
+  await other.shows(DNSMASQ_USER, /^nobody$/m);
   const tap = await other.must(`ls /sys/class/net/vtx.${vlan}/brif | grep vtn-`);
   assert.match(await other.must("nft list chain bridge virtxd to-guest"), RegExp(`"${tap}" : jump`));
 }
