@@ -7,7 +7,16 @@ import { CASES, failOver } from "./support/cases.ts";
 import { assertStock, formCluster, installPackage, packageIn } from "./support/setup.ts";
 import { StockHost } from "./support/stock_host.ts";
 
+/** Selects the cases to run by their names. */
+const WANTED = RegExp(Deno.env.get("VIRTX_TEST_CASES") ?? "");
+const FAILOVER = "HA restarts a guest of Debian 13 on Debian 12";
+
 Deno.test("stock Debian 12 and 13 hosts with AppArmor, NFS and leases", async (t) => {
+  const names = [...Object.keys(CASES), FAILOVER];
+  assert.ok(
+    names.some((name) => WANTED.test(name)),
+    `VIRTX_TEST_CASES matches none of:\n${names.join("\n")}`,
+  );
   await using dir = await TempDir.create();
   const deb = awaitedLater(packageIn(dir.path));
   // init and join issue the certificates.
@@ -41,15 +50,19 @@ Deno.test("stock Debian 12 and 13 hosts with AppArmor, NFS and leases", async (t
   );
   // The hosts take the cases in turn, and work at the same time.
   const runs: Promise<void>[] = [];
-  for (const [at, run] of Object.values(CASES).entries()) {
-    const start = (): Promise<void> => explaining(() => at % 2 === 0 ? run(two, one) : run(one, two));
+  for (const [at, [name, run]] of Object.entries(CASES).entries()) {
+    const start = async (): Promise<void> => {
+      if (WANTED.test(name)) await explaining(() => at % 2 === 0 ? run(two, one) : run(one, two));
+    };
     runs.push(awaitedLater(runs[at - 2]?.then(start, start) ?? start()));
   }
   for (const [at, name] of Object.keys(CASES).entries()) {
-    await t.step(`Debian ${at % 2 === 0 ? 13 : 12}: ${name}`, () => runs[at]);
+    const debian = at % 2 === 0 ? 13 : 12;
+    await t.step({ name: `Debian ${debian}: ${name}`, ignore: !WANTED.test(name), fn: () => runs[at] });
   }
-  await t.step(
-    "HA restarts a guest of Debian 13 on Debian 12",
-    () => one.explaining(() => failOver(two, one)),
-  );
+  await t.step({
+    name: FAILOVER,
+    ignore: !WANTED.test(FAILOVER),
+    fn: () => one.explaining(() => failOver(two, one)),
+  });
 });
