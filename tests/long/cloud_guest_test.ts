@@ -126,14 +126,14 @@ Deno.test("a copy of a cloud guest is a new machine, and the same VM stays the s
   });
 });
 
-Deno.test("getting started leads from a new network to a login, from either host", async () => {
+Deno.test("a guest on a new overlay accepts logins from its host, through a tunnel and by a jump host", async () => {
   await ensurePackages(silentProgress, [...FRESH_ROOT_PACKAGES, "openssh-server"]);
   const image = await cloudImage(IMAGE_CACHE);
   await using lab = await TestLab.up({ hosts: 2, bare: true });
   await setUpForNetworks(lab);
   const cluster = LabCluster.running(lab),
     desks = [await CliHost.set(cluster, 1), await CliHost.set(cluster, 2)] as const;
-  const [first] = desks;
+  const [first, second] = desks;
   await first.host.install(image, "/vms/ds/debian-13.qcow2");
   await first.must("ssh-keygen -q -t ed25519 -N '' -f /vms/id_ed25519");
   for (const desk of desks) {
@@ -147,16 +147,18 @@ Deno.test("getting started leads from a new network to a login, from either host
       /usr/sbin/sshd -f /dev/null -h $key -oAuthorizedKeysFile=$key.pub -oStrictModes=no -E $PWD/log
       ./ssh -oConnectionAttempts=30 127.0.0.1 true || { cat log; exit 1; }`);
   }
-  const page = await Deno.readTextFile(new URL("../../lib/docs/getting-started.md", import.meta.url));
-  const [, setup = "", login] = /^(virtx network create[^]*?)^virtx vm console.*\n(.*)/m.exec(page) ?? [];
-  // The lab has no internet and no KVM.
-  await first.must(
-    `set -e\n${setup.replace(/--package \S+/, "--cpu-model qemu64").replace("2GiB", "512MiB")}`,
-  );
+  // The lab has no KVM.
+  await first.must(`set -e
+    virtx network create lan
+    virtx image add debian-13 /vms/ds/debian-13.qcow2
+    virtx vm create --name web1 --host ${first.host.name} --memory 512MiB --cpu-model qemu64 \\
+      --image debian-13 --disk size=20GiB --net lan --user me --ssh-key ~/.ssh/id_ed25519.pub --start`);
   const { addresses: [{ addresses }] } = JSON.parse(await first.must("virtx network get lan -o json"));
-  const ssh = `PATH=${DESK}:$PATH ${login} -- 'whoami; hostname -I; ip link'`;
-  await until("a login", async () => (await first.sh(ssh)).code === 0 || undefined, BOOT_MS, 20_000);
-  for (const desk of desks) {
-    assert.match(await desk.must(ssh), RegExp(`^me\\n${addresses.join(" ")} [^]*mtu 1450`));
-  }
+  const ssh = (flags = "") =>
+    `PATH=${DESK}:$PATH virtx vm ssh web1 ${flags} -- 'whoami; hostname -I; ip link'`;
+  await until("a login", async () => (await first.sh(ssh())).code === 0 || undefined, BOOT_MS, 20_000);
+  const expected = RegExp(`^me\\n${addresses.join(" ")} [^]*mtu 1450`);
+  assert.match(await first.must(ssh()), expected);
+  assert.match(await second.must(ssh()), expected);
+  assert.match(await second.must(ssh(`--jump root@${first.host.address}`)), expected);
 });
