@@ -233,7 +233,7 @@ export class Soak implements AsyncDisposable {
           const well = body as { ready?: boolean; degraded?: readonly string[] };
           return (well.ready === true && well.degraded?.length === 0) || undefined;
         },
-        120_000,
+        180_000, // a warning of invalid gossip stays for up to 120 s after the last record
         500,
       );
     }
