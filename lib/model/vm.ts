@@ -277,6 +277,8 @@ export interface VmCreateOptions {
   readonly ova?: string | undefined;
   /** The UUID that an imported or restored VM keeps. */
   readonly uuid?: string | undefined;
+  /** Paths of new disks that get another number if they are taken. */
+  readonly renumber?: readonly string[] | undefined;
   /** With `ova`: the content of the CD with its OVF environment. */
   readonly environment?: {
     readonly id: string;

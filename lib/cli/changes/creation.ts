@@ -5,12 +5,11 @@ import { type ApiRequest, requestFor } from "../../client/routes.ts";
 import { VirtxError } from "../../model/error.ts";
 import { newNameProblem } from "../../model/definition/validate.ts";
 import type { VmCreateOptions, Vmdef } from "../../model/vm.ts";
-import { isSameData } from "../../std/json.ts";
 import type { Context } from "../core/command.ts";
 import { ExitCode } from "../core/exit_code.ts";
 import { isCompat } from "../core/compat.ts";
 import type { Input } from "../core/input.ts";
-import { withFreeNumbers } from "../../model/definition/free_paths.ts";
+import { generatedDisks, withFreeNumbers } from "../../model/definition/free_paths.ts";
 import { printDefinition } from "../definition/print.ts";
 import { isForPeople } from "../output/format.ts";
 import { carryOut, type Change, type ChangeOptions, isNoWait } from "./change.ts";
@@ -68,22 +67,16 @@ export async function createVm(
     const withStart = input.flag("start") ? creating(body, input, true) : undefined;
     return requestVm(body.vmdef.name, creating(body, input), { context, cluster, input, chosen, withStart });
   };
-  // With these, an error does not prove that nothing was created, or comes too late.
-  const isOneTry = input.flag("start") || isNoWait(input) || wanted.ova !== undefined;
-  if (isOneTry || similar?.some(({ name }) => name === wanted.vmdef.name)) {
-    return await request(await renumbered());
-  }
-  // A dry run repeats all checks, and a generated path is rarely taken.
-  const first = { ...wanted, vmdef: await withFreeNumbers(wanted.vmdef, typed, () => Promise.resolve([])) };
+  // The route for imports does not renumber.
+  if (wanted.ova !== undefined) return await request(await renumbered());
+  const vmdef = await withFreeNumbers(wanted.vmdef, typed, () => Promise.resolve([]));
+  const renumber = generatedDisks(vmdef, typed).map(({ path }) => path);
   try {
-    return await request(first);
+    return await request({ ...wanted, vmdef, ...renumber.length > 0 && { renumber } });
   } catch (error) {
-    if (!(error instanceof VirtxError) || !["conflict", "invalid", "storage"].includes(error.kind)) {
-      throw error;
-    }
-    const second = await renumbered();
-    if (isSameData(second.vmdef, first.vmdef)) throw error;
-    return await request(second);
+    const isOlderHost = error instanceof VirtxError && error.issues.some(({ field }) => field === "renumber");
+    if (!isOlderHost) throw error;
+    return await request(await renumbered());
   }
 }
 

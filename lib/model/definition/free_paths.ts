@@ -1,9 +1,10 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { FieldIssue } from "../error.ts";
 import { isImportedCd } from "../storage/ova.ts";
-import { allDisks, isProvisioned, namedDisks, ownsStorage, type Vmdef } from "../vm.ts";
+import { allDisks, type Disk, isProvisioned, namedDisks, ownsStorage, type Vmdef } from "../vm.ts";
 
 const ATTEMPTS_MAX = 32;
+const NUMBER = /(?<=[/.]disk)\d{1,4}(?=(\.qcow2|\.raw)?$)|\d{1,4}(?=\.iso$)/;
 
 /**
  * The paths that new disks must avoid: those of the VM, and files that only the host knows of, such as a
@@ -32,19 +33,26 @@ export async function takenPaths(
 }
 
 /**
- * Renumbers the disks of a new VM whose generated paths are in use, for example by a VM that was renamed.
+ * The disks of a new VM that may get another number.
  * @param typed what the user wrote about disks. Paths in it are kept
+ */
+export function generatedDisks(def: Vmdef, typed: readonly string[]): readonly Disk[] {
+  return allDisks(def).filter((disk) =>
+    (isProvisioned(disk) || isImportedCd(disk)) && NUMBER.test(disk.path) &&
+    !typed.some((text) => text.includes(disk.path))
+  );
+}
+
+/**
+ * Renumbers the disks of a new VM whose generated paths are in use, for example by a VM that was renamed.
+ * @param typed see {@link generatedDisks}
  */
 export async function withFreeNumbers(
   def: Vmdef,
   typed: readonly string[],
   check: Parameters<typeof takenPaths>[2],
 ): Promise<Vmdef> {
-  const number = /(?<=[/.]disk)\d{1,4}(?=(\.qcow2|\.raw)?$)|\d{1,4}(?=\.iso$)/;
-  const generated = allDisks(def).filter((disk) =>
-    (isProvisioned(disk) || isImportedCd(disk)) && number.test(disk.path) &&
-    !typed.some((text) => text.includes(disk.path))
-  );
+  const generated = generatedDisks(def, typed);
   const define = (taken: ReadonlySet<string>): Vmdef => {
     const used = new Set([
       ...taken,
@@ -53,7 +61,7 @@ export async function withFreeNumbers(
     const [osdisk = def.osdisk, ...disks] = allDisks(def).map((disk) => {
       if (!generated.includes(disk)) return disk;
       let { path } = disk;
-      for (let next = 0; used.has(path); next++) path = disk.path.replace(number, String(next));
+      for (let next = 0; used.has(path); next++) path = disk.path.replace(NUMBER, String(next));
       used.add(path);
       return { ...disk, path };
     });

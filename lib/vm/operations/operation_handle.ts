@@ -87,7 +87,7 @@ export class OperationHandle implements WorkflowControl {
   }
 
   warn(text: string): void {
-    this.#warnings.push(text);
+    if (!this.#warnings.includes(text)) this.#warnings.push(text);
   }
 
   leftUndone(error: VirtxError): void {

@@ -5,6 +5,7 @@ import type { FieldIssue } from "../../../model/error.ts";
 import { newNameProblem, validateVmdef } from "../../../model/definition/validate.ts";
 import type { VmCreateOptions, Vmdef } from "../../../model/vm.ts";
 import { importedUuid } from "../../../vm/changes/imports.ts";
+import { createRenumbering } from "../../../vm/changes/renumbering.ts";
 import type { ChangeOutcome, HostUseCases, VmUseCases } from "../../../vm/interfaces/use_cases.ts";
 import { definitionTag, type Precondition } from "../../../vm/local/definition_tag.ts";
 import type { Endpoints } from "../../pipeline/endpoints.ts";
@@ -443,7 +444,7 @@ export async function answerCreation(
     run: (uuid, control) =>
       vms.workflows.run(uuid, {
         verb: "create",
-        change: { places: "here", run: (control) => vms.create(options, uuid, control) },
+        change: { places: "here", run: (control) => createRenumbering(vms, options, uuid, control) },
         start: start ? { cloud_init: [] } : undefined,
       }, control),
     needsStorage: true,
