@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { withFreeNumbers } from "../../model/definition/free_paths.ts";
 import { VirtxError } from "../../model/error.ts";
-import { allDisks } from "../../model/vm.ts";
+import { allDisks, isProvisioned } from "../../model/vm.ts";
 import { isSameData } from "../../std/json.ts";
 import type { VmUseCases } from "../interfaces/use_cases.ts";
 
@@ -17,10 +17,13 @@ export async function createRenumbering(
     return await vms.create(options, uuid, control);
   } catch (error) {
     if (renumber.length === 0 || !refusesPath(error)) throw error;
-    const kept = allDisks(options.vmdef).map(({ path }) => path).filter((path) => !renumber.includes(path));
+    // A token's scope was checked for the paths in the request. Only a new disk cannot be somebody's data.
+    const kept = allDisks(options.vmdef).filter((disk) =>
+      !isProvisioned(disk) || !renumber.includes(disk.path)
+    );
     const vmdef = await withFreeNumbers(
       options.vmdef,
-      kept,
+      kept.map(({ path }) => path),
       async (vmdef) => (await vms.checkCreate({ ...options, vmdef })).obstacles,
     );
     if (isSameData(vmdef, options.vmdef)) throw error;

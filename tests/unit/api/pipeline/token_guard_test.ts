@@ -221,6 +221,7 @@ Deno.test("a scoped token reaches only data that it made, that its VMs had, or t
           uuid,
         })),
       ],
+      ["renumber", files.map((path) => ({ ...changed({ osdisk: disk(path) }), renumber: [path] }))],
       ["vmdef.mappings", [changed({ mappings: ["share"] })]],
       ["vmdef.cloud_init_secret", [changed({ cloud_init_secret: "red" })]],
     ]);
