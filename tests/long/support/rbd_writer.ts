@@ -50,12 +50,19 @@ export class RbdWriter implements AsyncDisposable {
     const sockets = (await must(["ss", "-Htnp"])).split("\n").filter((line) =>
       line.includes(`pid=${this.#child.pid},`)
     );
-    const ports = sockets.map((line) => /:(\d+) /.exec(line)?.[1]).join();
-    const rule = ["INPUT", "-i", "lo", "-p", "tcp", "-m", "multiport", "--ports", ports, "-j", "DROP"];
-    await must(["iptables", "--wait", "--insert", ...rule]);
-    return {
-      [Symbol.asyncDispose]: async () => void await must(["iptables", "--wait", "--delete", ...rule]),
+    // A rule needs both ports: the kernel also gives our local port to connections between OSDs.
+    const rules = sockets.flatMap((line) => {
+      const [local, peer] = Array.from(line.matchAll(/:(\d+) /g), ([, port]) => port);
+      return [`--sport ${local} --dport ${peer}`, `--sport ${peer} --dport ${local}`];
+    });
+    const change = async (action: "insert" | "delete"): Promise<void> => {
+      const lines = rules.map((ports) => `--${action} INPUT -i lo -p tcp ${ports} -j DROP\n`);
+      await must(["iptables-restore", "--wait", "--noflush"], {
+        stdin: `*filter\n${lines.join("")}COMMIT\n`,
+      });
     };
+    await change("insert");
+    return { [Symbol.asyncDispose]: () => change("delete") };
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
