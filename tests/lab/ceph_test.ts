@@ -56,6 +56,9 @@ Deno.test("a VM on Ceph is cloned, snapshotted, migrated, backed up, reverted an
     "virtx storage trash rbd://vms/copy.disk0 --yes && virtx trash restore rbd://vms/copy.disk0",
   );
   await desk.has("copy.disk0", 2);
+  await desk.create("copy");
+  assert.match(await cli.must("virtx vm get copy"), /rbd:\/\/vms\/copy\.disk1/);
+  await desk.has("copy.disk0", 2);
   await cli.must("virtx trash restore web && virtx snapshot revert web one --yes");
   await desk.has("web.disk0", 1);
 

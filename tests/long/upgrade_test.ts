@@ -274,6 +274,13 @@ async function sharesCluster(t: Deno.TestContext, release: string, commit: strin
     await isWell(cluster);
   });
 
+  await t.step("a create that is forwarded to the release avoids the disk of an earlier VM", async () => {
+    await run(one, `${create} reused --host virt2`, "virtx vm delete reused --yes");
+    await run(one, `${create} reused --host virt2`);
+    assert.match(await one.must("virtx vm get reused"), /reused[/.]disk1\.qcow2/);
+    await run(one, "virtx vm delete reused --storage --now --yes");
+  });
+
   await t.step("the release runs a tuned VM, and continues from its memory snapshot", async () => {
     await run(
       one,

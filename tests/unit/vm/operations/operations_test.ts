@@ -60,6 +60,7 @@ Deno.test("an operation runs, then has completed or failed, and says when and wh
   const odd = operations.run(start(), (control) => {
     control.warn("it cannot start here");
     control.warn("nor there");
+    control.warn("it cannot start here"); // as after a second attempt
     return Promise.resolve(VM);
   });
   await odd.done;
