@@ -8,6 +8,7 @@ import { RbdImage } from "../../../lib/storage/drivers/rbd/image.ts";
 import { loadLibrbd } from "../../../lib/storage/drivers/rbd/librbd.ts";
 import type { Ceph } from "../../../scripts/lab/ceph.ts";
 import type { LabHost } from "../../../scripts/lab/host.ts";
+import { until } from "../../../scripts/lab/until.ts";
 
 /** Replaced guests write to a block of their own, so that no later write hides theirs. */
 export const OFFSET = { rightful: 512, stale: 4_096 } as const;
@@ -53,7 +54,11 @@ export class RbdChecker extends AsyncDisposableStack {
     const lines = vms.map(({ uuid, device }) =>
       `qemu-monitor-command ${uuid} --hmp 'qemu-io -d ${device} "${command}"'`
     );
-    const { code, stdout, stderr } = await host.run(["virsh", lines.join(";")], { timeoutMs: 300_000 });
+    // After a partition, a guest hangs until TCP retransmits, and a request for its statistics holds its lock.
+    const { code, stdout, stderr } = await until("libvirt's locks of the guests", async () => {
+      const output = await host.run(["virsh", lines.join(";")], { timeoutMs: 300_000 });
+      return output.stderr.includes("cannot acquire state change lock") ? undefined : output;
+    }, 300_000);
     assert.ok(code === 0 && !/error/i.test(stdout + stderr), stdout + stderr);
   }
 
