@@ -126,6 +126,11 @@ Deno.test(
           down && reboot(down),
           untilJoined(cluster, joined),
         ]);
+        // An earlier victim rejoins in the middle of a failover. What it keeps would block the next one.
+        await eventually("the old definitions to be removed", async () => {
+          const stopped = joined.map((n) => lab.host(n).exec(["virsh", "list", "--uuid", "--inactive"]));
+          return (await Promise.all(stopped)).join("").trim() === "";
+        });
         const before = await counts(),
           from = down = 1 + before.indexOf(Math.max(...before)),
           old = lab.host(from);

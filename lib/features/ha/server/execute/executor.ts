@@ -4,6 +4,7 @@ import type { Counter } from "../../../../diagnostics/metrics.ts";
 import { errorMessage } from "../../../../model/error.ts";
 import { movedTo } from "../../../../model/cluster/ha_record.ts";
 import { newIdOfHost } from "../../../../model/cluster/host_id.ts";
+import { mayHold } from "../../../../model/lease.ts";
 import type { Found, StoredHaRecord } from "../../../../registry/ha_records.ts";
 import { inBackground } from "../../../../std/background.ts";
 import type { Action, Change } from "../../model/decide/types.ts";
@@ -98,9 +99,7 @@ export class Executor {
     if (change === "tidied" && before.formerHosts.includes(self) && !await restarts.discard(vm)) {
       // The new host may still need this one's definition. If none is about to take it, this one keeps the
       // VM.
-      const lease = sight.observation.hosts.find(({ uuid }) => uuid === before.host)?.lease;
-      const isComing = before.desired === "running" && ["claimed", "starting"].includes(before.phase);
-      if (isComing && lease?.state === "live" && lease.generation === before.hostGeneration) return false;
+      if (mayBeTakingOver(before, sight)) return false;
     }
     const isRestart = change === "crashed" || (change === "claimed" && proof !== undefined);
     const restarted = isRestart ? { at: clock(), why } : before.restarted;
@@ -176,4 +175,17 @@ export class Executor {
     } else await restarts.endStale(vm);
     return true;
   }
+}
+
+/**
+ * Whether the host of a record may still register and start the VM. Its lease need not be known to be live: a
+ * host that has just joined the lockspace has not seen any renewal yet. If that one stopped being a former host
+ * now, its definition would stay, and prevent the VM's next failover to any other host.
+ */
+function mayBeTakingOver(record: StoredHaRecord, { observation }: ObservedState): boolean {
+  const { desired, phase, host, hostGeneration } = record;
+  if (desired !== "running" || (phase !== "claimed" && phase !== "starting")) return false;
+  const { lease, testimony } = observation.hosts.find(({ uuid }) => uuid === host) ?? {};
+  if (lease === undefined || (testimony && testimony.hostGeneration >= hostGeneration)) return false;
+  return lease.generation < hostGeneration || (lease.generation === hostGeneration && mayHold(lease));
 }

@@ -159,6 +159,38 @@ for (const isArriving of [false, true]) {
   });
 }
 
+/** A VM that this host has lost, and that the other host has taken but not yet registered. */
+async function inTakeover(ha: HaHost): Promise<string> {
+  const vm = await ha.protectedVm();
+  await ha.destroy(vm);
+  await ha.amend(vm, { host: OTHER, phase: "starting", formerHosts: [ha.self] });
+  await ha.host.vmRecords.update(vm, () => Promise.resolve({ value: { vm, host: OTHER } }));
+  return vm;
+}
+
+// A host that has just joined the lockspace has not seen any other host renew its lease.
+for (const lease of ["live", "unknown", "failing"] as const) {
+  Deno.test(`a former host drops its definition after a takeover by a host whose lease is ${lease}`, async () => {
+    await using ha = await HaHost.start();
+    const vm = await inTakeover(ha);
+    ha.otherLease = lease;
+    await ha.steps(2);
+    assert.deepEqual([await ha.runstate(vm), (await ha.record(vm))?.formerHosts], [Runstate.poweroff, [
+      ha.self,
+    ]]);
+    await ha.host.registry.of(OTHER).write(vm, await ha.host.host.hypervisor.definition(vm));
+    await ha.steps(2);
+    assert.deepEqual([await ha.runstate(vm), (await ha.record(vm))?.formerHosts], [undefined, []]);
+  });
+}
+
+Deno.test("a former host keeps the only definition if the new host dies during its takeover", async () => {
+  await using ha = await HaHost.start();
+  const vm = await inTakeover(ha);
+  ha.otherLease = "dead";
+  await ha.untilRuns(vm);
+});
+
 Deno.test("a VM is restarted if the target of its migration dies after the guest has left", async () => {
   await using ha = await HaHost.start();
   const vm = await ha.protectedVm();
