@@ -54,7 +54,7 @@ export class RbdChecker extends AsyncDisposableStack {
     const lines = vms.map(({ uuid, device }) =>
       `qemu-monitor-command ${uuid} --hmp 'qemu-io -d ${device} "${command}"'`
     );
-    // After a partition, a guest hangs until TCP retransmits, and a request for its statistics holds its lock.
+    // After a partition, a guest hangs until TCP retransmits, and a request for statistics holds its lock.
     const { code, stdout, stderr } = await until("libvirt's locks of the guests", async () => {
       const output = await host.run(["virsh", lines.join(";")], { timeoutMs: 300_000 });
       return output.stderr.includes("cannot acquire state change lock") ? undefined : output;

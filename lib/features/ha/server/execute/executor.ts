@@ -179,8 +179,8 @@ export class Executor {
 
 /**
  * Whether the host of a record may still register and start the VM. Its lease need not be known to be live: a
- * host that has just joined the lockspace has not seen any renewal yet. If that one stopped being a former host
- * now, its definition would stay, and prevent the VM's next failover to any other host.
+ * host that has just joined the lockspace has not seen any renewal yet. If that one stopped being a former
+ * host now, its definition would stay, and prevent the VM's next failover to any other host.
  */
 function mayBeTakingOver(record: StoredHaRecord, { observation }: ObservedState): boolean {
   const { desired, phase, host, hostGeneration } = record;
