@@ -31,6 +31,10 @@ const POLICY = { ...DEFAULT_OWNER_POLICY, acceptsNoWatchdog: true };
 export class HaHost implements AsyncDisposable {
   /** What sanlock says of the other host. */
   otherLease: LeaseHost["state"] = "live";
+  /** How often the other host has joined the lockspace. */
+  otherGeneration = 1;
+  /** Whether a fence device has powered the other host off. */
+  isOtherFenced = false;
   /** Whether the version of the other host has high availability. */
   otherRestarts = true;
   readonly #loop: HaLoop;
@@ -46,8 +50,10 @@ export class HaHost implements AsyncDisposable {
     const done = (value?: unknown) => ({ value: () => Promise.resolve(value) });
     const hosts = (): LeaseHost[] => [
       { id: 1, uuid: this.self, generation: 1, state: "live" },
-      { id: 2, uuid: OTHER, generation: 1, state: this.otherLease },
+      { id: 2, uuid: OTHER, generation: this.otherGeneration, state: this.otherLease },
     ];
+    const deaths = () =>
+      new Map(this.isOtherFenced ? [[OTHER, { generation: this.otherGeneration, proof: "fence" }]] : []);
     Object.defineProperties(storage.leases, {
       mode: { value: "auto" },
       member: { value: { id: 1, timing: { ioTimeoutS: 2, fireTimeoutS: 10 } } },
@@ -56,6 +62,7 @@ export class HaHost implements AsyncDisposable {
       create: done(),
       hold: { value: () => Promise.resolve(new AsyncDisposableStack()) },
       knownHosts: { value: () => Promise.resolve(hosts()) },
+      deaths: { value: () => Promise.resolve(deaths()) },
     });
     const member = (uuid: string) => ({
       peer: {

@@ -5,6 +5,7 @@ import { importedDefinition } from "../../../../lib/cli/definition/imported.ts";
 import { DiskBus, DiskDevice, Firmware, NetModel, NetType } from "../../../../lib/model/enums.ts";
 import { DEFAULT_HA_POLICY } from "../../../../lib/model/cluster/ha_record.ts";
 import { nicWarning } from "../../../../lib/model/storage/ova.ts";
+import { createRenumbering } from "../../../../lib/vm/changes/renumbering.ts";
 import {
   APPLIANCE,
   emptyIso,
@@ -86,6 +87,16 @@ Deno.test("a CD is copied, and a descriptor reaches no file of another VM", asyn
   await assert.rejects(imported(host, "in", "two"), /name one of a.ovf, b.ovf/);
   await Deno.writeFile(host.shared.at("/vms/ds/in/tools.iso"), emptyIso().subarray(0, -2_048));
   await assert.rejects(imported(host, "in/a.ovf", "two"), /tools.iso.* truncated/);
+});
+
+Deno.test("the host does not renumber an imported CD whose path is taken", async () => {
+  await using host = await withFolder(ovf(item(15, 9, { HostResource: "ovf:/file/cd" })));
+  await sh(host, "head -c 4096 d.raw > in/tools.iso; mkdir mail; echo kept > mail/cd0.iso");
+  const proposal = await host.vms.readOva("/vms/ds/in");
+  const { vmdef } = importedDefinition(proposal, { name: "mail", cpus: "1" }, true);
+  const options = { vmdef, host: "", ova: proposal.path, renumber: ["/vms/ds/mail/cd0.iso"] };
+  await assert.rejects(createRenumbering(host.vms, options), /cd0\.iso.* exists/);
+  await sh(host, "grep -qx kept mail/cd0.iso; test ! -e mail/cd1.iso");
 });
 
 Deno.test("a folder of an ESXi datastore imports, unless its disk is short or has a snapshot", async () => {

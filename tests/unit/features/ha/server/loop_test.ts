@@ -184,12 +184,20 @@ for (const lease of ["live", "unknown", "failing"] as const) {
   });
 }
 
-Deno.test("a former host keeps the only definition if the new host dies during its takeover", async () => {
-  await using ha = await HaHost.start();
-  const vm = await inTakeover(ha);
-  ha.otherLease = "dead";
-  await ha.untilRuns(vm);
-});
+const ENDS_OF_A_TAKEOVER = {
+  "dies": { otherLease: "dead" },
+  "is fenced": { otherLease: "failing", isOtherFenced: true },
+  "reboots": { otherGeneration: 2 },
+};
+
+for (const [end, state] of Object.entries(ENDS_OF_A_TAKEOVER)) {
+  Deno.test(`a former host keeps the only definition if the new host ${end} during its takeover`, async () => {
+    await using ha = await HaHost.start();
+    const vm = await inTakeover(ha);
+    Object.assign(ha, state);
+    await ha.untilRuns(vm);
+  });
+}
 
 Deno.test("a VM is restarted if the target of its migration dies after the guest has left", async () => {
   await using ha = await HaHost.start();
