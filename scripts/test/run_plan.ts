@@ -2,6 +2,7 @@
 import { print, seconds } from "../progress.ts";
 import { LoadMeter } from "./load.ts";
 import { afterRetry, NOTHING_RUN, type Outcome, sum } from "./outcome.ts";
+import { Pace } from "./pace.ts";
 import type { Part } from "./parts.ts";
 import type { Passes } from "./passes.ts";
 import { runPool } from "./pool.ts";
@@ -54,9 +55,12 @@ export async function runPlan(parts: readonly Part[], context: RunContext): Prom
   };
 
   const meter = new LoadMeter();
+  const pace = new Pace(parts, navigator.hardwareConcurrency);
   const blocked = await runPool(parts, () => meter.sample(), async (part) => {
     const hasPassed = (await attempt(part)).failed === 0;
     await context.passes.note(part.files, { hasPassed });
+    const revised = pace.revise([...outcomes.keys()], (performance.now() - began) / 1000);
+    if (revised !== undefined) print(`At this pace, the run takes ${Math.round(revised / 60)} min in all.\n`);
     return hasPassed;
   });
   const late = [...outcomes].filter(([, { onlyWaited }]) => onlyWaited);

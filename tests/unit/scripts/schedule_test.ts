@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
+import { Pace } from "../../../scripts/test/pace.ts";
 import type { Part } from "../../../scripts/test/parts.ts";
 import { runPool } from "../../../scripts/test/pool.ts";
 import { expectedSeconds, inStartOrder, nextPart } from "../../../scripts/test/schedule.ts";
@@ -109,4 +110,25 @@ Deno.test("if the build fails, the pool runs only what does not need it", async 
     return Promise.resolve(part !== BUILD);
   });
   assert.deepEqual([ran, blocked], [["build", "unit"], [needy]]);
+});
+
+Deno.test("a slow run corrects its expected time once, and a run on time never", () => {
+  const parts = Array.from({ length: 100 }, (_, n) => part(`unit ${n}`, 20, 18));
+  const revisions = (secondsPerPart: number) => {
+    const pace = new Pace(parts, 2);
+    return parts.flatMap((_, n) => {
+      const ended = parts.slice(0, n + 1);
+      const seconds = pace.revise(ended, ended.length * secondsPerPart);
+      return seconds === undefined ? [] : [{ ended: ended.length, seconds: Math.round(seconds) }];
+    });
+  };
+  assert.equal(expectedSeconds(parts, 2), 1000);
+  assert.deepEqual(revisions(5), []);
+  assert.deepEqual(revisions(12), []);
+  assert.deepEqual(revisions(24), [{ ended: 34, seconds: 2400 }]);
+});
+
+Deno.test("a run that is nearly over does not correct its expected time", () => {
+  const parts = [part("long", 100, 100), part("short", 1, 1)];
+  assert.equal(new Pace(parts, 2).revise(parts.slice(0, 1), 500), undefined);
 });
