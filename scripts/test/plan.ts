@@ -86,6 +86,6 @@ function advice(parts: readonly Part[], durations: Durations): string {
     : `With --shard i/${count}, each shard takes at most ${limit} on ${SHARD_CORES} cores.`;
 }
 
-function minutes(seconds: number): string {
+export function minutes(seconds: number): string {
   return seconds < 90 ? `${Math.round(seconds)} s` : `${Math.round(seconds / 60)} min`;
 }

@@ -5,6 +5,7 @@ import { afterRetry, NOTHING_RUN, type Outcome, sum } from "./outcome.ts";
 import { Pace } from "./pace.ts";
 import type { Part } from "./parts.ts";
 import type { Passes } from "./passes.ts";
+import { minutes } from "./plan.ts";
 import { runPool } from "./pool.ts";
 import type { Recorder } from "./recorder.ts";
 import type { Invocation } from "./repeat.ts";
@@ -60,7 +61,7 @@ export async function runPlan(parts: readonly Part[], context: RunContext): Prom
     const hasPassed = (await attempt(part)).failed === 0;
     await context.passes.note(part.files, { hasPassed });
     const revised = pace.revise([...outcomes.keys()], (performance.now() - began) / 1000);
-    if (revised !== undefined) print(`At this pace, the run takes ${Math.round(revised / 60)} min in all.\n`);
+    if (revised !== undefined) print(`At this pace, the run takes ${minutes(revised)} in all.\n`);
     return hasPassed;
   });
   const late = [...outcomes].filter(([, { onlyWaited }]) => onlyWaited);
