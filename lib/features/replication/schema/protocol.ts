@@ -30,9 +30,12 @@ export const DiskSchema = z.object({
   bytes: z.int().min(512).max(DISK_MAX_MIB * 2 ** 20).multipleOf(512),
 });
 
-export const Hello = z.object({ authorities: z.string().max(32_768), hosts: RemoteHosts }).openapi(
-  "RemoteHello",
-);
+export const Hello = z.object({
+  authorities: z.string().max(32_768),
+  hosts: RemoteHosts,
+  /** Those that all of its hosts have. 0.4.0 sends none. */
+  capabilities: z.array(z.string().max(64)).max(256).optional(),
+}).openapi("RemoteHello");
 export const Pairing = Hello.extend({ secret: Digest, key: Digest, address: Address, cluster: Uuid })
   .openapi("RemotePairing");
 export const Paired = Hello.extend({ id: Uuid }).openapi("RemotePaired");

@@ -14,6 +14,9 @@ import { type CallOptions, Link } from "./link.ts";
 /** How long a question may take that the remote answers from a record. */
 export const QUESTION_MS = 15_000;
 
+/** How long a remote is believed to have a capability. It may be downgraded. */
+const CAPABILITIES_MS = 60_000;
+
 type Greeting = z.DataOf<typeof Hello>;
 
 /** The name of the cluster secret with a remote's key. */
@@ -30,6 +33,7 @@ export function isDigestOf(secret: string, digest: string | undefined): boolean 
 export class Remotes implements Disposable {
   readonly #site: Site;
   readonly #links = new Map<string, { readonly link: Link; readonly peer: string }>();
+  readonly #capabilities = new Map<string, { readonly names: readonly string[]; readonly at: number }>();
   /** Strangers must not be able to keep the storage busy. */
   readonly #rereads = new RateLimit(5, 1_000);
 
@@ -106,12 +110,28 @@ export class Remotes implements Disposable {
 
   /** What the other cluster has to know of this one, and keep current. */
   get greeting(): Greeting {
-    const { credentials, inventory } = this.#site;
+    const { credentials, inventory, cluster, hostUuid } = this.#site;
     const hosts = Array.from(inventory.hosts(), ({ uuid, def: { name } }) => ({ uuid, name }));
     return {
       authorities: credentials?.current.trusted ?? "",
       hosts: hosts.sort((a, b) => a.uuid.localeCompare(b.uuid)),
+      capabilities: [...cluster.member(hostUuid)?.peer.capabilities ?? []].filter((name) =>
+        hosts.every(({ uuid }) => cluster.member(uuid)?.peer.capabilities.has(name) !== false)
+      ),
     };
+  }
+
+  /**
+   * Whether all hosts of a remote have a capability. Only a yes is cached, so an upgrade counts at once.
+   * @throws VirtxError as {@link Link.call} does
+   */
+  async supports(id: string, capability: string): Promise<boolean> {
+    const known = this.#capabilities.get(id);
+    if (known?.names.includes(capability) && performance.now() - known.at < CAPABILITIES_MS) return true;
+    const link = await this.link(id);
+    const { capabilities = [] } = await link.call("/hello", this.greeting, Hello, { timeoutMs: QUESTION_MS });
+    this.#capabilities.set(id, { names: capabilities, at: performance.now() });
+    return capabilities.includes(capability);
   }
 
   /** Exchanges greetings, which is how each cluster follows a rotation of the other's CA. */
