@@ -6,6 +6,30 @@ export interface Mode {
   readonly isDryRun?: boolean | undefined;
   /** A dry run of a step of a workflow. A guest that still runs is no obstacle: it is stopped first. */
   readonly isAhead?: boolean | undefined;
+  readonly guard?: EditGuard | undefined;
+}
+
+/** Takes If-Match and the audit log into the compare-and-set that writes an object. */
+export interface EditGuard {
+  /** The kind of the request's object. Others that change with it, such as its secret, are not guarded. */
+  readonly kind: string;
+  /** @throws VirtxError stale */
+  check(current: unknown): void;
+  record(before: unknown, after: unknown): void;
+}
+
+/** Runs an edit under the guard of its request, if any. A missing object is undefined. */
+export function guardedEdit<Next>(
+  mode: Mode | undefined,
+  kind: string,
+  current: unknown,
+  edit: () => Next,
+): Next {
+  const guard = mode?.guard?.kind === kind ? mode.guard : undefined;
+  guard?.check(current);
+  const next = edit();
+  guard?.record(current, next);
+  return next;
 }
 
 /** The mode of a change that creates or replaces an object. */

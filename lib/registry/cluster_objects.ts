@@ -2,7 +2,7 @@
 import { createHash } from "node:crypto";
 import * as z from "zod";
 import type { Health } from "../diagnostics/health.ts";
-import type { Mode } from "../model/dry_run.ts";
+import { guardedEdit, type Mode } from "../model/dry_run.ts";
 import { VirtxError } from "../model/error.ts";
 import { OWN_DIRECTORY } from "../model/paths.ts";
 import type { Tree } from "../posix/tree.ts";
@@ -142,13 +142,12 @@ export class ClusterObjects<Spec> {
   /**
    * Replaces an object by compare-and-set, also a rejected one. Returns it as it was.
    * @param edit returns undefined to delete it. It is called again if another host was faster
-   * @throws VirtxError stale if the precondition refuses its {@link tagOf}; the errors of `edit`
+   * @throws the errors of `edit`, and of the mode's guard
    */
   async change(
     name: string,
     edit: (now: Spec) => Spec,
-    { isDryRun, precondition }: Mode & { readonly precondition?: ((tag: string) => boolean) | undefined } =
-      {},
+    mode: Mode = {},
   ): Promise<Spec> {
     const key = this.kind.naming?.keyOf(name) ?? name;
     const what = `Cannot change ${this.kind.called}`;
@@ -158,16 +157,13 @@ export class ClusterObjects<Spec> {
         const { spec, stored, flaw } = await this.#read(key);
         let next: Spec;
         try {
-          if (precondition && (spec === undefined || !precondition(tagOf(spec)))) {
-            throw new VirtxError("stale", `${what}: the ETag does not match; read it again, and retry`);
-          }
-          next = edit(spec);
+          next = guardedEdit(mode, this.kind.name, spec, () => edit(spec));
         } catch (error) {
           if (mayHaveWon) break; // this very change may be the reason for the refusal
           throw error;
         }
         if (next !== undefined) this.kind.schema.parse(next); // no host could read or replace it
-        if (isDryRun || (flaw === undefined && textOf(next) === textOf(spec))) return spec;
+        if (mode.isDryRun || (flaw === undefined && textOf(next) === textOf(spec))) return spec;
         const hasWon = await this.#write(key, stored, next);
         if (hasWon) return spec;
         mayHaveWon ||= hasWon === undefined;

@@ -14,9 +14,13 @@ import type { Auditing } from "../../lib/api/pipeline/auditing.ts";
 import type { NetworkPoolUseCases } from "../../lib/api/routes/storage/storage.ts";
 import type { Admission } from "../../lib/cluster/admission.ts";
 import { featureRoutes } from "../../lib/daemon/open_features.ts";
+import { BACKUP_JOBS, BACKUP_TARGETS } from "../../lib/features/backups/server/objects.ts";
 import { SERVER_FEATURES } from "../../lib/features/server.ts";
+import { SNAPSHOT_JOBS } from "../../lib/features/snapshot_jobs/schema/job.ts";
+import { DEFAULTS } from "../../lib/registry/defaults.ts";
 import { HOST_SETTINGS } from "../../lib/registry/host_settings.ts";
 import type { ObjectKinds } from "../../lib/registry/object_kinds.ts";
+import { STACKS } from "../../lib/registry/stacks.ts";
 import { VOLUME_POOLS } from "../../lib/registry/volume_pool_record.ts";
 import type { ConsoleUseCases } from "../../lib/vm/guest/consoles.ts";
 import type { ScreenUseCases } from "../../lib/vm/guest/screens.ts";
@@ -41,6 +45,7 @@ export function featureSurfaces(members: object = {}) {
   const service = {
     targets: () => Promise.resolve({ list: () => [] }),
     senders: () => [],
+    jobs: { kind: SNAPSHOT_JOBS },
     ha: {},
     fencing: {},
     history: {
@@ -48,7 +53,11 @@ export function featureSurfaces(members: object = {}) {
       pool() {},
       series: () => Promise.resolve({ firstMinute: 0, rows: [] }),
     },
-    objects: { forwards: { of: () => Promise.resolve(undefined) } },
+    objects: {
+      backupJobs: { kind: BACKUP_JOBS },
+      backupTargets: { kind: BACKUP_TARGETS },
+      forwards: { of: () => Promise.resolve(undefined) },
+    },
     ...members,
   };
   const kinds = { of: (kind: unknown) => ({ kind }) } as unknown as ObjectKinds;
@@ -61,7 +70,7 @@ export const ALL_PARTS = {
   features: featureSurfaces(),
   leases: {} as LeaseUseCases,
   scheduling: {
-    hostSettings: { all: () => Promise.resolve(new Map()) },
+    hostSettings: { kind: HOST_SETTINGS, all: () => Promise.resolve(new Map()) },
     platform: { cpu: () => Promise.resolve({ hosts: [], skipped: [] }) },
   } as unknown as SchedulingUseCases,
   trash: {} as TrashUseCases,
@@ -80,7 +89,7 @@ export const ALL_PARTS = {
     trash: () => Promise.reject(new Error("no orphan is deleted")),
   },
   mappings: () => Promise.reject(new Error("no mapping is read")),
-  defaults: {} as DefaultsUseCases,
+  defaults: { kind: DEFAULTS } as DefaultsUseCases,
   objects: [
     { id: "VolumePoolObject", objects: { kind: VOLUME_POOLS } },
     { id: "HostSettingsObject", objects: { kind: HOST_SETTINGS } },
@@ -89,7 +98,7 @@ export const ALL_PARTS = {
   hosts: {} as HostUseCases,
   arrivals: {} as MigrationTargetUseCases,
   consoles: {} as ConsoleUseCases,
-  stacks: {} as StackUseCases,
+  stacks: { members: { kind: STACKS } } as StackUseCases,
   usage: {} as UsageUseCases,
   screens: {} as ScreenUseCases,
   admission: {} as Admission,

@@ -86,6 +86,8 @@ export interface Exchange extends Sender {
   target: string | undefined;
   /** What else the audit trail says about it. */
   note?: string;
+  /** The object that it has changed, for the audit trail. Undefined stands for a missing one. */
+  edit?: { readonly before: unknown; readonly after: unknown };
   /** Whether the request changes nothing. */
   readsOnly: boolean;
   /** Whether the answer only ends when the client disconnects. */

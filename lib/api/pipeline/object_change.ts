@@ -1,52 +1,107 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type * as z from "zod";
-import { respondEmpty } from "../../http/respond.ts";
+import { respondEmpty, respondJson } from "../../http/respond.ts";
+import { addWarning } from "../../http/warning.ts";
+import { ANYONE, nameOf } from "../../model/access/principal.ts";
+import type { EditGuard, SetMode } from "../../model/dry_run.ts";
 import { VirtxError } from "../../model/error.ts";
-import type { ClusterObjects } from "../../registry/cluster_objects.ts";
+import { type ClusterObjects, type ObjectKind, tagOf } from "../../registry/cluster_objects.ts";
 import type { Endpoints } from "./endpoints.ts";
-import { IF_NONE_MATCH, mustBeNew, readIfMatch } from "./if_match.ts";
+import { entityTag, IF_NONE_MATCH, mustBeNew, readIfMatch } from "./if_match.ts";
 import type { Input, Operation } from "./operation.ts";
 
-/**
- * Adds an administrator's operation that edits a cluster object, with dry run and If-Match. Any host answers.
- * @param edit see ClusterObjects.change
- */
-export function addObjectChange<Spec, Body extends z.ZodType>(
-  endpoints: Endpoints,
-  { objects, nameIn, check, exists, ...operation }:
-    & Omit<Operation<z.ZodObject, Body>, "access" | "answers" | "tracked">
-    & {
-      readonly objects: ClusterObjects<Spec>;
-      readonly nameIn: (input: Input<z.ZodObject, Body>) => string;
-      /** Refuses a request for reasons outside the object. */
-      readonly check?: (input: Input<z.ZodObject, Body>) => Promise<void>;
-      /** Whether what it creates or replaces is there. With it, the operation obeys `If-None-Match: *`. */
-      readonly exists?: (now: Spec, input: Input<z.ZodObject, Body>) => boolean;
-    },
-  edit: (now: Spec, input: Input<z.ZodObject, Body>) => Spec,
-): void {
-  const change = async (input: Input<z.ZodObject, Body>, isDryRun: boolean) => {
-    const precondition = readIfMatch(input.request.headers);
-    await check?.(input);
-    return await objects.change(nameIn(input), (now) => {
-      if (mustBeNew(input.request) && exists?.(now, input)) {
-        throw new VirtxError("already_exists", `Cannot create "${input.name}": it already exists`);
-      }
-      return edit(now, input);
-    }, { isDryRun, precondition });
+/** For the documentation of answers that are {@link tagged}. */
+export const ETAG = { ETag: "For If-Match" };
+
+/** An operation that creates, changes or deletes one object. By default it is for admins, and answers 204. */
+export type ObjectChange<Query extends z.ZodObject, Body extends z.ZodType> =
+  & Omit<Operation<Query, Body>, "access" | "answers" | "tracked" | "dryRun">
+  & Partial<Pick<Operation<Query, Body>, "access" | "answers">>
+  & {
+    readonly kind: Pick<ObjectKind<unknown>, "name" | "called">;
+    /** Reads the object to check If-Match first. For work that does something else before it writes that. */
+    readonly current?: (input: Input<Query, Body>) => Promise<unknown>;
   };
-  endpoints.add({
-    ...operation,
+
+/**
+ * Adds an operation that changes an object, with a dry run, If-Match, and old and new values in the audit log.
+ * @param work must pass the mode on to the write, see guardedEdit. It returns a warning, or the whole answer
+ */
+export function addObjectChange<Query extends z.ZodObject, Body extends z.ZodType>(
+  endpoints: Endpoints,
+  { kind, current, ...operation }: ObjectChange<Query, Body>,
+  work: (input: Input<Query, Body>, mode: SetMode, user: string) => Promise<Response | string | void>,
+): void {
+  const obeysIfNoneMatch = operation.headers?.["If-None-Match"] !== undefined;
+  const change = async (input: Input<Query, Body>, isDryRun: boolean): Promise<Response> => {
+    const { request, exchange } = input;
+    const precondition = readIfMatch(request.headers);
+    const guard: EditGuard = {
+      kind: kind.name,
+      check(object) {
+        if (precondition === undefined || object !== undefined && precondition(tagOf(object))) return;
+        const why = "the ETag does not match; read it again, and retry";
+        throw new VirtxError("stale", `Cannot change ${kind.called}: ${why}`);
+      },
+      record: (before, after) => void (exchange.edit = { before, after }),
+    };
+    const mode = { isDryRun, guard, mustBeNew: obeysIfNoneMatch && mustBeNew(request) };
+    if (precondition && current) {
+      guard.check(await endpoints.onStorage(`read ${kind.called}`, () => current(input)));
+    }
+    const result = await work(input, mode, nameOf(exchange.principal ?? ANYONE));
+    if (result instanceof Response) return isDryRun ? respondEmpty(204) : result;
+    return addWarning(respondEmpty(204), result ?? undefined);
+  };
+  endpoints.add<Query, Body>({
     access: "admin",
+    answers: { 204: { description: "Done" } },
+    ...operation,
     headers: {
       "If-Match": { description: "The ETag that was read. A mismatch answers 412", example: "*" },
-      ...exists && IF_NONE_MATCH,
+      ...operation.headers,
     },
-    answers: { 204: { description: "Done" } },
-    failures: [...operation.failures ?? [], "conflict", "stale", "storage", "unavailable", "timeout"],
+    failures: [...new Set(operation.failures).add("stale")],
     dryRun: (input) => change(input, true),
-  }, async (input) => {
-    await endpoints.onStorage(`change ${objects.kind.called}`, () => change(input, false));
-    return respondEmpty(204);
-  });
+  }, (input) => change(input, false));
+}
+
+/**
+ * {@link addObjectChange} for a pure edit of a cluster object.
+ * @param edit see ClusterObjects.change
+ */
+export function addObjectEdit<Spec, Body extends z.ZodType>(
+  endpoints: Endpoints,
+  { objects, nameIn, check, exists, ...operation }: Omit<ObjectChange<z.ZodObject, Body>, "kind"> & {
+    readonly objects: ClusterObjects<Spec>;
+    readonly nameIn: (input: Input<z.ZodObject, Body>) => string;
+    /** Refuses a request for reasons outside the object. */
+    readonly check?: (input: Input<z.ZodObject, Body>) => Promise<void>;
+    /** Whether what it creates or replaces is there. With it, the operation obeys `If-None-Match: *`. */
+    readonly exists?: (now: Spec, input: Input<z.ZodObject, Body>) => boolean;
+  },
+  edit: (now: Spec, input: Input<z.ZodObject, Body>) => Spec,
+): void {
+  addObjectChange(endpoints, {
+    ...operation,
+    kind: objects.kind,
+    ...exists && { headers: IF_NONE_MATCH },
+    failures: [...operation.failures ?? [], "conflict", "stale", "storage", "unavailable", "timeout"],
+  }, (input, mode) =>
+    endpoints.onStorage(`change ${objects.kind.called}`, async () => {
+      await check?.(input);
+      await objects.change(nameIn(input), (now) => {
+        if (mode.mustBeNew && exists?.(now, input)) {
+          throw new VirtxError("already_exists", `Cannot create "${input.name}": it already exists`);
+        }
+        return edit(now, input);
+      }, mode);
+    }));
+}
+
+/** An answer with the ETag of a stored object. */
+export function tagged(stored: unknown, body: unknown = stored): Response {
+  const response = respondJson(200, body);
+  response.headers.set("etag", entityTag(tagOf(stored)));
+  return response;
 }

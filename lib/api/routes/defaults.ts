@@ -1,20 +1,18 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { invalidRequest } from "../../http/body.ts";
-import { respondJson } from "../../http/respond.ts";
 import type { Defaults } from "../../model/api.gen.ts";
 import { catalogueProblem, PRESET_FLAGS } from "../../model/definition/defaults.ts";
 import { type FieldIssue, VirtxError } from "../../model/error.ts";
 import { IMAGES_ROOT, isBelow } from "../../model/paths.ts";
 import { LABEL, LABEL_RULE } from "../../model/placement_rules.ts";
 import { Issues, pathProblem } from "../../model/rules.ts";
-import { type ClusterObjects, tagOf } from "../../registry/cluster_objects.ts";
+import type { ClusterObjects } from "../../registry/cluster_objects.ts";
 import { CLUSTER_DEFAULTS } from "../../registry/defaults.ts";
 import { byName } from "../../std/by_name.ts";
 import { text } from "../../wire/fields.ts";
 import * as z from "../../wire/zod.ts";
 import type { Endpoints } from "../pipeline/endpoints.ts";
-import { entityTag } from "../pipeline/if_match.ts";
-import { addObjectChange } from "../pipeline/object_change.ts";
+import { addObjectEdit, ETAG, tagged } from "../pipeline/object_change.ts";
 
 /** What the API does with the presets and the catalogue. */
 export type DefaultsUseCases = ClusterObjects<Defaults>;
@@ -50,19 +48,17 @@ export function addDefaultsOperations(endpoints: Endpoints, objects: DefaultsUse
       200: {
         description: "What administrators have set",
         schema: DefaultsSchema,
-        headers: { ETag: "For If-Match" },
+        headers: ETAG,
       },
     },
     isFiltered: true,
     failures: ["conflict", "storage", "unavailable", "timeout"],
   }, async () => {
     const defaults = await endpoints.onStorage("read the defaults", () => objects.of(CLUSTER_DEFAULTS));
-    const response = respondJson(200, defaults);
-    response.headers.set("etag", entityTag(tagOf(defaults)));
-    return response;
+    return tagged(defaults);
   });
 
-  addObjectChange(endpoints, {
+  addObjectEdit(endpoints, {
     ...changing,
     id: "PresetSet",
     method: "put",
@@ -81,7 +77,7 @@ export function addDefaultsOperations(endpoints: Endpoints, objects: DefaultsUse
     throw new VirtxError("conflict", `Cannot set preset "${name}": the limit is ${PRESETS_MAX}`);
   });
 
-  addObjectChange(endpoints, {
+  addObjectEdit(endpoints, {
     ...changing,
     id: "PresetDelete",
     method: "delete",
@@ -94,7 +90,7 @@ export function addDefaultsOperations(endpoints: Endpoints, objects: DefaultsUse
     throw new VirtxError("not_found", `Cannot delete preset "${name}": there is none`);
   });
 
-  addObjectChange(endpoints, {
+  addObjectEdit(endpoints, {
     ...changing,
     id: "CatalogueSet",
     method: "put",
@@ -112,7 +108,7 @@ export function addDefaultsOperations(endpoints: Endpoints, objects: DefaultsUse
   }, (now, { body }) => ({ ...now, catalogue: body.url }));
 
   const offering = { ...changing, tag: "Storage", path: "/defaults/offers/{name}" } as const;
-  addObjectChange(endpoints, {
+  addObjectEdit(endpoints, {
     ...offering,
     id: "OfferAdd",
     method: "put",
@@ -125,7 +121,7 @@ export function addDefaultsOperations(endpoints: Endpoints, objects: DefaultsUse
     throw new VirtxError("conflict", `Cannot offer "${name}": the limit is ${OFFERS_MAX} offers; use *`);
   });
 
-  addObjectChange(endpoints, {
+  addObjectEdit(endpoints, {
     ...offering,
     id: "OfferDelete",
     method: "delete",

@@ -3,14 +3,14 @@ import type { Inventory } from "../../cluster/inventory/inventory.ts";
 import { respondJson } from "../../http/respond.ts";
 import { VirtxError } from "../../model/error.ts";
 import { isUuid } from "../../model/uuid.ts";
-import { type ClusterObjects, tagOf } from "../../registry/cluster_objects.ts";
+import type { ClusterObjects } from "../../registry/cluster_objects.ts";
 import { byName } from "../../std/by_name.ts";
 import { text } from "../../wire/fields.ts";
 import * as z from "../../wire/zod.ts";
 import { askHosts } from "../pipeline/ask_hosts.ts";
 import type { Endpoints } from "../pipeline/endpoints.ts";
 import type { Forwarder } from "../pipeline/forwarder.ts";
-import { entityTag } from "../pipeline/if_match.ts";
+import { ETAG, tagged } from "../pipeline/object_change.ts";
 
 /** A kind of cluster object that the API shows. */
 export interface ServedKind {
@@ -68,7 +68,7 @@ export function addObjectOperations(
     id: `${id}Get`,
     path: `${path}/{name}`,
     summary: `Get an object of kind ${kind}, with its status on each host`,
-    answers: { 200: { description: "The object", schema: ObjectSchema, headers: { ETag: "For If-Match" } } },
+    answers: { 200: { description: "The object", schema: ObjectSchema, headers: ETAG } },
   }, async ({ name, request: { signal } }) => {
     const { spec, stored, signer, flaw, problem } = await find(name);
     const hosts = [{ host: o.hostUuid, problem }];
@@ -80,9 +80,7 @@ export function addObjectOperations(
         hosts.push({ host, ...Status.catch({ problem: "invalid answer" }).parse(answer) }),
     });
     hosts.push(...missing.map(({ host, reason }) => ({ host, problem: reason })));
-    const response = respondJson(200, { spec, rejected: flaw && stored?.value, signer, hosts });
-    response.headers.set("etag", entityTag(tagOf(spec)));
-    return response;
+    return tagged(spec, { spec, rejected: flaw && stored?.value, signer, hosts });
   });
 
   endpoints.add({

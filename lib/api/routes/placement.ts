@@ -11,7 +11,7 @@ import { unknownVm } from "../../model/error_texts.ts";
 import { SURVEY_PATH, SurveyQuestionSchema, SurveySchema } from "../../wire/surveys.ts";
 import * as z from "../../wire/zod.ts";
 import type { Endpoints } from "../pipeline/endpoints.ts";
-import { addObjectChange } from "../pipeline/object_change.ts";
+import { addObjectEdit } from "../pipeline/object_change.ts";
 import {
   CapacityPlanSchema,
   ClusterCpuSchema,
@@ -172,7 +172,7 @@ export function addPlacementOperations(
     return respondJson(200, { items: await survey.networks(), uplinks: survey.uplinks() });
   });
 
-  addObjectChange(endpoints, {
+  addObjectEdit(endpoints, {
     id: "HostSettingsSet",
     method: "put",
     path: "/hosts/{uuid}/settings",

@@ -17,7 +17,7 @@ import { text } from "../../wire/fields.ts";
 import * as z from "../../wire/zod.ts";
 import { ONLY_THE_REQUEST } from "../pipeline/dry_run.ts";
 import type { Endpoints } from "../pipeline/endpoints.ts";
-import { addObjectChange } from "../pipeline/object_change.ts";
+import { addObjectEdit } from "../pipeline/object_change.ts";
 import type { Input } from "../pipeline/operation.ts";
 
 export interface StackUseCases {
@@ -56,7 +56,7 @@ export function addStackOperations(endpoints: Endpoints, stacks: StackUseCases):
     async () => respondJson(200, await endpoints.onStorage("read the stacks", () => objects.of(ONLY_OBJECT))),
   );
 
-  addObjectChange(endpoints, {
+  addObjectEdit(endpoints, {
     objects,
     nameIn: () => ONLY_OBJECT,
     id: "StackMemberSet",

@@ -93,6 +93,15 @@ export async function readTagged<R extends Route>(
   return { value: await response.json(), etag: response.headers.get("etag") ?? undefined };
 }
 
+/** Reads the stored form of a cluster object for an edit. A list's row may be older than the ETag. */
+export async function readObject<Spec>(
+  route: Extract<Route, `GET /objects/${string}/{name}`>,
+  name: string,
+): Promise<{ readonly spec: Spec; readonly etag: string | undefined }> {
+  const { value, etag } = await readTagged(route, { name });
+  return { spec: value.spec as Spec, etag };
+}
+
 /** Like useJson, but fetched again after each form's change, and periodically. */
 export function useListed<R extends Route>(
   route: R,

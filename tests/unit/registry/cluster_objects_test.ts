@@ -71,8 +71,13 @@ Deno.test("a write that is followed at once has won, and one that was overtaken 
 Deno.test("a write that an earlier version follows at once is not reported as refused", async () => {
   await using c = await cluster();
   await c.writePlain();
-  const precondition = (tag: string) => tag === tagOf({ n: 1 });
-  const change = c.open(onceAt("linked", c.writePlain)).change(NAME, increment, { precondition });
+  const objects = c.open(onceAt("linked", c.writePlain));
+  const guard = {
+    kind: objects.kind.name,
+    check: (now: unknown) => assert.equal(tagOf(now), tagOf({ n: 1 })),
+    record() {},
+  };
+  const change = objects.change(NAME, increment, { guard });
   await assert.rejects(change, /check whether the change was applied/);
 });
 

@@ -21,7 +21,7 @@ import { RETENTION_FIELDS, SelectorSchema } from "../../../wire/jobs.ts";
 import { int32, text, timestamp, Uuid } from "../../../wire/fields.ts";
 import * as z from "../../../wire/zod.ts";
 import type { Endpoints } from "../../../api/pipeline/endpoints.ts";
-import { addObjectChange } from "../../../api/pipeline/object_change.ts";
+import { addObjectEdit } from "../../../api/pipeline/object_change.ts";
 
 const OptionsSchema = JobSettingsSchema.extend({ ...RETENTION_FIELDS, selector: SelectorSchema.strict() })
   .partial().strict().openapi("BackupJobOptions");
@@ -78,7 +78,7 @@ export function addBackupJobOperations(
     return respondJson(200, { items: items.sort(byName), uncovered: uncovered.sort(byName) });
   });
 
-  addObjectChange(endpoints, {
+  addObjectEdit(endpoints, {
     ...changing,
     id: "BackupJobSet",
     method: "put",
@@ -97,7 +97,7 @@ export function addBackupJobOperations(
     },
   }, (now, input) => edits.set(now, input, { ...JOB_DEFAULTS, keep: { last: DEFAULT_KEEP } }));
 
-  addObjectChange(endpoints, {
+  addObjectEdit(endpoints, {
     ...changing,
     id: "BackupJobRun",
     method: "post",
@@ -106,7 +106,7 @@ export function addBackupJobOperations(
     description: "Hosts start it within 30 seconds. Each backup is an operation.",
   }, (now, { name }) => edits.run(now, name));
 
-  addObjectChange(endpoints, {
+  addObjectEdit(endpoints, {
     ...changing,
     id: "BackupJobDelete",
     method: "delete",

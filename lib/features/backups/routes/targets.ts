@@ -19,7 +19,7 @@ import {
 import { flag, int32, int64, text, timestamp, Uuid } from "../../../wire/fields.ts";
 import * as z from "../../../wire/zod.ts";
 import type { Endpoints } from "../../../api/pipeline/endpoints.ts";
-import { addObjectChange } from "../../../api/pipeline/object_change.ts";
+import { addObjectEdit } from "../../../api/pipeline/object_change.ts";
 import type { Tracking } from "../../../api/pipeline/tracking.ts";
 import { RETENTION_FIELDS } from "../../../wire/jobs.ts";
 
@@ -140,7 +140,7 @@ export function addBackupTargetOperations(
     return addWarning(respondJson(200, { created }), warning);
   });
 
-  addObjectChange(endpoints, {
+  addObjectEdit(endpoints, {
     objects: backupTargets,
     nameIn: ({ name }) => name,
     id: "BackupTargetSet",

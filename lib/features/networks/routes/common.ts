@@ -2,14 +2,11 @@
 import { askHosts } from "../../../api/pipeline/ask_hosts.ts";
 import type { Endpoints } from "../../../api/pipeline/endpoints.ts";
 import type { Forwarder } from "../../../api/pipeline/forwarder.ts";
-import { entityTag, readIfMatch } from "../../../api/pipeline/if_match.ts";
-import type { Input, Operation } from "../../../api/pipeline/operation.ts";
+import { addObjectChange, type ObjectChange } from "../../../api/pipeline/object_change.ts";
+import type { Input } from "../../../api/pipeline/operation.ts";
 import type { Inventory } from "../../../cluster/inventory/inventory.ts";
 import { invalidRequest } from "../../../http/body.ts";
-import { respondEmpty, respondJson } from "../../../http/respond.ts";
-import { addWarning } from "../../../http/warning.ts";
 import { orRefusal, VirtxError } from "../../../model/error.ts";
-import { tagOf } from "../../../registry/cluster_objects.ts";
 import * as z from "../../../wire/zod.ts";
 import type { Administration } from "../server/administration.ts";
 import type { Networks } from "../server/networks.ts";
@@ -25,7 +22,6 @@ export const READING = {
   method: "get",
   failures: ["not_found", "conflict", "storage", "unavailable", "timeout"],
 } as const;
-export const ETAG = { ETag: "For If-Match" };
 
 export const Deferring = z.object({
   defer_references: z.enum(["true", "false"]).optional().describe(
@@ -41,13 +37,6 @@ interface NetworkRoutesOptions {
   readonly forwarder: Forwarder;
 }
 
-type ChangeOperation<Body extends z.ZodType> =
-  & Pick<
-    Operation<z.ZodObject, Body>,
-    "id" | "method" | "path" | "summary" | "description" | "query" | "body" | "isOwn"
-  >
-  & { readonly access?: "operator" };
-
 /** What the routes of this feature share. */
 export class NetworkRoutes {
   constructor(readonly endpoints: Endpoints, readonly o: NetworkRoutesOptions) {}
@@ -58,41 +47,27 @@ export class NetworkRoutes {
   readonly administer = <T>(work: (all: Administration) => Promise<T>): Promise<T> =>
     this.stored(() => this.o.networks.administration(asking(this.o)).then(work));
 
-  /** Adds a change with a dry run and If-Match. `work` returns its warning. */
+  /** Adds a change that is rolled out to the hosts. `work` returns its warning. */
   addChange<Body extends z.ZodType>(
-    operation: ChangeOperation<Body>,
+    operation: Omit<ObjectChange<z.ZodObject, Body>, "tag">,
     work: (all: Administration, input: Input<z.ZodObject, Body>, how: Change) => Promise<string | undefined>,
   ): void {
-    const change = (input: Input<z.ZodObject, Body>, isDryRun: boolean): Promise<string | undefined> => {
+    addObjectChange(this.endpoints, {
+      tag: "Networks",
+      ...operation,
+      answers: {
+        204: { description: "Done", headers: { Warning: "The hosts and NICs where it is not in force" } },
+      },
+      failures: [...READING.failures, "duplicate"],
+    }, (input, mode) => {
       const how = {
-        isDryRun,
-        precondition: readIfMatch(input.request.headers),
+        ...mode,
         mustBeNew: operation.method === "post",
         defersReferences: input.query?.defer_references === "true",
       };
       return this.administer((all) => work(all, input, how));
-    };
-    this.endpoints.add({
-      tag: "Networks",
-      access: "admin",
-      ...operation,
-      headers: {
-        "If-Match": { description: "The ETag that was read. A mismatch answers 412", example: "*" },
-      },
-      answers: {
-        204: { description: "Done", headers: { Warning: "The hosts and NICs where it is not in force" } },
-      },
-      failures: [...READING.failures, "duplicate", "stale"],
-      dryRun: (input) => change(input, true),
-    }, async (input) => addWarning(respondEmpty(204), await change(input, false)));
+    });
   }
-}
-
-/** An answer with the ETag of a stored object. */
-export function tagged(spec: object, body: object): Response {
-  const response = respondJson(200, body);
-  response.headers.set("etag", entityTag(tagOf(spec)));
-  return response;
 }
 
 export function valid(schema: z.ZodString, name: string): string {

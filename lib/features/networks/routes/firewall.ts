@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
+import { ETAG, tagged } from "../../../api/pipeline/object_change.ts";
 import { respondJson } from "../../../http/respond.ts";
 import { family } from "../../../model/definition/cloud_init.ts";
 import { isUuid } from "../../../model/uuid.ts";
@@ -8,7 +9,8 @@ import * as z from "../../../wire/zod.ts";
 import { PROTOCOLS } from "../schema/rule_terms.ts";
 import { AddressSetSchema, GroupName } from "../schema/networks.ts";
 import { GroupStatusSchema, PathSchema, VmFirewallSchema } from "../schema/reports.ts";
-import { ETAG, type NetworkRoutes, READING, tagged, valid } from "./common.ts";
+import { ADDRESS_SETS } from "../server/objects.ts";
+import { type NetworkRoutes, READING, valid } from "./common.ts";
 
 const Shown = AddressSetSchema.openapi("AddressSet");
 const SetOptions = z.strictObject({ addresses: AddressSetSchema.shape.addresses.optional() }).openapi(
@@ -109,6 +111,7 @@ export function addFirewallOperations(routes: NetworkRoutes): void {
   ) {
     routes.addChange({
       id: `AddressSet${id}`,
+      kind: ADDRESS_SETS,
       method,
       path,
       summary: `${verb} an address set`,
@@ -116,7 +119,13 @@ export function addFirewallOperations(routes: NetworkRoutes): void {
     }, (all, { name, body }, how) => all.setAddresses(valid(GroupName, name), body.addresses, how));
   }
   routes.addChange(
-    { id: "AddressSetDelete", method: "delete", path, summary: "Delete an unused address set" },
+    {
+      id: "AddressSetDelete",
+      method: "delete",
+      path,
+      summary: "Delete an unused address set",
+      kind: ADDRESS_SETS,
+    },
     (all, { name }, how) => all.deleteAddresses(name, how),
   );
 }

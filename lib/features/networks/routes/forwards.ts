@@ -1,12 +1,14 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { Exchange } from "../../../api/pipeline/exchange.ts";
+import { ETAG, tagged } from "../../../api/pipeline/object_change.ts";
 import { respondJson } from "../../../http/respond.ts";
 import type { User } from "../../../model/access/principal.ts";
 import { isInScope } from "../../../model/access/vm_scope.ts";
 import { text } from "../../../wire/fields.ts";
 import * as z from "../../../wire/zod.ts";
 import { ForwardName, ForwardSchema } from "../schema/networks.ts";
-import { Deferring, ETAG, type NetworkRoutes, READING, tagged, valid } from "./common.ts";
+import { FORWARDS } from "../server/objects.ts";
+import { Deferring, type NetworkRoutes, READING, valid } from "./common.ts";
 
 const Shown = ForwardSchema.extend({
   vm_name: text("Empty if the VM does not exist"),
@@ -57,6 +59,7 @@ export function addForwardOperations(routes: NetworkRoutes): void {
     routes.addChange(
       {
         id: `PortForward${id}`,
+        kind: FORWARDS,
         access: "operator",
         method,
         path,
@@ -85,6 +88,7 @@ export function addForwardOperations(routes: NetworkRoutes): void {
   }
   routes.addChange({
     id: "PortForwardDelete",
+    kind: FORWARDS,
     access: "operator",
     method: "delete",
     path,

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
+import { ETAG, tagged } from "../../../api/pipeline/object_change.ts";
 import { respondJson } from "../../../http/respond.ts";
 import { bridgeOf } from "../../../model/network.ts";
 import { NetworkName } from "../../../wire/nics.ts";
@@ -17,7 +18,8 @@ import {
 } from "../schema/networks.ts";
 import * as z from "../../../wire/zod.ts";
 import type { Rule } from "../model/rules.ts";
-import { Deferring, ETAG, type NetworkRoutes, READING, STEP_PATH, tagged, valid } from "./common.ts";
+import { FIREWALLS, NETWORKS } from "../server/objects.ts";
+import { Deferring, type NetworkRoutes, READING, STEP_PATH, valid } from "./common.ts";
 
 const Shown = NetworkSchema.extend({ bridge: text("A NIC joins the network as a NIC on this bridge") })
   .openapi("ManagedNetwork");
@@ -166,6 +168,7 @@ export function addNetworkOperations(routes: NetworkRoutes): void {
   ) {
     routes.addChange({
       id: `Network${id}`,
+      kind: NETWORKS,
       method,
       path: "/networks/{name}",
       summary: `Create a managed network${rest}`,
@@ -174,6 +177,7 @@ export function addNetworkOperations(routes: NetworkRoutes): void {
     }, (all, { name, body }, how) => all.setNetwork(valid(NetworkName, name), body, how));
     routes.addChange({
       id: `Firewall${id}`,
+      kind: FIREWALLS,
       method,
       path: "/firewalls/{name}",
       summary: `Create a firewall group${rest}`,
@@ -185,12 +189,19 @@ export function addNetworkOperations(routes: NetworkRoutes): void {
     }, (all, { name, body }, how) => all.setFirewall(valid(GroupName, name), body, how));
   }
   routes.addChange(
-    { id: "NetworkDelete", method: "delete", path: "/networks/{name}", summary: "Delete an unused network" },
+    {
+      id: "NetworkDelete",
+      method: "delete",
+      path: "/networks/{name}",
+      summary: "Delete an unused network",
+      kind: NETWORKS,
+    },
     (all, { name }, how) => all.deleteNetwork(name, how),
   );
   routes.addChange(
     {
       id: "FirewallDelete",
+      kind: FIREWALLS,
       method: "delete",
       path: "/firewalls/{name}",
       summary: "Delete an unused firewall group",

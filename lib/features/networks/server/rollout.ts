@@ -13,7 +13,6 @@ export type AskHosts = <T>(step: NetworkStep, schema: z.ZodType<T>, hosts?: read
 >;
 
 export interface Change extends Mode {
-  readonly precondition?: ((tag: string) => boolean) | undefined;
   /** Refuses to replace an object. */
   readonly mustBeNew?: boolean;
   /** Allows references to objects that do not exist, for a client that changes several. */

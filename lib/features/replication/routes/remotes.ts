@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
+import { addObjectChange } from "../../../api/pipeline/object_change.ts";
 import type { RouteContext } from "../../../api/route_context.ts";
-import { respondEmpty, respondJson } from "../../../http/respond.ts";
-import { ANYONE, nameOf } from "../../../model/access/principal.ts";
-import { DRY_RUN, type Mode } from "../../../model/dry_run.ts";
+import { respondJson } from "../../../http/respond.ts";
 import * as z from "../../../wire/zod.ts";
 import * as api from "../schema/api.ts";
+import { REMOTES } from "../schema/objects.ts";
 import type { LazyReplicator } from "../server/replicator.ts";
 import type { RemoteAdministration } from "../server/remotes/administration.ts";
 
@@ -25,10 +25,13 @@ export function addRemoteOperations(
     path: "/remotes/{name}",
     failures: ["not_found", "conflict", "unimplemented", "storage", "unavailable", "timeout"],
   } as const;
-  const done = { 204: { description: "Done" } };
   const administer = <T>(task: (administration: RemoteAdministration) => Promise<T>): Promise<T> =>
     endpoints.onStorage("use the remotes", async () => await task((await replicator()).administration));
-  const answered = (change: Promise<void>): Promise<Response> => change.then(() => respondEmpty(204));
+  const changing = {
+    ...common,
+    kind: REMOTES,
+    current: async ({ name }: { readonly name: string }) => await (await replicator()).site.remotes.of(name),
+  };
 
   endpoints.add({
     ...common,
@@ -39,93 +42,76 @@ export function addRemoteOperations(
     answers: { 200: { description: "Each was just asked whether it is online", schema: api.RemoteList } },
   }, async () => respondJson(200, await administer((remotes) => remotes.list())));
 
-  endpoints.add({
-    ...common,
-    id: "RemoteInvite",
-    method: "post",
-    path: "/remotes/{name}/invitation",
-    summary: "Invite another cluster to be a remote",
-    description: "For a remote that exists, accepting the invitation replaces its key.",
-    body: { schema: api.RemoteInviteOptions, optional: true, example: { quota: 1_048_576 } },
-    answers: {
-      200: { description: "What the other cluster needs for RemoteAdd", schema: api.RemoteInvitation },
-    },
-    dryRun: ({ name, body }) => administer((remotes) => remotes.invite(name, body, DRY_RUN)),
-  }, async ({ name, body }) => respondJson(200, await administer((remotes) => remotes.invite(name, body))));
-
-  endpoints.add(
+  addObjectChange(
+    endpoints,
     {
-      ...common,
-      id: "RemoteAdd",
+      ...changing,
+      id: "RemoteInvite",
       method: "post",
-      summary: "Accept the invitation of another cluster",
-      body: {
-        schema: api.RemoteAddOptions,
-        example: { token: `vxr_${"0".repeat(96)}`, address: "192.0.2.20:8080" },
+      path: "/remotes/{name}/invitation",
+      summary: "Invite another cluster to be a remote",
+      description: "For a remote that exists, accepting the invitation replaces its key.",
+      body: { schema: api.RemoteInviteOptions, optional: true, example: { quota: 1_048_576 } },
+      answers: {
+        200: { description: "What the other cluster needs for RemoteAdd", schema: api.RemoteInvitation },
       },
-      answers: done,
-      failures: [...common.failures, "duplicate", "unreachable"],
-      at: signer,
-      catchUp,
-      dryRun: ({ name, body }) => administer((remotes) => remotes.add(name, body, "", DRY_RUN)),
     },
-    ({ name, body, exchange: { principal = ANYONE } }) =>
-      answered(administer((remotes) => remotes.add(name, body, nameOf(principal)))),
+    async ({ name, body }, mode) =>
+      respondJson(200, await administer((remotes) => remotes.invite(name, body, mode))),
   );
 
-  endpoints.add({
-    ...common,
+  addObjectChange(endpoints, {
+    ...changing,
+    id: "RemoteAdd",
+    method: "post",
+    summary: "Accept the invitation of another cluster",
+    body: {
+      schema: api.RemoteAddOptions,
+      example: { token: `vxr_${"0".repeat(96)}`, address: "192.0.2.20:8080" },
+    },
+    failures: [...common.failures, "duplicate", "unreachable"],
+    at: signer,
+    catchUp,
+  }, ({ name, body }, mode, user) => administer((remotes) => remotes.add(name, body, user, mode)));
+
+  addObjectChange(endpoints, {
+    ...changing,
     id: "RemoteUpdate",
     method: "put",
     summary: "Change a remote",
     description: "Omitted fields keep their values.",
     body: { schema: api.RemoteUpdateOptions, example: { quota: 2_097_152 } },
-    answers: done,
-    dryRun: ({ name, body }) => administer((remotes) => remotes.update(name, body, DRY_RUN)),
-  }, ({ name, body }) => answered(administer((remotes) => remotes.update(name, body))));
+  }, ({ name, body }, mode) => administer((remotes) => remotes.update(name, body, mode)));
 
-  endpoints.add({
-    ...common,
+  addObjectChange(endpoints, {
+    ...changing,
     id: "RemoteConfirmDown",
     method: "post",
     path: "/remotes/{name}/confirm-down",
     summary: "Let replicated VMs start for an hour without the answer of a remote",
     description: "If the remote has promoted a replica, that VM then runs twice.",
-    answers: done,
-    dryRun: ({ name }) => administer((remotes) => remotes.confirmDown(name, DRY_RUN)),
-  }, ({ name }) => answered(administer((remotes) => remotes.confirmDown(name))));
+  }, ({ name }, mode) => administer((remotes) => remotes.confirmDown(name, mode)));
 
-  const setFence = async (
-    name: string,
-    body: z.DataOf<typeof api.RemoteFenceOptions>,
-    by: string,
-    mode?: Mode,
-  ) => await (await replicator()).setFence(name, body, by, mode);
-  endpoints.add({
-    ...common,
+  addObjectChange(endpoints, {
+    ...changing,
     id: "RemoteFenceSet",
     method: "put",
     path: "/remotes/{name}/fence-device",
     summary: "Set or remove the fence device of a remote's host",
     body: { schema: api.RemoteFenceOptions, example: { address: "" } },
-    answers: done,
     failures: [...common.failures, "unreachable"],
     at: signer,
     catchUp,
-    dryRun: ({ name, body }) => setFence(name, body, "", DRY_RUN),
-  }, ({ name, body, exchange: { principal = ANYONE } }) => answered(setFence(name, body, nameOf(principal))));
+  }, async ({ name, body }, mode, user) => await (await replicator()).setFence(name, body, user, mode));
 
-  endpoints.add({
-    ...common,
+  addObjectChange(endpoints, {
+    ...changing,
     id: "RemoteDelete",
     method: "delete",
     summary: "Delete a remote, and revoke its key",
     description: "With force, its replicas here stay, and can be promoted or deleted.",
     query: ForceQuery,
-    answers: done,
     at: signer,
     catchUp,
-    dryRun: ({ name, query }) =>
-      administer((remotes) => remotes.delete(name, query.force === "true", DRY_RUN)),
-  }, ({ name, query }) => answered(administer((remotes) => remotes.delete(name, query.force === "true"))));
+  }, ({ name, query }, mode) => administer((remotes) => remotes.delete(name, query.force === "true", mode)));
 }

@@ -1,14 +1,15 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { askHosts } from "../../../api/pipeline/ask_hosts.ts";
+import { addObjectChange } from "../../../api/pipeline/object_change.ts";
 import type { RouteContext } from "../../../api/route_context.ts";
 import { respondEmpty, respondJson } from "../../../http/respond.ts";
-import { addWarning } from "../../../http/warning.ts";
 import { DRY_RUN } from "../../../model/dry_run.ts";
 import { byName } from "../../../std/by_name.ts";
 import { parse } from "../../../wire/check.ts";
 import type * as z from "../../../wire/zod.ts";
 import { receives } from "../model/roles.ts";
 import * as api from "../schema/api.ts";
+import { REPLICATIONS } from "../schema/objects.ts";
 import type { LazyReplicator, Replicator } from "../server/replicator.ts";
 import { ForceQuery } from "./remotes.ts";
 
@@ -45,6 +46,8 @@ export function addReplicaOperations(context: RouteContext, replicator: LazyRepl
     at: hostOf,
   } as const;
   const done = { 204: { description: "Done", headers: { Warning: "What may surprise" } } };
+  const current = async ({ uuid }: { readonly uuid: string }): Promise<unknown> =>
+    await (await replicator()).site.replications.of(uuid);
   const empty = (): Response => respondEmpty(204);
 
   endpoints.add({
@@ -72,7 +75,7 @@ export function addReplicaOperations(context: RouteContext, replicator: LazyRepl
     answers: { 200: { description: "Their state", schema: api.ProgressList } },
   }, async () => respondJson(200, { items: await progressOf(await replicator()) }));
 
-  endpoints.add({
+  addObjectChange(endpoints, {
     ...common,
     id: "VmReplicate",
     method: "put",
@@ -82,8 +85,9 @@ export function addReplicaOperations(context: RouteContext, replicator: LazyRepl
     body: { schema: api.ReplicateOptions, example: { remote: "b", every: 60 } },
     answers: done,
     at: "vm",
-    dryRun: async ({ uuid, body }) => await (await replicator()).replicate(uuid, body, DRY_RUN),
-  }, async ({ uuid, body }) => addWarning(empty(), await (await replicator()).replicate(uuid, body)));
+    kind: REPLICATIONS,
+    current,
+  }, async ({ uuid, body }, mode) => await (await replicator()).replicate(uuid, body, mode));
 
   endpoints.add({
     ...lengthy,
@@ -173,24 +177,19 @@ export function addReplicaOperations(context: RouteContext, replicator: LazyRepl
       answer: empty,
     }));
 
-  endpoints.add(
-    {
-      ...common,
-      id: "ReplicaDelete",
-      method: "delete",
-      path: "/replicas/{uuid}",
-      summary: "Delete a replica",
-      description: "At the source, this also ends the replication. The VM stays.",
-      query: ForceQuery,
-      answers: done,
-      timeoutClass: "storage",
-      at: hostOf,
-      dryRun: async ({ uuid, query }) =>
-        await (await replicator()).delete(uuid, query.force === "true", DRY_RUN),
-    },
-    async ({ uuid, query }) =>
-      addWarning(empty(), await (await replicator()).delete(uuid, query.force === "true")),
-  );
+  addObjectChange(endpoints, {
+    ...common,
+    id: "ReplicaDelete",
+    method: "delete",
+    path: "/replicas/{uuid}",
+    summary: "Delete a replica",
+    description: "At the source, this also ends the replication. The VM stays.",
+    query: ForceQuery,
+    answers: done,
+    timeoutClass: "storage",
+    at: hostOf,
+    kind: REPLICATIONS,
+  }, async ({ uuid, query }, mode) => await (await replicator()).delete(uuid, query.force === "true", mode));
 }
 
 async function progressOf(replicator: Replicator): Promise<readonly api.Progress[]> {

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { logFailure } from "../../../diagnostics/defect.ts";
-import type { Mode } from "../../../model/dry_run.ts";
+import { guardedEdit, type Mode } from "../../../model/dry_run.ts";
 import { Runstate } from "../../../model/enums.ts";
 import { errorMessage, VirtxError } from "../../../model/error.ts";
 import { GapReports } from "../../../scheduler/jobs/gap_reports.ts";
@@ -212,6 +212,8 @@ export class Replicator implements AsyncDisposable {
     if (record === undefined && flaw === undefined) {
       throw new VirtxError("not_found", `There is no replica ${vm}`);
     }
+    // The record goes last, when it is too late to refuse.
+    guardedEdit(mode, this.site.replications.kind.name, record, () => undefined);
     try {
       if (record === undefined || !receives(record.role)) {
         return await withdraw(this.site, this.remotes, this.senders, vm, force, mode);

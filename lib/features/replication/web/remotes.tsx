@@ -4,7 +4,7 @@ import { counted } from "../../../cli/output/human.ts";
 import { formatSize } from "../../../cli/output/units.ts";
 import type { Remote } from "../../../model/api.gen.ts";
 import { SHARED_ROOT } from "../../../model/paths.ts";
-import { call, useListed } from "../../../page/live/calls.ts";
+import { call, readObject, useListed } from "../../../page/live/calls.ts";
 import { cluster } from "../../../page/live/store.ts";
 import { confirmed, dateText, showSecret, twoLines } from "../../../page/objects/common.tsx";
 import { filePools } from "../../../page/objects/pools.tsx";
@@ -16,6 +16,11 @@ import { Badge } from "../../../page/parts/states.tsx";
 import { SizeField } from "../../../page/widgets/units.tsx";
 import { selectionText } from "../client/replicas.ts";
 import { promoteAll, switchAllOver } from "./whole_site.ts";
+
+interface StoredRemote extends Pick<Remote, "host" | "pool" | "quota"> {
+  readonly peer?: { readonly address: string };
+  readonly selections?: Remote["selections"];
+}
 
 const TRUST = "Each cluster can then keep replicas in the other, and start them there by a switchover.";
 const REMOTE_NAME = { ...NAME, isHalf: false, hint: "What this cluster calls the other one" } as const;
@@ -175,7 +180,9 @@ async function add(): Promise<void> {
   });
 }
 
-async function edit({ name, ...old }: Remote): Promise<void> {
+async function edit({ name }: Remote): Promise<void> {
+  const { spec, etag } = await readObject<StoredRemote>("GET /objects/remotes/{name}", name);
+  const old = { ...spec, address: spec.peer?.address ?? "" };
   const options = await filePools(old.pool);
   const hosts = Array.from(cluster.hosts.values(), (host) => [host.uuid, host.name] as const);
   showForm({
@@ -196,7 +203,7 @@ async function edit({ name, ...old }: Remote): Promise<void> {
     plan({ quota, pool, address, host }) {
       const body = { quota: sizeIn({ quota }, "quota", 0), pool, address: address || undefined, host };
       return {
-        call: call("PUT /remotes/{name}", { name, body }),
+        call: call("PUT /remotes/{name}", { name, body }, etag),
         words: ["remote", "update", name, ...flags({ ...body, quota: quota || "0" })],
         effects: [host !== old.host && `${name} has to be told the address of that host.`],
         done: `Remote ${name} was saved.`,
@@ -209,7 +216,11 @@ function hostName(uuid: string): string {
   return cluster.hosts.get(uuid)?.name ?? uuid;
 }
 
-function removeSelector({ name, selections }: Remote): void {
+async function removeSelector({ name }: Remote): Promise<void> {
+  const { spec: { selections = [] }, etag } = await readObject<StoredRemote>(
+    "GET /objects/remotes/{name}",
+    name,
+  );
   const selectors = new Map(selections.map((one) => [selectionText(one, hostName), one.selector]));
   const texts = [...selectors.keys()];
   showForm({
@@ -222,7 +233,7 @@ function removeSelector({ name, selections }: Remote): void {
       options: texts.map((text) => [text, text] as const),
     }],
     plan: ({ selector }) => ({
-      call: call("PUT /remotes/{name}", { name, body: { deselect: selectors.get(selector) } }),
+      call: call("PUT /remotes/{name}", { name, body: { deselect: selectors.get(selector) } }, etag),
       words: ["remote", "update", name, ...flags({ "remove-selector": selector })],
       effects: ["VMs that match it later are not replicated. Those that are replicated stay so."],
       done: "The selector was removed.",

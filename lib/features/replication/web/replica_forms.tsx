@@ -4,7 +4,7 @@ import { parseDuration } from "../../../cli/output/units.ts";
 import { poolPath } from "../../../client/pool_path.ts";
 import type { Replica } from "../../../model/api.gen.ts";
 import { ask } from "../../../page/live/api.ts";
-import { call } from "../../../page/live/calls.ts";
+import { call, readObject } from "../../../page/live/calls.ts";
 import { dateText } from "../../../page/objects/common.tsx";
 import { coverageChange } from "../../../page/objects/jobs.tsx";
 import { countIn, orNone, parsed, sizeFlag, sizeIn, uuidOf } from "../../../page/objects/values.ts";
@@ -50,7 +50,9 @@ export async function editReplication(old?: Replica, isBySelector: boolean = fal
   if (!old && remotes.length === 0) {
     throw new Error("There is no remote yet. Add one under Replication, Remotes.");
   }
-  const { every, keep, bandwidth, pools, networks } = old ?? DEFAULT_SETTINGS;
+  const read = old &&
+    await readObject<{ settings: typeof DEFAULT_SETTINGS }>("GET /objects/replications/{name}", old.uuid);
+  const { every, keep, bandwidth, pools, networks } = read?.spec.settings ?? DEFAULT_SETTINGS;
   showForm({
     title: old
       ? `Edit the replication of ${old.name}`
@@ -141,7 +143,7 @@ export async function editReplication(old?: Replica, isBySelector: boolean = fal
       const uuid = old?.uuid ?? parsed(values, "vm", (ref) => uuidOf(ref, "VM")) ?? "";
       const body = { ...settings, remote: old ? undefined : remote };
       return {
-        call: call("PUT /vms/{uuid}/replication", { uuid, body }),
+        call: call("PUT /vms/{uuid}/replication", { uuid, body }, read?.etag),
         words: ["vm", "replicate", vm, ...own],
         effects: [
           `The changes of ${vm} are sent to ${remote} every ${values.every}. A promotion loses later writes.`,

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { Endpoints } from "../../../api/pipeline/endpoints.ts";
-import { addObjectChange } from "../../../api/pipeline/object_change.ts";
+import { addObjectEdit } from "../../../api/pipeline/object_change.ts";
 import { JobEdits } from "../../../api/routes/job_edits.ts";
 import type { Inventory } from "../../../cluster/inventory/inventory.ts";
 import { respondJson } from "../../../http/respond.ts";
@@ -68,7 +68,7 @@ export function addSnapshotJobOperations(
     return respondJson(200, { items: items.sort(byName) });
   });
 
-  addObjectChange(endpoints, {
+  addObjectEdit(endpoints, {
     ...changing,
     id: "SnapshotJobSet",
     method: "put",
@@ -90,7 +90,7 @@ export function addSnapshotJobOperations(
     );
   });
 
-  addObjectChange(endpoints, {
+  addObjectEdit(endpoints, {
     ...changing,
     id: "SnapshotJobRun",
     method: "post",
@@ -99,7 +99,7 @@ export function addSnapshotJobOperations(
     description: "Hosts start it within 30 seconds. Each snapshot is an operation.",
   }, (now, { name }) => edits.run(now, name));
 
-  addObjectChange(endpoints, {
+  addObjectEdit(endpoints, {
     ...changing,
     id: "SnapshotJobDelete",
     method: "delete",

@@ -59,6 +59,7 @@ export async function enrol(
           now && mode.keepsSettings
             ? now
             : { ...now ?? record, settings: withChange((now ?? record).settings, given) },
+        mode,
       );
     }, mode);
     if (!mode.isDryRun) senders.interrupt(vm);
