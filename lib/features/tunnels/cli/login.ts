@@ -70,8 +70,15 @@ export async function loginTo(
     address,
     isConfirmed,
     user: guestUser(input, def),
-    // A guest may tell the address of another machine. That one does not have its key.
-    options: [`-oHostKeyAlias=virtx-${uuid}`, ...identity === undefined ? [] : ["-i", identity], ...options],
+    options: [
+      // ssh picks a shared connection by the address alone, and VMs of other networks or clusters may have
+      // the same one. Not even the UUID would do: a VM keeps it at another site.
+      "-oControlPath=none",
+      // A guest may tell the address of another machine. That one does not have its key.
+      `-oHostKeyAlias=virtx-${uuid}`,
+      ...identity === undefined ? [] : ["-i", identity],
+      ...options,
+    ],
   };
 }
 

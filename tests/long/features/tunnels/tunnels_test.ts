@@ -31,6 +31,26 @@ Deno.test("a token reaches its guest on another host's overlay, and nothing else
     assert.deepEqual([code === 0, stdout], [false, ""]);
   };
 
+  await t.step("a shared connection to another VM under the same address is not used", async () => {
+    await one.must(`mkdir sharing && echo "ControlPath $PWD/sharing/%h" >sharing/config`);
+    for (const program of ["ssh", "scp"]) {
+      const script = `#!/bin/sh\\nexec /usr/bin/${program} -F %s "$@"`;
+      await one.must(`printf '${script}' $PWD/sharing/config >sharing/${program}; chmod +x sharing/*`);
+    }
+    const sharing = (line: string): Promise<string> => one.must(`PATH=$PWD/sharing:$PATH; ${line}`);
+    const toDb = "-oProxyCommand='virtx vm port-forward db 22 --stdio'";
+    const anyKey = "-oStrictHostKeyChecking=no -oUserKnownHostsFile=/dev/null";
+    await sharing(`ssh -MNf ${toDb} ${anyKey} 10.99.0.9 &>sharing/log </dev/null`);
+    const address = "printenv SSH_CONNECTION | cut -d' ' -f3";
+    assert.equal(await sharing(`ssh 10.99.0.9 ${address}`), `${subnet}.90\n`);
+    for (const verb of ["exec", "ssh"]) {
+      assert.equal(await sharing(`virtx vm ${verb} web -- ${address}`), "10.99.0.9\n");
+    }
+    const copied = await sharing("virtx vm cp web:/proc/self/environ sharing/ && cat sharing/environ");
+    assert.match(copied, /SSH_CONNECTION=\S+ \d+ 10\.99\.0\.9 /);
+    await sharing("ssh -O exit 10.99.0.9");
+  });
+
   await t.step("exec keeps arguments, streams and the exit code", async () => {
     const { code, stdout, stderr } = await one.sh(
       `echo in | ${blue} vm exec web -- sh -c 'cat; echo "$0" >&2; exit 7' "it's  *"`,
