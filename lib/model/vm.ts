@@ -311,6 +311,8 @@ export interface VmDeleteOptions {
   /** How its managed block devices are wiped, if at all, and at most how many MiB per second. */
   readonly wipe?: WipeMode | undefined;
   readonly wiperate?: number | undefined;
+  /** Whether apply deletes it, because its files no longer declare it. */
+  readonly pruned?: boolean | undefined;
   /** Another cluster has the VM with all of its data, and its deletion protection. No request can set it. */
   readonly hasMoved?: boolean | undefined;
 }

@@ -31,6 +31,8 @@ export interface Change {
   readonly removed: readonly string[];
   /** Set if a deletion keeps UEFI variables and the TPM's state, as it does with the disks. */
   readonly keepsFirmware?: true | undefined;
+  /** Set if apply deletes the VM, and so may bring it back from the trash. */
+  readonly pruned?: true | undefined;
   /**
    * The identity of each file in `removed` at the time of the decision, by path. Paths without an entry were
    * not files. The field is only written if there are disks to delete. The previous version does not know it:

@@ -25,6 +25,7 @@ const StoredChange: z.ZodType<Change> = z.object({
   created: z.array(z.object({ path: z.string(), temp: z.string(), directories: z.array(z.string()) })),
   removed: z.array(z.string()),
   keepsFirmware: z.literal(true).optional(),
+  pruned: z.literal(true).optional(),
   marks: z.record(z.string(), FileMark).optional(),
   replacedBy: z.enum(["restore", "undo"]).optional(),
   now: z.literal(true).optional(),

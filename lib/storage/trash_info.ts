@@ -58,6 +58,8 @@ const TrashInfo = z.object({
   until: z.int(),
   /** The definition without passwords, if the VM itself was deleted. */
   xml: z.string().optional(),
+  /** Whether apply has pruned that VM. Versions up to 0.4.0 did not record it. */
+  pruned: z.boolean().optional(),
   replaced: Replacement.optional(),
   /** Set if it only has the UEFI variables and TPM state for disks that are outside the trash. */
   leftover: z.literal(true).optional(),

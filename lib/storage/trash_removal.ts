@@ -39,6 +39,8 @@ export interface Removal {
   readonly replaced?: Replacement | undefined;
   /** Set for the state of disks that are outside the trash. It is kept until somebody empties it. */
   readonly leftover?: true | undefined;
+  /** For a deleted VM: whether apply has pruned it. */
+  readonly pruned?: boolean | undefined;
   /** The files: the path in the definition, and which file that was. Always in the same order. */
   readonly files: readonly { readonly path: string; readonly mark: FileMark }[];
   /** Whether to delete them for good at once. */
@@ -193,13 +195,13 @@ export class TrashRemoval {
 
   /** Creates the entry. */
   async #record(
-    { id, vm, name, host, xml, replaced, leftover }: Removal,
+    { id, vm, name, host, xml, pruned, replaced, leftover }: Removal,
     files: readonly TrashedFile[],
     graceMs: number,
   ): Promise<TrashInfo> {
     const deletedAt = Math.max(await this.#entries.now(), this.#o.clock());
     const until = leftover ? UNTIL_EMPTIED : deletedAt + graceMs;
-    const recorded = { vm, name, host, deletedAt, until, xml, replaced, leftover, files };
+    const recorded = { vm, name, host, deletedAt, until, xml, pruned, replaced, leftover, files };
     const info = await this.#entries.begin(id, recorded);
     await this.#o.fault("recorded");
     return info;

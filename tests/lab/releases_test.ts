@@ -5,6 +5,7 @@ import type { VmListItem } from "../../lib/model/api.gen.ts";
 import { COMPAT_VERSIONS } from "../../lib/model/compat.ts";
 import { HostProcess } from "../../scripts/lab/host_process.ts";
 import { until } from "../../scripts/lab/until.ts";
+import { SUCCEEDING_TODAY } from "../support/releases/day_lines.ts";
 import { FIRST_RELEASE, isSince, RECORDINGS, recordings } from "../support/releases/recordings.ts";
 import { covers, deskOf, type Exchange, replay, SESSION_FLAGS } from "../support/releases/session.ts";
 import { lostValues } from "../support/releases/shape.ts";
@@ -98,8 +99,17 @@ for (const [at, [release, session]] of SITES.entries()) {
   });
 }
 
-for (const [release, day] of recordings<readonly Exchange[]>("day.json")) {
-  const compat = COMPAT_VERSIONS.find((version) => release.startsWith(`${version}.`)) ?? "none";
+for (const [release, recorded] of recordings<readonly Exchange[]>("day.json")) {
+  const own = COMPAT_VERSIONS.find((version) => release.startsWith(`${version}.`));
+  if (own) testDay(release, recorded, own);
+  if (!isSince(release, "0.3.0")) continue;
+  const today = recorded.map((call) =>
+    SUCCEEDING_TODAY[release]?.includes(call.line) ? { ...call, code: 0 } : call
+  );
+  testDay(release, today, "none");
+}
+
+function testDay(release: string, day: readonly Exchange[], compat: string): void {
   Deno.test(`a scoped token and a script of ${release} get their results with --compat ${compat}`, async () => {
     await using lab = await TestLab.up({ hosts: 1, certified: true });
     await using cluster = await LabCluster.start(lab, { args: ["--compat", compat] });

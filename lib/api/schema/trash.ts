@@ -31,6 +31,8 @@ const TrashedVmSchema = z.object({
   custom: z.array(z.object({ name: z.string(), value: z.string() })).optional().openapi({
     description: "The custom fields of that definition",
   }),
+  pruned: flag("Whether apply has pruned the VM. Missing if the host that deleted it did not record that")
+    .optional(),
   size: int32("Its size on the storage, MiB"),
   files: z.array(TrashedFileSchema),
   state: StateSchema.optional().openapi({ description: "Whether it has UEFI variables and TPM state" }),

@@ -394,6 +394,7 @@ export const VmUpdateOptionsSchema = z.strictObject({
 export const VmDeleteOptionsSchema = z.strictObject({
   deletestorage: flag("Also delete the storage of managed disks").default(false),
   now: flag("Delete the storage at once instead of moving it to the trash (GET /trash)").default(false),
+  pruned: flag("Record in the trash that apply has pruned it, and may bring it back").optional(),
   wipe: WipeModeSchema.optional(),
   wiperate: WipeRateSchema.optional(),
   stop: StopOptionsSchema.optional(),

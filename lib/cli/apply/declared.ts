@@ -55,6 +55,9 @@ export function declaredIn(
   } else if (stack === undefined && input.flag("adopt")) {
     mistakes.push('--adopt needs --stack, or a document with "kind: stack" and a name');
   }
+  if (input.flag("restore") && input.flag("no-restore")) {
+    mistakes.push("--restore and --no-restore cannot be combined");
+  }
   found.delete("stack");
   return { kinds, objects: [...found.values()], stack, isWholeStack: own !== undefined };
 }

@@ -2,7 +2,6 @@
 import { ignoring, isAway, VirtxError } from "../../model/error.ts";
 import { forEachConcurrently } from "../../std/concurrently.ts";
 import { listed } from "../../std/listed.ts";
-import { isCompat } from "../core/compat.ts";
 import type { Declaration } from "./declared.ts";
 import {
   type Declared,
@@ -81,7 +80,7 @@ export async function plan(
   if (unknown.length > 0 && site.input.flag("prune")) {
     site.warn(`not pruned, since you may not see their stacks: objects of the kinds ${listed(unknown, 20)}`);
   }
-  await checkOwners(steps, site, refuse, hasStacks);
+  await warnOfOwners(steps, site, hasStacks);
   warnOf(site, undeclared.flat(), `in stack "${site.stack}", but not in the files (--prune deletes them)`);
   const replaced = await checkWhole(steps, declaration, site, refuse);
 
@@ -112,11 +111,10 @@ async function check(step: Planned, { outages }: Site): Promise<void> {
   }
 }
 
-/** Keeps files without a stack from changing the objects of one, and names what no stack owns. */
-async function checkOwners(
+/** Names the objects that are not in the stack of the files. Files of another stack are refused earlier. */
+async function warnOfOwners(
   steps: readonly Planned[],
   site: Site,
-  refuse: Refuse,
   hasStacks: () => Promise<boolean>,
 ): Promise<void> {
   const { stack, input } = site;
@@ -126,12 +124,7 @@ async function checkOwners(
     return warnOf(site, unowned, `not in stack "${stack}", so never pruned (--adopt adds them)`);
   }
   for (const [owner, own] of Map.groupBy(existing, ({ owner }) => owner)) {
-    if (!owner) continue;
-    const why = `it belongs to stack "${owner}", which the files do not name; if they are part of it, ` +
-      `pass --stack ${owner}`;
-    const isAllowed = ({ changes }: Planned): boolean => changes.length === 0 || isCompat(input, "0.3");
-    for (const step of own) if (!isAllowed(step)) refuse(step, "", why);
-    warnOf(site, own.filter(isAllowed), `in stack "${owner}", which the files do not name (see --stack)`);
+    if (owner) warnOf(site, own, `in stack "${owner}", which the files do not name (see --stack)`);
   }
   const added = steps.filter(({ action, owner }) => action === "create" && owner !== undefined);
   if (added.length > 0 && await hasStacks()) warnOf(site, added, "will be in no stack (see --stack)");

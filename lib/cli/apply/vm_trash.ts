@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-/** Brings a missing VM of the stack back from the trash, instead of creating an empty one in its place. */
+/** Brings a pruned VM back from the trash, instead of creating an empty one in its place. */
 import { ifAnswered } from "../../client/optional.ts";
 import { requestFor } from "../../client/routes.ts";
 import type { VmDetails } from "../../client/vms.ts";
@@ -18,7 +18,7 @@ export async function deletedVms(
 ): Promise<ReadonlyMap<string, readonly TrashedVm[]>> {
   const listing = cluster.call("GET /trash");
   // A stack cannot go on without knowing. Older hosts have no trash.
-  const isNeeded = stack !== undefined && !input.flag("no-restore");
+  const isNeeded = input.flag("restore") || stack !== undefined && !input.flag("no-restore");
   const { items = [] } =
     await (isNeeded ? listing.catch(ignoring("not_found", "unimplemented")) : ifAnswered(listing)) ?? {};
   return Map.groupBy(items.filter(({ definition }) => definition), ({ name }) => name);
@@ -26,7 +26,7 @@ export async function deletedVms(
 
 /**
  * The entry that a file means, by the stack that its definition records.
- * @param namesakes the deleted VMs of its name
+ * @param namesakes the deleted VMs of its name, oldest first
  * @throws VirtxError conflict: that is not certain
  */
 export function entryToRestore(
@@ -34,16 +34,13 @@ export function entryToRestore(
   name: string,
   namesakes: readonly TrashedVm[],
 ): TrashedVm | undefined {
-  const { stack, input, warn } = site;
-  const mayBeMeant = ({ custom }: TrashedVm): boolean => {
-    const owner = custom && stackOf(name, custom);
-    return stack === undefined ? owner !== undefined : custom === undefined || owner === stack;
-  };
-  const candidates = input.flag("no-restore") ? [] : namesakes.filter(mayBeMeant);
+  const { warn } = site;
+  const candidates = restorable(site, name, namesakes);
   const [entry, another] = candidates;
   if (entry === undefined) {
     if (namesakes.length > 0) {
-      warn(`vm/${name} gets new disks; the trash has an earlier one: ${named(namesakes)}`);
+      const entries = named(namesakes);
+      warn(`vm/${name} gets new disks; the trash has an earlier one (see --restore): ${entries}`);
     }
     return undefined;
   }
@@ -55,6 +52,22 @@ export function entryToRestore(
   );
 }
 
+/** The entries that apply may restore. Deleting a VM and applying its file is how users rebuild it. */
+function restorable(
+  { stack, input }: Site,
+  name: string,
+  namesakes: readonly TrashedVm[],
+): readonly TrashedVm[] {
+  if (input.flag("no-restore")) return [];
+  const own = namesakes.filter(({ custom }) => custom && stackOf(name, custom) === stack);
+  // Whoever asks for the old disks is told why those of a namesake do not qualify.
+  if (input.flag("restore")) return own.length > 0 ? own : namesakes;
+  if (stack === undefined) return [];
+  const sinceDeletion = own.slice(own.findLastIndex(({ pruned }) => pruned === false) + 1);
+  // Older hosts did not record who deleted a VM. If it was pruned, new disks would let its data expire.
+  return sinceDeletion.at(-1)?.pruned ? sinceDeletion.filter(({ pruned }) => pruned) : sinceDeletion;
+}
+
 function doubtAbout(
   { vm, name, custom, damage, busy, files }: TrashedVm,
   { stack, directory }: Site,
@@ -62,7 +75,10 @@ function doubtAbout(
   const living = directory.vms.find(({ uuid }) => uuid === vm);
   const lost = files.find(({ state }) => state !== "kept");
   if (custom === undefined) return "without a record of its stack";
-  if (stack === undefined) return `as a VM of stack "${stackOf(name, custom)}", which the files do not name`;
+  const owner = stackOf(name, custom);
+  if (owner !== stack) {
+    return owner ? `as a VM of stack "${owner}", which the files do not name` : "as a VM of no stack";
+  }
   if (living) return `although that VM exists again as "${living.name}"`;
   if (busy) return "in an entry that a host is working on";
   if (damage !== "") return `in a damaged entry (${damage})`;

@@ -192,6 +192,14 @@ export function openVms(site: Site): OpenKind {
       ...change(vm, requestFor("DELETE /vms/{uuid}", { uuid, body: { deletestorage: true } }), ""),
       done: (result) => `deleted${trashOf(result, "it can be restored")}${warningOf(result)}`,
     };
+    const prune = (options: ChangeOptions): Promise<Outcome> =>
+      carryOut({ ...deleting, body: { deletestorage: true, pruned: true } }, options).catch((error) => {
+        const isOlderHost = error instanceof VirtxError &&
+          error.issues.some(({ field }) => field === "pruned");
+        if (!isOlderHost) throw error;
+        site.warn(`vm/${name}: an older host cannot record the pruning, so undoing it may need --restore`);
+        return carryOut(deleting, options);
+      });
     const isOff = OFF.includes(runstate);
     return {
       ...common,
@@ -205,7 +213,7 @@ export function openVms(site: Site): OpenKind {
         ),
       phases: {
         stop: isOff ? undefined : (options) => stop(vm, options),
-        change: (options) => carryOut(deleting, options),
+        change: prune,
       },
     };
   }

@@ -24,7 +24,8 @@ export const applyCommands = (features: readonly CliFeature[]): readonly Command
       { name: "prune", summary: "Delete what this stack has created and no longer declares" },
       { name: "adopt", summary: "Add existing objects to this stack, so that --prune may delete them" },
       { name: "stack", value: "<name>", summary: "The stack that these files are a part of" },
-      { name: "no-restore", summary: "Create a missing VM with new disks, even if it is in the trash" },
+      { name: "restore", summary: "Take a missing VM from the trash, even if apply has not pruned it" },
+      { name: "no-restore", summary: "Create a missing VM with new disks, even if apply has pruned it" },
       {
         name: "lock-timeout",
         value: "<time>",

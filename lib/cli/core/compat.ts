@@ -33,7 +33,7 @@ export function withCompat(input: Input, variable: string | undefined): Input {
     throw new VirtxError("bad_configuration", message);
   }
   const defaults = new Map([["compat", [version]]]);
-  if (version === "0.3") defaults.set("no-restore", [""]);
+  if (version === "0.3" && !input.flag("restore")) defaults.set("no-restore", [""]);
   return input.withDefaults(version === "0.1" ? defaults.set("allow-duplicate-name", [""]) : defaults);
 }
 

@@ -35,6 +35,8 @@ export interface ChangePlan {
   readonly removeNow?: boolean;
   /** See {@link Change.keepsFirmware}. */
   readonly keepsFirmware?: boolean;
+  /** See {@link Change.pruned}. */
+  readonly pruned?: boolean | undefined;
   /**
    * Called before anything is created or defined, and after the existing disks have been recorded for this
    * VM. It checks again whether another VM has one of them, or prepares what the new definition needs.

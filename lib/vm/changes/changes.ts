@@ -141,6 +141,7 @@ export class Changes {
       ...(plan.remove.size > 0 && { marks: Object.fromEntries(plan.remove.entries().filter(isMarked)) }),
       ...(plan.removeNow && { now: true }),
       ...(plan.keepsFirmware && { keepsFirmware: true }),
+      ...(plan.pruned && { pruned: true }),
       ...(plan.replaces && { replacedBy: plan.replaces.by }),
       ...(plan.copies && { copies: plan.copies }),
     };

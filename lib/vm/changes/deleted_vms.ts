@@ -103,6 +103,7 @@ export class DeletedVms implements TrashUseCases {
       definition: info?.xml !== undefined,
       kind: kindOf(info),
       custom: ifReadable(() => info?.xml ? parseSummary(info.xml).custom : undefined),
+      ...info?.pruned !== undefined && { pruned: info.pruned },
       size: Math.ceil(bytes / (1 << 20)),
       files: files.filter(({ path, state }) => !isStateCopy(path) || state === "foreign"),
       state: stateNames(files.filter(({ state }) => state === "kept").map(({ path }) => statePartAt(path))),

@@ -60,6 +60,7 @@ export class DiskRemoval {
         name: nameIn(oldXml) ?? vm,
         host: this.#o.host,
         xml: newXml === undefined ? oldXml : undefined,
+        pruned: newXml === undefined ? change.pruned === true : undefined,
         replaced,
         files: [...files, ...state.files],
         now: now === true,

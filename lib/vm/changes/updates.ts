@@ -405,7 +405,7 @@ export class Updates {
 
   async delete(
     uuid: string,
-    { deletestorage, now, wipe, wiperate, hasMoved }: VmDeleteOptions,
+    { deletestorage, now, wipe, wiperate, pruned, hasMoved }: VmDeleteOptions,
     precondition?: Precondition,
     control?: OperationControl,
   ): Promise<ChangeOutcome> {
@@ -430,6 +430,7 @@ export class Updates {
           ? new Map([...remove, ...layers, ...await this.#ownVariables(domain)])
           : new Map(),
         removeNow: now === true,
+        pruned,
         // A disk that stays may be encrypted with keys that only the TPM has.
         keepsFirmware: !deletestorage ||
           allDisks(def).some((disk) => staysWritten(disk) && !(wipe && isWipedWithVm(disk))),

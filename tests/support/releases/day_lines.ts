@@ -21,6 +21,8 @@ function install(): string {
     `--json '${JSON.stringify({ vmdef })}'`;
 }
 
+const SNAPSHOT_UNDER_QUOTA = `${TEAM} snapshot create team-db first -q`;
+
 /** A day of a team with a scoped token, and then calls of an administrator's script. */
 export const DAY_LINES: readonly string[] = `
 truncate -s 1M /vms/ds/install.iso && qemu-img create -qf qcow2 /vms/ds/data.qcow2 64M && : > empty.pub
@@ -45,10 +47,19 @@ virtx vm import-ova /vms/ds/web.ova --net bridge=br0 --dry-run -o json > importe
 grep 52:54:00:00:00:07 imported
 grep e1000 imported
 ${TEAM} vm create --name team-db ${SMALL} --disk size=1MiB -q
-${TEAM} snapshot create team-db first -q
+${SNAPSHOT_UNDER_QUOTA}
 `.trim().split("\n");
 
 const DB = "name: db\\nmemory: 64MiB\\ndisks: [{ size: 1MiB }]\\n";
+const REBUILD =
+  `virtx vm delete db --storage --yes -q && virtx apply shop.yaml -o json | grep '"action": "create"'`;
+const ONE_FILE_OF_STACK = `printf '${DB}cpus: 2\\n' > db.yaml; virtx apply db.yaml -q`;
+
+/** Lines that failed in a release, and have to succeed today without --compat. */
+export const SUCCEEDING_TODAY: Readonly<Record<string, readonly string[]>> = {
+  "0.3.0": [SNAPSHOT_UNDER_QUOTA],
+  "0.4.0": [REBUILD, ONE_FILE_OF_STACK],
+};
 
 /** Signs in with a new token, and leaves the shell with its profile. */
 function signIn(name: string, flags: string): string {
@@ -59,8 +70,8 @@ function signIn(name: string, flags: string): string {
 /** Since 0.3.0. The last two work without --compat, although these tokens may not list every kind. */
 export const APPLY_LINES: readonly string[] = `
 printf 'kind: stack\\nname: shop\\n---\\n${DB}' > shop.yaml; virtx apply shop.yaml -q
-virtx vm delete db --storage --yes -q && virtx apply shop.yaml -o json | grep '"action": "create"'
-printf '${DB}cpus: 2\\n' > db.yaml; virtx apply db.yaml -q
+${REBUILD}
+${ONE_FILE_OF_STACK}
 ${signIn("watch", "--role viewer")} && VIRTX_COMPAT=none virtx export | grep 'name: db'
 ${signIn("here", "--role operator --host virt1")} && VIRTX_COMPAT=none virtx apply shop.yaml --prune --yes -q
 `.trim().split("\n");

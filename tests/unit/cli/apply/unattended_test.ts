@@ -183,7 +183,12 @@ Deno.test("apply, unattended", async (t) => {
     const disk = root.at("ds/db/disk0.qcow2");
     await run("qemu-io", "-c", "write -P 7 0 4k", disk);
     await converge([stack("p")], "--prune --yes");
-    await refused([vm("db")], [/the trash has it as a VM of stack "p", which the files do not name/], "");
+    await refused(
+      [vm("db")],
+      [/the trash has it as a VM of stack "p", which the files do not name/],
+      "--restore",
+    );
+    assert.equal((await apply([vm("db")], "--dry-run", 2)).done, "create vm/db");
 
     const files = [stack("p"), vm("db", "cpus: 2\nstate: running")];
     assert.equal((await apply(files, "--dry-run", 2)).done, "restore vm/db");
@@ -202,11 +207,51 @@ Deno.test("apply, unattended", async (t) => {
     assert.match(stderr, /warning: vm\/db gets new disks; the trash has an earlier one/);
   });
 
+  await t.step("a VM that was deleted on purpose is rebuilt, unless --restore asks for it", async () => {
+    const files = [stack("r"), vm("ci")];
+    const rebuild = async (flags: string = ""): Promise<string> => {
+      await virtx("vm delete ci --storage --yes");
+      return (await apply(files, flags)).done;
+    };
+    await apply(files);
+    assert.equal(await rebuild("--restore"), "restore vm/ci");
+    assert.deepEqual([await rebuild(), await rebuild()], ["create vm/ci", "create vm/ci"]);
+
+    const [{ uuid }] = await json("vm list -l name=ci");
+    await apply([stack("r")], "--prune --yes");
+    assert.equal((await apply(files)).done, "restore vm/ci");
+    assert.equal((await json("vm list -l name=ci"))[0].uuid, uuid);
+
+    await apply([stack("r")], "--prune --yes");
+    await refused(files, [/the trash has it several times/], "--restore");
+    await refused(files, [/cannot be combined/], "--restore --no-restore");
+    await apply(files, "--no-restore");
+    assert.equal(await rebuild(), "create vm/ci", "an earlier pruning does not outweigh a deletion");
+  });
+
+  await t.step("a VM comes back if its entry is too old to say that it was pruned", async () => {
+    await apply([stack("o"), vm("old")]);
+    await apply([stack("o")], "--prune --yes");
+    const { id } = (await json("trash list")).find(({ name }: { name: string }) => name === "old");
+    const path = root.at(`ds/.virtxd/trash/${id}/info.json`);
+    const { pruned, ...older } = JSON.parse(await Deno.readTextFile(path));
+    assert.equal(pruned, true);
+    await Deno.writeTextFile(path, JSON.stringify(older));
+    assert.equal((await apply([stack("o"), vm("old")])).done, "restore vm/old");
+  });
+
   await t.step("other stacks are left alone, and what is ignored or not owned is named", async () => {
-    await refused([vm("db", "state: running"), group("ssh", "in: [any]")], [
-      /vm\/db: it belongs to stack "q", .* --stack q/,
+    const changed = [vm("db", "state: running"), group("ssh", "in: [any]")];
+    await refused([stack("other"), ...changed], [
+      /vm\/db: it belongs to stack "q"/,
       /firewall\/ssh: it belongs to stack "s"/,
     ], "");
+    const single = await apply([vm("db", "cpus: 4"), group("ssh", "in: [any]")]);
+    assert.equal(single.done, "update firewall/ssh, update vm/db");
+    assert.match(
+      single.stderr,
+      /warning: in stack "s", .*: firewall\/ssh\nwarning: in stack "q", .*: vm\/db\n/,
+    );
     const { stderr } = await apply([vm("db"), vm("stray")]);
     assert.match(stderr, /warning: in stack "q", which the files do not name .*: vm\/db\n/);
     assert.match(stderr, /warning: will be in no stack .*: vm\/stray\n/);
