@@ -14,7 +14,7 @@ export const PROBLEM_CODES = {
   backup_damaged: ["critical", "Make a new backup, then delete the damaged one; see virtx backup list"],
   backup_failed: ["warning", "Fix the cause; the schedule retries automatically"],
   backup_job_empty: [
-    "warning",
+    "info",
     "Correct its selector with virtx backup job set, or disable or delete the job",
   ],
   backup_late: ["warning", "See virtx operation list for what holds it up"],

@@ -52,6 +52,8 @@ export class JobRunner {
       if (!gap) continue;
       faults.set(job.name, {
         code: "snapshot_job_incomplete",
+        // Jobs are often set up before their VMs.
+        ...skipped.length === 0 && { severity: "info" },
         subject: `object:snapshot-jobs/${job.name}`,
         reason: `snapshot job "${job.name}" ${gap}`,
       });
