@@ -6,6 +6,8 @@ import * as z from "./zod.ts";
 export const RollingRebootOptionsSchema = DrainOptionsSchema.omit({ purpose: true, reboot: true }).extend({
   hosts: list(Uuid, 1_000, "The hosts, in their order. By default all, and the one that is asked comes last"),
   endmaintenance: flag("Also reboot hosts that are in maintenance, which ends it").default(false),
+  attended: flag("Each host after the first waits for a RollingRebootContinue, so it ends with its client")
+    .optional(),
 }).openapi("RollingRebootOptions");
 export type RollingRebootOptions = z.output<typeof RollingRebootOptionsSchema>;
 
@@ -21,6 +23,7 @@ export const RollingRebootSchema = z.object({
   expires: timestamp("It fails if its coordinator has not taken the next step by then"),
   options: DrainSchema.shape.options,
   endmaintenance: flag("Whether it also reboots hosts that are in maintenance"),
+  allowed: z.int().optional().openapi({ description: "If it is attended: how many hosts may begin" }),
   hosts: z.array(
     z.object({
       host: Uuid,

@@ -202,6 +202,22 @@ Deno.test("guests that cannot migrate live are shut down, hosts reboot in turn, 
     assert.equal((await reportOf(cluster))?.started, started);
   });
 
+  await step("no further host begins after SIGKILL either", async () => {
+    const again = await CliHost.set(cluster, 1);
+    await interceptReboot(cluster.host(2));
+    const { started } = await reportOf(cluster) ?? assert.fail();
+    const command = again.sh("echo $$ >/run/pid; exec virtx cluster reboot --shutdown --yes", PATIENCE_MS);
+    await awaitRebootRequest(cluster.host(2));
+    await again.must("kill -KILL $(cat /run/pid)");
+    await command;
+    await cluster.host(2).crash();
+    await cluster.boot(2);
+    const status = (): Promise<string> => again.must("virtx cluster reboot --status");
+    await until("its end", async () => !(await status()).includes("is running") || undefined, PATIENCE_MS);
+    assert.match(await status(), /was cancelled: 1 of 2 done; the command that began it has ended/);
+    assert.equal((await reportOf(cluster))?.started, started);
+  });
+
   await step("a rebalancing mends a rule that is broken, on request and on a timer", async () => {
     const again = await CliHost.set(cluster, 1);
     await again.must("virtx host set virt1 --tags '' && virtx host set virt2 --tags gpu");

@@ -302,6 +302,7 @@ Deno.test("a dry run changes nothing, and is refused like its change", async (t)
     await passesOnce(`DELETE /hosts/${two}/fence-device`, null, /no fence device/);
     await fails(`POST /hosts/${one}/confirm-dead`, null, /host_alive/);
     await fails(`DELETE /hosts/${one}`, null, /active/);
+    await fails("POST /cluster/reboot/continue", { id: crypto.randomUUID(), allowed: 2 }, /not the latest/);
     await fails("DELETE /cluster/reboot", null, /No rolling reboot/);
     assert.equal(await dry(`DELETE /hosts/${two}?force=true`), undefined);
     await dry("POST /cluster/gossip-key");

@@ -4,7 +4,7 @@ import { ANYONE, nameOf } from "../../model/access/principal.ts";
 import { DRY_RUN } from "../../model/dry_run.ts";
 import type { RollingReboots } from "../../scheduler/reboot/rolling_reboots.ts";
 import { DrainSchema } from "../../wire/drains.ts";
-import { text, Uuid } from "../../wire/fields.ts";
+import { int32, text, Uuid } from "../../wire/fields.ts";
 import { RollingRebootOptionsSchema, RollingRebootSchema } from "../../wire/rolling_reboot.ts";
 import * as z from "../../wire/zod.ts";
 import type { Endpoints } from "../pipeline/endpoints.ts";
@@ -13,6 +13,11 @@ import type { SchedulingUseCases } from "./placement.ts";
 const PlanSchema = z.object({
   hosts: z.array(z.object({ host: Uuid, name: text("The name of the host"), vms: DrainSchema.shape.vms })),
 }).openapi("RollingRebootPlan");
+
+const ContinuationSchema = z.strictObject({
+  id: Uuid,
+  allowed: int32("How many of its hosts may begin", 1_000, 1),
+}).openapi("RollingRebootContinuation");
 
 /** Operations on the cluster's rolling reboot. Any host answers. */
 export function addRollingRebootOperations(endpoints: Endpoints, { scheduler }: SchedulingUseCases): void {
@@ -59,6 +64,22 @@ export function addRollingRebootOperations(endpoints: Endpoints, { scheduler }: 
     summary: "Get the last rolling reboot",
     answers: { 200: { description: "Its state, and that of each host", schema: RollingRebootSchema } },
   }, async () => respondJson(200, await use("read the rolling reboot", (reboots) => reboots.last())));
+
+  endpoints.add({
+    ...common,
+    id: "RollingRebootContinue",
+    access: "admin",
+    method: "post",
+    path: "/cluster/reboot/continue",
+    summary: "Let the next host of an attended rolling reboot begin",
+    description: "Without this, it is cancelled a minute after the previous host has finished.",
+    body: { schema: ContinuationSchema },
+    answers: { 204: { description: "It is recorded, or the rolling reboot has ended" } },
+    dryRun: async ({ body }) => await (await scheduler()).reboots.allow(body.id, body.allowed, DRY_RUN),
+  }, async ({ body }) => {
+    await use("continue the rolling reboot", (reboots) => reboots.allow(body.id, body.allowed));
+    return respondEmpty(204);
+  });
 
   endpoints.add({
     ...common,

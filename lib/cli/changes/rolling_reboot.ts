@@ -72,15 +72,26 @@ export function hasBegun({ hosts }: RollingReboot, uuid: string): boolean {
   return hosts.some(({ host, state }) => host === uuid && state !== "waiting" && state !== "starting");
 }
 
-/** Waits until a rolling reboot has ended or got far enough, also while the server reboots. */
+/**
+ * Waits until a rolling reboot has ended or got far enough, also while the server reboots.
+ * @param allowed how many hosts may begin, if it is attended
+ */
 export async function awaitReboot(
   { signal }: Context,
   cluster: Cluster,
   { id }: RollingReboot,
   isEnough: (reboot: RollingReboot) => boolean = () => false,
+  allowed: number = 0,
 ): Promise<RollingReboot> {
+  const poll = async (): Promise<RollingReboot> => {
+    const now = await cluster.call("GET /cluster/reboot");
+    if (now.id === id && allowed > (now.allowed ?? Infinity)) {
+      await cluster.change(requestFor("POST /cluster/reboot/continue", { body: { id, allowed } }));
+    }
+    return now;
+  };
   for (let answered = performance.now();; await delay(POLL_MS, signal)) {
-    const reboot = await cluster.call("GET /cluster/reboot").catch((error) => {
+    const reboot = await poll().catch((error) => {
       if (signal.aborted || !isSilence(error) || performance.now() - answered > SILENT_MS) throw error;
     });
     if (!reboot) continue;

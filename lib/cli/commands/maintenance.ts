@@ -135,7 +135,7 @@ export const CLUSTER_MAINTENANCE_COMMANDS: readonly Command[] = [
     description:
       "Each host is drained as for an upgrade, reboots, and gets its VMs back before the next one begins. " +
       "It stops at the first host that cannot be emptied or does not come back; that host stays in maintenance. The " +
-      "host on which this command runs comes last. After Ctrl-C, SIGTERM or --timeout, the current host finishes " +
+      "host on which this command runs comes last. If it is interrupted or killed, the current host finishes " +
       "and no other begins. With --no-wait, the server carries it out without this command.",
     arguments: [{ ...HOST, many: true, optional: true, summary: "Only these hosts" }],
     flags: [

@@ -7,6 +7,8 @@
 
 /** The capabilities of the core. */
 export const CORE_CAPABILITIES: readonly { readonly name: string; readonly securedOnly?: true }[] = [
+  // It takes the requests by which a client lets a rolling reboot continue.
+  { name: "attended_reboot" },
   // It watches other hosts, and reports their faults.
   { name: "host_watch" },
   // It obeys the owners of VMs and disks, and the trash, on the shared storage.

@@ -22,6 +22,8 @@ import type { RebootedHosts } from "./hosts.ts";
 import { asOf } from "./status.ts";
 
 const LOOK_MS = 1_000;
+/** How long the next host of an attended reboot waits for the client. */
+const CLIENT_MS = 60_000;
 const PREVIEWS_AT_ONCE = 4;
 
 interface RollingRebootsOptions {
@@ -105,6 +107,7 @@ export class RollingReboots {
       expires: this.#expiry(options),
       options,
       endmaintenance: request.endmaintenance,
+      ...request.attended && { allowed: 1 },
       hosts: turns.map(({ host, name }) => ({ host, name, state: "waiting" })),
     };
     await records.change(LAST_REBOOT, (now) => {
@@ -115,6 +118,14 @@ export class RollingReboots {
     log.info("a rolling reboot has begun", { hosts: turns.length, by });
     this.follow();
     return reboot;
+  }
+
+  /** Lets so many hosts of an attended reboot begin. @throws VirtxError conflict */
+  async allow(id: string, count: number, mode: Mode = {}): Promise<void> {
+    await this.#o.records.change(LAST_REBOOT, (now) => {
+      if (now?.id !== id) throw new VirtxError("conflict", `${id} is not the latest rolling reboot`);
+      return now.state === "running" && count > (now.allowed ?? Infinity) ? { ...now, allowed: count } : now;
+    }, mode);
   }
 
   /** No further host begins. It also dismisses one that has failed. @throws VirtxError conflict */
@@ -144,12 +155,20 @@ export class RollingReboots {
   async #follow(): Promise<void> {
     const { records, hosts, clock, pause, stopped } = this.#o;
     let silentSince: number | undefined;
+    let unattendedSince: number | undefined;
     for (;; await pause(LOOK_MS, stopped)) {
       const stored = await records.of(LAST_REBOOT);
       if (stored?.state !== "running" || stored.coordinator !== hosts.self) return;
       const reboot = asOf(stored, clock());
       const turn = reboot.hosts.find(({ state }) => state !== "done");
       if (reboot.state !== "running" || turn === undefined) return await this.#save(reboot);
+      if (reboot.hosts.indexOf(turn) >= (reboot.allowed ?? Infinity)) {
+        unattendedSince ??= clock();
+        if (clock() - unattendedSince < CLIENT_MS) continue;
+        const problem = "the command that began it has ended";
+        return await this.#save({ ...reboot, state: "cancelled", problem, ended: clock() });
+      }
+      unattendedSince = undefined;
       let next: Turn;
       try {
         next = await this.#advance(reboot, turn);
@@ -201,7 +220,10 @@ export class RollingReboots {
     const { id, state, problem } = reboot;
     await this.#o.records.change(
       LAST_REBOOT,
-      (now) => now?.id === id && now.state === "running" ? reboot : now,
+      (now) =>
+        now?.id === id && now.state === "running"
+          ? { ...reboot, ...now.allowed && { allowed: now.allowed } }
+          : now,
     );
     if (state !== "running") {
       this.#o.log.info(`the rolling reboot has ${state}`, { problem: problem || undefined });
@@ -260,7 +282,9 @@ export class RollingReboots {
   }
 }
 
-function drainOptions({ hosts: _hosts, endmaintenance: _, ...options }: RollingRebootOptions): DrainOptions {
+function drainOptions(
+  { hosts: _hosts, endmaintenance: _, attended: _attended, ...options }: RollingRebootOptions,
+): DrainOptions {
   return { ...options, purpose: "upgrade", reboot: true };
 }
 

@@ -160,6 +160,7 @@ const LINES = [
   "snapshot job run night",
   "snapshot job delete night",
   `POST /cluster/reboot {"hosts":["$gone"]} => no_such_host`,
+  `POST /cluster/reboot/continue {"id":"$gone","allowed":2} => conflict`,
   "DELETE /cluster/reboot => conflict",
   "ca set --auto",
   `PUT /cluster/ca/backup {"certificate":$authority}`,

@@ -110,6 +110,27 @@ Deno.test("hosts reboot in turn, the one that was asked last", async () => {
   ]);
 });
 
+Deno.test("an attended reboot begins no host that its client has not allowed", async () => {
+  const { open, tick, change, states, begun, fault } = site();
+  const { id } = await open().begin({ ...ALL, attended: true }, "ada");
+  await tick();
+  change("b", { phase: "resumed" });
+  await tick(5, 10_000);
+  assert.equal(states(), "running: b done, c waiting, a waiting");
+  await assert.rejects(open("c").allow("another", 3), /not the latest/);
+  await open("c").allow(id, 2);
+  await tick();
+  change("c", { phase: "resumed" });
+  await tick(5, 10_000);
+  assert.equal(states(), "running: b done, c done, a waiting");
+  await tick(1, MINUTE_MS);
+  assert.deepEqual([states(), begun, fault()], [
+    "cancelled: b done, c done, a waiting",
+    ["b", "c"],
+    undefined,
+  ]);
+});
+
 Deno.test("a coordinator that ends at any step goes on, and reboots no host twice", async () => {
   for (const ticks of [0, 1, 2, 3]) {
     const { open, tick, change, kill, states, begun } = site();

@@ -84,9 +84,12 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
   }
 
   const uuids = hosts.map(({ uuid }) => uuid);
-  // Up to 0.3 the client took each step, so even SIGKILL ended the sequence.
+  // Up to 0.3 the client took each step.
   const isByClient = isCompat(input, "0.2", "0.3") && !input.flag("no-wait");
-  const body = { ...settings, hosts: uuids, endmaintenance: named.length > 0 };
+  // Then even SIGKILL ends the sequence. Any host may have to answer while another one reboots.
+  const attended = !input.flag("no-wait") &&
+    all.every(({ capabilities }) => capabilities?.includes("attended_reboot"));
+  const body = { ...settings, hosts: uuids, endmaintenance: named.length > 0, ...attended && { attended } };
   const reboot = isByClient ? undefined : await beginReboot(context, cluster, body);
   if (input.flag("no-wait") && !context.signal.aborted) {
     if (reboot) return await printReboot(context, reboot);
@@ -108,7 +111,8 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
   try {
     context.signal.throwIfAborted();
     for (const [position, host] of hosts.entries()) {
-      const now = reboot && await awaitReboot(context, cluster, reboot, (now) => hasBegun(now, host.uuid));
+      const now = reboot &&
+        await awaitReboot(context, cluster, reboot, (now) => hasBegun(now, host.uuid), position + 1);
       if (now && !hasBegun(now, host.uuid)) return stopped(now, position);
       if (!context.options.quiet) {
         context.err.line(`${sanitize(host.name)} is draining (${position + 1} of ${hosts.length})`);
