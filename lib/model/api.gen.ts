@@ -350,8 +350,9 @@ export interface RestoreVerdict { readonly host: string; readonly name: string; 
 export interface RestoredDisk { readonly action: "replace" | "add" | "keep" | "omit"; readonly present: string; readonly saved: string; readonly path: string }
 export interface RestoredVm { readonly vm: string; readonly files: readonly string[]; readonly warnings: readonly string[] }
 export type Role = "viewer" | "operator" | "admin";
-export interface RollingReboot { readonly id: string; readonly state: "running" | "completed" | "failed" | "cancelled"; readonly problem: string; readonly coordinator: string; readonly by: string; readonly started: number; readonly ended: number; readonly expires: number; readonly options: DrainSettings; readonly endmaintenance: boolean; readonly hosts: readonly RebootedHost[] }
-export interface RollingRebootOptions { readonly deadline?: number | undefined; readonly parallel?: number | undefined; readonly pertarget?: number | undefined; readonly bandwidth?: number | undefined; readonly connections?: number | undefined; readonly postcopy?: boolean | undefined; readonly shutdown?: boolean | undefined; readonly force?: boolean | undefined; readonly hosts?: readonly string[] | undefined; readonly endmaintenance?: boolean | undefined }
+export interface RollingReboot { readonly id: string; readonly state: "running" | "completed" | "failed" | "cancelled"; readonly problem: string; readonly coordinator: string; readonly by: string; readonly started: number; readonly ended: number; readonly expires: number; readonly options: DrainSettings; readonly endmaintenance: boolean; readonly allowed?: number | undefined; readonly hosts: readonly RebootedHost[] }
+export interface RollingRebootContinuation { readonly id: string; readonly allowed: number }
+export interface RollingRebootOptions { readonly deadline?: number | undefined; readonly parallel?: number | undefined; readonly pertarget?: number | undefined; readonly bandwidth?: number | undefined; readonly connections?: number | undefined; readonly postcopy?: boolean | undefined; readonly shutdown?: boolean | undefined; readonly force?: boolean | undefined; readonly hosts?: readonly string[] | undefined; readonly endmaintenance?: boolean | undefined; readonly attended?: boolean | undefined }
 export interface RollingRebootPlan { readonly hosts: readonly RollingRebootPlanHost[] }
 export interface RollingRebootPlanHost { readonly host: string; readonly name: string; readonly vms: readonly RollingRebootPlanHostVm[] }
 export interface RollingRebootPlanHostVm { readonly vm: string; readonly name: string; readonly state: "waiting" | "migrating" | "stopping" | "relocating" | "starting" | "returning" | "moved" | "restarted" | "stopped" | "off" | "stayed" | "gone" | "back" | "away"; readonly host: string; readonly reason: string; readonly interrupted: boolean }
@@ -408,7 +409,7 @@ export interface TrashUndoDisk { readonly id: string; readonly present: string; 
 export interface TrashedFile { readonly path: string; readonly state: "kept" | "missing" | "foreign" }
 export interface TrashedOrphan { readonly path: string; readonly id: string; readonly files: readonly string[]; readonly size: number; readonly entry?: string | undefined; readonly until?: number | undefined }
 export interface TrashedOrphans { readonly items: readonly TrashedOrphan[] }
-export interface TrashedVm { readonly id: string; readonly vm: string; readonly name: string; readonly host: string; readonly deleted: number; readonly until: number; readonly definition: boolean; readonly kind?: "vm" | "disks" | "restore" | "undo" | "leftover" | undefined; readonly custom?: readonly TrashedVmCustomItem[] | undefined; readonly size: number; readonly files: readonly TrashedFile[]; readonly state?: readonly ("variables" | "tpm")[] | undefined; readonly busy: boolean; readonly damage: string }
+export interface TrashedVm { readonly id: string; readonly vm: string; readonly name: string; readonly host: string; readonly deleted: number; readonly until: number; readonly definition: boolean; readonly kind?: "vm" | "disks" | "restore" | "undo" | "leftover" | undefined; readonly custom?: readonly TrashedVmCustomItem[] | undefined; readonly pruned?: boolean | undefined; readonly size: number; readonly files: readonly TrashedFile[]; readonly state?: readonly ("variables" | "tpm")[] | undefined; readonly busy: boolean; readonly damage: string }
 export interface TrashedVmCustomItem { readonly name: string; readonly value: string }
 export interface TunnelTarget { readonly address: string; readonly overlay: boolean }
 export interface Upload { readonly path: string; readonly files: readonly UploadedFile[] }
@@ -419,7 +420,7 @@ export interface Vm { readonly uuid: string; readonly def: Vmdef; readonly machi
 export interface VmBootOptions { readonly cloud_init?: readonly VmBootOptionsCloudInitItem[] | undefined; readonly once?: "cdrom" | "network" | undefined; readonly snapshot?: string | undefined }
 export interface VmBootOptionsCloudInitItem { readonly name: "ci-userdata" | "ci-metadata" | "ci-networkconfig"; readonly value: string }
 export interface VmCreateOptions { readonly vmdef: Vmdef; readonly host?: string | undefined; readonly clone_of?: string | undefined; readonly uuid?: string | undefined; readonly renumber?: readonly string[] | undefined; readonly start?: boolean | undefined }
-export interface VmDeleteOptions { readonly deletestorage?: boolean | undefined; readonly now?: boolean | undefined; readonly wipe?: "discard" | "zero" | undefined; readonly wiperate?: number | undefined; readonly stop?: StopOptions | undefined }
+export interface VmDeleteOptions { readonly deletestorage?: boolean | undefined; readonly now?: boolean | undefined; readonly pruned?: boolean | undefined; readonly wipe?: "discard" | "zero" | undefined; readonly wiperate?: number | undefined; readonly stop?: StopOptions | undefined }
 export interface VmFacts { readonly uuid: string; readonly disksize: number; readonly started?: number | undefined }
 export interface VmFirewall { readonly nics: readonly VmFirewallNic[]; readonly log: readonly VmFirewallLogItem[] }
 export interface VmFirewallLogItem { readonly ts: number; readonly mac: string; readonly direction: "in" | "out"; readonly action: "drop" | "reject" | "allow"; readonly group: string; readonly rule: string; readonly protocol: string; readonly source: string; readonly destination: string; readonly port: number }
@@ -596,6 +597,7 @@ export interface Routes {
   "POST /cluster/reboot?dry_run=true": { body?: RollingRebootOptions; answer: RollingRebootPlan };
   "GET /cluster/reboot": { answer: RollingReboot };
   "DELETE /cluster/reboot": { answer: unknown };
+  "POST /cluster/reboot/continue": { body: RollingRebootContinuation; answer: unknown };
   "GET /defaults": { answer: Defaults };
   "PUT /defaults/presets/{name}": { name: string; body: PresetOptions; answer: unknown };
   "DELETE /defaults/presets/{name}": { name: string; answer: unknown };

@@ -208,31 +208,31 @@ Deno.test("apply, unattended", async (t) => {
   });
 
   await t.step("a VM that was deleted on purpose is rebuilt, unless --restore asks for it", async () => {
-    const files = [stack("r"), vm("ci")];
+    const files = [stack("r"), vm("job")];
     const rebuild = async (flags: string = ""): Promise<string> => {
-      await virtx("vm delete ci --storage --yes");
+      await virtx("vm delete job --storage --yes");
       return (await apply(files, flags)).done;
     };
     await apply(files);
-    assert.equal(await rebuild("--restore"), "restore vm/ci");
-    assert.deepEqual([await rebuild(), await rebuild()], ["create vm/ci", "create vm/ci"]);
+    assert.equal(await rebuild("--restore"), "restore vm/job");
+    assert.deepEqual([await rebuild(), await rebuild()], ["create vm/job", "create vm/job"]);
 
-    const [{ uuid }] = await json("vm list -l name=ci");
+    const [{ uuid }] = await json("vm list -l name=job");
     await apply([stack("r")], "--prune --yes");
-    assert.equal((await apply(files)).done, "restore vm/ci");
-    assert.equal((await json("vm list -l name=ci"))[0].uuid, uuid);
+    assert.equal((await apply(files)).done, "restore vm/job");
+    assert.equal((await json("vm list -l name=job"))[0].uuid, uuid);
 
     await apply([stack("r")], "--prune --yes");
     await refused(files, [/the trash has it several times/], "--restore");
     await refused(files, [/cannot be combined/], "--restore --no-restore");
     await apply(files, "--no-restore");
-    assert.equal(await rebuild(), "create vm/ci", "an earlier pruning does not outweigh a deletion");
+    assert.equal(await rebuild(), "create vm/job", "an earlier pruning does not outweigh a deletion");
   });
 
   await t.step("a VM comes back if its entry is too old to say that it was pruned", async () => {
     await apply([stack("o"), vm("old")]);
     await apply([stack("o")], "--prune --yes");
-    const { id } = (await json("trash list")).find(({ name }: { name: string }) => name === "old");
+    const { id } = (await json("trash list")).at(-1);
     const path = root.at(`ds/.virtxd/trash/${id}/info.json`);
     const { pruned, ...older } = JSON.parse(await Deno.readTextFile(path));
     assert.equal(pruned, true);
