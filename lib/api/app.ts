@@ -62,6 +62,8 @@ import { addVmOperations } from "./routes/vms/vms.ts";
 import { VmSchema } from "./schema/vms.ts";
 import { LONG_WORK_MS } from "../model/limits.ts";
 import { addStorageRoutes, type StorageServices } from "./storage_routes.ts";
+import type { RemoteVms } from "../vm/ownership/remote_vms.ts";
+import { addRemoteVmOperations } from "./routes/vms/remote_vms.ts";
 
 /** How long another host may take to answer a read, and a change that writes no disk. */
 const READ_MS = 10_000;
@@ -83,6 +85,7 @@ export interface ApiOptions extends ServiceOptions, ClusterServices, StorageServ
   /** Without it, there are no presets and no catalogue. */
   readonly defaults?: DefaultsUseCases;
   readonly stacks?: StackUseCases;
+  readonly remoteVms?: RemoteVms;
   readonly objects?: readonly ServedKind[];
   /** Without it, the memory of guests cannot be dumped. */
   readonly dump?: DumpUseCase;
@@ -258,6 +261,7 @@ export function createApp(o: ApiOptions): Api {
   }
   if (o.defaults) addDefaultsOperations(endpoints, o.defaults);
   for (const kind of o.objects ?? []) addObjectOperations(endpoints, kind, api);
+  if (o.remoteVms) addRemoteVmOperations(endpoints, o.remoteVms);
   if (o.stacks) addStackOperations(endpoints, o.stacks);
   if (o.dump) addDumpOperation(endpoints, o.dump, tracking);
   if (o.usage) addUsageOperations(endpoints, { usage: o.usage, inventory });

@@ -105,6 +105,7 @@ export async function serveApi(
       vms.dump(uuid, { directory: directories.stateFile(hostUuid, "dumps"), libc: parts.libc }, mode),
     mappings: () => parts.equipment.mappings(),
     stacks: { members: parts.objects.stacks, locks: parts.stackLocks, inventory },
+    remoteVms: vms.primitives.remoteVms,
     luns: vms.luns,
     volumePools: vms.volumePools,
     networkPools: vms.networkPools,

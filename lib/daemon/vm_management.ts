@@ -38,6 +38,8 @@ import { step } from "./start_failure.ts";
 import { END_OPERATION } from "../model/guest_end.ts";
 import { newIdOfHost } from "../model/cluster/host_id.ts";
 import { EndLog } from "../vm/guest/end_log.ts";
+import { RemoteVms } from "../vm/ownership/remote_vms.ts";
+import { RESERVATIONS } from "../registry/reservations.ts";
 
 /** The use cases, and the records on which they are based. */
 export interface VmManagement {
@@ -139,6 +141,7 @@ export async function openVms(
       lastOwners,
       vmRecords: holders,
       nameRecords: nameRecords(tree),
+      remoteVms: new RemoteVms(parts.kinds.of(RESERVATIONS)),
       hostRecords: records,
       hostSettings,
       baseRecords: bases,

@@ -332,6 +332,8 @@ export interface RemoteSelectionSettings { readonly every: number; readonly keep
 export interface RemoteUpdateOptions { readonly quota?: number | undefined; readonly pool?: string | undefined; readonly host?: string | undefined; readonly address?: string | undefined; readonly select?: ReplicationSelectorOptions | undefined; readonly deselect?: RemoteUpdateOptionsDeselect | undefined }
 export interface RemoteUpdateOptionsDeselect { readonly name?: string | undefined; readonly host?: string | undefined; readonly runstate?: Runstate | undefined; readonly lastrunstate?: Runstate | undefined; readonly vlanid?: number | undefined; readonly custom?: RemoteUpdateOptionsDeselectCustom | undefined }
 export interface RemoteUpdateOptionsDeselectCustom { readonly name: string; readonly value: string }
+export interface RemoteVm { readonly uuid: string; readonly name: string; readonly remote: string; readonly since: number; readonly names: readonly string[]; readonly macs: readonly string[]; readonly addresses: readonly string[] }
+export interface RemoteVmList { readonly items: readonly RemoteVm[] }
 export interface Replica { readonly uuid: string; readonly synced: number; readonly late: boolean; readonly activity: string; readonly error: string; readonly obstacle: string; readonly sent: number; readonly size: number; readonly points: readonly ReplicaPoint[]; readonly order?: number | undefined; readonly delay?: number | undefined; readonly name: string; readonly remote: string; readonly role: "source" | "yielded" | "superseded" | "replica" | "promoting"; readonly generation: number; readonly every: number; readonly keep: number; readonly bandwidth: number; readonly pools: Readonly<Record<string, string>>; readonly networks: Readonly<Record<string, string>> }
 export interface ReplicaList { readonly items: readonly Replica[] }
 export interface ReplicaPoint { readonly id: string; readonly taken: number }
@@ -608,6 +610,8 @@ export interface Routes {
   "GET /objects/volume-pools/{name}": { name: string; answer: ClusterObject };
   "GET /objects/host-settings": { answer: HostSettingsObjectListAnswer };
   "GET /objects/host-settings/{name}": { name: string; answer: ClusterObject };
+  "GET /remote-vms": { answer: RemoteVmList };
+  "DELETE /remote-vms/{uuid}": { uuid: string; query?: { force?: boolean }; answer: unknown };
   "POST /stack-locks/{uuid}": { uuid: string; query?: { stack?: string }; body: StackLockOptions; answer: unknown };
   "PUT /stack-locks/{uuid}": { uuid: string; query?: { stack?: string }; answer: unknown };
   "DELETE /stack-locks/{uuid}": { uuid: string; query?: { stack?: string }; answer: unknown };

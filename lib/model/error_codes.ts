@@ -47,6 +47,10 @@ export const SPECIFIC_CODES = {
   no_such_token: { kind: "not_found", meaning: "No valid token has this id or name" },
   wrong_state: { kind: "conflict", meaning: "The VM's run state does not allow this" },
   vm_not_defined: { kind: "conflict", meaning: "The VM is registered, but libvirt does not have it" },
+  vm_at_remote: {
+    kind: "conflict",
+    meaning: "A VM that has moved to a remote keeps this UUID, name or address",
+  },
   vm_on_other_host: { kind: "conflict", meaning: "Another host has the VM" },
   unreadable_definition: { kind: "conflict", meaning: "The VM's definition cannot be read" },
   deletion_protected: { kind: "conflict", meaning: "The VM's deletion protection forbids this" },

@@ -302,6 +302,8 @@ export interface VmUpdateOptions {
 export interface DefinitionPermissions {
   /** The VM may have the same name as another one. */
   readonly duplicateName?: boolean;
+  /** The ID of the remote that hands the VM over. Its VMs' reservations are no obstacle then. */
+  readonly arrivesFrom?: string | undefined;
 }
 
 export interface VmDeleteOptions {
@@ -453,7 +455,7 @@ export interface DefinitionVerdict {
 }
 
 /** Options for the import of a VM that other tools have made. */
-export interface VmImportOptions {
+export interface VmImportOptions extends Pick<DefinitionPermissions, "arrivesFrom"> {
   /** UUID of the host that has the VM or is to get it. If empty, the host that receives the request. */
   readonly host: string;
   /** UUID of a domain of that host. If empty, `xml` has the definition. */

@@ -67,6 +67,8 @@ export interface GenerationsOptions<T> {
   readonly schema: z.ZodType<T>;
   /** What the values are, for messages: "the owner of a disk". */
   readonly called: string;
+  /** For records that may be larger than 64 KiB. */
+  readonly maxBytes?: number;
   /** Fault points: `written`, `linked`, `decided`, `replaced`, `forgotten`. */
   readonly fault?: FaultHook | undefined;
 }
@@ -222,8 +224,9 @@ export class Generations<T> {
 
   async #put(key: string, expected: number, next: Stored<T>, seen?: string): Promise<boolean | undefined> {
     const text = JSON.stringify({ format: FORMAT, ...next });
-    if (Buffer.byteLength(text) > LIMIT_BYTES) {
-      throw new VirtxError("conflict", `Cannot record ${this.#o.called}: the limit is ${LIMIT_BYTES} bytes`);
+    const { maxBytes = LIMIT_BYTES } = this.#o;
+    if (Buffer.byteLength(text) > maxBytes) {
+      throw new VirtxError("conflict", `Cannot record ${this.#o.called}: the limit is ${maxBytes} bytes`);
     }
     return await onStorage(`Cannot record ${this.#o.called}`, async () => {
       const { tree } = this.#o;
@@ -420,7 +423,7 @@ export class Generations<T> {
 
   async #content(path: string): Promise<Uint8Array<ArrayBuffer> | undefined> {
     try {
-      return await this.#files.read(path, LIMIT_BYTES);
+      return await this.#files.read(path, this.#o.maxBytes ?? LIMIT_BYTES);
     } catch (error) {
       if (errnoCode(error) !== "EFBIG") throw error;
       throw new VirtxError("conflict", `${path} is larger than any record; ${BY_HAND}`);

@@ -36,6 +36,7 @@ import type {
   TrashUseCases,
 } from "../../lib/vm/interfaces/use_cases.ts";
 import type { VolumePoolUseCases } from "../../lib/vm/interfaces/volume_pools.ts";
+import type { RemoteVms } from "../../lib/vm/ownership/remote_vms.ts";
 
 /**
  * The routes of all features, without their services.
@@ -98,6 +99,7 @@ export const ALL_PARTS = {
   hosts: {} as HostUseCases,
   arrivals: {} as MigrationTargetUseCases,
   consoles: {} as ConsoleUseCases,
+  remoteVms: {} as RemoteVms,
   stacks: { members: { kind: STACKS } } as StackUseCases,
   usage: {} as UsageUseCases,
   screens: {} as ScreenUseCases,

@@ -32,6 +32,8 @@ import { MonitoredHost } from "./monitored_host.ts";
 import { SharedStorage } from "./shared_storage.ts";
 import { TempDir } from "./temp_dir.ts";
 import { TestDriverHost } from "./test_driver.ts";
+import { RemoteVms } from "../../lib/vm/ownership/remote_vms.ts";
+import { RESERVATIONS } from "../../lib/registry/reservations.ts";
 
 type VmsWithBackups = VmService & { readonly backupService: BackupService };
 
@@ -129,6 +131,7 @@ export class VmHost implements AsyncDisposable {
         hooks,
         vmRecords: holders,
         nameRecords: nameRecords(shared.tree),
+        remoteVms: new RemoteVms(new ClusterObjects(RESERVATIONS, { tree: shared.tree })),
         hostRecords: hostRecords(shared.tree),
         hostSettings: new ClusterObjects(HOST_SETTINGS, { tree: shared.tree }),
         baseRecords: baseRecords(place),

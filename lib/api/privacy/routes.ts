@@ -60,8 +60,8 @@ const WITHOUT_VMS = `
   HostHistory StorageHistory ClusterHistory PlacementRank ClusterCpu
   NetworkList NetworkGet FirewallList FirewallGet`;
 
-/** They are paged or streamed, so they cannot be filtered afterwards. The document is the same for all. */
-const BY_HANDLER = "VmList Events BackupList VmBackupList OpenApi";
+/** Pages, streams and VMs of no host cannot be filtered afterwards. The document is the same for all. */
+const BY_HANDLER = "VmList Events BackupList VmBackupList RemoteVmList OpenApi";
 
 const FILTERS: Readonly<Record<string, NonNullable<PrivacyRule["json"]>>> = {
   HostDomains: itemsBy("uuid"),

@@ -48,6 +48,7 @@ export const networksFeature: ServerFeature<Networks> = {
       inventory,
       cluster,
       registry,
+      remoteVms: vms.primitives.remoteVms,
       storage,
     });
     hooks.networks = networks;

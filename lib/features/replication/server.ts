@@ -33,6 +33,15 @@ export const replicationFeature: ServerFeature<LazyReplicator> = {
     const replicator = once(async () => loaded = await load(host));
     host.resources.defer(() => loaded?.[Symbol.asyncDispose]());
 
+    const { remoteVms } = host.core.vms.primitives;
+    remoteVms.sites = {
+      isUnused: () => replications.isUnused,
+      catchUp: async () =>
+        replications.isUnused ? undefined : await (await replicator()).departures.catchUp(),
+      sourceOf: async (vm) =>
+        replications.isUnused ? undefined : await (await replicator()).departures.sourceOf(vm),
+      hasVm: async (reservation) => await (await replicator()).departures.hasVm(reservation),
+    };
     hooks.attachSteps.push(async (vm, xml, cannot) => {
       // The cache may lack a new record, and a restored definition its mark.
       if (readMark(xml, "replicated") === undefined && !replications.cached.has(vm)) return;
@@ -48,7 +57,9 @@ export const replicationFeature: ServerFeature<LazyReplicator> = {
       run: async (vm) => await (await replicator()).recoverStaging(vm),
     });
     every(TICK_MS, "replicate VMs", async () => {
-      if (loaded || remotes.cached.size + replications.cached.size > 0) await (await replicator()).tick();
+      if (loaded || remotes.cached.size + replications.cached.size + remoteVms.cached.size > 0) {
+        await (await replicator()).tick();
+      }
     });
     addMetrics(host, () => loaded?.statuses() ?? []);
     return replicator;
@@ -82,6 +93,8 @@ async function load({ core, context, apiPorts }: FeatureHost): Promise<Replicato
     fault,
     credentials,
     apiPorts,
+    registry: core.registry,
+    ends: core.ends,
     useCases: core.vms,
     tree: new Tree(core.tree.at("ds"), core.files),
     images: new Images(`${directories.run}/${hostUuid}.nbd`),

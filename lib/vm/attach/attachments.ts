@@ -38,6 +38,7 @@ import type { PoolClients } from "./pool_clients.ts";
 import { attach, type Attachment } from "./protocol.ts";
 import { regainImages } from "./regain_images.ts";
 import { resumeAfterIoError } from "./resumption.ts";
+import type { RemoteVms } from "../ownership/remote_vms.ts";
 
 /** Dependencies of {@link Attachments}. */
 export interface AttachmentsOptions extends ImageLocksOptions {
@@ -58,6 +59,7 @@ export interface AttachmentsOptions extends ImageLocksOptions {
   readonly fences: LunFences;
   readonly guestVolumes: GuestVolumes;
   readonly guestLeases: GuestLeases;
+  readonly remoteVms: Pick<RemoteVms, "requireHere">;
   readonly hooks: VmHooks;
 }
 
@@ -108,6 +110,7 @@ export class Attachments {
       { check: (mode) => o.poolClients.preflight(domain, cannot, running ? {} : mode) },
       { acquire: () => o.iscsiLogins.adopt(domain) },
       ...o.hooks.attachSteps.map((step) => ({ check: (mode?: Mode) => step(uuid, xml, cannot, mode) })),
+      { check: () => o.remoteVms.requireHere(uuid, cannot) },
       { acquire: () => o.poolClients.adopt(domain, cannot) },
       // A real start checks the leases only after it has waited for the lockspace.
       { check: ({ isDryRun }) => isDryRun && !running && o.guestLeases.requireFree(domain, what) },
@@ -142,6 +145,7 @@ export class Attachments {
       ),
       { check: (mode) => holders[requireGuest](uuid, "resume", mode) },
       ...o.hooks.resumeChecks.map((check) => ({ check: () => check(uuid, `Cannot ${what}`) })),
+      { check: () => o.remoteVms.requireHere(uuid, `Cannot ${what}`) },
       ...afterError({ acquire: () => regainImages(o, uuid, what) }),
       { acquire: () => o.guestLeases.resume(domain, () => hypervisor.resume(uuid)) },
     ], mode);

@@ -24,6 +24,8 @@ export interface ChangePlan {
   readonly provision: readonly PlannedDisk[];
   /** Whether a new name may be that of another VM. */
   readonly duplicateName?: boolean | undefined;
+  /** See DefinitionPermissions. */
+  readonly arrivesFrom?: string | undefined;
   /**
    * The disks to delete once the new definition is in force: for each path, the identity of its file when the
    * deletion was decided.

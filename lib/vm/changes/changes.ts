@@ -60,6 +60,8 @@ import { nameTaken, requireNone } from "./obstacles.ts";
 import type { SharedDefinitions } from "./shared_definitions.ts";
 import { StateStep } from "./state_step.ts";
 import { type ChangeEnd, UnsettledChanges } from "./unsettled_changes.ts";
+import type { RemoteVms } from "../ownership/remote_vms.ts";
+import { showDomain } from "../../domain_xml/show.ts";
 
 /** After an outage of the storage there may be many half-done changes, and one of them may hang. */
 const SETTLED_AT_ONCE = 8;
@@ -87,6 +89,7 @@ export interface ChangesOptions {
   readonly lastOwners?: LastOwners | undefined;
   readonly holders: Pick<VmHolders, "take" | "release" | "elsewhere">;
   readonly nameClaims: Pick<NameClaims, "take">;
+  readonly remoteVms: Pick<RemoteVms, "obstacles">;
   readonly clock: Clock;
   readonly log: Logger;
   readonly fault?: FaultHook | undefined;
@@ -482,7 +485,17 @@ export class Changes {
         throw VirtxError.wrap(error, `Cannot ${change.op} ${named(change)}`);
       },
     );
-    await allInOrder([claims, disks]);
+    await allInOrder([claims, claims.then(() => this.#requireUnreserved(plan)), disks]);
+  }
+
+  /** Follows the claims: a VM that leaves for a remote is reserved before it gives up its own. */
+  async #requireUnreserved(plan: ChangePlan): Promise<void> {
+    const { vm, oldXml, newXml = "", arrivesFrom } = plan;
+    const obstacles = await this.#o.remoteVms.obstacles(vm, () => ({
+      def: showDomain(vm, newXml).def,
+      old: oldXml === undefined ? undefined : showDomain(vm, oldXml).def,
+    }), { arrivesFrom });
+    requireNone(obstacles, `${plan.op} ${named(plan)}`);
   }
 
   /**

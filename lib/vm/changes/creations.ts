@@ -169,7 +169,11 @@ export class Creations {
       const original = await this.#original({ vmdef, clone_of, ova }, verb, true);
       vmdef = await this.#o.platform.resolve(vmdef);
       const claim = { issues: this.#o.claims.issues(uuid, vmdef) };
-      const checked = await this.#check(uuid, vmdef, claim, { duplicateName });
+      const checked = await this.#check(uuid, vmdef, claim, {
+        vm: kept ?? uuid,
+        duplicateName,
+        arrivesFrom: more.arrivesFrom,
+      });
       if (checked.obstacles.length === 0) original?.plan(uuid, checked.plan.def);
       if (checked.obstacles.length === 0 && original?.running) {
         await (await this.#o.liveClones()).check(original.running, checked.plan.provision);
@@ -309,8 +313,8 @@ export class Creations {
       } else {
         using claim = claims.take(uuid, checked.def);
         requireNone(claim.issues.map((issue) => ({ ...issue, code: "disk_in_use" })), named);
-        const { duplicateName } = options;
-        await this.#define(uuid, { xml, secretXml, duplicateName, ...checked }, named, control);
+        const { duplicateName, arrivesFrom } = options;
+        await this.#define(uuid, { xml, secretXml, duplicateName, arrivesFrom, ...checked }, named, control);
       }
       await vms.refresh(uuid);
       log.info("VM imported", { vm: uuid, name: vmname, from: checked === undefined ? "libvirt" : "a file" });
@@ -412,12 +416,13 @@ export class Creations {
   /** Defines a VM from a definition that virtxd did not make. Its disks exist already. */
   async #define(
     uuid: string,
-    { xml, secretXml, def, definition, duplicateName, named = [], complete }: {
+    { xml, secretXml, def, definition, duplicateName, arrivesFrom, named = [], complete }: {
       readonly xml: string;
       readonly secretXml: string;
       readonly def: Vmdef;
       readonly definition: CheckedDefinition;
       readonly duplicateName: boolean | undefined;
+      readonly arrivesFrom?: string | undefined;
       /** Fields of disks whose paths may also be in definitions of other VMs. */
       readonly named?: readonly string[];
       readonly complete?: ChangePlan["complete"] | undefined;
@@ -433,6 +438,7 @@ export class Creations {
       ...(xml !== secretXml && { secret: { newXml: withNewDevices(this.#o.storage, secretXml) } }),
       provision: [],
       duplicateName,
+      arrivesFrom,
       ...complete && { complete },
       remove: new Map(),
       confirm: async () =>

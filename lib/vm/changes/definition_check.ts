@@ -32,6 +32,7 @@ import { type DiskPlan, initialMiB, planDisks, type PlannedDisk, unwiped } from 
 import { type DefinitionObstacle, nameTaken } from "./obstacles.ts";
 import { isExclusive } from "../ownership/registered_disks.ts";
 import { vlanProblem } from "./vlan_support.ts";
+import type { RemoteVms } from "../ownership/remote_vms.ts";
 
 /** Dependencies of {@link DefinitionChecker}. */
 export interface DefinitionCheckerOptions {
@@ -44,6 +45,7 @@ export interface DefinitionCheckerOptions {
   readonly storage: Pick<Storage, "disks" | "contents" | "files" | "paths" | "pools">;
   readonly diskUsers: Pick<DiskUsers, "find">;
   readonly owners: Pick<DiskOwners, "recorded">;
+  readonly remoteVms: Pick<RemoteVms, "obstacles" | "isUnused">;
   readonly nameClaims: Pick<NameClaims, "knownRefusal" | "refusal">;
   /** Whether the `prov` of a new LUN is honoured. */
   readonly wipesLuns?: boolean | undefined;
@@ -93,8 +95,10 @@ export class DefinitionChecker {
       mayBeBases = [],
       isRestored = false,
       guestMiB = 0,
+      arrivesFrom,
       isConfirmed,
     }: {
+      readonly arrivesFrom?: string | undefined;
       readonly isConfirmed?: boolean | undefined;
       readonly guestMiB?: number | undefined;
       readonly isRestored?: boolean | undefined;
@@ -122,9 +126,13 @@ export class DefinitionChecker {
     const here = new Set(taken.map(({ field }) => field));
     // A wipe comes before the second check, and a refusal should name the VM that has the disk.
     const isPreliminary = isConfirmed && !this.#o.wipesLuns && obstacles.length + aliased.length === 0;
-    const [used, namesakes] = await Promise.all([
+    const { remoteVms } = this.#o;
+    const [used, namesakes, reserved] = await Promise.all([
       this.taken(vm, def, old, plan, mayBeBases, { isPreliminary }),
       duplicateName || def.name === old?.name ? [] : this.#namesakes(vm, def.name, isPreliminary),
+      isPreliminary && remoteVms.isUnused
+        ? []
+        : remoteVms.obstacles(vm, () => ({ def, old }), { arrivesFrom }),
     ]);
     const elsewhere = [...used, ...ids].filter(({ field }) => !here.has(field));
     const others = [...taken.map((issue) => ({ ...issue, code: "disk_in_use" as const })), ...elsewhere];
@@ -132,6 +140,7 @@ export class DefinitionChecker {
     return {
       plan,
       obstacles: [
+        ...reserved,
         ...namesakes,
         ...others,
         // If another VM has the disk, that obstacle explains more than these.

@@ -34,6 +34,9 @@ import { Generations } from "./generations.ts";
 import { pathsForName, renamedXml, type Renaming } from "./undeleted_vm.ts";
 import type { UndoOptions } from "./undo.ts";
 import { hasLocalVariables } from "./variables.ts";
+import type { RemoteVms } from "../ownership/remote_vms.ts";
+import { requireNone } from "./obstacles.ts";
+import { showDomain } from "../../domain_xml/show.ts";
 
 const HOUR_MS = 3_600_000;
 
@@ -45,6 +48,7 @@ export interface DeletedVmsOptions {
   readonly context: Renaming["context"];
   readonly inventory: Inventory;
   readonly registry: Registry;
+  readonly remoteVms: Pick<RemoteVms, "obstacles">;
   /** Definitions with passwords of VMs that this host deleted, by entry. */
   readonly secrets: SecretDefinitions;
   /** Settles half-done changes of a VM on this host, which would otherwise delete what is restored. */
@@ -230,10 +234,15 @@ export class DeletedVms implements TrashUseCases {
       throw new VirtxError("invalid", `Trash entry ${id} is not a deleted VM, so it cannot be given a name`);
     }
     const exists = await this.#hostOf(info.vm) !== undefined;
+    const { xml: saved } = info;
+    const reserved = (uuid: string, edited: UndeletePlan["edited"]) =>
+      this.#o.remoteVms.obstacles(uuid, () => ({ def: showDomain(uuid, edited(saved)).def }));
+    const verb = `restore VM "${info.name}"`;
     // If the place of its variables is taken, they return as a copy, which replaces that file with care.
     const variables = { [variablesPath(info.vm)]: copyPath(info.vm, id, "uefi") };
     const isTaken = await storage.variables.exist(info.vm);
     if (name === undefined) {
+      if (!exists) requireNone(await reserved(info.vm, asItWas.edited), verb);
       return isTaken && !exists ? { ...asItWas, target: { paths: variables } } : asItWas;
     }
     const isFile = async (path: string): Promise<boolean> => await storage.disks.mark(path) !== undefined;
@@ -242,12 +251,15 @@ export class DeletedVms implements TrashUseCases {
     if (namesake) {
       throw new VirtxError("duplicate", `VM ${namesake.uuid} has the name "${name}"; choose another`);
     }
-    const newUuid = exists ? crypto.randomUUID() : undefined;
+    const renamed = (newUuid?: string) => (xml: string) => renamedXml(xml, { name, paths, newUuid, context });
+    const isCopy = exists || (await reserved(info.vm, renamed())).length > 0;
+    const newUuid = isCopy ? crypto.randomUUID() : undefined;
+    if (newUuid) requireNone(await reserved(newUuid, renamed(newUuid)), verb);
     return {
       stored: info,
       uuid: newUuid ?? info.vm,
-      target: { vm: newUuid, paths: { ...paths, ...(isTaken || exists) && variables } },
-      edited: (xml) => renamedXml(xml, { name, paths, newUuid, context }),
+      target: { vm: newUuid, paths: { ...paths, ...(isTaken || isCopy) && variables } },
+      edited: renamed(newUuid),
     };
   }
 

@@ -32,6 +32,7 @@ import { baseOfClone } from "../ownership/linked_clones.ts";
 import { disksOf } from "../ownership/registered_disks.ts";
 import type { SharedDefinitions } from "./shared_definitions.ts";
 import { hasLocalVariables } from "./variables.ts";
+import type { RemoteVms } from "../ownership/remote_vms.ts";
 
 /** Dependencies of {@link Imports}. */
 export interface ImportsOptions {
@@ -41,6 +42,7 @@ export interface ImportsOptions {
   readonly registry: Pick<Registry, "everywhere">;
   readonly shared: Pick<SharedDefinitions, "reachesOut">;
   readonly claims: Pick<DiskClaims, "issues">;
+  readonly remoteVms: Pick<RemoteVms, "obstacles">;
   readonly checker: DefinitionChecker;
   readonly owners: Pick<DiskOwners, "find">;
 }
@@ -87,7 +89,7 @@ export class Imports {
     const secretXml = await hypervisor.definitionWithSecrets(uuid);
     const known = (await hypervisor.domains()).find((domain) => domain.uuid === uuid);
     const { def, xml } = readable(secretXml, uuid);
-    const obstacles: DefinitionObstacle[] = [];
+    const obstacles = [...await this.#o.remoteVms.obstacles(uuid, () => ({ def }))];
     const refuse = (field: string, message: string) => obstacles.push({ code: "conflict", field, message });
     if (!known?.persistent) {
       refuse(
@@ -140,7 +142,10 @@ export class Imports {
   }
 
   /** Plans the import of a definition from a file. */
-  async #file(uuid: string, { xml: given, newids, duplicateName }: VmImportOptions): Promise<ImportPlan> {
+  async #file(
+    uuid: string,
+    { xml: given, newids, duplicateName, arrivesFrom }: VmImportOptions,
+  ): Promise<ImportPlan> {
     const { checker, claims, monitor } = this.#o;
     const before = domainIdsOf(given);
     const secretXml = newids ? withFreshIds(given, uuid, variablesPath(uuid)) : withUuid(given, uuid);
@@ -153,6 +158,7 @@ export class Imports {
       tag: uuid,
       taken: claims.issues(uuid, def),
       duplicateName,
+      arrivesFrom,
       mayBeBases: allDisks(def).map(({ path }) => path).filter((path) => !written.includes(path)),
     });
     const way = before.isLive

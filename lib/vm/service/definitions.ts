@@ -27,7 +27,7 @@ export function createDefinitionParts(
   devices: DeviceParts,
 ): DefinitionParts {
   const { hypervisor, monitor, equipment, hooks, platform, inventory, storage, registry, ends } = options;
-  const { wipesLuns, clock, log, fault } = options;
+  const { remoteVms, wipesLuns, clock, log, fault } = options;
   const { vms, runs, pending, variables } = local;
   const { claims, index, diskUsers, owners, holders, nameClaims } = ownership;
   const { shared, changes, work, disks } = journaling;
@@ -45,8 +45,19 @@ export function createDefinitionParts(
     wipesLuns,
     diskUsers,
     nameClaims,
+    remoteVms,
   });
-  const imports = new Imports({ hypervisor, monitor, inventory, registry, shared, claims, owners, checker });
+  const imports = new Imports({
+    hypervisor,
+    monitor,
+    inventory,
+    registry,
+    shared,
+    claims,
+    owners,
+    checker,
+    remoteVms,
+  });
   const details = new VmDetails({
     hypervisor,
     monitor,

@@ -47,6 +47,7 @@ export function createJournalingParts(
     owners,
     holders,
     nameClaims,
+    remoteVms: options.remoteVms,
   });
   const settlement = new Settlement({
     storage,

@@ -26,6 +26,7 @@ import type { VmHooks } from "../interfaces/hooks.ts";
 import type { MigrationPeers } from "../interfaces/migration_peers.ts";
 import type { OtherHosts } from "../interfaces/other_hosts.ts";
 import type { LastOwners } from "../ownership/last_owners.ts";
+import type { RemoteVms } from "../ownership/remote_vms.ts";
 
 /** Dependencies of the VM service. `fault` is called at each named step of a change. */
 export interface VmServiceOptions {
@@ -44,6 +45,7 @@ export interface VmServiceOptions {
   readonly lastOwners?: LastOwners | undefined;
   readonly vmRecords: VmRecords;
   readonly nameRecords: NameRecords;
+  readonly remoteVms: RemoteVms;
   readonly hostRecords: Pick<HostRecords, "read">;
   readonly hostSettings: HostSettingsRecords;
   readonly baseRecords: BaseRecords;

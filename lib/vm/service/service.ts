@@ -39,6 +39,7 @@ import { createLocalParts } from "./local.ts";
 import { createMigrationParts } from "./migration.ts";
 import type { VmServiceOptions } from "./options.ts";
 import { createOwnershipParts } from "./ownership.ts";
+import type { RemoteVms } from "../ownership/remote_vms.ts";
 
 /** What features build their own operations on VMs from. */
 interface VmPrimitives {
@@ -50,6 +51,7 @@ interface VmPrimitives {
   readonly holders: VmHolders;
   readonly owners: DiskOwners;
   readonly shared: SharedDefinitions;
+  readonly remoteVms: RemoteVms;
 }
 
 /** The use cases for the VMs of this host, and the parts that other services need. */
@@ -72,7 +74,16 @@ export interface VmService extends VmUseCases, MigrationTargetUseCases, AsyncDis
   readonly coldTargets: MigrationUseCases["coldTargets"];
   readonly forTrash: Pick<
     DeletedVmsOptions,
-    "settle" | "users" | "owners" | "damages" | "define" | "openChanges" | "storage" | "updates" | "context"
+    | "settle"
+    | "users"
+    | "owners"
+    | "damages"
+    | "define"
+    | "openChanges"
+    | "storage"
+    | "updates"
+    | "context"
+    | "remoteVms"
   >;
   /**
    * Settles what an earlier virtxd left half done. Call it once the monitor has started, before the first
@@ -160,7 +171,7 @@ export function createVmService(options: VmServiceOptions): VmService {
     restarts,
     disks,
     diskRecovery,
-    primitives: { vms, work, locks, runs, holders, owners, shared },
+    primitives: { vms, work, locks, runs, holders, owners, shared, remoteVms: options.remoteVms },
     tpmMirror,
     owners,
     nameClaims,
@@ -171,6 +182,7 @@ export function createVmService(options: VmServiceOptions): VmService {
     workflows,
     migrations,
     forTrash: {
+      remoteVms: options.remoteVms,
       owners,
       openChanges,
       storage,

@@ -43,6 +43,7 @@ import { isActive } from "../../../host/local_domains.ts";
 import { HOST_FIREWALL_REMEDY } from "./host_firewall.ts";
 import { UPGRADE_MARKER } from "./objects.ts";
 import { olderHosts } from "./older_hosts.ts";
+import type { RemoteVms } from "../../../vm/ownership/remote_vms.ts";
 
 const LOOK_MS = 15_000, GATHER_MS = 500;
 /** How long a migrated guest's TCP connections are picked up in mid-stream. */
@@ -73,6 +74,7 @@ export interface HostNetworksOptions extends NetworkObjects {
   /** Whether the inventory may lack hosts or VMs. */
   readonly isUnsure: () => boolean;
   readonly registry: Pick<Registry, "everywhere">;
+  readonly remoteVms: Pick<RemoteVms, "of" | "cached">;
   /** The definitions of other hosts that may have an ID, or whose VM is wanted. See DefinitionIndex. */
   readonly search: (id: string, isVm?: (uuid: string) => boolean) => AsyncIterable<RecordedDefinition>;
   readonly storage: Pick<Storage, "refusal">;
@@ -112,9 +114,11 @@ export class HostNetworks implements AsyncDisposable {
     this.#faults = new HostFaults(options.health, log);
     this.addresses = new Addresses(
       options.store,
-      async (vm) => !inventory.vm(vm) && !options.isUnsure() && (await registry.everywhere(vm)).length === 0,
+      async (vm) =>
+        !inventory.vm(vm) && !options.isUnsure() && (await registry.everywhere(vm)).length === 0 &&
+        !await options.remoteVms.of(vm),
       () => [...inventory.hosts()].flatMap(({ uuid }) => options.cluster.member(uuid)?.peer.address ?? []),
-      (vm) => inventory.vm(vm)?.name,
+      (vm) => inventory.vm(vm)?.name ?? options.remoteVms.cached.get(vm)?.name,
     );
     const onFailure = (error: unknown): void => logPeriodicFailure(log, "cannot update the networks", error);
     const job = (task: () => unknown, everyMs: number): Job =>

@@ -27,6 +27,8 @@ import { testReplica } from "./target/drill.ts";
 import { Promotions } from "./target/promotions.ts";
 import { Receiver } from "./target/receiver.ts";
 import { Replicas, startFieldsOf } from "./target/replicas.ts";
+import { catchUp, catchUpWith } from "./source/reservations.ts";
+import { Departures } from "./source/departures.ts";
 
 const GREETING_MS = 60_000;
 const PROBLEMS = [
@@ -47,6 +49,7 @@ export class Replicator implements AsyncDisposable {
   readonly administration: RemoteAdministration;
   readonly senders: Senders;
   readonly handovers: Handovers;
+  readonly departures: Departures;
   readonly replicas: Replicas;
   readonly receiver: Receiver;
   readonly promotions: Promotions;
@@ -64,6 +67,7 @@ export class Replicator implements AsyncDisposable {
     this.administration = new RemoteAdministration(site, this.remotes);
     this.senders = new Senders(site, this.remotes);
     this.handovers = new Handovers(site, this.remotes, this.senders);
+    this.departures = new Departures(site, this.remotes);
     this.replicas = new Replicas(site);
     this.receiver = new Receiver(site, this.replicas);
     this.promotions = new Promotions(site, this.remotes, this.replicas);
@@ -136,6 +140,7 @@ export class Replicator implements AsyncDisposable {
     for (const code of PROBLEMS) {
       this.#reports.replace(code, new Map(faults.filter(([, fault]) => fault.code === code)));
     }
+    await catchUp(this.site, own);
     await this.loadReplicas(own);
   }
 
@@ -215,6 +220,7 @@ export class Replicator implements AsyncDisposable {
     // The record goes last, when it is too late to refuse.
     guardedEdit(mode, this.site.replications.kind.name, record, () => undefined);
     try {
+      await catchUpWith(this.site, vm);
       if (record === undefined || !receives(record.role)) {
         return await withdraw(this.site, this.remotes, this.senders, vm, force, mode);
       }
@@ -224,7 +230,10 @@ export class Replicator implements AsyncDisposable {
         }
         if (!mode.isDryRun) await this.receiver.delete(record);
       });
-      return "a source that still replicates the VM will send it again";
+      const kept = await this.site.remoteVms.of(vm)
+        ? "; its name and addresses stay reserved until virtx vm release"
+        : "";
+      return `a source that still replicates the VM will send it again${kept}`;
     } catch (error) {
       throw VirtxError.wrap(error, `Cannot delete the replica of "${record?.name ?? vm}"`);
     }

@@ -150,6 +150,7 @@ const FILTERED = [
   "ProblemList",
   "BackupList",
   "BackupLatest",
+  "RemoteVmList",
   "TrashList",
   "PrometheusTargets",
   "ClusterCpu",
@@ -185,6 +186,7 @@ Deno.test("a token for another host is good for no operation that shows or chang
   const stored = {
     problems: { list: () => [problem] },
     trash: { list },
+    remoteVms: { list },
     features: featureSurfaces({
       backups: () => ({
         list,

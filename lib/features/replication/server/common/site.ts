@@ -14,7 +14,16 @@ import type { Images } from "../nbd/images.ts";
 export type Site =
   & Pick<
     Core,
-    "hostUuid" | "hypervisor" | "monitor" | "inventory" | "cluster" | "storage" | "secrets" | "platform"
+    | "hostUuid"
+    | "hypervisor"
+    | "monitor"
+    | "inventory"
+    | "cluster"
+    | "storage"
+    | "secrets"
+    | "platform"
+    | "registry"
+    | "ends"
   >
   & Pick<StartContext, "clock" | "log" | "health" | "fault" | "credentials">
   & VmService["primitives"]

@@ -13,6 +13,7 @@ import { poolOf, replaceRecord, type Site } from "../common/site.ts";
 import { EMPTY, ReplicaStore } from "../target/store.ts";
 import { type SourceDisk, sourceDisks, sourceState } from "./disks.ts";
 import { bitmapOf, readTracking } from "../common/tracking.ts";
+import { reserveDeparted } from "./reservations.ts";
 
 /**
  * After a switchover, the disks equal the remote's first checkpoint, and become the first point. After a
@@ -33,6 +34,7 @@ export async function demote(
   const point = record.role === "yielded" ? record.promise?.point : undefined;
   const warnings: string[] = [];
   let bitmaps: readonly string[] = [];
+  await reserveDeparted(site, record);
   if (monitor.domain(vm) !== undefined) {
     const xml = await hypervisor.definition(vm);
     bitmaps = Object.keys(readTracking(xml)?.checkpoints ?? {}).map(bitmapOf);

@@ -152,6 +152,10 @@ export async function withdraw(
       throw new VirtxError(error.code, error.message + advice);
     });
     if (site.inventory.vm(vm) !== undefined) await excludeFromSelections(site, vm);
+    // Whoever forces this on an outdated VM has chosen to keep that one.
+    if (record?.role === "superseded" && site.inventory.vm(vm)) {
+      await site.remoteVms.change(vm, (now) => now && { ...now, isReleased: true });
+    }
     if (force || !record) await replications.change(vm, () => undefined);
     else if (!await replaceRecord(site, record, undefined)) {
       throw new VirtxError("conflict", "its role has changed");

@@ -41,7 +41,7 @@ export interface LocalDefinition {
 export async function planPromotion(
   site: Site,
   store: ReplicaStore,
-  { vm, settings }: Replication,
+  { vm, settings, remote }: Replication,
   point: Point,
   given: { readonly [Key in "name" | "networks" | "isSwitchover"]?: Choices[Key] | undefined },
 ): Promise<PromotionPlan> {
@@ -56,7 +56,7 @@ export async function planPromotion(
   }
   // The data is here already, so the disks must not count against the free space again.
   const vmdef = withDisks(def, allDisks(def).map((disk) => disk.size > 0 ? { ...disk, size: 1 } : disk));
-  const verdict = await site.useCases.checkCreate({ vmdef, host: "", uuid: vm });
+  const verdict = await site.useCases.checkCreate({ vmdef, host: "", uuid: vm, arrivesFrom: remote });
   if (!verdict.fits) {
     throw new VirtxError(
       "conflict",

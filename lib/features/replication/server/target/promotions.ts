@@ -21,6 +21,7 @@ import { bitmapOf, writeTracking } from "../common/tracking.ts";
 import { localDefinition, planPromotion, type PromotionPlan, reversed } from "./definition.ts";
 import { requireCurrent } from "./receiver.ts";
 import { pointOf, type Replicas } from "./replicas.ts";
+import { endReservation } from "../source/reservations.ts";
 
 type Promotion = NonNullable<Replication["promotion"]>;
 type Request = z.DataOf<typeof PromoteOptions>;
@@ -203,7 +204,7 @@ export class Promotions {
     const point = pointOf(await store.compact(await store.write(chosen)), promotion.point);
     const saved = await store.definition(point);
     if (monitor.domain(vm) === undefined) {
-      const refusal = await orRefusal(this.#define(vm, saved, point, promotion));
+      const refusal = await orRefusal(this.#define(record, saved, point, promotion));
       if (refusal instanceof VirtxError) {
         await this.#undo(record, point, promotion);
         throw refusal;
@@ -215,6 +216,7 @@ export class Promotions {
       await hypervisor.definition(vm); // an interrupted creation has just been settled, perhaps by its undo
       await writeTracking(this.#site, vm, { checkpoints: isSwitchover ? { [point.id]: paths } : {} });
     });
+    await endReservation(this.#site, vm);
     await replaceRecord(this.#site, record, {
       role: "source",
       name,
@@ -231,7 +233,12 @@ export class Promotions {
     return [];
   }
 
-  async #define(vm: string, saved: string, point: Point, promotion: Promotion): Promise<void> {
+  async #define(
+    { vm, remote }: Replication,
+    saved: string,
+    point: Point,
+    promotion: Promotion,
+  ): Promise<void> {
     const { storage, tree, useCases, fault } = this.#site;
     const store = this.#replicas.store(vm);
     const { xml } = await localDefinition(this.#site, vm, saved, point, promotion);
@@ -251,7 +258,7 @@ export class Promotions {
     await storage.tpm.fetch(tpmOf(vm, xml), "arriving");
     if (state.uefi) await storage.variables.prepare();
     await new Generations(storage).takeOver({ vm, name: promotion.name }, state, { isRetired });
-    await useCases.import({ host: "", vm: "", xml, newids: false }, vm);
+    await useCases.import({ host: "", vm: "", xml, newids: false, arrivesFrom: remote }, vm);
   }
 
   /** Makes it a replica again. No guest has had its disks. */

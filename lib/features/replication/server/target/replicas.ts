@@ -9,6 +9,8 @@ import type { Replication } from "../../schema/objects.ts";
 import type { Site } from "../common/site.ts";
 import type { Session } from "./session.ts";
 import { type Manifest, ReplicaStore } from "./store.ts";
+import { reserveLatest } from "../source/reservations.ts";
+import { unlessDefect } from "../../../../diagnostics/defect.ts";
 
 /** What this host remembers of a replica, for lists, quotas and problems. */
 export interface Summary extends Pick<Progress, "points" | "order" | "delay"> {
@@ -58,12 +60,18 @@ export class Replicas {
     await open?.session[Symbol.asyncDispose]();
   }
 
-  async summarise({ vm, remote }: Replication, manifest: Manifest): Promise<Summary> {
+  async summarise(record: Replication, manifest: Manifest): Promise<Summary> {
+    const { vm, remote } = record;
     const store = this.store(vm);
     const latest = manifest.points.at(-1);
     const xml = latest && await store.definition(latest).catch((error) => {
       if (!(error instanceof VirtxError) || error.kind !== "conflict") throw error;
     });
+    if (xml) {
+      await reserveLatest(this.#site, record, xml).catch(
+        unlessDefect(this.#site.log, "cannot update a reservation", { vm }),
+      );
+    }
     const summary = {
       remote,
       size: await store.size(manifest),
