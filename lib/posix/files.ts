@@ -188,6 +188,8 @@ export interface Files {
   unlock(path: string, descriptor: number): Promise<void>;
   /** See punchZeros. @param descriptor from {@link lock} */
   punchZeros(path: string, descriptor: number, from: number): Promise<number | undefined>;
+  /** See allocate. @param descriptor from {@link lock} */
+  allocate(path: string, descriptor: number, bytes: number): Promise<void>;
   /** See Libc. */
   isLocked(path: string): Promise<boolean | undefined>;
 
@@ -270,6 +272,7 @@ export const CALL_KINDS: Readonly<Record<FileCall, CallKind>> = {
   run: "program",
   activity: "bulk", // NFS flushes a file before it tells its size
   punchZeros: "bulk",
+  allocate: "bulk",
   // Locks wait for the whole grace period of an NFS server that has restarted.
   lock: "bulk",
   unlock: "bulk",

@@ -43,6 +43,19 @@ export async function punchZeros(descriptor: number, from: number): Promise<numb
   return length < PUNCH_STEP_BYTES ? undefined : start + PUNCH_STEP_BYTES;
 }
 
+/**
+ * Allocates the first `bytes` of a file, which grows if it is shorter (fallocate(2)). Its data stays.
+ * @throws VirtxError storage
+ */
+export async function allocate(descriptor: number, bytes: number): Promise<void> {
+  using library = openLibc(SYMBOLS);
+  if (await library.symbols.fallocate(descriptor, 0, 0n, BigInt(bytes)) === 0) return;
+  throw new VirtxError(
+    "storage",
+    "its file system is full, or cannot reserve space; NFS can from version 4.2",
+  );
+}
+
 /** The runs of blocks with only zeros: the first block of each, and the block after it. */
 function* zeroRuns(words: Int32Array, blocks: number): Generator<readonly [number, number]> {
   const isZero = (block: number) => {

@@ -3,7 +3,7 @@ import { type DirectoryEntries, directoryEntries } from "./directory_entries.ts"
 import { errnoCode, PosixError } from "./errno.ts";
 import { type FileProgram, FilePrograms, type ProgramEnd } from "./file_programs.ts";
 import { runSteps } from "./file_steps.ts";
-import { punchZeros } from "./holes.ts";
+import { allocate, punchZeros } from "./holes.ts";
 import {
   type FileFacts,
   type FileKind,
@@ -389,6 +389,10 @@ export class LocalFiles implements Files {
 
   async unlock(_path: string, descriptor: number): Promise<void> {
     await this.#libc.close?.(descriptor);
+  }
+
+  async allocate(_path: string, descriptor: number, bytes: number): Promise<void> {
+    await allocate(descriptor, bytes);
   }
 
   async punchZeros(_path: string, descriptor: number, from: number): Promise<number | undefined> {

@@ -19,6 +19,10 @@ import { Qcow2Reader } from "./qcow2_reader.ts";
 import type { QemuImg } from "./qemu_img.ts";
 import { PRIVATE_FILE } from "./work_directories.ts";
 
+/** What a full qcow2 image takes beside its data. */
+const TABLES_SHARE = 1 / 4_096;
+const HEADERS_BYTES = 1 << 20;
+
 /** Dependencies of {@link Layers}. */
 export interface LayersOptions {
   /** /vms/ds */
@@ -156,10 +160,7 @@ export class Layers {
   async *sparsify(path: string): AsyncGenerator<number> {
     const file = await this.#at(path);
     if (!(await this.#files.lstat(file))?.isFile) return;
-    const lock = await this.#files.lock(file);
-    if (lock === undefined) {
-      throw new VirtxError("disk_in_use", `a guest or another program has "${path}" open`);
-    }
+    const lock = await this.#lock(path, file);
     try {
       for (let at: number | undefined = 0; at !== undefined;) {
         at = await this.#files.punchZeros(file, lock, at);
@@ -168,6 +169,25 @@ export class Layers {
     } finally {
       await this.#files.unlock(file, lock);
     }
+  }
+
+  /** Makes a disk without layers thick. qcow2 puts new clusters into the unused end of its file. */
+  async allocate(path: string): Promise<void> {
+    const { file, bytes, format } = await this.content([path]);
+    const total = format === "qcow2" ? bytes + Math.ceil(bytes * TABLES_SHARE) + HEADERS_BYTES : bytes;
+    await this.requireRoom(path, toMiB(total) - await this.physicalMiB(path));
+    const lock = await this.#lock(path, file);
+    try {
+      await this.#files.allocate(file, lock, total);
+    } finally {
+      await this.#files.unlock(file, lock);
+    }
+  }
+
+  async #lock(path: string, file: string): Promise<number> {
+    const lock = await this.#files.lock(file);
+    if (lock !== undefined) return lock;
+    throw new VirtxError("disk_in_use", `a guest or another program has "${path}" open`);
   }
 
   /** Names another backing file in the header of a layer that no guest has open. */
