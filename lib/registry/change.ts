@@ -45,6 +45,8 @@ export interface Change {
    * the replaced state are named after the change.
    */
   readonly replacedBy?: "restore" | "undo" | undefined;
+  /** Set if its entry of the trash neither expires nor makes room for new disks. */
+  readonly untilEmptied?: true | undefined;
   /** Set if the disks are to be deleted immediately. */
   readonly now?: true | undefined;
   /**

@@ -28,6 +28,7 @@ const StoredChange: z.ZodType<Change> = z.object({
   pruned: z.literal(true).optional(),
   marks: z.record(z.string(), FileMark).optional(),
   replacedBy: z.enum(["restore", "undo"]).optional(),
+  untilEmptied: z.literal(true).optional(),
   now: z.literal(true).optional(),
   copies: z.enum(["files", "mirror"]).optional(),
 }).transform(({ oldXml, newXml, ...rest }) => ({ ...rest, oldXml, newXml }));

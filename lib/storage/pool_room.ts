@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { VirtxError } from "../model/error.ts";
 import { DISK_MAX_MIB } from "../model/limits.ts";
+import { UNTIL_EMPTIED } from "../model/storage/trash.ts";
 import { onStorage } from "../posix/storage_error.ts";
 import { notify } from "../std/notices.ts";
 import { diskFull, isDiskFull } from "./disk_full.ts";
@@ -54,7 +55,9 @@ export class PoolRoom {
    */
   async reclaimableMiB(pool = ""): Promise<number> {
     const entries = await onStorage("Cannot inspect the trash", () => this.#o.trash.list());
-    const inPool = entries.filter(({ info }) => info?.files.some((file) => takesRoomIn(pool, file)));
+    const inPool = entries.filter(({ info }) =>
+      info?.until !== UNTIL_EMPTIED && info?.files.some((file) => takesRoomIn(pool, file))
+    );
     return Math.floor(inPool.reduce((sum, { bytes }) => sum + bytes, 0) / (1 << 20));
   }
 

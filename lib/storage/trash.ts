@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { logFailure } from "../diagnostics/defect.ts";
 import { inNetworkPool } from "../model/storage/disk_ref.ts";
+import { UNTIL_EMPTIED } from "../model/storage/trash.ts";
 import type { Mode } from "../model/dry_run.ts";
 import { errorMessage, ignoring, isInvalid, VirtxError } from "../model/error.ts";
 import type { Clock } from "../std/clock.ts";
@@ -124,8 +125,8 @@ export class Trash {
   }
 
   /** Whether {@link put} would make a new entry for a change, and keep it. */
-  async wouldRecord(id: string): Promise<boolean> {
-    return this.#o.graceMs > 0 && await this.#entries.info(entryName(id)) === undefined;
+  async wouldRecord(id: string, untilEmptied = false): Promise<boolean> {
+    return (untilEmptied || this.#o.graceMs > 0) && await this.#entries.info(entryName(id)) === undefined;
   }
 
   /** Moves a copy of state into an entry that lacks it. @throws VirtxError not_found, conflict */
@@ -341,7 +342,7 @@ export class Trash {
   async makeRoom(pool: string, enough: () => Promise<boolean>): Promise<readonly string[]> {
     const removed: string[] = [];
     for (const { id, info, busy, bytes, files } of await this.list()) {
-      const isTakeable = info !== undefined && !busy && bytes > 0;
+      const isTakeable = info !== undefined && info.until !== UNTIL_EMPTIED && !busy && bytes > 0;
       if (!isTakeable || files.some(({ state }) => state === "foreign")) continue;
       if (info.files.some(({ path }) => inNetworkPool(path))) continue; // its volumes would free nothing here
       if (!info.files.some((file, at) => takesRoomIn(pool, file) && files[at]?.state === "kept")) continue;

@@ -39,6 +39,8 @@ export interface Removal {
   readonly replaced?: Replacement | undefined;
   /** Set for the state of disks that are outside the trash. It is kept until somebody empties it. */
   readonly leftover?: true | undefined;
+  /** Set if it is kept until somebody empties it, also if the trash is disabled. */
+  readonly untilEmptied?: true | undefined;
   /** For a deleted VM: whether apply has pruned it. */
   readonly pruned?: boolean | undefined;
   /** The files: the path in the definition, and which file that was. Always in the same order. */
@@ -131,7 +133,7 @@ export class TrashRemoval {
     const { id } = removal;
     const failures: string[] = [];
     const { graceMs, log } = this.#o;
-    const isKept = removal.leftover ?? (graceMs > 0 && !removal.now);
+    const isKept = removal.leftover ?? removal.untilEmptied ?? (graceMs > 0 && !removal.now);
     // A permanent deletion must work without the trash: it is how a full storage gets room.
     const unlessPermanent = (error: unknown): undefined => {
       if (isKept || errnoCode(error) === undefined) throw error;
@@ -195,12 +197,12 @@ export class TrashRemoval {
 
   /** Creates the entry. */
   async #record(
-    { id, vm, name, host, xml, pruned, replaced, leftover }: Removal,
+    { id, vm, name, host, xml, pruned, replaced, leftover, untilEmptied }: Removal,
     files: readonly TrashedFile[],
     graceMs: number,
   ): Promise<TrashInfo> {
     const deletedAt = Math.max(await this.#entries.now(), this.#o.clock());
-    const until = leftover ? UNTIL_EMPTIED : deletedAt + graceMs;
+    const until = leftover || untilEmptied ? UNTIL_EMPTIED : deletedAt + graceMs;
     const recorded = { vm, name, host, deletedAt, until, xml, pruned, replaced, leftover, files };
     const info = await this.#entries.begin(id, recorded);
     await this.#o.fault("recorded");

@@ -63,6 +63,7 @@ export class DiskRemoval {
         pruned: newXml === undefined ? change.pruned === true : undefined,
         replaced,
         files: [...files, ...state.files],
+        untilEmptied: change.untilEmptied,
         now: now === true,
       });
       const lost = until === undefined

@@ -75,7 +75,9 @@ export class StateStep {
     const { id, vm, newXml, now, replacedBy } = change;
     const isDeletion = newXml === undefined && hasFiles && !now;
     if (!isDeletion && !replacedBy) return { files: [], warnings: [] };
-    const warnings = isDeletion && await trash.wouldRecord(id) ? await this.#copyDeleted(change) : [];
+    const warnings = isDeletion && await trash.wouldRecord(id, change.untilEmptied)
+      ? await this.#copyDeleted(change)
+      : [];
     const files: Removal["files"][number][] = [];
     for (const path of await states.savedBy(vm, id)) {
       const mark = await trash.mark(path);
