@@ -9,7 +9,7 @@ export interface Settings {
   readonly bandwidth: number;
   /** The pools at the remote, by the pools of the VM's disks. Both are paths. */
   readonly pools: Readonly<Record<string, string>>;
-  /** The networks at the remote, by the names of the VM's: NAME, bridge:NAME or network:NAME. */
+  /** The networks at the remote, by the VM's networks or MAC addresses: NAME, bridge:NAME or network:NAME. */
   readonly networks: Readonly<Record<string, string>>;
 }
 
@@ -28,6 +28,7 @@ export function withChange(old: Settings, given: SettingsChange): Settings {
   };
 }
 
+export const MAP_ENTRIES_MAX = 32;
 export const EVERY_MIN_S = 10;
 export const EVERY_MAX_S = 7 * 86_400;
 /** Each point is a layer, and libvirt limits the layers of a drill's disk. */

@@ -9,9 +9,7 @@ import { int32, text, Uuid } from "../../../wire/fields.ts";
 import { SelectorSchema } from "../../../wire/jobs.ts";
 import * as z from "../../../wire/zod.ts";
 import { ROLES } from "../model/roles.ts";
-import { EVERY_MAX_S, EVERY_MIN_S, KEEP_MAX } from "../model/settings.ts";
-
-const MAP_ENTRIES_MAX = 32;
+import { EVERY_MAX_S, EVERY_MIN_S, KEEP_MAX, MAP_ENTRIES_MAX } from "../model/settings.ts";
 
 export const Digest = z.string().regex(/^[0-9a-f]{64}$/, "must be 64 hexadecimal digits");
 
@@ -99,6 +97,8 @@ const ReplicationSchema = z.object({
   isArmed: z.boolean(),
   /** See Standing. */
   origin: Uuid.optional(),
+  /** For a VM that has arrived from the remote: see omittedDevices. */
+  omitted: z.array(z.string()).optional(),
   /** For the role `yielded`. A switchover adds its last point, and the state of the disks at that point. */
   promise: z.object({ id: Uuid, host: Uuid, point: Uuid.optional(), stamp: z.string().optional() })
     .optional(),
