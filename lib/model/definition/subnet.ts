@@ -25,6 +25,11 @@ export class Subnet {
     return cidrFamily(text.includes("/") ? text : `${text}/0`) === 0 ? undefined : new Subnet(text);
   }
 
+  /** Its lowest address, as a number. */
+  get first(): bigint {
+    return this.#first;
+  }
+
   /** The address at an offset. */
   at(index: number): string {
     const value = this.#first + BigInt(index);

@@ -9,6 +9,7 @@ import type { ManagedNetworks } from "../../../vm/interfaces/hooks.ts";
 import type { ManagedNic } from "../../../wire/nics.ts";
 import { inBackground } from "../../../std/background.ts";
 import type { Administration } from "./administration.ts";
+import type { FirewallObjects } from "./protection.ts";
 import type { AskHosts } from "./rollout.ts";
 import type { VmFirewall } from "../schema/reports.ts";
 import { agentPaths } from "../../../model/network_agent.ts";
@@ -80,6 +81,25 @@ export class Networks implements ManagedNetworks, NetworkPermissions, AsyncDispo
       users: network.users,
       allowsAddress: (address) => !network.range || isInRange(network, address),
     };
+  }
+
+  async protectionOf(def: Vmdef): Promise<unknown> {
+    if (!def.nets.some(networkOf)) return undefined;
+    return (await import("./protection.ts")).protectionOf(def, await this.#objectsFor(def));
+  }
+
+  async weakenings(protection: unknown, def: Vmdef): Promise<readonly string[]> {
+    if (protection === undefined) return [];
+    return (await import("./protection.ts")).weakenings(protection, def, await this.#objectsFor(def));
+  }
+
+  /** The cached objects are those that this host enforces. A new host may not have read them yet. */
+  async #objectsFor({ nets }: Vmdef): Promise<FirewallObjects> {
+    const { networks, firewalls, sets } = this.o;
+    if (nets.map(networkOf).some((name) => name && !networks.cached.has(name))) {
+      await Promise.all([networks, firewalls, sets].map((objects) => objects.all(() => undefined)));
+    }
+    return { networks: networks.cached, groups: firewalls.cached, sets: sets.cached };
   }
 
   async assignments(vm: string): Promise<readonly Assignment[]> {

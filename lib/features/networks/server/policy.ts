@@ -12,7 +12,11 @@ export interface Policy {
   readonly otherwise: "allow" | "drop";
 }
 
-export function policyOf(plan: Plan, port: Port, direction: Direction): Policy {
+export function policyOf(
+  plan: Pick<Plan, "groups">,
+  port: Pick<Port, "groups">,
+  direction: Direction,
+): Policy {
   const groups = plan.groups.filter(({ name }) => port.groups.includes(name));
   // A group that this host does not know might deny anything.
   if (groups.length < port.groups.length) return { rules: [], otherwise: "drop" };
@@ -30,7 +34,10 @@ export function policyOf(plan: Plan, port: Port, direction: Direction): Policy {
 }
 
 /** The addresses and subnets that a rule matches at the other end. Undefined means all. */
-export function remotesOf({ peers }: Plan, { remote, action }: Rule): readonly string[] | undefined {
+export function remotesOf(
+  { peers }: Pick<Plan, "peers">,
+  { remote, action }: Rule,
+): readonly string[] | undefined {
   if (!remote) return undefined;
   const peer = namedPeer(remote);
   if (!peer) return [remote];
