@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import type { Mode } from "../model/dry_run.ts";
+import { OIDC_SETTINGS, TOKENS } from "../model/access/kinds.ts";
+import { guardedEdit, type Mode } from "../model/dry_run.ts";
 import { VirtxError } from "../model/error.ts";
 import type { OidcSettings } from "../model/access/oidc.ts";
 import type { Role, User } from "../model/access/principal.ts";
@@ -197,6 +198,7 @@ export class AccessControl implements AsyncDisposable {
       const rival = list.tokens.find((other) => isRival(other) && this.#isValid(other));
       if (rival?.name === name) throw new VirtxError("token_exists", "another token has this name");
       if (rival) throw new VirtxError("token_exists", `the token "${rival.name}" has this certificate`);
+      guardedEdit(mode, TOKENS.name, undefined, () => token);
       const others = this.#withRoom(list.tokens.filter((other) => !isRival(other)));
       return withSnapshotQuotas(list, { ...list, tokens: [...others, token] });
     }, mode);
@@ -222,7 +224,7 @@ export class AccessControl implements AsyncDisposable {
     let updated: StoredToken | undefined;
     await this.#list.change(`Cannot update token "${ref}"`, (list) => {
       const token = find(list.tokens);
-      updated = { ...token, ...edit(token) };
+      updated = guardedEdit(mode, TOKENS.name, token, () => ({ ...token, ...edit(token) }));
       return withSnapshotQuotas(list, {
         ...list,
         tokens: list.tokens.with(list.tokens.indexOf(token), updated),
@@ -241,9 +243,9 @@ export class AccessControl implements AsyncDisposable {
     const ref = idOfToken(given) ?? given;
     await this.#list.change(`Cannot revoke token "${ref}"`, (list) => {
       const isMeant = ({ id, name }: StoredToken) => id === ref || name === ref;
-      if (!list.tokens.some((token) => isMeant(token) && this.#isValid(token))) {
-        throw new VirtxError("no_such_token", "there is none");
-      }
+      const revoked = list.tokens.find((token) => isMeant(token) && this.#isValid(token));
+      if (revoked === undefined) throw new VirtxError("no_such_token", "there is none");
+      guardedEdit(mode, TOKENS.name, revoked, () => undefined);
       return { ...list, tokens: list.tokens.filter((token) => !isMeant(token)) };
     }, mode);
   }
@@ -270,12 +272,13 @@ export class AccessControl implements AsyncDisposable {
     next: OidcSettings | undefined | ((now: OidcSettings | undefined) => OidcSettings),
     mode?: Mode,
   ): Promise<void> {
-    await this.#list.change(
-      "Cannot change how users log in",
-      (list) =>
-        withSnapshotQuotas(list, { ...list, oidc: typeof next === "function" ? next(list.oidc) : next }),
-      mode,
-    );
+    await this.#list.change("Cannot change how users log in", (list) => {
+      const edit = () => typeof next === "function" ? next(list.oidc) : next;
+      return withSnapshotQuotas(list, {
+        ...list,
+        oidc: guardedEdit(mode, OIDC_SETTINGS.name, list.oidc, edit),
+      });
+    }, mode);
   }
 
   /** Patterns of the block devices that VMs may use on every host. */

@@ -153,6 +153,7 @@ export interface HostCondition { readonly part: "serf" | "virtxd" | "libvirt" | 
 export interface HostCpudef { readonly model: string; readonly nodes: number; readonly sockets: number; readonly cores: number; readonly threads: number }
 export interface HostDrainAnswer { readonly vms: readonly HostDrainAnswerVm[] }
 export interface HostDrainAnswerVm { readonly vm: string; readonly name: string; readonly state: "waiting" | "migrating" | "stopping" | "relocating" | "starting" | "returning" | "moved" | "restarted" | "stopped" | "off" | "stayed" | "gone" | "back" | "away"; readonly host: string; readonly reason: string; readonly interrupted: boolean }
+export interface HostFenceDevice { readonly host: string; readonly address: string; readonly user: string; readonly system: string; readonly fingerprint?: string | undefined; readonly authority?: string | undefined; readonly poweron: boolean }
 export interface HostFigures { readonly ts: number; readonly host: Usage; readonly items: readonly VmUsage[]; readonly vms?: readonly VmFacts[] | undefined }
 export interface HostList { readonly items: readonly HostListItem[]; readonly next?: string | undefined }
 export interface HostListFields { readonly name: string; readonly cpuarch: Cpuarch; readonly cpudef: HostCpudef; readonly cstate: HostState; readonly memoryavailable: number; readonly hpavailable: number; readonly osid: string; readonly osv: string; readonly ts: number; readonly conditions: readonly HostCondition[]; readonly memorytotal: number; readonly hptotal: number; readonly cputotal: number; readonly vms: number; readonly seen: number; readonly api: string; readonly storage?: string | undefined; readonly version?: string | undefined; readonly capabilities?: readonly string[] | undefined; readonly gone?: boolean | undefined; readonly signer?: boolean | undefined; readonly unsigned?: boolean | undefined; readonly runs?: "prototype" | "earlier" | undefined }
@@ -361,6 +362,7 @@ export interface RollingRebootPlanHostVm { readonly vm: string; readonly name: s
 export type Runstate = 0 | 1 | 2 | 3 | 4 | 5 | 6 | 7 | 8 | 9;
 export interface Samples { readonly ts: readonly number[]; readonly cpu: readonly (number | null)[]; readonly memory: readonly (number | null)[]; readonly read: readonly (number | null)[]; readonly written: readonly (number | null)[]; readonly received: readonly (number | null)[]; readonly sent: readonly (number | null)[] }
 export interface ScheduleRuns { readonly items: readonly number[] }
+export interface Secret { readonly name: string; readonly chap?: ChapBinding | undefined; readonly cloud_init?: boolean | undefined; readonly changed: number; readonly by: string }
 export interface SecretList { readonly items: readonly SecretListItem[]; readonly lacking: readonly string[] }
 export interface SecretListItem { readonly name: string; readonly chap?: ChapBinding | undefined; readonly cloud_init?: boolean | undefined; readonly changed: number; readonly by: string; readonly vms: readonly string[] }
 export interface SecretSetOptions { readonly value: string; readonly chap: ChapBinding }
@@ -504,6 +506,7 @@ export interface Routes {
   "GET /audit": { query?: { host?: string; who?: string; operation?: string; target?: string; before?: number | string; limit?: number | string; check?: boolean }; answer: AuditList };
   "POST /tokens": { body: TokenCreateOptions; answer: IssuedToken };
   "GET /tokens": { answer: TokenList };
+  "GET /tokens/{name}": { name: string; answer: Token };
   "PUT /tokens/{name}": { name: string; body: TokenUpdateOptions; answer: Token };
   "DELETE /tokens/{name}": { name: string; answer: unknown };
   "GET /whoami": { answer: Whoami };
@@ -521,6 +524,7 @@ export interface Routes {
   "PUT /oidc/groups/{name}": { name: string; body: OidcGroupOptions; answer: unknown };
   "DELETE /oidc/groups/{name}": { name: string; answer: unknown };
   "GET /secrets": { answer: SecretList };
+  "GET /secrets/{name}": { name: string; answer: Secret };
   "PUT /secrets/{name}": { name: string; body: SecretSetOptions; answer: unknown };
   "DELETE /secrets/{name}": { name: string; query?: { force?: boolean }; answer: unknown };
   "PUT /secrets/{name}/cloud-init": { name: string; body: CloudInitSecret; answer: unknown };
@@ -738,6 +742,7 @@ export interface Routes {
   "DELETE /ha/freeze": { answer: unknown };
   "POST /hosts/{uuid}/confirm-dead": { uuid: string; answer: Death };
   "GET /fence-devices": { answer: FenceDeviceList };
+  "GET /hosts/{uuid}/fence-device": { uuid: string; answer: HostFenceDevice };
   "PUT /hosts/{uuid}/fence-device": { uuid: string; body: FenceDeviceOptions; answer: unknown };
   "DELETE /hosts/{uuid}/fence-device": { uuid: string; answer: unknown };
   "POST /hosts/{uuid}/fence-device/test": { uuid: string; query?: { from?: string }; answer: FenceTest };

@@ -58,6 +58,14 @@ export class SecretService {
     };
   }
 
+  /** A secret as it is stored, without its value. @throws VirtxError not_found */
+  async get(name: string): Promise<SecretInfo> {
+    await this.#o.secrets.refresh();
+    const secret = this.#o.secrets.items.find((item) => item.name === name);
+    if (secret === undefined) throw new VirtxError("not_found", `There is no secret "${name}"`);
+    return secret;
+  }
+
   /**
    * Makes or replaces a secret. What it is for can only be changed together with its value, so nobody can
    * direct a value that they do not know to another portal.

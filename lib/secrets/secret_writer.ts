@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { AccessList } from "../access/signed_list.ts";
 import type { SharedList } from "../access/shared_list.ts";
-import type { Mode, SetMode } from "../model/dry_run.ts";
+import { FENCE_DEVICES, SECRETS } from "../model/access/kinds.ts";
+import { guardedEdit, type Mode, type SetMode } from "../model/dry_run.ts";
 import { VirtxError } from "../model/error.ts";
 import { peerText, type SecretInfo, TPM_SECRET } from "../model/access/secret.ts";
 import { RECORD_FORMATS } from "../model/cluster/versions.ts";
@@ -63,6 +64,7 @@ export class SecretWriter {
       }
       const bindings = { chap: chap && { ...chap }, fence: fence && { ...fence }, pool: pool && { ...pool } };
       const item = { ...secret, ...bindings, write: crypto.randomUUID() };
+      guardSecret(mode, items.find((other) => other.name === name), item);
       // Nobody can delete a lost TPM key by hand.
       if (!values && items.every(({ name }) => name === TPM_SECRET)) {
         return { items: [item], readers, values: new Map([[name, value]]) };
@@ -91,6 +93,7 @@ export class SecretWriter {
     await this.#change(`Cannot delete secret "${name}"`, (opened) => {
       const items = opened.items.filter((other) => other.name !== name);
       if (items.length === opened.items.length) throw new VirtxError("not_found", "there is none");
+      guardSecret(mode, opened.items.find((other) => other.name === name), undefined);
       return { ...opened, items };
     }, mode);
   }
@@ -173,4 +176,14 @@ function readable(values: Opened["values"]): ReadonlyMap<string, string> {
     "conflict",
     "this CA holder has lost the key of the secrets: delete all of them, and set them again",
   );
+}
+
+/** A fence device is stored as a secret, so the request may be about either. */
+function guardSecret(
+  mode: Mode | undefined,
+  current: SecretInfo | undefined,
+  next: SecretInfo | undefined,
+): void {
+  guardedEdit(mode, SECRETS.name, current, () => next);
+  guardedEdit(mode, FENCE_DEVICES.name, current?.fence, () => next?.fence);
 }

@@ -34,9 +34,10 @@ export async function readSizedVm(uuid: string): Promise<TaggedVm> {
 }
 
 /** Null for a VM without high availability. */
-export async function readHa(uuid: string): Promise<HaVm | null> {
+export async function readHa(uuid: string): Promise<HaVm & { readonly etag: string | undefined } | null> {
   const response = await request("GET /vms/{uuid}/ha", { uuid });
-  return response.status === 204 ? null : await response.json();
+  if (response.status === 204) return null;
+  return { ...await response.json(), etag: response.headers.get("etag") ?? undefined };
 }
 
 export function useHa(uuid: string): Answer<HaVm | null> {

@@ -41,7 +41,9 @@ export async function tags(vm: VmRow): Promise<void> {
 }
 
 export async function ha(vm: VmRow): Promise<void> {
-  const { uuid, name } = vm, read = async () => (await readHa(uuid))?.policy, policy = await read();
+  const { uuid, name } = vm;
+  const read = async () => (await readHa(uuid))?.policy;
+  const { policy, etag } = await readHa(uuid) ?? {};
   const number = { isAdvanced: true, isHalf: true, placeholder: policy ? "Unchanged" : "Default" };
   showForm({
     title: `High availability of ${name}`,
@@ -77,7 +79,7 @@ export async function ha(vm: VmRow): Promise<void> {
     plan: ({ class: where, nowatchdog, ...texts }) => {
       if (where === "") {
         return {
-          call: call("DELETE /vms/{uuid}/ha", { uuid }),
+          call: call("DELETE /vms/{uuid}/ha", { uuid }, etag),
           words: ["ha", "disable", ...vmWords([vm])],
           effects: [
             `${name} stays off after a crash or the loss of its host. A running guest keeps running.`,
@@ -99,7 +101,7 @@ export async function ha(vm: VmRow): Promise<void> {
       });
       const body = { class: where, nowatchdog, ...Object.fromEntries(numbers) };
       return {
-        call: unlessChanged(call("PUT /vms/{uuid}/ha", { uuid, body }), policy, read),
+        call: unlessChanged(call("PUT /vms/{uuid}/ha", { uuid, body }, etag), policy, read),
         words: ["ha", "enable", ...vmWords([vm]), ...settings],
         effects: [
           `${name} is restarted after a crash.`,

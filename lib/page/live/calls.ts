@@ -64,7 +64,10 @@ export function call<R extends Route>(route: R, input: InputOf<R>, etag?: string
   };
 }
 
-/** For routes without If-Match: reads the object again just before the change, which is not atomic. */
+/**
+ * Reads the object again just before the change, which is not atomic. For where If-Match cannot help: the
+ * object did not exist, or an older host carries the change out.
+ */
 export function unlessChanged<Result, T>(
   change: Call<Result>,
   seen: T,

@@ -3,7 +3,7 @@ import type { JSX } from "preact";
 import type { SecretListItem } from "../../model/api.gen.ts";
 import { ask } from "../live/api.ts";
 import { displayName } from "../../model/access/principal.ts";
-import { call, useListed } from "../live/calls.ts";
+import { call, readTagged, useListed } from "../live/calls.ts";
 import { Ago } from "../parts/basics.tsx";
 import { flags } from "../parts/flags.ts";
 import { showForm } from "../parts/form_dialog.tsx";
@@ -51,7 +51,9 @@ export function Secrets(): JSX.Element {
   );
 }
 
-function edit(old?: SecretListItem): void {
+async function edit(listed?: SecretListItem): Promise<void> {
+  const read = listed && await readTagged("GET /secrets/{name}", { name: listed.name });
+  const old = read?.value;
   const { portal = "", target = "", user = "" } = old?.chap ?? {};
   showForm({
     title: old ? `Replace secret ${old.name}` : "Add a secret",
@@ -93,8 +95,8 @@ function edit(old?: SecretListItem): void {
     plan({ name, kind, value, document, ...v }) {
       const chap = { ...v, target: v.target || undefined };
       const change = kind === "chap"
-        ? call("PUT /secrets/{name}", { name, body: { value, chap } })
-        : call("PUT /secrets/{name}/cloud-init", { name, body: { value: document } });
+        ? call("PUT /secrets/{name}", { name, body: { value, chap } }, read?.etag)
+        : call("PUT /secrets/{name}/cloud-init", { name, body: { value: document } }, read?.etag);
       return {
         call: old ? change : unlessTaken(change, name, async () => (await ask("GET /secrets")).items),
         words: ["secret", "set", name, ...flags(kind === "chap" ? chap : { "cloud-init": kind })],

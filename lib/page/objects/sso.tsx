@@ -4,7 +4,7 @@ import { ROLES } from "../../model/access/principal.ts";
 import type { Oidc, OidcGroup } from "../../model/api.gen.ts";
 import { useAnswer } from "../live/answers.ts";
 import { ask } from "../live/api.ts";
-import { call, changesMade, REFRESH_MS, unlessChanged, unlessMissing } from "../live/calls.ts";
+import { call, changesMade, readTagged, REFRESH_MS, unlessChanged, unlessMissing } from "../live/calls.ts";
 import { useObserved } from "../live/observable.ts";
 import { flags } from "../parts/flags.ts";
 import { showForm } from "../parts/form_dialog.tsx";
@@ -87,7 +87,8 @@ export function Sso(): JSX.Element {
 }
 
 async function editProvider(): Promise<void> {
-  const [old] = await providers(), { issuer = "", keys = "", client = "virtx", claim = "groups" } = old ?? {};
+  const { value: old, etag } = await readTagged("GET /oidc", {}).catch(unlessMissing) ?? {};
+  const { issuer = "", keys = "", client = "virtx", claim = "groups" } = old ?? {};
   const [viewer = "", operator = "", admin = ""] = ROLES.map((role) => old?.roles[role].join("\n"));
   const hasSecret = old !== undefined && (await ask("GET /oidc/client")).confidential === true;
   showForm({
@@ -141,7 +142,7 @@ async function editProvider(): Promise<void> {
       const roles = { viewer: linesOf(viewer), operator: linesOf(operator), admin: linesOf(admin) };
       if (Object.values(roles).flat().length === 0) throw invalid("admin", "At least one role needs a value");
       const known = v.keys || (v.issuer === issuer ? keys : undefined);
-      const change = call("PUT /oidc", { body: { ...v, keys: known, roles, client_secret } });
+      const change = call("PUT /oidc", { body: { ...v, keys: known, roles, client_secret } }, etag);
       return {
         // The dry run of a discovery would contact each half-typed address.
         call: unlessChanged(known ? change : { send: change.send }, old ? [old] : [], providers),
@@ -165,7 +166,9 @@ async function editProvider(): Promise<void> {
   });
 }
 
-function editGroup(old?: OidcGroup): void {
+async function editGroup(listed?: OidcGroup): Promise<void> {
+  const read = listed && await readTagged("GET /oidc", {});
+  const old = read?.value.groups?.find(({ name }) => name === listed?.name) ?? listed;
   showForm({
     title: old ? `Edit group ${old.name}` : "Add a scoped group",
     action: old ? "Save" : "Add group",
@@ -179,7 +182,7 @@ function editGroup(old?: OidcGroup): void {
       const { name, role } = v, { scope, words } = scopeOf(v);
       if (!scope) throw new Error("Limit the group to a tag, a name or some hosts.");
       const groups = async () => (await ask("GET /oidc")).groups ?? [];
-      const change = call("PUT /oidc/groups/{name}", { name, body: { role, scope } });
+      const change = call("PUT /oidc/groups/{name}", { name, body: { role, scope } }, read?.etag);
       return {
         call: old
           ? unlessChanged(change, old, async () => (await groups()).find((one) => one.name === name))

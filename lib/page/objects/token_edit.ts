@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { parseDuration } from "../../cli/output/units.ts";
 import type { Token } from "../../model/api.gen.ts";
-import { call } from "../live/calls.ts";
+import { call, readTagged } from "../live/calls.ts";
 import { cluster } from "../live/store.ts";
 import { flags } from "../parts/flags.ts";
 import { showForm } from "../parts/form_dialog.tsx";
@@ -15,7 +15,8 @@ export function editToken(token: Token): Offer {
   return { label: "Edit", may: "admin", run: () => showEditor(token) };
 }
 
-function showEditor(token: Token): void {
+async function showEditor({ id }: Token): Promise<void> {
+  const { value: token, etag } = await readTagged("GET /tokens/{name}", { name: id });
   showForm({
     title: `Edit token ${token.name}`,
     action: "Save",
@@ -40,7 +41,7 @@ function showEditor(token: Token): void {
         call: call("PUT /tokens/{name}", {
           name: token.id,
           body: { role, expires, scope, reset_scope: true },
-        }),
+        }, etag),
         words: [
           "token",
           "update",

@@ -1,13 +1,14 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { logFailure } from "../../diagnostics/defect.ts";
 import type { Logger } from "../../diagnostics/log.ts";
-import type { Mode } from "../../model/dry_run.ts";
+import { guardedEdit, type Mode } from "../../model/dry_run.ts";
 import { isAway, VirtxError } from "../../model/error.ts";
 import { deviceKey, lunLeaseKey } from "../../model/storage/lease_key.ts";
 import { poolId } from "../../model/storage/pool.ts";
 import { volumePath, volumePoolPath } from "../../model/storage/volume.ts";
 import { onStorage } from "../../posix/storage_error.ts";
 import { type DiskRecords, poolOwner } from "../../registry/ownership.ts";
+import { VOLUME_POOLS } from "../../registry/volume_pool_record.ts";
 import type { FaultHook } from "../../std/fault.ts";
 import { listed } from "../../std/listed.ts";
 import type { Lvm } from "../../storage/drivers/lvm/lvm.ts";
@@ -75,13 +76,16 @@ export class VolumePools {
   }
 
   /** See VolumePoolUseCases.forget. */
-  async forget(name: string, force: boolean, { isDryRun }: Mode = {}): Promise<void> {
+  async forget(name: string, force: boolean, mode: Mode = {}): Promise<void> {
     const { storage, log, fault } = this.#o;
     await onStorage(`Cannot forget pool ${name}`, async () => {
       const pool = await storage.volumePools.find(name);
       if (pool === undefined) throw new VirtxError("no_such_pool", "there is no such pool");
+      guardedEdit(mode, VOLUME_POOLS.name, pool, () => undefined);
       const { groups } = await storage.volumes();
-      if (isDryRun) return requireNoVolumes(force || !pool.ready ? undefined : await groups.report(pool));
+      if (mode.isDryRun) {
+        return requireNoVolumes(force || !pool.ready ? undefined : await groups.report(pool));
+      }
       await groups.change(pool, async (lvm, { ready }) => {
         // A pool that is half added or half forgotten may have no group.
         const report = force ? undefined : await lvm.report().catch((error) => {

@@ -1,10 +1,11 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { respondEmpty, respondJson } from "../../../http/respond.ts";
+import { respondJson } from "../../../http/respond.ts";
+import { OIDC_SETTINGS } from "../../../model/access/kinds.ts";
 import type { OidcGroupOptions, OidcOptions } from "../../../model/api.gen.ts";
 import { DRY_RUN, type Mode, type SetMode } from "../../../model/dry_run.ts";
 import { VirtxError } from "../../../model/error.ts";
 import type { OidcSettings } from "../../../model/access/oidc.ts";
-import { nameOf, ROLES } from "../../../model/access/principal.ts";
+import { ROLES } from "../../../model/access/principal.ts";
 import type { OidcSecret } from "../../../secrets/oidc_secret.ts";
 import { byName } from "../../../std/by_name.ts";
 import {
@@ -16,7 +17,8 @@ import {
 } from "../../../wire/oidc.ts";
 import { OidcGroupOptionsSchema } from "../../../wire/tokens.ts";
 import type { Endpoints } from "../../pipeline/endpoints.ts";
-import { IF_NONE_MATCH, setMode } from "../../pipeline/if_match.ts";
+import { IF_NONE_MATCH } from "../../pipeline/if_match.ts";
+import { addObjectChange, ETAG, tagged } from "../../pipeline/object_change.ts";
 import { type AccessUseCases, requireSecured } from "./tokens.ts";
 
 /** Operations on the issuer whose people can use the cluster. */
@@ -48,7 +50,7 @@ export function addOidcOperations(
   const set = async ({ client_secret: value, ...options }: OidcOptions, by: string, mode: Mode = {}) => {
     const next = { ...options, ...await locate(options) };
     if (value) {
-      await setSettings(next, DRY_RUN);
+      await setSettings(next, { ...mode, ...DRY_RUN });
       // First, so that the new client never lacks it.
       await requireSecured(o.secret, "keep a client secret").set(next, value, by, mode);
     }
@@ -122,11 +124,11 @@ export function addOidcOperations(
     path: "/oidc",
     tag: "Tokens",
     summary: "Get the OpenID Connect identity provider and its role mapping",
-    answers: { 200: { description: "The settings", schema: OidcSchema } },
+    answers: { 200: { description: "The settings", schema: OidcSchema, headers: ETAG } },
     failures: ["not_found"],
-  }, () => respondJson(200, settings()));
+  }, () => tagged(settings()));
 
-  endpoints.add({
+  addObjectChange(endpoints, {
     id: "OidcSet",
     access: "admin",
     method: "put",
@@ -149,13 +151,10 @@ export function addOidcOperations(
     catchUp,
     target: ({ body }) => body.issuer,
     failures: ["unimplemented", "storage", "unavailable", "unreachable", "timeout"],
-    dryRun: ({ body }) => set(body, "", DRY_RUN),
-  }, async ({ body, exchange: { principal } }) => {
-    await set(body, principal ? nameOf(principal) : "");
-    return respondEmpty(204);
-  });
+    kind: OIDC_SETTINGS,
+  }, ({ body }, mode, user) => set(body, user, mode));
 
-  endpoints.add({
+  addObjectChange(endpoints, {
     id: "OidcRemove",
     access: "admin",
     method: "delete",
@@ -167,11 +166,10 @@ export function addOidcOperations(
     at: o.signer,
     catchUp,
     failures: ["unimplemented", "storage", "unavailable", "timeout"],
-    dryRun: () => requireSecured(o.access, "remove the identity provider").changeOidc(undefined, DRY_RUN),
-  }, async () => {
-    await requireSecured(o.access, "remove the identity provider").changeOidc(undefined);
-    await o.secret?.keepOnly(undefined);
-    return respondEmpty(204);
+    kind: OIDC_SETTINGS,
+  }, async (_input, mode) => {
+    await requireSecured(o.access, "remove the identity provider").changeOidc(undefined, mode);
+    if (!mode.isDryRun) await o.secret?.keepOnly(undefined);
   });
 
   const group = {
@@ -184,24 +182,23 @@ export function addOidcOperations(
     failures: ["not_found", "unimplemented", "storage", "unavailable", "timeout"],
   } as const;
 
-  endpoints.add({
+  addObjectChange(endpoints, {
     ...group,
     id: "OidcGroupSet",
     method: "put",
     summary: "Give a group of the identity provider a scope and quotas",
     body: { schema: OidcGroupOptionsSchema, example: { role: "operator", scope: { name: "web*" } } },
     headers: IF_NONE_MATCH,
-    failures: [...group.failures, "stale"],
-    dryRun: ({ name, body, request }) => setGroup(name, body, setMode(request, DRY_RUN)),
-  }, ({ name, body, request }) => setGroup(name, body, setMode(request)).then(() => respondEmpty(204)));
+    kind: OIDC_SETTINGS,
+  }, ({ name, body }, mode) => setGroup(name, body, mode));
 
-  endpoints.add({
+  addObjectChange(endpoints, {
     ...group,
     id: "OidcGroupRemove",
     method: "delete",
     summary: "Remove the access of a scoped group",
-    dryRun: ({ name }) => setGroup(name, undefined, DRY_RUN),
-  }, ({ name }) => setGroup(name, undefined).then(() => respondEmpty(204)));
+    kind: OIDC_SETTINGS,
+  }, ({ name }, mode) => setGroup(name, undefined, mode));
 }
 
 function existing(settings: OidcSettings | undefined): OidcSettings {

@@ -1,10 +1,8 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { invalidRequest } from "../../../http/body.ts";
 import { respondEmpty, respondJson } from "../../../http/respond.ts";
-import { addWarning } from "../../../http/warning.ts";
-import { DRY_RUN } from "../../../model/dry_run.ts";
+import { SECRETS } from "../../../model/access/kinds.ts";
 import { VirtxError } from "../../../model/error.ts";
-import { nameOf } from "../../../model/access/principal.ts";
 import { canonicalPortal, peerText } from "../../../model/access/secret.ts";
 import type { SecretService } from "../../../secrets/secret_service.ts";
 import {
@@ -17,10 +15,14 @@ import {
 } from "../../../wire/secrets.ts";
 import * as z from "../../../wire/zod.ts";
 import type { Endpoints } from "../../pipeline/endpoints.ts";
-import { IF_NONE_MATCH, setMode } from "../../pipeline/if_match.ts";
+import { IF_NONE_MATCH } from "../../pipeline/if_match.ts";
+import { addObjectChange, ETAG, tagged } from "../../pipeline/object_change.ts";
 
 /** The part of {@link SecretService} that the API uses. */
-export type SecretUseCases = Pick<SecretService, "list" | "set" | "delete" | "addReader" | "addTpmKey">;
+export type SecretUseCases = Pick<
+  SecretService,
+  "list" | "get" | "set" | "delete" | "addReader" | "addTpmKey"
+>;
 
 const NAME = /^[A-Za-z0-9][A-Za-z0-9._-]{0,63}$/;
 
@@ -63,94 +65,99 @@ export function addSecretOperations(
     failures: ["conflict", "storage", "unavailable"],
   }, async () => respondJson(200, await o.secrets?.list() ?? { items: [], lacking: [] }));
 
+  const SecretSchema = SecretListSchema.shape.items.element.omit({ vms: true }).openapi("Secret");
   endpoints.add({
-    id: "SecretSet",
+    id: "SecretGet",
     access: "admin",
-    method: "put",
+    method: "get",
     path,
     tag: "Storage",
-    summary: "Make or replace a CHAP secret",
-    description:
-      "All iSCSI disks at its portal, or at its target there, log in with it from their next start " +
-      "or migration on. It is stored encrypted, and cannot be read back.",
-    body: {
-      schema: SecretSetOptionsSchema,
-      example: { value: "correct-horse-16", chap: { portal: "192.0.2.5:3260", user: "virtx" } },
-    },
-    answers: {
-      204: {
-        description: "It is stored",
-        headers: { Warning: "Which hosts lack it, and which guests keep the earlier value" },
-      },
-    },
-    at,
-    catchUp,
-    target: ({ name, body }) => `${name} for ${peerText(body.chap)}`,
-    headers: IF_NONE_MATCH,
-    failures: [...failures, "stale"],
-    dryRun: ({ name, body: { value, chap }, request }) =>
-      required("set a secret").set(checked(name), bindingOf(chap), value, "", setMode(request, DRY_RUN)),
-  }, async ({ name, body: { value, chap }, request, exchange: { principal } }) => {
-    const by = principal ? nameOf(principal) : "";
-    const warning = await required("set a secret").set(
-      checked(name),
-      bindingOf(chap),
-      value,
-      by,
-      setMode(request),
-    );
-    return addWarning(respondEmpty(204), warning);
-  });
-
-  endpoints.add({
-    id: "SecretSetCloudInit",
-    access: "admin",
-    method: "put",
-    path: `${path}/cloud-init`,
-    tag: "Storage",
-    summary: "Make or replace a secret for cloud-init",
-    description:
-      "A VM that names it as cloud_init_secret gets it as vendor-data at each start. It is stored encrypted, " +
-      "and cannot be read back, except in such a guest and in its seed.",
-    body: { schema: CloudInitSecretSchema, example: { value: "#cloud-config\npassword: correct-horse\n" } },
-    answers: { 204: { description: "It is stored", headers: { Warning: "As for SecretSet" } } },
-    at,
-    catchUp,
-    headers: IF_NONE_MATCH,
-    failures: [...failures, "stale"],
-    dryRun: ({ name, body: { value }, request }) =>
-      required("set a secret").set(checked(name), { cloud_init: true }, value, "", setMode(request, DRY_RUN)),
-  }, async ({ name, body: { value }, request, exchange: { principal } }) => {
-    const by = principal ? nameOf(principal) : "";
-    const warning = await required("set a secret").set(
-      checked(name),
-      { cloud_init: true },
-      value,
-      by,
-      setMode(request),
-    );
-    return addWarning(respondEmpty(204), warning);
-  });
-
-  endpoints.add({
-    id: "SecretDelete",
-    access: "admin",
-    method: "delete",
-    path,
-    tag: "Storage",
-    summary: "Delete a secret",
-    description: "Running guests keep its value.",
-    query: DeleteQuery,
-    answers: { 204: { description: "The cluster does not have it any more" } },
-    at,
-    catchUp,
+    summary: "Get a secret, without its value",
+    answers: { 200: { description: "What it is for", schema: SecretSchema, headers: ETAG } },
     failures: ["not_found", ...failures],
-    dryRun: ({ name, query }) =>
-      required("delete a secret").delete(checked(name), query.force === "true", DRY_RUN),
-  }, async ({ name, query }) => {
-    await required("delete a secret").delete(checked(name), query.force === "true");
-    return respondEmpty(204);
+  }, async ({ name }) => {
+    const secret = await required("read a secret").get(checked(name));
+    const { chap, cloud_init, changed, by } = secret;
+    return tagged(secret, { name, chap, cloud_init, changed, by });
   });
+
+  addObjectChange(
+    endpoints,
+    {
+      id: "SecretSet",
+      access: "admin",
+      method: "put",
+      path,
+      tag: "Storage",
+      summary: "Make or replace a CHAP secret",
+      description:
+        "All iSCSI disks at its portal, or at its target there, log in with it from their next start " +
+        "or migration on. It is stored encrypted, and cannot be read back.",
+      body: {
+        schema: SecretSetOptionsSchema,
+        example: { value: "correct-horse-16", chap: { portal: "192.0.2.5:3260", user: "virtx" } },
+      },
+      answers: {
+        204: {
+          description: "It is stored",
+          headers: { Warning: "Which hosts lack it, and which guests keep the earlier value" },
+        },
+      },
+      at,
+      catchUp,
+      target: ({ name, body }) => `${name} for ${peerText(body.chap)}`,
+      headers: IF_NONE_MATCH,
+      failures,
+      kind: SECRETS,
+    },
+    ({ name, body: { value, chap } }, mode, user) =>
+      required("set a secret").set(checked(name), bindingOf(chap), value, user, mode),
+  );
+
+  addObjectChange(
+    endpoints,
+    {
+      id: "SecretSetCloudInit",
+      access: "admin",
+      method: "put",
+      path: `${path}/cloud-init`,
+      tag: "Storage",
+      summary: "Make or replace a secret for cloud-init",
+      description:
+        "A VM that names it as cloud_init_secret gets it as vendor-data at each start. It is stored encrypted, " +
+        "and cannot be read back, except in such a guest and in its seed.",
+      body: { schema: CloudInitSecretSchema, example: { value: "#cloud-config\npassword: correct-horse\n" } },
+      answers: { 204: { description: "It is stored", headers: { Warning: "As for SecretSet" } } },
+      at,
+      catchUp,
+      headers: IF_NONE_MATCH,
+      failures,
+      kind: SECRETS,
+    },
+    ({ name, body: { value } }, mode, user) =>
+      required("set a secret").set(checked(name), { cloud_init: true }, value, user, mode),
+  );
+
+  addObjectChange(
+    endpoints,
+    {
+      id: "SecretDelete",
+      access: "admin",
+      method: "delete",
+      path,
+      tag: "Storage",
+      summary: "Delete a secret",
+      description: "Running guests keep its value.",
+      query: DeleteQuery,
+      answers: { 204: { description: "The cluster does not have it any more" } },
+      at,
+      catchUp,
+      failures: ["not_found", ...failures],
+      kind: SECRETS,
+    },
+    ({ name, query }, mode) =>
+      required("delete a secret").delete(checked(name), query.force === "true", mode),
+  );
 
   endpoints.add({
     id: "SecretKeyAdd",

@@ -2,8 +2,9 @@
 import type * as z from "zod";
 import type { AccessControl, TokenRequest } from "../../../access/access_control.ts";
 import type { StoredToken } from "../../../access/signed_list.ts";
-import { respondEmpty, respondJson } from "../../../http/respond.ts";
-import { DRY_RUN, type Mode } from "../../../model/dry_run.ts";
+import { respondJson } from "../../../http/respond.ts";
+import { TOKENS } from "../../../model/access/kinds.ts";
+import type { Mode } from "../../../model/dry_run.ts";
 import { errorMessage, isInvalid, VirtxError } from "../../../model/error.ts";
 import { nameOf } from "../../../model/access/principal.ts";
 import { type ClientCertificate, readClientCertificate } from "../../../pki/client_certificate.ts";
@@ -20,7 +21,7 @@ import {
 import { type TokenUpdateOptions, TokenUpdateOptionsSchema } from "../../../wire/token_update.ts";
 import { roleOf } from "../../pipeline/authorization.ts";
 import type { Endpoints } from "../../pipeline/endpoints.ts";
-import type { Exchange } from "../../pipeline/exchange.ts";
+import { addObjectChange, ETAG, tagged } from "../../pipeline/object_change.ts";
 
 /** The longest time for which a token is valid. */
 const LIFE_MAX_DAYS = 366;
@@ -75,10 +76,10 @@ export function addTokenOperations(
 ): void {
   const required = (what: string) => requireSecured(o.access, what);
   const catchUp = async () => await o.access?.refresh();
-  const create = async (body: z.output<typeof TokenCreateOptionsSchema>, exchange: Exchange, mode?: Mode) => {
+  const create = async (body: z.output<typeof TokenCreateOptionsSchema>, by: string, mode: Mode) => {
     const access = required(`create token "${body.name}"`);
     requireFuture(body.expires, o.clock());
-    const request = { ...body, by: senderOf(exchange) };
+    const request = { ...body, by };
     if (body.certificate !== undefined) {
       const certificate = certificateIn(body.certificate, o.clock());
       return toJson(await access.registerCertificate(request, certificate, mode));
@@ -87,7 +88,7 @@ export function addTokenOperations(
     return { ...toJson(token), token: text };
   };
 
-  endpoints.add({
+  addObjectChange(endpoints, {
     id: "TokenCreate",
     access: "admin",
     method: "post",
@@ -105,8 +106,8 @@ export function addTokenOperations(
     catchUp,
     target: ({ body }) => body.name,
     failures: ["conflict", "unimplemented", "storage", "unavailable", "timeout"],
-    dryRun: ({ body, exchange }) => create(body, exchange, DRY_RUN),
-  }, async ({ body, exchange }) => respondJson(201, await create(body, exchange)));
+    kind: TOKENS,
+  }, async ({ body }, mode, user) => respondJson(201, await create(body, user, mode)));
 
   endpoints.add({
     id: "TokenList",
@@ -119,10 +120,25 @@ export function addTokenOperations(
     failures: ["unimplemented"],
   }, () => respondJson(200, { items: required("list the tokens").tokens.map(toJson) }));
 
+  endpoints.add({
+    id: "TokenGet",
+    access: "admin",
+    method: "get",
+    path: "/tokens/{name}",
+    tag: "Tokens",
+    summary: "Get a token by its name or ID",
+    answers: { 200: { description: "The token, without its secret", schema: TokenSchema, headers: ETAG } },
+    failures: ["not_found", "unimplemented"],
+  }, ({ name }) => {
+    const token = required("read a token").tokens.find((one) => one.id === name || one.name === name);
+    if (token === undefined) throw new VirtxError("no_such_token", "There is no token with that name or ID");
+    return tagged(token, toJson(token));
+  });
+
   const update = (name: string, body: TokenUpdateOptions, mode?: Mode): Promise<StoredToken> =>
     required("update a token").updateToken(name, (token) => updated(token, body, o.clock()), mode);
 
-  endpoints.add({
+  addObjectChange(endpoints, {
     id: "TokenUpdate",
     access: "admin",
     method: "put",
@@ -137,10 +153,10 @@ export function addTokenOperations(
     at: o.signer,
     catchUp,
     failures: ["not_found", "conflict", "unimplemented", "storage", "unavailable", "timeout"],
-    dryRun: ({ name, body }) => update(name, body, DRY_RUN),
-  }, async ({ name, body }) => respondJson(200, toJson(await update(name, body))));
+    kind: TOKENS,
+  }, async ({ name, body }, mode) => respondJson(200, toJson(await update(name, body, mode))));
 
-  endpoints.add({
+  addObjectChange(endpoints, {
     id: "TokenRevoke",
     access: "admin",
     method: "delete",
@@ -152,11 +168,8 @@ export function addTokenOperations(
     at: o.signer,
     catchUp,
     failures: ["unimplemented", "storage", "unavailable", "timeout"],
-    dryRun: ({ name }) => required(`revoke token "${name}"`).revokeToken(name, DRY_RUN),
-  }, async ({ name }) => {
-    await required(`revoke token "${name}"`).revokeToken(name);
-    return respondEmpty(204);
-  });
+    kind: TOKENS,
+  }, ({ name }, mode) => required(`revoke token "${name}"`).revokeToken(name, mode));
 
   endpoints.add({
     id: "Whoami",
@@ -217,10 +230,6 @@ function certificateIn(pem: string, now: number): ClientCertificate {
     message = errorMessage(error);
   }
   throw invalidRequest([{ field: "certificate", message }]);
-}
-
-function senderOf({ principal }: Exchange): string {
-  return principal === undefined ? "" : nameOf(principal);
 }
 
 function toJson({ id, name, role, created, expires, by, scope, certificate }: StoredToken): TokenJson {

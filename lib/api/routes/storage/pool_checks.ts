@@ -1,10 +1,11 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { respondEmpty, respondJson } from "../../../http/respond.ts";
+import { respondJson } from "../../../http/respond.ts";
 import { inNetworkPool } from "../../../model/storage/disk_ref.ts";
-import { DRY_RUN, type Mode } from "../../../model/dry_run.ts";
+import { guardedEdit, type Mode } from "../../../model/dry_run.ts";
 import { VirtxError } from "../../../model/error.ts";
 import { SHARED_ROOT } from "../../../model/paths.ts";
 import { poolId } from "../../../model/storage/pool.ts";
+import { VOLUME_POOLS } from "../../../registry/volume_pool_record.ts";
 import { listed } from "../../../std/listed.ts";
 import type { CheckedHosts, StepAnswers } from "../../../storage/pool_check.ts";
 import {
@@ -22,6 +23,7 @@ import * as z from "../../../wire/zod.ts";
 import { askHosts } from "../../pipeline/ask_hosts.ts";
 import type { Endpoints } from "../../pipeline/endpoints.ts";
 import type { Exchange } from "../../pipeline/exchange.ts";
+import { addObjectChange } from "../../pipeline/object_change.ts";
 import { networkPoolAt, networkVerdicts, type SecretRouting } from "./network_pools.ts";
 import { collect, type PoolLookup } from "./storage.ts";
 import { forgetVolumePool } from "./volume_pools.ts";
@@ -85,7 +87,7 @@ export function addPoolCheckOperations(endpoints: Endpoints, o: PoolChecking & S
     });
   });
 
-  endpoints.add({
+  addObjectChange(endpoints, {
     id: "StorageForget",
     access: "admin",
     method: "delete",
@@ -95,17 +97,14 @@ export function addPoolCheckOperations(endpoints: Endpoints, o: PoolChecking & S
     description:
       "No VM may have a disk in it, and no host may have it mounted. Its mount point is an ordinary " +
       "directory from then on. No file of the pool is touched. An LVM pool must be empty, and becomes an " +
-      "ordinary LUN.",
+      "ordinary LUN. Only LVM pools have an ETag.",
     query: ForgetQuery,
     at: ({ uuid }) => networkPoolAt(o, uuid) && o.signer(),
     catchUp: o.catchUp,
     answers: { 204: { description: "The pool was removed" } },
     failures: ["not_found", "conflict", "storage"],
-    dryRun: ({ uuid, query, exchange }) => forget(o, exchange, uuid, query.force === "true", DRY_RUN),
-  }, async ({ uuid, query, exchange }) => {
-    await forget(o, exchange, uuid, query.force === "true");
-    return respondEmpty(204);
-  });
+    kind: VOLUME_POOLS,
+  }, ({ uuid, query, exchange }, mode) => forget(o, exchange, uuid, query.force === "true", mode));
 
   endpoints.add({
     id: "PoolStep",
@@ -155,6 +154,7 @@ async function forget(
   const ofVolumes = list.lvm.find((pool) => pool.uuid === uuid);
   if (ofVolumes !== undefined) return await forgetVolumePool(o, ofVolumes, force, mode);
   const { pool: { path, vms, hosts }, missing } = find(list, uuid, "forget");
+  guardedEdit(mode, VOLUME_POOLS.name, { name: path }, () => undefined);
   const refuse = (why: string) => new VirtxError("conflict", `Cannot forget pool ${path}: ${why}`);
   if (path === SHARED_ROOT) throw refuse("the cluster keeps its records there");
   if (vms.length > 0) {

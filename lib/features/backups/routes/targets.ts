@@ -7,7 +7,6 @@ import { DRY_RUN } from "../../../model/dry_run.ts";
 import { VirtxError } from "../../../model/error.ts";
 import { SHARED_ROOT } from "../../../model/paths.ts";
 import { LABEL, LABEL_RULE } from "../../../model/placement_rules.ts";
-import { nameOf } from "../../../model/access/principal.ts";
 import type { BackupObjects } from "../server/objects.ts";
 import type { Offsite } from "../server/offsite.ts";
 import {
@@ -19,7 +18,7 @@ import {
 import { flag, int32, int64, text, timestamp, Uuid } from "../../../wire/fields.ts";
 import * as z from "../../../wire/zod.ts";
 import type { Endpoints } from "../../../api/pipeline/endpoints.ts";
-import { addObjectEdit } from "../../../api/pipeline/object_change.ts";
+import { addObjectChange, addObjectEdit } from "../../../api/pipeline/object_change.ts";
 import type { Tracking } from "../../../api/pipeline/tracking.ts";
 import { RETENTION_FIELDS } from "../../../wire/jobs.ts";
 
@@ -115,7 +114,7 @@ export function addBackupTargetOperations(
       }),
   );
 
-  endpoints.add({
+  addObjectChange(endpoints, {
     ...common,
     id: "BackupTargetAdd",
     method: "put",
@@ -133,10 +132,10 @@ export function addBackupTargetOperations(
     },
     at,
     catchUp,
-    dryRun: async ({ name, body }) => (await targets()).add(checked(name), body.login, {}, "", DRY_RUN),
-  }, async ({ name, body: { login, settings = {} }, exchange: { principal } }) => {
-    const by = principal ? nameOf(principal) : "";
-    const { created, warning } = await (await targets()).add(checked(name), login, settings, by);
+    kind: backupTargets.kind,
+    current: ({ name }) => backupTargets.of(name),
+  }, async ({ name, body: { login, settings = {} } }, mode, user) => {
+    const { created, warning } = await (await targets()).add(checked(name), login, settings, user, mode);
     return addWarning(respondJson(200, { created }), warning);
   });
 
@@ -156,7 +155,7 @@ export function addBackupTargetOperations(
     return { ...now, ...body, keep: { ...now.keep, ...body.keep } } as StoredTarget;
   });
 
-  endpoints.add({
+  addObjectChange(endpoints, {
     ...common,
     id: "BackupTargetRemove",
     method: "delete",
@@ -165,11 +164,9 @@ export function addBackupTargetOperations(
     answers: { 204: { description: "Its login is deleted. The repository is untouched" } },
     at,
     catchUp,
-    dryRun: async ({ name }) => (await targets()).remove(name, DRY_RUN),
-  }, async ({ name }) => {
-    await (await targets()).remove(name);
-    return respondEmpty(204);
-  });
+    kind: backupTargets.kind,
+    current: ({ name }) => backupTargets.of(name),
+  }, async ({ name }, mode) => await (await targets()).remove(name, mode));
 
   endpoints.add(
     {

@@ -138,6 +138,7 @@ export class Targets {
       await backupTargets.change(
         name,
         (now) => ({ ...DEFAULTS, ...now, ...settings, name, url: login.url, id }),
+        mode,
       );
       const others = found && await this.#othersWarning(name);
       return { created: !found, warning: [stored, others].filter(Boolean).join("; ") || undefined };

@@ -1,13 +1,14 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type * as z from "zod";
-import { respondEmpty, respondJson } from "../../../http/respond.ts";
-import { addWarning } from "../../../http/warning.ts";
+import { addObjectChange, ETAG, tagged } from "../../../api/pipeline/object_change.ts";
+import { respondJson } from "../../../http/respond.ts";
+import { FENCE_DEVICES } from "../../../model/access/kinds.ts";
 import { DRY_RUN, type Mode, type SetMode } from "../../../model/dry_run.ts";
 import { VirtxError } from "../../../model/error.ts";
 import { nameOf } from "../../../model/access/principal.ts";
 import { onStorage } from "../../../posix/storage_error.ts";
 import type { Endpoints } from "../../../api/pipeline/endpoints.ts";
-import { IF_NONE_MATCH, setMode } from "../../../api/pipeline/if_match.ts";
+import { IF_NONE_MATCH } from "../../../api/pipeline/if_match.ts";
 import {
   DeathSchema,
   FenceDeviceListSchema,
@@ -88,39 +89,49 @@ export function addFencingOperations(
     answers: { 200: { description: "One for each host that has one", schema: FenceDeviceListSchema } },
   }, async () => respondJson(200, { items: await fencing.devices?.list() ?? [] }));
 
-  endpoints.add(
-    {
-      id: "FenceDeviceSet",
-      access: "admin",
-      method: "put",
-      path,
-      tag: "Hosts",
-      summary: "Set or replace the fence device of a host",
-      description:
-        "The device is asked first, and must report the UUID of the host's machine. The password is stored " +
-        "encrypted, and cannot be read back.",
-      body: {
-        schema: FenceDeviceOptionsSchema,
-        rules: fenceDeviceRules,
-        example: { address: "ipmi://192.0.2.12", user: "virtx", password: "correct-horse-16" },
-      },
-      answers: {
-        204: { description: "It is stored", headers: { Warning: "Which hosts lack the password" } },
-      },
-      at,
-      catchUp,
-      target: ({ uuid, body }) => `${fencing.nameOf(uuid)} (${uuid}) at ${body.address}`,
-      headers: IF_NONE_MATCH,
-      failures: [...deviceFailures, "stale"],
-      dryRun: ({ uuid, body, request }) => setDevice(uuid, body, "", setMode(request, DRY_RUN)),
-    },
-    async ({ uuid, body, request, exchange: { principal } }) => {
-      const warning = await setDevice(uuid, body, principal ? nameOf(principal) : "", setMode(request));
-      return addWarning(respondEmpty(204), warning);
-    },
-  );
-
+  const DeviceSchema = FenceDeviceListSchema.shape.items.element.openapi("HostFenceDevice");
   endpoints.add({
+    id: "FenceDeviceGet",
+    access: "admin",
+    method: "get",
+    path,
+    tag: "Hosts",
+    summary: "Get the fence device of a host, without its password",
+    answers: { 200: { description: "The device", schema: DeviceSchema, headers: ETAG } },
+    failures,
+  }, async ({ uuid }) => {
+    const device = (await fencing.devices?.list())?.find(({ host }) => host === uuid);
+    if (device === undefined) throw new VirtxError("not_found", `Host ${uuid} has no fence device`);
+    return tagged(device);
+  });
+
+  addObjectChange(endpoints, {
+    id: "FenceDeviceSet",
+    access: "admin",
+    method: "put",
+    path,
+    tag: "Hosts",
+    summary: "Set or replace the fence device of a host",
+    description:
+      "The device is asked first, and must report the UUID of the host's machine. The password is stored " +
+      "encrypted, and cannot be read back.",
+    body: {
+      schema: FenceDeviceOptionsSchema,
+      rules: fenceDeviceRules,
+      example: { address: "ipmi://192.0.2.12", user: "virtx", password: "correct-horse-16" },
+    },
+    answers: {
+      204: { description: "It is stored", headers: { Warning: "Which hosts lack the password" } },
+    },
+    at,
+    catchUp,
+    target: ({ uuid, body }) => `${fencing.nameOf(uuid)} (${uuid}) at ${body.address}`,
+    headers: IF_NONE_MATCH,
+    failures: deviceFailures,
+    kind: FENCE_DEVICES,
+  }, ({ uuid, body }, mode, user) => setDevice(uuid, body, user, mode));
+
+  addObjectChange(endpoints, {
     id: "FenceDeviceRemove",
     access: "admin",
     method: "delete",
@@ -131,11 +142,8 @@ export function addFencingOperations(
     at,
     catchUp,
     failures: [...failures, "unimplemented"],
-    dryRun: ({ uuid }) => withDevices("remove", uuid, (devices) => devices.remove(uuid, DRY_RUN)),
-  }, async ({ uuid }) => {
-    await withDevices("remove", uuid, (devices) => devices.remove(uuid));
-    return respondEmpty(204);
-  });
+    kind: FENCE_DEVICES,
+  }, ({ uuid }, mode) => withDevices("remove", uuid, (devices) => devices.remove(uuid, mode)));
 
   endpoints.add({
     id: "FenceDeviceTest",

@@ -1,11 +1,12 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
+import { addObjectChange, ETAG, tagged } from "../../../api/pipeline/object_change.ts";
 import type { FencingUseCases, HaUseCases } from "../server/use_cases.ts";
 import { respondEmpty, respondJson } from "../../../http/respond.ts";
-import { addWarning } from "../../../http/warning.ts";
 import { DRY_RUN } from "../../../model/dry_run.ts";
 import { nameOf } from "../../../model/access/principal.ts";
 import type { Endpoints } from "../../../api/pipeline/endpoints.ts";
 import {
+  HA_POLICIES,
   HaEvictionSchema,
   HaEvictOptionsSchema,
   HaFreezeOptionsSchema,
@@ -47,10 +48,13 @@ export function addHaOperations(endpoints: Endpoints, ha: HaUseCases, fencing: F
     tag,
     summary: "Get the high availability of a VM",
     answers: {
-      200: { description: "Its state and policy", schema: HaVmSchema },
+      200: { description: "Its state and policy", schema: HaVmSchema, headers: ETAG },
       204: { description: "The VM does not have it" },
     },
-  }, async ({ uuid }) => found(toHaStatusJson(await ha.glance(uuid)).vms, uuid));
+  }, async ({ uuid }) => {
+    const vm = toHaStatusJson(await ha.glance(uuid)).vms.find((each) => each.uuid === uuid);
+    return vm === undefined ? respondEmpty(204) : tagged(vm.policy, vm);
+  });
 
   endpoints.add({
     id: "HaHostGet",
@@ -65,30 +69,29 @@ export function addHaOperations(endpoints: Endpoints, ha: HaUseCases, fencing: F
     },
   }, async ({ uuid }) => found((await ha.glance()).hosts, uuid));
 
-  endpoints.add({
-    id: "HaEnable",
-    access: "operator",
-    method: "put",
-    path: "/vms/{uuid}/ha",
-    tag,
-    summary: "Enable high availability for a VM",
-    description:
-      "Also changes its policy. It is refused, with all reasons, if the VM could not be restarted " +
-      "safely. A VM that is off stays off until it is started.",
-    body: { schema: HaPolicyChangeSchema, optional: true, example: { priority: 10 } },
-    at: "vm",
-    answers: { 204: { description: "The VM has it" } },
-    failures,
-    dryRun: ({ uuid, body }) => ha.enable(uuid, toPolicyChange(body), DRY_RUN),
-  }, async ({ uuid, body }) => {
-    const warning = await endpoints.onStorage(
-      "enable high availability",
-      () => ha.enable(uuid, toPolicyChange(body)),
-    );
-    return addWarning(respondEmpty(204), warning);
-  });
+  addObjectChange(
+    endpoints,
+    {
+      id: "HaEnable",
+      access: "operator",
+      method: "put",
+      path: "/vms/{uuid}/ha",
+      tag,
+      summary: "Enable high availability for a VM",
+      description:
+        "Also changes its policy. It is refused, with all reasons, if the VM could not be restarted " +
+        "safely. A VM that is off stays off until it is started.",
+      body: { schema: HaPolicyChangeSchema, optional: true, example: { priority: 10 } },
+      at: "vm",
+      answers: { 204: { description: "The VM has it" } },
+      failures,
+      kind: HA_POLICIES,
+    },
+    ({ uuid, body }, mode) =>
+      endpoints.onStorage("enable high availability", () => ha.enable(uuid, toPolicyChange(body), mode)),
+  );
 
-  endpoints.add({
+  addObjectChange(endpoints, {
     id: "HaDisable",
     access: "operator",
     method: "delete",
@@ -98,11 +101,8 @@ export function addHaOperations(endpoints: Endpoints, ha: HaUseCases, fencing: F
     description: "Any host answers, even while the VM's host is unreachable. A running guest keeps running.",
     answers: { 204: { description: "The VM does not have it" } },
     failures,
-    dryRun: ({ uuid }) => ha.disable(uuid, DRY_RUN),
-  }, async ({ uuid }) => {
-    await endpoints.onStorage("disable high availability", () => ha.disable(uuid));
-    return respondEmpty(204);
-  });
+    kind: HA_POLICIES,
+  }, ({ uuid }, mode) => endpoints.onStorage("disable high availability", () => ha.disable(uuid, mode)));
 
   endpoints.add({
     id: "HaEvict",

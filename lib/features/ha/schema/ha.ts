@@ -110,13 +110,17 @@ export function toPolicyChange(body: z.output<typeof HaPolicyChangeSchema>): HaP
   return { ...same, maxRestarts: maxrestarts, maxHostLosses: maxhostlosses, acceptsNoWatchdog: nowatchdog };
 }
 
-function toHaVmJson({ policy, ...state }: HaVmState): z.input<typeof HaVmSchema> {
+/** A policy's ETag and audit entries are made from {@link toPolicyJson}. */
+export const HA_POLICIES = { name: "ha-policies", called: "the high availability policy" } as const;
+
+export function toPolicyJson(policy: HaVmState["policy"]): z.input<typeof HaVmSchema>["policy"] {
   const { priority, order, maxRestarts: maxrestarts, maxHostLosses: maxhostlosses } = policy;
   const nowatchdog = policy.acceptsNoWatchdog;
-  return {
-    ...state,
-    policy: { class: policy.class, priority, order, maxrestarts, maxhostlosses, nowatchdog },
-  };
+  return { class: policy.class, priority, order, maxrestarts, maxhostlosses, nowatchdog };
+}
+
+function toHaVmJson({ policy, ...state }: HaVmState): z.input<typeof HaVmSchema> {
+  return { ...state, policy: toPolicyJson(policy) };
 }
 
 export function toHaStatusJson({ hosts, vms, ...rest }: HaStatus): z.input<typeof HaStatusSchema> {

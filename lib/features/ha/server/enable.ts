@@ -1,12 +1,13 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { OFF } from "../../../model/cluster/desired_state.ts";
-import type { Mode } from "../../../model/dry_run.ts";
+import { guardedEdit, type Mode } from "../../../model/dry_run.ts";
 import { VirtxError } from "../../../model/error.ts";
 import { DEFAULT_OWNER_POLICY, type HaPolicyChange, type OwnerPolicy } from "../../../model/cluster/ha.ts";
 import { firstRecord } from "../../../model/cluster/ha_record.ts";
 import { onStorage } from "../../../posix/storage_error.ts";
 import type { StoredHaRecord } from "../../../registry/ha_records.ts";
 import { declinesLeases, planLeases } from "../../../vm/leases/lease_plan.ts";
+import { HA_POLICIES, toPolicyJson } from "../schema/ha.ts";
 import { unfitness } from "./observe/fitness.ts";
 import { type HaParts, hostName, tooOld, vmName } from "./observe/parts.ts";
 
@@ -33,7 +34,10 @@ export async function enable(
     ...record === undefined || record.isDisabled ? DEFAULT_OWNER_POLICY : record.policy,
     ...given,
   });
-  const policy = policyAfter((await records.read(vm))?.value);
+  const seen = await records.read(vm);
+  const policy = policyAfter(seen?.value);
+  const guard = policyGuard(mode, seen);
+  guard(seen?.value, policy);
   const reasons = await onStorage(
     `Cannot ${verb}`,
     () => objections(parts, { uuid: vm, xml, isOff }, policy),
@@ -50,6 +54,7 @@ export async function enable(
   const hostGeneration = (await leases.knownHosts()).find(({ uuid }) => uuid === self)?.generation ?? 0;
   await records.put(vm, (record) => {
     const policy = policyAfter(record);
+    guard(record, policy);
     if (record !== undefined && !record.isDisabled) {
       // A guest that has ignored the request to stop is wanted again.
       const desired = isOff ? record.desired : "running";
@@ -61,6 +66,32 @@ export async function enable(
   });
   log.info("VM has high availability", { vm, policy: JSON.stringify(policy) });
   return warning;
+}
+
+/** See HaUseCases.disable. */
+export async function disable({ records, log }: HaParts, vm: string, mode: Mode): Promise<void> {
+  const seen = await records.read(vm);
+  const guard = policyGuard(mode, seen);
+  if (mode.isDryRun) return guard(seen?.value, undefined);
+  const had = await records.isProtected(vm);
+  await records.put(vm, (record) => {
+    guard(record, undefined);
+    return record && { ...record, isDisabled: true };
+  });
+  if (had) log.info("VM has no high availability any more", { vm });
+}
+
+/** Applies the request's guard to the policy alone, since the rest of the record changes by itself. */
+function policyGuard(
+  mode: Mode,
+  seen: { readonly flaw?: unknown } | undefined,
+): (record: StoredHaRecord | undefined, next: OwnerPolicy | undefined) => void {
+  // The API shows a rejected record with the default policy, so that is what the client has read.
+  const unreadable = seen?.flaw === undefined ? undefined : DEFAULT_OWNER_POLICY;
+  return (record, next) => {
+    const current = record?.isDisabled ? undefined : record?.policy ?? unreadable;
+    guardedEdit(mode, HA_POLICIES.name, current && toPolicyJson(current), () => next && toPolicyJson(next));
+  };
 }
 
 /** All reasons why the VM could not be restarted safely. */

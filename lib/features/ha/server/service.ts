@@ -63,13 +63,10 @@ export class HaService implements HaUseCases, Disposable {
     return warning;
   }
 
-  async disable(vm: string, { isDryRun }: Mode = {}): Promise<void> {
-    const { records, log } = this.#o;
+  async disable(vm: string, mode: Mode = {}): Promise<void> {
+    const { disable } = await import("./enable.ts");
     await this.#requireStorage(`disable high availability for VM "${vmName(this.#o, vm)}"`);
-    if (isDryRun) return;
-    const had = await records.isProtected(vm);
-    await records.put(vm, (record) => record && { ...record, isDisabled: true });
-    if (had) log.info("VM has no high availability any more", { vm });
+    await disable(this.#o, vm, mode);
   }
 
   async freeze(

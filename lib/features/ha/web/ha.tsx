@@ -5,7 +5,7 @@ import { span } from "../../../cli/output/human.ts";
 import { parseDuration } from "../../../cli/output/units.ts";
 import type { FenceDeviceListItem, HaHost } from "../../../model/api.gen.ts";
 import { ask } from "../../../page/live/api.ts";
-import { call, unlessChanged, useListed } from "../../../page/live/calls.ts";
+import { call, readTagged, unlessChanged, useListed } from "../../../page/live/calls.ts";
 import type { HostRow } from "../../../page/live/messages.ts";
 import { cluster } from "../../../page/live/store.ts";
 import { Ago, Note } from "../../../page/parts/basics.tsx";
@@ -166,7 +166,9 @@ function fenceOffers(host: HostRow, device: FenceDeviceListItem | undefined): re
   ];
 }
 
-function setDevice({ uuid, name }: HostRow, old: FenceDeviceListItem | undefined): void {
+async function setDevice({ uuid, name }: HostRow, listed: FenceDeviceListItem | undefined): Promise<void> {
+  const tagged = listed && await readTagged("GET /hosts/{uuid}/fence-device", { uuid });
+  const old = tagged?.value;
   const { address = "", user = "", system = "", fingerprint = "", authority = "", poweron = false } = old ??
     {};
   const read = async () => (await ask("GET /fence-devices")).items.find(({ host }) => host === uuid);
@@ -212,7 +214,7 @@ function setDevice({ uuid, name }: HostRow, old: FenceDeviceListItem | undefined
         "power-on": v.poweron,
       });
       return {
-        call: unlessChanged(call("PUT /hosts/{uuid}/fence-device", { uuid, body }), old, read),
+        call: unlessChanged(call("PUT /hosts/{uuid}/fence-device", { uuid, body }, tagged?.etag), old, read),
         words: ["host", "fence", "set", name, v.address, ...words],
         effects: [`The device is checked now. If ${name} fails, it is fenced, and its VMs restart sooner.`],
         done: `The fence device of ${name} was saved.`,

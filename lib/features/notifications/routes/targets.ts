@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { respondEmpty, respondJson } from "../../../http/respond.ts";
-import { DRY_RUN } from "../../../model/dry_run.ts";
-import { nameOf } from "../../../model/access/principal.ts";
+import { addObjectChange } from "../../../api/pipeline/object_change.ts";
+import { respondJson } from "../../../http/respond.ts";
+import { NOTIFY_TARGETS } from "../server/objects.ts";
 import type { NotifyUseCases } from "../server/service.ts";
 import type { Targets } from "../server/targets.ts";
 import { text } from "../../../wire/fields.ts";
@@ -48,7 +48,8 @@ export function addNotifyOperations(
       respondJson(200, { items: await (await targets()).list(), senders: senders().map(({ name }) => name) }),
   );
 
-  endpoints.add(
+  addObjectChange(
+    endpoints,
     {
       ...common,
       id: "NotifyAdd",
@@ -63,13 +64,13 @@ export function addNotifyOperations(
       at: ({ body }) => hasSecret(body) ? signer() : undefined,
       target: ({ body }) => body.name,
       failures: ["duplicate", "unimplemented", ...failures],
-      dryRun: ({ body }) => change((all) => all.add(body, "", DRY_RUN)),
+      kind: NOTIFY_TARGETS,
     },
-    async ({ body, exchange: { principal } }) =>
-      respondJson(201, { key: await change((all) => all.add(body, principal ? nameOf(principal) : "")) }),
+    async ({ body }, mode, user) =>
+      respondJson(201, { key: await change((all) => all.add(body, user, mode)) }),
   );
 
-  endpoints.add({
+  addObjectChange(endpoints, {
     ...common,
     id: "NotifyUpdate",
     method: "put",
@@ -80,13 +81,10 @@ export function addNotifyOperations(
     answers: { 204: { description: "It is changed" } },
     at: ({ body }) => body.password ? signer() : undefined,
     failures: ["not_found", ...failures],
-    dryRun: ({ name, body }) => change((all) => all.update(name, body, "", DRY_RUN)),
-  }, async ({ name, body, exchange: { principal } }) => {
-    await change((all) => all.update(name, body, principal ? nameOf(principal) : ""));
-    return respondEmpty(204);
-  });
+    kind: NOTIFY_TARGETS,
+  }, ({ name, body }, mode, user) => change((all) => all.update(name, body, user, mode)));
 
-  endpoints.add({
+  addObjectChange(endpoints, {
     ...common,
     id: "NotifyDelete",
     method: "delete",
@@ -96,11 +94,8 @@ export function addNotifyOperations(
     at: async ({ name }) =>
       (await (await targets()).list()).some((it) => it.name === name && hasSecret(it)) ? signer() : undefined,
     failures: ["not_found", ...failures],
-    dryRun: ({ name }) => change((all) => all.delete(name, DRY_RUN)),
-  }, async ({ name }) => {
-    await change((all) => all.delete(name));
-    return respondEmpty(204);
-  });
+    kind: NOTIFY_TARGETS,
+  }, ({ name }, mode) => change((all) => all.delete(name, mode)));
 
   endpoints.add({
     ...common,

@@ -118,7 +118,7 @@ export class Targets {
       if (issues.length > 0) throw invalidRequest(issues);
       return target;
     };
-    const { id } = await objects.change(name, edit, DRY_RUN) ?? notFound(name);
+    const { id } = await objects.change(name, edit, { ...mode, ...DRY_RUN }) ?? notFound(name);
     if (password) await service?.set(NOTIFY_SECRET + id, {}, password, by, mode);
     await objects.change(name, (now) => edit(now?.id === id ? now : undefined), mode);
   }
@@ -127,6 +127,7 @@ export class Targets {
     const { objects, secrets: { stored, service } } = this.#o;
     const { spec, flaw } = await objects.find(name);
     if (spec === undefined && flaw === undefined) notFound(name);
+    mode.guard?.check(spec);
     const secret = NOTIFY_SECRET + spec?.id;
     await stored?.refresh();
     if (stored?.items.some((item) => item.name === secret)) await service?.delete(secret, true, mode);

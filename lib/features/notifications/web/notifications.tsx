@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { JSX } from "preact";
 import type { NotifyTarget } from "../../../model/api.gen.ts";
-import { call, useListed } from "../../../page/live/calls.ts";
+import { call, readObject, useListed } from "../../../page/live/calls.ts";
 import { flags } from "../../../page/parts/flags.ts";
 import { showForm } from "../../../page/parts/form_dialog.tsx";
 import { List, type Offer } from "../../../page/parts/list.tsx";
@@ -68,7 +68,11 @@ export function Notifications(): JSX.Element {
   );
 }
 
-function edit({ name, user, ...target }: NotifyTarget): void {
+async function edit({ name }: NotifyTarget): Promise<void> {
+  const { spec: { user, ...target }, etag } = await readObject<NotifyTarget>(
+    "GET /objects/notify/{name}",
+    name,
+  );
   const isMail = target.to.length > 0;
   showForm({
     title: `Edit target ${name}`,
@@ -95,7 +99,7 @@ function edit({ name, user, ...target }: NotifyTarget): void {
       const body = { ...same, only: itemsOf(only), except: itemsOf(except), password: password || undefined };
       const others = { only: only || "none", except: except || "none", password: password !== "" };
       return {
-        call: call("PUT /notify/targets/{name}", { name, body }),
+        call: call("PUT /notify/targets/{name}", { name, body }, etag),
         words: ["notify", "update", name, ...flags({ ...same, ...others })],
         effects: ["Notifications that are already queued are still sent."],
         done: `Target ${name} was updated.`,

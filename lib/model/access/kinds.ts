@@ -1,0 +1,7 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+/** The kinds of object in the access list, for guardedEdit. */
+
+export const TOKENS = { name: "tokens", called: "the token" } as const;
+export const OIDC_SETTINGS = { name: "oidc", called: "the single sign-on settings" } as const;
+export const SECRETS = { name: "secrets", called: "the secret" } as const;
+export const FENCE_DEVICES = { name: "fence-devices", called: "the fence device" } as const;
