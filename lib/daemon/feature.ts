@@ -9,6 +9,7 @@ import type { Problems } from "./problems.ts";
 import type { SharedStorage } from "./shared_storage.ts";
 import type { StartContext } from "./start_context.ts";
 import type { VmManagement } from "./vm_management.ts";
+import type { AssociationProvider } from "../vm/interfaces/hooks.ts";
 
 /** The server side of a feature; see features.md. `Service` is what its routes call. */
 export interface ServerFeature<Service = unknown> {
@@ -18,6 +19,8 @@ export interface ServerFeature<Service = unknown> {
   readonly objectKinds?: readonly FeatureKind<Service>[];
   /** Constructs the service, and registers its jobs and hooks. It runs before recovery, so it does no I/O. */
   open(host: FeatureHost): Service;
+  /** What it has for a VM. A test requires this of every feature that refers to VMs. */
+  associations?(core: Core, service: Service): readonly AssociationProvider[];
   /** Only the handlers may call the service: the OpenAPI document is also generated without one. */
   addRoutes(api: RouteContext, service: Service): void;
 }

@@ -33,7 +33,11 @@ export function openFeatures(
     on: (phase, listener) => listeners[phase].push(listener),
   };
   return {
-    routes: features.map((feature) => featureRoutes(feature, feature.open(host), core.kinds)),
+    routes: features.map((feature) => {
+      const service = feature.open(host);
+      core.hooks.associations.push(...feature.associations?.(core, service) ?? []);
+      return featureRoutes(feature, service, core.kinds);
+    }),
     apiPorts: host.apiPorts,
     enter: (phase) => listeners[phase].forEach((listener) => listener()),
   };

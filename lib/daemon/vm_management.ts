@@ -40,6 +40,7 @@ import { newIdOfHost } from "../model/cluster/host_id.ts";
 import { EndLog } from "../vm/guest/end_log.ts";
 import { RemoteVms } from "../vm/ownership/remote_vms.ts";
 import { RESERVATIONS } from "../registry/reservations.ts";
+import { SAVED_ASSOCIATIONS, SavedAssociations } from "../registry/saved_associations.ts";
 
 /** The use cases, and the records on which they are based. */
 export interface VmManagement {
@@ -147,6 +148,7 @@ export async function openVms(
       baseRecords: bases,
       lunRecords: lunRecords(tree),
       haRecords,
+      savedAssociations: new SavedAssociations(parts.kinds.of(SAVED_ASSOCIATIONS)),
       wipesLuns: context.config.wipeLuns,
       signs: new SignsOfLife(tree),
       rekeyRecords: context.rekeyRecords,

@@ -98,7 +98,7 @@ export async function carryOut(
       said: change.done(result, warning),
       shown: change.shown?.(warning),
       details: {
-        warning: warning || notesIn(result).warning || null,
+        warning: allWarnings(result, warning).join("; ") || null,
         ...change.details?.(result),
       },
       operation,
@@ -129,6 +129,12 @@ function resultOf(reply: Reply): unknown {
     ...(warning !== "" && { warning }),
     ...(until !== null && { trash: { until: Number(until), ...id && { id, undoes: true } } }),
   };
+}
+
+/** That of a change's result and that of its operation. A quick answer has both in each. */
+export function allWarnings(result: unknown, warning: string): readonly string[] {
+  const own = notesIn(result).warning ?? "";
+  return [warning.includes(own) ? "" : own, warning].filter(Boolean);
 }
 
 /** The warning in the result of a change, to follow another text, or empty. */

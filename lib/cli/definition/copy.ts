@@ -6,7 +6,7 @@ import { networkAddress } from "../../model/network_pool.ts";
 import { IMAGES_ROOT, isBelow } from "../../model/paths.ts";
 import { allDisks, type Disk, isWritten, type Vmdef } from "../../model/vm.ts";
 import { isVolume, volumeAt, volumePoolPath } from "../../model/storage/volume.ts";
-import { shared, withoutProtection, withOwnIdentity } from "../../model/definition/second_vm.ts";
+import { inherited, shared, withOwnIdentity } from "../../model/definition/second_vm.ts";
 import { newPath } from "../../model/definition/new_paths.ts";
 
 /**
@@ -38,7 +38,7 @@ export function copyDefinition(def: Vmdef, name: string): Vmdef {
         "without a size, or on a block device. Give the definition another disk first",
     );
   }
-  return { ...withOwnIdentity(def, name), osdisk, disks };
+  return { ...withOwnIdentity(inherited(def, "blank"), name), osdisk, disks };
 }
 
 /**
@@ -62,7 +62,7 @@ export function cloneDefinition(def: Vmdef, name: string, pool?: string): Vmdef 
     taken.add(path);
     return copyOfDisk(disk, disk.path.endsWith(".raw") ? path.replace(/qcow2$/, "raw") : path);
   });
-  return { ...withOwnIdentity(withoutProtection(def), name), osdisk, disks };
+  return { ...withOwnIdentity(inherited(def, "copy"), name), osdisk, disks };
 }
 
 /** A new managed disk with the content and the settings of another one. */

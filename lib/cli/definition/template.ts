@@ -1,10 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import {
-  asNewFile,
-  withNewFiles,
-  withoutProtection,
-  withOwnIdentity,
-} from "../../model/definition/second_vm.ts";
+import { asNewFile, inherited, withNewFiles, withOwnIdentity } from "../../model/definition/second_vm.ts";
 import { VirtxError } from "../../model/error.ts";
 import { type Image, IMAGE_FIELD } from "../../model/storage/image.ts";
 import { allDisks, type Vmdef } from "../../model/vm.ts";
@@ -15,11 +10,12 @@ export function templateDefinition({ name: template, vmdef }: Image, name: strin
     throw new VirtxError("invalid", `Image ${template} is not a template; use it with --image`);
   }
   const disks = allDisks(vmdef).map((disk) => disk.image === undefined ? disk : asNewFile(disk));
-  const custom = [...vmdef.custom.filter((field) => field.name !== IMAGE_FIELD), {
+  const own = withOwnIdentity(inherited(vmdef, "instance"), name);
+  const custom = [...own.custom.filter((field) => field.name !== IMAGE_FIELD), {
     name: IMAGE_FIELD,
     value: template,
   }];
-  return withNewFiles({ ...withOwnIdentity(withoutProtection(vmdef), name), custom }, disks, pool);
+  return withNewFiles({ ...own, custom }, disks, pool);
 }
 
 /** Links the disks that are made from images to them. @throws VirtxError invalid: there is none */

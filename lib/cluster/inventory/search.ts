@@ -78,14 +78,10 @@ export function searchVms(inventory: Inventory, query: VmQuery): Page<VmEntry> {
     (runstate === undefined || vm.runstate === runstate) &&
     (lastrunstate === undefined || vm.lastrunstate === lastrunstate) &&
     (cstate === undefined || vm.cstate === cstate) &&
-    (vlanid === undefined || vm.vlanid === vlanid) &&
     (ts === undefined || vm.ts <= ts) &&
     (hosts === undefined || hosts.includes(vm.host)) &&
     (scope === undefined || isInScope(vm, scope)) &&
-    (name === undefined || vm.name.includes(name)) &&
-    (custom === undefined || vm.custom.some((field) =>
-      field.name === custom.name && (custom.value === undefined || field.value === custom.value)
-    ));
+    matchesDefinition(vm, query);
   const isFiltered = [name, hosts, scope, runstate, lastrunstate, cstate, vlanid, custom, ts].some((filter) =>
     filter !== undefined
   );
@@ -93,6 +89,19 @@ export function searchVms(inventory: Inventory, query: VmQuery): Page<VmEntry> {
     matches: isFiltered ? matches : undefined,
     among: host === undefined ? undefined : inventory.vmsOf(host),
   }, query);
+}
+
+/** The filters that a definition alone decides. */
+export function matchesDefinition(
+  vm: Pick<VmEntry, "name" | "vlanid" | "custom">,
+  { name, vlanid, custom }: VmQuery,
+): boolean {
+  return (vlanid === undefined || vm.vlanid === vlanid) &&
+    (name === undefined || vm.name.includes(name)) &&
+    (custom === undefined ||
+      vm.custom.some((field) =>
+        field.name === custom.name && (custom.value === undefined || field.value === custom.value)
+      ));
 }
 
 /** Returns a page of the matching hosts. @throws VirtxError `invalid` if the cursor is not for this sort */

@@ -23,6 +23,7 @@ import { BACKUP_JOBS, BACKUP_TARGETS } from "./server/objects.ts";
 import type { Track } from "./server/plans.ts";
 import { BackupService } from "./server/service.ts";
 import type { BackupServices } from "./server/targets.ts";
+import { jobAssociations } from "../../scheduler/jobs/associations.ts";
 
 export const backupsFeature: ServerFeature<BackupService> = {
   capabilities: ["backup_jobs", "backup_renames"],
@@ -51,6 +52,8 @@ export const backupsFeature: ServerFeature<BackupService> = {
     registerJobs(host, service);
     return service;
   },
+
+  associations: ({ kinds, hostUuid }) => [jobAssociations("backup-job", kinds.of(BACKUP_JOBS), hostUuid)],
 
   addRoutes(api, service) {
     const { endpoints, tracking, inventory, vms, scheduling, definitionOf, signer, catchUp, clock } = api;

@@ -13,9 +13,11 @@ import { addHaOperations } from "./routes/ha.ts";
 import { powerSwitchOf } from "./server/fence/power_switch.ts";
 import { openFencing } from "./server/fencing.ts";
 import { HaService } from "./server/service.ts";
-import type { FencingUseCases, HaUseCases } from "./server/use_cases.ts";
+import type { FencingUseCases } from "./server/use_cases.ts";
+import { haAssociations } from "./server/associations.ts";
+import { GapReports } from "../../scheduler/jobs/gap_reports.ts";
 
-export const haFeature: ServerFeature<{ readonly ha: HaUseCases; readonly fencing: FencingUseCases }> = {
+export const haFeature: ServerFeature<{ readonly ha: HaService; readonly fencing: FencingUseCases }> = {
   capabilities: ["ha", "ha_tpm"],
 
   open(host) {
@@ -25,17 +27,30 @@ export const haFeature: ServerFeature<{ readonly ha: HaUseCases; readonly fencin
     host.apiPorts.haPolicyOf = async (vm) =>
       (await ha.glance(vm)).vms.find(({ uuid }) => uuid === vm)?.policy;
     host.apiPorts.powerSwitchOf = powerSwitchOf;
+    reportLostPolicies(host);
     host.on("started", () => ha.start());
     // A VM that it claimed now would wait for the next virtxd.
     host.on("stopping", () => ha[Symbol.dispose]());
     return { ha, fencing };
   },
 
+  associations: ({ haRecords }, { ha }) => [haAssociations(haRecords, ha)],
+
   addRoutes({ endpoints, signer, catchUp }, { ha, fencing }) {
     addHaOperations(endpoints, ha, fencing);
     addFencingOperations(endpoints, { fencing, signer, catchUp });
   },
 };
+
+function reportLostPolicies({ core, context, every }: FeatureHost): void {
+  const reports = new GapReports(context.health);
+  const code = "ha_not_restored";
+  const reason = "it had high availability before its restore or switchover, which could not be enabled here";
+  every(15_000, "look for VMs that have lost high availability", () => {
+    const vms = core.vms.primitives.associations.lacking("ha").keys();
+    reports.replace(code, new Map(vms.map((vm) => [vm, { code, subject: `vm:${vm}`, reason }])));
+  });
+}
 
 function createHaService({ core, context }: FeatureHost): HaService {
   const { config, clock, health, metrics, log } = context;
@@ -44,6 +59,7 @@ function createHaService({ core, context }: FeatureHost): HaService {
     self: core.hostUuid,
     records: core.haRecords,
     restarts: core.vms.restarts,
+    associations: core.vms.primitives.associations,
     equipment: core.equipment,
     settings: { coldStartMs: config.haColdStart },
     hypervisor,

@@ -17,6 +17,7 @@ import { NetworkRoutes } from "./routes/common.ts";
 import { addAdoptionOperation } from "./routes/adoption.ts";
 import { addFirewallOperations } from "./routes/firewall.ts";
 import { addForwardOperations } from "./routes/forwards.ts";
+import { networkAssociations } from "./server/associations.ts";
 
 export const networksFeature: ServerFeature<Networks> = {
   capabilities: ["networks", FIREWALL_POLICIES],
@@ -66,6 +67,8 @@ export const networksFeature: ServerFeature<Networks> = {
     every(5_000, "follow the networks", () => networks.wake());
     return resources.use(networks);
   },
+
+  associations: (_core, networks) => networkAssociations(networks),
 
   addRoutes(api, networks) {
     const { endpoints, inventory, hostUuid, forwarder } = api;

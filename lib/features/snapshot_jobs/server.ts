@@ -16,6 +16,7 @@ import { once } from "../../std/once.ts";
 import { addSnapshotJobOperations } from "./routes/jobs.ts";
 import { SNAPSHOT_JOBS, type StoredJob } from "./schema/job.ts";
 import type { JobRunner } from "./server/runner.ts";
+import { jobAssociations } from "../../scheduler/jobs/associations.ts";
 
 const CAPABILITY = "snapshot_jobs";
 
@@ -38,6 +39,8 @@ export const snapshotJobsFeature: ServerFeature<{ readonly jobs: ClusterObjects<
     host.every(15_000, "take the scheduled snapshots", () => inBackground(pass().catch(logFailure)));
     return { jobs };
   },
+
+  associations: ({ kinds, hostUuid }) => [jobAssociations("snapshot-job", kinds.of(SNAPSHOT_JOBS), hostUuid)],
 
   addRoutes({ endpoints, inventory, clock, peerOf }, { jobs }) {
     const runsJobs = (host: string): boolean => peerOf(host)?.capabilities.has(CAPABILITY) ?? true;

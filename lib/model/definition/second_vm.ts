@@ -3,9 +3,89 @@
 import { given } from "../../std/given.ts";
 import { DiskDevice, DiskManagement, DiskProvisioning } from "../enums.ts";
 import { VirtxError } from "../error.ts";
-import { type CloudInit, type Disk, isWritten, type Vmdef } from "../vm.ts";
+import { type CloudInit, type CustomField, type Disk, isTag, isWritten, type Vmdef } from "../vm.ts";
 import { unlessEmpty } from "./cloud_init.ts";
 import { newPath } from "./new_paths.ts";
+import { LEASE_FIELD } from "../lease.ts";
+import { DRAIN_FIELD, RULE_FIELDS, rulesOf } from "../placement_rules.ts";
+import { STACK_FIELD } from "../stack.ts";
+import { BACKUP_FIELDS, BACKUP_PLAIN_FIELD, backupRuleOf } from "../storage/backup.ts";
+import { IMAGE_FIELD } from "../storage/image.ts";
+import { START_FIELDS, startRuleOf } from "./start_order.ts";
+
+/**
+ * - `copy`: a clone, or a VM that is restored from a backup or the trash under another name.
+ * - `instance`: a VM from a template.
+ * - `blank`: a VM with the definition of another, and empty disks.
+ */
+type Heir = "copy" | "instance" | "blank";
+
+interface Setting {
+  readonly heirs: readonly Heir[];
+  /** Whether a custom field belongs to it. */
+  readonly isField?: (field: CustomField) => boolean;
+  /** Removes one that is no custom field. */
+  readonly without?: (def: Vmdef) => Vmdef;
+  /** What may surprise about a copy. */
+  readonly note?: (original: Vmdef, copy: Vmdef) => string | false | undefined;
+}
+
+const ALL: readonly Heir[] = ["copy", "instance", "blank"];
+
+/**
+ * Who inherits which setting. All get the hardware. None gets the identity ({@link withOwnIdentity}), or an
+ * association that goes by the UUID. A test requires a row for each custom field of virtxd.
+ */
+export const INHERITANCE: readonly Setting[] = [
+  {
+    // With the same host name and data, a copy must not come up beside its original unasked.
+    isField: among(START_FIELDS.autostart),
+    heirs: ["instance", "blank"],
+    note: (original, copy) =>
+      startRuleOf(original.custom).autostart &&
+      (startRuleOf(copy.custom).autostart
+        ? "like the original, the copy starts when its host boots"
+        : "unlike the original, the copy does not start when its host boots"),
+  },
+  {
+    // Protection is for the data of one VM. Its copies are often made to be thrown away.
+    without: ({ deletion_protection: _, ...def }) => def,
+    heirs: ["blank"],
+    note: (original, copy) =>
+      original.deletion_protection && !copy.deletion_protection && "the copy is not protected from deletion",
+  },
+  {
+    isField: among(...Object.values(BACKUP_FIELDS), BACKUP_PLAIN_FIELD),
+    heirs: ALL,
+    note: (_original, { custom }) =>
+      backupRuleOf(custom) &&
+      `the copy keeps the backup schedule: every ${custom.find(among(BACKUP_FIELDS.every))?.value}`,
+  },
+  {
+    isField: isTag,
+    heirs: ALL,
+    note(original, copy) {
+      const tags = copy.custom.filter(isTag).map(({ name, value }) => `${name}=${value}`).join(", ");
+      return original.custom.some(isTag) && tags &&
+        `the copy keeps the tags that jobs and firewalls select by: ${tags}`;
+    },
+  },
+  {
+    isField: among(...Object.values(RULE_FIELDS)),
+    heirs: ALL,
+    note(_original, { custom }) {
+      const { hostTags: _, ...rules } = rulesOf(custom);
+      const groups = [...new Set(Object.values(rules).flat())].join(", ");
+      return groups && `the copy is in the placement groups: ${groups}`;
+    },
+  },
+  {
+    isField: among(START_FIELDS.order, START_FIELDS.delay, DRAIN_FIELD, LEASE_FIELD, IMAGE_FIELD),
+    heirs: ALL,
+  },
+  // It has the original's name in it, so it only counts once the copy is renamed to replace that.
+  { isField: among(STACK_FIELD), heirs: ALL },
+];
 
 /** A disk as another VM gets it. A read-only one exists, and is not that VM's to delete. */
 export function shared(disk: Disk): Disk {
@@ -27,9 +107,20 @@ export function withOwnIdentity({ cloud_init, ...def }: Vmdef, name: string, own
   };
 }
 
-/** Protection is for the data of one VM. Its copies are often made to be thrown away. */
-export function withoutProtection({ deletion_protection: _, ...def }: Vmdef): Vmdef {
-  return def;
+/** Leaves out the settings that such a VM does not inherit. */
+export function inherited(def: Vmdef, heir: Heir): Vmdef {
+  const dropped = INHERITANCE.filter(({ heirs }) => !heirs.includes(heir));
+  const custom = def.custom.filter((field) => !dropped.some(({ isField }) => isField?.(field)));
+  return dropped.reduce<Vmdef>((rest, { without }) => without?.(rest) ?? rest, { ...def, custom });
+}
+
+/** A copy is often only made to look at a file, but schedules, jobs and firewalls treat it like any VM. */
+export function copyNotes(original: Vmdef, copy: Vmdef): readonly string[] {
+  return INHERITANCE.flatMap(({ note }) => note?.(original, copy) || []);
+}
+
+function among(...names: readonly string[]): (field: CustomField) => boolean {
+  return ({ name }) => names.includes(name);
 }
 
 export function asNewFile(disk: Disk): Disk {
@@ -49,4 +140,8 @@ export function withNewFiles(def: Vmdef, all: readonly Disk[], pool: string | un
     return { ...disk, path };
   });
   return { ...def, osdisk, disks };
+}
+
+export function withoutProtection({ deletion_protection: _, ...def }: Vmdef): Vmdef {
+  return def;
 }

@@ -15,9 +15,14 @@ import { Check, DialogButtons, Field, Form } from "../parts/forms.tsx";
 import { closeDialog } from "../parts/overlays.tsx";
 import { capitalised } from "../parts/states.tsx";
 import { changeEach, namesOf } from "./requests.ts";
+import { groupedWarnings } from "../../cli/output/grouped_warnings.ts";
+import { forEachConcurrently } from "../../std/concurrently.ts";
 
 /** For VMs on more hosts, the host that serves the page answers for all. */
 const HOSTS_ASKED_MAX = 16;
+
+const DRY_RUNS_MAX = 50;
+const DRY_RUNS_AT_ONCE = 3;
 
 /** How long deleted disks can be restored, or why they may not be. */
 type Safety = { readonly hours: number; readonly loss?: undefined } | { readonly loss: string };
@@ -35,6 +40,10 @@ export function DeleteDialog({ vms }: { readonly vms: readonly VmRow[] }): JSX.E
   const dryRun = useAnswer(
     only && [only, body],
     async (signal) => await call("DELETE /vms/{uuid}", { uuid: only ?? "", body }).check?.(signal),
+  );
+  const losses = useAnswer(
+    only ? undefined : [vms.map(({ uuid }) => uuid), body],
+    (signal) => lossesOf(vms, body, signal),
   );
   const safety = useAnswer(vms.map(({ uuid }) => uuid), (signal) => safetyOf(vms, signal)).value;
   const names = namesOf(vms);
@@ -74,6 +83,7 @@ export function DeleteDialog({ vms }: { readonly vms: readonly VmRow[] }): JSX.E
         </p>
         {dryRun.error && !dryRun.isOutdated && <Note tone="bad">{dryRun.error}</Note>}
         {dryRun.value?.map((text) => <Note key={text} tone="warn">{capitalised(text)}</Note>)}
+        {losses.value?.map((text) => <Note key={text} tone="warn">{text}</Note>)}
         {needsName && (
           <>
             <Note tone="warn">{safety.loss}</Note>
@@ -90,6 +100,23 @@ export function DeleteDialog({ vms }: { readonly vms: readonly VmRow[] }): JSX.E
       </Form>
     </Dialog>
   );
+}
+
+/** The warnings of the dry runs for several VMs. A refusal is reported when it happens. */
+async function lossesOf(
+  vms: readonly VmRow[],
+  body: { readonly deletestorage: boolean },
+  signal: AbortSignal,
+): Promise<readonly string[]> {
+  const asked = vms.slice(0, DRY_RUNS_MAX).map(({ uuid, name }) => ({ uuid, name, warning: "" }));
+  await forEachConcurrently(DRY_RUNS_AT_ONCE, asked, async (vm) => {
+    const warnings = await call("DELETE /vms/{uuid}", { uuid: vm.uuid, body }).check?.(signal).catch(
+      () => [],
+    );
+    vm.warning = warnings?.join("; ") ?? "";
+  });
+  const rest = `Only the first ${DRY_RUNS_MAX} VMs were checked for jobs, forwards and high availability.`;
+  return [...groupedWarnings(asked), ...vms.length > DRY_RUNS_MAX ? [rest] : []];
 }
 
 /** Asks the VMs' own hosts, since each has its own `trash-hours`. */

@@ -11,6 +11,7 @@ import { carryOut, type Outcome, until } from "../live/changes.ts";
 import type { VmRow } from "../live/messages.ts";
 import { cluster, clusterChange } from "../live/store.ts";
 import { tell } from "../parts/overlays.tsx";
+import { groupedWarnings } from "../../cli/output/grouped_warnings.ts";
 
 /** How long a restart waits for the guest to shut down. */
 export const SHUTDOWN_S = 600;
@@ -113,8 +114,9 @@ function report(endings: ReadonlyMap<VmRow, Ending>, { done, after }: Omit<Chang
     const message = messageOf(error);
     if (error) failures.push(message.includes(vm.name) ? message : `${vm.name}: ${message}`);
     if (outcome) changed.push(vm);
-    if (outcome?.warning) tell("warn", `${vm.name}: ${outcome.warning}`);
   }
+  const warnings = changed.map((vm) => ({ name: vm.name, warning: endings.get(vm)?.outcome?.warning }));
+  for (const line of groupedWarnings(warnings)) tell("warn", line);
   for (const vm of changed) after?.(vm);
   if (changed.length > 0) {
     tell("good", `${namesOf(changed)} ${changed.length === 1 ? "was" : "were"} ${done}.`);

@@ -25,6 +25,8 @@ import { watchSources } from "./copies.ts";
 import { requireKnownLayers, requireRolledBack } from "./layered_disks.ts";
 import type { SharedDefinitions } from "./shared_definitions.ts";
 import type { VmWork } from "./work.ts";
+import { copyNotes } from "../../model/definition/second_vm.ts";
+import { showDomain } from "../../domain_xml/show.ts";
 
 /** Dependencies of {@link Original}. */
 export interface OriginalOptions {
@@ -114,11 +116,15 @@ export class Original {
     return contents;
   }
 
-  /** What a clone lacks. */
-  warnings(uuid: string): readonly FieldIssue[] {
+  /** What a clone lacks, or inherits unexpectedly. */
+  warnings(uuid: string, def: Vmdef): readonly FieldIssue[] {
     const tpm =
       "the clone gets an empty TPM, so a disk that is encrypted by the TPM asks for its recovery key";
-    return [hasLocalTpm(this.xml) ? tpm : undefined, lockedScreensWarning(uuid, this.xml)]
+    return [
+      hasLocalTpm(this.xml) ? tpm : undefined,
+      lockedScreensWarning(uuid, this.xml),
+      ...copyNotes(showDomain(uuid, this.xml).def, def),
+    ]
       .flatMap((message) => message === undefined ? [] : [{ field: "clone_of", message }]);
   }
 

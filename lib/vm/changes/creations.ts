@@ -51,6 +51,9 @@ import type { CheckedDefinition, DefinitionChecker } from "./definition_check.ts
 import type { Imports } from "./imports.ts";
 import { type DefinitionObstacle, requireNone } from "./obstacles.ts";
 import type { SharedDefinitions } from "./shared_definitions.ts";
+import { subjectOf, type VmAssociations } from "../associations/associations.ts";
+import { type Succession, succession } from "../associations/succession.ts";
+import type { VmSubject } from "../interfaces/hooks.ts";
 
 /** Dependencies of {@link Creations}. */
 export interface CreationsOptions {
@@ -64,6 +67,7 @@ export interface CreationsOptions {
   readonly registry: Registry;
   readonly vms: LocalVms;
   readonly work: VmWork;
+  readonly associations: VmAssociations;
   readonly changes: Changes;
   readonly checker: DefinitionChecker;
   readonly claims: DiskClaims;
@@ -97,7 +101,7 @@ export class Creations {
     const { hypervisor, platform, storage, vms, work, changes, claims, log, clock } = this.#o;
     const verb = `create VM "${vmdef.name}"`;
     this.#requireHere(verb, host);
-    return await work.onStorage(uuid, verb, async () => {
+    const steps = await work.onStorage(uuid, verb, async () => {
       const started = clock();
       await this.#requireUnused(kept, verb, ova);
       const original = await this.#original({ vmdef, clone_of, ova }, verb);
@@ -138,10 +142,12 @@ export class Creations {
         confirm: async (recorded) =>
           requireNone(await this.#o.checker.taken(uuid, vmdef, undefined, plan, [], { recorded }), verb),
       };
+      const steps = this.#succession({ uuid, def: plan.def, xml: made.newXml }, clone_of, original, restore);
+      await steps?.before();
       if (original?.running) await (await this.#o.liveClones()).apply(original.running, change, control);
       else await changes.apply(change, control);
       await vms.refresh(uuid);
-      for (const { message } of [...checked.warnings, ...original?.warnings(uuid) ?? []]) {
+      for (const { message } of [...checked.warnings, ...original?.warnings(uuid, vmdef) ?? []]) {
         control?.warn(message);
       }
       log.info("VM created", {
@@ -152,8 +158,10 @@ export class Creations {
         warnings: checked.warnings.map(({ message }) => message).join("; ") || undefined,
         ms: clock() - started,
       });
-      return uuid;
+      return steps;
     });
+    for (const loss of await steps?.after() ?? []) control?.warn(loss);
+    return uuid;
   }
 
   async checkCreate(
@@ -178,14 +186,29 @@ export class Creations {
       if (checked.obstacles.length === 0 && original?.running) {
         await (await this.#o.liveClones()).check(original.running, checked.plan.provision);
       }
-      const warnings = [...checked.warnings, ...original?.warnings(uuid) ?? []];
+      const warnings = [...checked.warnings, ...original?.warnings(uuid, vmdef) ?? []];
       const restore = checked.obstacles.length === 0
         ? await this.#restore(uuid, checked.plan.def) ??
           await this.#exported(uuid, checked.plan.def, { ...more, ova })
         : undefined;
-      for (const message of restore?.warnings ?? []) warnings.push({ field: "vmdef", message });
+      const subject = { uuid: kept ?? uuid, def: checked.plan.def, xml: restore?.newXml ?? "" };
+      const losses = await this.#succession(subject, clone_of, original, restore)?.check() ?? [];
+      for (const message of [...restore?.warnings ?? [], ...losses]) {
+        warnings.push({ field: "vmdef", message });
+      }
       return this.#o.checker.verdict({ ...checked, warnings });
     });
+  }
+
+  /** Undefined unless the VM is a clone, or is restored from a backup. */
+  #succession(
+    vm: VmSubject,
+    cloneOf?: string,
+    original?: Original,
+    restore?: RestorePlan,
+  ): Succession | undefined {
+    const from = cloneOf && original ? subjectOf(cloneOf, original.xml) : restore?.predecessor;
+    return from && succession(this.#o.associations, from, vm);
   }
 
   /** Undefined unless a disk comes from a backup. */

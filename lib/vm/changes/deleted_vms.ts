@@ -37,10 +37,13 @@ import { hasLocalVariables } from "./variables.ts";
 import type { RemoteVms } from "../ownership/remote_vms.ts";
 import { requireNone } from "./obstacles.ts";
 import { showDomain } from "../../domain_xml/show.ts";
+import { subjectOf } from "../associations/associations.ts";
+import type { Succession } from "../associations/succession.ts";
+import { undeletion, type UndeletionOptions } from "../associations/undeletion.ts";
 
 const HOUR_MS = 3_600_000;
 
-export interface DeletedVmsOptions {
+export interface DeletedVmsOptions extends UndeletionOptions {
   readonly hostUuid: string;
   readonly trash: Trash;
   readonly storage: Pick<Storage, "disks" | "layers" | "states" | "tpm" | "trash" | "variables">;
@@ -133,6 +136,7 @@ export class DeletedVms implements TrashUseCases {
       });
     const warnings: string[] = [];
     let vm = "";
+    let steps: Succession | undefined;
     const attempt = crypto.randomUUID();
     let reclaimed: readonly string[] = [];
     // Another VM may name one of the paths. It must not start between the return of the file and the
@@ -181,6 +185,8 @@ export class DeletedVms implements TrashUseCases {
           isGiven = true;
           return undefined;
         };
+        steps = undeletion(this.#o, subjectOf(info.vm, info.xml), subjectOf(uuid, xml));
+        await steps.before();
         const refusal = await define(uuid, xml, secretXml && edited(secretXml), free, giveState);
         if (refusal === undefined) {
           vm = uuid;
@@ -221,6 +227,7 @@ export class DeletedVms implements TrashUseCases {
       warnings.push(...await this.#relink(plan));
     }
     warnings.push(...await this.#damages(files, entry?.info?.deletedAt ?? 0));
+    if (vm !== "") warnings.push(...await steps?.after() ?? []);
     log.info("restored from the trash", { entry: id, vm: vm || undefined, files: files.join(", ") });
     return { vm, files, warnings };
   }
@@ -340,11 +347,15 @@ export class DeletedVms implements TrashUseCases {
     this.#o.log.info("the trash is emptied as asked", { entry: id });
   }
 
-  async checkRestore(id: string, options: UndeleteOptions = {}): Promise<void> {
+  async checkRestore(id: string, options: UndeleteOptions = {}): Promise<string | undefined> {
     const entry = (await this.#o.trash.list()).find((candidate) => candidate.id === id);
     const plan = entry?.info && await this.#plan(entry, entry.info, options);
     await this.#o.trash.checkRestore(id, plan?.target);
-    if (plan?.stored.xml !== undefined) plan.edited(plan.stored.xml);
+    if (plan?.stored.xml === undefined) return undefined;
+    const restored = subjectOf(plan.uuid, plan.edited(plan.stored.xml));
+    if (await this.#hostOf(plan.uuid) !== undefined) return undefined;
+    const steps = undeletion(this.#o, subjectOf(plan.stored.vm, plan.stored.xml), restored);
+    return (await steps.check()).join("; ") || undefined;
   }
 
   async checkEmpty(id: string, { force }: { readonly force?: boolean | undefined }): Promise<void> {

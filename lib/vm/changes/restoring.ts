@@ -17,6 +17,7 @@ import type { ChangePlan } from "./change_plan.ts";
 import type { SharedDefinitions } from "./shared_definitions.ts";
 import { Generations } from "./generations.ts";
 import { backedUpState } from "./machine_state.ts";
+import type { Predecessor } from "../associations/succession.ts";
 
 interface Options {
   readonly storage: Pick<Storage, "backups" | "states" | "tpm" | "trash" | "variables">;
@@ -27,6 +28,7 @@ interface Options {
 export interface RestorePlan extends Pick<ChangePlan, "copies" | "complete"> {
   readonly newXml: string;
   readonly warnings: readonly string[];
+  readonly predecessor?: Predecessor | undefined;
 }
 
 /**
@@ -63,6 +65,7 @@ export async function planRestore(
       newXml: stored?.instance
         ? withCloudInstance(xml, inheritedInstance(uuid, def, stored.def, stored.instance))
         : xml,
+      predecessor: stored && { uuid: from.vm, def: stored.def },
       warnings: [
         ...warnings,
         lockedScreensWarning(uuid, xml) ?? [],

@@ -6,7 +6,7 @@ import { withMovedDisks } from "../../domain_xml/copies/moved_disks.ts";
 import { readTree } from "../../domain_xml/copies/snapshots.ts";
 import { editDomainXml } from "../../domain_xml/edit/edit.ts";
 import { parseDomainXml } from "../../domain_xml/parse.ts";
-import { withOwnIdentity } from "../../model/definition/second_vm.ts";
+import { inherited, withOwnIdentity } from "../../model/definition/second_vm.ts";
 import { withRemovedSettings } from "../../model/definition/settings.ts";
 import { newNameProblem } from "../../model/definition/validate.ts";
 import type { Firmware } from "../../model/enums.ts";
@@ -72,7 +72,8 @@ export interface Renaming {
 export function renamedXml(xml: string, { name, paths, newUuid, context }: Renaming): string {
   const own = newUuid === undefined ? xml : cloneXml(xml, newUuid);
   const { def } = parseDomainXml(xml);
-  const wanted = newUuid === undefined ? { ...def, name } : withOwnIdentity(def, name);
+  const kept = newUuid === undefined && name === def.name ? def : inherited(def, "copy");
+  const wanted = newUuid === undefined ? { ...kept, name } : withOwnIdentity(kept, name);
   const edited = editDomainXml(
     own,
     withRemovedSettings(wanted, parseDomainXml(own).def),

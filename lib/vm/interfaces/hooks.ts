@@ -6,6 +6,7 @@ import type { ErrorCode } from "../../model/error_codes.ts";
 import type { Assignment } from "../../model/network.ts";
 import type { Vmdef } from "../../model/vm.ts";
 import type { ManagedNic } from "../../wire/nics.ts";
+import type { Association, AssociationKind } from "../../model/association.ts";
 
 /** What VMs need from managed networks. */
 export interface ManagedNetworks {
@@ -34,6 +35,31 @@ interface DiskCleanup {
   run(vm: string): Promise<void>;
 }
 
+/** A VM of this host, or one as it would be defined here. */
+export interface VmSubject {
+  readonly uuid: string;
+  readonly def: Vmdef;
+  readonly xml: string;
+}
+
+/** Periodic work takes the cluster objects as this host last read them. */
+export type Freshness = "fresh" | "cached";
+
+/** Says what a feature has for a VM, so that deletions, restores, copies and switchovers account for it. */
+export interface AssociationProvider {
+  readonly kind: AssociationKind;
+  /** The kinds of cluster object that it answers for. A test requires all that refer to VMs. */
+  readonly objectKinds: readonly string[];
+  /** What applies to the VM in this cluster, or would if it existed. */
+  list(vm: Omit<VmSubject, "xml">, freshness: Freshness): Promise<readonly Omit<Association, "kind">[]>;
+  /**
+   * Sets up what the VM had. Without this, the loss is reported. In a dry run, the VM does not exist yet.
+   * @param had may come from a backup or a remote, so its settings need a check
+   * @returns why that is not possible
+   */
+  restore?(vm: VmSubject, had: Association, mode: Mode): Promise<string | undefined>;
+}
+
 /** Where features take part in a VM's life cycle. They fill it in before recovery begins. */
 export class VmHooks {
   /** Run before each start of a guest. */
@@ -43,5 +69,6 @@ export class VmHooks {
   /** Run when the daemon starts, before temporary files are removed and the journal is replayed. */
   readonly recoverySteps: Recoverable[] = [];
   readonly diskCleanups: DiskCleanup[] = [];
+  readonly associations: AssociationProvider[] = [];
   networks: ManagedNetworks | undefined;
 }

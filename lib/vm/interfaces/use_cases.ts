@@ -334,7 +334,7 @@ export interface TrashUseCases {
   empty(id: string, options: { readonly force?: boolean | undefined }): Promise<void>;
   /** Empties every entry that needs no force. */
   emptyAll(): Promise<EmptiedTrash>;
-  /** The dry runs of {@link restore} and {@link empty}. */
-  checkRestore(id: string, options?: UndeleteOptions): Promise<void>;
+  /** The dry runs of {@link restore}, which may return a warning, and {@link empty}. */
+  checkRestore(id: string, options?: UndeleteOptions): Promise<string | undefined>;
   checkEmpty(id: string, options: { readonly force?: boolean | undefined }): Promise<void>;
 }

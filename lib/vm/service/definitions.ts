@@ -28,7 +28,7 @@ export function createDefinitionParts(
 ): DefinitionParts {
   const { hypervisor, monitor, equipment, hooks, platform, inventory, storage, registry, ends } = options;
   const { remoteVms, wipesLuns, clock, log, fault } = options;
-  const { vms, runs, pending, variables } = local;
+  const { vms, runs, pending, variables, associations } = local;
   const { claims, index, diskUsers, owners, holders, nameClaims } = ownership;
   const { shared, changes, work, disks } = journaling;
   const { wipes, guestLeases, attachments } = devices;
@@ -70,6 +70,7 @@ export function createDefinitionParts(
     registeredVms: new RegisteredVms({ inventory, registry }),
   });
   const creations = new Creations({
+    associations,
     hypervisor,
     monitor,
     platform,

@@ -8,6 +8,7 @@ import { PendingChanges } from "../local/pending_changes.ts";
 import { VmTurns } from "../local/turns.ts";
 import { OperationLog } from "../operations/operation_log.ts";
 import type { VmServiceOptions } from "./options.ts";
+import { VmAssociations } from "../associations/associations.ts";
 
 /** How long an operation waits for earlier ones on the same VM. */
 const TURN_TIMEOUT_MS = 60_000;
@@ -22,6 +23,7 @@ export interface LocalParts {
   readonly vmName: (vm: string) => string;
   readonly hostName: (uuid: string) => string;
   readonly desired: DesiredStates;
+  readonly associations: VmAssociations;
   readonly pending: PendingChanges;
   readonly operationLog: OperationLog;
   readonly variables: Variables;
@@ -29,6 +31,7 @@ export interface LocalParts {
 
 export function createLocalParts(options: VmServiceOptions, isLeaving: (vm: string) => boolean): LocalParts {
   const { hypervisor, monitor, inventory, storage, vmRecords, haRecords, clock, log } = options;
+  const { hooks, savedAssociations } = options;
 
   const vms = new LocalVms({ hypervisor, monitor, inventory, log, isLeaving });
   const locks = new KeyedMutex();
@@ -38,8 +41,22 @@ export function createLocalParts(options: VmServiceOptions, isLeaving: (vm: stri
   const vmName = (vm: string): string => vms.nameOf(vm);
   const hostName = (uuid: string): string => inventory.host(uuid)?.def.name ?? uuid;
   const desired = new DesiredStates({ haRecords, vmRecords, monitor, storage, clock, log, vms });
+  const associations = new VmAssociations({ hooks, savedAssociations, monitor, log });
   const pending = new PendingChanges({ hypervisor, log });
   const operationLog = new OperationLog({ hypervisor, clock, log });
   const variables = new Variables({ hypervisor, storage, log });
-  return { vms, locks, locked, turns, runs, vmName, hostName, desired, pending, operationLog, variables };
+  return {
+    vms,
+    locks,
+    locked,
+    turns,
+    runs,
+    vmName,
+    hostName,
+    desired,
+    associations,
+    pending,
+    operationLog,
+    variables,
+  };
 }

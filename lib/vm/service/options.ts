@@ -27,6 +27,7 @@ import type { MigrationPeers } from "../interfaces/migration_peers.ts";
 import type { OtherHosts } from "../interfaces/other_hosts.ts";
 import type { LastOwners } from "../ownership/last_owners.ts";
 import type { RemoteVms } from "../ownership/remote_vms.ts";
+import type { SavedAssociations } from "../../registry/saved_associations.ts";
 
 /** Dependencies of the VM service. `fault` is called at each named step of a change. */
 export interface VmServiceOptions {
@@ -51,6 +52,7 @@ export interface VmServiceOptions {
   readonly baseRecords: BaseRecords;
   readonly lunRecords: LunRecords;
   readonly haRecords?: HaRecords | undefined;
+  readonly savedAssociations?: SavedAssociations | undefined;
   readonly ends?: EndLog | undefined;
   /** Whether the `prov` of a new LUN is honoured. */
   readonly wipesLuns?: boolean | undefined;

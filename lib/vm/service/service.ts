@@ -40,6 +40,7 @@ import { createMigrationParts } from "./migration.ts";
 import type { VmServiceOptions } from "./options.ts";
 import { createOwnershipParts } from "./ownership.ts";
 import type { RemoteVms } from "../ownership/remote_vms.ts";
+import type { VmAssociations } from "../associations/associations.ts";
 
 /** What features build their own operations on VMs from. */
 interface VmPrimitives {
@@ -47,6 +48,7 @@ interface VmPrimitives {
   readonly work: VmWork;
   /** One lock per VM. */
   readonly locks: KeyedMutex;
+  readonly associations: VmAssociations;
   readonly runs: BackupRuns;
   readonly holders: VmHolders;
   readonly owners: DiskOwners;
@@ -82,6 +84,8 @@ export interface VmService extends VmUseCases, MigrationTargetUseCases, AsyncDis
     | "openChanges"
     | "storage"
     | "updates"
+    | "associations"
+    | "hooks"
     | "context"
     | "remoteVms"
   >;
@@ -130,7 +134,7 @@ export function createVmService(options: VmServiceOptions): VmService {
   const running = createGuestParts(options, local, ownership, journaling, devices, definitions, migration);
 
   const { hypervisor, monitor, storage, registry, journal, secrets, clock, log } = options;
-  const { vms, locks, runs, desired } = local;
+  const { vms, locks, runs, desired, associations } = local;
   const { localDisks, clones, index, owners, holders, lunGuests, cloneBases, nameClaims } = ownership;
   const { liveDisks } = ownership;
   const { shared, settlement, work, disks, diskRecovery } = journaling;
@@ -171,7 +175,17 @@ export function createVmService(options: VmServiceOptions): VmService {
     restarts,
     disks,
     diskRecovery,
-    primitives: { vms, work, locks, runs, holders, owners, shared, remoteVms: options.remoteVms },
+    primitives: {
+      vms,
+      work,
+      locks,
+      associations,
+      runs,
+      holders,
+      owners,
+      shared,
+      remoteVms: options.remoteVms,
+    },
     tpmMirror,
     owners,
     nameClaims,
@@ -182,6 +196,8 @@ export function createVmService(options: VmServiceOptions): VmService {
     workflows,
     migrations,
     forTrash: {
+      associations,
+      hooks: options.hooks,
       remoteVms: options.remoteVms,
       owners,
       openChanges,

@@ -15,6 +15,7 @@ import { ExitCode } from "../../core/exit_code.ts";
 import type { Input } from "../../core/input.ts";
 import { counted, instant } from "../../output/human.ts";
 import { sanitize } from "../../output/sanitize.ts";
+import { warningIn } from "../../../http/warning.ts";
 
 type Entry = TrashedVm & Named;
 type Result = Pick<Outcome, "said" | "details">;
@@ -103,9 +104,10 @@ async function restore(
   const request = { uuid: entry.id, body };
   try {
     if (isDryRun) {
-      await cluster.dryRun(requestFor("POST /trash/{uuid}/restore", request));
+      const { headers } = await cluster.dryRun(requestFor("POST /trash/{uuid}/restore", request));
+      const warning = warningIn(headers);
       return {
-        said: `would be restored, with ${counted(entry.files.length, "file")}`,
+        said: `would be restored, with ${counted(entry.files.length, "file")}${warning && `; ${warning}`}`,
         details: { vmuuid: entry.vm },
       };
     }

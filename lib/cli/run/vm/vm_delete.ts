@@ -12,7 +12,7 @@ import { isVolume } from "../../../model/storage/volume.ts";
 import { isWipedWithVm } from "../../../model/wipe.ts";
 import { forEachConcurrently } from "../../../std/concurrently.ts";
 import { doEach } from "../../changes/bulk.ts";
-import { carryOut, type Change, warningOf } from "../../changes/change.ts";
+import { allWarnings, carryOut, type Change } from "../../changes/change.ts";
 import { stopFirst, stopOptionsOf } from "../../changes/power.ts";
 import { confirm } from "../../changes/prompt.ts";
 import { selectVms } from "../../changes/select.ts";
@@ -25,6 +25,7 @@ import { counted, instantOrNull, nameList, span } from "../../output/human.ts";
 import { sanitize } from "../../output/sanitize.ts";
 import { sizeOf } from "../../output/units.ts";
 import { vmListView } from "../../views/vm_list.ts";
+import { showWarnings } from "../../changes/preview.ts";
 
 const HOUR_MS = 3_600_000;
 /** The most VMs whose disks are listed. */
@@ -63,6 +64,14 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
   const hosts = deletestorage && (now || !yes) ? [...new Set(vms.map(({ host }) => host))] : [];
   const hours = await hoursOf(cluster, hosts);
   if (deletestorage && !yes) showDisks(context, vms, fates);
+  if (!yes) {
+    await showWarnings(
+      context,
+      vms,
+      async ({ uuid }) =>
+        (await ifAnswered(cluster.vm(uuid)))?.tag && await lossesOf(cluster, uuid, { deletestorage, now }),
+    );
+  }
   // The trash does not keep volumes, and a VM that could not be read may have some.
   const hasVolumes = deletestorage &&
     vms.some(({ uuid }) => fates.get(uuid)?.deleteddisks.some(isVolume) ?? true);
@@ -81,9 +90,9 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
       // Earlier versions refuse this field. They have no trash, so the disks are removed at once anyway.
       body: { deletestorage, wipe, wiperate, stop, ...(now && (hours.get(vm.host) ?? 0) > 0 && { now }) },
     }),
-    done: (result) =>
+    done: (result, warning) =>
       `deleted${trashOf(result, "its disks can be restored")}${keptOf(fates.get(vm.uuid))}${
-        warningOf(result)
+        allWarnings(result, warning).map((text) => `; ${text}`).join("")
       }`,
     details: (result) => ({
       ...fates.has(vm.uuid) && { keptdisks: fates.get(vm.uuid)?.keptdisks },
@@ -147,7 +156,12 @@ async function tryOut(
     try {
       const read = isPlain ? await ifAnswered(cluster.vm(uuid)) : await cluster.vm(uuid);
       // A host of the prototype has no tags. It would ignore dry_run and delete the VM.
-      if (!read?.tag || isPlain && !read.def.deletion_protection) continue;
+      if (!read?.tag) continue;
+      if (isPlain && !read.def.deletion_protection) {
+        const losses = context.options.quiet ? "" : await lossesOf(cluster, uuid, body);
+        if (losses) say(losses);
+        continue;
+      }
       const { headers } = await cluster.dryRun(requestFor("DELETE /vms/{uuid}", { uuid, body }));
       const warning = warningIn(headers);
       if (warning !== "") say(warning);
@@ -159,6 +173,17 @@ async function tryOut(
     }
   }
   return code;
+}
+
+/** What the VM's host warns of, even if the guest still runs. Never ask a host of the prototype. */
+async function lossesOf(
+  cluster: Cluster,
+  uuid: string,
+  body: BodyOf<"DELETE /vms/{uuid}">,
+): Promise<string | undefined> {
+  const request = requestFor("DELETE /vms/{uuid}", { uuid, body: { ...body, stop: { force: 1 } } });
+  const reply = await ifAnswered(cluster.dryRun(request));
+  return reply && warningIn(reply.headers);
 }
 
 /** Lists the disks that will be deleted. */

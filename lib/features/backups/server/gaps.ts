@@ -13,6 +13,8 @@ import type { Clock } from "../../../std/clock.ts";
 import type { BackupStore } from "../../../storage/backups/backup_store.ts";
 import type { StoredJob } from "../schema/jobs.ts";
 import { jobOf, keyOf, type PlanStatus } from "./plans.ts";
+import type { VmAssociations } from "../../../vm/associations/associations.ts";
+import { associationsText } from "../../../model/association.ts";
 
 const UPLOAD_LATE_MS = 86_400_000;
 /** How often the backups of a VM that has left its job are read again. Somebody may have deleted them. */
@@ -28,6 +30,7 @@ export interface BackupGapsOptions {
   readonly inventory: Inventory;
   readonly monitor: { readonly uuid: string };
   readonly store: Pick<BackupStore, "list" | "probe" | "vms">;
+  readonly associations?: Pick<VmAssociations, "lacking">;
   readonly clock: Clock;
   readonly log: Logger;
   readonly health?: Health | undefined;
@@ -120,7 +123,8 @@ export class BackupGaps {
    */
   async reportUncovered(all: Iterable<StoredJob>, isUnsure: boolean): Promise<void> {
     const { inventory, monitor, log } = this.#o;
-    const jobs = [...all].filter(({ enabled }) => enabled).map(inAnyState);
+    const stored = [...all];
+    const jobs = stored.filter(({ enabled }) => enabled).map(inAnyState);
     const covered = new Set<string>();
     const empty = new Map<string, Fault>();
     for (const job of jobs) {
@@ -141,8 +145,24 @@ export class BackupGaps {
       .finally(() => this.#isReading = false);
     this.#reports.replace(
       "backup_uncovered",
-      new Map(vms.flatMap((vm) => jobs.flatMap((job) => this.#dropped(vm, job)))),
+      new Map([
+        ...vms.flatMap((vm) => jobs.flatMap((job) => this.#dropped(vm, job))),
+        ...this.#leftBehind(vms, stored),
+      ]),
     );
+  }
+
+  /** The VMs whose jobs have stayed at a remote. Even a disabled job's exclusion accepts that. */
+  #leftBehind(vms: readonly VmEntry[], jobs: readonly StoredJob[]): [string, Fault][] {
+    const lacking = this.#o.associations?.lacking("backup-job");
+    return vms.flatMap(({ uuid }): [string, Fault][] => {
+      const had = lacking?.get(uuid);
+      if (had === undefined || jobs.some(({ exclude }) => exclude.includes(uuid))) return [];
+      const reason = `it had ${
+        associationsText(had)
+      } at the remote that it came from, and nothing backs it up here`;
+      return [[uuid, { code: "backup_uncovered", subject: `vm:${uuid}`, reason }]];
+    });
   }
 
   #dropped({ uuid }: VmEntry, job: StoredJob): [string, Fault][] {

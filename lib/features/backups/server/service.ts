@@ -15,10 +15,12 @@ import type { BackupPlan, PlanStatus, Track } from "./plans.ts";
 import { BackupSchedule } from "./schedule.ts";
 import type { BackupServices } from "./targets.ts";
 import type { LazyBackups } from "./use_cases.ts";
+import type { VmAssociations } from "../../../vm/associations/associations.ts";
 
 type BackupServiceOptions = Omit<BackupsOptions & DrillsOptions, "store"> & {
   readonly storage: Pick<Storage, "backupAlerts">;
   readonly backupServices: BackupServices;
+  readonly associations: Pick<VmAssociations, "lacking">;
   readonly health?: Health | undefined;
 };
 
@@ -27,6 +29,7 @@ export class BackupService implements LazyBackups {
   readonly #o: BackupServiceOptions;
   #hasScheduled = false;
   #hadTargets = false;
+  #hadLosses = false;
   #planner: BackupSchedule | undefined;
   /** Undefined until a part has been loaded. */
   #store: BackupsOptions["store"] | undefined;
@@ -84,9 +87,10 @@ export class BackupService implements LazyBackups {
    * @param isUnsure whether the inventory may lack the VMs of other hosts
    */
   async reportBackupGaps(isUnsure = false): Promise<void> {
-    if (this.#planner === undefined) return;
+    this.#hadLosses ||= this.#o.associations.lacking("backup-job").size > 0;
+    if (this.#planner === undefined && !this.#hadLosses) return;
     const gaps = await this.#gaps();
-    gaps.reportLate(this.#planner.status);
+    gaps.reportLate(this.backupPlans);
     await gaps.reportUncovered(this.#o.backupServices.backupJobs.cached.values(), isUnsure);
   }
 

@@ -94,11 +94,15 @@ function policyGuard(
   };
 }
 
-/** All reasons why the VM could not be restarted safely. */
-async function objections(
+/**
+ * All reasons why the VM could not be restarted safely.
+ * @param isForeseen whether the VM may not exist yet, so that neither libvirt nor other hosts can be asked
+ */
+export async function objections(
   parts: HaParts,
   domain: { readonly uuid: string; readonly xml: string; readonly isOff: boolean },
   policy: OwnerPolicy,
+  isForeseen: boolean = false,
 ): Promise<readonly string[]> {
   const { self, storage, hypervisor, restarts } = parts;
   const { uuid, xml, isOff } = domain;
@@ -106,7 +110,8 @@ async function objections(
   if (objection !== undefined) return [`host ${hostName(parts, self)} cannot use leases: ${objection}`];
   const reasons = await unfitness(parts, domain, policy);
   if (reasons.length === 0 && policy.class === "anywhere") {
-    reasons.push(...await withoutTarget(parts, domain));
+    if (!isForeseen) reasons.push(...await withoutTarget(parts, domain));
+    else if ([...parts.inventory.hosts()].length < 2) reasons.push(noTarget("there is none"));
   }
   if (planLeases(uuid, xml, storage).keys.length === 0) {
     reasons.push("it gets no lease, because none of its disks is on shared storage");
@@ -114,7 +119,7 @@ async function objections(
     const first = declinesLeases(uuid, xml) ? "set --lease yes, " : "";
     reasons.push(`its guest runs without a lease (${first}stop it and start it again)`);
   }
-  if ((await hypervisor.kept(uuid)).autostart) {
+  if (!isForeseen && (await hypervisor.kept(uuid)).autostart) {
     reasons.push(`libvirt would start it with its host, too (virsh autostart --disable ${uuid})`);
   }
   return reasons;
@@ -132,6 +137,9 @@ async function withoutTarget(
     );
   });
   if (refusals.some((reasons) => reasons.length === 0)) return [];
-  const why = refusals.flat().join(", ") || "there is none";
-  return [`no other host can take it (${why}); --class home restarts it on its own host only`];
+  return [noTarget(refusals.flat().join(", ") || "there is none")];
+}
+
+function noTarget(why: string): string {
+  return `no other host can take it (${why}); --class home restarts it on its own host only`;
 }

@@ -3,12 +3,13 @@ import { logPeriodicFailure } from "../../../diagnostics/defect.ts";
 import type { HaFreeze } from "../../../model/api.gen.ts";
 import type { Mode } from "../../../model/dry_run.ts";
 import { VirtxError } from "../../../model/error.ts";
-import type { EvictedVm, HaEvent, HaPolicyChange, HaStatus } from "../../../model/cluster/ha.ts";
+import type { EvictedVm, HaEvent, HaPolicyChange, HaStatus, OwnerPolicy } from "../../../model/cluster/ha.ts";
 import { regularly } from "../../../std/regularly.ts";
 import type { CheckDepth } from "../../../storage/drivers/driver.ts";
 import type { HaLoop } from "./loop.ts";
 import { type HaParts, vmName } from "./observe/parts.ts";
 import type { EvictionOrder, HaUseCases } from "./use_cases.ts";
+import type { VmSubject } from "../../../vm/interfaces/hooks.ts";
 
 /** How often a host that uses leases looks whether some VM has got high availability. */
 const LOOK_MS = 5_000;
@@ -63,10 +64,17 @@ export class HaService implements HaUseCases, Disposable {
     return warning;
   }
 
+  /** What would speak against {@link enable} once a VM is defined here. */
+  async foreseenObjections({ uuid, xml }: VmSubject, policy: OwnerPolicy): Promise<readonly string[]> {
+    const { objections } = await import("./enable.ts");
+    return await objections(this.#o, { uuid, xml, isOff: true }, policy, true);
+  }
+
   async disable(vm: string, mode: Mode = {}): Promise<void> {
     const { disable } = await import("./enable.ts");
     await this.#requireStorage(`disable high availability for VM "${vmName(this.#o, vm)}"`);
     await disable(this.#o, vm, mode);
+    if (!mode.isDryRun) await this.#o.associations?.forget(vm, "ha");
   }
 
   async freeze(

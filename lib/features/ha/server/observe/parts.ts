@@ -15,6 +15,7 @@ import type { Storage } from "../../../../storage/host/storage.ts";
 import type { Restarts } from "../../../../vm/restarts.ts";
 import type { Operations } from "../../../../vm/operations/operations.ts";
 import type { HaSettings } from "../../model/decide/types.ts";
+import type { VmAssociations } from "../../../../vm/associations/associations.ts";
 
 /** What high availability looks at and acts through. */
 export interface HaParts {
@@ -35,6 +36,7 @@ export interface HaParts {
   readonly settings: Partial<HaSettings>;
   readonly clock: Clock;
   readonly health: Health;
+  readonly associations?: Pick<VmAssociations, "forget">;
   readonly metrics: Metrics;
   readonly log: Logger;
 }

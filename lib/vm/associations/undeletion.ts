@@ -1,0 +1,46 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import { isDefect } from "../../diagnostics/defect.ts";
+import { copyNotes } from "../../model/definition/second_vm.ts";
+import { errorMessage } from "../../model/error.ts";
+import type { VmHooks, VmSubject } from "../interfaces/hooks.ts";
+import type { VmAssociations } from "./associations.ts";
+import { type Succession, succession } from "./succession.ts";
+
+export interface UndeletionOptions {
+  readonly associations: VmAssociations;
+  readonly hooks: Pick<VmHooks, "networks">;
+}
+
+/** What a VM regains and loses when it leaves the trash. Under another name or UUID, it is a copy. */
+export function undeletion(
+  { associations, hooks }: UndeletionOptions,
+  deleted: VmSubject,
+  vm: VmSubject,
+): Succession {
+  const isCopy = vm.uuid !== deleted.uuid || vm.def.name !== deleted.def.name;
+  const { check, before, after } = succession(associations, deleted, vm, isCopy);
+  const notes = async (): Promise<readonly string[]> => [
+    ...await networkWarnings(hooks, vm),
+    ...isCopy ? copyNotes(deleted.def, vm.def) : [],
+  ];
+  return {
+    check: async () => [...await notes(), ...await check()],
+    before,
+    after: async () => [...await notes(), ...await after()],
+  };
+}
+
+/** A lost address, network or group is no reason to refuse: the disks would expire in the trash. */
+async function networkWarnings(
+  { networks }: UndeletionOptions["hooks"],
+  { uuid, def }: VmSubject,
+): Promise<readonly string[]> {
+  try {
+    return (await networks?.obstacles(uuid, def) ?? []).map(({ message }) =>
+      `it cannot start: ${message}; change its NIC with virtx vm update --net`
+    );
+  } catch (error) {
+    if (isDefect(error)) throw error;
+    return [`cannot tell whether its addresses are free: ${errorMessage(error)}`];
+  }
+}
