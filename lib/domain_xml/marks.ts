@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 /** Marks in the metadata of a VM for work that must be ended, also after a crash or on another host. */
+import { XmlDocument } from "./xml/document.ts";
 import { element, printXml } from "./xml/element.ts";
-import { metadataEntry, WORK_NAMESPACES } from "./metadata.ts";
+import { metadataEntry, putMetadata, WORK_NAMESPACES } from "./metadata.ts";
 import { readXml } from "./xml/read.ts";
 
 /**
@@ -23,4 +24,12 @@ export function readMark(xml: string | undefined, kind: MarkKind): string | unde
 export function markChange(kind: MarkKind, text: string | undefined) {
   const uri = WORK_NAMESPACES[kind];
   return { uri, key: uri, xml: text === undefined ? text : printXml(element("mark", {}, text)), live: false };
+}
+
+/** The definition with a mark. */
+export function withMark(xml: string, kind: MarkKind, text: string): string {
+  const document = XmlDocument.parse(xml, "domain");
+  const xmlns = WORK_NAMESPACES[kind];
+  putMetadata(document.root, xmlns, element("mark", { xmlns }, text));
+  return document.print();
 }

@@ -393,7 +393,7 @@ export interface StopOptions { readonly force?: 0 | 1 | 2 | undefined; readonly 
 export interface StorageAssignment { readonly host: string }
 export interface StorageFenceOptions { readonly fence: boolean; readonly host?: string | undefined }
 export interface StorageWipeOptions { readonly mode: "discard" | "zero"; readonly rate?: number | undefined; readonly partitioned?: boolean | undefined; readonly host?: string | undefined }
-export interface SwitchoverOptions { readonly force?: number | undefined; readonly force_after?: number | undefined }
+export interface SwitchoverOptions { readonly force?: number | undefined; readonly force_after?: number | undefined; readonly allow_weaker_firewall?: boolean | undefined }
 export interface TemplateOptions { readonly name: string }
 export interface Token { readonly id: string; readonly name: string; readonly role: Role; readonly created: number; readonly expires: number; readonly by: string; readonly scope?: TokenScope | undefined; readonly certificate?: string | undefined }
 export interface TokenCreateOptions { readonly name: string; readonly role: Role; readonly expires: number; readonly scope?: TokenScope | undefined; readonly certificate?: string | undefined }

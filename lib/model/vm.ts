@@ -317,6 +317,10 @@ export interface VmDeleteOptions {
   readonly pruned?: boolean | undefined;
   /** Another cluster has the VM with all of its data, and its deletion protection. No request can set it. */
   readonly hasMoved?: boolean | undefined;
+  /** The paths of unmanaged disks that go with its storage. No request can set this or the next. */
+  readonly alsoDisks?: readonly string[] | undefined;
+  /** Keep it in the trash until somebody empties that. */
+  readonly untilEmptied?: boolean | undefined;
 }
 
 /** The NoCloud documents that a boot request may carry. */

@@ -15,6 +15,7 @@ import { once } from "../../std/once.ts";
 import { addProtocolOperations } from "./routes/protocol.ts";
 import { addRemoteOperations } from "./routes/remotes.ts";
 import { addReplicaOperations } from "./routes/replicas.ts";
+import { DEPARTED_DEVICES } from "./schema/departures.ts";
 import { REMOTES, REPLICATIONS } from "./schema/objects.ts";
 import type { LazyReplicator, Replicator } from "./server/replicator.ts";
 import type { Status } from "./server/status.ts";
@@ -29,6 +30,7 @@ export const replicationFeature: ServerFeature<LazyReplicator> = {
     const { every, core: { hooks, kinds } } = host;
     const remotes = kinds.of(REMOTES);
     const replications = kinds.of(REPLICATIONS);
+    kinds.of(DEPARTED_DEVICES); // only the kinds that are known at the start have their signatures renewed
     let loaded: Replicator | undefined;
     const replicator = once(async () => loaded = await load(host));
     host.resources.defer(() => loaded?.[Symbol.asyncDispose]());
@@ -95,6 +97,8 @@ async function load({ core, context, apiPorts }: FeatureHost): Promise<Replicato
     apiPorts,
     registry: core.registry,
     ends: core.ends,
+    hooks: core.hooks,
+    departedDevices: kinds.of(DEPARTED_DEVICES),
     useCases: core.vms,
     tree: new Tree(core.tree.at("ds"), core.files),
     images: new Images(`${directories.run}/${hostUuid}.nbd`),

@@ -35,6 +35,8 @@ export interface ChangePlan {
   readonly hasGuest?: boolean;
   /** Whether to delete them at once instead of moving them to the trash. */
   readonly removeNow?: boolean;
+  /** See {@link Change.untilEmptied}. */
+  readonly untilEmptied?: boolean | undefined;
   /** See {@link Change.keepsFirmware}. */
   readonly keepsFirmware?: boolean;
   /** See {@link Change.pruned}. */

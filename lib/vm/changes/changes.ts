@@ -143,6 +143,7 @@ export class Changes {
       removed: [...plan.remove.keys()],
       ...(plan.remove.size > 0 && { marks: Object.fromEntries(plan.remove.entries().filter(isMarked)) }),
       ...(plan.removeNow && { now: true }),
+      ...(plan.untilEmptied && { untilEmptied: true }),
       ...(plan.keepsFirmware && { keepsFirmware: true }),
       ...(plan.pruned && { pruned: true }),
       ...(plan.replaces && { replacedBy: plan.replaces.by }),

@@ -15,7 +15,7 @@ import type { Modernization } from "../../model/api.gen.ts";
 import { restoredFrom } from "../../model/storage/backup.ts";
 import { OFF } from "../../model/cluster/desired_state.ts";
 import { DRY_RUN, type Mode } from "../../model/dry_run.ts";
-import { Runstate } from "../../model/enums.ts";
+import { DiskManagement, Runstate } from "../../model/enums.ts";
 import { errorMessage, isInvalid, VirtxError } from "../../model/error.ts";
 import type { ApplyMode } from "../../model/live_edit.ts";
 import { variablesPath } from "../../model/paths.ts";
@@ -405,14 +405,17 @@ export class Updates {
 
   async delete(
     uuid: string,
-    { deletestorage, now, wipe, wiperate, pruned, hasMoved }: VmDeleteOptions,
+    { deletestorage, now, wipe, wiperate, pruned, hasMoved, alsoDisks, untilEmptied }: VmDeleteOptions,
     precondition?: Precondition,
     control?: OperationControl,
   ): Promise<ChangeOutcome> {
     const { vms, work, changes, log, clock } = this.#o;
     return await work.onStorage(uuid, "delete", async () => {
       const started = clock();
-      const { domain, def } = await this.#requireDeletable(uuid, deletestorage, precondition, { hasMoved });
+      const { domain, def } = await this.#requireDeletable(uuid, deletestorage, precondition, {
+        hasMoved,
+        alsoDisks,
+      });
       await vms.endCrashed(domain);
       const own = deletestorage
         ? allDisks(def).filter((disk) => ownsStorage(disk) && !(wipe && isWipedWithVm(disk)))
@@ -430,6 +433,7 @@ export class Updates {
           ? new Map([...remove, ...layers, ...await this.#ownVariables(domain)])
           : new Map(),
         removeNow: now === true,
+        untilEmptied,
         pruned,
         // A disk that stays may be encrypted with keys that only the TPM has.
         keepsFirmware: !deletestorage ||
@@ -476,7 +480,7 @@ export class Updates {
   /** The dry run of {@link delete}. Returns a warning of disks that would be kept for another VM. */
   async checkDelete(
     uuid: string,
-    { deletestorage, now, wipe, wiperate }: VmDeleteOptions,
+    { deletestorage, now, wipe, wiperate, alsoDisks }: VmDeleteOptions,
     precondition?: Precondition,
     mode: Mode = DRY_RUN,
   ): Promise<string | undefined> {
@@ -486,7 +490,7 @@ export class Updates {
         uuid,
         deletestorage,
         precondition,
-        mode,
+        { ...mode, alsoDisks },
       );
       if (deletestorage && !now) await this.#requireTrash(uuid, "delete", removable(allDisks(def)), DRY_RUN);
       // A guest has its LUNs open, and holds their leases.
@@ -520,7 +524,7 @@ export class Updates {
     uuid: string,
     withStorage: boolean,
     precondition: Precondition,
-    mode: Mode & Pick<VmDeleteOptions, "hasMoved"> = {},
+    mode: Mode & Pick<VmDeleteOptions, "hasMoved" | "alsoDisks"> = {},
   ) {
     const { vms, holders } = this.#o;
     // Before its state, so that nobody stops a guest only to be refused then.
@@ -531,7 +535,7 @@ export class Updates {
     await holders.requireIdle(uuid, "delete", mode);
     if (withStorage) await holders.requireSole(uuid);
     await this.#requireTag(uuid, precondition, "delete");
-    const { def } = readable(domain, "delete");
+    const def = withManaged(readable(domain, "delete").def, mode.alsoDisks);
     // Saved memory contains data that the guest has not written to its disks yet. So it may only be deleted
     // together with all of these disks.
     const isAllDeleted = withStorage && !allDisks(def).some(staysWritten);
@@ -631,6 +635,12 @@ export class Updates {
 /** The memory that the VM has on this host already. */
 function guestMiB({ runstate, stats }: DefinedDomain): number {
   return OFF.includes(runstate) ? 0 : stats.memory_capacity;
+}
+
+function withManaged(def: Vmdef, paths: readonly string[] = []): Vmdef {
+  const managed = (disk: Disk): Disk =>
+    paths.includes(disk.path) ? { ...disk, man: DiskManagement.managed } : disk;
+  return { ...def, osdisk: managed(def.osdisk), disks: def.disks.map(managed) };
 }
 
 /** The paths of those disks that virtxd would delete. */

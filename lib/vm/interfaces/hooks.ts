@@ -18,6 +18,10 @@ export interface ManagedNetworks {
   admit: AttachStep;
   /** The same for a guest that migrates to this host. */
   receive(vm: string, nics: readonly ManagedNic[]): Promise<void>;
+  /** The firewall rules that a VM has in this cluster, as JSON. Undefined if it is on no managed network. */
+  protectionOf(def: Vmdef): Promise<unknown>;
+  /** How a VM would have less protection here than by another cluster's {@link protectionOf}. */
+  weakenings(protection: unknown, def: Vmdef): Promise<readonly string[]>;
   /** The addresses of a VM's NICs. */
   assignments(vm: string): Promise<readonly Assignment[]>;
 }

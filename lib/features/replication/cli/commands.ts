@@ -22,7 +22,7 @@ const NET: Flag = {
   name: "net",
   value: "<from=to>",
   repeat: true,
-  summary: "Connect NICs elsewhere: br0=br1, br0=network:lan or lan=bridge:br1",
+  summary: "Connect NICs elsewhere: lan=dr, br0=network:default or MAC=bridge:br1",
 };
 
 type Runners<Module> = keyof Module & string;
@@ -246,6 +246,7 @@ export const VM_COMMANDS: readonly Command[] = [
       SELECTOR_FLAG,
       { name: "force", short: "f", summary: "Stop the guests by force" },
       FORCE_AFTER_FLAG,
+      { name: "allow-weaker-firewall", summary: "Also if the remote allows traffic that is blocked here" },
       YES_FLAG,
       ...WAIT_FLAGS,
     ],

@@ -52,7 +52,11 @@ export async function replicate(context: Context, input: Input): Promise<ExitCod
 
 /** `vm switchover`. */
 export async function switchover(context: Context, input: Input): Promise<ExitCode> {
-  const body = { force: input.flag("force") ? 1 : 0, force_after: secondsOf(input, "force-after") };
+  const body = {
+    force: input.flag("force") ? 1 : 0,
+    force_after: secondsOf(input, "force-after"),
+    allow_weaker_firewall: input.flag("allow-weaker-firewall") || undefined,
+  };
   const { cluster, vms } = await selectVms(context, input);
   if (vms.length > 0) {
     await requireConsent(context, input, `Stop ${nameList(vms)} here, and start at the remote?`);

@@ -202,9 +202,9 @@ export function addProtocolOperations(
     id: "ReplicaCheckTakeover",
     path: "/vms/{uuid}/check",
     summary: "Ask whether a switchover would work",
-    request: protocol.OfGeneration,
+    request: protocol.TakeoverCheck,
     answer: protocol.Outcome,
-  }, ({ promotions }, remote, { uuid, body }) => promotions.checkTakeover(remote, uuid, body.generation));
+  }, ({ promotions }, remote, { uuid, body }) => promotions.checkTakeover(remote, uuid, body));
 
   add({
     id: "ReplicaTakeover",

@@ -119,6 +119,7 @@ export const Synced = z.object({ sent: int64("Bytes that were sent") }).openapi(
 export const SwitchoverOptions = z.strictObject({
   force: z.int().min(0).max(1).openapi({ description: "1: stop the guest by force" }).optional(),
   force_after: int32("Stop it by force after so many seconds", 86_400, 1).optional(),
+  allow_weaker_firewall: flag("Also if the remote would let traffic through that is blocked here").optional(),
 }).openapi("SwitchoverOptions");
 
 const PointChoice = Uuid.openapi({ description: "The point in time; by default the latest" }).optional();

@@ -91,9 +91,22 @@ export const Commit = Bases.extend({
 }).openapi("ReplicaCommit");
 export const Committed = z.object({ point: Uuid, obstacle: z.string() }).openapi("ReplicaCommitted");
 
-export const Takeover = z.object({ point: Uuid, starts: z.boolean() }).openapi("ReplicaTakeover");
+/** Whether the remote must refuse if its firewall would be weaker. */
+const KeepsFirewall = z.boolean().optional();
+export const TakeoverCheck = z.object({
+  generation: Generation,
+  keepsFirewall: KeepsFirewall,
+  /** The definition and the settings that the next cycle will bring. */
+  xml: z.string().optional(),
+  settings: SettingsSchema.optional(),
+}).openapi("ReplicaTakeoverCheck");
+export const Takeover = z.object({ point: Uuid, starts: z.boolean(), keepsFirewall: KeepsFirewall }).openapi(
+  "ReplicaTakeover",
+);
 export const Outcome = z.object({
   warnings: z.array(z.string()),
+  /** Set by a check that knows `keepsFirewall`. */
+  comparesFirewalls: z.boolean().optional(),
   /** Why the VM has not started, although it is there. */
   failure: z.string().optional(),
 }).openapi("ReplicaOutcome");

@@ -22,11 +22,12 @@ const NETWORKS = {
   label: "Networks",
   rows: 2,
   placeholder: "The same names",
-  hint: "One on each line, such as br0=br1 or br0=network:lan",
+  hint: "One on each line, such as lan=dr, br0=br1 or br0=network:default",
   isAdvanced: true,
 } as const;
 
 export const FORCE = { key: "force", label: "Stop by force" } as const;
+export const WEAKER = { key: "weaker", label: "Allow a weaker firewall at the remote" } as const;
 export const PROOF = {
   key: "proof",
   label: "If the source does not answer",
@@ -159,11 +160,14 @@ export function switchOver({ uuid, name, remote }: Replica): void {
   showForm({
     title: `Switch ${name} over to ${remote}?`,
     action: "Switch over",
-    initial: { force: false },
-    fields: () => [FORCE],
-    plan: ({ force }) => ({
-      call: call("POST /vms/{uuid}/switchover", { uuid, body: { force: Number(force) } }),
-      words: ["vm", "switchover", name, ...flags({ force, yes: true })],
+    initial: { force: false, weaker: false },
+    fields: () => [FORCE, WEAKER],
+    plan: ({ force, weaker }) => ({
+      call: call("POST /vms/{uuid}/switchover", {
+        uuid,
+        body: { force: Number(force), allow_weaker_firewall: weaker || undefined },
+      }),
+      words: ["vm", "switchover", name, ...flags({ force, "allow-weaker-firewall": weaker, yes: true })],
       effects: [
         `${name} ${
           force ? "is powered off" : "shuts down"

@@ -10,7 +10,7 @@ import { showForm } from "../../../page/parts/form_dialog.tsx";
 import { forEachConcurrently } from "../../../std/concurrently.ts";
 import { delay } from "../../../std/delay.ts";
 import { startRuleOfReplica } from "../client/replicas.ts";
-import { FORCE, PROOF } from "./replica_forms.tsx";
+import { FORCE, PROOF, WEAKER } from "./replica_forms.tsx";
 
 /** A browser opens few connections to one host. */
 const PARALLEL = 4;
@@ -54,13 +54,18 @@ export async function switchAllOver({ name: remote }: Remote): Promise<void> {
     title: `Switch all VMs over to ${remote}?`,
     action: "Switch over",
     confirmWith: remote,
-    initial: { force: false },
-    fields: () => [FORCE],
-    plan({ force }) {
-      const body = { force: Number(force) };
+    initial: { force: false, weaker: false },
+    fields: () => [FORCE, WEAKER],
+    plan({ force, weaker }) {
+      const body = { force: Number(force), allow_weaker_firewall: weaker || undefined };
       return {
         call: inOrder(vms, ({ uuid }) => call("POST /vms/{uuid}/switchover", { uuid, body })),
-        words: ["vm", "switchover", ...vms.map(({ name }) => name), ...flags({ force, yes: true })],
+        words: [
+          "vm",
+          "switchover",
+          ...vms.map(({ name }) => name),
+          ...flags({ force, "allow-weaker-firewall": weaker, yes: true }),
+        ],
         effects: [
           `This moves ${counted(vms.length, "VM")} to ${remote}, in start order.`,
           `Each guest ${

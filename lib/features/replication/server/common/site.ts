@@ -7,6 +7,7 @@ import type { Tree } from "../../../../posix/tree.ts";
 import type { ClusterObjects } from "../../../../registry/cluster_objects.ts";
 import { nameBelowRoot } from "../../../../storage/location.ts";
 import type { VmService } from "../../../../vm/service/service.ts";
+import type { Departure } from "../../model/departure.ts";
 import type { Remote, Replication } from "../../schema/objects.ts";
 import type { Images } from "../nbd/images.ts";
 
@@ -24,6 +25,7 @@ export type Site =
     | "platform"
     | "registry"
     | "ends"
+    | "hooks"
   >
   & Pick<StartContext, "clock" | "log" | "health" | "fault" | "credentials">
   & VmService["primitives"]
@@ -34,6 +36,7 @@ export type Site =
     readonly tree: Tree;
     readonly images: Images;
     readonly remotes: ClusterObjects<Remote | undefined>;
+    readonly departedDevices: ClusterObjects<Departure | undefined>;
     readonly replications: ClusterObjects<Replication | undefined>;
   };
 

@@ -1,17 +1,20 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 /** Turns the VM that a remote has taken into the beginning of its replica. */
+import { layersOver } from "../../../../domain_xml/checks/disk_files.ts";
 import { parseDomainXml } from "../../../../domain_xml/parse.ts";
 import { OFF } from "../../../../model/cluster/desired_state.ts";
 import type { Mode } from "../../../../model/dry_run.ts";
 import { ignoring, VirtxError } from "../../../../model/error.ts";
-import { allDisks, ownsStorage } from "../../../../model/vm.ts";
+import { UNTIL_EMPTIED } from "../../../../model/storage/trash.ts";
+import { allDisks, isWritten, ownsStorage, type VmDeleteOptions } from "../../../../model/vm.ts";
 import { nameBelowRoot } from "../../../../storage/location.ts";
+import { devicesOf } from "../../model/departure.ts";
 import type { ReplicaDisk } from "../../model/points.ts";
 import type { Remote, Replication } from "../../schema/objects.ts";
 import type { Remotes } from "../remotes/remotes.ts";
 import { poolOf, replaceRecord, type Site } from "../common/site.ts";
 import { EMPTY, ReplicaStore } from "../target/store.ts";
-import { type SourceDisk, sourceDisks, sourceState } from "./disks.ts";
+import { problemOf, type SourceDisk, sourceDisks, sourceState } from "./disks.ts";
 import { bitmapOf, readTracking } from "../common/tracking.ts";
 import { reserveDeparted } from "./reservations.ts";
 
@@ -38,8 +41,9 @@ export async function demote(
   if (monitor.domain(vm) !== undefined) {
     const xml = await hypervisor.definition(vm);
     bitmaps = Object.keys(readTracking(xml)?.checkpoints ?? {}).map(bitmapOf);
+    await recordDevices(site, record, xml, point);
     await store.remove();
-    const isMoved = await seed(site, store, record, xml, point, remote).catch(async (error) => {
+    const isMoved = await seed(site, store, record, point, remote).catch(async (error) => {
       if (!(error instanceof VirtxError) || !["storage", "conflict"].includes(error.kind)) throw error;
       await store.remove();
       warnings.push(`its disks are sent here in full: ${error.message}`);
@@ -47,12 +51,11 @@ export async function demote(
     });
     await fault?.("demotion.seeded");
     const { warning, trash } = await useCases.delete(vm, {
-      deletestorage: true,
+      ...deletionOf(xml, point !== undefined),
       now: isMoved,
-      hasMoved: point !== undefined,
     });
     if (warning) warnings.push(warning);
-    if (trash) warnings.push(`the old VM is in the trash until ${new Date(trash.until).toISOString()}`);
+    if (trash) warnings.push(trashNotice(trash));
     await fault?.("demotion.deleted");
   }
   await takeFiles(site, store, bitmaps);
@@ -62,6 +65,7 @@ export async function demote(
     isArmed: false,
     promise: undefined,
     origin: undefined,
+    omitted: undefined,
   } as const;
   await replaceRecord(site, record, replica);
   log.info("a VM has become a replica", { vm, name, generation });
@@ -88,7 +92,6 @@ export async function failBack(
       const way = "virtx replica delete --force lets it start here again";
       throw new VirtxError("conflict", `the remote no longer has the VM; ${way}`);
     }
-    const options = { deletestorage: true };
     if (monitor.domain(vm) ?? inventory.vm(vm)) {
       if (!OFF.includes(vms.find(vm, "fail back").runstate)) {
         throw new VirtxError("conflict", "it still has a guest here; end that with virtx vm kill");
@@ -99,7 +102,7 @@ export async function failBack(
           "the trash is disabled; save what has diverged, and delete the VM first",
         );
       }
-      await useCases.check.delete(vm, options);
+      await useCases.check.delete(vm, deletionOf(await site.hypervisor.definition(vm), false));
     }
     if (mode.isDryRun) return undefined;
     const generation = Math.max(standing.generation, record.generation);
@@ -109,12 +112,43 @@ export async function failBack(
   }
 }
 
+async function recordDevices(
+  { departedDevices }: Site,
+  { vm, remote, settings: { pools, networks } }: Replication,
+  xml: string,
+  point: string | undefined,
+): Promise<void> {
+  const devices = devicesOf(parseDomainXml(xml).def);
+  await departedDevices.change(vm, () => ({ ...devices, remote, point, pools, networks }));
+}
+
+/**
+ * Unmanaged disks go too: an outdated file at such a path could be attached again, and would be in the way
+ * when the disk returns. Their unsent data does not expire, nor do snapshots, because nobody has deleted them.
+ */
+function deletionOf(xml: string, hasMoved: boolean): VmDeleteOptions {
+  const written = allDisks(parseDomainXml(xml).def).filter(isWritten);
+  const alsoDisks = written.filter((disk) => !ownsStorage(disk) && problemOf(xml, disk.path) === undefined)
+    .map(({ path }) => path);
+  const hasSnapshots = written.some(({ path }) => layersOver(xml, path).length > 0);
+  return {
+    deletestorage: true,
+    hasMoved,
+    alsoDisks,
+    untilEmptied: hasSnapshots || !hasMoved && alsoDisks.length > 0,
+  };
+}
+
+function trashNotice({ id, until }: { readonly id: string; readonly until: number }): string {
+  if (until !== UNTIL_EMPTIED) return `the old VM is in the trash until ${new Date(until).toISOString()}`;
+  return `the old VM is in the trash until you empty it; virtx trash restore ${id} --name NAME makes it a copy`;
+}
+
 /** Returns whether the replica has the VM's own files, so that nothing is lost with their names. */
 async function seed(
   site: Site,
   store: ReplicaStore,
   { vm }: Replication,
-  xml: string,
   point: string | undefined,
   remote: Remote | undefined,
 ): Promise<boolean> {
@@ -123,10 +157,9 @@ async function seed(
   if (remote?.host !== hostUuid && disks.some(({ path }) => storage.pools.isLocal(path))) {
     throw new VirtxError("conflict", "another host serves the remote, and cannot reach this host's pools");
   }
-  const owned = allDisks(parseDomainXml(xml).def).filter(ownsStorage).map(({ path }) => path);
   const contents = await Array.fromAsync(disks, ({ chain }) => storage.layers.content(chain));
   const isMoved = point !== undefined &&
-    disks.every(({ path }, index) => owned.includes(path) && contents[index]?.bases === undefined);
+    contents.every(({ bases }) => bases === undefined);
   const linked = async (source: SourceDisk, disk: Omit<ReplicaDisk, "files">): Promise<ReplicaDisk> => {
     const name = await store.newName(disk.pool);
     await tree.files.link(tree.at(nameBelowRoot(source.path)), store.file(disk.pool, name));

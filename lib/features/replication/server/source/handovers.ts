@@ -8,12 +8,16 @@ import type * as z from "../../../../wire/zod.ts";
 import { afterYielding } from "../../model/roles.ts";
 import type { SwitchoverOptions } from "../../schema/api.ts";
 import type { Replication } from "../../schema/objects.ts";
-import { Outcome } from "../../schema/protocol.ts";
+import { Outcome, type Takeover } from "../../schema/protocol.ts";
 import type { Remotes } from "../remotes/remotes.ts";
 import { replaceRecord, type Site } from "../common/site.ts";
+import { sentDefinition } from "../common/source_facts.ts";
 import { demote } from "./demotion.ts";
 import { sourceDisks, stampOf } from "./disks.ts";
 import type { Senders } from "./senders.ts";
+import { checkUncomparedFirewall } from "./uncompared_firewall.ts";
+
+type Options = z.DataOf<typeof SwitchoverOptions>;
 
 const VERB = "switch over";
 
@@ -30,18 +34,18 @@ export class Handovers {
   }
 
   /** The dry run of {@link switchOver}. Returns warnings. */
-  async check(vm: string, options: z.DataOf<typeof SwitchoverOptions>): Promise<readonly string[]> {
+  async check(vm: string, options: Options): Promise<readonly string[]> {
     const { useCases, vms } = this.#site;
     vms.find(vm, VERB);
-    const warnings = await this.#explained(vm, () => this.#checkRemote(vm));
+    const { warnings, doubts } = await this.#explained(vm, () => this.#checkRemote(vm, options));
     await useCases.workflows.plan(vm, this.#workflow(options, () => Promise.resolve()));
-    return warnings;
+    return [...warnings, ...doubts];
   }
 
   /** Stops the guest, sends the rest, has the remote start it, and keeps the disks as its replica. */
   async switchOver(
     vm: string,
-    options: z.DataOf<typeof SwitchoverOptions>,
+    options: Options,
     control: WorkflowControl,
   ): Promise<void> {
     const { useCases, vms, runs } = this.#site;
@@ -53,15 +57,16 @@ export class Handovers {
       // Most changes are sent, and the earlier points merged, while the guest still runs.
       await senders.exclusively(vm, async () => {
         // An obstacle should not cost the earlier points.
-        if (senders.stateOf(await senders.source(vm)).last) await this.#checkRemote(vm);
+        if (senders.stateOf(await senders.source(vm)).last) await this.#checkRemote(vm, options);
         await senders.sync(vm, { control, keep: 0 });
       }, control.signal);
-      await this.#checkRemote(vm);
+      for (const doubt of (await this.#checkRemote(vm, options)).doubts) control.warn(doubt);
     });
     const starts = !OFF.includes(vms.find(vm, VERB).runstate);
+    const terms = { starts, keepsFirewall: !options.allow_weaker_firewall };
     const handOver = (): Promise<void> => {
       senders.interrupt(vm);
-      return this.#explained(vm, () => senders.exclusively(vm, () => this.#handOver(vm, starts, control)));
+      return this.#explained(vm, () => senders.exclusively(vm, () => this.#handOver(vm, terms, control)));
     };
     await useCases.workflows.run(vm, this.#workflow(options, handOver), control);
     await senders.exclusively(vm, () => this.settle(vm)).then(
@@ -124,7 +129,11 @@ export class Handovers {
       await stampOf(site, await sourceDisks(site, vm)) === promise?.stamp;
   }
 
-  async #handOver(vm: string, starts: boolean, control: WorkflowControl): Promise<void> {
+  async #handOver(
+    vm: string,
+    terms: Omit<z.DataOf<typeof Takeover>, "point">,
+    control: WorkflowControl,
+  ): Promise<void> {
     const site = this.#site;
     const { point, session, stamp } = await this.#senders.sync(vm, { control, keep: 0 });
     const record = await this.#senders.source(vm);
@@ -139,7 +148,7 @@ export class Handovers {
     try {
       const { warnings, failure } = await link.call(
         `/sessions/${session}/takeover`,
-        { point, starts },
+        { point, ...terms },
         Outcome,
       );
       for (const warning of warnings) control.warn(warning);
@@ -160,13 +169,28 @@ export class Handovers {
     await site.fault?.("switchover.taken");
   }
 
-  async #checkRemote(vm: string): Promise<readonly string[]> {
-    const { remote, generation } = await this.#senders.source(vm);
+  /** `doubts` are the warnings that the takeover does not repeat. */
+  async #checkRemote(
+    vm: string,
+    options: Options,
+  ): Promise<z.DataOf<typeof Outcome> & { readonly doubts: readonly string[] }> {
+    const site = this.#site;
+    const { remote, generation, settings } = await this.#senders.source(vm);
     const link = await this.#remotes.link(remote);
-    return (await link.call(`/vms/${vm}/check`, { generation }, Outcome)).warnings;
+    const xml = await sentDefinition(site, vm, await site.hypervisor.definition(vm));
+    const keepsFirewall = !options.allow_weaker_firewall;
+    const outcome = await link.call(
+      `/vms/${vm}/check`,
+      { generation, settings, xml, keepsFirewall },
+      Outcome,
+    );
+    const doubts = outcome.comparesFirewalls
+      ? []
+      : await checkUncomparedFirewall(site, xml, settings, keepsFirewall);
+    return { ...outcome, doubts };
   }
 
-  #workflow({ force, force_after }: z.DataOf<typeof SwitchoverOptions>, run: () => Promise<void>): Workflow {
+  #workflow({ force, force_after }: Options, run: () => Promise<void>): Workflow {
     return { verb: VERB, stop: { force: force ? 1 : 0, force_after }, change: { run } };
   }
 

@@ -3,29 +3,30 @@
 import { restoredXml } from "../../../../domain_xml/copies/restore.ts";
 import { parseDomainXml } from "../../../../domain_xml/parse.ts";
 import { lockedScreensWarning, withholdSecrets } from "../../../../domain_xml/secrets.ts";
-import { isKeptNet } from "../../../../model/definition/kept.ts";
-import { newPath } from "../../../../model/definition/new_paths.ts";
+import { withBootOrder } from "../../../../model/definition/boot_order.ts";
 import { asNewFile } from "../../../../model/definition/second_vm.ts";
 import { validateVmdef } from "../../../../model/definition/validate.ts";
-import { DiskBus, DiskDevice, DiskManagement, DiskProvisioning, NetType } from "../../../../model/enums.ts";
-import { VirtxError } from "../../../../model/error.ts";
-import { IMAGES_ROOT, isBelow } from "../../../../model/paths.ts";
-import { allDisks, type Disk, type Net, type Vmdef } from "../../../../model/vm.ts";
-import { toMiB } from "../../../../storage/drivers/driver.ts";
+import { ignoring, VirtxError } from "../../../../model/error.ts";
+import { allDisks, type Disk, type Vmdef } from "../../../../model/vm.ts";
+import { arrivingBootOrder, type Departure, omittedDevices } from "../../model/departure.ts";
+import { overridden, reverseMap } from "../../model/network_map.ts";
 import type { Point } from "../../model/points.ts";
-import { mapped, type Settings } from "../../model/settings.ts";
+import { mapped } from "../../model/settings.ts";
 import type { Replication } from "../../schema/objects.ts";
 import type { Site } from "../common/site.ts";
+import { readSourceFacts } from "../common/source_facts.ts";
+import { arrivingDisks, choosePaths } from "./arriving_disks.ts";
+import { arrivingNets, firewallLosses } from "./arriving_nets.ts";
 import type { ReplicaStore } from "./store.ts";
 
 type Promotion = NonNullable<Replication["promotion"]>;
 type Choices = Pick<Promotion, "name" | "networks" | "paths" | "isSwitchover">;
 
-const NO_MEDIUM = { path: "", man: DiskManagement.unmanaged, prov: DiskProvisioning.none, size: 0 } as const;
-/** The only files of this cluster that a remote's definition may name. */
-const ISO_CATALOGUE = `${IMAGES_ROOT}/.iso`;
-
 export interface PromotionPlan extends Choices {
+  /** The VM as it would be defined here. */
+  readonly def: Vmdef;
+  /** How its firewall would be weaker than at the source. */
+  readonly losses: readonly string[];
   /** What would keep the VM from starting on this host. */
   readonly hindrances: readonly string[];
   readonly warnings: readonly string[];
@@ -37,25 +38,39 @@ export interface LocalDefinition {
   readonly warnings: readonly string[];
 }
 
-/** Chooses the paths of the disks, and makes all checks of a new VM. @throws VirtxError conflict */
+/**
+ * Chooses the paths of the disks, and makes all checks of a new VM.
+ * @param given.latestXml the source's definition, if that may be newer than the point
+ * @throws VirtxError conflict
+ */
 export async function planPromotion(
   site: Site,
   store: ReplicaStore,
   { vm, settings, remote }: Replication,
   point: Point,
-  given: { readonly [Key in "name" | "networks" | "isSwitchover"]?: Choices[Key] | undefined },
+  given: { readonly [Key in "name" | "networks" | "isSwitchover"]?: Choices[Key] | undefined } & {
+    readonly latestXml?: string | undefined;
+  },
 ): Promise<PromotionPlan> {
   const saved = await store.definition(point);
-  const { name = parseDomainXml(saved).def.name, isSwitchover = false } = given;
-  const networks = { ...settings.networks, ...given.networks };
-  const choices = { name, networks, isSwitchover, paths: await freePaths(site, name, point) };
-  const { def, warnings } = await localDefinition(site, vm, saved, point, choices);
+  const sent = parseDomainXml(saved).def;
+  const { name = sent.name, isSwitchover = false, latestXml = saved } = given;
+  const departure = await departureOf(site, { vm, remote });
+  // This cluster's own definition needs no map.
+  const storedMap = point.id === departure?.point ? {} : settings.networks;
+  const networks = overridden(storedMap, given.networks ?? {}, sent.nets);
+  const paths = await choosePaths(site, { vm, name, isRenamed: name !== sent.name }, point, departure);
+  const choices = { name, networks, isSwitchover, paths };
+  const { def, warnings } = await localDefinition(site, vm, saved, point, choices, departure);
   const issues = validateVmdef(def).map(({ field, message }) => `${field} ${message}`);
   if (issues.length > 0) {
     throw new VirtxError("conflict", `its definition is not valid: ${issues.join("; ")}`);
   }
   // The data is here already, so the disks must not count against the free space again.
-  const vmdef = withDisks(def, allDisks(def).map((disk) => disk.size > 0 ? { ...disk, size: 1 } : disk));
+  const vmdef = withDisks(
+    def,
+    allDisks(def).map((disk) => disk.size > 0 ? { ...asNewFile(disk), size: 1 } : disk),
+  );
   const verdict = await site.useCases.checkCreate({ vmdef, host: "", uuid: vm, arrivesFrom: remote });
   if (!verdict.fits) {
     throw new VirtxError(
@@ -65,42 +80,37 @@ export async function planPromotion(
   }
   const messages = verdict.warnings.map(({ message }) => message);
   const hindrances = messages.filter((message) => /^it (cannot|can never) start here/.test(message));
-  return { ...choices, hindrances, warnings: [...warnings, ...messages] };
+  const losses = await firewallLosses(
+    site,
+    vm,
+    latestXml,
+    given.latestXml ? settings.networks : networks,
+    departure,
+  );
+  return { ...choices, def, losses, hindrances, warnings: [...warnings, ...messages] };
 }
 
 /** The definition with this cluster's files and networks, and only what passes the checks of an import. */
 export async function localDefinition(
-  { storage, platform, shared, hypervisor }: Site,
+  site: Site,
   vm: string,
   saved: string,
   point: Point,
   { name, networks, paths, isSwitchover }: Choices,
+  departure?: Departure,
 ): Promise<LocalDefinition> {
-  const original = parseDomainXml(saved).def;
-  const warnings: string[] = [];
+  const { platform, shared, hypervisor } = site;
+  const sent = parseDomainXml(saved).def;
+  const past = { departure, omitted: readSourceFacts(saved).omitted };
   const files = new Map(point.disks.map(({ key, path }) => [path, mapped(paths, key) ?? ""]));
-  const disks: Disk[] = [];
-  for (const disk of disksAt(original, point)) {
-    const replica = point.disks.find(({ path }) => path === disk.path);
-    if (replica) {
-      disks.push({ ...asNewFile(disk), path: files.get(disk.path) ?? "", size: toMiB(replica.bytes) });
-    } else if (
-      disk.path === "" || isBelow(disk.path, ISO_CATALOGUE) && await storage.files.exists(disk.path)
-    ) {
-      disks.push(disk);
-    } else {
-      if (disk.device === DiskDevice.cdrom) disks.push({ ...disk, ...NO_MEDIUM });
-      warnings.push(`${disk.path} is left out: it is not replicated`);
-    }
-  }
-  const nets = original.nets.map((net) => mappedNet(net, networks));
-  warnings.push(...nets.filter(isKeptNet).map((net) => `the NIC on ${net.name} is left out; --net maps it`));
+  const { disks, warnings: ofDisks } = await arrivingDisks(site, { vm, sent, point }, files, past);
+  const { nets, warnings: ofNets } = await arrivingNets(site, vm, sent, networks, past);
+  const equipped = { ...withDisks(sent, disks), nets };
   const def = {
-    ...withDisks(original, disks),
+    ...withBootOrder(equipped, arrivingBootOrder(sent, equipped, departure)),
     name,
-    nets: nets.filter((net) => !isKeptNet(net)),
     // After a promotion, the disks may have gone back in time.
-    genid: isSwitchover ? original.genid : original.genid && "auto",
+    genid: isSwitchover ? sent.genid : sent.genid && "auto",
   };
   const context = await platform.context(def.firmware);
   const restored = restoredXml(withholdSecrets(saved), {
@@ -113,58 +123,36 @@ export async function localDefinition(
   const { xml, refusal, warning } = await hypervisor.schema.fit(restored.xml);
   if (refusal) throw new VirtxError("conflict", refusal);
   const notes = [warning, lockedScreensWarning(vm, xml)].flatMap((note) => note ?? []);
-  return { def, xml, warnings: [...warnings, ...restored.warnings, ...notes] };
+  return { def, xml, warnings: [...ofDisks, ...ofNets, ...restored.warnings, ...notes] };
 }
 
-/** The settings with which the promoted VM is replicated back. */
-export function reversed(settings: Settings, saved: string, networks: Settings["networks"]): Settings {
-  const moved = parseDomainXml(saved).def.nets
-    .filter((net) => !isKeptNet(net) && mapped(networks, net.name) !== undefined);
-  return {
-    ...settings,
-    pools: Object.fromEntries(Object.entries(settings.pools).map(([from, to]) => [to, from])),
-    networks: Object.fromEntries(moved.map((net) => [
-      mappedNet(net, networks).name,
-      `${net.nettype === NetType.bridge ? "bridge" : "network"}:${net.name}`,
-    ])),
-  };
+/** Undefined unless the VM has left this cluster for that remote. */
+export async function departureOf(
+  { departedDevices }: Site,
+  { vm, remote }: Pick<Replication, "vm" | "remote">,
+): Promise<Departure | undefined> {
+  // A damaged record must not prevent a promotion.
+  const departure = await departedDevices.of(vm).catch(ignoring("conflict"));
+  return departure?.remote === remote ? departure : undefined;
 }
 
-function mappedNet(net: Net, networks: Settings["networks"]): Net {
-  const [name, kind] = mapped(networks, net.name)?.split(":").reverse() ?? [];
-  if (name === undefined) return net;
-  const nettype = kind === undefined ? net.nettype : kind === "bridge" ? NetType.bridge : NetType.network;
-  // An address belongs to its network, and only managed networks have firewalls.
-  const { ip: _address, firewall, ...rest } = net;
-  return { ...rest, name, nettype, ...nettype === NetType.network && firewall && { firewall } };
-}
-
-/** The disks of the definition, and those that only the guest had. */
-function disksAt(def: Vmdef, point: Point): readonly Disk[] {
-  const defined = allDisks(def);
-  const plugged = point.disks.filter(({ path }) => defined.every((disk) => disk.path !== path));
-  return [
-    ...defined,
-    ...plugged.map(({ path }) => ({ ...NO_MEDIUM, path, device: DiskDevice.disk, bus: DiskBus.virtioBlk })),
-  ];
+/** What the way back needs. A VM that has returned gets the maps that it had here. */
+export async function reversed(
+  site: Site,
+  record: Replication,
+  point: Point,
+  { sent, arrived }: { readonly sent: Vmdef; readonly arrived: Vmdef },
+): Promise<Pick<Replication, "settings" | "omitted">> {
+  const { settings } = record;
+  const departure = await departureOf(site, record);
+  const pools = departure?.pools ??
+    Object.fromEntries(Object.entries(settings.pools).map(([from, to]) => [to, from]));
+  const networks = point.id === departure?.point
+    ? departure.networks
+    : reverseMap(sent.nets, arrived.nets, departure?.networks);
+  return { settings: { ...settings, pools, networks }, omitted: omittedDevices(sent, arrived) };
 }
 
 function withDisks(def: Vmdef, [osdisk = def.osdisk, ...disks]: readonly Disk[]): Vmdef {
   return { ...def, osdisk, disks };
-}
-
-async function freePaths({ storage }: Site, name: string, { disks }: Point): Promise<Record<string, string>> {
-  const taken = new Set<string>();
-  const paths: Record<string, string> = {};
-  for (const { key, pool } of disks) {
-    while (!Object.hasOwn(paths, key)) {
-      const path = newPath({ size: 1 }, name, taken, pool);
-      if (path === undefined) {
-        throw new VirtxError("conflict", `no directory can be called "${name}"; use --name`);
-      }
-      taken.add(path);
-      if (!await storage.files.exists(path)) paths[key] = path;
-    }
-  }
-  return paths;
 }

@@ -13,12 +13,14 @@ import type { Point } from "../../model/points.ts";
 import { mapped } from "../../model/settings.ts";
 import type { PromoteOptions } from "../../schema/api.ts";
 import type { Remote, Replication } from "../../schema/objects.ts";
-import { Done, type Outcome, type Takeover } from "../../schema/protocol.ts";
+import { Done, type Outcome, type Takeover, type TakeoverCheck } from "../../schema/protocol.ts";
 import { fenceRemote } from "../remotes/fences.ts";
 import { QUESTION_MS, type Remotes } from "../remotes/remotes.ts";
 import { replaceRecord, type Site } from "../common/site.ts";
 import { bitmapOf, writeTracking } from "../common/tracking.ts";
-import { localDefinition, planPromotion, type PromotionPlan, reversed } from "./definition.ts";
+import { requireNoWeakening } from "../common/source_facts.ts";
+import { allocateThickDisks } from "./arriving_disks.ts";
+import { departureOf, localDefinition, planPromotion, type PromotionPlan, reversed } from "./definition.ts";
 import { requireCurrent } from "./receiver.ts";
 import { pointOf, type Replicas } from "./replicas.ts";
 import { endReservation } from "../source/reservations.ts";
@@ -64,8 +66,7 @@ export class Promotions {
         proof,
         taken: new Date(point.taken).toISOString(),
       });
-      await this.#begin(record, point, plan, starts);
-      return plan.warnings;
+      return [...plan.warnings, ...await this.#begin(record, point, plan, starts)];
     }).catch((error) => {
       throw VirtxError.wrap(error, `Cannot promote replica "${name}"`);
     });
@@ -75,29 +76,34 @@ export class Promotions {
   }
 
   /** The checks of {@link takeOver}, for a source that has not stopped its guest yet. */
-  async checkTakeover(remote: Remote, vm: string, generation: number): Promise<z.DataOf<typeof Outcome>> {
+  async checkTakeover(
+    remote: Remote,
+    vm: string,
+    { generation, xml, settings, keepsFirewall }: z.DataOf<typeof TakeoverCheck>,
+  ): Promise<z.DataOf<typeof Outcome>> {
     return await this.#replicas.exclusively(vm, "check a switchover", async () => {
       const record = await this.#site.replications.of(vm);
       if (record?.remote !== remote.id) throw new VirtxError("conflict", "it has no replica of the VM yet");
       requireCurrent(record, generation);
-      const { plan } = await this.#planTakeover(record, undefined);
+      const { plan } = await this.#planTakeover({ ...record, ...settings && { settings } }, undefined, xml);
       if (plan.hindrances.length > 0) throw new VirtxError("conflict", plan.hindrances.join("; "));
+      if (keepsFirewall) requireNoWeakening(plan.losses);
       // The VM will ask its former cluster before it starts here.
       await this.#remotes.greet(remote).catch((error) => {
         throw new VirtxError("conflict", `it cannot reach this cluster: ${errorMessage(error)}`);
       });
-      return { warnings: plan.warnings };
+      return { warnings: plan.warnings, comparesFirewalls: true };
     });
   }
 
   /** Promotes the last point of a source that has yielded. Needs the lock. */
   async takeOver(
     record: Replication,
-    { point: id, starts }: z.DataOf<typeof Takeover>,
+    { point: id, starts, keepsFirewall }: z.DataOf<typeof Takeover>,
   ): Promise<readonly string[]> {
     const { point, plan } = await this.#planTakeover(record, id);
-    await this.#begin(record, point, plan, starts);
-    return plan.warnings;
+    if (keepsFirewall) requireNoWeakening(plan.losses);
+    return [...plan.warnings, ...await this.#begin(record, point, plan, starts)];
   }
 
   /** Finishes or undoes a promotion that a crash has interrupted. */
@@ -152,8 +158,9 @@ export class Promotions {
   async #planTakeover(
     record: Replication,
     id: string | undefined,
+    latestXml?: string,
   ): Promise<{ point: Point; plan: PromotionPlan }> {
-    const planned = await this.#plan(record, id, { isSwitchover: true });
+    const planned = await this.#plan(record, id, { isSwitchover: true, latestXml });
     const { def } = parseDomainXml(await this.#replicas.store(record.vm).definition(planned.point));
     if (!def.mappings?.length && !def.cloud_init_secret) return planned;
     throw new VirtxError(
@@ -182,7 +189,12 @@ export class Promotions {
     }
   }
 
-  async #begin(record: Replication, point: Point, plan: PromotionPlan, starts: boolean): Promise<void> {
+  async #begin(
+    record: Replication,
+    point: Point,
+    plan: PromotionPlan,
+    starts: boolean,
+  ): Promise<readonly string[]> {
     const { name, networks, paths, isSwitchover } = plan;
     const promotion = { point: point.id, name, networks, paths, isSwitchover, starts };
     await this.#replicas.endSession(record.vm);
@@ -190,7 +202,7 @@ export class Promotions {
       throw new VirtxError("conflict", "its record has changed meanwhile");
     }
     await this.#site.fault?.("promotion.recorded");
-    await this.#finish({ ...record, role: "promoting", promotion });
+    return await this.#finish({ ...record, role: "promoting", promotion });
   }
 
   /** Each step may be repeated. The generation is raised last, so a refusal can still undo everything. */
@@ -211,17 +223,19 @@ export class Promotions {
       }
     }
     await fault?.("promotion.defined");
-    const { isSwitchover, name, paths, networks } = promotion;
-    await this.#site.work.onStorage(vm, "promote", async () => {
-      await hypervisor.definition(vm); // an interrupted creation has just been settled, perhaps by its undo
+    const { isSwitchover, name, paths } = promotion;
+    const { arrived, warnings } = await this.#site.work.onStorage(vm, "promote", async () => {
+      // An interrupted creation has just been settled, perhaps by its undo.
+      const { def } = parseDomainXml(await hypervisor.definition(vm));
       await writeTracking(this.#site, vm, { checkpoints: isSwitchover ? { [point.id]: paths } : {} });
+      return { arrived: def, warnings: await allocateThickDisks(this.#site, def) };
     });
     await endReservation(this.#site, vm);
     await replaceRecord(this.#site, record, {
       role: "source",
       name,
       generation: record.generation + 1,
-      settings: reversed(record.settings, saved, networks),
+      ...await reversed(this.#site, record, point, { sent: parseDomainXml(saved).def, arrived }),
       // The former source keeps its disks as the first point.
       isArmed: isSwitchover,
       origin: isSwitchover ? point.id : undefined,
@@ -229,8 +243,9 @@ export class Promotions {
     });
     await fault?.("promotion.done");
     await this.#replicas.remove(vm);
+    await this.#site.departedDevices.change(vm, () => undefined).catch(ignoring("conflict"));
     log.info("replica promoted", { vm, name, generation: record.generation + 1 });
-    return [];
+    return warnings;
   }
 
   async #define(
@@ -241,7 +256,8 @@ export class Promotions {
   ): Promise<void> {
     const { storage, tree, useCases, fault } = this.#site;
     const store = this.#replicas.store(vm);
-    const { xml } = await localDefinition(this.#site, vm, saved, point, promotion);
+    const departure = await departureOf(this.#site, { vm, remote });
+    const { xml } = await localDefinition(this.#site, vm, saved, point, promotion, departure);
     for (const { base, path } of this.#moves(vm, point, promotion)) {
       if (!await tree.files.lstat(base)) continue;
       if (promotion.isSwitchover) {

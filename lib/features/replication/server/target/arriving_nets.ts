@@ -1,0 +1,72 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+/** The NICs that a replica gets as a VM of this cluster. */
+import { parseDomainXml } from "../../../../domain_xml/parse.ts";
+import { isKeptNet } from "../../../../model/definition/kept.ts";
+import { NetType } from "../../../../model/enums.ts";
+import { networkOf } from "../../../../model/network.ts";
+import type { Net, Vmdef } from "../../../../model/vm.ts";
+import type { Departure, Past } from "../../model/departure.ts";
+import { entryFor, type KnownNetworks, movedNet, resolveEntry } from "../../model/network_map.ts";
+import type { Settings } from "../../model/settings.ts";
+import type { Site } from "../common/site.ts";
+import { readSourceFacts } from "../common/source_facts.ts";
+
+export async function arrivingNets(
+  site: Site,
+  vm: string,
+  sent: Vmdef,
+  map: Settings["networks"],
+  past: Past,
+): Promise<{ readonly nets: readonly Net[]; readonly warnings: readonly string[] }> {
+  const nets: Net[] = [];
+  const warnings: string[] = [];
+  let known: KnownNetworks | undefined;
+  for (const net of sent.nets) {
+    const entry = entryFor(map, net, sent.nets);
+    if (entry === undefined) {
+      if (isKeptNet(net)) warnings.push(`the NIC on ${net.name} is left out; --net maps it`);
+      else nets.push(net);
+      continue;
+    }
+    known ??= await knownNetworks(site);
+    const { ip, ...moved } = movedNet(net, resolveEntry(entry, net, known), sent.vlanid, past);
+    const isUsable = ip !== undefined && await canHaveAddress(site, vm, sent, { ...moved, ip });
+    nets.push(isUsable ? { ...moved, ip } : moved);
+    const lost = isUsable ? undefined : ip ?? net.ip;
+    if (lost) {
+      warnings.push(
+        `NIC ${net.mac} cannot have its fixed address ${lost} on ${networkOf(moved) ?? moved.name}`,
+      );
+    }
+  }
+  return { nets, warnings };
+}
+
+/** How the firewall of a VM would be weaker here. @param xml as its source has sent it */
+export async function firewallLosses(
+  site: Site,
+  vm: string,
+  xml: string,
+  map: Settings["networks"],
+  departure: Departure | undefined,
+): Promise<readonly string[]> {
+  const { protection, omitted } = readSourceFacts(xml);
+  const { def } = parseDomainXml(xml);
+  if (!def.nets.some(networkOf)) return [];
+  if (protection === undefined) return ["its firewall may be weaker: the source has not sent its rules"];
+  const { nets } = await arrivingNets(site, vm, def, map, { departure, omitted });
+  return await site.hooks.networks?.weakenings(protection, { ...def, nets }) ?? [];
+}
+
+async function knownNetworks({ apiPorts, hypervisor, monitor }: Site): Promise<KnownNetworks> {
+  const managed = await apiPorts.networkSetup?.names() ?? [];
+  const active = managed.length > 0 ? await hypervisor.activeNetworks() : [];
+  return {
+    managed,
+    has: ({ name, nettype }) => nettype === NetType.bridge ? monitor.hasBridge(name) : active.includes(name),
+  };
+}
+
+async function canHaveAddress({ hooks }: Site, vm: string, def: Vmdef, net: Net): Promise<boolean> {
+  return (await hooks.networks?.obstacles(vm, { ...def, nets: [{ ...net, firewall: [] }] }))?.length === 0;
+}
