@@ -7,6 +7,10 @@ import { type HostItem, hostNames } from "./hosts.ts";
 import { exactMatch } from "./resolve.ts";
 import type { VmItem } from "./vms.ts";
 import { runstateWord } from "./words.ts";
+import { findRemoteVm, remoteVmsOf } from "./remote_vms.ts";
+import { ifAnswered } from "./optional.ts";
+import { atRemoteText } from "../model/remote_vm.ts";
+import { once } from "../std/once.ts";
 
 /** Hung storage must not block a command that only checks a prefix against deleted VMs. */
 export const DELETED_LOOKUP_MS = 5_000;
@@ -43,6 +47,11 @@ export async function directoryOf(cluster: Cluster, known?: readonly HostItem[])
   let deleted: Promise<readonly string[]> | undefined;
   const wasDeleted = async (ref: string): Promise<boolean> =>
     (await (deleted ??= deletedNames(cluster, vms))).some((name) => ref === name || ref.endsWith(`/${name}`));
+  const remoteVms = once(() => ifAnswered(remoteVmsOf(cluster, { timeoutMs: DELETED_LOOKUP_MS })));
+  const whereAway = async (ref: string): Promise<string | undefined> => {
+    const away = findRemoteVm(ref, await remoteVms() ?? []);
+    return away && atRemoteText(away);
+  };
   const exactVm = async (ref: string) => {
     const exact = exactMatch(ref, vms, "VM", distinction);
     if (exact !== undefined) return exact;
@@ -61,12 +70,17 @@ export async function directoryOf(cluster: Cluster, known?: readonly HostItem[])
     );
   };
   const vm = async (ref: string) => {
-    const elsewhere = async () => await wasDeleted(ref) ? "it was deleted" : undefined;
+    const elsewhere = async () =>
+      await whereAway(ref) ?? (await wasDeleted(ref) ? "it was deleted" : undefined);
     try {
       return await exactVm(ref) ?? await cluster.resolve(ref, vms, "VM", { ...distinction, elsewhere });
     } catch (error) {
-      if (isNotFound(error)) requireComplete(ref);
-      throw error;
+      if (!isNotFound(error)) throw error;
+      requireComplete(ref);
+      const where = await whereAway(ref);
+      throw where
+        ? new VirtxError("no_such_vm", `There is no VM ${JSON.stringify(ref)} here: ${where}`)
+        : error;
     }
   };
   return { vms, hosts, hostName, vm, exactVm, host: (ref) => cluster.findHost(ref, hosts), requireComplete };

@@ -60,6 +60,7 @@ remote list => 0.state=invited 0.quota=1024
 remote get far => name=far
 remote delete far => 0.result=deleted
 replica list => length=0
+remote vms => length=0
 vm replicate web --dry-run => 0.name=web
 vm switchover web --dry-run => 0.name=web
 vm backup web --no-wait => 0.operation 0.backup=null
@@ -313,6 +314,7 @@ export const SCENE_CASES = {
   "remote fence": { file: "long/features/replication/guards_test.ts", checks: "0.name=a" },
   "vm replicate": { file: "lab/support/two_sites.ts", checks: "0.uuid 0.state=completed" },
   "vm switchover": { file: "lab/features/replication/replication_test.ts", checks: "0.name=web 0.operation" },
+  "vm release": { file: "long/features/replication/away_test.ts", checks: "0.name=web 0.state=completed" },
   "replica sync": { file: "lab/support/two_sites.ts", checks: "0.sent" },
   "replica get": {
     file: "lab/features/replication/replication_test.ts",

@@ -2,9 +2,9 @@
 /** Backup jobs and snapshot jobs in files, which have names where the API has UUIDs. */
 import { isAway, VirtxError } from "../../model/error.ts";
 import type { JobSelector, ScheduledJob } from "../../model/storage/job.ts";
-import { isUuid } from "../../model/uuid.ts";
 import { selectorOf, selectorText } from "../changes/stored_selector.ts";
 import { type Fields, type Need, requireNone, type Site } from "./kind.ts";
+import { namedVms, uuidOfVm } from "./vm_names.ts";
 
 type Selection = Pick<ScheduledJob, "selector" | "exclude" | "only">;
 
@@ -48,8 +48,8 @@ export async function jobBody(job: Fields, site: Site): Promise<Fields> {
 }
 
 /** The selector and the lists of VMs as a file writes them. */
-export function withNames({ selector, exclude, only }: Selection, { directory, newVms }: Site): Fields {
-  const vms = [...directory.vms, ...Array.from(newVms, ([name, uuid]) => ({ name, uuid }))];
+export function withNames({ selector, exclude, only }: Selection, site: Site): Fields {
+  const vms = namedVms(site);
   const nameIn = (all: readonly { name: string; uuid: string }[], uuid: string): string => {
     const name = all.find((one) => one.uuid === uuid)?.name;
     return name !== undefined && all.filter((one) => one.name === name).length === 1 ? name : uuid;
@@ -60,7 +60,7 @@ export function withNames({ selector, exclude, only }: Selection, { directory, n
   return {
     selector: selectorText({
       name,
-      host: host && nameIn(directory.hosts, host),
+      host: host && nameIn(site.directory.hosts, host),
       runstate,
       lastrunstate,
       vlanid,
@@ -88,9 +88,9 @@ async function selectorIn(text: string, { directory }: Site): Promise<JobSelecto
   });
 }
 
-async function uuidsIn(job: Fields, field: string, { directory, newVms }: Site): Promise<readonly string[]> {
+async function uuidsIn(job: Fields, field: string, site: Site): Promise<readonly string[]> {
   return await Array.fromAsync([job[field]].flat().map(String), async (name, at) => {
-    const uuid = isUuid(name) ? name : newVms.get(name) ?? (await directory.exactVm(name))?.uuid ?? "";
+    const uuid = await uuidOfVm(name, site);
     if (uuid === "") {
       requireNone([{ field: `${field}[${at}]`, message: `must be a VM, but "${name}" was not found` }]);
     }

@@ -11,6 +11,8 @@ import type { Input } from "../core/input.ts";
 import type { Difference } from "../definition/diff.ts";
 import { Outages } from "./outages.ts";
 import type { Entry } from "./files.ts";
+import { remoteVmsOf } from "../../client/remote_vms.ts";
+import type { RemoteVm } from "../../model/api.gen.ts";
 
 /** An object as files write it, without its kind and name. */
 export type Fields = Readonly<Record<string, unknown>>;
@@ -19,6 +21,7 @@ export type Fields = Readonly<Record<string, unknown>>;
 export interface Site {
   readonly cluster: Cluster;
   readonly directory: Directory;
+  readonly remoteVms: readonly RemoteVm[];
   readonly input: Input;
   /** The stack that the files name. */
   readonly stack?: string | undefined;
@@ -38,6 +41,8 @@ export async function openSite(context: Context, input: Input, warn: Site["warn"
   return {
     cluster,
     directory,
+    // After the VMs: one that leaves is in this list before it is gone from theirs.
+    remoteVms: await remoteVmsOf(cluster),
     input,
     newVms: new Map(),
     planned: new Map(),

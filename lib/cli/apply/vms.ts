@@ -26,6 +26,7 @@ import { planCreation, planUpdate, type VmStep, withStack } from "./vm_definitio
 import { VmFiles } from "./vm_file.ts";
 import { policyFields, readVmState, type VmState } from "./vm_state.ts";
 import { deletedVms, entryToRestore, planRestore } from "./vm_trash.ts";
+import { stepAtRemote } from "./vm_names.ts";
 
 export function openVms(site: Site): OpenKind {
   const { cluster, directory, input } = site, byName = Map.groupBy(directory.vms, ({ name }) => name);
@@ -237,7 +238,8 @@ export function openVms(site: Site): OpenKind {
   return {
     names: () => Promise.resolve([...byName.keys()]),
     read,
-    plan: (name, fields) => unlessAway(name, "update", () => plan(name, fields)),
+    plan: async (name, fields) =>
+      stepAtRemote(name, site) ?? await unlessAway(name, "update", () => plan(name, fields)),
     owners,
     planDeletion: (name) => unlessAway(name, "delete", () => planDeletion(name)),
   };

@@ -20,6 +20,7 @@ import { filePools } from "../../../page/objects/pools.tsx";
 import { retentionChange, retentionEffect, retentionFields, retentionValues } from "./retention.ts";
 import { changed, invalid, NAME } from "../../../page/objects/values.ts";
 import { AddressField, type Scheme } from "../../../page/widgets/address.tsx";
+import { useAbsence } from "../../../page/live/absences.ts";
 
 /** Each listing runs restic against the remote repository. */
 const OFFSITE_MS = 3_600_000;
@@ -89,6 +90,7 @@ export function BackupTargets(): JSX.Element {
 }
 
 function OffsiteBackups({ name: target, appendonly }: BackupTarget): JSX.Element {
+  const absence = useAbsence();
   const { value, error } = useListed("GET /backup-targets/{name}/backups", { name: target }, OFFSITE_MS);
   return (
     <List
@@ -100,8 +102,10 @@ function OffsiteBackups({ name: target, appendonly }: BackupTarget): JSX.Element
       id={({ snapshot }) => snapshot}
       empty="No backups yet. Choose this target in a backup job."
       columns={[
-        ["VM", ({ vm, vmname }) => twoLines(vmname, cluster.vms.has(vm) ? "" : `Deleted, ${vm.slice(0, 8)}`)],
-        ["Taken", ({ taken }) => dateText(taken)],
+        ["VM", ({ vm, vmname }) =>
+          twoLines(vmname, cluster.vms.has(vm) ? "" : `${absence(vm)}, ${vm.slice(0, 8)}`)],
+        ["Taken", ({ taken }) =>
+          dateText(taken)],
         ["Size", ({ size }) => amount(size)],
         ["Job", ({ job }) => job],
         ["Writer", writerText],

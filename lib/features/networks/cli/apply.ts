@@ -8,7 +8,7 @@ import { readRules } from "./apply_rules.ts";
 import type { Positioned } from "../../../std/inserted.ts";
 import { checkState, tagsKept } from "./apply_checks.ts";
 import { ifAnswered } from "../../../client/optional.ts";
-import { isUuid } from "../../../model/uuid.ts";
+import { namedVms, uuidOfVm } from "../../../cli/apply/vm_names.ts";
 
 /** Objects may name each other, so no order suits the server's check. apply_references.ts checks them. */
 async function deferring({ cluster }: Site): Promise<{ readonly defer_references?: true }> {
@@ -111,15 +111,15 @@ const FORWARD: Partial<ObjectApi> = {
   },
 };
 
-async function vmUuid(name: string, { directory, newVms }: Site): Promise<string> {
-  const uuid = isUuid(name) ? name : newVms.get(name) ?? (await directory.exactVm(name))?.uuid ?? "";
+async function vmUuid(name: string, site: Site): Promise<string> {
+  const uuid = await uuidOfVm(name, site);
   requireNone(uuid ? [] : [{ field: "vm", message: `must be a VM, and "${name}" is none` }]);
   return uuid;
 }
 
 /** Its name if that is unique, and else its UUID. */
-function vmName(uuid: string, { directory, newVms }: Site): string {
-  const vms = [...directory.vms, ...Array.from(newVms, ([name, uuid]) => ({ name, uuid }))];
+function vmName(uuid: string, site: Site): string {
+  const vms = namedVms(site);
   const { name = uuid } = vms.find((vm) => vm.uuid === uuid) ?? {};
   return vms.some((vm) => vm.name === name && vm.uuid !== uuid) ? uuid : name;
 }

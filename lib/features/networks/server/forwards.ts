@@ -115,7 +115,8 @@ export class Forwards {
     };
     const { scope, group, name } = operator;
     const { users = [], forward_ports = [] } = networks.get(forward.network) ?? {};
-    const vm = this.o.inventory.vm(forward.vm);
+    const away = this.o.remoteVms.cached.get(forward.vm);
+    const vm = this.o.inventory.vm(forward.vm) ?? (away?.isReleased ? undefined : away);
     // The forward of a deleted VM is left to any user of its network.
     if (scope && (vm ? !isInScope(vm, scope) : this.o.isUnsure())) {
       deny(`port forward "${forward.name}" leads to a VM outside your token's scope`);

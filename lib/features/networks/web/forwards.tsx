@@ -10,10 +10,12 @@ import { flags } from "../../../page/parts/flags.ts";
 import { Badge, VmLink } from "../../../page/parts/states.tsx";
 import { defaultName, listenerText, targetPorts } from "../model/forwards.ts";
 import { VmField } from "../../../page/widgets/vms.tsx";
+import { useAbsence } from "../../../page/live/absences.ts";
 
 export const ADD_FORWARD: Offer = { label: "Add port forward", may: "operator", run: () => edit() };
 
 export function Forwards(): JSX.Element {
+  const absence = useAbsence();
   const { value, error } = useListed("GET /port-forwards", {});
   return (
     <List
@@ -27,7 +29,7 @@ export function Forwards(): JSX.Element {
         ["Port", ({ protocol, ports, listen }) =>
           twoLines(`${protocol}:${ports}`, listen || "All host addresses")],
         ["VM", ({ vm, vm_name }) =>
-          vm_name ? <VmLink uuid={vm} /> : "Deleted"],
+          vm_name ? <VmLink uuid={vm} /> : absence(vm)],
         ["VM port", targetPorts],
         ["Network", ({ network, addresses }) =>
           twoLines(network, addresses.join(", ") || <Badge tone="warn" text="No NIC" />)],

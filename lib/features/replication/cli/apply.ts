@@ -10,6 +10,7 @@ import { ignoring } from "../../../model/error.ts";
 import { isUuid } from "../../../model/uuid.ts";
 import { intervalText } from "../client/replicas.ts";
 import { DEFAULT_SETTINGS } from "../model/settings.ts";
+import { stepAtRemote } from "../../../cli/apply/vm_names.ts";
 
 /** The replication of the VM with the same name. Remotes have keys, and so are in no file. */
 const REPLICATION = namedObject("replication", {
@@ -141,6 +142,8 @@ export const KINDS: readonly Kind[] = [{
     return {
       ...objects,
       async plan(name, fields) {
+        const unchanged = stepAtRemote(name, site);
+        if (unchanged) return unchanged;
         const step = { ...await objects.plan(name, fields), needs: [{ id: `vm/${name}`, field: "name" }] };
         // The cluster cannot judge a VM that does not exist yet.
         return site.newVms.has(name) ? { ...step, check: undefined } : step;

@@ -112,6 +112,12 @@ export const REMOTE_COMMANDS: readonly Command[] = [
     load: remote("confirmDown"),
   },
   {
+    path: ["remote", "vms"],
+    summary: "List the VMs that have moved to a remote, and what they keep reserved here",
+    examples: [{ command: "virtx remote vms", summary: "After a switchover" }],
+    load: async () => ({ run: (await import("./remote_vms.ts")).list }),
+  },
+  {
     path: ["remote", "delete"],
     summary: "Delete a remote, and revoke its key",
     arguments: [REMOTE],
@@ -252,5 +258,19 @@ export const VM_COMMANDS: readonly Command[] = [
     ],
     examples: [{ command: "virtx vm switchover web1", summary: "Before maintenance of this site" }],
     load: change("switchover"),
+  },
+  {
+    path: ["vm", "release"],
+    summary: "Free the UUID, name and addresses of VMs that have moved to a remote",
+    description: "This cluster treats them as deleted from then on. Nothing changes at the remote.",
+    arguments: [{
+      name: "name",
+      summary: "Their full names or UUIDs; see remote vms",
+      kind: "word",
+      many: true,
+    }],
+    flags: [{ name: "force", summary: "Also if the remote has them, or does not answer" }, YES_FLAG],
+    examples: [{ command: "virtx vm release web1", summary: "After it was deleted at the remote" }],
+    load: async () => ({ run: (await import("./remote_vms.ts")).release }),
   },
 ];

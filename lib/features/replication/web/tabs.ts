@@ -3,6 +3,7 @@ import type { FeatureTabs } from "../../../page/parts/feature.ts";
 import { ADD_REMOTE, INVITE_REMOTE, Remotes } from "./remotes.tsx";
 import { REPLICATE } from "./replica_forms.tsx";
 import { Replicas } from "./replicas.tsx";
+import { RemoteVms } from "./remote_vms.tsx";
 
 export const TABS: FeatureTabs = {
   tabs: [
@@ -23,6 +24,14 @@ export const TABS: FeatureTabs = {
       keywords: "pair other cluster site",
       needs: "admin",
       forms: [[INVITE_REMOTE, "remote invite"], [ADD_REMOTE, "remote add"]],
+    },
+    {
+      path: "replication/vms",
+      title: "VMs at remotes",
+      Screen: RemoteVms,
+      command: "remote vms",
+      keywords: "release reserved moved switched over",
+      needs: "admin",
     },
   ],
 };

@@ -35,7 +35,7 @@ function opened(kind: string, vms: Vm[], sources: Vm[], newVms = new Map<string,
   };
   const directory = { vms, hosts: [], exactVm: (name: string) => vms.find((vm) => vm.name === name) };
   const input = new Input("apply", new Map(), new Map());
-  const site = { cluster, directory, input, newVms, planned: new Map() } as unknown as Site;
+  const site = { cluster, directory, input, newVms, remoteVms: [], planned: new Map() } as unknown as Site;
   const { open } = KINDS.find(({ name }) => name === kind) ?? assert.fail(kind);
   return { objects: open(site), reads, checked };
 }

@@ -21,7 +21,9 @@ export async function refresh(
   try {
     target = await type.driver.locate(state, view);
   } catch (error) {
-    if (!(error instanceof VirtxError) || error.code !== "role_required") throw error;
+    if (!(error instanceof VirtxError) || !["role_required", "vm_at_remote"].includes(error.code)) {
+      throw error;
+    }
     report.warn(`Cannot compare ${type.titleOf(state)} with the cluster`, error.message);
     return { ...state, drift: null };
   }

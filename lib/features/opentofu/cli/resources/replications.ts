@@ -13,10 +13,15 @@ export function replicationDriver(common: Driver, kind: Kind): Driver {
     outputs: [output("vm_uuid", "string", "The UUID of the VM. A later VM of the same name is another one")],
     createOnly: [],
     async locate({ id, vm_uuid: recorded }, view): Promise<Target | undefined> {
+      view.requireNotAtRemote(String(recorded || id));
       const found = (await vmsIn(view)).entries().find(([name, uuid]) =>
         recorded ? uuid === recorded : name === id
       );
       return found && { name: found[0] };
+    },
+    async find(reference, view): Promise<Target | undefined> {
+      view.requireNotAtRemote(reference);
+      return await common.find(reference, view);
     },
     async readOutputs({ name }, view) {
       return { vm_uuid: (await vmsIn(view)).get(name) ?? null };

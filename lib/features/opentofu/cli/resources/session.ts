@@ -18,6 +18,9 @@ import type { VmItem } from "../../../../client/vms.ts";
 import { Mutex } from "../../../../std/mutex.ts";
 import { once } from "../../../../std/once.ts";
 import { Creations } from "./creations.ts";
+import { vmAtRemote } from "../../../../cli/apply/vm_names.ts";
+import { VirtxError } from "../../../../model/error.ts";
+import { atRemoteText, RELEASE_HINT } from "../../../../model/remote_vm.ts";
 
 /** The flags of apply. A VM in the trash is never restored in place of a new one. */
 export function applyFlags(forceAfter?: string): Input {
@@ -47,6 +50,14 @@ export class View {
 
   vmsNamed(name: string): readonly VmItem[] {
     return this.#vmsByName.get(name) ?? [];
+  }
+
+  /** @param ref a name or UUID @throws VirtxError vm_at_remote */
+  requireNotAtRemote(ref: string): void {
+    const vm = vmAtRemote(ref, this.site);
+    if (vm) {
+      throw new VirtxError("vm_at_remote", `${atRemoteText(vm)}; switch it back first, or ${RELEASE_HINT}`);
+    }
   }
 
   list<R extends ListRoute>(route: R): Promise<AnswerOf<R>> {

@@ -43,6 +43,7 @@ export const VM_DRIVER: Driver = {
     if (namesake) throw new VirtxError("ambiguous_name", `Several VMs are named ${reference}; use a UUID`);
     if (vm) return { name: vm.name, uuid: vm.uuid };
     if (isUuid(reference)) return await byUuid(reference, view);
+    view.requireNotAtRemote(reference);
     view.site.directory.requireComplete(reference);
   },
 
@@ -101,6 +102,7 @@ export const VM_DRIVER: Driver = {
 async function byUuid(uuid: string, view: View): Promise<Target | undefined> {
   const listed = view.vm(uuid);
   if (listed) return { name: listed.name, uuid };
+  view.requireNotAtRemote(uuid);
   view.site.directory.requireComplete(uuid);
   if (await view.site.cluster.whereabouts(uuid).catch(ignoring("not_found")) === undefined) return undefined;
   throw new VirtxError("unavailable", `VM ${uuid} exists, but is not in the list of VMs yet; try again`);
