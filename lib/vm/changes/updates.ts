@@ -69,6 +69,7 @@ import { onlyWhileOff } from "./only_while_off.ts";
 import type { UndoPlan } from "./undo_plan.ts";
 import { requireValidChange } from "./valid_change.ts";
 import type { Variables } from "./variables.ts";
+import type { VmAssociations } from "../associations/associations.ts";
 
 /** Dependencies of {@link Updates}. */
 export interface UpdatesOptions extends GuestEditOptions {
@@ -83,6 +84,7 @@ export interface UpdatesOptions extends GuestEditOptions {
   readonly pending: Pick<PendingChanges, "forget">;
   readonly vms: LocalVms;
   readonly work: VmWork;
+  readonly associations: Pick<VmAssociations, "deleting" | "checkDelete">;
   readonly changes: Changes;
   readonly checker: DefinitionChecker;
   readonly claims: DiskClaims;
@@ -443,8 +445,12 @@ export class Updates {
       let outcome: ChangeOutcome | undefined;
       const deleteIt = async () => {
         await using _leases = await holdEndingLeases(this.#o.storage, loss);
-        outcome = withWarning(await changes.apply(plan), kept);
-        await vms.refresh(uuid);
+        const losses = await this.#o.associations.deleting({ uuid, def }, async () => {
+          outcome = withWarning(await changes.apply(plan), kept);
+          await vms.refresh(uuid);
+        });
+        // Not in the outcome, whose warning changes the status to say that storage was left.
+        for (const loss of losses) control?.warn(loss);
         const until = plan.keepsFirmware ? "forever" : now ? "now" : kept ? "forever" : "trash";
         await this.#retireTpm(domain, until).catch((error) =>
           logFailure(log, "warn", "cannot remove the TPM state of a deleted VM", error, { vm: uuid })
@@ -477,7 +483,7 @@ export class Updates {
     if (tpm && until === "now") await new Generations(storage).reinstate(uuid);
   }
 
-  /** The dry run of {@link delete}. Returns a warning of disks that would be kept for another VM. */
+  /** The dry run of {@link delete}. Warns of disks that would be kept for another VM, and of losses. */
   async checkDelete(
     uuid: string,
     { deletestorage, now, wipe, wiperate, alsoDisks }: VmDeleteOptions,
@@ -500,7 +506,10 @@ export class Updates {
       const own = deletestorage ? allDisks(def).filter(ownsStorage).map(({ path }) => path) : [];
       const kept = [...await owners.users(own, uuid, "any")];
       snapshotFiles(xml, def, own.filter((path) => kept.every(([other]) => other !== path)));
-      return kept.map(([path, user]) => `disk "${path}" is kept: it belongs to ${user}`).join("; ") ||
+      return [
+        ...kept.map(([path, user]) => `disk "${path}" is kept: it belongs to ${user}`),
+        ...await this.#o.associations.checkDelete({ uuid, def }),
+      ].join("; ") ||
         undefined;
     }, DRY_RUN);
   }

@@ -92,6 +92,7 @@ export function createDefinitionParts(
     liveClones: disks.liveClones,
   });
   const updates = new Updates({
+    associations,
     storage,
     monitor,
     platform,
