@@ -31,6 +31,8 @@ export interface Backup {
   readonly disks: readonly BackupDisk[];
   /** Why it cannot be restored. Empty if no damage is known. */
   readonly flaw: string;
+  /** Why it may hold wrong data, although it can be restored. */
+  readonly doubt?: string | undefined;
   /** Whether it and its bases have checksums. Older hosts omit this and `verified`. */
   readonly checksums?: boolean | undefined;
   /** When it was last verified, in UTC milliseconds. 0 if never. */

@@ -34,6 +34,7 @@ import {
 } from "./backup_manifest.ts";
 import { BackupNames, type NameSearch } from "./backup_names.ts";
 import { type Checksum, type Hashing, matchesChecksums, readChecked, writeChecksums } from "./checksums.ts";
+import { mispairing } from "./pairing.ts";
 import { contentOf, type MeasuredContent } from "../content.ts";
 import { inspectImage, toMiB } from "../image.ts";
 import { makeForGuests } from "../image_files.ts";
@@ -117,6 +118,8 @@ interface BackupFile {
   readonly backup: StoredBackup;
   readonly name: string;
   readonly file: string;
+  /** In a chain: why this may be the wrong base for the file before it. */
+  readonly doubt?: string | undefined;
 }
 
 /** Dependencies of {@link BackupStore}. */
@@ -347,10 +350,12 @@ export class BackupStore {
       const { vm, name, pool, manifest: { taken, consistency, job, vmdef, disks } } = backup;
       const scheduled = backup.manifest.scheduled || job !== undefined;
       let flaw = "", checksums = backup.manifest.checksums !== undefined;
+      let doubt: string | undefined;
       for (const { path } of disks) {
         try {
           const chain = await this.chain(backup, path, readOnce, lengths);
           checksums &&= chain.every((link) => link.backup.manifest.checksums);
+          doubt ??= chain.find((link) => link.doubt)?.doubt;
         } catch (error) {
           if (!isConflict(error)) throw error;
           flaw = error.message;
@@ -368,7 +373,7 @@ export class BackupStore {
       const tested = await this.#readMarker(backup, TESTED, MANIFEST_MAX_BYTES);
       const test = tested && StoredTest.safeParse(parseIfJson(tested)).data;
       const includes = STATE_FILES.filter((name) => backup.manifest.checksums?.[name]);
-      const state = { flaw, checksums, verified, includes, job, ...test && { test } };
+      const state = { flaw, checksums, verified, includes, job, ...doubt && { doubt }, ...test && { test } };
       return { vm, name, pool, taken, consistency, scheduled, vmdef: def, disks: shown, ...state };
     }, signal);
   }
@@ -381,7 +386,7 @@ export class BackupStore {
   /**
    * The files from which a disk is restored, the latest first.
    * @param lengths of the files that were looked at already
-   * @throws VirtxError conflict: one is missing or damaged; invalid: the backup lacks the disk
+   * @throws VirtxError conflict: one is missing, damaged or of another disk; invalid: the backup lacks the disk
    */
   async chain(
     backup: StoredBackup,
@@ -391,6 +396,7 @@ export class BackupStore {
     lengths = new Map<string, Promise<number | undefined>>(),
   ): Promise<readonly BackupFile[]> {
     const chain: BackupFile[] = [];
+    let doubt: string | undefined;
     for (const name of [MANIFEST, ...STATE_FILES]) requireUndamaged(backup, name);
     for (let at = backup; chain.length < BACKUP_CHAIN_MAX;) {
       const index = at.manifest.disks.findIndex((disk) => disk.path === path);
@@ -407,13 +413,16 @@ export class BackupStore {
         throw new VirtxError("conflict", `a file of backup ${at.name} is missing or damaged`);
       }
       requireUndamaged(at, diskFile(index));
-      chain.push({ backup: at, name: diskFile(index), file });
+      chain.push({ backup: at, name: diskFile(index), file, doubt });
       if (disk.parent === undefined) return chain;
       const parent = await read({ pool: at.pool, vm: at.vm, name: disk.parent.name });
       if (parent) requireUndamaged(parent, MANIFEST);
       if (parent?.manifest.id !== disk.parent.id) {
         throw new VirtxError("conflict", `backup ${disk.parent.name} is gone`);
       }
+      const mispaired = mispairing(at.name, disk, parent);
+      if (mispaired?.isCertain) throw new VirtxError("conflict", mispaired.reason);
+      doubt = mispaired?.reason;
       at = parent;
     }
     throw new VirtxError("conflict", "its backups have a circular dependency");

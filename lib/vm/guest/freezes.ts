@@ -69,24 +69,22 @@ export function whileStill(
   task: () => Promise<void>,
   control?: OperationControl,
 ): ReturnType<typeof whileFrozen> {
+  return whileFrozen(o, uuid, steps < 2 ? task : () => whilePaused(o, uuid, task), control);
+}
+
+/** Pauses a running guest for a task, which also makes QEMU flush its images. Needs the VM's lock. */
+export async function whilePaused(o: FreezeOptions, uuid: string, task?: () => Promise<void>): Promise<void> {
   const { hypervisor, fault } = o;
-  return whileFrozen(
-    o,
-    uuid,
-    steps < 2 ? task : async () => {
-      const before = readMark(await hypervisor.definition(uuid), "frozen");
-      await hypervisor.setMetadata(uuid, markChange("frozen", PAUSED));
-      try {
-        await hypervisor.suspend(uuid);
-        await fault?.("guest.paused");
-        await task();
-      } finally {
-        await resume(o, uuid);
-        await hypervisor.setMetadata(uuid, markChange("frozen", before));
-      }
-    },
-    control,
-  );
+  const before = readMark(await hypervisor.definition(uuid), "frozen");
+  await hypervisor.setMetadata(uuid, markChange("frozen", PAUSED));
+  try {
+    await hypervisor.suspend(uuid);
+    await fault?.("guest.paused");
+    await task?.();
+  } finally {
+    await resume(o, uuid);
+    await hypervisor.setMetadata(uuid, markChange("frozen", before));
+  }
 }
 
 async function resume({ hypervisor }: FreezeOptions, uuid: string): Promise<void> {

@@ -85,6 +85,7 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
       vmexists: byUuid.get(backup.vm)?.exists ?? false,
       taken: instantOrNull(backup.taken),
       job: backup.job ?? null,
+      doubt: backup.doubt ?? null,
       omitted: omittedDisks(backup),
       checksums: backup.checksums ?? false,
       verified: instantOrNull(backup.verified ?? 0),
@@ -95,6 +96,8 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
   for (const { name, flaw, checksums, ...backup } of tells ? backups : []) {
     if (flaw !== "") {
       context.err.line(sanitize(`Backup ${name} of ${vmName(backup)} cannot be restored: ${flaw}.`));
+    } else if (backup.doubt) {
+      context.err.line(sanitize(`Backup ${name} of ${vmName(backup)} is suspect: ${backup.doubt}.`));
     } else if (backup.test?.passed === false) {
       context.err.line(
         sanitize(`Backup ${name} of ${vmName(backup)} failed its test: ${backup.test.reason}.`),
@@ -151,6 +154,7 @@ async function ofName(
 
 function kindOf(backup: Backup): string {
   if (backup.flaw !== "") return "damaged";
+  if (backup.doubt) return "suspect";
   const kind = backup.disks.some(({ parent }) => parent !== "") ? "incremental" : "full";
   return omittedDisks(backup).length === 0 ? kind : kind === "full" ? "partial" : "partial, incremental";
 }

@@ -26,10 +26,10 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
     vm,
     title: `Verifying the backups of ${vm.name}`,
     ...requestFor("POST /vms/{uuid}/backups/verify", { uuid: vm.uuid, query: { name } }),
-    done: (result) => {
+    done: (result, warning) => {
       const { verified, unchecked } = readAs("BackupVerification", result);
       const rest = unchecked.length > 0 ? `; without checksums: ${unchecked.join(", ")}` : "";
-      return `${counted(verified.length, "backup")} verified${rest}`;
+      return `${counted(verified.length, "backup")} verified${rest}${warning && `; ${warning}`}`;
     },
     details: (result) =>
       result === undefined

@@ -89,6 +89,7 @@ const BackupSchema = z.object({
     }).openapi("BackupDisk"),
   ),
   flaw: text("Why it cannot be restored; empty if no damage is known"),
+  doubt: text("Why it may hold wrong data, although it can be restored").optional(),
   checksums: flag("Whether it and its bases have checksums").optional(),
   verified: timestamp("When it was last verified; 0 if never").optional(),
   includes: z.array(text("A file beside the disks, for BackupConfig or BackupTpm")).optional(),

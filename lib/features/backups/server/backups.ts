@@ -59,7 +59,7 @@ import type { BackupUseCases } from "./use_cases.ts";
 
 /** Dependencies of {@link Backups}. Fault points: `backup.` and `marked`, `begun`, `copied`, `finished`. */
 export type BackupsOptions = OriginalOptions & FreezeOptions & {
-  readonly storage: Pick<Storage, "backups" | "disks" | "tpm">;
+  readonly storage: Pick<Storage, "backups" | "disks" | "paths" | "tpm">;
   readonly store: BackupStore;
   readonly inventory: Inventory;
   readonly runs: BackupRuns;
@@ -252,6 +252,7 @@ export class Backups implements BackupUseCases {
     if (results.some(({ flaw }) => flaw !== "")) {
       throw new VirtxError("conflict", `Verification failed: ${describeDamage(all)}`);
     }
+    for (const doubt of new Set(results.flatMap(({ doubt }) => doubt ?? []))) control?.warn(doubt);
     const names = (has: boolean) =>
       results.filter(({ checksums }) => checksums === has).map(({ name }) => name);
     return { verified: names(true), unchecked: names(false) };
@@ -411,7 +412,9 @@ export class Backups implements BackupUseCases {
         const requireRoom = (mib: number, pool: string) =>
           pool === place.pool ? this.#room.reserve(place, mib) : this.#room.require(uuid, mib, pool);
         const dataMiB = (disk: PlannedBackupDisk) => this.#dataMiB(xml, disk);
-        const plan = { place, id, live: xml, paths, previous, chainMax, requireRoom, dataMiB };
+        const defined = allDisks(storableDefinition(await hypervisor.definition(uuid)));
+        const ids = new Map(defined.map(({ path, id }) => [path, id]));
+        const plan = { place, id, live: xml, paths, ids, previous, chainMax, requireRoom, dataMiB };
         const { bandwidthMiB, isOffsite = this.#o.backupServices.backupTargets.cached.size > 0 } = request;
         const begun = original
           ? await this.#beginOffline(original, place, paths, bandwidthMiB)

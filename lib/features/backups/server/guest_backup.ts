@@ -12,6 +12,7 @@ import type { Hypervisor } from "../../../libvirt/hypervisor.ts";
 import { layersOver } from "../../../domain_xml/checks/disk_files.ts";
 import { longestChain } from "../../../domain_xml/devices/layers.ts";
 import { readXml } from "../../../domain_xml/xml/read.ts";
+import { whyUntrusted } from "../../../model/storage/bitmap_trust.ts";
 import { whyNoChain } from "../../../model/storage/chain_limit.ts";
 import { VirtxError } from "../../../model/error.ts";
 import type { Manifest } from "../../../storage/backups/backup_manifest.ts";
@@ -21,6 +22,8 @@ import type {
   NewBackupImage,
   StoredBackup,
 } from "../../../storage/backups/backup_store.ts";
+import { diskWithId } from "../../../storage/backups/pairing.ts";
+import type { Storage } from "../../../storage/host/storage.ts";
 import { backupJobEnded } from "../../../vm/guest/backup_job.ts";
 import { type FreezeOptions, whileFrozen } from "../../../vm/guest/freezes.ts";
 import type { OperationControl } from "../../../vm/operations/operation_handle.ts";
@@ -29,7 +32,11 @@ import { planStages, type StagedDisk, type StagingRules } from "./staging.ts";
 /** The least bytes per second of a limited disk, so that a small one beside a huge one still advances. */
 const SLOWEST = 2 ** 20;
 
-type Options = FreezeOptions & { readonly hypervisor: Hypervisor; readonly store: BackupStore };
+type Options = FreezeOptions & {
+  readonly hypervisor: Hypervisor;
+  readonly store: BackupStore;
+  readonly storage: Pick<Storage, "paths">;
+};
 
 /** A disk as the manifest will have it, before its file is measured. */
 export type PlannedBackupDisk = Omit<Manifest["disks"][number], "length" | "physical">;
@@ -42,6 +49,8 @@ export interface GuestBackupPlan extends StagingRules {
   readonly id: string;
   readonly live: string;
   readonly paths: readonly string[];
+  /** The IDs of the disks, by their paths. A disk that only the guest has, has none. */
+  readonly ids: ReadonlyMap<string, string | undefined>;
   /** The latest backup in the pool. */
   readonly previous: StoredBackup | undefined;
   /** The most backups in a chain. 1 asks for a full backup. */
@@ -80,7 +89,8 @@ export async function beginGuestBackup(o: Options, plan: GuestBackupPlan, contro
     const parent = base === undefined
       ? undefined
       : previous && { name: previous.name, id: previous.manifest.id };
-    const planned = { path, bytes, parent, why, tracked: disk.tracked };
+    const facts = disk.tracked === undefined ? undefined : await o.storage.paths.imageFacts(disk.tracked);
+    const planned = { path, bytes, parent, why, tracked: disk.tracked, facts };
     const since = parent && checkpointOf(parent.id), pool = store.poolOf(path);
     const changed = since ? await hypervisor.backups.changedBytes(place.vm, since, disk.target) : undefined;
     // The bitmap also has what the guest has discarded, which takes no space.
@@ -147,30 +157,33 @@ export async function endGuestBackup(
  * @param knowsChanges since the backup with this id
  */
 export async function baseOf(
-  { store }: Options,
-  { place, live, previous, chainMax }: GuestBackupPlan,
+  { store, storage }: Options,
+  { place, live, ids, previous, chainMax }: GuestBackupPlan,
   { path, tracked }: Omit<GuestDisk, "target">,
   bytes: number,
   knowsChanges: (id: string) => Promise<boolean>,
 ): Promise<{ readonly why?: string; readonly base?: string }> {
-  const before = previous?.manifest.disks.find((disk) => disk.path === path);
+  const id = ids.get(path);
+  const before = previous && id !== undefined ? diskWithId(previous, id) : undefined;
   if (chainMax === 1) return { why: "that was asked for" };
   if (tracked === undefined) return { why: "only qcow2 files record their changes" };
   if (previous === undefined || before === undefined) return { why: "there is no backup to build on" };
   // Older hosts, and whoever restores by hand, rely on the names of a chain being in order.
   if (previous.name > place.name) return { why: `backup ${previous.name} is dated in the future` };
-  if (before.tracked === undefined) return { why: "its changes were not recorded after the last backup" };
+  // They also follow a chain by the path.
+  if (before.path !== path) return { why: "its path has changed" };
   if (before.bytes !== bytes) return { why: "its size has changed" };
-  // The first part of the bitmap has gone with that file, and libvirt would not notice it.
-  if (![...layersOver(live, path), path].includes(before.tracked)) {
-    return { why: "a snapshot was deleted or reverted" };
-  }
   try {
     const chain = await store.chain(previous, path);
     if (chain.length >= chainMax) return { why: `the last ${chain.length} backups build on each other` };
-    return await knowsChanges(previous.manifest.id)
-      ? { base: chain[0]?.file ?? "" }
-      : { why: "its record of changes is lost, as after a crash or a snapshot" };
+    const origin = before.tracked === undefined ? undefined : { file: before.tracked, facts: before.facts };
+    const why = chain.find(({ doubt }) => doubt)?.doubt ??
+      await whyUntrusted({ checkpoint: previous.manifest.id, origin }, {
+        chain: [...layersOver(live, path), path],
+        factsOf: (file) => storage.paths.imageFacts(file),
+        hasBitmap: knowsChanges,
+      });
+    return why === undefined ? { base: chain[0]?.file ?? "" } : { why };
   } catch (error) {
     if (error instanceof VirtxError && error.kind === "conflict") return { why: error.message };
     throw error;

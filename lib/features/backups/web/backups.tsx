@@ -106,12 +106,12 @@ function kindOf(backup: Backup): JSX.Element {
   );
 }
 
-function stateOf({ flaw, test, verified }: Backup): JSX.Element {
-  if (flaw || test?.passed === false) {
+function stateOf({ flaw, doubt, test, verified }: Backup): JSX.Element {
+  if (flaw || doubt || test?.passed === false) {
     return (
       <>
-        <Badge tone="bad" text={flaw ? "damaged" : "did not boot"} />
-        <span class="problem">{flaw || test?.reason}</span>
+        <Badge tone="bad" text={flaw ? "damaged" : doubt ? "suspect" : "did not boot"} />
+        <span class="problem">{flaw || doubt || test?.reason}</span>
       </>
     );
   }

@@ -15,6 +15,7 @@ import {
   type DiskChoice,
   disksCalled,
   disksOfThen,
+  doubtNotes,
   excludedPaths,
   namedDisk,
   partialNotes,
@@ -79,6 +80,7 @@ export function planInPlace(
     (def.tpm || def.firmware === Firmware.uefi);
   const notes = [
     ...partialNotes(source, choice),
+    ...doubtNotes(source),
     ...newer.map(({ path }) => `${path} is not in backup ${backup.name}, and keeps its present data`),
     ...system >= 0 && newer.length > 0
       ? [`the backup's system disk is added as an extra disk; the VM still boots from ${osdisk.path}`]

@@ -20,6 +20,7 @@ import {
 import {
   type DiskChoice,
   disksOfThen,
+  doubtNotes,
   excludedPaths,
   partialNotes,
   restoredDisk,
@@ -66,6 +67,7 @@ export function planNewVm(source: RestoreSource, choice: NewVmChoice = {}): Rest
     },
     notes: [
       ...partialNotes(source, choice),
+      ...doubtNotes(source),
       ...local.map((path) => `${path} is left out: it is in no pool`),
       ...nets.filter(isKeptNet).map(({ name }) =>
         `the NIC on ${name} is left out; --net connects it elsewhere`

@@ -147,3 +147,7 @@ export function partialNotes({ backup, backups }: RestoreSource, choice: DiskCho
   if (choice.disks?.length || omittedDisks(backup).every((path) => excluded.includes(path))) return [];
   return [`backup ${backup.name} is ${partialText(backup, backups)}`];
 }
+
+export function doubtNotes({ backup: { doubt } }: RestoreSource): readonly string[] {
+  return doubt ? [`${doubt}; check the restored data`] : [];
+}

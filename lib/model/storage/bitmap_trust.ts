@@ -1,0 +1,67 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+/**
+ * When a dirty bitmap may be used to update a copy of a disk, for backups and replicas alike.
+ *
+ * A bitmap has the writes that lead from its checkpoint to the disk's present state. It goes back in time
+ * with its file, and then lacks the writes that were undone. So it only covers a copy that shows the
+ * checkpoint itself, or whose newer data provably lies on the way to the present state.
+ */
+
+/** What tells an image from another one that has taken its path. */
+export interface ImageFacts {
+  readonly inode: string;
+  /** QEMU applies an internal snapshot without marking anything in a bitmap. */
+  readonly hasInternalSnapshots: boolean;
+}
+
+/** Where a bitmap began. */
+export interface BitmapOrigin {
+  readonly file: string;
+  /** Of that file at that time. Versions up to 0.4 recorded none. */
+  readonly facts?: ImageFacts | undefined;
+  /** The guest's run at that time. Only for a record that libvirt's own revert would undo. */
+  readonly run?: string | undefined;
+}
+
+/** What is known of the copy that is to be updated. */
+export interface CopyBase {
+  readonly checkpoint: string;
+  readonly origin: BitmapOrigin | undefined;
+  /**
+   * Set if the copy may have data from after the checkpoint: from no later than another checkpoint, or from
+   * one run of the guest. With neither, nothing is known of that data.
+   */
+  readonly newerData?: { readonly until?: string | undefined; readonly run?: string | undefined } | undefined;
+}
+
+/** A disk as it is now. */
+export interface TrackedDisk {
+  /** Its files, the top first. */
+  readonly chain: readonly string[];
+  /** Identifies the guest's QEMU process. Undefined if the VM is off. */
+  readonly run?: string | undefined;
+  readonly factsOf: (file: string) => Promise<ImageFacts | undefined>;
+  /** Whether it has the unbroken bitmap of a checkpoint. */
+  readonly hasBitmap: (checkpoint: string) => Promise<boolean>;
+}
+
+/** Why the bitmap may lack a difference between a disk and its copy. Undefined if it has them all. */
+export async function whyUntrusted(
+  { checkpoint, origin, newerData }: CopyBase,
+  { chain, run, factsOf, hasBitmap }: TrackedDisk,
+): Promise<string | undefined> {
+  const isThisRun = (recorded: string | undefined): boolean => run !== undefined && recorded === run;
+  if (origin === undefined) return "its changes were not recorded";
+  // The first part of the bitmap has gone with that file, and libvirt would not notice it.
+  if (!chain.includes(origin.file)) return "a snapshot was deleted or reverted";
+  const facts = await factsOf(origin.file);
+  // The bitmaps of all disks of a VM have one name, so each would pass for that of another disk.
+  if (origin.facts && origin.facts.inode !== facts?.inode) return "its file was replaced";
+  if ((origin.facts ?? facts)?.hasInternalSnapshots && !isThisRun(origin.run)) {
+    return "an internal snapshot may have been applied; see qemu-img snapshot -l";
+  }
+  if (!await hasBitmap(checkpoint)) return "its record of changes is lost, as after a crash or a snapshot";
+  if (newerData === undefined || isThisRun(newerData.run)) return undefined;
+  if (newerData.until !== undefined && await hasBitmap(newerData.until)) return undefined;
+  return "it may have gone back in time since an unfinished copy";
+}
