@@ -46,4 +46,5 @@ export const CANCELLABLE: readonly string[] = [
   "VmSwitchover",
   "ReplicaSync",
   "ReplicaTest",
+  "ReplicaVerify",
 ];

@@ -81,6 +81,11 @@ export const PROBLEM_CODES = {
   replica_late: ["warning", "See virtx replica get at the source for the cause; cycles retry automatically"],
   replica_missing: ["warning", "Fix the cause, or leave the VM out with virtx vm replicate --exclude"],
   replica_promoted: ["critical", "End any guest with virtx vm kill, then run virtx replica failback"],
+  replica_differs: ["warning", "Check the storage of both sites; virtx replica verify clears this"],
+  replica_unverified: [
+    "warning",
+    "Run virtx replica verify, or verify less often with vm replicate --verify",
+  ],
   replica_unfit: ["warning", "Fix the cause at the remote, or map networks with virtx vm replicate --net"],
   replication_unguarded: ["warning", "Upgrade or remove those hosts"],
   restic_missing: ["warning", "Install restic on the host, and restart virtxd"],

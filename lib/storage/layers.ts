@@ -128,8 +128,11 @@ export class Layers {
   async requireRoom(beside: string, neededMiB: number): Promise<void> {
     const { room } = this.#o;
     const pool = await room.poolOf(beside);
-    if (neededMiB <= await room.spareMiB(pool)) return;
-    const why = `that needs up to ${neededMiB} MiB, and only ${await room.freeMiB(pool)} MiB are free`;
+    const spare = await room.spareMiB(pool);
+    if (neededMiB <= spare) return;
+    const free = await room.freeMiB(pool) ?? spare;
+    const why = `that needs up to ${neededMiB} MiB, and only ${free} MiB are free, ` +
+      `of which ${Math.max(0, free - spare)} MiB are reserved for running guests`;
     throw new VirtxError("no_space", why);
   }
 

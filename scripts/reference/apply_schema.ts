@@ -79,7 +79,7 @@ const SHORTHANDS: readonly (readonly [RegExp, (schema: Json) => Json])[] = [
       key_file: text("A local file with that user's key or keyring. It is only read to add the pool"),
     }),
   ],
-  [/^replication(-selector)?\.(every|bandwidth)$/, or("string")],
+  [/^replication(-selector)?\.(every|verify|bandwidth)$/, or("string")],
   [/^replication-selector\.selector$/, () => text("A selector such as custom.tier=db")],
   [/^\w+-job\.selector$/, () => text("all, or a selector such as custom.tier=db")],
   [/^\w+-(job|selector)\.(exclude|only)\[\]$/, () => text("The name of a VM")],

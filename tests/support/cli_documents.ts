@@ -320,6 +320,7 @@ export const SCENE_CASES = {
     file: "lab/features/replication/replication_test.ts",
     checks: "role=replica points.1.taken",
   },
+  "replica verify": { file: "lab/features/replication/replication_test.ts", checks: "0.differing" },
   "replica test": { file: "long/features/replication/guest_test.ts", checks: "0.seconds" },
   "replica promote": { file: "lab/features/replication/replication_test.ts", checks: "0.name=web" },
   "replica failback": { file: "lab/features/replication/replication_test.ts", checks: "0.name=web" },

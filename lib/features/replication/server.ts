@@ -119,6 +119,11 @@ function addMetrics({ context: { metrics } }: FeatureHost, statuses: () => reado
       "The time that a replica shows; 0 if unknown",
       ({ synced }) => synced / 1_000,
     ],
+    [
+      "verified_timestamp_seconds",
+      "When it was last verified; 0 if never",
+      ({ verified = 0 }) => verified / 1_000,
+    ],
     ["interval_seconds", "How often it is to be updated", ({ record }) => record.settings.every],
     ["late", "Whether it is older than three intervals and five minutes", ({ late }) => Number(late)],
     ["sent_bytes_total", "The disk data that this host has sent for it", ({ sentTotal }) => sentTotal],

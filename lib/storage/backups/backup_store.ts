@@ -386,7 +386,7 @@ export class BackupStore {
   /**
    * The files from which a disk is restored, the latest first.
    * @param lengths of the files that were looked at already
-   * @throws VirtxError conflict: one is missing, damaged or of another disk; invalid: the backup lacks the disk
+   * @throws VirtxError conflict: one is missing, damaged or mispaired; invalid: the backup lacks the disk
    */
   async chain(
     backup: StoredBackup,

@@ -8,17 +8,17 @@ import { type BodyOf, requestFor } from "../../../client/routes.ts";
 import type { Remote } from "../../../model/api.gen.ts";
 import { ignoring } from "../../../model/error.ts";
 import { isUuid } from "../../../model/uuid.ts";
-import { intervalText } from "../client/replicas.ts";
-import { DEFAULT_SETTINGS } from "../model/settings.ts";
+import { intervalText, parseVerify, verifyText } from "../client/replicas.ts";
+import { DEFAULT_SETTINGS, type Settings } from "../model/settings.ts";
 import { stepAtRemote } from "../../../cli/apply/vm_names.ts";
 
 /** The replication of the VM with the same name. Remotes have keys, and so are in no file. */
 const REPLICATION = namedObject("replication", {
   list: sourcesIn,
   vmOf: ({ uuid }) => uuid,
-  complete: withSettings,
+  complete: (fields, _site, now) => withSettings(fields, now),
   write(name, fields, site, source) {
-    const body = { ...fields, every: secondsOf(fields.every) } as BodyOf<"PUT /vms/{uuid}/replication">;
+    const body = { ...fields, ...inSeconds(fields) } as BodyOf<"PUT /vms/{uuid}/replication">;
     return requestFor("PUT /vms/{uuid}/replication", { uuid: source?.uuid ?? uuidOf(name, site), body });
   },
   remove: (_name, _site, { uuid }) => requestFor("DELETE /replicas/{uuid}", { uuid }),
@@ -36,7 +36,7 @@ const SELECTOR = namedObject("replication-selector", {
     const deleted = [now?.exclude ?? []].flat().map(String)
       .filter((vm) => isUuid(vm) && !site.directory.vms.some(({ uuid }) => uuid === vm));
     const excluded = [...new Set([...exclude, ...deleted])];
-    return { ...withSettings(fields), ...withNames({ selector, exclude: excluded }, site) };
+    return { ...withSettings(fields, now), ...withNames({ selector, exclude: excluded }, site) };
   },
   needs: jobNeeds,
   inFile: (field) => field.replace(/^select\./, ""),
@@ -44,7 +44,7 @@ const SELECTOR = namedObject("replication-selector", {
     const select: Fields = {
       ...fields,
       name,
-      every: secondsOf(fields.every),
+      ...inSeconds(fields),
       ...await withUuids(fields, site),
     };
     const body = { select } as BodyOf<"PUT /remotes/{name}">;
@@ -68,11 +68,11 @@ async function sourcesIn({ cluster, directory, newVms }: Site): Promise<readonly
   const vmsByName = Map.groupBy(directory.vms, ({ name }) => name);
   const sourcesByName = Map.groupBy(sources, ({ uuid }) => names.get(uuid));
   return sources.map((source) => {
-    const { uuid, every } = source;
+    const { uuid } = source;
     const name = names.get(uuid) ?? source.name;
     const bearers = vmsByName.get(name) ?? sourcesByName.get(name) ?? [];
     const isMeant = newVms.has(name) ? newVms.get(name) === uuid : bearers.every((vm) => vm.uuid === uuid);
-    return { ...source, name: isMeant ? name : uuid, every: intervalText(every) };
+    return { ...source, name: isMeant ? name : uuid, ...asTexts(source) };
   });
 }
 
@@ -92,13 +92,14 @@ async function selectionsIn(site: Site): Promise<readonly Selection[]> {
       filters: selection.selector,
       ...withNames(selection, site),
       ...settings,
-      every: intervalText(settings.every),
+      ...asTexts(settings),
     }))
   );
 }
 
 /** Adds the default settings to a file's fields, and spells them as the lists do. */
-function withSettings(fields: Fields): Fields {
+function withSettings({ verify: given, ...fields }: Fields, now: Fields | undefined): Fields {
+  const verify = verifyText(given === undefined ? undefined : parseVerify(String(given), "verify"));
   const { remote, every, bandwidth, pools, ...rest } = {
     remote: undefined,
     ...DEFAULT_SETTINGS,
@@ -111,10 +112,23 @@ function withSettings(fields: Fields): Fields {
     ...rest,
     remote,
     every: intervalText(secondsOf(every)),
+    // The lists omit the default, and older hosts refuse the field.
+    ...(verify !== verifyText() || now?.verify !== undefined) && { verify },
     bandwidth: typeof bandwidth === "string" ? sizeOf(bandwidth, "bandwidth") : bandwidth,
     pools: Object.fromEntries(
       Object.entries(pools).map(([from, to]) => [poolPath(from), poolPath(String(to))]),
     ),
+  };
+}
+
+function asTexts({ every, verify }: Pick<Settings, "every" | "verify">): Fields {
+  return { every: intervalText(every), ...verify !== undefined && { verify: verifyText(verify) } };
+}
+
+function inSeconds({ every, verify }: Fields): Fields {
+  return {
+    every: secondsOf(every),
+    ...verify !== undefined && { verify: parseVerify(String(verify), "verify") },
   };
 }
 

@@ -150,6 +150,16 @@ export const REPLICA_COMMANDS: readonly Command[] = [
     load: change("sync"),
   },
   {
+    path: ["replica", "verify"],
+    summary: "Compare replicas with their VMs by hashes, and repair them",
+    description: "Run it at the source. Both sides read all data while the guest runs. A difference is " +
+      "repaired, and stays a problem until a verification finds none.",
+    arguments: [REPLICAS],
+    flags: WAIT_FLAGS,
+    examples: [{ command: "virtx replica verify web1", summary: "Do not wait for the schedule" }],
+    load: change("verify"),
+  },
+  {
     path: ["replica", "test"],
     summary: "Boot replicas without a network, and wait for their guest agents",
     description: "The replica stays unchanged, and goes on being updated.",
@@ -228,6 +238,7 @@ export const VM_COMMANDS: readonly Command[] = [
       },
       { name: "to", value: "<remote>", summary: "The other cluster; see remote list" },
       { name: "every", value: "<time>", summary: "The interval, at least 10s (default: 5m)" },
+      { name: "verify", value: "<time>", summary: "The interval of replica verify (default: 30d); or none" },
       { name: "keep", value: "<n>", summary: "Earlier points in time (default: 2)" },
       { name: "bandwidth", value: "<size>", summary: "Limit per second and VM; 0: unlimited" },
       {

@@ -17,7 +17,7 @@ import { requestFor } from "../../../client/routes.ts";
 import type { Replica } from "../../../model/api.gen.ts";
 import { VirtxError } from "../../../model/error.ts";
 import { isUuid } from "../../../model/uuid.ts";
-import { bytesText, parseMap, startRuleOfReplica } from "../client/replicas.ts";
+import { bytesText, differenceText, parseMap, parseVerify, startRuleOfReplica } from "../client/replicas.ts";
 import { findReplica } from "./replica_list.ts";
 import { storeSelector } from "./selectors.ts";
 
@@ -26,6 +26,7 @@ export async function replicate(context: Context, input: Input): Promise<ExitCod
   const body = {
     remote: input.string("to"),
     every: secondsOf(input, "every"),
+    verify: input.flag("verify") ? parseVerify(input.string("verify") ?? "", "--verify") : undefined,
     keep: countOf(input.string("keep"), "--keep"),
     bandwidth: sizeOf(input.string("bandwidth")?.replace(/\/s$/, ""), "--bandwidth"),
     pools: input.flag("pool") ? parseMap(input.strings("pool"), "--pool", poolPath) : undefined,
@@ -83,6 +84,27 @@ export async function sync(context: Context, input: Input): Promise<ExitCode> {
     done: (result) => `replica updated, ${bytesText(sentOf(result))} sent`,
     details: (result) => ({ sent: result === undefined ? null : sentOf(result) }),
     begun: "updating",
+  }));
+}
+
+/** `replica verify`. */
+export async function verify(context: Context, input: Input): Promise<ExitCode> {
+  const { cluster, vms } = await selectReplicas(context, input);
+  return await changeEach({ context, input, cluster, vms, parallel: 1 }, (vm) => ({
+    vm,
+    title: `Verifying the replica of ${vm.name}`,
+    ...requestFor("POST /replicas/{uuid}/verify", { uuid: vm.uuid }),
+    done(result) {
+      const { differing: bytes, parts, sent } = readAs("ReplicaVerified", result);
+      return `replica ${
+        parts.length > 0 ? differenceText({ bytes, parts }) : `verified, ${bytesText(sent)} sent`
+      }`;
+    },
+    details: (result) =>
+      result === undefined
+        ? { differing: null, parts: null, sent: null }
+        : { ...readAs("ReplicaVerified", result) },
+    begun: "verifying",
   }));
 }
 

@@ -8,7 +8,16 @@ import { exactMatch } from "../../../client/resolve.ts";
 import type { Replica } from "../../../model/api.gen.ts";
 import { VirtxError } from "../../../model/error.ts";
 import { didYouMean } from "../../../model/suggest.ts";
-import { bytesText, directionOf, intervalText, mapPairs, noteOf, stateOf } from "../client/replicas.ts";
+import {
+  bytesText,
+  directionOf,
+  intervalText,
+  mapPairs,
+  noteOf,
+  stateOf,
+  verifyText,
+} from "../client/replicas.ts";
+import { VERIFY_DEFAULT_S } from "../model/settings.ts";
 
 /** Finds a replica by the name or UUID of its VM. @throws VirtxError not_found, ambiguous_name */
 export function findReplica(ref: string, all: readonly Replica[]): Replica {
@@ -30,6 +39,7 @@ export async function list({ cluster, printer, now }: Context): Promise<ExitCode
       { heading: "EVERY", text: ({ every }) => intervalText(every), right: true, spare: 1 },
       { heading: "GENERATION", text: ({ generation }) => String(generation), right: true, wide: true },
       { heading: "UUID", text: ({ uuid }) => uuid, wide: true },
+      { heading: "VERIFIED", text: ({ verified }) => verified ? instant(verified) : "never", wide: true },
       {
         heading: "NOTE",
         text: noteOf,
@@ -58,6 +68,9 @@ export async function get({ cluster, printer, out, now }: Context, input: Input)
     ["Error", replica.error],
     ["Obstacle", replica.obstacle],
     ["Data as of", synced ? dated(synced) : ""],
+    ["Verified", replica.verified ? dated(replica.verified) : "never"],
+    ["Verify interval", verifyText(replica.verify)],
+    ["Difference", replica.difference ?? ""],
     ["Last sent", sent ? bytesText(sent) : ""],
     ["Size", size ? bytesText(size) : ""],
     ["Generation", String(replica.generation)],
@@ -66,8 +79,8 @@ export async function get({ cluster, printer, out, now }: Context, input: Input)
     ["Pools", mapPairs(replica.pools).join(", ")],
     ["Networks", mapPairs(replica.networks).join(", ")],
     ...replica.points.toReversed().map((
-      { id, taken },
-    ): DetailLine => [`Point ${id.slice(0, 8)}`, dated(taken)]),
+      { id, taken, suspect },
+    ): DetailLine => [`Point ${id.slice(0, 8)}`, dated(taken) + (suspect ? ", suspect" : "")]),
   ];
   const details = (): string =>
     renderDetails([{ lines: lines.filter(([, text]) => text !== "") }], out.colours);
@@ -83,6 +96,9 @@ function recordOf(replica: Replica): Readonly<Record<string, unknown>> {
     delay,
     state: stateOf(replica),
     synced: instantOrNull(synced),
-    points: points.map(({ id, taken }) => ({ id, taken: instant(taken) })),
+    verify: replica.verify ?? VERIFY_DEFAULT_S,
+    verified: instantOrNull(replica.verified ?? 0),
+    difference: replica.difference ?? "",
+    points: points.map(({ id, taken, suspect = false }) => ({ id, taken: instant(taken), suspect })),
   };
 }

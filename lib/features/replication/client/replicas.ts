@@ -2,9 +2,12 @@
 /** Words and flags that the CLI and the web UI share. */
 import { selectorText } from "../../../cli/changes/stored_selector.ts";
 import { amount } from "../../../cli/output/human.ts";
+import { parseDuration } from "../../../cli/output/units.ts";
 import type { Remote, Replica } from "../../../model/api.gen.ts";
 import type { StartRule } from "../../../model/definition/start_order.ts";
 import { VirtxError } from "../../../model/error.ts";
+import { VERIFY_DEFAULT_S } from "../model/settings.ts";
+import type { Difference } from "../model/verification.ts";
 
 /** The state in a word or two. */
 export function stateOf({ role, late, error, activity, synced, obstacle }: Replica): string {
@@ -40,8 +43,25 @@ export function bytesText(bytes: number): string {
 }
 
 /** What there is to know or do about a replica, beside its state. */
-export function noteOf({ role, error, obstacle, activity }: Replica): string {
-  return error || (role === "superseded" ? "the remote has promoted it; fail it back" : obstacle || activity);
+export function noteOf({ role, error, obstacle, difference, activity }: Replica): string {
+  return error ||
+    (role === "superseded" ? "the remote has promoted it; fail it back" : obstacle || difference || activity);
+}
+
+/** What a verification has found. The replica is the subject. */
+export function differenceText({ bytes, parts }: Difference, isRepaired: boolean = true): string {
+  const where = `in ${parts.join(", ")}${bytes > 0 ? ` (${bytesText(bytes)})` : ""}`;
+  return isRepaired ? `differed ${where}, and was repaired` : `differs ${where}, and is being repaired`;
+}
+
+/** The interval of verifications as a flag takes it. */
+export function verifyText(seconds: number = VERIFY_DEFAULT_S): string {
+  return seconds === 0 ? "none" : intervalText(seconds);
+}
+
+/** The reverse of {@link verifyText}. @throws VirtxError invalid */
+export function parseVerify(text: string, flag: string): number {
+  return ["none", "0"].includes(text) ? 0 : Math.ceil(parseDuration(text, flag) / 1_000);
 }
 
 /** Reads FROM=TO pairs. `none` stands for no pair. @throws VirtxError invalid */

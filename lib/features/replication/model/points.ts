@@ -30,6 +30,8 @@ export interface Point {
   readonly taken: number;
   readonly disks: readonly ReplicaDisk[];
   readonly state: StateDigests;
+  /** Whether the replica was found to be wrong while it had this point. A repair makes a new one. */
+  readonly isSuspect?: boolean | undefined;
 }
 
 /** A replica's content. */

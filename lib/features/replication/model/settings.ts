@@ -11,7 +11,12 @@ export interface Settings {
   readonly pools: Readonly<Record<string, string>>;
   /** The networks at the remote, by the VM's networks or MAC addresses: NAME, bridge:NAME or network:NAME. */
   readonly networks: Readonly<Record<string, string>>;
+  /** Seconds between two verifications, or 0 for none. Absent for the default, as 0.4.0 has it. */
+  readonly verify?: number | undefined;
 }
+
+export const VERIFY_DEFAULT_S = 30 * 86_400;
+export const VERIFY_MAX_S = 366 * 86_400;
 
 export const DEFAULT_SETTINGS: Settings = { every: 300, keep: 2, bandwidth: 0, pools: {}, networks: {} };
 
@@ -19,12 +24,14 @@ export const DEFAULT_SETTINGS: Settings = { every: 300, keep: 2, bandwidth: 0, p
 export type SettingsChange = { readonly [Key in keyof Settings]?: Settings[Key] | undefined };
 
 export function withChange(old: Settings, given: SettingsChange): Settings {
+  const verify = given.verify ?? old.verify ?? VERIFY_DEFAULT_S;
   return {
     every: given.every ?? old.every,
     keep: given.keep ?? old.keep,
     bandwidth: given.bandwidth ?? old.bandwidth,
     pools: given.pools ?? old.pools,
     networks: given.networks ?? old.networks,
+    ...verify !== VERIFY_DEFAULT_S && { verify },
   };
 }
 
@@ -45,6 +52,6 @@ export function lateAfterMs({ every }: Pick<Settings, "every">): number {
 }
 
 /** The value of a map for a key. The keys come from users, so inherited properties do not count. */
-export function mapped(map: Readonly<Record<string, string>>, key: string): string | undefined {
+export function mapped<Value>(map: Readonly<Record<string, Value>>, key: string): Value | undefined {
   return Object.hasOwn(map, key) ? map[key] : undefined;
 }

@@ -187,7 +187,7 @@ export function addProtocolOperations(
       answer: protocol.Done,
     },
     ({ receiver }, remote, { uuid, body }) =>
-      receiver.within(remote, uuid, ({ session }) => session.record(body.bases)),
+      receiver.within(remote, uuid, ({ session }) => session.record(body.bases, body.differs)),
   );
 
   add({

@@ -123,6 +123,21 @@ export function addReplicaOperations(context: RouteContext, replicator: LazyRepl
 
   endpoints.add({
     ...lengthy,
+    id: "ReplicaVerify",
+    path: "/replicas/{uuid}/verify",
+    summary: "Compare a replica with its VM by hashes, and repair it",
+    description: "At the source. Both sides read all data, while the guest runs and the replica is updated.",
+    answers: { 200: { description: "The latest point equals the VM", schema: api.Verified } },
+    dryRun: async ({ uuid }) => await (await replicator()).verify(uuid, undefined, DRY_RUN),
+  }, (input) =>
+    tracking.answer(input, {
+      run: async (vm, control) => await (await replicator()).verify(vm, control),
+      needsStorage: true,
+      answer: (result) => respondJson(200, result),
+    }));
+
+  endpoints.add({
+    ...lengthy,
     id: "ReplicaPromote",
     path: "/replicas/{uuid}/promote",
     summary: "Turn a replica into a VM",
@@ -194,7 +209,9 @@ export function addReplicaOperations(context: RouteContext, replicator: LazyRepl
 
 async function progressOf(replicator: Replicator): Promise<readonly api.Progress[]> {
   await replicator.loadReplicas();
-  return replicator.statuses().map(({ record: _record, sentTotal: _total, ...progress }) => progress);
+  return replicator.statuses().map((
+    { record: _record, sentTotal: _total, isOverdue: _overdue, ...progress },
+  ) => progress);
 }
 
 async function list(

@@ -93,8 +93,16 @@ const ProgressSchema = z.object({
   obstacle: text("What would prevent a promotion, or empty"),
   sent: int64("Bytes that the last cycle has sent"),
   size: int64("Bytes that the replica takes here"),
-  points: z.array(z.object({ id: Uuid, taken: timestamp("The time that it shows") }))
+  points: z.array(
+    z.object({
+      id: Uuid,
+      taken: timestamp("The time that it shows"),
+      suspect: flag("Whether the replica was found to be wrong while it had this point").optional(),
+    }),
+  )
     .openapi({ description: "For a replica here, the oldest first" }),
+  verified: timestamp("When it was last compared with its source; 0 if never").optional(),
+  difference: text("At the source: what the last verification has found wrong, or empty").optional(),
   order: int32("The VM's start order").optional(),
   delay: int32("Its start delay in seconds").optional(),
 });
@@ -115,6 +123,12 @@ export const ReplicaList = z.object({
 }).openapi("ReplicaList");
 
 export const Synced = z.object({ sent: int64("Bytes that were sent") }).openapi("ReplicaSynced");
+
+export const Verified = z.object({
+  differing: int64("Bytes that were found to be wrong, and were repaired"),
+  parts: z.array(text("The path of a disk that was wrong, or the name of another part")),
+  sent: int64("Bytes that were sent, with the hashes"),
+}).openapi("ReplicaVerified");
 
 export const SwitchoverOptions = z.strictObject({
   force: z.int().min(0).max(1).openapi({ description: "1: stop the guest by force" }).optional(),

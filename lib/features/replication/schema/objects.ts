@@ -9,7 +9,7 @@ import { int32, text, Uuid } from "../../../wire/fields.ts";
 import { SelectorSchema } from "../../../wire/jobs.ts";
 import * as z from "../../../wire/zod.ts";
 import { ROLES } from "../model/roles.ts";
-import { EVERY_MAX_S, EVERY_MIN_S, KEEP_MAX, MAP_ENTRIES_MAX } from "../model/settings.ts";
+import { EVERY_MAX_S, EVERY_MIN_S, KEEP_MAX, MAP_ENTRIES_MAX, VERIFY_MAX_S } from "../model/settings.ts";
 
 export const Digest = z.string().regex(/^[0-9a-f]{64}$/, "must be 64 hexadecimal digits");
 
@@ -39,6 +39,7 @@ export const SettingsSchema = z.object({
   bandwidth: int32("MiB/s; 0: unlimited", 1_000_000),
   pools: mapTo(FilePool, "The remote's pools, by the paths of the VM's pools"),
   networks: mapTo(NetworkName, "The remote's networks (NAME, bridge:NAME, network:NAME), by the VM's"),
+  verify: int32("Seconds between two verifications; 0: none. Default: 30 days", VERIFY_MAX_S).optional(),
 });
 
 export const RemoteHosts = z.array(z.object({ uuid: Uuid, name: z.string().max(255) })).max(2_000);

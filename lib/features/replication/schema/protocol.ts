@@ -61,6 +61,10 @@ export const Begin = z.object({
   settings: SettingsSchema,
   disks: z.array(DiskSchema.extend({ pool: FilePool.optional() })).min(1).max(DISKS_MAX)
     .refine((disks) => new Set(disks.map(({ key }) => key)).size === disks.length, "must have distinct keys"),
+  /** Instead of the setting. */
+  keep: SettingsSchema.shape.keep.optional(),
+  /** Whether the stored state is to be checked against its digests. */
+  verifies: z.boolean().optional(),
 }).openapi("ReplicaBegin");
 export const Begun = z.object({
   session: Uuid,
@@ -69,6 +73,10 @@ export const Begun = z.object({
   disks: z.array(z.object({ key: DiskKey, basis: Basis, isPartial: z.boolean() })),
   /** The digests of the state that the replica has. */
   state: z.array(Digest),
+  /** What cannot be read of the latest point, and so has to be sent again. */
+  damage: z.object({ bytes: Offset, parts: z.array(Line).max(2 * DISKS_MAX) }).optional(),
+  /** Whether that point is from a host of 0.4.0, which may have trusted a bitmap wrongly. */
+  isFromOldSource: z.boolean().optional(),
 }).openapi("ReplicaBegun");
 
 export const ExtentsQuestion = z.object({ disk: DiskKey, offset: Offset }).openapi("ReplicaExtentsQuestion");
@@ -81,13 +89,19 @@ export const DigestsQuestion = z.object({
 }).openapi("ReplicaDigestsQuestion");
 export const Digests = z.object({ items: z.array(z.string()) }).openapi("ReplicaDigests");
 
-export const Bases = z.object({ bases: z.record(DiskKey, Basis) }).openapi("ReplicaBases");
+export const Bases = z.object({
+  bases: z.record(DiskKey, Basis),
+  /** Whether a verification has found the replica to be wrong. */
+  differs: z.boolean().optional(),
+}).openapi("ReplicaBases");
 export const Commit = Bases.extend({
   /** How long ago the VM was like this. The clocks of two clusters need not agree. */
   ageMs: Offset,
   state: StateDigestsSchema,
   /** Instead of the setting. */
   keep: SettingsSchema.shape.keep.optional(),
+  /** How long ago the replica was verified, if ever. 0.4.0 omits all of this. */
+  verification: z.object({ ageMs: Offset.optional() }).optional(),
 }).openapi("ReplicaCommit");
 export const Committed = z.object({ point: Uuid, obstacle: z.string() }).openapi("ReplicaCommitted");
 

@@ -9,7 +9,7 @@ import { alsoAbortedBy } from "../../../std/notices.ts";
 import type { OperationControl } from "../../../vm/operations/operation_handle.ts";
 import type * as z from "../../../wire/zod.ts";
 import { receives } from "../model/roles.ts";
-import type { RemoteFenceOptions, ReplicateOptions, TestOptions } from "../schema/api.ts";
+import type { RemoteFenceOptions, ReplicateOptions, TestOptions, Verified } from "../schema/api.ts";
 import type { Remote, Replication } from "../schema/objects.ts";
 import { RemoteAdministration } from "./remotes/administration.ts";
 import { setFence } from "./remotes/fences.ts";
@@ -32,10 +32,12 @@ import { Departures } from "./source/departures.ts";
 
 const GREETING_MS = 60_000;
 const PROBLEMS = [
+  "replica_differs",
   "replica_late",
   "replica_missing",
   "replica_promoted",
   "replica_unfit",
+  "replica_unverified",
   "replication_unguarded",
 ] as const;
 
@@ -187,6 +189,29 @@ export class Replicator implements AsyncDisposable {
       return (await senders.exclusively(vm, () => senders.sync(vm, { control }), control?.signal)).sent;
     } catch (error) {
       throw VirtxError.wrap(error, `Cannot update the replica of "${await this.#nameOf(vm)}"`);
+    }
+  }
+
+  /** Compares all of a replica with its VM, and repairs it. */
+  async verify(
+    vm: string,
+    control?: OperationControl,
+    { isDryRun }: Mode = {},
+  ): Promise<z.DataOf<typeof Verified> | undefined> {
+    const { senders, site: { vms } } = this;
+    try {
+      await senders.source(vm);
+      vms.find(vm, "replicate");
+      if (isDryRun) return undefined;
+      senders.interrupt(vm);
+      const { found, sent } = await senders.exclusively(
+        vm,
+        () => senders.verify(vm, "restart", { control }),
+        control?.signal,
+      );
+      return { differing: found.bytes, parts: found.parts, sent };
+    } catch (error) {
+      throw VirtxError.wrap(error, `Cannot verify the replica of "${await this.#nameOf(vm)}"`);
     }
   }
 

@@ -3,8 +3,10 @@
 import type { Fault } from "../../../diagnostics/health.ts";
 import { Runstate } from "../../../model/enums.ts";
 import { listed } from "../../../std/listed.ts";
+import { differenceText } from "../client/replicas.ts";
 import { receives } from "../model/roles.ts";
 import { lateAfterMs } from "../model/settings.ts";
+import { isOverdue } from "../model/verification.ts";
 import type { Progress } from "../schema/api.ts";
 import type { Replication } from "../schema/objects.ts";
 import type { Site } from "./common/site.ts";
@@ -15,6 +17,8 @@ import type { Summary } from "./target/replicas.ts";
 export interface Status extends Progress {
   readonly record: Replication;
   readonly sentTotal: number;
+  /** Whether its scheduled verification has not happened. */
+  readonly isOverdue?: boolean;
 }
 
 const NOTHING = { activity: "", error: "", obstacle: "", sent: 0, sentTotal: 0, size: 0, points: [] };
@@ -22,6 +26,7 @@ const NOTHING = { activity: "", error: "", obstacle: "", sent: 0, sentTotal: 0, 
 export function sourceStatus(record: Replication, state: Sending, now: number): Status {
   const { last, since, activity, error, sentTotal } = state;
   const { taken = 0, sent = 0, obstacle = "" } = last ?? {};
+  const { verified, difference } = state.verification;
   // A first copy may take days. It is only late while it fails.
   const isFirstCopy = !record.isArmed && (state.isComparing || state.isQueued) && error === "";
   const late = !isFirstCopy && now - (taken || since) > lateAfterMs(record.settings);
@@ -36,6 +41,9 @@ export function sourceStatus(record: Replication, state: Sending, now: number): 
     obstacle,
     sent,
     sentTotal,
+    verified,
+    difference: difference ? differenceText(difference, difference.isRepaired) : "",
+    isOverdue: record.isArmed && isOverdue(now - (verified || since), record.settings),
   };
 }
 
@@ -58,7 +66,9 @@ export function faultsOf(
   unaware: readonly string[],
 ): ReadonlyMap<string, Fault> {
   const faults = new Map<string, Fault>();
-  for (const { record: { vm, name, role }, synced, late, error, obstacle } of statuses) {
+  for (
+    const { record: { vm, name, role }, synced, late, error, difference, isOverdue, obstacle } of statuses
+  ) {
     const subject = receives(role) ? `object:replicas/${name}` as const : `vm:${vm}` as const;
     const report = (code: Fault["code"], reason: string): unknown =>
       faults.set(`${vm} ${code}`, { code, subject, reason });
@@ -76,6 +86,10 @@ export function faultsOf(
       const minutes = Math.floor((clock() - synced) / 60_000);
       const age = synced > 0 ? `is ${minutes} minutes old` : "is not being updated";
       report("replica_late", `the replica of "${name}" ${age}${error && `: ${error}`}`);
+    }
+    if (role === "source" && difference) report("replica_differs", `the replica of "${name}" ${difference}`);
+    if (role === "source" && isOverdue && monitor.domain(vm) !== undefined) {
+      report("replica_unverified", `the verification of the replica of "${name}" is overdue`);
     }
     if (obstacle !== "") report("replica_unfit", `the replica of "${name}" could not take over: ${obstacle}`);
   }

@@ -14,7 +14,7 @@ import type { Offer } from "../../../page/parts/list.tsx";
 import { linesOf } from "../../../page/parts/tags.tsx";
 import { DurationField, RateField } from "../../../page/widgets/units.tsx";
 import { SelectorField, VmField, VmsField } from "../../../page/widgets/vms.tsx";
-import { intervalText, mapPairs, parseMap } from "../client/replicas.ts";
+import { intervalText, mapPairs, parseMap, parseVerify, verifyText } from "../client/replicas.ts";
 import { DEFAULT_SETTINGS } from "../model/settings.ts";
 
 const NETWORKS = {
@@ -53,7 +53,7 @@ export async function editReplication(old?: Replica, isBySelector: boolean = fal
   }
   const read = old &&
     await readObject<{ settings: typeof DEFAULT_SETTINGS }>("GET /objects/replications/{name}", old.uuid);
-  const { every, keep, bandwidth, pools, networks } = read?.spec.settings ?? DEFAULT_SETTINGS;
+  const { every, keep, verify, bandwidth, pools, networks } = read?.spec.settings ?? DEFAULT_SETTINGS;
   showForm({
     title: old
       ? `Edit the replication of ${old.name}`
@@ -66,6 +66,7 @@ export async function editReplication(old?: Replica, isBySelector: boolean = fal
       remote: old?.remote ?? remotes[0]?.name ?? "",
       every: intervalText(every),
       keep: `${keep}`,
+      verify: verify === 0 ? "" : verifyText(verify),
       bandwidth: sizeFlag(bandwidth || undefined),
       pools: mapPairs(pools).join("\n"),
       networks: mapPairs(networks).join("\n"),
@@ -89,6 +90,7 @@ export async function editReplication(old?: Replica, isBySelector: boolean = fal
       },
       { key: "every", label: "Interval", isRequired: true, isHalf: true, widget: DurationField },
       { key: "keep", label: "Earlier points to keep", isHalf: true },
+      { key: "verify", label: "Verify every", placeholder: "Never", isAdvanced: true, widget: DurationField },
       {
         key: "bandwidth",
         label: "Bandwidth limit",
@@ -108,7 +110,10 @@ export async function editReplication(old?: Replica, isBySelector: boolean = fal
     ],
     plan(values) {
       const { vm, remote } = values;
+      const interval = parsed(values, "verify", (text) => parseVerify(text || "none", ""));
       const settings = {
+        // Older hosts refuse the field.
+        verify: verifyText(interval) === verifyText(verify) ? undefined : interval,
         every: parsed(values, "every", (text) => Math.ceil(parseDuration(text, "") / 1_000)),
         keep: countIn(values, "keep", 0),
         bandwidth: sizeIn(values, "bandwidth", 0),
@@ -121,6 +126,7 @@ export async function editReplication(old?: Replica, isBySelector: boolean = fal
         to: old ? undefined : remote,
         every: values.every,
         keep: settings.keep,
+        verify: settings.verify === undefined ? undefined : verifyText(interval),
         bandwidth: values.bandwidth || old && "0",
         pool: pairs(values.pools),
         net: pairs(values.networks),
@@ -267,8 +273,8 @@ export function remove({ uuid, name, role }: Replica): void {
 }
 
 function pointOptions({ points }: Replica): readonly (readonly [string, string])[] {
-  const earlier = points.slice(0, -1).reverse().map(({ id, taken }) =>
-    [id, dateText(taken, "medium")] as const
+  const earlier = points.slice(0, -1).reverse().map(({ id, taken, suspect }) =>
+    [id, dateText(taken, "medium") + (suspect ? " (suspect)" : "")] as const
   );
   return [["", "The latest"], ...earlier];
 }

@@ -36,15 +36,17 @@ export function Replicas(): JSX.Element {
         ["State", (replica) => twoLines(<State replica={replica} />, noteOf(replica))],
         ["Data as of", ({ synced }) =>
           synced > 0 && twoLines(`${age(synced, Date.now())} ago`, dateText(synced, "medium"))],
-        !!value?.items.some(({ size }) =>
-          size > 0
-        ) && ["Size here", ({ size, points }) =>
+        ["Verified", ({ verified }) =>
+          verified ? `${age(verified, Date.now())} ago` : "Never"],
+        !!value?.items.some(({ size }) => size > 0) && ["Size here", ({ size, points }) =>
           size > 0 && twoLines(bytesText(size), counted(points.length, "point"))],
       ]}
       actions={[REPLICATE, REPLICATE_MATCHING]}
       rowActions={offersFor}
     >
-      {value?.items.some(({ role }) => role === "superseded") && (
+      {value?.items.some(({ role }) =>
+        role === "superseded"
+      ) && (
         <Note tone="bad">
           An outdated VM cannot start here, because its replica was promoted. Fail it back to replicate it
           again.
@@ -75,6 +77,16 @@ function offersFor(replica: Replica): readonly Offer[] {
     }),
     { label: "Switch over", may: isSource && "admin", run: () => switchOver(replica) },
     { label: "Edit", may: isSource && "admin", run: () => editReplication(replica) },
+    confirmed("Verify", `the replica of ${name}`, {
+      may: isSource && "admin",
+      call: call("POST /replicas/{uuid}/verify", { uuid }),
+      words: ["replica", "verify", name],
+      effects: [
+        `This cluster and ${remote} read all data of ${name}, and compare it by hashes.`,
+        "A difference is repaired, and reported as a problem.",
+      ],
+      done: `The replica of ${name} now matches its VM.`,
+    }),
     { label: "Test", may: isComplete && "admin", run: () => test(replica) },
     { label: "Promote", may: isComplete && "admin", isDangerous: true, run: () => promote(replica) },
     confirmed("Fail back", name, {

@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { checkScene } from "../../../support/cli_documents.ts";
 import { dependentSteps } from "../../../support/dependent_steps.ts";
 import { BLOCK_BYTES } from "../../support/known_vm.ts";
-import { TwoSites } from "../../support/two_sites.ts";
+import { imagesOf, TwoSites } from "../../support/two_sites.ts";
 
 Deno.test("a VM is replicated to another cluster, switched over, promoted and failed back", async (t) => {
   const step = dependentSteps(t);
@@ -33,6 +33,18 @@ Deno.test("a VM is replicated to another cluster, switched over, promoted and fa
     await vm.must("vm start"); // QEMU marks the stored bitmap as in use
     await sites.crash(vm);
     assert.ok(await sites.sync(vm) < BLOCK_BYTES);
+    await sites.requirePoint(2, vm, vm.content);
+  });
+
+  await step("a verification tells damage from unsent writes, and repairs it", async () => {
+    const [image] = imagesOf(vm, (await sites.points(2, vm)).at(-1) ?? assert.fail());
+    const before = vm.content[0] ?? [];
+    await vm.write(2);
+    const block = before.findIndex((byte, at) => byte !== 0 && byte === vm.content[0]?.[at]);
+    await b.must(`qemu-io -c 'write -P 0 ${block * BLOCK_BYTES} 512' ${image}`);
+    const said = await vm.must("replica verify -o json");
+    checkScene("replica verify", said);
+    assert.equal(JSON.parse(said)[0].differing, BLOCK_BYTES);
     await sites.requirePoint(2, vm, vm.content);
   });
 

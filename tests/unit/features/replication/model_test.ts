@@ -151,6 +151,8 @@ Deno.test("a late replica is a problem on both sides, but a first copy that goes
     sentTotal: 0,
     isComparing: true,
     isQueued: false,
+    verification: { verified: 0 },
+    verifiesFrom: 0,
   };
   const site = { monitor: { domain: () => undefined }, clock: () => now } as unknown as Parameters<
     typeof faultsOf

@@ -1,28 +1,100 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 /** The record of a VM's bitmaps. It is a mark in the definition, and so moves with the VM. */
 import { markChange, readMark } from "../../../../domain_xml/marks.ts";
+import type { BitmapOrigin, CopyBase } from "../../../../model/storage/bitmap_trust.ts";
 import { isUuid } from "../../../../model/uuid.ts";
 import { parseIfJson } from "../../../../std/json.ts";
 import * as z from "../../../../wire/zod.ts";
+import { mapped } from "../../model/settings.ts";
 import type { Site } from "./site.ts";
 
+function byIdAndDisk<Value extends z.ZodType>(
+  value: Value,
+): z.ZodRecord<z.ZodString, z.ZodRecord<z.ZodString, Value>> {
+  return z.record(z.string().refine(isUuid), z.record(z.string(), value));
+}
+
+/** 0.4.0 only knows `checkpoints` and `isStaging`, and drops the rest. */
 const TrackingSchema = z.object({
   /** By the ID of each checkpoint and the key of each disk: the file in which its bitmap began. */
-  checkpoints: z.record(z.string().refine(isUuid), z.record(z.string(), z.string())),
+  checkpoints: byIdAndDisk(z.string()),
+  /** The rest of each BitmapOrigin. */
+  origins: byIdAndDisk(z.object({
+    facts: z.object({ inode: z.string(), hasInternalSnapshots: z.boolean() }).optional(),
+    run: z.string().optional(),
+  })).optional(),
+  /**
+   * Before a replica's disk gets data from after its checkpoint, it gets one of these IDs as its basis. They
+   * name no bitmap, so a source that has lost this record compares the disk. See CopyBase.
+   */
+  transfers: byIdAndDisk(
+    z.object({ since: z.string(), until: z.string().optional(), run: z.string().optional() }),
+  ).optional(),
   /** Set while QEMU may be copying changes. */
   isStaging: z.boolean().optional(),
+  /** See model/verification.ts. */
+  verification: z.object({
+    verified: z.number(),
+    round: z.object({ offsets: z.record(z.string(), z.int().min(0)), hasDiffered: z.boolean() }).optional(),
+    difference: z.object({ bytes: z.int(), parts: z.array(z.string()), isRepaired: z.boolean() }).optional(),
+  }).optional(),
 });
 export type Tracking = z.DataOf<typeof TrackingSchema>;
 
+export const UNTRACKED: Tracking = { checkpoints: {} };
+
 export function bitmapOf(checkpoint: string): string {
   return `virtxd-replica-${checkpoint}`;
+}
+
+/** What the basis of a replica's disk stands for. @param isPartial whether it was written since its point */
+export function copyBase(tracking: Tracking, key: string, basis: string, isPartial: boolean): CopyBase {
+  const transfer = mapped(tracking.transfers?.[basis] ?? {}, key);
+  const checkpoint = transfer?.since ?? basis;
+  const file = mapped(tracking.checkpoints[checkpoint] ?? {}, key);
+  return {
+    checkpoint,
+    origin: file === undefined ? undefined : { file, ...mapped(tracking.origins?.[checkpoint] ?? {}, key) },
+    newerData: transfer ?? (isPartial ? {} : undefined),
+  };
+}
+
+/** Only the checkpoints and transfers that a replica with these bases needs. */
+export function neededFor(tracking: Tracking, bases: Readonly<Record<string, string>>): Tracking {
+  const needed = Object.entries(bases).flatMap(([key, basis]) => {
+    const { checkpoint, newerData } = copyBase(tracking, key, basis, false);
+    return [basis, checkpoint, newerData?.until];
+  });
+  const kept = <Value>(byId: Readonly<Record<string, Value>> = {}): Record<string, Value> =>
+    Object.fromEntries(Object.entries(byId).filter(([id]) => needed.includes(id)));
+  const { checkpoints, origins, transfers } = tracking;
+  return { ...tracking, checkpoints: kept(checkpoints), origins: kept(origins), transfers: kept(transfers) };
+}
+
+/** Adds a checkpoint. @param files in which its bitmaps begin, by the keys of the disks */
+export async function withCheckpoint(
+  { storage }: Pick<Site, "storage">,
+  tracking: Tracking,
+  id: string,
+  files: Readonly<Record<string, string>>,
+  run?: string,
+): Promise<Tracking> {
+  const origins: Record<string, Omit<BitmapOrigin, "file">> = {};
+  for (const [key, file] of Object.entries(files)) {
+    origins[key] = { facts: await storage.paths.imageFacts(file), run };
+  }
+  return {
+    ...tracking,
+    checkpoints: { ...tracking.checkpoints, [id]: files },
+    origins: { ...tracking.origins, [id]: origins },
+  };
 }
 
 /** Undefined if the definition has no mark. A damaged mark has no checkpoints. */
 export function readTracking(xml: string | undefined): Tracking | undefined {
   const text = readMark(xml, "replicated");
   if (text === undefined) return undefined;
-  return TrackingSchema.safeParse(parseIfJson(text)).data ?? { checkpoints: {} };
+  return TrackingSchema.safeParse(parseIfJson(text)).data ?? UNTRACKED;
 }
 
 /** Sets or removes the mark. Needs the VM's lock. */

@@ -127,7 +127,7 @@ export class NbdClient implements Disposable {
       return await this.#reply(readChunk);
     });
     if (errno === ENOSPC) throw new VirtxError("no_space", "the pool is full");
-    if (errno !== 0) throw new VirtxError("storage", `an image cannot be read or written (errno ${errno})`);
+    if (errno !== 0) throw new ImageIoError("storage", `an image cannot be read or written (errno ${errno})`);
   }
 
   /** Returns the errno of the request, or 0. */
@@ -178,3 +178,6 @@ function uint32(value: number): Uint8Array {
   new DataView(bytes.buffer).setUint32(0, value);
   return bytes;
 }
+
+/** qemu-nbd works, but reports an error of the image or of its storage. */
+export class ImageIoError extends VirtxError {}

@@ -4,6 +4,7 @@ import { OFF } from "../../../../model/cluster/desired_state.ts";
 import { DRY_RUN } from "../../../../model/dry_run.ts";
 import { Runstate } from "../../../../model/enums.ts";
 import { ignoring, VirtxError } from "../../../../model/error.ts";
+import { type CopyBase, type TrackedDisk, whyUntrusted } from "../../../../model/storage/bitmap_trust.ts";
 import { awaitedLater } from "../../../../std/background.ts";
 import { isSameData } from "../../../../std/json.ts";
 import { toMiB } from "../../../../storage/drivers/driver.ts";
@@ -16,6 +17,7 @@ import type { OpenImage } from "../nbd/images.ts";
 import type { Site } from "../common/site.ts";
 import {
   dropCheckpoints,
+  guestRun,
   type SourceDisk,
   sourceDisks,
   type SourceState,
@@ -23,7 +25,16 @@ import {
   stampOf,
 } from "./disks.ts";
 import { beginStaging, createStage, endStaging, type StagedDisk } from "./staging.ts";
-import { bitmapOf, readTracking, type Tracking, writeTracking } from "../common/tracking.ts";
+import {
+  bitmapOf,
+  copyBase,
+  neededFor,
+  readTracking,
+  type Tracking,
+  UNTRACKED,
+  withCheckpoint,
+  writeTracking,
+} from "../common/tracking.ts";
 
 const VERB = "replicate";
 /** Up to this much is staged under the VM's lock, so that other operations wait instead of being refused. */
@@ -36,19 +47,23 @@ const TABLE_WINDOW_BYTES = 4 * 2 ** 30;
 export interface DiskChanges {
   readonly key: string;
   readonly image: OpenImage;
+  /** The basis that the replica must have for it before anything is sent. */
+  readonly basisMeanwhile: string;
   /** What has changed. Undefined if that is unknown, so that the whole disk is compared. */
   readonly pieces: AsyncIterable<Piece> | undefined;
 }
 
 export interface Capture {
   readonly changes: readonly DiskChanges[];
-  /** The checkpoint of each disk once the changes have arrived, by its key. */
+  /** The basis of each disk once the changes have arrived, by its key. */
   readonly bases: Readonly<Record<string, string>>;
   /** What makes a point of the changes. Undefined if they are not of one instant. */
   readonly instant?: {
     /** On the monotonic clock. */
     readonly at: number;
     readonly state: SourceState;
+    /** See {@link ReadableVm.epoch}. */
+    readonly epoch: string;
     /** For a VM that is off. The changes are only of one instant if its disks still have this stamp. */
     readonly stamp?: string;
   };
@@ -59,8 +74,8 @@ export interface CaptureRequest {
   /** As the replica knows them. */
   readonly disks: readonly SourceDisk[];
   readonly bases: Readonly<Record<string, string>>;
-  /** Whether the replica may have some of the changes already. */
-  readonly isResumed: boolean;
+  /** The keys of the disks to which an unfinished cycle has written. */
+  readonly partial: readonly string[];
   /** The stamp of stopped disks that the replica is known to equal. */
   readonly knownStamp: string | undefined;
   /** Called before whole disks are compared. May throw to put that off. */
@@ -70,33 +85,49 @@ export interface CaptureRequest {
   readonly signal: AbortSignal;
 }
 
-export async function capture(site: Site, request: CaptureRequest): Promise<Capture> {
-  const { hypervisor, vms, work, runs, holders } = site;
-  const { vm, disks, bases, signal } = request;
-  const { result } = await work.onStorage(vm, VERB, async () => {
+/** A VM whose disks may be read. */
+export interface ReadableVm {
+  readonly runstate: Runstate;
+  /** See {@link guestRun}. */
+  readonly run: string | undefined;
+  /** That, or the stamp of a VM that is off. While it stays the same, no disk has gone back in time. */
+  readonly epoch: string;
+}
+
+/** Runs a task under the VM's lock, if this host may read its disks and they are still these. */
+export async function whileReadable<T>(
+  site: Site,
+  { vm, disks, signal }: Pick<CaptureRequest, "vm" | "disks" | "signal">,
+  task: (readable: ReadableVm) => Promise<T>,
+): Promise<T> {
+  const { vms, work, runs, holders } = site;
+  return await work.onStorage(vm, VERB, async () => {
     runs.requireNone(vm, vms.what(vm, VERB));
     const { runstate } = await vms.require(vm, VERB, [Runstate.running, Runstate.paused, ...OFF]);
-    const isOff = !await hypervisor.isActive(vm);
-    await (isOff ? holders.requireIdle(vm, VERB, DRY_RUN) : holders.require(vm, VERB, DRY_RUN));
+    const run = await guestRun(site, vm);
+    await (run === undefined ? holders.requireIdle(vm, VERB, DRY_RUN) : holders.require(vm, VERB, DRY_RUN));
     if (!isSameData(await sourceDisks(site, vm), disks)) {
       throw new VirtxError("vm_busy", "its disks have just changed");
     }
     await endStaging(site, vm);
-    const before = readTracking(await hypervisor.definition(vm));
-    const checkpoints = await dropCheckpoints(
-      site,
-      vm,
-      disks,
-      before ?? { checkpoints: {} },
-      Object.values(bases),
-    );
-    const capturing = new Capturing(site, request, checkpoints);
-    const begun = isOff ? { result: await capturing.ofStopped() } : await capturing.ofGuest(runstate);
-    if (!capturing.isMarked && !isSameData(before, { checkpoints })) {
-      await writeTracking(site, vm, { checkpoints });
-    }
-    return begun;
+    return await task({ runstate, run, epoch: run ?? await stampOf(site, disks) });
   }, { signal });
+}
+
+export async function capture(site: Site, request: CaptureRequest): Promise<Capture> {
+  const { vm, disks, bases, knownStamp } = request;
+  const { result } = await whileReadable(site, request, async (readable) => {
+    const before = readTracking(await site.hypervisor.definition(vm));
+    // Removing a bitmap would change the stamp.
+    const tracking = before && knownStamp === readable.epoch ? before : neededFor(before ?? UNTRACKED, bases);
+    await dropCheckpoints(site, vm, disks, before ?? UNTRACKED, Object.keys(tracking.checkpoints));
+    const capturing = new Capturing(site, request, readable, tracking);
+    const begun = readable.run === undefined
+      ? { result: await capturing.ofStopped() }
+      : await capturing.ofGuest();
+    if (!capturing.isMarked && !isSameData(before, tracking)) await writeTracking(site, vm, tracking);
+    return begun;
+  });
   return await result;
 }
 
@@ -106,29 +137,33 @@ class Capturing {
   isMarked: boolean = false;
   readonly #site: Site;
   readonly #request: CaptureRequest;
-  readonly #checkpoints: Tracking["checkpoints"];
+  readonly #readable: ReadableVm;
+  readonly #tracking: Tracking;
+  /** Of the new checkpoint. */
   readonly #id = crypto.randomUUID();
+  readonly #transferId = crypto.randomUUID();
 
-  constructor(site: Site, request: CaptureRequest, checkpoints: Tracking["checkpoints"]) {
+  constructor(site: Site, request: CaptureRequest, readable: ReadableVm, tracking: Tracking) {
     this.#site = site;
     this.#request = request;
-    this.#checkpoints = checkpoints;
+    this.#readable = readable;
+    this.#tracking = tracking;
   }
 
   /** The result is a promise if a large copy goes on without the lock. */
-  async ofGuest(runstate: Runstate): Promise<{ readonly result: Capture | Promise<Capture> }> {
-    const { hypervisor, storage } = this.#site;
-    const { vm, disks, bases } = this.#request;
+  async ofGuest(): Promise<{ readonly result: Capture | Promise<Capture> }> {
+    const { hypervisor: { backups }, storage } = this.#site;
+    const { vm, disks } = this.#request;
     const at = performance.now();
     const untracked: SourceDisk[] = [];
     let changed = 0;
     for (const disk of disks) {
-      const bitmap = bitmapOf(mapped(bases, disk.key) ?? "");
-      // Once the file in which a bitmap began has left the chain, its first part is gone unnoticed.
-      const isTracked = disk.chain.includes(this.#origin(disk)) &&
-        await hypervisor.backups.hasTracked(vm, bitmap, disk.target);
+      const isTracked = await this.#isTracked(
+        disk,
+        (id) => backups.hasTracked(vm, bitmapOf(id), disk.target),
+      );
       const bytes = isTracked
-        ? await hypervisor.backups.changedBytes(vm, bitmap, disk.target) ?? disk.bytes
+        ? await backups.changedBytes(vm, bitmapOf(this.#base(disk).checkpoint), disk.target) ?? disk.bytes
         : 0;
       changed += bytes;
       // A full pool pauses its guests. Changes that do not fit are found by comparison instead.
@@ -136,91 +171,117 @@ class Capturing {
         await storage.layers.requireRoom(disk.path, toMiB(changed)).then(() => true, ignoring("storage"));
       if (!isTracked || !fits) untracked.push(disk);
     }
-    if (untracked.length > 0) return { result: await this.#compareRunning(untracked, runstate) };
+    if (untracked.length > 0) return { result: await this.#compareRunning(untracked) };
     if (changed > 0) return await this.#stage(changed);
-    return { result: { changes: [], bases, instant: { at, state: await sourceState(this.#site, vm) } } };
+    return { result: { changes: [], bases: this.#basesAfter([]), instant: await this.#instant(at) } };
   }
 
   async ofStopped(): Promise<Capture> {
-    const { hypervisor, storage, images } = this.#site;
-    const { vm, disks, bases, knownStamp, held } = this.#request;
+    const { hypervisor, storage } = this.#site;
+    const { vm, disks, bases, knownStamp } = this.#request;
     if ((await hypervisor.kept(vm)).managedSave) {
       throw new VirtxError("conflict", "it has a managed save image, so its disks are not complete");
     }
-    const instant = { at: performance.now(), state: await sourceState(this.#site, vm) };
-    if (knownStamp === await stampOf(this.#site, disks)) {
+    const instant = await this.#instant(performance.now());
+    if (knownStamp === instant.epoch) {
       return { changes: [], bases, instant: { ...instant, stamp: knownStamp } };
     }
     await requireKnownLayers(storage.layers, await hypervisor.definition(vm));
     const changes: DiskChanges[] = [];
     const untracked: SourceDisk[] = [];
+    const renewed: SourceDisk[] = [];
     for (const disk of disks) {
-      const use = { access: "peek", bitmap: bitmapOf(mapped(bases, disk.key) ?? "") } as const;
-      // qemu-nbd only reads the bitmap of one file.
-      const image = this.#origin(disk) === disk.top &&
-        await images.open(await storage.layers.content(disk.chain), use).catch(ignoring("storage"));
-      if (image) changes.push({ key: disk.key, image: held.use(image), pieces: markedPieces(image) });
-      else untracked.push(disk);
+      const image = await this.#openTracked(disk);
+      if (image && !await hasChanges(image)) continue;
+      renewed.push(disk);
+      if (image === undefined) untracked.push(disk);
+      else {changes.push({
+          key: disk.key,
+          image,
+          basisMeanwhile: this.#transferId,
+          pieces: markedPieces(image),
+        });}
     }
-    if (untracked.length > 0) {
-      this.#request.beforeComparison();
-      await this.#mark(untracked);
-      for (const { chain } of untracked) {
-        await storage.qemuImg.bitmap((await storage.layers.content(chain)).file, "add", bitmapOf(this.#id));
-      }
+    if (untracked.length > 0) this.#request.beforeComparison();
+    // Whatever is sent gets a new checkpoint, which an older copy of the file lacks.
+    if (renewed.length > 0) await this.#mark(renewed);
+    for (const { chain } of renewed) {
+      await storage.qemuImg.bitmap((await storage.layers.content(chain)).file, "add", bitmapOf(this.#id));
     }
-    const whole = await this.#whole(untracked);
-    const stamp = await stampOf(this.#site, disks);
-    return { changes: [...changes, ...whole.changes], bases: whole.bases, instant: { ...instant, stamp } };
+    return {
+      changes: [...changes, ...await this.#whole(untracked)],
+      bases: this.#basesAfter(renewed),
+      instant: { ...instant, stamp: await stampOf(this.#site, disks) },
+    };
+  }
+
+  /** Opens the disk of a VM that is off with its bitmap, if that can be trusted. */
+  async #openTracked(disk: SourceDisk): Promise<OpenImage | undefined> {
+    const { storage, images } = this.#site;
+    const { checkpoint, origin } = this.#base(disk);
+    const opened = new Map<string, OpenImage>();
+    const isTracked = await this.#isTracked(disk, async (id) => {
+      if (origin?.file !== disk.top) return false; // qemu-nbd only reads the bitmap of one file
+      const use = { access: "peek", bitmap: bitmapOf(id) } as const;
+      const image = await images.open(await storage.layers.content(disk.chain), use).catch(
+        ignoring("storage"),
+      );
+      if (image) opened.set(id, this.#request.held.use(image));
+      return opened.has(id);
+    });
+    return isTracked ? opened.get(checkpoint) : undefined;
   }
 
   /**
    * Reads the files under the running guest. Whatever it writes meanwhile may be read wrongly, but is in the
    * new bitmap, and so is corrected by the next capture.
    */
-  async #compareRunning(disks: readonly SourceDisk[], runstate: Runstate): Promise<Capture> {
+  async #compareRunning(disks: readonly SourceDisk[]): Promise<Capture> {
     const { hypervisor, monitor } = this.#site;
-    const { vm } = this.#request;
+    const { vm, bases } = this.#request;
+    const { runstate, run } = this.#readable;
     if (monitor.ioPauses.has(vm)) throw new VirtxError("conflict", "an I/O error has paused it");
     this.#request.beforeComparison();
-    await this.#mark(disks, true);
+    await this.#mark(disks, { since: this.#id, run });
     const track = (): Promise<void> =>
       hypervisor.backups.track(vm, bitmapOf(this.#id), disks.map(({ target }) => target));
     // A pause makes QEMU flush its tables, so the files show all that was written before the checkpoint.
     await (runstate === Runstate.running ? whileStill(this.#site, vm, 2, track) : track());
     await endStaging(this.#site, vm);
-    return await this.#whole(disks);
+    const compared = Object.fromEntries(disks.map(({ key }) => [key, this.#transferId]));
+    return { changes: await this.#whole(disks), bases: { ...bases, ...compared } };
   }
 
-  async #whole(disks: readonly SourceDisk[]): Promise<Capture> {
+  async #whole(disks: readonly SourceDisk[]): Promise<readonly DiskChanges[]> {
     const { storage, images } = this.#site;
-    const { bases, held } = this.#request;
+    const { held } = this.#request;
     const changes: DiskChanges[] = [];
     for (const { key, chain } of disks) {
       const image = held.use(await images.open(await storage.layers.content(chain), { access: "peek" }));
-      changes.push({ key, image, pieces: undefined });
+      // What a comparison writes is not covered by the old bitmap, should that ever come back.
+      changes.push({ key, image, basisMeanwhile: "", pieces: undefined });
     }
-    return { changes, bases: { ...bases, ...Object.fromEntries(disks.map(({ key }) => [key, this.#id])) } };
+    return changes;
   }
 
   async #stage(changedBytes: number): Promise<{ readonly result: Capture | Promise<Capture> }> {
     const site = this.#site;
     const { runs, locks, vms, fault } = site;
-    const { vm, disks, bases, held, signal } = this.#request;
+    const { vm, disks, held, signal } = this.#request;
     const staged: StagedDisk[] = [];
     for (const disk of disks) {
       staged.push({
         ...disk,
-        since: mapped(bases, disk.key) ?? "",
+        since: this.#base(disk).checkpoint,
         file: await createStage(site, disk, held),
       });
     }
-    await this.#mark(disks, true);
+    await this.#mark(disks);
     await using ending = new AsyncDisposableStack();
     ending.defer(() => endStaging(site, vm));
     const at = performance.now();
     const copied = await beginStaging(site, vm, staged, this.#id);
-    const instant = { at, state: await sourceState(site, vm) };
+    const instant = await this.#instant(at);
     await fault?.("replication.staging");
     if (changedBytes <= SMALL_CHANGE_BYTES || runs.has(vm)) {
       await copied(signal);
@@ -244,27 +305,72 @@ class Capturing {
     instant: NonNullable<Capture["instant"]>,
   ): Promise<Capture> {
     const { tree, images } = this.#site;
-    const { held, isResumed } = this.#request;
+    const { held, partial } = this.#request;
     const changes: DiskChanges[] = [];
     for (const { key, file, bytes } of staged) {
       const tables = await Qcow2Reader.open(tree.files, file);
       if (tables.isEmpty) continue;
       const image = held.use(await images.open({ file, format: "qcow2" }, { access: "peek" }));
-      changes.push({ key, image, pieces: stagedPieces(tables, bytes, isResumed) });
+      changes.push({
+        key,
+        image,
+        basisMeanwhile: this.#transferId,
+        pieces: stagedPieces(tables, bytes, partial.includes(key)),
+      });
     }
-    return { changes, bases: Object.fromEntries(staged.map(({ key }) => [key, this.#id])), instant };
+    return { changes, bases: this.#basesAfter(staged), instant };
   }
 
-  /** The file in which the bitmap of a disk's basis began. Empty if this VM has no such bitmap. */
-  #origin({ key }: SourceDisk): string {
-    return mapped(this.#checkpoints[mapped(this.#request.bases, key) ?? ""] ?? {}, key) ?? "";
+  async #instant(at: number): Promise<NonNullable<Capture["instant"]>> {
+    return { at, epoch: this.#readable.epoch, state: await sourceState(this.#site, this.#request.vm) };
   }
 
-  /** Records the new checkpoint before it exists, so that no bitmap is ever forgotten. */
-  async #mark(disks: readonly SourceDisk[], isStaging?: true): Promise<void> {
+  #base({ key }: SourceDisk): CopyBase {
+    const { bases, partial } = this.#request;
+    return copyBase(this.#tracking, key, mapped(bases, key) ?? "", partial.includes(key));
+  }
+
+  /** @param renewed the disks with the new checkpoint. The others have not changed since their own */
+  #basesAfter(renewed: readonly SourceDisk[]): Capture["bases"] {
+    return Object.fromEntries([
+      ...this.#request.disks.map((disk) => [disk.key, this.#base(disk).checkpoint]),
+      ...renewed.map(({ key }) => [key, this.#id]),
+    ]);
+  }
+
+  async #isTracked(disk: SourceDisk, hasBitmap: TrackedDisk["hasBitmap"]): Promise<boolean> {
+    const { storage, log } = this.#site;
+    const base = this.#base(disk);
+    const why = await whyUntrusted(base, {
+      chain: disk.chain,
+      run: this.#readable.run,
+      factsOf: (file) => storage.paths.imageFacts(file),
+      hasBitmap,
+    });
+    if (why !== undefined && base.origin !== undefined) {
+      log.info("a disk has to be compared with its replica", { vm: this.#request.vm, disk: disk.path, why });
+    }
+    return why === undefined;
+  }
+
+  /**
+   * Records the new checkpoint before it exists, so that no bitmap is ever forgotten.
+   * @param transfer by default from each disk's checkpoint to the new one
+   */
+  async #mark(
+    disks: readonly SourceDisk[],
+    transfer?: NonNullable<Tracking["transfers"]>[string][string],
+  ): Promise<void> {
+    const { run } = this.#readable;
     const files = Object.fromEntries(disks.map(({ key, top }) => [key, top]));
-    const checkpoints = { ...this.#checkpoints, [this.#id]: files };
-    await writeTracking(this.#site, this.#request.vm, { checkpoints, isStaging });
+    const byDisk = Object.fromEntries(
+      disks.map((disk) => [disk.key, transfer ?? { since: this.#base(disk).checkpoint, until: this.#id }]),
+    );
+    await writeTracking(this.#site, this.#request.vm, {
+      ...await withCheckpoint(this.#site, this.#tracking, this.#id, files, run),
+      transfers: { ...this.#tracking.transfers, [this.#transferId]: byDisk },
+      ...run !== undefined && { isStaging: true },
+    });
     this.isMarked = true;
     await this.#site.fault?.("replication.marked");
   }
@@ -278,7 +384,12 @@ async function* stagedPieces(tables: Qcow2Reader, bytes: number, isResumed: bool
   }
 }
 
-/** The bitmap of a stopped VM is not reset, so the replica may have much of what it marks. */
+async function hasChanges(image: OpenImage): Promise<boolean> {
+  for await (const _range of image.changes()) return true;
+  return false;
+}
+
+/** The replica may have much of what is marked, from a cycle that was interrupted. */
 async function* markedPieces(image: OpenImage): AsyncGenerator<Piece> {
   for await (const range of image.changes()) {
     const end = range.offset + range.length;

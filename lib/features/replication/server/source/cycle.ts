@@ -2,6 +2,7 @@
 /** One cycle: brings a VM's replica up to date. */
 import { isAway, VirtxError } from "../../../../model/error.ts";
 import { mapped } from "../../model/settings.ts";
+import type { Difference, Verification } from "../../model/verification.ts";
 import type { Replication } from "../../schema/objects.ts";
 import { Begun, Committed, Done } from "../../schema/protocol.ts";
 import type { Remotes } from "../remotes/remotes.ts";
@@ -9,9 +10,10 @@ import { poolOf, replaceRecord, type Site } from "../common/site.ts";
 import { capture } from "./capture.ts";
 import { requireNoAutostart, sourceDisks, stampOf } from "./disks.ts";
 import { Transfer, type TransferOptions } from "./transfer.ts";
+import { Verifying, type VerifyStep } from "./verifying.ts";
 
-/** A comparison, the changes made during it, and room for a start or a lost bitmap in between. */
-const PASSES_MAX = 4;
+/** A comparison, the changes made during it, the same for a repair, and room for a start or a lost bitmap. */
+const PASSES_MAX = 6;
 
 export interface CycleOptions {
   readonly signal: AbortSignal;
@@ -19,6 +21,9 @@ export interface CycleOptions {
   readonly previous: CycleResult | undefined;
   /** Instead of the setting. */
   readonly keep?: number | undefined;
+  readonly verify?: VerifyStep | undefined;
+  readonly onVerification: (state: Verification) => void;
+  readonly onScanned: TransferOptions["onProgress"];
   readonly beforeComparison: () => void;
   readonly onProgress: TransferOptions["onProgress"];
   readonly onWritten: TransferOptions["onWritten"];
@@ -30,18 +35,21 @@ export interface CycleResult {
   /** The time that the point shows, UTC milliseconds. */
   readonly taken: number;
   readonly sent: number;
+  /** What it has found wrong in the replica, and repaired. */
+  readonly found: Difference;
   /** See {@link stampOf}. Only if the VM was off. */
   readonly stamp: string | undefined;
   /** What would keep the remote from promoting the point. */
   readonly obstacle: string;
 }
 
-/** Fault points: `replication.` and `compared`, `sent`, `committed`. */
+/** Fault points: `replication.` and `compared`, `differs`, `sent`, `committed`. */
 export async function runCycle(
   site: Site,
   remotes: Remotes,
   record: Replication,
-  { signal, previous, keep, beforeComparison, onProgress, onWritten }: CycleOptions,
+  { signal, previous, keep, verify, onVerification, onScanned, beforeComparison, onProgress, onWritten }:
+    CycleOptions,
 ): Promise<CycleResult> {
   const { hypervisor, vms, clock, fault } = site;
   const { vm, generation, settings } = record;
@@ -54,7 +62,14 @@ export async function runCycle(
     bytes,
     pool: mapped(settings.pools, poolOf(site, path)),
   }));
-  const request = { generation, name: vms.nameOf(vm), settings, disks: wanted };
+  const request = {
+    generation,
+    name: vms.nameOf(vm),
+    settings,
+    disks: wanted,
+    keep,
+    verifies: verify !== undefined,
+  };
   // The session comes before the capture. So no sender can publish an earlier instant after a later one.
   const begun = await link.call(`/vms/${vm}/begin`, request, Begun, { signal }).catch(async (error) => {
     if (!isAway(error) && !signal.aborted) await remotes.consult(record);
@@ -68,7 +83,9 @@ export async function runCycle(
     onProgress,
     onWritten,
   });
-  const isResumed = begun.disks.some(({ isPartial, basis }) => isPartial && basis !== "");
+  const verifying = new Verifying(site, { vm, disks, transfer, signal, onVerification, onScanned });
+  await verifying.begin(begun, verify, settings.every);
+  const partial = begun.disks.filter(({ isPartial }) => isPartial).map(({ key }) => key);
   const isAsLeft = begun.point === previous?.point &&
     begun.disks.every((disk) => !disk.isPartial && disk.basis);
   let bases = Object.fromEntries(begun.disks.map(({ key, basis }) => [key, basis]));
@@ -80,34 +97,58 @@ export async function runCycle(
       vm,
       disks,
       bases,
-      isResumed,
+      partial,
       knownStamp,
       beforeComparison,
       held,
       signal,
     });
-    // What a comparison writes is no longer covered by the old bitmap, should that ever come back.
-    const compared = changes.filter(({ pieces }) => pieces === undefined).map(({ key }) => [key, ""]);
-    if (compared.length > 0) await transfer.call("bases", { bases: Object.fromEntries(compared) }, Done);
-    for (const disk of changes) await transfer.sendDisk(disk);
-    bases = next;
-    const isExact = instant !== undefined &&
-      (instant.stamp === undefined ||
-        !await hypervisor.isActive(vm) && instant.stamp === await stampOf(site, disks));
-    if (!isExact) {
+    const meanwhile = Object.fromEntries(changes.map(({ key, basisMeanwhile }) => [key, basisMeanwhile]));
+    if (changes.length > 0) await transfer.call("bases", { bases: meanwhile }, Done);
+    for (const disk of changes) await transfer.sendDisk(verifying.watching(disk));
+    if (instant === undefined) {
+      bases = next;
       await transfer.call("bases", { bases }, Done);
       await fault?.("replication.compared");
       continue;
     }
+    const isExact = instant.stamp === undefined ||
+      !await hypervisor.isActive(vm) && instant.stamp === await stampOf(site, disks);
+    const revoked = isExact ? await verifying.judge(instant.epoch) : undefined;
+    if (revoked) await fault?.("replication.differs");
+    if (!isExact || revoked) {
+      bases = { ...bases, ...meanwhile, ...revoked };
+      continue;
+    }
+    bases = next;
     const state = await transfer.sendState(instant.state, begun.state);
     await fault?.("replication.sent");
     if (!record.isArmed) await arm(site, record);
     const ageMs = Math.ceil(performance.now() - instant.at);
     const taken = clock() - ageMs;
-    const { point, obstacle: told } = await transfer.call("commit", { bases, ageMs, state, keep }, Committed);
+    const outcome = verifying.outcome();
+    const verification = {
+      ageMs: outcome.verified > 0 ? Math.max(0, clock() - outcome.verified) : undefined,
+    };
+    const { point, obstacle: told } = await transfer.call("commit", {
+      bases,
+      ageMs,
+      state,
+      keep,
+      verification,
+    }, Committed);
     const obstacle = told && `remote "${link.target.name}": ${told}`;
     await fault?.("replication.committed");
-    return { point, session: begun.session, taken, sent: transfer.sent, stamp: instant.stamp, obstacle };
+    await verifying.save(outcome);
+    return {
+      point,
+      session: begun.session,
+      taken,
+      sent: transfer.sent,
+      found: verifying.found,
+      stamp: instant.stamp,
+      obstacle,
+    };
   }
   throw new VirtxError("conflict", "its changes can neither be tracked nor staged; is its pool nearly full?");
 }

@@ -184,7 +184,8 @@ async function seed(
   for (const [part, content] of await sourceState(site, vm)) {
     Object.assign(state, { [part]: await store.putState(part, content) });
   }
-  await store.write({ ...empty, points: [{ id: point, taken: clock(), disks: seeded, state }] });
+  const verified = readTracking(await site.hypervisor.definition(vm))?.verification?.verified;
+  await store.write({ ...empty, verified, points: [{ id: point, taken: clock(), disks: seeded, state }] });
   return isMoved;
 }
 

@@ -5,6 +5,7 @@ import { guestDisks } from "../../../../domain_xml/copies/backups.ts";
 import { withoutPast } from "../../../../domain_xml/copies/clone.ts";
 import { tpmOf } from "../../../../domain_xml/copies/left_behind.ts";
 import { variablesFile } from "../../../../domain_xml/copies/variables.ts";
+import { libvirtName } from "../../../../domain_xml/libvirt_name.ts";
 import { parseDomainXml } from "../../../../domain_xml/parse.ts";
 import { ignoring, VirtxError } from "../../../../model/error.ts";
 import { IMAGES_ROOT } from "../../../../model/paths.ts";
@@ -117,14 +118,21 @@ export async function stampOf({ storage }: Site, disks: readonly SourceDisk[]): 
     .join();
 }
 
-/** Removes the bitmaps of all checkpoints but these, and returns what is left. Needs the VM's lock. */
+/** Identifies the QEMU process of a guest. Undefined if the VM is off. */
+export async function guestRun({ hypervisor, hostUuid }: Site, vm: string): Promise<string | undefined> {
+  if (!await hypervisor.isActive(vm)) return undefined;
+  const name = libvirtName(await hypervisor.liveXml(vm)) ?? vm;
+  return [hostUuid, hypervisor.qemuPid(vm, name), hypervisor.qemuStarted(name)].join(" ");
+}
+
+/** Removes the bitmaps of all checkpoints but these. Needs the VM's lock. */
 export async function dropCheckpoints(
   { hypervisor, storage }: Site,
   vm: string,
   disks: readonly SourceDisk[],
   { checkpoints }: Tracking,
   kept: readonly string[],
-): Promise<Tracking["checkpoints"]> {
+): Promise<void> {
   for (const id of Object.keys(checkpoints).filter((id) => !kept.includes(id))) {
     if (await hypervisor.isActive(vm)) {
       await hypervisor.backups.drop(vm, bitmapOf(id), disks.map(({ target }) => target));
@@ -135,5 +143,4 @@ export async function dropCheckpoints(
       await storage.qemuImg.bitmap(file, "remove", bitmapOf(id)).catch(ignoring("storage")); // it may lack it
     }
   }
-  return Object.fromEntries(Object.entries(checkpoints).filter(([id]) => kept.includes(id)));
 }

@@ -5,6 +5,7 @@ import { errorMessage, VirtxError } from "../../../../model/error.ts";
 import type { Workflow } from "../../../../vm/interfaces/workflow.ts";
 import type { WorkflowControl } from "../../../../vm/operations/operation_handle.ts";
 import type * as z from "../../../../wire/zod.ts";
+import { differenceText } from "../../client/replicas.ts";
 import { afterYielding } from "../../model/roles.ts";
 import type { SwitchoverOptions } from "../../schema/api.ts";
 import type { Replication } from "../../schema/objects.ts";
@@ -39,7 +40,8 @@ export class Handovers {
     vms.find(vm, VERB);
     const { warnings, doubts } = await this.#explained(vm, () => this.#checkRemote(vm, options));
     await useCases.workflows.plan(vm, this.#workflow(options, () => Promise.resolve()));
-    return [...warnings, ...doubts];
+    const delay = await this.#isVerified(vm) ? [] : ["its replica is verified first, which reads all data"];
+    return [...warnings, ...doubts, ...delay];
   }
 
   /** Stops the guest, sends the rest, has the remote start it, and keeps the disks as its replica. */
@@ -59,6 +61,9 @@ export class Handovers {
         // An obstacle should not cost the earlier points.
         if (senders.stateOf(await senders.source(vm)).last) await this.#checkRemote(vm, options);
         await senders.sync(vm, { control, keep: 0 });
+        if (await this.#isVerified(vm)) return;
+        const { found } = await senders.verify(vm, "resume", { control, keep: 0 });
+        if (found.parts.length > 0) control.warn(`its replica ${differenceText(found)}`);
       }, control.signal);
       for (const doubt of (await this.#checkRemote(vm, options)).doubts) control.warn(doubt);
     });
@@ -120,6 +125,11 @@ export class Handovers {
       role: outcome === "resume" ? "source" : "superseded",
       promise: undefined,
     });
+  }
+
+  /** 0.4.0 could leave a replica wrong for good, and a switchover would make that the VM. */
+  async #isVerified(vm: string): Promise<boolean> {
+    return this.#senders.stateOf(await this.#senders.source(vm)).verification.verified > 0;
   }
 
   async #isAsHandedOver({ vm, promise }: Replication): Promise<boolean> {

@@ -2,14 +2,25 @@
 import { logFailure } from "../../../../diagnostics/defect.ts";
 import { errorMessage, VirtxError } from "../../../../model/error.ts";
 import { inBackground } from "../../../../std/background.ts";
+import { isSameData } from "../../../../std/json.ts";
 import { KeyedMutex } from "../../../../std/mutex.ts";
 import { toMiB } from "../../../../storage/drivers/driver.ts";
 import type { OperationControl } from "../../../../vm/operations/operation_handle.ts";
+import {
+  type Difference,
+  isDue,
+  NO_DIFFERENCE,
+  sumOf,
+  UNVERIFIED,
+  type Verification,
+} from "../../model/verification.ts";
 import type { Replication } from "../../schema/objects.ts";
 import type { Remotes } from "../remotes/remotes.ts";
 import { filePools, type Site } from "../common/site.ts";
+import { readTracking } from "../common/tracking.ts";
 import { type CycleResult, runCycle } from "./cycle.ts";
 import { sweepStages } from "./staging.ts";
+import type { VerifyStep } from "./verifying.ts";
 
 /** How many scheduled cycles run at a time, and how many of them may read whole disks. */
 const CYCLES_MAX = 8;
@@ -17,6 +28,10 @@ const COMPARISONS_MAX = 2;
 /** The first retry comes soon: after a switchover, the former source needs a moment to become a replica. */
 const RETRY_MIN_MS = 1_000;
 const RETRY_MAX_MS = 30_000;
+/** A verification that fails takes its cycle with it, so the next ones run without. */
+const VERIFY_RETRY_MS = 600_000;
+/** A start or a stop voids a cycle's scan. A verification on request gives up after so many. */
+const VOID_SCANS_MAX = 3;
 
 const QUEUED = "waiting for the copies of other VMs";
 
@@ -40,11 +55,16 @@ export interface Sending {
   isComparing: boolean;
   /** Whether its last cycle has found no free turn to compare the disks. */
   isQueued: boolean;
+  /** As the VM's mark had it last. */
+  verification: Verification;
+  /** No scheduled cycle verifies before this time on the monotonic clock. */
+  verifiesFrom: number;
 }
 
 export interface SyncOptions {
   readonly control?: OperationControl | undefined;
   readonly keep?: number;
+  readonly verify?: VerifyStep | undefined;
 }
 
 /** Runs the cycles of this host's VMs. */
@@ -54,6 +74,8 @@ export class Senders {
   /** One cycle, or one change of role, at a time for each VM. */
   readonly #locks = new KeyedMutex();
   readonly #states = new Map<string, Sending>();
+  /** The VM whose scheduled cycle verifies. One at a time does, since that reads whole disks. */
+  #verifier: string | undefined;
   #swept: Promise<unknown> | undefined;
 
   constructor(site: Site, remotes: Remotes) {
@@ -74,6 +96,8 @@ export class Senders {
       sentTotal: 0,
       isComparing: false,
       isQueued: false,
+      verification: readTracking(this.#site.monitor.domain(vm)?.xml)?.verification ?? UNVERIFIED,
+      verifiesFrom: 0,
     };
     this.#states.set(vm, state);
     return state;
@@ -102,10 +126,17 @@ export class Senders {
     for (const vm of this.#states.keys()) if (!vms.has(vm) && !this.isBusy(vm)) this.#states.delete(vm);
     const states = records.map((record) => ({ vm: record.vm, state: this.stateOf(record) }));
     const free = CYCLES_MAX - states.filter(({ state }) => state.scheduled).length;
-    const due = states.filter(({ vm, state }) => state.dueAt <= performance.now() && !this.isBusy(vm));
+    const verifier = this.#nextVerifier(records);
+    const due = states.filter(({ vm, state }) =>
+      (state.dueAt <= performance.now() || vm === verifier) && !this.isBusy(vm)
+    );
     for (const { vm, state } of due.sort((a, b) => a.state.dueAt - b.state.dueAt).slice(0, free)) {
       const stop = state.scheduled = new AbortController();
-      const cycle = this.exclusively(vm, () => this.#cycle(vm, stop.signal, {}));
+      const verify = vm === verifier ? "resume" : undefined;
+      if (verify) this.#verifier = vm;
+      const cycle = this.exclusively(vm, () => this.#cycle(vm, stop.signal, { verify })).finally(() => {
+        if (verify) this.#verifier = undefined;
+      });
       // The state has the failure, and the log got it when it was new.
       inBackground(cycle.catch(() => {}).then(() => state.scheduled = undefined));
     }
@@ -114,6 +145,27 @@ export class Senders {
   /** Runs a cycle now. Needs {@link exclusively}. */
   async sync(vm: string, options: SyncOptions = {}): Promise<CycleResult> {
     return await this.#cycle(vm, options.control?.signal, options);
+  }
+
+  /** Runs cycles until a round of verification is complete. Needs {@link exclusively}. */
+  async verify(
+    vm: string,
+    first: VerifyStep,
+    options: SyncOptions,
+  ): Promise<{ readonly found: Difference; readonly sent: number }> {
+    const state = this.stateOf(await this.source(vm));
+    let found = NO_DIFFERENCE;
+    let sent = 0;
+    let voidScans = 0;
+    for (let verify = first; voidScans < VOID_SCANS_MAX; verify = "resume") {
+      const before = state.verification.round;
+      const result = await this.sync(vm, { ...options, verify });
+      found = sumOf(found, result.found);
+      sent += result.sent;
+      if (state.verification.round === undefined) return { found, sent };
+      if (isSameData(state.verification.round, before)) voidScans++;
+    }
+    throw new VirtxError("vm_busy", "it keeps being started, stopped or changed");
   }
 
   /** @throws VirtxError conflict: this cluster does not send the VM */
@@ -133,7 +185,7 @@ export class Senders {
   async #cycle(
     vm: string,
     cancelled: AbortSignal | undefined,
-    { control, keep }: SyncOptions,
+    { control, keep, verify }: SyncOptions,
   ): Promise<CycleResult> {
     const site = this.#site;
     const record = await this.source(vm);
@@ -147,7 +199,13 @@ export class Senders {
       const result = await runCycle(site, this.#remotes, record, {
         signal,
         keep,
+        verify,
         previous: state.last,
+        onVerification: (verification) => state.verification = verification,
+        onScanned(done, total) {
+          state.activity = `verifying, ${Math.floor(100 * done / total)}%`;
+          control?.follow(() => ({ done: toMiB(done), total: toMiB(total), rate: 0, timeleft: 0 }));
+        },
         beforeComparison: () => this.#beginComparison(state, control === undefined),
         onWritten(bytes) {
           state.sentTotal += bytes;
@@ -165,6 +223,7 @@ export class Senders {
       return result;
     } catch (error) {
       if (signal.aborted) throw signal.reason;
+      if (verify) state.verifiesFrom = performance.now() + VERIFY_RETRY_MS;
       state.isQueued = error instanceof NoTurn;
       const message = state.isQueued ? "" : errorMessage(error);
       if (message !== "" && message !== state.error) {
@@ -179,6 +238,20 @@ export class Senders {
     } finally {
       Object.assign(state, { activity: state.isQueued ? QUEUED : "", isComparing: false });
     }
+  }
+
+  /** The VM whose verification is the longest overdue, among those whose cycles work. */
+  #nextVerifier(records: readonly Replication[]): string | undefined {
+    if (this.#verifier !== undefined) return undefined;
+    const waiting = records.filter((record) => {
+      const { last, error, isQueued, verification, verifiesFrom, dueAt } = this.stateOf(record);
+      // A round begins at once, and then advances with the regular cycles.
+      const from = verification.round ? Math.max(verifiesFrom, dueAt) : verifiesFrom;
+      return last && error === "" && !isQueued && from <= performance.now() && !this.isBusy(record.vm) &&
+        isDue(verification, record.settings, this.#site.clock());
+    });
+    const verifiedOf = (record: Replication): number => this.stateOf(record).verification.verified;
+    return waiting.sort((a, b) => verifiedOf(a) - verifiedOf(b))[0]?.vm;
   }
 
   /** Once, and before the first cycle. The VMs of an earlier virtxd may be on other hosts by now. */

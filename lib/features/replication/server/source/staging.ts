@@ -9,7 +9,7 @@ import { PRIVATE_FILE } from "../../../../storage/work_directories.ts";
 import { backupJobEnded } from "../../../../vm/guest/backup_job.ts";
 import { directoryIn, filePools, poolOf, type Site } from "../common/site.ts";
 import type { SourceDisk } from "./disks.ts";
-import { bitmapOf, readTracking, writeTracking } from "../common/tracking.ts";
+import { bitmapOf, readTracking, UNTRACKED, writeTracking } from "../common/tracking.ts";
 
 const ABORT_MS = 60_000;
 
@@ -72,15 +72,15 @@ export async function beginStaging(
 /** Ends the copy if it still runs, also that of an earlier virtxd. Needs the VM's lock. May be repeated. */
 export async function endStaging(site: Site, vm: string): Promise<void> {
   const { hypervisor } = site;
-  const { isStaging, checkpoints } = readTracking(await hypervisor.definition(vm)) ?? { checkpoints: {} };
+  const { isStaging, ...tracking } = readTracking(await hypervisor.definition(vm)) ?? UNTRACKED;
   if (!isStaging) return;
   if (await hypervisor.isActive(vm) && (await hypervisor.job(vm))?.operation === JobOperation.backup) {
     await hypervisor.migrations.abort(vm);
     await backupJobEnded(hypervisor, vm, AbortSignal.timeout(ABORT_MS));
   }
   // A record that libvirt still has of a checkpoint would prevent migrations. The bitmaps stay.
-  for (const id of Object.keys(checkpoints)) await hypervisor.backups.drop(vm, bitmapOf(id), []);
-  await writeTracking(site, vm, { checkpoints });
+  for (const id of Object.keys(tracking.checkpoints)) await hypervisor.backups.drop(vm, bitmapOf(id), []);
+  await writeTracking(site, vm, tracking);
 }
 
 function stagesIn({ hostUuid }: Site, pool: string): string {

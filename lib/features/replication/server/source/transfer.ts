@@ -59,7 +59,7 @@ export class Transfer {
     return await link.call(`/sessions/${session}/${step}`, content, schema, { signal });
   }
 
-  async sendDisk({ key, image, pieces = this.#differences(key, image) }: DiskChanges): Promise<void> {
+  async sendDisk({ key, image, pieces = this.differences(key, image) }: DiskChanges): Promise<void> {
     const pending: Promise<Uint8Array>[] = [];
     try {
       for await (const batch of inBatches(pieces)) {
@@ -87,8 +87,8 @@ export class Transfer {
   }
 
   /** Neither side reads the holes of a disk. */
-  async *#differences(disk: string, image: OpenImage): AsyncGenerator<Piece> {
-    for (let offset = 0; offset < image.bytes;) {
+  async *differences(disk: string, image: OpenImage, start: number = 0): AsyncGenerator<Piece> {
+    for (let offset = start; offset < image.bytes;) {
       const { items, end } = await this.call("extents", { disk, offset }, Extents);
       const isSound = end > offset && end <= image.bytes &&
         items.every((item) => item.offset >= offset && item.offset + item.length <= end);

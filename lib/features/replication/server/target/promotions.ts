@@ -17,7 +17,7 @@ import { Done, type Outcome, type Takeover, type TakeoverCheck } from "../../sch
 import { fenceRemote } from "../remotes/fences.ts";
 import { QUESTION_MS, type Remotes } from "../remotes/remotes.ts";
 import { replaceRecord, type Site } from "../common/site.ts";
-import { bitmapOf, writeTracking } from "../common/tracking.ts";
+import { bitmapOf, UNTRACKED, withCheckpoint, writeTracking } from "../common/tracking.ts";
 import { requireNoWeakening } from "../common/source_facts.ts";
 import { allocateThickDisks } from "./arriving_disks.ts";
 import { departureOf, localDefinition, planPromotion, type PromotionPlan, reversed } from "./definition.ts";
@@ -152,7 +152,8 @@ export class Promotions {
     await store.machineState(point);
     const plan = await planPromotion(this.#site, store, record, point, choices);
     const loss = point.id === manifest.points.at(-1)?.id ? [] : ["its newer points are deleted permanently"];
-    return { point, plan: { ...plan, warnings: [...loss, ...plan.warnings] } };
+    const doubt = point.isSuspect ? ["the replica was found to be wrong while it had this point"] : [];
+    return { point, plan: { ...plan, warnings: [...doubt, ...loss, ...plan.warnings] } };
   }
 
   async #planTakeover(
@@ -227,7 +228,11 @@ export class Promotions {
     const { arrived, warnings } = await this.#site.work.onStorage(vm, "promote", async () => {
       // An interrupted creation has just been settled, perhaps by its undo.
       const { def } = parseDomainXml(await hypervisor.definition(vm));
-      await writeTracking(this.#site, vm, { checkpoints: isSwitchover ? { [point.id]: paths } : {} });
+      const verification = { verified: manifest.verified ?? 0 };
+      const tracking = isSwitchover
+        ? await withCheckpoint(this.#site, { ...UNTRACKED, verification }, point.id, paths)
+        : UNTRACKED;
+      await writeTracking(this.#site, vm, tracking);
       return { arrived: def, warnings: await allocateThickDisks(this.#site, def) };
     });
     await endReservation(this.#site, vm);

@@ -16,6 +16,7 @@ import { replaceRecord, type Site } from "../common/site.ts";
 import { planPromotion } from "./definition.ts";
 import type { OpenSession, Replicas } from "./replicas.ts";
 import { Session } from "./session.ts";
+import { mergeSurplus } from "./surplus.ts";
 
 /** A session without requests ends after this. Its sender may be staging a large change meanwhile. */
 const SESSION_IDLE_MS = 3_600_000;
@@ -23,6 +24,13 @@ const SESSION_IDLE_MS = 3_600_000;
 const NEW_REPLICA_BYTES = 1 << 20;
 /** How long the verdict on an unchanged definition holds. */
 const VERDICT_MS = 600_000;
+
+const PART_NAMES = {
+  xml: "the definition",
+  uefi: "the UEFI variables",
+  tpm2: "the TPM state",
+  tpm12: "the TPM state",
+};
 
 interface Verdict {
   readonly about: string;
@@ -54,19 +62,32 @@ export class Receiver {
       const record = await this.#admit(remote, vm, request);
       await replicas.endSession(vm);
       const store = replicas.store(vm);
+      if (!replicas.drilled.has(vm)) {
+        await mergeSurplus(this.#site, store, request.keep ?? record.settings.keep).catch((error) =>
+          logFailure(this.#site.log, "warn", "cannot merge the layers of a replica yet", error, { vm })
+        );
+      }
       const session = await Session.open(this.#site, store, request.disks, remote.pool);
-      const { manifest } = session;
+      const { manifest, damaged } = session;
+      const latest = manifest.points.at(-1);
+      const lostState = request.verifies && latest ? await store.damagedState(latest) : [];
+      const parts = [...damaged.map(({ path }) => path), ...lostState.map((part) => PART_NAMES[part])];
       await replicas.summarise(record, manifest);
       replicas.sessions.set(vm, { session, record, usedAt: performance.now() });
       return {
         session: session.id,
-        point: manifest.points.at(-1)?.id,
+        point: latest?.id,
+        ...parts.length > 0 &&
+          { damage: { parts, bytes: damaged.reduce((sum, { bytes }) => sum + bytes, 0) } },
+        isFromOldSource: manifest.isFromOldSource,
         disks: (manifest.incoming ?? []).map((disk) => ({
           key: disk.key,
           basis: disk.basis,
           isPartial: hasOwnLayer(manifest, disk),
         })),
-        state: await store.stateDigests(),
+        state: (await store.stateDigests()).filter((digest) =>
+          lostState.every((part) => latest?.state[part] !== digest)
+        ),
       };
     });
   }
@@ -104,7 +125,12 @@ export class Receiver {
 
   async write(remote: Remote, id: string, disk: string, body: Uint8Array): Promise<void> {
     await this.within(remote, id, async ({ session, record }) => {
-      await session.write(disk, body, (bytes) => this.#charge(remote, record.vm, bytes));
+      await session.write(disk, body, (bytes) => this.#charge(remote, record.vm, bytes)).catch((error) => {
+        const isFull = error instanceof VirtxError && error.code === "no_space";
+        if (!isFull || session.manifest.points.length < 2) throw error;
+        const way = "virtx vm replicate --keep 0 frees the space of the earlier points";
+        throw new VirtxError("no_space", `${error.message}; ${way}`, { cause: error });
+      });
       await this.#site.fault?.("replica.written");
     });
   }
@@ -127,7 +153,7 @@ export class Receiver {
   async commit(
     remote: Remote,
     id: string,
-    { bases, ageMs, state, keep }: z.DataOf<typeof Commit>,
+    { bases, ageMs, state, keep, verification }: z.DataOf<typeof Commit>,
   ): Promise<z.DataOf<typeof Committed>> {
     const { clock, fault } = this.#site;
     const taken = Math.max(1, clock() - ageMs);
@@ -143,7 +169,12 @@ export class Receiver {
       requireDefinition(record.vm, new TextEncoder().encode(await store.definition(arrived)));
       await fault?.("replica.flushed");
       const history = withPoint(session.manifest, arrived, keep ?? record.settings.keep);
-      const manifest = await store.write({ ...session.manifest, ...history });
+      const manifest = await store.write({
+        ...session.manifest,
+        verified: verification?.ageMs === undefined ? undefined : Math.max(1, clock() - verification.ageMs),
+        isFromOldSource: verification === undefined,
+        ...history,
+      });
       const point = manifest.points.at(-1) ?? arrived;
       open.point = point.id;
       await fault?.("replica.published");

@@ -13,7 +13,7 @@ import { reserveLatest } from "../source/reservations.ts";
 import { unlessDefect } from "../../../../diagnostics/defect.ts";
 
 /** What this host remembers of a replica, for lists, quotas and problems. */
-export interface Summary extends Pick<Progress, "points" | "order" | "delay"> {
+export interface Summary extends Pick<Progress, "points" | "verified" | "order" | "delay"> {
   readonly remote: string;
   size: number;
 }
@@ -75,7 +75,12 @@ export class Replicas {
     const summary = {
       remote,
       size: await store.size(manifest),
-      points: manifest.points.map(({ id, taken }) => ({ id, taken })),
+      points: manifest.points.map(({ id, taken, isSuspect }) => ({
+        id,
+        taken,
+        ...isSuspect && { suspect: true },
+      })),
+      verified: manifest.verified ?? 0,
       ...startFieldsOf(xml ? parseSummary(xml).custom : []),
     };
     this.summaries.set(vm, summary);

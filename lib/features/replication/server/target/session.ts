@@ -4,6 +4,7 @@ import type * as z from "../../../../wire/zod.ts";
 import { BATCH_BYTES, BLOCK_BYTES, type Frame, parseFrames, type Range } from "../../model/pieces.ts";
 import { hasOwnLayer, type ReplicaDisk } from "../../model/points.ts";
 import type { Begin, Extents } from "../../schema/protocol.ts";
+import { ImageIoError } from "../nbd/client.ts";
 import type { OpenImage } from "../nbd/images.ts";
 import type { Site } from "../common/site.ts";
 import { sha256 } from "../../../../std/sha256.ts";
@@ -65,6 +66,14 @@ export class Session implements AsyncDisposable {
     return this.#manifest;
   }
 
+  /** The disks of the latest point that could not be built on, and are being copied anew. */
+  get damaged(): readonly ReplicaDisk[] {
+    const { points, incoming = [] } = this.#manifest;
+    return incoming.filter(({ key, bytes, files }) =>
+      points.at(-1)?.disks.some((old) => old.key === key && old.bytes <= bytes && old.files[0] !== files[0])
+    );
+  }
+
   async [Symbol.asyncDispose](): Promise<void> {
     for (const image of this.#images.values()) await image[Symbol.asyncDispose]();
     this.#images.clear();
@@ -77,7 +86,7 @@ export class Session implements AsyncDisposable {
     let end = Math.min(offset, image.bytes);
     for (let count = 0; count < WINDOWS_MAX && end < image.bytes && items.length < EXTENTS_ENOUGH; count++) {
       const length = Math.min(WINDOW_BYTES, image.bytes - end);
-      items.push(...await image.data({ offset: end, length }));
+      items.push(...await this.#reading(key, image.data({ offset: end, length })));
       end += length;
     }
     return { items, end };
@@ -91,7 +100,7 @@ export class Session implements AsyncDisposable {
     }
     const buffer = new Uint8Array(BLOCK_BYTES);
     return await Array.fromAsync(ranges, async ({ offset, length }) => {
-      await image.read(buffer.subarray(0, length), offset);
+      await this.#reading(key, image.read(buffer.subarray(0, length), offset));
       return sha256(buffer.subarray(0, length));
     });
   }
@@ -117,8 +126,12 @@ export class Session implements AsyncDisposable {
     for (const frame of frames) await image.write(frame, frame.data);
   }
 
-  /** Makes all writes durable, and only then records the checkpoints that the disks correspond to. */
-  async record(bases: Readonly<Record<string, string>>): Promise<void> {
+  /**
+   * Makes all writes durable, and only then records the checkpoints that the disks correspond to.
+   * @param differs whether the source has found the replica to be wrong
+   */
+  async record(bases: Readonly<Record<string, string>>, differs: boolean = false): Promise<void> {
+    if (differs) this.#suspectPoints();
     await this.#save(await this.#flushed(bases));
   }
 
@@ -138,6 +151,27 @@ export class Session implements AsyncDisposable {
     }
     const given = new Map(Object.entries(bases));
     return (disk) => ({ ...disk, basis: given.get(disk.key) ?? disk.basis });
+  }
+
+  /** A point's file that cannot be read would fail every comparison from now on. */
+  async #reading<T>(key: string, read: Promise<T>): Promise<T> {
+    try {
+      return await read;
+    } catch (error) {
+      const disk = this.#disk(key);
+      const isFirstCopy = disk.files.length === 1 && hasOwnLayer(this.#manifest, disk);
+      if (!(error instanceof ImageIoError) || isFirstCopy) throw error;
+      const empty = await this.#store.withLayer({ ...disk, files: [], basis: "" });
+      this.#suspectPoints();
+      await this.#save((one) => one.key === key ? empty : one);
+      const message = `the replica of ${disk.path} cannot be read; the next cycle copies it anew`;
+      throw new VirtxError("conflict", message, { cause: error });
+    }
+  }
+
+  #suspectPoints(): void {
+    const points = this.#manifest.points.map((point) => ({ ...point, isSuspect: true }));
+    this.#manifest = { ...this.#manifest, points };
   }
 
   async #save(change: (disk: ReplicaDisk) => ReplicaDisk): Promise<void> {

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { VirtxError } from "../../../../model/error.ts";
+import { ignoring, VirtxError } from "../../../../model/error.ts";
 import { IMAGES_ROOT, SHARED_ROOT } from "../../../../model/paths.ts";
 import { AtomicDirectory } from "../../../../posix/atomic_directory.ts";
 import { parseIfJson } from "../../../../std/json.ts";
@@ -31,9 +31,19 @@ const StoredDisk = DiskSchema.extend({
 const ManifestSchema = z.object({
   format: z.literal(1),
   points: z.array(
-    z.object({ id: Uuid, taken: z.int(), disks: z.array(StoredDisk), state: StateDigestsSchema }),
+    z.object({
+      id: Uuid,
+      taken: z.int(),
+      disks: z.array(StoredDisk),
+      state: StateDigestsSchema,
+      isSuspect: z.boolean().optional(),
+    }),
   ),
   incoming: z.array(StoredDisk).optional(),
+  /** When its source last verified it, on this cluster's clock. */
+  verified: z.int().optional(),
+  /** See Begun. */
+  isFromOldSource: z.boolean().optional(),
   /** Those in which it has ever had files. */
   pools: z.array(FilePool),
 });
@@ -156,6 +166,17 @@ export class ReplicaStore {
     return parts;
   }
 
+  /** The parts of a point's state that are missing or damaged. */
+  async damagedState({ state }: Point): Promise<readonly ("xml" | StatePart)[]> {
+    const damaged: ("xml" | StatePart)[] = [];
+    for (const part of ["xml", ...STATE_PARTS] as const) {
+      const digest = state[part];
+      if (digest === undefined || await this.#readState(part, digest).catch(ignoring("conflict"))) continue;
+      damaged.push(part);
+    }
+    return damaged;
+  }
+
   async #readState(part: "xml" | StatePart, digest: string): Promise<Uint8Array<ArrayBuffer>> {
     const stored = await this.#home.read(digest, VARIABLES_MAX_BYTES);
     const isSealed = stored !== undefined && part.startsWith("tpm");
@@ -165,11 +186,13 @@ export class ReplicaStore {
     throw new VirtxError("conflict", `the replica's copy of its ${part} is missing or damaged`);
   }
 
-  /** Merges the layers of dropped points, and removes leftovers. */
-  async compact(manifest: Manifest): Promise<Manifest> {
+  /** Merges the layers of dropped points, and removes leftovers. @param check throws to refuse a merge */
+  async compact(manifest: Manifest, check?: (disk: ReplicaDisk) => Promise<void>): Promise<Manifest> {
     const { storage, fault, work } = this.#site;
     let current = manifest;
     for (let disk = nextMerge(current); disk !== undefined; disk = nextMerge(current)) {
+      await this.#sweep(current, [MANIFEST]); // the merge may need that space
+      await check?.(disk);
       const [base = "", layer = ""] = disk.files.slice(-2);
       await storage.qemuImg.commit(await this.content(disk), work.closing);
       await this.sync(disk.pool, base);

@@ -1,0 +1,36 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import assert from "node:assert/strict";
+import { type CopyBase, type TrackedDisk, whyUntrusted } from "../../../lib/model/storage/bitmap_trust.ts";
+
+const FACTS = { inode: "7", hasInternalSnapshots: false };
+const WITH_SNAPSHOTS = { ...FACTS, hasInternalSnapshots: true };
+const BASE: CopyBase = { checkpoint: "first", origin: { file: "base", facts: FACTS } };
+const DISK: TrackedDisk = {
+  chain: ["layer", "base"],
+  run: "now",
+  factsOf: () => Promise.resolve(FACTS),
+  hasBitmap: (checkpoint) => Promise.resolve(["first", "second"].includes(checkpoint)),
+};
+
+Deno.test("a bitmap is only trusted if it covers all that its copy has", async () => {
+  const cases: readonly (readonly [RegExp, Partial<CopyBase>, Partial<TrackedDisk>?])[] = [
+    [/^trusted/, {}],
+    [/^trusted/, { origin: { file: "base" } }],
+    [/^trusted/, { newerData: { until: "second" } }],
+    [/^trusted/, { newerData: { run: "now" } }],
+    [/^trusted/, { origin: { file: "base", facts: WITH_SNAPSHOTS, run: "now" } }],
+    [/not recorded/, { origin: undefined }],
+    [/deleted or reverted/, { origin: { file: "other" } }],
+    [/replaced/, { origin: { file: "base", facts: { ...FACTS, inode: "8" } } }],
+    [/internal/, { origin: { file: "base", facts: WITH_SNAPSHOTS, run: "before" } }],
+    [/internal/, { origin: { file: "base" } }, { factsOf: () => Promise.resolve(WITH_SNAPSHOTS) }],
+    [/lost/, { checkpoint: "gone", newerData: { until: "second" } }],
+    [/back in time/, { newerData: { until: "gone" } }],
+    [/back in time/, { newerData: { run: "before" } }],
+    [/back in time/, { newerData: {} }, { run: undefined }],
+  ];
+  for (const [expected, base, disk] of cases) {
+    const why = await whyUntrusted({ ...BASE, ...base }, { ...DISK, ...disk });
+    assert.match(why ?? "trusted", expected, JSON.stringify(base));
+  }
+});
