@@ -2,7 +2,6 @@
 /** What is replicated of a VM, and what keeps a VM from being replicated. */
 import { layersOver, plainImageProblem, writtenDisks } from "../../../../domain_xml/checks/disk_files.ts";
 import { guestDisks } from "../../../../domain_xml/copies/backups.ts";
-import { withoutPast } from "../../../../domain_xml/copies/clone.ts";
 import { tpmOf } from "../../../../domain_xml/copies/left_behind.ts";
 import { variablesFile } from "../../../../domain_xml/copies/variables.ts";
 import { libvirtName } from "../../../../domain_xml/libvirt_name.ts";
@@ -14,6 +13,7 @@ import { allDisks, isWritten, ownsStorage } from "../../../../model/vm.ts";
 import { type StatePart, TPM_PARTS } from "../../../../storage/state_files.ts";
 import { DiskKey } from "../../schema/protocol.ts";
 import type { Site } from "../common/site.ts";
+import { sentDefinition } from "../common/source_facts.ts";
 import { bitmapOf, type Tracking } from "../common/tracking.ts";
 
 const RULE = "only qcow2 files can be replicated";
@@ -97,12 +97,13 @@ export async function requireNoAutostart({ hypervisor }: Site, vm: string): Prom
   throw new VirtxError("conflict", `libvirt would start it without asking the remote; ${way}`);
 }
 
-export async function sourceState({ hypervisor, storage }: Site, vm: string): Promise<SourceState> {
+export async function sourceState(site: Site, vm: string): Promise<SourceState> {
+  const { hypervisor, storage } = site;
   const xml = await hypervisor.definition(vm);
   const file = variablesFile(xml);
   const tpm = tpmOf(vm, xml);
   const state = new Map<"xml" | StatePart, Uint8Array<ArrayBuffer>>();
-  state.set("xml", new TextEncoder().encode(withoutPast(xml, vm)));
+  state.set("xml", new TextEncoder().encode(await sentDefinition(site, vm, xml)));
   // A VM that has never run has neither.
   const variables = file && await storage.variables.read(file);
   if (variables) state.set("uefi", variables);
