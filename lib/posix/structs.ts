@@ -101,22 +101,31 @@ export interface FileSystemFacts {
   readonly capacity: number;
   /** How many bytes this process may still use. */
   readonly available: number;
+  /** Missing if it has no fixed number of them, like Btrfs and CephFS. */
+  readonly inodes?: { readonly total: number; readonly free: number };
   /** Whether the mount or the file system is read-only. */
   readonly readOnly: boolean;
 }
 
 /**
  * Reads struct statvfs. On 64-bit systems its fields have 8 bytes each: f_bsize, f_frsize, f_blocks, f_bfree,
- * f_bavail, …
+ * f_bavail, f_files, f_ffree, …
  */
 export function fileSystemFacts(buffer: Uint8Array<ArrayBuffer>): FileSystemFacts {
   const view = new DataView(buffer.buffer, buffer.byteOffset, buffer.byteLength);
   const fragment = view.getBigUint64(8, true);
+  const inodes = { total: Number(view.getBigUint64(40, true)), free: Number(view.getBigUint64(48, true)) };
   return {
+    ...inodes.total > 0 && inodes.free <= inodes.total && { inodes },
     capacity: Number(fragment * view.getBigUint64(16, true)),
     available: Number(fragment * view.getBigUint64(32, true)),
     readOnly: (view.getBigUint64(72, true) & ST_RDONLY) !== 0n,
   };
+}
+
+/** Whether less than 2 % of the inodes are free, and fewer than 10,000. */
+export function lacksInodes({ inodes }: FileSystemFacts): boolean {
+  return inodes !== undefined && inodes.free < Math.min(10_000, 0.02 * inodes.total);
 }
 
 /** struct flock of fcntl(2) has 32 bytes, and begins with `short l_type`. Zeros mean the whole file. */

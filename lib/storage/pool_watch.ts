@@ -32,6 +32,7 @@ import { SingleFlight } from "../std/single_flight.ts";
 import { leaseTimingFlaw, mountFlaws } from "./mount_flaws.ts";
 import { leaseWarnings, nfsClientName } from "./nfs_client.ts";
 import type { Pools } from "./pools.ts";
+import { lacksInodes } from "../posix/structs.ts";
 
 /** A pool counts as slow once each answer has taken this long, for eight times as long. */
 const SLOW_MS = 1_000;
@@ -63,6 +64,8 @@ interface Pool {
   isMounted: boolean;
   figures: PoolFigures | undefined;
   isReadOnly: boolean;
+  /** How many inodes are free, if they are running out. */
+  lastInodes?: number | undefined;
   /** What the last look has found wrong. */
   fault: PoolFault | undefined;
   /** Measures it. */
@@ -212,6 +215,7 @@ export class PoolWatch implements Disposable {
         return;
       }
       pool.isReadOnly = found.readOnly;
+      pool.lastInodes = lacksInodes(found) ? found.inodes?.free : undefined;
       pool.figures = {
         capacity: Math.floor(found.capacity / MIB),
         free: Math.floor(found.available / MIB),
@@ -265,9 +269,13 @@ export class PoolWatch implements Disposable {
     const { free, latency } = pool.figures;
     const full = `${path} is full: ${free} MiB are free, and guests that need more are paused; free some ` +
       "space, for example with virtx trash empty --all";
+    const noInodes =
+      `${path} is out of inodes: ${pool.lastInodes} are free, and each new disk, snapshot and ` +
+      "record needs one; delete files that you do not need";
     const slow = `${path} is slow: it takes ${(latency / 1_000).toFixed(1)} s to answer`;
     return [
       ...isFull(pool.figures) ? [{ code: "full", message: full } as const] : [],
+      ...pool.lastInodes === undefined ? [] : [{ code: "full", message: noInodes } as const],
       ...this.#isSlow(pool) ? [{ code: "slow", message: slow } as const] : [],
     ];
   }
@@ -287,7 +295,7 @@ export class PoolWatch implements Disposable {
     const cause = `pool ${path}`;
     const code = fault
       ? "pool_unavailable"
-      : pool.figures && isFull(pool.figures)
+      : pool.figures && isFull(pool.figures) || pool.lastInodes !== undefined
       ? "pool_full"
       : "pool_slow";
     if (reason === "") health.clear(cause);

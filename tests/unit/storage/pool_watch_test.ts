@@ -153,6 +153,18 @@ Deno.test("a pool that hangs stays silent when the look at it is given up", asyn
   assert.deepEqual(host.brief[1], ["/vms/ds/fast", "ok", 1024]);
 });
 
+Deno.test("a pool with free space but hardly any inodes is full", async () => {
+  using host = await Host.start();
+  const told = async (free: number): Promise<string> => {
+    const facts = { capacity: 4 * GIB, available: GIB, readOnly: false, inodes: { total: 1_000, free } };
+    host.answers.set("/vms/ds/fast", Promise.resolve(facts));
+    await host.watch.lookAt("/vms/ds/fast");
+    return host.health.conditions.map(({ code, reason }) => `${code} ${reason}`).join();
+  };
+  assert.match(await told(19), /^pool_full \/vms\/ds\/fast is out of inodes: 19 are free/);
+  assert.equal(await told(20), "");
+});
+
 Deno.test("a pool that is full, slow or hung is told to /readyz until it is over", async () => {
   using host = await Host.start();
   const told = async () => {
