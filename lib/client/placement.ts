@@ -16,7 +16,13 @@ export async function hostSettingsIfKnown(
   const list = await ifAnswered(orTell(request, "maintenance and other host settings", tell));
   return new Map(
     list?.items.map((
-      { host, failuredomain, migrationaddress, ...rest },
-    ) => [host, { ...rest, failureDomain: failuredomain, migrationAddress: migrationaddress ?? "" }]),
+      { host, failuredomain, migrationaddress, memoryreserve, memoryovercommit, ...rest },
+    ) => [host, {
+      ...rest,
+      failureDomain: failuredomain,
+      migrationAddress: migrationaddress ?? "",
+      memoryReserve: memoryreserve,
+      memoryOvercommit: memoryovercommit,
+    }]),
   );
 }

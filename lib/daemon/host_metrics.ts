@@ -14,6 +14,8 @@ import { readiness } from "./readiness.ts";
 import type { SharedStorage } from "./shared_storage.ts";
 import type { StartContext } from "./start_context.ts";
 import type { VmManagement } from "./vm_management.ts";
+import { headroomOf } from "../model/cluster/memory_budget.ts";
+import type { Hostresources } from "../model/cluster/host.ts";
 
 /** The buckets of the durations of operations, in seconds. */
 const DURATIONS_S = [1, 5, 15, 60, 300, 1_800];
@@ -130,7 +132,7 @@ function addOperations(
 }
 
 function addResources({ metrics }: StartContext, { inventory, hostUuid }: LocalHost): void {
-  const add = (name: string, help: string, read: (of: Resources) => number) =>
+  const add = (name: string, help: string, read: (of: Hostresources) => number) =>
     metrics.gauge(`virtxd_host_${name}`, help, () => {
       const resources = inventory.host(hostUuid)?.resources;
       return resources ? [{ value: read(resources) }] : [];
@@ -146,18 +148,17 @@ function addResources({ metrics }: StartContext, { inventory, hostUuid }: LocalH
   add("memory_reserved_bytes", "Memory of all VMs, running or not", ({ memory }) => memory.reservedvms * MIB);
   add(
     "memory_available_bytes",
-    "Memory that is left for more VMs; negative if they have more than there is",
+    "Memory that is left if all VMs run and no cache shrinks; can be negative",
     ({ memory }) => memory.availablevms * MIB,
+  );
+  add(
+    "memory_headroom_bytes",
+    "Memory left for more guests, by which placement decides; can be negative",
+    (resources) => headroomOf(resources) * MIB,
   );
   add("hugepages_reserved_bytes", "Hugepages of all VMs, running or not", ({ hp }) => hp.reservedvms * MIB);
   add("hugepages_bytes", "Memory for hugepages", ({ hp }) => hp.total * MIB);
   add("hugepages_used_bytes", "Hugepages in use", ({ hp }) => hp.used * MIB);
-}
-
-interface Resources {
-  readonly cpu: Hostresource;
-  readonly memory: Hostresource;
-  readonly hp: Hostresource;
 }
 
 function ratio(part: number, { total }: Hostresource): number {

@@ -21,6 +21,7 @@ import type { StartContext } from "./start_context.ts";
 import { keepStorageTidy } from "./tidy_storage.ts";
 import type { VmManagement } from "./vm_management.ts";
 import { watchLease } from "../vm/guest/lease_watch.ts";
+import { feedMemoryLedger } from "./memory_budget.ts";
 
 /** Starts what runs periodically beside the requests: it reports faults, tidies up, and frees memory. */
 export function startWatchers(
@@ -93,11 +94,14 @@ export function startWatchers(
   every(15_000, "compare the registry with those of other hosts", () => doubleFiles.look());
   every(5_000, "compare the VMs with the host's memory", () => monitor.reportMemory(health));
   every(60_000, "look for the disks of all VMs", () => missingDisks.look());
-  if (parts.hypervisor.driver === "QEMU") every(60_000, "limit the logs of serial consoles", tidyLogs);
+  if (parts.hypervisor.driver === "QEMU") {
+    every(60_000, "limit the logs of serial consoles", tidyLogs);
+  }
   // Most kinds are never used. One listing shows which of them have no directory.
   const kindsOnStorage = sharedCall(async () =>
     await storage.refusal({ atGlance: true }) ? undefined : await parts.tree.directories(OWN_DIRECTORY)
   );
+  feedMemoryLedger(parts, every, kindsOnStorage);
   // The other kinds have no signatures to renew, and are cached when they are read.
   for (const objects of parts.kinds.all.filter(({ kind }) => !kind.allowsUnsigned)) {
     const refresh = async (): Promise<void> => {

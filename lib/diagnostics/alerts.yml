@@ -78,12 +78,12 @@ groups:
           summary: "A migration from {{ $labels.instance }} has run for more than half an hour"
           description: "Run virtx operation list. virtx vm migrate --abort ends it."
       - alert: VirtxdMemoryOvercommitted
-        expr: virtxd_host_memory_reserved_bytes > virtxd_host_memory_bytes
+        expr: virtxd_host_memory_headroom_bytes < 0
         for: 30m
         labels: { severity: warning }
         annotations:
-          summary: "The VMs of {{ $labels.instance }} have more memory than the host"
-          description: "Not all of them can run at once. Run virtx cluster rebalance."
+          summary: "The VMs of {{ $labels.instance }} have more memory than the host allows"
+          description: "It takes no more guests. Run virtx cluster rebalance."
       - alert: VirtxdPoolUnusable
         expr: virtxd_pool_up == 0
         for: 2m

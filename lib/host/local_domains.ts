@@ -6,7 +6,7 @@ import { Runstate } from "../model/enums.ts";
 import { INT32_MAX } from "../model/limits.ts";
 import type { VmInfo } from "../model/vm.ts";
 import { type Definition, readDefinition } from "./definition.ts";
-import type { VmDemand } from "./figures.ts";
+import type { LedgerVm } from "./memory_ledger.ts";
 import {
   countersOf,
   diskFigures,
@@ -335,18 +335,14 @@ export class LocalDomains {
   }
 
   /** The resources that each VM uses. */
-  *demands(): Iterable<VmDemand & { readonly name: string }> {
-    for (const { domain, definition: { summary, hardware } } of this.#entries.values()) {
-      yield {
-        name: summary.name,
-        vcpus: summary.vcpus,
-        memoryMiB: hardware.giantPages ? 0 : domain.stats.memory_capacity,
-        residentMiB: domain.stats.memory_used,
-        hugepages: hardware.hugepages,
-        active: ACTIVE.has(domain.runstate),
-        mhzUsed: domain.stats.mhz_used,
-      };
-    }
+  demands(): Iterable<LedgerVm> {
+    return this.#entries.values().map(demandOf);
+  }
+
+  /** The same for one VM. */
+  demand(uuid: string): LedgerVm | undefined {
+    const entry = this.#entries.get(uuid);
+    return entry && demandOf(entry);
   }
 
   #entryOf(reading: DomainReading, before: Entry | undefined, asked: Moment, ts: number): Entry {
@@ -401,6 +397,25 @@ export class LocalDomains {
       ts: domain.ts,
     };
   }
+}
+
+function demandOf({ domain, definition: { summary, hardware }, counters }: Entry): LedgerVm {
+  const active = ACTIVE.has(domain.runstate);
+  // Until this run is sampled, the figures may be from before a change of the definition.
+  const sampledMiB = active ? domain.stats.memory_capacity : 0;
+  const memoryMiB = counters ? sampledMiB : Math.max(sampledMiB, hardware.memoryMiB);
+  return {
+    uuid: domain.uuid,
+    name: summary.name,
+    custom: summary.custom,
+    vcpus: summary.vcpus,
+    memoryMiB: hardware.giantPages ? 0 : memoryMiB,
+    residentMiB: domain.stats.memory_used,
+    hugepages: hardware.hugepages,
+    active,
+    arriving: domain.arriving,
+    mhzUsed: domain.stats.mhz_used,
+  };
 }
 
 /** The counters and disks of a VM's current run. Both are undefined if the guest has ended. */

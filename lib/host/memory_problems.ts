@@ -2,6 +2,7 @@
 import type { Health } from "../diagnostics/health.ts";
 import type { Host } from "../model/cluster/host.ts";
 import { isOversized, type VmDemand } from "./figures.ts";
+import { headroomOf } from "../model/cluster/memory_budget.ts";
 
 /** How many VMs a problem names. */
 const NAMED_MAX = 5;
@@ -12,23 +13,25 @@ type NamedDemand = VmDemand & { readonly name: string };
  * Reports the VMs that are too large for this host, and memory that is overcommitted. Both are allowed, so
  * they are advice and change no exit code.
  */
-export function reportMemoryProblems(
+export function reportMemoryProblems<Vm extends NamedDemand>(
   health: Health,
   { def, resources }: Host,
-  vms: readonly NamedDemand[],
+  vms: readonly Vm[],
+  isDormant: (vm: Vm) => boolean = () => false,
 ): void {
   for (const [kind, what] of [["memory", "memory"], ["hp", "hugepages"]] as const) {
-    const { total, availablevms } = resources[kind];
+    const { total } = resources[kind];
+    const headroom = headroomOf(resources, kind === "hp");
     const users = vms.filter(({ hugepages, memoryMiB }) => memoryMiB > 0 && hugepages === (kind === "hp"));
     const oversized = users.filter((vm) => isOversized(vm, total));
-    const counted = users.filter((vm) => !isOversized(vm, total));
+    const counted = users.filter((vm) => !isOversized(vm, total) && !isDormant(vm));
     if (oversized.length > 0) {
       const reason = `host ${def.name} has ${total} MiB of ${what} in all, and can never start ` +
         listed(oversized);
       health.report(`VMs larger than the ${what}`, { code: "vm_too_large", reason });
     } else health.clear(`VMs larger than the ${what}`);
-    if (availablevms < 0 && counted.length > 0) {
-      const reason = `host ${def.name} lacks ${-availablevms} MiB of ${what} for its VMs, so it takes none ` +
+    if (headroom < 0 && counted.length > 0) {
+      const reason = `host ${def.name} lacks ${-headroom} MiB of ${what} for its VMs, so it takes none ` +
         `by migration or failover; it has ${listed(counted)}`;
       health.report(`overcommitted ${what}`, { code: "host_overcommitted", reason });
     } else health.clear(`overcommitted ${what}`);

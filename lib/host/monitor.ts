@@ -38,6 +38,8 @@ import type { PauseTimes } from "./pause_times.ts";
 import { isPausedByIoError, runstateAfter, runstateOf, tellsIoError } from "./runstate.ts";
 import { HostUsage } from "./usage.ts";
 import type { DiskSizes } from "./vm_figures.ts";
+import { type KernelMemory, readKernelMemory } from "./kernel_memory.ts";
+import { type LedgerVm, MemoryLedger } from "./memory_ledger.ts";
 
 export type { DefinedDomain, LocalDomain } from "./local_domains.ts";
 
@@ -83,6 +85,7 @@ interface Look {
   /** The same on the monotonic clock. */
   readonly atMs: number;
   readonly host: HostSample;
+  readonly kernelMemory: KernelMemory;
   readonly domains: readonly DomainStats[];
   /** Whether the domains that are off were left out. */
   readonly activeOnly: boolean;
@@ -110,6 +113,7 @@ interface FullLook extends Look {
 export class HostMonitor implements AsyncDisposable {
   /** What the samples have shown. */
   readonly usage: HostUsage;
+  readonly memory: MemoryLedger = new MemoryLedger(() => this.#here.domains.demands());
   readonly #o: HostMonitorOptions;
   readonly #stopped = new AbortController();
   readonly #readings = new Coalescer<string>((uuid) => this.#read(uuid));
@@ -336,9 +340,24 @@ export class HostMonitor implements AsyncDisposable {
     if (!this.#expected.has(uuid)) this.#expected.set(uuid, setTimeout(late, REFRESH_MS));
   }
 
-  /** This host with the memory that its VMs reserve now. The last sample lacks those that have come since. */
-  withPresentVms(host: Host): Host {
-    return { ...host, resources: withReservations(host.resources, this.#here.domains.demands()) };
+  /**
+   * This host with the memory that its VMs reserve now. The last sample lacks those that have come since.
+   * @param except see {@link MemoryLedger.budget}
+   */
+  withPresentVms(host: Host, except?: string): Host {
+    const resources = withReservations(host.resources, this.#here.domains.demands());
+    return { ...host, resources: { ...resources, memorybudget: this.memory.budget(except) } };
+  }
+
+  /** The resources that a VM of this host uses. */
+  demand(uuid: string): LedgerVm | undefined {
+    return this.#here.domains.demand(uuid);
+  }
+
+  /** See {@link MemoryLedger.isDormant}. */
+  isDormant(uuid: string): boolean {
+    const vm = this.demand(uuid);
+    return vm !== undefined && this.memory.isDormant(vm);
   }
 
   /** See {@link reportMemoryProblems}. */
@@ -350,7 +369,7 @@ export class HostMonitor implements AsyncDisposable {
     }
     this.#reported = { host, revision: this.#revision };
     const demands = [...this.#here.domains.demands()];
-    reportMemoryProblems(health, { ...host, resources: withReservations(host.resources, demands) }, demands);
+    reportMemoryProblems(health, this.withPresentVms(host), demands, (vm) => this.memory.isDormant(vm));
   }
 
   /** Samples all figures: one round trip to libvirt, and one for each domain that runs. */
@@ -473,6 +492,9 @@ export class HostMonitor implements AsyncDisposable {
     }
     if (event.kind !== "lifecycle") return;
     if (event.event === LifecycleEvent.started) this.#ioErrors.forget(event.uuid);
+    if (event.event === LifecycleEvent.stopped || event.event === LifecycleEvent.undefined) {
+      this.memory.release(event.uuid);
+    }
     const isSaved = event.event === LifecycleEvent.stopped && event.detail === StoppedDetail.saved;
     if (isSaved || domains.saved.has(event.uuid)) this.#readSavedSoon();
     this.#ends.hear(event.uuid, event.event, event.detail);
@@ -576,18 +598,24 @@ export class HostMonitor implements AsyncDisposable {
     const { hypervisor, libc } = this.#o;
     const asked = performance.now();
     const atMs = performance.now();
+    const meminfo = libc.readKernelFile("/proc/meminfo");
+    const kernelMemory = readKernelMemory(libc, meminfo);
     const host = {
       cpu: parseCpuTimes(libc.readKernelFile("/proc/stat")),
-      memory: parseMeminfo(libc.readKernelFile("/proc/meminfo")),
+      memory: parseMeminfo(meminfo),
     };
     const domains = (await hypervisor.stats({ activeOnly })).filter(({ uuid }) => !isDrill(uuid));
-    return { asked, atMs, host, domains, activeOnly };
+    return { asked, atMs, host, kernelMemory, domains, activeOnly };
   }
 
-  #takeFigures({ atMs, host: sample, domains: stats }: Look): void {
+  #takeFigures({ atMs, host: sample, kernelMemory, domains: stats }: Look): void {
     const { host: { uuid, def, capacity }, domains } = this.#here;
     for (const one of stats) domains.measure(one, atMs, capacity.mhz);
-    const resources = hostResources(capacity, this.#before, sample, domains.demands());
+    this.memory.measure(sample.memory.total, kernelMemory);
+    const resources = {
+      ...hostResources(capacity, this.#before, sample, domains.demands()),
+      memorybudget: this.memory.budget(),
+    };
     this.#before = sample;
     const host = {
       cpu: Math.round(100 * resources.cpu.used / (capacity.mhz || 1)),

@@ -30,10 +30,15 @@ export function parseCpuTimes(text: string): CpuTimes {
   return { busy, all: busy + idle + steal };
 }
 
-/** /proc/meminfo; see proc_meminfo(5). */
-export function parseMeminfo(text: string): MemoryFigures {
+/** The numbers of /proc/meminfo by name; see proc_meminfo(5). */
+export function meminfoFields(text: string): ReadonlyMap<string, number> {
   const fields = new Map<string, number>();
   for (const [, name = "", value] of text.matchAll(/^([^:]+): +([0-9]+)/gm)) fields.set(name, Number(value));
+  return fields;
+}
+
+export function parseMeminfo(text: string): MemoryFigures {
+  const fields = meminfoFields(text);
   const kib = (name: string) => fields.get(name) ?? 0;
   const mib = (amountKiB: number) => Math.trunc(amountKiB / 1024);
   const pageKiB = kib("Hugepagesize");

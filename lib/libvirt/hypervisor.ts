@@ -18,6 +18,7 @@ import { settlesWithin } from "../std/timeout.ts";
 import { type Definitions, DefinitionsJob } from "./definitions.ts";
 import { DomainCalls } from "./calls/domain_calls.ts";
 import {
+  autostartDomains,
   createDomain,
   defineDomain,
   type DiskError,
@@ -279,6 +280,11 @@ export class Hypervisor implements AsyncDisposable {
 
   domains(): Promise<KnownDomain[]> {
     return this.#scheduler.ask("list the domains", knownDomains);
+  }
+
+  /** See {@link autostartDomains}. */
+  autostartDomains(): Promise<string[]> {
+    return this.#scheduler.ask("list the domains with autostart", autostartDomains);
   }
 
   /** See {@link savedDomains}. */

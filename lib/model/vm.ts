@@ -333,6 +333,8 @@ export interface VmBootOptions {
   readonly once?: BootDevice | undefined;
   /** The snapshot from whose memory the guest goes on. The VM must just have been reverted to it. */
   readonly snapshot?: string | undefined;
+  /** Whether it starts although the host lacks the memory. Earlier versions refuse the field. */
+  readonly ignore_memory?: boolean | undefined;
   /** Whether the guest must not resume with more CPUs or memory than the definition, which quotas count. */
   readonly hasQuota?: boolean | undefined;
 }
@@ -380,6 +382,10 @@ export interface VmMigrateOptions {
   readonly connections: number;
   /** Whether disks in local pools are copied to the target. Earlier versions refuse the field. */
   readonly copy_disks?: boolean | undefined;
+  /** Whether the target may lack the memory. Also for cold migrations. Earlier versions refuse the field. */
+  readonly ignore_memory?: boolean | undefined;
+  /** Whether a VM that is off needs memory at the target, because it is to start there. Not in requests. */
+  readonly willStart?: boolean | undefined;
 }
 
 /** A file in a pool of its host alone, which a live migration copies to the same path on the target. */

@@ -10,6 +10,12 @@ export interface Demand {
   readonly vcpus: number;
   /** How much processor time it is expected to use. By default none. */
   readonly mhz?: number | undefined;
+  /** Whether it is off and will not start by itself. It then needs no memory, except hugepages. */
+  readonly isDormant?: boolean | undefined;
+  /** Whether it needs memory that no host counts yet, because it is new or was dormant. */
+  readonly isStarting?: boolean | undefined;
+  /** Whether an administrator accepts a host that lacks the memory. */
+  readonly ignoresMemory?: boolean | undefined;
 }
 
 /** What the placement knows of a host. What is undefined is not known, and is not checked. */
@@ -19,7 +25,7 @@ export interface PlacementHost {
   readonly arch: string;
   /** Logical CPUs. */
   readonly cpus: number;
-  /** As the host reports them: all VMs that are defined there are included, also those that are off. */
+  /** As the host reports them, with the VMs that it has. */
   readonly resources: Hostresources;
   /** Why it takes no VM at all, as when it is dead or in maintenance. Its VMs then bind no other VM. */
   readonly closed?: MigrationObstacle | undefined;

@@ -5,6 +5,7 @@ import type { MigrationObstacle, MigrationVerdict } from "../model/vm.ts";
 import type { PlacementHost, PlacementVm, Resident } from "./facts.ts";
 import { Groups, type Membership, obstacleOf, penaltyOf } from "./groups.ts";
 import { compareIds, compareVerdicts, loadWith, overload, score, type Usage, usageOf } from "./ranking.ts";
+import { canBeDormant, hasMemoryFor, isOverridden, isTooLarge, memoryObstacle } from "./memory.ts";
 
 /** A host, and what is taken of it after the moves so far. */
 interface Slot {
@@ -27,7 +28,10 @@ export class Placement {
   readonly #byUuid: ReadonlyMap<string, Slot>;
   readonly #groups = new Groups();
   /** The residents and the VMs that were moved, each with its present host. */
-  readonly #where = new Map<string, { readonly vm: Resident; readonly host: string }>();
+  readonly #where = new Map<
+    string,
+    { readonly vm: Resident; readonly host: string; readonly isMoved: boolean }
+  >();
 
   /** @param residents the VMs that count in groups. Those without rules can be left out */
   constructor(hosts: Iterable<PlacementHost>, residents: Iterable<Resident> = []) {
@@ -36,7 +40,7 @@ export class Placement {
     this.#byUuid = new Map(this.#slots.map((slot) => [slot.host.uuid, slot]));
     for (const vm of residents) {
       if (this.#where.has(vm.uuid)) continue;
-      this.#where.set(vm.uuid, { vm, host: vm.host });
+      this.#where.set(vm.uuid, { vm, host: vm.host, isMoved: false });
       this.#countInGroups(vm, this.#byUuid.get(vm.host), 1);
     }
   }
@@ -120,7 +124,7 @@ export class Placement {
   /** Assumes from now on that the VM is on this host, whether it fits or not. An empty host means none. */
   move(vm: PlacementVm, host: string): void {
     this.#count(vm, -1);
-    this.#where.set(vm.uuid, { vm, host });
+    this.#where.set(vm.uuid, { vm, host, isMoved: true });
     this.#count(vm, 1);
   }
 
@@ -149,7 +153,10 @@ export class Placement {
     if (known) this.#countInGroups(known.vm, slot, sign);
     if (!slot) return;
     const { usage, host } = slot;
-    if (!isTooLarge(vm, host)) usage[vm.hugepages ? "hugepages" : "memory"] += sign * vm.memoryMiB;
+    const isDormant = (vm.isDormant || vm.isStarting && !known?.isMoved) && canBeDormant(vm, host.resources);
+    if (!isTooLarge(vm, host.resources)) {
+      usage[isDormant ? "dormant" : vm.hugepages ? "hugepages" : "memory"] += sign * vm.memoryMiB;
+    }
     usage.cpu += sign * Math.round(vm.mhz ?? 0);
   }
 
@@ -195,13 +202,11 @@ export class Placement {
     const availableMiB = vm.hugepages
       ? usage.hugepagesTotal - usage.hugepages
       : usage.memoryTotal - usage.memory;
-    if (availableMiB < vm.memoryMiB) {
-      if (!told) return Infinity;
-      penalty = Infinity;
-      const message = availableMiB < 0
-        ? `its memory is overcommitted by ${sizeText(-availableMiB)}`
-        : `not enough memory: ${vm.memoryMiB} MiB needed, ${availableMiB} MiB available`;
-      told.push({ code: vm.hugepages ? "hugepages" : "memory", message });
+    if (!hasMemoryFor(vm, host.resources, availableMiB)) {
+      penalty = isOverridden(vm) ? 1 : Infinity;
+      if (!told && penalty === Infinity) return Infinity;
+      const obstacle = told && memoryObstacle(vm, host.resources, availableMiB);
+      if (obstacle) told.push(obstacle);
     }
     if (vm.arch !== undefined && vm.arch !== host.arch) {
       penalty = Infinity;
@@ -247,14 +252,4 @@ export class Placement {
     }
     return penalty;
   }
-}
-
-/** Whether a host can never start the VM, so reserves nothing for it. Totals may be unknown or old. */
-function isTooLarge({ memoryMiB, hugepages }: PlacementVm, { resources }: PlacementHost): boolean {
-  const { total, availablevms } = hugepages ? resources.hp : resources.memory;
-  return resources.memory.total > 0 && memoryMiB > Math.max(total, availablevms);
-}
-
-function sizeText(mib: number): string {
-  return mib < 10_240 ? `${mib} MiB` : `${Math.round(mib / 1024)} GiB`;
 }

@@ -4,6 +4,7 @@ import type { Hostresources } from "../model/cluster/host.ts";
 import type { MigrationObstacle, MigrationVerdict } from "../model/vm.ts";
 import { listed } from "../std/listed.ts";
 import type { Demand } from "./facts.ts";
+import { headroomOf } from "../model/cluster/memory_budget.ts";
 
 /** A host with more load than this, of memory or CPU, is chosen only if there is no other. */
 const OVERLOADED = 0.95;
@@ -11,6 +12,8 @@ const OVERLOADED = 0.95;
 /** What is taken of each resource of a host, and how much there is: MiB, and MHz for the CPU. */
 export interface Usage {
   memory: number;
+  /** The memory of dormant VMs, which is not part of `memory`. */
+  dormant: number;
   hugepages: number;
   cpu: number;
   readonly memoryTotal: number;
@@ -19,12 +22,15 @@ export interface Usage {
 }
 
 /** Memory counts when it is reserved or used by the host itself, and CPU when it is used (accounting.md). */
-export function usageOf({ memory, hp, cpu }: Hostresources): Usage {
+export function usageOf(resources: Hostresources): Usage {
+  const { memory, hp, cpu, memorybudget } = resources;
+  const memoryTotal = memorybudget?.capacity ?? memory.total;
   return {
-    memory: memory.total - memory.availablevms,
+    memory: memoryTotal - headroomOf(resources),
+    dormant: memorybudget?.dormant ?? 0,
     hugepages: hp.total - hp.availablevms,
     cpu: cpu.usedos + cpu.usedvms,
-    memoryTotal: memory.total,
+    memoryTotal,
     hugepagesTotal: hp.total,
     cpuTotal: cpu.total,
   };
@@ -34,13 +40,24 @@ export function usageOf({ memory, hp, cpu }: Hostresources): Usage {
  * The load of a host with one more VM: the greater of its shares of memory and of CPU, to three decimals.
  * Unknown figures do not count.
  */
-export function loadWith(usage: Usage, { memoryMiB, hugepages, mhz = 0 }: Demand): number {
+export function loadWith(usage: Usage, vm: Demand): number {
+  const { memoryMiB, hugepages, mhz = 0 } = vm;
   const load = Math.max(
-    share(usage.memory + (hugepages ? 0 : memoryMiB), usage.memoryTotal),
+    memoryLoad(usage, vm),
     hugepages ? share(usage.hugepages + memoryMiB, usage.hugepagesTotal) : 0,
     share(usage.cpu + mhz, usage.cpuTotal),
   );
   return Math.round(load * 1_000) / 1_000;
+}
+
+/**
+ * For a VM that is off, the dormant VMs of a host add to its load, but never overload it. Otherwise VMs that
+ * are created now and started later would all get the same host.
+ */
+function memoryLoad(usage: Usage, { memoryMiB, hugepages, isDormant, isStarting }: Demand): number {
+  const load = share(usage.memory + (hugepages || isDormant ? 0 : memoryMiB), usage.memoryTotal);
+  if (!isDormant && !isStarting) return load;
+  return load + Math.max(0, OVERLOADED - load) * share(usage.dormant, usage.dormant + usage.memoryTotal);
 }
 
 /** The soft obstacle of a host with this load, if another host should be preferred. */

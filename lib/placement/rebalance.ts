@@ -132,6 +132,7 @@ class Search {
       if (troubled.length > left) return;
       for (const vm of this.#on.get(source) ?? []) {
         if (this.#steps < 0 || this.#placement.hostOf(vm) !== source) continue;
+        if (vm.isDormant && vm.rules === NO_RULES) continue; // moving it would free nothing
         const penalty = chain.length === 0 ? this.#penalty(vm) : this.#penaltyBefore(vm, chain);
         const targets = left > 1
           ? this.#hosts

@@ -6,6 +6,7 @@ import type { PlacementHost, PlacementVm } from "./facts.ts";
 import { memoryOf, placeAll, SEARCH_STEPS } from "./place_all.ts";
 import { Placement } from "./placement.ts";
 import { compareIds, refusalsOf } from "./ranking.ts";
+import { headroomOf } from "../model/cluster/memory_budget.ts";
 
 /** The most combinations of lost hosts that are tried. The loss of one host is tried for every host. */
 const CASES_MAX = 500;
@@ -20,8 +21,7 @@ type Outcome = Pick<CapacityPlan, "vms" | "unplaced" | "homeless" | "load">;
 
 /**
  * Finds out which VMs would have no host. The VMs of lost hosts get theirs first, and then the added ones.
- * VMs that are off stay where they are, and keep their memory reserved. It yields after each case, so that
- * the caller can let other work run.
+ * VMs that are off stay where they are. It yields after each case, so that the caller can let other work run.
  */
 export function* whatIf(
   hosts: readonly PlacementHost[],
@@ -90,7 +90,7 @@ function explain(placement: Placement, vm: PlacementVm, lost: readonly string[])
  * VMs, come first, and are all that is tried if there are too many.
  */
 function casesOf(hosts: readonly PlacementHost[], count: number, runningMiB: (host: string) => number) {
-  const weight = ({ uuid, resources }: PlacementHost) => resources.memory.availablevms + runningMiB(uuid);
+  const weight = ({ uuid, resources }: PlacementHost) => headroomOf(resources) + runningMiB(uuid);
   const ordered = hosts.toSorted((a, b) => weight(b) - weight(a) || compareIds(a.uuid, b.uuid)).map((
     { uuid },
   ) => uuid);

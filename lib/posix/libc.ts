@@ -120,6 +120,11 @@ export class Libc implements Disposable {
     this.#library.close();
   }
 
+  /** getpagesize(2). */
+  get pageBytes(): number {
+    return this.#library.symbols.getpagesize();
+  }
+
   /** umask(2): removes these permissions from all files and directories that are created from now on. */
   setUmask(mask: number): void {
     this.#library.symbols.umask(mask);

@@ -40,6 +40,8 @@ export const LIBC_SYMBOLS = {
   access: { parameters: ["buffer", "i32"], result: "i32" },
   // int malloc_trim(size_t pad);
   mallocTrimOnPool: { name: "malloc_trim", parameters: ["usize"], result: "i32", nonblocking: true },
+  // int getpagesize(void);
+  getpagesize: { parameters: [], result: "i32" },
   // mode_t umask(mode_t mask);
   umask: { parameters: ["u32"], result: "u32" },
   // int kill(pid_t pid, int sig);

@@ -92,6 +92,11 @@ export class ClusterObjects<Spec> {
     return this.#byName(this.#cachedKeys().map((key) => [key, this.#cachedSpec(key)]));
   }
 
+  /** One object of {@link cached}, or the kind's default. */
+  cachedOf(name: string): Spec {
+    return this.#cachedSpec(this.kind.naming?.keyOf(name) ?? name);
+  }
+
   /** Whether this host knows of no object, not even a damaged or deleted one. */
   get isUnused(): boolean {
     return this.#flaws.size === 0 && this.#cachedKeys().length === 0 &&

@@ -13,6 +13,8 @@ export const HOST_SETTINGS: ObjectKind<HostSettings> = {
     tags: z.array(z.string()).optional(),
     failureDomain: z.string().optional(),
     migrationAddress: z.string().optional(),
+    memoryReserve: z.int32().min(0).optional(),
+    memoryOvercommit: z.number().min(1).optional(),
     maintenance: z.object({ purpose: z.string(), by: z.string(), since: z.int() }).optional(),
   }),
   absent: {},

@@ -4,7 +4,7 @@ import { OFF } from "../model/cluster/desired_state.ts";
 import { VirtxError } from "../model/error.ts";
 import { maintenanceReason } from "../model/cluster/host_settings.ts";
 import { NO_RULES, rulesOf } from "../model/placement_rules.ts";
-import type { CustomField } from "../model/vm.ts";
+import type { CustomField, VmBootOptions } from "../model/vm.ts";
 import { isRule } from "../placement/facts.ts";
 import { placementHost, residentsOf } from "../placement/from_inventory.ts";
 import { Placement } from "../placement/placement.ts";
@@ -14,9 +14,11 @@ import { methodsOf } from "../std/methods_of.ts";
 import type { Storage } from "../storage/host/storage.ts";
 import type { TrashUseCases, VmUseCases } from "../vm/interfaces/use_cases.ts";
 import type { Workflow } from "../vm/interfaces/workflow.ts";
+import type { OperationControl } from "../vm/operations/operation_handle.ts";
+import { admitMemory, type MemoryAdmissionOptions } from "./memory_admission.ts";
 
 /** Dependencies of {@link AdmissionControl}. */
-export interface AdmissionControlOptions {
+export interface AdmissionControlOptions extends MemoryAdmissionOptions {
   readonly hostUuid: string;
   readonly inventory: Pick<Inventory, "host" | "hosts" | "vm" | "vms" | "claimsOf">;
   readonly hostSettings: Pick<HostSettingsRecords, "of" | "all">;
@@ -25,8 +27,8 @@ export interface AdmissionControlOptions {
 }
 
 /**
- * Refuses what users would add to this host, or start here, against its maintenance or a hard rule of the VM.
- * Migrations are checked by their planner and their target.
+ * Refuses what users would add to this host, or start here, against its maintenance, its memory limits or a
+ * hard rule of the VM. Migrations are checked by their planner and their target.
  */
 export class AdmissionControl {
   readonly #o: AdmissionControlOptions;
@@ -39,7 +41,7 @@ export class AdmissionControl {
    * The use cases for requests of users. @param vms must have its methods as properties, as VmService does
    */
   guard(vms: VmUseCases): VmUseCases {
-    const { inventory, hostUuid } = this.#o;
+    const { inventory, monitor, hostUuid } = this.#o;
     const isHere = (vm: string) => inventory.claimsOf(hostUuid).has(vm);
     const admitRegistration = async (uuid: string) => {
       if (!isHere(uuid)) await this.#admit(`register VM ${uuid}`);
@@ -54,17 +56,53 @@ export class AdmissionControl {
       const starts = start ? !change?.places : restart && vm && !OFF.includes(vm.runstate);
       if (vm && starts) await this.#admit(`start VM "${vm.name}"`, vm);
     };
+    // A guest that restarts keeps its memory, and one that moves away is checked by its target.
+    const holdMemory = (
+      uuid: string,
+      start?: VmBootOptions,
+      control?: OperationControl,
+    ): Disposable | undefined => {
+      const vm = monitor.demand(uuid);
+      return start && vm && !vm.active
+        ? admitMemory(this.#o, vm, start.ignore_memory, control)
+        : monitor.memory.hold(uuid);
+    };
+    /** The VMs that a workflow creates and then starts. */
+    const startingNew = new Set<string>();
     return {
       ...vms,
       workflows: {
-        plan: (uuid, workflow) =>
-          admitWorkflow(uuid, workflow).then(() => vms.workflows.plan(uuid, workflow)),
-        run: (uuid, workflow, control) =>
-          admitWorkflow(uuid, workflow).then(() => vms.workflows.run(uuid, workflow, control)),
+        plan: async (uuid, workflow) => {
+          await admitWorkflow(uuid, workflow);
+          if (workflow.start && !workflow.change?.places) {
+            holdMemory(uuid, workflow.start)?.[Symbol.dispose]();
+          }
+          return await vms.workflows.plan(uuid, workflow);
+        },
+        run: async (uuid, workflow, control) => {
+          const { start, restart, change } = workflow;
+          await admitWorkflow(uuid, workflow);
+          using held = new DisposableStack();
+          if (start || restart) held.use(holdMemory(uuid, change?.places ? undefined : start, control));
+          if (start && change?.places === "here") {
+            startingNew.add(uuid);
+            held.defer(() => startingNew.delete(uuid));
+          }
+          return await vms.workflows.run(uuid, workflow, control);
+        },
       },
-      create: async (options, ...others) => {
-        await this.#admit(`create VM "${options.vmdef.name}"`, { ...options.vmdef, uuid: "" });
-        return await vms.create(options, ...others);
+      create: async (options, uuid, control) => {
+        const { name, memory } = options.vmdef;
+        await this.#admit(`create VM "${name}"`, { ...options.vmdef, uuid: "" });
+        using _memory = uuid !== undefined && startingNew.has(uuid)
+          ? admitMemory(
+            this.#o,
+            { uuid, name, memoryMiB: memory.total, hugepages: memory.hp },
+            false,
+            control,
+          )
+          : undefined;
+        return await vms.create(options, uuid, control);
       },
       checkCreate: async (options) => {
         const [verdict, why] = await Promise.all([
@@ -83,11 +121,19 @@ export class AdmissionControl {
         return await vms.import(options, uuid, control);
       },
       register: (uuid, ...others) => admitRegistration(uuid).then(() => vms.register(uuid, ...others)),
-      boot: (uuid, ...others) => admitStart(uuid).then(() => vms.boot(uuid, ...others)),
+      boot: async (uuid, options, control) => {
+        await admitStart(uuid);
+        using _memory = holdMemory(uuid, options, control);
+        await vms.boot(uuid, options, control);
+      },
       check: {
         ...vms.check,
         register: (uuid) => admitRegistration(uuid).then(() => vms.check.register(uuid)),
-        boot: (uuid, options) => admitStart(uuid).then(() => vms.check.boot(uuid, options)),
+        boot: async (uuid, options) => {
+          await admitStart(uuid);
+          holdMemory(uuid, options)?.[Symbol.dispose]();
+          return await vms.check.boot(uuid, options);
+        },
       },
     };
   }

@@ -43,13 +43,20 @@ export class Advisor {
     const hosts = await this.#facts.hosts();
     const residents = residentsOf(this.#inventory.vms());
     const open = new Set(hosts.filter(({ closed }) => !closed).map(({ uuid }) => uuid));
-    const best = new Placement(hosts, residents).rank({ ...placementVm(uuid, host, def), arch })
+    const best = new Placement(hosts, residents).rank({
+      ...placementVm(uuid, host, def),
+      arch,
+      isStarting: !known,
+    })
       .map(({ host }) => host).slice(0, ASKED);
     const needs = needsOf(uuid, def, undefined, known && await this.#facts.platformOf(known));
     const question = questionFor([needs], () => true);
     const asked = [...new Set([...best, host]).intersection(open)];
-    const reach = new Reach(question, await this.#facts.ask(asked, question));
-    const vm = { ...reach.vm({ uuid, host, name: def.name, custom: def.custom }, needs), arch };
+    const surveys = await this.#facts.ask(asked, { ...question, vm: known?.uuid });
+    const reach = new Reach(question, surveys);
+    const home = surveys.get(host);
+    const isStarting = !known || typeof home === "object" && home.vms.some(({ dormant }) => dormant);
+    const vm = { ...reach.vm({ uuid, host, name: def.name, custom: def.custom }, needs), arch, isStarting };
     return new Placement(hosts.map((host) => reach.host(host)), residents).rank(vm);
   }
 

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import type { Inventory } from "../cluster/inventory/inventory.ts";
+import type { Inventory, VmEntry } from "../cluster/inventory/inventory.ts";
 import { isDefect } from "../diagnostics/defect.ts";
 import { platformNeedsInXml } from "../domain_xml/checks/needs.ts";
 import { OFF } from "../model/cluster/desired_state.ts";
@@ -26,6 +26,7 @@ import {
 } from "../wire/surveys.ts";
 import type { OtherHosts } from "../vm/interfaces/other_hosts.ts";
 import { needsOfXml, type OwnSurvey } from "./own_survey.ts";
+import { startRuleOf } from "../model/definition/start_order.ts";
 
 /** Dependencies of {@link ClusterFacts}. */
 export interface ClusterFactsOptions {
@@ -76,7 +77,7 @@ export class ClusterFacts {
     const known = [...inventory.vms()];
     await forEachConcurrently(CONCURRENCY, known.filter((vm) => !needs.has(keyOf(vm))), async (vm) => {
       const xml = await registry.of(vm.host).read(vm.uuid);
-      if (xml !== undefined) needs.set(keyOf(vm), needsOfXml(vm.uuid, xml));
+      if (xml !== undefined) needs.set(keyOf(vm), { ...needsOfXml(vm.uuid, xml), dormant: seemsDormant(vm) });
     });
     const question = questionFor([...needs.values()], (path) => diskRef(path).medium === "block");
     const answering = open.filter((host) => typeof told.get(host) !== "string");
@@ -87,7 +88,7 @@ export class ClusterFacts {
     const vms = known.map((vm) => {
       const its = needs.get(keyOf(vm)) ?? unknownNeeds(vm);
       const arch = inventory.host(vm.host)?.def.cpuarch.arch;
-      return { ...reach.vm(vm, its), arch, isOff: OFF.includes(vm.lastrunstate) };
+      return { ...reach.vm(vm, its), arch, isOff: OFF.includes(vm.lastrunstate), isDormant: its.dormant };
     });
     return { hosts: hosts.map((host) => reach.host(host)), vms };
   }
@@ -188,6 +189,7 @@ export class Reach {
         memory: { ...memory, availablevms: survey.memory },
         hp: { ...hp, availablevms: survey.hp },
         cpu,
+        ...survey.memorybudget && { memorybudget: survey.memorybudget },
       },
       networks: survey.nets.map(networkName),
       // An earlier version does not tell its platform. A migration still checks it there.
@@ -233,6 +235,11 @@ export class Reach {
 function unknownNeeds({ uuid, memory = 0, vcpus }: VmInfo): VmNeeds {
   const bound = "the VM's definition cannot be read";
   return { uuid, memory, hp: false, vcpus, mhz: 0, nets: [], disks: [], bound };
+}
+
+/** For a VM whose host was not asked. Only that host knows of libvirt's autostart. */
+function seemsDormant({ lastrunstate, custom }: VmEntry): boolean {
+  return OFF.includes(lastrunstate) && !startRuleOf(custom).autostart;
 }
 
 function keyOf({ host, uuid }: VmInfo): string {

@@ -19,15 +19,20 @@ import type { PoolView } from "../model/storage/pool.ts";
 import { allDisks, vcpus, type Vmdef } from "../model/vm.ts";
 import type { Storage } from "../storage/host/storage.ts";
 import type { Survey, SurveyQuestion, VmNeeds } from "../wire/surveys.ts";
+import { settlesWithin } from "../std/timeout.ts";
+import type { HostSettingsRecords } from "../registry/host_settings.ts";
+
+const SETTINGS_MS = 1_000;
 
 /** Dependencies of {@link OwnSurvey}. */
 export interface OwnSurveyOptions {
   readonly inventory: Pick<Inventory, "host">;
   readonly monitor: Pick<
     HostMonitor,
-    "uuid" | "domains" | "bridges" | "uplinks" | "hasBridge" | "withPresentVms"
+    "uuid" | "domains" | "bridges" | "uplinks" | "hasBridge" | "withPresentVms" | "isDormant"
   >;
   readonly hypervisor: Pick<Hypervisor, "activeNetworks">;
+  readonly hostSettings: Pick<HostSettingsRecords, "of">;
   readonly equipment: Pick<Equipment, "lacks">;
   readonly storage: Pick<Storage, "disks">;
   readonly poolWatch: { list(): readonly Pick<PoolView, "path" | "fault">[] };
@@ -44,7 +49,7 @@ export class OwnSurvey {
   }
 
   /** @throws VirtxError unavailable: libvirt is away */
-  async answer({ vms, nets, disks, needs, platform }: SurveyQuestion): Promise<Survey> {
+  async answer({ vms, vm, nets, disks, needs, platform }: SurveyQuestion): Promise<Survey> {
     const { inventory, monitor, hypervisor, poolWatch } = this.#o;
     const host = inventory.host(monitor.uuid);
     if (host === undefined) throw new VirtxError("starting", "this host has not measured itself yet");
@@ -55,10 +60,13 @@ export class OwnSurvey {
     for (const path of disks) if (await this.#reaches(path)) reached.push(path);
     const lacks = await this.#o.equipment.lacks([...needs ?? [], ...platform ?? []]);
     const isMet = (need: string): boolean => !lacks.some((lack) => lack.need === need);
-    const { memory, hp } = monitor.withPresentVms(host).resources;
+    // Another host may just have changed the limits. Without the storage, the cached ones apply.
+    await settlesWithin(SETTINGS_MS, this.#o.hostSettings.of(monitor.uuid));
+    const { memory, hp, memorybudget } = monitor.withPresentVms(host).resources;
     return {
       memory: memory.availablevms,
       hp: hp.availablevms,
+      memorybudget,
       nets: nets.filter(({ name, nettype }) =>
         nettype === NetType.network ? networks.includes(name) : monitor.hasBridge(name, { orSwitch: true })
       ),
@@ -66,7 +74,7 @@ export class OwnSurvey {
       ...needs && { needs: needs.filter(isMet) },
       ...platform && { platform: platform.filter(isMet) },
       pools: poolWatch.list().map(({ path, fault }) => ({ path, usable: fault === undefined })),
-      vms: vms ? [...monitor.domains()].flatMap((domain) => this.#needsOf(domain)) : [],
+      vms: [...monitor.domains()].flatMap((domain) => vms || domain.uuid === vm ? this.#needsOf(domain) : []),
     };
   }
 
@@ -101,7 +109,11 @@ export class OwnSurvey {
   #needsOf({ uuid, summary, xml, stats }: LocalDomain): VmNeeds[] {
     if (xml === undefined) return [];
     const needs = this.#needs.getOrInsertComputed(summary, () => needsOfXml(uuid, xml));
-    return [{ ...needs, mhz: Math.round(stats.mhz_used) }];
+    return [{
+      ...needs,
+      mhz: Math.round(stats.mhz_used),
+      ...this.#o.monitor.isDormant(uuid) && { dormant: true },
+    }];
   }
 }
 

@@ -102,7 +102,7 @@ export class Restarts {
   async targets(vm: string, xml: string): Promise<readonly MigrationVerdict[]> {
     const cold = { host: "", migration_type: MigrationType.cold };
     const unused = { deadline: 0, convergence: [], bandwidth: 0, connections: 0 };
-    return await this.#o.planner.verdicts(vm, xml, { ...cold, ...unused });
+    return await this.#o.planner.verdicts(vm, xml, { ...cold, ...unused, willStart: true });
   }
 
   /**

@@ -25,6 +25,7 @@ const OPTIONS = {
     false,
   ),
   force: flag("Power off a guest that may be shut down and does not obey").default(false),
+  ignore_memory: flag("Also use hosts that lack the memory, if no other fits").optional(),
   reboot: flag("Reboot the host if no guest is left, and resume it afterwards").default(false),
 };
 

@@ -49,8 +49,16 @@ const Hostresource = z.object({
   usedos: figure("In use by the host itself"),
   reservedvms: figure("Promised to VMs"),
   usedvms: figure("In use by VMs"),
-  availablevms: figure("What further VMs can have: total − reservedvms − usedos"),
+  availablevms: figure("total − reservedvms − usedos"),
 }).openapi("Hostresource");
+
+export const MemoryBudgetSchema = z.object({
+  capacity: figure("The memory without hugepages, times the overcommit ratio"),
+  reserve: figure("Kept free for the host, beyond what it uses"),
+  headroom: figure("Left for more guests. Placement, migration and failover decide by this"),
+  dormant: figure("Of VMs that are off and do not start by themselves, and so take no headroom"),
+  available: figure("Free, or in caches that shrink on demand"),
+}).openapi("MemoryBudget", { description: "The memory for guests, MiB. Missing before version 0.5.0" });
 
 /** The record of a host about itself. */
 export const HostSchema = z.object({
@@ -62,6 +70,7 @@ export const HostSchema = z.object({
     memory: Hostresource.openapi({ description: "Memory without hugepages, MiB" }),
     hp: Hostresource.openapi({ description: "Hugepages, MiB" }),
     cpu: Hostresource.openapi({ description: "CPU, MHz" }),
+    memorybudget: MemoryBudgetSchema.optional(),
   }),
   ts: timestamp("When this was measured"),
 }) satisfies z.ZodType<model.Host>;

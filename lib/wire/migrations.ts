@@ -35,6 +35,11 @@ const TargetCheckSchema = z.object({
   vcpus: Count,
   memoryMiB: Count,
   hugepages: z.boolean(),
+  /** See Demand in placement/facts.ts. */
+  isDormant: z.boolean().optional(),
+  ignoresMemory: z.boolean().optional(),
+  /** What a running guest uses now. */
+  residentMiB: Count.optional(),
   /** A `<cpu>` element that the target's processor must satisfy, or empty if the guest runs on any. */
   cpu: z.string().max(256 * 1024),
   disks: z.array(z.object({
@@ -74,7 +79,7 @@ const TargetCheckSchema = z.object({
   /** The version of the TPM whose state a cold migration takes from the shared storage. */
   tpm: z.enum(["2.0", "1.2"]).optional(),
   /**
-   * Set if this host is chosen and the migration follows. Only sent with `tpm`, `nics` or volumes.
+   * Set if this host is chosen and the migration follows. The host then keeps memory for the VM.
    */
   follows: z.literal(true).optional(),
   /** Set if memory is sent by TLS. See vm/migration/rekeying.ts. */

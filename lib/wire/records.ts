@@ -9,12 +9,13 @@ import { DEFAULT_EVENT_LIMIT, payloadRoom } from "../serf/event_size.ts";
 import { ByteReader, ByteWriter, invalid } from "./bytes.ts";
 import { type HostReport, readReport, writeReport } from "./host_report.ts";
 import type { Stamp } from "./stamp.ts";
+import type { MemoryBudget } from "../model/api.gen.ts";
 
 /**
  * The records that hosts gossip, as payloads of Serf's user events (protocol.md §2). After the prototype's
  * fields follows the origin's stamp (epoch int64, sequence int64, digest uint64). After that an HI has the
- * host's report, and a VI the VM's memory. The prototype and earlier versions ignore what follows their own
- * fields.
+ * host's report and memory budget, and a VI the VM's memory. The prototype and earlier versions ignore what
+ * follows their own fields.
  */
 
 /** The names of the user events. */
@@ -34,6 +35,8 @@ export const EVENT_OVERHEAD = DEFAULT_EVENT_LIMIT - RECORD_LIMIT;
 const STAMP_BYTES = 24, MEMORY_BYTES = 4, FLAGS_BYTES = 2;
 /** A bit of the flags that follow a VM's memory, if any is set. */
 const MANAGED_SAVE = 1;
+/** The int32 fields of a memory budget, in their order. */
+const BUDGET_FIELDS = ["capacity", "reserve", "headroom", "dormant", "available"] as const;
 
 /** Control characters, which no name has. They would break the line of a list or log. */
 // deno-lint-ignore no-control-regex -- control characters are what is looked for
@@ -55,6 +58,8 @@ export interface HostInfo {
   /** MiB for further VMs, like hpavailable. Negative if more is promised than there is. */
   readonly memoryavailable: number;
   readonly hpavailable: number;
+  /** Only sent after a report with a digest, since it is found by its position. */
+  readonly memorybudget?: MemoryBudget | undefined;
   readonly osid: string;
   readonly osv: string;
   readonly ts: number;
@@ -98,6 +103,7 @@ export function hostInfoOf({ uuid, def, cstate, resources, ts }: Host): HostInfo
     cstate,
     memoryavailable: resources.memory.availablevms,
     hpavailable: resources.hp.availablevms,
+    ...resources.memorybudget && { memorybudget: resources.memorybudget },
     osid: def.osid,
     osv: def.osv,
     ts,
@@ -136,6 +142,9 @@ export function encodeHostInfo(
   writer.int64(host.ts);
   if (origin) writeStamp(writer, origin);
   if (origin && report) writeReport(writer, report);
+  if (origin && report?.problems !== undefined && host.memorybudget) {
+    for (const field of BUDGET_FIELDS) writer.int32(host.memorybudget[field]);
+  }
   return writer.finish();
 }
 
@@ -191,7 +200,20 @@ export function decodeHostInfo(payload: Uint8Array): HostRecord {
   };
   const origin = readStamp(reader);
   const report = origin && readReport(reader);
-  return { kind: "host", host, origin, ...(report && { report }) };
+  const memorybudget = report?.problems === undefined ? undefined : readBudget(reader);
+  return {
+    kind: "host",
+    host: { ...host, ...memorybudget && { memorybudget } },
+    origin,
+    ...(report && { report }),
+  };
+}
+
+function readBudget(reader: ByteReader): MemoryBudget | undefined {
+  if (reader.remaining < BUDGET_FIELDS.length * MEMORY_BYTES) return undefined;
+  const budget = { capacity: 0, reserve: 0, headroom: 0, dormant: 0, available: 0 };
+  for (const field of BUDGET_FIELDS) budget[field] = reader.int32(field);
+  return budget;
 }
 
 /** Decodes a VE. */

@@ -4,6 +4,7 @@ import { HOST_VMS_MAX, INT32_MAX, PATH_MAX_BYTES, TOLD_TEXT_MAX } from "../model
 import { NEED_MAX, NEEDS_MAX } from "../model/definition/needs.ts";
 import { enumeration, Uuid } from "./fields.ts";
 import * as z from "./zod.ts";
+import { MemoryBudgetSchema } from "./hosts.ts";
 
 /** How hosts ask each other for what the placement needs and gossip lacks. */
 
@@ -24,6 +25,7 @@ const Needs = z.array(z.string().max(NEED_MAX)).max(NEEDS_MAX).optional();
 
 export const SurveyQuestionSchema = z.object({
   vms: z.boolean().openapi({ description: "Whether the host is to describe its VMs" }),
+  vm: Uuid.optional().openapi({ description: "A VM that it is to describe in any case, if it has it" }),
   nets: z.array(Net).max(SURVEYED_MAX),
   disks: z.array(Path).max(SURVEYED_MAX),
   needs: Needs,
@@ -33,6 +35,7 @@ export const SurveyQuestionSchema = z.object({
 export const SurveySchema = z.object({
   memory: z.int().openapi({ description: "MiB that are left for VMs at this moment" }),
   hp: z.int().openapi({ description: "The same in hugepages" }),
+  memorybudget: MemoryBudgetSchema.optional(),
   nets: z.array(Net).max(SURVEYED_MAX).openapi({ description: "Those of the question that the host has" }),
   disks: z.array(Path).max(SURVEYED_MAX).openapi({ description: "Likewise" }),
   needs: Needs,
@@ -42,6 +45,7 @@ export const SurveySchema = z.object({
     uuid: Uuid,
     memory: Count,
     hp: z.boolean(),
+    dormant: z.boolean().optional().openapi({ description: "It is off, and takes no headroom" }),
     vcpus: Count,
     mhz: Count,
     nets: z.array(Net),

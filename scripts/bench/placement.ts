@@ -19,7 +19,10 @@ const bench: Bench = () => {
   const hostsWith = (reservedMiB: (name: string) => number) =>
     Array.from({ length: HOSTS }, (_, n) => {
       const part = { failureDomain: `rack${n % 25}`, tags: n % 2 ? ["ssd"] : [], networks: ["br0"] };
-      return host(`h${n}`, 1_024 * (256 + 64 * (n % 3)), reservedMiB(`h${n}`), part);
+      const made = host(`h${n}`, 1_024 * (256 + 64 * (n % 3)), reservedMiB(`h${n}`), part);
+      const { total: capacity, availablevms: headroom } = made.resources.memory;
+      const memorybudget = { capacity, reserve: 0, headroom, dormant: 0, available: headroom };
+      return { ...made, resources: { ...made.resources, memorybudget } };
     });
   const vms = Array.from({ length: VMS }, (_, n) => {
     const group = [`g${Math.floor(n / 50)}`];

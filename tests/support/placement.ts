@@ -20,6 +20,13 @@ export function host(
   return { uuid: name, name, arch: "x86_64", cpus: 8, resources, ...part };
 }
 
+/** A host with a memory budget, and without any free memory: it is all cache. */
+export function agedHost(name: string, headroom: number, dormant: number = 0): PlacementHost {
+  const { resources, ...rest } = host(name, 8_000, 8_000 + dormant);
+  const memorybudget = { capacity: 8_000, reserve: 0, headroom, dormant, available: Math.max(0, headroom) };
+  return { ...rest, resources: { ...resources, memorybudget } };
+}
+
 /** A VM whose UUID is its name. */
 export function vm(
   name: string,

@@ -58,7 +58,7 @@ export function renderVm(vm: VmEntry, wanted?: VmQuery["custom"], isFull = false
 
 export function renderHost({ uuid, def, cstate, conditions = [], resources, ts }: HostEntry): string {
   const { name, cpuarch, cpudef, osid, osv } = def;
-  const { memory, hp, cpu } = resources;
+  const { memory, hp, cpu, memorybudget } = resources;
   return open({
     uuid,
     fields: {
@@ -73,6 +73,8 @@ export function renderHost({ uuid, def, cstate, conditions = [], resources, ts }
       ts,
       conditions,
       memorytotal: memory.total,
+      memoryheadroom: memorybudget?.headroom,
+      memorycapacity: memorybudget?.capacity,
       hptotal: hp.total,
       cputotal: cpu.total,
     },

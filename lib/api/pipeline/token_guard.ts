@@ -18,6 +18,7 @@ import {
   type Disk,
   isProvisioned,
   isWritten,
+  type VmBootOptions,
   type VmCreateOptions,
   type Vmdef,
 } from "../../model/vm.ts";
@@ -61,6 +62,14 @@ export interface TokenGuardOptions extends KnownObjects {
   readonly compat?: CompatVersion | null | undefined;
 }
 
+/** Whether a start or a migration asks for more memory than a host has, which endangers all its guests. */
+function ignoresMemory(body: unknown): boolean {
+  const { ignore_memory, start } = Object(body) as Partial<VmBootOptions> & {
+    readonly start?: VmBootOptions;
+  };
+  return ignore_memory === true || start?.ignore_memory === true;
+}
+
 /**
  * The one place that confines scoped tokens: to their VMs and quotas, and to data that they create, that
  * their VMs had, or that an administrator offers. An operation for operators that names none of these is
@@ -101,6 +110,9 @@ export class TokenGuard {
     handler: OperationHandler<Query, Body>,
   ): Response | Promise<Response> {
     const user = input.exchange.principal;
+    if (user?.kind === "user" && user.role !== "admin" && ignoresMemory(input.body)) {
+      throw new VirtxError("role_required", "Ignoring a host's lack of memory needs the admin role");
+    }
     if (!operation.transfer || user?.kind !== "user" || user.role === "admin") {
       return this.#inScope(operation, input, handler);
     }

@@ -46,6 +46,14 @@ export function addPlacementOperations(
     if (inventory.host(host)) return host;
     throw new VirtxError("no_such_host", `Cannot change the settings of host ${host}: it is not known`);
   };
+  const checkedReserve = (host: string, reserveMiB: number | null): number | undefined => {
+    const totalMiB = inventory.host(host)?.resources.memory.total || Infinity;
+    if (reserveMiB === null || reserveMiB < totalMiB) return reserveMiB ?? undefined;
+    const message = `must be less than the host's ${totalMiB} MiB`;
+    throw new VirtxError("invalid", `The memory reserve ${message}`, {
+      issues: [{ field: "memoryreserve", message }],
+    });
+  };
   const advised = async (what: string, ask: (advisor: Scheduler["advisor"]) => Promise<unknown>) =>
     respondJson(200, await endpoints.onStorage(what, async () => await ask((await scheduler()).advisor)));
 
@@ -149,9 +157,24 @@ export function addPlacementOperations(
   }, async ({ exchange }) => {
     const all = await endpoints.onStorage("read the settings of hosts", () => hostSettings.all());
     const items = [...all].filter(([host]) => inventory.host(host) && maySee(exchange.principal, host))
-      .map(([host, { tags = [], failureDomain = "", migrationAddress, maintenance }]) => {
-        return { host, tags, failuredomain: failureDomain, migrationaddress: migrationAddress, maintenance };
-      });
+      .map(
+        (
+          [
+            host,
+            { tags = [], failureDomain = "", migrationAddress, memoryReserve, memoryOvercommit, maintenance },
+          ],
+        ) => {
+          return {
+            host,
+            tags,
+            failuredomain: failureDomain,
+            migrationaddress: migrationAddress,
+            memoryreserve: memoryReserve,
+            memoryovercommit: memoryOvercommit,
+            maintenance,
+          };
+        },
+      );
     return respondJson(200, { items });
   });
 
@@ -177,17 +200,19 @@ export function addPlacementOperations(
     method: "put",
     path: "/hosts/{uuid}/settings",
     tag: "Hosts",
-    summary: "Set the tags, failure domain and migration address of a host",
+    summary: "Set the tags, failure domain, migration address and memory limits of a host",
     description: "Any host answers. No VM is moved for it; PlacementRebalancing shows which should be.",
     body: { schema: HostSettingsChangeSchema, example: { tags: ["ssd"], failuredomain: "rack1" } },
     failures: ["not_found"],
     objects: hostSettings,
     nameIn: ({ uuid }) => known(uuid),
-  }, (now, { body: { tags, failuredomain, migrationaddress } }) => ({
+  }, (now, { uuid, body: { tags, failuredomain, migrationaddress, memoryreserve, memoryovercommit } }) => ({
     ...now,
     ...tags && { tags: [...new Set(tags)].sort() },
     ...failuredomain !== undefined && { failureDomain: failuredomain || undefined },
     ...migrationaddress !== undefined && { migrationAddress: migrationaddress || undefined },
+    ...memoryreserve !== undefined && { memoryReserve: checkedReserve(uuid, memoryreserve) },
+    ...memoryovercommit !== undefined && { memoryOvercommit: memoryovercommit ?? undefined },
   }));
 
   endpoints.add({

@@ -6,6 +6,7 @@ import { isUnicastAddress } from "../../std/address.ts";
 import { flag, int16, int32, list, text, timestamp, Uuid } from "../../wire/fields.ts";
 import { MigrationVerdictSchema } from "../../wire/migrations.ts";
 import * as z from "../../wire/zod.ts";
+import { OVERCOMMIT_MAX } from "../../model/cluster/memory_budget.ts";
 
 const Label = z.string().regex(LABEL, LABEL_RULE);
 const Load = z.number().openapi({ description: "The highest load of a host: 0 to 1, or more" });
@@ -26,6 +27,14 @@ export const HostSettingsChangeSchema = z.strictObject({
   migrationaddress: text("Its IP address for incoming live migrations; empty for none. If missing, it stays")
     .refine((text) => text === "" || isUnicastAddress(text), "must be an IP address that other hosts reach")
     .optional(),
+  memoryreserve: int32(
+    "MiB kept free beyond what the host uses; null for the default, 1 %. If missing, it stays",
+  )
+    .nullish(),
+  memoryovercommit: z.number().min(1).max(OVERCOMMIT_MAX).nullish().openapi({
+    description: "The ratio of guest memory to real memory; null for the default, 1. If missing, it stays. " +
+      "A host with this or a reserve also refuses starts that do not fit",
+  }),
 }).openapi("HostSettingsChange");
 
 export const HostSettingsListSchema = z.object({
@@ -34,6 +43,8 @@ export const HostSettingsListSchema = z.object({
     tags: z.array(z.string()),
     failuredomain: text("Empty for none"),
     migrationaddress: text("Missing if migrations use its cluster address").optional(),
+    memoryreserve: int32("MiB. Missing for the default").optional(),
+    memoryovercommit: z.number().optional().openapi({ description: "Missing for the default" }),
     maintenance: z.object({
       purpose: text("What it is for"),
       by: text("Who has begun it"),

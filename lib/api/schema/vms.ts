@@ -411,6 +411,7 @@ export const VmBootOptionsSchema = z.strictObject({
   }),
   snapshot: text("Resume from the memory state of this snapshot, to which the VM was just reverted")
     .optional(),
+  ignore_memory: flag("Start it although the host lacks the memory. Needs the admin role").optional(),
 }).openapi("VmBootOptions") satisfies z.ZodType<model.VmBootOptions>;
 
 export const VmShutdownOptionsSchema = z.strictObject({ force: Force, force_after: ForceAfter }).openapi(
@@ -439,6 +440,8 @@ export const VmMigrateOptionsSchema = z.strictObject({
   copy_disks: flag(
     "Copy the disks in local pools to the same paths on the target. The old files go into the trash",
   ).optional(),
+  ignore_memory: flag("Accept a target that lacks the memory, except hugepages. Needs the admin role")
+    .optional(),
   start: VmBootOptionsSchema.optional(),
 }).openapi("VmMigrateOptions") satisfies z.ZodType<model.VmMigrateOptions>;
 

@@ -46,6 +46,7 @@ export function drainOptions(input: Input): DrainOptions {
     postcopy: input.flag("postcopy"),
     shutdown: input.flag("shutdown"),
     force: input.flag("force"),
+    ...input.flag("ignore-memory") && { ignore_memory: true },
     reboot: input.flag("reboot"),
   };
 }

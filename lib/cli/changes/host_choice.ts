@@ -12,6 +12,7 @@ import { carryOut, type Change, type ChangeOptions } from "./change.ts";
 import { migrating } from "./migration.ts";
 import type { Outcome } from "./outcome.ts";
 import { tryWorkflow } from "./workflow.ts";
+import type { HostItem } from "../../client/hosts.ts";
 
 /** See {@link chosenHost}. Undefined also if the server cannot rank hosts. */
 export async function hostForNewVm(cluster: Cluster, vmdef: Vmdef): Promise<MigrationVerdict | undefined> {
@@ -19,20 +20,34 @@ export async function hostForNewVm(cluster: Cluster, vmdef: Vmdef): Promise<Migr
   return chosenHost((await ifAnswered(ranking))?.items ?? [], vmdef.name);
 }
 
+/** By the list of hosts, which may be behind. So it is also true if not all of the host's VMs could run. */
+function mayLackMemory(
+  { memoryavailable, memoryheadroom = Infinity, memorytotal }: HostItem,
+  memoryMiB: number,
+): boolean {
+  return memoryavailable < 0 || memoryMiB > Math.min(memoryheadroom, memorytotal || Infinity);
+}
+
 /**
  * Starts a VM. It first moves to the best other host if its own lacks the memory, or refuses it because of
- * maintenance or a rule. Otherwise it stays, because its memory is reserved where it is.
+ * maintenance or a rule. Otherwise it stays.
  * @param pinned the UUID of the host on which it must start
+ * @param isTight whether other starts may have taken the memory that the list of hosts shows
  */
 export async function startSomewhere(
   vm: VmItem,
   start: Change,
-  { directory, pinned }: { readonly directory: Finder; readonly pinned: string | undefined },
+  { directory, pinned, isTight }: {
+    readonly directory: Finder;
+    readonly pinned: string | undefined;
+    readonly isTight?: boolean;
+  },
   options: ChangeOptions,
 ): Promise<Outcome> {
   const waiting = { ...options, noWait: false };
+  const override = Object(start.body).ignore_memory === true && { ignore_memory: true };
   const move = async (host: string) => {
-    const change = migrating(vm, { ...COLD_MIGRATION, host }, directory.hostName);
+    const change = migrating(vm, { ...COLD_MIGRATION, host, ...override }, directory.hostName);
     const whole = await tryWorkflow(
       { ...change, body: { ...Object(change.body), start: start.body ?? {} } },
       waiting,
@@ -48,8 +63,7 @@ export async function startSomewhere(
   if (!OFF.includes(vm.runstate) || pinned === vm.host) return await carryOut(start, options);
   if (pinned !== undefined) return await startAfter(await move(pinned));
   const own = directory.hosts.find(({ uuid }) => uuid === vm.host);
-  // A host reserves nothing for a VM that is too large for it.
-  if (own !== undefined && (own.memoryavailable < 0 || (vm.memory ?? 0) > (own.memorytotal || Infinity))) {
+  if (isTight || own !== undefined && mayLackMemory(own, vm.memory ?? 0)) {
     // Other VMs may have left since the list was read. If no host has room, it starts where it is.
     const ranking = options.cluster.call("GET /vms/{uuid}/placement", { uuid: vm.uuid });
     const verdicts = (await ifAnswered(ranking))?.items ?? [];

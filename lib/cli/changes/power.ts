@@ -13,13 +13,20 @@ import { tryWorkflow } from "./workflow.ts";
 import { durationOf } from "../output/units.ts";
 
 /** Starts a VM. */
-export function starting(vm: Named, documents: VmBootOptions["cloud_init"] = [], once?: string): Change {
+export function starting(
+  vm: Named,
+  documents: VmBootOptions["cloud_init"] = [],
+  once?: string,
+  ignoresMemory: boolean = false,
+): Change {
   return {
     vm,
     title: `Starting ${vm.name}`,
     ...requestFor("POST /vms/{uuid}/runstate/boot", {
       uuid: vm.uuid,
-      body: documents.length > 0 || once ? { cloud_init: documents, ...(once && { once }) } : undefined,
+      body: documents.length > 0 || once || ignoresMemory
+        ? { cloud_init: documents, ...(once && { once }), ...ignoresMemory && { ignore_memory: true } }
+        : undefined,
     }),
     done: (_result, warning) =>
       (once ? `started from ${once}; it is powered off when it reboots` : "started") +

@@ -13,6 +13,7 @@ const DRAIN_FLAGS: readonly Flag[] = [
     name: "postcopy",
     summary: "Allow post-copy for guests that write too fast; a failure then loses the guest",
   },
+  { name: "ignore-memory", summary: "Also use hosts that lack the memory, if no other fits" },
   {
     name: "deadline",
     value: "<time>",
@@ -34,10 +35,11 @@ export const HOST_MAINTENANCE_COMMANDS: readonly Command[] = [
   {
     path: ["host", "set"],
     synonyms: ["host update"],
-    summary: "Set the tags, failure domain or migration address of a host",
+    summary: "Set the tags, failure domain, migration address or memory limits of a host",
     description:
       "A VM with the custom field virtx.host-tags only goes to hosts with all of those tags. The VMs " +
-      "of a group in virtx.spread are spread over the failure domains. No VM is moved at once: see cluster rebalance.",
+      "of a group in virtx.spread are spread over the failure domains. No VM is moved at once: see cluster rebalance.\n\n" +
+      "A host with a memory reserve or an overcommit ratio refuses starts that do not fit; others only warn.",
     arguments: [HOST],
     flags: [
       { name: "tags", value: "<tag,…>", summary: 'Replace all its tags; "" for none' },
@@ -50,6 +52,16 @@ export const HOST_MAINTENANCE_COMMANDS: readonly Command[] = [
         name: "migration-address",
         value: "<ip>",
         summary: 'Its address on the migration network; "" for none',
+      },
+      {
+        name: "memory-reserve",
+        value: "<size>",
+        summary: 'Memory kept free beyond what the host uses; "" for the default, 1 %',
+      },
+      {
+        name: "memory-overcommit",
+        value: "<ratio>",
+        summary: 'Ratio of guest memory to real memory, such as 1.5; "" for the default, 1',
       },
     ],
     examples: [{

@@ -47,7 +47,7 @@ export function moveView(hostName: (uuid: string) => string): View<RebalancingMo
 
 /** The settings of a host that has any, as lines of its details. */
 export function settingsLines(
-  { tags = [], failureDomain, migrationAddress, maintenance }: HostSettings,
+  { tags = [], failureDomain, migrationAddress, memoryReserve, memoryOvercommit, maintenance }: HostSettings,
   now: number,
 ): DetailLine[] {
   const told = maintenance &&
@@ -58,18 +58,23 @@ export function settingsLines(
     ...tags.length > 0 ? [["Tags", tags.join(", ")] as const] : [],
     ...failureDomain ? [["Failure domain", failureDomain] as const] : [],
     ...migrationAddress ? [["Migration address", migrationAddress] as const] : [],
+    ...memoryReserve === undefined ? [] : [["Memory reserve", amount(memoryReserve)] as const],
+    ...memoryOvercommit === undefined ? [] : [["Memory overcommit", String(memoryOvercommit)] as const],
   ];
 }
 
 /** The settings of a host, for programs. */
 export function settingsRecord(
-  { tags = [], failureDomain, migrationAddress, maintenance }: HostSettings = {},
+  { tags = [], failureDomain, migrationAddress, memoryReserve, memoryOvercommit, maintenance }: HostSettings =
+    {},
 ) {
   const told = maintenance && { ...maintenance, since: instantOrNull(maintenance.since) };
   return {
     tags,
     failuredomain: failureDomain || null,
     migrationaddress: migrationAddress || null,
+    memoryreserve: memoryReserve ?? null,
+    memoryovercommit: memoryOvercommit ?? null,
     maintenance: told ?? null,
   };
 }

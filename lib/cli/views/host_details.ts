@@ -15,6 +15,7 @@ import { settingsLines } from "./capacity.ts";
 import { poolListView } from "./pool_list.ts";
 import { conditionRecords, hostStateStyle, runstateStyle } from "./states.ts";
 import { cpuText } from "./vm_details.ts";
+import { memoryInUse } from "../../model/cluster/memory_budget.ts";
 
 /** The details of a host and its VMs, for people. */
 export async function hostText(
@@ -31,7 +32,7 @@ export async function hostText(
   const { def, resources } = host;
   const { printer, now, pools = [], settings = {} } = o;
   const uses: readonly Use[] = [
-    { name: "Memory", resource: resources.memory, text: amount },
+    { name: "Memory", resource: shownMemory(resources), text: amount },
     { name: "Hugepages", resource: resources.hp, text: amount },
     { name: "CPU", resource: resources.cpu, text: frequency },
   ].filter(({ resource }) => resource.total > 0);
@@ -106,6 +107,20 @@ export function hostRecord(host: HostDetails, vms: readonly VmItem[]): Readonly<
 function capabilityLines({ capabilities = [] }: HostDetails): readonly (readonly [string, string])[] {
   const lines = Map.groupBy(capabilities, (_, at) => Math.floor(at / 3));
   return Array.from(lines, ([at, names]) => [at === 0 ? "Capabilities" : "", names.join(" ")]);
+}
+
+/** The memory as placement counts it: without caches, and without VMs that stay off. */
+function shownMemory(resources: HostDetails["resources"]): Hostresource {
+  const { memory, memorybudget } = resources;
+  if (memorybudget === undefined) return memory;
+  const used = memoryInUse(resources);
+  return {
+    ...memory,
+    used,
+    usedos: Math.max(0, used - memory.usedvms),
+    reservedvms: Math.max(0, memory.reservedvms - memorybudget.dormant),
+    availablevms: memorybudget.headroom,
+  };
 }
 
 interface Use {

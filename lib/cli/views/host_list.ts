@@ -7,6 +7,7 @@ import { age, amount, instantOrNull } from "../output/human.ts";
 import type { View } from "../output/printer.ts";
 import { settingsRecord } from "./capacity.ts";
 import { conditionRecords, conditionsText, hostStateStyle } from "./states.ts";
+import { listedMemory } from "../../model/cluster/memory_budget.ts";
 
 /** Hosts as `host list` prints them. */
 export function hostListView(
@@ -26,7 +27,7 @@ export function hostListView(
       { heading: "CPUS", text: ({ cpudef }) => String(vcpus(cpudef) || "-"), right: true, spare: 2 },
       {
         heading: "MEMORY LEFT",
-        text: ({ gone, memoryavailable }) => gone ? "-" : amount(memoryavailable),
+        text: (host) => host.gone ? "-" : amount(listedMemory(host).headroom),
         right: true,
       },
       {
@@ -58,6 +59,7 @@ export function hostListView(
       arch: host.cpuarch.arch,
       vendor: host.cpuarch.vendor,
       memoryavailable: host.memoryavailable,
+      memoryheadroom: listedMemory(host).headroom,
       hpavailable: host.hpavailable,
       osid: host.osid,
       osv: host.osv,

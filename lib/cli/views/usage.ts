@@ -11,6 +11,7 @@ import { amount, frequency, percent, rate } from "../output/human.ts";
 import type { View } from "../output/printer.ts";
 import { conditionRecords, hostStateStyle, runstateStyle } from "./states.ts";
 import { forEachConcurrently } from "../../std/concurrently.ts";
+import { headroomOf, memoryInUse } from "../../model/cluster/memory_budget.ts";
 
 /** Requests at a time. */
 const CONCURRENCY = 16;
@@ -36,7 +37,7 @@ export async function hostUsage(cluster: Cluster, sort: string): Promise<readonl
   return sorted(uses, sort, {
     name: ({ host }) => host.def.name,
     cpu: ({ host: { resources: { cpu } } }) => part(cpu.used, cpu.total),
-    memory: ({ host: { resources: { memory } } }) => part(memory.used, memory.total),
+    memory: ({ host: { resources } }) => part(memoryInUse(resources), resources.memory.total),
   });
 }
 
@@ -69,15 +70,20 @@ export const HOST_USAGE_VIEW: View<HostUsage> = {
     { heading: "CPU USED", text: ({ host }) => frequency(host.resources.cpu.used), right: true, spare: 2 },
     {
       heading: "MEMORY",
-      text: ({ host: { resources: { memory } } }) => percent(memory.used, memory.total),
-      style: ({ host: { resources: { memory } } }) => loadStyle(part(memory.used, memory.total)),
+      text: ({ host: { resources } }) => percent(memoryInUse(resources), resources.memory.total),
+      style: ({ host: { resources } }) => loadStyle(part(memoryInUse(resources), resources.memory.total)),
       right: true,
     },
-    { heading: "MEMORY USED", text: ({ host }) => amount(host.resources.memory.used), right: true, spare: 3 },
+    {
+      heading: "MEMORY USED",
+      text: ({ host }) => amount(memoryInUse(host.resources)),
+      right: true,
+      spare: 3,
+    },
     { heading: "BY VMS", text: ({ host }) => amount(host.resources.memory.usedvms), right: true, spare: 4 },
     {
       heading: "LEFT",
-      text: ({ host }) => amount(host.resources.memory.availablevms),
+      text: ({ host }) => amount(headroomOf(host.resources)),
       right: true,
       spare: 1,
     },

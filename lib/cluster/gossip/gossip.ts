@@ -193,17 +193,20 @@ export class Gossip implements Disposable {
   #considerHost(host: Host): void {
     if (this.#silent || !this.#hostSent) return;
     const { info, total, at } = this.#hostSent;
-    const { memoryavailable, hpavailable, ...rest } = hostInfoOf(host);
+    const { memoryavailable, hpavailable, memorybudget, ...rest } = hostInfoOf(host);
     const moved = Math.max(
       Math.abs(memoryavailable - info.memoryavailable),
       Math.abs(hpavailable - info.hpavailable),
+      Math.abs((memorybudget?.headroom ?? 0) - (info.memorybudget?.headroom ?? 0)),
     );
+    const hasNewLimits = memorybudget?.capacity !== info.memorybudget?.capacity ||
+      memorybudget?.reserve !== info.memorybudget?.reserve;
     const isOther = Object.entries(rest).some(([field, value]) =>
       field !== "ts" && info[field as keyof HostInfo] !== value
     );
     const sinceMs = this.#o.timers.now() - at;
     const figuresMs = Math.max(FIGURES_MS, this.#o.members() * FIGURES_MS_PER_MEMBER);
-    if (isOther || (moved >= NOTICEABLE * total && sinceMs >= figuresMs)) this.announce();
+    if (isOther || hasNewLimits || (moved >= NOTICEABLE * total && sinceMs >= figuresMs)) this.announce();
   }
 
   #sendHost(): void {
@@ -216,7 +219,9 @@ export class Gossip implements Disposable {
     const { memory, hp } = host.resources;
     this.#hostSent = { info, total: Math.max(1, memory.total + hp.total), at: timers.now() };
     const { stamp } = origin;
-    const isSent = this.#send(RECORD_NAMES.host, encodeHostInfo(info, stamp, this.#o.report?.())) ||
+    const report = this.#o.report?.();
+    const isSent = this.#send(RECORD_NAMES.host, encodeHostInfo(info, stamp, report)) ||
+      this.#send(RECORD_NAMES.host, encodeHostInfo({ ...info, memorybudget: undefined }, stamp, report)) ||
       this.#send(RECORD_NAMES.host, encodeHostInfo(info, stamp));
     if (!isSent) this.#o.onUnsent?.("this host's record is too long");
   }

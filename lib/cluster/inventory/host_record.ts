@@ -36,6 +36,7 @@ export function hostOf(info: HostInfo, known: Host | undefined, cstate: HostStat
       memory: { ...memory, availablevms: info.memoryavailable },
       hp: { ...hp, availablevms: info.hpavailable },
       cpu,
+      ...info.memorybudget && { memorybudget: info.memorybudget },
     },
     ts,
   };

@@ -194,6 +194,7 @@ export const ListFlag = {
   persistent: 1 << 2,
   transient: 1 << 3,
   managedSave: 1 << 8,
+  autostart: 1 << 10,
 } as const;
 
 /** virDomainStatsTypes */

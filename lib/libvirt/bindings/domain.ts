@@ -670,6 +670,12 @@ export async function savedDomains(connection: Connection): Promise<string[]> {
   return saved.domains.map(({ uuid }) => uuid);
 }
 
+/** The UUIDs of the domains that libvirt starts with the host. */
+export async function autostartDomains(connection: Connection): Promise<string[]> {
+  using listed = await listDomains(connection, ListFlag.autostart);
+  return listed.domains.map(({ uuid }) => uuid);
+}
+
 /** What to keep when a domain is undefined. */
 export interface UndefineOptions {
   readonly keepVariables?: boolean;

@@ -24,6 +24,8 @@ export interface DrainOptions {
   readonly shutdown: boolean;
   /** Whether a guest that may be shut down is powered off if it does not obey. */
   readonly force: boolean;
+  /** Whether hosts that lack the memory are used too. Earlier versions refuse the field. */
+  readonly ignore_memory?: boolean | undefined;
   /** Whether the host reboots if no guest is left, and resumes by itself afterwards. */
   readonly reboot: boolean;
 }

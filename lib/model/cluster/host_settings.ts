@@ -16,6 +16,10 @@ export interface HostSettings {
   readonly failureDomain?: string | undefined;
   /** The IP address at which it receives live migrations, instead of its cluster address. */
   readonly migrationAddress?: string | undefined;
+  /** MiB that are kept free for the host, beyond what it uses. */
+  readonly memoryReserve?: number | undefined;
+  /** How much memory guests may have for each MiB that is there for them. */
+  readonly memoryOvercommit?: number | undefined;
   readonly maintenance?: Maintenance | undefined;
 }
 

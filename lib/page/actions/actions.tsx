@@ -100,6 +100,23 @@ export const ACTIONS = {
         }),
     ),
   },
+  startAnyway: {
+    label: "Ignore memory limits and start",
+    icon: "start",
+    command: ["start", "--ignore-memory"],
+    states: OFF,
+    needsAdmin: true,
+    run: confirmed(
+      "Start",
+      "A host that runs out of memory may kill guests.",
+      (vms) =>
+        changeEach(vms, "POST /vms/{uuid}/runstate/boot", {
+          body: () => ({ ignore_memory: true }),
+          done: "started",
+        }),
+      true,
+    ),
+  },
   migrate: {
     label: "Migrate",
     icon: "migrate",

@@ -13,6 +13,7 @@ import { DialogButtons, Form } from "../parts/forms.tsx";
 import { closeDialog } from "../parts/overlays.tsx";
 import { capitalised, stateWord } from "../parts/states.tsx";
 import { changeEach, migrationBody, namesOf } from "./requests.ts";
+import { useMemoryOverride } from "./memory_override.tsx";
 
 interface Chosen {
   readonly vms: readonly VmRow[];
@@ -55,18 +56,21 @@ export function Confirmation(
 export function MigrateDialog({ vms }: Chosen) {
   const now = (vm: VmRow) => cluster.vms.get(vm.uuid) ?? vm;
   const only = vms.length === 1 && vms[0] ? now(vms[0]) : undefined;
+  const override = useMemoryOverride();
   const { value: verdicts, error } = useJson(
     "POST /vms/{uuid}/runstate/migrate?dry_run=true",
-    only && { uuid: only.uuid, body: migrationBody(only, "") },
+    only && { uuid: only.uuid, body: { ...migrationBody(only, ""), ...override.body } },
   );
   const [picked, pick] = useState<string>();
   const target = verdicts?.find(({ host, fits }) => fits && host === (picked ?? host));
+  const lacksMemory = verdicts?.some(({ obstacles }) => obstacles.some(({ code }) => code === "memory")) ??
+    false;
   const list = useRef<HTMLFieldSetElement>(null);
   useLayoutEffect(() => list.current?.querySelector<HTMLElement>(":checked")?.focus(), [verdicts]);
   const submit = () => {
     closeDialog();
     changeEach(vms, "POST /vms/{uuid}/runstate/migrate", {
-      body: (vm) => migrationBody(now(vm), target?.host ?? ""),
+      body: (vm) => ({ ...migrationBody(now(vm), target?.host ?? ""), ...override.body }),
       done: target ? `migrated to ${target.name}` : "migrated",
       parallel: 2,
     });
@@ -99,7 +103,16 @@ export function MigrateDialog({ vms }: Chosen) {
           </fieldset>
         )}
         {verdicts && !target && <Note tone="warn">No other host can take it now.</Note>}
-        <CommandLine words={["vm", "migrate", ...vmWords(vms), ...target ? ["--host", target.name] : []]} />
+        {override.checkbox(!only || lacksMemory)}
+        <CommandLine
+          words={[
+            "vm",
+            "migrate",
+            ...vmWords(vms),
+            ...target ? ["--host", target.name] : [],
+            ...override.words,
+          ]}
+        />
         <DialogButtons>
           <button type="submit" class="primary" disabled={only && !target} autofocus={!only}>
             Migrate {target ? `to ${target.name}` : namesOf(vms)}

@@ -10,6 +10,7 @@ import { Dialog } from "../parts/dialog.tsx";
 import { DialogButtons, Form } from "../parts/forms.tsx";
 import { closeDialog, showDialog, tell } from "../parts/overlays.tsx";
 import { capitalised } from "../parts/states.tsx";
+import { useMemoryOverride } from "./memory_override.tsx";
 
 /** The outcomes of which an administrator should know beforehand. */
 const WARNINGS: Readonly<Partial<Record<DrainState, string>>> = {
@@ -31,9 +32,9 @@ export function MaintenanceButton({ isOn, ...props }: MaintenanceProps & { reado
   return <button type="button" onClick={show}>{isOn ? "Exit maintenance" : "Drain for maintenance"}</button>;
 }
 
-function send(method: "POST" | "DELETE", { host, changed }: MaintenanceProps, done: string): void {
+function send(sent: Promise<unknown>, { host, changed }: MaintenanceProps, done: string): void {
   closeDialog();
-  request(`${method} /hosts/{uuid}/drain`, { uuid: host.uuid }).then(
+  sent.then(
     () => [changed(), tell("good", `${host.name} ${done}.`)],
     (error) => tell("bad", messageOf(error)),
   );
@@ -42,21 +43,25 @@ function send(method: "POST" | "DELETE", { host, changed }: MaintenanceProps, do
 /** Shows by a dry run what becomes of each VM. Those that do not simply move come first. */
 function DrainDialog(props: MaintenanceProps) {
   const { uuid, name } = props.host;
+  const { body, words, checkbox } = useMemoryOverride();
   const { value, error } = useAnswer(
-    uuid,
-    (signal) => ask("POST /hosts/{uuid}/drain?dry_run=true", { uuid, signal }),
+    [uuid, body],
+    (signal) => ask("POST /hosts/{uuid}/drain?dry_run=true", { uuid, body, signal }),
   );
   const vms = value?.vms.toSorted((a, b) => Number(b.state in WARNINGS) - Number(a.state in WARNINGS));
   return (
     <Dialog title={`Drain ${name}?`}>
-      <Form submit={() => send("POST", props, "is being drained")}>
+      <Form
+        submit={() => send(request("POST /hosts/{uuid}/drain", { uuid, body }), props, "is being drained")}
+      >
         <p>Its VMs move to other hosts. It accepts no VMs until it exits maintenance.</p>
         {error
           ? <Note tone="bad">{error}</Note>
           : !vms && <p class="muted waiting">Asking the other hosts…</p>}
         {vms?.length === 0 && <p class="muted">It has no VMs.</p>}
         <ul class="steps">{vms?.map((vm) => <Outcome key={vm.vm} {...vm} />)}</ul>
-        <CommandLine words={["host", "drain", name]} />
+        {checkbox(vms?.some(({ reason }) => reason.includes("memory")) ?? false)}
+        <CommandLine words={["host", "drain", name, ...words]} />
         <DialogButtons>
           <button type="submit" class="primary" disabled={!vms}>Drain {name}</button>
         </DialogButtons>
@@ -78,10 +83,10 @@ function Outcome({ name, state, host, reason }: DrainedVm) {
 }
 
 function ResumeDialog(props: MaintenanceProps) {
-  const { name } = props.host;
+  const { uuid, name } = props.host;
   return (
     <Dialog title={`Exit maintenance on ${name}?`}>
-      <Form submit={() => send("DELETE", props, "takes VMs again")}>
+      <Form submit={() => send(request("DELETE /hosts/{uuid}/drain", { uuid }), props, "takes VMs again")}>
         <p>The VMs that the drain has moved come back, and those that it has shut down are started.</p>
         <CommandLine words={["host", "resume", name]} />
         <DialogButtons>

@@ -27,7 +27,7 @@ export const ROLLING_REBOOT: Offer = {
       title: "Reboot the hosts, one after the other",
       action: "Start rolling reboot",
       isDangerous: true,
-      initial: { hosts: "", shutdown: false, force: false, postcopy: false },
+      initial: { hosts: "", shutdown: false, force: false, postcopy: false, ignoresMemory: false },
       fields: ({ shutdown }) => [
         {
           key: "hosts",
@@ -43,13 +43,24 @@ export const ROLLING_REBOOT: Offer = {
           label: "Allow post-copy for guests that write too fast",
           hint: "A failure during post-copy loses the guest.",
         },
+        {
+          key: "ignoresMemory",
+          label: "Ignore memory limits",
+          hint: "A host that runs out may kill guests.",
+        },
       ],
-      plan({ hosts: names, ...options }) {
-        const hosts = parsed({ hosts: names }, "hosts", (text) =>
-          itemsOf(text).map((ref) =>
-            uuidOf(ref, "host")
-          ));
-        const body = { ...options, hosts, endmaintenance: names !== "" };
+      plan({ hosts: names, ignoresMemory, ...options }) {
+        const hosts = parsed(
+          { hosts: names },
+          "hosts",
+          (text) => itemsOf(text).map((ref) => uuidOf(ref, "host")),
+        );
+        const body = {
+          ...options,
+          hosts,
+          endmaintenance: names !== "",
+          ...ignoresMemory ? { ignore_memory: true } : {},
+        };
         const preview = async (signal: AbortSignal): Promise<Preview<unknown>> => {
           const plan = await ask("POST /cluster/reboot?dry_run=true", { body, signal });
           const shown = { ...body, hosts: plan.hosts.map(({ host }) => host) };
@@ -57,7 +68,12 @@ export const ROLLING_REBOOT: Offer = {
         };
         return {
           call: { preview },
-          words: ["cluster", "reboot", ...itemsOf(names), ...flags(options)],
+          words: [
+            "cluster",
+            "reboot",
+            ...itemsOf(names),
+            ...flags({ ...options, "ignore-memory": ignoresMemory }),
+          ],
           effects: [
             "Each host is drained, reboots and gets its VMs back before the next one begins.",
             "It stops at the first host that fails. You can close this tab.",

@@ -11,6 +11,7 @@ import { List, type Offer } from "../parts/list.tsx";
 import { Badge } from "../parts/states.tsx";
 import { confirmed, showSecret, twoLines, unlessTaken } from "./common.tsx";
 import { changed, itemsOf, NAME, parsed } from "./values.ts";
+import { overcommitOf, reserveOf } from "../../cli/changes/memory_limits.ts";
 
 const KINDS = { pci: "PCI device", usb: "USB port", mdev: "Mediated device", directory: "Directory" };
 const SOURCES = { pci: "0000:03:00.0", usb: "1-4.2", mdev: "Its UUID", directory: "/srv/media" };
@@ -46,8 +47,15 @@ export function hostOffers(host: HostRow): readonly Offer[] {
 
 async function edit({ uuid, name }: HostRow): Promise<void> {
   const read = await readTagged("GET /objects/host-settings/{name}", { name: uuid }).catch(unlessMissing);
-  const { tags = [], failureDomain = "", migrationAddress = "" }: HostSettings = read?.value.spec ?? {};
-  const before = { tags: tags.join(", "), failuredomain: failureDomain, migrationaddress: migrationAddress };
+  const { tags = [], failureDomain = "", migrationAddress = "", memoryReserve, memoryOvercommit }:
+    HostSettings = read?.value.spec ?? {};
+  const before = {
+    tags: tags.join(", "),
+    failuredomain: failureDomain,
+    migrationaddress: migrationAddress,
+    memoryreserve: memoryReserve === undefined ? "" : `${memoryReserve}MiB`,
+    memoryovercommit: `${memoryOvercommit ?? ""}`,
+  };
   showForm({
     title: `Settings of ${name}`,
     action: "Save",
@@ -56,13 +64,33 @@ async function edit({ uuid, name }: HostRow): Promise<void> {
       { key: "tags", label: "Tags", hint: "Comma-separated, such as ssd, gpu. VMs can require them." },
       { key: "failuredomain", label: "Failure domain", hint: "Shared by hosts that may fail together" },
       { key: "migrationaddress", label: "Migration address", placeholder: "Its cluster address" },
+      {
+        key: "memoryreserve",
+        label: "Memory reserve",
+        placeholder: "1 % of its memory",
+        hint: "Kept free beyond what the host uses, such as 4GiB",
+      },
+      {
+        key: "memoryovercommit",
+        label: "Memory overcommit ratio",
+        placeholder: "1",
+        hint: "With a ratio or a reserve, the host refuses starts that do not fit.",
+      },
     ],
     plan(v) {
-      const edits = changed(before, v), body = { ...edits, tags: parsed(edits, "tags", itemsOf) };
+      const edits = changed(before, v);
+      const body = {
+        ...edits,
+        tags: parsed(edits, "tags", itemsOf),
+        memoryreserve: parsed(edits, "memoryreserve", (text) => reserveOf(text, "")),
+        memoryovercommit: parsed(edits, "memoryovercommit", (text) => overcommitOf(text, "")),
+      };
       const given = {
         "tags": body.tags,
         "failure-domain": body.failuredomain,
         "migration-address": body.migrationaddress,
+        "memory-reserve": edits.memoryreserve,
+        "memory-overcommit": edits.memoryovercommit,
       };
       const words = Object.entries(given).flatMap(([flag, to]) =>
         to === undefined ? [] : [`--${flag}`, `${to}`]

@@ -17,6 +17,7 @@ import { ClusterHistory } from "./cluster_history.tsx";
 import { FirstVm, LatestOperations, NewVmButton } from "./home_parts.tsx";
 import { HostTable, useLoads } from "./host_table.tsx";
 import { type Concern, concernOf, Problems, useProblems, vmConcerns } from "./problems.tsx";
+import { listedMemory } from "../../model/cluster/memory_budget.ts";
 
 const HOSTS_MAX = 12;
 /** Every host is asked for the pools. */
@@ -39,8 +40,8 @@ export function ClusterScreen({ features }: WithFeatures): JSX.Element {
   const states = Map.groupBy(cluster.vms.values(), ({ runstate }) => runstate);
   const count = (state: Runstate) => states.get(state)?.length ?? 0;
   const running = count(Runstate.running) + count(Runstate.migrating);
-  const total = active.reduce((sum, host) => sum + host.memorytotal, 0);
-  const left = active.reduce((sum, host) => sum + Math.max(0, host.memoryavailable), 0);
+  const total = active.reduce((sum, host) => sum + listedMemory(host).capacity, 0);
+  const left = active.reduce((sum, host) => sum + Math.max(0, listedMemory(host).headroom), 0);
   const shown = hosts.slice(0, HOSTS_MAX);
   const loadOf = useLoads(shown);
   // The checklist has that as a step.

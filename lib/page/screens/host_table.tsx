@@ -8,6 +8,7 @@ import type { HostRow } from "../live/messages.ts";
 import { cluster } from "../live/store.ts";
 import { Ago, Meter } from "../parts/basics.tsx";
 import { HostBadge, HostLink } from "../parts/states.tsx";
+import { listedMemory } from "../../model/cluster/memory_budget.ts";
 
 /** The number of threads of a host's processors. */
 export function cpusOf({ cpudef: { nodes, sockets, cores, threads } }: HostRow): number {
@@ -15,12 +16,13 @@ export function cpusOf({ cpudef: { nodes, sockets, cores, threads } }: HostRow):
 }
 
 /** How much of a host's memory is not available to further VMs. */
-export function MemoryMeter({ host: { memorytotal, memoryavailable } }: { readonly host: HostRow }) {
-  if (memorytotal === 0) return <>{amount(memoryavailable)} left</>;
-  const taken = memorytotal - memoryavailable;
+export function MemoryMeter({ host }: { readonly host: HostRow }) {
+  const { capacity, headroom } = listedMemory(host);
+  if (capacity === 0) return <>{amount(headroom)} left</>;
+  const taken = capacity - headroom;
   return (
-    <Meter share={taken / memorytotal}>
-      {amount(taken)} <span class="muted">of {amount(memorytotal)}</span>
+    <Meter share={taken / capacity}>
+      {amount(taken)} <span class="muted">of {amount(capacity)}</span>
     </Meter>
   );
 }

@@ -89,6 +89,8 @@ export function HostScreen({ uuid }: { readonly uuid: string }) {
             facts={{
               "CPUs": `${cpusOf(host)} × ${cpudef.model} (${cpuarch.arch})`,
               "Memory reserved": answers && <MemoryMeter host={host} />,
+              "Memory kept free": settings?.memoryreserve !== undefined && amount(settings.memoryreserve),
+              "Memory overcommit": settings?.memoryovercommit?.toString(),
               "Hugepages": answers && hptotal > 0 && `${amount(host.hpavailable)} of ${amount(hptotal)} left`,
               "Networks": networks?.map(networkTitle).join(", "),
               "Tags": settings?.tags?.join(", "),

@@ -191,7 +191,7 @@ export class Evacuation {
       // A VM that the drain has shut down must get its new host, also after the deadline.
       if (job.leftMs <= 0 && state === "migrating") throw new Final(job.late);
       const busy = this.#busyTargets();
-      const best = bestOf(await this.#host.targets(vm, !isOff(own)), tried);
+      const best = bestOf(await this.#host.targets(vm, !isOff(own), job.drain.options.ignore_memory), tried);
       const target = best.find((host) => !this.#busyTargets().includes(host));
       if (target === undefined) {
         await job.until(() => this.#busyTargets().join() !== busy.join(), Math.max(job.leftMs, BUTTON_MS));
@@ -212,13 +212,14 @@ export class Evacuation {
   }
 
   #optionsFor(own: OwnVm, host: string): VmMigrateOptions {
-    if (isOff(own)) return { ...COLD_MIGRATION, host };
     const { drain: { options }, leftMs } = this.#job;
+    const target = { host, ...options.ignore_memory && { ignore_memory: true } };
+    if (isOff(own)) return { ...COLD_MIGRATION, ...target };
     const { postcopy, restart } = permissionsOf(own, options);
     // A guest that may be shut down needs time for that.
     const reservedMs = restart ? Math.min(leftMs / 2, SHUTDOWN_MS) : 0;
     return {
-      host,
+      ...target,
       migration_type: MigrationType.live,
       deadline: Math.max(1, Math.floor((leftMs - reservedMs) / 1_000)),
       convergence: ["downtime", "throttle", postcopy ? "postcopy" : "giveup"],

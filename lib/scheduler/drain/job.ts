@@ -103,17 +103,25 @@ export class Job {
 
   /** Starts a VM where it is, unless it runs. Returns why it has failed, or undefined. */
   async start(vm: string, times: number): Promise<string | undefined> {
-    const { host, drain: { by } } = this;
+    const { host, drain: { by, options } } = this;
     return await this.attempt(times, async () => {
       const found = host.find(vm);
       if (found === undefined) throw new VirtxError("no_such_vm", "no host has it");
       if (found.runstate !== Runstate.none && !OFF.includes(found.runstate)) return;
       if (found.host === host.uuid) return await host.start(vm, by);
-      await host.others.ask(found.host, {
-        method: "POST",
-        path: `/vms/${vm}/runstate/boot`,
-        timeoutMs: START_MS,
-        by,
+      const boot = (body?: { readonly ignore_memory: true }): Promise<unknown> =>
+        host.others.ask(found.host, {
+          method: "POST",
+          path: `/vms/${vm}/runstate/boot`,
+          ...body && { body },
+          timeoutMs: START_MS,
+          by,
+        });
+      await boot().catch((error) => {
+        // Not at the first attempt, because earlier versions refuse the field.
+        const isRefused = error instanceof VirtxError && error.code === "host_refused";
+        if (isRefused && options.ignore_memory) return boot({ ignore_memory: true });
+        throw error;
       });
     });
   }

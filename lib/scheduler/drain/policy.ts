@@ -39,7 +39,7 @@ export async function objectionToShutdown(
   try {
     if (!await host.isPersistent(vm.uuid)) return "it has no definition, so a shutdown would delete it";
     if (stayOff) return undefined;
-    const [best] = await host.targets(vm.uuid, false);
+    const [best] = await host.targets(vm.uuid, false, options.ignore_memory);
     return best?.fits ? undefined : "no host could start it either, and it may not stay off (--shutdown)";
   } catch (error) {
     if (!(error instanceof VirtxError)) throw error;

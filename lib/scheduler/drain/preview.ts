@@ -27,11 +27,16 @@ export async function preview(
   /** Books the best target. Returns it, or why there is none. */
   const book = async ({ uuid }: OwnVm, isLive: boolean): Promise<{ target?: string; reason: string }> => {
     try {
-      const verdicts = await host.targets(uuid, isLive);
+      const verdicts = await host.targets(uuid, isLive, options.ignore_memory);
       const needs = known.get(uuid);
       if (needs === undefined) return { reason: "its definition is not known" };
       const asked = new Set(verdicts.map(({ host }) => host));
-      const vm = { ...needs, bound: undefined, refused: new Map(verdicts.flatMap(refusalIn)) };
+      const vm = {
+        ...needs,
+        bound: undefined,
+        ignoresMemory: options.ignore_memory,
+        refused: new Map(verdicts.flatMap(refusalIn)),
+      };
       const ranked = placement.rank(vm).filter(({ host }) => asked.has(host));
       if (!ranked[0]?.fits) return { reason: noTarget(ranked) };
       placement.move(vm, ranked[0].host);

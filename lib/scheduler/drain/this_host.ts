@@ -16,7 +16,7 @@ import type { DrainedHost, OwnVm } from "./ports.ts";
 
 /** Dependencies of {@link thisHost}. */
 export interface ThisHostOptions {
-  readonly monitor: Pick<HostMonitor, "uuid" | "domain" | "domains">;
+  readonly monitor: Pick<HostMonitor, "uuid" | "domain" | "domains" | "memory">;
   readonly inventory: Pick<Inventory, "host" | "vm" | "claimsTo">;
   readonly vms: Pick<
     VmService,
@@ -64,10 +64,10 @@ export function thisHost(
     departures: () => vms.migrations.departures(),
     lastFailure: async (vm) => (await vms.migration(vm)).reason,
     isPersistent: async (vm) => (await vms.lookAt(vm)).persistent,
-    targets: (vm, isLive) =>
+    targets: (vm, isLive, ignore_memory) =>
       isLive
-        ? vms.migrationTargets(vm, { ...COLD_MIGRATION, migration_type: MigrationType.live })
-        : vms.coldTargets(vm),
+        ? vms.migrationTargets(vm, { ...COLD_MIGRATION, migration_type: MigrationType.live, ignore_memory })
+        : vms.coldTargets(vm, ignore_memory),
     async migrate(vm, options, by) {
       const { done, goesOn } = operate("VmMigrate", vm, by, async (control) => {
         const { ended } = await vms.migrate(vm, options, control);
@@ -77,7 +77,12 @@ export function thisHost(
       await Promise.race([done, goesOn]);
       return { ended: done };
     },
-    interrupt: (vm) => vms.restarts.interrupt(vm),
+    interrupt(vm) {
+      const held = new DisposableStack();
+      held.use(vms.restarts.interrupt(vm));
+      held.use(monitor.memory.hold(vm)); // so that it only moves to a host that can start it
+      return held;
+    },
     shutDown: (vm, force, by) =>
       operate("VmShutdown", vm, by, () => vms.restarts.shutDown(vm, force !== 0)).done,
     start: (vm, by) => operate("VmBoot", vm, by, (control) => vms.boot(vm, { cloud_init: [] }, control)).done,

@@ -33,6 +33,7 @@ import { type DefinitionObstacle, nameTaken } from "./obstacles.ts";
 import { isExclusive } from "../ownership/registered_disks.ts";
 import { vlanProblem } from "./vlan_support.ts";
 import type { RemoteVms } from "../ownership/remote_vms.ts";
+import { headroomOf } from "../../model/cluster/memory_budget.ts";
 
 /** Dependencies of {@link DefinitionChecker}. */
 export interface DefinitionCheckerOptions {
@@ -390,16 +391,16 @@ export class DefinitionChecker {
         "machine types from 8.1 on; more sockets avoid that";
       yield { field: "vmdef.cpudef", message };
     }
-    const resources = inventory.host(monitor.uuid)?.resources;
-    const resource = def.memory.hp ? resources?.hp : resources?.memory;
-    if (resource === undefined || countedMiB(def) === 0) return;
-    const { total, availablevms } = resource;
+    const host = inventory.host(monitor.uuid);
+    if (host === undefined || countedMiB(def) === 0) return;
+    const { total } = def.memory.hp ? host.resources.hp : host.resources.memory;
+    const headroom = Math.max(0, headroomOf(host.resources, def.memory.hp));
     const what = def.memory.hp ? "hugepages" : "memory";
     if (def.memory.total > total) {
       const message = `it can never start here: this host has ${total} MiB of ${what} in all`;
       yield { field: "vmdef.memory.total", message };
-    } else if (def.memory.total - guestMiB > Math.max(0, availablevms)) {
-      const message = `this host has only ${Math.max(0, availablevms)} MiB of ${what} left for VMs now`;
+    } else if (def.memory.total - guestMiB > headroom) {
+      const message = `this host has only ${headroom} MiB of ${what} left for VMs now`;
       yield { field: "vmdef.memory.total", message };
     }
   }

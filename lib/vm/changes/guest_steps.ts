@@ -9,6 +9,7 @@ import type { Hypervisor } from "../../libvirt/hypervisor.ts";
 import { VirtxError } from "../../model/error.ts";
 import { delay } from "../../std/delay.ts";
 import type { FaultHook } from "../../std/fault.ts";
+import { headroomOf } from "../../model/cluster/memory_budget.ts";
 
 /** How long a guest has to give a device up, and to reach another amount of memory. */
 const REMOVAL_MS = 30_000, MEMORY_MS = 10_000;
@@ -94,7 +95,8 @@ export class GuestSteps {
   #lackOfMemory(live: string, definition: string): string | undefined {
     const { inventory, monitor } = this.#o;
     const more = readHardware(definition).memoryMiB - readHardware(live).memoryMiB;
-    const left = inventory.host(monitor.uuid)?.resources.memory.availablevms ?? Infinity;
+    const host = inventory.host(monitor.uuid);
+    const left = host ? headroomOf(host.resources) : Infinity;
     return more > Math.max(0, left) ? `this host has only ${Math.max(0, left)} MiB left for VMs` : undefined;
   }
 }

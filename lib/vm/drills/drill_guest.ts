@@ -9,6 +9,7 @@ import { orRefusal, VirtxError } from "../../model/error.ts";
 import type { Vmdef } from "../../model/vm.ts";
 import { delay } from "../../std/delay.ts";
 import type { Storage } from "../../storage/host/storage.ts";
+import { headroomOf } from "../../model/cluster/memory_budget.ts";
 
 const POLL_MS = 1_000;
 
@@ -21,7 +22,8 @@ export function requireDrillMemory(
   { memory }: Vmdef,
   advice: string = "choose another (--host)",
 ): void {
-  const free = Math.max(0, inventory.host(monitor.uuid)?.resources.memory.availablevms ?? 0);
+  const host = inventory.host(monitor.uuid);
+  const free = host ? Math.max(0, headroomOf(host.resources)) : 0;
   if (memory.total <= free) return;
   throw new VirtxError(
     "conflict",

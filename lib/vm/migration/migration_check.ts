@@ -22,7 +22,7 @@ import { Obstacles, verdictOf } from "./migration_obstacles.ts";
 /** Dependencies of {@link TargetChecker}. */
 export interface TargetCheckerOptions {
   readonly hypervisor: AskedLibvirt & Pick<Hypervisor, "encryptionProblem" | "phantom" | "schema">;
-  readonly monitor: Pick<HostMonitor, "uuid" | "hasBridge" | "withPresentVms">;
+  readonly monitor: Pick<HostMonitor, "uuid" | "hasBridge" | "withPresentVms" | "memory">;
   readonly equipment: Pick<Equipment, "lacks">;
   readonly hostSettings: Pick<HostSettingsRecords, "of">;
   readonly inventory: Pick<Inventory, "host">;
@@ -77,7 +77,15 @@ export class TargetChecker {
       obstacles.require(false, "away", errorMessage(error));
     }
     const host = inventory.host(monitor.uuid);
-    const verdict = verdictOf(host && monitor.withPresentVms(host), monitor.uuid, request, obstacles);
+    const verdict = verdictOf(
+      host && monitor.withPresentVms(host, request.vm),
+      monitor.uuid,
+      request,
+      obstacles,
+    );
+    if (verdict.fits && request.follows && !request.isDormant && !request.hugepages) {
+      monitor.memory.expect(request.vm, request.memoryMiB);
+    }
     const hasIscsi = request.disks.some(({ path }) => diskRef(path).access === "login");
     return {
       ...verdict,

@@ -3,6 +3,7 @@ import type { Host } from "../../model/cluster/host.ts";
 import { loadWith, usageOf } from "../../placement/ranking.ts";
 import type { MigrationObstacle, MigrationVerdict } from "../../model/vm.ts";
 import type { TargetCheck } from "../../wire/migrations.ts";
+import { memoryObstacle, residentObstacle } from "../../placement/memory.ts";
 
 /**
  * The classes of obstacles to a migration, by codes that never change. Those up to `overloaded` are found
@@ -47,7 +48,7 @@ export const OBSTACLES = {
   object: "its libvirt lacks a secret, network filter or storage pool that the VM needs",
   vcpus: "more virtual CPUs than the machine type has there",
   cpu: "its CPU lacks what the guest has been shown",
-  memory: "too little memory",
+  memory: "too little memory (soft with ignore_memory)",
   hugepages: "too few hugepages",
   equipment: "it lacks pinned CPUs, a CPU feature, pages of 1 GiB, a mapping or a secret, or does not report",
   storage: "its shared storage is another one, or is not there",
@@ -93,15 +94,10 @@ export function verdictOf(
   request: TargetCheck,
   obstacles: Obstacles,
 ): MigrationVerdict {
-  const resource = request.hugepages ? host?.resources.hp : host?.resources.memory;
-  const available = resource?.availablevms;
-  obstacles.require(
-    (available ?? 0) >= request.memoryMiB,
-    request.hugepages ? "hugepages" : "memory",
-    available === undefined
-      ? "it has not reported its memory yet"
-      : `not enough memory: ${request.memoryMiB} MiB needed, ${available} MiB available`,
-  );
+  const shortage = host === undefined
+    ? { code: request.hugepages ? "hugepages" : "memory", message: "it has not reported its memory yet" }
+    : memoryObstacle(request, host.resources) ?? residentObstacle(request, host.resources);
+  if (shortage) obstacles.found.push(shortage);
   return {
     host: uuid,
     name: host?.def.name ?? uuid,

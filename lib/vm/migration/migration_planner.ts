@@ -49,6 +49,8 @@ export interface MigrationPlan {
   readonly transport: Transport;
   /** The settings that the target's libvirt drops, in words. */
   readonly loss: string | undefined;
+  /** The lack of memory at the target that an administrator has accepted, in words. */
+  readonly shortage: string | undefined;
 }
 
 /** How long a host may take to check a VM: it looks at every disk. And to activate its volumes besides. */
@@ -87,9 +89,13 @@ export class MigrationPlanner {
     const verdicts = await this.#ask(request, definition, options);
     const [best] = verdicts;
     if (best === undefined || !best.fits) throw this.#refusal(verb, verdicts, options);
-    const { live, disks, tpm, nics } = request.check;
-    if (tpm || nics || live && disks.some(({ path }) => diskRef(path).access === "activation")) {
-      // All hosts were asked, but only this one may activate the volumes or take the TPM state.
+    const { live, disks, tpm, nics, isDormant } = request.check;
+    const reservesMemory = !isDormant &&
+      this.#o.inventory.host(best.host)?.resources.memorybudget !== undefined;
+    if (
+      reservesMemory || tpm || nics || live && disks.some(({ path }) => diskRef(path).access === "activation")
+    ) {
+      // All hosts were asked, but only this one may reserve memory, activate volumes or take the TPM state.
       const ready = await this.#verdict(best.host, { ...request.check, follows: true });
       if (!ready.fits) throw this.#refusal(verb, [ready], options);
     }
@@ -102,12 +108,22 @@ export class MigrationPlanner {
       copied,
       initiator: best.initiator,
       loss: best.obstacles.find(({ code }) => code === "settings")?.message,
+      shortage: best.obstacles.find(({ code }) => code === "memory")?.message,
       transport: this.#o.rekeying.transport({ ...options, host: best.host }, request.check, best),
     };
   }
 
-  #describe(uuid: string, definition: string, { migration_type, copy_disks }: VmMigrateOptions) {
-    return describeForTarget(this.#o, uuid, definition, migration_type === MigrationType.live, copy_disks);
+  async #describe(uuid: string, definition: string, options: VmMigrateOptions): Promise<MigrationRequest> {
+    const { monitor } = this.#o;
+    const live = options.migration_type === MigrationType.live;
+    const request = await describeForTarget(this.#o, uuid, definition, live, options.copy_disks);
+    const check = {
+      ...request.check,
+      isDormant: !live && !options.willStart && !request.autostart && monitor.isDormant(uuid),
+      ignoresMemory: options.ignore_memory,
+      residentMiB: live ? monitor.demand(uuid)?.residentMiB : undefined,
+    };
+    return { ...request, check };
   }
 
   async #ask(

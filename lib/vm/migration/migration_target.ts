@@ -21,7 +21,10 @@ import { disksOf } from "../ownership/registered_disks.ts";
 /** Dependencies of {@link MigrationTarget}. */
 export interface MigrationTargetOptions extends TargetCheckerOptions {
   readonly hypervisor: Hypervisor;
-  readonly monitor: Pick<HostMonitor, "uuid" | "hasBridge" | "withPresentVms" | "refresh" | "domain">;
+  readonly monitor: Pick<
+    HostMonitor,
+    "uuid" | "hasBridge" | "withPresentVms" | "memory" | "refresh" | "domain"
+  >;
   readonly registry: Registry;
   readonly rekeying: Rekeying;
   readonly attachments: Pick<Attachments, "arrive">;
@@ -56,6 +59,7 @@ export class MigrationTarget {
   async check(request: TargetCheck): Promise<MigrationVerdict> {
     const { attachments, hypervisor, rekeying } = this.#o;
     const verdict = await attachments.arrive(request, () => this.#checker.check(request));
+    if (request.follows && !verdict.fits) this.#o.monitor.memory.release(request.vm);
     if (!request.live || !hypervisor.migrations.areEncrypted) return verdict;
     const message = rekeying.adviceToSource(request);
     return {

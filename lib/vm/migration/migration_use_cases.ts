@@ -85,8 +85,9 @@ export class MigrationUseCases {
       const { def: { name } } = readable(domain, "migrate");
       await attachments.leave(domain, options.migration_type === MigrationType.live);
       const verb = `migrate VM "${name}"`;
-      const { target, dataAddress, unlocked, autostart, initiator, copied, transport, loss } = await planner
-        .plan(uuid, domain.xml, options, verb);
+      const { target, dataAddress, unlocked, autostart, initiator, copied, transport, loss, shortage } =
+        await planner
+          .plan(uuid, domain.xml, options, verb);
       // The originals of copied disks go to the trash.
       if (copied.length > 0) await this.#o.cloneBases.requireNone(domain, "migrate");
       const copies = await beginCopies(this.#o.storage, uuid, copied);
@@ -117,6 +118,7 @@ export class MigrationUseCases {
       } finally {
         this.#beginning.delete(uuid);
       }
+      if (shortage !== undefined) control?.warn(`its new host may run out of memory (${shortage})`);
       if (loss !== undefined) {
         control?.warn(loss);
         this.#o.log.warn("a VM migrates to an older libvirt", { vm: uuid, target, loss });
@@ -164,12 +166,12 @@ export class MigrationUseCases {
   }
 
   /** Which hosts could take a VM if it were off, the best one first. The VM may still run. */
-  async coldTargets(uuid: string): Promise<readonly MigrationVerdict[]> {
+  async coldTargets(uuid: string, ignoresMemory?: boolean): Promise<readonly MigrationVerdict[]> {
     const { vms, work, planner } = this.#o;
     const domain = await vms.require(uuid, "migrate", [...ACTIVE, ...OFF]);
     readable(domain, "migrate");
     await work.requireStorage(vms.what(uuid, "migrate"));
-    return await planner.verdicts(uuid, domain.xml, COLD_MIGRATION);
+    return await planner.verdicts(uuid, domain.xml, { ...COLD_MIGRATION, ignore_memory: ignoresMemory });
   }
 
   async info(uuid: string): Promise<MigrationInfo> {

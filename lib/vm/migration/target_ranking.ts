@@ -11,7 +11,7 @@ import type { TargetCheck } from "../../wire/migrations.ts";
 
 /** Dependencies of {@link TargetRanking}. */
 export interface TargetRankingOptions {
-  readonly inventory: Pick<Inventory, "hosts" | "vm" | "vms" | "claimsOf">;
+  readonly inventory: Pick<Inventory, "host" | "hosts" | "vm" | "vms" | "claimsOf">;
   readonly monitor: Pick<HostMonitor, "uuid" | "domain">;
   readonly hostSettings: Pick<HostSettingsRecords, "all">;
   /** The target of each migration that is under way from this host, by VM. */
@@ -55,7 +55,11 @@ export class TargetRanking {
     const asked = check.needs ? Infinity : ASKED; // the few that have a certain device may be the busiest
     return verdicts.filter(({ host }) => host !== this.#o.monitor.uuid).map((verdict, at) => {
       const target = ranked(verdict, awaiting);
-      if (!verdict.fits) return { ...target, obstacles: verdict.obstacles };
+      // A budget changes with each stop, and gossip lags, so a host that only seems to be full is asked.
+      const mayHaveRoom = at < ASKED && !awaiting.has(verdict.host) &&
+        this.#o.inventory.host(verdict.host)?.resources.memorybudget !== undefined &&
+        verdict.obstacles.every(({ code, soft }) => soft || code === "memory");
+      if (!verdict.fits && !mayHaveRoom) return { ...target, obstacles: verdict.obstacles };
       return at < asked ? target : { ...target, obstacles: [UNASKED] };
     });
   }
@@ -77,7 +81,7 @@ export class TargetRanking {
     return { ...target, obstacles };
   }
 
-  async #rank({ vm: uuid, arch, memoryMiB, hugepages, vcpus }: TargetCheck) {
+  async #rank({ vm: uuid, arch, memoryMiB, hugepages, vcpus, isDormant, ignoresMemory }: TargetCheck) {
     const { inventory, monitor, hostSettings } = this.#o;
     const settings = await hostSettings.all();
     const memoryOf = (vm: string) => monitor.domain(vm)?.stats.memory_capacity;
@@ -92,7 +96,15 @@ export class TargetRanking {
       const demand = { memoryMiB: isCounted ? 0 : memoryOf(vm) ?? 0, hugepages: false, vcpus: 0 };
       placement.move({ ...this.#resident(vm), ...demand }, target);
     }
-    const verdicts = placement.rank({ ...this.#resident(uuid), arch, memoryMiB, hugepages, vcpus });
+    const verdicts = placement.rank({
+      ...this.#resident(uuid),
+      arch,
+      memoryMiB,
+      hugepages,
+      vcpus,
+      isDormant,
+      ignoresMemory,
+    });
     return { verdicts, awaiting: new Set(departures.values()) };
   }
 

@@ -75,12 +75,23 @@ export function workflowHost(o: WorkflowHostOptions): WorkflowHost {
     },
     start: (vm, options, control, check) =>
       desired.start(vm, () => guests.boot(vm, options, { control, lastCheck: () => Promise.try(check) })),
-    async startElsewhere(vm, { cloud_init, once }, host = inventory.vm(vm)?.host, by = "virtxd") {
+    async startElsewhere(
+      vm,
+      { cloud_init, once, ignore_memory },
+      host = inventory.vm(vm)?.host,
+      by = "virtxd",
+    ) {
       if (others === undefined || host === undefined || host === monitor.uuid) {
         throw new VirtxError("unreachable", `Cannot ${vms.what(vm, "start")}: its new host is not known`);
       }
       const path = `/vms/${vm}/runstate/boot`;
-      await others.ask(host, { method: "POST", path, body: { cloud_init, once }, timeoutMs: START_MS, by });
+      await others.ask(host, {
+        method: "POST",
+        path,
+        body: { cloud_init, once, ignore_memory },
+        timeoutMs: START_MS,
+        by,
+      });
     },
   };
 }

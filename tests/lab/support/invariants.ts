@@ -167,7 +167,18 @@ function runstatesOf({ state, reason }: Domain): readonly number[] {
  * Fields that may differ between hosts: the times of updates, figures that change all the time, and fields
  * that the previous version does not send.
  */
-const VOLATILE = ["seen", "ts", "since", "memoryavailable", "hpavailable", "storage", "runs", "version"];
+const VOLATILE = [
+  "seen",
+  "ts",
+  "since",
+  "memoryavailable",
+  "memoryheadroom",
+  "memorycapacity",
+  "hpavailable",
+  "storage",
+  "runs",
+  "version",
+];
 
 /** Fields that only agree once no host has the previous version. That lists no `memorytotal`. */
 const NEWER = ["vcpus", "memory", "memorytotal", "hptotal", "cputotal", "vms"];

@@ -263,7 +263,10 @@ export function addRunstateOperations(
   }, async (input) => {
     const { query, principal, body: { start, ...body } } = input;
     if (query.dry_run === "true") {
-      return respondJson(200, await vms.migrationTargets(input.uuid, body));
+      return respondJson(
+        200,
+        await vms.migrationTargets(input.uuid, { ...body, ...start && { willStart: true } }),
+      );
     }
     const run = async (control: OperationControl) => {
       const { ended } = await vms.migrate(input.uuid, body, control);

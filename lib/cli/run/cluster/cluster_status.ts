@@ -25,6 +25,7 @@ import { isAlarming } from "../../views/pool_words.ts";
 import { poolLine, poolRecord } from "../../views/pool_list.ts";
 import { problemLines, problemRecord } from "../../views/problem_list.ts";
 import { conditionsText, hostStateStyle, runstateStyle } from "../../views/states.ts";
+import { listedMemory } from "../../../model/cluster/memory_budget.ts";
 
 /** The most operations that are counted. */
 const OPERATIONS = "1000";
@@ -81,6 +82,7 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
     notinorder: Object.fromEntries(disordered.map((host) => [host.name, reasonOf(host)])),
     // An overcommitted host takes nothing from the others.
     memoryavailable: sum(active, ({ memoryavailable }) => Math.max(0, memoryavailable)),
+    memoryheadroom: sum(active, (host) => Math.max(0, listedMemory(host).headroom)),
     hpavailable: sum(active, ({ hpavailable }) => Math.max(0, hpavailable)),
     storageavailable: storage ?? null,
     maintenance: maintained.map(({ name }) => name),
@@ -117,7 +119,7 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
       : [],
     ...versions.size > 0 ? [versionLine(versions)] : [],
     ["VMs", summary(vms.length, vmCounts, runstateWord), worstVm(vms)],
-    ["Memory left", `${amount(status.memoryavailable)} on ${counted(active.length, "active host")}`],
+    ["Memory left", `${amount(status.memoryheadroom)} on ${counted(active.length, "active host")}`],
     ...status.hpavailable > 0 ? [["Hugepages left", amount(status.hpavailable)] as const] : [],
     ...plan && hosts.length > 1 ? [redundancyLine(plan)] : [],
     ...storage !== undefined ? [["Storage left", amount(storage)] as const] : [],

@@ -4,18 +4,32 @@ import { labelsIn } from "../../../model/placement_rules.ts";
 import type { Context } from "../../core/command.ts";
 import { ExitCode } from "../../core/exit_code.ts";
 import type { Input } from "../../core/input.ts";
+import { overcommitOf, reserveOf } from "../../changes/memory_limits.ts";
 
 /** `host set`. */
 export async function run(context: Context, input: Input): Promise<ExitCode> {
   const [tags, failuredomain] = [input.string("tags"), input.string("failure-domain")];
   const migrationaddress = input.string("migration-address");
-  if (tags === undefined && failuredomain === undefined && migrationaddress === undefined) {
-    throw new VirtxError("invalid", "Specify --tags, --failure-domain or --migration-address");
+  const memoryreserve = reserveOf(input.string("memory-reserve"), "--memory-reserve");
+  const memoryovercommit = overcommitOf(input.string("memory-overcommit"), "--memory-overcommit");
+  const body = {
+    tags: tags === undefined ? undefined : labelsIn(tags),
+    failuredomain,
+    migrationaddress,
+    memoryreserve,
+    memoryovercommit,
+  };
+  if (Object.values(body).every((value) => value === undefined)) {
+    throw new VirtxError(
+      "invalid",
+      "Specify --tags, --failure-domain, --migration-address, --memory-reserve or --memory-overcommit",
+    );
   }
   const cluster = await context.cluster();
-  const { uuid, name } = await cluster.findHost(input.required("host"));
-  const body = { tags: tags === undefined ? undefined : labelsIn(tags), failuredomain, migrationaddress };
+  const { uuid, name, memoryheadroom } = await cluster.findHost(input.required("host"));
   await cluster.call("PUT /hosts/{uuid}/settings", { uuid, body });
-  context.printer.done({ name, uuid, ...body }, `${name}: changed`);
+  const isIgnored = memoryheadroom === undefined && typeof (memoryreserve ?? memoryovercommit) === "number";
+  const note = isIgnored ? "; memory limits apply once it runs version 0.5.0 or later" : "";
+  context.printer.done({ name, uuid, ...body }, `${name}: changed${note}`);
   return ExitCode.ok;
 }

@@ -69,6 +69,7 @@ function options(vm: VmItem, host: string, input: Input): VmMigrateOptions {
     host,
     migration_type,
     convergence: measures(input.string("converge")),
+    ...input.flag("ignore-memory") && { ignore_memory: true },
     // Some of several VMs can be off. The options for sending memory do not apply to them.
     ...(isCold ? { deadline: 0, bandwidth: 0, connections: 0 } : {
       deadline: deadline === undefined ? 0 : Math.ceil(parseDuration(deadline, "--deadline") / 1000),

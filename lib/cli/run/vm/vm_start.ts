@@ -9,6 +9,7 @@ import type { ExitCode } from "../../core/exit_code.ts";
 import { isCompat } from "../../core/compat.ts";
 import type { Input } from "../../core/input.ts";
 import { sanitize } from "../../output/sanitize.ts";
+import { StartQueue } from "../../changes/start_queue.ts";
 
 /** `vm start`. */
 export async function run(context: Context, input: Input): Promise<ExitCode> {
@@ -20,10 +21,13 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
     directory,
     pinned: pinned ?? (isCompat(input, "0.1") ? own : undefined),
   });
+  const queue = new StartQueue(directory.hosts);
   return await doInOrder(
     { context, input, cluster, vms },
     "start",
-    (vm, options) =>
-      startSomewhere(vm, starting(vm, documents, input.string("boot")), where(vm.host), options),
+    (vm, options) => {
+      const start = starting(vm, documents, input.string("boot"), input.flag("ignore-memory"));
+      return queue.run(vm, (isTight) => startSomewhere(vm, start, { ...where(vm.host), isTight }, options));
+    },
   );
 }

@@ -16,6 +16,7 @@ import { OBSTACLES } from "../../../../lib/vm/migration/migration_obstacles.ts";
 import { fixture } from "../../../support/fixtures.ts";
 import { diskAt, SharedStorage } from "../../../support/shared_storage.ts";
 import { hostEntry, numberedUuid } from "../../../support/vm_info.ts";
+import { MemoryLedger } from "../../../../lib/host/memory_ledger.ts";
 
 const HERE = numberedUuid(2000);
 const VM = numberedUuid(1);
@@ -92,7 +93,12 @@ class Target implements AsyncDisposable {
     });
     const checker = new TargetChecker({
       hypervisor: libvirt(but),
-      monitor: { uuid: HERE, hasBridge: (name) => name === "br0", withPresentVms: (host) => host },
+      monitor: {
+        uuid: HERE,
+        hasBridge: (name) => name === "br0",
+        withPresentVms: (host) => host,
+        memory: new MemoryLedger(() => []),
+      },
       equipment: { lacks: () => Promise.resolve([]) },
       hostSettings: new ClusterObjects(HOST_SETTINGS, { tree: this.shared.tree }),
       inventory: { host: () => host },

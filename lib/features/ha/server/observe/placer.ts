@@ -63,8 +63,7 @@ export class Placers {
   /** A placer for one step. It only knows the VMs that were prepared. */
   make(records: ReadonlyMap<string, StoredHaRecord>, settings: ReadonlyMap<string, HostSettings>): Placer {
     const { self, inventory } = this.#o;
-    const hosts = Array.from(inventory.hosts(), (host) => placementHost(host, settings.get(host.uuid)));
-    const placement = new Placement(hosts, residentsOf(inventory.vms()));
+    const placement = failoverPlacement(this.#o, settings);
     const vmOf = (uuid: string) => {
       const vm = this.#needs.get(uuid)?.vm;
       return vm && { ...vm, host: inventory.vm(uuid)?.host ?? "" };
@@ -95,6 +94,19 @@ export class Placers {
       },
     };
   }
+}
+
+/** The cluster as failover sees it: by gossip, but this host as it is now. */
+export function failoverPlacement(
+  { self, inventory, monitor }: Pick<HaParts, "self" | "inventory" | "monitor">,
+  settings: ReadonlyMap<string, HostSettings>,
+): Placement {
+  const hosts = Array.from(
+    inventory.hosts(),
+    (host) =>
+      placementHost(host.uuid === self ? monitor.withPresentVms(host) : host, settings.get(host.uuid)),
+  );
+  return new Placement(hosts, residentsOf(inventory.vms()));
 }
 
 /** Why a VM goes to no other host. */

@@ -1,0 +1,62 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+/** Whether a VM fits into a host's memory. Starts, migrations, drains, plans and failover all ask here. */
+import type { Hostresources } from "../model/cluster/host.ts";
+import { headroomOf } from "../model/cluster/memory_budget.ts";
+import type { MigrationObstacle } from "../model/vm.ts";
+import type { Demand } from "./facts.ts";
+
+type MemoryDemand = Pick<Demand, "memoryMiB" | "hugepages" | "isDormant" | "ignoresMemory">;
+
+/** Whether a VM that is off can do without memory. Hosts without a budget count every VM. */
+export function canBeDormant({ hugepages }: MemoryDemand, { memorybudget }: Hostresources): boolean {
+  return !hugepages && memorybudget !== undefined;
+}
+
+/** Whether a host can never start the VM, so reserves nothing for it. Totals may be unknown or old. */
+export function isTooLarge({ memoryMiB, hugepages }: MemoryDemand, { memory, hp }: Hostresources): boolean {
+  const { total, availablevms } = hugepages ? hp : memory;
+  return memory.total > 0 && memoryMiB > Math.max(total, availablevms);
+}
+
+export function hasMemoryFor(vm: MemoryDemand, resources: Hostresources, headroomMiB: number): boolean {
+  if (!canBeDormant(vm, resources)) return vm.memoryMiB <= headroomMiB;
+  return (vm.memoryMiB <= headroomMiB || vm.isDormant === true) && !isTooLarge(vm, resources);
+}
+
+/** Whether an administrator has accepted a shortage. No guest starts without its hugepages. */
+export function isOverridden({ ignoresMemory, hugepages }: MemoryDemand): boolean {
+  return ignoresMemory === true && !hugepages;
+}
+
+/** Why a VM does not fit, if so. The obstacle is soft if it is overridden. */
+export function memoryObstacle(
+  vm: MemoryDemand,
+  resources: Hostresources,
+  headroomMiB: number = headroomOf(resources, vm.hugepages),
+): MigrationObstacle | undefined {
+  if (hasMemoryFor(vm, resources, headroomMiB)) return undefined;
+  const needed = `not enough memory: ${vm.memoryMiB} MiB needed`;
+  const message = canBeDormant(vm, resources) && isTooLarge(vm, resources)
+    ? `${needed}, and it has ${resources.memory.total} MiB in all`
+    : headroomMiB < 0
+    ? `its memory is overcommitted by ${sizeText(-headroomMiB)}`
+    : `${needed}, ${headroomMiB} MiB available`;
+  return { code: vm.hugepages ? "hugepages" : "memory", message, ...isOverridden(vm) && { soft: true } };
+}
+
+/** Overcommit expects guests to leave memory unused. What a migrating guest does use must be there. */
+export function residentObstacle(
+  guest: MemoryDemand & { readonly residentMiB?: number | undefined },
+  { memorybudget }: Hostresources,
+): MigrationObstacle | undefined {
+  if (memorybudget === undefined || guest.hugepages) return undefined;
+  const usedMiB = Math.min(guest.residentMiB ?? 0, guest.memoryMiB);
+  const availableMiB = Math.max(0, memorybudget.available - memorybudget.reserve);
+  if (usedMiB <= availableMiB) return undefined;
+  const message = `not enough memory: the guest uses ${usedMiB} MiB, ${availableMiB} MiB available`;
+  return { code: "memory", message, ...isOverridden(guest) && { soft: true } };
+}
+
+function sizeText(mib: number): string {
+  return mib < 10_240 ? `${mib} MiB` : `${Math.round(mib / 1024)} GiB`;
+}

@@ -1,0 +1,45 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import type { Inventory } from "../cluster/inventory/inventory.ts";
+import type { HostMonitor } from "../host/monitor.ts";
+import { VirtxError } from "../model/error.ts";
+import { memoryObstacle } from "../placement/memory.ts";
+import type { OperationControl } from "../vm/operations/operation_handle.ts";
+
+/** Dependencies of {@link admitMemory}. */
+export interface MemoryAdmissionOptions {
+  readonly inventory: Pick<Inventory, "host">;
+  readonly monitor: Pick<HostMonitor, "uuid" | "memory" | "demand" | "withPresentVms">;
+}
+
+/** A VM that is about to start on this host. */
+export interface StartingVm {
+  readonly uuid: string;
+  readonly name: string;
+  readonly memoryMiB: number;
+  readonly hugepages: boolean;
+}
+
+/**
+ * Checks the memory for a start, and holds it until the result is disposed. Both happen in one step, so that
+ * concurrent starts see each other. A host without limits only warns. libvirt checks hugepages itself.
+ * @throws VirtxError host_refused
+ */
+export function admitMemory(
+  { inventory, monitor }: MemoryAdmissionOptions,
+  vm: StartingVm,
+  ignoresMemory: boolean | undefined,
+  control?: Pick<OperationControl, "warn">,
+): Disposable | undefined {
+  const host = inventory.host(monitor.uuid);
+  if (host === undefined || vm.hugepages) return undefined;
+  const obstacle = memoryObstacle(vm, monitor.withPresentVms(host, vm.uuid).resources);
+  if (obstacle && monitor.memory.limitsStarts && !ignoresMemory) {
+    throw new VirtxError(
+      "host_refused",
+      `Cannot start VM "${vm.name}" on host "${host.def.name}": ${obstacle.message} ` +
+        "(an administrator can use virtx vm start --ignore-memory)",
+    );
+  }
+  if (obstacle) control?.warn(`its host may run out of memory (${obstacle.message})`);
+  return monitor.memory.hold(vm.uuid, vm.memoryMiB);
+}
