@@ -52,7 +52,7 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
     return ExitCode.ok;
   }
   const byUuid = new Map(owners.map((owner) => [owner.uuid, owner]));
-  const labels = ownerLabels(owners);
+  const labels = await ownerLabels(cluster, owners);
   const vmName = ({ vm, vmdef }: Pick<Backup, "vm" | "vmdef">) => byUuid.get(vm)?.name ?? vmdef.name;
   const size = ({ disks }: Backup) => amount(disks.reduce((sum, { physical }) => sum + physical, 0));
   await context.printer.list({

@@ -173,7 +173,10 @@ async function namedBackups(
     );
   }
   const owners = ownersOf(items, ({ vmname }) => vmname, { vms, trash });
-  const [labels, latest] = [ownerLabels(owners), new Map(owners.map(({ uuid, name }) => [uuid, name]))];
+  const [labels, latest] = [
+    await ownerLabels(cluster, owners),
+    new Map(owners.map(({ uuid, name }) => [uuid, name])),
+  ];
   const meant = ref === undefined
     ? items
     : meantOwners(ref, owners, purpose).flatMap(({ backups }) => backups);

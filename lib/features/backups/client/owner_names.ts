@@ -3,6 +3,9 @@ import type { TrashedVm } from "../../../model/api.gen.ts";
 import { VirtxError } from "../../../model/error.ts";
 import { exactMatch, type Named } from "../../../client/resolve.ts";
 import { latestNames, namesInTrash } from "../../../client/stored_names.ts";
+import type { Cluster } from "../../../client/cluster.ts";
+import { ASIDE_MS, ifAnswered } from "../../../client/optional.ts";
+import { remoteVmsOf } from "../../../client/remote_vms.ts";
 
 /** A VM that exists or once did, with its backups in the pools or in a target, the oldest first. */
 export interface Owner<Item> extends Named {
@@ -72,11 +75,21 @@ export function refuseFormerName<Item extends OwnedBackup>(
   throw new VirtxError("no_such_vm", `There is no VM "${ref}": it was renamed to ${names.join(" and ")}`);
 }
 
-/** Labels for lists, by UUID. Deleted VMs are marked, and told apart if they share a name. */
-export function ownerLabels(owners: readonly Owner<unknown>[]): ReadonlyMap<string, string> {
+/** Labels for lists, by UUID. VMs that are not here are marked, and told apart if they share a name. */
+export async function ownerLabels(
+  cluster: Cluster,
+  owners: readonly Owner<unknown>[],
+): Promise<ReadonlyMap<string, string>> {
+  const away = owners.every(({ exists }) => exists)
+    ? []
+    : await ifAnswered(remoteVmsOf(cluster, { timeoutMs: ASIDE_MS }));
+  const places = new Map(away?.map(({ uuid, remote }) => [uuid, `at ${remote || "a remote"}`]));
   const byName = Map.groupBy(owners, ({ name }) => name);
   return new Map(owners.map(({ uuid, name, exists }) => {
     const isShared = (byName.get(name)?.length ?? 0) > 1;
-    return [uuid, exists ? name : `${name} (deleted${isShared ? `, ${uuid.slice(0, 8)}` : ""})`];
+    return [
+      uuid,
+      exists ? name : `${name} (${places.get(uuid) ?? "deleted"}${isShared ? `, ${uuid.slice(0, 8)}` : ""})`,
+    ];
   }));
 }

@@ -16,6 +16,7 @@ import { cluster } from "../../../page/live/store.ts";
 import { Ago, Note } from "../../../page/parts/basics.tsx";
 import { List, type Offer } from "../../../page/parts/list.tsx";
 import { Badge } from "../../../page/parts/states.tsx";
+import { useAbsence } from "../../../page/live/absences.ts";
 
 /** Listing all backups reads every manifest. With many VMs, it is only done on request. */
 const ALL_MS = 300_000, MANY_VMS = 500;
@@ -26,6 +27,7 @@ export function Backups({ vm }: { readonly vm?: VmRow }): JSX.Element {
   const own = useListed("GET /vms/{uuid}/backups", vm && { uuid: vm.uuid, query });
   const all = useListed("GET /backups", vm || waits ? undefined : { query }, ALL_MS);
   const targets = useJson("GET /backup-targets", cluster.may("admin") ? {} : undefined).value?.items ?? [];
+  const absence = useAbsence();
   const { value, error } = vm ? own : all;
   const offers = (backup: Backup): readonly Offer[] => {
     const may = cluster.mayRestore(backup.vm, backup.vmdef), isSound = may && backup.flaw === "";
@@ -55,7 +57,7 @@ export function Backups({ vm }: { readonly vm?: VmRow }): JSX.Element {
           cluster.vms.has(backup.vm) ? <a href={`/ui/vms/${backup.vm}/backups`}>{vmNameOf(backup)}</a> : (
             <>
               {vmNameOf(backup)}
-              <span class="hint">Deleted, {backup.vm.slice(0, 8)}</span>
+              <span class="hint">{absence(backup.vm)}, {backup.vm.slice(0, 8)}</span>
             </>
           )],
         ["Backup", ({ name, taken, job, scheduled }) => (
