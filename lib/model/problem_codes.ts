@@ -106,6 +106,7 @@ export const PROBLEM_CODES = {
     "Make sure that the host can write to /vms/.virtxd/tpm and reach a CA holder",
   ],
   trash_foreign_file: ["warning", "Restore or remove the entry; see virtx trash list"],
+  vm_at_both_sites: ["critical", "End the wrong guest with virtx vm kill, and delete that VM"],
   vm_defined_twice: ["critical", "Remove the definition from the host that should not have the VM"],
   vm_io_error: ["critical", "Repair the storage or free space on it; see virtx vm get"],
   vm_lease_lost: ["critical", "Restore the storage, and they restart; virtx vm stop keeps a VM off"],

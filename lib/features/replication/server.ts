@@ -19,11 +19,12 @@ import { DEPARTED_DEVICES } from "./schema/departures.ts";
 import { REMOTES, REPLICATIONS } from "./schema/objects.ts";
 import type { LazyReplicator, Replicator } from "./server/replicator.ts";
 import type { Status } from "./server/status.ts";
+import { SOURCE_STATES_CAPABILITY } from "./model/source_state.ts";
 
 const TICK_MS = 5_000;
 
 export const replicationFeature: ServerFeature<LazyReplicator> = {
-  capabilities: ["replication"],
+  capabilities: ["replication", SOURCE_STATES_CAPABILITY],
   objectKinds: [{ id: "RemoteObject", kind: REMOTES }, { id: "ReplicationObject", kind: REPLICATIONS }],
 
   open(host) {

@@ -35,6 +35,9 @@ const OBSOLETE_MS = 86_400_000;
 /** How many records one sweep reads. */
 const SWEPT = 50;
 
+/** How a refusal ends. */
+export const NAME_ADVICE = "choose another name, or use --allow-duplicate-name";
+
 /** Dependencies of {@link NameClaims}. */
 export interface NameClaimsOptions {
   readonly nameRecords: NameRecords;
@@ -137,7 +140,6 @@ export class NameClaims {
 
   #refusal(name: string, vm: string, host: string, verb: string): string {
     const hostName = this.#o.inventory.host(host)?.def.name ?? host;
-    return `a VM named "${name}" ${verb} on ${hostName} (${vm}); ` +
-      "choose another name, or use --allow-duplicate-name";
+    return `a VM named "${name}" ${verb} on ${hostName} (${vm}); ${NAME_ADVICE}`;
   }
 }

@@ -175,17 +175,21 @@ export const REPLICA_COMMANDS: readonly Command[] = [
   {
     path: ["replica", "promote"],
     summary: "Turn replicas into VMs, when their source is lost",
-    description:
-      "What the source has written since the replica's point in time is lost. The source must say " +
+    description: "Writes since the last cycle are lost, unless the source can still send them. It must say " +
       "that the VM is off; if it does not answer, use --fence or --confirm-down. VMs start in their start order.",
     arguments: [{ ...REPLICAS, summary: `${REPLICAS.summary}; or use --from`, optional: true }],
     flags: [
-      { name: "from", value: "<remote>", summary: "All replicas of this remote" },
+      {
+        name: "from",
+        value: "<remote>",
+        summary: "All VMs that this remote still had; those that ran are started",
+      },
       { name: "fence", summary: "Power the source's hosts off if it does not answer; see remote fence" },
       { name: "confirm-down", summary: "Vouch that the VMs do not run at the source, or they run twice" },
       POINT,
       { name: "name", value: "<name>", summary: "Another name for the VM" },
       NET,
+      { name: "start", summary: "With --from: also start the VMs that were stopped" },
       { name: "no-start", summary: "Leave the VMs off" },
       YES_FLAG,
       ...WAIT_FLAGS,

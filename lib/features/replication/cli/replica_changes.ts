@@ -5,7 +5,7 @@ import { doInOrder } from "../../../cli/changes/in_order.ts";
 import { confirm } from "../../../cli/changes/prompt.ts";
 import { selectVms } from "../../../cli/changes/select.ts";
 import type { Context } from "../../../cli/core/command.ts";
-import type { ExitCode } from "../../../cli/core/exit_code.ts";
+import { ExitCode } from "../../../cli/core/exit_code.ts";
 import type { Input } from "../../../cli/core/input.ts";
 import { age, instant, nameList } from "../../../cli/output/human.ts";
 import { sanitize } from "../../../cli/output/sanitize.ts";
@@ -20,6 +20,7 @@ import { isUuid } from "../../../model/uuid.ts";
 import { bytesText, differenceText, parseMap, parseVerify, startRuleOfReplica } from "../client/replicas.ts";
 import { findReplica } from "./replica_list.ts";
 import { storeSelector } from "./selectors.ts";
+import { keepingStopped, planSitePromotion } from "../client/site_promotion.ts";
 
 /** `vm replicate`. */
 export async function replicate(context: Context, input: Input): Promise<ExitCode> {
@@ -126,7 +127,17 @@ export async function test(context: Context, input: Input): Promise<ExitCode> {
 
 /** `replica promote`. */
 export async function promote(context: Context, input: Input): Promise<ExitCode> {
-  const { cluster, vms } = await selectReplicas(context, input);
+  if (input.flag("start") && input.flag("no-start")) {
+    throw new VirtxError("invalid", "Use either --start or --no-start");
+  }
+  const { cluster, vms: selected } = await selectReplicas(context, input);
+  const site = input.flag("from") ? planSitePromotion(selected) : undefined;
+  const vms = site?.promoted ?? selected;
+  for (const note of site?.notes ?? []) context.err.line(sanitize(note));
+  if (vms.length === 0) {
+    throw new VirtxError("not_found", "All of those VMs were deleted; name a replica to promote it");
+  }
+  const keepsStopped = site !== undefined && !input.flag("start");
   if (vms.length > 1 && input.flag("name")) throw new VirtxError("invalid", "--name is for one replica");
   const body = {
     name: input.string("name"),
@@ -144,9 +155,11 @@ export async function promote(context: Context, input: Input): Promise<ExitCode>
     if (vm.role === "replica") context.err.line(sanitize(`${vm.name}: ${data}`));
   }
   const risk = body.confirm ? " A VM that still runs at the source will run twice." : "";
-  const lost = input.flag("point") ? "Later writes and all newer points" : "Later writes";
+  const lost = input.flag("point")
+    ? "Later writes and all newer points"
+    : "Unless the source can still send them, later writes";
   await requireConsent(context, input, `${lost} are lost.${risk} Promote ${nameList(vms)}?`);
-  return await doInOrder(
+  const code = await doInOrder(
     { context, input, cluster, vms },
     "start",
     (vm, options) =>
@@ -155,7 +168,7 @@ export async function promote(context: Context, input: Input): Promise<ExitCode>
         title: `Promoting ${vm.name}`,
         ...requestFor("POST /replicas/{uuid}/promote", {
           uuid: vm.uuid,
-          body: { ...body, point: points.get(vm)?.id },
+          body: { ...body, ...keepsStopped && keepingStopped(vm), point: points.get(vm)?.id },
         }),
         done: (_result, warning) => withWarning("promoted", warning),
         begun: "promoting",
@@ -163,6 +176,7 @@ export async function promote(context: Context, input: Input): Promise<ExitCode>
       }, options),
     (vm) => startRuleOfReplica(body.start ? vm : { ...vm, delay: 0 }),
   );
+  return code === ExitCode.ok && site?.isComplete === false ? ExitCode.refused : code;
 }
 
 /** `replica failback`. */

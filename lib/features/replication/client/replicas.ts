@@ -10,10 +10,11 @@ import { VERIFY_DEFAULT_S } from "../model/settings.ts";
 import type { Difference } from "../model/verification.ts";
 
 /** The state in a word or two. */
-export function stateOf({ role, late, error, activity, synced, obstacle }: Replica): string {
+export function stateOf({ role, late, error, activity, synced, obstacle, sourcestate }: Replica): string {
   if (role === "superseded") return "outdated";
   if (role === "yielded") return "handing over";
   if (role === "promoting") return "promoting";
+  if (sourcestate === "deleted") return "deleted";
   if (late) return "late";
   if (error !== "") return "failing";
   if (synced === 0) return role === "source" && /^($|waiting)/.test(activity) ? "waiting" : "copying";
@@ -43,7 +44,8 @@ export function bytesText(bytes: number): string {
 }
 
 /** What there is to know or do about a replica, beside its state. */
-export function noteOf({ role, error, obstacle, difference, activity }: Replica): string {
+export function noteOf({ role, error, obstacle, difference, activity, sourcestate }: Replica): string {
+  if (sourcestate === "deleted") return "the VM was deleted at its source";
   return error ||
     (role === "superseded" ? "the remote has promoted it; fail it back" : obstacle || difference || activity);
 }

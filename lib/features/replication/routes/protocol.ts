@@ -16,8 +16,10 @@ import { BODY_MAX_BYTES } from "../model/pieces.ts";
 import type { Remote } from "../schema/objects.ts";
 import * as protocol from "../schema/protocol.ts";
 import type { LazyReplicator, Replicator } from "../server/replicator.ts";
+import { parse } from "../../../wire/check.ts";
 
 const RELEASE_PATH = "/replication/releases";
+const LAST_CYCLE_PATH = "/replication/last-cycles";
 const RELEASE_MS = 20_000;
 
 const DryRunQuery = z.strictObject({ dry_run: z.enum(["true", "false"]).optional() });
@@ -258,6 +260,50 @@ export function addProtocolOperations(
     await (await replicator()).handovers.release(uuid, body);
     return respondJson(200, {});
   });
+
+  add({
+    id: "ReplicaReportStates",
+    path: "/states",
+    summary: "Report whether VMs run, are stopped, or were deleted",
+    request: protocol.States,
+    answer: protocol.StatesAnswer,
+  }, async ({ sourceStates, promotions }, remote, { body }) => {
+    promotions.requests.heardFrom(remote.id);
+    return { twins: await sourceStates.take(remote, body.items) };
+  });
+
+  add({
+    id: "ReplicaRunLastCycle",
+    path: "/vms/{uuid}/last-cycle",
+    summary: "Ask for the remaining writes of a VM before a promotion",
+    request: protocol.LastCycle,
+    answer: protocol.LastCycleAnswer,
+  }, async ({ site, remotes, lastCycles }, remote, { uuid, body }) => {
+    const host = site.inventory.vm(uuid)?.host;
+    if (host === undefined || (await remotes.standing(remote, uuid)).role === "none") return { isDone: true };
+    if (host === site.hostUuid) return await lastCycles.poll(uuid, body.id);
+    const signal = AbortSignal.timeout(RELEASE_MS);
+    const answer = await forwarder.read(
+      host,
+      `${LAST_CYCLE_PATH}/${uuid}`,
+      RELEASE_MS,
+      signal,
+      JSON.stringify(body),
+    );
+    return parse(protocol.LastCycleAnswer, answer, "its answer");
+  });
+
+  endpoints.add({
+    id: "ReplicaRunLastCycleHere",
+    access: "peer",
+    method: "post",
+    path: `${LAST_CYCLE_PATH}/{uuid}`,
+    tag: "Between hosts",
+    summary: "Send a remote the remaining writes of a VM of this host",
+    body: { schema: protocol.LastCycle },
+    answers: { 200: { description: "Whether the cycle has ended", schema: protocol.LastCycleAnswer } },
+    failures,
+  }, async ({ uuid, body }) => respondJson(200, await (await replicator()).lastCycles.poll(uuid, body.id)));
 
   add({
     id: "ReplicaDiscard",

@@ -12,6 +12,7 @@ import * as api from "../schema/api.ts";
 import { REPLICATIONS } from "../schema/objects.ts";
 import type { LazyReplicator, Replicator } from "../server/replicator.ts";
 import { ForceQuery } from "./remotes.ts";
+import { sourceFacts } from "../model/source_state.ts";
 
 const PROGRESS_PATH = "/replication/progress";
 const UNKNOWN = {
@@ -142,8 +143,8 @@ export function addReplicaOperations(context: RouteContext, replicator: LazyRepl
     path: "/replicas/{uuid}/promote",
     summary: "Turn a replica into a VM",
     description:
-      "It needs the source's word that the VM is off, or else fence or confirm. What the source has " +
-      "written since the point in time is not in the VM, and the replica's other points are discarded.",
+      "It needs the source's word that the VM is off, or else fence or confirm. Unless a point is " +
+      "given, a source that answers sends its remaining writes first. The other points are discarded.",
     body: { schema: api.PromoteOptions, optional: true, example: { confirm: true } },
     answers: done,
     dryRun: async ({ uuid, body }) =>
@@ -238,7 +239,7 @@ async function list(
       }
     },
   });
-  const items = records.map(({ vm, name, remote, role, generation, settings }) => {
+  const items = records.map(({ vm, name, remote, role, generation, settings, source }) => {
     const error = missing.find(({ host }) => host === hosts.get(vm))?.reason ?? "";
     return {
       ...progress.get(vm) ?? { ...UNKNOWN, uuid: vm, error },
@@ -247,6 +248,7 @@ async function list(
       remote: names.get(remote) ?? "",
       role,
       generation,
+      sourcestate: receives(role) ? sourceFacts({ generation, source })?.state : undefined,
     };
   });
   return { items: items.sort(byName) };

@@ -8,6 +8,7 @@ import { JOB_SETTINGS, SelectorSchema } from "../../../wire/jobs.ts";
 import * as z from "../../../wire/zod.ts";
 import { ROLES } from "../model/roles.ts";
 import { Address, FilePool, SelectionSchema, SettingsSchema } from "./objects.ts";
+import { SOURCE_STATES } from "../model/source_state.ts";
 
 const RemoteSettings = z.strictObject({
   quota: int64("MiB that its replicas may take here; 0: unlimited").optional(),
@@ -117,6 +118,9 @@ export const ReplicaList = z.object({
       remote: text("The name of the remote; empty if that was deleted"),
       role: z.enum(ROLES).openapi({ description: "This cluster's part" }),
       generation: int32("Each promotion raises it"),
+      sourcestate: z.enum(SOURCE_STATES).openapi({
+        description: "For a replica here: what its source last reported of the VM",
+      }).optional(),
       ...SettingsSchema.shape,
     }).openapi("Replica"),
   ),
@@ -144,6 +148,7 @@ export const PromoteOptions = z.strictObject({
     .optional(),
   networks: SettingsSchema.shape.networks.optional(),
   start: flag("Whether to start it. Default: true").optional(),
+  keep_stopped: flag("Do not start a VM that was stopped at its source").optional(),
   fence: flag("If the source does not answer, power its hosts off by their fence devices").optional(),
   confirm: flag("If the source does not answer, you vouch that the VM does not run there").optional(),
 }).openapi("PromoteOptions");

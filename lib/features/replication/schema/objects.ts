@@ -10,6 +10,7 @@ import { SelectorSchema } from "../../../wire/jobs.ts";
 import * as z from "../../../wire/zod.ts";
 import { ROLES } from "../model/roles.ts";
 import { EVERY_MAX_S, EVERY_MIN_S, KEEP_MAX, MAP_ENTRIES_MAX, VERIFY_MAX_S } from "../model/settings.ts";
+import { SOURCE_STATES } from "../model/source_state.ts";
 
 export const Digest = z.string().regex(/^[0-9a-f]{64}$/, "must be 64 hexadecimal digits");
 
@@ -96,6 +97,8 @@ const ReplicationSchema = z.object({
   settings: SettingsSchema,
   /** Whether the remote may have a point of this generation. Until then it has nothing to promote. */
   isArmed: z.boolean(),
+  /** For a replica: what its source has reported. */
+  source: z.object({ generation: z.int(), state: z.enum(SOURCE_STATES), hasRun: z.boolean() }).optional(),
   /** See Standing. */
   origin: Uuid.optional(),
   /** For a VM that has arrived from the remote: see omittedDevices. */

@@ -6,6 +6,7 @@ import * as z from "../../../wire/zod.ts";
 import { BATCH_PIECES, BLOCK_BYTES } from "../model/pieces.ts";
 import { ROLES } from "../model/roles.ts";
 import { Address, Digest, FilePool, RemoteHosts, SettingsSchema } from "./objects.ts";
+import { SOURCE_STATES } from "../model/source_state.ts";
 
 /** Carries `<ID of the remote>.<key>`. */
 export const CREDENTIAL_HEADER = "x-virtx-remote";
@@ -114,6 +115,28 @@ export const TakeoverCheck = z.object({
   xml: z.string().optional(),
   settings: SettingsSchema.optional(),
 }).openapi("ReplicaTakeoverCheck");
+/** In one request. */
+export const REPORTS_MAX = 200;
+const StateReportSchema = z.object({
+  vm: Uuid,
+  generation: Generation,
+  state: z.enum(SOURCE_STATES),
+  hasGuest: z.boolean(),
+  /** Whether the remote has acknowledged this state before. */
+  isRepeated: z.boolean().optional(),
+});
+export type StateReport = z.DataOf<typeof StateReportSchema>;
+export const States = z.object({ items: z.array(StateReportSchema).max(REPORTS_MAX) }).openapi(
+  "ReplicaStates",
+);
+/** `twins` have a guest in both clusters. */
+export const StatesAnswer = z.object({ twins: z.array(Uuid) }).openapi("ReplicaStatesAnswer");
+
+export const LastCycle = z.object({ id: Uuid }).openapi("ReplicaLastCycle");
+export const LastCycleAnswer = z.object({ isDone: z.boolean(), failure: z.string().optional() }).openapi(
+  "ReplicaLastCycleAnswer",
+);
+
 export const Takeover = z.object({ point: Uuid, starts: z.boolean(), keepsFirewall: KeepsFirewall }).openapi(
   "ReplicaTakeover",
 );

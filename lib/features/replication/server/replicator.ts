@@ -29,6 +29,10 @@ import { Receiver } from "./target/receiver.ts";
 import { Replicas, startFieldsOf } from "./target/replicas.ts";
 import { catchUp, catchUpWith } from "./source/reservations.ts";
 import { Departures } from "./source/departures.ts";
+import { LastCycles } from "./source/last_cycles.ts";
+import { StateReports } from "./source/state_reports.ts";
+import { SourceStates } from "./target/source_states.ts";
+import { Twins } from "./common/twins.ts";
 
 const GREETING_MS = 60_000;
 const PROBLEMS = [
@@ -39,6 +43,7 @@ const PROBLEMS = [
   "replica_unfit",
   "replica_unverified",
   "replication_unguarded",
+  "vm_at_both_sites",
 ] as const;
 
 /** Loads the code at its first call, which a cluster without remotes never makes. */
@@ -55,10 +60,14 @@ export class Replicator implements AsyncDisposable {
   readonly replicas: Replicas;
   readonly receiver: Receiver;
   readonly promotions: Promotions;
+  readonly sourceStates: SourceStates;
+  readonly lastCycles: LastCycles;
+  readonly #twins: Twins;
+  readonly #stateReports: StateReports;
   readonly #selections: Selections;
   readonly #reports: GapReports;
   #greetedAt = -Infinity;
-  /** Outdated VMs whose guests are being paused. */
+  /** Outdated VMs and twins whose guests are being paused. */
   readonly #pausing = new Set<string>();
   /** Why the unfinished work on a VM has failed last. */
   readonly #failures = new Map<string, string>();
@@ -67,7 +76,11 @@ export class Replicator implements AsyncDisposable {
     this.site = site;
     this.remotes = new Remotes(site);
     this.administration = new RemoteAdministration(site, this.remotes);
-    this.senders = new Senders(site, this.remotes);
+    this.#twins = new Twins(site);
+    this.#stateReports = new StateReports(site, this.remotes, this.#twins);
+    this.sourceStates = new SourceStates(site, this.#twins);
+    this.senders = new Senders(site, this.remotes, (record) => this.#stateReports.tell(record));
+    this.lastCycles = new LastCycles(this.senders);
     this.handovers = new Handovers(site, this.remotes, this.senders);
     this.departures = new Departures(site, this.remotes);
     this.replicas = new Replicas(site);
@@ -78,6 +91,7 @@ export class Replicator implements AsyncDisposable {
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
+    this.#stateReports[Symbol.dispose]();
     for (const vm of [...this.replicas.sessions.keys()]) await this.replicas.endSession(vm);
     this.remotes[Symbol.dispose]();
   }
@@ -131,18 +145,24 @@ export class Replicator implements AsyncDisposable {
     const own = this.#own();
     this.senders.runDue(own.filter(({ vm, role }) => role === "source" && monitor.domain(vm) !== undefined));
     for (const record of own) this.#attend(record);
+    this.#stateReports.follow(own.filter(({ role }) => role === "source"));
+    this.sourceStates.follow(own);
     this.receiver.endIdleSessions();
     this.#greet();
     this.#selections.enrolNew();
     const faults = [
       ...faultsOf(this.site, this.statuses(own), unawareHosts(this.site)),
       ...this.#selections.faults,
+      ...this.#twins.faults(),
     ];
     // A link that is down makes all replicas late at once, which must not crowd out the other problems.
     for (const code of PROBLEMS) {
       this.#reports.replace(code, new Map(faults.filter(([, fault]) => fault.code === code)));
     }
     await catchUp(this.site, own);
+    for (const vm of await this.#twins.findLocal()) {
+      this.#pause(vm, "pausing the twin of a VM that is at a remote");
+    }
     await this.loadReplicas(own);
   }
 
@@ -182,11 +202,13 @@ export class Replicator implements AsyncDisposable {
   async sync(vm: string, control?: OperationControl, { isDryRun }: Mode = {}): Promise<number> {
     const { senders, site: { vms } } = this;
     try {
-      await senders.source(vm);
+      const record = await senders.source(vm);
       vms.find(vm, "replicate");
       if (isDryRun) return 0;
       senders.interrupt(vm);
-      return (await senders.exclusively(vm, () => senders.sync(vm, { control }), control?.signal)).sent;
+      const { sent } = await senders.exclusively(vm, () => senders.sync(vm, { control }), control?.signal);
+      await this.#stateReports.tell(record);
+      return sent;
     } catch (error) {
       throw VirtxError.wrap(error, `Cannot update the replica of "${await this.#nameOf(vm)}"`);
     }
@@ -276,18 +298,20 @@ export class Replicator implements AsyncDisposable {
   }
 
   #attend({ vm, role }: Replication): void {
-    const { monitor, useCases, log } = this.site;
     if (role === "yielded" && !this.senders.isBusy(vm)) {
       inBackground(this.#reporting(vm, () => this.senders.exclusively(vm, () => this.handovers.settle(vm))));
     }
     if (role === "promoting" && !this.replicas.locks.isLocked(vm)) {
       inBackground(this.#reporting(vm, () => this.promotions.resume(vm)));
     }
-    if (
-      role === "superseded" && monitor.domain(vm)?.runstate === Runstate.running && !this.#pausing.has(vm)
-    ) {
+    if (role === "superseded") this.#pause(vm, "pausing a VM whose replica was promoted while it ran");
+  }
+
+  #pause(vm: string, message: string): void {
+    const { monitor, useCases, log } = this.site;
+    if (monitor.domain(vm)?.runstate === Runstate.running && !this.#pausing.has(vm)) {
       this.#pausing.add(vm);
-      log.error("pausing a VM whose replica was promoted while it ran", { vm });
+      log.error(message, { vm });
       inBackground(this.#reporting(vm, () => useCases.pause(vm).finally(() => this.#pausing.delete(vm))));
     }
   }

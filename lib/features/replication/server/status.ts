@@ -12,6 +12,7 @@ import type { Replication } from "../schema/objects.ts";
 import type { Site } from "./common/site.ts";
 import type { Sending } from "./source/senders.ts";
 import type { Summary } from "./target/replicas.ts";
+import { sourceFacts } from "../model/source_state.ts";
 
 /** A replication that this host looks after. */
 export interface Status extends Progress {
@@ -55,7 +56,8 @@ export function replicaStatus(
 ): Status {
   const { remote: _remote, ...facts } = summary ?? { remote: "" };
   const synced = summary?.points.at(-1)?.taken ?? 0;
-  const late = synced > 0 && now - synced > lateAfterMs(record.settings);
+  const late = synced > 0 && sourceFacts(record)?.state !== "deleted" &&
+    now - synced > lateAfterMs(record.settings);
   return { ...NOTHING, ...facts, record, uuid: record.vm, synced, late, obstacle };
 }
 

@@ -240,6 +240,7 @@ export function promote(replica: Replica): void {
         words: ["replica", "promote", name, ...own],
         effects: [
           `The data is ${age(taken, Date.now())} old. Later writes and the other points are lost.`,
+          !point && "A source that answers sends those writes first.",
           body.confirm && "If the VM still runs at its source, it will run twice.",
         ],
         done: `${body.name ?? name} is now a VM of this cluster.`,

@@ -31,22 +31,24 @@ export function Replicas(): JSX.Element {
       id={({ uuid }) => uuid}
       empty="No VM is replicated. Replicas are kept in another cluster, which you add under Remotes."
       columns={[
-        ["VM", ({ name }) => name],
-        ["Direction", (replica) => twoLines(directionOf(replica), `Every ${intervalText(replica.every)}`)],
+        ["VM", ({ name, sourcestate }) =>
+          sourcestate === "stopped" ? twoLines(name, "Stopped at its source") : name],
+        ["Direction", (replica) =>
+          twoLines(directionOf(replica), `Every ${intervalText(replica.every)}`)],
         ["State", (replica) => twoLines(<State replica={replica} />, noteOf(replica))],
         ["Data as of", ({ synced }) =>
           synced > 0 && twoLines(`${age(synced, Date.now())} ago`, dateText(synced, "medium"))],
         ["Verified", ({ verified }) =>
           verified ? `${age(verified, Date.now())} ago` : "Never"],
-        !!value?.items.some(({ size }) => size > 0) && ["Size here", ({ size, points }) =>
+        !!value?.items.some(({ size }) =>
+          size > 0
+        ) && ["Size here", ({ size, points }) =>
           size > 0 && twoLines(bytesText(size), counted(points.length, "point"))],
       ]}
       actions={[REPLICATE, REPLICATE_MATCHING]}
       rowActions={offersFor}
     >
-      {value?.items.some(({ role }) =>
-        role === "superseded"
-      ) && (
+      {value?.items.some(({ role }) => role === "superseded") && (
         <Note tone="bad">
           An outdated VM cannot start here, because its replica was promoted. Fail it back to replicate it
           again.

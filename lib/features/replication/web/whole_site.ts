@@ -11,13 +11,14 @@ import { forEachConcurrently } from "../../../std/concurrently.ts";
 import { delay } from "../../../std/delay.ts";
 import { startRuleOfReplica } from "../client/replicas.ts";
 import { FORCE, PROOF, WEAKER } from "./replica_forms.tsx";
+import { keepingStopped, planSitePromotion } from "../client/site_promotion.ts";
 
 /** A browser opens few connections to one host. */
 const PARALLEL = 4;
 const KEEP_OPEN = "Keep this page open until the last one has begun.";
 
 export async function promoteAll({ name: remote }: Remote): Promise<void> {
-  const all = await replicasWith(remote, "replica");
+  const { promoted: all, notes } = planSitePromotion(await replicasWith(remote, "replica"));
   const replicas = all.filter(({ synced }) => synced > 0);
   if (replicas.length === 0) throw new Error(`No replica from ${remote} is complete.`);
   const oldest = Math.min(...replicas.map(({ synced }) => synced));
@@ -26,16 +27,25 @@ export async function promoteAll({ name: remote }: Remote): Promise<void> {
     title: `Promote all replicas from ${remote}`,
     action: "Promote",
     confirmWith: remote,
-    initial: { proof: "" },
-    fields: () => [PROOF],
-    plan({ proof }) {
+    initial: { proof: "", start: false },
+    fields: () => [PROOF, { key: "start", label: "Also start the VMs that were stopped" }],
+    plan({ proof, start }) {
       const body = { fence: proof === "fence", confirm: proof === "confirm" };
-      const own = flags({ from: remote, fence: body.fence, "confirm-down": body.confirm, yes: true });
+      const own = flags({ from: remote, fence: body.fence, "confirm-down": body.confirm, start, yes: true });
       return {
-        call: inOrder(replicas, ({ uuid }) => call("POST /replicas/{uuid}/promote", { uuid, body })),
+        call: inOrder(
+          replicas,
+          (vm) =>
+            call("POST /replicas/{uuid}/promote", {
+              uuid: vm.uuid,
+              body: { ...body, ...!start && keepingStopped(vm) },
+            }),
+        ),
         words: ["replica", "promote", ...own],
         effects: [
           `This starts ${counted(replicas.length, "VM")} here, in start order.`,
+          !start && "Those that were stopped at the source are promoted, but stay off.",
+          ...notes,
           `The data is up to ${age(oldest, Date.now())} old. Later writes and the earlier points are lost.`,
           incomplete > 0 && `It leaves out ${counted(incomplete, "replica")} without a complete copy.`,
           body.confirm && `A VM that still runs at ${remote} will run twice.`,

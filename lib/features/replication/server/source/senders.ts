@@ -78,7 +78,12 @@ export class Senders {
   #verifier: string | undefined;
   #swept: Promise<unknown> | undefined;
 
-  constructor(site: Site, remotes: Remotes) {
+  /** @param onFirstPoint is called when this host has sent its first point of a VM */
+  constructor(
+    site: Site,
+    remotes: Remotes,
+    private readonly onFirstPoint?: (record: Replication) => Promise<void>,
+  ) {
     this.#site = site;
     this.#remotes = remotes;
   }
@@ -206,7 +211,8 @@ export class Senders {
           state.activity = `verifying, ${Math.floor(100 * done / total)}%`;
           control?.follow(() => ({ done: toMiB(done), total: toMiB(total), rate: 0, timeleft: 0 }));
         },
-        beforeComparison: () => this.#beginComparison(state, control === undefined),
+        beforeComparison: () =>
+          this.#beginComparison(state, cancelled !== undefined && cancelled === state.scheduled?.signal),
         onWritten(bytes) {
           state.sentTotal += bytes;
           // A first copy may go on for days after one failure.
@@ -217,6 +223,7 @@ export class Senders {
           control?.follow(() => ({ done: toMiB(done), total: toMiB(total), rate: 0, timeleft: 0 }));
         },
       });
+      if (state.last === undefined) await this.onFirstPoint?.(record);
       if (state.error !== "") site.log.info("a VM is replicated again", { vm });
       Object.assign(state, { last: result, error: "", dueAt: began + everyMs, retryMs: RETRY_MIN_MS });
       state.isQueued = false;

@@ -18,6 +18,7 @@ import { readSourceFacts } from "../common/source_facts.ts";
 import { arrivingDisks, choosePaths } from "./arriving_disks.ts";
 import { arrivingNets, firewallLosses } from "./arriving_nets.ts";
 import type { ReplicaStore } from "./store.ts";
+import { NAME_ADVICE } from "../../../../vm/ownership/name_claims.ts";
 
 type Promotion = NonNullable<Replication["promotion"]>;
 type Choices = Pick<Promotion, "name" | "networks" | "paths" | "isSwitchover">;
@@ -75,7 +76,9 @@ export async function planPromotion(
   if (!verdict.fits) {
     throw new VirtxError(
       "conflict",
-      verdict.obstacles.map(({ message }) => message).join("; "),
+      verdict.obstacles.map(({ message }) =>
+        message.replace(NAME_ADVICE, "rename one of them, or promote it with --name")
+      ).join("; "),
     );
   }
   const messages = verdict.warnings.map(({ message }) => message);

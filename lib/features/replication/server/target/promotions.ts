@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { tpmOf } from "../../../../domain_xml/copies/left_behind.ts";
 import { parseDomainXml } from "../../../../domain_xml/parse.ts";
-import type { Mode } from "../../../../model/dry_run.ts";
-import { errorMessage, ignoring, isAway, orRefusal, VirtxError } from "../../../../model/error.ts";
+import { DRY_RUN, type Mode } from "../../../../model/dry_run.ts";
+import { errorMessage, ignoring, orRefusal, VirtxError } from "../../../../model/error.ts";
 import { parentOf } from "../../../../posix/files.ts";
 import { IMAGE_DIRECTORY_MODE } from "../../../../storage/image_files.ts";
 import { nameBelowRoot, splitName } from "../../../../storage/location.ts";
@@ -13,9 +13,9 @@ import type { Point } from "../../model/points.ts";
 import { mapped } from "../../model/settings.ts";
 import type { PromoteOptions } from "../../schema/api.ts";
 import type { Remote, Replication } from "../../schema/objects.ts";
-import { Done, type Outcome, type Takeover, type TakeoverCheck } from "../../schema/protocol.ts";
+import { type Outcome, type Takeover, type TakeoverCheck } from "../../schema/protocol.ts";
 import { fenceRemote } from "../remotes/fences.ts";
-import { QUESTION_MS, type Remotes } from "../remotes/remotes.ts";
+import type { Remotes } from "../remotes/remotes.ts";
 import { replaceRecord, type Site } from "../common/site.ts";
 import { bitmapOf, UNTRACKED, withCheckpoint, writeTracking } from "../common/tracking.ts";
 import { requireNoWeakening } from "../common/source_facts.ts";
@@ -24,12 +24,18 @@ import { departureOf, localDefinition, planPromotion, type PromotionPlan, revers
 import { requireCurrent } from "./receiver.ts";
 import { pointOf, type Replicas } from "./replicas.ts";
 import { endReservation } from "../source/reservations.ts";
+import { alsoAbortedBy } from "../../../../std/notices.ts";
+import { ranAtSource, sourceFacts } from "../../model/source_state.ts";
+import { SourceRequests } from "./source_requests.ts";
 
 type Promotion = NonNullable<Replication["promotion"]>;
 type Request = z.DataOf<typeof PromoteOptions>;
 
+const BY_WORD = "the source's word";
+
 /** Turns replicas into VMs. Fault points: `promotion.` and `recorded`, `moved`, `defined`, `done`. */
 export class Promotions {
+  readonly requests: SourceRequests;
   readonly #site: Site;
   readonly #remotes: Remotes;
   readonly #replicas: Replicas;
@@ -38,6 +44,7 @@ export class Promotions {
     this.#site = site;
     this.#remotes = remotes;
     this.#replicas = replicas;
+    this.requests = new SourceRequests(remotes);
   }
 
   /**
@@ -52,13 +59,23 @@ export class Promotions {
     mode: Mode = {},
   ): Promise<readonly string[]> {
     const replicas = this.#replicas;
-    const { name } = await this.#replica(vm);
-    const starts = request.start ?? true;
+    const known = await this.#replica(vm);
+    const { name } = known;
+    const refuse = (error: unknown): never => {
+      throw VirtxError.wrap(error, `Cannot promote replica "${name}"`);
+    };
+    const { silence, notes: [...notes] } = await this.#fetchRest(known, request, control, mode).catch(refuse);
+    if (sourceFacts(known)?.state === "deleted") notes.push("it had been deleted at its source");
+    let starts = request.start ?? true;
     const warnings = await replicas.exclusively(vm, `promote replica "${name}"`, async () => {
       const record = await this.#replica(vm);
       if (record.role === "promoting") return mode.isDryRun ? [] : await this.#finish(record);
       const { point, plan } = await this.#plan(record, request.point, request);
-      const proof = await this.#prove(record, request, mode);
+      const proof = await this.#prove(record, request, mode, silence);
+      if (starts && request.keep_stopped && !ranAtSource(record, proof === BY_WORD)) {
+        starts = false;
+        notes.push("it stays off, as it was at its source");
+      }
       if (mode.isDryRun) return plan.warnings;
       this.#site.log.warn("promoting a replica", {
         vm,
@@ -67,12 +84,10 @@ export class Promotions {
         taken: new Date(point.taken).toISOString(),
       });
       return [...plan.warnings, ...await this.#begin(record, point, plan, starts)];
-    }).catch((error) => {
-      throw VirtxError.wrap(error, `Cannot promote replica "${name}"`);
-    });
+    }).catch(refuse);
     const failure = starts && !mode.isDryRun ? await this.#start(vm, control) : undefined;
     if (failure) control?.leftUndone(failure);
-    return warnings;
+    return [...notes, ...warnings];
   }
 
   /** The checks of {@link takeOver}, for a source that has not stopped its guest yet. */
@@ -171,23 +186,39 @@ export class Promotions {
     );
   }
 
+  /** Has a source that answers send its remaining writes. `silence` is why it does not answer. */
+  async #fetchRest(
+    record: Replication,
+    request: Request,
+    control: WorkflowControl | undefined,
+    mode: Mode,
+  ): Promise<{ readonly silence?: VirtxError; readonly notes: readonly string[] }> {
+    if (record.role !== "replica" || request.point !== undefined) return { notes: [] };
+    const silence = await this.requests.release(record, Boolean(request.fence || request.confirm), DRY_RUN);
+    if (silence) return { silence, notes: [] };
+    // A promotion that will be refused should not cost the oldest point.
+    await this.#replicas.exclusively(
+      record.vm,
+      "check a promotion",
+      () => this.#plan(record, undefined, request),
+    );
+    const signal = alsoAbortedBy(control?.signal, this.#site.work.closing);
+    return { notes: await this.requests.lastCycle(record, signal, mode) };
+  }
+
   /** Makes sure that the source does not run the VM, and returns how that is known. */
-  async #prove(record: Replication, { fence, confirm }: Request, mode: Mode): Promise<string> {
-    const { vm } = record;
-    try {
-      const link = await this.#remotes.link(record.remote);
-      const path = `/vms/${vm}/release${mode.isDryRun ? "?dry_run=true" : ""}`;
-      await link.call(path, {}, Done, { timeoutMs: QUESTION_MS });
-      return "the source's word";
-    } catch (error) {
-      if (!isAway(error)) throw error;
-      if (fence) {
-        await fenceRemote(this.#site, this.#remotes, await this.#remotes.withId(record.remote), mode);
-      }
-      if (fence || confirm) return fence ? "fence devices" : "a confirmation";
-      const way = "if you know that it is not running there, use --confirm-down; or use --fence";
-      throw new VirtxError("conflict", `${errorMessage(error)}; ${way}`);
-    }
+  async #prove(
+    record: Replication,
+    { fence, confirm }: Request,
+    mode: Mode,
+    knownSilence?: VirtxError,
+  ): Promise<string> {
+    const silence = knownSilence ?? await this.requests.release(record, Boolean(fence || confirm), mode);
+    if (silence === undefined) return BY_WORD;
+    if (fence) await fenceRemote(this.#site, this.#remotes, await this.#remotes.withId(record.remote), mode);
+    if (fence || confirm) return fence ? "fence devices" : "a confirmation";
+    const way = "if you know that it is not running there, use --confirm-down; or use --fence";
+    throw new VirtxError("conflict", `${silence.message}; ${way}`);
   }
 
   async #begin(
