@@ -21,12 +21,13 @@ import type { StartContext } from "./start_context.ts";
 import { keepStorageTidy } from "./tidy_storage.ts";
 import type { VmManagement } from "./vm_management.ts";
 import { watchLease } from "../vm/guest/lease_watch.ts";
+import { reportExhaustion } from "../host/exhaustion.ts";
 import { feedMemoryLedger } from "./memory_budget.ts";
 
 /** Starts what runs periodically beside the requests: it reports faults, tidies up, and frees memory. */
 export function startWatchers(
   held: AsyncDisposableStack,
-  { clock, timeScale, log, health }: StartContext,
+  { clock, directories, timeScale, log, health }: StartContext,
   parts: LocalHost & OtherHosts & SharedStorage & VmManagement,
 ): void {
   const { libc, monitor, inventory, cluster } = parts;
@@ -96,6 +97,11 @@ export function startWatchers(
   every(60_000, "look for the disks of all VMs", () => missingDisks.look());
   if (parts.hypervisor.driver === "QEMU") {
     every(60_000, "limit the logs of serial consoles", tidyLogs);
+    const local = [directories.state, directories.run, "/var/lib/libvirt", "/var/log/libvirt"];
+    every(30_000, "check what the host has left", async () => {
+      const host = inventory.host(monitor.uuid);
+      if (host) await reportExhaustion({ libc, health, directories: local }, host);
+    });
   }
   // Most kinds are never used. One listing shows which of them have no directory.
   const kindsOnStorage = sharedCall(async () =>

@@ -4,7 +4,7 @@ import type { HaFreeze } from "../../../model/api.gen.ts";
 import type { Mode } from "../../../model/dry_run.ts";
 import { VirtxError } from "../../../model/error.ts";
 import type { EvictedVm, HaEvent, HaPolicyChange, HaStatus, OwnerPolicy } from "../../../model/cluster/ha.ts";
-import { regularly } from "../../../std/regularly.ts";
+import { Job, regularly } from "../../../std/regularly.ts";
 import type { CheckDepth } from "../../../storage/drivers/driver.ts";
 import type { HaLoop } from "./loop.ts";
 import { type HaParts, vmName } from "./observe/parts.ts";
@@ -13,6 +13,9 @@ import type { VmSubject } from "../../../vm/interfaces/hooks.ts";
 
 /** How often a host that uses leases looks whether some VM has got high availability. */
 const LOOK_MS = 5_000;
+/** How often it checks the capacity for a failover. That reads the settings of all hosts. */
+const CAPACITY_MS = 15_000;
+const CAPACITY_MS_PER_HOST = 1_000;
 
 /**
  * High availability on this host. Until some VM has it, no other HA code is loaded, and a host that
@@ -30,12 +33,22 @@ export class HaService implements HaUseCases, Disposable {
 
   /** Begins to watch. Call it once this host has joined the cluster. */
   start(): void {
-    const { storage, log } = this.#o;
+    const { storage, inventory, log } = this.#o;
     const look = async () => {
       if (storage.leases.member !== undefined && !this.#loop?.isRunning) await this.#discover();
     };
     const failure = "cannot look for VMs with high availability";
     this.#held.use(regularly(LOOK_MS, look, (error) => logPeriodicFailure(log, failure, error)));
+    const checkCapacity = async (): Promise<void> => {
+      if (this.#loop === undefined || await storage.refusal({ atGlance: true })) return;
+      await (await import("./failover_capacity.ts")).reportFailoverCapacity(this.#o);
+    };
+    this.#held.use(
+      new Job(checkCapacity, {
+        pauseMs: () => Math.max(CAPACITY_MS, CAPACITY_MS_PER_HOST * [...inventory.hosts()].length),
+        onFailure: (error) => logPeriodicFailure(log, "cannot check the capacity for a failover", error),
+      }),
+    ).runIn(CAPACITY_MS);
   }
 
   [Symbol.dispose](): void {

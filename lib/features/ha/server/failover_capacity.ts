@@ -1,0 +1,56 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import { rulesOf } from "../../../model/placement_rules.ts";
+import type { PlacementVm } from "../../../placement/facts.ts";
+import { compareIds, refusalsOf } from "../../../placement/ranking.ts";
+import { type HaParts, hostName, tooOld } from "./observe/parts.ts";
+import { failoverPlacement } from "./observe/placer.ts";
+
+const CAUSE = "capacity for a failover";
+const NAMED_MAX = 5;
+const UNUSABLE = { code: "lost", message: "it takes no part in the failover" };
+
+/**
+ * Warns if the other hosts lack the memory to restart this host's VMs. It places them as a failover would:
+ * by priority, each on its best host. Hosts that are down or in maintenance are reported elsewhere.
+ * @throws VirtxError of the storage
+ */
+export async function reportFailoverCapacity(parts: HaParts): Promise<void> {
+  const { self, health, hostSettings } = parts;
+  const vms = protectedVms(parts);
+  if (vms.length === 0) return void health.clear(CAUSE);
+  const placement = failoverPlacement(parts, await hostSettings.all());
+  const unusable = placement.hosts.map(({ uuid }) => uuid).filter((host) =>
+    host === self || tooOld(parts, host)
+  );
+  using _lost = placement.close(unusable, UNUSABLE);
+  const stranded: string[] = [];
+  let why = "";
+  for (const vm of vms) {
+    const host = placement.best(vm);
+    if (host !== undefined) {
+      placement.move(vm, host);
+      continue;
+    }
+    const full = placement.rank(vm).filter(({ obstacles }) =>
+      obstacles.every(({ code, soft }) => soft || code === "memory" || code === "hugepages")
+    );
+    if (full.length > 0) stranded.push(`VM "${vm.name}"`);
+    why ||= refusalsOf(full, 3);
+  }
+  if (stranded.length === 0) return void health.clear(CAUSE);
+  const names = stranded.slice(0, NAMED_MAX).join(", ") +
+    (stranded.length > NAMED_MAX ? ` and ${stranded.length - NAMED_MAX} more` : "");
+  const reason = `if host ${hostName(parts, self)} fails, no other host has the memory for ${names} (${why})`;
+  health.report(CAUSE, { code: "ha_no_capacity", reason });
+}
+
+/** The VMs of this host that others would restart, in the order in which they get room. */
+function protectedVms({ self, records, monitor, inventory }: HaParts): PlacementVm[] {
+  const arch = inventory.host(self)?.def.cpuarch.arch;
+  return [...records.known].flatMap(([uuid, { value: record }]) => {
+    if (record?.host !== self || record.isDisabled || record.desired !== "running") return [];
+    const vm = monitor.demand(uuid);
+    if (vm === undefined || record.policy.class !== "anywhere" || record.unfit !== undefined) return [];
+    return { ...vm, host: self, arch, rules: rulesOf(vm.custom), priority: record.policy.priority };
+  }).sort((a, b) => b.priority - a.priority || compareIds(a.uuid, b.uuid));
+}

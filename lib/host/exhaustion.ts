@@ -1,0 +1,62 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+/** Warns of what a host uses up over months, before its guests notice. */
+import type { Health } from "../diagnostics/health.ts";
+import type { Host } from "../model/cluster/host.ts";
+import { isFull } from "../model/storage/pool.ts";
+import type { Libc } from "../posix/libc.ts";
+import { lacksInodes } from "../posix/structs.ts";
+
+const CONNTRACK_FILES = "/proc/sys/net/netfilter/nf_conntrack_";
+const CONNTRACK_FULL_SHARE = 0.9;
+/** Half the default reserve, so that a host that placement has filled is not reported. */
+const MEMORY_LOW_SHARE = 0.005;
+const MEMORY_LOW_MIB = 128;
+const MIB = 1024 * 1024;
+
+/** Dependencies of {@link reportExhaustion}. */
+export interface ExhaustionOptions {
+  readonly libc: Pick<Libc, "findKernelFile" | "fileSystem">;
+  readonly health: Health;
+  /** Local directories for state and logs. A guest does not start unless libvirt can write to its own. */
+  readonly directories: readonly string[];
+}
+
+export async function reportExhaustion(
+  { libc, health, directories }: ExhaustionOptions,
+  host: Host,
+): Promise<void> {
+  const report = (code: "host_memory_low" | "conntrack_full" | "host_disk_full", lack: string): void => {
+    if (lack === "") health.clear(code);
+    else health.report(code, { code, reason: `host ${host.def.name} ${lack}` });
+  };
+  report("host_memory_low", memoryLack(host));
+  report("conntrack_full", conntrackLack(libc));
+  report("host_disk_full", await spaceLack(libc, directories));
+}
+
+function memoryLack({ resources: { memory, memorybudget } }: Host): string {
+  const availableMiB = memorybudget?.available ?? Infinity;
+  return availableMiB < Math.max(MEMORY_LOW_MIB, MEMORY_LOW_SHARE * memory.total)
+    ? `has only ${availableMiB} MiB of memory available, so guests may be swapped out or killed`
+    : "";
+}
+
+function conntrackLack(libc: ExhaustionOptions["libc"]): string {
+  const count = Number(libc.findKernelFile(`${CONNTRACK_FILES}count`));
+  const limit = Number(libc.findKernelFile(`${CONNTRACK_FILES}max`));
+  return limit > 0 && count >= CONNTRACK_FULL_SHARE * limit
+    ? `tracks ${count} of at most ${limit} connections; beyond that, it drops new ones`
+    : "";
+}
+
+async function spaceLack(libc: ExhaustionOptions["libc"], directories: readonly string[]): Promise<string> {
+  const lacks: string[] = [];
+  for (const directory of directories) {
+    const facts = await libc.fileSystem(directory);
+    if (facts === undefined) continue;
+    const free = Math.floor(facts.available / MIB);
+    if (isFull({ capacity: facts.capacity / MIB, free })) lacks.push(`${free} MiB in ${directory}`);
+    else if (lacksInodes(facts)) lacks.push(`${facts.inodes?.free} inodes in ${directory}`);
+  }
+  return lacks.length === 0 ? "" : `is running out of disk space: it has ${lacks.join(", ")}`;
+}
