@@ -6,6 +6,7 @@ import "../lab/migration_faults_test.ts";
 import "../lab/migration_test.ts";
 import "../lab/mount_test.ts";
 import "../lab/setup_test.ts";
+import "../unit/cluster/gossip/prototype_convergence_test.ts";
 import "../unit/cluster/recertification_test.ts";
 import "../unit/features/ha/model/decide/small_model_test.ts";
 import "../unit/features/ha/model/simulate/fencing_test.ts";

@@ -75,6 +75,11 @@ export class ClusterSim implements Disposable {
     assert.notEqual(ms, undefined, "the cluster does not come together");
   }
 
+  /** The time on a correct clock. */
+  clock(): number {
+    return BEGINNING + Math.round(this.time.now());
+  }
+
   /** Adds a host without starting it. */
   add(): SimHost {
     const host = new SimHost(this, this.hosts.length);
@@ -174,7 +179,7 @@ export class SimHost {
 
   /** Returns the time of its clock. */
   clock(): number {
-    return BEGINNING + Math.round(this.#sim.time.now()) + this.skewMs;
+    return this.#sim.clock() + this.skewMs;
   }
 
   /** Starts its daemon, which only has the data of libvirt. */

@@ -17,6 +17,11 @@ const ENDED_MAX = 10_000;
  * gone.
  */
 const FORGOTTEN_MS = 5 * 60_000;
+/**
+ * Likewise, after two missed repetitions, for a VM that has just moved. The source of a migration still
+ * reports its domain after the target has, so the latest record may be from the host that the VM has left.
+ */
+const MOVED_MS = 35_000;
 /** After this time a host has sent each of its VMs once. */
 const TOLD_MS = 20_000;
 
@@ -38,8 +43,8 @@ export class PrototypeHosts implements Disposable {
   readonly #inventory: Inventory;
   readonly #timers: Timers;
   readonly #clock: Clock;
-  /** When each VM of each host was last reported. */
-  readonly #heard = new Map<string, Map<string, number>>();
+  /** When each VM of each host expires, unless it is reported again. */
+  readonly #expiries = new Map<string, Map<string, number>>();
   /** By VM, in the order in which they were noticed. */
   readonly #ended = new Map<string, Ended>();
   readonly #watch: Disposable;
@@ -53,7 +58,7 @@ export class PrototypeHosts implements Disposable {
     this.#clock = o.clock ?? systemClock;
     this.#watch = o.inventory.watch({
       claim: (_host, uuid, claim) => {
-        if (claim && this.#heard.size > 0) this.#supersede(uuid, claim);
+        if (claim && this.#expiries.size > 0) this.#supersede(uuid, claim);
       },
     });
   }
@@ -70,6 +75,7 @@ export class PrototypeHosts implements Disposable {
         const known = this.#inventory.host(record.host.uuid);
         const host = { ...record.host, ts: ts(record.host) };
         if (known && known.ts > host.ts) return;
+        this.sweep(host.uuid);
         return this.#inventory.putHost(hostOf(host, known, HostState.active));
       }
       case "vm": {
@@ -98,16 +104,16 @@ export class PrototypeHosts implements Disposable {
 
   /** Deletes what is known of a host. */
   forget(host: string): void {
-    this.#heard.delete(host);
+    this.#expiries.delete(host);
     this.#since.delete(host);
   }
 
   /** Removes the VMs that an active host has not repeated. */
   sweep(host: string): void {
-    const heard = this.#heard.get(host);
-    for (const [uuid, at] of heard ?? []) {
-      if (at > this.#timers.now() - FORGOTTEN_MS) continue;
-      heard?.delete(uuid);
+    const expiries = this.#expiries.get(host);
+    for (const [uuid, expiry] of expiries ?? []) {
+      if (expiry > this.#timers.now()) continue;
+      expiries?.delete(uuid);
       this.#inventory.removeVm(uuid, Infinity, host);
     }
   }
@@ -116,17 +122,28 @@ export class PrototypeHosts implements Disposable {
     const claims = this.#inventory.claimsOf(host);
     const known = claims.get(uuid);
     if (known ? known.ts > ts : claims.size >= HOST_VMS_MAX) return;
-    if (runstate === Runstate.deleted) this.#end(uuid, ts);
-    else if (!known && this.#isOver(uuid, ts)) return;
-    const heard = this.#heard.get(host) ?? new Map<string, number>();
-    this.#heard.set(host, heard);
     if (runstate === Runstate.deleted) {
-      heard.delete(uuid);
+      this.#end(uuid, ts);
+      this.#expireSoon(uuid);
+    } else if (!known && this.#isOver(uuid, ts)) return;
+    const expiries = this.#expiries.get(host) ?? new Map<string, number>();
+    this.#expiries.set(host, expiries);
+    if (runstate === Runstate.deleted) {
+      expiries.delete(uuid);
       this.#inventory.removeVm(uuid, ts, host);
     } else if (vm) {
-      heard.set(uuid, this.#timers.now());
+      expiries.set(uuid, this.#timers.now() + (this.#mayHaveLeft(uuid, host) ? MOVED_MS : FORGOTTEN_MS));
       this.#inventory.putVm(vm);
     }
+  }
+
+  /** Whether another host has the VM too, or it was moved or deleted a moment ago. */
+  #mayHaveLeft(uuid: string, host: string): boolean {
+    const endedAt = this.#ended.get(uuid)?.at ?? -Infinity;
+    return endedAt > this.#timers.now() - MOVED_MS ||
+      this.#inventory.claimsTo(uuid).some((other) =>
+        other.host !== host && other.cstate === HostState.active
+      );
   }
 
   /**
@@ -145,16 +162,23 @@ export class PrototypeHosts implements Disposable {
    * newer time counts. The record of a virtxd host always wins, unless the VM is migrating.
    */
   #supersede(uuid: string, by: VmEntry): void {
-    const isPrototype = this.#heard.has(by.host);
+    const isPrototype = this.#expiries.has(by.host);
     if (!isPrototype && !isSettled(by)) return;
     const others = [...this.#inventory.claimsTo(uuid)].filter(({ host }) =>
-      host !== by.host && this.#heard.has(host)
+      host !== by.host && this.#expiries.has(host)
     );
     for (const { host, ts } of others) {
       if (isPrototype && ts >= by.ts) continue;
       this.#end(uuid, ts);
-      this.#heard.get(host)?.delete(uuid);
+      this.#expiries.get(host)?.delete(uuid);
       this.#inventory.removeVm(uuid, ts, host);
+    }
+  }
+
+  /** A deleted VM may still be listed on the host that it had left before. */
+  #expireSoon(uuid: string): void {
+    for (const { host } of this.#inventory.claimsTo(uuid)) {
+      this.#expiries.get(host)?.set(uuid, this.#timers.now() + MOVED_MS);
     }
   }
 
