@@ -45,6 +45,7 @@ export async function runPart(part: Part, options: RunOptions): Promise<PartRun>
       ...NEED_NO_NETWORK.test(part.name) ? WITH_OWN_LOOPBACK : [],
       ...part.needs.length > 0 ? ["env", `VIRTX_TEST_PROGRAM=${ROOT}/dist/bundle/main.js`] : [],
       ...[Deno.execPath(), "test", "--allow-all", "--no-check", `--config=${ROOT}/deno.json`],
+      `--preload=${ROOT}/tests/support/preload.ts`,
       `--junit-path=${report}`,
       ...part.files.length === 1 ? part.files : [await joined(part.files, scratch)],
     ]);

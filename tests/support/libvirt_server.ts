@@ -19,9 +19,9 @@ export const SERVED_XML = "<domain/>", SERVED_TITLE = "Served";
 
 /** The UUID of another domain that a {@link LibvirtServer} knows, shut off like the first. */
 export function otherDomain(number: number): string {
-  return `5e7e9c3a-0000-4000-8000-${OTHERS}${number.toString(16).padStart(8, "0")}`;
+  return `${OTHERS}${number.toString(16).padStart(8, "0")}`;
 }
-const OTHERS = "0e0e";
+const OTHERS = "5e7e9c3a-0000-4000-8000-0e0e";
 
 /** Procedures of libvirt's remote protocol, as far as the server knows them. */
 export const Procedure = {
@@ -329,7 +329,7 @@ function answerTo({ procedure, body }: Call): Answer {
       return answer.int(body.getInt32(0));
     case Procedure.lookupByUuid: {
       const uuid = formatUuid(new Uint8Array(body.buffer, body.byteOffset, 16));
-      if (uuid === SERVED_DOMAIN.uuid || uuid.includes(OTHERS)) return writeDomain(answer, uuid);
+      if (uuid === SERVED_DOMAIN.uuid || uuid.startsWith(OTHERS)) return writeDomain(answer, uuid);
       return { code: ErrorCode.noDomain, message: `no domain with matching uuid '${uuid}'` };
     }
     case Procedure.getInfo: // state, memory at most and now, processors, nanoseconds

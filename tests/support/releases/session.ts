@@ -111,6 +111,12 @@ export function covers(later: readonly Exchange[], earlier: readonly Exchange[])
   });
 }
 
+/** The recorded jobs run at 2:30, and would then block the lines that change their VMs. */
+async function outwaitNightlyJobs(): Promise<void> {
+  const remainingMs = new Date().setHours(2, 31, 0) - Date.now();
+  if (remainingMs > 0 && remainingMs < 10 * 60_000) await sleep(remainingMs);
+}
+
 /**
  * Runs a recorded session again, and returns what a program would miss.
  * @param prelude shell commands before each line
@@ -118,6 +124,7 @@ export function covers(later: readonly Exchange[], earlier: readonly Exchange[])
 export async function replay(desk: Desk, session: readonly Exchange[], prelude = ""): Promise<string[]> {
   const breaks: string[] = [];
   for (const { line, code, shape } of session) {
+    if (line.includes("--schedule 2:30")) await outwaitNightlyJobs();
     await desk.cluster.agreed();
     const deadline = new Deadline(READS.test(line) && breaks.length === 0 ? LAG_MS : 0);
     for (;; await sleep(500)) {

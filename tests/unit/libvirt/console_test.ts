@@ -205,7 +205,8 @@ Deno.test("a console that is taken, or whose guest is off, is a conflict; other 
   assert.equal((await refusal(hypervisor.console(uuid, { force: true }))).kind, "conflict");
   server.failures.set(Procedure.openConsole, { code: 1, message: "cannot find character device" });
   assert.equal((await refusal(hypervisor.console(uuid, { force: false }))).kind, "refused");
-  assert.equal((await refusal(hypervisor.console(crypto.randomUUID(), { force: false }))).kind, "not_found");
+  const unknown = "00000000-0e0e-4000-8000-000000000000";
+  assert.equal((await refusal(hypervisor.console(unknown, { force: false }))).kind, "not_found");
 });
 
 Deno.test("there are no more consoles than can be served; one that is closed makes room", async () => {

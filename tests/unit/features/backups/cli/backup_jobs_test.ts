@@ -25,7 +25,7 @@ Deno.test("a job that could not work is refused, and VMs without a job are liste
   await virtx("vm create --name web --memory 64MiB --disk size=1MiB");
   for (
     const [flags, isListed] of Object.entries({
-      "--all --schedule 2:30": false,
+      [`--all --schedule ${(new Date().getHours() + 12) % 24}:30`]: false,
       "--exclude web": true,
       "--exclude none": false,
       "--disable": true,

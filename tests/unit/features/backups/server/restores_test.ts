@@ -45,6 +45,11 @@ Deno.test("a restore is one operation that does what its dry run has shown", asy
     "vm create --name two --memory 64MiB --disk size=1MiB --disk size=1MiB --autostart yes --backup-every 7d " +
       "--custom env=prod",
   );
+  // The schedule's first backup is due at once, and would block whichever step it met.
+  await until("the scheduled backup", async () => {
+    const { items } = (await api("/operations")).body;
+    return items.find(({ op, te }: { op: string; te: number }) => op === "VmBackup" && te > 0);
+  }, 120_000);
   await onDisks("write", "two", 1, 2);
   const uuid = await uuidOf("two");
   const ids = (await disksOf("two")).map(({ id }) => id);
