@@ -47,8 +47,8 @@ export async function ensurePackages(progress: Progress, more: readonly string[]
 }
 
 /** Like {@link ensurePackages}, but only what the demo uses. */
-export async function ensureDemoPackages(progress: Progress): Promise<void> {
-  await ensureOnly(progress, demoPackages(await thisRelease()));
+export async function ensureDemoPackages(progress: Progress, more: readonly string[] = []): Promise<void> {
+  await ensureOnly(progress, [...demoPackages(await thisRelease()), ...more]);
 }
 
 /** Like {@link ensurePackages}, but without the packages of the lab. */

@@ -4,11 +4,14 @@
  * the tests: each as root, all else as the user who calls. The last line is always `N passed, N failed`;
  * exits 1 unless all passed. See lib/docs/internals/testing.md.
  *
- *     PATH          a file or directory below tests/. By default unit and lab, and fresh if CI is set
+ *     PATH          a file or directory below tests/. By default the quick unit tests and the main labs
+ *     rest          the other unit and lab tests, and fresh if CI is set
+ *     --quick       shortens the walks among the long tests, and leaves out the other heavy files
+ *     --no-build    uses the executable that the previous run has built
  *     --changed     only the tests that depend on what differs from the branch main
  *     --resume      only the tests that have not passed since what they depend on last changed
  *     --shard i/n   only the i-th of n shards of about equal length
- *     --seed N      repeats the random choices of the run with that seed
+ *     --seed N      makes other random choices than with the default seed, 1
  *     --record      writes the measured durations to scripts/test/durations.json
  *     --list        shows what would run, and how long it would take
  */
@@ -23,7 +26,7 @@ import { inputDigests, Passes } from "./test/passes.ts";
 import { planRun } from "./test/plan.ts";
 import { installFor } from "./test/prerequisites.ts";
 import { Recorder } from "./test/recorder.ts";
-import { settingsIn } from "./test/repeat.ts";
+import { denoCommand, settingsIn } from "./test/repeat.ts";
 import { runPlan } from "./test/run_plan.ts";
 import { inStartOrder } from "./test/schedule.ts";
 import { changedFiles, readSourceTree, testFiles } from "./test/source_tree.ts";
@@ -33,6 +36,7 @@ async function main(): Promise<number> {
   if (options.seed !== undefined) Deno.env.set("VIRTX_TEST_SEED", options.seed);
   // Has some tests try all their cases.
   if (options.paths.some((path) => /^tests\/long\b/.test(path))) Deno.env.set("VIRTX_TEST_LONG", "1");
+  if (options.quick) Deno.env.set("VIRTX_TEST_QUICK", "1");
   const env = Deno.env.toObject();
 
   const tree = readSourceTree(ROOT);
@@ -54,13 +58,15 @@ async function main(): Promise<number> {
   print(`${notes.join("\n")}\n`);
   if (options.list) return 0;
 
-  await installFor(parts.flatMap(({ files }) => files), printedProgress);
+  await installFor(parts.flatMap(({ files }) => files), dependencies, printedProgress);
+  const invocation = { execPath: Deno.execPath(), version: Deno.version.deno, env };
   const outcome = await runPlan(parts, {
-    invocation: { execPath: Deno.execPath(), version: Deno.version.deno, env },
+    invocation,
     passes,
     recorder: options.record ? new Recorder(durations, tree) : undefined,
   });
-  print(closingLines(outcome));
+  const rest = `To run the rest of the suite: ${denoCommand(["task", "test", "rest"], invocation)}`;
+  print(closingLines(outcome, options.tier === "default" ? [rest] : []));
   return outcome.failed === 0 ? 0 : 1;
 }
 

@@ -37,26 +37,35 @@ const LAB_PACKAGES = [
 
 /**
  * What tests and other labs need beyond that: the tools of further features and faults, those that show a
- * terminal and a manual page, and systemd to check the unit.
+ * terminal and a manual page, and systemd to check the unit. Each has the files through which unit and lab
+ * tests use it, so that a run installs only what it needs.
  */
-const BEYOND_DEMO = [
-  "bindfs",
-  "bzip2",
-  "groff-base",
-  "iperf3",
-  "ipmitool",
-  "libfaketime",
-  "lzop",
-  "openipmi", // with ipmi_sim
-  "python3-aiosmtpd",
-  "restic",
-  "strace",
-  "systemd",
-  "tcpdump",
-  "tgt",
-  "tmux",
-  "xfsprogs",
-];
+export const BEYOND_DEMO: Readonly<Record<string, readonly string[]>> = {
+  "bindfs": ["tests/lab/mount_test.ts", "tests/lab/support/fuse_storage.ts"],
+  "bzip2": ["tests/unit/storage/imports/images_test.ts"],
+  "groff-base": ["tests/unit/cli/help/help_test.ts"],
+  "iperf3": [],
+  "ipmitool": ["tests/support/bmc.ts"],
+  "libfaketime": ["scripts/lab/faults/clock.ts"],
+  "lzop": ["tests/lab/support/foreign_archives.ts", "tests/unit/storage/imports/images_test.ts"],
+  "openipmi": ["tests/support/bmc.ts"], // with ipmi_sim
+  "python3-aiosmtpd": ["tests/support/smtp_server.ts"],
+  "restic": [
+    "scripts/lab/lab.ts",
+    "lib/features/backups/server/targets.ts",
+    "tests/unit/features/backups/server/restic_test.ts",
+  ],
+  "strace": [
+    "tests/support/traced.ts",
+    "tests/unit/api/history_scaling_test.ts",
+    "tests/unit/api/scaling_test.ts",
+  ],
+  "systemd": ["scripts/lab/lab.ts", "tests/unit/setup/settings_test.ts"],
+  "tcpdump": ["tests/lab/support/outside_traffic.ts", "tests/lab/tls_migration_test.ts"],
+  "tgt": ["scripts/lab/iscsi_target.ts"],
+  "tmux": ["tests/lab/support/lab_terminal.ts"],
+  "xfsprogs": [],
+};
 
 /** Packages that Debian 13 and later versions have split off from those above, or from essential ones. */
 const SPLIT_OFF = [
@@ -83,5 +92,5 @@ export function demoPackages(release: string): readonly string[] {
 
 /** Like {@link demoPackages}, with all that any lab or test needs. */
 export function labPackages(release: string): readonly string[] {
-  return [...demoPackages(release), ...BEYOND_DEMO];
+  return [...demoPackages(release), ...Object.keys(BEYOND_DEMO)];
 }

@@ -62,6 +62,15 @@ export class Dependencies {
     return changed.some((path) => inputs.has(path) || !this.#tree.has(path) && inputs.has(dirname(path)));
   }
 
+  /** The files that these tests import or name, however indirectly, without directories. */
+  loadedBy(tests: readonly string[]): ReadonlySet<string> {
+    const reached = new Set(tests);
+    for (const path of reached) {
+      for (const reference of this.#referencesOf(path)) if (this.#tree.has(reference)) reached.add(reference);
+    }
+    return reached;
+  }
+
   /** Whether a test itself imports or names a file. */
   names(test: string, path: string): boolean {
     return this.#referencesOf(test).includes(path);

@@ -1,10 +1,16 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { parseArgs } from "node:util";
+import type { Tier } from "./tiers.ts";
 
 /** The command line of `deno task test`. */
 export interface Options {
   /** Files and directories, relative to the project. */
   readonly paths: readonly string[];
+  /** Narrows the paths down. */
+  readonly tier: Tier | undefined;
+  readonly quick: boolean;
+  /** False if dist/ is up to date. */
+  readonly build: boolean;
   readonly seed: string | undefined;
   /** Counted from 1. */
   readonly shard: { readonly index: number; readonly count: number } | undefined;
@@ -20,9 +26,12 @@ export function parseOptions(args: readonly string[], { isCi }: { readonly isCi:
   const { values, positionals } = parseArgs({
     args: [...args],
     allowPositionals: true,
+    allowNegative: true,
     options: {
       seed: { type: "string" },
       shard: { type: "string" },
+      quick: flag,
+      build: { type: "boolean", default: true },
       changed: flag,
       resume: flag,
       record: flag,
@@ -33,13 +42,20 @@ export function parseOptions(args: readonly string[], { isCi }: { readonly isCi:
   if (values.record && values.shard !== undefined) {
     throw new Error("--record cannot be combined with --shard: new durations move files between the shards");
   }
+  if (values.record && values.quick) {
+    throw new Error("--record cannot be combined with --quick: the durations are those of full runs");
+  }
+  const isRest = positionals.includes("rest");
+  if (isRest && positionals.length > 1) throw new Error("rest cannot be combined with paths");
+  const isDefault = positionals.length === 0 && !values.changed;
   // A shell completes the names of files with their directory.
   const named = positionals.map((path) => path.replace(/^(\.\/)?tests\/|\/+$/g, ""))
-    .flatMap((path) => path === "long" ? ["long", "fresh"] : [path]);
-  const paths = named.length > 0 ? named : ["unit", "lab", ...isCi ? ["fresh"] : []];
+    .flatMap((path) => path === "long" && !values.quick ? ["long", "fresh"] : [path]);
+  const paths = named.length > 0 && !isRest ? named : ["unit", "lab", ...isCi ? ["fresh"] : []];
   return {
     ...values,
     paths: paths.map((path) => `tests/${path}`),
+    tier: isRest ? "rest" : isDefault ? "default" : undefined,
     seed: values.seed,
     shard: values.shard === undefined ? undefined : parseShard(values.shard),
   };

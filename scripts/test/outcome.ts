@@ -35,8 +35,8 @@ export function afterRetry(part: string, first: Outcome, second: Outcome): Outco
   return { ...second, flaky: [[part, summary(first.failures), ...first.repeat ?? []].join("\n")] };
 }
 
-/** The end of the output. Its last line is always `N passed, N failed`. */
-export function closingLines(outcome: Outcome): string {
+/** The end of the output. Its last line is always `N passed, N failed`, after the advice. */
+export function closingLines(outcome: Outcome, advice: readonly string[] = []): string {
   const { passed, failed, failures, repeat = [], flaky = [], skipped = [] } = outcome;
   const list = (title: string, items: readonly string[]): readonly string[] =>
     items.length === 0
@@ -48,6 +48,7 @@ export function closingLines(outcome: Outcome): string {
     ...failures.length > 0 ? [`== In short\n${summary(failures)}`] : [],
     ...repeat.length > 0 ? [["To repeat:", ...repeat].join("\n  ")] : [],
     ...list("flaky (passed only on a retry)", flaky),
+    ...advice,
     `${passed} passed, ${failed} failed`,
   ].map((block) => `\n${block}\n`).join("");
 }

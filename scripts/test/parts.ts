@@ -18,7 +18,7 @@ export interface Part {
   readonly exclusive?: "alone" | "installing";
 }
 
-const BUILD = "build";
+export const BUILD = "build";
 const GUESTS = "guests";
 export const CHECK = "check";
 

@@ -3,9 +3,11 @@ import { testsOfChange } from "./changed.ts";
 import type { Dependencies } from "./dependencies.ts";
 import type { Durations } from "./durations.ts";
 import type { Options } from "./options.ts";
-import { checkStep, type Part, stepsFor, testParts, typesStep } from "./parts.ts";
+import { BUILD, checkStep, type Part, stepsFor, testParts, typesStep } from "./parts.ts";
+import { quickRotation, type Rotation, WALK_LENGTH } from "./rotation.ts";
 import { expectedSeconds } from "./schedule.ts";
 import { SHARD_CORES, SHARD_LIMIT_SECONDS, shardSeconds, shardsNeeded, shardsOf } from "./shards.ts";
+import { tierOf } from "./tiers.ts";
 
 /** What is known before a run. */
 export interface Facts {
@@ -32,12 +34,14 @@ const PROGRAMS = ["tests/support/program.ts", "scripts/executable.ts"];
 const SHARED_LAB = ["tests/lab/support/shared_lab.ts"];
 
 export function planRun(options: Options, facts: Facts): Plan {
-  const { durations, dependencies, changed, cores } = facts;
+  const { dependencies, changed, cores } = facts;
+  const { files: selected, durations } = select(options, facts);
   const notes: string[] = [];
-  const runProgram = new Set(facts.files.filter((file) => dependencies.isAffected(file, PROGRAMS)));
-  const labFiles = facts.files.filter((file) => file.startsWith("tests/lab/"));
+  if (options.quick) notes.push(`--quick leaves out ${facts.files.length - selected.length} heavy files.`);
+  const runProgram = new Set(selected.filter((file) => dependencies.isAffected(file, PROGRAMS)));
+  const labFiles = selected.filter((file) => file.startsWith("tests/lab/"));
   const shareLabs = new Set(labFiles.filter((file) => dependencies.isAffected(file, SHARED_LAB)));
-  let files = facts.files;
+  let files = selected;
   // Shards come first: what has changed or passed differs between the machines that run them.
   const all = testParts(files, durations, runProgram, shareLabs);
   if (options.shard) {
@@ -56,7 +60,8 @@ export function planRun(options: Options, facts: Facts): Plan {
     );
   }
   const tests = testParts(files, durations, runProgram, shareLabs);
-  const parts = [...stepsFor(tests, durations), ...checksFor(options, files, facts), ...tests];
+  const steps = stepsFor(tests, durations).filter(({ name }) => options.build || name !== BUILD);
+  const parts = [...steps, ...checksFor(options, files, facts), ...tests];
   const guessed = files.filter((file) => durations.get(file)?.estimated ?? !durations.has(file)).length;
   notes.push(
     `${files.length} test files. Expected time on ${cores} idle cores: ${
@@ -67,8 +72,15 @@ export function planRun(options: Options, facts: Facts): Plan {
   return { parts, notes };
 }
 
+function select({ tier, quick }: Options, { files, durations, dependencies }: Facts): Rotation {
+  const inTier = files.filter((file) => tier === undefined || tierOf(file, durations) === tier);
+  if (!quick) return { files: inTier, durations };
+  return quickRotation(inTier, durations, (file) => dependencies.names(file, WALK_LENGTH));
+}
+
 /** A whole suite gets the whole check, once. A selection gets a check of its types. */
 function checksFor(options: Options, files: readonly string[], facts: Facts): readonly Part[] {
+  if (options.tier === "rest" || options.quick) return []; // they follow the default tier, which has it
   const isSuite = options.paths.some((path) => /^tests\/(?!stock$)[^/]+$/.test(path));
   if (isSuite && !options.changed) {
     return (options.shard?.index ?? 1) === 1 ? [checkStep(facts.durations)] : [];

@@ -1,22 +1,37 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { CEPH_PACKAGES } from "../lab/ceph.ts";
-import { BROWSER_PACKAGES, ensurePackages, FRESH_ROOT_PACKAGES } from "../packages.ts";
+import { BROWSER_PACKAGES, ensureDemoPackages, FRESH_ROOT_PACKAGES } from "../packages.ts";
+import { BEYOND_DEMO } from "../packages/names.ts";
 import type { Progress } from "../progress.ts";
 import { asRoot } from "../root.ts";
+import type { Dependencies } from "./dependencies.ts";
 import { guestfsEnvironment } from "./guestfs.ts";
 import { keycloakArchive } from "./keycloak.ts";
 
-/** Installs and downloads what these test files need. */
-export async function installFor(files: readonly string[], progress: Progress): Promise<void> {
+/** The Debian packages that these test files need, beyond those of the demo. */
+export function packagesFor(files: readonly string[], dependencies: Dependencies): readonly string[] {
   const has = (pattern: RegExp) => files.some((file) => pattern.test(file));
-  await ensurePackages(progress, [
+  const loaded = dependencies.loadedBy(files);
+  const isUsed = (users: readonly string[]) =>
+    has(/^tests\/(?!unit|lab|fresh)/) || users.some((user) => loaded.has(user));
+  return [
+    ...Object.entries(BEYOND_DEMO).filter(([, users]) => isUsed(users)).map(([name]) => name),
     ...has(/^tests\/(debians|fresh|long|stock)\//) ? FRESH_ROOT_PACKAGES : ["git"],
     // Other long tests than those named after them use a browser or Ceph too.
     ...has(/^tests\/(lab\/(.*\/)?page_|long\/)/) ? BROWSER_PACKAGES : [],
     ...has(/^tests\/(lab\/(.*\/)?(ceph|rbd)|long\/)/) ? CEPH_PACKAGES : [],
-  ]);
-  if (has(/^tests\/long\/page_sso/)) await keycloakArchive(progress);
+  ];
+}
+
+/** Installs and downloads what these test files need. */
+export async function installFor(
+  files: readonly string[],
+  dependencies: Dependencies,
+  progress: Progress,
+): Promise<void> {
+  await ensureDemoPackages(progress, packagesFor(files, dependencies));
+  if (files.includes("tests/long/page_sso_test.ts")) await keycloakArchive(progress);
   // Browser tests have no network.
-  if (has(/^tests\/long\/page_weekly_cluster/)) await guestfsEnvironment();
+  if (files.includes("tests/long/page_weekly_cluster_test.ts")) await guestfsEnvironment();
   await asRoot([]); // sudo asks now, rather than when all is built
 }

@@ -2,14 +2,14 @@
 import assert from "node:assert/strict";
 import { inFreshRoot, leftBehind, readmeCommand, WATCH } from "../fresh/support/fresh_root.ts";
 
-/** Together these install all packages of `task test`, build, and run as root, in a lab and beside Ceph. */
+/** Together these install packages, build, and run as root, in a lab and beside Ceph. */
 const SMOKE_TEST = "unit/main_test.ts lab/readme_test.ts lab/page_test.ts lab/ceph_test.ts";
 
 for (const suite of ["bookworm", "trixie"] as const) {
   for (const user of ["root", "user"]) {
     const isWhole = suite === "trixie" && user === "user";
     Deno.test(`on a new ${suite} ${isWhole ? "all tests pass" : "a smoke test passes"} as ${user}`, async () => {
-      const command = `${await readmeCommand("task test")} ${isWhole ? "" : SMOKE_TEST}`;
+      const command = `${await readmeCommand("task test")} ${isWhole ? "unit lab" : SMOKE_TEST}`;
       const { code, output, end } = await inFreshRoot(
         { suite, ...(user !== "root" && { as: user }) },
         `${WATCH} ${command}; code=$?; left_alone; exit $code`,

@@ -3,11 +3,12 @@
 import assert from "node:assert/strict";
 import { type ActionName, walk } from "../lab/support/data_model/walk.ts";
 import { versionBefore } from "./support/version_before.ts";
+import { walkLength } from "../support/walk_length.ts";
 
-const STEPS = Number(Deno.env.get("VIRTX_TEST_STEPS") ?? 2_000);
+const STEPS = walkLength("VIRTX_TEST_STEPS", 2_000);
 const SEED = Number(Deno.env.get("VIRTX_TEST_SEED") ?? 1);
 /** Each walk ends by recovering all that is left, so several short ones check more than a long one. */
-const STEPS_PER_WALK = 250;
+const STEPS_PER_WALK = Math.min(250, STEPS);
 const RELEASE_0_3_0 = "b9548cb0";
 
 Deno.test("every disk, variables file and TPM holds what the model expects", async (t) => {

@@ -13,10 +13,11 @@ import { untilJoined } from "../lab/support/leased_lab.ts";
 import { ServingGuest } from "../lab/support/serving_guest.ts";
 import { TestLab } from "../lab/support/test_lab.ts";
 import { seededRandom } from "../support/virtual_time.ts";
+import { walkLength } from "../support/walk_length.ts";
 
-const STEPS = Number(Deno.env.get("VIRTX_TEST_STEPS") ?? 500);
+const STEPS = walkLength("VIRTX_TEST_STEPS", 500);
 /** A Linux guest takes far longer for each step. */
-const GUEST_STEPS = Number(Deno.env.get("VIRTX_TEST_GUEST_STEPS") ?? 50);
+const GUEST_STEPS = walkLength("VIRTX_TEST_GUEST_STEPS", 50);
 const SEED = Number(Deno.env.get("VIRTX_TEST_SEED") ?? 1);
 
 Deno.test("each revert gives the data of its moment, clones are independent, and no file is left", async () => {

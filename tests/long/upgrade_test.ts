@@ -1,56 +1,28 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
-import { isDeepStrictEqual } from "node:util";
 import {
   DiskManagement,
   DiskProvisioning,
   Firmware,
-  MigrationState,
   MigrationType,
   Runstate,
 } from "../../lib/model/enums.ts";
 import type { Vmdef } from "../../lib/model/vm.ts";
 import { imagesOf } from "../../scripts/lab/images.ts";
-import { until } from "../../scripts/lab/until.ts";
 import { CliHost } from "../lab/support/cli_host.ts";
-import { LabCluster } from "../lab/support/lab_cluster.ts";
+import type { LabCluster } from "../lab/support/lab_cluster.ts";
 import type { LabDaemonOptions } from "../lab/support/lab_daemon.ts";
-import { untilJoined } from "../lab/support/leased_lab.ts";
 import { MigrationCluster, Traveller } from "../lab/support/migration_cluster.ts";
-import { TestLab } from "../lab/support/test_lab.ts";
+import { arrives, isWell, SETTLE_MS, sharesCluster } from "../lab/support/mixed_cluster.ts";
 import { FIRST_RELEASE, recordings } from "../support/releases/recordings.ts";
-import { PATTERNS } from "../support/releases/stored_state.ts";
 import { disk, SMALL_VMDEF } from "../support/vmdef_examples.ts";
-import { versionBefore } from "./support/version_before.ts";
+import { PREVIOUS_RELEASE, versionBefore } from "./support/version_before.ts";
 
 const COLD = { migration_type: MigrationType.cold };
-/** Longer than a host takes to look at its storage again. */
-const SETTLE_MS = 30_000;
-/** The expected answer of /readyz. */
-const WELL = { ready: true, degraded: [] };
 
 function vmdef(name: string, but: Partial<Vmdef> = {}): Vmdef {
   const made = { man: DiskManagement.managed, prov: DiskProvisioning.thin, size: 8 };
   return { ...SMALL_VMDEF, name, osdisk: disk(`/vms/ds/${name}.qcow2`, made), ...but };
-}
-
-/**
- * Makes sure that every host is ready, and that none says of itself or of another that something is wrong.
- */
-async function isWell(cluster: LabCluster): Promise<void> {
-  for (const n of cluster.numbers) {
-    let said: unknown;
-    await until(`host ${n} to be well`, async () => {
-      said = await (await cluster.daemon(n).fetch("/readyz")).json();
-      return isDeepStrictEqual(said, WELL) || undefined;
-    }, SETTLE_MS).catch((cause) => assert.fail(`${cause}: ${JSON.stringify(said)}`));
-  }
-}
-
-async function arrives(traveller: Traveller, to: number, by: number, options = {}): Promise<void> {
-  await traveller.begin(to, options, by);
-  const { state, reason } = await traveller.ended(by);
-  assert.deepEqual([state, reason], [MigrationState.completed, ""]);
 }
 
 /**
@@ -227,100 +199,9 @@ Deno.test("a cluster is upgraded host by host while a VM runs, and taken back", 
 });
 
 for (const [release, { commit }] of recordings<{ commit: string }>("release.json")) {
-  if (release === FIRST_RELEASE) continue;
+  if (release === FIRST_RELEASE || release === PREVIOUS_RELEASE.version) continue; // that one is a lab test
   Deno.test(
     `${release} shares a secured cluster, and reads what this version writes`,
     (t) => sharesCluster(t, release, commit),
   );
-}
-
-async function sharesCluster(t: Deno.TestContext, release: string, commit: string): Promise<void> {
-  const before = { executable: await versionBefore(commit) };
-  await using lab = await TestLab.up({ hosts: 2, sanlock: true });
-  await using cluster = await LabCluster.start(lab, before);
-  await untilJoined(cluster);
-  const web = await Traveller.idle(cluster, "web");
-  await web.start();
-  await cluster.startDaemon(1);
-  await cluster.complete();
-  const [one, two] = [await CliHost.set(cluster, 1), await CliHost.set(cluster, 2)];
-  const run = async (desk: CliHost, ...lines: string[]) => {
-    for (const line of lines) {
-      await desk.must(PATTERNS + line);
-      await cluster.agreed();
-    }
-  };
-  const create = "virtx vm create --memory 64MiB --disk size=1MiB --name";
-
-  await t.step("a running VM migrates both ways", async () => {
-    for (const to of [2, 1]) {
-      await arrives(web, to, to);
-      await web.restsOn(to, Runstate.running, SETTLE_MS);
-    }
-  });
-
-  await t.step("either client manages VMs of the other version", async () => {
-    for (const [desk, host] of [[one, "virt2"], [two, "virt1"]] as const) {
-      await run(
-        desk,
-        `${create} on-${host} --host ${host}`,
-        `virtx vm update on-${host} --memory 96MiB`,
-        `virtx vm start on-${host}`,
-        `virtx vm migrate on-${host} --host ${desk.host.name}`,
-        `virtx vm kill on-${host} --yes`,
-        `virtx vm delete on-${host} --storage --now --yes`,
-      );
-    }
-    await isWell(cluster);
-  });
-
-  await t.step("a create that is forwarded to the release avoids the disk of an earlier VM", async () => {
-    await run(one, `${create} reused --host virt2`, "virtx vm delete reused --yes");
-    await run(one, `${create} reused --host virt2`);
-    assert.match(await one.must("virtx vm get reused"), /reused[/.]disk1\.qcow2/);
-    await run(one, "virtx vm delete reused --storage --now --yes");
-  });
-
-  await t.step("the release runs a tuned VM, and continues from its memory snapshot", async () => {
-    await run(
-      one,
-      `${create} tuned --host virt1 --cpus 2 --cpu-model maximum --net bridge=br0 --os windows`,
-      "put tuned 0 4 && virtx vm start tuned && virtx snapshot create tuned one --memory",
-      // 0.2.0 cannot read overlays with subclusters.
-      `qemu-img info -U /vms/ds/tuned/*.layer-*.qcow2 | grep 'extended l2: ${release !== "0.2.0"}'`,
-      "virtx vm migrate tuned --host virt2",
-    );
-    await run(
-      two,
-      "virtx snapshot revert tuned one --yes && virtx vm kill tuned --yes",
-      "virtx vm update tuned --description kept && virtx snapshot delete tuned one --yes && has tuned 0 4",
-      "virtx vm migrate tuned --host virt1",
-    );
-    assert.match(await one.must("virtx vm modernize tuned"), /up to date/);
-    assert.doesNotMatch(await one.must("virtx vm export tuned"), /queues/);
-  });
-
-  await t.step("after a downgrade, snapshots, backups, trash, HA and tokens still work", async () => {
-    await run(
-      one,
-      `${create} kept --host virt1 --custom team=blue && put kept 0 1`,
-      "virtx snapshot create kept one && put kept 0 2 && virtx vm backup kept",
-      "virtx ha enable kept --class home --accept-no-watchdog",
-      `${create} gone --host virt1 && put gone 0 3 && virtx vm delete gone --storage --yes`,
-      "virtx token create blue --role operator --custom team=blue --max-vms 3 -q > token",
-    );
-    await cluster.startDaemon(1, before);
-    await cluster.complete();
-    await isWell(cluster);
-    await run(
-      one,
-      "virtx operation list --vm kept | grep completed",
-      "virtx ha status | grep kept",
-      "curl -fsSk --oauth2-bearer $(cat token) https://127.0.0.1:8080/vms | grep kept",
-      "virtx backup restore kept --name copy --host virt1 && has copy 0 2",
-      "virtx snapshot revert kept one --yes && has kept 0 1",
-      "virtx trash restore gone && has gone 0 3",
-    );
-    await web.powerOff();
-  });
 }

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import axe from "axe-core";
 import { type Browser as Chromium, type BrowserContext, chromium, type Page } from "playwright-core";
-import { BROWSER_PACKAGES, ensurePackages } from "../../../scripts/packages.ts";
+import { BROWSER_PACKAGES, ensureOnly } from "../../../scripts/packages.ts";
 import { silentProgress } from "../../../scripts/progress.ts";
 
 /** A guest takes a minute to boot on a busy machine. */
@@ -22,7 +22,7 @@ export class Browser implements AsyncDisposable {
   }
 
   static async start(): Promise<Browser> {
-    await ensurePackages(silentProgress, BROWSER_PACKAGES);
+    await ensureOnly(silentProgress, BROWSER_PACKAGES);
     // It resolves no names, so its own services reach nobody.
     const args = [
       "--no-proxy-server",

@@ -1,21 +1,24 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
+import { BEYOND_DEMO } from "../../../scripts/packages/names.ts";
 import { ROOT } from "../../../scripts/paths.ts";
 import { STRUCTURAL_TESTS, testsOfChange } from "../../../scripts/test/changed.ts";
 import { Dependencies } from "../../../scripts/test/dependencies.ts";
-import { readDurations } from "../../../scripts/test/durations.ts";
+import { readDurations, total } from "../../../scripts/test/durations.ts";
 import { featureDirectoryOf } from "../../../scripts/test/features.ts";
 import { parseOptions } from "../../../scripts/test/options.ts";
 import { type Facts, planRun } from "../../../scripts/test/plan.ts";
+import { packagesFor } from "../../../scripts/test/prerequisites.ts";
 import { expectedSeconds } from "../../../scripts/test/schedule.ts";
 import { readSourceTree, testFiles } from "../../../scripts/test/source_tree.ts";
+import { DEFAULT_LAB_TESTS } from "../../../scripts/test/tiers.ts";
 
 const tree = readSourceTree(ROOT);
 const dependencies = new Dependencies(tree);
 const durations = await readDurations();
 
 function plan(line: string, facts: Partial<Facts> = {}) {
-  const options = parseOptions(line.split(" "), { isCi: false });
+  const options = parseOptions(line.split(" ").filter(Boolean), { isCi: line.startsWith("rest") });
   const { parts } = planRun(options, {
     files: testFiles(options.paths, tree),
     ...{ durations, dependencies, changed: [], hasPassed: () => false, cores: 2 },
@@ -24,6 +27,44 @@ function plan(line: string, facts: Partial<Facts> = {}) {
   const steps = parts.filter(({ command }) => command).map(({ name }) => name);
   return { parts, steps, files: parts.flatMap(({ files }) => files) };
 }
+
+/** The plans of the commands in CI's script. */
+const CI = [...(await Deno.readTextFile(`${ROOT}/.ci/run`)).matchAll(/task test ?(.*)/g)]
+  .map(([, line = ""]) => plan(line));
+
+Deno.test("CI runs the README's command first, and each test, the check and the build once", () => {
+  assert.deepEqual(CI[0], plan(""));
+  assert.deepEqual(CI.flatMap(({ files }) => files).sort(), plan("unit lab fresh").files.sort());
+  assert.deepEqual(CI.map(({ steps }) => steps), [["build", "guests", "check"], ["guests"]]);
+});
+
+Deno.test("the README's command takes at most 1,200 CPU seconds, and CI 5,000", () => {
+  const [first = 0, rest = 0] = CI.map(({ parts }) => total(parts.map(({ duration }) => duration)).cpu);
+  assert.ok(first <= 1_200, `${first} s: move tests to the rest, in scripts/test/tiers.ts`);
+  assert.ok(first + rest <= 5_000, `${first + rest} s: move tests to tests/long`);
+});
+
+Deno.test("the README's command has a lab test of each feature", () => {
+  const labs = plan("").files.filter((file) => file.startsWith("tests/lab/"));
+  assert.deepEqual(labs.sort(), DEFAULT_LAB_TESTS.toSorted());
+  assert.deepEqual(new Set(labs.map(featureDirectoryOf)), new Set(tree.keys().map(featureDirectoryOf)));
+});
+
+Deno.test("a run installs only the packages that its tests use", () => {
+  assert.deepEqual(Object.values(BEYOND_DEMO).flat().filter((user) => !tree.has(user)), []);
+  const some = ["ceph-osd", "debootstrap", "restic", "tgt", "tmux"];
+  const installed = CI.map(({ files }) => packagesFor(files, dependencies));
+  assert.deepEqual(installed.map((all) => some.filter((name) => all.includes(name))), [["restic"], some]);
+});
+
+Deno.test("six quick shards take about 20 minutes each, and have the walks but no other heavy file", () => {
+  const shards = [1, 2, 3, 4, 5, 6].map((n) => plan(`long --quick --shard ${n}/6`));
+  const files = shards.flatMap(({ files }) => files);
+  assert.deepEqual(files.sort(), plan("long --quick").files.sort());
+  assert.ok(files.includes("tests/long/snapshot_walk_test.ts"));
+  assert.ok(!files.includes("tests/long/kernel_hosts_test.ts"));
+  for (const { parts } of shards) assert.ok(expectedSeconds(parts, 2) <= 24 * 60);
+});
 
 Deno.test("the manual's shards hold each long test once, on any machine, and end within 90 minutes", async () => {
   const manual = await Deno.readTextFile(`${ROOT}/lib/docs/internals/testing.md`);
@@ -90,5 +131,7 @@ Deno.test("wrong arguments are refused", () => {
   assert.throws(() => plan("lab/nothing"), /There are no tests in tests\/lab\/nothing/);
   for (const shard of ["0/2", "3/2", "2"]) assert.throws(() => plan(`long --shard ${shard}`), /takes i\/n/);
   assert.throws(() => plan("long --shard 1/2 --record"), /cannot be combined/);
+  assert.throws(() => plan("long --quick --record"), /cannot be combined/);
+  assert.throws(() => plan("rest unit"), /cannot be combined/);
   assert.throws(() => plan("--seed x"), /takes a number/);
 });

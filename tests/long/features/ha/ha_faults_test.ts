@@ -12,8 +12,9 @@ import { print } from "../../../../scripts/progress.ts";
 import { seededRandom } from "../../../support/virtual_time.ts";
 import { cutOff } from "../../support/ha_cases.ts";
 import { HaLab } from "../../support/ha_lab.ts";
+import { walkLength } from "../../../support/walk_length.ts";
 
-const ROUNDS = Number(Deno.env.get("VIRTX_TEST_ROUNDS") ?? 20);
+const ROUNDS = walkLength("VIRTX_TEST_ROUNDS", 20);
 const SEED = Number(Deno.env.get("VIRTX_TEST_SEED") ?? 1);
 const HOSTS = [1, 2, 3];
 

@@ -47,8 +47,8 @@ Deno.test("a restore is one operation that does what its dry run has shown", asy
   );
   // The schedule's first backup is due at once, and would block whichever step it met.
   await until("the scheduled backup", async () => {
-    const { items } = (await api("/operations")).body;
-    return items.find(({ op, te }: { op: string; te: number }) => op === "VmBackup" && te > 0);
+    const items = await json("operation list");
+    return items.find(({ op, state }: Record<string, unknown>) => op === "VmBackup" && state === "completed");
   }, 120_000);
   await onDisks("write", "two", 1, 2);
   const uuid = await uuidOf("two");

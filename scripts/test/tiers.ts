@@ -1,0 +1,31 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+/** Splits the suite into what `task test` runs and what `task test rest` adds. CI runs both. */
+import { STRUCTURAL_TESTS } from "./changed.ts";
+import { durationOf, type Durations } from "./durations.ts";
+
+export type Tier = "default" | "rest";
+
+/** The main job, and one file for each feature. */
+export const DEFAULT_LAB_TESTS: readonly string[] = [
+  "readme",
+  "apply",
+  "data_model",
+  "page_team",
+  "features/backups/backups",
+  "features/ha/ha",
+  "features/history/history",
+  "features/launch/crash",
+  "features/networks/networks",
+  "features/notifications/notifications",
+  "features/opentofu/provider",
+  "features/replication/replication",
+  "features/snapshot_jobs/snapshot_jobs",
+  "features/tunnels/path",
+].map((name) => `tests/lab/${name}_test.ts`);
+
+const QUICK_UNIT_CPU_SECONDS = 3;
+
+export function tierOf(file: string, durations: Durations): Tier {
+  const isQuick = file.startsWith("tests/unit/") && durationOf(file, durations).cpu <= QUICK_UNIT_CPU_SECONDS;
+  return isQuick || STRUCTURAL_TESTS.includes(file) || DEFAULT_LAB_TESTS.includes(file) ? "default" : "rest";
+}
