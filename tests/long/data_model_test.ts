@@ -37,12 +37,12 @@ const FAULTS: readonly { name: string; actions: ActionName[]; failure: RegExp }[
   {
     name: "a restore in place pairs disks by their file names",
     actions: ["create", "backup", "deleteKeepingDisk", "restoreDeleted", "restoreOneDisk"],
-    failure: /restoreOneDisk: [^]*^\+ +'m\d+, \d MiB'/m,
+    failure: /restoreOneDisk: [^]*^\+ +'m[\dm@ ]+, \d MiB'/m,
   },
   {
     name: "apply pairs disks by their sizes",
     actions: ["declare", "applyGrowthAndAddition", "applyRemoval"],
-    failure: /apply(GrowthAndAddition|Removal): [^]*^\+ +'(m\d+|empty), \d MiB'/m,
+    failure: /apply(GrowthAndAddition|Removal): [^]*^\+ +'(m[\dm@ ]+|empty), \d MiB'/m,
   },
 ];
 

@@ -138,7 +138,7 @@ export const BACKUP_ACTIONS = {
   ),
 
   restoreDeleted: action(
-    ({ model }) => model.backups.filter(({ vm, vmName }) => !model.find(vm) && !model.isTaken(vmName)),
+    ({ model }) => model.backups.filter(({ vm, vmName }) => !model.exists(vm) && !model.isTaken(vmName)),
     async (world, backup) => void await restoreDeleted(world, backup),
   ),
 
@@ -169,6 +169,7 @@ export const BACKUP_ACTIONS = {
   useStaleName: action(
     ({ model }) =>
       NAMES.filter((name) => {
+        if (model.awayVms().some((vm) => vm.name === name)) return false;
         const holder = model.vms.find((vm) => vm.name === name);
         const isStored = model.backups.some(({ vmName }) => vmName === name);
         if (holder) return isStored && model.backups.every(({ vm }) => vm !== holder.uuid);

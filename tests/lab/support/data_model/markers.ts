@@ -38,15 +38,20 @@ export async function readDomains(desk: CliHost): Promise<readonly Domain[]> {
   });
 }
 
-/** Gives each disk, the variables and the TPM of a VM the marker that the model has for it. */
-export async function writeMarkers(desk: CliHost, domain: Domain, vm: ModelVm): Promise<void> {
+/** Writes the model's markers to the variables and the TPM of a VM, and to each disk at this offset. */
+export async function writeMarkers(
+  desk: CliHost,
+  domain: Domain,
+  vm: ModelVm,
+  offset: number,
+): Promise<void> {
   const lines = domain.disks.flatMap(({ file, alias }, at) => {
-    const write = `write -s ${DESK}/marker 0 ${SECTOR_BYTES}`;
+    const write = `write -s ${DESK}/marker ${offset} ${SECTOR_BYTES}`;
     const monitor = (command: string) =>
       `qemu-monitor-command ${vm.uuid} --hmp ` +
       `'qemu-io -d /machine/peripheral/${alias}/virtio-backend \\"${command}\\"'`;
     return [
-      `echo ${vm.disks[at]?.marker} > marker`,
+      `printf %-${SECTOR_BYTES}s ${vm.disks[at]?.markers[offset]} > marker`,
       domain.isRunning
         ? `virsh -q "${monitor(write)}; ${monitor("flush")}"`
         : `qemu-io -c '${write}' ${file}`,
@@ -66,13 +71,14 @@ export async function readDisks(
   files: readonly string[],
 ): Promise<ReadonlyMap<string, string>> {
   const read = (file: string) =>
-    `qemu-img convert -U -O raw ${file} flat; read -r -n 16 marker < flat; echo $(stat -c %s flat) $marker`;
+    `qemu-img convert -U -O raw ${file} flat; echo $(stat -c %s flat) $(LC_ALL=C grep -abo 'm[0-9]*' flat)`;
   const { stdout, stderr } = await desk.sh(files.map((file) => `: > flat; ${read(file)}`).join("\n"));
   if (stderr !== "") throw new Error(stderr);
   const lines = stdout.split("\n");
   return new Map(files.map((file, at) => {
-    const [bytes, marker = ""] = lines[at]?.split(" ") ?? [];
-    return [file, describeDisk({ marker, sizeMiB: Number(bytes) / 2 ** 20 })];
+    const [bytes, ...found] = lines[at]?.split(" ") ?? [];
+    const markers = Object.fromEntries(found.map((match) => match.split(":")));
+    return [file, describeDisk({ markers, sizeMiB: Number(bytes) / 2 ** 20 })];
   }));
 }
 

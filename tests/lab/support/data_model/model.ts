@@ -7,7 +7,8 @@
 export interface ModelDisk {
   /** The model's own identity of the disk. The product never sees it, except as a name in a stack's file. */
   readonly key: number;
-  marker: string;
+  /** By offset. A write replaces only one, so an increment on the wrong base shows in the others. */
+  markers: Readonly<Record<number, string>>;
   sizeMiB: number;
 }
 
@@ -25,6 +26,14 @@ export interface ModelVm extends MachineState {
   snapshots: Map<string, MachineState & { readonly hasMemory: boolean }>;
   /** Set if the stack's file declares it. */
   declared?: { hasDiskNames: boolean } | undefined;
+}
+
+/** A VM at the other site, and what it was when it left. */
+export interface Departure {
+  readonly vm: ModelVm;
+  readonly exported: string;
+  readonly paths: readonly string[];
+  readonly disks: readonly ModelDisk[];
 }
 
 export interface ModelBackup extends MachineState {
@@ -70,11 +79,18 @@ export class Model {
   trash: TrashEntry[] = [];
   /** Disks that belong to no VM, by path. */
   readonly keptFiles = new Map<string, ModelDisk>();
+  /** The VMs that have moved to the other site, by UUID. */
+  readonly away = new Map<string, Departure>();
   /** The UUIDs of the VMs that are replicated. */
   readonly replicated = new Set<string>();
   /** The last name of every VM that has existed, by UUID. */
   readonly lastNames = new Map<string, string>();
-  #counter = 0;
+  #counter: number;
+
+  /** @param firstNumber keeps the markers and keys of two sites apart */
+  constructor(firstNumber = 0) {
+    this.#counter = firstNumber;
+  }
 
   nextNumber(): number {
     return ++this.#counter;
@@ -85,7 +101,7 @@ export class Model {
   }
 
   newDisk(sizeMiB: number): ModelDisk {
-    return { key: this.nextNumber(), marker: "", sizeMiB };
+    return { key: this.nextNumber(), markers: {}, sizeMiB };
   }
 
   add(vm: ModelVm): void {
@@ -102,7 +118,16 @@ export class Model {
   }
 
   isTaken(name: string): boolean {
-    return this.vms.some((vm) => vm.name === name);
+    return [...this.vms, ...this.awayVms()].some((vm) => vm.name === name);
+  }
+
+  awayVms(): readonly ModelVm[] {
+    return [...this.away.values()].map(({ vm }) => vm);
+  }
+
+  /** Whether the VM is at either site. */
+  exists(uuid: string): boolean {
+    return this.find(uuid) !== undefined || this.away.has(uuid);
   }
 
   /** The UUIDs of the deleted VMs that this name could mean. */
@@ -113,7 +138,7 @@ export class Model {
     const isRecoverable = (uuid: string) =>
       this.backups.some(({ vm }) => vm === uuid) || this.deleted().some(({ vm }) => vm.uuid === uuid);
     const all = new Set([...byLastName, ...byBackup, ...inTrash]);
-    return [...all].filter((uuid) => !this.find(uuid) && isRecoverable(uuid));
+    return [...all].filter((uuid) => !this.exists(uuid) && isRecoverable(uuid));
   }
 
   deleted(): readonly (TrashEntry & { kind: "deleted" })[] {
@@ -138,8 +163,9 @@ export class Model {
   }
 }
 
-export function describeDisk({ marker, sizeMiB }: Omit<ModelDisk, "key">): string {
-  return `${marker || "empty"}, ${sizeMiB} MiB`;
+export function describeDisk({ markers, sizeMiB }: Omit<ModelDisk, "key">): string {
+  const content = Object.entries(markers).map(([offset, marker]) => `${marker}@${offset}`).join(" ");
+  return `${content || "empty"}, ${sizeMiB} MiB`;
 }
 
 /** A copy that later writes do not reach. */

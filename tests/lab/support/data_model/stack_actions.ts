@@ -7,14 +7,16 @@ import type { ModelDisk, ModelVm, TrashEntry } from "./model.ts";
 import type { World } from "./world.ts";
 
 const STACK_NAMES = ["app", "db"];
-const APPLY = "apply site.yaml --yes";
+export const APPLY = "apply site.yaml --yes";
 
 type Declaration = Pick<ModelVm, "name" | "disks" | "declared">;
 
 const declaredVms = ({ model }: World) => model.vms.filter(({ declared }) => declared);
 
 async function writeFile(world: World, vms: readonly Declaration[]): Promise<void> {
-  const documents = vms.map(({ name, disks, declared }) => {
+  // Nobody takes a VM out of the file when it moves to the other site.
+  const away = world.model.awayVms().filter(({ declared }) => declared);
+  const documents = [...vms, ...away].map(({ name, disks, declared }) => {
     const entries = disks.map(({ key, sizeMiB }) =>
       `{ ${declared?.hasDiskNames ? `name: d${key}, ` : ""}size: ${sizeMiB}MiB }`
     );

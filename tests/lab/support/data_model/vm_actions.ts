@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { until } from "../../../../scripts/lab/until.ts";
 import { action, canRun, freeNames, manualVms, MAX_DISKS, MAX_SIZE_MIB, powerOff } from "./action.ts";
-import { type ModelVm, stateOf, type TrashEntry } from "./model.ts";
+import { type ModelDisk, type ModelVm, stateOf, type TrashEntry } from "./model.ts";
 import type { World } from "./world.ts";
 
 const MAX_SNAPSHOTS = 2;
@@ -64,6 +64,35 @@ export async function undelete(world: World, entry: TrashEntry & { kind: "delete
   model.add(entry.vm);
 }
 
+export async function addDisk(world: World, vm: ModelVm, sizeMiB: number): Promise<void> {
+  const disk = world.model.newDisk(sizeMiB);
+  await powerOff(world, vm);
+  await world.runWorkflow(`vm update ${vm.name} --disk size=${disk.sizeMiB}MiB`);
+  vm.disks.push(disk);
+  await world.verify();
+  await world.write(vm);
+}
+
+export async function removeDisk(
+  world: World,
+  vm: ModelVm,
+  disk: ModelDisk,
+  isDeleted: boolean,
+): Promise<void> {
+  const path = (await world.paths(vm))[vm.disks.indexOf(disk)] ?? "";
+  await powerOff(world, vm);
+  await world.runWorkflow(`vm update ${vm.name} --remove-disk ${path}${isDeleted ? " --storage" : ""}`);
+  vm.disks = vm.disks.filter((other) => other !== disk);
+  if (isDeleted) world.model.trash.push({ id: await world.newTrashEntry(), kind: "removed", disk });
+  else world.model.keptFiles.set(path, disk);
+}
+
+export async function deleteSnapshot(world: World, vm: ModelVm, name: string): Promise<void> {
+  await world.runWorkflow(`snapshot delete ${vm.name} ${name} --yes`);
+  await until("the merge", async () => !(await world.snapshots(vm.uuid)).unfinished || undefined, MERGE_MS);
+  vm.snapshots.delete(name);
+}
+
 export const VM_ACTIONS = {
   create: action(freeNames, (world, name) => create(world, name, false)),
   createWithTpm: action(freeNames, (world, name) => create(world, name, true)),
@@ -99,14 +128,7 @@ export const VM_ACTIONS = {
 
   addDisk: action(
     (world) => manualVms(world).filter(({ disks }) => disks.length < MAX_DISKS),
-    async (world, vm) => {
-      const disk = world.model.newDisk(world.pick([1, 2]));
-      await powerOff(world, vm);
-      await world.runWorkflow(`vm update ${vm.name} --disk size=${disk.sizeMiB}MiB`);
-      vm.disks.push(disk);
-      await world.verify();
-      await world.write(vm);
-    },
+    (world, vm) => addDisk(world, vm, world.pick([1, 2])),
   ),
 
   growDisk: action(
@@ -122,15 +144,7 @@ export const VM_ACTIONS = {
 
   removeDisk: action(
     (world) => withoutSnapshots(world).flatMap((vm) => vm.disks.slice(1).map((disk) => ({ vm, disk }))),
-    async (world, { vm, disk }) => {
-      const path = (await world.paths(vm))[vm.disks.indexOf(disk)] ?? "";
-      const isDeleted = world.chance(0.7);
-      await powerOff(world, vm);
-      await world.runWorkflow(`vm update ${vm.name} --remove-disk ${path}${isDeleted ? " --storage" : ""}`);
-      vm.disks = vm.disks.filter((other) => other !== disk);
-      if (isDeleted) world.model.trash.push({ id: await world.newTrashEntry(), kind: "removed", disk });
-      else world.model.keptFiles.set(path, disk);
-    },
+    (world, { vm, disk }) => removeDisk(world, vm, disk, world.chance(0.7)),
   ),
 
   snapshot: action(
@@ -152,11 +166,7 @@ export const VM_ACTIONS = {
     vm.isRunning ||= state.hasMemory;
   }),
 
-  deleteSnapshot: action(snapshotsOf, async (world, { vm, name }) => {
-    await world.runWorkflow(`snapshot delete ${vm.name} ${name} --yes`);
-    await until("the merge", async () => !(await world.snapshots(vm.uuid)).unfinished || undefined, MERGE_MS);
-    vm.snapshots.delete(name);
-  }),
+  deleteSnapshot: action(snapshotsOf, (world, { vm, name }) => deleteSnapshot(world, vm, name)),
 
   delete: action(manualVms, async (world, vm) => void await moveToTrash(world, vm)),
 
@@ -178,7 +188,7 @@ export const VM_ACTIONS = {
 
   undelete: action(
     ({ model }) =>
-      model.deleted().filter(({ vm }) => !vm.declared && !model.find(vm.uuid) && !model.isTaken(vm.name)),
+      model.deleted().filter(({ vm }) => !vm.declared && !model.exists(vm.uuid) && !model.isTaken(vm.name)),
     undelete,
   ),
 
@@ -187,7 +197,7 @@ export const VM_ACTIONS = {
     (world) => freeNames(world).length > 0 ? world.model.deleted().filter(({ vm }) => !vm.declared) : [],
     async (world, entry) => {
       const name = world.pick(freeNames(world));
-      const isUuidFree = !world.model.find(entry.vm.uuid);
+      const isUuidFree = !world.model.exists(entry.vm.uuid);
       await world.runWorkflow(`trash restore ${entry.id} --name ${name}`);
       world.model.trash = world.model.trash.filter((other) => other !== entry);
       const vm = await world.adopt(name, stateOf(entry.vm));

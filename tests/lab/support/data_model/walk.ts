@@ -11,16 +11,38 @@ import { LabCluster } from "../lab_cluster.ts";
 import { TestLab } from "../test_lab.ts";
 import { TwoSites } from "../two_sites.ts";
 import { BACKUP_ACTIONS, restoreAsCopy } from "./backup_actions.ts";
-import { REPLICA_ACTIONS, verifyReplicas } from "./replica_actions.ts";
+import { REPLICA_ACTIONS, syncAll } from "./replica_actions.ts";
+import { SITE_ACTIONS, switchOver } from "./site_actions.ts";
 import { STACK_ACTIONS } from "./stack_actions.ts";
 import { deleteForGood, removeKeptFiles, undelete, VM_ACTIONS } from "./vm_actions.ts";
-import { World } from "./world.ts";
+import { type Course, World } from "./world.ts";
 
 const LOCAL_ACTIONS = { ...VM_ACTIONS, ...BACKUP_ACTIONS, ...STACK_ACTIONS };
-const ACTIONS = { ...LOCAL_ACTIONS, ...REPLICA_ACTIONS };
-export type ActionName = keyof typeof ACTIONS;
+const ACTIONS = { ...LOCAL_ACTIONS, ...REPLICA_ACTIONS, ...SITE_ACTIONS };
+
+/** What is also done at the remote, to the VMs that have moved there. They begin and end at home. */
+const REMOTE_ACTIONS = [
+  "start",
+  "growDisk",
+  "replaceDisk",
+  "snapshot",
+  "revert",
+  "deleteSnapshot",
+  "backup",
+  "restoreInPlace",
+  "deleteBackups",
+  "emptyTrash",
+  "sync",
+  "cutTransfer",
+  "switchOver",
+  "promoteAndFailBack",
+] as const;
+const REMOTE = "remote ";
+
+export type ActionName = keyof typeof ACTIONS | `${typeof REMOTE}${typeof REMOTE_ACTIONS[number]}`;
 
 const REPORTED_COMMANDS = 40;
+const REPORTED_LOG_LENGTH = 2_000;
 
 export interface WalkOptions {
   readonly seed: number;
@@ -28,6 +50,10 @@ export interface WalkOptions {
   readonly steps: number;
   /** All by default. */
   readonly actions?: readonly ActionName[];
+  /** The actions of the first steps, in order. They need not be among `actions`. */
+  readonly opening?: readonly ActionName[];
+  /** Ignores exports and the trash, so that an older version gets as far as its wrong data. */
+  readonly checksOnlyData?: boolean;
   /** The share of workflows whose client is killed half-way. */
   readonly killRate: number;
   /** Adds a second cluster, and the actions of replication. */
@@ -45,39 +71,68 @@ export interface WalkResult {
 export async function walk(options: WalkOptions): Promise<WalkResult> {
   const { seed, steps, killRate, executable } = options;
   await using held = new AsyncDisposableStack();
-  const sites = options.hasRemote ? held.use(await TwoSites.up()) : undefined;
+  const sites = options.hasRemote
+    ? held.use(await TwoSites.up(2, executable ? { executable } : {}))
+    : undefined;
   const cluster = sites?.hosts ??
     held.use(
       await LabCluster.start(held.use(await TestLab.up({ hosts: 1 })), executable ? { executable } : {}),
     );
-  const world = new World(await CliHost.set(cluster), cluster.daemon(1), seededRandom(seed), killRate, sites);
-  const names = options.actions ?? Object.keys(sites ? ACTIONS : LOCAL_ACTIONS) as ActionName[];
+  const { checksOnlyData = false, opening = [] } = options;
+  const course: Course = {
+    random: seededRandom(seed),
+    killRate,
+    checksOnlyData,
+    sites,
+    history: [],
+    worlds: [],
+  };
+  const world = new World(await CliHost.set(cluster), 1, course);
+  course.worlds.push(world, ...sites ? [new World(sites.desk(2), 2, course)] : []);
+  const atBothSites = [...Object.keys(ACTIONS), ...REMOTE_ACTIONS.map((name) => REMOTE + name)];
+  const names = options.actions ?? (sites ? atBothSites : Object.keys(LOCAL_ACTIONS)) as ActionName[];
   const counts = new Map(names.map((name) => [name, 0]));
   let position = "";
   try {
     const goesOn = (step: number) => step <= steps || step <= 2 * steps && [...counts.values()].includes(0);
     for (let step = 1; goesOn(step); step++) {
-      const name = nextAction(world, counts);
+      const name = opening[step - 1] ?? nextAction(world, counts);
       position = `step ${step}, ${name}`;
-      counts.set(name, (counts.get(name) ?? 0) + 1);
-      await world.pick(ACTIONS[name].choices(world))();
-      await world.verify();
+      if (counts.has(name)) counts.set(name, (counts.get(name) ?? 0) + 1);
+      await world.pick(choicesOf(world, name))();
+      await siteOf(world, name).verify();
     }
     position = "the final recovery";
-    await verifyReplicas(world);
+    for (const vm of world.model.awayVms()) await switchOver(world.remote, vm);
+    await syncAll(world);
+    if (sites) await recoverCopies(world.remote);
     await recoverEverything(world);
   } catch (error) {
     const commands = world.history.slice(-REPORTED_COMMANDS).join("\n");
-    throw new Error(`Seed ${seed}, ${position}: ${errorMessage(error)}\nAfter:\n${commands}`, {
-      cause: error,
-    });
+    const logs = course.worlds.map(({ daemon }) => daemon.process.output.slice(-REPORTED_LOG_LENGTH)).join(
+      "\n",
+    );
+    throw new Error(
+      `Seed ${seed}, ${position}: ${errorMessage(error)}\nAfter:\n${commands}\nLogs:\n${logs}`,
+      {
+        cause: error,
+      },
+    );
   }
   return { counts, killedClients: world.killedClients };
 }
 
+function siteOf(world: World, name: ActionName): World {
+  return name.startsWith(REMOTE) ? world.remote : world;
+}
+
+function choicesOf(world: World, name: ActionName): readonly (() => Promise<void>)[] {
+  return ACTIONS[name.replace(REMOTE, "") as keyof typeof ACTIONS].choices(siteOf(world, name));
+}
+
 /** Favours what was done least, so that an action which is rarely possible gets its turn. */
 function nextAction(world: World, counts: ReadonlyMap<ActionName, number>): ActionName {
-  const possible = [...counts].filter(([name]) => ACTIONS[name].choices(world).length > 0);
+  const possible = [...counts].filter(([name]) => choicesOf(world, name).length > 0);
   const [first, ...others] = [world.pick(possible), world.pick(possible), world.pick(possible)];
   const untried = possible.filter(([, count]) => count === 0);
   if (untried.length > 0) return world.pick(untried)[0];
@@ -98,9 +153,13 @@ async function recoverEverything(world: World): Promise<void> {
     await world.verify();
     await clear();
   }
-  for (const backup of model.backups) {
-    await restoreAsCopy(world, backup, "copy");
+  await recoverCopies(world);
+}
+
+async function recoverCopies(world: World): Promise<void> {
+  for (const backup of world.model.backups) {
+    const copy = await restoreAsCopy(world, backup, "copy");
     await world.verify();
-    await clear();
+    await deleteForGood(world, copy);
   }
 }

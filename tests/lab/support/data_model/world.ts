@@ -13,21 +13,47 @@ import { type MachineState, Model, type ModelVm, type Summary, type VmSummary } 
 
 const REFUSALS: readonly number[] = [ExitCode.refused, ExitCode.notFound, ExitCode.conflict, ExitCode.usage];
 
-/** A lab host, and the model that it must agree with. */
-export class World {
-  readonly model = new Model();
-  /** The commands so far, for the report of a failure. */
-  readonly history: string[] = [];
-  killedClients = 0;
+/** Far enough apart for each to have its own cluster and its own bit in a bitmap. */
+const OFFSETS = Array.from({ length: 16 }, (_, cluster) => cluster * 2 ** 16);
 
-  /** @param killRate the share of workflows whose client is killed half-way */
-  constructor(
-    readonly desk: CliHost,
-    readonly daemon: LabDaemon,
-    readonly random: () => number,
-    private readonly killRate: number,
-    readonly sites?: TwoSites,
-  ) {}
+/** What the sites of a walk share. */
+export interface Course {
+  readonly random: () => number;
+  /** The share of workflows whose client is killed half-way. */
+  readonly killRate: number;
+  readonly checksOnlyData: boolean;
+  /** The commands so far, for the report of a failure. */
+  readonly history: string[];
+  readonly sites: TwoSites | undefined;
+  readonly worlds: World[];
+}
+
+/** The lab host of a site, and the model that it must agree with. */
+export class World {
+  readonly model: Model;
+  readonly history: string[];
+  readonly random: () => number;
+  killedClients = 0;
+  #writes = 0;
+
+  constructor(readonly desk: CliHost, readonly number: number, readonly course: Course) {
+    this.model = new Model((number - 1) * 1_000_000);
+    this.history = course.history;
+    this.random = course.random;
+  }
+
+  get daemon(): LabDaemon {
+    return this.desk.cluster.daemon(this.number);
+  }
+
+  get sites(): TwoSites {
+    return this.course.sites ?? assert.fail("the walk has one site");
+  }
+
+  /** The other site. */
+  get remote(): World {
+    return this.course.worlds.find((world) => world !== this) ?? assert.fail("the walk has one site");
+  }
 
   chance(share: number): boolean {
     return this.random() < share;
@@ -40,21 +66,21 @@ export class World {
 
   /** Runs `virtx`, which must succeed. */
   async run(args: string): Promise<void> {
-    this.history.push(`virtx ${args}`);
+    this.history.push(`${this.desk.host.name}: virtx ${args}`);
     await this.desk.must(`virtx ${args}`);
   }
 
   /** As `run`, but the client may be killed half-way. The server must finish without it. */
   async runWorkflow(args: string): Promise<void> {
-    if (!this.chance(this.killRate)) return await this.run(args);
-    this.history.push(`virtx ${args}   # killed half-way`);
+    if (!this.chance(this.course.killRate)) return await this.run(args);
+    this.history.push(`${this.desk.host.name}: virtx ${args}   # killed half-way`);
     if (await runAndKill(this.desk, this.daemon, `virtx ${args}`)) this.killedClients++;
   }
 
   /** Runs `virtx`, which may refuse. Returns the refusal. */
   async attempt(args: string): Promise<string | undefined> {
     const { code, stdout, stderr } = await this.desk.sh(`virtx ${args}`);
-    this.history.push(`virtx ${args}   # exit code ${code}`);
+    this.history.push(`${this.desk.host.name}: virtx ${args}   # exit code ${code}`);
     assert.ok(code === 0 || REFUSALS.includes(code), `exit code ${code}: ${stderr}`);
     return code === 0 ? undefined : stderr + stdout;
   }
@@ -63,11 +89,12 @@ export class World {
   async write(vm: ModelVm): Promise<void> {
     const domain = (await readDomains(this.desk)).find(({ uuid }) => uuid === vm.uuid);
     assert.equal(domain?.disks.length, vm.disks.length, `the disks of ${vm.name}`);
-    for (const disk of vm.disks) disk.marker = this.model.newMarker();
+    const offset = OFFSETS[this.#writes++ % OFFSETS.length] ?? 0;
+    for (const disk of vm.disks) disk.markers = { ...disk.markers, [offset]: this.model.newMarker() };
     vm.variables = domain.variablesFile && this.model.newMarker();
     vm.tpm = domain.tpmFile && this.model.newMarker();
-    this.history.push(`# ${vm.name} writes ${vm.disks.map(({ marker }) => marker).join(" ")}`);
-    await writeMarkers(this.desk, domain, vm);
+    this.history.push(`# ${vm.name} writes ${vm.disks.map(({ markers }) => markers[offset]).join(" ")}`);
+    await writeMarkers(this.desk, domain, vm, offset);
   }
 
   /** Adds the one VM that libvirt has and the model lacks. */
@@ -132,6 +159,7 @@ export class World {
   }
 
   async verify(): Promise<void> {
-    assert.deepEqual(await this.observe(), this.model.summary());
+    const ignored = this.course.checksOnlyData ? { trash: [] } : {};
+    assert.deepEqual({ ...await this.observe(), ...ignored }, { ...this.model.summary(), ...ignored });
   }
 }
