@@ -19,9 +19,9 @@ import { Qcow2Reader } from "./qcow2_reader.ts";
 import type { QemuImg } from "./qemu_img.ts";
 import { PRIVATE_FILE } from "./work_directories.ts";
 
-/** What a full qcow2 image takes beside its data. */
+/** What a full qcow2 image takes beside its data, with room for bitmaps. */
 const TABLES_SHARE = 1 / 4_096;
-const HEADERS_BYTES = 1 << 20;
+const HEADERS_BYTES = 4 << 20;
 
 /** Dependencies of {@link Layers}. */
 export interface LayersOptions {

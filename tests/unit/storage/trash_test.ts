@@ -4,6 +4,7 @@ import assert from "node:assert/strict";
 import fc from "fast-check";
 import { DiskProvisioning } from "../../../lib/model/enums.ts";
 import { VirtxError } from "../../../lib/model/error.ts";
+import { UNTIL_EMPTIED } from "../../../lib/model/storage/trash.ts";
 import { Health } from "../../../lib/diagnostics/health.ts";
 import type { Libc } from "../../../lib/posix/libc.ts";
 import { LocalFiles } from "../../../lib/posix/local_files.ts";
@@ -795,4 +796,16 @@ Deno.test("a filtered list has no entry of another owner, although a second list
   assert.deepEqual(await entries.all(({ name }) => name === "db"), []);
   assert.equal(entries.there, there, "the second list has run");
   assert.deepEqual((await entries.all(({ name }) => name === "web")).map(({ id }) => id), [ID]);
+});
+
+Deno.test("an entry that is kept until emptied outlasts a disabled trash, and makes no room", async () => {
+  await using shared = await SharedStorage.create();
+  await make(shared, "x".repeat(2 << 20), OS);
+  const storage = shared.storage({ trashMs: 0 });
+  const { until } = await storage.files.discard({ ...await decide(storage, [OS]), untilEmptied: true });
+  assert.equal(until, UNTIL_EMPTIED);
+  await storage.trash.tidy();
+  assert.equal(await storage.room.reclaimableMiB(), 0);
+  assert.deepEqual(await storage.trash.makeRoom("", () => Promise.resolve(false)), []);
+  assert.deepEqual(await storage.trash.restore(ID), [OS]);
 });

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
+import { unlessDefect } from "../../../diagnostics/defect.ts";
 import type { Logger } from "../../../diagnostics/log.ts";
 import type { Mode } from "../../../model/dry_run.ts";
 import { DiskProvisioning } from "../../../model/enums.ts";
@@ -49,7 +50,7 @@ export interface FileDriverOptions {
   readonly images: ImageFiles;
   readonly drafts: ImageDrafts;
   readonly trash: Trash;
-  readonly layers: Pick<Layers, "content">;
+  readonly layers: Pick<Layers, "content" | "allocate" | "physicalMiB">;
   readonly arriving: Pick<ArrivingDisks, "isUnfinished">;
   readonly contentFor: (disk: NewDisk) => Promise<MeasuredContent | undefined>;
   readonly log: Logger;
@@ -186,10 +187,19 @@ export class FileDriver implements StorageDriver, DiskCreator {
   async resize({ path, size, prov }: Disk, { isDryRun }: Mode): Promise<void> {
     const { layers, room, qemuImg } = this.#o, thick = prov === DiskProvisioning.thick;
     if (isDryRun && !thick) return;
-    const { file, bytes } = await layers.content([path]), needed = size - toMiB(bytes);
+    const { file, bytes, physicalMiB } = await layers.content([path]);
+    const needed = size - toMiB(bytes);
     const free = thick ? await room.freeMiB(await room.poolOf(path)) ?? Infinity : Infinity;
     if (needed > free) throw new VirtxError("no_space", `it needs ${needed} MiB, but ${free} MiB are free`);
-    if (!isDryRun) await qemuImg.grow({ path: file, format: locateImage(path).format, sizeMiB: size, thick });
+    if (isDryRun) return;
+    const image = { path: file, format: locateImage(path).format, sizeMiB: size, thick };
+    // QEMU does not expect the reserve of Layers.allocate: it refuses, or uses that up for the new blocks.
+    await qemuImg.grow(image).catch((error) => {
+      if (!errorMessage(error).includes("preallocation for shrinking files")) throw error;
+      return qemuImg.grow({ ...image, thick: false });
+    });
+    if (!thick || physicalMiB < toMiB(bytes) || await layers.physicalMiB(path) >= size) return;
+    await layers.allocate(path).catch(unlessDefect(this.#o.log, "cannot reserve a disk's space", { path }));
   }
 
   /**
