@@ -12,6 +12,8 @@ export interface Departure extends Pick<Settings, "pools" | "networks"> {
   /** The point that was made of the VM's own disks. It has this cluster's definition. */
   readonly point?: string | undefined;
   readonly disks: readonly Disk[];
+  /** The pools of the disks, by their IDs. Another host may lack one, and then cannot tell it from the path. */
+  readonly diskPools: Readonly<Record<string, string>>;
   readonly nets: readonly Net[];
   /** The IDs of its devices. */
   readonly bootOrder?: readonly string[] | undefined;

@@ -25,6 +25,7 @@ const DepartureSchema: z.ZodType<Departure> = z.object({
     prov: z.enum(DiskProvisioning),
     size: z.number(),
   })),
+  diskPools: z.record(z.string(), z.string()),
   nets: z.array(
     z.looseObject({ name: z.string(), nettype: z.enum(NetType), model: z.enum(NetModel), mac: z.string() }),
   ),

@@ -36,7 +36,7 @@ function move(nets: readonly Net[], map: Record<string, string>, past = FIRST_VI
 }
 
 function departureOf(def: Partial<Vmdef>): Departure {
-  return { ...devicesOf({ ...SMALL_VMDEF, ...def }), remote: "", pools: {}, networks: {} };
+  return { ...devicesOf({ ...SMALL_VMDEF, ...def }), remote: "", diskPools: {}, pools: {}, networks: {} };
 }
 
 Deno.test("round trip: every spelling of a map between managed networks keeps the groups", () => {

@@ -113,13 +113,14 @@ export async function failBack(
 }
 
 async function recordDevices(
-  { departedDevices }: Site,
+  site: Site,
   { vm, remote, settings: { pools, networks } }: Replication,
   xml: string,
   point: string | undefined,
 ): Promise<void> {
   const devices = devicesOf(parseDomainXml(xml).def);
-  await departedDevices.change(vm, () => ({ ...devices, remote, point, pools, networks }));
+  const diskPools = Object.fromEntries(devices.disks.map(({ id = "", path }) => [id, poolOf(site, path)]));
+  await site.departedDevices.change(vm, () => ({ ...devices, diskPools, remote, point, pools, networks }));
 }
 
 /**

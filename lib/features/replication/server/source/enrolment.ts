@@ -8,6 +8,7 @@ import { allDisks, isWritten } from "../../../../model/vm.ts";
 import { isSameData } from "../../../../std/json.ts";
 import { listed } from "../../../../std/listed.ts";
 import type * as z from "../../../../wire/zod.ts";
+import { entryFor } from "../../model/network_map.ts";
 import { DEFAULT_SETTINGS, type SettingsChange, withChange } from "../../model/settings.ts";
 import type { ReplicateOptions } from "../../schema/api.ts";
 import type { Replication } from "../../schema/objects.ts";
@@ -70,14 +71,18 @@ export async function enrol(
   }
 }
 
-/** What the replica will lack, and which entries of the pool map have no effect. */
+/** What the replica will lack, and which entries of the maps have no effect. */
 function warningsOf(
   site: Site,
   xml: string,
   old: Replication | undefined,
-  { pools }: SettingsChange,
+  { pools, networks = {} }: SettingsChange,
 ): readonly string[] {
-  const disks = old ? [] : allDisks(parseDomainXml(xml).def);
+  const { def } = parseDomainXml(xml);
+  const disks = old ? [] : allDisks(def);
+  // One map often serves many VMs, so single entries may well be unused.
+  const isMapUnused = Object.keys(networks).length > 0 &&
+    !def.nets.some((net) => entryFor(networks, net, def.nets));
   const leftOut = disks.filter((disk) =>
     disk.device === DiskDevice.disk && disk.path !== "" && !isWritten(disk)
   );
@@ -86,6 +91,7 @@ function warningsOf(
   return [
     ...leftOut.map(({ path }) => `the read-only disk ${path} is left out`),
     ...unknown.map((pool) => `the map names ${pool}, which is no file pool of its host`),
+    ...isMapUnused ? ["the network map matches none of its NICs"] : [],
     ...isRemapped ? ["the disks that the replica already has stay in their pools"] : [],
   ];
 }

@@ -11,7 +11,8 @@ import { allDisks, type Disk, isWritten, type Vmdef } from "../../../../model/vm
 import { toMiB } from "../../../../storage/drivers/driver.ts";
 import { type Departure, type Past, wasOmitted, withId } from "../../model/departure.ts";
 import type { Point, ReplicaDisk } from "../../model/points.ts";
-import { poolOf, type Site } from "../common/site.ts";
+import { mapped } from "../../model/settings.ts";
+import { filePools, poolOf, type Site } from "../common/site.ts";
 
 const NO_MEDIUM = { path: "", man: DiskManagement.unmanaged, prov: DiskProvisioning.none, size: 0 } as const;
 const NEW_DISK = {
@@ -42,7 +43,9 @@ export async function choosePaths(
   };
   const ifPlain = (path: string, pool: string): string | undefined => isPlain(path, pool) ? path : undefined;
   // One preference at a time, so that a new disk never takes the former path of another one.
-  for (const disk of disks) await take(disk, withId(departure?.disks, disk.key)?.path);
+  for (const disk of disks.filter(({ key, pool }) => mapped(departure?.diskPools ?? {}, key) === pool)) {
+    await take(disk, withId(departure?.disks, disk.key)?.path);
+  }
   for (const disk of isRenamed ? [] : disks) await take(disk, ifPlain(disk.path, disk.pool));
   for (const disk of disks) {
     await take(disk, ifPlain(`${directoryIn(disk.pool, name)}/${fileName(disk.path)}`, disk.pool));
@@ -58,6 +61,18 @@ export async function choosePaths(
     }
   }
   return Object.fromEntries(paths);
+}
+
+/** A disk can only get its former path if its replica is in that pool, whatever the reversed map says. */
+export function inFormerPools<Wanted extends { readonly key: string; readonly pool?: string | undefined }>(
+  site: Site,
+  disks: readonly Wanted[],
+  departure: Departure | undefined,
+): readonly Wanted[] {
+  return disks.map((disk) => {
+    const pool = mapped(departure?.diskPools ?? {}, disk.key);
+    return pool !== undefined && filePools(site).includes(pool) ? { ...disk, pool } : disk;
+  });
 }
 
 /** A remote must not place a file in a hidden directory, or create the mount point of one of its pools. */

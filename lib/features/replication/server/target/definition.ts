@@ -26,6 +26,7 @@ type Choices = Pick<Promotion, "name" | "networks" | "paths" | "isSwitchover">;
 export interface PromotionPlan extends Choices {
   /** The VM as it would be defined here. */
   readonly def: Vmdef;
+  readonly xml: string;
   /** How its firewall would be weaker than at the source. */
   readonly losses: readonly string[];
   /** What would keep the VM from starting on this host. */
@@ -62,7 +63,7 @@ export async function planPromotion(
   const networks = overridden(storedMap, given.networks ?? {}, sent.nets);
   const paths = await choosePaths(site, { vm, name, isRenamed: name !== sent.name }, point, departure);
   const choices = { name, networks, isSwitchover, paths };
-  const { def, warnings } = await localDefinition(site, vm, saved, point, choices, departure);
+  const { def, xml, warnings } = await localDefinition(site, vm, saved, point, choices, departure);
   const issues = validateVmdef(def).map(({ field, message }) => `${field} ${message}`);
   if (issues.length > 0) {
     throw new VirtxError("conflict", `its definition is not valid: ${issues.join("; ")}`);
@@ -90,7 +91,7 @@ export async function planPromotion(
     given.latestXml ? settings.networks : networks,
     departure,
   );
-  return { ...choices, def, losses, hindrances, warnings: [...warnings, ...messages] };
+  return { ...choices, def, xml, losses, hindrances, warnings: [...warnings, ...messages] };
 }
 
 /** The definition with this cluster's files and networks, and only what passes the checks of an import. */

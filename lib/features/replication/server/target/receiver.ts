@@ -13,7 +13,8 @@ import { hasOwnLayer, type Point, withPoint } from "../../model/points.ts";
 import type { Remote, Replication } from "../../schema/objects.ts";
 import type { Begin, Begun, Commit, Committed } from "../../schema/protocol.ts";
 import { replaceRecord, type Site } from "../common/site.ts";
-import { planPromotion } from "./definition.ts";
+import { inFormerPools } from "./arriving_disks.ts";
+import { departureOf, planPromotion } from "./definition.ts";
 import type { OpenSession, Replicas } from "./replicas.ts";
 import { Session } from "./session.ts";
 import { mergeSurplus } from "./surplus.ts";
@@ -67,7 +68,8 @@ export class Receiver {
           logFailure(this.#site.log, "warn", "cannot merge the layers of a replica yet", error, { vm })
         );
       }
-      const session = await Session.open(this.#site, store, request.disks, remote.pool);
+      const disks = inFormerPools(this.#site, request.disks, await departureOf(this.#site, record));
+      const session = await Session.open(this.#site, store, disks, remote.pool);
       const { manifest, damaged } = session;
       const latest = manifest.points.at(-1);
       const lostState = request.verifies && latest ? await store.damagedState(latest) : [];
