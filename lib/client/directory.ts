@@ -9,7 +9,7 @@ import type { VmItem } from "./vms.ts";
 import { runstateWord } from "./words.ts";
 import { findRemoteVm, remoteVmsOf } from "./remote_vms.ts";
 import { ifAnswered } from "./optional.ts";
-import { atRemoteText } from "../model/remote_vm.ts";
+import { atRemoteText } from "../model/definition/remote_vm.ts";
 import { once } from "../std/once.ts";
 
 /** Hung storage must not block a command that only checks a prefix against deleted VMs. */

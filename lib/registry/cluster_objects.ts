@@ -33,6 +33,8 @@ export interface ObjectKind<Spec> {
   readonly allowsUnsigned?: boolean;
   /** For frequent reads: an object is only read again if {@link Generations.glance} shows a change. */
   readonly isPolled?: boolean;
+  /** For objects that may be larger than 64 KiB. */
+  readonly maxBytes?: number;
 }
 
 /** The `naming` of kinds whose objects have a `name`. */

@@ -3,7 +3,7 @@
 import { findRemoteVm } from "../../client/remote_vms.ts";
 import type { Named } from "../../client/resolve.ts";
 import type { RemoteVm } from "../../model/api.gen.ts";
-import { atRemoteText } from "../../model/remote_vm.ts";
+import { atRemoteText } from "../../model/definition/remote_vm.ts";
 import { isUuid } from "../../model/uuid.ts";
 import type { Site, Step } from "./kind.ts";
 

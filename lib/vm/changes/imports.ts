@@ -89,7 +89,7 @@ export class Imports {
     const secretXml = await hypervisor.definitionWithSecrets(uuid);
     const known = (await hypervisor.domains()).find((domain) => domain.uuid === uuid);
     const { def, xml } = readable(secretXml, uuid);
-    const obstacles = [...await this.#o.remoteVms.obstacles(uuid, () => ({ def }))];
+    const obstacles: DefinitionObstacle[] = [...await this.#o.remoteVms.obstacles(uuid, () => ({ def }))];
     const refuse = (field: string, message: string) => obstacles.push({ code: "conflict", field, message });
     if (!known?.persistent) {
       refuse(

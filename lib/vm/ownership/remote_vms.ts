@@ -1,11 +1,12 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { Mode } from "../../model/dry_run.ts";
-import { errorMessage, isAway, VirtxError } from "../../model/error.ts";
-import { atRemoteText, identityFields, keysOf, RELEASE_HINT } from "../../model/remote_vm.ts";
+import { errorMessage, type FieldIssue, isAway, VirtxError } from "../../model/error.ts";
+import { atRemoteText, identityFields, keysOf, RELEASE_HINT } from "../../model/definition/remote_vm.ts";
 import type { DefinitionPermissions, Vmdef } from "../../model/vm.ts";
 import type { ClusterObjects } from "../../registry/cluster_objects.ts";
 import { type Reservation, type ReservationShard, shardOf } from "../../registry/reservations.ts";
-import type { DefinitionObstacle } from "../changes/obstacles.ts";
+
+type Obstacle = FieldIssue & { readonly code: "vm_at_remote" };
 
 /** What the core needs from the feature that moves VMs between clusters. */
 export interface RemoteSites {
@@ -91,7 +92,7 @@ export class RemoteVms {
     vm: string,
     proposal: () => Proposal,
     { arrivesFrom }: DefinitionPermissions = {},
-  ): Promise<readonly DefinitionObstacle[]> {
+  ): Promise<readonly Obstacle[]> {
     const all = await this.list();
     if (all.length === 0 && (this.sites?.isUnused() ?? true)) return [];
     const { def, old } = proposal();
@@ -111,7 +112,7 @@ export class RemoteVms {
   }
 
   /** Why no VM with this UUID can be defined here. */
-  async uuidObstacles(vm: string): Promise<readonly DefinitionObstacle[]> {
+  async uuidObstacles(vm: string): Promise<readonly Obstacle[]> {
     const reservation = await this.of(vm);
     const holder = reservation ?? await this.sites?.sourceOf(vm);
     if (holder === undefined) return [];

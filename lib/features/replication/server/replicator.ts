@@ -27,7 +27,7 @@ import { testReplica } from "./target/drill.ts";
 import { Promotions } from "./target/promotions.ts";
 import { Receiver } from "./target/receiver.ts";
 import { Replicas, startFieldsOf } from "./target/replicas.ts";
-import { catchUp, catchUpWith } from "./source/reservations.ts";
+import { catchUp, catchUpWith } from "./target/reservations.ts";
 import { Departures } from "./source/departures.ts";
 import { LastCycles } from "./source/last_cycles.ts";
 import { StateReports } from "./source/state_reports.ts";

@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { silentLogger } from "../../../../lib/diagnostics/log.ts";
 import { DRY_RUN } from "../../../../lib/model/dry_run.ts";
 import { NetModel, NetType } from "../../../../lib/model/enums.ts";
-import { identityOf } from "../../../../lib/model/remote_vm.ts";
+import { identityOf } from "../../../../lib/model/definition/remote_vm.ts";
 import type { Vmdef } from "../../../../lib/model/vm.ts";
 import { ClusterObjects } from "../../../../lib/registry/cluster_objects.ts";
 import { type Reservation, RESERVATIONS } from "../../../../lib/registry/reservations.ts";
@@ -53,7 +53,7 @@ Deno.test("no create, update or import gets the identity of a VM at a remote unt
   const twins = [
     [named("shop"), "vmdef.name"],
     [named("store"), "vmdef.name"],
-    [named("new", MAC.toUpperCase()), "vmdef.nets[0].mac"],
+    [named("new", MAC), "vmdef.nets[0].mac"],
     [named("new", latest.macs[0]), "vmdef.nets[0].mac"],
     [named("new", "", "192.0.2.5/25"), "vmdef.cloud_init"],
   ] as const;

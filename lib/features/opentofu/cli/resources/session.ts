@@ -20,7 +20,7 @@ import { once } from "../../../../std/once.ts";
 import { Creations } from "./creations.ts";
 import { vmAtRemote } from "../../../../cli/apply/vm_names.ts";
 import { VirtxError } from "../../../../model/error.ts";
-import { atRemoteText, RELEASE_HINT } from "../../../../model/remote_vm.ts";
+import { atRemoteText, RELEASE_HINT } from "../../../../model/definition/remote_vm.ts";
 
 /** The flags of apply. A VM in the trash is never restored in place of a new one. */
 export function applyFlags(forceAfter?: string): Input {

@@ -16,7 +16,7 @@ import { poolOf, replaceRecord, type Site } from "../common/site.ts";
 import { EMPTY, ReplicaStore } from "../target/store.ts";
 import { problemOf, type SourceDisk, sourceDisks, sourceState } from "./disks.ts";
 import { bitmapOf, readTracking } from "../common/tracking.ts";
-import { reserveDeparted } from "./reservations.ts";
+import { reserveDeparted } from "../target/reservations.ts";
 
 /**
  * After a switchover, the disks equal the remote's first checkpoint, and become the first point. After a

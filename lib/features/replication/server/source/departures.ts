@@ -6,7 +6,7 @@ import { receives } from "../../model/roles.ts";
 import { StandingSchema } from "../../schema/protocol.ts";
 import type { Site } from "../common/site.ts";
 import { QUESTION_MS, type Remotes } from "../remotes/remotes.ts";
-import { catchUp } from "./reservations.ts";
+import { catchUp } from "../target/reservations.ts";
 
 /** Answers the core's questions about the VMs that are at remotes. */
 export class Departures implements Omit<RemoteSites, "isUnused"> {

@@ -23,7 +23,7 @@ import { allocateThickDisks } from "./arriving_disks.ts";
 import { departureOf, localDefinition, planPromotion, type PromotionPlan, reversed } from "./definition.ts";
 import { requireCurrent } from "./receiver.ts";
 import { pointOf, type Replicas } from "./replicas.ts";
-import { endReservation } from "../source/reservations.ts";
+import { endReservation } from "./reservations.ts";
 import { alsoAbortedBy } from "../../../../std/notices.ts";
 import { ranAtSource, sourceFacts } from "../../model/source_state.ts";
 import { SourceRequests } from "./source_requests.ts";

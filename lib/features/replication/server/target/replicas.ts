@@ -9,7 +9,7 @@ import type { Replication } from "../../schema/objects.ts";
 import type { Site } from "../common/site.ts";
 import type { Session } from "./session.ts";
 import { type Manifest, ReplicaStore } from "./store.ts";
-import { reserveLatest } from "../source/reservations.ts";
+import { reserveLatest } from "./reservations.ts";
 import { unlessDefect } from "../../../../diagnostics/defect.ts";
 
 /** What this host remembers of a replica, for lists, quotas and problems. */

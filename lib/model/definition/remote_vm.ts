@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 /** What a VM that has moved to another cluster keeps reserved in this one. */
-import { addressBits, staticAddresses } from "./definition/cloud_init.ts";
-import { NetType } from "./enums.ts";
-import type { FieldIssue } from "./error.ts";
-import type { Vmdef } from "./vm.ts";
+import { addressBits, staticAddresses } from "./cloud_init.ts";
+import { NetType } from "../enums.ts";
+import type { FieldIssue } from "../error.ts";
+import type { Vmdef } from "../vm.ts";
 
 export const RELEASE_HINT = "if it is gone for good, an administrator can run virtx vm release";
 

@@ -4,13 +4,13 @@ import { unlessDefect } from "../../../../diagnostics/defect.ts";
 import { parseDomainXml } from "../../../../domain_xml/parse.ts";
 import { ifReadable } from "../../../../domain_xml/xml/if_readable.ts";
 import { ignoring } from "../../../../model/error.ts";
-import { identityOf } from "../../../../model/remote_vm.ts";
+import { identityOf } from "../../../../model/definition/remote_vm.ts";
 import type { Reservation } from "../../../../registry/reservations.ts";
 import { forEachConcurrently } from "../../../../std/concurrently.ts";
 import { isSameData } from "../../../../std/json.ts";
 import type { Replication } from "../../schema/objects.ts";
 import type { Site } from "../common/site.ts";
-import { ReplicaStore } from "../target/store.ts";
+import { ReplicaStore } from "./store.ts";
 
 const PARALLEL = 8;
 
@@ -64,10 +64,12 @@ function isBehind(entry: Reservation | undefined, { role, generation, remote }: 
   return role === "superseded" || role === "replica" && generation > 1;
 }
 
-async function reservationOf(site: Site, { vm, name, remote }: Replication): Promise<Reservation> {
+async function reservationOf(site: Site, { vm, name, role, remote }: Replication): Promise<Reservation> {
   const { monitor, registry, inventory, remotes, clock } = site;
-  const xml = monitor.domain(vm)?.xml ?? (await registry.everywhere(vm))[0]?.xml ??
-    await replicaDefinition(site, vm).catch(ignoring("conflict"));
+  // Beside a replica, a definition with its UUID can only be that of a twin.
+  const xml = role === "replica"
+    ? await replicaDefinition(site, vm).catch(ignoring("conflict"))
+    : monitor.domain(vm)?.xml ?? (await registry.everywhere(vm))[0]?.xml;
   const def = ifReadable(() => xml === undefined ? undefined : parseDomainXml(xml).def);
   return {
     ...def ? identityOf(def) : { name, macs: [], addresses: [] },
