@@ -1,33 +1,24 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { displayName } from "../model/access/principal.ts";
 import { errorMessage, VirtxError } from "../model/error.ts";
 import { inBackground } from "../std/background.ts";
 import { writeAll } from "../std/bytes.ts";
 import type { Clock } from "../std/clock.ts";
 import { Coalescer } from "../std/coalescer.ts";
-import { parseIfJson } from "../std/json.ts";
-import { type AuditEntry, AuditEntrySchema } from "../wire/audit.ts";
+import type { AuditEntry } from "../wire/audit.ts";
+import {
+  type AuditFiles,
+  type AuditFlaw,
+  type AuditSearch,
+  findFlaw,
+  linesIn,
+  logFiles,
+  searchLog,
+} from "./audit_reading.ts";
 import { lineBlocks } from "./line_blocks.ts";
-import { hashOf, LineHasher } from "./line_hasher.ts";
+import { hashOf } from "./line_hasher.ts";
 
 /** What is recorded. The trail adds the rest. */
 export type AuditEvent = Omit<AuditEntry, "n" | "time" | "previous">;
-
-/** Where the chain of an audit trail is broken. */
-export interface AuditFlaw {
-  /** The number of the first entry that does not follow from the one before it. */
-  readonly n: number;
-  readonly reason: string;
-}
-
-/** The fields by which entries can be selected. */
-const FILTERS = ["target", "who", "operation"] as const;
-
-/** Entries must match each field that is given. */
-export interface AuditSearch extends Partial<Record<(typeof FILTERS)[number], string | undefined>> {
-  /** Only entries with a lower number. */
-  readonly before?: number | undefined;
-}
 
 export interface AuditTrailOptions {
   /** An absolute path. Created for root alone if it does not exist. */
@@ -37,6 +28,8 @@ export interface AuditTrailOptions {
   readonly fileBytes?: number;
   /** The number of files that are kept. */
   readonly files?: number;
+  /** The same for files that were written within a year. */
+  readonly filesMax?: number;
 }
 
 /** An entry that is not on stable storage yet. */
@@ -45,12 +38,14 @@ interface PendingEntry {
   readonly written: PromiseWithResolvers<void>;
 }
 
-/** With an entry of 300 bytes and two entries for a change, this is room for 400,000 changes. */
+/** With 2.5 KiB for a change of a definition, this is room for 100,000 of them. */
 const FILE_BYTES = 8 * 1024 * 1024;
 const FILES = 32;
-/** Longer texts of clients are cut off. */
+/** A busy host keeps up to this many files, to reach back a year. */
+const FILES_MAX = 128;
+const KEPT_MS = 365 * 86_400_000;
+/** Longer texts of clients are cut off. Old and new values have their own limits: see audit_values.ts. */
 const TEXT_LENGTH = 300;
-const NAME = /^\d{12}\.jsonl$/;
 
 /**
  * The audit trail of this host: who did what, on what, from where, and how it ended. Each entry is a line of
@@ -82,7 +77,7 @@ export class AuditTrail implements AsyncDisposable {
    * @throws VirtxError unavailable if the directory cannot be read or written
    */
   static async open(options: AuditTrailOptions): Promise<AuditTrail> {
-    const o = { fileBytes: FILE_BYTES, files: FILES, ...options };
+    const o = { fileBytes: FILE_BYTES, files: FILES, filesMax: options.files ?? FILES_MAX, ...options };
     try {
       await Deno.mkdir(o.directory, { recursive: true, mode: 0o700 });
       const [name = nameOf(1), earlier] = (await fileNames(o.directory)).reverse();
@@ -121,10 +116,10 @@ export class AuditTrail implements AsyncDisposable {
    */
   async append(event: AuditEvent): Promise<void> {
     const entry = { n: ++this.#n, time: this.#o.clock(), ...event, previous: this.#hash };
-    const line = JSON.stringify(
-      entry,
-      (_, value) => typeof value === "string" ? value.slice(0, TEXT_LENGTH) : value,
-    );
+    const fields = Object.entries(entry).map((
+      [key, value],
+    ) => [key, typeof value === "string" ? value.slice(0, TEXT_LENGTH) : value]);
+    const line = JSON.stringify(Object.fromEntries(fields));
     this.#hash = hashOf(line);
     const written = Promise.withResolvers<void>();
     this.#pending.push({ line, written });
@@ -132,53 +127,39 @@ export class AuditTrail implements AsyncDisposable {
     await written.promise;
   }
 
-  /** Returns the newest entries first. Only lines that contain the wanted values are parsed. */
-  async *entries(search: AuditSearch = {}, signal?: AbortSignal): AsyncGenerator<AuditEntry> {
-    const { before = Infinity } = search;
-    const filters = FILTERS.filter((field) => search[field] !== undefined);
-    // A display name is only a part of the recorded one.
-    const values = filters.map((field) => {
-      const quoted = JSON.stringify(search[field]);
-      return field === "who" ? quoted.slice(1, -1) : quoted;
-    });
-    const matches = (entry: AuditEntry, field: typeof FILTERS[number]): boolean =>
-      entry[field] === search[field] || field === "who" && displayName(entry.who ?? "") === search.who;
-    const mayMatch = (text: string): boolean => values.every((value) => text.includes(value));
-    for (const name of (await fileNames(this.#o.directory)).reverse()) {
-      if (Number.parseInt(name) >= before) continue;
-      for await (const block of lineBlocks(`${this.#o.directory}/${name}`, "end")) {
-        requireWanted(signal);
-        if (!mayMatch(block)) continue;
-        for (const line of linesIn(block).filter(mayMatch).reverse()) {
-          const entry = parseEntry(line);
-          if (entry && entry.n < before && filters.every((field) => matches(entry, field))) {
-            yield entry;
-          }
-        }
-      }
-    }
+  /** See {@link searchLog}. */
+  entries(search: AuditSearch = {}, signal?: AbortSignal): AsyncGenerator<AuditEntry> {
+    return searchLog(this.#files, search, signal);
   }
 
-  /** Checks the chain of all files that are left. Undefined if it is unbroken. */
-  async flaw(signal?: AbortSignal): Promise<AuditFlaw | undefined> {
-    using hasher = new LineHasher();
-    const { n: newest } = this.#stored;
-    let last: { readonly n: number; readonly hash: string } | undefined;
-    for (const name of await fileNames(this.#o.directory)) {
-      const first = Number.parseInt(name);
-      if (last !== undefined && first !== last.n + 1) return { n: last.n + 1, reason: "entries are missing" };
-      let n = first;
-      for await (const block of lineBlocks(`${this.#o.directory}/${name}`, "start")) {
-        requireWanted(signal);
-        for (const line of linesIn(block)) {
-          const reason = brokenLink(line, n, last?.hash);
-          if (reason !== undefined) return { n, reason };
-          last = { n: n++, hash: hasher.hash(line) };
-        }
-      }
-    }
-    const n = last?.n ?? 0;
-    return n >= newest ? undefined : { n: n + 1, reason: "the newest entries are missing" };
+  /** See {@link findFlaw}. */
+  flaw(signal?: AbortSignal): Promise<AuditFlaw | undefined> {
+    return findFlaw(this.#files, this.#stored.n, signal);
+  }
+
+  /** The number of the last entry on stable storage. */
+  get newest(): number {
+    return this.#stored.n;
+  }
+
+  /** The names of its files, the oldest first. */
+  names(): Promise<readonly string[]> {
+    return fileNames(this.#o.directory);
+  }
+
+  /** A part of a file, which is shorter at its end. */
+  async read(name: string, offset: number, bytes: number): Promise<Uint8Array<ArrayBuffer>> {
+    using file = await Deno.open(`${this.#o.directory}/${name}`);
+    const buffer = new Uint8Array(Math.max(0, Math.min(bytes, (await file.stat()).size - offset)));
+    await file.seek(offset, Deno.SeekMode.Start);
+    return buffer.slice(0, await file.read(buffer) ?? 0);
+  }
+
+  get #files(): AuditFiles {
+    return {
+      names: () => this.names(),
+      blocks: (name, from) => lineBlocks(`${this.#o.directory}/${name}`, from),
+    };
   }
 
   /** Writes what is pending, in groups: what arrives during a write has to wait for the disk only once. */
@@ -217,12 +198,15 @@ export class AuditTrail implements AsyncDisposable {
   }
 
   async #beginFile(): Promise<void> {
-    const { directory, files } = this.#o;
+    const { directory, files, filesMax, clock } = this.#o;
     const file = await openFile(`${directory}/${nameOf(this.#stored.n + 1)}`);
     this.#file.close();
     this.#file = file;
     this.#stored = { ...this.#stored, bytes: 0 };
-    for (const name of (await fileNames(directory)).slice(0, -files)) {
+    const names = await fileNames(directory);
+    for (const [at, name] of names.slice(0, -files).entries()) {
+      const { mtime } = await Deno.stat(`${directory}/${name}`);
+      if (names.length - at <= filesMax && clock() - Number(mtime) < KEPT_MS) break;
       await Deno.remove(`${directory}/${name}`);
     }
   }
@@ -239,33 +223,9 @@ function nameOf(first: number): string {
 
 async function fileNames(directory: string): Promise<string[]> {
   const names = await Array.fromAsync(Deno.readDir(directory), ({ name }) => name);
-  return names.filter((name) => NAME.test(name)).sort();
+  return logFiles(names);
 }
 
 async function linesOf(path: string): Promise<string[]> {
   return linesIn(await Deno.readTextFile(path));
-}
-
-function linesIn(text: string): string[] {
-  return text.split("\n").filter((line) => line !== "");
-}
-
-function requireWanted(signal: AbortSignal | undefined): void {
-  if (signal?.aborted) {
-    throw new VirtxError("unavailable", "Cannot read the audit log: the request was cancelled");
-  }
-}
-
-/** Why a line is not entry `n` after a line with that hash. Undefined if it is, or is no entry at all. */
-function brokenLink(line: string, n: number, previous: string | undefined): string | undefined {
-  // The schema costs more than all the rest, and only matters for a line that does not fit.
-  const unchecked = parseIfJson(line) as Partial<AuditEntry> | null | undefined;
-  const fits = unchecked?.n === n && (previous === undefined || unchecked.previous === previous);
-  if (fits || parseEntry(line) === undefined) return undefined;
-  return unchecked?.n === n ? "the entry before it was changed" : "entries are missing, or were added";
-}
-
-/** Returns undefined for what is left of a line that a crash has cut off. */
-function parseEntry(line: string): AuditEntry | undefined {
-  return AuditEntrySchema.safeParse(parseIfJson(line)).data;
 }

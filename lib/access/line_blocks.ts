@@ -21,10 +21,33 @@ export async function* lineBlocks(
     return undefined;
   });
   if (file === undefined) return;
+  const source: ByteSource = {
+    size: async () => (await file.stat()).size,
+    read(offset, buffer) {
+      file.seekSync(offset, Deno.SeekMode.Start);
+      return fill(file, buffer);
+    },
+  };
+  yield* lineBlocksOf(source, from, blockBytes);
+}
+
+/** A file that may grow or shrink. */
+export interface ByteSource {
+  size(): Promise<number>;
+  /** Returns as many bytes as the buffer has, unless the file ends. It need not use the buffer. */
+  read(offset: number, buffer: Uint8Array): Promise<Uint8Array>;
+}
+
+/** See {@link lineBlocks}. */
+export async function* lineBlocksOf(
+  source: ByteSource,
+  from: "start" | "end",
+  blockBytes: number,
+): AsyncGenerator<string> {
   const decoder = new TextDecoder("utf-8", { ignoreBOM: true });
   let buffer = new Uint8Array(blockBytes);
   let start = 0;
-  let end = (await file.stat()).size;
+  let end = await source.size();
   let resumedAt = performance.now();
   while (start < end) {
     if (performance.now() - resumedAt >= SLICE_MS) {
@@ -32,10 +55,9 @@ export async function* lineBlocks(
       resumedAt = performance.now();
     }
     const length = Math.min(buffer.length, end - start);
-    file.seekSync(from === "start" ? start : end - length, Deno.SeekMode.Start);
-    const bytes = await fill(file, buffer.subarray(0, length));
+    const bytes = await source.read(from === "start" ? start : end - length, buffer.subarray(0, length));
     if (bytes.length < length) { // a failed write was taken back
-      end = Math.min(end - 1, (await file.stat()).size);
+      end = Math.min(end - 1, await source.size());
       continue;
     }
     const lines = length === end - start ? bytes : wholeLines(bytes, from);

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
+import type { AuditCopies } from "../access/audit_copies.ts";
 import type { AuditTrail } from "../access/audit_trail.ts";
 import type { Admission } from "../cluster/admission.ts";
 import type { GossipKeys } from "../cluster/gossip_keys.ts";
@@ -44,7 +45,7 @@ export interface ClusterServices {
   /** Undefined if the cluster is not secured. */
   readonly secrets?: SecretUseCases | undefined;
   readonly oidcSecret?: OidcSecret | undefined;
-  readonly audit?: { readonly trail: AuditTrail; readonly auditing: Auditing };
+  readonly audit?: { readonly trail: AuditTrail; readonly auditing: Auditing; readonly copies?: AuditCopies };
 }
 
 export function addClusterRoutes(api: RouteContext, o: ClusterServices, sessions: Sessions): void {
@@ -66,7 +67,7 @@ export function addClusterRoutes(api: RouteContext, o: ClusterServices, sessions
     });
   }
   addDeviceOperations(endpoints, { access: o.access, signer });
-  if (o.audit) addAuditOperations(endpoints, { trail: o.audit.trail, hostUuid });
+  if (o.audit) addAuditOperations(endpoints, { ...o.audit, hostUuid });
   addTokenOperations(endpoints, { access: o.access, signer, clock });
   addSessionOperations(endpoints, { sessions, access: o.access, origin: o.origin });
   addOidcOperations(endpoints, { access: o.access, secret: o.oidcSecret, signer });

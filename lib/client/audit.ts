@@ -1,12 +1,83 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import type { AuditEntry, AuditList } from "../model/api.gen.ts";
+import type { AuditCopy, AuditEntry, AuditList } from "../model/api.gen.ts";
+import { forEachConcurrently } from "../std/concurrently.ts";
 import { type Filled, filled } from "./read.ts";
 
 const UNRECORDED = { who: "", from: "", operation: "", target: "", tracked: "", note: "" };
 
-/** An entry of the audit log, with the UUID of its host. */
-export type AuditItem = Filled<AuditEntry, typeof UNRECORDED> & { readonly host: string };
+/** An entry of the audit log, with the UUID and name of its host. */
+export type AuditItem = Filled<AuditEntry, typeof UNRECORDED> & {
+  readonly host: string;
+  readonly hostName: string;
+  /** Whether it was read from the shared storage instead of its host. */
+  readonly isCopy: boolean;
+};
 
-export function auditItems({ host, items }: AuditList): readonly AuditItem[] {
-  return items.map((entry) => ({ host, ...filled(entry, UNRECORDED) }));
+/** The logs to search. */
+export interface AuditSources {
+  readonly hosts: readonly { readonly uuid: string; readonly name: string }[];
+  readonly copies: readonly AuditCopy[];
+  readonly concurrency: number;
+}
+
+type Source = { readonly host: string } | { readonly copy: string };
+
+export interface AuditFindings {
+  /** The newest first. */
+  readonly items: readonly AuditItem[];
+  readonly flaws: readonly { readonly name: string; readonly isCopy: boolean; readonly flaw: string }[];
+  readonly failures: readonly { readonly name: string; readonly isCopy: boolean; readonly error: unknown }[];
+}
+
+/** Searches the logs of the hosts, and then the copies of all logs that no host has answered with. */
+export async function searchAudit(
+  { hosts, copies, concurrency }: AuditSources,
+  read: (source: Source) => Promise<AuditList>,
+): Promise<AuditFindings> {
+  const items: AuditItem[] = [];
+  const flaws: AuditFindings["flaws"][number][] = [];
+  const failures: AuditFindings["failures"][number][] = [];
+  const answered = new Set<string>();
+  const search = async (name: string, source: Source): Promise<void> => {
+    const isCopy = "copy" in source;
+    try {
+      const { host, flaw, items: entries } = await read(source);
+      items.push(...entries.map((entry) => ({ ...filled(entry, UNRECORDED), host, hostName: name, isCopy })));
+      if (flaw) flaws.push({ name, isCopy, flaw });
+      answered.add(host);
+    } catch (error) {
+      failures.push({ name, isCopy, error });
+    }
+  };
+  await forEachConcurrently(concurrency, hosts, ({ uuid, name }) => search(name, { host: uuid }));
+  const unread = copies.filter(({ host, latest }) => !latest || !answered.has(host));
+  await forEachConcurrently(concurrency, unread, ({ id, name }) => search(name, { copy: id }));
+  return { items: newestFirst(items), flaws, failures };
+}
+
+/** Identifies an entry, also among several logs of one host. */
+export function auditId({ host, n, time }: AuditItem): string {
+  return `${host} ${n} ${time}`;
+}
+
+/** Sorts entries, and keeps only the first of those that were found more than once. */
+export function newestFirst(items: readonly AuditItem[]): readonly AuditItem[] {
+  const distinct = new Map(items.toReversed().map((item) => [auditId(item), item]));
+  return [...distinct.values()].sort((a, b) => b.time - a.time || b.n - a.n);
+}
+
+/**
+ * Joins the entries of each long operation: those of the host that forwarded it, of its answer and of its end.
+ * @param items the newest first
+ */
+export function byOperation(items: readonly AuditItem[]): readonly AuditItem[] {
+  const groups = Map.groupBy(
+    items,
+    (item) => item.tracked ? `${item.tracked} ${item.who} ${item.request}` : item,
+  );
+  return [...groups.values()].flatMap((entries) => {
+    const forwarded = entries.find(({ note }) => /(^|; )forwarded to /.test(note));
+    const last = entries.find((entry) => entry !== forwarded) ?? forwarded;
+    return last ? { ...last, from: (forwarded ?? last).from } : [];
+  });
 }

@@ -10,7 +10,9 @@ export const SHAPES: Readonly<Record<string, string | Readonly<Record<string, st
   AddressSetObjectListAnswer: { items: "AddressSetObjectListAnswerItem[]" },
   AddressSetObjectListAnswerItem: { name: "string", spec: "unknown{}" },
   AllowedDevices: { items: "string[]" },
-  AuditEntry: { n: "number", time: "number", request: "string", who: "string?", from: "string?", operation: "string?", target: "string?", tracked: "string?", status: "number?", note: "string?", previous: "string" },
+  AuditCopy: { id: "string", host: "string", name: "string", latest: "boolean" },
+  AuditCopyList: { items: "AuditCopy[]" },
+  AuditEntry: { n: "number", time: "number", request: "string", who: "string?", from: "string?", operation: "string?", target: "string?", tracked: "string?", status: "number?", note: "string?", name: "string?", vm: "string?", action: "string?", warning: "string?", parameters: "unknown{}?", before: "unknown{}?", after: "unknown{}?", previous: "string" },
   AuditList: { host: "string", items: "AuditEntry[]", flaw: "string?" },
   Backup: { vm: "string", name: "string", pool: "string", taken: "number", consistency: "Consistency", scheduled: "boolean", job: "string?", vmdef: "Vmdef", disks: "BackupDisk[]", flaw: "string", doubt: "string?", checksums: "boolean?", verified: "number?", includes: "string[]?", test: "BackupTest?" },
   BackupAdoption: { adopted: "number" },
@@ -302,7 +304,7 @@ export const SHAPES: Readonly<Record<string, string | Readonly<Record<string, st
   TokenScope: { name: "string?", custom: "TokenScopeCustom?", hosts: "string[]?", limits: "TokenScopeLimits?", private: "boolean?" },
   TokenScopeCustom: { name: "string", value: "string" },
   TokenScopeLimits: { vms: "number?", vcpus: "number?", memory: "number?", disk: "number?" },
-  TrackedOperation: { id: "string", op: "string", vm: "string", host: "string", state: "string", started: "number", ended: "number", by: "string?", error: "Problem?", result: "unknown?", warning: "string?", progress: "OperationProgress?" },
+  TrackedOperation: { id: "string", op: "string", vm: "string", host: "string", state: "string", started: "number", ended: "number", by: "string?", vmname: "string?", action: "string?", error: "Problem?", result: "unknown?", warning: "string?", progress: "OperationProgress?" },
   TrashList: { hours: "number", items: "TrashedVm[]" },
   TrashUndo: { vm: "string", disks: "TrashUndoDisk[]", state: "string[]", entry: "string", warnings: "string[]" },
   TrashUndoDisk: { id: "string", present: "string", earlier: "string" },
@@ -363,6 +365,7 @@ export const ANSWERS: { readonly [Route in keyof api.Routes]?: string } = {
   "GET /operations": "OperationList",
   "GET /devices/allowed": "AllowedDevices",
   "GET /audit": "AuditList",
+  "GET /audit/copies": "AuditCopyList",
   "POST /tokens": "IssuedToken",
   "GET /tokens": "TokenList",
   "GET /tokens/{name}": "Token",
@@ -515,7 +518,7 @@ export const ANSWERS: { readonly [Route in keyof api.Routes]?: string } = {
 };
 
 export interface Shapes {
-  AddressSet: api.AddressSet; AddressSetListAnswer: api.AddressSetListAnswer; AddressSetObjectListAnswer: api.AddressSetObjectListAnswer; AddressSetObjectListAnswerItem: api.AddressSetObjectListAnswerItem; AllowedDevices: api.AllowedDevices; AuditEntry: api.AuditEntry; AuditList: api.AuditList;
+  AddressSet: api.AddressSet; AddressSetListAnswer: api.AddressSetListAnswer; AddressSetObjectListAnswer: api.AddressSetObjectListAnswer; AddressSetObjectListAnswerItem: api.AddressSetObjectListAnswerItem; AllowedDevices: api.AllowedDevices; AuditCopy: api.AuditCopy; AuditCopyList: api.AuditCopyList; AuditEntry: api.AuditEntry; AuditList: api.AuditList;
   Backup: api.Backup; BackupAdoption: api.BackupAdoption; BackupDisk: api.BackupDisk; BackupFiles: api.BackupFiles; BackupFilesystem: api.BackupFilesystem; BackupJob: api.BackupJob; BackupJobKeep: api.BackupJobKeep; BackupJobList: api.BackupJobList; BackupJobListUncoveredItem: api.BackupJobListUncoveredItem; BackupJobObjectListAnswer: api.BackupJobObjectListAnswer; BackupJobObjectListAnswerItem: api.BackupJobObjectListAnswerItem; BackupJobSelector: api.BackupJobSelector; BackupJobSelectorCustom: api.BackupJobSelectorCustom; BackupList: api.BackupList; BackupTarget: api.BackupTarget; BackupTargetAdded: api.BackupTargetAdded; BackupTargetChecked: api.BackupTargetChecked; BackupTargetKeep: api.BackupTargetKeep; BackupTargetList: api.BackupTargetList; BackupTargetObjectListAnswer: api.BackupTargetObjectListAnswer; BackupTargetObjectListAnswerItem: api.BackupTargetObjectListAnswerItem; BackupTest: api.BackupTest; BackupTransfer: api.BackupTransfer; BackupVerification: api.BackupVerification; BatchOutcome: api.BatchOutcome; BatchResult: api.BatchResult; BrokenLease: api.BrokenLease;
   CaBackup: api.CaBackup; CaHolder: api.CaHolder; CaNextExpiry: api.CaNextExpiry; CaProblem: api.CaProblem; CaStatus: api.CaStatus; CapacityPlan: api.CapacityPlan; CapacityPlanHomeles: api.CapacityPlanHomeles; ChapBinding: api.ChapBinding; ClusterCpu: api.ClusterCpu; ClusterCpuHost: api.ClusterCpuHost; ClusterHistory: api.ClusterHistory; ClusterObject: api.ClusterObject; ClusterObjectHost: api.ClusterObjectHost; ClusterProblem: api.ClusterProblem; ClusterProblemHost: api.ClusterProblemHost; ClusterProblemList: api.ClusterProblemList; ClusterProblemSubject: api.ClusterProblemSubject; Consistency: api.Consistency; Cpuarch: api.Cpuarch;
   Death: api.Death; Defaults: api.Defaults; DefaultsPreset: api.DefaultsPreset; DefinitionIssue: api.DefinitionIssue; DefinitionVerdict: api.DefinitionVerdict; DiskBus: api.DiskBus; DiskDevice: api.DiskDevice; DiskManagement: api.DiskManagement; DiskProvisioning: api.DiskProvisioning; DiskUsage: api.DiskUsage; DiskUsageList: api.DiskUsageList; Drain: api.Drain; DrainSettings: api.DrainSettings; DrainVm: api.DrainVm;

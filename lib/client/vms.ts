@@ -44,3 +44,11 @@ export function vmNames({ vms }: { readonly vms: readonly VmItem[] }): (uuid: st
   const names = new Map(vms.map(({ uuid, name }) => [uuid, name]));
   return (uuid) => names.get(uuid) ?? `${uuid.slice(0, 8)}…`;
 }
+
+/** Names the VM of an operation. One that is gone has the name that the operation has recorded. */
+export function operationVmNames(
+  { vms }: { readonly vms: readonly VmItem[] },
+): (operation: { readonly vm: string; readonly vmname?: string | undefined }) => string {
+  const names = new Map(vms.map(({ uuid, name }) => [uuid, name]));
+  return ({ vm, vmname }) => names.get(vm) ?? vmname ?? `${vm.slice(0, 8)}…`;
+}

@@ -1,10 +1,8 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { AuditTrail } from "../access/audit_trail.ts";
 import { SessionStore } from "../access/session_store.ts";
 import { createApp } from "../api/app.ts";
 import { Listeners } from "../api/listeners/listen.ts";
 import type { SocketAddress } from "../std/address.ts";
-import { Auditing } from "../api/pipeline/auditing.ts";
 import { libvirtName } from "../domain_xml/libvirt_name.ts";
 import { isActive } from "../host/local_domains.ts";
 import { methodsOf } from "../std/methods_of.ts";
@@ -18,6 +16,7 @@ import { StoredData } from "../vm/ownership/stored_data.ts";
 import { IscsiSessions } from "../vm/luns/iscsi_sessions.ts";
 import type { Admission } from "../cluster/admission.ts";
 import type { GossipKeys } from "../cluster/gossip_keys.ts";
+import { openAudit } from "./audit.ts";
 import type { Certificates } from "./certificates.ts";
 import { withDuplicateNames } from "./compat.ts";
 import type { Core } from "./feature.ts";
@@ -49,21 +48,13 @@ export async function serveApi(
   const { hostUuid, hypervisor, monitor, inventory, cluster, peers } = parts;
   const { files, storage, vms, hosts, operations, deleted, problems } = parts;
   const room = new StorageRoom(() => storage.room.freeMiB(), clock);
-  const trail = held.use(
-    await step(
-      `can root write ${directories.state}?`,
-      () => AuditTrail.open({ directory: directories.stateFile(hostUuid, "audit"), clock }),
-    ),
-  );
-  const auditing = held.use(
-    new Auditing({ trail, required: config.auditRequired, operations, health, metrics, log }),
-  );
+  const audit = await openAudit(held, context, parts);
   const { admissionControl, scheduler } = openScheduling(held, context, parts);
   const isOpen = credentials === undefined && config.listen.length > 0;
   const { defaults, volumePools, hostSettings } = parts.objects;
   const site = await openSiteCertificate(held, context);
   const api = createApp({
-    audit: { trail, auditing },
+    audit,
     vms: admissionControl.guard(config.compat === "0.1" ? withDuplicateNames(vms) : vms),
     compat: config.compat,
     scheduling: { scheduler, hostSettings: parts.hostSettings, platform: parts.platform },

@@ -83,7 +83,8 @@ export async function openVms(
       // Every version makes that file, so without it this is the first virtxd since the host has booted.
       hasBooted = await unlessMissing(Deno.stat(path)) === undefined;
       if (hasBooted) await Deno.writeTextFile(due, "");
-      return await Operations.open({ host: hostUuid, clock, log }, path);
+      const vmName = (vm: string): string | undefined => inventory.vm(vm)?.name;
+      return await Operations.open({ host: hostUuid, clock, log, vmName }, path);
     }),
   );
   const registry = new Registry({ tree, hostUuid, seal: seals?.definitions, fault });

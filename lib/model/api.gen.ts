@@ -10,7 +10,9 @@ export interface AddressSetObjectListAnswer { readonly items: readonly AddressSe
 export interface AddressSetObjectListAnswerItem { readonly name: string; readonly spec: Readonly<Record<string, unknown>> }
 export interface AddressSetOptions { readonly addresses?: readonly string[] | undefined }
 export interface AllowedDevices { readonly items: readonly string[] }
-export interface AuditEntry { readonly n: number; readonly time: number; readonly request: string; readonly who?: string | undefined; readonly from?: string | undefined; readonly operation?: string | undefined; readonly target?: string | undefined; readonly tracked?: string | undefined; readonly status?: number | undefined; readonly note?: string | undefined; readonly previous: string }
+export interface AuditCopy { readonly id: string; readonly host: string; readonly name: string; readonly latest: boolean }
+export interface AuditCopyList { readonly items: readonly AuditCopy[] }
+export interface AuditEntry { readonly n: number; readonly time: number; readonly request: string; readonly who?: string | undefined; readonly from?: string | undefined; readonly operation?: string | undefined; readonly target?: string | undefined; readonly tracked?: string | undefined; readonly status?: number | undefined; readonly note?: string | undefined; readonly name?: string | undefined; readonly vm?: string | undefined; readonly action?: string | undefined; readonly warning?: string | undefined; readonly parameters?: Readonly<Record<string, unknown>> | undefined; readonly before?: Readonly<Record<string, unknown>> | undefined; readonly after?: Readonly<Record<string, unknown>> | undefined; readonly previous: string }
 export interface AuditList { readonly host: string; readonly items: readonly AuditEntry[]; readonly flaw?: string | undefined }
 export interface Backup { readonly vm: string; readonly name: string; readonly pool: string; readonly taken: number; readonly consistency: Consistency; readonly scheduled: boolean; readonly job?: string | undefined; readonly vmdef: Vmdef; readonly disks: readonly BackupDisk[]; readonly flaw: string; readonly doubt?: string | undefined; readonly checksums?: boolean | undefined; readonly verified?: number | undefined; readonly includes?: readonly string[] | undefined; readonly test?: BackupTest | undefined }
 export interface BackupAdoption { readonly adopted: number }
@@ -407,7 +409,7 @@ export interface TokenUpdateOptions { readonly role?: Role | undefined; readonly
 export interface TokenUpdateOptionsScope { readonly name?: string | undefined; readonly custom?: TokenUpdateOptionsScopeCustom | undefined; readonly hosts?: readonly string[] | undefined; readonly limits?: TokenUpdateOptionsScopeLimits | undefined; readonly private?: boolean | undefined }
 export interface TokenUpdateOptionsScopeCustom { readonly name: string; readonly value: string }
 export interface TokenUpdateOptionsScopeLimits { readonly vms?: number | undefined; readonly vcpus?: number | undefined; readonly memory?: number | undefined; readonly disk?: number | undefined }
-export interface TrackedOperation { readonly id: string; readonly op: string; readonly vm: string; readonly host: string; readonly state: "running" | "completed" | "failed" | "cancelled"; readonly started: number; readonly ended: number; readonly by?: string | undefined; readonly error?: Problem | undefined; readonly result?: unknown | undefined; readonly warning?: string | undefined; readonly progress?: OperationProgress | undefined }
+export interface TrackedOperation { readonly id: string; readonly op: string; readonly vm: string; readonly host: string; readonly state: "running" | "completed" | "failed" | "cancelled"; readonly started: number; readonly ended: number; readonly by?: string | undefined; readonly vmname?: string | undefined; readonly action?: string | undefined; readonly error?: Problem | undefined; readonly result?: unknown | undefined; readonly warning?: string | undefined; readonly progress?: OperationProgress | undefined }
 export interface TrashList { readonly hours: number; readonly items: readonly TrashedVm[] }
 export interface TrashRestoreOptions { readonly host?: string | undefined; readonly name?: string | undefined }
 export interface TrashUndo { readonly vm: string; readonly disks: readonly TrashUndoDisk[]; readonly state: readonly ("variables" | "tpm")[]; readonly entry: string; readonly warnings: readonly string[] }
@@ -505,7 +507,8 @@ export interface Routes {
   "GET /devices/allowed": { answer: AllowedDevices };
   "PUT /devices/allowed/{name}": { name: string; answer: unknown };
   "DELETE /devices/allowed/{name}": { name: string; answer: unknown };
-  "GET /audit": { query?: { host?: string; who?: string; operation?: string; target?: string; before?: number | string; limit?: number | string; check?: boolean }; answer: AuditList };
+  "GET /audit": { query?: { host?: string; who?: string; operation?: string; target?: string; name?: string; until?: number | string; copy?: string; before?: number | string; limit?: number | string; check?: boolean }; answer: AuditList };
+  "GET /audit/copies": { answer: AuditCopyList };
   "POST /tokens": { body: TokenCreateOptions; answer: IssuedToken };
   "GET /tokens": { answer: TokenList };
   "GET /tokens/{name}": { name: string; answer: Token };

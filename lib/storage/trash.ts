@@ -93,7 +93,7 @@ export class Trash {
     this.#removal = new TrashRemoval({
       ...options,
       entries: this.#entries,
-      empty: (id) => this.empty(id),
+      empty: async (id) => void await this.empty(id),
       reportForeign: (id, paths) => this.#reportForeign(id, paths),
     });
   }
@@ -257,8 +257,8 @@ export class Trash {
    * @param options force: delete those too, and whatever cannot be read
    * @throws VirtxError not_found; conflict: something is left
    */
-  async empty(id: string, { force = false } = {}): Promise<void> {
-    await this.#claiming(id, "empty", async (directory) => {
+  async empty(id: string, { force = false } = {}): Promise<TrashInfo | undefined> {
+    return await this.#claiming(id, "empty", async (directory) => {
       const { info, files, foreign } = await this.#emptiable(id, directory, force);
       for (const volume of info?.files ?? []) await (await this.#entries.binOf(volume.path))?.purge(volume);
       for (const file of files) {
@@ -267,6 +267,7 @@ export class Trash {
       await this.#o.fault("emptied");
       requireNoForeign(foreign);
       await this.#forget(id, directory, info);
+      return info;
     });
   }
 

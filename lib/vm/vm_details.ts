@@ -118,6 +118,15 @@ export async function withMeasuredSizes(
   return { ...def, osdisk: osdisk ?? def.osdisk, disks };
 }
 
+/** The definition of a VM of this host, as the monitor has it, {@link withMeasuredSizes}. */
+export async function measuredDefinition(
+  uuid: string,
+  options: Pick<VmDetailsOptions, "monitor" | "storage" | "log">,
+): Promise<Vmdef | undefined> {
+  const domain = options.monitor.domain(uuid);
+  return domain && await withMeasuredSizes(shown(domain).def, options);
+}
+
 /** The readable part of a VM's definition. Without a definition, what libvirt reports otherwise. */
 function shown({ uuid, xml, summary: { name, vcpus }, stats }: LocalDomain): ParsedDomain {
   return xml === undefined

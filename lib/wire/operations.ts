@@ -20,6 +20,8 @@ export const OPERATION_FIELDS = {
   ended: timestamp("End; 0 while it is running"),
   /** Earlier versions leave it out. */
   by: text("Who requested it: the name of a token, or `local` on the host's unix socket").optional(),
+  vmname: text("The name that the VM had then").optional(),
+  action: text("What it does, if `op` does not say it all: force-off, clone").optional(),
 };
 export type OperationFields = z.DataOf<z.ZodObject<typeof OPERATION_FIELDS>>;
 

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { AuditEvent, AuditTrail } from "../../access/audit_trail.ts";
+import { auditedObject, withoutUrlSecrets } from "../../access/audit_values.ts";
 import type { Health } from "../../diagnostics/health.ts";
 import type { Logger } from "../../diagnostics/log.ts";
 import type { Metrics } from "../../diagnostics/metrics.ts";
@@ -10,6 +11,7 @@ import { RateLimit } from "../../std/rate_limit.ts";
 import { settlesWithin } from "../../std/timeout.ts";
 import type { TrackedOperation } from "../../vm/operations/operation_record.ts";
 import type { Operations } from "../../vm/operations/operations.ts";
+import { type AuditDetails, type AuditedRequest, requestDetails, withEdit } from "./audit_details.ts";
 import type { Exchange } from "./exchange.ts";
 import { purposeOf, UUID_IN_PATH } from "./purpose.ts";
 
@@ -35,23 +37,28 @@ export interface AuditingOptions {
   readonly health: Health;
   readonly metrics: Metrics;
   readonly log: Logger;
+  /** What a UUID stands for now. */
+  readonly identify?: (uuid: string) => Pick<AuditDetails, "name" | "vm"> | undefined;
+  /** The definition of a VM of this host, without waiting. */
+  readonly definitionOf?: (vm: string) => unknown;
 }
 
 /**
  * Writes the audit trail: who wants to change something, how that ended, and who was refused. Each change has
  * one entry before it is carried out, and one when it is answered. A change that continues after its answer
  * has another one at its end. Reads have none, except for the first one of a token from an address in
- * an hour, so that the use of a stolen token can be seen.
+ * an hour, so that the use of a stolen token can be seen. Operations without a request, such as a failover,
+ * have an entry at their end.
  */
 export class Auditing implements Disposable {
   readonly #o: AuditingOptions;
   readonly #strangers = new Refusals("without valid credentials");
   readonly #others = new Refusals("that were refused");
   readonly #visits = new Visits();
-  /** Changes that have an entry from before they were carried out. */
-  readonly #begun = new WeakSet<Exchange>();
+  /** Changes that are not answered yet, with what was known before they were carried out. */
+  readonly #begun = new Map<Exchange, AuditDetails>();
   /** The entries of operations that continue after their answer, by the ids of these. */
-  readonly #continuing = new Map<string, AuditEvent>();
+  readonly #continuing = new Map<string, { readonly event: AuditEvent; readonly exchange: Exchange }>();
   readonly #watch: Disposable;
   #unwritten = 0;
 
@@ -74,29 +81,37 @@ export class Auditing implements Disposable {
    * then the invitation has the entry before.
    * @throws VirtxError audit_unavailable if the entry cannot be written, and that is required
    */
-  async begin(exchange: Exchange): Promise<void> {
+  async begin(exchange: Exchange, request?: AuditedRequest): Promise<void> {
     if (exchange.principal === undefined) return;
-    this.#begun.add(exchange);
-    const failure = await this.#write(eventOf(exchange));
+    const details = {
+      ...request && requestDetails(exchange.operation, request),
+      ...this.#identify(exchange),
+    };
+    this.#begun.set(exchange, details);
+    // If the host dies during a deletion, this entry is all that is left of the VM.
+    const doomed = exchange.operation === "VmDelete" && details.vm && this.#o.definitionOf?.(details.vm);
+    const failure = await this.#write({ ...eventOf(exchange), ...details, before: auditedObject(doomed) });
     if (failure === undefined || !this.#o.required) return;
     throw new VirtxError("audit_unavailable", `Cannot ${purposeOf(exchange)}: ${failure}`);
   }
 
   /** Has a dry run recorded when it is answered. Those of admins may try passwords of fence devices. */
   beginDryRun(exchange: Exchange): void {
-    this.#begun.add(exchange);
+    this.#begun.set(exchange, this.#identify(exchange));
   }
 
   /** Call this when a request is answered. */
   end(exchange: Exchange, status: number): void {
     const isFirst = this.#visits.isFirst(exchange);
-    const isDryRun = exchange.readsOnly && this.#begun.has(exchange);
+    const details = this.#begun.get(exchange);
+    const wasBegun = this.#begun.delete(exchange);
+    const isDryRun = exchange.readsOnly && wasBegun;
     const isPermittedRead = exchange.readsOnly && !isDryRun && !REFUSED.has(status);
     if (isPermittedRead && !isFirst) return;
-    const wasCarriedOut = this.#begun.has(exchange) || status < 400;
+    const wasCarriedOut = wasBegun || status < 400;
     const refusals = exchange.principal === undefined ? this.#strangers : this.#others;
     if (!wasCarriedOut && !isFirst && refusals.isTooMany()) return;
-    const event = eventOf(exchange);
+    const event = { ...eventOf(exchange), ...details ?? this.#identify(exchange), ...exchange.subject };
     const notes = [
       isPermittedRead && "the first request with this token from there in an hour",
       isDryRun && "a dry run",
@@ -106,17 +121,44 @@ export class Auditing implements Disposable {
       this.#strangers.takeUntold(),
       this.#others.takeUntold(),
     ].filter(Boolean);
-    inBackground(this.#write({ ...event, status, ...(notes.length > 0 && { note: notes.join("; ") }) }));
-    const { tracked } = exchange;
-    if (tracked === undefined || exchange.forwardedTo !== undefined) return;
-    if (this.#o.operations.get(tracked)?.state === "running") this.#continuing.set(tracked, event);
+    const { tracked, forwardedTo } = exchange;
+    const operation = tracked === undefined || forwardedTo !== undefined
+      ? undefined
+      : this.#o.operations.get(tracked);
+    const answered = { ...event, status, note: withoutUrlSecrets(notes.join("; ")) || undefined };
+    if (operation === undefined || operation.state !== "running" && status !== 202) {
+      const entry = withEdit(answered, exchange, status < 400 && !isDryRun);
+      return inBackground(this.#write({ ...entry, warning: operation?.warning }));
+    }
+    inBackground(this.#write(answered));
+    // A request that repeats an Idempotency-Key does not see the edits of the first one.
+    if (!this.#continuing.has(operation.id)) this.#continuing.set(operation.id, { event, exchange });
+    this.#operationChanged(operation);
   }
 
-  #operationChanged({ id, state, error }: TrackedOperation): void {
-    const event = this.#continuing.get(id);
-    if (event === undefined || state === "running") return;
+  #identify({ request }: Exchange): AuditDetails {
+    const uuid = uuidIn(request);
+    return uuid && this.#o.identify?.(uuid) || {};
+  }
+
+  #operationChanged(operation: TrackedOperation): void {
+    const { id, state, error, warning } = operation;
+    if (state === "running") return;
+    const continued = this.#continuing.get(id);
     this.#continuing.delete(id);
-    inBackground(this.#write({ ...event, note: error === undefined ? state : `${state}: ${error.message}` }));
+    const event = continued
+      ? withEdit(continued.event, continued.exchange, state === "completed")
+      : this.#unrequested(operation);
+    const note = error === undefined ? state : `${state}: ${withoutUrlSecrets(error.message)}`;
+    if (event) inBackground(this.#write({ ...event, note, warning }));
+  }
+
+  /** The entry of an operation that no answer will record. Routine runs of jobs would crowd out the rest. */
+  #unrequested({ id, op, action, vm, vmname, by, state }: TrackedOperation): AuditEvent | undefined {
+    const isRoutine = by === "schedule" && state === "completed";
+    if (isRoutine || this.#begun.keys().some(({ tracked }) => tracked === id)) return undefined;
+    const named = vmname !== undefined && { vm, name: vmname };
+    return { request: "", who: by, operation: op, action, target: vm, tracked: id, ...named };
   }
 
   /** Returns why the entry is not on stable storage, or undefined if it is. */
@@ -193,7 +235,7 @@ class Visits {
 function eventOf(
   { id, principal, connection, operation, request, tracked, target: named }: Exchange,
 ): AuditEvent {
-  const target = named ?? UUID_IN_PATH.exec(new URL(request.url).pathname)?.[0].toLowerCase();
+  const target = named ?? uuidIn(request);
   const from = connection.client();
   return {
     request: id,
@@ -203,4 +245,8 @@ function eventOf(
     ...(target !== undefined && { target }),
     ...(tracked !== undefined && { tracked }),
   };
+}
+
+function uuidIn({ url }: Request): string | undefined {
+  return UUID_IN_PATH.exec(new URL(url).pathname)?.[0].toLowerCase();
 }

@@ -2,6 +2,7 @@
 import type { RouteConfig } from "@asteasolutions/zod-to-openapi";
 import { Hono } from "hono";
 import type * as z from "zod";
+import { recordingEdits } from "./audit_details.ts";
 import { withDryRun } from "./dry_run.ts";
 import { type BodyReader, NO_BODY } from "../../http/body.ts";
 import { problemResponse } from "../../http/problem.ts";
@@ -168,7 +169,11 @@ export class Endpoints {
       const isTried = (access === "admin" || transfer !== undefined) && input.query.dry_run === "true";
       if (exchange.readsOnly && !isTried) return handler(input);
       exchange.target = target?.(input) ?? (name || undefined);
-      if (!isTried) return auditing.begin(exchange).then(() => handler(input));
+      if (!isTried) {
+        // Logins and requests between hosts carry keys under any name.
+        const request = access === "operator" || access === "admin" ? input : undefined;
+        return auditing.begin(exchange, request).then(() => recordingEdits(exchange, () => handler(input)));
+      }
       auditing.beginDryRun(exchange);
       return handler(input);
     };

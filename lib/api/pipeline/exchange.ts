@@ -86,8 +86,10 @@ export interface Exchange extends Sender {
   target: string | undefined;
   /** What else the audit trail says about it. */
   note?: string;
+  /** The deleted VM that it is about, which only its handler can name. */
+  subject?: { readonly vm: string; readonly name: string } | undefined;
   /** The object that it has changed, for the audit trail. Undefined stands for a missing one. */
-  edit?: { readonly before: unknown; readonly after: unknown };
+  edit?: { readonly before: unknown; readonly after: unknown; readonly vm?: string };
   /** Whether the request changes nothing. */
   readsOnly: boolean;
   /** Whether the answer only ends when the client disconnects. */

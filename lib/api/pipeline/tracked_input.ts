@@ -5,6 +5,7 @@ import { HEADERS } from "../../http/headers.ts";
 import { type Preference, readIdempotencyKey, readPreference } from "../../http/preferences.ts";
 import type { Principal } from "../../model/access/principal.ts";
 import type { Precondition } from "../../vm/local/definition_tag.ts";
+import { actionOf } from "./action.ts";
 import { hasQuota, hostHeader } from "./exchange.ts";
 import { readIfMatch } from "./if_match.ts";
 import type { Input } from "./operation.ts";
@@ -14,6 +15,7 @@ import type { Described } from "./purpose.ts";
 export interface Ticket extends Described {
   /** The operationId. */
   readonly op: string;
+  readonly action?: string | undefined;
   /** The id that a forwarding host has chosen for the operation. */
   readonly wantedId: string | undefined;
   readonly preference: Preference;
@@ -53,6 +55,7 @@ export function detached<Query extends z.ZodObject, Body extends z.ZodType>(
     precondition: readIfMatch(headers),
     ticket: {
       op: exchange.operation ?? "",
+      action: actionOf(exchange.operation, parsed.body),
       summary: exchange.summary,
       request: { url },
       wantedId: (isForwarded ? hostHeader(exchange, HEADERS.operation) : null) ?? undefined,

@@ -71,6 +71,7 @@ export class Tracking {
     const run = this.#operations.run({
       id: this.#idFor(ticket),
       op: ticket.op,
+      action: ticket.action,
       vm,
       ...(principal && { by: nameOf(principal) }),
       ...ticket.idempotency,

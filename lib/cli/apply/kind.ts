@@ -11,6 +11,8 @@ import type { Input } from "../core/input.ts";
 import type { Difference } from "../definition/diff.ts";
 import { Outages } from "./outages.ts";
 import type { Entry } from "./files.ts";
+
+export { diffFields } from "../definition/diff_fields.ts";
 import { remoteVmsOf } from "../../client/remote_vms.ts";
 import type { RemoteVm } from "../../model/api.gen.ts";
 
@@ -169,24 +171,6 @@ export function stackToJoin(
   if (isNew || input.flag("adopt")) return stack;
   if (owner === undefined) return undefined;
   throw new VirtxError("conflict", `it belongs to stack "${owner}"; --adopt moves it to "${stack}"`);
-}
-
-/** Compares tables field by field and lists item by item. A missing value equals an empty one. */
-export function diffFields(before: unknown, after: unknown, field = ""): Difference[] {
-  const isList = Array.isArray(before ?? after);
-  const isComposite = [before, after].every((value) =>
-    value === undefined || (value instanceof Object && Array.isArray(value) === isList)
-  );
-  const isItem = field.endsWith("]") && (before === undefined || after === undefined);
-  if (isComposite && !isItem) {
-    const [old, now] = [before, after].map((value) => new Map(Object.entries(value ?? {})));
-    return Object.keys({ ...Object(before), ...Object(after) }).flatMap((key) =>
-      diffFields(old?.get(key), now?.get(key), isList ? `${field}[${key}]` : field ? `${field}.${key}` : key)
-    );
-  }
-  const text = (value: unknown): string => typeof value === "string" ? value : JSON.stringify(value) ?? "";
-  const isSame = !isItem && (before || undefined) === (after || undefined);
-  return isSame ? [] : [{ field, before: text(before), after: text(after) }];
 }
 
 /** An object in a file. One that is pruned has no place there. */

@@ -63,12 +63,21 @@ export const generalCommands = (features: readonly CliFeature[]): readonly Comma
     safety: "harmless",
     summary: "Show the audit log: who changed what, and who was denied",
     description:
-      "Each host records every change, with the user, the address and the result, and every request that " +
-      "was refused because of who sent it. Of reads it records the first one with a token from an " +
-      "address in an hour. RESULT is begun if virtxd ended before the answer. Exits with 1 if a log " +
-      "cannot be read, or if --check finds that it was changed.",
+      "Each host records every change, with the user, the address, the result, and old and new values. " +
+      "The logs of hosts that are down or removed are read from the shared storage. A host also records " +
+      "every request that was refused because of who sent it. Of reads it records the first one " +
+      "with a token from an address in an hour. RESULT is begun if virtxd ended before the answer. Exits " +
+      "with 1 if a log cannot be read, or if --check finds that it was changed.",
     flags: [
-      { name: "vm", value: "<vm>", kind: "vm", summary: "Only entries about this VM" },
+      {
+        name: "vm",
+        value: "<vm>",
+        kind: "vm",
+        summary: "Only entries about this VM, even if it was deleted",
+      },
+      { name: "name", value: "<name>", summary: "Only entries about any object that had this name then" },
+      { name: "until", value: "<time>", summary: "Only entries up to this date or time (UTC): 2027-01-31" },
+      { name: "details", summary: "Show the options of each request, and old and new values" },
       { name: "host", value: "<host>", kind: "host", summary: "Only this host's log" },
       { name: "who", value: "<name>", summary: "Only entries of this user: the name of a token, or local" },
       { name: "operation", value: "<name>", summary: "Only this operation of the API: VmDelete" },
@@ -78,6 +87,7 @@ export const generalCommands = (features: readonly CliFeature[]): readonly Comma
     examples: [
       { command: "virtx audit", summary: "The latest changes on all hosts" },
       { command: "virtx audit --vm web1", summary: "Who did what to web1" },
+      { command: "virtx audit --vm w4 --details", summary: "Who deleted w4, and what it looked like" },
       {
         command: "virtx audit --operation VmDelete --check",
         summary: "All deletions, and whether the logs are intact",

@@ -38,6 +38,23 @@ export function diffDefinitions(before: Vmdef, after: Vmdef): readonly Differenc
   ];
 }
 
+/** A whole definition in the words of {@link diffDefinitions}, without what it does not have. */
+export function describeDefinition(def: Vmdef): readonly (readonly [field: string, text: string])[] {
+  const { watchdog = "none", on_io_error = "none" } = def;
+  const settings = { ...overall(def), watchdog, "on I/O error": on_io_error };
+  return [
+    ...Object.entries(settings).filter(([field, text]) =>
+      field !== "os disk" && !["none", "off"].includes(text)
+    ),
+    ...Object.entries(hardwareWords(def)),
+    ...allDisks(def).map((disk, at) =>
+      [`disk ${at}`, [DISKS.label(disk), ...Object.values(DISKS.words(disk))].join(", ")] as const
+    ),
+    ...def.nets.map((net, at) => [`interface ${at}`, Object.values(NETS.words(net)).join(", ")] as const),
+    ...def.custom.map(({ name, value }) => [`custom ${name}`, JSON.stringify(value)] as const),
+  ];
+}
+
 /** Another key may have the same comment. */
 function diffKeys(before: Vmdef, after: Vmdef): readonly Difference[] {
   const [old = "", now = ""] = [before, after].map(({ cloud_init }) => cloud_init?.ssh_keys?.join("\n"));

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { directoryOf } from "../../client/directory.ts";
-import { vmNames } from "../../client/vms.ts";
+import { operationVmNames } from "../../client/vms.ts";
 import { operationWord } from "../../client/words.ts";
 import { selectOperations } from "../changes/select.ts";
 import type { Context } from "../core/command.ts";
@@ -28,9 +28,9 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
       const { state, error, warning, progress, result } = operation;
       return renderDetails([{
         lines: [
-          ["Operation", operationWord(operation.op)],
+          ["Operation", operation.action ?? operationWord(operation.op)],
           ["Id", operation.id],
-          ["VM", `${vmNames(directory)(operation.vm)} (${operation.vm})`],
+          ["VM", `${operationVmNames(directory)(operation)} (${operation.vm})`],
           ["Host", directory.hostName(operation.host)],
           ["By", operation.by],
           ["State", state, operationStyle(state)],

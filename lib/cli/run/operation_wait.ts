@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { directoryOf } from "../../client/directory.ts";
-import { vmNames } from "../../client/vms.ts";
+import { operationVmNames } from "../../client/vms.ts";
 import { operationWord } from "../../client/words.ts";
 import { selectOperations } from "../changes/select.ts";
 import { Tracker } from "../changes/tracker.ts";
@@ -18,13 +18,13 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
     directoryOf(cluster),
     selectOperations(cluster, input.words("operation")),
   ]);
-  const nameOf = vmNames(directory);
+  const nameOf = operationVmNames(directory);
   let failed = 0;
   await using tracker = await Tracker.start(context, cluster, directory.vms.map(({ name }) => name));
   await Promise.all(ids.map(async (id) => {
     let operation = await cluster.operation(id);
-    const { op, vm } = operation;
-    const title = `${operationWord(op)} of ${nameOf(vm)}`;
+    const { op } = operation;
+    const title = `${operationWord(op)} of ${nameOf(operation)}`;
     try {
       operation = await tracker.track(title, (task) => tracker.complete(id, task));
       if (isForPeople(context.options.format) && !context.options.quiet) {

@@ -2,7 +2,7 @@
 import type { OperationList } from "../../client/cluster.ts";
 import type { Directory } from "../../client/directory.ts";
 import type { OperationItem } from "../../client/operations.ts";
-import { vmNames } from "../../client/vms.ts";
+import { operationVmNames } from "../../client/vms.ts";
 import { operationWord } from "../../client/words.ts";
 import type { Context } from "../core/command.ts";
 import { ExitCode } from "../core/exit_code.ts";
@@ -31,15 +31,20 @@ export async function printOperations(
 function operationListView(directory: Directory, context: Context): View<OperationItem> {
   const now = context.now();
   const isCompat = context.printer.compatHeadings !== undefined;
-  const vmName = vmNames(directory);
+  const vmName = operationVmNames(directory);
   const { hostName } = directory;
   return {
     name: ({ id }) => id,
     columns: [
       // The first 14 characters of an id are the same for all operations of a host.
       { heading: "ID", text: ({ id }) => id, minWidth: 19 },
-      { heading: "OPERATION", text: ({ op }) => isCompat ? op : operationWord(op), minWidth: 9, spare: 1 },
-      { heading: "VM", text: ({ vm }) => vmName(vm), minWidth: 8, spare: 2 },
+      {
+        heading: "OPERATION",
+        text: ({ op, action }) => isCompat ? op : action ?? operationWord(op),
+        minWidth: 9,
+        spare: 1,
+      },
+      { heading: "VM", text: vmName, minWidth: 8, spare: 2 },
       { heading: "HOST", text: ({ host }) => hostName(host), minWidth: 8, spare: 4 },
       {
         heading: "STATE",
@@ -69,8 +74,9 @@ export function operationRecord(
   return {
     id: operation.id,
     op: operation.op,
-    vm: vmNames(directory)(operation.vm),
-    vmname: vmNames(directory)(operation.vm),
+    action: operation.action ?? operationWord(operation.op),
+    vm: operationVmNames(directory)(operation),
+    vmname: operationVmNames(directory)(operation),
     vmuuid: operation.vm,
     host: directory.hostName(operation.host),
     hostuuid: operation.host,

@@ -39,6 +39,11 @@ class Cluster {
       else this.#sorted = undefined;
       if (old && !vm) this.otherNames.set(uuid, old.name);
     }
+    for (const operation of operations.values()) {
+      if (operation?.vmname && (operation.op === "VmDelete" || !this.otherNames.has(operation.vm))) {
+        this.otherNames.set(operation.vm, operation.vmname);
+      }
+    }
     if (operations.size > 0) this.#latest = undefined;
     change(this.vms, vms);
     change(this.hosts, hosts);

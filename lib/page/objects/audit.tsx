@@ -2,15 +2,18 @@
 import type { JSX } from "preact";
 import { useState } from "preact/hooks";
 import { nameList } from "../../cli/output/human.ts";
-import { auditResult, withoutBegun } from "../../model/access/audit.ts";
+import { auditChanges, auditSections } from "../../cli/views/audit_values.ts";
+import { type AuditFindings, auditId, type AuditItem, byOperation, searchAudit } from "../../client/audit.ts";
+import { auditResult, auditTarget, parseUntil, withoutBegun } from "../../model/access/audit.ts";
 import type { AuditEntry } from "../../model/api.gen.ts";
-import { forEachConcurrently } from "../../std/concurrently.ts";
+import { isUuid } from "../../model/uuid.ts";
 import { useAnswer } from "../live/answers.ts";
 import { ask } from "../live/api.ts";
 import { parameter, setParameter } from "../live/location.ts";
-import type { HostRow } from "../live/messages.ts";
 import { cluster } from "../live/store.ts";
-import { Note } from "../parts/basics.tsx";
+import { Card, Note } from "../parts/basics.tsx";
+import { Facts } from "../parts/facts.tsx";
+import { showReport } from "../parts/form_dialog.tsx";
 import { Field } from "../parts/forms.tsx";
 import { List } from "../parts/list.tsx";
 import { Badge, operationTitle } from "../parts/states.tsx";
@@ -25,44 +28,44 @@ const TONES = { begun: "unknown", ended: "off", done: "good", refused: "warn", f
 
 /** The latest entries of all hosts' logs. It is not polled, because every host is asked. */
 export function Audit(): JSX.Element {
-  const [round, setRound] = useState(0), who = parameter("who"), host = parameter("host");
-  const { value, error } = useAnswer([who, host, round], async (signal) => {
-    const found: Entry[] = [], missing: HostRow[] = [];
-    const hosts = cluster.hostsByName.filter(({ uuid }) => !host || uuid === host);
-    await forEachConcurrently(CONCURRENCY, hosts, async (one) => {
-      const query = { host: one.uuid, who: who.trim() || undefined, limit: LIMIT };
-      const log = cluster.answers(one.uuid) &&
-        await ask("GET /audit", { query, signal }).catch(() => undefined);
-      if (log) found.push(...log.items.filter(isShown).map((entry) => ({ ...entry, host: one.uuid })));
-      else missing.push(one);
-    });
-    return { items: withoutBegun(found).toSorted((a, b) => b.time - a.time).slice(0, LIMIT), missing };
-  }, { afterMs: TYPING_MS });
+  const [round, setRound] = useState(0);
+  const filters = {
+    object: parameter("object"),
+    who: parameter("who"),
+    host: parameter("host"),
+    until: parameter("until"),
+  };
+  const { object, who, host, until } = filters;
+  const { value, error } = useAnswer([object, who, host, until, round], (signal) => search(filters, signal), {
+    afterMs: TYPING_MS,
+  });
   return (
     <List
       title="Latest entries"
       rows={value?.items}
       error={error}
       name={(entry) =>
-        [nameOf(entry.who), actionOf(entry), nameOf(entry.target), auditResult(entry)].join(" ")}
-      id={({ host, n }) => `${host} ${n}`}
+        [nameOf(entry.who) ?? entry.who, actionOf(entry), auditTarget(entry, nameOf), auditResult(entry)]
+          .join(" ")}
+      id={auditId}
       empty="No entries."
       columns={[
-        ["Action", (entry) => twoLines(actionOf(entry), nameOf(entry.target))],
+        ["Action", (entry) => twoLines(actionOf(entry), auditTarget(entry, nameOf))],
         ["User", ({ who, from }) => twoLines(who ? <UserName id={who} /> : "Unknown", from)],
-        [
-          "Result",
-          (entry) =>
-            entry.note === "a dry run"
-              ? <Badge tone="off" text="Dry run" />
-              : twoLines(<Badge tone={TONES[auditResult(entry)]} text={auditResult(entry)} />, entry.note),
-        ],
-        ["Host", ({ host }) => cluster.hostName(host)],
+        ["Result", resultOf],
+        ["Host", ({ hostName, isCopy }) => twoLines(hostName, isCopy && "From the copy of its log")],
         ["Time", ({ time }) => dateText(time, "medium")],
       ]}
+      rowActions={(entry) => [{ label: "Details", may: "admin", run: () => showDetails(entry) }]}
       actions={[{ label: "Refresh", may: "admin", run: () => setRound(round + 1) }]}
     >
       <div class="row">
+        <Field
+          label="Object"
+          placeholder="Name or UUID"
+          value={object}
+          set={(text) => setParameter("object", text)}
+        />
         <Field label="User" placeholder="All" value={who} set={(text) => setParameter("who", text)} />
         <Field
           label="Host"
@@ -70,13 +73,76 @@ export function Audit(): JSX.Element {
           set={(uuid) => setParameter("host", uuid)}
           options={[["", "All"], ...cluster.hostsByName.map(({ uuid, name }) => [uuid, name] as const)]}
         />
+        <Field label="Until" type="date" value={until} set={(day) => setParameter("until", day)} />
       </div>
       {!!value?.missing.length && <Note tone="warn">Cannot read the log of {nameList(value.missing)}.</Note>}
     </List>
   );
 }
 
-type Entry = AuditEntry & { readonly host: string };
+async function search(
+  { object, who, host, until }: Readonly<Record<"object" | "who" | "host" | "until", string>>,
+  signal: AbortSignal,
+): Promise<{ readonly items: readonly AuditItem[]; readonly missing: AuditFindings["failures"] }> {
+  const name = object.trim() || undefined;
+  const query = {
+    ...name && isUuid(name) ? { target: name } : { name },
+    who: who.trim() || undefined,
+    until: parseUntil(until, ""),
+    limit: LIMIT,
+  };
+  const stored = await ask("GET /audit/copies", { signal }).catch(() => undefined);
+  const sources = {
+    hosts: cluster.hostsByName.filter(({ uuid }) => !host || uuid === host),
+    copies: stored?.items.filter((copy) => !host || copy.host === host) ?? [],
+    concurrency: CONCURRENCY,
+  };
+  const { items, failures } = await searchAudit(sources, async (source) => {
+    if ("host" in source && !cluster.answers(source.host)) throw new Error("The host does not answer");
+    return await ask("GET /audit", { query: { ...query, ...source }, signal });
+  });
+  return { items: byOperation(withoutBegun(items.filter(isShown))).slice(0, LIMIT), missing: failures };
+}
+
+function resultOf(entry: AuditEntry): JSX.Element {
+  const { note } = entry;
+  if (note === "a dry run") return <Badge tone="off" text="Dry run" />;
+  if (note === "completed") return <Badge tone="good" text="done" />;
+  const result = note?.startsWith("failed: ") ? "failed" : auditResult(entry);
+  return twoLines(<Badge tone={TONES[result]} text={result} />, note?.replace(/^failed: /, ""));
+}
+
+function showDetails(entry: AuditItem): void {
+  const { who, from, time, hostName, vm, warning } = entry;
+  const changes = auditChanges(entry).map(({ field, before, after }) =>
+    [field, `${before || "none"} → ${after || "none"}`] as const
+  );
+  const sections = [...changes.length > 0 ? [["Changes", changes] as const] : [], ...auditSections(entry)];
+  const facts = {
+    User: who && (
+      <>
+        <UserName id={who} />
+        {from && ` from ${from}`}
+      </>
+    ),
+    Time: dateText(time, "medium"),
+    Host: hostName,
+    VM: vm,
+    Result: resultOf(entry),
+    Warning: warning,
+  };
+  showReport(
+    `${actionOf(entry)} ${auditTarget(entry, nameOf)}`,
+    <>
+      <Facts facts={facts} />
+      {sections.map(([title, fields]) => (
+        <Card key={title} title={title}>
+          <Facts facts={Object.fromEntries(fields)} />
+        </Card>
+      ))}
+    </>,
+  );
+}
 
 /** Hosts send each other the steps of a check, which has its own entry. Failures stay visible. */
 function isShown(entry: AuditEntry): boolean {
@@ -84,10 +150,10 @@ function isShown(entry: AuditEntry): boolean {
   return !isStep || ["refused", "failed"].includes(auditResult(entry));
 }
 
-function actionOf({ operation }: Entry): string {
-  return operation ? operationTitle({ op: operation }) : "Request";
+function actionOf({ operation, action }: AuditEntry): string {
+  return operation ? operationTitle({ op: operation, action }) : "Request";
 }
 
-function nameOf(id = ""): string {
-  return (cluster.vms.get(id) ?? cluster.hosts.get(id))?.name ?? id;
+function nameOf(id: string): string | undefined {
+  return (cluster.vms.get(id) ?? cluster.hosts.get(id))?.name;
 }

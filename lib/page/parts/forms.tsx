@@ -29,7 +29,7 @@ export interface FieldProps {
   readonly problem?: string | undefined;
   /** With these, it is a choice: each value with its text. */
   readonly options?: readonly (readonly [value: string, text: string])[];
-  readonly type?: "text" | "number" | "password" | "time";
+  readonly type?: "text" | "number" | "password" | "time" | "date";
   /** Makes it a text area of this height. An input would drop line breaks. */
   readonly rows?: number;
   /** Offered while the user types. Other values are accepted too. */

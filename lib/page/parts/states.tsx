@@ -54,7 +54,8 @@ export function OperationState({ operation }: { readonly operation: Operation })
 }
 
 /** An operation by the name of its button or command: "Migrate". */
-export function operationTitle({ op }: Pick<Operation, "op">): string {
+export function operationTitle({ op, action }: Pick<Operation, "op" | "action">): string {
+  if (action) return capitalised(action.replaceAll("-", " "));
   const words = operationWord(op).split("-");
   const verb = words.pop();
   const title = [verb === "set" ? "save" : verb, ...words].join(" ");

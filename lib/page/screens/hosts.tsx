@@ -10,12 +10,13 @@ import { useMaintenances } from "../live/maintenance.ts";
 import { cluster } from "../live/store.ts";
 import { ADD_HOST, hostOffers, Mappings } from "../objects/hosts.tsx";
 import { Ago, Card, Empty, Heading, Note } from "../parts/basics.tsx";
+import { Facts } from "../parts/facts.tsx";
 import { Offers } from "../parts/list.tsx";
 import { maySee } from "../parts/sections.ts";
 import { capitalised, HostBadge, VmLink } from "../parts/states.tsx";
 import { VmState } from "../parts/vm_state.tsx";
 import { CapacityCard } from "./capacity.tsx";
-import { Charts, Facts } from "./facts.tsx";
+import { Charts } from "./lazy_charts.tsx";
 import { networkTitle, useNetworks } from "../parts/network_choices.ts";
 import { cpusOf, HostTable, MemoryMeter, useLoads } from "./host_table.tsx";
 

@@ -6,6 +6,7 @@ import { messageOf, request } from "../live/api.ts";
 import { parameter, setParameter } from "../live/location.ts";
 import type { Operation } from "../live/messages.ts";
 import { cluster } from "../live/store.ts";
+import { AuditLink } from "../parts/audit_link.tsx";
 import { Ago, Empty, Heading, Note } from "../parts/basics.tsx";
 import { Icon } from "../parts/icon.tsx";
 import { tell } from "../parts/overlays.tsx";
@@ -64,6 +65,7 @@ export function OperationsScreen() {
         </div>
       </div>
       <OperationTable operations={found} />
+      <AuditLink>Details and earlier changes are in the audit log</AuditLink>
     </>
   );
 }

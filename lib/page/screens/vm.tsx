@@ -14,14 +14,16 @@ import { useAnswer, useJson } from "../live/answers.ts";
 import { request } from "../live/api.ts";
 import type { VmRow } from "../live/messages.ts";
 import { cluster } from "../live/store.ts";
+import { AuditLink } from "../parts/audit_link.tsx";
 import { Card, Empty, Heading, Note } from "../parts/basics.tsx";
+import { Facts } from "../parts/facts.tsx";
 import { useKeys } from "../parts/keys.ts";
 import { lazy } from "../parts/lazy.tsx";
 import { capitalised, HostLink, stateWord } from "../parts/states.tsx";
 import { tagLinks } from "../parts/tags.tsx";
 import { activityOf, VmState } from "../parts/vm_state.tsx";
 import { EditForm } from "./edit.tsx";
-import { Charts, Facts } from "./facts.tsx";
+import { Charts } from "./lazy_charts.tsx";
 import { nicTitle } from "./form_parts.tsx";
 import { OperationTable } from "./operations.tsx";
 import type { WithSiteMap } from "../parts/feature.ts";
@@ -59,6 +61,7 @@ export function VmScreen(
         <Heading title={cluster.otherNames.get(uuid) ?? "No such VM"} above={above} />
         <Empty icon="vm" title="VM not found">
           <p>It may have been deleted, or be on a host that you may not see.</p>
+          <AuditLink vm={uuid}>See what happened to it</AuditLink>
         </Empty>
       </>
     );
@@ -134,9 +137,12 @@ function VmOperations({ uuid }: { readonly uuid: string }) {
   const older = useJson("GET /operations", { query: { vm: uuid } }).value?.items ?? [];
   const latest = cluster.latest.filter(({ vm }) => vm === uuid);
   return (
-    <OperationTable
-      operations={[...latest, ...older.filter(({ id, ended }) => ended > 0 && !cluster.operations.has(id))]}
-    />
+    <>
+      <OperationTable
+        operations={[...latest, ...older.filter(({ id, ended }) => ended > 0 && !cluster.operations.has(id))]}
+      />
+      <AuditLink vm={uuid}>Details and earlier changes are in the audit log</AuditLink>
+    </>
   );
 }
 

@@ -380,7 +380,7 @@ export class Creations {
     shared.require(xml, { vm: uuid, from: "trash", known: xml });
     const { def } = parseDomainXml(xml);
     const verb = `define VM "${def.name}" again`;
-    return await work.exclusively(uuid, verb, async () => {
+    const define = work.editing(uuid, async () => {
       if (await hypervisor.definition(uuid).catch(ignoreNotFound) !== undefined) {
         return `VM "${def.name}" already exists, so it is not defined again`;
       }
@@ -405,6 +405,7 @@ export class Creations {
       log.info("VM defined again", { vm: uuid, name: def.name });
       return undefined;
     });
+    return await work.exclusively(uuid, verb, define);
   }
 
   /** Why virtxd does not define a deleted VM again, and how to do it. Undefined if there is no obstacle. */

@@ -336,15 +336,20 @@ export class DeletedVms implements TrashUseCases {
     );
   }
 
-  async empty(id: string, options: { readonly force?: boolean | undefined }): Promise<void> {
-    await this.#empty(id, options.force === true);
+  async empty(
+    id: string,
+    options: { readonly force?: boolean | undefined },
+  ): ReturnType<TrashUseCases["empty"]> {
+    const owner = await this.#empty(id, options.force === true);
     await this.#sweepTpms();
+    return owner;
   }
 
-  async #empty(id: string, force: boolean): Promise<void> {
-    await this.#o.trash.empty(id, { force });
+  async #empty(id: string, force: boolean): ReturnType<TrashUseCases["empty"]> {
+    const info = await this.#o.trash.empty(id, { force });
     await this.#forgetSecret(id);
     this.#o.log.info("the trash is emptied as asked", { entry: id });
+    return info && { vm: info.vm, name: info.name };
   }
 
   async checkRestore(id: string, options: UndeleteOptions = {}): Promise<string | undefined> {

@@ -3,8 +3,10 @@ import type { Inventory } from "../../cluster/inventory/inventory.ts";
 import type { HostMonitor } from "../../host/monitor.ts";
 import type { Hypervisor } from "../../libvirt/hypervisor.ts";
 import { VirtxError } from "../../model/error.ts";
+import type { Vmdef } from "../../model/vm.ts";
 import { Pending } from "../../std/pending.ts";
 import type { Storage } from "../../storage/host/storage.ts";
+import { reportingEdits } from "./definition_edits.ts";
 import type { Settlement } from "./settlement.ts";
 import type { LocalVms } from "../local/local_vms.ts";
 import type { TurnOptions, VmTurns } from "../local/turns.ts";
@@ -18,6 +20,8 @@ export interface VmWorkOptions {
   readonly vms: LocalVms;
   readonly settlement: Settlement;
   readonly turns: VmTurns;
+  /** With the sizes of its disks. Undefined if this host does not have the VM. */
+  readonly definitionOf: (vm: string) => Promise<Vmdef | undefined>;
 }
 
 /**
@@ -59,10 +63,11 @@ export class VmWork implements AsyncDisposable {
     task: () => Promise<T>,
     options: Pick<TurnOptions, "signal" | "isDryRun"> = {},
   ): Promise<T> {
+    const run = options.isDryRun ? task : this.editing(uuid, task);
     return await this.exclusively(uuid, verb, async () => {
       await this.requireStorage(this.#o.vms.what(uuid, verb));
       await this.#o.settlement.settle(uuid, verb);
-      return await task();
+      return await run();
     }, options);
   }
 
@@ -86,6 +91,11 @@ export class VmWork implements AsyncDisposable {
     } finally {
       settlement.retryIfOpen();
     }
+  }
+
+  /** For a task of {@link exclusively} that changes the definition; see reportingEdits. */
+  editing<T>(uuid: string, task: () => Promise<T>): () => Promise<T> {
+    return reportingEdits(uuid, this.#o.definitionOf, task);
   }
 
   /** Makes the shutdown of virtxd wait for this work. */

@@ -330,8 +330,12 @@ export interface TrashUseCases {
   undo(id: string, mode?: Mode): Promise<TrashUndo>;
   /**
    * @param options force: also delete files that virtxd did not put there, and entries that cannot be read
+   * @returns whose entry it was
    */
-  empty(id: string, options: { readonly force?: boolean | undefined }): Promise<void>;
+  empty(
+    id: string,
+    options: { readonly force?: boolean | undefined },
+  ): Promise<{ readonly vm: string; readonly name: string } | undefined>;
   /** Empties every entry that needs no force. */
   emptyAll(): Promise<EmptiedTrash>;
   /** The dry runs of {@link restore}, which may return a warning, and {@link empty}. */

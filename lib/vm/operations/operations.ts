@@ -37,6 +37,7 @@ const CANCEL_TIMEOUT_MS = 30_000;
 export interface OperationStart {
   readonly id: string;
   readonly op: string;
+  readonly action?: string | undefined;
   readonly vm: string;
   /** Who requests it. Undefined if that is unknown. */
   readonly by?: string | undefined;
@@ -70,6 +71,7 @@ export interface OperationsOptions {
   readonly host: string;
   readonly clock: Clock;
   readonly log: Logger;
+  readonly vmName?: (vm: string) => string | undefined;
 }
 
 interface Entry extends KeptOperation {
@@ -127,7 +129,10 @@ export class Operations implements Disposable {
    * is tried again.
    * @throws VirtxError conflict: the key belongs to a different request
    */
-  run<T>({ id, op, vm, by, key, fingerprint }: OperationStart, work: OperationWork<T>): OperationRun<T> {
+  run<T>(
+    { id, op, action, vm, by, key, fingerprint }: OperationStart,
+    work: OperationWork<T>,
+  ): OperationRun<T> {
     const known = key === undefined ? undefined : this.#known(key);
     if (known) {
       if (known.fingerprint === fingerprint) return runOf<T>(known);
@@ -146,6 +151,8 @@ export class Operations implements Disposable {
       started: clock(),
       ended: 0,
       ...(by !== undefined && { by }),
+      ...action && { action },
+      ...this.#nameOf(vm),
     });
     this.#evict();
     return runOf<T>(this.#start({ operation, key, fingerprint }, work));
@@ -287,10 +294,21 @@ export class Operations implements Disposable {
     { operation, key, fingerprint }: KeptOperation,
     outcome: Pick<TrackedOperation, "state" | "error" | "result" | "warning">,
   ): Promise<void> {
-    const ended = Object.freeze({ ...operation, ...outcome, ended: this.#o.clock() });
+    // A new VM only has a name by now.
+    const ended = Object.freeze({
+      ...this.#nameOf(operation.vm),
+      ...operation,
+      ...outcome,
+      ended: this.#o.clock(),
+    });
     const kept = { operation: ended, key, fingerprint };
     this.#put(kept);
     await this.#write(kept);
+  }
+
+  #nameOf(vm: string): Pick<TrackedOperation, "vmname"> {
+    const vmname = this.#o.vmName?.(vm);
+    return vmname === undefined ? {} : { vmname };
   }
 
   /** The operation with this key, unless it failed and can be tried again. */

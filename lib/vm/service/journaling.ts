@@ -5,6 +5,7 @@ import { SharedDefinitions } from "../changes/shared_definitions.ts";
 import { VmWork } from "../changes/work.ts";
 import { DiskRecovery } from "../disk_recovery.ts";
 import { DiskServices } from "../disk_services.ts";
+import { measuredDefinition } from "../vm_details.ts";
 import type { LocalParts } from "./local.ts";
 import type { VmServiceOptions } from "./options.ts";
 import type { OwnershipParts } from "./ownership.ts";
@@ -57,7 +58,16 @@ export function createJournalingParts(
     locks,
     snapshots: (vm) => diskRecovery.settle(vm),
   });
-  const work = new VmWork({ hypervisor, monitor, inventory, storage, vms, settlement, turns });
+  const work = new VmWork({
+    hypervisor,
+    monitor,
+    inventory,
+    storage,
+    vms,
+    settlement,
+    turns,
+    definitionOf: (vm) => measuredDefinition(vm, options),
+  });
   const disks = new DiskServices({
     platform,
     work,

@@ -2,6 +2,7 @@
 import type * as z from "zod";
 import type { AccessControl, TokenRequest } from "../../../access/access_control.ts";
 import type { StoredToken } from "../../../access/signed_list.ts";
+import { idOfToken } from "../../../access/token.ts";
 import { respondJson } from "../../../http/respond.ts";
 import { TOKENS } from "../../../model/access/kinds.ts";
 import type { Mode } from "../../../model/dry_run.ts";
@@ -135,11 +136,14 @@ export function addTokenOperations(
     return tagged(token, toJson(token));
   });
 
+  // A token can be named by its text, which must stay out of the audit log.
+  const target = ({ name }: { readonly name: string }): string => idOfToken(name) ?? name;
   const update = (name: string, body: TokenUpdateOptions, mode?: Mode): Promise<StoredToken> =>
     required("update a token").updateToken(name, (token) => updated(token, body, o.clock()), mode);
 
   addObjectChange(endpoints, {
     id: "TokenUpdate",
+    target,
     access: "admin",
     method: "put",
     path: "/tokens/{name}",
@@ -158,6 +162,7 @@ export function addTokenOperations(
 
   addObjectChange(endpoints, {
     id: "TokenRevoke",
+    target,
     access: "admin",
     method: "delete",
     path: "/tokens/{name}",

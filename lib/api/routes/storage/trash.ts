@@ -99,8 +99,11 @@ export function addTrashOperations(endpoints: Endpoints, trash: TrashUseCases): 
     answers: { 204: { description: "The entry is removed" } },
     failures: ["not_found", "conflict", "storage", "unavailable", "timeout"],
     dryRun: ({ uuid, query: { force } }) => trash.checkEmpty(uuid, { force: force === "true" }),
-  }, async ({ uuid, query: { force } }) => {
-    await endpoints.onStorage(`empty ${uuid}`, () => trash.empty(uuid, { force: force === "true" }));
+  }, async ({ uuid, query: { force }, exchange }) => {
+    exchange.subject = await endpoints.onStorage(
+      `empty ${uuid}`,
+      () => trash.empty(uuid, { force: force === "true" }),
+    );
     return respondEmpty(204);
   });
 

@@ -27,6 +27,7 @@ interface Audited extends ApiFixture {
   readonly health: Health;
   readonly metrics: Metrics;
   readonly trail: AuditTrail;
+  readonly operations: Operations;
   /** Sends a request from the network with a token. */
   ask(token: string, method: string, path: string, body?: unknown): Promise<Response>;
   /** The entries, the oldest first, each as one line. */
@@ -64,7 +65,7 @@ async function audited(
       [who, operation, target && "on a VM", status, note].filter(Boolean).join(" ")
     );
   };
-  await test({ ...api, health, metrics, trail, ask, told });
+  await test({ ...api, health, metrics, trail, operations, ask, told });
 }
 
 Deno.test("a change is recorded before it is carried out and when it is answered, a read is not", () =>
@@ -229,4 +230,20 @@ Deno.test("only administrators read the trail, with filters and pages", () =>
     assert.deepEqual([numbers(all), all.host, all.flaw], [[3, 1], HERE, undefined]);
     assert.deepEqual(numbers(await read("?who=ci&limit=1&before=3")), [2]);
     assert.equal((await read("?check=true")).flaw, undefined);
+  }));
+
+Deno.test("what a host does by itself is recorded, except the runs of jobs that succeed", () =>
+  audited(async ({ operations, told }) => {
+    const run = (op: string, by: string, work = () => Promise.resolve()) =>
+      operations.run({ id: crypto.randomUUID(), op, vm: HERE, by }, work).done;
+    await run("VmBackup", "schedule");
+    await run("VmBoot", "ha");
+    await assert.rejects(
+      run("VmBackup", "schedule", () => Promise.reject(new VirtxError("storage", "full"))),
+    );
+    await until("the last entry", async () => (await told()).length >= 2 || undefined, 60_000);
+    assert.deepEqual(await told(), [
+      "ha VmBoot on a VM begins completed",
+      "schedule VmBackup on a VM begins failed: full",
+    ]);
   }));

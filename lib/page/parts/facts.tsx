@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { ComponentChildren } from "preact";
-import { lazy, loadStyles } from "../parts/lazy.tsx";
 
 /** Names with their values. Those without a value are left out. */
 export function Facts({ facts }: { readonly facts: Readonly<Record<string, ComponentChildren>> }) {
@@ -16,8 +15,3 @@ export function Facts({ facts }: { readonly facts: Readonly<Record<string, Compo
     </dl>
   );
 }
-
-/** The history of a VM or a host. */
-export const Charts = lazy(async () =>
-  (await Promise.all([import("./charts.tsx"), loadStyles("uPlot.css")]))[0].Charts
-);

@@ -1,0 +1,72 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+/** Makes requests and objects fit for the audit log: without secrets, and of a limited size. */
+
+const HIDDEN = "(hidden)";
+/** Field names that are secrets wherever they occur, or whose free text may have one. */
+const SECRET_FIELD =
+  /^(client_secret|secret|token|key|value|hash|xml|oem|ca|authority|trust)$|passw|digest$/i;
+/** Names that users give to a custom field with a secret. */
+const SECRET_NAME = /passw|passphrase|secret|token|credential|(api|private|access).?key/i;
+const TEXT_MAX = 4_096;
+const DEPTH_MAX = 12;
+
+type Values = Readonly<Record<string, unknown>>;
+
+/** An object as it is stored. Long texts and lists are cut if it has more than 32 KiB. */
+export function auditedObject(object: unknown): Values | undefined {
+  return fitted(object, 32_768);
+}
+
+/** The query and body of a request. A definition is left out, since it is read back instead. */
+export function auditedParameters(query: object, body: unknown): Values | undefined {
+  const { vmdef: _vmdef, dry_run: _dryRun, ...given }: Record<string, unknown> = {
+    ...query,
+    ...Object(body),
+  };
+  // The path of a webhook is its password.
+  if (typeof given.url === "string") {
+    const url = URL.parse(given.url);
+    given.url = url?.host ? `${url.protocol}//${url.host}` : given.url && HIDDEN;
+  }
+  // Keystrokes can spell one. Public SSH keys come with a user.
+  if (Array.isArray(given.keys) && given.user === undefined) given.keys = HIDDEN;
+  return Object.values(given).some((value) => value !== undefined) ? fitted(given, 2_048) : undefined;
+}
+
+function fitted(object: unknown, charactersMax: number): Values | undefined {
+  if (typeof object !== "object" || object === null) return undefined;
+  for (let limit = TEXT_MAX; limit >= 16; limit /= 2) {
+    const values = cleaned(object, limit, []) as Values;
+    if (JSON.stringify(values).length <= charactersMax) return values;
+  }
+  return { omitted: "too large" };
+}
+
+/** @param limit of the characters of a text, and twice that of the items of a list */
+function cleaned(value: unknown, limit: number, path: readonly string[]): unknown {
+  if (typeof value === "string") {
+    const text = value.includes("-----BEGIN") ? HIDDEN : withoutUrlSecrets(value);
+    return text.length > limit ? `${text.slice(0, limit)}…` : text;
+  }
+  if (typeof value !== "object" || value === null) return value;
+  if (path.length >= DEPTH_MAX) return HIDDEN;
+  if (Array.isArray(value)) {
+    return value.slice(0, limit / 2).map((item) => cleaned(item, limit, [...path, ""]));
+  }
+  const isPlainTag = path.includes("custom") && !SECRET_NAME.test(String(Object(value).name));
+  return Object.fromEntries(
+    Object.entries(value).map(([key, field]) => {
+      const isSecret = field && SECRET_FIELD.test(key) && !(key === "value" && isPlainTag);
+      if (!isSecret) return [key, cleaned(field, limit, [...path, key])];
+      return [key, Array.isArray(field) ? [HIDDEN] : HIDDEN];
+    }),
+  );
+}
+
+/** Hides the logins of the URLs in a text, and their queries, which sign downloads. */
+export function withoutUrlSecrets(text: string): string {
+  return text.replace(/:\/\/[^\s"]+/g, (url) => {
+    const [address = "", query] = url.split("?", 2);
+    return address.replace(/^:\/\/.*@/, `://${HIDDEN}@`) + (query === undefined ? "" : `?${HIDDEN}`);
+  });
+}
