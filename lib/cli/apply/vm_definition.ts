@@ -68,7 +68,9 @@ export function planCreation(
         JSON.stringify(def),
         () => isEarly ? verdictToday(site, def, creating, plan.inherited) : cluster.verdictOn(creating(def)),
       );
-    const final = define(await takenPaths(undefined, define, async (def) => (await judge(def)).obstacles));
+    const taken = await takenPaths(undefined, define, async (def) => (await judge(def)).obstacles);
+    const final = define(taken);
+    if (isEarly) warnOfLeftDisks(site, taken, [final]);
     return [creating(final), () => judge(final)];
   };
   const create: Action = async (options) => {
@@ -103,6 +105,25 @@ export function planCreation(
   };
 }
 
+/**
+ * Names the files that new disks have made way for. Whoever declares a removed disk again may expect its data,
+ * but a path does not prove whose data it is.
+ */
+function warnOfLeftDisks(
+  { warn }: Site,
+  taken: ReadonlySet<string>,
+  defs: readonly [Vmdef, ...Vmdef[]],
+): void {
+  const own = new Set(defs.flatMap((def) => allDisks(def).map(({ path }) => path)));
+  for (const path of taken.difference(own)) {
+    warn(
+      `vm/${
+        defs[0].name
+      } gets a new disk, not the existing ${path}; to attach that, give its path and no size`,
+    );
+  }
+}
+
 function shownAsNew(site: Site, def: Vmdef): Difference[] {
   const [osdisk = def.osdisk, ...disks] = allDisks(def).map((disk) =>
     disk.size === UNKNOWN_MIB && isAwaited(site, `image/${disk.image}`) ? { ...disk, size: 0 } : disk
@@ -122,7 +143,9 @@ export async function planUpdate(
   const scopeField = (await site.user()).scope?.custom?.name;
   // The order of custom fields is no drift. New ones, at -1, go last.
   const rank = ({ name }: CustomField): number => old.custom.findIndex((field) => field.name === name) >>> 0;
+  let avoided: ReadonlySet<string> = new Set();
   const define = async (taken: ReadonlySet<string>): Promise<Vmdef> => {
+    avoided = taken;
     const written = file.read({ taken, old, existing });
     const own = withStack(written, stack).custom;
     const kept = old.custom.filter(({ name }) =>
@@ -134,6 +157,7 @@ export async function planUpdate(
   };
   const resolve = (): Promise<Vmdef> => withFreePaths({ ...site, vm, read }, define);
   const def = read.reason === "host_away" ? withSizesOf(old, await resolve()) : await resolve();
+  warnOfLeftDisks(site, avoided, [def, old]);
   for (const note of existing.notes) site.warn(`vm/${name}: ${note}`);
   const plan: VmPlan = { now: read, def, inherited };
   const changes = [...diffDefinitions(old, def)];

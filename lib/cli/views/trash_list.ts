@@ -51,6 +51,7 @@ function trashListView(hostName: (uuid: string) => string): View<TrashedVm> {
       until: instantOrNull(item.until),
       definition: item.definition,
       kind: trashKind(item),
+      pruned: item.pruned ?? null,
       firmware: item.state ?? null,
       size: item.size,
       files: item.files,

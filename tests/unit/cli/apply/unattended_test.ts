@@ -240,6 +240,19 @@ Deno.test("apply, unattended", async (t) => {
     assert.equal((await apply([stack("o"), vm("old")])).done, "restore vm/old");
   });
 
+  await t.step("a disk that is declared again is new, and its old file is named", async () => {
+    const files = (
+      more: string,
+    ): string[] => [`name: files\nmemory: 64MiB\ndisks: [{ size: 1MiB }${more}]\n`];
+    assert.doesNotMatch((await apply(files(", { size: 2MiB }"))).stderr, /existing/);
+    assert.doesNotMatch((await apply(files(""), "--yes")).stderr, /existing/);
+    const { stderr } = await apply(files(", { size: 2MiB }"), "--dry-run", 2);
+    assert.match(stderr, /gets a new disk, not the existing \/vms\/ds\/files\/disk1.qcow2/);
+    assert.equal(await converge(files(", { path: /vms/ds/files/disk1.qcow2 }")), "update vm/files");
+    await virtx("vm delete files --yes");
+    assert.match((await apply(files(""))).stderr, /not the existing \/vms\/ds\/files\/disk0.qcow2/);
+  });
+
   await t.step("other stacks are left alone, and what is ignored or not owned is named", async () => {
     const changed = [vm("db", "state: running"), group("ssh", "in: [any]")];
     await refused([stack("other"), ...changed], [
