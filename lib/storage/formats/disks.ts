@@ -44,17 +44,27 @@ export async function checkOnlyDisk(staging: Staging, file: Slice): Promise<void
   await measureDisk(archive ?? await Bundle.beside(staging, file), image, probeIn(archive));
 }
 
+/** The bytes of a file in which a disk has its data. */
+export type DataRange = Pick<Slice, "name" | "file" | "offset" | "size">;
+
+export function overlap(a: DataRange, b: DataRange): boolean {
+  return a.file === b.file && a.offset < b.offset + b.size && b.offset < a.offset + a.size;
+}
+
 /** Checks a disk without writing anything. */
 export async function measureDisk(
   bundle: Bundle,
   image: Slice,
   probe: Probe,
-): Promise<MeasuredContent & { readonly extents?: readonly string[] }> {
+): Promise<
+  MeasuredContent & { readonly extents?: readonly string[]; readonly ranges: readonly DataRange[] }
+> {
   if (!VMDK_DESCRIPTOR.test((await image.read(0, SECTOR)).toString("latin1"))) {
-    return await probeImage(image, probe);
+    return { ...await probeImage(image, probe), ranges: [image] };
   }
   const text = await readText(image), extents: string[] = [];
   if (text.includes("parentFileNameHint")) refuse(DELTA);
+  const ranges: DataRange[] = [];
   let bytes = 0, physical = 0;
   for (const line of text.split("\n").map((line) => line.trim())) {
     if (!/^(RW|RDONLY|NOACCESS)\s/i.test(line)) continue;
@@ -74,16 +84,18 @@ export async function measureDisk(
           refuse("its size does not match its descriptor");
         }
         extents.push(checked);
+        ranges.push(extent);
       } else {
         const { offset } = extent.part({ name, offset: SECTOR * Number(skipped), size });
         extents.push(`RW ${sectors} FLAT "${extent.file}" ${offset / SECTOR}`);
+        ranges.push({ name, file: extent.file, offset, size });
       }
     });
     bytes += size;
     physical += extent.size;
   }
   if (bytes === 0) refuse("it is a VMDK descriptor without extents");
-  return { file: "", format: "vmdk", bytes, physicalMiB: toMiB(physical), extents };
+  return { file: "", format: "vmdk", bytes, physicalMiB: toMiB(physical), extents, ranges };
 }
 
 /** QEMU never sees a foreign VMDK descriptor, but one of ours with the extents that were checked. */
@@ -93,7 +105,7 @@ export async function diskIn(
   image: Slice,
   probe: Probe,
 ): Promise<MeasuredContent> {
-  const { extents, ...content } = await measureDisk(bundle, image, probe);
+  const { extents, ranges: _ranges, ...content } = await measureDisk(bundle, image, probe);
   if (!extents) return content;
   const lines = ["version=1", "CID=fffffffe", "parentCID=ffffffff", 'createType="vmfs"', ...extents, ""];
   const descriptor = await staging.scratch(image.name);

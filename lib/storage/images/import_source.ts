@@ -16,7 +16,7 @@ import { nameBelowRoot, splitName } from "../location.ts";
 import { isTar, TAR_BLOCK, tarEntries } from "../formats/tar.ts";
 import { Bundle, readText } from "../formats/bundle.ts";
 import { ForwardReader } from "../formats/compression.ts";
-import { diskIn, measureDisk, verifiedBy } from "../formats/disks.ts";
+import { type DataRange, diskIn, measureDisk, verifiedBy } from "../formats/disks.ts";
 import { isIso, probeImage, rawContent } from "../formats/probe.ts";
 import { verifyManifest } from "../formats/manifest.ts";
 import { kindOf } from "../formats/signatures.ts";
@@ -77,7 +77,9 @@ export class ImportSource implements AsyncDisposable {
   });
 
   /** For planning only. Undefined if the disk would have to be unpacked. */
-  async measure(name: string): Promise<MeasuredContent | undefined> {
+  async measure(
+    name: string,
+  ): Promise<MeasuredContent & { readonly ranges?: readonly DataRange[] } | undefined> {
     if (name === ENVIRONMENT_CD) return undefined;
     if (this.format === "vma") {
       const { bytes } = (await this.vma()).devices.find((device) => device.name === name) ??

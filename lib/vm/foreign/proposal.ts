@@ -18,6 +18,7 @@ import type { Disk } from "../../model/vm.ts";
 import { onStorage } from "../../posix/storage_error.ts";
 import type { Appliances } from "../../storage/images/appliances.ts";
 import { toMiB } from "../../storage/image.ts";
+import { type DataRange, overlap } from "../../storage/formats/disks.ts";
 import { refuse } from "../../storage/formats/slice.ts";
 import type { ImportSource } from "../../storage/images/import_source.ts";
 import type { ForeignVm } from "./foreign_vm.ts";
@@ -101,8 +102,21 @@ async function read(source: ImportSource, choice: OvaChoice): Promise<ForeignVm>
 async function disksOf(source: ImportSource, vm: ForeignVm, name: string): Promise<Partial<Disk>[]> {
   if (vm.disks.length > DISKS_MAX) refuse("its VM has too many devices");
   const disks: Partial<Disk>[] = [], cds: Partial<Disk>[] = [];
+  const used: DataRange[] = [];
   for (const { file, ...disk } of vm.disks) {
     const measured = file === undefined ? undefined : await source.measure(file);
+    // An OVF may make several disks from one image. VMware's own disks are written to.
+    if (source.format === "vmx" && disk.device !== DiskDevice.cdrom) {
+      const ranges = measured?.ranges ?? [];
+      const shared = ranges.find((range) => used.some((other) => overlap(range, other)));
+      if (shared) {
+        refuse(
+          `disk "${file}" and another one both have their data in "${shared.name}". ` +
+            "If you have renamed a disk's files, change their names in the VMX and in its descriptor too",
+        );
+      }
+      used.push(...ranges);
+    }
     const common = {
       bus: DiskBus.sata,
       ...disk,

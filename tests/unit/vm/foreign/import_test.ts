@@ -119,6 +119,25 @@ Deno.test("a folder of an ESXi datastore imports, unless its disk is short or ha
   await assert.rejects(imported(host, "in", "two"), /snapshot/);
 });
 
+Deno.test("two disks of a VMX cannot have the same data", async () => {
+  await using host = await withFolder();
+  await sh(host, "cd in; rm a.ovf; cp ../d.raw os-flat.vmdk");
+  const write = (name: string, text: string) =>
+    Deno.writeTextFile(host.shared.at(`/vms/ds/in/${name}`), text);
+  const descriptor = (sector: number): string =>
+    `# Disk DescriptorFile\nRW 1024 FLAT "os-flat.vmdk" ${sector}\n`;
+  const read = async (second: string, sector: number) => {
+    await write("a.vmx", `${VMX}\nscsi0:5.present = "TRUE"\nscsi0:5.fileName = "${second}"\n`);
+    await write("os.vmdk", descriptor(0));
+    await write("data.vmdk", descriptor(sector));
+    return await host.vms.readOva("/vms/ds/in");
+  };
+  for (const [second, sector] of [["data.vmdk", 0], ["data.vmdk", 1_023], ["os.vmdk", 1_024]] as const) {
+    await assert.rejects(read(second, sector), /both have their data in "os-flat.vmdk"/);
+  }
+  assert.equal((await read("data.vmdk", 1_024)).vmdef.disks.length, 1);
+});
+
 Deno.test("a Proxmox backup imports once with its UUID, and a cut one leaves nothing", async () => {
   await using host = await withFolder();
   const at = (name: string) => host.shared.at(`/vms/ds/${name}`);
