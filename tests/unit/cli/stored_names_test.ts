@@ -47,8 +47,15 @@ Deno.test("a stored name never selects a VM that has another name now", async (t
     assert.equal((await json("backup target backups far prod"))[0].vmuuid, prod);
   });
 
-  await t.step("also when a deleted VM without backups has had it since", async () => {
+  await t.step("a new VM of that name is pointed to the backups made under it", async () => {
     await create("pg");
+    const hint = new RegExp(`"pg" is now called "prod"[^]*virtx (backup restore ${prod} ${saved} .*)`);
+    assert.match(await refusal("backup restore pg --yes"), hint);
+    await must(`${hint.exec(await must("backup list pg"))?.[1]} --dry-run`);
+    assert.ok((await refusal("backup target fetch far pg")).includes(`far ${prod} --backup ${saved}`));
+  });
+
+  await t.step("also when a deleted VM without backups has had it since", async () => {
     await must("vm delete pg --storage --yes");
     for (const line of ["backup restore pg --yes", "backup delete pg --all --yes", "backup test pg"]) {
       assert.match(await refusal(line), /"pg": it was deleted, and has no backups/, line);

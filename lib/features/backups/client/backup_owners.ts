@@ -38,7 +38,7 @@ export interface BackupNeeds {
 
 /** A VM with backups. */
 export interface BackedUpVm extends Named {
-  /** Deleted VMs of the same name that have backups. They are only looked for if it lacks a wanted backup. */
+  /** Other VMs with backups under its name. They are only looked for if it lacks a wanted backup. */
   readonly earlier?: readonly Owner<Backup>[] | undefined;
 }
 
@@ -66,7 +66,7 @@ export async function backupsOf(
     const backups = await listBackups(cluster, { uuid: vm.uuid, only, suffices });
     const lacks = backups.length === 0 || names.some((name) => name !== undefined && !has(backups, name));
     const earlier = lacks
-      ? await earlierVms(cluster, known ?? await directoryOf(cluster), vm.name)
+      ? await earlierHolders(cluster, known ?? await directoryOf(cluster), vm.name)
       : undefined;
     return { vm: { ...vm, earlier }, exists: true, backups };
   };
@@ -101,6 +101,24 @@ export async function backupsOf(
     throw new VirtxError("no_such_vm", `There is no VM ${JSON.stringify(ref)}: ${why}`);
   }
   return { vm: { uuid: found.uuid, name: found.name }, exists: false, backups: found.backups };
+}
+
+/** {@link earlierVms}, and the VMs that were renamed since a backup under this name. */
+async function earlierHolders(
+  cluster: Cluster,
+  directory: Directory,
+  name: string,
+): Promise<readonly Owner<Backup>[] | undefined> {
+  const search = { vmname: name, suffices: () => true, timeoutMs: DELETED_LOOKUP_MS, cached: true };
+  const [deleted, backups = []] = await Promise.all([
+    earlierVms(cluster, directory, name),
+    ifAnswered(listBackups(cluster, search)),
+  ]);
+  const underName = backups.filter((backup) => nameInBackup(backup) === name);
+  const renamed = ownersOf(underName, nameInBackup, { vms: directory.vms, trash: [] })
+    .filter((owner) => owner.name !== name && owner.backups.length > 0)
+    .map((owner) => ({ ...owner, formerName: name }));
+  return renamed.length > 0 ? [...deleted ?? [], ...renamed] : deleted;
 }
 
 /** The deleted VMs of a name that have backups, for a note. Undefined if the server does not tell in time. */

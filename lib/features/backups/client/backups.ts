@@ -21,13 +21,14 @@ export function chooseBackup(backups: readonly Backup[], vm: BackedUpVm, name: s
   throw new VirtxError("no_such_backup", `VM "${vm.name}" has ${which}${hint}`);
 }
 
-/** Names a deleted VM whose name another VM has now, and the command that restores it beside that one. */
+/** Names a VM whose name another VM has now, and the command that restores it beside that one. */
 export function earlierVmText(owner: Owner<Backup>, backup?: Backup): string {
-  const { uuid, name, backups } = owner;
+  const { uuid, name, formerName, backups } = owner;
   const chosen = backup ?? latestComplete(backups) ?? backups.findLast(({ flaw }) => flaw === "") ??
     backups.at(-1);
   const copy = `${name.replace(/[^\w.-]+/g, "-")}-${uuid.slice(0, 8)}`;
-  return `An earlier VM "${name}" is ${uuid} (${describeOwner(owner)}). To restore it beside the present ` +
+  const who = formerName === undefined ? `"${name}" is ${uuid}` : `"${formerName}" is now called "${name}"`;
+  return `An earlier VM ${who} (${describeOwner(owner)}). To restore it beside the present ` +
     `one:\n  virtx backup restore ${uuid} ${chosen?.name} --name ${copy}`;
 }
 
