@@ -155,6 +155,7 @@ export class Administration {
     const warnings = await Promise.all([
       this.#rollout.spread(how),
       this.inspection.unfiltered({ name, tags: request.tags ?? old?.tags ?? [] }),
+      this.inspection.unmatched(request.tags?.filter((tag) => !old?.tags.includes(tag)) ?? []),
     ]);
     return warnings.filter(Boolean).join("; ") || undefined;
   }

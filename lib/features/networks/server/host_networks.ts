@@ -312,6 +312,8 @@ export class HostNetworks implements AsyncDisposable {
     if (groups || unenforced.every(({ network }) => !network)) {
       return { nics: unenforced, enforced: undefined };
     }
+    // A change of its tags reaches the agent only a moment later, or with the next start.
+    if (vm) await orRefusal(this.#pushes.run());
     const enforced = await orRefusal(this.#agent.enforced(vm));
     return enforced instanceof VirtxError
       ? { nics: this.#states(enforced.message, vm), enforced: undefined }

@@ -55,6 +55,13 @@ export class Inspection {
     return { ...found, rules: allRules(group).map((rule) => countedRule(group.name, rule, counters)) };
   }
 
+  /** Names the tags that no VM has, since a mistyped one silently leaves its VMs open. */
+  unmatched(tags: readonly string[]): string | undefined {
+    if (tags.length === 0) return undefined;
+    const used = new Set([...this.o.inventory.vms()].flatMap(({ custom }) => tagsIn(custom)));
+    return summary([...new Set(tags).difference(used)].map((tag) => `no VM has the tag ${tag} yet`));
+  }
+
   /** Names the NICs that a group cannot filter, although their VMs have its tags. */
   async unfiltered({ name, tags }: TaggedGroup): Promise<string | undefined> {
     const tagged = [...this.o.inventory.vms()].filter(({ custom }) =>

@@ -28,9 +28,9 @@ Deno.test("a managed network connects guests on two hosts, and a firewall group 
   const desk = await CliHost.set(cluster, 1);
   const guests = new NamespaceGuests();
   /** Runs a command that warns of each host where its change is not in force. */
-  const change = async (line: string) => {
+  const change = async (line: string, warning: string = "") => {
     const { code, stderr } = await desk.sh(line);
-    assert.deepEqual({ code, stderr }, { code: 0, stderr: "" });
+    assert.deepEqual({ code, stderr }, { code: 0, stderr: warning });
   };
   let web = "";
 
@@ -40,7 +40,10 @@ Deno.test("a managed network connects guests on two hosts, and a firewall group 
   });
 
   await step("guests get their addresses by DHCP, and names by DNS", async () => {
-    await change("virtx firewall create db --in tcp:22 --tag role=db");
+    await change(
+      "virtx firewall create db --in tcp:22 --tag role=db",
+      "Warning: no VM has the tag role=db yet\n",
+    );
     const start = async (name: string, n: number, flags: string) => {
       const hardware = "--cpu-model maximum --memory 64MiB --disk size=1MiB";
       const create = `virtx vm create --name ${name} --host virt${n} ${hardware} ${flags} --start -q`;

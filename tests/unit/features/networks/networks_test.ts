@@ -52,9 +52,17 @@ Deno.test("managed networks on one host, with the real agent", { ignore: Deno.ui
       assert.match(await rules(), /dport 5432[^]*ip saddr 198.51.100.9 accept/);
       assert.match(await virtx("vm export db"), /managed: lan[^]*ip: "?198.51.100.9[^]*firewall/);
       await shows(() => virtx("vm list --addresses"), /db .*198.51.100.9/);
-      await virtx("firewall create web --in tcp:443 --tag role=web");
+      assert.match(
+        await virtx("firewall create web --in tcp:443 --tag role=web"),
+        /Warning: no VM has the tag role=web yet\n/,
+      );
       await virtx("vm update web --custom role=web");
       await shows(rules, /dport 443/);
+      assert.match(await virtx("firewall update db --tag role=bd"), /no VM has the tag role=bd/);
+      await virtx("vm update web --custom role=bd");
+      assert.match(await virtx("vm get web"), /filtered by db \(tag role=bd\)/);
+      await virtx("vm update web --custom role=web");
+      assert.doesNotMatch(await virtx("firewall update web --tag role=web"), /no VM/);
     },
   );
 
