@@ -136,9 +136,9 @@ Deno.test("host get shows the host's capabilities", async () => {
   await using cluster = await ApiCluster.start(1, () => ({ capabilities: ["ha", "sample"] }));
   const virtx = clientOf(cluster.host(0).url, home.path);
   const { stdout } = await virtx("host get virt1");
-  assert.match(stdout, /^Capabilities +ha host_watch ownership_records\n +sample$/m);
+  assert.match(stdout, /^Capabilities +attended_reboot ha host_watch\n +ownership_records sample$/m);
   const { capabilities } = JSON.parse((await virtx("host get virt1 -o json")).stdout);
-  assert.deepEqual(capabilities, ["ha", "host_watch", "ownership_records", "sample"]);
+  assert.deepEqual(capabilities, ["attended_reboot", "ha", "host_watch", "ownership_records", "sample"]);
 });
 
 Deno.test("the status of a cluster says what does not hold until all hosts are upgraded", async () => {

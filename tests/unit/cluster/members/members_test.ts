@@ -241,10 +241,10 @@ function capabilitiesIn(tags: Readonly<Record<string, string>>, known: readonly 
 }
 
 Deno.test("a host has the capabilities that it announces, as far as the reader knows them", () => {
-  assert.equal(announcing(["ha"]).caps, "yyPYhpOH2CEpinpO");
+  assert.equal(announcing(["ha"]).caps, "yyPYDC61hpOH2CEpinpO");
   assert.equal(
     capabilitiesIn(announcing(["sample", "future"]), ["sample", "ha"]),
-    "host_watch ownership_records sample",
+    "attended_reboot host_watch ownership_records sample",
   );
   const members = new Members(silentLogger, ["one", "two"]);
   members.replace([withTags(announcing(["one"]))]);
@@ -268,7 +268,7 @@ Deno.test("the capabilities of older releases follow from their tags, also after
 Deno.test("unknown text in the tag gives a host no capability", () => {
   const tags = announcing([]);
   const property = fc.property(fc.string({ unit: "binary" }), (text) => {
-    assert.equal(capabilitiesIn({ ...tags, caps: tags.caps + text }, ["ha"]), "host_watch ownership_records");
+    assert.equal(capabilitiesIn({ ...tags, caps: tags.caps + text }, ["ha"]), "attended_reboot host_watch ownership_records");
   });
   fc.assert(property, { seed: 1 });
 });
