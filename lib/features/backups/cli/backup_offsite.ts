@@ -185,11 +185,14 @@ async function namedBackups(
   if (ref === undefined || found.length > 0 && missing === undefined) {
     return { backups: found.map((one) => ({ ...one, vmname: latest.get(one.vm) ?? one.vmname })), labels };
   }
-  const earlier = owners.filter((owner) =>
-    !owner.exists && owner.name === ref && owner.backups.some((one) => one.name === missing)
-  ).map(({ uuid }) =>
-    `; the earlier VM of that name, ${uuid}, has it: virtx backup target fetch ${name} ${uuid} --backup ${missing}`
-  );
+  const earlier = owners.flatMap((owner) => {
+    const backup = owner.backups.findLast((one) =>
+      (owner.name === ref ? !owner.exists : one.vmname === ref) && one.name === (missing ?? one.name)
+    );
+    if (backup === undefined) return [];
+    return `; the earlier VM of that name, ${owner.uuid}, has ${missing ? "it" : "one"}: ` +
+      `virtx backup target fetch ${name} ${owner.uuid} --backup ${backup.name}`;
+  });
   throw new VirtxError(
     "no_such_backup",
     `Target "${name}" has no backup ${missing ? `${missing} ` : ""}of VM "${ref}"${earlier.join("")}`,

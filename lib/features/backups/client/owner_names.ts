@@ -10,6 +10,8 @@ import { remoteVmsOf } from "../../../client/remote_vms.ts";
 /** A VM that exists or once did, with its backups in the pools or in a target, the oldest first. */
 export interface Owner<Item> extends Named {
   readonly exists: boolean;
+  /** Set if it was found by a name that it no longer has. */
+  readonly formerName?: string;
   readonly backups: readonly Item[];
 }
 
