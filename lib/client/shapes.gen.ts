@@ -250,7 +250,7 @@ export const SHAPES: Readonly<Record<string, string | Readonly<Record<string, st
   RebalancingMove: { vm: "string", name: "string", source: "string", target: "string", live: "boolean", sent: "number", gain: "string" },
   RebootedHost: { host: "string", name: "string", state: "string", previous: "number?" },
   Recertification: { phase: "string", waiting: "string[]", signsFrom: "number", fingerprint: "string" },
-  Remote: { name: "string", state: "string", error: "string", address: "string", host: "string", pool: "string", quota: "number", sending: "number", receiving: "number", hosts: "RemoteHost[]", downuntil: "number", selections: "RemoteSelection[]" },
+  Remote: { name: "string", state: "string", error: "string", address: "string", host: "string", pool: "string", quota: "number", bitrate: "number?", sending: "number", receiving: "number", hosts: "RemoteHost[]", downuntil: "number", selections: "RemoteSelection[]" },
   RemoteHost: { name: "string", fenced: "boolean" },
   RemoteInvitation: { token: "string", address: "string", expires: "number" },
   RemoteList: { items: "Remote[]" },

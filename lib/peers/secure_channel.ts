@@ -189,6 +189,10 @@ export class ReadPool {
   /** Closes idle connections now, and the others after their requests. */
   retire(): void {
     this.agent.maxFreeSockets = 0;
+    this.closeIdle();
+  }
+
+  closeIdle(): void {
     for (const idle of Object.values(this.agent.freeSockets)) {
       for (const socket of idle ?? []) socket.destroy();
     }

@@ -2,7 +2,8 @@
 import { awaitedLater } from "../../lib/std/background.ts";
 import { TwoSites } from "../../tests/lab/support/two_sites.ts";
 import { residentMiB } from "../../tests/support/resident_memory.ts";
-import { atMost, atMostTimes, type Bench } from "./row.ts";
+import { atMost, atMostTimes, type Bench, type BenchRow } from "./row.ts";
+import { cpuSecondsOf, lineRows } from "./support/replication_line.ts";
 import { percentile } from "./support/stall.ts";
 
 const DATA_MIB = 600;
@@ -24,6 +25,10 @@ const bench: Bench = async ({ skip }) => {
     skip("replication", "a lab needs root");
     return [];
   }
+  return [...await cycleRows(), ...await lineRows()];
+};
+
+async function cycleRows(): Promise<BenchRow[]> {
   await using sites = await TwoSites.up();
   const a = sites.desk(1);
   const b = sites.desk(2);
@@ -139,7 +144,7 @@ const bench: Bench = async ({ skip }) => {
       small.peakMiB,
     ),
   ];
-};
+}
 
 function withTimes(line: string): string {
   return `TIMEFORMAT='%R %U %S'; { time ${line}; } 2>&1`;
@@ -148,13 +153,6 @@ function withTimes(line: string): string {
 function readTimes(output: string): Copy {
   const [wall = NaN, user = NaN, system = NaN] = output.trim().split(/\s+/).slice(-3).map(Number);
   return { ms: 1_000 * wall, cpuS: user + system };
-}
-
-/** With that of their children that have ended, such as qemu-nbd; see proc_pid_stat(5). */
-async function cpuSecondsOf(pids: readonly number[]): Promise<number> {
-  const stats = await Promise.all(pids.map((pid) => Deno.readTextFile(`/proc/${pid}/stat`)));
-  const ticks = stats.flatMap((stat) => stat.replace(/.*\) /, "").split(" ").slice(11, 15));
-  return ticks.reduce((sum, count) => sum + Number(count), 0) / 100;
 }
 
 export default bench;

@@ -24,7 +24,7 @@ import { SOURCE_STATES_CAPABILITY } from "./model/source_state.ts";
 const TICK_MS = 5_000;
 
 export const replicationFeature: ServerFeature<LazyReplicator> = {
-  capabilities: ["replication", SOURCE_STATES_CAPABILITY],
+  capabilities: ["remote_bandwidth", "replication", SOURCE_STATES_CAPABILITY],
   objectKinds: [{ id: "RemoteObject", kind: REMOTES }, { id: "ReplicationObject", kind: REPLICATIONS }],
 
   open(host) {

@@ -29,7 +29,7 @@ const UNCOUNTED = Object.values({
     ReplicaVerify
     ReplicaDelete ReplicaAsk ReplicaBegin ReplicaExtents ReplicaDigests ReplicaWrite ReplicaWriteState
     ReplicaRecord ReplicaCommit ReplicaCheckTakeover ReplicaTakeover ReplicaRelease ReplicaReleaseHere
-    ReplicaDiscard`,
+    ReplicaDiscard RemoteRequestAsk`,
   "needs Ceph": "StorageAddNetwork",
   "exists only on hosts that run with --insecure": "HostSecure",
 }).flatMap((routes) => routes.split(/\s+/));

@@ -9,6 +9,11 @@ const REPLICAS: Argument = { ...REPLICA, summary: "The full names or UUIDs of th
 const REMOTE_SETTINGS: readonly Flag[] = [
   { name: "quota", value: "<size>", summary: "The space that its replicas may take here; 0: unlimited" },
   {
+    name: "bandwidth",
+    value: "<rate>",
+    summary: "What all VMs together may send to it per second, such as 20Mbit or 5MiB; 0: unlimited",
+  },
+  {
     name: "pool",
     value: "<pool>",
     kind: "storage",

@@ -14,6 +14,7 @@ import { findPool, poolsIfKnown } from "../../../client/pools.ts";
 import type { BodyOf } from "../../../client/routes.ts";
 import { VirtxError } from "../../../model/error.ts";
 import { selectionText } from "../client/replicas.ts";
+import { formatBitrate, parseBitrate } from "../model/bitrate.ts";
 
 /** `remote invite`. */
 export async function invite(
@@ -78,6 +79,7 @@ export async function list({ cluster: connect, printer }: Context): Promise<Exit
         wide: true,
       },
       { heading: "ERROR", text: ({ error }) => error, minWidth: 10, wraps: true },
+      { heading: "BANDWIDTH", text: ({ bitrate }) => bitrate ? formatBitrate(bitrate) : "", wide: true },
     ],
     record: (remote) => ({
       ...remote,
@@ -152,9 +154,11 @@ export async function remove({ cluster, printer }: Context, input: Input): Promi
 async function settingsOf(cluster: Cluster, input: Input): Promise<BodyOf<"PUT /remotes/{name}">> {
   const pool = input.string("pool");
   const ref = input.string("host");
+  const bandwidth = input.string("bandwidth");
   const host = ref && (await cluster.findHost(ref)).uuid;
   return {
     quota: sizeOf(input.string("quota"), "--quota"),
+    bitrate: bandwidth === undefined ? undefined : parseBitrate(bandwidth),
     pool: pool && (await findPool(cluster, pool, await poolsIfKnown(cluster, undefined, host))).name,
     host,
   };

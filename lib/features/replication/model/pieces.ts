@@ -55,6 +55,15 @@ export function* piecesOf({ offset, length }: Range, action: Action): Generator<
   }
 }
 
+/** Removes the first piece from a list, or only its first blocks if it has more data than `wantedBytes`. */
+export function takePiece(pieces: Piece[], wantedBytes: number): Piece | undefined {
+  const piece = pieces.shift();
+  const length = Math.ceil(wantedBytes / BLOCK_BYTES) * BLOCK_BYTES;
+  if (piece === undefined || piece.action === "zero" || piece.length <= length) return piece;
+  pieces.unshift({ ...piece, offset: piece.offset + length, length: piece.length - length });
+  return { ...piece, length };
+}
+
 /** What makes the replica equal to the source, given the ascending ranges in which each has data. */
 export function* differences(source: readonly Range[], replica: readonly Range[]): Generator<Piece> {
   const edges = [

@@ -15,6 +15,7 @@ import * as z from "../../../wire/zod.ts";
 import { BODY_MAX_BYTES } from "../model/pieces.ts";
 import type { Remote } from "../schema/objects.ts";
 import * as protocol from "../schema/protocol.ts";
+import type { IncomingRequest } from "../server/remotes/incoming.ts";
 import type { LazyReplicator, Replicator } from "../server/replicator.ts";
 import { parse } from "../../../wire/check.ts";
 
@@ -44,7 +45,12 @@ export function addProtocolOperations(
 
   function add<Query extends z.ZodObject, Body extends z.ZodType>(
     { request, answer, isAudited, path, ...operation }: Declared<Query, Body>,
-    handle: (service: Replicator, remote: Remote, input: Input<Query, Body>) => Promise<object | void>,
+    handle: (
+      service: Replicator,
+      remote: Remote,
+      input: Input<Query, Body>,
+      incoming: IncomingRequest,
+    ) => Promise<object | void>,
   ): void {
     endpoints.add<Query, Body>({
       ...common,
@@ -66,13 +72,35 @@ export function addProtocolOperations(
       const service = await replicator();
       const remote = await service.remotes.authenticate(
         credential,
-        !isAudited && path.startsWith("/sessions/"),
+        !isAudited && /^\/(sessions|requests)\//.test(path),
       );
       exchange.note = `remote ${remote.name}`;
       if (!isAudited) exchange.readsOnly = true;
-      return respondJson(200, await handle(service, remote, input) ?? {});
+      const requests = service.remotes.requestsOf(remote);
+      const id = headers.get(protocol.REQUEST_HEADER);
+      const incoming = requests.arrive(id);
+      requests.charge(Number(headers.get("content-length")), Number(headers.get(protocol.BITRATE_HEADER)));
+      const work = (): Promise<object | void> => handle(service, remote, input, incoming);
+      // A binary body has yet to arrive, and only a copy that is complete may be the one that runs.
+      const result = await (operation.hasBinaryBody ? work() : incoming.once(work));
+      const response = respondJson(200, result ?? {});
+      response.headers.set("accept-encoding", protocol.COMPRESSED);
+      response.headers.set(protocol.REQUEST_HEADER, id ?? "none");
+      response.headers.set(protocol.PAUSE_HEADER, String(requests.pauseMs));
+      return response;
     });
   }
+
+  add(
+    {
+      id: "RemoteRequestAsk",
+      path: "/requests/{uuid}",
+      summary: "Ask whether a request makes progress",
+      request: protocol.Done,
+      answer: protocol.RequestProgress,
+    },
+    ({ remotes }, remote, { uuid }) => Promise.resolve({ idleMs: remotes.requestsOf(remote).idleMsOf(uuid) }),
+  );
 
   endpoints.add({
     ...common,
@@ -156,14 +184,10 @@ export function addProtocolOperations(
     query: z.strictObject({ disk: protocol.DiskKey }),
     hasBinaryBody: true,
     answer: protocol.Done,
-  }, async ({ receiver }, remote, input) => {
+  }, async ({ receiver }, remote, input, incoming) => {
     const buffer = spareBuffers.pop()?.deref() ?? new Uint8Array(BODY_MAX_BYTES);
-    await receiver.write(
-      remote,
-      input.uuid,
-      input.query.disk,
-      await wholeBody(input, BODY_MAX_BYTES, buffer),
-    );
+    const body = await wholeBody(input, incoming, BODY_MAX_BYTES, buffer);
+    await incoming.once(() => receiver.write(remote, input.uuid, input.query.disk, body));
     spareBuffers.push(new WeakRef(buffer));
   });
 
@@ -174,10 +198,14 @@ export function addProtocolOperations(
     query: z.strictObject({ part: z.enum(["xml", ...STATE_PARTS]) }),
     hasBinaryBody: true,
     answer: protocol.Done,
-  }, async ({ receiver }, remote, input) => {
+  }, async ({ receiver }, remote, input, incoming) => {
     const { part } = input.query;
-    const content = await wholeBody(input, part === "uefi" ? VARIABLES_MAX_BYTES : 4 * JSON_MAX_BYTES);
-    await receiver.putState(remote, input.uuid, part, content);
+    const content = await wholeBody(
+      input,
+      incoming,
+      part === "uefi" ? VARIABLES_MAX_BYTES : 4 * JSON_MAX_BYTES,
+    );
+    await incoming.once(() => receiver.putState(remote, input.uuid, part, content));
   });
 
   add(
@@ -321,6 +349,7 @@ export function addProtocolOperations(
  */
 async function wholeBody(
   { request, exchange }: Pick<Input<z.ZodObject, z.ZodType>, "request" | "exchange">,
+  incoming: IncomingRequest,
   maxBytes: number,
   buffer?: Uint8Array<ArrayBuffer>,
 ): Promise<Uint8Array<ArrayBuffer>> {
@@ -328,12 +357,19 @@ async function wholeBody(
   if (!(length > 0 && length <= maxBytes)) {
     throw new VirtxError("invalid", `The body must have a Content-Length of 1 to ${maxBytes} bytes`);
   }
-  const body = buffer?.subarray(0, length) ?? new Uint8Array(length);
+  const encoding = request.headers.get("content-encoding");
+  if (encoding !== null && encoding !== protocol.COMPRESSED) {
+    throw new VirtxError("invalid", `The only Content-Encoding is ${protocol.COMPRESSED}`);
+  }
+  const body = buffer && encoding === null ? buffer.subarray(0, length) : new Uint8Array(length);
   let received = 0;
   for await (const chunk of binaryBody(request, (bytes) => exchange.connection.held?.streamed?.(bytes))) {
     if (received + chunk.length <= length) body.set(chunk, received);
     received += chunk.length;
+    incoming.noteProgress();
   }
   if (received !== length) throw new VirtxError("invalid", "The body does not have its announced length");
-  return body;
+  if (encoding === null) return body;
+  const { decompress } = await import("../server/remotes/compression.ts");
+  return decompress(body, buffer ?? new Uint8Array(maxBytes));
 }

@@ -6,12 +6,17 @@ import { LABEL, LABEL_RULE } from "../../../model/placement_rules.ts";
 import { flag, int32, int64, text, timestamp, Uuid } from "../../../wire/fields.ts";
 import { JOB_SETTINGS, SelectorSchema } from "../../../wire/jobs.ts";
 import * as z from "../../../wire/zod.ts";
+import { isBitrate } from "../model/bitrate.ts";
 import { ROLES } from "../model/roles.ts";
 import { Address, FilePool, SelectionSchema, SettingsSchema } from "./objects.ts";
 import { SOURCE_STATES } from "../model/source_state.ts";
 
 const RemoteSettings = z.strictObject({
   quota: int64("MiB that its replicas may take here; 0: unlimited").optional(),
+  bitrate: int64("Bits per second that all hosts together may send to it; 0: unlimited").refine(
+    isBitrate,
+    "must be 0, or from 100 kbit/s to 1000 Gbit/s",
+  ).optional(),
   pool: FilePool.openapi({ description: "The pool for disks that its map does not name" }).optional(),
   host: Uuid.openapi({ description: "The host that serves it and keeps its replicas" }).optional(),
 });
@@ -71,6 +76,7 @@ export const RemoteList = z.object({
       host: Uuid.openapi({ description: "The host that serves it" }),
       pool: text("The pool for disks that its map does not name"),
       quota: int64("MiB; 0: unlimited"),
+      bitrate: int64("Bits per second that may be sent to it; 0: unlimited").optional(),
       sending: int32("How many VMs are replicated to it"),
       receiving: int32("How many replicas it has here"),
       hosts: z.array(z.object({ name: text("Its name"), fenced: flag("Whether it has a fence device") })),

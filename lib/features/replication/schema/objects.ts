@@ -62,6 +62,8 @@ const RemoteSchema = z.object({
   host: Uuid,
   /** MiB, or 0 for no limit. */
   quota: z.int().min(0),
+  /** What all hosts together may send to it, in bit/s. Missing or 0 for no limit. */
+  bitrate: z.int().min(0).optional(),
   pool: FilePool,
   invitation: z.object({ digest: Digest, expires: z.int() }).optional(),
   /** Missing until the other cluster has accepted the invitation. */

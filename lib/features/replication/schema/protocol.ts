@@ -10,6 +10,13 @@ import { SOURCE_STATES } from "../model/source_state.ts";
 
 /** Carries `<ID of the remote>.<key>`. */
 export const CREDENTIAL_HEADER = "x-virtx-remote";
+/** A UUID that the repetitions of a request share. A remote that recognises them returns it. */
+export const REQUEST_HEADER = "x-virtx-remote-request";
+/** The sender's limit for all of its hosts, in bit/s. The answer has the milliseconds that they have to pause. */
+export const BITRATE_HEADER = "x-virtx-remote-bitrate";
+export const PAUSE_HEADER = "x-virtx-remote-pause";
+/** The Content-Encoding of compressed bodies. Answers offer it by Accept-Encoding (RFC 7694). */
+export const COMPRESSED = "x-zstd-chunks";
 
 const DISKS_MAX = 64;
 
@@ -147,4 +154,6 @@ export const Outcome = z.object({
   /** Why the VM has not started, although it is there. */
   failure: z.string().optional(),
 }).openapi("ReplicaOutcome");
+/** `idleMs` is missing if the request has not arrived. */
+export const RequestProgress = z.object({ idleMs: Offset.optional() }).openapi("RemoteRequestProgress");
 export const Done = z.object({}).openapi("ReplicaDone");

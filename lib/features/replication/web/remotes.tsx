@@ -8,16 +8,17 @@ import { call, readObject, useListed } from "../../../page/live/calls.ts";
 import { cluster } from "../../../page/live/store.ts";
 import { confirmed, dateText, showSecret, twoLines } from "../../../page/objects/common.tsx";
 import { filePools } from "../../../page/objects/pools.tsx";
-import { invalid, NAME, sizeFlag, sizeIn } from "../../../page/objects/values.ts";
+import { invalid, NAME, parsed, sizeFlag, sizeIn } from "../../../page/objects/values.ts";
 import { flags } from "../../../page/parts/flags.ts";
 import { showForm } from "../../../page/parts/form_dialog.tsx";
 import { List, type Offer } from "../../../page/parts/list.tsx";
 import { Badge } from "../../../page/parts/states.tsx";
 import { SizeField } from "../../../page/widgets/units.tsx";
 import { selectionText } from "../client/replicas.ts";
+import { formatBitrate, parseBitrate } from "../model/bitrate.ts";
 import { promoteAll, switchAllOver } from "./whole_site.ts";
 
-interface StoredRemote extends Pick<Remote, "host" | "pool" | "quota"> {
+interface StoredRemote extends Pick<Remote, "host" | "pool" | "quota" | "bitrate"> {
   readonly peer?: { readonly address: string };
   readonly selections?: Remote["selections"];
 }
@@ -57,9 +58,9 @@ export function Remotes(): JSX.Element {
             <Badge tone={state === "online" ? "good" : state === "invited" ? "off" : "bad"} text={state} />,
             downuntil ? `Confirmed down until ${dateText(downuntil)}` : error,
           )],
-        ["Sends", ({ sending, selections }) =>
+        ["Sends", ({ sending, selections, bitrate }) =>
           twoLines(
-            counted(sending, "VM"),
+            counted(sending, "VM") + (bitrate ? `, at up to ${formatBitrate(bitrate)}` : ""),
             selections.map((one) => `Selector ${selectionText(one, hostName)}`).join("; "),
           )],
         ["Keeps here", ({ receiving, quota, pool }) =>
@@ -190,6 +191,7 @@ async function edit({ name }: Remote): Promise<void> {
     action: "Save",
     initial: {
       quota: sizeFlag(old.quota || undefined),
+      bandwidth: old.bitrate ? formatBitrate(old.bitrate) : "",
       pool: old.pool,
       address: old.address,
       host: old.host,
@@ -199,12 +201,20 @@ async function edit({ name }: Remote): Promise<void> {
       { ...POOL, options },
       old.address !== "" && { key: "address", label: "Its address", isRequired: true, isHalf: true },
       { key: "host", label: "Served by", isHalf: true, options: hosts },
+      {
+        key: "bandwidth",
+        label: "Bandwidth",
+        placeholder: "Unlimited",
+        hint: "For all VMs that are sent to it, such as 20Mbit",
+      },
     ],
-    plan({ quota, pool, address, host }) {
+    plan({ quota, bandwidth: typed, pool, address, host }) {
+      const bandwidth = typed || (old.bitrate ? "0" : undefined);
+      const bitrate = parsed({ bandwidth: bandwidth ?? "0" }, "bandwidth", parseBitrate);
       const body = { quota: sizeIn({ quota }, "quota", 0), pool, address: address || undefined, host };
       return {
-        call: call("PUT /remotes/{name}", { name, body }, etag),
-        words: ["remote", "update", name, ...flags({ ...body, quota: quota || "0" })],
+        call: call("PUT /remotes/{name}", { name, body: { ...body, ...bandwidth && { bitrate } } }, etag),
+        words: ["remote", "update", name, ...flags({ ...body, bandwidth, quota: quota || "0" })],
         effects: [host !== old.host && `${name} has to be told the address of that host.`],
         done: `Remote ${name} was saved.`,
       };

@@ -28,7 +28,7 @@ const INVITATION_MS = 3_600_000;
 /** How long the list waits for each remote. */
 const GLANCE_MS = 4_000;
 
-type Settings = Pick<z.DataOf<typeof api.RemoteUpdateOptions>, "quota" | "pool" | "host">;
+type Settings = Pick<z.DataOf<typeof api.RemoteUpdateOptions>, "quota" | "bitrate" | "pool" | "host">;
 
 /** Pairs this cluster with others, and changes and ends those pairings. */
 export class RemoteAdministration {
@@ -62,6 +62,7 @@ export class RemoteAdministration {
         host,
         pool,
         quota,
+        bitrate: remote.bitrate ?? 0,
         sending: own.length - receiving,
         receiving,
         hosts,
@@ -217,7 +218,12 @@ export class RemoteAdministration {
     }
   }
 
-  #withSettings(name: string, id: string, old: Remote | undefined, { quota, pool, host }: Settings): Remote {
+  #withSettings(
+    name: string,
+    id: string,
+    old: Remote | undefined,
+    { quota, bitrate, pool, host }: Settings,
+  ): Remote {
     const { hostUuid, inventory, cluster } = this.#site;
     if (!LABEL.test(name)) throw new VirtxError("invalid", `The name of a remote ${LABEL_RULE}`);
     if (host !== undefined && inventory.host(host) === undefined) {
@@ -226,12 +232,24 @@ export class RemoteAdministration {
     if (host !== undefined && cluster.member(host)?.peer.capabilities.has("replication") === false) {
       throw new VirtxError("conflict", "The version of that host does not support replication");
     }
+    const ignoresLimit = ({ uuid }: { readonly uuid: string }): boolean => {
+      const capabilities = cluster.member(uuid)?.peer.capabilities;
+      return capabilities?.has("replication") === true && !capabilities.has("remote_bandwidth");
+    };
+    const older = bitrate ? [...inventory.hosts()].filter(ignoresLimit).map(({ def }) => def.name) : [];
+    if (older.length > 0) {
+      throw new VirtxError(
+        "conflict",
+        `Upgrade ${listed(older)} first: older hosts ignore a remote's bandwidth`,
+      );
+    }
     const remote = {
       ...old,
       name,
       id: old?.id ?? id,
       host: host ?? old?.host ?? hostUuid,
       quota: quota ?? old?.quota ?? 0,
+      bitrate: (bitrate ?? old?.bitrate) || undefined,
       pool: pool ?? old?.pool ?? SHARED_ROOT,
     };
     if (pool !== undefined && remote.host === hostUuid && !filePools(this.#site).includes(pool)) {

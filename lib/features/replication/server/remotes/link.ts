@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { X509Certificate } from "node:crypto";
 import { isIP } from "node:net";
+import type { TLSSocket } from "node:tls";
 import { readError } from "../../../../http/answer_error.ts";
 import { sendRequest } from "../../../../http/node_messages.ts";
 import { readBytes } from "../../../../http/read_bytes.ts";
@@ -15,10 +16,26 @@ import { parseIfJson } from "../../../../std/json.ts";
 import { nodeHttps } from "../../../../std/node_network.ts";
 import { parse } from "../../../../wire/check.ts";
 import type * as z from "../../../../wire/zod.ts";
-import { CREDENTIAL_HEADER } from "../../schema/protocol.ts";
+import { type Delivery, FAST_RATE, LineSpeed } from "../../model/line_speed.ts";
+import {
+  BITRATE_HEADER,
+  COMPRESSED,
+  CREDENTIAL_HEADER,
+  Done,
+  PAUSE_HEADER,
+  REQUEST_HEADER,
+  RequestProgress,
+} from "../../schema/protocol.ts";
+import { STALL_MS, untilStalled } from "./stall.ts";
+import { Throttle } from "./throttle.ts";
 
 const ANSWER_MAX_BYTES = 4 << 20;
 const DEFAULT_TIMEOUT_MS = 600_000;
+const PROBE_MS = 10_000;
+/** A request with less time cannot wait to find out that a NAT has forgotten an idle connection. */
+const OWN_CONNECTION_MS = 2 * STALL_MS;
+/** How many connections a request gets while the remote does not answer on others either. */
+const SILENT_ATTEMPTS = 2;
 
 export interface LinkTarget {
   readonly name: string;
@@ -26,11 +43,22 @@ export interface LinkTarget {
   /** The only CAs that are trusted, as PEM. */
   readonly authorities: string;
   readonly credential?: string;
+  /** The present limit for all hosts together, in bit/s, or 0. */
+  readonly bitrate?: () => number;
 }
 
 export interface CallOptions {
   readonly timeoutMs?: number;
   readonly signal?: AbortSignal | undefined;
+  readonly headers?: Readonly<Record<string, string>>;
+}
+
+/** What a request carries. */
+export interface Payload {
+  readonly content: Uint8Array;
+  readonly isCompressed: boolean;
+  readonly originalBytes: number;
+  readonly compressionMs: number;
 }
 
 /**
@@ -39,7 +67,13 @@ export interface CallOptions {
  */
 export class Link implements Disposable {
   readonly target: LinkTarget;
+  readonly #open: () => TLSSocket;
+  readonly #throttle = new Throttle();
+  readonly #speed = new LineSpeed();
   readonly #pool: ReadPool;
+  /** As of the remote's last answer. 0.4.0 does neither. */
+  #recognisesRepeats: boolean | undefined;
+  #decompresses = false;
 
   constructor(target: LinkTarget) {
     this.target = target;
@@ -48,9 +82,9 @@ export class Link implements Disposable {
     // A host shows its site's certificate to clients that ask for one of the names in that.
     const servername = isIP(host) ? undefined : "remote.invalid";
     const options = { host, port, ca: target.authorities, minVersion: "TLSv1.3" } as const;
-    this.#pool = new ReadPool(() =>
-      openChecked({ ...options, ...servername && { servername } }, (found) => objectionTo(found, trusted))
-    );
+    this.#open = () =>
+      openChecked({ ...options, ...servername && { servername } }, (found) => objectionTo(found, trusted));
+    this.#pool = new ReadPool(this.#open);
   }
 
   /** Requests that are under way may finish. */
@@ -58,8 +92,42 @@ export class Link implements Disposable {
     this.#pool.retire();
   }
 
+  /** Whether data should be compressed now. */
+  get compresses(): boolean {
+    const isLimited = this.#bitrate > 0 && this.#bitrate / 8_000 <= FAST_RATE;
+    return this.#decompresses && (isLimited || !this.#speed.isFast(performance.now()));
+  }
+
+  /** A request goes out at the line's full speed, so under a limit it has a quarter of a second's data. */
+  get burstBytes(): number {
+    return this.#bitrate / 8 / 4 || Infinity;
+  }
+
+  get #bitrate(): number {
+    return this.target.bitrate?.() ?? 0;
+  }
+
+  /** Posts data within the remote's bandwidth limit. @throws as {@link call} */
+  async upload(
+    path: string,
+    { content, isCompressed, compressionMs }: Payload,
+    signal: AbortSignal,
+  ): Promise<Delivery> {
+    const bitrate = this.#bitrate;
+    if (bitrate > 0) await this.#throttle.admit(content.length, bitrate, signal);
+    const headers = {
+      [BITRATE_HEADER]: String(bitrate),
+      ...isCompressed && { "content-encoding": COMPRESSED },
+    };
+    const began = performance.now();
+    await this.call(path, content, Done, { signal, headers });
+    const delivery = { bytes: content.length, ms: performance.now() - began, compressionMs };
+    this.#speed.record(delivery, performance.now());
+    return delivery;
+  }
+
   /**
-   * Posts JSON or bytes. Every request of the protocol may be repeated.
+   * Posts JSON or bytes, and repeats that on a new connection if it stalls.
    * @param path below /replication
    * @throws VirtxError unreachable, timeout, unavailable: there is no usable answer; conflict, no_space
    */
@@ -67,17 +135,76 @@ export class Link implements Disposable {
     path: string,
     content: object,
     schema: Answer,
-    { timeoutMs = DEFAULT_TIMEOUT_MS, signal }: CallOptions = {},
+    { timeoutMs = DEFAULT_TIMEOUT_MS, signal, headers: given }: CallOptions = {},
+  ): Promise<z.output<Answer>> {
+    const id = crypto.randomUUID();
+    const headers = { ...given, [REQUEST_HEADER]: id };
+    const deadline = performance.now() + timeoutMs;
+    for (let silences = 0; silences < SILENT_ATTEMPTS && performance.now() < deadline;) {
+      signal?.throwIfAborted();
+      const attempt = new AbortController();
+      const abort = (): void => attempt.abort(signal?.reason);
+      signal?.addEventListener("abort", abort);
+      try {
+        const options = {
+          timeoutMs: Math.ceil(deadline - performance.now()),
+          signal: attempt.signal,
+          headers,
+        };
+        const answering = this.#post(path, content, schema, options);
+        if (timeoutMs <= OWN_CONNECTION_MS) return await answering;
+        const outcome = await Promise.race([
+          answering.then((answer) => ({ answer })),
+          untilStalled(() => this.#probe(id, attempt.signal), attempt.signal).then((isReachable) => ({
+            isReachable,
+          })),
+        ]);
+        if ("answer" in outcome) return outcome.answer;
+        silences = outcome.isReachable ? 0 : silences + 1;
+        this.#pool.closeIdle();
+      } finally {
+        signal?.removeEventListener("abort", abort);
+        attempt.abort();
+      }
+    }
+    throw new VirtxError("timeout", `${this.#silence}: new connections make no progress either`);
+  }
+
+  get #silence(): string {
+    return `remote "${this.target.name}" does not answer at ${this.target.address}`;
+  }
+
+  /** For how long a request has been idle at the remote. One that would run it twice counts as busy. */
+  async #probe(id: string, signal: AbortSignal): Promise<number | undefined> {
+    if (this.#recognisesRepeats === false) return 0;
+    try {
+      return (await this.#post(`/requests/${id}`, {}, RequestProgress, { timeoutMs: PROBE_MS, signal }))
+        .idleMs;
+    } catch (error) {
+      if (this.#recognisesRepeats) throw error;
+      return 0;
+    }
+  }
+
+  async #post<Answer extends z.ZodType>(
+    path: string,
+    content: object,
+    schema: Answer,
+    { timeoutMs, signal, headers: given }: CallOptions & { readonly timeoutMs: number },
   ): Promise<z.output<Answer>> {
     const { name, address, credential } = this.target;
     const url = `https://${address}/replication${path}`;
     const body = content instanceof Uint8Array ? content : JSON.stringify(content);
     const headers = {
+      ...given,
       "content-type": typeof body === "string" ? JSON_TYPE : BYTES_TYPE,
       ...credential && { [CREDENTIAL_HEADER]: credential },
     };
+    const connection = timeoutMs <= OWN_CONNECTION_MS
+      ? { createConnection: this.#open }
+      : { agent: this.#pool.agent };
     const send = async (ended: AbortSignal): Promise<Response> => {
-      const request = nodeHttps().request(url, { method: "POST", headers, agent: this.#pool.agent });
+      const request = nodeHttps().request(url, { method: "POST", headers, ...connection });
       try {
         return await sendRequest(request, body, ended);
       } catch (error) {
@@ -87,10 +214,12 @@ export class Link implements Disposable {
       }
     };
     signal?.throwIfAborted();
-    const what = `remote "${name}" does not answer at ${address}`;
-    const outgoing = { method: "POST", url, headers: new Headers(), timeoutMs, signal, what };
+    const outgoing = { method: "POST", url, headers: new Headers(), timeoutMs, signal, what: this.#silence };
     return await exchange(outgoing, send, async (response) => {
       if (!response.ok) throw refusalOf(name, await readError(response));
+      this.#recognisesRepeats = response.headers.has(REQUEST_HEADER);
+      this.#decompresses = response.headers.get("accept-encoding")?.includes(COMPRESSED) ?? false;
+      this.#throttle.owe(Math.min(DEFAULT_TIMEOUT_MS, Number(response.headers.get(PAUSE_HEADER))));
       const bytes = await readBytes(response.body, ANSWER_MAX_BYTES, () => {
         throw new VirtxError("unreachable", `the answer of remote "${name}" is too long`);
       });

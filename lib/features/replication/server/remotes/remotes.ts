@@ -9,6 +9,7 @@ import type { Remote, Replication } from "../../schema/objects.ts";
 import { Hello, type Question, StandingSchema } from "../../schema/protocol.ts";
 import { replaceRecord, type Site } from "../common/site.ts";
 import { sha256 } from "../../../../std/sha256.ts";
+import { IncomingRequests } from "./incoming.ts";
 import { type CallOptions, Link } from "./link.ts";
 
 /** How long a question may take that the remote answers from a record. */
@@ -34,6 +35,7 @@ export class Remotes implements Disposable {
   readonly #site: Site;
   readonly #links = new Map<string, { readonly link: Link; readonly peer: string }>();
   readonly #capabilities = new Map<string, { readonly names: readonly string[]; readonly at: number }>();
+  readonly #incoming = new Map<string, IncomingRequests>();
   /** Strangers must not be able to keep the storage busy. */
   readonly #rereads = new RateLimit(5, 1_000);
 
@@ -97,10 +99,15 @@ export class Remotes implements Disposable {
     if (key === undefined || !isDigestOf(key, keyDigest)) {
       throw new VirtxError("unreachable", `the key of remote "${name}" is missing; invite it again`);
     }
-    const link = new Link({ name, address, authorities, credential: `${id}.${key}` });
+    const bitrate = (): number => this.#cached(id)?.bitrate ?? 0;
+    const link = new Link({ name, address, authorities, credential: `${id}.${key}`, bitrate });
     this.#links.get(id)?.link[Symbol.dispose]();
     this.#links.set(id, { link, peer: wanted });
     return link;
+  }
+
+  requestsOf({ id }: Remote): IncomingRequests {
+    return this.#incoming.getOrInsertComputed(id, () => new IncomingRequests());
   }
 
   async secret(name: string): Promise<string | undefined> {

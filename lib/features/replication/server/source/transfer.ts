@@ -2,33 +2,37 @@
 import { VirtxError } from "../../../../model/error.ts";
 import { awaitedLater } from "../../../../std/background.ts";
 import { delay } from "../../../../std/delay.ts";
+import { Mutex } from "../../../../std/mutex.ts";
 import type * as z from "../../../../wire/zod.ts";
+import { nextRequestBytes, REQUEST_MIN_BYTES } from "../../model/line_speed.ts";
 import {
   BODY_MAX_BYTES,
   differences,
-  HEADER_BYTES,
   inBatches,
   isAllZero,
   type Piece,
-  writeHeader,
+  takePiece,
 } from "../../model/pieces.ts";
 import type { StateDigests } from "../../model/points.ts";
-import { Digests, Done, Extents } from "../../schema/protocol.ts";
+import { Digests, Extents } from "../../schema/protocol.ts";
 import type { OpenImage } from "../nbd/images.ts";
-import type { Link } from "../remotes/link.ts";
+import { compressChunk } from "../remotes/compression.ts";
+import type { Link, Payload } from "../remotes/link.ts";
+import { Throttle } from "../remotes/throttle.ts";
 import { sha256 } from "../../../../std/sha256.ts";
 import type { DiskChanges } from "./capture.ts";
 import type { SourceState } from "./disks.ts";
+import { payloadOf, RequestBody } from "./request_body.ts";
 
 /** So many batches are read, on the line or being written at a time. Each has its own buffer. */
 const BATCHES_IN_FLIGHT = 3;
-/** A limited transfer may catch up on so much time that it has spent waiting. */
-const BURST_MS = 1_000;
+/** While requests are smaller, one at a time fills the line, and more would only crowd it. */
+const PARALLEL_BYTES = 2 << 20;
 
 export interface TransferOptions {
   readonly link: Link;
   readonly session: string;
-  /** MiB/s, or 0. */
+  /** MiB/s before compression, or 0. */
   readonly bandwidth: number;
   readonly signal: AbortSignal;
   /** Gets how far a disk is, in bytes. */
@@ -39,11 +43,14 @@ export interface TransferOptions {
 
 /** The requests of one session. */
 export class Transfer {
-  /** The bytes of all request bodies, and of the digests that came back. */
+  /** The bytes of all request bodies before compression, and of the digests that came back. */
   sent: number = 0;
   readonly #o: TransferOptions;
-  /** When the bandwidth allows the next request, on the monotonic clock. */
-  #dueAt = performance.now();
+  readonly #throttle = new Throttle();
+  readonly #slowLine = new Mutex();
+  #requestBytes = REQUEST_MIN_BYTES;
+  /** The first upload that fails ends the session, so the errors of the others say nothing. */
+  #failure: unknown;
 
   constructor(options: TransferOptions) {
     this.#o = options;
@@ -55,7 +62,7 @@ export class Transfer {
     schema: Answer,
   ): Promise<z.output<Answer>> {
     const { link, session, signal } = this.#o;
-    await this.#pace(content instanceof Uint8Array ? content.length : JSON.stringify(content).length);
+    await this.#pace(JSON.stringify(content).length);
     return await link.call(`/sessions/${session}/${step}`, content, schema, { signal });
   }
 
@@ -80,7 +87,10 @@ export class Transfer {
     const digests = { xml: "" };
     for (const [part, content] of state) {
       const digest = sha256(content);
-      if (!stored.includes(digest)) await this.call(`state?part=${part}`, content, Done);
+      if (!stored.includes(digest)) {
+        const chunks = this.#o.link.compresses ? [compressChunk(content)] : [];
+        await this.#upload(`state?part=${part}`, payloadOf(content, chunks));
+      }
       Object.assign(digests, { [part]: digest });
     }
     return digests;
@@ -99,35 +109,58 @@ export class Transfer {
     }
   }
 
-  async #sendBatch(disk: string, image: OpenImage, batch: readonly Piece[], body: Uint8Array): Promise<void> {
+  async #sendBatch(
+    disk: string,
+    image: OpenImage,
+    batch: readonly Piece[],
+    buffer: Uint8Array,
+  ): Promise<void> {
     const compared = batch.filter(({ action }) => action === "compare");
     const ranges = compared.map(({ offset, length }) => ({ offset, length }));
     const { items = [] } = ranges.length > 0 ? await this.call("digests", { disk, ranges }, Digests) : {};
     this.sent += items.join().length;
     const digests = new Map(compared.map((piece, index) => [piece, items[index]]));
-    let length = 0;
-    for (const piece of batch) {
-      const start = length + HEADER_BYTES;
-      const data = body.subarray(start, piece.action === "zero" ? start : start + piece.length);
-      if (data.length > 0) await image.read(data, piece.offset);
-      const isZero = isAllZero(data);
-      if (piece.action === "fill" ? isZero : digests.has(piece) && digests.get(piece) === sha256(data)) {
-        continue;
+    const { link, signal, onWritten } = this.#o;
+    const rest = [...batch];
+    while (rest.length > 0) {
+      using _turn = this.#requestBytes < PARALLEL_BYTES ? await this.#slowLine.lock({ signal }) : undefined;
+      if (this.#failure) throw this.#failure;
+      const wantedBytes = Math.min(this.#requestBytes, link.burstBytes);
+      const body = new RequestBody(buffer, link.compresses);
+      while (!body.isFull(wantedBytes)) {
+        const piece = takePiece(rest, wantedBytes);
+        if (piece === undefined) break;
+        const data = body.room(piece.action === "zero" ? 0 : piece.length);
+        if (data.length > 0) await image.read(data, piece.offset);
+        const isZero = isAllZero(data);
+        const isThere = piece.action === "fill"
+          ? isZero
+          : digests.has(piece) && digests.get(piece) === sha256(data);
+        if (!isThere) body.add(piece, isZero);
       }
-      writeHeader(body, length, piece, isZero);
-      length = isZero ? start : start + data.length;
+      const payload = body.finish();
+      if (payload.originalBytes === 0) return;
+      await this.#upload(`data?disk=${disk}`, payload);
+      onWritten(payload.originalBytes);
     }
-    if (length === 0) return;
-    await this.call(`data?disk=${disk}`, body.subarray(0, length), Done);
-    this.#o.onWritten(length);
+  }
+
+  async #upload(step: string, payload: Payload): Promise<void> {
+    const { link, session, signal } = this.#o;
+    await this.#pace(payload.originalBytes);
+    try {
+      const delivery = await link.upload(`/sessions/${session}/${step}`, payload, signal);
+      this.#requestBytes = nextRequestBytes(this.#requestBytes, delivery);
+    } catch (error) {
+      throw this.#failure ??= error;
+    }
   }
 
   async #pace(bytes: number): Promise<void> {
     const { bandwidth, signal } = this.#o;
     this.sent += bytes;
     if (bandwidth === 0) return;
-    const now = performance.now();
-    this.#dueAt = Math.max(this.#dueAt, now - BURST_MS) + 1_000 * bytes / (bandwidth * 2 ** 20);
-    if (this.#dueAt > now) await delay(this.#dueAt - now, signal);
+    this.#throttle.charge(bytes, 8 * bandwidth * 2 ** 20);
+    if (this.#throttle.debtMs > 0) await delay(this.#throttle.debtMs, signal);
   }
 }
