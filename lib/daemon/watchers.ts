@@ -94,6 +94,7 @@ export function startWatchers(
   every(15_000, "compare the registry with libvirt", () => undefinedVms.look());
   every(15_000, "compare the registry with those of other hosts", () => doubleFiles.look());
   every(5_000, "compare the VMs with the host's memory", () => monitor.reportMemory(health));
+  every(15_000, "give restored VMs what they had", () => vms.primitives.associations.catchUp());
   every(60_000, "look for the disks of all VMs", () => missingDisks.look());
   if (parts.hypervisor.driver === "QEMU") {
     every(60_000, "limit the logs of serial consoles", tidyLogs);

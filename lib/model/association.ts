@@ -87,9 +87,9 @@ export function associationsText(all: readonly Association[]): string {
   return [phrases.slice(0, -1).join(", "), phrases.at(-1)].filter(Boolean).join(" and ");
 }
 
-/** What to tell somebody who deletes a VM. */
-export function deletionWarnings(all: readonly Association[]): readonly string[] {
-  const ended = all.filter(({ isPinned }) => !isPinned);
+/** What to tell somebody who deletes a VM. @param isPruned whether it leaves its stack on purpose */
+export function deletionWarnings(all: readonly Association[], isPruned: boolean = false): readonly string[] {
+  const ended = all.filter(({ kind, isPinned }) => !isPinned && !(isPruned && kind === "stack"));
   const pinned = all.filter(({ isPinned }) => isPinned);
   const stay = pinned.length > 1 ? "stay" : "stays";
   return [

@@ -23,7 +23,7 @@ import type { RecordSeal } from "../../lib/registry/record_seal.ts";
 import { Registry } from "../../lib/registry/registry.ts";
 import { SignsOfLife } from "../../lib/registry/signs_of_life.ts";
 import type { Storage, StorageOptions } from "../../lib/storage/host/storage.ts";
-import { VmHooks } from "../../lib/vm/interfaces/hooks.ts";
+import { type AssociationProvider, VmHooks } from "../../lib/vm/interfaces/hooks.ts";
 import type { MigrationPeers } from "../../lib/vm/interfaces/migration_peers.ts";
 import { createVmService, type VmService } from "../../lib/vm/service/service.ts";
 import type { BackupServices } from "../../lib/features/backups/server/targets.ts";
@@ -34,6 +34,7 @@ import { TempDir } from "./temp_dir.ts";
 import { TestDriverHost } from "./test_driver.ts";
 import { RemoteVms } from "../../lib/vm/ownership/remote_vms.ts";
 import { RESERVATIONS } from "../../lib/registry/reservations.ts";
+import { SAVED_ASSOCIATIONS, SavedAssociations } from "../../lib/registry/saved_associations.ts";
 
 type VmsWithBackups = VmService & { readonly backupService: BackupService };
 
@@ -85,6 +86,7 @@ export class VmHost implements AsyncDisposable {
       readonly wipesLuns?: boolean;
       readonly health?: Health;
       readonly clock?: () => number;
+      readonly associations?: (shared: SharedStorage, host: string) => readonly AssociationProvider[];
       readonly haRecords?: (shared: SharedStorage) => HaRecords;
     } = {},
   ): Promise<VmHost> {
@@ -116,6 +118,7 @@ export class VmHost implements AsyncDisposable {
     const clock = more.clock ?? systemClock;
     const startVms = () => {
       const hooks = new VmHooks();
+      hooks.associations.push(...more.associations?.(shared, monitor.uuid) ?? []);
       const vms = createVmService({
         equipment,
         platform,
@@ -137,6 +140,8 @@ export class VmHost implements AsyncDisposable {
         baseRecords: baseRecords(place),
         lunRecords: lunRecords(shared.tree),
         signs: new SignsOfLife(shared.tree),
+        savedAssociations: more.associations &&
+          new SavedAssociations(new ClusterObjects(SAVED_ASSOCIATIONS, { tree: shared.tree })),
         haRecords: more.haRecords?.(shared),
         migrations,
         peers,

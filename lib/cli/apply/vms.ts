@@ -14,7 +14,7 @@ import { STACK_FIELD, stackOf } from "../../model/stack.ts";
 import { allDisks, ownsStorage } from "../../model/vm.ts";
 import { isSameData } from "../../std/json.ts";
 import { once } from "../../std/once.ts";
-import { carryOut, type Change, type ChangeOptions, warningOf } from "../changes/change.ts";
+import { allWarnings, carryOut, type Change, type ChangeOptions } from "../changes/change.ts";
 import { startSomewhere } from "../changes/host_choice.ts";
 import type { Outcome } from "../changes/outcome.ts";
 import { starting, stopping, stopWithin } from "../changes/power.ts";
@@ -27,6 +27,7 @@ import { VmFiles } from "./vm_file.ts";
 import { policyFields, readVmState, type VmState } from "./vm_state.ts";
 import { deletedVms, entryToRestore, planRestore } from "./vm_trash.ts";
 import { stepAtRemote } from "./vm_names.ts";
+import { deletionWarning } from "../changes/preview.ts";
 
 export function openVms(site: Site): OpenKind {
   const { cluster, directory, input } = site, byName = Map.groupBy(directory.vms, ({ name }) => name);
@@ -47,7 +48,9 @@ export function openVms(site: Site): OpenKind {
   // The list can lag behind other hosts, so a difference from what is wanted is confirmed.
   const policyOf = async (uuid: string, wanted?: HaPolicy | false): Promise<HaPolicy | undefined> => {
     const all = await protectedVms(), listed = all?.get(uuid)?.policy;
-    if (all && (wanted === undefined || isSameData(listed ?? false, wanted))) return listed;
+    // A VM from the trash has got its policy back since the list was read.
+    const isRestored = site.newVms.values().some((vm) => vm === uuid);
+    if (all && !isRestored && (wanted === undefined || isSameData(listed ?? false, wanted))) return listed;
     return (await cluster.call("GET /vms/{uuid}/ha", { uuid }))?.policy;
   };
 
@@ -191,7 +194,8 @@ export function openVms(site: Site): OpenKind {
     if (lost) throw new VirtxError("conflict", `the trash cannot hold ${lost}; use virtx vm delete`);
     const deleting: Change = {
       ...change(vm, requestFor("DELETE /vms/{uuid}", { uuid, body: { deletestorage: true } }), ""),
-      done: (result) => `deleted${trashOf(result, "it can be restored")}${warningOf(result)}`,
+      done: (result, warning) =>
+        [`deleted${trashOf(result, "it can be restored")}`, ...allWarnings(result, warning)].join("; "),
     };
     const prune = (options: ChangeOptions): Promise<Outcome> =>
       carryOut({ ...deleting, body: { deletestorage: true, pruned: true } }, options).catch((error) => {
@@ -206,12 +210,15 @@ export function openVms(site: Site): OpenKind {
       ...common,
       changes: diffFields({ state: runstateWord(runstate), disks }, undefined),
       // The host refuses a protected VM in any state, so its guest is not stopped in vain.
-      check: () =>
-        cluster.dryRun(
+      async check() {
+        await cluster.dryRun(
           isOff || def.deletion_protection
             ? deleting
             : stopping(vm, patienceMs === undefined ? 0 : 1, cluster),
-        ),
+        );
+        const warning = await deletionWarning(cluster, uuid, { deletestorage: true, pruned: true });
+        if (warning) site.warn(`vm/${name}: ${warning}`);
+      },
       phases: {
         stop: isOff ? undefined : (options) => stop(vm, options),
         change: prune,

@@ -3,8 +3,23 @@ import { forEachConcurrently } from "../../std/concurrently.ts";
 import type { Context } from "../core/command.ts";
 import { groupedWarnings } from "../output/grouped_warnings.ts";
 import { sanitize } from "../output/sanitize.ts";
+import type { Cluster } from "../../client/cluster.ts";
+import { type BodyOf, requestFor } from "../../client/routes.ts";
+import { warningIn } from "../../http/warning.ts";
+import { ifAnswered } from "../../client/optional.ts";
 
 const AT_ONCE = 8;
+
+/** What a deletion would warn of, even if the guest still runs. Never ask a host of the prototype. */
+export async function deletionWarning(
+  cluster: Cluster,
+  uuid: string,
+  body: BodyOf<"DELETE /vms/{uuid}">,
+): Promise<string | undefined> {
+  const request = requestFor("DELETE /vms/{uuid}", { uuid, body: { ...body, stop: { force: 1 } } });
+  const reply = await ifAnswered(cluster.dryRun(request));
+  return reply && warningIn(reply.headers);
+}
 
 /** Prints what a change would cost each VM, before its question or in its dry run. */
 export async function showWarnings<Vm extends { readonly name: string }>(

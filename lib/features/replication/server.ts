@@ -20,6 +20,7 @@ import { REMOTES, REPLICATIONS } from "./schema/objects.ts";
 import type { LazyReplicator, Replicator } from "./server/replicator.ts";
 import type { Status } from "./server/status.ts";
 import { SOURCE_STATES_CAPABILITY } from "./model/source_state.ts";
+import { replicationAssociations } from "./server/associations.ts";
 
 const TICK_MS = 5_000;
 
@@ -67,6 +68,8 @@ export const replicationFeature: ServerFeature<LazyReplicator> = {
     addMetrics(host, () => loaded?.statuses() ?? []);
     return replicator;
   },
+
+  associations: (core) => [replicationAssociations(core)],
 
   addRoutes(api, replicator) {
     addRemoteOperations(api, replicator);

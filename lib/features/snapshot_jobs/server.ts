@@ -61,6 +61,10 @@ async function openRunner({ core, context: { clock, log, health } }: FeatureHost
     track: (op, vm, work) => operations.run({ id: newIdOfHost(hostUuid), op, vm, by: "schedule" }, work).done,
     runsJobs: (host) =>
       host === hostUuid || (cluster.member(host)?.peer.capabilities.has(CAPABILITY) ?? true),
+    isAtRemote(vm) {
+      const reservation = vms.primitives.remoteVms.cached.get(vm);
+      return reservation !== undefined && !reservation.isReleased;
+    },
     isUnsure: () => core.unsure() !== undefined,
     inventory,
     hostUuid,

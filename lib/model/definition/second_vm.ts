@@ -141,7 +141,3 @@ export function withNewFiles(def: Vmdef, all: readonly Disk[], pool: string | un
   });
   return { ...def, osdisk, disks };
 }
-
-export function withoutProtection({ deletion_protection: _, ...def }: Vmdef): Vmdef {
-  return def;
-}

@@ -6,6 +6,7 @@ import { CONSISTENCIES } from "../../model/storage/snapshot.ts";
 import { isUuid } from "../../model/uuid.ts";
 import { parseIfJson } from "../../std/json.ts";
 import { storedVmdef } from "../stored_vmdef.ts";
+import { AssociationsSchema } from "../../wire/associations.ts";
 
 /** on-disk-format.md describes it. */
 const ManifestSchema = z.object({
@@ -22,6 +23,8 @@ const ManifestSchema = z.object({
   /** For a VM that was off: when its files had been written last. */
   stamp: z.string().optional(),
   vmdef: z.unknown(),
+  /** What the cluster had for the VM. The disks can be restored without it. */
+  associations: AssociationsSchema.optional().catch(undefined),
   disks: z.array(z.object({
     path: z.string(),
     /** That of the disk in `vmdef`. Older versions write none, and ignore it. */

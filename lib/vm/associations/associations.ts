@@ -20,12 +20,14 @@ import { errorMessage } from "../../model/error.ts";
 import type { SavedAssociations, SavedEntry } from "../../registry/saved_associations.ts";
 import type { Freshness, VmHooks, VmSubject } from "../interfaces/hooks.ts";
 import { STACK_MEMBERSHIP } from "./providers.ts";
+import type { VmDeleteOptions } from "../../model/vm.ts";
 
 /** How often {@link VmAssociations.catchUp} tries. Right after a restart, a host has no leases yet. */
 const ATTEMPTS = 20;
 const UNKNOWN = "cannot tell whether it loses high availability, jobs or forwards";
 
 type Vm = Omit<VmSubject, "xml">;
+type DeletedVm = Vm & Pick<VmDeleteOptions, "pruned">;
 
 export interface VmAssociationsOptions {
   readonly hooks: Pick<VmHooks, "associations">;
@@ -92,12 +94,12 @@ export class VmAssociations {
   }
 
   /** The dry run of {@link deleting}. */
-  checkDelete(vm: Vm): Promise<readonly string[]> {
-    return this.#warnings(vm, UNKNOWN, async () => deletionWarnings(await this.of(vm, "delete")));
+  checkDelete(vm: DeletedVm): Promise<readonly string[]> {
+    return this.#warnings(vm, UNKNOWN, async () => deletionWarnings(await this.of(vm, "delete"), vm.pruned));
   }
 
   /** Saves what would end with a VM, and then deletes it. Needs the VM's lock. @returns warnings */
-  async deleting(vm: Vm, remove: () => Promise<void>): Promise<readonly string[]> {
+  async deleting(vm: DeletedVm, remove: () => Promise<void>): Promise<readonly string[]> {
     const { savedAssociations, monitor } = this.#o;
     let undo: (() => Promise<void> | undefined) | undefined;
     this.#deleting.add(vm.uuid);
@@ -112,7 +114,7 @@ export class VmAssociations {
             await this.#setPending(vm, items);
             undo = () => savedAssociations?.change(vm.uuid, () => before);
           }
-          return deletionWarnings(has);
+          return deletionWarnings(has, vm.pruned);
         },
       );
       await remove();

@@ -65,7 +65,7 @@ export async function planRestore(
       newXml: stored?.instance
         ? withCloudInstance(xml, inheritedInstance(uuid, def, stored.def, stored.instance))
         : xml,
-      predecessor: stored && { uuid: from.vm, def: stored.def },
+      predecessor: stored && { uuid: from.vm, def: stored.def, recorded: backup.manifest.associations },
       warnings: [
         ...warnings,
         lockedScreensWarning(uuid, xml) ?? [],

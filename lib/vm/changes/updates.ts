@@ -445,7 +445,7 @@ export class Updates {
       let outcome: ChangeOutcome | undefined;
       const deleteIt = async () => {
         await using _leases = await holdEndingLeases(this.#o.storage, loss);
-        const losses = await this.#o.associations.deleting({ uuid, def }, async () => {
+        const losses = await this.#o.associations.deleting({ uuid, def, pruned }, async () => {
           outcome = withWarning(await changes.apply(plan), kept);
           await vms.refresh(uuid);
         });
@@ -486,7 +486,7 @@ export class Updates {
   /** The dry run of {@link delete}. Warns of disks that would be kept for another VM, and of losses. */
   async checkDelete(
     uuid: string,
-    { deletestorage, now, wipe, wiperate, alsoDisks }: VmDeleteOptions,
+    { deletestorage, now, wipe, wiperate, pruned, alsoDisks }: VmDeleteOptions,
     precondition?: Precondition,
     mode: Mode = DRY_RUN,
   ): Promise<string | undefined> {
@@ -508,7 +508,7 @@ export class Updates {
       snapshotFiles(xml, def, own.filter((path) => kept.every(([other]) => other !== path)));
       return [
         ...kept.map(([path, user]) => `disk "${path}" is kept: it belongs to ${user}`),
-        ...await this.#o.associations.checkDelete({ uuid, def }),
+        ...await this.#o.associations.checkDelete({ uuid, def, pruned }),
       ].join("; ") ||
         undefined;
     }, DRY_RUN);

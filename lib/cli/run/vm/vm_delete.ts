@@ -25,7 +25,7 @@ import { counted, instantOrNull, nameList, span } from "../../output/human.ts";
 import { sanitize } from "../../output/sanitize.ts";
 import { sizeOf } from "../../output/units.ts";
 import { vmListView } from "../../views/vm_list.ts";
-import { showWarnings } from "../../changes/preview.ts";
+import { deletionWarning, showWarnings } from "../../changes/preview.ts";
 
 const HOUR_MS = 3_600_000;
 /** The most VMs whose disks are listed. */
@@ -69,7 +69,8 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
       context,
       vms,
       async ({ uuid }) =>
-        (await ifAnswered(cluster.vm(uuid)))?.tag && await lossesOf(cluster, uuid, { deletestorage, now }),
+        (await ifAnswered(cluster.vm(uuid)))?.tag &&
+        await deletionWarning(cluster, uuid, { deletestorage, now }),
     );
   }
   // The trash does not keep volumes, and a VM that could not be read may have some.
@@ -158,7 +159,7 @@ async function tryOut(
       // A host of the prototype has no tags. It would ignore dry_run and delete the VM.
       if (!read?.tag) continue;
       if (isPlain && !read.def.deletion_protection) {
-        const losses = context.options.quiet ? "" : await lossesOf(cluster, uuid, body);
+        const losses = context.options.quiet ? "" : await deletionWarning(cluster, uuid, body);
         if (losses) say(losses);
         continue;
       }
@@ -173,17 +174,6 @@ async function tryOut(
     }
   }
   return code;
-}
-
-/** What the VM's host warns of, even if the guest still runs. Never ask a host of the prototype. */
-async function lossesOf(
-  cluster: Cluster,
-  uuid: string,
-  body: BodyOf<"DELETE /vms/{uuid}">,
-): Promise<string | undefined> {
-  const request = requestFor("DELETE /vms/{uuid}", { uuid, body: { ...body, stop: { force: 1 } } });
-  const reply = await ifAnswered(cluster.dryRun(request));
-  return reply && warningIn(reply.headers);
 }
 
 /** Lists the disks that will be deleted. */

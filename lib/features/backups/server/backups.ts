@@ -56,6 +56,7 @@ import { vmsOfJob } from "../../../scheduler/jobs/coverage.ts";
 import { SpaceReservations } from "./reservation.ts";
 import { type BackupOwners, type BackupPage, type BackupQuery, listPage } from "./listing.ts";
 import type { BackupUseCases } from "./use_cases.ts";
+import type { VmAssociations } from "../../../vm/associations/associations.ts";
 
 /** Dependencies of {@link Backups}. Fault points: `backup.` and `marked`, `begun`, `copied`, `finished`. */
 export type BackupsOptions = OriginalOptions & FreezeOptions & {
@@ -63,6 +64,7 @@ export type BackupsOptions = OriginalOptions & FreezeOptions & {
   readonly store: BackupStore;
   readonly inventory: Inventory;
   readonly runs: BackupRuns;
+  readonly associations: Pick<VmAssociations, "toRecord">;
   readonly backupServices: BackupObjects;
   /** One lock per VM. */
   readonly locks: KeyedMutex;
@@ -437,9 +439,16 @@ export class Backups implements BackupUseCases {
         id: allDisks(vmdef).find(({ path }) => path === disk.path)?.id,
       }));
       const manifest = { id, taken, consistency, scheduled: request.scheduled ?? false, vmdef, disks };
+      const associations = await this.#o.associations.toRecord({ uuid, def: vmdef }, "restore", "cached");
       const backup = await store.finish(
         place,
-        { ...manifest, follows: place.follows, job: request.job, stamp: original?.stamp },
+        {
+          ...manifest,
+          ...associations?.length && { associations },
+          follows: place.follows,
+          job: request.job,
+          stamp: original?.stamp,
+        },
         signal,
       );
       await fault?.("backup.finished");

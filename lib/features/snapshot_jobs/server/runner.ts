@@ -14,6 +14,7 @@ interface JobRunnerOptions extends SnapshotScheduleOptions {
   readonly runsJobs: (host: string) => boolean;
   /** Whether the inventory may lack the VMs of other hosts. */
   readonly isUnsure: () => boolean;
+  readonly isAtRemote?: (vm: string) => boolean;
 }
 
 /** Runs the snapshot jobs for this host's VMs, and reports the snapshots that do not happen. */
@@ -39,7 +40,15 @@ export class JobRunner {
     await this.#schedule.runDue(plans);
   }
 
-  /** The jobs that cover no VM, or VMs on hosts that ignore them. */
+  #deletedVms({ only }: StoredJob): string | undefined {
+    const { inventory, isAtRemote } = this.#o;
+    const deleted = only.filter((vm) => inventory.vm(vm) === undefined && !isAtRemote?.(vm));
+    if (deleted.length === 0) return undefined;
+    const which = `${deleted.length} deleted VM${deleted.length > 1 ? "s" : ""} (${listed(deleted, 3)})`;
+    return `names ${which}, and does not cover a replacement`;
+  }
+
+  /** The jobs that cover no VM, name deleted ones, or have VMs on hosts that ignore them. */
   #incomplete(jobs: readonly StoredJob[]): ReadonlyMap<string, Fault> {
     const { inventory, hostUuid, runsJobs } = this.#o;
     const outdated = [...inventory.hosts()].filter(({ uuid }) => !runsJobs(uuid));
@@ -48,7 +57,9 @@ export class JobRunner {
       const skipped = outdated.filter(({ uuid }) => vmsOfJob(inventory, job, uuid).length > 0);
       const gap = skipped.length > 0
         ? `skips the VMs on ${listed(skipped.map(({ def }) => def.name))}, whose version has no snapshot jobs`
-        : coversNoVm(inventory, inAnyState(job), hostUuid) && "covers no VM";
+        : coversNoVm(inventory, inAnyState(job), hostUuid)
+        ? "covers no VM"
+        : this.#deletedVms(job);
       if (!gap) continue;
       faults.set(job.name, {
         code: "snapshot_job_incomplete",

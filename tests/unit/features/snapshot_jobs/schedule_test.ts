@@ -117,6 +117,8 @@ Deno.test("snapshot jobs", async (t) => {
   await t.step("a job without VMs, or with VMs on an older host, is a problem", async () => {
     await after(0, jobFor("lost", crypto.randomUUID()));
     assert.match(problems(), /^snapshot_job_incomplete: snapshot job "lost" covers no VM$/);
+    await after(0, jobFor("half", web, { only: [web, "00000000-0000-4000-8000-000000000001"] }));
+    assert.match(problems(), /^snapshot_job_incomplete: snapshot job "half" names 1 deleted VM \(0{8}-/);
     conditions.isOutdated = true;
     await after(0, jobFor("old", web));
     assert.match(problems(), /^snapshot_job_incomplete: snapshot job "old" skips the VMs on [^\n]*$/);

@@ -2,16 +2,18 @@
 /** Plans a restore that creates a VM: a deleted one again, or a copy. */
 import { withFreeNumbers } from "../../../../model/definition/free_paths.ts";
 import { isKeptDisk, isKeptNet } from "../../../../model/definition/kept.ts";
-import { withNewFiles, withoutProtection, withOwnIdentity } from "../../../../model/definition/second_vm.ts";
-import { START_FIELDS, startRuleOf } from "../../../../model/definition/start_order.ts";
+import {
+  copyNotes,
+  inherited,
+  withNewFiles,
+  withOwnIdentity,
+} from "../../../../model/definition/second_vm.ts";
 import { DiskDevice, DiskManagement, DiskProvisioning } from "../../../../model/enums.ts";
 import type { FieldIssue } from "../../../../model/error.ts";
-import { BACKUP_FIELDS, backupRuleOf } from "../../../../model/storage/backup.ts";
 import {
   allDisks,
   type CustomField,
   type Disk,
-  isTag,
   isWritten,
   namedDisks,
   type Net,
@@ -50,20 +52,17 @@ export function planNewVm(source: RestoreSource, choice: NewVmChoice = {}): Rest
   // The disks have gone back in time.
   const own = name === undefined
     ? { ...vmdef, genid: vmdef.genid && "auto" }
-    : withOwnIdentity(withoutProtection(vmdef), name);
+    : withOwnIdentity(inherited(vmdef, "copy"), name);
   const whole = withNewFiles(own, disks, choice.pool);
   const local = allDisks(whole).filter(isKeptDisk).map(({ path }) => path);
-  const inherited = vmdef.custom.filter((field) =>
-    added.every(({ name }) => name !== field.name) &&
-    (name === undefined || field.name !== START_FIELDS.autostart)
-  );
+  const custom = [...own.custom.filter((field) => added.every(({ name }) => name !== field.name)), ...added];
   return {
     vmdef: {
       ...withoutMedia(whole, local),
       nets: nets.filter((net) => !isKeptNet(net)).map((net) =>
         name === undefined ? net : forCopy(net, vmdef.nets)
       ),
-      custom: [...inherited, ...added],
+      custom,
     },
     notes: [
       ...partialNotes(source, choice),
@@ -72,7 +71,7 @@ export function planNewVm(source: RestoreSource, choice: NewVmChoice = {}): Rest
       ...nets.filter(isKeptNet).map(({ name }) =>
         `the NIC on ${name} is left out; --net connects it elsewhere`
       ),
-      ...name === undefined ? [] : copyNotes(vmdef.custom, [...inherited, ...added]),
+      ...name === undefined ? [] : copyNotes(vmdef, { ...own, custom }),
     ],
   };
 }
@@ -102,20 +101,6 @@ function forCopy(net: Net, originals: readonly Net[]): Net {
   const original = originals.find(({ mac }) => mac === net.mac);
   const { ip, ...others } = net;
   return original ? { ...ip === original.ip ? others : net, mac: "" } : net;
-}
-
-/** A copy is often only made to look at a file, but schedules, jobs and firewalls treat it like any VM. */
-function copyNotes(before: readonly CustomField[], kept: readonly CustomField[]): readonly string[] {
-  const every = backupRuleOf(kept) && kept.find(({ name }) => name === BACKUP_FIELDS.every)?.value;
-  const tags = kept.filter(isTag).map(({ name, value }) => `${name}=${value}`);
-  const lostAutostart = startRuleOf(before).autostart && !startRuleOf(kept).autostart;
-  return [
-    ...lostAutostart ? ["unlike the original, the copy does not start when its host boots"] : [],
-    ...every ? [`the copy keeps the backup schedule: every ${every}`] : [],
-    ...tags.length > 0
-      ? [`the copy keeps the tags that jobs and firewalls select by: ${tags.join(", ")}`]
-      : [],
-  ];
 }
 
 /** Ejects or detaches the CDs and shared disks with these paths. */
