@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { dirname, resolve } from "node:path/posix";
-import type { ImageFacts } from "../model/storage/bitmap_trust.ts";
 import { diskRef, inNetworkPool } from "../model/storage/disk_ref.ts";
 import { isIscsi } from "../model/storage/iscsi.ts";
 import { DEVICES_ROOT, IMAGES_ROOT, isBelow } from "../model/paths.ts";
@@ -25,7 +24,7 @@ import type { DiskIdentity } from "./drivers/driver.ts";
 import type { IscsiDisks } from "./drivers/iscsi/iscsi_disks.ts";
 import type { BlockDevices } from "./drivers/lun/block_devices.ts";
 import { listLuns, lunAt, type LunView } from "./drivers/lun/luns.ts";
-import { backingName, hasInternalSnapshots, hasRawBase, QCOW2_START_BYTES } from "./formats/qcow2.ts";
+import { backingName, hasRawBase, QCOW2_START_BYTES } from "./formats/qcow2.ts";
 import { mountFlaws } from "./mount_flaws.ts";
 import { isHung } from "../model/error.ts";
 
@@ -305,21 +304,13 @@ export class HostPaths {
     });
   }
 
-  /** Undefined if the path leads to no file that virtxd may read. Device numbers differ between hosts. */
-  async imageFacts(path: string): Promise<ImageFacts | undefined> {
-    if (inNetworkPool(path)) return undefined;
-    const { files } = this.tree;
-    return await onStorage(`Cannot read the header of "${path}"`, async () => {
-      try {
-        const file = await files.realPath(this.#at(path));
-        if (file === undefined || !(await files.lstat(file))?.isFile) return undefined;
-        const start = await files.readStart(file, QCOW2_START_BYTES);
-        const identity = await files.identity(file);
-        return identity &&
-          { inode: String(identity.inode), hasInternalSnapshots: hasInternalSnapshots(start) };
-      } catch (error) {
-        if (errnoCode(error) !== "EACCES") throw error; // only QEMU needs to read the files of other tools
-      }
+  /** Tells a file from another one that has taken its path. Device numbers would differ between hosts. */
+  async inodeOf(path: string): Promise<string | undefined> {
+    return await onStorage(`Cannot look for "${path}"`, async () => {
+      const identity = await this.tree.files.identity(this.#at(path), { follow: true }).catch((error) => {
+        if (errnoCode(error) !== "EACCES") throw error; // only QEMU needs to reach the files of other tools
+      });
+      return identity ? String(identity.inode) : undefined;
     });
   }
 

@@ -4,23 +4,15 @@
  *
  * A bitmap has the writes that lead from its checkpoint to the disk's present state. It goes back in time
  * with its file, and then lacks the writes that were undone. So it only covers a copy that shows the
- * checkpoint itself, or whose newer data provably lies on the way to the present state.
+ * checkpoint itself, or whose newer data provably lies on the way to the present state. QEMU itself refuses
+ * to apply an internal snapshot to an image with bitmaps.
  */
-
-/** What tells an image from another one that has taken its path. */
-export interface ImageFacts {
-  readonly inode: string;
-  /** QEMU applies an internal snapshot without marking anything in a bitmap. */
-  readonly hasInternalSnapshots: boolean;
-}
 
 /** Where a bitmap began. */
 export interface BitmapOrigin {
   readonly file: string;
   /** Of that file at that time. Versions up to 0.4 recorded none. */
-  readonly facts?: ImageFacts | undefined;
-  /** The guest's run at that time. Only for a record that libvirt's own revert would undo. */
-  readonly run?: string | undefined;
+  readonly inode?: string | undefined;
 }
 
 /** What is known of the copy that is to be updated. */
@@ -40,7 +32,7 @@ export interface TrackedDisk {
   readonly chain: readonly string[];
   /** Identifies the guest's QEMU process. Undefined if the VM is off. */
   readonly run?: string | undefined;
-  readonly factsOf: (file: string) => Promise<ImageFacts | undefined>;
+  readonly inodeOf: (file: string) => Promise<string | undefined>;
   /** Whether it has the unbroken bitmap of a checkpoint. */
   readonly hasBitmap: (checkpoint: string) => Promise<boolean>;
 }
@@ -48,20 +40,17 @@ export interface TrackedDisk {
 /** Why the bitmap may lack a difference between a disk and its copy. Undefined if it has them all. */
 export async function whyUntrusted(
   { checkpoint, origin, newerData }: CopyBase,
-  { chain, run, factsOf, hasBitmap }: TrackedDisk,
+  { chain, run, inodeOf, hasBitmap }: TrackedDisk,
 ): Promise<string | undefined> {
-  const isThisRun = (recorded: string | undefined): boolean => run !== undefined && recorded === run;
   if (origin === undefined) return "its changes were not recorded";
   // The first part of the bitmap has gone with that file, and libvirt would not notice it.
   if (!chain.includes(origin.file)) return "a snapshot was deleted or reverted";
-  const facts = await factsOf(origin.file);
   // The bitmaps of all disks of a VM have one name, so each would pass for that of another disk.
-  if (origin.facts && origin.facts.inode !== facts?.inode) return "its file was replaced";
-  if ((origin.facts ?? facts)?.hasInternalSnapshots && !isThisRun(origin.run)) {
-    return "an internal snapshot may have been applied; see qemu-img snapshot -l";
+  if (origin.inode !== undefined && origin.inode !== await inodeOf(origin.file)) {
+    return "its file was replaced";
   }
   if (!await hasBitmap(checkpoint)) return "its record of changes is lost, as after a crash or a snapshot";
-  if (newerData === undefined || isThisRun(newerData.run)) return undefined;
+  if (newerData === undefined || run !== undefined && newerData.run === run) return undefined;
   if (newerData.until !== undefined && await hasBitmap(newerData.until)) return undefined;
   return "it may have gone back in time since an unfinished copy";
 }

@@ -37,8 +37,8 @@ const ManifestSchema = z.object({
     why: z.string(),
     /** The file in which the bitmap of the changes after this backup begins. */
     tracked: z.string().optional(),
-    /** Of that file. Older versions write none, and ignore them. */
-    facts: z.object({ inode: z.string(), hasInternalSnapshots: z.boolean() }).optional(),
+    /** Of that file. Older versions write none, and ignore it. */
+    inode: z.string().optional(),
   })),
   /** By file name. Older versions write none, and ignore them. */
   checksums: z.record(z.string().regex(/^\w+\.\w+$/), z.object({ length: z.int(), sha256: z.string() }))

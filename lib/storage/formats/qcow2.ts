@@ -95,12 +95,6 @@ export function backingName(start: Uint8Array<ArrayBuffer>): string | undefined 
   return named?.replace(/^file:/, "");
 }
 
-/** Whether an image has snapshots within its own file, as `qemu-img snapshot` and virsh make them. */
-export function hasInternalSnapshots(start: Uint8Array<ArrayBuffer>): boolean {
-  const view = new DataView(start.buffer, start.byteOffset, start.byteLength);
-  return start.length >= 64 && view.getUint32(0) === MAGIC && view.getUint32(60) > 0;
-}
-
 /** Whether an image keeps its data in another file. */
 export function hasDataFile(start: Uint8Array<ArrayBuffer>): boolean {
   const view = new DataView(start.buffer, start.byteOffset, start.byteLength);

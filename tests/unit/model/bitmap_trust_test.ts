@@ -2,13 +2,11 @@
 import assert from "node:assert/strict";
 import { type CopyBase, type TrackedDisk, whyUntrusted } from "../../../lib/model/storage/bitmap_trust.ts";
 
-const FACTS = { inode: "7", hasInternalSnapshots: false };
-const WITH_SNAPSHOTS = { ...FACTS, hasInternalSnapshots: true };
-const BASE: CopyBase = { checkpoint: "first", origin: { file: "base", facts: FACTS } };
+const BASE: CopyBase = { checkpoint: "first", origin: { file: "base", inode: "7" } };
 const DISK: TrackedDisk = {
   chain: ["layer", "base"],
   run: "now",
-  factsOf: () => Promise.resolve(FACTS),
+  inodeOf: () => Promise.resolve("7"),
   hasBitmap: (checkpoint) => Promise.resolve(["first", "second"].includes(checkpoint)),
 };
 
@@ -18,12 +16,9 @@ Deno.test("a bitmap is only trusted if it covers all that its copy has", async (
     [/^trusted/, { origin: { file: "base" } }],
     [/^trusted/, { newerData: { until: "second" } }],
     [/^trusted/, { newerData: { run: "now" } }],
-    [/^trusted/, { origin: { file: "base", facts: WITH_SNAPSHOTS, run: "now" } }],
     [/not recorded/, { origin: undefined }],
     [/deleted or reverted/, { origin: { file: "other" } }],
-    [/replaced/, { origin: { file: "base", facts: { ...FACTS, inode: "8" } } }],
-    [/internal/, { origin: { file: "base", facts: WITH_SNAPSHOTS, run: "before" } }],
-    [/internal/, { origin: { file: "base" } }, { factsOf: () => Promise.resolve(WITH_SNAPSHOTS) }],
+    [/replaced/, { origin: { file: "base", inode: "8" } }],
     [/lost/, { checkpoint: "gone", newerData: { until: "second" } }],
     [/back in time/, { newerData: { until: "gone" } }],
     [/back in time/, { newerData: { run: "before" } }],

@@ -89,8 +89,8 @@ export async function beginGuestBackup(o: Options, plan: GuestBackupPlan, contro
     const parent = base === undefined
       ? undefined
       : previous && { name: previous.name, id: previous.manifest.id };
-    const facts = disk.tracked === undefined ? undefined : await o.storage.paths.imageFacts(disk.tracked);
-    const planned = { path, bytes, parent, why, tracked: disk.tracked, facts };
+    const inode = disk.tracked === undefined ? undefined : await o.storage.paths.inodeOf(disk.tracked);
+    const planned = { path, bytes, parent, why, tracked: disk.tracked, inode };
     const since = parent && checkpointOf(parent.id), pool = store.poolOf(path);
     const changed = since ? await hypervisor.backups.changedBytes(place.vm, since, disk.target) : undefined;
     // The bitmap also has what the guest has discarded, which takes no space.
@@ -176,11 +176,11 @@ export async function baseOf(
   try {
     const chain = await store.chain(previous, path);
     if (chain.length >= chainMax) return { why: `the last ${chain.length} backups build on each other` };
-    const origin = before.tracked === undefined ? undefined : { file: before.tracked, facts: before.facts };
+    const origin = before.tracked === undefined ? undefined : { file: before.tracked, inode: before.inode };
     const why = chain.find(({ doubt }) => doubt)?.doubt ??
       await whyUntrusted({ checkpoint: previous.manifest.id, origin }, {
         chain: [...layersOver(live, path), path],
-        factsOf: (file) => storage.paths.imageFacts(file),
+        inodeOf: (file) => storage.paths.inodeOf(file),
         hasBitmap: knowsChanges,
       });
     return why === undefined ? { base: chain[0]?.file ?? "" } : { why };

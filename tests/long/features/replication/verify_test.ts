@@ -84,17 +84,29 @@ Deno.test("no copy is silently wrong", async (t) => {
     assert.match(await vm.must("vm backup"), /its file was replaced/);
   });
 
-  await step("an internal snapshot is applied and deleted", async () => {
-    const saved = vm.content;
-    await whileOff(`qemu-img snapshot -c old ${FIRST}`);
+  await step("QEMU applies no internal snapshot behind a bitmap's back", async () => {
+    await vm.must("vm kill --yes");
+    await sites.refuses(
+      1,
+      `qemu-img snapshot -c old ${FIRST} && qemu-img snapshot -a old ${FIRST}`,
+      /bitmaps/,
+    );
+    await a.must(`qemu-img snapshot -d old ${FIRST}`);
+  });
+
+  await step("writes that are merged into a tracked file reach the replica and the backup", async () => {
+    await a.must("virtx snapshot create web cold && virtx vm start web");
     await vm.write(6);
-    await follows();
-    assert.match(await vm.must("vm backup"), /only the changes/);
-    await whileOff(`qemu-img snapshot -a old ${FIRST} && qemu-img snapshot -d old ${FIRST}`);
-    vm.content = vm.content.with(0, saved[0] ?? []);
+    await vm.must("snapshot delete cold --yes");
+    await vm.snapshots();
+    await vm.must("snapshot create live");
+    await vm.write(6);
+    await whileOff("virtx snapshot delete web live --yes");
+    await vm.snapshots();
     await follows();
     await vm.must("vm backup");
-    assert.match((await vm.backups()).at(-1)?.disks[0]?.why ?? "", /internal snapshot/);
+    const directory = `/vms/ds/.virtxd/backups/${vm.uuid}/${(await vm.backups()).at(-1)?.name}`;
+    await vm.requireFiles([0, 1].map((n) => `${directory}/disk${n}.qcow2`), vm.content, "the backup");
   });
 
   await step("unsent writes are no difference, also across a snapshot and in a stopped VM", async () => {

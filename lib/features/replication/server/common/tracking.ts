@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 /** The record of a VM's bitmaps. It is a mark in the definition, and so moves with the VM. */
 import { markChange, readMark } from "../../../../domain_xml/marks.ts";
-import type { BitmapOrigin, CopyBase } from "../../../../model/storage/bitmap_trust.ts";
+import type { CopyBase } from "../../../../model/storage/bitmap_trust.ts";
 import { isUuid } from "../../../../model/uuid.ts";
 import { parseIfJson } from "../../../../std/json.ts";
 import * as z from "../../../../wire/zod.ts";
@@ -18,11 +18,8 @@ function byIdAndDisk<Value extends z.ZodType>(
 const TrackingSchema = z.object({
   /** By the ID of each checkpoint and the key of each disk: the file in which its bitmap began. */
   checkpoints: byIdAndDisk(z.string()),
-  /** The rest of each BitmapOrigin. */
-  origins: byIdAndDisk(z.object({
-    facts: z.object({ inode: z.string(), hasInternalSnapshots: z.boolean() }).optional(),
-    run: z.string().optional(),
-  })).optional(),
+  /** Those of these files. */
+  inodes: byIdAndDisk(z.string()).optional(),
   /**
    * Before a replica's disk gets data from after its checkpoint, it gets one of these IDs as its basis. They
    * name no bitmap, so a source that has lost this record compares the disk. See CopyBase.
@@ -54,7 +51,9 @@ export function copyBase(tracking: Tracking, key: string, basis: string, isParti
   const file = mapped(tracking.checkpoints[checkpoint] ?? {}, key);
   return {
     checkpoint,
-    origin: file === undefined ? undefined : { file, ...mapped(tracking.origins?.[checkpoint] ?? {}, key) },
+    origin: file === undefined
+      ? undefined
+      : { file, inode: mapped(tracking.inodes?.[checkpoint] ?? {}, key) },
     newerData: transfer ?? (isPartial ? {} : undefined),
   };
 }
@@ -67,8 +66,8 @@ export function neededFor(tracking: Tracking, bases: Readonly<Record<string, str
   });
   const kept = <Value>(byId: Readonly<Record<string, Value>> = {}): Record<string, Value> =>
     Object.fromEntries(Object.entries(byId).filter(([id]) => needed.includes(id)));
-  const { checkpoints, origins, transfers } = tracking;
-  return { ...tracking, checkpoints: kept(checkpoints), origins: kept(origins), transfers: kept(transfers) };
+  const { checkpoints, inodes, transfers } = tracking;
+  return { ...tracking, checkpoints: kept(checkpoints), inodes: kept(inodes), transfers: kept(transfers) };
 }
 
 /** Adds a checkpoint. @param files in which its bitmaps begin, by the keys of the disks */
@@ -77,16 +76,16 @@ export async function withCheckpoint(
   tracking: Tracking,
   id: string,
   files: Readonly<Record<string, string>>,
-  run?: string,
 ): Promise<Tracking> {
-  const origins: Record<string, Omit<BitmapOrigin, "file">> = {};
+  const inodes: Record<string, string> = {};
   for (const [key, file] of Object.entries(files)) {
-    origins[key] = { facts: await storage.paths.imageFacts(file), run };
+    const inode = await storage.paths.inodeOf(file);
+    if (inode !== undefined) inodes[key] = inode;
   }
   return {
     ...tracking,
     checkpoints: { ...tracking.checkpoints, [id]: files },
-    origins: { ...tracking.origins, [id]: origins },
+    inodes: { ...tracking.inodes, [id]: inodes },
   };
 }
 

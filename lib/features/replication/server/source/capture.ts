@@ -344,7 +344,7 @@ class Capturing {
     const why = await whyUntrusted(base, {
       chain: disk.chain,
       run: this.#readable.run,
-      factsOf: (file) => storage.paths.imageFacts(file),
+      inodeOf: (file) => storage.paths.inodeOf(file),
       hasBitmap,
     });
     if (why !== undefined && base.origin !== undefined) {
@@ -367,7 +367,7 @@ class Capturing {
       disks.map((disk) => [disk.key, transfer ?? { since: this.#base(disk).checkpoint, until: this.#id }]),
     );
     await writeTracking(this.#site, this.#request.vm, {
-      ...await withCheckpoint(this.#site, this.#tracking, this.#id, files, run),
+      ...await withCheckpoint(this.#site, this.#tracking, this.#id, files),
       transfers: { ...this.#tracking.transfers, [this.#transferId]: byDisk },
       ...run !== undefined && { isStaging: true },
     });
