@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
-import { TwoSites } from "../../../lab/support/two_sites.ts";
+import { imagesOf, TwoSites } from "../../../lab/support/two_sites.ts";
 import { dependentSteps } from "../../../support/dependent_steps.ts";
 import { versionBefore } from "../../support/version_before.ts";
 
@@ -56,5 +56,13 @@ Deno.test("the wrong copies of 0.4.0 are found after an upgrade", async (t) => {
     await sites.sync(vm);
     await sites.requirePoint(1, vm, vm.content);
     assert.equal((await sites.replica(1, "web"))?.verified, 0);
+  });
+
+  await step("the upgraded site makes it compare the disks before a switchover", async () => {
+    const [image] = imagesOf(vm, (await sites.points(1, vm)).at(-1) ?? assert.fail());
+    await a.must(`qemu-io -c 'write -P 9 0 1M' ${image}`);
+    await vm.must("vm switchover --force --yes");
+    vm.at = 1;
+    await vm.check("after the way back");
   });
 });

@@ -103,6 +103,7 @@ export class Promotions {
       const { plan } = await this.#planTakeover({ ...record, ...settings && { settings } }, undefined, xml);
       if (plan.hindrances.length > 0) throw new VirtxError("conflict", plan.hindrances.join("; "));
       if (keepsFirewall) requireNoWeakening(plan.losses);
+      this.#replicas.announced.add(vm);
       // The VM will ask its former cluster before it starts here.
       await this.#remotes.greet(remote).catch((error) => {
         throw new VirtxError("conflict", `it cannot reach this cluster: ${errorMessage(error)}`);
@@ -168,6 +169,9 @@ export class Promotions {
     const plan = await planPromotion(this.#site, store, record, point, choices);
     const loss = point.id === manifest.points.at(-1)?.id ? [] : ["its newer points are deleted permanently"];
     const doubt = point.isSuspect ? ["the replica was found to be wrong while it had this point"] : [];
+    // A switchover makes up for that.
+    const isChecked = manifest.verified || manifest.wasCompared || choices.isSwitchover;
+    if (!isChecked) doubt.push("the replica was never verified against its source");
     return { point, plan: { ...plan, warnings: [...doubt, ...loss, ...plan.warnings] } };
   }
 

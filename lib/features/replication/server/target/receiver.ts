@@ -70,6 +70,8 @@ export class Receiver {
       }
       const disks = inFormerPools(this.#site, request.disks, await departureOf(this.#site, record));
       const session = await Session.open(this.#site, store, disks, remote.pool);
+      const isOldSource = request.verifies === undefined;
+      if (replicas.announced.delete(vm) && isOldSource) await session.demandComparison();
       const { manifest, damaged } = session;
       const latest = manifest.points.at(-1);
       const lostState = request.verifies && latest ? await store.damagedState(latest) : [];

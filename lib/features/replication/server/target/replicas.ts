@@ -36,6 +36,8 @@ export class Replicas {
   readonly summaries: Map<string, Summary> = new Map();
   /** Replicas whose layers the guest of a drill has open. */
   readonly drilled: Set<string> = new Set();
+  /** Replicas whose sources have asked about a switchover since their last cycle. */
+  readonly announced: Set<string> = new Set();
   readonly #site: Site;
 
   constructor(site: Site) {
@@ -92,6 +94,7 @@ export class Replicas {
     await this.endSession(vm);
     await this.store(vm).remove();
     this.summaries.delete(vm);
+    this.announced.delete(vm);
   }
 
   /** @throws VirtxError vm_busy */

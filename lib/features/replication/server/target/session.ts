@@ -79,6 +79,13 @@ export class Session implements AsyncDisposable {
     this.#images.clear();
   }
 
+  /** Makes a source that cannot verify the replica compare all disks instead, once. */
+  async demandComparison(): Promise<void> {
+    if (this.#manifest.wasCompared) return;
+    this.#manifest = { ...this.#manifest, wasCompared: true };
+    await this.#save((disk) => ({ ...disk, basis: "" }));
+  }
+
   /** The blocks with data, from an offset up to `end`. */
   async extents(key: string, offset: number): Promise<z.DataOf<typeof Extents>> {
     const image = await this.#image(key);

@@ -44,6 +44,8 @@ const ManifestSchema = z.object({
   verified: z.int().optional(),
   /** See Begun. */
   isFromOldSource: z.boolean().optional(),
+  /** Whether such a source was made to compare all disks, since it cannot verify them. */
+  wasCompared: z.boolean().optional(),
   /** Those in which it has ever had files. */
   pools: z.array(FilePool),
 });
