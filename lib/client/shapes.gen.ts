@@ -262,7 +262,7 @@ export const SHAPES: Readonly<Record<string, string | Readonly<Record<string, st
   RemoteSelectionSettings: { every: "number", keep: "number", bandwidth: "number", pools: "string{}", networks: "string{}", verify: "number?" },
   RemoteVm: { uuid: "string", name: "string", remote: "string", since: "number", names: "string[]", macs: "string[]", addresses: "string[]" },
   RemoteVmList: { items: "RemoteVm[]" },
-  Replica: { uuid: "string", synced: "number", late: "boolean", activity: "string", error: "string", obstacle: "string", sent: "number", size: "number", points: "ReplicaPoint[]", verified: "number?", difference: "string?", order: "number?", delay: "number?", name: "string", remote: "string", role: "string", generation: "number", sourcestate: "string?", every: "number", keep: "number", bandwidth: "number", pools: "string{}", networks: "string{}", verify: "number?" },
+  Replica: { uuid: "string", synced: "number", late: "boolean", activity: "string", error: "string", obstacle: "string", sent: "number", size: "number", points: "ReplicaPoint[]", verified: "number?", difference: "string?", order: "number?", delay: "number?", name: "string", remote: "string", role: "string", generation: "number", losses: "string[]?", sourcestate: "string?", every: "number", keep: "number", bandwidth: "number", pools: "string{}", networks: "string{}", verify: "number?" },
   ReplicaList: { items: "Replica[]" },
   ReplicaPoint: { id: "string", taken: "number", suspect: "boolean?" },
   ReplicaSynced: { sent: "number" },

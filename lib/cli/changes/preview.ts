@@ -4,9 +4,10 @@ import type { Context } from "../core/command.ts";
 import { groupedWarnings } from "../output/grouped_warnings.ts";
 import { sanitize } from "../output/sanitize.ts";
 import type { Cluster } from "../../client/cluster.ts";
-import { type BodyOf, requestFor } from "../../client/routes.ts";
+import { type ApiRequest, type BodyOf, requestFor } from "../../client/routes.ts";
 import { warningIn } from "../../http/warning.ts";
 import { ifAnswered } from "../../client/optional.ts";
+import { VirtxError } from "../../model/error.ts";
 
 const AT_ONCE = 8;
 
@@ -19,6 +20,16 @@ export async function deletionWarning(
   const request = requestFor("DELETE /vms/{uuid}", { uuid, body: { ...body, stop: { force: 1 } } });
   const reply = await ifAnswered(cluster.dryRun(request));
   return reply && warningIn(reply.headers);
+}
+
+/** What the dry run of a request says. */
+export async function warningOrRefusal(cluster: Cluster, request: ApiRequest): Promise<string> {
+  try {
+    return warningIn((await cluster.dryRun(request)).headers);
+  } catch (error) {
+    if (!(error instanceof VirtxError)) throw error;
+    return `its dry run fails: ${error.message}`;
+  }
 }
 
 /** Prints what a change would cost each VM, before its question or in its dry run. */

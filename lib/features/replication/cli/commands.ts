@@ -266,7 +266,7 @@ export const VM_COMMANDS: readonly Command[] = [
     summary: "Move replicated VMs to their remote, and replicate them back",
     description:
       "Each guest is shut down, and starts there with all of its data. VMs go in their start order. " +
-      "Snapshots and HA settings do not move.",
+      "The question and the result name what stays behind, such as snapshots, jobs and port forwards.",
     arguments: [VMS],
     flags: [
       SELECTOR_FLAG,
@@ -275,6 +275,7 @@ export const VM_COMMANDS: readonly Command[] = [
       { name: "allow-weaker-firewall", summary: "Also if the remote allows traffic that is blocked here" },
       YES_FLAG,
       ...WAIT_FLAGS,
+      { name: "dry-run", summary: "Only list the selected VMs, and what they would lose" },
     ],
     examples: [{ command: "virtx vm switchover web1", summary: "Before maintenance of this site" }],
     load: change("switchover"),

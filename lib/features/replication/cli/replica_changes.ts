@@ -21,6 +21,8 @@ import { bytesText, differenceText, parseMap, parseVerify, startRuleOfReplica } 
 import { findReplica } from "./replica_list.ts";
 import { storeSelector } from "./selectors.ts";
 import { keepingStopped, planSitePromotion } from "../client/site_promotion.ts";
+import { showWarnings, warningOrRefusal } from "../../../cli/changes/preview.ts";
+import { vmListView } from "../../../cli/views/vm_list.ts";
 
 /** `vm replicate`. */
 export async function replicate(context: Context, input: Input): Promise<ExitCode> {
@@ -59,7 +61,17 @@ export async function switchover(context: Context, input: Input): Promise<ExitCo
     force_after: secondsOf(input, "force-after"),
     allow_weaker_firewall: input.flag("allow-weaker-firewall") || undefined,
   };
-  const { cluster, vms } = await selectVms(context, input);
+  const { cluster, vms, directory: { hostName } } = await selectVms(context, input);
+  const isDryRun = input.flag("dry-run");
+  if (isDryRun) await context.printer.list(vmListView({ hostName, now: context.now() }), vms);
+  if (isDryRun ? !context.options.quiet : !input.flag("yes")) {
+    await showWarnings(
+      context,
+      vms,
+      ({ uuid }) => warningOrRefusal(cluster, requestFor("POST /vms/{uuid}/switchover", { uuid, body })),
+    );
+  }
+  if (isDryRun) return ExitCode.ok;
   if (vms.length > 0) {
     await requireConsent(context, input, `Stop ${nameList(vms)} here, and start at the remote?`);
   }
@@ -153,6 +165,10 @@ export async function promote(context: Context, input: Input): Promise<ExitCode>
       ? `its data is ${age(taken, context.now())} old (${instant(taken)})`
       : "it has no complete copy";
     if (vm.role === "replica") context.err.line(sanitize(`${vm.name}: ${data}`));
+  }
+  // A dry run would wait for the lost source.
+  if (!input.flag("yes")) {
+    await showWarnings(context, vms, ({ losses }) => Promise.resolve(losses?.join("; ")));
   }
   const risk = body.confirm ? " A VM that still runs at the source will run twice." : "";
   const lost = input.flag("point")

@@ -95,7 +95,8 @@ export function addReplicaOperations(context: RouteContext, replicator: LazyRepl
     id: "VmSwitchover",
     path: "/vms/{uuid}/switchover",
     summary: "Move a VM to its remote, and replicate it back",
-    description: "Stops the guest, sends the last changes, and starts it there. Nothing is lost.",
+    description: "Stops the guest, sends the last changes, and starts it there. No data is lost. " +
+      "The Warning, also that of a dry run, names what stays behind.",
     body: { schema: api.SwitchoverOptions, optional: true, example: { force_after: 300 } },
     answers: done,
     at: "vm",
@@ -239,7 +240,7 @@ async function list(
       }
     },
   });
-  const items = records.map(({ vm, name, remote, role, generation, settings, source }) => {
+  const items = records.map(({ vm, name, remote, role, generation, losses = [], settings, source }) => {
     const error = missing.find(({ host }) => host === hosts.get(vm))?.reason ?? "";
     return {
       ...progress.get(vm) ?? { ...UNKNOWN, uuid: vm, error },
@@ -248,6 +249,7 @@ async function list(
       remote: names.get(remote) ?? "",
       role,
       generation,
+      losses,
       sourcestate: receives(role) ? sourceFacts({ generation, source })?.state : undefined,
     };
   });

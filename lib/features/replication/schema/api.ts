@@ -124,6 +124,8 @@ export const ReplicaList = z.object({
       remote: text("The name of the remote; empty if that was deleted"),
       role: z.enum(ROLES).openapi({ description: "This cluster's part" }),
       generation: int32("Each promotion raises it"),
+      losses: z.array(z.string()).optional()
+        .openapi({ description: "What a switchover or a promotion would lose, as of the last cycle" }),
       sourcestate: z.enum(SOURCE_STATES).openapi({
         description: "For a replica here: what its source last reported of the VM",
       }).optional(),

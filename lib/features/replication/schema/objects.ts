@@ -11,6 +11,7 @@ import * as z from "../../../wire/zod.ts";
 import { ROLES } from "../model/roles.ts";
 import { EVERY_MAX_S, EVERY_MIN_S, KEEP_MAX, MAP_ENTRIES_MAX, VERIFY_MAX_S } from "../model/settings.ts";
 import { SOURCE_STATES } from "../model/source_state.ts";
+import { LossesSchema, SourceReportSchema } from "./losses.ts";
 
 export const Digest = z.string().regex(/^[0-9a-f]{64}$/, "must be 64 hexadecimal digits");
 
@@ -101,6 +102,10 @@ const ReplicationSchema = z.object({
   isArmed: z.boolean(),
   /** For a replica: what its source has reported. */
   source: z.object({ generation: z.int(), state: z.enum(SOURCE_STATES), hasRun: z.boolean() }).optional(),
+  /** For a replica: what came with its latest point. */
+  reported: SourceReportSchema.optional(),
+  /** As of the last cycle. They are stored, since they matter most when no cycle can run. */
+  losses: LossesSchema.optional(),
   /** See Standing. */
   origin: Uuid.optional(),
   /** For a VM that has arrived from the remote: see omittedDevices. */

@@ -7,6 +7,7 @@ import { BATCH_PIECES, BLOCK_BYTES } from "../model/pieces.ts";
 import { ROLES } from "../model/roles.ts";
 import { Address, Digest, FilePool, RemoteHosts, SettingsSchema } from "./objects.ts";
 import { SOURCE_STATES } from "../model/source_state.ts";
+import { LossesSchema, SourceReportSchema } from "./losses.ts";
 
 /** Carries `<ID of the remote>.<key>`. */
 export const CREDENTIAL_HEADER = "x-virtx-remote";
@@ -110,8 +111,10 @@ export const Commit = Bases.extend({
   keep: SettingsSchema.shape.keep.optional(),
   /** How long ago the replica was verified, if ever. 0.4.0 omits all of this. */
   verification: z.object({ ageMs: Offset.optional() }).optional(),
+  reported: SourceReportSchema.optional(),
 }).openapi("ReplicaCommit");
-export const Committed = z.object({ point: Uuid, obstacle: z.string() }).openapi("ReplicaCommitted");
+export const Committed = z.object({ point: Uuid, obstacle: z.string(), losses: LossesSchema.optional() })
+  .openapi("ReplicaCommitted");
 
 /** Whether the remote must refuse if its firewall would be weaker. */
 const KeepsFirewall = z.boolean().optional();
@@ -121,6 +124,7 @@ export const TakeoverCheck = z.object({
   /** The definition and the settings that the next cycle will bring. */
   xml: z.string().optional(),
   settings: SettingsSchema.optional(),
+  reported: SourceReportSchema.optional(),
 }).openapi("ReplicaTakeoverCheck");
 /** In one request. */
 export const REPORTS_MAX = 200;
@@ -149,6 +153,8 @@ export const Takeover = z.object({ point: Uuid, starts: z.boolean(), keepsFirewa
 );
 export const Outcome = z.object({
   warnings: z.array(z.string()),
+  /** Only from a check. A takeover has them among its warnings. */
+  losses: LossesSchema.optional(),
   /** Set by a check that knows `keepsFirewall`. */
   comparesFirewalls: z.boolean().optional(),
   /** Why the VM has not started, although it is there. */

@@ -178,7 +178,7 @@ export function switchOver({ uuid, name, remote }: Replica): void {
         `${name} ${
           force ? "is powered off" : "shuts down"
         } here, and starts at ${remote} with all that is on its disks.`,
-        "This cluster keeps its replica from then on. Snapshots and HA settings do not move.",
+        "This cluster keeps its replica from then on.",
       ],
       done: `${name} is now at ${remote}.`,
     }),
@@ -241,6 +241,8 @@ export function promote(replica: Replica): void {
         effects: [
           `The data is ${age(taken, Date.now())} old. Later writes and the other points are lost.`,
           !point && "A source that answers sends those writes first.",
+          // The dry run is more exact, but takes long if the source is lost.
+          !!replica.losses?.length && `As of its last cycle, ${replica.losses.join("; ")}.`,
           body.confirm && "If the VM still runs at its source, it will run twice.",
         ],
         done: `${body.name ?? name} is now a VM of this cluster.`,

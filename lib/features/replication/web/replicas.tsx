@@ -6,7 +6,7 @@ import { call, useListed } from "../../../page/live/calls.ts";
 import { confirmed, dateText, twoLines } from "../../../page/objects/common.tsx";
 import { Note } from "../../../page/parts/basics.tsx";
 import { List, type Offer } from "../../../page/parts/list.tsx";
-import { Badge } from "../../../page/parts/states.tsx";
+import { Badge, capitalised } from "../../../page/parts/states.tsx";
 import { bytesText, directionOf, intervalText, noteOf, stateOf } from "../client/replicas.ts";
 import {
   editReplication,
@@ -44,6 +44,8 @@ export function Replicas(): JSX.Element {
           size > 0
         ) && ["Size here", ({ size, points }) =>
           size > 0 && twoLines(bytesText(size), counted(points.length, "point"))],
+        !!value?.items.some(({ losses }) => losses?.length) && ["If it moves", ({ losses = [] }) =>
+          capitalised(losses.join("; "))],
       ]}
       actions={[REPLICATE, REPLICATE_MATCHING]}
       rowActions={offersFor}

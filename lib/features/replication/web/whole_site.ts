@@ -12,9 +12,11 @@ import { delay } from "../../../std/delay.ts";
 import { startRuleOfReplica } from "../client/replicas.ts";
 import { FORCE, PROOF, WEAKER } from "./replica_forms.tsx";
 import { keepingStopped, planSitePromotion } from "../client/site_promotion.ts";
+import { groupedWarnings } from "../../../cli/output/grouped_warnings.ts";
 
 /** A browser opens few connections to one host. */
 const PARALLEL = 4;
+const LOSSES_SHOWN = 10;
 const KEEP_OPEN = "Keep this page open until the last one has begun.";
 
 export async function promoteAll({ name: remote }: Remote): Promise<void> {
@@ -49,6 +51,7 @@ export async function promoteAll({ name: remote }: Remote): Promise<void> {
           `The data is up to ${age(oldest, Date.now())} old. Later writes and the earlier points are lost.`,
           incomplete > 0 && `It leaves out ${counted(incomplete, "replica")} without a complete copy.`,
           body.confirm && `A VM that still runs at ${remote} will run twice.`,
+          ...lossesOf(replicas),
           KEEP_OPEN,
         ],
         done: `The replicas from ${remote} were promoted.`,
@@ -78,15 +81,22 @@ export async function switchAllOver({ name: remote }: Remote): Promise<void> {
         ],
         effects: [
           `This moves ${counted(vms.length, "VM")} to ${remote}, in start order.`,
-          `Each guest ${
-            force ? "is powered off" : "shuts down"
-          } here first. Snapshots and HA settings do not move.`,
+          `Each guest ${force ? "is powered off" : "shuts down"} here first.`,
+          ...lossesOf(vms),
           KEEP_OPEN,
         ],
         done: `The VMs are now at ${remote}.`,
       };
     },
   });
+}
+
+function lossesOf(replicas: readonly Replica[]): readonly string[] {
+  const all = replicas.flatMap(({ name, losses = [] }) => losses.map((warning) => ({ name, warning })));
+  const lines = groupedWarnings(all).map((line) => `${line}.`);
+  return lines.length > LOSSES_SHOWN
+    ? [...lines.slice(0, LOSSES_SHOWN), "The list of replicas has more."]
+    : lines;
 }
 
 async function replicasWith(remote: string, role: Replica["role"]): Promise<readonly Replica[]> {

@@ -11,6 +11,7 @@ import { capture } from "./capture.ts";
 import { requireNoAutostart, sourceDisks, stampOf } from "./disks.ts";
 import { Transfer, type TransferOptions } from "./transfer.ts";
 import { Verifying, type VerifyStep } from "./verifying.ts";
+import { recordLosses, reportOf, uncheckedLosses } from "./report.ts";
 
 /** A comparison, the changes made during it, the same for a repair, and room for a start or a lost bitmap. */
 const PASSES_MAX = 6;
@@ -124,22 +125,25 @@ export async function runCycle(
     const state = await transfer.sendState(instant.state, begun.state);
     await fault?.("replication.sent");
     if (!record.isArmed) await arm(site, record);
+    const reported = await reportOf(site, vm, "cached");
     const ageMs = Math.ceil(performance.now() - instant.at);
     const taken = clock() - ageMs;
     const outcome = verifying.outcome();
     const verification = {
       ageMs: outcome.verified > 0 ? Math.max(0, clock() - outcome.verified) : undefined,
     };
-    const { point, obstacle: told } = await transfer.call("commit", {
+    const { point, obstacle: told, losses } = await transfer.call("commit", {
       bases,
       ageMs,
       state,
       keep,
       verification,
+      reported,
     }, Committed);
     const obstacle = told && `remote "${link.target.name}": ${told}`;
     await fault?.("replication.committed");
     await verifying.save(outcome);
+    await recordLosses(site, record, losses ?? uncheckedLosses(reported));
     return {
       point,
       session: begun.session,

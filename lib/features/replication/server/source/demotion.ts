@@ -65,6 +65,7 @@ export async function demote(
     isArmed: false,
     promise: undefined,
     origin: undefined,
+    losses: undefined,
     omitted: undefined,
   } as const;
   await replaceRecord(site, record, replica);

@@ -17,6 +17,8 @@ import { demote } from "./demotion.ts";
 import { sourceDisks, stampOf } from "./disks.ts";
 import type { Senders } from "./senders.ts";
 import { checkUncomparedFirewall } from "./uncompared_firewall.ts";
+import { reportOf, uncheckedLosses } from "./report.ts";
+import { boundedLosses } from "../../schema/losses.ts";
 
 type Options = z.DataOf<typeof SwitchoverOptions>;
 
@@ -38,10 +40,10 @@ export class Handovers {
   async check(vm: string, options: Options): Promise<readonly string[]> {
     const { useCases, vms } = this.#site;
     vms.find(vm, VERB);
-    const { warnings, doubts } = await this.#explained(vm, () => this.#checkRemote(vm, options));
+    const { losses = [], warnings, doubts } = await this.#explained(vm, () => this.#checkRemote(vm, options));
     await useCases.workflows.plan(vm, this.#workflow(options, () => Promise.resolve()));
     const delay = await this.#isVerified(vm) ? [] : ["its replica is verified first, which reads all data"];
-    return [...warnings, ...doubts, ...delay];
+    return [...boundedLosses(losses), ...warnings, ...doubts, ...delay];
   }
 
   /** Stops the guest, sends the rest, has the remote start it, and keeps the disks as its replica. */
@@ -189,15 +191,16 @@ export class Handovers {
     const link = await this.#remotes.link(remote);
     const xml = await sentDefinition(site, vm, await site.hypervisor.definition(vm));
     const keepsFirewall = !options.allow_weaker_firewall;
+    const reported = await reportOf(site, vm, "fresh");
     const outcome = await link.call(
       `/vms/${vm}/check`,
-      { generation, settings, xml, keepsFirewall },
+      { generation, settings, xml, keepsFirewall, reported },
       Outcome,
     );
     const doubts = outcome.comparesFirewalls
       ? []
       : await checkUncomparedFirewall(site, xml, settings, keepsFirewall);
-    return { ...outcome, doubts };
+    return { ...outcome, doubts: outcome.losses ? doubts : [...doubts, ...uncheckedLosses(reported)] };
   }
 
   #workflow({ force, force_after }: Options, run: () => Promise<void>): Workflow {

@@ -27,6 +27,7 @@ import { endReservation } from "./reservations.ts";
 import { alsoAbortedBy } from "../../../../std/notices.ts";
 import { ranAtSource, sourceFacts } from "../../model/source_state.ts";
 import { SourceRequests } from "./source_requests.ts";
+import { arrivalOf, certainLosses, foreseenLosses } from "./losses.ts";
 
 type Promotion = NonNullable<Replication["promotion"]>;
 type Request = z.DataOf<typeof PromoteOptions>;
@@ -76,7 +77,7 @@ export class Promotions {
         starts = false;
         notes.push("it stays off, as it was at its source");
       }
-      if (mode.isDryRun) return plan.warnings;
+      if (mode.isDryRun) return [...await foreseenLosses(this.#site, record, plan), ...plan.warnings];
       this.#site.log.warn("promoting a replica", {
         vm,
         name,
@@ -94,7 +95,7 @@ export class Promotions {
   async checkTakeover(
     remote: Remote,
     vm: string,
-    { generation, xml, settings, keepsFirewall }: z.DataOf<typeof TakeoverCheck>,
+    { generation, xml, settings, keepsFirewall, reported }: z.DataOf<typeof TakeoverCheck>,
   ): Promise<z.DataOf<typeof Outcome>> {
     return await this.#replicas.exclusively(vm, "check a switchover", async () => {
       const record = await this.#site.replications.of(vm);
@@ -108,7 +109,8 @@ export class Promotions {
       await this.#remotes.greet(remote).catch((error) => {
         throw new VirtxError("conflict", `it cannot reach this cluster: ${errorMessage(error)}`);
       });
-      return { warnings: plan.warnings, comparesFirewalls: true };
+      const losses = await foreseenLosses(this.#site, { ...record, reported }, plan);
+      return { losses, warnings: plan.warnings, comparesFirewalls: true };
     });
   }
 
@@ -238,7 +240,10 @@ export class Promotions {
       throw new VirtxError("conflict", "its record has changed meanwhile");
     }
     await this.#site.fault?.("promotion.recorded");
-    return await this.#finish({ ...record, role: "promoting", promotion });
+    return [
+      ...certainLosses(record, plan),
+      ...await this.#finish({ ...record, role: "promoting", promotion }),
+    ];
   }
 
   /** Each step may be repeated. The generation is raised last, so a refusal can still undo everything. */
@@ -260,19 +265,23 @@ export class Promotions {
     }
     await fault?.("promotion.defined");
     const { isSwitchover, name, paths } = promotion;
-    const { arrived, warnings } = await this.#site.work.onStorage(vm, "promote", async () => {
+    const { arrived, xml, warnings } = await this.#site.work.onStorage(vm, "promote", async () => {
       // An interrupted creation has just been settled, perhaps by its undo.
-      const { def } = parseDomainXml(await hypervisor.definition(vm));
+      const xml = await hypervisor.definition(vm);
+      const { def } = parseDomainXml(xml);
       const verification = { verified: manifest.verified ?? 0 };
       const tracking = isSwitchover
         ? await withCheckpoint(this.#site, { ...UNTRACKED, verification }, point.id, paths)
         : UNTRACKED;
       await writeTracking(this.#site, vm, tracking);
-      return { arrived: def, warnings: await allocateThickDisks(this.#site, def) };
+      return { arrived: def, xml, warnings: await allocateThickDisks(this.#site, def) };
     });
     await endReservation(this.#site, vm);
+    const losses = await this.#site.associations.arrived(arrivalOf(record, { def: arrived, xml }));
     await replaceRecord(this.#site, record, {
       role: "source",
+      reported: undefined,
+      losses: undefined,
       name,
       generation: record.generation + 1,
       ...await reversed(this.#site, record, point, { sent: parseDomainXml(saved).def, arrived }),
@@ -285,19 +294,20 @@ export class Promotions {
     await this.#replicas.remove(vm);
     await this.#site.departedDevices.change(vm, () => undefined).catch(ignoring("conflict"));
     log.info("replica promoted", { vm, name, generation: record.generation + 1 });
-    return warnings;
+    return [...losses, ...warnings];
   }
 
   async #define(
-    { vm, remote }: Replication,
+    record: Replication,
     saved: string,
     point: Point,
     promotion: Promotion,
   ): Promise<void> {
-    const { storage, tree, useCases, fault } = this.#site;
+    const { storage, tree, useCases, associations, fault } = this.#site;
+    const { vm, remote } = record;
     const store = this.#replicas.store(vm);
     const departure = await departureOf(this.#site, { vm, remote });
-    const { xml } = await localDefinition(this.#site, vm, saved, point, promotion, departure);
+    const { def, xml } = await localDefinition(this.#site, vm, saved, point, promotion, departure);
     for (const { base, path } of this.#moves(vm, point, promotion)) {
       if (!await tree.files.lstat(base)) continue;
       if (promotion.isSwitchover) {
@@ -314,6 +324,7 @@ export class Promotions {
     await storage.tpm.fetch(tpmOf(vm, xml), "arriving");
     if (state.uefi) await storage.variables.prepare();
     await new Generations(storage).takeOver({ vm, name: promotion.name }, state, { isRetired });
+    await associations.expect(arrivalOf(record, { def, xml }));
     await useCases.import({ host: "", vm: "", xml, newids: false, arrivesFrom: remote }, vm);
   }
 

@@ -18,6 +18,8 @@ import { departureOf, planPromotion } from "./definition.ts";
 import type { OpenSession, Replicas } from "./replicas.ts";
 import { Session } from "./session.ts";
 import { mergeSurplus } from "./surplus.ts";
+import { type PlannedVm, recordReport } from "./losses.ts";
+import { subjectOf } from "../../../../vm/associations/associations.ts";
 
 /** A session without requests ends after this. Its sender may be staging a large change meanwhile. */
 const SESSION_IDLE_MS = 3_600_000;
@@ -37,6 +39,7 @@ interface Verdict {
   readonly about: string;
   readonly at: number;
   readonly obstacle: string;
+  readonly planned: PlannedVm | undefined;
 }
 
 /** Takes what remotes send. Each can only reach the replicas that it has created. */
@@ -157,7 +160,7 @@ export class Receiver {
   async commit(
     remote: Remote,
     id: string,
-    { bases, ageMs, state, keep, verification }: z.DataOf<typeof Commit>,
+    { bases, ageMs, state, keep, reported, verification }: z.DataOf<typeof Commit>,
   ): Promise<z.DataOf<typeof Committed>> {
     const { clock, fault } = this.#site;
     const taken = Math.max(1, clock() - ageMs);
@@ -184,7 +187,12 @@ export class Receiver {
       await fault?.("replica.published");
       await this.#replicas.summarise(record, manifest);
       inBackground(this.#compact(record));
-      return { point: point.id, obstacle: await this.#judge(record, point) };
+      const obstacle = await this.#judge(record, point);
+      // Of a replica that is unfit, the definition as it was sent is all that is known.
+      const planned = this.#verdicts.get(record.vm)?.planned ??
+        { ...subjectOf(record.vm, await store.definition(point)), losses: [] };
+      open.record = await recordReport(this.#site, record, reported, planned);
+      return { point: point.id, obstacle, losses: open.record.losses ?? [] };
     });
   }
 
@@ -269,13 +277,14 @@ export class Receiver {
     const about = JSON.stringify([point.state.xml, record.settings.networks]);
     const known = this.#verdicts.get(record.vm);
     const isRecent = known?.about === about && performance.now() - known.at < VERDICT_MS;
-    if (isRecent && known.obstacle === "") return "";
+    if (isRecent && known.obstacle === "" && !known.planned?.losses.length) return "";
     const store = this.#replicas.store(record.vm);
     // The point is published, whatever this check finds or fails to find.
     const plan = await orRefusal(planPromotion(this.#site, store, record, point, {})).catch(() => undefined);
     if (plan === undefined) return known?.obstacle ?? "";
     const obstacle = plan instanceof VirtxError ? plan.message : plan.hindrances.join("; ");
-    this.#verdicts.set(record.vm, { about, at: performance.now(), obstacle });
+    const planned = plan instanceof VirtxError ? undefined : plan;
+    this.#verdicts.set(record.vm, { about, at: performance.now(), obstacle, planned });
     return obstacle;
   }
 }

@@ -21,7 +21,7 @@ export interface Summary extends Pick<Progress, "points" | "verified" | "order" 
 /** A session with what its requests are checked against. */
 export interface OpenSession {
   readonly session: Session;
-  readonly record: Replication;
+  record: Replication;
   /** When its sender was last heard of, on the monotonic clock. */
   usedAt: number;
   /** The point that it has ended with. Only a takeover may follow. */
