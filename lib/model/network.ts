@@ -13,6 +13,9 @@ export const GROUP_NAME = /^(?!none$)[a-z][a-z\d-]{0,31}$/;
 export const GROUP_NAME_RULE = 'must be at most 32 of a-z 0-9 -, start with a letter and not be "none"';
 export const NIC_GROUPS_MAX = 16;
 
+/** How the report begins that a NIC has less protection in another cluster. */
+export const WEAKENING_PREFIX = "the firewall of";
+
 export function bridgeOf(network: string): string {
   return BRIDGE_PREFIX + network;
 }

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 /** Compares what protects a VM in two clusters: by what the rules allow, not by the names of groups. */
-import { networkOf } from "../../../model/network.ts";
+import { networkOf, WEAKENING_PREFIX } from "../../../model/network.ts";
 import type { Net, Vmdef } from "../../../model/vm.ts";
 import { byName } from "../../../std/by_name.ts";
 import { given } from "../../../std/given.ts";
@@ -57,7 +57,7 @@ export function weakenings(told: unknown, def: Vmdef, objects: FirewallObjects):
       ...next ? networkLosses(old.network, next.network) : [],
     ];
     const nic = `NIC ${net.mac} on ${networkOf(net) ?? net.name}`;
-    return reasons.length === 0 ? [] : [`the firewall of ${nic} is weaker: ${reasons.join(", and ")}`];
+    return reasons.length === 0 ? [] : [`${WEAKENING_PREFIX} ${nic} is weaker: ${reasons.join(", and ")}`];
   });
 }
 

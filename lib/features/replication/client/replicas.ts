@@ -6,6 +6,7 @@ import { parseDuration } from "../../../cli/output/units.ts";
 import type { Remote, Replica } from "../../../model/api.gen.ts";
 import type { StartRule } from "../../../model/definition/start_order.ts";
 import { VirtxError } from "../../../model/error.ts";
+import { WEAKENING_PREFIX } from "../../../model/network.ts";
 import { VERIFY_DEFAULT_S } from "../model/settings.ts";
 import type { Difference } from "../model/verification.ts";
 
@@ -44,10 +45,18 @@ export function bytesText(bytes: number): string {
 }
 
 /** What there is to know or do about a replica, beside its state. */
-export function noteOf({ role, error, obstacle, difference, activity, sourcestate }: Replica): string {
+export function noteOf(
+  { role, error, obstacle, difference, activity, sourcestate, losses }: Replica,
+): string {
   if (sourcestate === "deleted") return "the VM was deleted at its source";
+  // Unlike the other losses, this one stops a switchover.
+  const weakening = losses?.some((loss) => loss.startsWith(WEAKENING_PREFIX))
+    ? "a move weakens its firewall"
+    : "";
   return error ||
-    (role === "superseded" ? "the remote has promoted it; fail it back" : obstacle || difference || activity);
+    (role === "superseded"
+      ? "the remote has promoted it; fail it back"
+      : obstacle || difference || activity || weakening);
 }
 
 /** What a verification has found. The replica is the subject. */

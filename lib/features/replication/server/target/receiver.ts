@@ -6,6 +6,7 @@ import { errorMessage, orRefusal, VirtxError } from "../../../../model/error.ts"
 import { BODY_MAX_BYTES } from "../../../../model/limits.ts";
 import { inBackground } from "../../../../std/background.ts";
 import { isSameData } from "../../../../std/json.ts";
+import { sha256 } from "../../../../std/sha256.ts";
 import { requireVariables } from "../../../../storage/firmware_variables.ts";
 import type { StatePart } from "../../../../storage/state_files.ts";
 import type * as z from "../../../../wire/zod.ts";
@@ -37,6 +38,8 @@ const PART_NAMES = {
 
 interface Verdict {
   readonly about: string;
+  /** A digest of the firewall rules that the VM would have here. */
+  readonly rules: string;
   readonly at: number;
   readonly obstacle: string;
   readonly planned: PlannedVm | undefined;
@@ -277,15 +280,21 @@ export class Receiver {
     const about = JSON.stringify([point.state.xml, record.settings.networks]);
     const known = this.#verdicts.get(record.vm);
     const isRecent = known?.about === about && performance.now() - known.at < VERDICT_MS;
-    if (isRecent && known.obstacle === "" && !known.planned?.losses.length) return "";
+    const isSound = isRecent && known.obstacle === "" && !known.planned?.losses.length;
+    if (isSound && known.rules === await this.#rulesOf(known.planned)) return "";
     const store = this.#replicas.store(record.vm);
     // The point is published, whatever this check finds or fails to find.
     const plan = await orRefusal(planPromotion(this.#site, store, record, point, {})).catch(() => undefined);
     if (plan === undefined) return known?.obstacle ?? "";
     const obstacle = plan instanceof VirtxError ? plan.message : plan.hindrances.join("; ");
     const planned = plan instanceof VirtxError ? undefined : plan;
-    this.#verdicts.set(record.vm, { about, at: performance.now(), obstacle, planned });
+    const rules = await this.#rulesOf(planned);
+    this.#verdicts.set(record.vm, { about, at: performance.now(), obstacle, planned, rules });
     return obstacle;
+  }
+
+  async #rulesOf(planned: PlannedVm | undefined): Promise<string> {
+    return sha256(JSON.stringify([planned && await this.#site.hooks.networks?.protectionOf(planned.def)]));
   }
 }
 
