@@ -67,17 +67,17 @@ export function newestFirst(items: readonly AuditItem[]): readonly AuditItem[] {
 }
 
 /**
- * Joins the entries of each long operation: those of the host that forwarded it, of its answer and of its end.
+ * Keeps one entry of each change, with the user's own address: the last one of the host that carried it out.
  * @param items the newest first
  */
 export function byOperation(items: readonly AuditItem[]): readonly AuditItem[] {
-  const groups = Map.groupBy(
-    items,
-    (item) => item.tracked ? `${item.tracked} ${item.who} ${item.request}` : item,
+  const keyOf = ({ request, who, operation, target, tracked }: AuditItem): string =>
+    JSON.stringify([request, who, operation, target, tracked]);
+  const received = new Set(items.filter(({ origin }) => origin !== undefined).map(keyOf));
+  const kept = items.filter((item) =>
+    item.origin !== undefined || !item.note.includes("forwarded to ") || !received.has(keyOf(item))
   );
-  return [...groups.values()].flatMap((entries) => {
-    const forwarded = entries.find(({ note }) => /(^|; )forwarded to /.test(note));
-    const last = entries.find((entry) => entry !== forwarded) ?? forwarded;
-    return last ? { ...last, from: (forwarded ?? last).from } : [];
-  });
+  // Clients choose the IDs of requests, so only that of an operation proves two entries to be one change.
+  const groups = Map.groupBy(kept, (item) => item.tracked ? `${item.host} ${keyOf(item)}` : item);
+  return [...groups.values()].flatMap(([last]) => last ? { ...last, from: last.origin ?? last.from } : []);
 }

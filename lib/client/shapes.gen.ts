@@ -12,7 +12,7 @@ export const SHAPES: Readonly<Record<string, string | Readonly<Record<string, st
   AllowedDevices: { items: "string[]" },
   AuditCopy: { id: "string", host: "string", name: "string", latest: "boolean" },
   AuditCopyList: { items: "AuditCopy[]" },
-  AuditEntry: { n: "number", time: "number", request: "string", who: "string?", from: "string?", operation: "string?", target: "string?", tracked: "string?", status: "number?", note: "string?", name: "string?", vm: "string?", action: "string?", warning: "string?", parameters: "unknown{}?", before: "unknown{}?", after: "unknown{}?", previous: "string" },
+  AuditEntry: { n: "number", time: "number", request: "string", who: "string?", from: "string?", origin: "string?", operation: "string?", target: "string?", tracked: "string?", status: "number?", note: "string?", name: "string?", vm: "string?", action: "string?", warning: "string?", parameters: "unknown{}?", before: "unknown{}?", after: "unknown{}?", previous: "string" },
   AuditList: { host: "string", items: "AuditEntry[]", flaw: "string?" },
   Backup: { vm: "string", name: "string", pool: "string", taken: "number", consistency: "Consistency", scheduled: "boolean", job: "string?", vmdef: "Vmdef", disks: "BackupDisk[]", flaw: "string", doubt: "string?", checksums: "boolean?", verified: "number?", includes: "string[]?", test: "BackupTest?" },
   BackupAdoption: { adopted: "number" },

@@ -15,6 +15,7 @@ export const AuditEntrySchema = z.object({
   who: text("The name of the user, or the UUID of a host. Missing if the request had no valid token")
     .optional(),
   from: text("The client's IP address. Missing on the unix socket").optional(),
+  origin: text("The client's address if another host has forwarded it; empty for its unix socket").optional(),
   operation: text("The operation of the API. Missing if the path has none").optional(),
   target: text("What it was about: the UUID in the path, or the name of a token").optional(),
   tracked: text("The id by which a long operation can be looked up").optional(),

@@ -4,6 +4,7 @@ import { auditedObject, withoutUrlSecrets } from "../../access/audit_values.ts";
 import type { Health } from "../../diagnostics/health.ts";
 import type { Logger } from "../../diagnostics/log.ts";
 import type { Metrics } from "../../diagnostics/metrics.ts";
+import { HEADERS } from "../../http/headers.ts";
 import { errorMessage, VirtxError } from "../../model/error.ts";
 import { nameOf } from "../../model/access/principal.ts";
 import { inBackground } from "../../std/background.ts";
@@ -12,7 +13,7 @@ import { settlesWithin } from "../../std/timeout.ts";
 import type { TrackedOperation } from "../../vm/operations/operation_record.ts";
 import type { Operations } from "../../vm/operations/operations.ts";
 import { type AuditDetails, type AuditedRequest, requestDetails, withEdit } from "./audit_details.ts";
-import type { Exchange } from "./exchange.ts";
+import { type Exchange, hostHeader } from "./exchange.ts";
 import { purposeOf, UUID_IN_PATH } from "./purpose.ts";
 
 /** How long a change waits for a slow disk. */
@@ -232,15 +233,16 @@ class Visits {
   }
 }
 
-function eventOf(
-  { id, principal, connection, operation, request, tracked, target: named }: Exchange,
-): AuditEvent {
+function eventOf(exchange: Exchange): AuditEvent {
+  const { id, principal, connection, operation, request, tracked, target: named } = exchange;
+  const isForwarded = principal?.kind !== "host" && hostHeader(exchange, HEADERS.loop) !== null;
   const target = named ?? uuidIn(request);
   const from = connection.client();
   return {
     request: id,
     ...(principal && { who: nameOf(principal) }),
     ...(from !== undefined && { from }),
+    ...(isForwarded && { origin: hostHeader(exchange, HEADERS.forwardedFor) ?? "" }),
     ...(operation !== undefined && { operation }),
     ...(target !== undefined && { target }),
     ...(tracked !== undefined && { tracked }),

@@ -52,6 +52,7 @@ export function auditListView(directory: Directory): View<AuditItem> {
       before: item.before ?? null,
       after: item.after ?? null,
       changes: auditChanges(item),
+      origin: item.origin ?? null,
       copy: item.isCopy,
     }),
   };
