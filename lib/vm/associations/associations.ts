@@ -43,6 +43,8 @@ export interface Arrival {
   readonly by: "restore" | "switchover";
   /** What its backup or its remote says that it had. */
   readonly recorded?: readonly Association[] | undefined;
+  /** Its definition in the trash, which may have tags and NICs that its backup lacks. */
+  readonly deletedXml?: string | undefined;
 }
 
 interface Losses {
@@ -216,8 +218,10 @@ export class VmAssociations {
   }
 
   /** A remote knows better than the VM's last deletion here, and that better than a backup. */
-  async #had({ vm, by, recorded }: Arrival): Promise<readonly Association[]> {
-    return by === "switchover" && recorded || merged(await this.#saved(vm.uuid), recorded ?? []);
+  async #had({ vm, by, recorded, deletedXml }: Arrival): Promise<readonly Association[]> {
+    if (by === "switchover" && recorded) return recorded;
+    const last = deletedXml === undefined ? [] : await this.of(subjectOf(vm.uuid, deletedXml), by);
+    return [await this.#saved(vm.uuid), last, recorded ?? []].reduce(merged);
   }
 
   async #restore(

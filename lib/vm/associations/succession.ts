@@ -10,6 +10,8 @@ export interface Predecessor {
   readonly def: Vmdef;
   /** What its backup says that it had. */
   readonly recorded?: readonly Association[] | undefined;
+  /** See Arrival. */
+  readonly deletedXml?: string | undefined;
 }
 
 /** The steps around the definition of a VM that is made from another. They return warnings. */
@@ -29,7 +31,7 @@ export function succession(
   isCopy: boolean = vm.uuid !== from.uuid,
 ): Succession {
   if (!isCopy) {
-    const arrival = { vm, by: "restore", recorded: from.recorded } as const;
+    const arrival = { vm, by: "restore", recorded: from.recorded, deletedXml: from.deletedXml } as const;
     return {
       check: () => associations.checkArrival(arrival),
       before: () => associations.expect(arrival),

@@ -15,7 +15,7 @@ import type { MachineState } from "../../storage/state_copies.ts";
 import { storedVm } from "../../storage/stored_vmdef.ts";
 import type { ChangePlan } from "./change_plan.ts";
 import type { SharedDefinitions } from "./shared_definitions.ts";
-import { Generations } from "./generations.ts";
+import { Generations, latestDeletion } from "./generations.ts";
 import { backedUpState } from "./machine_state.ts";
 import type { Predecessor } from "../associations/succession.ts";
 
@@ -58,6 +58,8 @@ export async function planRestore(
       context,
       reach: shared.reach,
     });
+    const entries = uuid === from.vm ? await storage.trash.list(({ vm }) => vm === uuid) : [];
+    const deletedXml = latestDeletion(entries, uuid)?.info?.xml;
     const tpm = tpmOf(uuid, xml);
     const lacksTpm = tpm && !backup.manifest.checksums?.[BACKUP_TPM[tpm.version]] &&
       !await storage.tpm.read(tpm);
@@ -65,7 +67,8 @@ export async function planRestore(
       newXml: stored?.instance
         ? withCloudInstance(xml, inheritedInstance(uuid, def, stored.def, stored.instance))
         : xml,
-      predecessor: stored && { uuid: from.vm, def: stored.def, recorded: backup.manifest.associations },
+      predecessor: stored &&
+        { uuid: from.vm, def: stored.def, recorded: backup.manifest.associations, deletedXml },
       warnings: [
         ...warnings,
         lockedScreensWarning(uuid, xml) ?? [],

@@ -146,6 +146,14 @@ Deno.test("what a cluster has for a VM is carried along, or its loss is named", 
     assert.deepEqual(policies.get(uuid), { priority: 1 });
   });
 
+  await step("a restore names what the VM had only gained after its backup", async () => {
+    const vmdef = { ...(await vms.get(uuid)).def, custom: [stackField("later", "web")] };
+    await vms.update(uuid, { vmdef, deletestorage: false });
+    await remove();
+    const warning = await warningOf((control) => restores.newVm(uuid, { backup }, uuid, control));
+    assert.match(warning ?? "", /it loses membership of stack "later"$/);
+  });
+
   await step("a restore that ends after the definition is finished later", async () => {
     const xml = await hypervisor.definition(uuid);
     await vms.delete(uuid, { deletestorage: false });

@@ -20,7 +20,7 @@ export function arrivalOf(
 
 /** Those that do not depend on how the arrival goes. */
 export function certainLosses({ reported }: Replication, plan: PlannedVm): readonly string[] {
-  return [...plan.losses, ...boundedLosses(reported?.losses ?? [])];
+  return [...boundedLosses(reported?.losses ?? []), ...plan.losses];
 }
 
 /** Stores what came with a point, and the losses that follow from it. Returns the new record. */
@@ -43,8 +43,9 @@ export async function foreseenLosses(
   plan: PlannedVm,
   freshness?: Freshness,
 ): Promise<readonly string[]> {
+  // A Warning header is cut off at its end. The firewall's losses can be long, and have their own refusal.
   return [
-    ...certainLosses(record, plan),
     ...await associations.checkArrival(arrivalOf(record, plan), freshness),
+    ...certainLosses(record, plan),
   ];
 }
