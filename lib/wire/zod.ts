@@ -11,6 +11,14 @@ extendZodWithOpenApi({ ZodType: z.ZodType } as typeof z);
 
 export * from "zod";
 
+// The bundler only orders chunks by the bindings that they use. These make schemas wait for the call above.
+export const array: typeof z.array = z.array;
+export const boolean: typeof z.boolean = z.boolean;
+export const int: typeof z.int = z.int;
+export const object: typeof z.object = z.object;
+export const strictObject: typeof z.strictObject = z.strictObject;
+export const string: typeof z.string = z.string;
+
 /** The immutable type of a schema's values. */
 export type DataOf<S extends z.ZodType> = Immutable<z.output<S>>;
 
