@@ -5,6 +5,7 @@
  */
 import assert from "node:assert/strict";
 import { errorMessage } from "../../../../lib/model/error.ts";
+import { print } from "../../../../scripts/progress.ts";
 import { seededRandom } from "../../../support/virtual_time.ts";
 import { CliHost } from "../cli_host.ts";
 import { LabCluster } from "../lab_cluster.ts";
@@ -41,6 +42,7 @@ const REMOTE = "remote ";
 
 export type ActionName = keyof typeof ACTIONS | `${typeof REMOTE}${typeof REMOTE_ACTIONS[number]}`;
 
+const PROGRESS_STEPS = 50;
 const REPORTED_COMMANDS = 40;
 const REPORTED_LOG_LENGTH = 2_000;
 
@@ -98,9 +100,10 @@ export async function walk(options: WalkOptions): Promise<WalkResult> {
     for (let step = 1; goesOn(step); step++) {
       const name = opening[step - 1] ?? nextAction(world, counts);
       position = `step ${step}, ${name}`;
-      if (counts.has(name)) counts.set(name, (counts.get(name) ?? 0) + 1);
+      if (step > opening.length) counts.set(name, (counts.get(name) ?? 0) + 1);
       await world.pick(choicesOf(world, name))();
       await siteOf(world, name).verify();
+      if (step % PROGRESS_STEPS === 0) print(`${step} steps\n`);
     }
     position = "the final recovery";
     for (const vm of world.model.awayVms()) await switchOver(world.remote, vm);

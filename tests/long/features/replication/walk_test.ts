@@ -20,8 +20,8 @@ Deno.test("replicas follow all that happens to their VMs, and bring them back wh
 const FAULTS: readonly ({ name: string; failure: RegExp } & Partial<WalkOptions>)[] = [
   {
     name: "after a round trip, an increment lies on the base of another disk",
-    opening: ["create", "replaceDisk", "start", "replicate", "backup"],
-    actions: ["backup", "switchOver", "remote switchOver"],
+    opening: ["create", "replaceDisk", "start", "backup", "replicate", "switchOver", "remote switchOver"],
+    actions: ["backup", "sync"],
     failure: /the final recovery: [^]*^\+ +'m\d+@[^]*backup restore .*$/m,
   },
   {
