@@ -4,7 +4,17 @@ import { NO_RULES } from "../model/placement_rules.ts";
 import type { MigrationObstacle, MigrationVerdict } from "../model/vm.ts";
 import type { PlacementHost, PlacementVm, Resident } from "./facts.ts";
 import { Groups, type Membership, obstacleOf, penaltyOf } from "./groups.ts";
-import { compareIds, compareVerdicts, loadWith, overload, score, type Usage, usageOf } from "./ranking.ts";
+import {
+  addedMemory,
+  cannotBeat,
+  compareIds,
+  compareVerdicts,
+  loadWith,
+  overload,
+  score,
+  type Usage,
+  usageOf,
+} from "./ranking.ts";
 import { canBeDormant, hasMemoryFor, isOverridden, isTooLarge, memoryObstacle } from "./memory.ts";
 
 /** A host, and what is taken of it after the moves so far. */
@@ -75,7 +85,9 @@ export class Placement {
     return this.#without(vm, (groups) => {
       let best: Slot | undefined;
       let bestScore = Infinity;
+      const addedMiB = addedMemory(vm);
       for (const slot of this.#slots) {
+        if (cannotBeat(slot.usage, addedMiB, bestScore)) continue;
         const load = loadWith(slot.usage, vm);
         if (score(false, 0, load) >= bestScore) continue;
         const penalty = this.#judge(vm, groups, slot);
@@ -202,7 +214,9 @@ export class Placement {
     const availableMiB = vm.hugepages
       ? usage.hugepagesTotal - usage.hugepages
       : usage.memoryTotal - usage.memory;
-    if (!hasMemoryFor(vm, host.resources, availableMiB)) {
+    // Plans judge millions of hosts, and this spares most of them a look at their resources.
+    const isAmple = vm.memoryMiB <= availableMiB && vm.memoryMiB <= usage.physicalMemory;
+    if (!isAmple && !hasMemoryFor(vm, host.resources, availableMiB)) {
       penalty = isOverridden(vm) ? 1 : Infinity;
       if (!told && penalty === Infinity) return Infinity;
       const obstacle = told && memoryObstacle(vm, host.resources, availableMiB);

@@ -17,6 +17,8 @@ export interface Usage {
   hugepages: number;
   cpu: number;
   readonly memoryTotal: number;
+  /** The same without overcommit. */
+  readonly physicalMemory: number;
   readonly hugepagesTotal: number;
   readonly cpuTotal: number;
 }
@@ -31,6 +33,7 @@ export function usageOf(resources: Hostresources): Usage {
     hugepages: hp.total - hp.availablevms,
     cpu: cpu.usedos + cpu.usedvms,
     memoryTotal,
+    physicalMemory: memory.total,
     hugepagesTotal: hp.total,
     cpuTotal: cpu.total,
   };
@@ -54,9 +57,9 @@ export function loadWith(usage: Usage, vm: Demand): number {
  * For a VM that is off, the dormant VMs of a host add to its load, but never overload it. Otherwise VMs that
  * are created now and started later would all get the same host.
  */
-function memoryLoad(usage: Usage, { memoryMiB, hugepages, isDormant, isStarting }: Demand): number {
-  const load = share(usage.memory + (hugepages || isDormant ? 0 : memoryMiB), usage.memoryTotal);
-  if (!isDormant && !isStarting) return load;
+function memoryLoad(usage: Usage, vm: Demand): number {
+  const load = share(usage.memory + addedMemory(vm), usage.memoryTotal);
+  if (!vm.isDormant && !vm.isStarting) return load;
   return load + Math.max(0, OVERLOADED - load) * share(usage.dormant, usage.dormant + usage.memoryTotal);
 }
 
@@ -74,6 +77,16 @@ export function overload(load: number): MigrationObstacle[] {
 export function score(isPrototype: boolean, penalty: number, load: number): number {
   return (isPrototype ? 2e12 : 0) + (load > OVERLOADED ? 1e12 : 0) + 1e6 * Math.min(penalty, 999_999) +
     Math.min(Math.round(1_000 * load), 999_999);
+}
+
+/** What a VM adds to `Usage.memory`, in MiB. */
+export function addedMemory({ memoryMiB, hugepages, isDormant }: Demand): number {
+  return hugepages || isDormant ? 0 : memoryMiB;
+}
+
+/** Whether its memory alone gives a host at least this {@link score}. That rules most hosts out cheaply. */
+export function cannotBeat({ memory, memoryTotal }: Usage, addedMiB: number, bestScore: number): boolean {
+  return memoryTotal > 0 && 1_000 * (memory + addedMiB) >= bestScore * memoryTotal;
 }
 
 /** Sorts hosts by preference: those that fit, then by {@link score}, then by UUID. */
