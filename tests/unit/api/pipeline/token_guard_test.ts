@@ -146,6 +146,17 @@ Deno.test("a scoped token reaches only data that it made, that its VMs had, or t
     }))
   );
 
+  await t.step("only an administrator ignores a lack of memory", async () => {
+    const operator = userOf(host.url, client, await host.createToken("operator", "operator"));
+    const forced = { ignore_memory: true };
+    for (const user of [blue, operator]) {
+      await user.isRefused(`POST /vms/${own}/runstate/boot`, forced, /role_required/);
+      await user.isRefused(`POST /vms/${own}/runstate/migrate`, { host: "", ...forced }, /role_required/);
+      await user.isRefused(`POST /vms/${own}/runstate/migrate`, { host: "", start: forced }, /role_required/);
+    }
+    await admin.does(`POST /vms/${own}/runstate/boot?dry_run=true`, forced);
+  });
+
   await t.step("every route refuses the VMs, backups and trash of others", async () => {
     const entry = (await restoring(gone)).split("/")[2] ?? "";
     assert.ok(routes.length > 100);

@@ -66,6 +66,8 @@ function libvirt(but: Partial<Libvirt> = {}): Libvirt {
 
 /** The target: 4,000 MiB and no hugepages available, bridge br0, the disk with 8 MiB. */
 class Target implements AsyncDisposable {
+  readonly ledger: MemoryLedger = new MemoryLedger(() => []);
+
   private constructor(readonly shared: SharedStorage, readonly fits: TargetCheck) {}
 
   static async create(): Promise<Target> {
@@ -97,7 +99,7 @@ class Target implements AsyncDisposable {
         uuid: HERE,
         hasBridge: (name) => name === "br0",
         withPresentVms: (host) => host,
-        memory: new MemoryLedger(() => []),
+        memory: this.ledger,
       },
       equipment: { lacks: () => Promise.resolve([]) },
       hostSettings: new ClusterObjects(HOST_SETTINGS, { tree: this.shared.tree }),
@@ -125,6 +127,15 @@ class Target implements AsyncDisposable {
     await this.shared[Symbol.asyncDispose]();
   }
 }
+
+Deno.test("only the chosen target keeps memory for a guest", async () => {
+  await using target = await Target.create();
+  await target.check();
+  await target.check({ ...target.fits, follows: true, memoryMiB: 5_000 });
+  assert.equal(target.ledger.budget().headroom, 0);
+  await target.check({ ...target.fits, follows: true });
+  assert.equal(target.ledger.budget().headroom, -target.fits.memoryMiB);
+});
 
 Deno.test("a multi-core guest that moves up to QEMU 10 gets a warning", async () => {
   await using target = await Target.create();

@@ -1,0 +1,68 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import assert from "node:assert/strict";
+import { StartQueue } from "../../../lib/cli/changes/start_queue.ts";
+import { overcommitOf, reserveOf } from "../../../lib/cli/changes/memory_limits.ts";
+import { VirtxError } from "../../../lib/model/error.ts";
+import { admitMemory } from "../../../lib/scheduler/memory_admission.ts";
+import { VmHost } from "../../support/vm_host.ts";
+import fc from "fast-check";
+
+Deno.test("starts see each other, and only a host with limits refuses them", async () => {
+  await using vms = await VmHost.start();
+  const { memory } = vms.host.monitor;
+  memory.measure(1_000, { availableMiB: 1_000, mergedMiB: 0, swappedMiB: 0 });
+  const warnings: string[] = [];
+  const admit = (name: string, ignoresMemory: boolean = false): Disposable | undefined =>
+    admitMemory(vms.host, { uuid: name, name, memoryMiB: 600, hugepages: false }, ignoresMemory, {
+      warn: () => warnings.push(name),
+    });
+  const first = admit("first");
+  admit("unlimited")?.[Symbol.dispose]();
+  memory.policy = { ...memory.policy, settings: () => ({ memoryReserve: 0 }) };
+  assert.throws(() => admit("second"), {
+    code: "host_refused",
+    message: /600 MiB needed, 400 MiB available/,
+  });
+  admit("forced", true)?.[Symbol.dispose]();
+  first?.[Symbol.dispose]();
+  admit("second");
+  assert.deepEqual(warnings, ["unlimited", "forced"]);
+});
+
+Deno.test("a start that may not fit waits for those before it, even if they fail", async () => {
+  const queue = new StartQueue([{ uuid: "a", memoryheadroom: 1_000 }]);
+  const { promise, reject } = Promise.withResolvers<void>();
+  const begun: boolean[] = [];
+  const starts = [500, 500, 1].map((memory) =>
+    queue.run({ host: "a", memory }, (isTight) => {
+      begun.push(isTight);
+      return promise;
+    })
+  );
+  await new Promise((resolve) => setTimeout(resolve));
+  assert.deepEqual(begun, [false, false]);
+  reject(new Error("no disk"));
+  await Promise.allSettled(starts);
+  assert.deepEqual(begun, [false, false, true]);
+});
+
+Deno.test("a typed limit is valid, the default, or a clear error", () => {
+  assert.deepEqual([reserveOf("2GiB", ""), reserveOf("0", ""), reserveOf("", "")], [2_048, 0, null]);
+  assert.deepEqual([overcommitOf("1.5", ""), overcommitOf("", "")], [1.5, null]);
+  fc.assert(
+    fc.property(
+      fc.oneof(
+        fc.string({ minLength: 1 }),
+        fc.integer({ min: -9, max: 150 }).map((n) => `${n / 10}`),
+      ),
+      (text) => {
+        try {
+          return overcommitOf(text, "") === Number(text) && Number(text) >= 1 && Number(text) <= 10;
+        } catch (error) {
+          return error instanceof VirtxError && error.message.includes("from 1 to 10");
+        }
+      },
+    ),
+    { seed: 1 },
+  );
+});
