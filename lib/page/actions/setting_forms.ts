@@ -66,7 +66,12 @@ export async function ha(vm: VmRow): Promise<void> {
         ]],
       },
       { ...number, key: "priority", label: "Priority", hint: "Higher wins if capacity is short." },
-      { ...number, key: "order", label: "Start order", hint: "Lower starts first." },
+      {
+        ...number,
+        key: "order",
+        label: "Failover order",
+        hint: "Lower starts first. If equal, the start order decides.",
+      },
       { ...number, key: "maxrestarts", label: "Maximum restarts in a row" },
       { ...number, key: "maxhostlosses", label: "Maximum host losses in a row" },
       {

@@ -202,6 +202,11 @@ export const CASES: readonly Case[] = [
   named("VMs start in their order", "virt2 virt3", [CUT], {
     vms: "[{name: app, host: virt1, order: 1}, {name: db, host: virt1}]",
   }),
+  named("a long start delay keeps the start order and the HA order", "virt2 virt2 virt2", [CUT], {
+    ...TWO,
+    vms: "[{name: web, host: virt1, order: 1}, {name: app, host: virt1}, " +
+      "{name: db, host: virt1, start_order: 1, start_delay: 3m}]",
+  }),
   named("three VMs start at a time", "virt2 virt2 virt2 virt2 virt2", [CUT], {
     ...TWO,
     vms: `[${[1, 2, 3, 4, 5].map((n) => `{name: vm${n}, host: virt1, priority: ${n}}`).join(", ")}]`,

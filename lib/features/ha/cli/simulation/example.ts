@@ -19,7 +19,7 @@ hosts:                     # memory is 64GiB by default; "old: true" is a virtxd
   - virt3
 
 # All VMs have high availability, and run at first. They can also have max_restarts, max_host_losses,
-# affinity, and "leased: false" for a guest that was started before leases were set up.
+# start_order, start_delay, affinity, and "leased: false" for a guest started before leases were set up.
 vms:
   - {name: db1, host: virt2, memory: 8GiB, priority: 10}
   - {name: web1, host: virt2, memory: 2GiB, order: 1, anti_affinity: web}

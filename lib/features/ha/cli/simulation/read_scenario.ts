@@ -47,6 +47,8 @@ const VM_KEYS = {
   memory: [],
   priority: [],
   order: [],
+  start_order: [],
+  start_delay: [],
   max_restarts: [],
   max_host_losses: [],
   affinity: [],
@@ -118,6 +120,8 @@ function vmIn(field: Field, taken: Set<string>, hosts: readonly string[]): Scena
   if (table === undefined) return undefined;
   const count = (key: keyof typeof VM_KEYS, min: number) =>
     within(table.get(key), table.get(key)?.count(), min, 1_000);
+  const startOrder = within(table.get("start_order"), table.get("start_order")?.count(), 0, 9_999);
+  const startDelayS = secondsIn(table.get("start_delay"), 0, 3_600);
   const groups = (key: keyof typeof VM_KEYS) =>
     oneOrMany(table.get(key)).flatMap((item) => labelIn(item) ?? []);
   return {
@@ -131,6 +135,7 @@ function vmIn(field: Field, taken: Set<string>, hosts: readonly string[]): Scena
       maxRestarts: count("max_restarts", 0) ?? DEFAULT_HA_POLICY.maxRestarts,
       maxHostLosses: count("max_host_losses", 1) ?? DEFAULT_HA_POLICY.maxHostLosses,
     },
+    ...startOrder !== undefined && { startRule: { order: startOrder, delayMs: 1_000 * (startDelayS ?? 0) } },
     rules: { ...NO_RULES, affinity: groups("affinity"), antiAffinity: groups("anti_affinity") },
     isLeased: table.get("leased")?.flag() ?? true,
   };

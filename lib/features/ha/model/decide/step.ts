@@ -8,6 +8,7 @@ import { Timers } from "./timers.ts";
 import { type Decision, type Orphan, type Turn, waitForThaw, waitUntil } from "./turn.ts";
 import type { Action, Observation, State, VmView } from "./types.ts";
 import { judgeVm } from "./vms.ts";
+import { findPredecessors, isComing, type Predecessor, waitForPredecessors } from "./start_order.ts";
 
 const BLIND: Decision = { state: "uncertain", why: "the queried host is not in the lockspace" };
 
@@ -64,7 +65,8 @@ function decide(turn: Turn): Map<VmView, Decision> {
     orphans.sort(([a], [b]) => byPriority(a, b));
     for (const [vm, orphan] of orphans) decisions.set(vm, claim(turn, placer, vm, orphan));
   }
-  if (due.length > 0) start(turn, due, decisions);
+  const predecessors = findPredecessors(turn, decisions);
+  if (due.length > 0) start(turn, due, decisions, predecessors);
   return decisions;
 }
 
@@ -74,7 +76,12 @@ export function byPriority(a: VmView, b: VmView): number {
 }
 
 /** Adds the decisions for the VMs that this host has claimed. */
-function start(turn: Turn, due: VmView[], decisions: Map<VmView, Decision>): void {
+function start(
+  turn: Turn,
+  due: VmView[],
+  decisions: Map<VmView, Decision>,
+  predecessors: readonly Predecessor[],
+): void {
   const { me, timers, observation: { vms, settings } } = turn;
   const underWay = vms.filter(({ isBusy, record }) =>
     isBusy && record.host === me.host && (record.phase === "claimed" || record.phase === "starting")
@@ -82,18 +89,23 @@ function start(turn: Turn, due: VmView[], decisions: Map<VmView, Decision>): voi
   let free = settings.parallelStarts - underWay.length;
   let first: VmView | undefined;
   for (const vm of vms) {
-    const state = decisions.get(vm)?.state ?? "waiting";
-    const isComing = state === "waiting" || state === "starting" || state === "uncertain";
-    if (isComing && vm.record.policy.order < (first?.record.policy.order ?? Infinity)) first = vm;
+    if (isComing(decisions.get(vm)) && vm.record.policy.order < (first?.record.policy.order ?? Infinity)) {
+      first = vm;
+    }
   }
   for (const vm of due.sort(byPriority)) {
     const { uuid, generation, record } = vm;
     let wait = waitForThaw(turn);
     if (wait === undefined && record.phase === "claimed") {
-      const at = timers.since(`order ${uuid}`) + settings.orderMs;
+      // A lower HA order is not late while it waits for a start delay.
+      const delayEnd = predecessors.find((earlier) =>
+        earlier.readyAt !== undefined && earlier.vm.record.policy.order < record.policy.order
+      )?.readyAt;
+      const at = (delayEnd ?? timers.since(`order ${uuid}`)) + settings.orderMs;
       if (first !== undefined && first.record.policy.order < record.policy.order) {
         wait = waitUntil(turn, at, `VM ${first.name} starts before it`, "it starts anyway");
       }
+      wait ??= waitForPredecessors(turn, vm, predecessors);
     }
     if (wait !== undefined || free-- <= 0) {
       decisions.set(vm, wait ?? { state: "waiting", why: "its host starts other VMs first" });

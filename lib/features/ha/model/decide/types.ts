@@ -2,6 +2,7 @@
 import type { HaRecord, Incarnation } from "../../../../model/cluster/ha_record.ts";
 import type { HaHostStatus, HaVmStatus, Proof } from "../status.ts";
 import type { LeaseHost, LeaseTiming } from "../../../../model/lease.ts";
+import type { StartRule } from "../../../../model/definition/start_order.ts";
 
 /** What goes into the decision core, and what comes out. Times are milliseconds on one monotonic clock. */
 
@@ -88,6 +89,8 @@ export interface VmView {
   readonly holder?: Incarnation | undefined;
   /** The target of a migration whose record is on the storage. */
   readonly migratingTo?: string | undefined;
+  /** It decides among VMs with the same HA order. */
+  readonly startRule?: Pick<StartRule, "order" | "delayMs"> | undefined;
 }
 
 /** Ranks hosts for VMs, and counts the room that is promised during one step. */

@@ -200,8 +200,12 @@ export class Checker {
     const proofS = 1.02 * deadAfterS(timing) + 4 * timing.ioTimeoutS;
     const hasRejoined = hosts.some(({ sanlock }) => sanlock.sector.generation > 1);
     const hasOrder = vms.some(({ spec }) => spec.policy.order < record.policy.order);
+    const startOrderMs = vms.reduce(
+      (sum, { spec: { startRule } }) => sum + (startRule ? settings.orderMs + startRule.delayMs : 0),
+      0,
+    );
     const waitsMs = (hasRejoined ? settings.coldStartMs : 0) + (hasOrder ? settings.orderMs : 0) +
-      settings.homeMs +
+      settings.homeMs + startOrderMs +
       (record.phase !== "running" || starts > 0 ? settings.orderMs : 0);
     const troubles = record.crashes + record.lostHosts.length + record.rounds + record.avoid.length;
     const lateS = events.reduce((sum, { byS = 0 }) => sum + Math.abs(byS), 0);

@@ -3,6 +3,7 @@ import type { HaPolicy } from "../../../../model/cluster/ha_record.ts";
 import type { LeaseTiming } from "../../../../model/lease.ts";
 import type { PlacementRules } from "../../../../model/placement_rules.ts";
 import type { HaSettings } from "../decide/types.ts";
+import type { StartRule } from "../../../../model/definition/start_order.ts";
 
 /** A cluster, and what happens to it. Hosts and VMs are known by their names. Times are whole seconds. */
 
@@ -94,6 +95,7 @@ export interface ScenarioVm {
   readonly host: string;
   readonly memoryMiB: number;
   readonly policy: HaPolicy;
+  readonly startRule?: Pick<StartRule, "order" | "delayMs">;
   readonly rules: PlacementRules;
   /** False if its guest was started before leases were set up. */
   readonly isLeased: boolean;

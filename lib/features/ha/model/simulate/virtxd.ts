@@ -190,6 +190,7 @@ export class Virtxd {
       isBusy: this.isBusyWith(vm),
       holder: world.holderFor(me, vm),
       migratingTo: vm.migration?.to.name,
+      startRule: vm.spec.startRule,
     }));
     const { timing, settings } = world.scenario;
     const member = me.isMember

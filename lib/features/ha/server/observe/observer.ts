@@ -21,6 +21,7 @@ import { LocalGuests } from "./guests.ts";
 import { type HaParts, hostName, tooOld, vmName } from "./parts.ts";
 import { Placers } from "./placer.ts";
 import { QuietRecords } from "./quiet_records.ts";
+import { type StartRule, startRuleOf } from "../../../../model/definition/start_order.ts";
 
 /** How often records are swept, see QuietRecords. Those of VMs in trouble are looked at each time. */
 const SWEEP_MS = 10_000;
@@ -53,6 +54,7 @@ export class Observer {
   readonly #placers: Placers;
   readonly #renewals: Renewals;
   readonly #quiet: QuietRecords;
+  readonly #startRules = new Map<string, StartRule>();
   #sweptAt = -Infinity;
   #settingsAt = -Infinity;
   #leases: ReadonlyMap<string, LeaseHost> = new Map();
@@ -235,7 +237,7 @@ export class Observer {
     if (file === undefined) return void found.delete(uuid);
     found.set(uuid, file);
     const { value: record, generation } = file;
-    if (record === undefined || record.isDisabled) return undefined;
+    if (record === undefined || record.isDisabled) return void this.#startRules.delete(uuid);
     // An operation that ends during the look must not leave the guest's earlier state without its mark.
     const wasBusy = this.#guests.isBusy(uuid);
     const guest = wasBusy ? "unknown" : await this.#guests.of(uuid, record);
@@ -243,7 +245,11 @@ export class Observer {
     const { eviction } = record;
     const isOld = eviction?.isBegun === false && Math.abs(this.#o.clock() - eviction.at) > EVICTION_MS;
     const shown = isOld ? { ...record, eviction: undefined } : record;
-    return { uuid, name: vmName(this.#o, uuid), record: shown, generation, guest, isBusy };
+    // A VM that changes hosts can be missing from the inventory for a moment.
+    const custom = this.#o.inventory.vm(uuid)?.custom;
+    const startRule = custom ? startRuleOf(custom) : this.#startRules.get(uuid) ?? startRuleOf([]);
+    this.#startRules.set(uuid, startRule);
+    return { uuid, name: vmName(this.#o, uuid), record: shown, generation, guest, isBusy, startRule };
   }
 
   /** Whether the record, the leases of the last look and the guest here all agree. */

@@ -139,3 +139,39 @@ Deno.test("the core decides on any observation, even a contradictory one, and ke
     { numRuns: 2_000, seed: 1 },
   );
 });
+
+/** When host a starts app, if db on host b has these records from these seconds on. */
+function startOfApp(
+  course: Readonly<Record<number, Partial<VmView["record"]>>>,
+  haOrder: number = 0,
+): number {
+  const claimed = {
+    ...VM.record,
+    host: "a",
+    phase: "claimed",
+    policy: { ...DEFAULT_HA_POLICY, order: haOrder },
+  } as const;
+  const app = { ...VM, uuid: "app", name: "app", record: claimed, startRule: { order: 2, delayMs: 0 } };
+  let state = INITIAL_STATE;
+  let record = VM.record;
+  for (let second = 0; second < 1_000; second++) {
+    record = { ...record, ...course[second] };
+    const db = { ...VM, record, startRule: { order: 1, delayMs: 200_000 } };
+    const result = step(state, { ...seeing({}), vms: [app, db] }, 1_000 * second);
+    if (result.actions.some(({ kind, vm }) => kind === "start" && vm === "app")) return second;
+    state = result.state;
+  }
+  return Infinity;
+}
+
+Deno.test("among equal HA orders, a VM waits for the start order and delay, but not for a failure", () => {
+  const starting = { phase: "starting", attempts: 1 } as const;
+  const restarted = { 0: starting, 5: { phase: "running" } } as const;
+  assert.equal(startOfApp(restarted), 205);
+  assert.equal(startOfApp({}), 0, "db was never down");
+  assert.equal(startOfApp(restarted, -1), 0, "the HA order comes first");
+  assert.equal(startOfApp({ 0: starting, 4: { attempts: 2 } }), 4, "its start has failed");
+  assert.equal(startOfApp({ 0: { ...starting, avoid: ["c"] } }), 0, "it has failed on another host");
+  assert.equal(startOfApp({ ...restarted, 9: { phase: "claimed", crashes: 1 } }), 9, "it has crashed");
+  assert.equal(startOfApp({ 0: starting }), 120, "its start hangs");
+});
