@@ -41,7 +41,7 @@ import { Forwarder } from "./pipeline/forwarder.ts";
 import { RequestPipeline } from "./pipeline/request_pipeline.ts";
 import { Routing } from "./pipeline/routing.ts";
 import { addGuestOperations } from "./routes/vms/guests.ts";
-import { addBatchOperation } from "./routes/vms/batches.ts";
+import { addBatchOperations } from "./routes/vms/batches.ts";
 import { addRunstateOperations } from "./routes/vms/runstates.ts";
 import { addServiceOperations, type ServiceOptions } from "./routes/service.ts";
 import { addProblemOperations, type ProblemUseCases } from "./routes/problems.ts";
@@ -64,6 +64,8 @@ import { LONG_WORK_MS } from "../model/limits.ts";
 import { addStorageRoutes, type StorageServices } from "./storage_routes.ts";
 import type { RemoteVms } from "../vm/ownership/remote_vms.ts";
 import { addRemoteVmOperations } from "./routes/vms/remote_vms.ts";
+import { Batches } from "./batches/batches.ts";
+import { inBackground } from "../std/background.ts";
 
 /** How long another host may take to answer a read, and a change that writes no disk. */
 const READ_MS = 10_000;
@@ -211,9 +213,20 @@ export function createApp(o: ApiOptions): Api {
       ((listener) => new OperationRelay({ inventory, others, hostUuid, listener, log })),
   });
   const gateway = new ConsoleGateway({ log, clock, metrics, routing, forwarder, vmHosts });
+  const stopping = new AbortController();
+  const batches = new Batches({
+    operations,
+    inventory,
+    clock,
+    access: o.access,
+    send: (request, connection) => pipeline.fetch(request, connection),
+    isReady: () => o.readiness().ready && o.unsure?.() === undefined,
+    stopping: stopping.signal,
+  });
   const api: RouteContext = {
     endpoints,
     tracking,
+    batchRules: batches.ruleSources,
     forwarder,
     gateway,
     inventory,
@@ -229,12 +242,7 @@ export function createApp(o: ApiOptions): Api {
   };
   addVmOperations(endpoints, { vms, tracking, hosts: o.hosts, vmHosts });
   addRunstateOperations(endpoints, { vms, tracking });
-  const stopping = new AbortController();
-  addBatchOperation(endpoints, {
-    tracking,
-    send: (request, connection) => pipeline.fetch(request, connection),
-    stopping: stopping.signal,
-  });
+  addBatchOperations(endpoints, { tracking, batches, operations, inventory, hostUuid, forwarder, others });
   addGuestOperations(endpoints, { vms, clock });
   const isPrototype = (host: string) => cluster?.member(host)?.peer.prototype ?? false;
   addInventoryOperations(endpoints, {
@@ -295,6 +303,7 @@ export function createApp(o: ApiOptions): Api {
     unsure,
     inner: (exchange) => endpoints.fetch(exchange),
   });
+  inBackground(batches.resumeAll());
   return {
     fetch: (request, connection) => pipeline.fetch(request, connection),
     hangUp() {

@@ -11,11 +11,14 @@ import type { Endpoints } from "./pipeline/endpoints.ts";
 import type { Forwarder } from "./pipeline/forwarder.ts";
 import type { Tracking } from "./pipeline/tracking.ts";
 import type { SchedulingUseCases } from "./routes/placement.ts";
+import type { Batches } from "./batches/batches.ts";
 
 /** What a group of routes gets from the API. */
 export interface RouteContext {
   readonly endpoints: Endpoints;
   readonly tracking: Tracking;
+  /** Where a batch with this route finds the start order, if not in the inventory. */
+  readonly batchRules: Batches["ruleSources"];
   readonly forwarder: Forwarder;
   readonly gateway: ConsoleGateway;
   readonly inventory: Inventory;

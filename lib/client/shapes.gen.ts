@@ -38,8 +38,9 @@ export const SHAPES: Readonly<Record<string, string | Readonly<Record<string, st
   BackupTest: { time: "number", passed: "boolean", seconds: "number", reason: "string", screenshot: "boolean" },
   BackupTransfer: { snapshot: "string", bytes: "number" },
   BackupVerification: { verified: "string[]", unchecked: "string[]" },
-  BatchOutcome: { uuid: "string", warning: "string?", error: "Problem?" },
+  BatchOutcome: { uuid: "string", index: "number?", state: "string?", operation: "string?", progress: "OperationProgress?", result: "unknown?", movedfrom: "string?", off: "boolean?", warning: "string?", error: "Problem?" },
   BatchResult: { items: "BatchOutcome[]" },
+  BatchStatus: { id: "string", by: "string?", state: "string", error: "Problem?", waitsfor: "string?", cursor: "string", items: "BatchOutcome[]" },
   BrokenLease: { holder: "LeaseHost?" },
   CaBackup: { made: "number", current: "boolean" },
   CaHolder: { uuid: "string", name: "string", state: "string" },
@@ -355,6 +356,8 @@ export const ANSWERS: { readonly [Route in keyof api.Routes]?: string } = {
   "POST /vms/{uuid}/runstate/migrate?dry_run=true": "MigrationVerdict[]",
   "GET /vms/{uuid}/runstate/migrate": "MigrationInfo",
   "POST /batches?dry_run=true": "BatchResult",
+  "GET /batches/{uuid}": "BatchStatus",
+  "PUT /batches/{uuid}": "BatchStatus",
   "GET /vms/{uuid}/guest": "GuestInfo",
   "GET /hosts/{uuid}/addresses": "GuestAddresses",
   "GET /vms/{uuid}/runstate": "VmRunstate",
@@ -519,7 +522,7 @@ export const ANSWERS: { readonly [Route in keyof api.Routes]?: string } = {
 
 export interface Shapes {
   AddressSet: api.AddressSet; AddressSetListAnswer: api.AddressSetListAnswer; AddressSetObjectListAnswer: api.AddressSetObjectListAnswer; AddressSetObjectListAnswerItem: api.AddressSetObjectListAnswerItem; AllowedDevices: api.AllowedDevices; AuditCopy: api.AuditCopy; AuditCopyList: api.AuditCopyList; AuditEntry: api.AuditEntry; AuditList: api.AuditList;
-  Backup: api.Backup; BackupAdoption: api.BackupAdoption; BackupDisk: api.BackupDisk; BackupFiles: api.BackupFiles; BackupFilesystem: api.BackupFilesystem; BackupJob: api.BackupJob; BackupJobKeep: api.BackupJobKeep; BackupJobList: api.BackupJobList; BackupJobListUncoveredItem: api.BackupJobListUncoveredItem; BackupJobObjectListAnswer: api.BackupJobObjectListAnswer; BackupJobObjectListAnswerItem: api.BackupJobObjectListAnswerItem; BackupJobSelector: api.BackupJobSelector; BackupJobSelectorCustom: api.BackupJobSelectorCustom; BackupList: api.BackupList; BackupTarget: api.BackupTarget; BackupTargetAdded: api.BackupTargetAdded; BackupTargetChecked: api.BackupTargetChecked; BackupTargetKeep: api.BackupTargetKeep; BackupTargetList: api.BackupTargetList; BackupTargetObjectListAnswer: api.BackupTargetObjectListAnswer; BackupTargetObjectListAnswerItem: api.BackupTargetObjectListAnswerItem; BackupTest: api.BackupTest; BackupTransfer: api.BackupTransfer; BackupVerification: api.BackupVerification; BatchOutcome: api.BatchOutcome; BatchResult: api.BatchResult; BrokenLease: api.BrokenLease;
+  Backup: api.Backup; BackupAdoption: api.BackupAdoption; BackupDisk: api.BackupDisk; BackupFiles: api.BackupFiles; BackupFilesystem: api.BackupFilesystem; BackupJob: api.BackupJob; BackupJobKeep: api.BackupJobKeep; BackupJobList: api.BackupJobList; BackupJobListUncoveredItem: api.BackupJobListUncoveredItem; BackupJobObjectListAnswer: api.BackupJobObjectListAnswer; BackupJobObjectListAnswerItem: api.BackupJobObjectListAnswerItem; BackupJobSelector: api.BackupJobSelector; BackupJobSelectorCustom: api.BackupJobSelectorCustom; BackupList: api.BackupList; BackupTarget: api.BackupTarget; BackupTargetAdded: api.BackupTargetAdded; BackupTargetChecked: api.BackupTargetChecked; BackupTargetKeep: api.BackupTargetKeep; BackupTargetList: api.BackupTargetList; BackupTargetObjectListAnswer: api.BackupTargetObjectListAnswer; BackupTargetObjectListAnswerItem: api.BackupTargetObjectListAnswerItem; BackupTest: api.BackupTest; BackupTransfer: api.BackupTransfer; BackupVerification: api.BackupVerification; BatchOutcome: api.BatchOutcome; BatchResult: api.BatchResult; BatchStatus: api.BatchStatus; BrokenLease: api.BrokenLease;
   CaBackup: api.CaBackup; CaHolder: api.CaHolder; CaNextExpiry: api.CaNextExpiry; CaProblem: api.CaProblem; CaStatus: api.CaStatus; CapacityPlan: api.CapacityPlan; CapacityPlanHomeles: api.CapacityPlanHomeles; ChapBinding: api.ChapBinding; ClusterCpu: api.ClusterCpu; ClusterCpuHost: api.ClusterCpuHost; ClusterHistory: api.ClusterHistory; ClusterObject: api.ClusterObject; ClusterObjectHost: api.ClusterObjectHost; ClusterProblem: api.ClusterProblem; ClusterProblemHost: api.ClusterProblemHost; ClusterProblemList: api.ClusterProblemList; ClusterProblemSubject: api.ClusterProblemSubject; Consistency: api.Consistency; Cpuarch: api.Cpuarch;
   Death: api.Death; Defaults: api.Defaults; DefaultsPreset: api.DefaultsPreset; DefinitionIssue: api.DefinitionIssue; DefinitionVerdict: api.DefinitionVerdict; DiskBus: api.DiskBus; DiskDevice: api.DiskDevice; DiskManagement: api.DiskManagement; DiskProvisioning: api.DiskProvisioning; DiskUsage: api.DiskUsage; DiskUsageList: api.DiskUsageList; Drain: api.Drain; DrainSettings: api.DrainSettings; DrainVm: api.DrainVm;
   EditStep: api.EditStep; EmptiedTrash: api.EmptiedTrash; EmptiedTrashLeftItem: api.EmptiedTrashLeftItem; ErrorCode: api.ErrorCode; Extent: api.Extent; Extents: api.Extents;

@@ -246,6 +246,8 @@ export async function recoverVms(
       await identity.renew();
       await files.whileAnswering(vms.recover());
       seals?.recovered();
-      await operations.settle((...interrupted) => vms.resumeOperation(...interrupted));
+      // Batches send requests, so the API resumes them.
+      await operations.settle((...interrupted) => vms.resumeOperation(...interrupted), ({ op }) =>
+        op !== "VmBatch");
     }));
 }

@@ -53,10 +53,12 @@ export interface BackupTestOptions { readonly host?: string | undefined; readonl
 export interface BackupTransfer { readonly snapshot: string; readonly bytes: number }
 export interface BackupUploadOptions { readonly target: string; readonly name: string }
 export interface BackupVerification { readonly verified: readonly string[]; readonly unchecked: readonly string[] }
-export interface Batch { readonly route: "POST /vms/{uuid}/runstate/boot" | "DELETE /vms/{uuid}/runstate/boot" | "POST /vms/{uuid}/runstate/restart" | "POST /vms/{uuid}/runstate/reset" | "POST /vms/{uuid}/runstate/pause" | "DELETE /vms/{uuid}/runstate/pause" | "POST /vms/{uuid}/runstate/migrate" | "DELETE /vms/{uuid}"; readonly items: readonly BatchItem[]; readonly parallel?: number | undefined; readonly stoponerror?: boolean | undefined }
-export interface BatchItem { readonly uuid: string; readonly body?: Readonly<Record<string, unknown>> | undefined }
-export interface BatchOutcome { readonly uuid: string; readonly warning?: string | undefined; readonly error?: Problem | undefined }
+export interface Batch { readonly route: "POST /vms/{uuid}/runstate/boot" | "DELETE /vms/{uuid}/runstate/boot" | "POST /vms/{uuid}/runstate/restart" | "POST /vms/{uuid}/runstate/pause" | "DELETE /vms/{uuid}/runstate/pause" | "POST /vms/{uuid}/runstate/migrate" | "POST /vms/{uuid}/runstate/reset" | "DELETE /vms/{uuid}" | "POST /vms/{uuid}/switchover" | "POST /replicas/{uuid}/promote"; readonly items: readonly BatchItem[]; readonly parallel?: number | undefined; readonly stoponerror?: boolean | undefined; readonly ordered?: boolean | undefined; readonly untiloff?: boolean | undefined; readonly retries?: number | undefined; readonly paused?: boolean | undefined; readonly resume?: boolean | undefined }
+export interface BatchControl { readonly mode: "run" | "pause" | "stop" }
+export interface BatchItem { readonly uuid: string; readonly body?: Readonly<Record<string, unknown>> | undefined; readonly route?: "POST /vms/{uuid}/runstate/boot" | "DELETE /vms/{uuid}/runstate/boot" | "POST /vms/{uuid}/runstate/restart" | "POST /vms/{uuid}/runstate/pause" | "DELETE /vms/{uuid}/runstate/pause" | "POST /vms/{uuid}/runstate/migrate" | "POST /vms/{uuid}/runstate/reset" | "DELETE /vms/{uuid}" | "POST /vms/{uuid}/switchover" | "POST /replicas/{uuid}/promote" | undefined; readonly place?: "auto" | "best" | undefined; readonly host?: string | undefined; readonly stage?: number | undefined }
+export interface BatchOutcome { readonly uuid: string; readonly index?: number | undefined; readonly state?: "waiting" | "running" | "stopping" | "completed" | "failed" | "skipped" | undefined; readonly operation?: string | undefined; readonly progress?: OperationProgress | undefined; readonly result?: unknown | undefined; readonly movedfrom?: string | undefined; readonly off?: boolean | undefined; readonly warning?: string | undefined; readonly error?: Problem | undefined }
 export interface BatchResult { readonly items: readonly BatchOutcome[] }
+export interface BatchStatus { readonly id: string; readonly by?: string | undefined; readonly state: "running" | "completed" | "failed" | "cancelled"; readonly error?: Problem | undefined; readonly waitsfor?: string | undefined; readonly cursor: string; readonly items: readonly BatchOutcome[] }
 export interface BrokenLease { readonly holder?: LeaseHost | undefined }
 export interface CaBackup { readonly made: number; readonly current: boolean }
 export interface CaCertificate { readonly certificate: string }
@@ -490,6 +492,8 @@ export interface Routes {
   "DELETE /vms/{uuid}/runstate/migrate": { uuid: string; answer: unknown };
   "POST /batches": { body: Batch; answer: unknown };
   "POST /batches?dry_run=true": { body: Batch; answer: BatchResult };
+  "GET /batches/{uuid}": { uuid: string; query?: { since?: string }; answer: BatchStatus };
+  "PUT /batches/{uuid}": { uuid: string; body: BatchControl; answer: BatchStatus };
   "GET /vms/{uuid}/guest": { uuid: string; answer: GuestInfo };
   "POST /vms/{uuid}/guest/password": { uuid: string; body: GuestPassword; answer: unknown };
   "POST /vms/{uuid}/guest/sshkeys": { uuid: string; body: GuestKeys; answer: unknown };

@@ -222,6 +222,10 @@ Deno.test("a guest that does not shut down: what was asked for is told, and how 
 Deno.test("a server that does not answer keeps nobody who wants to leave", async () => {
   await using desk = await TerminalDesk.set(TWELVE);
   desk.isMute = true;
+  const unanswered = await desk.sh("virtx vm start --selector name=vm --timeout 5s");
+  assert.deepEqual([unanswered.code, unanswered.stderr], [75, "12 not begun.\n"]);
+  await desk.away();
+  await desk.serve({ hasBatches: false });
   await using terminal = await desk.terminal();
   await terminal.command("virtx vm start --selector name=vm --parallel 2");
   await terminal.shows(/Starting vm02 +([3-9]|\d\d)s/); // too long for an answer that may soon come

@@ -25,7 +25,7 @@ export interface TrackedRequest {
 /** A change and its answers. */
 export interface Change<Result> {
   /** Carries out the change. Resolves with plain JSON data. */
-  run(vm: string, control: WorkflowControl): Promise<Result>;
+  run(vm: string, control: WorkflowControl, operation: string): Promise<Result>;
   answer(result: Result): Response;
   /**
    * Whether it needs the shared storage. While the storage hangs, the change is not begun. If one has begun,
@@ -68,14 +68,15 @@ export class Tracking {
     if (refusal) throw VirtxError.wrap(refusal, `Cannot ${purpose}`);
     const { respondAsync, waitMs } = ticket.preference;
     const vm = request.uuid === "" ? crypto.randomUUID() : request.uuid;
+    const id = this.#idFor(ticket);
     const run = this.#operations.run({
-      id: this.#idFor(ticket),
+      id,
       op: ticket.op,
       action: ticket.action,
       vm,
       ...(principal && { by: nameOf(principal) }),
       ...ticket.idempotency,
-    }, (control) => change.run(vm, control));
+    }, (control) => change.run(vm, control, id));
     ticket.begun(run.operation.id);
     // A client that does not wait can look up the outcome.
     const answer = awaitedLater(this.#answerOf(run, change));

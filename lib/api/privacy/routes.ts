@@ -4,6 +4,7 @@
  * refused, so a new operation is safe until it is listed here.
  */
 import type {
+  BatchStatus,
   ClusterProblemList,
   Drain,
   FirewallStatus,
@@ -48,7 +49,7 @@ const OWN_VM = `
 
 /** TokenGuard confines them to the user's VMs and data, and they answer with nothing else. */
 const CONFINED = `
-  VmCreate VmLaunch VmBatch VmImportOva OvaGet OperationCancel TrashRestore TrashUndo
+  VmCreate VmLaunch VmBatch BatchControl VmImportOva OvaGet OperationCancel TrashRestore TrashUndo
   UploadGet UploadPut UploadDelete UploadPrune ImageAdd ImageDelete StackLock StackLockRenew StackUnlock
   BackupVerify BackupExtents BackupTest BackupScreenshot BackupConfig BackupData BackupRestore
   PortForwardCreate PortForwardSet PortForwardDelete`;
@@ -79,6 +80,10 @@ const FILTERS: Readonly<Record<string, NonNullable<PrivacyRule["json"]>>> = {
   OperationGet(operation: TrackedOperation, view) {
     if (view.hasOperation(operation)) return operation;
     throw unknownOperation(operation.id);
+  },
+  BatchGet(batch: BatchStatus, view) {
+    if (view.hasOperation(batch)) return batch;
+    throw unknownOperation(batch.id);
   },
   OperationList: (list: OperationList, view) => ({
     ...list,

@@ -50,7 +50,7 @@ const OperationListQuery = z.strictObject({
 /** Operations that look up, list and cancel operations. */
 export function addOperationOperations(endpoints: Endpoints, o: OperationLookup): void {
   const { operations, inventory } = o;
-  const hostOf = ({ uuid }: { readonly uuid: string }) => hostOfId(uuid, hostUuids(inventory));
+  const hostOf = hostOfOperation(inventory);
 
   endpoints.add({
     id: "OperationGet",
@@ -125,8 +125,19 @@ export function addOperationOperations(endpoints: Endpoints, o: OperationLookup)
   });
 }
 
+/** Finds the host of the operation in a request's path. */
+export function hostOfOperation(
+  inventory: Inventory,
+): (input: { readonly uuid: string }) => string | undefined {
+  return ({ uuid }) => hostOfId(uuid, hostUuids(inventory));
+}
+
 /** Returns who requested an operation, or undefined if that is unknown. Asks the operation's host. */
-async function starterOf(o: OperationLookup, id: string, signal: AbortSignal): Promise<string | undefined> {
+export async function starterOf(
+  o: OperationLookup,
+  id: string,
+  signal: AbortSignal,
+): Promise<string | undefined> {
   const host = hostOfId(id, hostUuids(o.inventory));
   if (host === undefined || host === o.hostUuid) return o.operations.get(id)?.by;
   const answer = await o.forwarder.read(host, `/operations/${id}`, ANSWER_MS, signal);

@@ -40,11 +40,20 @@ export async function execute(
           uuid: step.uuid ?? newVms.get(step.name) ?? "",
         }));
       if (vms.length === 0) continue;
-      const act = async (vm: (typeof vms)[number], options: ChangeOptions): Promise<Outcome> => {
+      type Target = (typeof vms)[number];
+      const act = async (vm: Target, options: ChangeOptions): Promise<Outcome> => {
+        await lock.confirm();
+        return await vm.step.phases[phase]?.(options) ??
+          { vm, said: "", operation: undefined, state: "completed" };
+      };
+      const around = async (
+        vm: Target,
+        work: () => Promise<Outcome>,
+        options: ChangeOptions,
+      ): Promise<Outcome> => {
         const { step } = vm, before = progress.get(step)?.said ?? "";
         try {
-          await lock.confirm();
-          const { said = "", operation } = await step.phases[phase]?.(options) ?? {};
+          const { said, operation } = await work();
           const state = PHASES.findLast((one) => step.phases[one]) === phase ? "completed" : "cancelled";
           progress.set(step, { state, said: before ? `${before}; ${said}` : said });
           if (state === "completed") finished++;
@@ -68,9 +77,13 @@ export async function execute(
         input,
         cluster,
         vms,
+        around,
+        changeOf: ({ step }: Target) => step.phases[phase]?.change?.(),
         ...["create", "claim"].includes(phase) && { parallel: 1 },
       };
-      const done = phase === "start" || phase === "stop" ? doInOrder(bulk, phase, act) : doEach(bulk, act);
+      const isOrdered = phase === "start" || phase === "stop";
+      if (isOrdered) await lock.confirm();
+      const done = isOrdered ? doInOrder(bulk, phase, act) : doEach(bulk, act);
       const code = await done.catch((error) => {
         // doEach throws the failure of a single step.
         const failed = vms.find(({ step }) => progress.get(step)?.error === error);

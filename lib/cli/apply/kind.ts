@@ -15,6 +15,7 @@ import type { Entry } from "./files.ts";
 export { diffFields } from "../definition/diff_fields.ts";
 import { remoteVmsOf } from "../../client/remote_vms.ts";
 import type { RemoteVm } from "../../model/api.gen.ts";
+import type { BatchedChange } from "../changes/batch_task.ts";
 
 /** An object as files write it, without its kind and name. */
 export type Fields = Readonly<Record<string, unknown>>;
@@ -72,7 +73,11 @@ export const PHASES = [
   "protect", // enables HA
 ] as const;
 export type Phase = (typeof PHASES)[number];
-export type Action = (options: ChangeOptions) => Promise<Outcome>;
+export interface Action {
+  (options: ChangeOptions): Promise<Outcome>;
+  /** The same as one request, so that the server can run the whole phase. */
+  readonly change?: () => BatchedChange;
+}
 
 /** An object that another one refers to. */
 export interface Need {

@@ -15,13 +15,21 @@ import { allDisks, ownsStorage } from "../../model/vm.ts";
 import { isSameData } from "../../std/json.ts";
 import { once } from "../../std/once.ts";
 import { allWarnings, carryOut, type Change, type ChangeOptions } from "../changes/change.ts";
-import { startSomewhere } from "../changes/host_choice.ts";
+import { placed, startSomewhere } from "../changes/host_choice.ts";
 import type { Outcome } from "../changes/outcome.ts";
-import { starting, stopping, stopWithin } from "../changes/power.ts";
+import { starting, stopping, stoppingWithin, stopWithin } from "../changes/power.ts";
 import { trashOf } from "../changes/update.ts";
 import { definitionTree } from "../definition/print.ts";
 import { durationOf } from "../output/units.ts";
-import { diffFields, type Fields, type OpenKind, requireNone, type Site, type Step } from "./kind.ts";
+import {
+  type Action,
+  diffFields,
+  type Fields,
+  type OpenKind,
+  requireNone,
+  type Site,
+  type Step,
+} from "./kind.ts";
 import { planCreation, planUpdate, type VmStep, withStack } from "./vm_definition.ts";
 import { VmFiles } from "./vm_file.ts";
 import { policyFields, readVmState, type VmState } from "./vm_state.ts";
@@ -35,10 +43,13 @@ export function openVms(site: Site): OpenKind {
   const files = new VmFiles(site);
   const trash = once(() => deletedVms(site));
   const patienceMs = durationOf(input.string("force-after"), "--force-after");
-  const stop = (vm: Named, options: ChangeOptions): Promise<Outcome> =>
-    patienceMs === undefined
-      ? carryOut(stopping(vm, 0, cluster), options)
-      : stopWithin(patienceMs, vm, options);
+  const stop = (vm: Named): Action => {
+    const change = (): Change =>
+      patienceMs === undefined ? stopping(vm, 0, cluster) : stoppingWithin(patienceMs, vm);
+    const act: Action = (options) =>
+      patienceMs === undefined ? carryOut(change(), options) : stopWithin(patienceMs, vm, options);
+    return Object.assign(act, { change });
+  };
   // A token for certain hosts has to ask for each VM.
   const protectedVms = once(async () =>
     (await user()).scope?.hosts
@@ -138,21 +149,22 @@ export function openVms(site: Site): OpenKind {
       (runstate === Runstate.migrating && state === "stopped");
     const move = state && (isUnsettled ? "wait" : stepTowards(state, runstate));
     if (move) changes.push({ field: "state", before: now ? runstateWord(runstate) : "", after: state });
-    if (move === "stop") phases.stop = (options) => stop(vm(), options);
+    if (move === "stop") phases.stop = stop(vm());
     else if (move) {
-      phases.start = async (options) => {
+      const listed = move === "resume" ? undefined : byName.get(name)?.[0];
+      const request = (): Change => {
         if (move === "wait") throw new VirtxError("unavailable", `its state is ${runstateWord(runstate)}`);
-        const listed = byName.get(name)?.[0];
-        if (move === "resume") {
-          return await carryOut(
-            change(vm(), requestFor("DELETE /vms/{uuid}/runstate/pause", vm()), "resumed"),
-            options,
-          );
-        }
-        return await (listed
-          ? startSomewhere(listed, starting(vm()), { directory, pinned: undefined }, options)
-          : carryOut(starting(vm()), options));
+        return move === "resume"
+          ? change(vm(), requestFor("DELETE /vms/{uuid}/runstate/pause", vm()), "resumed")
+          : starting(vm());
       };
+      const start: Action = async (options) =>
+        await (listed
+          ? startSomewhere(listed, request(), { directory, pinned: undefined }, options)
+          : carryOut(request(), options));
+      phases.start = Object.assign(start, {
+        change: () => listed ? placed(request(), directory.hostName) : request(),
+      });
     }
 
     const policy = now && ha !== undefined ? await policyOf(now.uuid, ha) : undefined;
@@ -220,7 +232,7 @@ export function openVms(site: Site): OpenKind {
         if (warning) site.warn(`vm/${name}: ${warning}`);
       },
       phases: {
-        stop: isOff ? undefined : (options) => stop(vm, options),
+        stop: isOff ? undefined : stop(vm),
         change: prune,
       },
     };

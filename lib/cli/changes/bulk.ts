@@ -13,6 +13,8 @@ import { carryOut, type Change, type ChangeOptions, isNoWait } from "./change.ts
 import { type Outcome, OUTCOME_VIEW, outcomeLineWithOperation, tally } from "./outcome.ts";
 import { Detached, type Stage } from "./task.ts";
 import { Tracker } from "./tracker.ts";
+import { type BatchWork, runAsBatch } from "./batch.ts";
+import { Interrupted } from "../core/interrupts.ts";
 
 /** How many changes run at a time by default, and at most. */
 const PARALLEL = 8;
@@ -25,6 +27,10 @@ export interface BulkOptions<T extends Named = Named> {
   readonly vms: readonly T[];
   /** Changes at a time, unless --parallel is given. */
   readonly parallel?: number;
+  /** The action as one request for each VM. The server then carries it out, if it can. */
+  readonly changeOf?: BatchWork<T>["changeOf"];
+  /** Wraps the work on each VM, whoever carries it out. */
+  readonly around?: (vm: T, work: () => Promise<Outcome>, options: ChangeOptions) => Promise<Outcome>;
 }
 
 /**
@@ -38,15 +44,25 @@ export async function changeEach<T extends Named>(
   o: BulkOptions<T>,
   changeOf: (vm: T) => Change,
 ): Promise<ExitCode> {
-  return await doEach(o, (vm, options) => carryOut(changeOf(vm), options));
+  return await doEach({ ...o, changeOf }, (vm, options) => carryOut(changeOf(vm), options));
 }
 
-/** As {@link changeEach}, for actions that are more than one change. */
+/** The order of the client's own loop. */
+export interface Sequence<T extends Named> {
+  readonly vms: readonly T[];
+  readonly inTurn: NonNullable<BulkOptions<T>["around"]>;
+}
+
+/**
+ * As {@link changeEach}, for actions that are more than one change.
+ * @param order makes a batch follow the start order. It is only called if there is no batch
+ */
 export async function doEach<T extends Named>(
   o: BulkOptions<T>,
   act: (vm: T, options: ChangeOptions) => Promise<Outcome>,
+  order?: () => Promise<Sequence<T>>,
 ): Promise<ExitCode> {
-  const { context, input, cluster, vms } = o;
+  const { context, input, cluster, vms, changeOf, around = (_vm, work) => work() } = o;
   const rest = new Set(vms);
   const outcomes: Outcome[] = [];
   let interrupted = false;
@@ -56,13 +72,26 @@ export async function doEach<T extends Named>(
       pending: () => rest.size,
     });
     const options: ChangeOptions = { context, cluster, tracker, noWait: isNoWait(input) };
-    await forEachConcurrently(parallel(o), vms, async (vm) => {
-      if (!await tracker.mayBegin()) return;
+    const onTurn = async (vm: T, work: () => Promise<Outcome>): Promise<void> => {
       rest.delete(vm);
-      const outcome = await attempt(vm, () => act(vm, options));
+      const outcome = await attempt(vm, work);
       outcomes.push(outcome);
       if (vms.length > 1 || outcome.error === undefined) report(outcome, options);
-    });
+    };
+    const isDone = changeOf && await runAsBatch({
+      vms,
+      changeOf,
+      parallel: parallel(o),
+      ordered: order !== undefined,
+      onTurn: (vm, follow) => onTurn(vm, () => around(vm, follow, options)),
+    }, options).catch((error) => error instanceof Interrupted || Promise.reject(error));
+    if (!isDone && !context.signal.aborted) {
+      const sequence = await order?.();
+      await forEachConcurrently(parallel(o), sequence?.vms ?? vms, async (vm) => {
+        const work = (): Promise<Outcome> => around(vm, () => act(vm, options), options);
+        if (await tracker.mayBegin()) await onTurn(vm, () => sequence?.inTurn(vm, work, options) ?? work());
+      });
+    }
     interrupted = tracker.interrupted;
   }
   const all = [...outcomes, ...Array.from(rest, unbegun)];

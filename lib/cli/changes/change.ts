@@ -9,8 +9,9 @@ import { warningIn } from "../../http/warning.ts";
 import type { Context } from "../core/command.ts";
 import type { Input } from "../core/input.ts";
 import type { Outcome } from "./outcome.ts";
-import type { FollowUp } from "./task.ts";
+import type { FollowUp, Task } from "./task.ts";
 import type { Tracker } from "./tracker.ts";
+import type { VirtxError } from "../../model/error.ts";
 
 /** Lets the server wait up to a second for the end of the change, which saves a second request. */
 const PREFER_SOON = "respond-async, wait=1";
@@ -66,7 +67,7 @@ export async function carryOut(
   change: Change,
   { context, cluster, tracker, noWait }: ChangeOptions,
 ): Promise<Outcome> {
-  const { vm, title, ifMatch, after } = change;
+  const { vm, title, ifMatch } = change;
   return await tracker.track(title, async (task) => {
     context.signal.throwIfAborted();
     task.stage = { kind: "requested" };
@@ -88,35 +89,56 @@ export async function carryOut(
       : change.hasSteps && operation !== undefined && reply.headers.has("warning")
       ? await cluster.operation(operation)
       : undefined;
-    const undone = followed?.error;
     const result = followed ? followed.result : resultOf(reply);
-    const warning = undone
-      ? followed?.warning.replace(undone.message, "").replace(/; $/, "") ?? ""
-      : followed?.warning || warningIn(reply.headers);
-    const outcome = {
-      vm,
-      said: change.done(result, warning),
-      shown: change.shown?.(warning),
-      details: {
-        warning: allWarnings(result, warning).join("; ") || null,
-        ...change.details?.(result),
-      },
-      operation,
-      undone,
-      state: "completed",
-    } as const;
-    if (after === undefined) return outcome;
-    task.stage = { kind: "done", followUp: after.followUp };
-    const { signal: skipped } = task.skipped;
-    try {
-      skipped.throwIfAborted();
-      await after.until(AbortSignal.any([context.signal, skipped]));
-    } catch (error) {
-      const isAborted = [context.signal, skipped].some(({ aborted, reason }) => aborted && reason === error);
-      if (after.followUp !== undefined || !isAborted) throw error;
-    }
-    return outcome;
+    const warning = followed?.warning || warningIn(reply.headers);
+    return await conclude(change, { operation, result, warning, error: followed?.error }, task, context);
   });
+}
+
+/** How a change has completed. */
+interface Completion {
+  readonly operation: string | undefined;
+  readonly result?: unknown;
+  readonly warning: string;
+  /** Why a step after it failed. The warning says so, too. */
+  readonly error: VirtxError | undefined;
+}
+
+/** Describes a completed change, and waits for what follows from it. */
+export async function conclude(
+  change: Change,
+  completion: Completion,
+  task: Task,
+  context: Context,
+): Promise<Outcome> {
+  const { vm, after } = change;
+  const { operation, result, error: undone } = completion;
+  const warning = undone
+    ? completion.warning.replace(undone.message, "").replace(/; $/, "")
+    : completion.warning;
+  const outcome = {
+    vm,
+    said: change.done(result, warning),
+    shown: change.shown?.(warning),
+    details: {
+      warning: allWarnings(result, warning).join("; ") || null,
+      ...change.details?.(result),
+    },
+    operation,
+    undone,
+    state: "completed",
+  } as const;
+  if (after === undefined) return outcome;
+  task.stage = { kind: "done", followUp: after.followUp };
+  const { signal: skipped } = task.skipped;
+  try {
+    skipped.throwIfAborted();
+    await after.until(AbortSignal.any([context.signal, skipped]));
+  } catch (error) {
+    const isAborted = [context.signal, skipped].some(({ aborted, reason }) => aborted && reason === error);
+    if (after.followUp !== undefined || !isAborted) throw error;
+  }
+  return outcome;
 }
 
 /** The result of a change that was done before the answer, in the form of an operation's result. */

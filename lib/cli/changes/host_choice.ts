@@ -5,14 +5,14 @@ import { ifAnswered } from "../../client/optional.ts";
 import type { VmItem } from "../../client/vms.ts";
 import type { MigrationVerdict } from "../../model/api.gen.ts";
 import { OFF } from "../../model/cluster/desired_state.ts";
-import { VirtxError } from "../../model/error.ts";
 import { COLD_MIGRATION, type Vmdef } from "../../model/vm.ts";
 import { chosenHost } from "../../placement/host_choice.ts";
 import { carryOut, type Change, type ChangeOptions } from "./change.ts";
 import { migrating } from "./migration.ts";
 import type { Outcome } from "./outcome.ts";
 import { tryWorkflow } from "./workflow.ts";
-import type { HostItem } from "../../client/hosts.ts";
+import { mayLackMemory, startPlaced } from "../../placement/placed_start.ts";
+import type { BatchedChange } from "./batch_task.ts";
 
 /** See {@link chosenHost}. Undefined also if the server cannot rank hosts. */
 export async function hostForNewVm(cluster: Cluster, vmdef: Vmdef): Promise<MigrationVerdict | undefined> {
@@ -20,17 +20,27 @@ export async function hostForNewVm(cluster: Cluster, vmdef: Vmdef): Promise<Migr
   return chosenHost((await ifAnswered(ranking))?.items ?? [], vmdef.name);
 }
 
-/** By the list of hosts, which may be behind. So it is also true if not all of the host's VMs could run. */
-function mayLackMemory(
-  { memoryavailable, memoryheadroom = Infinity, memorytotal }: HostItem,
-  memoryMiB: number,
-): boolean {
-  return memoryavailable < 0 || memoryMiB > Math.min(memoryheadroom, memorytotal || Infinity);
+/** A start for a batch, which places the VM. @param pinned the UUID of the host on which it must start */
+export function placed(start: Change, hostName: Finder["hostName"], pinned?: string): BatchedChange {
+  return {
+    ...start,
+    placement: pinned === undefined ? { place: "auto" } : { host: pinned },
+    moved(from) {
+      const move = migrating(
+        { ...start.vm, host: from },
+        { ...COLD_MIGRATION, host: pinned ?? "" },
+        hostName,
+      );
+      return {
+        ...move,
+        done: (result, warning) => `${move.done(result, warning)}, and ${start.done(undefined, "")}`,
+      };
+    },
+  };
 }
 
 /**
- * Starts a VM. It first moves to the best other host if its own lacks the memory, or refuses it because of
- * maintenance or a rule. Otherwise it stays.
+ * Starts a VM without a batch; see {@link startPlaced}.
  * @param pinned the UUID of the host on which it must start
  * @param isTight whether other starts may have taken the memory that the list of hosts shows
  */
@@ -60,23 +70,15 @@ export async function startSomewhere(
     const started = hasStart ? { ...moved, said: start.done(undefined, "") } : await carryOut(start, options);
     return { ...started, said: `${moved.said}, and ${started.said}` };
   };
-  if (!OFF.includes(vm.runstate) || pinned === vm.host) return await carryOut(start, options);
-  if (pinned !== undefined) return await startAfter(await move(pinned));
+  if (!OFF.includes(vm.runstate)) return await carryOut(start, options);
   const own = directory.hosts.find(({ uuid }) => uuid === vm.host);
-  if (isTight || own !== undefined && mayLackMemory(own, vm.memory ?? 0)) {
-    // Other VMs may have left since the list was read. If no host has room, it starts where it is.
-    const ranking = options.cluster.call("GET /vms/{uuid}/placement", { uuid: vm.uuid });
-    const verdicts = (await ifAnswered(ranking))?.items ?? [];
-    const fitting = verdicts.filter(({ fits }) => fits).map(({ host }) => host);
-    const moved = fitting.length > 0 && !fitting.includes(vm.host) ? await ifAnswered(move("")) : undefined;
-    if (moved) return await startAfter(moved);
-  }
-  try {
-    return await carryOut(start, options);
-  } catch (refusal) {
-    if (!(refusal instanceof VirtxError) || refusal.code !== "host_refused") throw refusal;
-    return await startAfter(
-      await move("").catch((error) => Promise.reject(VirtxError.wrap(error, refusal.message))),
-    );
-  }
+  const begun = await startPlaced<Outcome | Awaited<ReturnType<typeof move>>>(
+    { own: vm.host, pinned, isTight: isTight || own !== undefined && mayLackMemory(own, vm.memory ?? 0) },
+    {
+      start: () => carryOut(start, options),
+      moveAndStart: move,
+      rank: async () => (await options.cluster.call("GET /vms/{uuid}/placement", { uuid: vm.uuid })).items,
+    },
+  );
+  return "moved" in begun ? await startAfter(begun) : begun;
 }

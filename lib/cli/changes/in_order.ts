@@ -9,7 +9,7 @@ import {
 } from "../../model/definition/start_order.ts";
 import { delay } from "../../std/delay.ts";
 import type { ExitCode } from "../core/exit_code.ts";
-import { type BulkOptions, doEach } from "./bulk.ts";
+import { type BulkOptions, doEach, type Sequence } from "./bulk.ts";
 import { type ChangeOptions, isNoWait } from "./change.ts";
 import type { Outcome } from "./outcome.ts";
 import { Detached } from "./task.ts";
@@ -27,12 +27,24 @@ export async function doInOrder<T extends Named>(
   knownRule?: (vm: T) => StartRule,
 ): Promise<ExitCode> {
   if (o.vms.length < 2 || isNoWait(o.input)) return await doEach(o, act);
-  const ruleOf = knownRule ?? await startRules(o.cluster);
-  const rising = inStartOrder(o.vms, ruleOf);
+  return await doEach(
+    o,
+    act,
+    async () => sequenceOf(o.vms, direction, knownRule ?? await startRules(o.cluster)),
+  );
+}
+
+/** Keeps the order for hosts that cannot. */
+function sequenceOf<T extends Named>(
+  vms: readonly T[],
+  direction: "start" | "stop",
+  ruleOf: (vm: T) => StartRule,
+): Sequence<T> {
+  const rising = inStartOrder(vms, ruleOf);
   const groups = direction === "start" ? rising : rising.toReversed();
   /** When the next group may begin as far as this VM is concerned (performance.now). */
-  const clears = new Map(o.vms.map((vm) => [vm, Promise.withResolvers<number>()]));
-  return await doEach({ ...o, vms: groups.flat() }, async (vm, options) => {
+  const clears = new Map(vms.map((vm) => [vm, Promise.withResolvers<number>()]));
+  const inTurn: Sequence<T>["inTurn"] = async (vm, work, options) => {
     let delayMs = 0;
     try {
       const before = groups.slice(0, groups.findIndex((group) => group.includes(vm))).flat();
@@ -40,13 +52,14 @@ export async function doInOrder<T extends Named>(
         const times = await Promise.all(before.map((earlier) => clears.get(earlier)?.promise ?? 0));
         await waitUntil(Math.max(...times), vm, options);
       }
-      const outcome = await act(vm, options);
+      const outcome = await work();
       if (direction === "start") delayMs = ruleOf(vm).delayMs;
       return outcome;
     } finally {
       clears.get(vm)?.resolve(performance.now() + delayMs);
     }
-  });
+  };
+  return { vms: groups.flat(), inTurn };
 }
 
 /** @throws Detached if the user has interrupted the command meanwhile */

@@ -72,15 +72,20 @@ export function stopping(
 const FORCED = "did not shut down, and was stopped by force";
 
 /** Shuts a VM down, and ends its guest if that is not off in time. */
-export async function stopWithin(ms: number, vm: Named, options: ChangeOptions): Promise<Outcome> {
+export function stoppingWithin(ms: number, vm: Named): Change {
   const body = { force: 0, force_after: Math.ceil(ms / 1_000) } as const;
-  const stopped = await tryWorkflow({
+  return {
     vm,
     title: `Shutting ${vm.name} down`,
     ...requestFor("DELETE /vms/{uuid}/runstate/boot", { uuid: vm.uuid, body }),
     done: (_result, warning) => warning ? FORCED : "stopped",
     begun: "asked to shut down",
-  }, options);
+  };
+}
+
+/** Carries out {@link stoppingWithin}, also on a host that is too old for it. */
+export async function stopWithin(ms: number, vm: Named, options: ChangeOptions): Promise<Outcome> {
+  const stopped = await tryWorkflow(stoppingWithin(ms, vm), options);
   // The prototype ignores the field, and has no operations.
   return stopped?.operation === undefined ? await stopInSteps(ms, vm, options) : stopped;
 }

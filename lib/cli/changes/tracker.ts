@@ -59,6 +59,8 @@ export class Tracker implements AsyncDisposable {
   #question: { readonly answered: Promise<void>; readonly withdraw: AbortController } | undefined;
   #cancelling = false;
   #leaving = false;
+  #pause: (() => Promise<void>) | undefined;
+  #isPausing = false;
   #redrawDue: AbortSignal | undefined;
   readonly #redraw = (): void => {
     this.#redrawLater();
@@ -105,6 +107,24 @@ export class Tracker implements AsyncDisposable {
   /** Whether Ctrl-C or SIGTERM has kept the command from completing everything. */
   get interrupted(): boolean {
     return this.#stopped;
+  }
+
+  /** Whether the user has pressed Ctrl-C, and may still choose to go on. */
+  get isUndecided(): boolean {
+    return this.#isPausing || this.#question !== undefined;
+  }
+
+  /** For changes that a server begins: an interrupt first pauses it, so that the user is told the truth. */
+  beforeInterrupt(pause: () => Promise<void>): Disposable {
+    this.#pause = pause;
+    return { [Symbol.dispose]: () => this.#pause = undefined };
+  }
+
+  /** Gives a task the operation that somebody else follows for it. */
+  attach(id: string, task: Task): void {
+    const isNew = task.stage.kind !== "operation" || task.stage.id !== id;
+    task.stage = { kind: "operation", id };
+    if (isNew && task.cancelled) inBackground(this.#cancel(task, id));
   }
 
   /** Whether the user has cancelled everything that was under way. */
@@ -240,8 +260,22 @@ export class Tracker implements AsyncDisposable {
   }
 
   #interrupted(signal: EndingSignal): void {
+    const pause = this.#stopped ? undefined : this.#pause;
     this.#stopped = true;
-    const wasAsked = this.#question !== undefined || this.#cancelling;
+    if (pause === undefined) return this.#askOrLeave(signal);
+    this.#isPausing = true;
+    inBackground(
+      pause().then(() => true, () => false).then((isPaused) => {
+        this.#isPausing = false;
+        if (this.#held.disposed || this.#leaving) return;
+        if (isPaused) this.#askOrLeave(signal);
+        else this.#leave();
+      }),
+    );
+  }
+
+  #askOrLeave(signal: EndingSignal): void {
+    const wasAsked = this.isUndecided || this.#cancelling;
     const isIdle = this.#underWay().length === 0;
     if (signal === "SIGTERM" || wasAsked || this.#leaving || isIdle || !canAsk(this.#context)) {
       this.#leave();

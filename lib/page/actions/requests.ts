@@ -12,6 +12,8 @@ import type { VmRow } from "../live/messages.ts";
 import { cluster, clusterChange } from "../live/store.ts";
 import { tell } from "../parts/overlays.tsx";
 import { groupedWarnings } from "../../cli/output/grouped_warnings.ts";
+import { START_ROUTE, STOP_ROUTE } from "../../model/batch.ts";
+import { mayLackMemory } from "../../placement/placed_start.ts";
 
 /** How long a restart waits for the guest to shut down. */
 export const SHUTDOWN_S = 600;
@@ -71,10 +73,26 @@ async function submit<R extends VmRoute>(
   const itemOf = (vm: VmRow) => ({ uuid: vm.uuid, body: o.body?.(vm) as BatchItem["body"] });
   const one = (vm: VmRow) => carryOut<Route>(route, itemOf(vm) as InputOf<Route>);
   const [first] = vms;
-  if (first && vms.length === 1) return new Map([[first, await endingOf(one(first))]]);
+  const isStart = route === START_ROUTE;
+  if (first && vms.length === 1) {
+    // One VM needs a batch only if it may have to move.
+    const host = cluster.hosts.get(first.host);
+    const ending = isStart && host && mayLackMemory(host, first.memory ?? 0)
+      ? undefined
+      : await endingOf(one(first));
+    if (ending && !(isStart && Object(ending.error).code === "host_refused")) {
+      return new Map([[first, ending]]);
+    }
+  }
   try {
     const { result } = await carryOut("POST /batches", {
-      body: { route, items: vms.map(itemOf), parallel: o.parallel },
+      body: {
+        route,
+        items: vms.map((vm) => ({ ...itemOf(vm), ...isStart && { place: "auto" as const } })),
+        parallel: o.parallel,
+        ordered: isStart || route === STOP_ROUTE,
+        resume: true,
+      },
     });
     const { items } = result as BatchResult;
     return new Map(vms.map((vm, at) => {

@@ -51,7 +51,7 @@ export async function carryOut<R extends Route>(
     isListed = operation !== undefined;
   });
   if (state !== "completed") {
-    throw new ApiError(error?.detail ?? `It was ${state}`, error?.status, error?.errors);
+    throw new ApiError(error?.detail ?? `It was ${state}`, error?.status, error?.errors, error?.code);
   }
   return {
     vm,

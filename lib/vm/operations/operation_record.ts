@@ -99,3 +99,10 @@ export function parseLine(line: string): KeptOperation | undefined {
     ...checkpoint !== undefined && { checkpoint },
   };
 }
+
+const Appended = z.object({ of: z.string(), appended: z.unknown() });
+
+/** A line that adds an entry to the checkpoint of the operation `of`. */
+export function parseAppended(line: string): z.output<typeof Appended> | undefined {
+  return Appended.safeParse(parseIfJson(line)).data;
+}

@@ -19,6 +19,7 @@ import {
   failedBy,
   type KeptOperation,
   lineOf,
+  parseAppended,
   parseLine,
   toError,
   type TrackedOperation,
@@ -220,9 +221,11 @@ export class Operations implements Disposable {
    */
   async settle(
     resume: (operation: TrackedOperation, control: WorkflowControl, checkpoint: unknown) => Promise<unknown>,
+    isWanted: (operation: TrackedOperation) => boolean = () => true,
   ): Promise<void> {
-    const interrupted = [...this.#interrupted].flatMap((id) => this.#entries.get(id) ?? []);
-    this.#interrupted.clear();
+    const interrupted = [...this.#interrupted].flatMap((id) => this.#entries.get(id) ?? [])
+      .filter(({ operation }) => isWanted(operation));
+    for (const { operation } of interrupted) this.#interrupted.delete(operation.id);
     await Promise.all(interrupted.map(async (entry) => {
       const { done, goesOn } = runOf(
         this.#start(entry, (control) => resume(entry.operation, control, entry.checkpoint)),
@@ -232,6 +235,20 @@ export class Operations implements Disposable {
       const state = this.#entries.get(id)?.operation.state;
       this.#o.log.info("operation was cut off by the end of virtxd", { operation: id, op, vm, state });
     }));
+  }
+
+  /** For a checkpoint that is a list, and too long to be written whole at each step. */
+  async appendCheckpoint(id: string, appended: unknown): Promise<void> {
+    const entry = this.#append(id, appended);
+    if (entry) await this.#write(entry, JSON.stringify({ of: id, appended }));
+  }
+
+  #append(id: string, appended: unknown): Entry | undefined {
+    const entry = this.#entries.get(id);
+    if (entry?.operation.state !== "running") return undefined;
+    if (Array.isArray(entry.checkpoint)) entry.checkpoint.push(appended);
+    else this.#entries.set(id, { ...entry, checkpoint: [appended] });
+    return entry;
   }
 
   #start({ operation, key, fingerprint, checkpoint }: KeptOperation, work: OperationWork<unknown>): Entry {
@@ -349,6 +366,11 @@ export class Operations implements Disposable {
   /** Takes over the operation in a line. Returns false if the line cannot be parsed. */
   #restore(line: string): boolean {
     const kept = parseLine(line);
+    const addition = kept ? undefined : parseAppended(line);
+    if (addition) {
+      this.#append(addition.of, addition.appended);
+      return true;
+    }
     if (kept?.operation.host !== this.#o.host) return kept !== undefined;
     this.#put(kept);
     const { id, state } = kept.operation;
@@ -357,11 +379,11 @@ export class Operations implements Disposable {
     return true;
   }
 
-  async #write(entry: KeptOperation): Promise<void> {
+  async #write(entry: KeptOperation, line?: string): Promise<void> {
     const file = this.#file;
     if (!file) return;
     try {
-      await file.append(lineOf(entry));
+      await file.append(line ?? lineOf(entry));
       if (file.length > 2 * this.#entries.size + 1_000) {
         await file.replace(() => [...this.#entries.values()].map(lineOf));
       }

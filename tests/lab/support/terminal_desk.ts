@@ -112,13 +112,20 @@ export class TerminalDesk implements AsyncDisposable {
     return desk;
   }
 
-  /** Starts to serve the API, always at the same port. */
-  async serve(): Promise<void> {
-    const { app, operations } = apiFixture({ inventory: this.inventory, vms: this.vms });
+  /** Starts to serve the API, always at the same port. Without batches, the client sends each request. */
+  async serve({ hasBatches = true } = {}): Promise<void> {
+    const { app, operations } = apiFixture({
+      inventory: this.inventory,
+      vms: this.vms,
+      ...hasBatches && { capabilities: [] },
+    });
     this.#operations = operations;
     const fetch: Api["fetch"] = (request, connection) => {
       const [, id] = /\/operations\/([0-9a-f-]{36})$/.exec(request.url) ?? [];
       if (id !== undefined) this.#followed.add(id);
+      if (request.url.includes("/batches/")) {
+        for (const { id } of operations.list({ state: "running", limit: Infinity })) this.#followed.add(id);
+      }
       return this.isMute && request.method !== "GET" ? this.#held.promise : app.fetch(request, connection);
     };
     const api: Api = { ...app, fetch };

@@ -116,7 +116,13 @@ Deno.test("hosts are listed with their capabilities", async () => {
   const { items } = await (await send("GET", "/hosts")).json();
   const listed = (host: string) =>
     items.find((item: { uuid: string }) => item.uuid === host).fields.capabilities;
-  assert.deepEqual(listed(uuid), ["attended_reboot", "host_watch", "ownership_records", "sample"]);
+  assert.deepEqual(listed(uuid), [
+    "attended_reboot",
+    "host_watch",
+    "ordered_batches",
+    "ownership_records",
+    "sample",
+  ]);
   assert.deepEqual(listed(cluster.host(1).uuid), ["ownership_records"]);
   assert.deepEqual((await (await send("GET", `/hosts/${uuid}`)).json()).capabilities, listed(uuid));
 });

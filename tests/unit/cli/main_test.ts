@@ -138,7 +138,14 @@ Deno.test("host get shows the host's capabilities", async () => {
   const { stdout } = await virtx("host get virt1");
   assert.match(stdout, /^Capabilities +attended_reboot ha host_watch\n +ownership_records sample$/m);
   const { capabilities } = JSON.parse((await virtx("host get virt1 -o json")).stdout);
-  assert.deepEqual(capabilities, ["attended_reboot", "ha", "host_watch", "ownership_records", "sample"]);
+  assert.deepEqual(capabilities, [
+    "attended_reboot",
+    "ha",
+    "host_watch",
+    "ordered_batches",
+    "ownership_records",
+    "sample",
+  ]);
 });
 
 Deno.test("the status of a cluster says what does not hold until all hosts are upgraded", async () => {

@@ -17,13 +17,13 @@ const NOT_IN_WEB_UI: Exceptions = {
   "the VNC console sends keys, Cancel aborts a migration, and uploads expire":
     "VmKeys VmMigrateAbort UploadPrune",
   "only the client reads these": "StackMemberSet CatalogueSet",
+  "it serves the question after Ctrl-C; Cancel ends a batch": "BatchControl",
   "only virtx apply locks": "StackLock StackLockRenew StackUnlock",
 };
 
 const NOT_IN_CLI: Exceptions = {
   "trash empty deletes exactly the entries that it has asked about, one by one": "TrashEmptyAll",
   "debugging of one daemon": "LogLevelSet",
-  "commands send each request themselves, to show its progress and to stop at Ctrl-C": "VmBatch",
 };
 
 interface Described {

@@ -1,73 +1,29 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { toError } from "../../../http/answer_error.ts";
-import { HEADERS } from "../../../http/headers.ts";
-import { problemOf } from "../../../http/problem.ts";
-import { JSON_TYPE, respondJson } from "../../../http/respond.ts";
-import { warningIn } from "../../../http/warning.ts";
-import { isAway, VirtxError } from "../../../model/error.ts";
-import { forEachConcurrently } from "../../../std/concurrently.ts";
-import { delay } from "../../../std/delay.ts";
-import { looseFields } from "../../../std/fields.ts";
-import { flag, int32, text, Uuid } from "../../../wire/fields.ts";
-import { TrackedOperationSchema } from "../../../wire/operations.ts";
-import { ProblemSchema } from "../../../wire/problem.ts";
+import { respondJson } from "../../../http/respond.ts";
+import { START_ROUTE } from "../../../model/batch.ts";
+import { text } from "../../../wire/fields.ts";
 import * as z from "../../../wire/zod.ts";
+import type { Batches } from "../../batches/batches.ts";
 import type { Endpoints } from "../../pipeline/endpoints.ts";
-import type { Connection } from "../../pipeline/exchange.ts";
 import type { Tracking } from "../../pipeline/tracking.ts";
+import {
+  BatchControlSchema,
+  BatchResultSchema,
+  BatchSchema,
+  BatchStatusSchema,
+  checkBatch,
+} from "../../schema/batches.ts";
 import { BatchQuerySchema } from "../../schema/queries.ts";
+import { hostOfOperation, type OperationLookup, starterOf } from "../operations.ts";
 
-const ROUTES = [
-  "POST /vms/{uuid}/runstate/boot",
-  "DELETE /vms/{uuid}/runstate/boot",
-  "POST /vms/{uuid}/runstate/restart",
-  "POST /vms/{uuid}/runstate/reset",
-  "POST /vms/{uuid}/runstate/pause",
-  "DELETE /vms/{uuid}/runstate/pause",
-  "POST /vms/{uuid}/runstate/migrate",
-  "DELETE /vms/{uuid}",
-] as const;
-const ITEMS_MAX = 10_000;
-const PARALLEL_MAX = 64;
-/** How often a long operation is looked up, and how often in a row its host may fail to answer. */
-const LOOK_MS = 500;
-const FAILED_LOOKS_MAX = 240;
+/** Operations that send one request for each of several VMs, so that their client need not stay. */
+export function addBatchOperations(
+  endpoints: Endpoints,
+  o: OperationLookup & { readonly tracking: Tracking; readonly batches: Batches },
+): void {
+  const { batches, tracking } = o;
+  const hostOf = hostOfOperation(o.inventory);
 
-const BatchSchema = z.strictObject({
-  route: z.enum(ROUTES).openapi({ description: "The method and the path of the request for each VM" }),
-  items: z.array(
-    z.strictObject({
-      uuid: Uuid,
-      body: z.record(z.string(), z.unknown()).optional().openapi({ description: "The body of its request" }),
-    }).openapi("BatchItem"),
-  ).min(1).max(ITEMS_MAX),
-  parallel: int32("How many are in progress at a time", PARALLEL_MAX, 1).default(4),
-  stoponerror: flag("After a failure, skip the VMs whose turn has not come").default(false),
-}).openapi("Batch");
-
-const OutcomeSchema = z.object({
-  uuid: Uuid,
-  warning: text("What may surprise although it succeeded").optional(),
-  error: ProblemSchema.optional(),
-}).openapi("BatchOutcome");
-const ResultSchema = z.object({ items: z.array(OutcomeSchema) }).openapi("BatchResult");
-
-type Batch = z.output<typeof BatchSchema>;
-type Outcome = z.output<typeof OutcomeSchema>;
-/** Sends a request in the name of the batch's user. @throws VirtxError unless it succeeds */
-type Ask = (method: string, path: string, body?: unknown) => Promise<Response>;
-
-/** Dependencies of {@link addBatchOperation}. */
-export interface BatchOptions {
-  readonly tracking: Tracking;
-  /** The whole pipeline, so that each request is authorized, limited, audited and forwarded as usual. */
-  readonly send: (request: Request, connection: Connection) => Response | Promise<Response>;
-  /** Aborts when virtxd begins to stop. */
-  readonly stopping: AbortSignal;
-}
-
-/** The operation that sends one request for each of several VMs, so that its client need not stay. */
-export function addBatchOperation(endpoints: Endpoints, { tracking, send, stopping }: BatchOptions): void {
   endpoints.add({
     id: "VmBatch",
     access: "operator",
@@ -78,100 +34,61 @@ export function addBatchOperation(endpoints: Endpoints, { tracking, send, stoppi
     description:
       "This host sends the request for each VM in your name, a few at a time. Each is checked by itself, and " +
       "is an operation of its own. If one fails, the others go on, unless stoponerror is set. If the batch " +
-      "is cancelled or virtxd ends, the VMs whose turn has not come stay as they are. The `vm` of the batch means nothing.",
+      "is cancelled, its token ends, or virtxd ends without `resume`, the VMs whose turn has not come stay " +
+      "as they are. The `vm` of the batch means nothing.",
     query: BatchQuerySchema,
     body: {
       schema: BatchSchema,
-      example: { route: ROUTES[0], items: [{ uuid: "7a1de39b-2b7a-4d0f-9d5c-3c1b0f6f7a10" }] },
+      rules: checkBatch,
+      example: { route: START_ROUTE, items: [{ uuid: "7a1de39b-2b7a-4d0f-9d5c-3c1b0f6f7a10" }] },
     },
-    answers: { 200: { description: "The outcome for each VM, also with dry_run", schema: ResultSchema } },
+    answers: {
+      200: { description: "The outcome for each VM, also with dry_run", schema: BatchResultSchema },
+    },
     namedHost: () => "",
     isOwn: () => Promise.resolve(true),
     tracked: true,
     failures: ["cancelled"],
   }, async (input) => {
-    const { principal, client, body: batch } = input;
-    const ask: Ask = async (method, path, body) => {
-      const headers = { "content-type": JSON_TYPE, "prefer": "respond-async, wait=1" };
-      const sent = method === "GET" ? {} : { method, headers, body: JSON.stringify(body ?? null) };
-      const connection = { loopback: false, principal, client: () => client };
-      const response = await send(new Request(`http://localhost${path}`, sent), connection);
-      if (!response.ok) throw toError(response, await response.text());
-      return response;
-    };
-    if (input.query.dry_run === "true") {
-      return respondJson(200, await runBatch(batch, "?dry_run=true", ask, stopping, stopping));
-    }
+    const plan = await batches.plan(input.body, input);
+    if (input.query.dry_run === "true") return respondJson(200, await batches.dryRun(plan));
     return await tracking.answer(input, {
-      async run(_id, control) {
-        let turn = 0;
-        const waitsfor = () => `VM ${turn} of ${batch.items.length}`;
-        if (batch.parallel === 1) {
-          control.follow(() => ({ total: 0, done: 0, rate: 0, timeleft: 0, waitsfor: waitsfor() }));
-        }
-        const result = await runBatch(batch, "", ask, control.signal, stopping, () => turn++);
-        const failed = result.items.filter(({ error }) => error !== undefined);
-        const [first] = failed;
-        if (first) control.warn(`${failed.length} of ${batch.items.length} failed: ${first.error?.detail}`);
-        return result;
-      },
+      run: (_vm, control, id) => batches.run(id, plan, control),
       answer: (result) => respondJson(200, result),
     });
   });
-}
 
-async function runBatch(
-  { route, items, parallel, stoponerror }: Batch,
-  query: string,
-  ask: Ask,
-  cancelled: AbortSignal,
-  stopping: AbortSignal,
-  onTurn?: () => void,
-): Promise<z.output<typeof ResultSchema>> {
-  const [method = "", template = ""] = route.split(" ");
-  const ended = AbortSignal.any([cancelled, stopping]);
-  const outcomes: Outcome[] = [];
-  let begun = 0;
-  await forEachConcurrently(parallel, [...items.entries()], async ([at, { uuid, body }]) => {
-    if (ended.aborted) return;
-    const path = template.replace("{uuid}", uuid) + query;
-    if (stoponerror && outcomes.some(({ error }) => error !== undefined)) {
-      const skipped = new VirtxError("cancelled", "It was skipped, because an earlier VM failed");
-      outcomes[at] = { uuid, error: problemOf(skipped, path) };
-      return;
-    }
-    begun++;
-    onTurn?.();
-    try {
-      outcomes[at] = { uuid, ...await outcomeOf(await ask(method, path, body), ask, ended) };
-    } catch (error) {
-      if (ended.aborted) return;
-      if (!(error instanceof VirtxError)) throw error;
-      outcomes[at] = { uuid, error: problemOf(error, path) };
-    }
+  const ofBatch = {
+    path: "/batches/{uuid}",
+    tag: "Operations",
+    at: hostOf,
+    namedHost: hostOf,
+    answers: { 200: { description: "The batch and its VMs", schema: BatchStatusSchema } },
+  } as const;
+
+  endpoints.add({
+    ...ofBatch,
+    id: "BatchGet",
+    access: "viewer",
+    method: "get",
+    summary: "Get the progress of each VM of a batch",
+    description: "Any host answers, by the id of the batch's operation.",
+    query: z.strictObject({ since: text("The cursor of an earlier answer").optional() }),
+  }, ({ uuid, query }) => respondJson(200, batches.status(uuid, query.since)));
+
+  endpoints.add({
+    ...ofBatch,
+    id: "BatchControl",
+    access: "operator",
+    method: "put",
+    summary: "Pause, continue or stop a batch",
+    description:
+      "VMs in progress are not affected. After a pause or a stop, the answer shows all that have begun.",
+    body: { schema: BatchControlSchema, example: { mode: "stop" } },
+    isOwn: async ({ uuid, request }, { name }) => await starterOf(o, uuid, request.signal) === name,
+    dryRun: ({ uuid }) => Promise.resolve(void batches.status(uuid)),
+  }, async ({ uuid, body }) => {
+    await batches.setMode(uuid, body.mode);
+    return respondJson(200, batches.status(uuid));
   });
-  if (!ended.aborted) return { items: outcomes };
-  const rest = `${begun} of ${items.length} VMs were processed, and the others are unchanged`;
-  throw stopping.aborted
-    ? new VirtxError("interrupted", `virtxd stopped during the batch: ${rest}`)
-    : new VirtxError("cancelled", `The batch was cancelled: ${rest}`);
-}
-
-/** Waits for the end of the operation that a request has begun. */
-async function outcomeOf(answer: Response, ask: Ask, signal: AbortSignal): Promise<Omit<Outcome, "uuid">> {
-  const id = answer.headers.get(HEADERS.operation);
-  if (answer.status !== 202 || id === null) return { warning: warningIn(answer.headers) || undefined };
-  for (let failures = 0;; await delay(LOOK_MS, signal)) {
-    try {
-      const found = await (await ask("GET", `/operations/${id}`)).json();
-      const { state, error, warning, result } = TrackedOperationSchema.parse(found);
-      const warnings = [looseFields(result).text("warning"), warning].filter(Boolean);
-      if (state !== "running") return { error, warning: warnings.join("; ") || undefined };
-      failures = 0;
-    } catch (error) {
-      if (!isAway(error) || ++failures > FAILED_LOOKS_MAX) {
-        throw VirtxError.wrap(error, `The outcome of operation ${id} is unknown`);
-      }
-    }
-  }
 }

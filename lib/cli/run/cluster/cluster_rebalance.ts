@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { hostNames } from "../../../client/hosts.ts";
 import { DEFAULT_REBALANCING, migrationFor } from "../../../model/cluster/capacity.ts";
-import { carryOut } from "../../changes/change.ts";
+import { carryOut, type Change } from "../../changes/change.ts";
 import { migrating } from "../../changes/migration.ts";
-import { outcomeLine } from "../../changes/outcome.ts";
+import { type Outcome, outcomeLine } from "../../changes/outcome.ts";
 import { confirm } from "../../changes/prompt.ts";
 import { Tracker } from "../../changes/tracker.ts";
 import type { Context } from "../../core/command.ts";
@@ -13,6 +13,8 @@ import { isForPeople } from "../../output/format.ts";
 import { amount, counted, percent } from "../../output/human.ts";
 import { countOf } from "../../output/units.ts";
 import { moveView } from "../../views/capacity.ts";
+import { runAsBatch } from "../../changes/batch.ts";
+import type { RebalancingMove } from "../../../model/api.gen.ts";
 
 /** `cluster rebalance`. */
 export async function run(context: Context, input: Input): Promise<ExitCode> {
@@ -46,15 +48,22 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
 
   // A move may need the room that the one before it makes, so the first failure ends it.
   await using tracker = await Tracker.start(context, cluster, moves.map(({ name }) => name));
-  for (const move of moves) {
-    if (!await tracker.mayBegin()) return ExitCode.interrupted;
-    const change = migrating(
-      { uuid: move.vm, name: move.name, host: move.source },
-      migrationFor(move),
-      hostName,
-    );
-    const outcome = await carryOut(change, { context, cluster, tracker, noWait: false });
-    if (!quiet) tracker.printError(outcomeLine(outcome));
+  const options = { context, cluster, tracker, noWait: false };
+  const changeOf = (move: RebalancingMove): Change =>
+    migrating({ uuid: move.vm, name: move.name, host: move.source }, migrationFor(move), hostName);
+  const failures: unknown[] = [];
+  let moved = 0;
+  const onTurn = (_move: RebalancingMove, work: () => Promise<Outcome>): Promise<void> =>
+    work().then((outcome) => {
+      moved++;
+      if (!quiet) tracker.printError(outcomeLine(outcome));
+    }, (error) => void failures.push(error));
+  if (!await runAsBatch({ vms: moves, changeOf, onTurn, parallel: 1, stoponerror: true }, options)) {
+    for (const move of moves) {
+      if (failures.length > 0 || !await tracker.mayBegin()) break;
+      await onTurn(move, () => carryOut(changeOf(move), options));
+    }
   }
-  return ExitCode.ok;
+  if (failures.length > 0) throw failures[0];
+  return moved < moves.length ? ExitCode.interrupted : ExitCode.ok;
 }

@@ -101,7 +101,8 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
     }),
     begun: "deleting",
   });
-  return await doEach({ context, input, cluster, vms }, async (vm, options) => {
+  const changeOf = (vm: VmItem): Change => deleting(vm, OFF.includes(vm.runstate) ? undefined : stop);
+  return await doEach({ context, input, cluster, vms, changeOf }, async (vm, options) => {
     if (stop && !OFF.includes(vm.runstate)) {
       const deleted = await tryWorkflow(deleting(vm, stop), options);
       if (deleted) return deleted;

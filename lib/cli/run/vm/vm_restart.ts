@@ -5,7 +5,7 @@ import { isAway, VirtxError } from "../../../model/error.ts";
 import type { StopOptions } from "../../../model/vm.ts";
 import { forEachConcurrently } from "../../../std/concurrently.ts";
 import { doEach } from "../../changes/bulk.ts";
-import { carryOut, type ChangeOptions } from "../../changes/change.ts";
+import { carryOut, type Change, type ChangeOptions } from "../../changes/change.ts";
 import type { Outcome } from "../../changes/outcome.ts";
 import { starting, stopFirst, stopOptionsOf } from "../../changes/power.ts";
 import { selectVms } from "../../changes/select.ts";
@@ -28,17 +28,18 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
     await context.printer.list(vmListView({ hostName, now: context.now() }), vms);
     return await tryOut(context, vms, body);
   }
+  const changeOf = (vm: Named): Change => ({
+    vm,
+    title: `Restarting ${vm.name}`,
+    ...requestFor("POST /vms/{uuid}/runstate/restart", { uuid: vm.uuid, body }),
+    done: (_result, warning) => `restarted${warning && `; ${warning}`}`,
+    begun: "restarting",
+  });
   let unbegun = vms.length;
-  return await doEach({ context, input, cluster, vms }, async (vm, options) => {
+  return await doEach({ context, input, cluster, vms, changeOf }, async (vm, options) => {
     unbegun--;
     try {
-      return await carryOut({
-        vm,
-        title: `Restarting ${vm.name}`,
-        ...requestFor("POST /vms/{uuid}/runstate/restart", { uuid: vm.uuid, body }),
-        done: (_result, warning) => `restarted${warning && `; ${warning}`}`,
-        begun: "restarting",
-      }, options);
+      return await carryOut(changeOf(vm), options);
     } catch (error) {
       if (!lacksRoute(error)) throw error;
     }

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { changeEach } from "../../../cli/changes/bulk.ts";
-import { carryOut } from "../../../cli/changes/change.ts";
+import { carryOut, type Change } from "../../../cli/changes/change.ts";
 import { doInOrder } from "../../../cli/changes/in_order.ts";
 import { confirm } from "../../../cli/changes/prompt.ts";
 import { selectVms } from "../../../cli/changes/select.ts";
@@ -23,6 +23,7 @@ import { storeSelector } from "./selectors.ts";
 import { keepingStopped, planSitePromotion } from "../client/site_promotion.ts";
 import { showWarnings, warningOrRefusal } from "../../../cli/changes/preview.ts";
 import { vmListView } from "../../../cli/views/vm_list.ts";
+import type { Named } from "../../../client/resolve.ts";
 
 /** `vm replicate`. */
 export async function replicate(context: Context, input: Input): Promise<ExitCode> {
@@ -75,15 +76,19 @@ export async function switchover(context: Context, input: Input): Promise<ExitCo
   if (vms.length > 0) {
     await requireConsent(context, input, `Stop ${nameList(vms)} here, and start at the remote?`);
   }
-  return await doInOrder({ context, input, cluster, vms }, "start", (vm, options) =>
-    carryOut({
-      vm,
-      title: `Switching ${vm.name} over`,
-      ...requestFor("POST /vms/{uuid}/switchover", { uuid: vm.uuid, body }),
-      done: (_result, warning) => withWarning("switched over", warning),
-      begun: "switching over",
-      hasSteps: true,
-    }, options));
+  const changeOf = (vm: Named): Change => ({
+    vm,
+    title: `Switching ${vm.name} over`,
+    ...requestFor("POST /vms/{uuid}/switchover", { uuid: vm.uuid, body }),
+    done: (_result, warning) => withWarning("switched over", warning),
+    begun: "switching over",
+    hasSteps: true,
+  });
+  return await doInOrder(
+    { context, input, cluster, vms, changeOf },
+    "start",
+    (vm, options) => carryOut(changeOf(vm), options),
+  );
 }
 
 /** `replica sync`. */
@@ -175,21 +180,21 @@ export async function promote(context: Context, input: Input): Promise<ExitCode>
     ? "Later writes and all newer points"
     : "Unless the source can still send them, later writes";
   await requireConsent(context, input, `${lost} are lost.${risk} Promote ${nameList(vms)}?`);
+  const changeOf = (vm: Replica): Change => ({
+    vm,
+    title: `Promoting ${vm.name}`,
+    ...requestFor("POST /replicas/{uuid}/promote", {
+      uuid: vm.uuid,
+      body: { ...body, ...keepsStopped && keepingStopped(vm), point: points.get(vm)?.id },
+    }),
+    done: (_result, warning) => withWarning("promoted", warning),
+    begun: "promoting",
+    hasSteps: true,
+  });
   const code = await doInOrder(
-    { context, input, cluster, vms },
+    { context, input, cluster, vms, changeOf },
     "start",
-    (vm, options) =>
-      carryOut({
-        vm,
-        title: `Promoting ${vm.name}`,
-        ...requestFor("POST /replicas/{uuid}/promote", {
-          uuid: vm.uuid,
-          body: { ...body, ...keepsStopped && keepingStopped(vm), point: points.get(vm)?.id },
-        }),
-        done: (_result, warning) => withWarning("promoted", warning),
-        begun: "promoting",
-        hasSteps: true,
-      }, options),
+    (vm, options) => carryOut(changeOf(vm), options),
     (vm) => startRuleOfReplica(body.start ? vm : { ...vm, delay: 0 }),
   );
   return code === ExitCode.ok && site?.isComplete === false ? ExitCode.refused : code;

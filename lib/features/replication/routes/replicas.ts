@@ -13,6 +13,7 @@ import { REPLICATIONS } from "../schema/objects.ts";
 import type { LazyReplicator, Replicator } from "../server/replicator.ts";
 import { ForceQuery } from "./remotes.ts";
 import { sourceFacts } from "../model/source_state.ts";
+import { orderPromotions } from "./batch_order.ts";
 
 const PROGRESS_PATH = "/replication/progress";
 const UNKNOWN = {
@@ -29,6 +30,7 @@ const UNKNOWN = {
 /** Operations on replicated VMs and on replicas. The host that looks after one answers. */
 export function addReplicaOperations(context: RouteContext, replicator: LazyReplicator): void {
   const { endpoints, tracking } = context;
+  orderPromotions(context);
   const failures = ["not_found", "conflict", "unreachable", "storage", "unavailable", "timeout"] as const;
   const common = { access: "admin", tag: "Replication", failures } as const;
   const hostOf = ({ uuid }: { readonly uuid: string }): Promise<string | undefined> =>

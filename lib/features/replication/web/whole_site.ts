@@ -1,23 +1,17 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 /** Promotes or switches over all VMs that are replicated with one remote. */
 import { age, counted } from "../../../cli/output/human.ts";
-import type { Remote, Replica } from "../../../model/api.gen.ts";
-import { inStartOrder } from "../../../model/definition/start_order.ts";
-import { ask, messageOf } from "../../../page/live/api.ts";
+import type { Batch, BatchItem, BatchResult, Remote, Replica } from "../../../model/api.gen.ts";
+import { ask } from "../../../page/live/api.ts";
 import { type Call, call } from "../../../page/live/calls.ts";
 import { flags } from "../../../page/parts/flags.ts";
 import { showForm } from "../../../page/parts/form_dialog.tsx";
-import { forEachConcurrently } from "../../../std/concurrently.ts";
-import { delay } from "../../../std/delay.ts";
-import { startRuleOfReplica } from "../client/replicas.ts";
 import { FORCE, PROOF, WEAKER } from "./replica_forms.tsx";
 import { keepingStopped, planSitePromotion } from "../client/site_promotion.ts";
 import { groupedWarnings } from "../../../cli/output/grouped_warnings.ts";
 
-/** A browser opens few connections to one host. */
-const PARALLEL = 4;
 const LOSSES_SHOWN = 10;
-const KEEP_OPEN = "Keep this page open until the last one has begun.";
+const MAY_CLOSE = "You can close this tab.";
 
 export async function promoteAll({ name: remote }: Remote): Promise<void> {
   const { promoted: all, notes } = planSitePromotion(await replicasWith(remote, "replica"));
@@ -37,11 +31,8 @@ export async function promoteAll({ name: remote }: Remote): Promise<void> {
       return {
         call: inOrder(
           replicas,
-          (vm) =>
-            call("POST /replicas/{uuid}/promote", {
-              uuid: vm.uuid,
-              body: { ...body, ...!start && keepingStopped(vm) },
-            }),
+          "POST /replicas/{uuid}/promote",
+          (vm) => ({ ...body, ...!start && keepingStopped(vm) }),
         ),
         words: ["replica", "promote", ...own],
         effects: [
@@ -52,7 +43,7 @@ export async function promoteAll({ name: remote }: Remote): Promise<void> {
           incomplete > 0 && `It leaves out ${counted(incomplete, "replica")} without a complete copy.`,
           body.confirm && `A VM that still runs at ${remote} will run twice.`,
           ...lossesOf(replicas),
-          KEEP_OPEN,
+          MAY_CLOSE,
         ],
         done: `The replicas from ${remote} were promoted.`,
       };
@@ -72,7 +63,7 @@ export async function switchAllOver({ name: remote }: Remote): Promise<void> {
     plan({ force, weaker }) {
       const body = { force: Number(force), allow_weaker_firewall: weaker || undefined };
       return {
-        call: inOrder(vms, ({ uuid }) => call("POST /vms/{uuid}/switchover", { uuid, body })),
+        call: inOrder(vms, "POST /vms/{uuid}/switchover", () => body),
         words: [
           "vm",
           "switchover",
@@ -83,7 +74,7 @@ export async function switchAllOver({ name: remote }: Remote): Promise<void> {
           `This moves ${counted(vms.length, "VM")} to ${remote}, in start order.`,
           `Each guest ${force ? "is powered off" : "shuts down"} here first.`,
           ...lossesOf(vms),
-          KEEP_OPEN,
+          MAY_CLOSE,
         ],
         done: `The VMs are now at ${remote}.`,
       };
@@ -103,26 +94,21 @@ async function replicasWith(remote: string, role: Replica["role"]): Promise<read
   return (await ask("GET /replicas")).items.filter((item) => item.remote === remote && item.role === role);
 }
 
-/** As in the CLI, a VM waits for those before it and for their delays, but not for their success. */
-function inOrder(vms: readonly Replica[], callOf: (vm: Replica) => Call): Call<void> {
+function inOrder(
+  vms: readonly Replica[],
+  route: Batch["route"],
+  bodyOf: (vm: Replica) => BatchItem["body"],
+): Call<void> {
   return {
     async send(report) {
+      const items = vms.map((vm) => ({ uuid: vm.uuid, body: bodyOf(vm) }));
+      const { result } = await call("POST /batches", { body: { route, items, ordered: true, resume: true } })
+        .send(report);
       const failures: string[] = [];
       const warnings: string[] = [];
-      let ended = 0;
-      let clearAt = 0;
-      for (const group of inStartOrder(vms, startRuleOfReplica)) {
-        await delay(Math.max(0, clearAt - performance.now()));
-        await forEachConcurrently(PARALLEL, group, async (vm) => {
-          try {
-            const { warning } = await callOf(vm).send(() => {});
-            if (warning) warnings.push(`${vm.name}: ${warning}`);
-            clearAt = Math.max(clearAt, performance.now() + startRuleOfReplica(vm).delayMs);
-          } catch (error) {
-            failures.push(messageOf(error));
-          }
-          report(`${++ended} of ${vms.length} done…`);
-        });
+      for (const [index, { state, error, warning }] of (result as BatchResult).items.entries()) {
+        if (state !== "completed") failures.push(`${vms[index]?.name}: ${error?.detail}`);
+        else if (warning) warnings.push(`${vms[index]?.name}: ${warning}`);
       }
       if (failures.length === 0) return { result: undefined, warning: warnings.join("; ") };
       throw new Error(`${failures.length} of ${vms.length} failed. ${[...failures, ...warnings].join("; ")}`);

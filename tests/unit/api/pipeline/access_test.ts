@@ -206,6 +206,7 @@ Deno.test("a token for another host is good for no operation that shows or chang
     vms: vm,
     hosts: HERE,
     operations: created.headers.get("x-virtx-operation"),
+    batches: created.headers.get("x-virtx-operation"),
     trash: vm,
     storage: vm,
   };
@@ -284,7 +285,7 @@ Deno.test("a token for other VMs is good for no operation that changes one", asy
       if (role !== "operator" || /^\/(uploads|images|ova)\b/.test(path)) continue;
       if (path.startsWith("/stack-locks/")) continue; // a scope has its own: see unattended_test.ts
       count++;
-      const id = path.startsWith("/operations/") ? created.headers.get("x-virtx-operation") : vm;
+      const id = /^\/(operations|batches)\//.test(path) ? created.headers.get("x-virtx-operation") : vm;
       const example = operationId === "VmBatch"
         ? { route: "DELETE /vms/{uuid}", items: [{ uuid: vm }] }
         : requestBody?.content["application/json"]?.example;

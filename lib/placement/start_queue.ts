@@ -1,6 +1,4 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import type { HostItem } from "../../client/hosts.ts";
-import type { VmItem } from "../../client/vms.ts";
 
 /**
  * Lets VMs start concurrently while their host has the memory for all of them. Further ones wait for those
@@ -9,7 +7,7 @@ import type { VmItem } from "../../client/vms.ts";
 export class StartQueue {
   readonly #hosts: ReadonlyMap<string, { headroomMiB: number; earlier: Promise<unknown> }>;
 
-  constructor(hosts: readonly Pick<HostItem, "uuid" | "memoryheadroom">[]) {
+  constructor(hosts: readonly { readonly uuid: string; readonly memoryheadroom?: number | undefined }[]) {
     this.#hosts = new Map(
       hosts.map((
         { uuid, memoryheadroom = Infinity },
@@ -18,7 +16,10 @@ export class StartQueue {
   }
 
   /** @param start is told whether the host may lack the memory */
-  run<T>(vm: Pick<VmItem, "host" | "memory">, start: (isTight: boolean) => Promise<T>): Promise<T> {
+  run<T>(
+    vm: { readonly host: string; readonly memory?: number | undefined },
+    start: (isTight: boolean) => Promise<T>,
+  ): Promise<T> {
     const host = this.#hosts.get(vm.host);
     if (host === undefined) return start(false);
     host.headroomMiB -= vm.memory ?? 0;

@@ -1,0 +1,92 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import { problemError, toError } from "../../http/answer_error.ts";
+import { HEADERS } from "../../http/headers.ts";
+import { JSON_TYPE } from "../../http/respond.ts";
+import { warningIn } from "../../http/warning.ts";
+import type { BatchRoute } from "../../model/batch.ts";
+import { isAway, VirtxError } from "../../model/error.ts";
+import { delay } from "../../std/delay.ts";
+import { looseFields } from "../../std/fields.ts";
+import { parseIfJson } from "../../std/json.ts";
+import { type TrackedOperationJson, TrackedOperationSchema } from "../../wire/operations.ts";
+import type { BatchOutcome } from "../schema/batches.ts";
+
+/** The first and the longest pause between two looks at an operation. */
+const LOOK_MS = 20;
+const LOOK_MAX_MS = 500;
+/** How often in a row its host may fail to answer. */
+const FAILED_LOOKS_MAX = 240;
+
+/** A completed request. `error` says why a step after its change failed. */
+export type Completion = Pick<BatchOutcome, "result" | "warning" | "error">;
+export type OnProgress = (news: Pick<BatchOutcome, "operation" | "progress">) => Promise<void>;
+
+/** Sends requests in the name of a batch's user. All methods throw a VirtxError unless they succeed. */
+export class BatchRequests {
+  readonly #send: (request: Request) => Response | Promise<Response>;
+  readonly #signal: AbortSignal;
+
+  /** @param signal ends the waiting, but no operation */
+  constructor(send: (request: Request) => Response | Promise<Response>, signal: AbortSignal) {
+    this.#send = send;
+    this.#signal = signal;
+  }
+
+  async read<Answer>(path: string): Promise<Answer> {
+    return await (await this.#ask(path, {})).json();
+  }
+
+  /** @param key the Idempotency-Key; undefined for a dry run */
+  async change(
+    { route, uuid, body }: { readonly route: BatchRoute; readonly uuid: string; readonly body: unknown },
+    key: string | undefined,
+    onProgress: OnProgress,
+  ): Promise<Completion> {
+    this.#signal.throwIfAborted();
+    const [method = "", path = ""] = route.replace("{uuid}", uuid).split(" ");
+    const answer = await this.#ask(key ? path : `${path}?dry_run=true`, {
+      method,
+      headers: { "content-type": JSON_TYPE, "prefer": "respond-async", ...key && { "idempotency-key": key } },
+      body: JSON.stringify(body ?? null),
+    });
+    const text = await answer.text();
+    const operation = answer.headers.get(HEADERS.operation);
+    if (answer.status !== 202 || operation === null) {
+      return { warning: warningIn(answer.headers) || undefined, result: key ? undefined : parseIfJson(text) };
+    }
+    await onProgress({ operation });
+    return await this.follow(operation, onProgress);
+  }
+
+  /** Waits for the end of an operation. */
+  async follow(id: string, onProgress: OnProgress): Promise<Completion> {
+    for (let ms = LOOK_MS;; ms = Math.min(LOOK_MAX_MS, 1.5 * ms)) {
+      const { state, error, warning, result, progress } = await this.#look(id);
+      if (state === "completed") {
+        const warnings = [looseFields(result).text("warning"), warning].filter(Boolean);
+        return { result, error, warning: warnings.join("; ") || undefined };
+      }
+      if (state !== "running") throw problemError(error) ?? new VirtxError("refused", `It has ${state}`);
+      await onProgress({ progress });
+      await delay(ms, this.#signal);
+    }
+  }
+
+  async #look(id: string): Promise<TrackedOperationJson> {
+    for (let failures = 0;; await delay(LOOK_MAX_MS, this.#signal)) {
+      try {
+        return TrackedOperationSchema.parse(await this.read(`/operations/${id}`));
+      } catch (error) {
+        if (!isAway(error) || ++failures > FAILED_LOOKS_MAX) {
+          throw VirtxError.wrap(error, `The outcome of operation ${id} is unknown`);
+        }
+      }
+    }
+  }
+
+  async #ask(path: string, init: RequestInit): Promise<Response> {
+    const response = await this.#send(new Request(`http://localhost${path}`, init));
+    if (!response.ok) throw toError(response, await response.text());
+    return response;
+  }
+}

@@ -1,0 +1,100 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import assert from "node:assert/strict";
+import { ApiClient } from "../../../lib/http/client.ts";
+import type { BatchStatus, OperationList } from "../../../lib/model/api.gen.ts";
+import { until } from "../../../scripts/lab/until.ts";
+import { replaced, runInProcess } from "../../support/cli_in_process.ts";
+import { SecuredDaemon } from "../../support/secured_daemon.ts";
+
+Deno.test("the server carries out a command on several VMs", async (t) => {
+  await using host = await SecuredDaemon.start();
+  using api = new ApiClient({ address: `unix:${host.socket}` });
+  const env = { VIRTX_API_SERVER: `unix:${host.socket}`, HOME: host.root.path };
+  const listeners = new Map<string, () => void>();
+  using _signals = replaced(
+    Deno,
+    "addSignalListener",
+    (signal, listener) => void listeners.set(signal, listener),
+  );
+  const must = async (line: string): Promise<string> => {
+    const { code, stdout, stderr } = await runInProcess(line, { env });
+    assert.equal(code, 0, stderr);
+    return stdout;
+  };
+  const batches = async (state: string): Promise<readonly string[]> =>
+    ((await api.request("GET", `/operations?state=${state}`)).body as OperationList).items
+      .filter(({ op }) => op === "VmBatch").map(({ id }) => id);
+  const statusOf = async (id: string): Promise<BatchStatus> =>
+    (await api.request("GET", `/batches/${id}`)).body as BatchStatus;
+  const delayed = (): Promise<string> =>
+    until(
+      "a start delay",
+      async () => {
+        const [id] = await batches("running");
+        return id && (await statusOf(id)).waitsfor === "a start delay" ? id : undefined;
+      },
+      60_000,
+      20,
+    );
+  const requireOnlyDb = async (): Promise<void> => {
+    await until(
+      "the batch to end",
+      async () => (await batches("running")).length === 0 || undefined,
+      60_000,
+      20,
+    );
+    assert.doesNotMatch(await must("vm list --selector state=running -o name"), /app/);
+    await must("vm stop db --force");
+  };
+  const items = await Array.fromAsync(["app --start-order 2", "db --start-order 1"], async (flags) => ({
+    uuid: (await must(`vm create -q --memory 64MiB --disk size=1MiB --name ${flags}`)).trim(),
+  }));
+
+  await t.step("in start order, and in reverse for a stop", async () => {
+    assert.equal(await must("vm start app db"), "db: started\napp: started\n");
+    assert.equal(await must("vm stop db app"), "app: stopped\ndb: stopped\n");
+    assert.equal((await batches("completed")).length, 2);
+    await must("vm update db --start-delay 1h");
+  });
+
+  for (const signal of ["SIGINT", "SIGTERM"]) {
+    await t.step(`${signal} stops the rest`, async () => {
+      const running = runInProcess("vm start app db", { env });
+      await delayed();
+      listeners.get(signal)?.();
+      const { code, stderr } = await running;
+      assert.equal(code, 130);
+      assert.match(stderr, /^1 done, 1 not begun\.$/m);
+      await requireOnlyDb();
+    });
+  }
+
+  await t.step("the command fails if somebody cancels its batch", async () => {
+    const running = runInProcess("vm start app db", { env });
+    await api.request("DELETE", `/operations/${await delayed()}`);
+    const { code, stderr } = await running;
+    assert.notEqual(code, 0);
+    assert.match(stderr, /^app: The batch was cancelled/m);
+    await requireOnlyDb();
+  });
+
+  await t.step("nothing more begins once the token is revoked", async () => {
+    using client = Deno.createHttpClient({ caCerts: [host.authority.certificate] });
+    const token = await host.createToken("ci", "operator");
+    const answer = fetch(`${host.url}/batches`, {
+      client,
+      method: "POST",
+      headers: {
+        authorization: `Bearer ${token}`,
+        "content-type": "application/json",
+        prefer: "respond-async",
+      },
+      body: JSON.stringify({ route: "POST /vms/{uuid}/runstate/boot", items, ordered: true }),
+    });
+    const { id } = await (await answer).json();
+    await delayed();
+    await must("token revoke ci");
+    await requireOnlyDb();
+    assert.match((await statusOf(id)).items.at(-1)?.error?.detail ?? "", /no longer valid/);
+  });
+});
