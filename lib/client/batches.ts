@@ -14,6 +14,8 @@ export class RemoteBatch {
   readonly #cluster: Cluster;
   #cursor: string | undefined;
   #mode: BatchControl["mode"] | undefined = "pause";
+  /** Requests that overtook each other would leave the batch in an earlier mode. */
+  #lastControl: Promise<unknown> = Promise.resolve();
   #awaySince: number | undefined;
 
   private constructor(cluster: Cluster, readonly id: string) {
@@ -28,7 +30,13 @@ export class RemoteBatch {
   }
 
   /** Works also after the command was interrupted. */
-  async setMode(mode: BatchControl["mode"]): Promise<BatchStatus> {
+  setMode(mode: BatchControl["mode"]): Promise<BatchStatus> {
+    const status = this.#lastControl.then(() => this.#sendMode(mode));
+    this.#lastControl = Promise.allSettled([status]);
+    return status;
+  }
+
+  async #sendMode(mode: BatchControl["mode"]): Promise<BatchStatus> {
     const options = { signal: new AbortController().signal, timeoutMs: CONTROL_MS };
     this.#mode = undefined;
     const status = await this.#cluster.call("PUT /batches/{uuid}", {

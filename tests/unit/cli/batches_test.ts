@@ -4,7 +4,11 @@ import { ApiClient } from "../../../lib/http/client.ts";
 import type { BatchStatus, OperationList } from "../../../lib/model/api.gen.ts";
 import { until } from "../../../scripts/lab/until.ts";
 import { replaced, runInProcess } from "../../support/cli_in_process.ts";
+import { apiFixture } from "../../support/api_fixture.ts";
+import { SMALL_VMDEF } from "../../support/vmdef_examples.ts";
+import { TempDir } from "../../support/temp_dir.ts";
 import { SecuredDaemon } from "../../support/secured_daemon.ts";
+import { Listeners } from "../../../lib/api/listeners/listen.ts";
 
 Deno.test("the server carries out a command on several VMs", async (t) => {
   await using host = await SecuredDaemon.start();
@@ -78,6 +82,24 @@ Deno.test("the server carries out a command on several VMs", async (t) => {
     await requireOnlyDb();
   });
 
+  await t.step("a VM that its host refuses looks for another one", async () => {
+    const name = (await must("host list -o name")).trim();
+    await must("vm stop test --force");
+    await must(`host drain ${name} --for upgrade`);
+    const { stderr } = await runInProcess("vm start app db", { env });
+    assert.match(stderr, /^db: .*maintenance.*Cannot migrate[^]*^app: .*maintenance.*Cannot migrate/m);
+    await must(`host resume ${name}`);
+  });
+
+  await t.step("each promotion is checked by itself", async () => {
+    const { body } = await api.request("POST", "/batches", {
+      route: "POST /replicas/{uuid}/promote",
+      items,
+      ordered: true,
+    });
+    assert.deepEqual((body as BatchStatus).items.map(({ error }) => error?.status), [404, 404]);
+  });
+
   await t.step("nothing more begins once the token is revoked", async () => {
     using client = Deno.createHttpClient({ caCerts: [host.authority.certificate] });
     const token = await host.createToken("ci", "operator");
@@ -97,4 +119,44 @@ Deno.test("the server carries out a command on several VMs", async (t) => {
     await requireOnlyDb();
     assert.match((await statusOf(id)).items.at(-1)?.error?.detail ?? "", /no longer valid/);
   });
+});
+
+Deno.test("Ctrl-C pauses a batch, and the answer decides what becomes of it", async () => {
+  await using home = await TempDir.create();
+  const signals = new Map<string, () => void>();
+  using _signals = replaced(
+    Deno,
+    "addSignalListener",
+    (signal, listener) => void signals.set(signal, listener),
+  );
+  for (const [answer, code, starts] of [["g", 0, 3], ["w", 130, 1], ["c", 130, 1], ["l", 130, 1]] as const) {
+    const { app, vms, operations } = apiFixture({ capabilities: [] });
+    for (const name of ["a", "b", "c"]) await vms.create({ vmdef: { ...SMALL_VMDEF, name }, host: "" });
+    const gate = Promise.withResolvers<void>();
+    vms.gate = gate.promise;
+    let wasPaused = false;
+    const fetch: typeof app.fetch = async (request, connection) => {
+      const mode = request.method === "PUT" && (await request.clone().json()).mode;
+      const response = await app.fetch(request, connection);
+      if (mode === "pause") wasPaused = true;
+      else if (mode && wasPaused) gate.resolve();
+      return response;
+    };
+    const listeners = await Listeners.open({ ...app, fetch }, [{ hostname: "127.0.0.1", port: 0 }]);
+    await using _open = { [Symbol.asyncDispose]: async () => void await listeners.close(0) };
+    const env = { VIRTX_API_SERVER: listeners.addresses[0] ?? "", HOME: home.path };
+    const boots = (): number => operations.list({ limit: 9 }).filter(({ op }) => op === "VmBoot").length;
+    const running = runInProcess("vm start a b c --parallel 1", { env, answer });
+    await until("the first start", () => boots() || undefined, 60_000, 10);
+    signals.get("SIGINT")?.();
+    const ended = await running;
+    await until(
+      "the batch to end",
+      () => !operations.list({ state: "running", limit: 1 })[0] || undefined,
+      60_000,
+      10,
+    );
+    assert.match(ended.stderr, /Stopped: 1 in progress, 2 not begun/);
+    assert.deepEqual([ended.code, boots()], [code, starts], `${answer}: ${ended.stderr}`);
+  }
 });
