@@ -44,7 +44,7 @@ const SAME: readonly true[] = [
   true satisfies Same<WithoutStep<typeof VmUpdateOptionsSchema, "restart">, model.VmUpdateOptions>,
   true satisfies Same<
     WithoutStep<typeof VmDeleteOptionsSchema, "stop">,
-    Omit<model.VmDeleteOptions, "hasMoved">
+    Omit<model.VmDeleteOptions, "hasMoved" | "alsoDisks" | "untilEmptied">
   >,
   true satisfies Same<z.input<typeof VmBootOptionsSchema>, Omit<model.VmBootOptions, "hasQuota">>,
   true satisfies Same<z.input<typeof VmShutdownOptionsSchema>, Omit<model.StopOptions, "deadline">>,

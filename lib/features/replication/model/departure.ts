@@ -12,7 +12,7 @@ export interface Departure extends Pick<Settings, "pools" | "networks"> {
   /** The point that was made of the VM's own disks. It has this cluster's definition. */
   readonly point?: string | undefined;
   readonly disks: readonly Disk[];
-  /** The pools of the disks, by their IDs. Another host may lack one, and then cannot tell it from the path. */
+  /** The pools of the disks, by their IDs. A host that lacks a pool cannot tell it from the path. */
   readonly diskPools: Readonly<Record<string, string>>;
   readonly nets: readonly Net[];
   /** The IDs of its devices. */

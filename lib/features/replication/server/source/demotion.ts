@@ -126,7 +126,7 @@ async function recordDevices(
 
 /**
  * Unmanaged disks go too: an outdated file at such a path could be attached again, and would be in the way
- * when the disk returns. Their unsent data does not expire, nor do snapshots, because nobody has deleted them.
+ * when the disk returns. Their unsent data does not expire, nor do snapshots: nobody has deleted them.
  */
 function deletionOf(xml: string, hasMoved: boolean): VmDeleteOptions {
   const written = allDisks(parseDomainXml(xml).def).filter(isWritten);

@@ -29,6 +29,8 @@ export class Handovers {
   readonly #site: Site;
   readonly #remotes: Remotes;
   readonly #senders: Senders;
+  /** The switchovers that have stopped their guests, by VM. The periodic work may settle one first. */
+  readonly #controls = new Map<string, WorkflowControl>();
 
   constructor(site: Site, remotes: Remotes, senders: Senders) {
     this.#site = site;
@@ -71,18 +73,18 @@ export class Handovers {
     });
     const starts = !OFF.includes(vms.find(vm, VERB).runstate);
     const terms = { starts, keepsFirewall: !options.allow_weaker_firewall };
+    using held = new DisposableStack();
     const handOver = (): Promise<void> => {
+      this.#controls.set(vm, control);
+      held.defer(() => this.#controls.delete(vm));
       senders.interrupt(vm);
       return this.#explained(vm, () => senders.exclusively(vm, () => this.#handOver(vm, terms, control)));
     };
     await useCases.workflows.run(vm, this.#workflow(options, handOver), control);
-    await senders.exclusively(vm, () => this.settle(vm)).then(
-      (warning) => warning && control.warn(warning),
-      (error) => {
-        if (!(error instanceof VirtxError)) throw error;
-        control.warn(`the direction is not reversed yet: ${error.message}`);
-      },
-    );
+    await senders.exclusively(vm, () => this.settle(vm)).catch((error) => {
+      if (!(error instanceof VirtxError)) throw error;
+      control.warn(`the direction is not reversed yet: ${error.message}`);
+    });
   }
 
   /** Promises a remote that wants to promote its replica that the VM will not start here. */
@@ -111,17 +113,23 @@ export class Handovers {
   /**
    * Finds out what has become of a VM that this cluster has yielded, and acts on that. May be repeated.
    * Needs Senders.exclusively.
-   * @returns a warning
    */
-  async settle(vm: string): Promise<string | undefined> {
+  async settle(vm: string): Promise<void> {
     const site = this.#site;
     const record = await site.replications.of(vm);
-    if (record?.role !== "yielded") return undefined;
+    if (record?.role !== "yielded") return;
     const standing = await this.#remotes.consult(record, true);
     const outcome = afterYielding(record.generation, record.promise?.point, standing);
     if (outcome === "wait") throw new VirtxError("unavailable", "the remote is still promoting its replica");
     if (outcome === "retire" && await this.#isAsHandedOver(record)) {
-      return await demote(site, record, standing.generation, await this.#remotes.withId(record.remote));
+      const warning = await demote(
+        site,
+        record,
+        standing.generation,
+        await this.#remotes.withId(record.remote),
+      );
+      if (warning) this.#controls.get(vm)?.warn(warning);
+      return;
     }
     await replaceRecord(site, record, {
       role: outcome === "resume" ? "source" : "superseded",

@@ -1,0 +1,187 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import assert from "node:assert/strict";
+import type { TrashedVm } from "../../../../lib/model/api.gen.ts";
+import { agentPaths } from "../../../../lib/model/network_agent.ts";
+import { UNTIL_EMPTIED } from "../../../../lib/model/storage/trash.ts";
+import { exists } from "../../../../scripts/files.ts";
+import { HostProcess } from "../../../../scripts/lab/host_process.ts";
+import { until } from "../../../../scripts/lab/until.ts";
+import { TwoSites } from "../../../lab/support/two_sites.ts";
+import { versionBefore } from "../../support/version_before.ts";
+
+const PATIENCE_MS = 120_000;
+
+async function startAgents(sites: TwoSites): Promise<AsyncDisposable> {
+  await using agents = new AsyncDisposableStack();
+  for (const { host } of [sites.desk(1), sites.desk(2)]) {
+    agents.use(await HostProcess.spawn(host, ["virtxd", "--network-agent"], { log: "agent" }));
+    const socket = await host.path(agentPaths().socket);
+    await until(`the agent of ${host.name}`, async () => await exists(socket) || undefined, PATIENCE_MS);
+  }
+  return agents.move();
+}
+
+Deno.test("a switchover and back changes nothing, and opens no firewall unasked", async (t) => {
+  await using sites = await TwoSites.up();
+  await using _agents = await startAgents(sites);
+  const a = sites.desk(1);
+  const b = sites.desk(2);
+  const create = (name: string, flags: string) =>
+    a.must(`virtx vm create --name ${name} --cpu-model maximum --memory 64MiB ${flags}`);
+  const replicate = (name: string, flags = "") =>
+    a.must(`virtx vm replicate ${name} --to b --every 1d ${flags} && virtx replica sync ${name}`);
+  const switchOver = (n: number, name: string, flags = "") =>
+    sites.desk(n).must(`virtx vm switchover ${name} --force --yes ${flags} 2>&1`);
+  const exported = (n: number, name: string) => sites.desk(n).must(`virtx vm export ${name}`);
+  const trashOf = async (vm: string) =>
+    (await sites.hosts.daemon(1).json<{ items: TrashedVm[] }>("GET", "/trash")).items
+      .filter(({ name, kind }) => name === vm && kind === "vm");
+
+  await t.step("replaced, thick, unmanaged and read-only disks, and CDs", async () => {
+    await a.must(
+      "cd /vms/ds && mkdir -p old/data && qemu-img create -f qcow2 old/data/erp.qcow2 2M && " +
+        "truncate -s 1M shared.raw tools.iso",
+    );
+    await create(
+      "erp",
+      "--disk size=8MiB,provisioning=thick --disk size=2MiB --disk /vms/ds/shared.raw,readonly=yes " +
+        "--disk size=2MiB --disk /vms/ds/old/data/erp.qcow2 --disk /vms/ds/tools.iso --firmware uefi --tpm",
+    );
+    await a.must("virtx vm update erp --remove-disk /vms/ds/erp/disk1.qcow2 --storage --yes");
+    await a.must("virtx vm update erp --disk size=2MiB");
+    const before = await a.must("virtx vm export erp | tee erp.yaml");
+    await replicate("erp");
+    await switchOver(1, "erp");
+    assert.equal(await a.must("find /vms/ds -name erp.qcow2"), "");
+    assert.deepEqual(await trashOf("erp"), []);
+    assert.match(
+      await exported(2, "erp"),
+      /thick[^]*erp\/disk2[^]*erp\/erp.qcow2[^]*unmanaged[^]*erp\/disk1/,
+    );
+
+    const thick = "/vms/ds/erp/disk0.qcow2";
+    const reserved = await b.must(`du -k ${thick}`);
+    assert.ok(parseInt(reserved) >= 8_192, reserved);
+    const length = await b.must(`stat -c %s ${thick}`);
+    await b.must(`qemu-io -c 'write -P 5 0 8M' ${thick} && qemu-img check ${thick}`);
+    assert.equal(await b.must(`stat -c %s ${thick}`), length);
+    await b.must("qemu-io -c 'write -P 7 0 1M' /vms/ds/erp/erp.qcow2");
+
+    await a.must("virtx replica delete erp --yes");
+    await b.must("virtx replica sync erp");
+    await switchOver(2, "erp");
+    assert.equal(await exported(1, "erp"), before);
+    await a.must("virtx apply erp.yaml --dry-run");
+    await a.must(
+      `qemu-io -r -c 'read -P 7 0 1M' /vms/ds/old/data/erp.qcow2 && qemu-io -r -c 'read -P 5 0 8M' ${thick}`,
+    );
+  });
+
+  await t.step("a linked disk returns whole, and a file that took another disk's path stays", async () => {
+    await a.must("qemu-img create -f qcow2 base.qcow2 2M && qemu-io -c 'write -P 3 0 1M' base.qcow2");
+    await a.must("virtx image add base ./base.qcow2");
+    await create("app", "--disk image=base,linked=yes --disk /vms/ds/appdata.qcow2,size=1MiB");
+    const before = await exported(1, "app");
+    await replicate("app");
+    await switchOver(1, "app");
+    assert.equal(await exported(2, "app"), before);
+    await a.must("echo other > /vms/ds/appdata.qcow2");
+    assert.match(await switchOver(2, "app"), /appdata.qcow2 returns as/);
+    assert.equal(await exported(1, "app"), before.replace("appdata", "app/appdata"));
+    assert.equal(await a.must("cat /vms/ds/appdata.qcow2"), "other\n");
+    await a.must("qemu-io -r -c 'read -P 3 0 1M' /vms/ds/app/disk0.qcow2");
+  });
+
+  await t.step("snapshots, also of an unmanaged disk, stay in the trash until it is emptied", async () => {
+    const vm = await sites.replicatedVm("web");
+    await vm.must("vm kill --yes");
+    await vm.must(
+      "vm update --disk /vms/ds/web/b.qcow2,management=unmanaged,provisioning=none --deletion-protection yes",
+    );
+    await vm.must("snapshot create one");
+    const saved = vm.content;
+    await vm.must("vm start");
+    await vm.write();
+    const before = await exported(1, "web");
+    const answer = await switchOver(1, "web");
+    vm.at = 2;
+    await vm.write();
+    await switchOver(2, "web");
+    vm.at = 1;
+    await vm.check("after the round trip");
+    assert.equal(await exported(1, "web"), before);
+    const [entry] = await trashOf("web");
+    assert.equal(entry?.until, UNTIL_EMPTIED);
+    await a.must(
+      `virtx trash restore ${entry.id} --name past && virtx vm update past --deletion-protection no`,
+    );
+    await a.must("virtx snapshot revert past one --yes --no-start");
+    await (await vm.copy("past", saved)).check("the snapshot");
+    assert.match(answer, /snapshots stay behind \(one\)[^]*until you empty it/);
+  });
+
+  await a.must("virtx network create lan --subnet 10.77.0.0/24 && virtx firewall create ssh --in tcp:22");
+  await b.must("virtx network create lan --subnet 10.77.0.0/24 && virtx firewall create ssh --in tcp:22");
+  await b.must("virtx network create dr --subnet 10.78.0.0/24");
+
+  await t.step("mapped NICs get their networks, groups and addresses back", async () => {
+    await create("gate", "--disk size=1MiB --net lan,firewall=ssh,ip=10.77.0.9 --net bridge=br0,mtu=1400");
+    const before = await exported(1, "gate");
+    await replicate("gate", "--net lan=dr --net br0=dr");
+    assert.match(await switchOver(1, "gate"), /cannot have its fixed address 10.77.0.9 on dr/);
+    assert.match(await exported(2, "gate"), /managed: dr[^]*ssh[^]*managed: dr/);
+    await switchOver(2, "gate");
+    assert.equal(await exported(1, "gate"), before);
+    assert.deepEqual((await sites.replica(1, "gate"))?.networks, { lan: "dr", br0: "dr" });
+
+    await a.must("virtx vm replicate gate --net lan=bridge:br0");
+    await sites.refuses(1, "virtx vm switchover gate --yes", /on br0 is weaker.*--allow-weaker-firewall/s);
+    const answer = await switchOver(1, "gate", "--allow-weaker-firewall");
+    await switchOver(2, "gate");
+    assert.equal(await exported(1, "gate"), before);
+    assert.match(answer, /on br0 is weaker/);
+  });
+
+  await t.step("a group that comes from a tag must filter at the remote too", async () => {
+    await create("db", "--disk size=1MiB --net lan --tag role=db --start");
+    await replicate("db");
+    await a.must("virtx firewall create db --in tcp:5432 --tag role=db");
+    const dryRun = () => a.must("virtx vm switchover db --dry-run 2>&1");
+    assert.match(await dryRun(), /dry run fails.*no group filters it, instead of db/);
+    await b.must("virtx firewall create sql --in tcp:5432 --tag role=db");
+    assert.doesNotMatch(await dryRun(), /fails|weaker/);
+    await a.must("virtx replica sync db");
+    assert.doesNotMatch(await b.must("virtx replica get db"), /is weaker/);
+    await b.must("virtx firewall create admin --in tcp:22 --tag role=db");
+    const guest = await a.must("virsh list");
+    await sites.refuses(1, "virtx vm switchover db --force --yes", /more inbound traffic \(tcp:22\)/);
+    assert.equal(await a.must("virsh list"), guest);
+    await a.must("virtx vm kill db --yes && virtx replica sync db");
+    for (const desk of [a, b]) {
+      assert.match(await desk.must("virtx replica get db"), /is weaker/);
+      assert.match(await desk.must("virtx replica list"), /weakens/);
+    }
+    await sites.hosts.killDaemon(1);
+    assert.match(await b.must("virtx replica promote db --confirm-down --no-start --yes"), /is weaker/);
+  });
+});
+
+Deno.test("a VM returns unchanged from a remote with 0.4.0", async () => {
+  await using sites = await TwoSites.up(2, { executable: await versionBefore("425db95c") });
+  await using _agents = await startAgents(sites);
+  await sites.hosts.killDaemon(1);
+  await sites.hosts.startDaemon(1);
+  const a = sites.desk(1);
+  await a.must("virtx network create lan --subnet 10.77.0.0/24 && virtx firewall create ssh --in tcp:22");
+  await a.must(
+    "qemu-img create -f qcow2 /vms/ds/data.qcow2 1M && virtx vm create --name erp --cpu-model maximum " +
+      "--memory 64MiB --disk size=1MiB,provisioning=thick --disk /vms/ds/data.qcow2 " +
+      "--net lan,firewall=ssh,ip=10.77.0.9",
+  );
+  const before = await a.must("virtx vm export erp");
+  await a.must("virtx vm replicate erp --to b --net vtx.lan=bridge:br0 && virtx replica sync erp");
+  await sites.refuses(1, "virtx vm switchover erp --yes", /is weaker/);
+  assert.match(await a.must("virtx vm switchover erp --yes --allow-weaker-firewall"), /cannot compare/);
+  await sites.desk(2).must("virtx vm switchover erp --yes");
+  assert.equal(await a.must("virtx vm export erp"), before);
+});
