@@ -33,7 +33,8 @@ const UNCHECKED: Readonly<Record<string, RegExp>> = {
   "a port of the VM in the path": /^VmTunnel port$/,
   "a VM in the scope, and a network and ports that are given to the token":
     /^PortForward(Create|Set) (ports|listen|network|vm)$/,
-  "a request that is checked by itself": /^VmBatch items\.uuid$/,
+  "a request that is checked by itself": /^VmBatch items\.(uuid|host)$/,
+  "a position among the changes of a batch": /^BatchGet since$/,
   "a pool, in which each VM has its own directory": /^(VmBackup|VmRestore|BackupRestore) pool$/,
   "part of a definition that is checked as a whole, see the restores below":
     /^(Vm|Backup)Restore (backup|disks|exclude|plan|name|(pairs|nets|custom)\.\w+)$/,
@@ -193,7 +194,7 @@ Deno.test("a scoped token reaches only data that it made, that its VMs had, or t
               route,
               items: [{ uuid, body: route.endsWith("migrate") ? { host: "" } : undefined }],
             });
-            assert.equal(error.code, "denied", route);
+            assert.equal(error.code, /(promote|switchover)$/.test(route) ? "role_required" : "denied", route);
           }
           continue;
         }
