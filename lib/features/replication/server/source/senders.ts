@@ -227,6 +227,7 @@ export class Senders {
       if (state.error !== "") site.log.info("a VM is replicated again", { vm });
       Object.assign(state, { last: result, error: "", dueAt: began + everyMs, retryMs: RETRY_MIN_MS });
       state.isQueued = false;
+      if (verify) state.verifiesFrom = 0;
       return result;
     } catch (error) {
       if (signal.aborted) throw signal.reason;
