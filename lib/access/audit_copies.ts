@@ -18,7 +18,7 @@ const TAIL_BYTES = 1_024;
 const FILE_BYTES_MAX = 32 * 1024 * 1024;
 
 /**
- * The copies of all hosts' audit logs on the shared storage, which outlive their hosts. Each host only appends
+ * The copies of the audit logs on the shared storage, which outlive their hosts. Each host only appends
  * to its own. If its log no longer continues that copy, it begins another one.
  */
 export class AuditCopies {

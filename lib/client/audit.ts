@@ -71,13 +71,16 @@ export function newestFirst(items: readonly AuditItem[]): readonly AuditItem[] {
  * @param items the newest first
  */
 export function byOperation(items: readonly AuditItem[]): readonly AuditItem[] {
-  const keyOf = ({ request, who, operation, target, tracked }: AuditItem): string =>
-    JSON.stringify([request, who, operation, target, tracked]);
+  const keyOf = ({ request, who, operation, target }: AuditItem): string =>
+    JSON.stringify([request, who, operation, target]);
   const received = new Set(items.filter(({ origin }) => origin !== undefined).map(keyOf));
   const kept = items.filter((item) =>
     item.origin !== undefined || !item.note.includes("forwarded to ") || !received.has(keyOf(item))
   );
   // Clients choose the IDs of requests, so only that of an operation proves two entries to be one change.
-  const groups = Map.groupBy(kept, (item) => item.tracked ? `${item.host} ${keyOf(item)}` : item);
+  const groups = Map.groupBy(
+    kept,
+    (item) => item.tracked ? `${item.host} ${item.tracked} ${keyOf(item)}` : item,
+  );
   return [...groups.values()].flatMap(([last]) => last ? { ...last, from: last.origin ?? last.from } : []);
 }

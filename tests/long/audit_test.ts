@@ -99,6 +99,7 @@ Deno.test("changes are guarded and recorded across hosts, and shown in the web U
     await ui.look("audit-list");
     await ui.press(/^Details .* Delete w4/);
     await sees(page.getByRole("dialog"), /qcow2, 8 MiB/);
+    assert.equal(await page.getByRole("dialog").evaluate((dialog) => Object(dialog).scrollTop), 0);
     await ui.look("audit-deletion");
     await page.keyboard.press("Escape");
     await ui.press(/^Details .* Edit w4/);

@@ -2,7 +2,7 @@
 import { restoredFrom } from "../../model/storage/backup.ts";
 import type { VmCreateOptions } from "../../model/vm.ts";
 
-/** What a valid request does, as a word like those of operationWord, if its operation's name would mislead. */
+/** What a valid request does, in the style of operationWord, if its operation's name would mislead. */
 export function actionOf(operation: string | undefined, body: unknown): string | undefined {
   const { force, now, wipe }: Readonly<Record<string, unknown>> = Object(body);
   switch (operation) {

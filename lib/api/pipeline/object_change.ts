@@ -24,7 +24,7 @@ export type ObjectChange<Query extends z.ZodObject, Body extends z.ZodType> =
   };
 
 /**
- * Adds an operation that changes an object, with a dry run, If-Match, and old and new values in the audit log.
+ * Adds an operation that changes an object, with a dry run, If-Match, and its values in the audit log.
  * @param work must pass the mode on to the write, see guardedEdit. It returns a warning, or the whole answer
  */
 export function addObjectChange<Query extends z.ZodObject, Body extends z.ZodType>(

@@ -134,7 +134,10 @@ function showDetails(entry: AuditItem): void {
   showReport(
     `${actionOf(entry)} ${auditTarget(entry, nameOf)}`,
     <>
-      <Facts facts={facts} />
+      {/* With the focus on Close, a long entry would open at its end. */}
+      <div tabIndex={-1} autofocus>
+        <Facts facts={facts} />
+      </div>
       {sections.map(([title, fields]) => (
         <Card key={title} title={title}>
           <Facts facts={Object.fromEntries(fields)} />

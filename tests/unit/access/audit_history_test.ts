@@ -4,6 +4,7 @@ import fc from "fast-check";
 import { AuditCopies } from "../../../lib/access/audit_copies.ts";
 import { AuditTrail } from "../../../lib/access/audit_trail.ts";
 import { auditedObject, auditedParameters } from "../../../lib/access/audit_values.ts";
+import { byOperation } from "../../../lib/client/audit.ts";
 import { parseUntil } from "../../../lib/model/access/audit.ts";
 import openapi from "../../fixtures/api/openapi.json" with { type: "json" };
 import { localTree } from "../../support/local_tree.ts";
@@ -104,4 +105,27 @@ Deno.test("a date or time includes all of its day, minute or second", () => {
   for (const text of ["2027-13-01", "2027-02-29", "2027-01-01T25:00"]) {
     assert.equal(parseUntil(text, "Z"), undefined);
   }
+});
+
+Deno.test("a forwarded change is shown once, but a reused request ID hides no change", () => {
+  const common = {
+    n: 1,
+    time: 1,
+    previous: "",
+    request: "r",
+    who: "ada",
+    operation: "VmUpdate",
+    target: "vm",
+    hostName: "",
+    isCopy: false,
+  };
+  const forwarded = { ...common, host: "1", from: "192.0.2.7", tracked: "", note: "forwarded to virt2" };
+  const answered = { ...common, host: "2", from: "192.0.2.1", origin: "192.0.2.7", tracked: "a", note: "" };
+  const ended = { ...answered, note: "completed" };
+  const another = { ...answered, tracked: "b" };
+  assert.deepEqual(
+    byOperation([another, ended, forwarded, answered]),
+    [another, ended].map((item) => ({ ...item, from: "192.0.2.7" })),
+  );
+  assert.deepEqual(byOperation([forwarded]), [forwarded]);
 });

@@ -40,7 +40,7 @@ function trashOf(asked: unknown[]): TrashUseCases {
     },
     empty(id, options) {
       asked.push(["empty", id, options]);
-      if (options.force) return Promise.resolve();
+      if (options.force) return Promise.resolve(undefined);
       return Promise.reject(new VirtxError("conflict", "Cannot empty: another file"));
     },
     emptyAll: () => Promise.resolve({ emptied: [ID], left: [] }),

@@ -104,7 +104,7 @@ async function sourcesOf(
   };
 }
 
-/** The VM that has a name or UUID, or else those that have had it. Such a name is never taken for a prefix. */
+/** The VM that has a name or UUID, or else those that have had it. A prefix comes last. */
 async function vmsCalled(
   ref: string,
   { err, options }: Context,
@@ -143,7 +143,7 @@ function reportProblems({ err }: Context, found: readonly AuditFindings[]): bool
   const failures = found.flatMap(({ failures }) => failures);
   const lines = new Set(flaws.map((log) => `${logOf(log)} was changed ${log.flaw}`));
   for (const { error, ...log } of failures) {
-    // A role that is too low, for example, is the same on all hosts. An older host refuses the newer filters.
+    // A role that is too low, for example, is the same on all hosts. Older ones refuse the new filters.
     const isOlder = error instanceof VirtxError &&
       error.issues.some(({ field }) => /(name|until)$/.test(field));
     if (!isAway(error) && !isOlder && !log.isCopy) throw error;
