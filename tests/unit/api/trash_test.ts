@@ -27,7 +27,7 @@ const ENTRY: TrashedVm = {
 /** A trash with one entry, which records its calls. */
 function trashOf(asked: unknown[]): TrashUseCases {
   return {
-    checkRestore: () => Promise.resolve(),
+    checkRestore: () => Promise.resolve(undefined),
     checkEmpty: () => Promise.resolve(),
     hostOf: () => Promise.resolve(undefined),
     undo: () => Promise.reject(new VirtxError("conflict", "no restore in place has made it")),
