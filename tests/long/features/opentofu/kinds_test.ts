@@ -48,6 +48,18 @@ Deno.test("OpenTofu manages a replication", async (t) => {
     assert.equal((await sites.replica(1, "web"))?.every, 3600);
   });
 
+  await step("a VM at the remote stays in the state, and is neither created again nor changed", async () => {
+    await desk.must("virtx vm replicate web --net none && virtx vm switchover web --yes");
+    assert.match(await tofu.must("tofu plan -detailed-exitcode"), /is at remote "b"/);
+    assert.deepEqual(await tofu.apply(), []);
+    assert.match(await tofu.fails("tofu destroy -auto-approve"), /is at remote "b"/);
+    await tofu.write(site("other"), "site.tf");
+    assert.match(await tofu.fails("tofu plan"), /is at remote "b"/);
+    await tofu.write(site("web"), "site.tf");
+    await sites.desk(2).must("virtx replica sync web && virtx vm switchover web --yes");
+    assert.deepEqual(await tofu.apply(), ["update virtx_replication.web"]);
+  });
+
   await step("it follows its VM through a rename, and never passes to another", async () => {
     await tofu.write(site("www"), "site.tf");
     assert.deepEqual(await tofu.apply(), ["update virtx_replication.web", "update virtx_vm.web"]);

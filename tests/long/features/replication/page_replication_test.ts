@@ -7,6 +7,7 @@ import { TwoSites } from "../../../lab/support/two_sites.ts";
 import { seededRandom } from "../../../support/virtual_time.ts";
 
 const REPLICAS = "/ui/replication/replicas";
+const REMOTE_VMS = "/ui/replication/vms";
 const REMOTES = "/ui/replication/remotes";
 
 Deno.test("an administrator pairs two clusters and moves a VM between them in the web UI", async (t) => {
@@ -80,6 +81,15 @@ Deno.test("an administrator pairs two clusters and moves a VM between them in th
 
   const confirms = async (jobs: PageJobs, remote: string) =>
     await jobs.page.getByRole("dialog").getByLabel(/^Type /).fill(remote);
+  await b.job("releasing a VM that is at the remote", REMOTE_VMS, async () => {
+    await b.page.getByRole("button", { name: "Release web" }).waitFor();
+    await b.look("vms-at-remotes");
+    await b.press("Release web");
+    await confirms(b, "web");
+    await b.submit({ "Also if the remote has it, or does not answer": true }, "release");
+    assert.equal(await sites.desk(2).must("virtx remote vms -o name"), "");
+  });
+
   let db = { uuid: "" };
   await a.job("switching a whole site over", REMOTES, async () => {
     const flags = "--cpu-model maximum --memory 64MiB --disk size=1MiB --start-order 1 --start -q";
