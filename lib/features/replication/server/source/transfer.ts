@@ -49,6 +49,8 @@ export class Transfer {
   readonly #throttle = new Throttle();
   readonly #slowLine = new Mutex();
   #requestBytes = REQUEST_MIN_BYTES;
+  /** Whether the last batch left next to nothing to send, as in a comparison of equal disks. */
+  #isDiskBound = false;
   /** The first upload that fails ends the session, so the errors of the others say nothing. */
   #failure: unknown;
 
@@ -122,8 +124,9 @@ export class Transfer {
     const digests = new Map(compared.map((piece, index) => [piece, items[index]]));
     const { link, signal, onWritten } = this.#o;
     const rest = [...batch];
-    while (rest.length > 0) {
-      using _turn = this.#requestBytes < PARALLEL_BYTES ? await this.#slowLine.lock({ signal }) : undefined;
+    for (let isFirst = true; rest.length > 0; isFirst = false) {
+      const isSlow = this.#requestBytes < PARALLEL_BYTES && !this.#isDiskBound;
+      using _turn = isSlow ? await this.#slowLine.lock({ signal }) : undefined;
       if (this.#failure) throw this.#failure;
       const wantedBytes = Math.min(this.#requestBytes, link.burstBytes);
       const body = new RequestBody(buffer, link.compresses);
@@ -139,6 +142,7 @@ export class Transfer {
         if (!isThere) body.add(piece, isZero);
       }
       const payload = body.finish();
+      this.#isDiskBound = isFirst && payload.content.length < Math.min(wantedBytes, REQUEST_MIN_BYTES);
       if (payload.originalBytes === 0) return;
       await this.#upload(`data?disk=${disk}`, payload);
       onWritten(payload.originalBytes);
