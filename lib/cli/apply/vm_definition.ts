@@ -106,8 +106,8 @@ export function planCreation(
 }
 
 /**
- * Names the files that new disks have made way for. Whoever declares a removed disk again may expect its data,
- * but a path does not prove whose data it is.
+ * Names the files that new disks have made way for. Whoever declares a removed disk again may expect its
+ * data, but a path does not prove whose data it is.
  */
 function warnOfLeftDisks(
   { warn }: Site,

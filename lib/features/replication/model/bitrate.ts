@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-/** A remote's bandwidth limit, in bit/s. Lines are sold in decimal bits, and disks measured in binary bytes. */
+/** A remote's bandwidth limit, in bit/s. Lines are sold in decimal bits, disks measured in binary bytes. */
 import { VirtxError } from "../../../model/error.ts";
 
 const BITRATE_MIN = 100_000;

@@ -13,7 +13,7 @@ import { LossesSchema, SourceReportSchema } from "./losses.ts";
 export const CREDENTIAL_HEADER = "x-virtx-remote";
 /** A UUID that the repetitions of a request share. A remote that recognises them returns it. */
 export const REQUEST_HEADER = "x-virtx-remote-request";
-/** The sender's limit for all of its hosts, in bit/s. The answer has the milliseconds that they have to pause. */
+/** The sender's limit for all of its hosts, in bit/s. The answer has the milliseconds to pause for. */
 export const BITRATE_HEADER = "x-virtx-remote-bitrate";
 export const PAUSE_HEADER = "x-virtx-remote-pause";
 /** The Content-Encoding of compressed bodies. Answers offer it by Accept-Encoding (RFC 7694). */

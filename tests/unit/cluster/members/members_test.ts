@@ -268,7 +268,10 @@ Deno.test("the capabilities of older releases follow from their tags, also after
 Deno.test("unknown text in the tag gives a host no capability", () => {
   const tags = announcing([]);
   const property = fc.property(fc.string({ unit: "binary" }), (text) => {
-    assert.equal(capabilitiesIn({ ...tags, caps: tags.caps + text }, ["ha"]), "attended_reboot host_watch ownership_records");
+    assert.equal(
+      capabilitiesIn({ ...tags, caps: tags.caps + text }, ["ha"]),
+      "attended_reboot host_watch ownership_records",
+    );
   });
   fc.assert(property, { seed: 1 });
 });

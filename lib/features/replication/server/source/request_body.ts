@@ -20,7 +20,7 @@ export function payloadOf(
   };
 }
 
-/** Collects the frames of one request. It compresses as it goes, since only the result tells when it is full. */
+/** Collects the frames of one request. It compresses as it goes, since only that tells when it is full. */
 export class RequestBody {
   readonly #buffer: Uint8Array;
   readonly #compresses: boolean;
