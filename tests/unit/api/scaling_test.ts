@@ -26,7 +26,7 @@ const UNCOUNTED = Object.values({
     "IscsiDiscover IscsiLogin IscsiRescan IscsiLogout",
   "need a second cluster": `RemoteInvite RemoteAdd RemoteUpdate RemoteDelete RemoteConfirmDown RemoteFenceSet
     RemotePair RemoteGreet VmReplicate VmSwitchover ReplicaSync ReplicaPromote ReplicaTest ReplicaFailback
-    ReplicaVerify
+    ReplicaVerify ReplicaReportStates ReplicaRunLastCycle ReplicaRunLastCycleHere RemoteVmRelease
     ReplicaDelete ReplicaAsk ReplicaBegin ReplicaExtents ReplicaDigests ReplicaWrite ReplicaWriteState
     ReplicaRecord ReplicaCommit ReplicaCheckTakeover ReplicaTakeover ReplicaRelease ReplicaReleaseHere
     ReplicaDiscard RemoteRequestAsk`,

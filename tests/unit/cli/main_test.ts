@@ -136,7 +136,10 @@ Deno.test("host get shows the host's capabilities", async () => {
   await using cluster = await ApiCluster.start(1, () => ({ capabilities: ["ha", "sample"] }));
   const virtx = clientOf(cluster.host(0).url, home.path);
   const { stdout } = await virtx("host get virt1");
-  assert.match(stdout, /^Capabilities +attended_reboot ha host_watch\n +ownership_records sample$/m);
+  assert.match(
+    stdout,
+    /^Capabilities +attended_reboot ha host_watch\s+ordered_batches\s+ownership_records\s+sample$/m,
+  );
   const { capabilities } = JSON.parse((await virtx("host get virt1 -o json")).stdout);
   assert.deepEqual(capabilities, [
     "attended_reboot",

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
-import { StartQueue } from "../../../lib/cli/changes/start_queue.ts";
+import { StartQueue } from "../../../lib/placement/start_queue.ts";
 import { overcommitOf, reserveOf } from "../../../lib/cli/changes/memory_limits.ts";
 import { VirtxError } from "../../../lib/model/error.ts";
 import { admitMemory } from "../../../lib/scheduler/memory_admission.ts";
