@@ -1,0 +1,51 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import assert from "node:assert/strict";
+import { CliHost } from "../lab/support/cli_host.ts";
+import { PageJobs } from "../lab/support/page_jobs.ts";
+import { pageLab } from "../lab/support/page_lab.ts";
+
+Deno.test("an administrator sets and overrides memory limits in the browser", async (t) => {
+  await using lab = await pageLab(2);
+  const { cluster, api } = lab;
+  const cli = await CliHost.set(cluster);
+  const page = await lab.signedIn(1, "ada", "admin");
+  const ui = new PageJobs(t, lab.browser, page);
+  const dialog = page.getByRole("dialog");
+  const virt2 = cluster.uuid(2);
+  await cli.must(
+    "virtx vm create --name web --host virt1 --cpu-model maximum --memory 64MiB --disk 8MiB --start",
+  );
+  const vmPath = `/ui/vms/${await lab.uuidOf("web")}`;
+  const runsOnVirt2 = (): Promise<void> =>
+    cli.shows("virtx vm list -o 'template={state} {host}'", /running virt2/);
+
+  await ui.job("a reserve leaves no memory for guests", `/ui/hosts/${virt2}`, async () => {
+    const reserve = (await api("GET /hosts/{uuid}", { uuid: virt2 })).resources.memory.total - 1;
+    await ui.does("Edit settings", { "Memory reserve": `${reserve}MiB`, "Memory overcommit ratio": "1.5" });
+    const [settings] = (await api("GET /placement/hosts")).items;
+    assert.deepEqual([settings?.memoryreserve, settings?.memoryovercommit], [reserve, 1.5]);
+  });
+
+  await ui.job("the preview of a drain follows the override", `/ui/hosts/${cluster.uuid(1)}`, async () => {
+    await ui.press("Drain for maintenance");
+    await dialog.getByText("Stays", { exact: true }).waitFor();
+    await dialog.getByLabel("Ignore memory limits").check();
+    await dialog.getByText("Moves to virt2").waitFor();
+    await ui.press("Cancel");
+  });
+
+  await ui.job("a VM migrates and starts there anyway", vmPath, async () => {
+    await ui.press("Migrate");
+    await dialog.getByText("No other host can take it now.").waitFor();
+    await dialog.getByLabel("Ignore memory limits").check();
+    await ui.press("Migrate to virt2");
+    await runsOnVirt2();
+    await cluster.agreed();
+    await cli.must("virtx vm kill web --yes");
+    await page.getByRole("button", { name: "Start", exact: true }).first().waitFor();
+    await ui.press("More");
+    await ui.press("Ignore memory limits and start");
+    await ui.press("Start web");
+    await runsOnVirt2();
+  });
+});
