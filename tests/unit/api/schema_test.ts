@@ -48,7 +48,10 @@ const SAME: readonly true[] = [
   >,
   true satisfies Same<z.input<typeof VmBootOptionsSchema>, Omit<model.VmBootOptions, "hasQuota">>,
   true satisfies Same<z.input<typeof VmShutdownOptionsSchema>, Omit<model.StopOptions, "deadline">>,
-  true satisfies Same<WithoutStep<typeof VmMigrateOptionsSchema, "start">, model.VmMigrateOptions>,
+  true satisfies Same<
+    WithoutStep<typeof VmMigrateOptionsSchema, "start">,
+    Omit<model.VmMigrateOptions, "willStart">
+  >,
   true satisfies Same<z.input<typeof VmRegisterOptionsSchema>, model.VmRegisterOptions>,
   true satisfies Same<z.input<typeof MigrationInfoSchema>, model.MigrationInfo>,
   true satisfies Same<
