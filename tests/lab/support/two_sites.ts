@@ -159,6 +159,20 @@ export class TwoSites implements AsyncDisposable {
     }
   }
 
+  /** Returns when `action` has brought a daemon to a fault point, where it waits for SIGCONT. */
+  async haltAt(
+    n: number,
+    point: string,
+    action: () => Promise<unknown>,
+  ): Promise<{ acting: Promise<unknown> }> {
+    const { host } = this.desk(n);
+    await Deno.writeTextFile(host.disk + STOP_FILE, point);
+    const acting = action();
+    await this.hosts.daemon(n).says("halted at a fault point");
+    await Deno.remove(host.disk + STOP_FILE);
+    return { acting };
+  }
+
   /** Kills a daemon when `action` has brought it to a fault point, and starts it again. */
   async killAt(
     n: number,
@@ -166,11 +180,7 @@ export class TwoSites implements AsyncDisposable {
     action: () => Promise<unknown>,
     whileDown?: () => Promise<void>,
   ): Promise<void> {
-    const { host } = this.desk(n);
-    await Deno.writeTextFile(host.disk + STOP_FILE, point);
-    const acting = action();
-    await this.hosts.daemon(n).says("halted at a fault point");
-    await Deno.remove(host.disk + STOP_FILE);
+    const { acting } = await this.haltAt(n, point, action);
     await this.hosts.killDaemon(n);
     await whileDown?.();
     await this.hosts.startDaemon(n, DAEMON);

@@ -36,6 +36,26 @@ Deno.test("a VM is replicated to another cluster, switched over, promoted and fa
     await sites.requirePoint(2, vm, vm.content);
   });
 
+  await step("what another tool writes to stopped disks during a cycle is not lost", async () => {
+    const write = async (disk: number, block: number) => {
+      const file = `/vms/ds/web/${"ab"[disk]}.qcow2`;
+      await a.must(`qemu-io -c 'write -P 77 ${block * BLOCK_BYTES} ${BLOCK_BYTES}' ${file}`);
+      vm.content = vm.content.map((blocks, at) => at === disk ? blocks.with(block, 77) : blocks);
+    };
+    await vm.must("vm kill --yes");
+    await sites.sync(vm);
+    await write(0, 1);
+    // By then the cycle has found one disk changed, and the other unchanged.
+    const { acting } = await sites.haltAt(1, "replication.marked", () => sites.sync(vm));
+    await write(0, 3);
+    await write(1, 3);
+    sites.hosts.daemon(1).process.kill("SIGCONT");
+    await acting;
+    await sites.requirePoint(2, vm, vm.content);
+    await vm.must("vm start");
+    await sites.sync(vm);
+  });
+
   await step("a verification tells damage from unsent writes, and repairs it", async () => {
     const [image] = imagesOf(vm, (await sites.points(2, vm)).at(-1) ?? assert.fail());
     const before = vm.content[0] ?? [];

@@ -54,7 +54,8 @@ export async function writeMarkers(
       `printf %-${SECTOR_BYTES}s ${vm.disks[at]?.markers[offset]} > marker`,
       domain.isRunning
         ? `virsh -q "${monitor(write)}; ${monitor("flush")}"`
-        : `qemu-io -c '${write}' ${file}`,
+        // A cycle in the background locks the file for a moment.
+        : `tries=0; until qemu-io -c '${write}' ${file}; do ((++tries < 100)); sleep 0.2; done`,
     ];
   });
   const { variablesFile, tpmFile } = domain;

@@ -187,32 +187,34 @@ class Capturing {
       return { changes: [], bases, instant: { ...instant, stamp: knownStamp } };
     }
     await requireKnownLayers(storage.layers, await hypervisor.definition(vm));
-    const changes: DiskChanges[] = [];
-    const untracked: SourceDisk[] = [];
+    // Other tools, such as guestfish, do not take the VM's lock. So each disk gets its stamp before its
+    // bitmap is read: a write is then either in what is sent, or changes the stamp.
+    const stamps = new Map<SourceDisk, string>();
     const renewed: SourceDisk[] = [];
     for (const disk of disks) {
+      stamps.set(disk, await stampOf(this.#site, [disk]));
       const image = await this.#openTracked(disk);
-      if (image && !await hasChanges(image)) continue;
-      renewed.push(disk);
-      if (image === undefined) untracked.push(disk);
-      else {changes.push({
-          key: disk.key,
-          image,
-          basisMeanwhile: this.#transferId,
-          pieces: markedPieces(image),
-        });}
+      if (image === undefined) this.#request.beforeComparison();
+      if (image === undefined || await hasChanges(image)) renewed.push(disk);
     }
-    if (untracked.length > 0) this.#request.beforeComparison();
     // Whatever is sent gets a new checkpoint, which an older copy of the file lacks.
     if (renewed.length > 0) await this.#mark(renewed);
-    for (const { chain } of renewed) {
-      await storage.qemuImg.bitmap((await storage.layers.content(chain)).file, "add", bitmapOf(this.#id));
+    const changes: DiskChanges[] = [];
+    for (const disk of renewed) {
+      await storage.qemuImg.bitmap(
+        (await storage.layers.content(disk.chain)).file,
+        "add",
+        bitmapOf(this.#id),
+      );
+      stamps.set(disk, await stampOf(this.#site, [disk]));
+      // Only now does the old bitmap have all that the new one lacks.
+      const image = await this.#openTracked(disk);
+      if (image) {
+        changes.push({ key: disk.key, image, basisMeanwhile: this.#transferId, pieces: markedPieces(image) });
+      } else changes.push(...await this.#whole([disk]));
     }
-    return {
-      changes: [...changes, ...await this.#whole(untracked)],
-      bases: this.#basesAfter(renewed),
-      instant: { ...instant, stamp: await stampOf(this.#site, disks) },
-    };
+    const stamp = [...stamps.values()].join();
+    return { changes, bases: this.#basesAfter(renewed), instant: { ...instant, stamp } };
   }
 
   /** Opens the disk of a VM that is off with its bitmap, if that can be trusted. */
