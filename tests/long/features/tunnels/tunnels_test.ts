@@ -32,7 +32,9 @@ Deno.test("a token reaches its guest on another host's overlay, and nothing else
   };
 
   await t.step("a shared connection to another VM under the same address is not used", async () => {
-    await one.must(`mkdir sharing && echo "ControlPath $PWD/sharing/%h" >sharing/config`);
+    await one.must(
+      `mkdir sharing && echo "ControlPath $PWD/sharing/%h" | cat - /etc/ssh/ssh_config >sharing/config`,
+    );
     for (const program of ["ssh", "scp"]) {
       const script = `#!/bin/sh\\nexec /usr/bin/${program} -F %s "$@"`;
       await one.must(`printf '${script}' $PWD/sharing/config >sharing/${program}; chmod +x sharing/*`);
@@ -46,8 +48,8 @@ Deno.test("a token reaches its guest on another host's overlay, and nothing else
     for (const verb of ["exec", "ssh"]) {
       assert.equal(await sharing(`virtx vm ${verb} web -- ${address}`), "10.99.0.9\n");
     }
-    const copied = await sharing("virtx vm cp web:/proc/self/environ sharing/ && cat sharing/environ");
-    assert.match(copied, /SSH_CONNECTION=\S+ \d+ 10\.99\.0\.9 /);
+    const copied = await sharing("virtx vm cp web:/proc/net/fib_trie sharing/ && cat sharing/fib_trie");
+    assert.match(copied, /10\.99\.0\.9\n/);
     await sharing("ssh -O exit 10.99.0.9");
   });
 
