@@ -19,7 +19,7 @@ import { SealedHosts } from "../registry/support/sealed_hosts.ts";
 const UNCONDITIONAL = {
   "they set one value, which depends on nothing that was read":
     "DeviceAllow StorageAssign StorageFence LogLevelSet HaFreeze CaHoldersSet",
-  "they are steps, not objects": "VmRegister UploadPut StackLockRenew CaBackupRecord",
+  "they are steps, not objects": "VmRegister UploadPut StackLockRenew CaBackupRecord BatchControl",
   "it only relabels a part of a VM": "SnapshotUpdate",
 };
 

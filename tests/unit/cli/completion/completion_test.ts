@@ -21,7 +21,15 @@ async function words(line: string, env: Record<string, string> = {}, now = 1_000
 
 Deno.test("commands, flags and their choices are offered", async () => {
   assert.deepEqual(await words("v"), ["vm", "version"]);
-  assert.deepEqual(await words("vm re"), ["replicate", "restart", "reset", "resume", "register", "rescan"]);
+  assert.deepEqual(await words("vm re"), [
+    "replicate",
+    "release",
+    "restart",
+    "reset",
+    "resume",
+    "register",
+    "rescan",
+  ]);
   assert.deepEqual(await words("storage i"), ["iscsi"]);
   assert.deepEqual(await words("storage iscsi d"), ["discover"]);
   assert.deepEqual(await words("vm list --st"), ["--state"]);

@@ -241,7 +241,7 @@ function capabilitiesIn(tags: Readonly<Record<string, string>>, known: readonly 
 }
 
 Deno.test("a host has the capabilities that it announces, as far as the reader knows them", () => {
-  assert.equal(announcing(["ha"]).caps, "yyPYDC61hpOH2CEpinpO");
+  assert.equal(announcing(["ha"]).caps, "yyPYDC61hpOH2CEpNebGinpO");
   assert.equal(
     capabilitiesIn(announcing(["sample", "future"]), ["sample", "ha"]),
     "attended_reboot host_watch ordered_batches ownership_records sample",

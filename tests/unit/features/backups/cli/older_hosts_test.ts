@@ -4,6 +4,7 @@ import assert from "node:assert/strict";
 import type { Cluster } from "../../../../../lib/client/cluster.ts";
 import { earlierVms } from "../../../../../lib/features/backups/client/backup_owners.ts";
 import { backupsFeature } from "../../../../../lib/features/backups/server.ts";
+import { BACKUP_JOBS, BACKUP_TARGETS } from "../../../../../lib/features/backups/server/objects.ts";
 import { VirtxError } from "../../../../../lib/model/error.ts";
 import { apiFixture } from "../../../../support/api_fixture.ts";
 import { hostEntry, numberedUuid } from "../../../../support/vm_info.ts";
@@ -49,7 +50,8 @@ Deno.test("remembered names are not used while a host does not announce renames"
     },
     outOfSight: () => Promise.resolve([]),
   };
-  const service = { backups: () => Promise.resolve(backups), objects: {} };
+  const objects = { backupJobs: { kind: BACKUP_JOBS }, backupTargets: { kind: BACKUP_TARGETS } };
+  const service = { backups: () => Promise.resolve(backups), objects };
   const peerOf = (host: string) => host === OTHER_HOST ? { capabilities } : undefined;
   const { call, inventory } = apiFixture({
     features: [(api) => backupsFeature.addRoutes?.({ ...api, peerOf } as never, service as never)],
