@@ -45,7 +45,10 @@ function fitted(object: unknown, charactersMax: number): Values | undefined {
 /** @param limit of the characters of a text, and twice that of the items of a list */
 function cleaned(value: unknown, limit: number, path: readonly string[]): unknown {
   if (typeof value === "string") {
-    const text = value.includes("-----BEGIN") ? HIDDEN : withoutUrlSecrets(value);
+    // A preset has its tags as name=value.
+    const tag = path.at(-2) === "custom" ? /^[^=]*=/.exec(value)?.[0] : undefined;
+    const shown = tag && SECRET_NAME.test(tag) ? tag + HIDDEN : value;
+    const text = shown.includes("-----BEGIN") ? HIDDEN : withoutUrlSecrets(shown);
     return text.length > limit ? `${text.slice(0, limit)}…` : text;
   }
   if (typeof value !== "object" || value === null) return value;
@@ -66,6 +69,8 @@ function cleaned(value: unknown, limit: number, path: readonly string[]): unknow
 /** Hides the logins of the URLs in a text, and their queries, which sign downloads. */
 export function withoutUrlSecrets(text: string): string {
   return text.replace(/:\/\/[^\s"]+/g, (url) => {
+    // An unescaped ? in a password looks like the start of a query.
+    if (/^[^?]*\?.*@/.test(url)) return `://${HIDDEN}`;
     const [address = "", query] = url.split("?", 2);
     return address.replace(/^:\/\/.*@/, `://${HIDDEN}@`) + (query === undefined ? "" : `?${HIDDEN}`);
   });

@@ -167,7 +167,7 @@ export class Auditing implements Disposable {
     const { trail, required, health, log } = this.#o;
     const cause = "audit trail";
     let reason = `the disk has not stored an entry of the audit log for ${WRITE_MS / 1_000} s`;
-    const writing = trail.append(event);
+    const writing = trail.append({ ...event, warning: event.warning && withoutUrlSecrets(event.warning) });
     try {
       if (await settlesWithin(WRITE_MS, writing)) {
         await writing;
@@ -244,7 +244,7 @@ function eventOf(exchange: Exchange): AuditEvent {
     ...(from !== undefined && { from }),
     ...(isForwarded && { origin: hostHeader(exchange, HEADERS.forwardedFor) ?? "" }),
     ...(operation !== undefined && { operation }),
-    ...(target !== undefined && { target }),
+    ...(target !== undefined && { target: withoutUrlSecrets(target) }),
     ...(tracked !== undefined && { tracked }),
   };
 }

@@ -72,6 +72,8 @@ Deno.test("write-only fields, logins, signed URLs and keystrokes are hidden", ()
       { from: "https://example.org/a.img?signature=hunter2" },
       { items: [{ body: { cloud_init: [{ name: "ci-userdata", value: "hunter2" }] } }] },
       { keys: ["hunter2"] },
+      { flags: { custom: ["db_password=hunter2"] } },
+      { login: { url: "rest:https://me:hunter2?x@nas/repo" } },
       { token: "hunter2", xml: "<graphics passwd='hunter2'/>", smbios: { oem: ["hunter2"] } },
       { certificate: "-----BEGIN PRIVATE KEY-----\nhunter2" },
     ]

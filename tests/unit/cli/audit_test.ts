@@ -55,6 +55,12 @@ Deno.test("the audit log tells who deleted a VM, and what it looked like", async
     await shows("audit --vm w4", /force-off +w4 +done[^]*create +draft/);
   });
 
+  await step("a URL that is the target of a change loses its signature", async () => {
+    const url = "https://127.0.0.1:9/images?signature=hunter2";
+    assert.equal(await status(ada, "PUT", "/defaults/catalogue", { url }), 204);
+    assert.doesNotMatch(await shows("audit --operation CatalogueSet -o json", /images/), /hunter2/);
+  });
+
   await step("each of two concurrent updates has only its own change", async () => {
     const other = await virtx("vm get w40 -o template={uuid}");
     const { def } = await (await fetch(`${daemon.url}/vms/${other}`, {
