@@ -113,7 +113,7 @@ export class Job {
         host.others.ask(found.host, {
           method: "POST",
           path: `/vms/${vm}/runstate/boot`,
-          ...body && { body },
+          ...body && { body, role: "admin" },
           timeoutMs: START_MS,
           by,
         });

@@ -91,6 +91,8 @@ export function workflowHost(o: WorkflowHostOptions): WorkflowHost {
         body: { cloud_init, once, ignore_memory },
         timeoutMs: START_MS,
         by,
+        // Only administrators get this far with the override, and the new host checks that again.
+        ...ignore_memory && { role: "admin" },
       });
     },
   };

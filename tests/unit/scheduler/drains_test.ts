@@ -22,6 +22,8 @@ interface Guest {
   /** How its live migration fails. */
   fails?: "dirty" | "hangs";
   deaf?: boolean;
+  /** Other hosts start it only if an administrator overrides their memory limits. */
+  large?: boolean;
 }
 
 /** The decisions of a drain against hosts that are only data. The lab tests have real ones. */
@@ -157,8 +159,11 @@ class Scene {
       start,
       others: {
         areKnown: true,
-        ask: (_host, { method, path, body }) => {
+        ask: (_host, { method, path, body, role }) => {
           const [, , vm = "", , what] = path.split("/");
+          if (what === "boot" && this.#guest(vm).large && !(Object(body).ignore_memory && role === "admin")) {
+            return Promise.reject(new VirtxError("host_refused", "not enough memory"));
+          }
           if (what === "boot") return start(vm);
           if (method === "GET") return Promise.resolve({ state: MigrationState.active });
           const { tied, runstate } = this.#guest(vm);
@@ -225,6 +230,13 @@ Deno.test("each VM gets the mildest treatment that works and that its policy all
     assert.equal(scene.state, before.replace("restart here", "restart away"));
     assert.ok(!scene.inMaintenance);
   }
+});
+
+Deno.test("a drain that ignores memory limits restarts a guest on a full host", async () => {
+  const scene = new Scene({ a: { tied: "live", policy: "restart", large: true } });
+  await scene.drain({ ignore_memory: true });
+  await scene.reaches("drained");
+  assert.equal(scene.state, "a away on");
 });
 
 Deno.test("a resume at any moment of a drain leaves no guest off", async () => {
