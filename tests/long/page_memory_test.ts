@@ -19,6 +19,18 @@ Deno.test("an administrator sets and overrides memory limits in the browser", as
   const runsOnVirt2 = (): Promise<void> =>
     cli.shows("virtx vm list -o 'template={state} {host}'", /running virt2/);
 
+  await ui.job(
+    "a host's history shows its memory without the caches",
+    `/ui/hosts/${cluster.uuid(2)}`,
+    async () => {
+      await cli.shows("virtx host history virt2 --range hour", /^Memory without caches +[\d.]+ [MG]iB/m);
+      await page.reload();
+      await page.getByRole("img", { name: /^Memory in the last hour: in use at most [1-9].*, with caches/ })
+        .waitFor();
+      await ui.look("host-memory");
+    },
+  );
+
   await ui.job("a reserve leaves no memory for guests", `/ui/hosts/${virt2}`, async () => {
     const reserve = (await api("GET /hosts/{uuid}", { uuid: virt2 })).resources.memory.total - 1;
     await ui.does("Edit settings", { "Memory reserve": `${reserve}MiB`, "Memory overcommit ratio": "1.5" });
@@ -47,5 +59,11 @@ Deno.test("an administrator sets and overrides memory limits in the browser", as
     await ui.press("Ignore memory limits and start");
     await ui.press("Start web");
     await runsOnVirt2();
+  });
+
+  await t.step("the override holds for a start that moves the VM first", async () => {
+    await cli.must("virtx vm create late --host virt1 --cpu-model maximum --memory 64MiB --disk 8MiB");
+    await assert.rejects(cli.must("virtx vm start late --host virt2"), /memory/);
+    assert.match(await cli.must("virtx vm start late --host virt2 --ignore-memory"), /to virt2.*and started/);
   });
 });

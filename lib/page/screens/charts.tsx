@@ -22,7 +22,7 @@ export function Charts(
     everyMs: FIGURES_MS,
   });
   const of = isHost ? " of its guests" : "";
-  const pictures: readonly Picture<UsageFigure>[] = [
+  const pictures: readonly Picture<UsageFigure | "memoryinuse">[] = [
     {
       title: "CPU",
       lines: [["cpu", ""]],
@@ -30,18 +30,28 @@ export function Charts(
       top: 100 * cpus,
     },
     {
-      title: isHost ? "Memory, with caches" : "Memory on the host, with overhead",
-      lines: [["memory", ""]],
+      title: isHost ? "Memory" : "Memory on the host, with overhead",
+      lines: isHost ? [["memoryinuse", "in use"], ["memory", "with caches"]] : [["memory", ""]],
       format: amount,
     },
     { title: `Disks${of}`, lines: [["read", "read"], ["written", "written"]], format: rate },
     { title: `Network${of}`, lines: [["received", "received"], ["sent", "sent"]], format: rate },
   ];
   // The latest samples are finer, and need neither the storage nor a host that keeps history.
-  const answer = latest.value
+  const { value: samples, ...status }: Answer<Samples> = latest.value
     ? { value: joined(history.isOutdated ? undefined : history.value, latest.value) }
     : history;
-  return <Ranged key={cpus} range={range} answer={answer} pictures={pictures} showsEmpty={isLatest} />;
+  const value = samples &&
+    { ...samples, memoryinuse: memoryInUseAt(samples.ts, history.value) };
+  return (
+    <Ranged
+      key={cpus}
+      range={range}
+      answer={{ ...status, ...value && { value } }}
+      pictures={pictures}
+      showsEmpty={isLatest}
+    />
+  );
 }
 
 export function PoolCharts({ uuid, host }: { uuid: string; host: string | undefined }): JSX.Element {
@@ -125,4 +135,15 @@ function joined(history: UsageHistory | undefined, latest: Samples): Samples {
     ts: [...history.ts.slice(start, end), ...latest.ts],
     ...byFigure((figure) => [...history[figure].slice(start, end), ...latest[figure]]),
   };
+}
+
+/** Only the stored history has this figure. Its last point also stands for the samples since it was read. */
+function memoryInUseAt(times: readonly number[], history: UsageHistory | undefined): (number | null)[] {
+  const { ts: [first = 0] = [], step = MINUTE_MS, memoryinuse = [] } = history ?? {};
+  // The last point may have begun too recently to have a sample.
+  const latest = memoryinuse.at(-1) ?? memoryinuse.at(-2);
+  return times.map((time) => {
+    const at = Math.floor((time - first) / step);
+    return (at < memoryinuse.length - 1 ? memoryinuse[at] : latest) ?? null;
+  });
 }

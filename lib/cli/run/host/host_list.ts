@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { hostSettingsIfKnown } from "../../../client/placement.ts";
+import { listedMemory } from "../../../model/cluster/memory_budget.ts";
 import { awaitedLater } from "../../../std/background.ts";
 import type { Context } from "../../core/command.ts";
 import { ExitCode } from "../../core/exit_code.ts";
@@ -15,14 +16,16 @@ const MIB = { bare: true };
 export async function run(context: Context, input: Input): Promise<ExitCode> {
   const cluster = await context.cluster();
   const settings = awaitedLater(hostSettingsIfKnown(cluster, warningOfUnknown(context)));
+  const neededMiB = sizeOf(input.string("memory"), "--memory", MIB) ?? -Infinity;
   const hosts = await cluster.hosts({
     name: input.string("name"),
     cstate: input.string("state"),
     arch: input.string("arch"),
     vendor: input.string("vendor"),
-    memoryavailable: sizeOf(input.string("memory"), "--memory", MIB)?.toString(),
     hpavailable: sizeOf(input.string("hp"), "--hp", MIB)?.toString(),
   });
-  await context.printer.list(hostListView(context.now(), await settings), hosts);
+  // The API's filter counts caches and stopped VMs as used.
+  const fitting = hosts.filter((host) => listedMemory(host).headroom >= neededMiB);
+  await context.printer.list(hostListView(context.now(), await settings), fitting);
   return ExitCode.ok;
 }

@@ -31,6 +31,8 @@ const USAGE = [
   ["sent", "Network sent", rate],
 ] as const;
 
+const HOST_USAGE = [...USAGE, ["memoryinuse", "Memory without caches", amount]] as const;
+
 const POOL = [["used", "Used", amount], ["capacity", "Capacity", amount]] as const;
 
 const CLUSTER = [
@@ -56,7 +58,10 @@ export const RUNNERS: Readonly<Record<"vm" | "host" | "storage" | "cluster", Run
     const cluster = await context.cluster();
     const { uuid, name } = await cluster.findHost(input.required("host"));
     const history = await cluster.call("GET /hosts/{uuid}/history", { uuid, query: queryOf(input) });
-    return await print(context, { name, uuid }, history, USAGE);
+    const { memoryinuse = [] } = history;
+    return memoryinuse.some((value) => value !== null)
+      ? await print(context, { name, uuid }, { ...history, memoryinuse }, HOST_USAGE)
+      : await print(context, { name, uuid }, history, USAGE);
   },
 
   async storage(context, input) {
@@ -120,7 +125,7 @@ async function print<Figure extends string>(
   const allPoints = (): Promise<string> => {
     const columns = metrics.map(([figure, , format]) => ({
       heading: figure.toUpperCase(),
-      text: (at: number) => format(history[figure][at] ?? 0),
+      text: (at: number) => history[figure][at] === null ? "-" : format(history[figure][at] ?? 0),
       right: true,
     }));
     return printer.table({ columns: [{ heading: "TIME", text: timeOf }, ...columns] }, measured);

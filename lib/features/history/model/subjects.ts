@@ -18,6 +18,11 @@ export function hostKey(uuid: string): string {
   return `host.${uuid}`;
 }
 
+/** The slots of a host's own file are full, so its memory without the caches has another one. */
+export function hostMemoryKey(uuid: string): string {
+  return `host.memory.${uuid}`;
+}
+
 /** @param host only for a local pool, of which each host has its own */
 export function poolKey(id: string, host: string | undefined): string {
   return host === undefined ? `pool.${id}` : `pool.${id}.${host}`;

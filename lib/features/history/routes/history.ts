@@ -6,7 +6,14 @@ import { unknownHost, unknownVm } from "../../../model/error_texts.ts";
 import { type HistoryRange, MINUTE_MS, RANGE_SHAPES } from "../../../model/history.ts";
 import { USAGE_FIGURES } from "../../../model/usage.ts";
 import { onStorage } from "../../../posix/storage_error.ts";
-import { CLUSTER_FIGURES, CLUSTER_KEY, hostKey, POOL_FIGURES, vmKey } from "../model/subjects.ts";
+import {
+  CLUSTER_FIGURES,
+  CLUSTER_KEY,
+  hostKey,
+  hostMemoryKey,
+  POOL_FIGURES,
+  vmKey,
+} from "../model/subjects.ts";
 import {
   ClusterHistorySchema,
   HistoryQuery,
@@ -28,7 +35,11 @@ const READ = {
 export function addHistoryOperations({ endpoints, inventory }: RouteContext, history: HistoryService): void {
   const stored = <T>(task: () => Promise<T>): Promise<T> =>
     endpoints.onStorage("read the history", () => onStorage("Cannot read the history", task));
-  const read = async (key: string, range: HistoryRange, figures: readonly string[]): Promise<object> => {
+  const read = async (
+    key: string,
+    range: HistoryRange,
+    figures: readonly string[],
+  ): Promise<{ readonly ts: readonly number[] }> => {
     const { firstMinute, rows } = await stored(() => history.series(key, range));
     const step = RANGE_SHAPES[range].minutes * MINUTE_MS;
     const columns = figures.map((figure, at) => [figure, rows.map((row) => rounded(row?.[at]))]);
@@ -67,7 +78,13 @@ export function addHistoryOperations({ endpoints, inventory }: RouteContext, his
     at: ({ uuid }) => history.isRecording(uuid) ? uuid : undefined,
   }, async ({ uuid, query: { range } }) => {
     if (inventory.host(uuid) === undefined) throw unknownHost(`get the history of host ${uuid}`);
-    return respondJson(200, await read(hostKey(uuid), range, USAGE_FIGURES));
+    const usage = await read(hostKey(uuid), range, USAGE_FIGURES);
+    const { firstMinute, rows } = await stored(() => history.series(hostMemoryKey(uuid), range));
+    // By time, since a new point may have begun between the two reads.
+    const memoryinuse = usage.ts.map((time) =>
+      rounded(rows[(time / MINUTE_MS - firstMinute) / RANGE_SHAPES[range].minutes]?.[0])
+    );
+    return respondJson(200, { ...usage, memoryinuse });
   });
 
   endpoints.add({

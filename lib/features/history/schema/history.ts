@@ -27,6 +27,7 @@ const TIMES = {
 export const UsageHistorySchema = z.object({
   ...TIMES,
   ...byFigure((figure) => Column.describe(USAGE_MEANINGS[figure])),
+  memoryinuse: Column.optional().describe("Only of a host: the MiB that are used, without caches"),
 }).openapi("UsageHistory");
 
 export const PoolHistorySchema = z.object({

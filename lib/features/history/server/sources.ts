@@ -2,12 +2,13 @@
 /** Takes the samples from what the daemon knows anyway. Nothing here asks libvirt or the storage. */
 import type { Inventory } from "../../../cluster/inventory/inventory.ts";
 import type { Core } from "../../../daemon/feature.ts";
+import { memoryInUse } from "../../../model/cluster/memory_budget.ts";
 import { HostState, Runstate } from "../../../model/enums.ts";
 import { SHARED_ROOT } from "../../../model/paths.ts";
 import { poolId, type PoolView } from "../../../model/storage/pool.ts";
 import { volumePoolPath } from "../../../model/storage/volume.ts";
 import { type Usage, USAGE_FIGURES } from "../../../model/usage.ts";
-import { CLUSTER_FIGURES, hostKey, poolKey, vmKey } from "../model/subjects.ts";
+import { CLUSTER_FIGURES, hostKey, hostMemoryKey, poolKey, vmKey } from "../model/subjects.ts";
 
 const MIB = 1 << 20;
 /** After so many intervals without a measurement, its figures no longer stand for the present. */
@@ -27,16 +28,19 @@ export interface KnownPool {
 
 /** The figures of this host and its guests, by key. */
 export function usageSamples(
-  { monitor: { usage }, hostUuid }: Pick<Core, "monitor" | "hostUuid">,
+  { monitor: { usage }, inventory, hostUuid }: Pick<Core, "monitor" | "inventory" | "hostUuid">,
   intervalMs: number,
 ): Map<string, readonly number[]> {
   if (usage.timing.ageMs > Math.max(STALE_MIN_MS, STALE_INTERVALS * intervalMs)) return new Map();
   const valuesOf = (figures: Usage): readonly number[] => USAGE_FIGURES.map((figure) => figures[figure]);
   const { host, items } = usage.figures();
-  return new Map([
+  const samples = new Map([
     [hostKey(hostUuid), valuesOf(host)],
     ...items.map((vm) => [vmKey(vm.uuid), valuesOf(vm)] as const),
   ]);
+  const resources = inventory.host(hostUuid)?.resources;
+  if (resources?.memorybudget) samples.set(hostMemoryKey(hostUuid), [memoryInUse(resources)]);
+  return samples;
 }
 
 export function knownPools(
