@@ -7,7 +7,7 @@ import type { Mapping } from "../model/api.gen.ts";
 import { OFF } from "../model/cluster/desired_state.ts";
 import type { Mode, SetMode } from "../model/dry_run.ts";
 import { VirtxError } from "../model/error.ts";
-import { MAPPING_KINDS, type MappingInfo, sourceProblem } from "../model/cluster/mapping.ts";
+import { MAPPING_KINDS, type MappingInfo, sourceProblem, storedMappings } from "../model/cluster/mapping.ts";
 import { isBelow } from "../model/paths.ts";
 import { readPrivateFile, replacePrivateFile } from "../posix/private_file.ts";
 import { byName } from "../std/by_name.ts";
@@ -51,7 +51,7 @@ export class Mappings {
 
   /** Makes or replaces one, for what is at its source now. */
   async set(mapping: Mapping, mode?: SetMode): Promise<void> {
-    await this.#change(`Cannot set mapping "${mapping.name}"`, async (all) => {
+    await this.#change(mapping.name, `Cannot set mapping "${mapping.name}"`, async (all) => {
       const others = all.filter(({ name }) => name !== mapping.name);
       if (mode?.mustBeNew && others.length < all.length) {
         throw new VirtxError("already_exists", "it already exists");
@@ -70,7 +70,7 @@ export class Mappings {
 
   /** @throws VirtxError not_found */
   async delete(name: string, mode?: Mode): Promise<void> {
-    await this.#change(`Cannot delete mapping "${name}"`, (all) => {
+    await this.#change(name, `Cannot delete mapping "${name}"`, (all) => {
       if (!all.some((one) => one.name === name)) throw new VirtxError("not_found", "this host has none");
       return all.filter((one) => one.name !== name);
     }, mode);
@@ -110,13 +110,17 @@ export class Mappings {
   }
 
   async #change(
+    name: string,
     what: string,
     edit: (all: readonly MappingInfo[]) => readonly MappingInfo[] | Promise<readonly MappingInfo[]>,
-    { isDryRun }: Mode = {},
+    { isDryRun, guard }: Mode = {},
   ): Promise<void> {
     using _turn = await this.#changes.lock();
     try {
-      const edited = await edit(await this.#read());
+      const all = await this.#read();
+      guard?.check(storedMappings(all));
+      const edited = await edit(all);
+      guard?.record(all.find((one) => one.name === name), edited.find((one) => one.name === name));
       if (!isDryRun) await replacePrivateFile(this.#o.file, JSON.stringify(edited, undefined, 2) + "\n");
     } catch (error) {
       throw VirtxError.wrap(error, what);

@@ -34,6 +34,13 @@ const LunSchema = z.looseObject({
 export type LunRecord = Readonly<z.output<typeof LunSchema>>;
 export type LunRecords = Generations<LunRecord>;
 
+export const LUN_SETTINGS = { name: "luns", called: "the settings of the LUN" };
+
+/** What administrators set for a LUN, and so what its ETag covers. */
+export function lunSettings({ host, fence = false }: LunRecord): Pick<LunRecord, "host" | "fence"> {
+  return { host, fence };
+}
+
 /** The records of LUNs, by lunId. Most LUNs have none. */
 export function lunRecords(tree: Tree): LunRecords {
   return new Generations<LunRecord>({

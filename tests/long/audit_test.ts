@@ -46,6 +46,12 @@ Deno.test("changes are guarded and recorded across hosts, and shown in the web U
         "notify update ops --severity critical",
       ],
       ["replication/remotes", "b", "remote invite b", "remote update b --quota 1GiB"],
+      [
+        `vms/${uuid}/snapshots`,
+        "zero",
+        "snapshot create w4 zero",
+        "snapshot update w4 zero --description new",
+      ],
       ["access/tokens", "ci", "token create ci --role operator", "token update ci --role viewer"],
     ]
   ) {
@@ -73,6 +79,22 @@ Deno.test("changes are guarded and recorded across hosts, and shown in the web U
   await ui.job("operations name the deleted VM", "/ui/operations", async () => {
     await sees(page, "Delete w4");
     await sees(page, "Force off w4");
+  });
+
+  await t.step("a rebalancing is one batch, and each of its moves is recorded", async () => {
+    await cli.must("virtx host set virt2 --tags ssd");
+    const flags = "--memory 32MiB --disk size=1MiB --cpu-model maximum --custom virtx.host-tags=ssd";
+    await cli.must(`virtx vm create live ${flags} --start && virtx vm create cold ${flags}`);
+    await cli.must("virtx host set virt1 --tags ssd && virtx host set virt2 --tags ''");
+    await cluster.agreed();
+    const { code, stderr } = await cli.sh("virtx cluster rebalance --gain 100 --apply --yes");
+    assert.equal(code, 0, stderr);
+    for (const name of ["live", "cold"]) {
+      assert.match(stderr, new RegExp(`^${name}: migrated from virt2 to virt1$`, "m"));
+      await cli.shows(`virtx audit --vm ${name}`, new RegExp(`local .* migrate +${name}`));
+    }
+    await cli.shows("virtx audit --operation VmBatch --details", /runstate\/migrate/);
+    await cli.must("virtx vm kill live --yes");
   });
 
   await t.step("a host of 0.4.0 verifies and continues the log", async () => {

@@ -1,6 +1,29 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import type { Mode, SetMode } from "../../model/dry_run.ts";
+import type { EditGuard, Mode, SetMode } from "../../model/dry_run.ts";
+import { VirtxError } from "../../model/error.ts";
+import { type ObjectKind, tagOf } from "../../registry/cluster_objects.ts";
 import type { Precondition } from "../../vm/local/definition_tag.ts";
+import type { Exchange } from "./exchange.ts";
+
+export type GuardedKind = Pick<ObjectKind<unknown>, "name" | "called">;
+
+/** For the documentation of operations that have an {@link editGuard}. */
+export const IF_MATCH = {
+  "If-Match": { description: "The ETag that was read. A mismatch answers 412", example: "*" },
+} as const;
+
+/** Checks a request's If-Match, and keeps the old and new values for its audit entry. */
+export function editGuard(kind: GuardedKind, precondition: Precondition, exchange: Exchange): EditGuard {
+  return {
+    kind: kind.name,
+    check(object) {
+      if (precondition === undefined || object !== undefined && precondition(tagOf(object))) return;
+      const why = "the ETag does not match; read it again, and retry";
+      throw new VirtxError("stale", `Cannot change ${kind.called}: ${why}`);
+    },
+    record: (before, after) => void (exchange.edit = { before, after }),
+  };
+}
 
 /** Reads If-Match (RFC 9110 §13.1.1), which lists strong entity tags. Anything else in it matches nothing. */
 export function readIfMatch(headers: Headers): Precondition {

@@ -3,11 +3,19 @@ import type * as z from "zod";
 import { respondEmpty, respondJson } from "../../http/respond.ts";
 import { addWarning } from "../../http/warning.ts";
 import { ANYONE, nameOf } from "../../model/access/principal.ts";
-import type { EditGuard, SetMode } from "../../model/dry_run.ts";
+import type { SetMode } from "../../model/dry_run.ts";
 import { VirtxError } from "../../model/error.ts";
-import { type ClusterObjects, type ObjectKind, tagOf } from "../../registry/cluster_objects.ts";
+import { type ClusterObjects, tagOf } from "../../registry/cluster_objects.ts";
 import type { Endpoints } from "./endpoints.ts";
-import { entityTag, IF_NONE_MATCH, mustBeNew, readIfMatch } from "./if_match.ts";
+import {
+  editGuard,
+  entityTag,
+  type GuardedKind,
+  IF_MATCH,
+  IF_NONE_MATCH,
+  mustBeNew,
+  readIfMatch,
+} from "./if_match.ts";
 import type { Input, Operation } from "./operation.ts";
 
 /** For the documentation of answers that are {@link tagged}. */
@@ -18,7 +26,7 @@ export type ObjectChange<Query extends z.ZodObject, Body extends z.ZodType> =
   & Omit<Operation<Query, Body>, "access" | "answers" | "tracked" | "dryRun">
   & Partial<Pick<Operation<Query, Body>, "access" | "answers">>
   & {
-    readonly kind: Pick<ObjectKind<unknown>, "name" | "called">;
+    readonly kind: GuardedKind;
     /** Reads the object to check If-Match first. For work that does something else before it writes that. */
     readonly current?: (input: Input<Query, Body>) => Promise<unknown>;
   };
@@ -36,15 +44,7 @@ export function addObjectChange<Query extends z.ZodObject, Body extends z.ZodTyp
   const change = async (input: Input<Query, Body>, isDryRun: boolean): Promise<Response> => {
     const { request, exchange } = input;
     const precondition = readIfMatch(request.headers);
-    const guard: EditGuard = {
-      kind: kind.name,
-      check(object) {
-        if (precondition === undefined || object !== undefined && precondition(tagOf(object))) return;
-        const why = "the ETag does not match; read it again, and retry";
-        throw new VirtxError("stale", `Cannot change ${kind.called}: ${why}`);
-      },
-      record: (before, after) => void (exchange.edit = { before, after }),
-    };
+    const guard = editGuard(kind, precondition, exchange);
     const mode = { isDryRun, guard, mustBeNew: obeysIfNoneMatch && mustBeNew(request) };
     if (precondition && current) {
       guard.check(await endpoints.onStorage(`read ${kind.called}`, () => current(input)));
@@ -57,10 +57,7 @@ export function addObjectChange<Query extends z.ZodObject, Body extends z.ZodTyp
     access: "admin",
     answers: { 204: { description: "Done" } },
     ...operation,
-    headers: {
-      "If-Match": { description: "The ETag that was read. A mismatch answers 412", example: "*" },
-      ...operation.headers,
-    },
+    headers: { ...IF_MATCH, ...operation.headers },
     failures: [...new Set(operation.failures).add("stale")],
     dryRun: (input) => change(input, true),
   }, (input) => change(input, false));

@@ -4,10 +4,11 @@ import type * as z from "zod";
 import { HEADERS } from "../../http/headers.ts";
 import { type Preference, readIdempotencyKey, readPreference } from "../../http/preferences.ts";
 import type { Principal } from "../../model/access/principal.ts";
+import type { EditGuard } from "../../model/dry_run.ts";
 import type { Precondition } from "../../vm/local/definition_tag.ts";
 import { actionOf } from "./action.ts";
 import { hasQuota, hostHeader } from "./exchange.ts";
-import { readIfMatch } from "./if_match.ts";
+import { editGuard, type GuardedKind, readIfMatch } from "./if_match.ts";
 import type { Input } from "./operation.ts";
 import type { Described } from "./purpose.ts";
 
@@ -37,6 +38,8 @@ export interface TrackedInput<Query extends z.ZodObject, Body extends z.ZodType>
   readonly client: string | undefined;
   /** From If-Match. */
   readonly precondition: Precondition;
+  /** For a change of an object other than the VM's definition. */
+  readonly guardOf: (kind: GuardedKind) => EditGuard;
   readonly ticket: Ticket;
 }
 
@@ -47,12 +50,14 @@ export function detached<Query extends z.ZodObject, Body extends z.ZodType>(
   const { headers, method, url } = request;
   const isForwarded = hostHeader(exchange, HEADERS.loop) !== null;
   const key = exchange.readsOnly ? undefined : readIdempotencyKey(headers);
+  const precondition = readIfMatch(headers);
   return {
     ...parsed,
     principal: exchange.principal,
     hasQuota: hasQuota(exchange),
     client: exchange.connection.client(),
-    precondition: readIfMatch(headers),
+    precondition,
+    guardOf: (kind) => editGuard(kind, precondition, exchange),
     ticket: {
       op: exchange.operation ?? "",
       action: actionOf(exchange.operation, parsed.body),

@@ -1,20 +1,22 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { Mappings } from "../../host/mappings.ts";
-import { respondEmpty, respondJson } from "../../http/respond.ts";
-import { DRY_RUN } from "../../model/dry_run.ts";
 import {
   MAPPING_KINDS,
   MAPPING_NAME,
   MAPPING_NAME_RULE,
   sourceProblem,
+  storedMappings,
 } from "../../model/cluster/mapping.ts";
 import { text } from "../../wire/fields.ts";
 import * as z from "../../wire/zod.ts";
 import type { Endpoints } from "../pipeline/endpoints.ts";
-import { IF_NONE_MATCH, setMode } from "../pipeline/if_match.ts";
+import { IF_NONE_MATCH } from "../pipeline/if_match.ts";
+import { addObjectChange, ETAG, tagged } from "../pipeline/object_change.ts";
 
 /** Loads the mappings of this host. */
 export type MappingUseCases = () => Promise<Pick<Mappings, "list" | "set" | "delete">>;
+
+const MAPPINGS = { name: "mappings", called: "the host's mappings" };
 
 const FIELDS = {
   name: text("The name by which VMs ask for it").regex(MAPPING_NAME, MAPPING_NAME_RULE),
@@ -45,13 +47,16 @@ export function addMappingOperations(endpoints: Endpoints, mappings: MappingUseC
     access: "operator",
     method: "get",
     summary: "List a host's resource mappings",
-    answers: { 200: { description: "Its mappings", schema: ListSchema } },
-  }, async () => respondJson(200, { items: await (await mappings()).list() }));
+    answers: { 200: { description: "Its mappings", schema: ListSchema, headers: ETAG } },
+  }, async () => {
+    const items = await (await mappings()).list();
+    return tagged(storedMappings(items), { items });
+  });
 
-  endpoints.add({
+  addObjectChange(endpoints, {
     ...common,
     id: "HostMappingSet",
-    access: "admin",
+    kind: MAPPINGS,
     method: "post",
     summary: "Map a host device or directory for passthrough",
     description:
@@ -65,26 +70,17 @@ export function addMappingOperations(endpoints: Endpoints, mappings: MappingUseC
     answers: { 204: { description: "It is stored on that host, in the place of one with that name" } },
     target: ({ uuid, body }) => `${body.name} for ${body.source} on ${uuid}`,
     headers: IF_NONE_MATCH,
-    failures: [...common.failures, "stale"],
-    dryRun: async ({ body, request }) => (await mappings()).set(body, setMode(request, DRY_RUN)),
-  }, async ({ body, request }) => {
-    await (await mappings()).set(body, setMode(request));
-    return respondEmpty(204);
-  });
+  }, async ({ body }, mode) => (await mappings()).set(body, mode));
 
-  endpoints.add({
+  addObjectChange(endpoints, {
     ...common,
     id: "HostMappingDelete",
-    access: "admin",
+    kind: MAPPINGS,
     method: "delete",
     summary: "Delete a host's resource mapping",
     description: "Running guests keep what they have got.",
     query: z.strictObject({ name: FIELDS.name }),
     answers: { 204: { description: "No VM starts with it there any more" } },
     target: ({ uuid, query }) => `${query.name} on ${uuid}`,
-    dryRun: async ({ query }) => (await mappings()).delete(query.name, DRY_RUN),
-  }, async ({ query }) => {
-    await (await mappings()).delete(query.name);
-    return respondEmpty(204);
-  });
+  }, async ({ query }, mode) => (await mappings()).delete(query.name, mode));
 }

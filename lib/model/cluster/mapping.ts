@@ -3,6 +3,7 @@ import type { Mapping } from "../api.gen.ts";
 import { isBelow } from "../paths.ts";
 import { pathProblem } from "../rules.ts";
 import { isUuid } from "../uuid.ts";
+import { byName } from "../../std/by_name.ts";
 
 export const MAPPING_KINDS = ["pci", "usb", "mdev", "directory"] as const;
 
@@ -46,4 +47,9 @@ export function sourceProblem({ kind, source }: Omit<Mapping, "name">): string |
         `must be below ${DIRECTORY_ROOTS.join(" or ")}`,
       );
   }
+}
+
+/** What the ETag of a host's mappings covers. Their problems come and go without an edit. */
+export function storedMappings(mappings: readonly MappingInfo[]): readonly MappingInfo[] {
+  return mappings.map(({ name, kind, source, identity }) => ({ name, kind, source, identity })).sort(byName);
 }

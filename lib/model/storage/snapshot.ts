@@ -45,3 +45,10 @@ export function layerId(path: string): string {
 export function snapshotFile(disk: string, id: string, kind: "qcow2" | "memory" | "fd" = "qcow2"): string {
   return `${disk.replace(/\.[^./]+$/, "")}.layer-${id}.${kind}`;
 }
+
+type LabelledSnapshot = { readonly name: string; readonly description: string; readonly taken: number };
+
+/** What the ETag and the audit log cover of a snapshot. The time tells it from an earlier one of its name. */
+export function labelsOf({ name, description, taken }: LabelledSnapshot): LabelledSnapshot {
+  return { name, description, taken };
+}

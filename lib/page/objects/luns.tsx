@@ -4,7 +4,7 @@ import { sizeText } from "../../cli/views/pool_words.ts";
 import type { PoolItem } from "../../client/storage.ts";
 import type { IscsiDiscovery } from "../../model/api.gen.ts";
 import { HostState } from "../../model/enums.ts";
-import { call } from "../live/calls.ts";
+import { call, readTagged } from "../live/calls.ts";
 import { cluster } from "../live/store.ts";
 import { Note } from "../parts/basics.tsx";
 import { flags } from "../parts/flags.ts";
@@ -103,7 +103,8 @@ export function lunOffers(lun: PoolItem): readonly Offer[] {
   ];
 }
 
-function assign({ uuid, source, assigned = "" }: PoolItem): void {
+async function assign({ uuid, source }: PoolItem): Promise<void> {
+  const { value: { assigned = "" }, etag } = await readTagged("GET /storage/{uuid}", { uuid });
   showForm({
     title: `Assign LUN ${source}`,
     action: "Assign",
@@ -111,8 +112,8 @@ function assign({ uuid, source, assigned = "" }: PoolItem): void {
     fields: () => [{ key: "host", label: "Host", options: hostChoices("Same as its VM") }],
     plan: ({ host }) => ({
       call: host
-        ? call("PUT /storage/{uuid}/host", { uuid, body: { host } })
-        : call("DELETE /storage/{uuid}/host", { uuid }),
+        ? call("PUT /storage/{uuid}/host", { uuid, body: { host } }, etag)
+        : call("DELETE /storage/{uuid}/host", { uuid }, etag),
       words: ["storage", "assign", source, host ? cluster.hostName(host) : "--none"],
       effects: ["Without leases, its VM can only start on this host, or migrate to it."],
       done: `The host of ${source} was saved.`,

@@ -6,7 +6,7 @@ import type { Snapshot } from "../../model/api.gen.ts";
 import { ACTIONS, offerOf } from "../actions/actions.tsx";
 import { isOff } from "../actions/definitions.ts";
 import { reverting } from "../actions/reverts.ts";
-import { call, useListed } from "../live/calls.ts";
+import { call, readTagged, useListed } from "../live/calls.ts";
 import { go } from "../live/location.ts";
 import type { VmRow } from "../live/messages.ts";
 import { cluster } from "../live/store.ts";
@@ -113,7 +113,9 @@ function revert(vm: VmRow, { name, consistency }: Snapshot): void {
   });
 }
 
-function edit(vm: VmRow, { name, description }: Snapshot): void {
+async function edit(vm: VmRow, listed: Snapshot): Promise<void> {
+  const { value, etag } = await readTagged("GET /vms/{uuid}/snapshots", { uuid: vm.uuid });
+  const { name, description } = value.items.find((one) => one.name === listed.name) ?? listed;
   showForm({
     title: `Edit snapshot ${name}`,
     action: "Save",
@@ -121,7 +123,7 @@ function edit(vm: VmRow, { name, description }: Snapshot): void {
     fields:
       () => [{ key: "name", label: "Name", isRequired: true }, { key: "description", label: "Description" }],
     plan: (body) => ({
-      call: call("PUT /vms/{uuid}/snapshots", { uuid: vm.uuid, query: { name }, body }),
+      call: call("PUT /vms/{uuid}/snapshots", { uuid: vm.uuid, query: { name }, body }, etag),
       words: [
         "snapshot",
         "update",

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { type DiskUsage, type SnapshotList } from "../../model/api.gen.ts";
-import type { Mode } from "../../model/dry_run.ts";
+import type { EditGuard, Mode } from "../../model/dry_run.ts";
 import type { Image } from "../../model/storage/image.ts";
 import type { SnapshotOptions } from "../../model/storage/snapshot.ts";
 import type { OperationControl } from "../operations/operation_handle.ts";
@@ -32,7 +32,13 @@ export interface SnapshotUseCases {
    * The snapshot is gone at once. If its files cannot be merged now, it warns, and they are merged later.
    * @param id refuses a snapshot that has got the name since
    */
-  delete(uuid: string, name: string, control?: OperationControl, id?: string): Promise<void>;
+  delete(
+    uuid: string,
+    name: string,
+    control?: OperationControl,
+    id?: string,
+    guard?: EditGuard,
+  ): Promise<void>;
   /** Drops the list of snapshots after other tools have merged their layers. It deletes no file. */
   forget(uuid: string, control?: OperationControl): Promise<void>;
   /** Their dry runs. */

@@ -9,7 +9,7 @@ import { VirtxError } from "../../model/error.ts";
 import { lunLeaseKey } from "../../model/storage/lease_key.ts";
 import { lunId } from "../../model/storage/pool.ts";
 import { allDisks } from "../../model/vm.ts";
-import { changeLun, type LunRecords } from "../../registry/lun_record.ts";
+import { changeLun, type LunRecords, lunSettings } from "../../registry/lun_record.ts";
 import { clear, register, reservationKey, seize } from "../../storage/drivers/lun/reservations.ts";
 import type { HostPaths } from "../../storage/host_paths.ts";
 import type { Storage } from "../../storage/host/storage.ts";
@@ -52,7 +52,7 @@ export class LunFences {
     path: string,
     isOn: boolean,
     definitions: readonly string[] = [],
-    { isDryRun }: Mode = {},
+    { isDryRun, guard }: Mode = {},
   ): Promise<void> {
     const { lunRecords, storage } = this.#o;
     const name = storage.paths.worldWideName(path);
@@ -67,10 +67,13 @@ export class LunFences {
         `Cannot fence LUN "${path}": a guest shares it or may reserve it itself`,
       );
     }
+    // Only here: once the reservation has changed, the record has to follow.
+    guard?.check(lunSettings((await lunRecords.read(lunId(name)))?.value ?? {}));
     // Without a fence, a reservation is not virtxd's. With one, a guest may depend on the registration.
     if (isDryRun || isOn === (await this.fenced([path])).length > 0) return;
     await this.#on({ path, name }, isOn ? register : clear);
-    await changeLun(lunRecords, lunId(name), () => ({ fence: isOn || undefined }));
+    const before = await changeLun(lunRecords, lunId(name), () => ({ fence: isOn || undefined }));
+    guard?.record(lunSettings(before), lunSettings({ ...before, fence: isOn }));
   }
 
   /**

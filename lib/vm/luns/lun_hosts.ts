@@ -1,11 +1,17 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { leasesIn } from "../../domain_xml/devices/leases.ts";
 import { diskRef } from "../../model/storage/disk_ref.ts";
-import type { Mode } from "../../model/dry_run.ts";
+import { guardedEdit, type Mode } from "../../model/dry_run.ts";
 import { VirtxError } from "../../model/error.ts";
 import { lunLeaseKey } from "../../model/storage/lease_key.ts";
 import { lunId } from "../../model/storage/pool.ts";
-import { changeLun, type LunRecord, type LunRecords } from "../../registry/lun_record.ts";
+import {
+  changeLun,
+  LUN_SETTINGS,
+  type LunRecord,
+  type LunRecords,
+  lunSettings,
+} from "../../registry/lun_record.ts";
 import type { Storage } from "../../storage/host/storage.ts";
 import { planLeases } from "../leases/lease_plan.ts";
 import { disksOf } from "../ownership/registered_disks.ts";
@@ -48,8 +54,11 @@ export class LunHosts {
    * Names the host of a LUN. A guest that has it elsewhere keeps running, so that it can migrate there.
    * @param host undefined takes the name back
    */
-  async assign(id: string, host: string | undefined): Promise<void> {
-    await changeLun(this.#o.lunRecords, id, () => ({ host }));
+  async assign(id: string, host: string | undefined, mode?: Mode): Promise<void> {
+    await changeLun(this.#o.lunRecords, id, (now) => {
+      guardedEdit(mode, LUN_SETTINGS.name, lunSettings(now), () => lunSettings({ ...now, host }));
+      return mode?.isDryRun ? undefined : { host };
+    });
   }
 
   /**

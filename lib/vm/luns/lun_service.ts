@@ -76,10 +76,10 @@ export class LunService implements LunUseCases {
     };
   }
 
-  async assign(id: string, host: string | undefined, { isDryRun }: Mode = {}): Promise<void> {
+  async assign(id: string, host: string | undefined, mode: Mode = {}): Promise<void> {
     await this.#o.work.requireStorage("name the host of a LUN");
-    if (isDryRun) return;
-    await this.#o.lunHosts.assign(id, host);
+    await this.#o.lunHosts.assign(id, host, mode);
+    if (mode.isDryRun) return;
     this.#o.log.info("the host of a LUN was named", { lun: id, host });
   }
 

@@ -6,10 +6,10 @@ import type { DefinedDomain } from "../../host/monitor.ts";
 import type { ClusterPlatform } from "../../host/cluster_platform.ts";
 import type { SnapshotList } from "../../model/api.gen.ts";
 import { OFF } from "../../model/cluster/desired_state.ts";
-import { AHEAD, DRY_RUN, type Mode } from "../../model/dry_run.ts";
+import { AHEAD, DRY_RUN, type EditGuard, type Mode } from "../../model/dry_run.ts";
 import { Runstate } from "../../model/enums.ts";
 import { errorMessage, VirtxError } from "../../model/error.ts";
-import { layerId, type SnapshotOptions } from "../../model/storage/snapshot.ts";
+import { labelsOf, layerId, type SnapshotOptions } from "../../model/storage/snapshot.ts";
 import * as trees from "../../model/storage/snapshot_tree.ts";
 import { onStorage } from "../../posix/storage_error.ts";
 import type { Clock } from "../../std/clock.ts";
@@ -153,10 +153,19 @@ export class Snapshots implements SnapshotUseCases {
     });
   }
 
-  async delete(uuid: string, name: string, control?: OperationControl, id?: string): Promise<void> {
+  async delete(
+    uuid: string,
+    name: string,
+    control?: OperationControl,
+    id?: string,
+    guard?: EditGuard,
+  ): Promise<void> {
     await this.#change(uuid, "delete a snapshot of", STEADY, control, async (vm) => {
       const { tree } = await new Tidying(this.#o, vm).prepare(URGENT);
-      await vm.save(trees.deleted(tree, find(tree, name, id)), "deleted");
+      const snapshot = find(tree, name, id);
+      guard?.check(trees.named(tree).map(labelsOf));
+      await vm.save(trees.deleted(tree, snapshot), "deleted");
+      guard?.record(labelsOf(snapshot), undefined);
       this.#o.log.info("snapshot deleted", { vm: uuid, name });
       const failure = await this.#tidyOrLeave(vm, ALL, control);
       if (failure !== undefined) control?.warn(`its files are merged later: ${failure}`);
@@ -167,6 +176,7 @@ export class Snapshots implements SnapshotUseCases {
     await this.#change(uuid, "update a snapshot of", STEADY, mode, async (vm) => {
       const { tree } = mode.isDryRun ? await vm.read() : await new Tidying(this.#o, vm).prepare(URGENT);
       const snapshot = find(tree, name);
+      mode.guard?.check(trees.named(tree).map(labelsOf));
       const { name: newName = name, description = snapshot.description } = labels;
       if (snapshot.isTemporary) throw new VirtxError("conflict", `snapshot "${name}" belongs to a clone`);
       if (newName !== name && trees.named(tree).some((one) => one.name === newName)) {
@@ -177,6 +187,7 @@ export class Snapshots implements SnapshotUseCases {
         one === snapshot ? { ...one, name: newName, description } : one
       );
       await vm.save({ ...tree, snapshots }, "updated");
+      mode.guard?.record(labelsOf(snapshot), labelsOf({ ...snapshot, name: newName, description }));
       this.#o.log.info("snapshot updated", { vm: uuid, name, newName });
     });
   }
@@ -197,8 +208,11 @@ export class Snapshots implements SnapshotUseCases {
   readonly check: SnapshotUseCases["check"] = {
     take: (uuid, options) =>
       this.#change(uuid, "take a snapshot of", STEADY, DRY_RUN, (vm) => checkSnapshot(this.#o, vm, options)),
-    delete: (uuid, name) =>
-      this.#change(uuid, "delete a snapshot of", STEADY, DRY_RUN, (vm) => requireSnapshot(vm, name)),
+    delete: (uuid, name, _control, _id, guard) =>
+      this.#change(uuid, "delete a snapshot of", STEADY, DRY_RUN, async (vm) => {
+        await requireSnapshot(vm, name);
+        guard?.check(trees.named(readTree(vm.domain.xml)).map(labelsOf));
+      }),
     forget: (uuid) => this.#change(uuid, "forget the snapshots of", STEADY, DRY_RUN, requireNoLayers),
   };
 

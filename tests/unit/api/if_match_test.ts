@@ -1,26 +1,32 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 /** Every kind of object obeys If-Match, and its old and new values reach the audit log. */
 import assert from "node:assert/strict";
+import { entityTag } from "../../../lib/api/pipeline/if_match.ts";
 import { BACKUP_TARGETS } from "../../../lib/features/backups/server/objects.ts";
 import { DEFAULT_SETTINGS } from "../../../lib/features/replication/model/settings.ts";
 import { REPLICATIONS } from "../../../lib/features/replication/schema/objects.ts";
+import { MappingSources } from "../../../lib/host/mapping_sources.ts";
+import { Mappings } from "../../../lib/host/mappings.ts";
 import type { AuditEntry } from "../../../lib/model/api.gen.ts";
-import { ClusterObjects, type ObjectKind } from "../../../lib/registry/cluster_objects.ts";
+import { lunId } from "../../../lib/model/storage/pool.ts";
+import { ClusterObjects, type ObjectKind, tagOf } from "../../../lib/registry/cluster_objects.ts";
+import { lunSettings } from "../../../lib/registry/lun_record.ts";
 import { VOLUME_POOLS } from "../../../lib/registry/volume_pool_record.ts";
 import { until } from "../../../scripts/lab/until.ts";
 import openapi from "../../fixtures/api/openapi.json" with { type: "json" };
+import { apiFixture, HERE } from "../../support/api_fixture.ts";
 import { BMC_PASSWORD, BMC_USER, emptyMachine, RedfishBmc } from "../../support/bmc.ts";
 import { runInProcess } from "../../support/cli_in_process.ts";
 import { localTree } from "../../support/local_tree.ts";
 import { SecuredDaemon } from "../../support/secured_daemon.ts";
+import { TempDir } from "../../support/temp_dir.ts";
 import { SealedHosts } from "../registry/support/sealed_hosts.ts";
 
 /** The PUTs without If-Match, by the reason. */
 const UNCONDITIONAL = {
   "they set one value, which depends on nothing that was read":
-    "DeviceAllow StorageAssign StorageFence LogLevelSet HaFreeze CaHoldersSet",
+    "DeviceAllow LogLevelSet HaFreeze CaHoldersSet",
   "they are steps, not objects": "VmRegister UploadPut StackLockRenew CaBackupRecord BatchControl",
-  "it only relabels a part of a VM": "SnapshotUpdate",
 };
 
 interface Described {
@@ -89,6 +95,7 @@ Deno.test("of two administrators who have read an object, only one changes it", 
     const line of [
       "network create lan --subnet 198.51.100.0/24",
       "vm create web --memory 64MiB --disk size=1MiB --net lan",
+      "snapshot create web one",
       "token create ci --role operator",
       "notify create ops smtp://127.0.0.1:9 --to a@example.org",
       "remote invite b --address 127.0.0.1:9",
@@ -145,6 +152,11 @@ Deno.test("of two administrators who have read an object, only one changes it", 
       read: `/objects/host-settings/${host}`,
       version: (n) => ({ failuredomain: `rack${n}` }),
       remove: null,
+    },
+    snapshots: {
+      path: `/vms/${vm}/snapshots?name=one`,
+      read: `/vms/${vm}/snapshots`,
+      version: (n) => ({ description: `version ${n}` }),
     },
     presets: {
       path: "/defaults/presets/small",
@@ -209,9 +221,10 @@ Deno.test("of two administrators who have read an object, only one changes it", 
 
   for (const [kind, { path, read = path, version, remove = path }] of Object.entries(cases)) {
     await t.step(kind, async () => {
+      const dryRun = `${path}${path.includes("?") ? "&" : "?"}dry_run=true`;
       await must("PUT", path, version(1));
       const { etag: seen } = await must("GET", read);
-      await must("PUT", `${path}?dry_run=true`, version(2), seen);
+      await must("PUT", dryRun, version(2), seen);
       const both = await Promise.all([2, 3].map((n) => send("PUT", path, version(n), seen)));
       const [won, lost] = both.sort((a, b) => a.status - b.status);
       assert.ok(won && won.status < 300 && lost?.status === 412, JSON.stringify(both));
@@ -221,7 +234,7 @@ Deno.test("of two administrators who have read an object, only one changes it", 
       assert.equal((await entryOf(lost.id)).after, undefined);
 
       const { etag: current } = await must("GET", read);
-      assert.equal((await send("PUT", `${path}?dry_run=true`, version(4), seen)).status, 412);
+      assert.equal((await send("PUT", dryRun, version(4), seen)).status, 412);
       if (remove === null) return;
       assert.equal((await send("DELETE", remove, undefined, seen)).status, 412);
       assert.deepEqual((await entryOf((await must("DELETE", remove, undefined, current)).id)).before, after);
@@ -244,8 +257,43 @@ Deno.test("of two administrators who have read an object, only one changes it", 
     );
   });
 
+  await t.step("the host of a LUN, which need not be listed", async () => {
+    const path = `/storage/${lunId("600a01")}/host`;
+    const unassigned = entityTag(tagOf(lunSettings({})));
+    await must("PUT", `${path}?dry_run=true`, { host }, unassigned);
+    const { before, after } = await entryOf((await must("PUT", path, { host }, unassigned)).id);
+    assert.deepEqual([before?.host, after?.host], [undefined, host]);
+    assert.equal((await send("PUT", `${path}?dry_run=true`, { host }, unassigned)).status, 412);
+    assert.equal((await send("DELETE", path, undefined, unassigned)).status, 412);
+    await must("DELETE", path, undefined, entityTag(tagOf(lunSettings({ host }))));
+  });
+
   await t.step("no password or digest has reached the log", async () => {
     const { text } = await must("GET", "/audit?limit=1000");
     assert.doesNotMatch(text, new RegExp(`${BMC_PASSWORD}|correct-horse|"(hash|digest)":"[0-9a-f]`));
   });
+});
+
+// The daemon above has no device or directory that it could map.
+Deno.test("resource mappings obey the ETag of their list", async () => {
+  await using dir = await TempDir.create();
+  const mappings = new Mappings({
+    file: dir.at("mappings.json"),
+    sources: new MappingSources({ findKernelFile: () => "1", kernelNames: () => ["idVendor"] }),
+    monitor: { domains: () => [].values() },
+    hypervisor: { liveXml: () => assert.fail("there is no guest") },
+  });
+  const { call } = apiFixture({ mappings: () => Promise.resolve(mappings) });
+  const path = `/hosts/${HERE}/mappings`;
+  const read = async (): Promise<Record<string, string>> => ({
+    "if-match": `${(await call("GET", path)).headers.get("etag")}`,
+  });
+  await mappings.set({ name: "scanner", kind: "usb", source: "1-1" });
+  const seen = await read();
+  const both = await Promise.all(
+    ["1-2", "1-3"].map((source) => call("POST", path, { name: "dongle", kind: "usb", source }, seen)),
+  );
+  assert.deepEqual(both.map(({ status }) => status).sort(), [204, 412]);
+  assert.equal((await call("DELETE", `${path}?name=dongle`, undefined, seen)).status, 412);
+  assert.equal((await call("DELETE", `${path}?name=dongle`, undefined, await read())).status, 204);
 });

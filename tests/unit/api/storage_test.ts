@@ -1,5 +1,8 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
+import { changeLun, lunRecords } from "../../../lib/registry/lun_record.ts";
+import { LunFences } from "../../../lib/vm/luns/lun_fences.ts";
+import { SharedStorage } from "../../support/shared_storage.ts";
 import type { IoPause } from "../../../lib/host/io_errors.ts";
 import { HostState } from "../../../lib/model/enums.ts";
 import { lunId, NOT_ALLOWED, type PoolFault, poolId } from "../../../lib/model/storage/pool.ts";
@@ -7,7 +10,7 @@ import type { PoolUseCases, UsedLun, UsedPool } from "../../../lib/vm/interfaces
 import type { VolumePoolUseCases } from "../../../lib/vm/interfaces/volume_pools.ts";
 import type { PoolJson, PoolListJson } from "../../../lib/wire/storage.ts";
 import { ApiCluster } from "../../support/api_cluster.ts";
-import { apiFixture } from "../../support/api_fixture.ts";
+import { apiFixture, HERE } from "../../support/api_fixture.ts";
 import { numberedUuid } from "../../support/vm_info.ts";
 
 const [WEB, DB] = [numberedUuid(1), numberedUuid(2)];
@@ -184,6 +187,31 @@ Deno.test("the fence of an iSCSI disk is refused for its own reason", async () =
   });
   const { detail } = await (await call("PUT", `/storage/${lunId("600a01")}/fence`, { fence: true })).json();
   assert.match(detail, /^Cannot fence .*a fence needs the kernel's/);
+});
+
+Deno.test("the ETag of a LUN guards its fence", async () => {
+  await using shared = await SharedStorage.create();
+  const { devices, leases } = shared.storage();
+  const records = lunRecords(shared.tree);
+  const storage = { devices, paths: { worldWideName: () => "600a01" } };
+  const fences = new LunFences({ host: HERE, lunRecords: records, storage, leases });
+  const unused = () => assert.fail("only the fence is changed");
+  const { call } = apiFixture({
+    pools: poolsOf([], undefined, [lun("600a01", { refusal: undefined })]),
+    luns: {
+      states: () => Promise.resolve(() => ({ guard: "host", assigned: HERE })),
+      assign: unused,
+      fence: (path, isOn, _vms, mode) => fences.set(path, isOn, [], mode),
+      wipe: unused,
+      checkWipe: unused,
+    },
+  });
+  const id = lunId("600a01");
+  const headers = { "if-match": `${(await call("GET", `/storage/${id}`)).headers.get("etag")}` };
+  for (const [host, status] of [[HERE, 204], [undefined, 412]] as const) {
+    await changeLun(records, id, () => ({ host }));
+    assert.equal((await call("PUT", `/storage/${id}/fence`, { fence: false }, headers)).status, status);
+  }
 });
 
 Deno.test("a user who may see only one host is told what that one sees", async () => {

@@ -1,9 +1,10 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { respondEmpty } from "../../../http/respond.ts";
-import { DRY_RUN, type Mode } from "../../../model/dry_run.ts";
+import type { Mode } from "../../../model/dry_run.ts";
 import { VirtxError } from "../../../model/error.ts";
 import { isIscsi } from "../../../model/storage/iscsi.ts";
 import { lunId, NOT_ALLOWED } from "../../../model/storage/pool.ts";
+import { LUN_SETTINGS } from "../../../registry/lun_record.ts";
 import type { LunUseCases } from "../../../vm/interfaces/use_cases.ts";
 import { flag, hostWish, Uuid } from "../../../wire/fields.ts";
 import { WipeOptionsSchema } from "../../../wire/luns.ts";
@@ -11,6 +12,7 @@ import type { PoolJson } from "../../../wire/storage.ts";
 import * as z from "../../../wire/zod.ts";
 import type { Endpoints } from "../../pipeline/endpoints.ts";
 import type { Exchange } from "../../pipeline/exchange.ts";
+import { addObjectChange } from "../../pipeline/object_change.ts";
 import type { Tracking } from "../../pipeline/tracking.ts";
 import { type Asker, collect, type PoolLookup } from "./storage.ts";
 
@@ -38,9 +40,9 @@ export function addLunOperations(
     await luns.fence(pathHere(o, lun, "fence"), isOn, lun.vms, mode);
   };
 
-  endpoints.add({
+  addObjectChange(endpoints, {
     id: "StorageAssign",
-    access: "admin",
+    kind: LUN_SETTINGS,
     method: "put",
     path: "/storage/{uuid}/host",
     tag: "Storage",
@@ -52,15 +54,11 @@ export function addLunOperations(
     body: { schema: AssignmentSchema, example: { host: "7a1de39b-2b7a-4d0f-9d5c-3c1b0f6f7a10" } },
     answers: { 204: { description: "It belongs to that host" } },
     failures,
-    dryRun: ({ uuid, body: { host } }) => luns.assign(uuid, known(host), DRY_RUN),
-  }, async ({ uuid, body: { host } }) => {
-    await luns.assign(uuid, known(host));
-    return respondEmpty(204);
-  });
+  }, ({ uuid, body: { host } }, mode) => luns.assign(uuid, known(host), mode));
 
-  endpoints.add({
+  addObjectChange(endpoints, {
     id: "StorageUnassign",
-    access: "admin",
+    kind: LUN_SETTINGS,
     method: "delete",
     path: "/storage/{uuid}/host",
     tag: "Storage",
@@ -68,15 +66,11 @@ export function addLunOperations(
     description: "Where no lease guards it, it then stays on the host that has its VM.",
     answers: { 204: { description: "No host is named for it" } },
     failures,
-    dryRun: ({ uuid }) => luns.assign(uuid, undefined, DRY_RUN),
-  }, async ({ uuid }) => {
-    await luns.assign(uuid, undefined);
-    return respondEmpty(204);
-  });
+  }, ({ uuid }, mode) => luns.assign(uuid, undefined, mode));
 
-  endpoints.add({
+  addObjectChange(endpoints, {
     id: "StorageFence",
-    access: "admin",
+    kind: LUN_SETTINGS,
     method: "put",
     path: "/storage/{uuid}/fence",
     tag: "Storage",
@@ -88,11 +82,7 @@ export function addLunOperations(
     answers: { 204: { description: "It is switched" } },
     at: ({ body }) => body.host,
     failures,
-    dryRun: ({ uuid, body, exchange }) => fence(uuid, body.fence, exchange, DRY_RUN),
-  }, async ({ uuid, body, exchange }) => {
-    await fence(uuid, body.fence, exchange);
-    return respondEmpty(204);
-  });
+  }, ({ uuid, body, exchange }, mode) => fence(uuid, body.fence, exchange, mode));
 
   endpoints.add({
     id: "StorageWipe",

@@ -35,6 +35,8 @@ import { askHosts } from "../../pipeline/ask_hosts.ts";
 import type { Endpoints } from "../../pipeline/endpoints.ts";
 import type { Exchange } from "../../pipeline/exchange.ts";
 import type { Forwarder } from "../../pipeline/forwarder.ts";
+import { tagged } from "../../pipeline/object_change.ts";
+import { lunSettings } from "../../../registry/lun_record.ts";
 import { byName } from "../../../std/by_name.ts";
 
 const StorageListQuery = z.strictObject({
@@ -95,7 +97,8 @@ export function addStorageOperations(endpoints: Endpoints, o: PoolLookup): void 
     path: "/storage/{uuid}",
     tag: "Storage",
     summary: "Get a pool or a LUN",
-    description: "Any host answers, as StorageList does.",
+    description:
+      "Any host answers, as StorageList does. A LUN has an ETag, which covers its host and its fence.",
     isFiltered: true,
     answers: { 200: { description: "The pool", schema: PoolAnswerSchema } },
     failures: ["not_found"],
@@ -106,6 +109,10 @@ export function addStorageOperations(endpoints: Endpoints, o: PoolLookup): void 
       pool && network.includes(pool) && pool.hosts.some((one) => one.host === o.hostUuid && isAllowed(one))
     ) {
       pool.volumes = await o.networkPools?.volumes(pool.path);
+    }
+    // A LUN has no guard if its record could not be read.
+    if (pool?.guard && luns.includes(pool)) {
+      return tagged(lunSettings({ host: pool.assigned, fence: pool.fence }), { ...pool, missing });
     }
     if (pool !== undefined) return respondJson(200, { ...pool, missing });
     const names = missing.map(({ name }) => name).join(", ");

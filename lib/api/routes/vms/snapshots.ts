@@ -6,6 +6,7 @@ import { LABEL, LABEL_RULE } from "../../../model/placement_rules.ts";
 import { textProblem } from "../../../model/rules.ts";
 import {
   CONSISTENCIES,
+  labelsOf,
   SNAPSHOT_DESCRIPTION_MAX,
   type SnapshotOptions,
 } from "../../../model/storage/snapshot.ts";
@@ -15,6 +16,8 @@ import { flag, int64, text, timestamp } from "../../../wire/fields.ts";
 import * as z from "../../../wire/zod.ts";
 import type { Endpoints } from "../../pipeline/endpoints.ts";
 import { hasQuota } from "../../pipeline/exchange.ts";
+import { editGuard, IF_MATCH, readIfMatch } from "../../pipeline/if_match.ts";
+import { ETAG, tagged } from "../../pipeline/object_change.ts";
 import { StartAfterwards, WorkflowPlanSchema } from "../../schema/workflows.ts";
 import type { WorkflowUseCases } from "../../../vm/interfaces/workflow.ts";
 import type { DiskRouteOptions } from "./disks.ts";
@@ -28,6 +31,8 @@ export const ConsistencySchema = z.enum(CONSISTENCIES).openapi("Consistency", {
 
 export const ExcludeSchema = z.array(text("The path of a disk")).max(EXTRA_DISKS_MAX + 1).default([])
   .openapi({ description: "The disks that are left out" });
+
+const SNAPSHOTS = { name: "snapshots", called: "the VM's snapshots" };
 
 const Name = text("The name of the snapshot").regex(LABEL, LABEL_RULE);
 const Named = z.strictObject({ name: Name });
@@ -89,6 +94,7 @@ export function addSnapshotOperations(
   ] as const;
   const common = { tag: "Snapshots", at: "vm", failures } as const;
   const changing = { ...common, access: "operator", tracked: true, timeoutClass: "storage" } as const;
+  const guarded = { ...changing, headers: IF_MATCH, failures: [...failures, "stale"] } as const;
   const change = (
     input: TrackedRequest,
     run: (snapshots: SnapshotUseCases, uuid: string, control: OperationControl) => Promise<void>,
@@ -107,13 +113,15 @@ export function addSnapshotOperations(
       method: "get",
       path: "/vms/{uuid}/snapshots",
       summary: "List the snapshots of a VM",
-      answers: { 200: { description: "The oldest first", schema: SnapshotListSchema } },
+      answers: { 200: { description: "The oldest first", schema: SnapshotListSchema, headers: ETAG } },
     },
-    async ({ uuid }) =>
-      respondJson(
-        200,
-        await endpoints.onStorage("list snapshots", async () => (await disks.snapshots()).list(uuid)),
-      ),
+    async ({ uuid }) => {
+      const list = await endpoints.onStorage(
+        "list snapshots",
+        async () => (await disks.snapshots()).list(uuid),
+      );
+      return tagged(list.items.map(labelsOf), list);
+    },
   );
 
   endpoints.add({
@@ -169,7 +177,7 @@ export function addSnapshotOperations(
 
   endpoints.add(
     {
-      ...changing,
+      ...guarded,
       id: "SnapshotDelete",
       method: "delete",
       path: "/vms/{uuid}/snapshots",
@@ -179,24 +187,42 @@ export function addSnapshotOperations(
         "operations on the VM, and resumes automatically.",
       query: Named,
       answers: { 204: { description: "It is deleted" } },
-      dryRun: async ({ uuid, query }) => (await disks.snapshots()).check.delete(uuid, query.name),
+      async dryRun({ uuid, query, request, exchange }) {
+        const guard = editGuard(SNAPSHOTS, readIfMatch(request.headers), exchange);
+        await (await disks.snapshots()).check.delete(uuid, query.name, undefined, undefined, guard);
+      },
     },
-    (input) => change(input, (snapshots, uuid, control) => snapshots.delete(uuid, input.query.name, control)),
+    (input) =>
+      change(
+        input,
+        (snapshots, uuid, control) =>
+          snapshots.delete(uuid, input.query.name, control, undefined, input.guardOf(SNAPSHOTS)),
+      ),
   );
 
-  endpoints.add({
-    ...changing,
-    id: "SnapshotUpdate",
-    method: "put",
-    path: "/vms/{uuid}/snapshots",
-    summary: "Update a snapshot of a VM",
-    description: "Renames it, or changes its description.",
-    query: Named,
-    body: { schema: SnapshotLabelsSchema, example: { description: "Before the upgrade to 16" } },
-    answers: { 204: { description: "It is changed" } },
-    dryRun: async ({ uuid, query, body }) =>
-      (await disks.snapshots()).update(uuid, query.name, body, DRY_RUN),
-  }, (input) => change(input, (snapshots, uuid) => snapshots.update(uuid, input.query.name, input.body)));
+  endpoints.add(
+    {
+      ...guarded,
+      id: "SnapshotUpdate",
+      method: "put",
+      path: "/vms/{uuid}/snapshots",
+      summary: "Update a snapshot of a VM",
+      description: "Renames it, or changes its description.",
+      query: Named,
+      body: { schema: SnapshotLabelsSchema, example: { description: "Before the upgrade to 16" } },
+      answers: { 204: { description: "It is changed" } },
+      async dryRun({ uuid, query, body, request, exchange }) {
+        const guard = editGuard(SNAPSHOTS, readIfMatch(request.headers), exchange);
+        await (await disks.snapshots()).update(uuid, query.name, body, { ...DRY_RUN, guard });
+      },
+    },
+    (input) =>
+      change(
+        input,
+        (snapshots, uuid) =>
+          snapshots.update(uuid, input.query.name, input.body, { guard: input.guardOf(SNAPSHOTS) }),
+      ),
+  );
 
   endpoints.add({
     ...changing,
