@@ -20,6 +20,12 @@ const NO_DOMAIN = 1 << 1, SIZE = 1 << 2;
 /** VIR_MEMORY_PHYSICAL */
 const PHYSICAL = 1 << 1;
 
+/** A checkpoint, with a disk that has its bitmap. */
+export interface DiskCheckpoint {
+  readonly name: string;
+  readonly disk: string;
+}
+
 /**
  * The calls for backups of running guests. The bitmaps of a checkpoint are in the images, and move with them.
  * libvirt's record of it would stay on this host. So it is only told of a checkpoint for one call at a time.
@@ -34,32 +40,33 @@ export class GuestBackups {
 
   /**
    * virDomainBackupBegin: QEMU copies the disks as they are now, as the domain's job.
-   * @param checkpoint records the changes of these disks from the same instant on
-   * @param since the checkpoints from which changes are copied, each with one of its disks
+   * @param checkpoints record the later changes. libvirt only takes one with the job, so the others begin
+   * just before it, and may also mark a few writes that the copy has
+   * @param since the checkpoints from which changes are copied
    */
   async begin(
     uuid: string,
     xml: string,
-    checkpoint: { readonly name: string; readonly disks: readonly string[] },
-    ...since: readonly ({ readonly name: string; readonly disk: string } | undefined)[]
+    checkpoints: readonly DiskCheckpoint[],
+    since: readonly DiskCheckpoint[],
   ): Promise<void> {
-    const { name, disks } = checkpoint;
-    const [backup, bitmaps] = [cString(xml), optionalCString(disks[0] && checkpointXml(name, disks))];
+    const [first, ...others] = checkpoints;
+    const backup = cString(xml);
+    const bitmaps = optionalCString(first && checkpointXml(first.name, [first.disk]));
+    const bases = new Map(since.map(({ name, disk }) => [name, disk]));
     await this.#scheduler.change("back up", uuid, async (domain) => {
-      for (const base of since) if (base) await redefine(domain, base.name, base.disk, 0);
+      for (const checkpoint of others) await create(domain, checkpoint);
+      for (const [name, disk] of bases) await redefine(domain, name, disk, 0);
       await domain.call((libvirt, d) => libvirt.virDomainBackupBegin(d, backup, bitmaps, REUSE));
-      await forget(domain, name);
-      for (const base of since) if (base) await forget(domain, base.name);
+      if (first) await forget(domain, first.name);
+      for (const name of bases.keys()) await forget(domain, name);
     });
   }
 
-  /** virDomainCheckpointCreateXML: records the changes of these disks from now on, and copies nothing. */
-  async track(uuid: string, name: string, disks: readonly string[]): Promise<void> {
-    const xml = cString(checkpointXml(name, disks));
+  /** Records the changes of these disks from now on, and copies nothing. */
+  async track(uuid: string, checkpoints: readonly DiskCheckpoint[]): Promise<void> {
     await this.#scheduler.change("make a checkpoint of", uuid, async (domain) => {
-      const made = await domain.object((libvirt, d) => libvirt.virDomainCheckpointCreateXML(d, xml, 0));
-      domain.libvirt.virDomainCheckpointFree(made);
-      await forget(domain, name);
+      for (const checkpoint of checkpoints) await create(domain, checkpoint);
     });
   }
 
@@ -133,6 +140,14 @@ async function allowBackingWrites(domain: Domain, disk: string): Promise<AsyncDi
       );
     },
   };
+}
+
+/** virDomainCheckpointCreateXML */
+async function create(domain: Domain, { name, disk }: DiskCheckpoint): Promise<void> {
+  const xml = cString(checkpointXml(name, [disk]));
+  const made = await domain.object((libvirt, d) => libvirt.virDomainCheckpointCreateXML(d, xml, 0));
+  domain.libvirt.virDomainCheckpointFree(made);
+  await forget(domain, name);
 }
 
 /** virDomainCheckpointCreateXML */

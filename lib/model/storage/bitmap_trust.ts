@@ -6,6 +6,8 @@
  * with its file, and then lacks the writes that were undone. So it only covers a copy that shows the
  * checkpoint itself, or whose newer data provably lies on the way to the present state. QEMU itself refuses
  * to apply an internal snapshot to an image with bitmaps.
+ *
+ * Each disk has checkpoints of its own. So a file that was overwritten with another disk lacks its bitmap.
  */
 
 /** Where a bitmap began. */
@@ -45,7 +47,6 @@ export async function whyUntrusted(
   if (origin === undefined) return "its changes were not recorded";
   // The first part of the bitmap has gone with that file, and libvirt would not notice it.
   if (!chain.includes(origin.file)) return "a snapshot was deleted or reverted";
-  // The bitmaps of all disks of a VM have one name, so each would pass for that of another disk.
   if (origin.inode !== undefined && origin.inode !== await inodeOf(origin.file)) {
     return "its file was replaced";
   }

@@ -23,6 +23,8 @@ const ManifestSchema = z.object({
   /** For a VM that was off: when its files had been written last. */
   stamp: z.string().optional(),
   vmdef: z.unknown(),
+  /** The VM's other names in its earlier backups in this pool, so that a search need not read those. */
+  formerNames: z.array(z.string()).optional(),
   /** What the cluster had for the VM. The disks can be restored without it. */
   associations: AssociationsSchema.optional().catch(undefined),
   disks: z.array(z.object({
@@ -39,6 +41,8 @@ const ManifestSchema = z.object({
     tracked: z.string().optional(),
     /** Of that file. Older versions write none, and ignore it. */
     inode: z.string().optional(),
+    /** The suffix that sets that bitmap apart from those of the other disks. Likewise. */
+    bitmapSuffix: z.string().optional(),
   })),
   /** By file name. Older versions write none, and ignore them. */
   checksums: z.record(z.string().regex(/^\w+\.\w+$/), z.object({ length: z.int(), sha256: z.string() }))

@@ -7,6 +7,7 @@ import {
   guestDisks,
 } from "../../../domain_xml/copies/backups.ts";
 import { libvirtName } from "../../../domain_xml/libvirt_name.ts";
+import type { DiskCheckpoint } from "../../../libvirt/backups.ts";
 import { JobOperation, JobType } from "../../../libvirt/bindings/constants.ts";
 import type { Hypervisor } from "../../../libvirt/hypervisor.ts";
 import { layersOver } from "../../../domain_xml/checks/disk_files.ts";
@@ -62,9 +63,12 @@ export interface GuestBackupPlan extends StagingRules {
   readonly dataMiB: (disk: PlannedBackupDisk) => Promise<number>;
 }
 
-/** The name of the checkpoint that begins with a backup. */
-function checkpointOf(id: string): string {
-  return `virtxd-${id}`;
+/**
+ * The name of a checkpoint that begins with a backup. Each disk has its own: all but the first have their
+ * target as a suffix. Versions up to 0.4 use none.
+ */
+function checkpointOf(id: string, suffix?: string): string {
+  return suffix === undefined ? `virtxd-${id}` : `virtxd-${id}-${suffix}`;
 }
 
 /** Begins the job. Needs the VM's lock. @returns `ended` waits for the job, and needs no lock */
@@ -75,23 +79,28 @@ export async function beginGuestBackup(o: Options, plan: GuestBackupPlan, contro
   const tooLong = whyNoChain(images, hypervisor.libvirtVersion);
   if (tooLong) throw new VirtxError("conflict", `a disk has ${images} layers, but ${tooLong}`);
   const disks: PlannedBackupDisk[] = [], sources: Source[] = [];
+  const checkpoints: DiskCheckpoint[] = [];
   for (const path of paths) {
     const disk = guestDisks(live).find((one) => one.path === path);
     if (disk === undefined) throw new VirtxError("conflict", `the guest lacks disk "${path}"`);
     const bytes = await hypervisor.diskCapacity(place.vm, disk.target);
+    const previousSuffix = previous?.manifest.disks.find((one) => one.path === path)?.bitmapSuffix;
     const { why = "", base } = await baseOf(
       o,
       plan,
       disk,
       bytes,
-      (id) => hypervisor.backups.hasTracked(place.vm, checkpointOf(id), disk.target),
+      (id) => hypervisor.backups.hasTracked(place.vm, checkpointOf(id, previousSuffix), disk.target),
     );
     const parent = base === undefined
       ? undefined
       : previous && { name: previous.name, id: previous.manifest.id };
     const inode = disk.tracked === undefined ? undefined : await o.storage.paths.inodeOf(disk.tracked);
-    const planned = { path, bytes, parent, why, tracked: disk.tracked, inode };
-    const since = parent && checkpointOf(parent.id), pool = store.poolOf(path);
+    const bitmapSuffix = disk.tracked && checkpoints.length > 0 ? disk.target : undefined;
+    if (disk.tracked) checkpoints.push({ name: checkpointOf(id, bitmapSuffix), disk: disk.target });
+    const planned = { path, bytes, parent, why, tracked: disk.tracked, inode, bitmapSuffix };
+    const since = parent && checkpointOf(parent.id, previousSuffix);
+    const pool = store.poolOf(path);
     const changed = since ? await hypervisor.backups.changedBytes(place.vm, since, disk.target) : undefined;
     // The bitmap also has what the guest has discarded, which takes no space.
     const mib = Math.min(await plan.dataMiB(planned), (changed ?? Infinity) / 2 ** 20);
@@ -103,9 +112,8 @@ export async function beginGuestBackup(o: Options, plan: GuestBackupPlan, contro
   for (const [index, disk] of sources.entries()) {
     copied.push({ ...disk, ...await store.createImage(place, index, disk.bytes, disk.base, stages[index]) });
   }
-  const checkpoint = { name: checkpointOf(id), disks: trackedTargets(copied) };
-  const [since] = copied.flatMap(({ since: name, target: disk }) => name ? [{ name, disk }] : []);
-  const begin = () => hypervisor.backups.begin(place.vm, backupXml(copied), checkpoint, since);
+  const since = copied.flatMap(({ since: name, target: disk }) => name ? [{ name, disk }] : []);
+  const begin = () => hypervisor.backups.begin(place.vm, backupXml(copied), checkpoints, since);
   const pid = hypervisor.qemuPid(place.vm, libvirtName(live));
   const consistency = await (plan.atInstant?.(begin) ?? whileFrozen(o, place.vm, begin, control));
   const ended = async (signal: AbortSignal) => {
@@ -147,9 +155,15 @@ export async function endGuestBackup(
     await hypervisor.migrations.abort(uuid);
     await backupJobEnded(hypervisor, uuid, AbortSignal.timeout(60_000));
   }
-  const targets = isActive ? trackedTargets(guestDisks(await hypervisor.liveXml(uuid))) : [];
-  await hypervisor.backups.drop(uuid, checkpointOf(id), isComplete ? [] : targets);
-  if (previous) await hypervisor.backups.drop(uuid, checkpointOf(previous), isComplete ? targets : []);
+  const targets = trackedTargets(guestDisks(await hypervisor.liveXml(uuid)));
+  const drop = async (backup: string, withBitmaps: boolean): Promise<void> => {
+    await hypervisor.backups.drop(uuid, checkpointOf(backup), withBitmaps ? targets : []);
+    for (const target of targets) {
+      await hypervisor.backups.drop(uuid, checkpointOf(backup, target), withBitmaps ? [target] : []);
+    }
+  };
+  await drop(id, isActive && !isComplete);
+  if (previous) await drop(previous, isActive && isComplete);
 }
 
 /**

@@ -2,8 +2,9 @@
 /** The record of a VM's bitmaps. It is a mark in the definition, and so moves with the VM. */
 import { markChange, readMark } from "../../../../domain_xml/marks.ts";
 import type { CopyBase } from "../../../../model/storage/bitmap_trust.ts";
-import { isUuid } from "../../../../model/uuid.ts";
+import { formatUuid, isUuid } from "../../../../model/uuid.ts";
 import { parseIfJson } from "../../../../std/json.ts";
+import { sha256 } from "../../../../std/sha256.ts";
 import * as z from "../../../../wire/zod.ts";
 import { mapped } from "../../model/settings.ts";
 import type { Site } from "./site.ts";
@@ -44,6 +45,11 @@ export function bitmapOf(checkpoint: string): string {
   return `virtxd-replica-${checkpoint}`;
 }
 
+/** A disk's checkpoint for a capture or switchover. A shared one would let a disk pass for another. */
+export function diskCheckpoint(id: string, key: string): string {
+  return formatUuid(Uint8Array.fromHex(sha256(`${id} ${key}`).slice(0, 32)));
+}
+
 /** What the basis of a replica's disk stands for. @param isPartial whether it was written since its point */
 export function copyBase(tracking: Tracking, key: string, basis: string, isPartial: boolean): CopyBase {
   const transfer = mapped(tracking.transfers?.[basis] ?? {}, key);
@@ -70,23 +76,30 @@ export function neededFor(tracking: Tracking, bases: Readonly<Record<string, str
   return { ...tracking, checkpoints: kept(checkpoints), inodes: kept(inodes), transfers: kept(transfers) };
 }
 
-/** Adds a checkpoint. @param files in which its bitmaps begin, by the keys of the disks */
+/** Adds each {@link diskCheckpoint}. @param files in which the bitmaps begin, by the keys of the disks */
 export async function withCheckpoint(
   { storage }: Pick<Site, "storage">,
   tracking: Tracking,
   id: string,
   files: Readonly<Record<string, string>>,
 ): Promise<Tracking> {
-  const inodes: Record<string, string> = {};
+  const checkpoints = { ...tracking.checkpoints };
+  const inodes = { ...tracking.inodes };
   for (const [key, file] of Object.entries(files)) {
     const inode = await storage.paths.inodeOf(file);
-    if (inode !== undefined) inodes[key] = inode;
+    checkpoints[diskCheckpoint(id, key)] = { [key]: file };
+    if (inode !== undefined) inodes[diskCheckpoint(id, key)] = { [key]: inode };
   }
-  return {
-    ...tracking,
-    checkpoints: { ...tracking.checkpoints, [id]: files },
-    inodes: { ...tracking.inodes, [id]: inodes },
-  };
+  return { ...tracking, checkpoints, inodes };
+}
+
+/** After a switchover, the former source gives all disks the point as their basis. */
+export function switchoverTransfers(point: string, keys: readonly string[]): Tracking["transfers"] {
+  const byDisk = keys.map((key) => {
+    const checkpoint = diskCheckpoint(point, key);
+    return [key, { since: checkpoint, until: checkpoint }] as const;
+  });
+  return { [point]: Object.fromEntries(byDisk) };
 }
 
 /** Undefined if the definition has no mark. A damaged mark has no checkpoints. */

@@ -16,6 +16,7 @@ import { mapped } from "../../model/settings.ts";
 import type { OpenImage } from "../nbd/images.ts";
 import type { Site } from "../common/site.ts";
 import {
+  checkpointsOf,
   dropCheckpoints,
   guestRun,
   type SourceDisk,
@@ -28,6 +29,7 @@ import { beginStaging, createStage, endStaging, type StagedDisk } from "./stagin
 import {
   bitmapOf,
   copyBase,
+  diskCheckpoint,
   neededFor,
   readTracking,
   type Tracking,
@@ -139,7 +141,7 @@ class Capturing {
   readonly #request: CaptureRequest;
   readonly #readable: ReadableVm;
   readonly #tracking: Tracking;
-  /** Of the new checkpoint. */
+  /** The new checkpoints are derived from it. */
   readonly #id = crypto.randomUUID();
   readonly #transferId = crypto.randomUUID();
 
@@ -204,7 +206,7 @@ class Capturing {
       await storage.qemuImg.bitmap(
         (await storage.layers.content(disk.chain)).file,
         "add",
-        bitmapOf(this.#id),
+        bitmapOf(diskCheckpoint(this.#id, disk.key)),
       );
       stamps.set(disk, await stampOf(this.#site, [disk]));
       // Only now does the old bitmap have all that the new one lacks.
@@ -241,12 +243,11 @@ class Capturing {
   async #compareRunning(disks: readonly SourceDisk[]): Promise<Capture> {
     const { hypervisor, monitor } = this.#site;
     const { vm, bases } = this.#request;
-    const { runstate, run } = this.#readable;
+    const { runstate } = this.#readable;
     if (monitor.ioPauses.has(vm)) throw new VirtxError("conflict", "an I/O error has paused it");
     this.#request.beforeComparison();
-    await this.#mark(disks, { since: this.#id, run });
-    const track = (): Promise<void> =>
-      hypervisor.backups.track(vm, bitmapOf(this.#id), disks.map(({ target }) => target));
+    await this.#mark(disks, { isLiveComparison: true });
+    const track = (): Promise<void> => hypervisor.backups.track(vm, checkpointsOf(this.#id, disks));
     // A pause makes QEMU flush its tables, so the files show all that was written before the checkpoint.
     await (runstate === Runstate.running ? whileStill(this.#site, vm, 2, track) : track());
     await endStaging(this.#site, vm);
@@ -336,7 +337,7 @@ class Capturing {
   #basesAfter(renewed: readonly SourceDisk[]): Capture["bases"] {
     return Object.fromEntries([
       ...this.#request.disks.map((disk) => [disk.key, this.#base(disk).checkpoint]),
-      ...renewed.map(({ key }) => [key, this.#id]),
+      ...renewed.map(({ key }) => [key, diskCheckpoint(this.#id, key)]),
     ]);
   }
 
@@ -356,18 +357,20 @@ class Capturing {
   }
 
   /**
-   * Records the new checkpoint before it exists, so that no bitmap is ever forgotten.
-   * @param transfer by default from each disk's checkpoint to the new one
+   * Records the new checkpoints before they exist, so that no bitmap is ever forgotten. A transfer leads from
+   * each disk's checkpoint to the new one, but a comparison under the guest begins at the new one.
    */
   async #mark(
     disks: readonly SourceDisk[],
-    transfer?: NonNullable<Tracking["transfers"]>[string][string],
+    { isLiveComparison }: { readonly isLiveComparison?: boolean } = {},
   ): Promise<void> {
     const { run } = this.#readable;
     const files = Object.fromEntries(disks.map(({ key, top }) => [key, top]));
-    const byDisk = Object.fromEntries(
-      disks.map((disk) => [disk.key, transfer ?? { since: this.#base(disk).checkpoint, until: this.#id }]),
-    );
+    const byDisk = Object.fromEntries(disks.map((disk) => {
+      const next = diskCheckpoint(this.#id, disk.key);
+      const since = this.#base(disk).checkpoint;
+      return [disk.key, isLiveComparison ? { since: next, run } : { since, until: next }];
+    }));
     await writeTracking(this.#site, this.#request.vm, {
       ...await withCheckpoint(this.#site, this.#tracking, this.#id, files),
       transfers: { ...this.#tracking.transfers, [this.#transferId]: byDisk },

@@ -6,6 +6,7 @@ import { tpmOf } from "../../../../domain_xml/copies/left_behind.ts";
 import { variablesFile } from "../../../../domain_xml/copies/variables.ts";
 import { libvirtName } from "../../../../domain_xml/libvirt_name.ts";
 import { parseDomainXml } from "../../../../domain_xml/parse.ts";
+import type { DiskCheckpoint } from "../../../../libvirt/backups.ts";
 import { ignoring, VirtxError } from "../../../../model/error.ts";
 import { IMAGES_ROOT } from "../../../../model/paths.ts";
 import { diskRef, hostFileProblem } from "../../../../model/storage/disk_ref.ts";
@@ -14,7 +15,7 @@ import { type StatePart, TPM_PARTS } from "../../../../storage/state_files.ts";
 import { DiskKey } from "../../schema/protocol.ts";
 import type { Site } from "../common/site.ts";
 import { sentDefinition } from "../common/source_facts.ts";
-import { bitmapOf, type Tracking } from "../common/tracking.ts";
+import { bitmapOf, diskCheckpoint, type Tracking } from "../common/tracking.ts";
 
 const RULE = "only qcow2 files can be replicated";
 /** These disks cannot be moved, but a restore turns them into files. */
@@ -126,6 +127,11 @@ export async function guestRun({ hypervisor, hostUuid }: Site, vm: string): Prom
   return [hostUuid, hypervisor.qemuPid(vm, name), hypervisor.qemuStarted(name)].join(" ");
 }
 
+/** The checkpoints that a capture gives these disks. */
+export function checkpointsOf(captureId: string, disks: readonly SourceDisk[]): readonly DiskCheckpoint[] {
+  return disks.map(({ key, target }) => ({ name: bitmapOf(diskCheckpoint(captureId, key)), disk: target }));
+}
+
 /** Removes the bitmaps of all checkpoints but these. Needs the VM's lock. */
 export async function dropCheckpoints(
   { hypervisor, storage }: Site,
@@ -134,12 +140,15 @@ export async function dropCheckpoints(
   { checkpoints }: Tracking,
   kept: readonly string[],
 ): Promise<void> {
-  for (const id of Object.keys(checkpoints).filter((id) => !kept.includes(id))) {
+  for (const [id, files] of Object.entries(checkpoints).filter(([id]) => !kept.includes(id))) {
+    const recorded = disks.filter(({ key }) => Object.hasOwn(files, key));
+    // A disk that was attached again has a new key.
+    const holders = recorded.length === Object.keys(files).length ? recorded : disks;
     if (await hypervisor.isActive(vm)) {
-      await hypervisor.backups.drop(vm, bitmapOf(id), disks.map(({ target }) => target));
+      await hypervisor.backups.drop(vm, bitmapOf(id), holders.map(({ target }) => target));
       continue;
     }
-    for (const { chain } of disks) {
+    for (const { chain } of holders) {
       const { file } = await storage.layers.content(chain);
       await storage.qemuImg.bitmap(file, "remove", bitmapOf(id)).catch(ignoring("storage")); // it may lack it
     }

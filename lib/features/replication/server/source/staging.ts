@@ -8,7 +8,7 @@ import { makeForGuests } from "../../../../storage/image_files.ts";
 import { PRIVATE_FILE } from "../../../../storage/work_directories.ts";
 import { backupJobEnded } from "../../../../vm/guest/backup_job.ts";
 import { directoryIn, filePools, poolOf, type Site } from "../common/site.ts";
-import type { SourceDisk } from "./disks.ts";
+import { checkpointsOf, type SourceDisk } from "./disks.ts";
 import { bitmapOf, readTracking, UNTRACKED, writeTracking } from "../common/tracking.ts";
 
 const ABORT_MS = 60_000;
@@ -42,21 +42,20 @@ export async function sweepStages(site: Site, pool: string): Promise<void> {
 }
 
 /**
- * Begins the copy of all disks at one instant, from which a new checkpoint counts. Needs the VM's lock.
+ * Begins the copy of all disks at one instant, from which new checkpoints count. Needs the VM's lock.
  * @returns a function that waits for the copy, and needs no lock
  */
 export async function beginStaging(
   { hypervisor }: Site,
   vm: string,
   disks: readonly StagedDisk[],
-  checkpoint: string,
+  captureId: string,
 ): Promise<(signal: AbortSignal) => Promise<void>> {
   const name = libvirtName(await hypervisor.liveXml(vm));
   const pid = hypervisor.qemuPid(vm, name);
   const copies = disks.map((disk) => ({ ...disk, tracked: disk.top, since: bitmapOf(disk.since) }));
-  const bases = new Map(copies.map(({ since, target }) => [since, { name: since, disk: target }]));
-  const tracked = { name: bitmapOf(checkpoint), disks: disks.map(({ target }) => target) };
-  await hypervisor.backups.begin(vm, backupXml(copies), tracked, ...bases.values());
+  const bases = copies.map(({ since, target }) => ({ name: since, disk: target }));
+  await hypervisor.backups.begin(vm, backupXml(copies), checkpointsOf(captureId, disks), bases);
   return async (signal) => {
     await backupJobEnded(hypervisor, vm, signal);
     const job = await hypervisor.migrations.completed(vm);

@@ -17,7 +17,14 @@ import { type Outcome, type Takeover, type TakeoverCheck } from "../../schema/pr
 import { fenceRemote } from "../remotes/fences.ts";
 import type { Remotes } from "../remotes/remotes.ts";
 import { replaceRecord, type Site } from "../common/site.ts";
-import { bitmapOf, UNTRACKED, withCheckpoint, writeTracking } from "../common/tracking.ts";
+import {
+  bitmapOf,
+  diskCheckpoint,
+  switchoverTransfers,
+  UNTRACKED,
+  withCheckpoint,
+  writeTracking,
+} from "../common/tracking.ts";
 import { requireNoWeakening } from "../common/source_facts.ts";
 import { allocateThickDisks } from "./arriving_disks.ts";
 import { departureOf, localDefinition, planPromotion, type PromotionPlan, reversed } from "./definition.ts";
@@ -270,8 +277,9 @@ export class Promotions {
       const xml = await hypervisor.definition(vm);
       const { def } = parseDomainXml(xml);
       const verification = { verified: manifest.verified ?? 0 };
+      const transfers = switchoverTransfers(point.id, Object.keys(paths));
       const tracking = isSwitchover
-        ? await withCheckpoint(this.#site, { ...UNTRACKED, verification }, point.id, paths)
+        ? await withCheckpoint(this.#site, { ...UNTRACKED, verification, transfers }, point.id, paths)
         : UNTRACKED;
       await writeTracking(this.#site, vm, tracking);
       return { arrived: def, xml, warnings: await allocateThickDisks(this.#site, def) };
@@ -308,12 +316,13 @@ export class Promotions {
     const store = this.#replicas.store(vm);
     const departure = await departureOf(this.#site, { vm, remote });
     const { def, xml } = await localDefinition(this.#site, vm, saved, point, promotion, departure);
-    for (const { base, path } of this.#moves(vm, point, promotion)) {
+    for (const { key, base, path } of this.#moves(vm, point, promotion)) {
       if (!await tree.files.lstat(base)) continue;
       if (promotion.isSwitchover) {
         // What the guest writes here is then all that the former source needs.
-        await storage.qemuImg.bitmap(base, "remove", bitmapOf(point.id)).catch(ignoring("storage"));
-        await storage.qemuImg.bitmap(base, "add", bitmapOf(point.id));
+        const bitmap = bitmapOf(diskCheckpoint(point.id, key));
+        await storage.qemuImg.bitmap(base, "remove", bitmap).catch(ignoring("storage"));
+        await storage.qemuImg.bitmap(base, "add", bitmap);
       }
       await tree.make(splitName(nameBelowRoot(path)).directory, IMAGE_DIRECTORY_MODE);
       await this.#move(base, tree.at(nameBelowRoot(path)));
@@ -343,9 +352,14 @@ export class Promotions {
     await this.#replicas.summarise(record, await this.#replicas.store(vm).read());
   }
 
-  #moves(vm: string, { disks }: Point, { paths }: Promotion): readonly { base: string; path: string }[] {
+  #moves(
+    vm: string,
+    { disks }: Point,
+    { paths }: Promotion,
+  ): readonly { key: string; base: string; path: string }[] {
     const store = this.#replicas.store(vm);
     return disks.map(({ key, pool, files: [base = ""] }) => ({
+      key,
       base: store.file(pool, base),
       path: mapped(paths, key) ?? "",
     }));

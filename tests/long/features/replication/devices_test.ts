@@ -1,0 +1,61 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+/** Disks that look alike, and NICs that only virsh can add. */
+import assert from "node:assert/strict";
+import { TwoSites } from "../../../lab/support/two_sites.ts";
+
+const FILES = ["/vms/ds/web/a.qcow2", "/vms/ds/web/b.qcow2"] as const;
+
+Deno.test("each device stays itself", async (t) => {
+  await using sites = await TwoSites.up();
+  const a = sites.desk(1);
+  const vm = await sites.replicatedVm("web");
+  const comparisons = (): number =>
+    sites.hosts.daemon(vm.at).process.output.split("has to be compared").length - 1;
+  const follows = async (): Promise<void> => {
+    await sites.sync(vm);
+    await sites.requirePoint(3 - vm.at, vm, vm.content);
+  };
+  const backUp = async (): Promise<string> => {
+    const answer = await vm.must("vm backup");
+    const directory = `/vms/ds/.virtxd/backups/${vm.uuid}/${(await vm.backups()).at(-1)?.name}`;
+    await vm.requireFiles([0, 1].map((n) => `${directory}/disk${n}.qcow2`), vm.content, "the backup");
+    return answer;
+  };
+  const overwrite = async (from: 0 | 1): Promise<void> => {
+    await sites.desk(vm.at).must(`cp ${FILES[from]} ${FILES[1 - from]}`);
+    vm.content = FILES.map(() => structuredClone(vm.content[from] ?? assert.fail()));
+  };
+
+  await t.step("all disks are incremental, and keep no old bitmaps", async () => {
+    await backUp();
+    await vm.write(6);
+    await follows();
+    assert.doesNotMatch(await backUp(), /lost/);
+    await vm.must("vm kill --yes");
+    await follows();
+    assert.equal(comparisons(), 0);
+    for (const file of FILES) {
+      const info = await a.must(`qemu-img info -U ${file}`);
+      assert.equal(info.match(/name: virtxd-/g)?.length, 2, info);
+    }
+  });
+
+  await t.step("a disk that was overwritten with its sibling is copied anew", async () => {
+    await overwrite(0);
+    await vm.must("vm start");
+    await follows();
+    assert.match(await backUp(), /record of changes is lost/);
+    assert.equal(comparisons(), 1);
+  });
+
+  await t.step("also right after a switchover, and while the VM is off", async () => {
+    await vm.write(6);
+    await vm.must("vm kill --yes");
+    await vm.must("vm switchover --yes");
+    vm.at = 2;
+    await follows();
+    assert.equal(comparisons(), 0);
+    await overwrite(1);
+    await follows();
+  });
+});
