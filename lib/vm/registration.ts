@@ -3,6 +3,7 @@ import { logFailure } from "../diagnostics/defect.ts";
 import type { Logger } from "../diagnostics/log.ts";
 import { leftBehind, tpmOf } from "../domain_xml/copies/left_behind.ts";
 import { lockedScreensWarning } from "../domain_xml/secrets.ts";
+import { showDomain } from "../domain_xml/show.ts";
 import type { HostMonitor } from "../host/monitor.ts";
 import type { Hypervisor } from "../libvirt/hypervisor.ts";
 import { ignoreNotFound } from "../libvirt/ignore_not_found.ts";
@@ -13,6 +14,7 @@ import type { VmRecords } from "../registry/ownership.ts";
 import type { RecordedDefinition, Registry } from "../registry/registry.ts";
 import type { Storage } from "../storage/host/storage.ts";
 import type { Attachments } from "./attach/attachments.ts";
+import { requireNone } from "./changes/obstacles.ts";
 import type { SharedDefinitions } from "./changes/shared_definitions.ts";
 import type { LocalVms } from "./local/local_vms.ts";
 import type { Migrations } from "./migration/migrations.ts";
@@ -20,6 +22,7 @@ import type { VmWork } from "./changes/work.ts";
 import type { OperationControl } from "./operations/operation_handle.ts";
 import type { LunGuests } from "./ownership/lun_guests.ts";
 import { disksOf } from "./ownership/registered_disks.ts";
+import type { RemoteVms } from "./ownership/remote_vms.ts";
 import type { VmHolders } from "./ownership/vm_holders.ts";
 
 /** Dependencies of {@link Registration}. */
@@ -36,6 +39,7 @@ export interface RegistrationOptions {
   readonly attachments: Pick<Attachments, "takeOver">;
   readonly holders: VmHolders;
   readonly lunGuests: Pick<LunGuests, "requireNone">;
+  readonly remoteVms: Pick<RemoteVms, "obstacles" | "uuidObstacles" | "sites">;
   readonly log: Logger;
 }
 
@@ -49,11 +53,16 @@ export class Registration {
     this.#o = options;
   }
 
-  /** See VmUseCases.register. */
-  async register(uuid: string, control?: OperationControl): Promise<"refreshed" | "defined" | "locked"> {
+  /** See VmUseCases.register. A failover leaves reservations to the checks of its start. */
+  async register(
+    uuid: string,
+    control?: OperationControl,
+    { isFailover }: { readonly isFailover?: boolean } = {},
+  ): Promise<"refreshed" | "defined" | "locked"> {
     const { hypervisor, monitor, registry, vms, work, migrations, holders, log } = this.#o;
     let back: { readonly ended: Promise<void> } | undefined;
     const outcome = await work.onStorage(uuid, "register", async () => {
+      if (!isFailover) await this.#requireNoTwin(uuid);
       back = await migrations.takeBack(uuid, "register");
       const xml = await hypervisor.definition(uuid).catch(ignoreNotFound);
       if (xml !== undefined) {
@@ -65,6 +74,7 @@ export class Registration {
         }
         await this.#acceptCopies(uuid, xml, control);
         await registry.write(uuid, xml);
+        for (const clash of isFailover ? [] : await this.#clashes(uuid, xml)) control?.warn(clash);
         log.info("registry refreshed from libvirt", { vm: uuid });
         return "refreshed";
       }
@@ -72,6 +82,7 @@ export class Registration {
       const warnings = [...await this.#leftBehind(chosen)];
       await vms.refresh(uuid);
       if (chosen.host !== monitor.uuid) await this.#moveHere(chosen);
+      if (!isFailover) warnings.push(...await this.#clashes(uuid, chosen.xml));
       const locked = lockedScreensWarning(uuid, chosen.xml);
       if (locked !== undefined) warnings.push(locked);
       const warning = warnings.join("; ") || undefined;
@@ -87,15 +98,31 @@ export class Registration {
   async check(uuid: string): Promise<string | undefined> {
     const { hypervisor, work, holders } = this.#o;
     return await work.onStorage(uuid, "register", async () => {
+      await this.#requireNoTwin(uuid);
       const xml = await hypervisor.definition(uuid).catch(ignoreNotFound);
       if (xml !== undefined) {
         await this.#requireNoLunGuest(uuid, xml, []);
         await holders.insist(uuid, "register", undefined, DRY_RUN);
-        return undefined;
+        return (await this.#clashes(uuid, xml)).join("; ") || undefined;
       }
       const chosen = await this.#takeOver(uuid, DRY_RUN);
-      return (await this.#leftBehind(chosen)).join("; ") || undefined;
+      return [...await this.#leftBehind(chosen), ...await this.#clashes(uuid, chosen.xml)].join("; ") ||
+        undefined;
     }, DRY_RUN);
+  }
+
+  /** An outdated VM may leave a lost host: its failback needs it, and it cannot start. */
+  async #requireNoTwin(uuid: string): Promise<void> {
+    const { remoteVms, vms } = this.#o;
+    const obstacles = await remoteVms.uuidObstacles(uuid);
+    if (obstacles.length === 0 || await remoteVms.sites?.expectsDefinition(uuid)) return;
+    requireNone(obstacles, vms.what(uuid, "register"));
+  }
+
+  /** What it shares with VMs at remotes. That is only a warning: it must be registered to be changed. */
+  async #clashes(uuid: string, xml: string): Promise<readonly string[]> {
+    const obstacles = await this.#o.remoteVms.obstacles(uuid, () => ({ def: showDomain(uuid, xml).def }));
+    return obstacles.map(({ message }) => message);
   }
 
   async #leftBehind({ host, vm, xml }: RecordedDefinition): Promise<readonly string[]> {

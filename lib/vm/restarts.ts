@@ -117,7 +117,7 @@ export class Restarts {
     using _superseded = holders.supersede(vm, former);
     if (monitor.domain(vm) === undefined || !await holders.holds(vm)) {
       await this.discard(vm);
-      await registration.register(vm, control);
+      await registration.register(vm, control, { isFailover: true });
     }
     await fault?.("restart.registered");
     const calledOff = new VirtxError(

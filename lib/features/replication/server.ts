@@ -44,6 +44,7 @@ export const replicationFeature: ServerFeature<LazyReplicator> = {
         replications.isUnused ? undefined : await (await replicator()).departures.catchUp(),
       sourceOf: async (vm) =>
         replications.isUnused ? undefined : await (await replicator()).departures.sourceOf(vm),
+      expectsDefinition: async (vm) => await (await replicator()).departures.expectsDefinition(vm),
       hasVm: async (reservation) => await (await replicator()).departures.hasVm(reservation),
     };
     hooks.attachSteps.push(async (vm, xml, cannot) => {

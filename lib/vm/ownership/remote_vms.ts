@@ -16,6 +16,8 @@ export interface RemoteSites {
   catchUp(): Promise<void>;
   /** Where a VM is of which this cluster keeps a replica. */
   sourceOf(vm: string): Promise<Pick<Reservation, "name" | "remote"> | undefined>;
+  /** Whether a definition of the VM belongs here for now, as that of an outdated VM before its failback. */
+  expectsDefinition(vm: string): Promise<boolean>;
   /** Asks the remote. */
   hasVm(reservation: Reservation): Promise<boolean>;
 }

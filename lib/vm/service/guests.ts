@@ -91,6 +91,7 @@ export function createGuestParts(
   );
   const addresses = new GuestAddresses({ monitor, clock, log, agents });
   const registration = new Registration({
+    remoteVms: options.remoteVms,
     hypervisor,
     monitor,
     storage,

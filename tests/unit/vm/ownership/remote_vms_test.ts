@@ -118,6 +118,32 @@ Deno.test("the trash gives a VM at a remote back only as a copy, and a twin does
   }
 });
 
+Deno.test("vm register defines no twin, but rescues an outdated VM and a namesake", async () => {
+  await using host = await VmHost.start();
+  const { vms, registry } = host;
+  const namesake = numberedUuid(3);
+  await registry.write(AWAY, domain("old", AWAY));
+  await registry.write(namesake, domain("shop", namesake));
+  await reserve(host, reservation(AWAY, named("shop", MAC)));
+  await assert.rejects(vms.check.register(AWAY), REFUSED);
+  await assert.rejects(vms.register(AWAY), REFUSED);
+  assert.match(await vms.check.register(namesake) ?? "", /"shop" is at remote "munich", and keeps/);
+  assert.equal(await vms.register(namesake), "defined");
+
+  const { remoteVms } = vms.primitives;
+  remoteVms.sites = {
+    isUnused: () => false,
+    catchUp: () => Promise.resolve(),
+    sourceOf: () => Promise.resolve(undefined),
+    hasVm: () => Promise.resolve(true),
+    expectsDefinition: () => Promise.resolve(true),
+  };
+  assert.equal(await vms.register(AWAY), "defined");
+  await assert.rejects(vms.boot(AWAY, { cloud_init: [] }), /is at remote "munich"/);
+  remoteVms.sites = undefined;
+  await assert.rejects(vms.register(AWAY), REFUSED);
+});
+
 Deno.test("one object has room for its share of 10,000 reservations", async () => {
   await using host = await VmHost.start();
   const vms = Array.from(

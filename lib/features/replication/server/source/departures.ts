@@ -30,6 +30,11 @@ export class Departures implements Omit<RemoteSites, "isUnused"> {
     return { name: record.name, remote: (await this.#remotes.withId(record.remote))?.name ?? "" };
   }
 
+  async expectsDefinition(vm: string): Promise<boolean> {
+    const record = await this.#site.replications.of(vm);
+    return record !== undefined && record.role !== "replica";
+  }
+
   async hasVm({ uuid, remoteId }: Reservation): Promise<boolean> {
     const link = await this.#remotes.link(remoteId);
     return (await link.call(`/vms/${uuid}/standing`, {}, StandingSchema, { timeoutMs: QUESTION_MS })).hasVm;
