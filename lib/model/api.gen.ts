@@ -667,7 +667,7 @@ export interface Routes {
   "GET /objects/backup-jobs/{name}": { name: string; answer: ClusterObject };
   "GET /objects/backup-targets": { answer: BackupTargetObjectListAnswer };
   "GET /objects/backup-targets/{name}": { name: string; answer: ClusterObject };
-  "GET /backups": { query?: { partial?: boolean; limit?: number | string; cursor?: string; deleted?: boolean; vmname?: string; cached?: boolean }; answer: BackupList };
+  "GET /backups": { query?: { partial?: boolean; limit?: number | string; cursor?: string; deleted?: boolean; vmname?: string; former?: boolean; cached?: boolean }; answer: BackupList };
   "GET /vms/{uuid}/backups": { uuid: string; query?: { partial?: boolean; limit?: number | string; cursor?: string; name?: string }; answer: BackupList };
   "POST /vms/{uuid}/backups": { uuid: string; body?: BackupOptions; answer: unknown };
   "DELETE /vms/{uuid}/backups": { uuid: string; query: { name: string }; answer: unknown };

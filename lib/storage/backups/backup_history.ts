@@ -103,6 +103,6 @@ export class BackupHistories {
 }
 
 /** Only for comparisons, since the definition is not checked. */
-export function vmNameIn({ vmdef }: Manifest): unknown {
+export function vmNameIn({ vmdef }: Pick<Manifest, "vmdef">): unknown {
   return Object(vmdef).name;
 }

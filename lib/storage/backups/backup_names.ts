@@ -12,9 +12,13 @@ const TRUSTED_MS = 3_600_000;
 /** Created and removed at once, to change the stamp of its parent. */
 const ANNOUNCEMENT = ".renamed";
 
-/** The name that the newest readable backup of a VM records. */
-export interface RecordedName {
+/** The names that the newest readable backup of a VM records. */
+export interface VmNames {
   readonly name: string;
+  readonly formerNames?: readonly string[] | undefined;
+}
+
+export interface RecordedName extends VmNames {
   /** False if a newer backup may yet become complete, which does not change the VM's directory. */
   readonly isNewest: boolean;
 }
@@ -25,8 +29,7 @@ export interface NameSearch {
   readonly signal?: AbortSignal | undefined;
 }
 
-interface Known {
-  readonly name: string;
+interface Known extends VmNames {
   /** Of the VM's directory. */
   readonly stamp: string;
   /** The stamp of the pool's directory before that one was last compared, and when that was. */
@@ -57,7 +60,7 @@ export class BackupNames {
     root: string,
     read: (vm: string) => Promise<RecordedName | undefined>,
     { isCached, signal }: NameSearch = {},
-  ): Promise<(string | undefined)[]> {
+  ): Promise<(VmNames | undefined)[]> {
     const tree = this.#tree;
     const pathOf = (vm: string): string => tree.at(`${root}/${vm}`);
     const now = Date.now();
@@ -65,11 +68,11 @@ export class BackupNames {
     const [rootStamp = ""] = isCached && vms.length > 0 ? await tree.files.stamps([tree.at(root)]) : [];
     const poolStamp = isSettled(rootStamp) ? rootStamp : undefined;
     if (this.#known.size > NAMES_MAX) this.#known.clear();
-    const names = new Map<string, string | undefined>();
+    const names = new Map<string, VmNames | undefined>();
     for (const vm of poolStamp === undefined ? [] : vms) {
       const known = this.#known.get(pathOf(vm));
       if (known === undefined || known.poolStamp !== poolStamp) continue;
-      if (Math.abs(now - known.comparedAt) < TRUSTED_MS) names.set(vm, known.name);
+      if (Math.abs(now - known.comparedAt) < TRUSTED_MS) names.set(vm, known);
     }
     const others = vms.filter((vm) => !names.has(vm));
     const stamps = others.length > 0 ? await tree.files.stamps(others.map(pathOf)) : [];
@@ -77,15 +80,15 @@ export class BackupNames {
       const stamp = stamps[at] ?? "";
       const known = this.#known.get(pathOf(vm));
       if (known?.stamp === stamp) {
-        names.set(vm, known.name);
+        names.set(vm, known);
         if (isCached) this.#known.set(pathOf(vm), { ...known, poolStamp, comparedAt: now });
         return;
       }
       this.#known.delete(pathOf(vm));
       const found = await read(vm);
-      names.set(vm, found?.name);
+      names.set(vm, found);
       if (!found?.isNewest || !isSettled(stamp)) return;
-      this.#known.set(pathOf(vm), { name: found.name, stamp, poolStamp, comparedAt: now });
+      this.#known.set(pathOf(vm), { ...found, stamp, poolStamp, comparedAt: now });
     }, signal);
     return vms.map((vm) => names.get(vm));
   }

@@ -32,7 +32,7 @@ import {
   placeholderManifest,
   StoredTest,
 } from "./backup_manifest.ts";
-import { BackupNames, type NameSearch } from "./backup_names.ts";
+import { BackupNames, type NameSearch, type VmNames } from "./backup_names.ts";
 import { type Checksum, type Hashing, matchesChecksums, readChecked, writeChecksums } from "./checksums.ts";
 import { mispairing } from "./pairing.ts";
 import { contentOf, type MeasuredContent } from "../content.ts";
@@ -197,12 +197,13 @@ export class BackupStore {
     return inOrder(entries, ({ follows }) => follows);
   }
 
-  /** For each VM, the name that its newest readable backup records. */
-  async vmNames(vms: readonly string[], pool: string, search?: NameSearch): Promise<(string | undefined)[]> {
+  /** For each VM, the names that its newest readable backup records. */
+  async vmNames(vms: readonly string[], pool: string, search?: NameSearch): Promise<(VmNames | undefined)[]> {
     return await this.#vmNames.of(vms, rootIn(pool), async (vm) => {
       for (const [skipped, backup] of (await this.#names(vm, pool)).sort().reverse().entries()) {
-        const name = storedVmdef((await this.#readListed({ pool, vm, name: backup }))?.manifest.vmdef)?.name;
-        if (name !== undefined) return { name, isNewest: skipped === 0 };
+        const manifest = (await this.#readListed({ pool, vm, name: backup }))?.manifest;
+        const name = storedVmdef(manifest?.vmdef)?.name;
+        if (name !== undefined) return { name, formerNames: manifest?.formerNames, isNewest: skipped === 0 };
       }
     }, search);
   }
@@ -778,15 +779,23 @@ export class BackupStore {
       if (!await files.lstat(file)) continue;
       checksums[name] = await this.guard(place, (signal) => writeChecksums(files, file, { signal }), signal);
     }
+    const earlier = this.#histories.remembered(`${rootIn(place.pool)}/${place.vm}`);
+    const formerNames = [...new Set(earlier?.map(({ vmName }) => vmName))]
+      .filter((name) => typeof name === "string").filter((name) => name !== vmNameIn(manifest));
     const backup: StoredBackup = {
       ...place,
-      manifest: { format: 1, ...manifest, disks: measured, checksums },
+      manifest: {
+        format: 1,
+        ...manifest,
+        ...formerNames.length > 0 && { formerNames },
+        disks: measured,
+        checksums,
+      },
       damaged: [],
     };
     for (const { path } of disks) await this.chain(backup, path); // a parent may have been deleted meanwhile
     const content = encodeManifest(backup.manifest);
     await this.guard(place, () => this.#directory(place).write(MANIFEST, () => content, PRIVATE_FILE));
-    const earlier = this.#histories.remembered(`${rootIn(place.pool)}/${place.vm}`);
     if (!earlier?.length || hasOtherName(earlier, backup)) await this.announceRename(place.pool);
     return backup;
   }

@@ -55,6 +55,13 @@ Deno.test("a stored name never selects a VM that has another name now", async (t
     assert.ok((await refusal("backup target fetch far pg")).includes(`far ${prod} --backup ${saved}`));
   });
 
+  await t.step("also after backups under the new name", async () => {
+    const later = [await backUp("prod"), await backUp("prod")];
+    const hint = new RegExp(`"pg" is now called "prod"[^]*virtx backup restore ${prod} ${saved} `);
+    assert.match(await refusal("backup restore pg --yes"), hint);
+    for (const name of later.toReversed()) await must(`backup delete prod ${name} --yes`);
+  });
+
   await t.step("also when a deleted VM without backups has had it since", async () => {
     await must("vm delete pg --storage --yes");
     for (const line of ["backup restore pg --yes", "backup delete pg --all --yes", "backup test pg"]) {

@@ -17,6 +17,8 @@ export interface BackupFilter {
   readonly deleted?: boolean | undefined;
   /** Likewise, those of the VMs whose newest backup records this name. */
   readonly vmname?: string | undefined;
+  /** Adds the VMs that have that name in earlier backups. Hosts up to 0.4 leave them out. */
+  readonly former?: boolean | undefined;
   /** Whether the names that the server remembers will do for that. Never for a VM that is acted on. */
   readonly cached?: boolean | undefined;
   /** With `uuid`: this backup is enough if it is complete. Without a name, the latest. */
@@ -60,7 +62,7 @@ export async function despiteHungPools(
 /** One attempt of {@link listBackups}. Older hosts refuse the parameters that they do not know. */
 export async function readList(
   cluster: Cluster,
-  { uuid, deleted, vmname, cached, only, ...options }: Omit<BackupFilter, "suffices">,
+  { uuid, deleted, vmname, former, cached, only, ...options }: Omit<BackupFilter, "suffices">,
   common: { readonly partial?: boolean } = {},
 ): Promise<BackupList> {
   const ask = (more: QueryOf<"GET /backups"> & QueryOf<"GET /vms/{uuid}/backups">): Promise<BackupList> => {
@@ -75,12 +77,13 @@ export async function readList(
     const hasNone = only?.name === undefined && one?.next === undefined;
     if (one && (one.items.length > 0 ? one.items.every(isComplete) : hasNone)) return one;
     const pages: BackupList[] = [];
-    do pages.unshift(await ask({ deleted, vmname, cached, limit, cursor: pages[0]?.next })); while (
+    do pages.unshift(await ask({ deleted, vmname, former, cached, limit, cursor: pages[0]?.next })); while (
       pages[0]?.next !== undefined
     );
     return joinedLists(pages);
   } catch (error) {
     if (!isInvalid(error)) throw error;
+    if (former) return await readList(cluster, { deleted, vmname, cached, ...options }, common);
     return await ask({});
   }
 }

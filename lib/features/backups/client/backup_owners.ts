@@ -112,12 +112,13 @@ async function earlierHolders(
   const search = { vmname: name, suffices: () => true, timeoutMs: DELETED_LOOKUP_MS, cached: true };
   const [deleted, backups = []] = await Promise.all([
     earlierVms(cluster, directory, name),
-    ifAnswered(listBackups(cluster, search)),
+    ifAnswered(listBackups(cluster, { ...search, former: true })),
   ]);
-  const underName = backups.filter((backup) => nameInBackup(backup) === name);
-  const renamed = ownersOf(underName, nameInBackup, { vms: directory.vms, trash: [] })
-    .filter((owner) => owner.name !== name && owner.backups.length > 0)
-    .map((owner) => ({ ...owner, formerName: name }));
+  const isUnderName = (backup: Backup): boolean => nameInBackup(backup) === name;
+  const renamed = ownersOf(backups, nameInBackup, { vms: directory.vms, trash: [] })
+    .filter((owner) => owner.name !== name && owner.backups.some(isUnderName))
+    .filter((owner) => !deleted?.some(({ uuid }) => uuid === owner.uuid))
+    .map((owner) => ({ ...owner, backups: owner.backups.filter(isUnderName), formerName: name }));
   return renamed.length > 0 ? [...deleted ?? [], ...renamed] : deleted;
 }
 

@@ -226,16 +226,26 @@ export function addBackupOperations(
         vmname: z.string().optional().openapi({
           description: "Only those of VMs whose newest backup in some pool records this name",
         }),
+        former: z.enum(["true", "false"]).optional().openapi({
+          description: "true: `vmname` also matches the names of a VM in its earlier backups",
+        }),
         cached: z.enum(["true", "false"]).optional().openapi({
           description:
             "true: `vmname` is faster, but may miss for an hour what was changed in a pool by hand",
         }),
       }),
     },
-    ({ exchange, request: { signal }, query: { deleted, vmname: vmName, cached, ...query } }) => {
+    ({ exchange, request: { signal }, query: { deleted, vmname: vmName, former, cached, ...query } }) => {
       const vm = deleted === "true" ? (vm: string) => !o.inventory.vm(vm) : undefined;
       const isCached = cached === "true" && o.allAnnounceRenames();
-      return list(exchange.principal, { ...query, vm, vmName, isCached, signal });
+      return list(exchange.principal, {
+        ...query,
+        vm,
+        vmName,
+        orFormer: former === "true",
+        isCached,
+        signal,
+      });
     },
   );
   endpoints.add(

@@ -14,6 +14,8 @@ export interface BackupQuery {
   readonly vm?: BackupOwners | undefined;
   /** Only VMs whose newest backup in some pool records this name. */
   readonly vmName?: string | undefined;
+  /** Whether it may also be a former name. */
+  readonly orFormer?: boolean | undefined;
   /** Whether remembered names will do for that; see BackupNames. */
   readonly isCached?: boolean | undefined;
   /** Only backups of this name. It needs the UUID of a VM. */
@@ -107,14 +109,16 @@ async function choose(
 async function ownersOf(
   store: BackupStore,
   inPools: InPools,
-  { vm: owner = () => true, vmName, isCached, signal }: BackupQuery,
+  { vm: owner = () => true, vmName, orFormer, isCached, signal }: BackupQuery,
 ): Promise<readonly string[]> {
   if (typeof owner === "string") return [owner];
   return await inPools(async (pool) => {
     const vms = [...await store.vms([pool])].filter(owner);
     if (vmName === undefined) return vms;
     const names = await store.vmNames(vms, pool, { isCached, signal });
-    return vms.filter((_, at) => names[at] === vmName);
+    return vms.filter((_, at) =>
+      names[at]?.name === vmName || orFormer && names[at]?.formerNames?.includes(vmName)
+    );
   });
 }
 
