@@ -23,11 +23,16 @@ export async function deletionWarning(
 }
 
 /** What the dry run of a request says. */
-export async function warningOrRefusal(cluster: Cluster, request: ApiRequest): Promise<string> {
+export async function warningOrRefusal(
+  cluster: Cluster,
+  request: ApiRequest,
+  onRefusal: () => void,
+): Promise<string> {
   try {
     return warningIn((await cluster.dryRun(request)).headers);
   } catch (error) {
     if (!(error instanceof VirtxError)) throw error;
+    onRefusal();
     return `its dry run fails: ${error.message}`;
   }
 }

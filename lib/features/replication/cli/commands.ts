@@ -276,6 +276,7 @@ export const VM_COMMANDS: readonly Command[] = [
       YES_FLAG,
       ...WAIT_FLAGS,
       { name: "dry-run", summary: "Only list the selected VMs, and what they would lose" },
+      { name: "check", summary: "Like --dry-run, but exit with 1 if a VM would be refused" },
     ],
     examples: [{ command: "virtx vm switchover web1", summary: "Before maintenance of this site" }],
     load: change("switchover"),

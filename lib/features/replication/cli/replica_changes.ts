@@ -63,16 +63,24 @@ export async function switchover(context: Context, input: Input): Promise<ExitCo
     allow_weaker_firewall: input.flag("allow-weaker-firewall") || undefined,
   };
   const { cluster, vms, directory: { hostName } } = await selectVms(context, input);
-  const isDryRun = input.flag("dry-run");
+  // Scripts use --dry-run to list a selection, so only --check fails.
+  const isCheck = input.flag("check");
+  const isDryRun = isCheck || input.flag("dry-run");
+  const refused = new Set<string>();
   if (isDryRun) await context.printer.list(vmListView({ hostName, now: context.now() }), vms);
-  if (isDryRun ? !context.options.quiet : !input.flag("yes")) {
+  if (isDryRun ? isCheck || !context.options.quiet : !input.flag("yes")) {
     await showWarnings(
       context,
       vms,
-      ({ uuid }) => warningOrRefusal(cluster, requestFor("POST /vms/{uuid}/switchover", { uuid, body })),
+      ({ uuid }) =>
+        warningOrRefusal(
+          cluster,
+          requestFor("POST /vms/{uuid}/switchover", { uuid, body }),
+          () => refused.add(uuid),
+        ),
     );
   }
-  if (isDryRun) return ExitCode.ok;
+  if (isDryRun) return isCheck && refused.size > 0 ? ExitCode.refused : ExitCode.ok;
   if (vms.length > 0) {
     await requireConsent(context, input, `Stop ${nameList(vms)} here, and start at the remote?`);
   }

@@ -148,6 +148,7 @@ Deno.test("a switchover and back changes nothing, and opens no firewall unasked"
     await a.must("virtx firewall create db --in tcp:5432 --tag role=db");
     const dryRun = () => a.must("virtx vm switchover db --dry-run 2>&1");
     assert.match(await dryRun(), /dry run fails.*no group filters it, instead of db/);
+    await sites.refuses(1, "virtx vm switchover db --check", /no group filters it/);
     await b.must("virtx firewall create sql --in tcp:5432 --tag role=db");
     assert.doesNotMatch(await dryRun(), /fails|weaker/);
     await a.must("virtx replica sync db");
