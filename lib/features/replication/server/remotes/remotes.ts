@@ -203,8 +203,10 @@ export class Remotes implements Disposable {
   }
 
   async #notice(record: Replication, generation: number): Promise<void> {
-    if (record.role !== "source" || generation <= record.generation) return;
-    if (await replaceRecord(this.#site, record, { role: "superseded" })) {
+    // After a switchover, Handovers.settle keeps the disks as the replica instead.
+    const wasReleased = record.role === "yielded" && record.promise?.point === undefined;
+    if (record.role !== "source" && !wasReleased || generation <= record.generation) return;
+    if (await replaceRecord(this.#site, record, { role: "superseded", promise: undefined })) {
       this.#site.log.warn("the remote has promoted its replica of a VM", { vm: record.vm, generation });
     }
   }

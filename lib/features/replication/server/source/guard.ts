@@ -5,6 +5,7 @@ import type { Remotes } from "../remotes/remotes.ts";
 import type { Site } from "../common/site.ts";
 
 const SUPERSEDED = "its replica was promoted, so this VM is outdated; see virtx replica failback";
+const SWITCHED_OVER = "it runs at the remote, and this cluster keeps its replica";
 
 /**
  * Refuses the start of a replicated VM unless this cluster is known to be its source. It runs under the
@@ -27,7 +28,16 @@ export async function requireRightToStart(
   }
   if (record === undefined) return;
   if (record.role === "superseded") throw final(SUPERSEDED);
-  if (record.role === "replica") throw final("it runs at the remote, and this cluster keeps its replica");
+  if (record.role === "replica") throw final(SWITCHED_OVER);
+  if (record.role === "yielded") {
+    // The periodic work may not have learned yet that the handover is over.
+    const standing = await remotes.ask(record).catch((error) => {
+      if (!(error instanceof VirtxError)) throw error;
+    });
+    if (standing && standing.generation > record.generation) {
+      throw final(record.promise?.point === undefined ? SUPERSEDED : SWITCHED_OVER);
+    }
+  }
   if (record.role !== "source") throw passing("it is being handed over between this cluster and its remote");
   if (!record.isArmed) return;
   const remote = await remotes.withId(record.remote);
