@@ -31,6 +31,7 @@ export interface ModelVm extends MachineState {
 /** A VM at the other site, and what it was when it left. */
 export interface Departure {
   readonly vm: ModelVm;
+  readonly name: string;
   readonly exported: string;
   readonly paths: readonly string[];
   readonly disks: readonly ModelDisk[];

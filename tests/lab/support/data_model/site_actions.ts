@@ -2,7 +2,7 @@
 /** The ways to the other site, where a VM stays until an action there brings it back. */
 import assert from "node:assert/strict";
 import { action, powerOff } from "./action.ts";
-import { type Departure, type ModelDisk, type ModelVm, stateOf } from "./model.ts";
+import { type ModelDisk, type ModelVm, stateOf } from "./model.ts";
 import { replicate, replicatedVms, sync } from "./replica_actions.ts";
 import { APPLY } from "./stack_actions.ts";
 import { deleteForGood } from "./vm_actions.ts";
@@ -13,9 +13,11 @@ const OWN_FILE = "/vms/ds/erpdata.qcow2";
 const exportOf = (world: World, { uuid }: ModelVm) => world.desk.must(`virtx vm export ${uuid}`);
 const layoutOf = (disks: readonly ModelDisk[]) => disks.map(({ key, sizeMiB }) => `${key}:${sizeMiB}`).join();
 
-/** The export that a returning VM must have, unless its disks were changed or their paths taken. */
-async function promisedExport(home: World, left: Departure | undefined): Promise<string | undefined> {
-  if (!left || home.course.checksOnlyData || layoutOf(left.disks) !== layoutOf(left.vm.disks)) return;
+/** The export that a returning VM must have, unless its name or disks were changed, or their paths taken. */
+async function promisedExport(home: World, vm: ModelVm): Promise<string | undefined> {
+  const left = home.model.away.get(vm.uuid);
+  if (!left || home.course.checksOnlyData || left.name !== vm.name) return;
+  if (layoutOf(left.disks) !== layoutOf(vm.disks)) return;
   const inUse = [...home.model.keptFiles.keys()];
   for (const other of home.model.vms) inUse.push(...await home.paths(other));
   return left.paths.some((path) => inUse.includes(path)) ? undefined : left.exported;
@@ -24,8 +26,14 @@ async function promisedExport(home: World, left: Departure | undefined): Promise
 /** @param travel returns whether the old VM stays behind in the trash */
 async function move(world: World, vm: ModelVm, travel: () => Promise<boolean>): Promise<void> {
   const { model, remote } = world;
-  const departure = { vm, exported: await exportOf(world, vm), paths: await world.paths(vm), ...stateOf(vm) };
-  const promised = await promisedExport(remote, remote.model.away.get(vm.uuid));
+  const departure = {
+    vm,
+    name: vm.name,
+    exported: await exportOf(world, vm),
+    paths: await world.paths(vm),
+    ...stateOf(vm),
+  };
+  const promised = await promisedExport(remote, vm);
   if (await travel()) {
     const old = { ...vm, ...stateOf(vm), isRunning: false };
     model.trash.push({ id: await world.newTrashEntry(), kind: "deleted", vm: old });
