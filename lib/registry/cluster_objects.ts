@@ -10,12 +10,17 @@ import { inBackground } from "../std/background.ts";
 import { forEachConcurrently } from "../std/concurrently.ts";
 import type { FaultHook } from "../std/fault.ts";
 import { KeyedMutex } from "../std/mutex.ts";
-import { type Generation, Generations } from "./generations.ts";
+import { type Generation, Generations, LIMIT_BYTES } from "./generations.ts";
 import { ObjectCache } from "./object_cache.ts";
 import type { RecordSeal, Verdict } from "./record_seal.ts";
+import { listed } from "../std/listed.ts";
 
 const READERS = 8;
 const ATTEMPTS = 20;
+/** Enough for whatever one request can set. */
+const MAX_BYTES = 8 << 20;
+/** Room for a record's signature and ancestors. */
+const ENVELOPE_BYTES = 4 << 10;
 
 /** Declares a kind of cluster object. */
 export interface ObjectKind<Spec> {
@@ -33,7 +38,7 @@ export interface ObjectKind<Spec> {
   readonly allowsUnsigned?: boolean;
   /** For frequent reads: an object is only read again if {@link Generations.glance} shows a change. */
   readonly isPolled?: boolean;
-  /** For objects that may be larger than 64 KiB. */
+  /** Instead of 8 MiB. Only for kinds that hosts without `large_objects` do not read. */
   readonly maxBytes?: number;
 }
 
@@ -52,6 +57,8 @@ export interface ObjectStore {
   readonly cache?: ObjectCache;
   readonly health?: Health;
   readonly fault?: FaultHook;
+  /** The names of the hosts that lack the capability `large_objects`. */
+  readonly olderHosts?: () => readonly string[];
 }
 
 /** An object as this host uses it. */
@@ -79,6 +86,8 @@ export class ClusterObjects<Spec> {
   readonly #flaws = new Map<string, string>();
   /** Keeps a slow read from replacing the result of a later write. */
   readonly #locks = new KeyedMutex();
+  /** Whether each cached object fits the schema. To check a large one takes milliseconds. */
+  readonly #validity = new WeakMap<object, boolean>();
 
   constructor(readonly kind: ObjectKind<Spec>, store: ObjectStore) {
     this.#store = store;
@@ -86,7 +95,13 @@ export class ClusterObjects<Spec> {
     const schema = z.custom<Spec>().superRefine((value, context) => {
       for (const issue of kind.schema.safeParse(value).error?.issues ?? []) context.addIssue({ ...issue });
     });
-    this.#files = new Generations({ ...store, ...kind, schema, directory: `${OWN_DIRECTORY}/${kind.name}` });
+    this.#files = new Generations({
+      maxBytes: MAX_BYTES,
+      ...store,
+      ...kind,
+      schema,
+      directory: `${OWN_DIRECTORY}/${kind.name}`,
+    });
   }
 
   /** The objects as this host last accepted them, by name. Needs no shared storage. */
@@ -130,10 +145,24 @@ export class ClusterObjects<Spec> {
   async all(
     ifDamaged?: (key: string, error: VirtxError) => Spec,
   ): Promise<ReadonlyMap<string, NonNullable<Spec>>> {
-    const specs = new Map(
-      [...await this.#files.keys(), ...this.#cachedKeys()].map((key) => [key, this.kind.absent]),
-    );
-    for (const key of this.#flaws.keys()) if (!specs.has(key)) this.#flaws.delete(key);
+    return await this.#readMany(() => true, ifDamaged);
+  }
+
+  /** Updates {@link cached} for these names, and for objects that this process has not accepted yet. */
+  async readNew(names: readonly string[]): Promise<void> {
+    const named = new Set(names.map((name) => this.kind.naming?.keyOf(name) ?? name));
+    const isWanted = (key: string): boolean =>
+      named.has(key) || !this.#found.has(key) || this.#flaws.has(key);
+    await this.#readMany(isWanted, () => this.kind.absent);
+  }
+
+  async #readMany(
+    isWanted: (key: string) => boolean,
+    ifDamaged?: (key: string, error: VirtxError) => Spec,
+  ): Promise<ReadonlyMap<string, NonNullable<Spec>>> {
+    const keys = new Set([...await this.#files.keys(), ...this.#cachedKeys()]);
+    for (const key of this.#flaws.keys()) if (!keys.has(key)) this.#flaws.delete(key);
+    const specs = new Map(keys.values().filter(isWanted).map((key) => [key, this.kind.absent]));
     await forEachConcurrently(READERS, [...specs.keys()], async (key) => {
       try {
         specs.set(key, (await this.#current(key)).spec);
@@ -170,6 +199,7 @@ export class ClusterObjects<Spec> {
           throw error;
         }
         if (next !== undefined) this.kind.schema.parse(next); // no host could read or replace it
+        this.#requireReadable(next, spec, what);
         if (mode.isDryRun || (flaw === undefined && textOf(next) === textOf(spec))) return spec;
         const hasWon = await this.#write(key, stored, next);
         if (hasWon) return spec;
@@ -200,6 +230,21 @@ export class ClusterObjects<Spec> {
       const signature = this.#cache.get(this.#path(key))?.signature;
       await this.#locks.run(key, () => this.#write(key, stored, stored.value, signature));
     }
+  }
+
+  /** Refuses an object that grows beyond what all hosts can read. */
+  #requireReadable(next: Spec, now: Spec, what: string): void {
+    const bytesOf = (spec: Spec): number => Buffer.byteLength(textOf(spec)) + ENVELOPE_BYTES;
+    const bytes = bytesOf(next);
+    if (bytes <= LIMIT_BYTES || bytes <= bytesOf(now)) return;
+    const { maxBytes = MAX_BYTES } = this.kind;
+    if (bytes > maxBytes) throw new VirtxError("conflict", `${what}: the limit is ${maxBytes} bytes`);
+    const older = this.kind.maxBytes ? [] : this.#store.olderHosts?.() ?? [];
+    if (older.length === 0) return;
+    throw new VirtxError(
+      "conflict",
+      `${what}: the limit is ${LIMIT_BYTES} bytes until you upgrade ${listed(older)}`,
+    );
   }
 
   async #current(key: string): Promise<Found<Spec>> {
@@ -282,8 +327,10 @@ export class ClusterObjects<Spec> {
   }
 
   #cachedSpec(key: string): Spec {
-    const spec = this.#cache.get(this.#path(key))?.spec;
-    return this.kind.schema.safeParse(spec).success ? spec as Spec : this.kind.absent;
+    const entry = this.#cache.get(this.#path(key));
+    const isValid = entry &&
+      this.#validity.getOrInsertComputed(entry, () => this.kind.schema.safeParse(entry.spec).success);
+    return isValid ? entry.spec as Spec : this.kind.absent;
   }
 
   #byName(specs: readonly (readonly [string, Spec])[]): ReadonlyMap<string, NonNullable<Spec>> {

@@ -11,6 +11,8 @@ export const CORE_CAPABILITIES: readonly { readonly name: string; readonly secur
   { name: "attended_reboot" },
   // It watches other hosts, and reports their faults.
   { name: "host_watch" },
+  // It reads cluster objects of more than 64 KiB.
+  { name: "large_objects" },
   // Its batches follow the start order, place VMs, report on each, and can be paused.
   { name: "ordered_batches" },
   // It obeys the owners of VMs and disks, and the trash, on the shared storage.

@@ -119,6 +119,7 @@ Deno.test("hosts are listed with their capabilities", async () => {
   assert.deepEqual(listed(uuid), [
     "attended_reboot",
     "host_watch",
+    "large_objects",
     "ordered_batches",
     "ownership_records",
     "sample",

@@ -166,6 +166,6 @@ Deno.test("a kind that allows unsigned objects is shared with earlier versions",
 
 Deno.test("an object too large to be read back is refused", async () => {
   await using c = await cluster();
-  await assert.rejects(c.open().change(NAME, () => ({ n: 1, text: "x".repeat(65_536) })), /the limit is/);
+  await assert.rejects(c.open().change(NAME, () => ({ n: 1, text: "x".repeat(8 << 20) })), /the limit is/);
   assert.equal(await c.open().of(NAME), undefined);
 });
