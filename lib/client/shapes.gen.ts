@@ -41,6 +41,9 @@ export const SHAPES: Readonly<Record<string, string | Readonly<Record<string, st
   BatchOutcome: { uuid: "string", index: "number?", state: "string?", operation: "string?", progress: "OperationProgress?", result: "unknown?", movedfrom: "string?", off: "boolean?", warning: "string?", error: "Problem?" },
   BatchResult: { items: "BatchOutcome[]" },
   BatchStatus: { id: "string", by: "string?", state: "string", error: "Problem?", waitsfor: "string?", cursor: "string", items: "BatchOutcome[]" },
+  BlockedConnections: { items: "BlockedConnectionsItem[]", total: "number", unattributed: "number", missing: "BlockedConnectionsMissingItem[]" },
+  BlockedConnectionsItem: { protocol: "string", source: "string", destination: "string", port: "number", source_port: "number", vm: "string", reason: "string", vm_name: "string", host: "string" },
+  BlockedConnectionsMissingItem: { name: "string", reason: "string" },
   BrokenLease: { holder: "LeaseHost?" },
   CaBackup: { made: "number", current: "boolean" },
   CaHolder: { uuid: "string", name: "string", state: "string" },
@@ -142,7 +145,7 @@ export const SHAPES: Readonly<Record<string, string | Readonly<Record<string, st
   ImageList: { items: "Image[]" },
   ImportVerdict: { host: "string", name: "string", fits: "boolean", obstacles: "DefinitionIssue[]", warnings: "DefinitionIssue[]", steps: "EditStep[]?", vm: "string", vmname: "string", keeps: "string[]", changes: "string[]" },
   ImportedCd: { id: "string?", label: "string?", origin: "string?", path: "string", device: "DiskDevice", bus: "DiskBus", man: "DiskManagement", prov: "DiskProvisioning", size: "number", iops: "number?", bandwidth: "number?", discard: "boolean?", cache: "string?", aio: "string?", iothread: "boolean?", readonly: "boolean?", detect_zeroes: "boolean?", serial: "string?", image: "string?", source: "string?", linked: "boolean?", backup: "string?" },
-  ImportedNic: { id: "string?", label: "string?", model: "NetModel", mac: "string", link: "string?", vlan: "number?", trunk: "number[]?", mtu: "number?", bandwidth: "number?", queues: "number?", ip: "string?", firewall: "string[]?", network: "string" },
+  ImportedNic: { id: "string?", label: "string?", model: "NetModel", mac: "string", link: "string?", vlan: "number?", trunk: "number[]?", mtu: "number?", bandwidth: "number?", queues: "number?", ip: "string?", extra_ips: "string[]?", firewall: "string[]?", network: "string" },
   Invitation: { token: "string", address: "string", expires: "number" },
   IscsiDiscovery: { host: "string", initiator: "string", items: "IscsiDiscoveryItem[]", closed: "IscsiDiscoveryClosedItem[]", missing: "IscsiDiscoveryMissingItem[]" },
   IscsiDiscoveryClosedItem: { target: "string", reason: "string" },
@@ -165,7 +168,7 @@ export const SHAPES: Readonly<Record<string, string | Readonly<Record<string, st
   LogLevelOption: { level: "string" },
   LoginAttempt: { url: "string", state: "string", nonce: "string", verifier: "string" },
   LoginLink: { origin: "string", code: "string", expires: "number" },
-  ManagedNetwork: { driver: "string", uplink: "string", uplinks: "string{}", vlan: "number", mtu: "number", subnet: "string", subnet6: "string", range: "string", gateways: "string[]", dns: "string[]", nat: "boolean", reach: "string[]", guard: "boolean", users: "string[]", firewall: "string?", routed: "string[]?", forward_ports: "string[]?", name: "string", id: "number", isolated: "string[]", bridge: "string" },
+  ManagedNetwork: { driver: "string", uplink: "string", uplinks: "string{}", vlan: "number", mtu: "number", subnet: "string", subnet6: "string", range: "string", gateways: "string[]", dns: "string[]", nat: "boolean", reach: "string[]", guard: "boolean", users: "string[]", firewall: "string?", routed: "string[]?", forward_ports: "string[]?", nat_addresses: "string[]?", name: "string", id: "number", isolated: "string[]", bridge: "string" },
   MappingList: { items: "MappingListItem[]" },
   MappingListItem: { name: "string", kind: "string", source: "string", identity: "string", problem: "string?" },
   MemoryBudget: { capacity: "number", reserve: "number", headroom: "number", dormant: "number", available: "number" },
@@ -180,7 +183,7 @@ export const SHAPES: Readonly<Record<string, string | Readonly<Record<string, st
   NetType: "number",
   Network: { name: "string", nettype: "NetType" },
   NetworkAddresses: { items: "NetworkAddressesItem[]" },
-  NetworkAddressesItem: { vm: "string", name: "string", mac: "string", addresses: "string[]" },
+  NetworkAddressesItem: { vm: "string", name: "string", mac: "string", addresses: "string[]", extra: "boolean?" },
   NetworkCheck: { hosts: "number", findings: "NetworkCheckFinding[]" },
   NetworkCheckFinding: { from: "string", to: "string", cause: "string", message: "string" },
   NetworkList: { items: "Network[]", uplinks: "string[]?" },
@@ -232,7 +235,7 @@ export const SHAPES: Readonly<Record<string, string | Readonly<Record<string, st
   PoolVolume: { name: "string", size: "number", vm: "string?" },
   PoolWarning: { code: "string", message: "string" },
   PoolWipe: { state: "string", host: "string" },
-  PortForward: { protocol: "string", ports: "string", listen: "string", name: "string", network: "string", vm: "string", target_port: "number", vm_name: "string", addresses: "string[]" },
+  PortForward: { protocol: "string", ports: "string", listen: "string", name: "string", network: "string", vm: "string", target_port: "number", mac: "string?", vm_name: "string", addresses: "string[]" },
   PortForwardListAnswer: { items: "PortForward[]" },
   PortForwardObjectListAnswer: { items: "PortForwardObjectListAnswerItem[]" },
   PortForwardObjectListAnswerItem: { name: "string", spec: "unknown{}" },
@@ -491,6 +494,8 @@ export const ANSWERS: { readonly [Route in keyof api.Routes]?: string } = {
   "GET /vms/{uuid}/firewall": "VmFirewall",
   "GET /firewalls/{name}/status": "FirewallStatus",
   "GET /firewall-explanation": "FirewallExplanation",
+  "GET /blocked-connections": "BlockedConnections",
+  "DELETE /blocked-connections": "BlockedConnections",
   "GET /address-sets": "AddressSetListAnswer",
   "GET /address-sets/{name}": "AddressSet",
   "GET /port-forwards": "PortForwardListAnswer",
@@ -522,7 +527,7 @@ export const ANSWERS: { readonly [Route in keyof api.Routes]?: string } = {
 
 export interface Shapes {
   AddressSet: api.AddressSet; AddressSetListAnswer: api.AddressSetListAnswer; AddressSetObjectListAnswer: api.AddressSetObjectListAnswer; AddressSetObjectListAnswerItem: api.AddressSetObjectListAnswerItem; AllowedDevices: api.AllowedDevices; AuditCopy: api.AuditCopy; AuditCopyList: api.AuditCopyList; AuditEntry: api.AuditEntry; AuditList: api.AuditList;
-  Backup: api.Backup; BackupAdoption: api.BackupAdoption; BackupDisk: api.BackupDisk; BackupFiles: api.BackupFiles; BackupFilesystem: api.BackupFilesystem; BackupJob: api.BackupJob; BackupJobKeep: api.BackupJobKeep; BackupJobList: api.BackupJobList; BackupJobListUncoveredItem: api.BackupJobListUncoveredItem; BackupJobObjectListAnswer: api.BackupJobObjectListAnswer; BackupJobObjectListAnswerItem: api.BackupJobObjectListAnswerItem; BackupJobSelector: api.BackupJobSelector; BackupJobSelectorCustom: api.BackupJobSelectorCustom; BackupList: api.BackupList; BackupTarget: api.BackupTarget; BackupTargetAdded: api.BackupTargetAdded; BackupTargetChecked: api.BackupTargetChecked; BackupTargetKeep: api.BackupTargetKeep; BackupTargetList: api.BackupTargetList; BackupTargetObjectListAnswer: api.BackupTargetObjectListAnswer; BackupTargetObjectListAnswerItem: api.BackupTargetObjectListAnswerItem; BackupTest: api.BackupTest; BackupTransfer: api.BackupTransfer; BackupVerification: api.BackupVerification; BatchOutcome: api.BatchOutcome; BatchResult: api.BatchResult; BatchStatus: api.BatchStatus; BrokenLease: api.BrokenLease;
+  Backup: api.Backup; BackupAdoption: api.BackupAdoption; BackupDisk: api.BackupDisk; BackupFiles: api.BackupFiles; BackupFilesystem: api.BackupFilesystem; BackupJob: api.BackupJob; BackupJobKeep: api.BackupJobKeep; BackupJobList: api.BackupJobList; BackupJobListUncoveredItem: api.BackupJobListUncoveredItem; BackupJobObjectListAnswer: api.BackupJobObjectListAnswer; BackupJobObjectListAnswerItem: api.BackupJobObjectListAnswerItem; BackupJobSelector: api.BackupJobSelector; BackupJobSelectorCustom: api.BackupJobSelectorCustom; BackupList: api.BackupList; BackupTarget: api.BackupTarget; BackupTargetAdded: api.BackupTargetAdded; BackupTargetChecked: api.BackupTargetChecked; BackupTargetKeep: api.BackupTargetKeep; BackupTargetList: api.BackupTargetList; BackupTargetObjectListAnswer: api.BackupTargetObjectListAnswer; BackupTargetObjectListAnswerItem: api.BackupTargetObjectListAnswerItem; BackupTest: api.BackupTest; BackupTransfer: api.BackupTransfer; BackupVerification: api.BackupVerification; BatchOutcome: api.BatchOutcome; BatchResult: api.BatchResult; BatchStatus: api.BatchStatus; BlockedConnections: api.BlockedConnections; BlockedConnectionsItem: api.BlockedConnectionsItem; BlockedConnectionsMissingItem: api.BlockedConnectionsMissingItem; BrokenLease: api.BrokenLease;
   CaBackup: api.CaBackup; CaHolder: api.CaHolder; CaNextExpiry: api.CaNextExpiry; CaProblem: api.CaProblem; CaStatus: api.CaStatus; CapacityPlan: api.CapacityPlan; CapacityPlanHomeles: api.CapacityPlanHomeles; ChapBinding: api.ChapBinding; ClusterCpu: api.ClusterCpu; ClusterCpuHost: api.ClusterCpuHost; ClusterHistory: api.ClusterHistory; ClusterObject: api.ClusterObject; ClusterObjectHost: api.ClusterObjectHost; ClusterProblem: api.ClusterProblem; ClusterProblemHost: api.ClusterProblemHost; ClusterProblemList: api.ClusterProblemList; ClusterProblemSubject: api.ClusterProblemSubject; Consistency: api.Consistency; Cpuarch: api.Cpuarch;
   Death: api.Death; Defaults: api.Defaults; DefaultsPreset: api.DefaultsPreset; DefinitionIssue: api.DefinitionIssue; DefinitionVerdict: api.DefinitionVerdict; DiskBus: api.DiskBus; DiskDevice: api.DiskDevice; DiskManagement: api.DiskManagement; DiskProvisioning: api.DiskProvisioning; DiskUsage: api.DiskUsage; DiskUsageList: api.DiskUsageList; Drain: api.Drain; DrainSettings: api.DrainSettings; DrainVm: api.DrainVm;
   EditStep: api.EditStep; EmptiedTrash: api.EmptiedTrash; EmptiedTrashLeftItem: api.EmptiedTrashLeftItem; ErrorCode: api.ErrorCode; Extent: api.Extent; Extents: api.Extents;

@@ -61,6 +61,8 @@ export const TIMEOUTS_MS: { readonly [R in Route]?: number } = {
   "GET /firewalls/{name}/vms": CHANGE_MS,
   "GET /firewalls/{name}/status": CHANGE_MS,
   "GET /firewall-explanation": CHANGE_MS,
+  "GET /blocked-connections": CHANGE_MS,
+  "DELETE /blocked-connections": CHANGE_MS,
   "POST /networks/{name}/check": CHANGE_MS,
   "GET /leases": CHANGE_MS,
   "POST /leases/{name}/break": CHANGE_MS,

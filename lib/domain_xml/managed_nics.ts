@@ -35,7 +35,11 @@ export function readNics(domain: XmlElement, vlanid: number = 0): readonly Net[]
     if (!own || !networkOf(net)) return net;
     return {
       ...net,
-      ...given({ ip: attribute(own, "ip"), firewall: attribute(own, "firewall")?.split(" ") }),
+      ...given({
+        ip: attribute(own, "ip"),
+        extra_ips: attribute(own, "extra-ips")?.split(" "),
+        firewall: attribute(own, "firewall")?.split(" "),
+      }),
     };
   });
 }
@@ -70,9 +74,10 @@ export function nicsMetadata(nets: readonly Net[]): Readonly<Record<"uri" | "key
   };
 }
 
-function settingsOf({ mac, ip, firewall: groups }: Net): readonly XmlElement[] {
+function settingsOf({ mac, ip, extra_ips, firewall: groups }: Net): readonly XmlElement[] {
   const firewall = groups?.join(" ") || undefined;
-  return ip || firewall ? [element("nic", { mac, ip, firewall })] : [];
+  const extras = extra_ips?.join(" ") || undefined;
+  return ip || extras || firewall ? [element("nic", { mac, ip, firewall, "extra-ips": extras })] : [];
 }
 
 /** The managed NICs that no rule would match, because another tool has defined them. */

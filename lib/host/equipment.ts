@@ -8,6 +8,7 @@ import { Firmware } from "../model/enums.ts";
 import { VirtxError } from "../model/error.ts";
 import {
   COPIES_NEED,
+  EXTRA_IPS_NEED,
   needText,
   parseNeed,
   PROTECTION_NEED,
@@ -146,7 +147,11 @@ export class Equipment {
         return void await this.secret(value);
       case "format":
       case undefined:
-        if ([SNAPSHOTS_NEED, COPIES_NEED, TPM_NEED, PROTECTION_NEED, REPLICATION_NEED].includes(need)) {
+        if (
+          [SNAPSHOTS_NEED, COPIES_NEED, TPM_NEED, PROTECTION_NEED, REPLICATION_NEED, EXTRA_IPS_NEED].includes(
+            need,
+          )
+        ) {
           return undefined;
         }
         return "the version of virtxd on this host does not know that";

@@ -9,8 +9,17 @@ import type { ManagedNic } from "../wire/nics.ts";
 export function managedNic({ nets, cloud_init = {} }: Vmdef, at: number): ManagedNic | undefined {
   const net = nets[at], network = net && networkOf(net);
   if (!net || !network) return undefined;
-  const fixed = at === 0 ? staticAddresses(cloud_init).find((one) => !one.includes(":")) : undefined;
-  return { network, mac: net.mac, ip: net.ip || fixed?.split("/")[0], firewall: net.firewall ?? [] };
+  const statics = at === 0 ? staticAddresses(cloud_init).map((cidr) => cidr.replace(/\/.*/, "")) : [];
+  const ip = net.ip || statics.find((one) => !one.includes(":"));
+  const guest_ips = statics.filter((one) => one !== ip);
+  return {
+    network,
+    mac: net.mac,
+    ip,
+    firewall: net.firewall ?? [],
+    ...net.extra_ips?.length && { extra_ips: net.extra_ips },
+    ...guest_ips.length > 0 && { guest_ips },
+  };
 }
 
 /** The managed NICs of a definition. One that has none is not parsed. */

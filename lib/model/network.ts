@@ -12,6 +12,7 @@ export const NETWORK_NAME_RULE = "must be at most 11 of a-z 0-9 -, start with a 
 export const GROUP_NAME = /^(?!none$)[a-z][a-z\d-]{0,31}$/;
 export const GROUP_NAME_RULE = 'must be at most 32 of a-z 0-9 -, start with a letter and not be "none"';
 export const NIC_GROUPS_MAX = 16;
+export const EXTRA_IPS_MAX = 32;
 
 /** How the report begins that a NIC has less protection in another cluster. */
 export const WEAKENING_PREFIX = "the firewall of";
@@ -32,6 +33,8 @@ export interface Assignment {
   readonly mac: string;
   /** With their prefix lengths, IPv4 first. */
   readonly addresses: readonly string[];
+  /** Its further IPv4 addresses, without prefix lengths. */
+  readonly extras?: readonly string[];
   readonly hasDhcp: boolean;
   readonly gateways: readonly string[];
   readonly dns: readonly string[];

@@ -116,6 +116,8 @@ export interface Net {
   /** On a managed network: a fixed IPv4 address, and the names of its firewall groups. */
   readonly ip?: string | undefined;
   readonly firewall?: readonly string[] | undefined;
+  /** On a managed network: more IPv4 addresses. */
+  readonly extra_ips?: readonly string[] | undefined;
 }
 
 /** Whether a guest tries to boot from its first interface, before or after its disks. */

@@ -12,4 +12,10 @@ export const ManagedNicSchema = z.object({
   ip: z.string().optional(),
   firewall: z.array(z.string()).max(NIC_GROUPS_MAX),
 });
-export type ManagedNic = z.DataOf<typeof ManagedNicSchema>;
+
+/** Its further addresses are not sent: other hosts read their claims. */
+export type ManagedNic = z.DataOf<typeof ManagedNicSchema> & {
+  readonly extra_ips?: readonly string[] | undefined;
+  /** The other static addresses for cloud-init. It gets those that it can, and starts without the rest. */
+  readonly guest_ips?: readonly string[] | undefined;
+};

@@ -105,6 +105,8 @@ network forward get tcp-20443 => target_port=443
 network forward delete tcp-20443 => 0.name=tcp-20443
 firewall explain 192.0.2.1 wired tcp:443 => exit=1 paths.0.verdict=drop
 firewall log wired => length=0
+firewall disconnect --dry-run => exit=1 total=0
+firewall disconnect => exit=1 total=0 missing.length=1
 vm delete wired --storage --now --yes => 0.name=wired
 firewall address-set create office 192.0.2.1 => 0.name=office
 firewall address-set update office --remove-address 192.0.2.1/32 --address ::1 => 0.name=office

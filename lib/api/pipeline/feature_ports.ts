@@ -9,7 +9,13 @@ export interface NetworkPermissions {
   /** Undefined if there is no such network. `users` are patterns for the names of tokens and groups. */
   permissionsOf(
     network: string,
-  ): Promise<{ readonly users: readonly string[]; allowsAddress(address: string): boolean } | undefined>;
+  ): Promise<
+    {
+      readonly users: readonly string[];
+      assigns(address: string): boolean;
+      allowsAddress(address: string): boolean;
+    } | undefined
+  >;
 }
 
 /** Lists managed networks, and creates one with default settings. */

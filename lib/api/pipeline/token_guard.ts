@@ -237,7 +237,9 @@ export class TokenGuard {
     for (const [at, net] of nets.entries()) {
       const name = networkOf(net),
         old = before?.nets.find((one) => one.mac === net.mac && networkOf(one) === name);
-      if (!name || old && (net.ip ?? old.ip) === old.ip && !(at === 0 && isReaddressed)) continue;
+      const added = net.extra_ips?.filter((ip) => !old?.extra_ips?.includes(ip)) ?? [];
+      const isKept = old && (net.ip ?? old.ip) === old.ip && !(at === 0 && isReaddressed);
+      if (!name || isKept && added.length === 0) continue;
       const network = networks &&
         await onStorage(storage, "check what your token may use", () => networks.permissionsOf(name));
       if (!network || !isGivenTo(user, network.users)) {
@@ -246,8 +248,10 @@ export class TokenGuard {
         throw new VirtxError("denied", `This is not allowed: network "${name}" ${why}`);
       }
       // The rest of the subnet belongs to other machines.
-      const ip = managedNic(withKeptSettings(def, before), at)?.ip;
-      if (ip && !network.allowsAddress(ip)) {
+      const nic = isKept ? undefined : managedNic(withKeptSettings(def, before), at);
+      const ip = [nic?.ip, ...added, ...nic?.guest_ips?.filter((one) => network.assigns(one)) ?? []]
+        .find((one) => one && !network.allowsAddress(one));
+      if (ip) {
         throw new VirtxError(
           "denied",
           `This is not allowed: ${ip} is outside the range of network "${name}"`,

@@ -186,7 +186,7 @@ function withoutSourceVm(image: Image): Image {
       name,
       osdisk: renamed(vmdef.osdisk, 0),
       disks: vmdef.disks.map((disk, at) => renamed(disk, at + 1)),
-      nets: vmdef.nets.map((net) => ({ ...net, mac: "", ip: undefined })),
+      nets: vmdef.nets.map((net) => ({ ...net, mac: "", ip: undefined, extra_ips: undefined })),
     },
   };
 }

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { NIC_GROUPS_MAX } from "../../model/network.ts";
+import { EXTRA_IPS_MAX, NIC_GROUPS_MAX } from "../../model/network.ts";
 import { WipeModeSchema, WipeRateSchema } from "../../wire/luns.ts";
 import { GUARDS } from "../../model/lease.ts";
 import { Force, ForceAfter, StartAfterwards, StopOptionsSchema } from "./workflows.ts";
@@ -158,6 +158,9 @@ export const Net = z.strictObject({
   bandwidth: int32(`Bandwidth limit, MiB/s, in each direction; 0: no limit. ${KEPT}`).optional(),
   queues: int32(`How many CPUs can work on its packets; 0: the VM's default. ${KEPT}`).optional(),
   ip: text(`On a managed network: a fixed IPv4 address; empty: any. ${KEPT}`).optional(),
+  extra_ips: z.array(z.string()).max(EXTRA_IPS_MAX).optional().openapi({
+    description: `On a managed network: more IPv4 addresses. ${KEPT}`,
+  }),
   firewall: z.array(z.string()).max(NIC_GROUPS_MAX).optional().openapi({
     description: `On a managed network: its firewall groups. ${KEPT}`,
   }),

@@ -75,7 +75,7 @@ const DEFINITION_FLAGS: readonly Flag[] = [
     repeat: true,
     summary: "A NIC: a managed network's name, bridge=br0 or network=default (libvirt); also: name=lan, " +
       "model=e1000, mac=52:54:00:…, link=down, vlan=10, trunk=20+30, mtu=9000, bandwidth=100MiB, queues=4, " +
-      "ip=10.1.0.5, firewall=web+ssh",
+      "ip=10.1.0.5, extra-ips=10.1.0.6+10.1.0.7, firewall=web+ssh",
   },
   { name: "vlan", value: "<id>", summary: "VLAN id of the NICs without one of their own, or none" },
   {

@@ -195,7 +195,9 @@ export function cachingWords(
 }
 
 /** The settings that an interface has, in words. */
-export function netSettingWords({ vlan, trunk, mtu, bandwidth, queues, ip, firewall }: Partial<Net>): Words {
+export function netSettingWords(
+  { vlan, trunk, mtu, bandwidth, queues, ip, extra_ips, firewall }: Partial<Net>,
+): Words {
   return {
     ...(vlan !== undefined && { "vlan": vlan === 0 ? "no VLAN" : `VLAN ${vlan}` }),
     ...(trunk && { "trunk": `trunk ${trunk.join("+")}` }),
@@ -203,6 +205,7 @@ export function netSettingWords({ vlan, trunk, mtu, bandwidth, queues, ip, firew
     ...(bandwidth && { "bandwidth": `${formatSize(bandwidth)}/s` }),
     ...(queues && { "queues": `${queues} queues` }),
     ...(ip && { "ip": ip }),
+    ...(extra_ips && { "extra_ips": `extra IPs ${extra_ips.join("+")}` }),
     ...(firewall && { "firewall": `firewall ${firewall.join("+")}` }),
   };
 }

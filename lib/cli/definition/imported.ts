@@ -65,7 +65,7 @@ function connect(
   }
   const positional = tables.filter(({ from }) => from === undefined), connected: ImportedNic[] = [];
   const completed = nics.flatMap((nic) => {
-    const { network, mac, model, trunk, ip, firewall, ...settings } = nic;
+    const { network, mac, model, trunk, ip, extra_ips, firewall, ...settings } = nic;
     const table = tables.find(({ from }) => from === network) ?? positional.shift();
     if (!table) return [];
     connected.push(nic);
@@ -78,7 +78,12 @@ function connect(
       ...keepsIds && mac && { mac },
       // A managed network decides the VLAN and the MTU.
       ...table.managed &&
-        { vlan: undefined, mtu: undefined, firewall: firewall?.join("+"), ...keepsIds && { ip } },
+        {
+          vlan: undefined,
+          mtu: undefined,
+          firewall: firewall?.join("+"),
+          ...keepsIds && { ip, extra_ips: extra_ips?.join("+") },
+        },
       ...table.name !== undefined && { label: undefined },
       ...table,
     };

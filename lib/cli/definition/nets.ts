@@ -27,6 +27,7 @@ const NET_KEYS = {
   bandwidth: [],
   queues: [],
   ip: [],
+  extra_ips: ["extra-ips"],
   firewall: [],
 } as const;
 
@@ -84,6 +85,8 @@ export function readNet(
   const trunk = table?.get("trunk")?.items()?.map((id) => id.count() ?? 0) ?? meant?.trunk;
   const stays = name === undefined || name === meant?.name;
   const ip = table?.get("ip")?.text() ?? (stays ? meant?.ip : undefined);
+  const extraIps = table?.get("extra_ips")?.items()?.map((one) => one.text() ?? "") ??
+    (stays ? meant?.extra_ips : undefined);
   const firewall = table?.get("firewall")?.items()?.map((group) => group.text() ?? "") ?? meant?.firewall;
   const naming = table?.naming ?? field.naming;
   return {
@@ -102,6 +105,7 @@ export function readNet(
         bandwidth: bandwidth || undefined,
         queues: count("queues") || undefined,
         ip: ip !== "auto" && ip || undefined,
+        extra_ips: extraIps?.length ? extraIps : undefined,
         firewall: firewall?.length ? firewall : undefined,
       }),
     },

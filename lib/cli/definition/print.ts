@@ -120,14 +120,15 @@ function diskTree(disk: Disk): unknown {
 }
 
 function netTree(net: Net): unknown {
-  const { name, nettype, model, mac, link, vlan, trunk, mtu, bandwidth, queues, ip, firewall } = net;
+  const { name, nettype, model, mac, link, vlan, trunk, mtu, bandwidth, queues, ip, extra_ips, firewall } =
+    net;
   const managed = networkOf(net);
   return {
     ...(net.label && { name: net.label }),
     ...(managed ? { managed } : nettype === NetType.bridge ? { bridge: name } : { network: name }),
     model: wordOf(NetModel, model),
     ...(mac !== "" && { mac }),
-    ...given({ link, vlan, trunk, mtu, queues, ip, firewall }),
+    ...given({ link, vlan, trunk, mtu, queues, ip, extra_ips, firewall }),
     ...(bandwidth && { bandwidth: sizeText(bandwidth) }),
   };
 }

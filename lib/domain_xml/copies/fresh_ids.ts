@@ -67,7 +67,7 @@ export function withFreshIds(xml: string, uuid: string, variables: string): stri
   name?.setText(uuid);
   const identities = hasIdentities(root) ? readIdentities(root) : undefined;
   if (root.child("genid")) root.put(root.child("genid"), element("genid"));
-  const nics = readNics(root).map((nic) => ({ ...nic, ip: undefined }));
+  const nics = readNics(root).map((nic) => ({ ...nic, ip: undefined, extra_ips: undefined }));
   for (const device of root.child("devices")?.children ?? []) {
     if (device.name === "interface") device.remove(device.child("mac"));
     if (device.child("log")?.attributes.get("file") === oldLog) device.remove(device.child("log"));

@@ -29,7 +29,9 @@ export function cloudInitDocuments(
 export function instanceId(uuid: string, { cloud_init, nets }: Vmdef): string {
   if (cloud_init === undefined) return uuid;
   const [nic] = nets;
-  const managed = nets.some(networkOf) ? nets.filter(networkOf).map(({ name, ip }) => [name, ip]) : undefined;
+  const managed = nets.some(networkOf)
+    ? nets.filter(networkOf).map(({ name, ip, extra_ips = [] }) => [name, ip, ...extra_ips])
+    : undefined;
   const network = nic && !isPlainDhcp(cloud_init)
     ? { version: 2, ethernets: { first: ethernet(cloud_init, nic.mac) } }
     : undefined;
@@ -94,7 +96,7 @@ function routeMetric(position: number): number {
 function networkConfig(settings: CloudInit, nets: readonly Net[], assigned: readonly Assignment[]): string {
   /** The IP versions that surely have a default route. Whether DHCP gives one is not known. */
   const routed = new Set<number>();
-  const ethernets = nets.map(({ mac, link }, at) => {
+  const ethernets = nets.map(({ mac, link, extra_ips = [] }, at) => {
     const given = assigned.find((one) => one.mac === mac);
     const isFirst = at === 0;
     const own = { ...given && !given.hasDhcp && fixedSettings(given), ...isFirst && settings };
@@ -105,9 +107,12 @@ function networkConfig(settings: CloudInit, nets: readonly Net[], assigned: read
     const overrides = nets.length > 1 && (isDhcp || hasDhcp6)
       ? { "route-metric": routeMetric(at) }
       : undefined;
+    const prefix = given?.addresses[0]?.split("/")[1] ?? 32;
+    const addresses = [...new Set([...staticAddresses(own), ...extra_ips.map((ip) => `${ip}/${prefix}`)])];
     // Without netplan, old versions of cloud-init take the key for the name of the device.
     return [isFirst && !isPlainDhcp(settings) ? "first" : `eth${at}`, {
       ...nicConfig({ ...own, gateway, extra_gateway }, mac, isFirst ? undefined : routeMetric(at)),
+      ...extra_ips.length > 0 && { addresses },
       "dhcp4-overrides": overrides,
       // netplan refuses overrides that differ between the IP versions.
       ...hasDhcp6 && { "dhcp6": true, "dhcp6-overrides": overrides },

@@ -47,6 +47,9 @@ export const PROTECTION_NEED = "format:deletion protection";
 /** An earlier version would start a replicated VM without asking whether its replica was promoted. */
 export const REPLICATION_NEED = "format:replication";
 
+/** An earlier version would drop the packets from a NIC's extra addresses, and give those to other VMs. */
+export const EXTRA_IPS_NEED = "format:extra addresses";
+
 /** The needs of a definition. */
 export function needsIn(def: Vmdef): readonly string[] {
   return [
@@ -55,6 +58,7 @@ export function needsIn(def: Vmdef): readonly string[] {
     ...def.hugepage_size ? [`pages:${Math.ceil(def.memory.total / GIANT_PAGE_MIB)}`] : [],
     ...(def.mappings ?? []).map((name) => `mapping:${name}`),
     ...new Set(def.nets.filter(networkOf).map((net) => `network:${networkOf(net)}`)),
+    ...def.nets.some(({ extra_ips }) => extra_ips?.length) ? [EXTRA_IPS_NEED] : [],
     ...def.cloud_init_secret ? [`secret:${def.cloud_init_secret}`] : [],
   ].slice(0, NEEDS_MAX).map((need) => need.slice(0, NEED_MAX)); // other tools know no limits
 }

@@ -92,7 +92,11 @@ export function normaliseNet(loose: Loose<Net>): Net {
     mac: (loose?.mac ?? "").toLowerCase(),
     ...given({ link: loose?.link, vlan: loose?.vlan, trunk: loose?.trunk?.map((id) => id ?? 0) }),
     ...given({ mtu: loose?.mtu, bandwidth: loose?.bandwidth, queues: loose?.queues }),
-    ...given({ ip: loose?.ip, firewall: loose?.firewall?.map((name) => name ?? "") }),
+    ...given({
+      ip: loose?.ip,
+      extra_ips: loose?.extra_ips?.map((ip) => ip ?? ""),
+      firewall: loose?.firewall?.map((name) => name ?? ""),
+    }),
   };
 }
 

@@ -32,13 +32,13 @@ export function identityOf(def: Vmdef): VmIdentity {
 /** The parts of a definition's identity: their fields and descriptions, by the keys of {@link keysOf}. */
 export function identityFields(def: Vmdef): ReadonlyMap<string, FieldIssue> {
   const fields = new Map([[`name ${def.name}`, { field: "vmdef.name", message: `the name "${def.name}"` }]]);
-  for (const [index, { mac, ip }] of def.nets.entries()) {
+  for (const [index, { mac, ip, extra_ips }] of def.nets.entries()) {
     const nic = `vmdef.nets[${index}]`;
     if (mac) {
       fields.set(`mac ${mac.toLowerCase()}`, { field: `${nic}.mac`, message: `the MAC address ${mac}` });
     }
     for (const fixed of fixedAddresses(def, index)) {
-      const field = fixed.address === ip ? nic : "vmdef.cloud_init";
+      const field = fixed.address === ip || extra_ips?.includes(fixed.address) ? nic : "vmdef.cloud_init";
       fields.set(addressKey(fixed), { field, message: `the address ${fixed.address}` });
     }
   }
@@ -58,7 +58,11 @@ function fixedAddresses({ nets, vlanid, cloud_init }: Vmdef, index: number): rea
   const net = nets[index];
   // A libvirt network usually ends at its host.
   if (net?.nettype !== NetType.bridge) return [];
-  const given = [...net.ip ? [net.ip] : [], ...index === 0 ? staticAddresses(cloud_init) : []];
+  const given = [
+    ...net.ip ? [net.ip] : [],
+    ...net.extra_ips ?? [],
+    ...index === 0 ? staticAddresses(cloud_init) : [],
+  ];
   return given.map((cidr) => ({
     bridge: net.name,
     vlan: net.vlan ?? vlanid,

@@ -93,7 +93,7 @@ function readingOfNets(old: readonly Net[], wanted: readonly Net[]): Reading<Net
 }
 
 function netsAgree(before: Net, after: Net): boolean {
-  const settings = ({ link, vlan, trunk, mtu, bandwidth, queues, ip, firewall }: Net): string =>
+  const settings = ({ link, vlan, trunk, mtu, bandwidth, queues, ip, extra_ips, firewall }: Net): string =>
     JSON.stringify([
       link === "down",
       vlan,
@@ -102,6 +102,7 @@ function netsAgree(before: Net, after: Net): boolean {
       bandwidth || 0,
       queues || 0,
       ip || "",
+      extra_ips ?? [],
       firewall ?? [],
     ]);
   return isAlike(before, after) && settings(before) === settings(after);

@@ -102,7 +102,7 @@ export function withOwnIdentity({ cloud_init, ...def }: Vmdef, name: string, own
     ...def,
     ...given({ cloud_init: unlessEmpty(shared) }),
     name,
-    nets: def.nets.map(({ ip: _, ...net }) => ({ ...net, mac: "" })),
+    nets: def.nets.map(({ ip: _, extra_ips: _extra, ...net }) => ({ ...net, mac: "" })),
     genid: def.genid === "" ? "" : "auto",
   };
 }

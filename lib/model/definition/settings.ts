@@ -46,6 +46,7 @@ const OF_NET: Neutral<Net> = {
   bandwidth: 0,
   queues: 0,
   ip: "",
+  extra_ips: [],
   firewall: [],
 };
 
@@ -133,7 +134,12 @@ export function isDeviceSetting(name: string): boolean {
 /** A NIC that moves loses its address. It keeps its firewall groups only on a managed network. */
 function keptOn(net: Net, before: Net | undefined): Net | undefined {
   if (before === undefined || before.name === net.name) return before;
-  return { ...before, ip: undefined, firewall: networkOf(net) ? before.firewall : undefined };
+  return {
+    ...before,
+    ip: undefined,
+    extra_ips: undefined,
+    firewall: networkOf(net) ? before.firewall : undefined,
+  };
 }
 
 function merged(def: Vmdef, old: Vmdef | undefined, choose: Choice): Vmdef {

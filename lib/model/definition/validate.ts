@@ -26,7 +26,7 @@ import {
   VCPUS_MAX,
   VLAN_MAX,
 } from "../limits.ts";
-import { GROUP_NAME, networkOf, NIC_GROUPS_MAX } from "../network.ts";
+import { EXTRA_IPS_MAX, GROUP_NAME, networkOf, NIC_GROUPS_MAX } from "../network.ts";
 import { duplicates, Issues, nameProblem, textProblem, UNPRINTABLE } from "../rules.ts";
 import { isDeviceSetting, withoutSettings } from "./settings.ts";
 import { startRuleProblem } from "./start_order.ts";
@@ -267,15 +267,26 @@ function validateNetSettings(issues: Issues, at: string, net: Net, vlanid: numbe
 }
 
 function validateManagedNet(issues: Issues, at: string, net: Net, isTagged: boolean): void {
-  const { ip, firewall = [] } = net;
+  const { ip, extra_ips = [], firewall = [] } = net;
   if (networkOf(net) === undefined) {
     issues.check(!ip, `${at}.ip`, "needs a managed network");
+    issues.check(extra_ips.length === 0, `${at}.extra_ips`, "needs a managed network");
     issues.check(firewall.length === 0, `${at}.firewall`, "needs a managed network");
     return;
   }
   issues.check(!isTagged, `${at}.vlan`, "must be 0 on a managed network, without a trunk");
   issues.check(!net.mtu, `${at}.mtu`, "is set by the managed network");
   issues.check(!ip || family(ip) === 4, `${at}.ip`, "must be an IPv4 address without a prefix length");
+  issues.check(
+    extra_ips.length <= EXTRA_IPS_MAX && extra_ips.every((one) => family(one) === 4),
+    `${at}.extra_ips`,
+    `must be at most ${EXTRA_IPS_MAX} IPv4 addresses without prefix lengths`,
+  );
+  issues.check(
+    new Set([ip, ...extra_ips]).size > extra_ips.length,
+    `${at}.extra_ips`,
+    "must not repeat an address",
+  );
   issues.check(
     firewall.length <= NIC_GROUPS_MAX && firewall.every((name) => GROUP_NAME.test(name)),
     `${at}.firewall`,

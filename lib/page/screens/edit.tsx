@@ -183,7 +183,7 @@ function Fields({ host, def, changes, change, faults }: Editing<Changes> & { rea
                       label={`NIC ${mac}`}
                       options={options}
                       value={nic.net}
-                      set={(net) => set({ net, ip: "" })}
+                      set={(net) => set({ net, ip: "", extra_ips: "" })}
                     />
                   )}
                 {remover(mac)}

@@ -9,10 +9,10 @@ import { networkWord } from "../parts/network_choices.ts";
 import { escaped } from "../parts/flags.ts";
 
 /** A NIC in a form, in the words of --net. */
-export type Nic = Readonly<Record<"net" | "model" | "vlan" | "ip" | "firewall", string>>;
+export type Nic = Readonly<Record<"net" | "model" | "vlan" | "ip" | "extra_ips" | "firewall", string>>;
 
 /** The values that remove a setting. */
-const UNSET = { model: "virtio", vlan: "none", ip: "auto", firewall: "none" } as const;
+const UNSET = { model: "virtio", vlan: "none", ip: "auto", extra_ips: "none", firewall: "none" } as const;
 
 /** @param vlanid that of the VM, which a NIC has unless it has its own */
 export function nicOf(net?: Net, vlanid = 0): Nic {
@@ -21,15 +21,19 @@ export function nicOf(net?: Net, vlanid = 0): Nic {
     model: `${enumName(NetModel, net?.model ?? NetModel.virtio)}`,
     vlan: `${(net?.vlan ?? vlanid) || ""}`,
     ip: net?.ip ?? "",
+    extra_ips: net?.extra_ips?.join(", ") ?? "",
     firewall: net?.firewall?.join("+") ?? "",
   };
 }
 
 /** The value of --net that turns `before` into `nic`. */
 export function nicWord(nic: Nic, before: Nic = nicOf()): string {
-  const wanted = isManaged(nic) ? { ...nic, vlan: "" } : { ...nic, ip: "", firewall: "" };
-  const changed = (["model", "vlan", "ip", "firewall"] as const).filter((key) => wanted[key] !== before[key]);
-  return [nic.net, ...changed.map((key) => `${key}=${escaped(wanted[key].trim()) || UNSET[key]}`)].join();
+  const wanted = isManaged(nic) ? { ...nic, vlan: "" } : { ...nic, ip: "", extra_ips: "", firewall: "" };
+  const changed = (["model", "vlan", "ip", "extra_ips", "firewall"] as const).filter((key) =>
+    wanted[key] !== before[key]
+  );
+  const words = { ...wanted, extra_ips: wanted.extra_ips.split(/[\s,]+/).filter(Boolean).join("+") };
+  return [nic.net, ...changed.map((key) => `${key}=${escaped(words[key].trim()) || UNSET[key]}`)].join();
 }
 
 function isManaged({ net }: Nic): boolean {
@@ -80,6 +84,14 @@ export function NicFields(
         value={nic.model}
         set={(model) => set({ model })}
       />
+      {isManaged(nic) && (
+        <Field
+          label="Extra IPs"
+          placeholder="None"
+          value={nic.extra_ips}
+          set={(extra_ips) => set({ extra_ips })}
+        />
+      )}
       {isManaged(nic) && groups.length > 0 && (
         <fieldset class="row">
           <legend>Firewall groups</legend>

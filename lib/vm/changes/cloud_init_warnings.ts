@@ -13,11 +13,13 @@ import type { FieldIssue } from "../../model/error.ts";
 import { withKeptSettings } from "../../model/definition/settings.ts";
 import type { Vmdef } from "../../model/vm.ts";
 import type { DefinitionIndex } from "../ownership/definition_index.ts";
+import type { ManagedNetworks } from "../interfaces/hooks.ts";
 
 /** The field of all these warnings. */
 export const CLOUD_INIT_FIELD = "vmdef.cloud_init";
 
 interface Sources {
+  readonly hooks?: { readonly networks?: Pick<ManagedNetworks, "droppedAddresses"> | undefined };
   readonly monitor: Pick<HostMonitor, "domains">;
   readonly index: Pick<DefinitionIndex, "search">;
 }
@@ -37,6 +39,7 @@ export async function cloudInitWarnings(
       `gateway ${gateway} is outside the VM's subnets: it gets an on-link route, which guests without netplan may ignore`
     ),
     ...await addressConflicts(sources, vm, def, old),
+    ...await sources.hooks?.networks?.droppedAddresses(def) ?? [],
     ...old ? effectsOfChange(def, old) : [],
   ].map((message) => ({ field: CLOUD_INIT_FIELD, message }));
 }

@@ -84,6 +84,7 @@ export function withOwnSettings(
       ...own.vlanid && { vlan: own.vlanid },
       ...net,
       ...!isTrusted && (net.ip || net.firewall) && { ip: undefined, firewall: undefined },
+      ...!isTrusted && net.extra_ips && { extra_ips: undefined },
       network: name,
     })),
     dropped: [

@@ -91,8 +91,10 @@ export class Agents {
       },
     );
     if (told.interfaces.length > 0) return { ...told, source: "agent" };
-    const assigned = (await this.#o.hooks.networks?.assignments(uuid) ?? []).map(({ mac, addresses }) => (
-      { name: "", mac, addresses: addresses.map((cidr) => cidr.replace(/\/.*/, "")) }
+    const assigned = (await this.#o.hooks.networks?.assignments(uuid) ?? []).map((
+      { mac, addresses, extras = [] },
+    ) => (
+      { name: "", mac, addresses: [...addresses, ...extras].map((cidr) => cidr.replace(/\/.*/, "")) }
     ));
     for (const source of ["arp", "dhcp"] as const) {
       const interfaces = await agents.addresses(uuid, source)

@@ -12,6 +12,8 @@ import type { Association, AssociationKind } from "../../model/association.ts";
 export interface ManagedNetworks {
   /** Why a VM cannot get the new or changed NICs of a definition. */
   obstacles(vm: string, def: Vmdef, old?: Vmdef): Promise<readonly (FieldIssue & { code: ErrorCode })[]>;
+  /** A warning for each static address of cloud-init that its network does not let through. */
+  droppedAddresses(def: Vmdef): Promise<readonly string[]>;
   /** Why a network does not work on this host. */
   whyNot(network: string, vm?: string): Promise<string | undefined>;
   /** Puts addresses and rules in force for a running guest that gets NICs. */

@@ -101,7 +101,7 @@ export async function describeForTarget(
   ];
   const described = platformNeedsInXml(xml);
   // Firewall groups change without the guest, so the definition has the latest, if it still has the NIC.
-  const nics = (live ? managedNicsIn(xml) : []).map((nic) => ({
+  const nics = (live ? managedNicsIn(xml) : []).map(({ extra_ips: _extra, guest_ips: _guest, ...nic }) => ({
     ...nic,
     firewall: managedNicsIn(definition).find(({ mac, network }) => mac === nic.mac && network === nic.network)
       ?.firewall ?? nic.firewall,

@@ -16,6 +16,7 @@ import { Realm } from "../../../scripts/lab/realm.ts";
 import { VIRTXD } from "../program.ts";
 import { subnetsOf } from "../../../lib/features/networks/model/addresses.ts";
 import type { NetworkRequest } from "../../../lib/features/networks/model/settings.ts";
+import type { HostConnections } from "../../../lib/features/networks/schema/reports.ts";
 
 /** A root shell on a machine whose /run and network are the test's. */
 export interface Machine extends AsyncDisposable {
@@ -102,6 +103,10 @@ export class WiredHosts {
   /** What a host's agent has in force for the ports that name no VM. */
   enforced(n: number): Promise<Enforced> {
     return this.#ask(n, "POST", { step: "enforced", vm: crypto.randomUUID() });
+  }
+
+  connections(n: number, step: "blocked" | "disconnect"): Promise<HostConnections> {
+    return this.#ask(n, "POST", { step });
   }
 
   /** The findings of a check, as "h1 h2 mtu". */

@@ -131,6 +131,7 @@ const LINES = [
   "host mapping delete $host data",
   "network create lan --no-nat",
   "POST /networks/lan/check",
+  "DELETE /blocked-connections",
   `POST /cluster/networks {"step":"facts"}`,
   "network delete lan",
   "cluster verify",

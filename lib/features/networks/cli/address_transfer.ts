@@ -16,10 +16,15 @@ import { idOf, type Phase, type Planned, type Refuse, type Site } from "../../..
 import { settle } from "../../../cli/apply/settle.ts";
 import { type Holder, rangeOf, reservedIn } from "../model/addresses.ts";
 
-/** A managed NIC as a file has it. */
+/** A managed NIC as a file has it. It is followed by a copy for each extra address, with that as its `ip`. */
 export interface WantedNic extends ManagedNic {
   readonly step: Planned;
   readonly field: string;
+}
+
+interface Moves {
+  readonly targets: Map<string, string>;
+  readonly dropped: string[];
 }
 
 /** One network with a subnet, and the VMs of the files and of --prune. */
@@ -54,8 +59,10 @@ export async function planAddresses(plan: AddressPlan): Promise<void> {
   );
   const free = freeAddresses(network, new Set([...holders.keys(), ...nics.flatMap(({ ip }) => ip ?? [])]));
   const spare = [...free];
-  /** The addresses to move to, by MAC address. */
-  const moves = new Map<Planned, Map<string, string>>();
+  /** The addresses to move to, by MAC address, and the extra addresses to give up. */
+  const moves = new Map<Planned, Moves>();
+  const movesOf = (giver: Planned): Moves =>
+    moves.getOrInsertComputed(giver, () => ({ targets: new Map(), dropped: [] }));
 
   for (const { step, field, ip = "" } of takers) {
     const holder = holders.get(ip);
@@ -64,16 +71,17 @@ export async function planAddresses(plan: AddressPlan): Promise<void> {
       if (flawed.has(`vm/${holder.name}`)) continue;
       const giver = byUuid.get(holder.vm);
       const next = nics.find((nic) => nic.step === giver && nic.mac === holder.mac);
-      if (next?.ip === ip) continue; // refused as a duplicate
-      const why = giver ? whyKept(giver, holder.mac, next) : "is not in these files";
+      if (next?.ip === ip || next?.extra_ips?.includes(ip)) continue; // refused as a duplicate
+      const why = giver ? whyKept(giver, holder, next) : "is not in these files";
       if (why || !giver) {
         refuse(step, field, `wants ${ip} of VM ${holder.name}, which ${why}`);
         continue;
       }
       step.after.push(giver);
-      if (giver.action !== "delete") {
+      if (giver.action !== "delete" && holder.extra) movesOf(giver).dropped.push(ip);
+      else if (giver.action !== "delete") {
         const target = next?.ip && !holders.has(next.ip) ? next.ip : spare.pop();
-        if (target) moves.getOrInsertComputed(giver, () => new Map()).set(holder.mac, target);
+        if (target) movesOf(giver).targets.set(holder.mac, target);
         else refuse(step, field, `wants ${ip} of VM ${holder.name}, which needs a free address in between`);
       }
     }
@@ -96,8 +104,8 @@ export async function planAddresses(plan: AddressPlan): Promise<void> {
   const newcomers = nics.filter(({ ip, mac, step }) => !ip && !assigned.has(mac) && step.action !== "none");
   const staying = new Set(nics.flatMap(({ mac, ip }) => ip ? [] : mac));
   const wished = new Set(nics.map(({ ip }) => ip));
-  const released = [...holders].filter(([ip, { vm, mac }]) =>
-    byUuid.has(vm) && !staying.has(mac) && !wished.has(ip)
+  const released = [...holders].filter(([ip, { vm, mac, extra }]) =>
+    byUuid.has(vm) && (extra || !staying.has(mac)) && !wished.has(ip)
   );
   const surplus = newcomers[free.length + released.length];
   if (surplus) refuse(surplus.step, surplus.field, `gets no address: network "${network.name}" has too few`);
@@ -115,10 +123,17 @@ export async function planAddresses(plan: AddressPlan): Promise<void> {
 }
 
 /** Why a VM does not give the address of a NIC up, if it does not. @param next that NIC in its file */
-function whyKept(giver: Planned, mac: string, next: WantedNic | undefined): string | undefined {
+function whyKept(
+  giver: Planned,
+  { mac, extra, addresses: [ip = ""] }: Holder,
+  next: WantedNic | undefined,
+): string | undefined {
   const old = giver.vm?.now?.def;
   if (giver.action === "delete" || giver.skipped || old === undefined) return undefined;
   const at = old.nets.findIndex((net) => net.mac === mac);
+  if (extra) {
+    return old.nets[at]?.extra_ips?.includes(ip) ? undefined : "has it for cloud-init; remove it there first";
+  }
   if (next && !next.ip && !managedNic(old, at)?.ip) return `was assigned it; give ${giver.name} another ip`;
   if (!keepsRunning(giver)) return undefined;
   return `keeps it while it runs; stop ${giver.name} first, or give it "state: stopped"`;
@@ -151,14 +166,21 @@ function waitBefore(
 
 async function vacate(
   giver: Planned,
-  targets: ReadonlyMap<string, string>,
+  { targets, dropped }: Moves,
   { cluster, input }: Site,
   options: ChangeOptions,
 ): Promise<Outcome> {
   const { vm: plan, name } = giver;
   if (!plan?.now) throw new TypeError(`${idOf(giver)} has no address to give up`);
   const { uuid, def: old } = plan.now;
-  const nets = old.nets.map((net) => targets.has(net.mac) ? { ...net, ip: targets.get(net.mac) } : net);
+  const nets = old.nets.map(({ extra_ips = [], ...net }) => {
+    const kept = extra_ips.filter((ip) => !dropped.includes(ip));
+    return {
+      ...net,
+      ...targets.has(net.mac) && { ip: targets.get(net.mac) },
+      ...kept.length > 0 && { extra_ips: kept },
+    };
+  });
   const def = { ...old, nets };
   const outcome = await carryOut(updating({ uuid, name }, plan.now, def, input, false), options);
   // Its own change follows, which needs the new ETag.
@@ -166,5 +188,8 @@ async function vacate(
   if (diffDefinitions(def, plan.now.def).length > 0) {
     throw new VirtxError("stale", "somebody else has changed it in the meantime");
   }
-  return { ...outcome, said: `moved to ${[...targets.values()].join(" and ")}` };
+  const said = targets.size > 0
+    ? `moved to ${[...targets.values()].join(" and ")}`
+    : `gave up ${dropped.join(" and ")}`;
+  return { ...outcome, said };
 }

@@ -89,23 +89,30 @@ const FORWARD: Partial<ObjectApi> = {
       ...one,
       vm: vmName(one.vm, site),
     })),
-  async complete({ ports, vm, ...fields }, site): Promise<Fields> {
+  async complete({ ports, vm, ...fields }, site, now): Promise<Fields> {
     requireNone(
       Object.entries({ network: fields.network, ports, vm }).flatMap(([field, value]) =>
         value === undefined ? [{ field, message: "is required" }] : []
       ),
     );
+    const target = vmName(await vmUuid(String(vm), site), site);
+    // The cluster records the NIC by itself. That stays, unless the VM's file no longer has it.
+    const nets = site.planned.get(`vm/${target}`)?.vm?.def?.nets;
+    const keepsNic = now?.vm === target && now.network === fields.network &&
+      (nets?.some(({ mac }) => mac === now.mac) ?? true);
     return {
       protocol: "tcp",
+      ...now?.mac !== undefined && { mac: keepsNic ? now.mac : undefined },
       ...fields,
       ports: String(ports),
-      vm: vmName(await vmUuid(String(vm), site), site),
+      vm: target,
     };
   },
   // Without fields, because the dry run needs both, and can do without the objects.
   needs: ({ network, vm }) => [{ id: `network/${network}`, field: "" }, { id: `vm/${vm}`, field: "" }],
   async write(name, fields, site) {
-    const isEarly = [`network/${fields.network}`, `vm/${fields.vm}`].some((id) => isAwaited(site, id));
+    const isEarly = [`network/${fields.network}`, `vm/${fields.vm}`].some((id) => isAwaited(site, id)) ||
+      fields.mac !== undefined && site.planned.get(`vm/${fields.vm}`)?.action === "update";
     const body = { ...Object(fields), vm: await vmUuid(String(fields.vm), site) };
     return requestFor("PUT /port-forwards/{name}", { name, body, query: { defer_references: isEarly } });
   },

@@ -61,10 +61,12 @@ export async function checkReferences(
   for (const [at, { step, listener }] of forwards.entries()) {
     const rival = forwards.slice(0, at).find((other) => listenersOverlap(other.listener, listener));
     if (rival) refuse(step, "ports", `overlap those of ${idOf(rival.step)}`);
-    const { vm, network } = step.wanted ?? {};
+    const { vm, network, mac } = step.wanted ?? {};
     const def = site.planned.get(`vm/${vm}`)?.vm?.def;
     if (def && !def.nets.some((net) => networkOf(net) === network)) {
       refuse(step, "vm", `has no NIC on network "${network}"`);
+    } else if (def && mac && !def.nets.some((net) => net.mac === mac && networkOf(net) === network)) {
+      refuse(step, "mac", `is not that of a NIC of ${vm} on network "${network}"`);
     }
   }
 }

@@ -8,6 +8,8 @@ const FORWARD: Argument = { name: "name", summary: "The name of the forward", ki
 const SET: Argument = { name: "name", summary: "The name of the set", kind: "word" };
 const VM: Argument = { name: "vm", summary: "The VM's name or UUID", kind: "vm" };
 
+const NIC: Flag = { name: "nic", value: "<mac>", summary: "Which NIC, if the VM has several on the network" };
+
 const SETTINGS: readonly Flag[] = [
   {
     name: "bridge",
@@ -31,6 +33,12 @@ const SETTINGS: readonly Flag[] = [
   { name: "dns", value: "<address>", repeat: true, summary: "A DNS server; or none" },
   { name: "nat", summary: "Let an overlay reach the internet (default)" },
   { name: "no-nat", summary: "Isolate it" },
+  {
+    name: "nat-address",
+    value: "<address>",
+    repeat: true,
+    summary: "The source address for NAT, on the hosts that have it; or none",
+  },
   { name: "reach", value: "<subnet>", repeat: true, summary: "A private range that NAT may reach; or none" },
   { name: "guard", summary: "Drop forged MACs, addresses, DHCP and router advertisements (default)" },
   { name: "no-guard", summary: "Allow them, for routers and floating addresses" },
@@ -177,7 +185,7 @@ export const NETWORK_COMMANDS: readonly Command[] = [
       { ...NETWORK, name: "network" },
       {
         name: "port",
-        summary: "The port or range that clients connect to: tcp:443 or udp:5000-5010",
+        summary: "The ports that clients connect to: tcp:443, tcp:80,443 or udp:5000-5010",
         kind: "word",
       },
       { name: "target", summary: "VM, or VM:PORT for another port or start of the range", kind: "vm" },
@@ -189,6 +197,7 @@ export const NETWORK_COMMANDS: readonly Command[] = [
         summary: "Only at this address (default: all of the hosts'; 0.0.0.0: IPv4 only)",
       },
       { name: "name", value: "<name>", summary: "Default: the protocol and port, as in tcp-443" },
+      NIC,
     ],
     examples: [
       { command: "virtx network forward create lan tcp:443 web1", summary: "Publish HTTPS" },
@@ -213,7 +222,8 @@ export const NETWORK_COMMANDS: readonly Command[] = [
     path: ["network", "forward", "update"],
     summary: "Point a port forward to another VM or port",
     arguments: [FORWARD, { name: "target", summary: "VM, or VM:PORT", kind: "vm" }],
-    examples: [{ command: "virtx network forward update tcp-443 web1:8443", summary: "For new connections" }],
+    flags: [NIC],
+    examples: [{ command: "virtx network forward update tcp-443 web1:8443", summary: "Use another port" }],
     load: forward("update"),
   },
   {
@@ -257,7 +267,8 @@ export const FIREWALL_COMMANDS: readonly Command[] = [
   {
     path: ["firewall", "update"],
     summary: "Add or remove rules and tags",
-    description: "Running VMs follow at once. Established connections stay open.",
+    description:
+      "Running VMs follow at once. Established connections stay open until virtx firewall disconnect.",
     arguments: [GROUP],
     flags: [
       ...RULES,
@@ -289,6 +300,15 @@ export const FIREWALL_COMMANDS: readonly Command[] = [
     examples: [{ command: "virtx firewall explain 203.0.113.7 web1 tcp:443", summary: "From the internet" }],
     safety: "harmless",
     load: inspect("explain"),
+  },
+  {
+    path: ["firewall", "disconnect"],
+    summary: "End open connections that the rules no longer allow",
+    description:
+      "That includes those of deleted or changed port forwards. It exits with 1 if a host took no part.",
+    flags: [{ name: "dry-run", summary: "Only list them" }],
+    examples: [{ command: "virtx firewall disconnect", summary: "After you have removed a rule" }],
+    load: () => import("./disconnect.ts"),
   },
   {
     path: ["firewall", "log"],

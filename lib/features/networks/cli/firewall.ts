@@ -11,6 +11,7 @@ import type { BodyOf } from "../../../client/routes.ts";
 import { allRules, ruleKey, ruleText } from "../model/rules.ts";
 import { type Direction, DIRECTIONS } from "../schema/rule_terms.ts";
 import { countedText } from "./vm_details.ts";
+import { Precedence } from "../model/shadowing.ts";
 
 type Content = Pick<FirewallGroup, "rules" | "deny" | "tags">;
 
@@ -75,7 +76,11 @@ export async function get({ cluster, printer }: Context, input: Input): Promise<
     ...each("In", described("in"), "nothing"),
     ...each("Out", described("out"), "not limited"),
     ...nics.length > 0 ? [] : each("VMs", [], status && missing.length === 0 ? "none" : "unknown"),
-    ...[...nics.map(({ problem }) => problem), missing.length > 0 && `no answer from ${missing.join(", ")}`]
+    ...[
+      ...new Precedence([group]).warnings(name),
+      ...nics.map(({ problem }) => problem),
+      missing.length > 0 && `no answer from ${missing.join(", ")}`,
+    ]
       .flatMap((text): DetailLine[] => text ? [["Warning", text, "yellow"]] : []),
   ];
   const view = { name: () => name, record: () => ({ ...group, status: status ?? null }) };

@@ -9,6 +9,7 @@ import type { PortForward } from "../../../model/api.gen.ts";
 import { VirtxError } from "../../../model/error.ts";
 import { defaultName, listenerText, targetPorts } from "../model/forwards.ts";
 import { deleteNamed, ifUnchanged, reportChange } from "./network_change.ts";
+import { macOf } from "../../../cli/definition/nets.ts";
 
 const FIELDS: Readonly<Record<string, (forward: PortForward) => string>> = {
   Name: ({ name }) => name,
@@ -23,11 +24,11 @@ const FIELDS: Readonly<Record<string, (forward: PortForward) => string>> = {
 /** `network forward create`. */
 export async function create(context: Context, input: Input): Promise<ExitCode> {
   const text = input.required("port");
-  const [, protocol, ports = ""] = /^(\w+)[:/]([\d-]+)$/.exec(text.toLowerCase()) ?? [];
+  const [, protocol, ports = ""] = /^(\w+)[:/]([\d,-]+)$/.exec(text.toLowerCase()) ?? [];
   if (protocol !== "tcp" && protocol !== "udp") {
     throw new VirtxError(
       "invalid",
-      `The port must be like tcp:443 or udp:5000-5010; ${JSON.stringify(text)} is not`,
+      `The port must be like tcp:443, tcp:80,443 or udp:5000-5010; ${JSON.stringify(text)} is not`,
     );
   }
   const listener = { protocol, ports, listen: input.string("listen") ?? "" } as const;
@@ -74,6 +75,7 @@ export async function get({ cluster, printer }: Context, input: Input): Promise<
   const name = input.required("name");
   const forward = await (await cluster()).call("GET /port-forwards/{name}", { name });
   const lines = Object.entries(FIELDS).map(([label, text]) => [label, text(forward)] as const);
+  if (forward.mac) lines.push(["NIC", forward.mac]);
   await printer.one(
     { name: () => name, record: () => ({ ...forward }) },
     forward,
@@ -85,7 +87,12 @@ export async function get({ cluster, printer }: Context, input: Input): Promise<
 async function targetOf(
   cluster: Cluster,
   input: Input,
-): Promise<{ readonly vm: string; readonly target_port?: number }> {
+): Promise<{ readonly vm: string; readonly target_port?: number; readonly mac?: string }> {
+  const mac = macOf(input.string("nic") ?? "").toLowerCase();
   const [, name = "", port] = /^(.*?)(?::(\d+))?$/s.exec(input.required("target")) ?? [];
-  return { vm: (await findVm(cluster, name)).uuid, ...port && { target_port: Number(port) } };
+  return {
+    vm: (await findVm(cluster, name)).uuid,
+    ...port && { target_port: Number(port) },
+    ...mac && { mac },
+  };
 }

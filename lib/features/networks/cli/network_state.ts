@@ -30,7 +30,10 @@ export async function checkNetworks(
       const nic = def && managedNic(def, at);
       // On a network that assigns no addresses, one for cloud-init is the guest's own business.
       const isFixed = ip || networks.get(nic?.network ?? "")?.subnet;
-      return nic ? [{ ...nic, ip: isFixed ? nic.ip : undefined, step, field: `nets[${at}]` }] : [];
+      if (!nic) return [];
+      const first = { ...nic, ip: isFixed ? nic.ip : undefined, step, field: `nets[${at}]` };
+      const extras = (nic.extra_ips ?? []).filter((ip) => ip !== first.ip);
+      return [first, ...extras.map((ip) => ({ ...first, ip, firewall: [] }))];
     });
   });
   for (const [name, own] of Map.groupBy(nics, ({ network }) => network)) {

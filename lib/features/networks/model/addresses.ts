@@ -39,13 +39,25 @@ export function reservedIn(
     .flatMap((address) => subnets.map((subnet) => subnet.indexOf(address)));
 }
 
+/** The offset of an address of either IP version, if a guest can have it. */
+export function guestIndex(
+  network: Network,
+  address: string,
+  ofHosts?: readonly string[],
+): number | undefined {
+  const subnets = subnetsOf(network);
+  const most = Number(subnets[0]?.size) - 2;
+  return subnets.map((subnet) => subnet.indexOf(address) ?? 0)
+    .find((index) => index >= 1 && index <= most && !reservedIn(network, ofHosts).includes(index));
+}
+
 /** The offset of a fixed address. @throws VirtxError invalid: no guest can have it */
 export function fixedIndex(network: Network, ip: string, ofHosts?: readonly string[]): number {
   const { name, subnet } = network;
   if (!subnet) throw new VirtxError("invalid", `network "${name}" has no subnet, so it assigns no addresses`);
   const v4 = new Subnet(subnet);
-  const index = v4.indexOf(ip) ?? 0;
-  if (index >= 1 && index <= v4.size - 2n && !reservedIn(network, ofHosts).includes(index)) return index;
+  const index = guestIndex(network, ip, ofHosts);
+  if (index !== undefined) return index;
   throw new VirtxError("invalid", `${ip} is not an address for guests of network "${name}" (${v4})`);
 }
 
@@ -55,6 +67,8 @@ export interface Holder {
   readonly name: string;
   readonly mac: string;
   readonly addresses: readonly string[];
+  /** Whether the NIC has these beside its first addresses. */
+  readonly extra?: boolean | undefined;
 }
 
 /** The MAC address of a network's bridge, and so of an overlay's gateway. */

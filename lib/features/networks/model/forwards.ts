@@ -10,12 +10,18 @@ export interface Listener {
   readonly listen: string;
 }
 
+/** Each port or range of its list. */
+export function rangesOf({ ports }: Pick<Listener, "ports">): readonly string[] {
+  return ports.split(",");
+}
+
 export function isWildcard(listen: string): boolean {
   return /^[0.:]*$/.test(listen);
 }
 
 export function listenersOverlap(one: Listener, other: Listener): boolean {
-  if (one.protocol !== other.protocol || !portsOverlap(one.ports, other.ports)) return false;
+  if (one.protocol !== other.protocol) return false;
+  if (!rangesOf(one).some((own) => rangesOf(other).some((theirs) => portsOverlap(own, theirs)))) return false;
   const covered = (listen: string): Subnet => new Subnet(isWildcard(listen) ? `${listen}/0` : listen);
   return !one.listen || !other.listen || covered(one.listen).overlaps(covered(other.listen));
 }
@@ -24,10 +30,11 @@ export function listenerText({ protocol, ports, listen }: Listener): string {
   return `${protocol}:${ports}${listen && ` on ${listen}`}`;
 }
 
-/** The guest's port or range. */
+/** The guest's ports. */
 export function targetPorts(
   { ports, target_port }: { readonly ports: string; readonly target_port: number },
 ): string {
+  if (ports.includes(",")) return ports;
   const [first, last] = portRange(ports);
   const start = target_port || first;
   return first === last ? `${start}` : `${start}-${start + last - first}`;
@@ -35,5 +42,8 @@ export function targetPorts(
 
 /** Such as tcp-443. */
 export function defaultName({ protocol, ports, listen }: Listener): string {
-  return `${protocol}-${ports}-${listen}`.toLowerCase().replace(/[^a-z\d]+/g, "-").replace(/-$/, "");
+  return `${protocol}-${ports}-${listen}`.toLowerCase().replace(/[^a-z\d]+/g, "-").slice(0, 63).replace(
+    /-$/,
+    "",
+  );
 }

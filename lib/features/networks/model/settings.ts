@@ -23,6 +23,12 @@ export function contradiction(network: Network, old?: Network): string | undefin
   if (!isOverlay && !uplinks.some(Boolean)) return `the ${driver} driver needs an uplink`;
   if ((driver === "vlan") !== (vlan > 0)) return "the vlan driver, and no other, needs a VLAN ID";
   if (!isOverlay && (nat || reach.length > 0)) return "only an overlay has NAT";
+  const sources = (network.nat_addresses ?? []).map((text) => new Subnet(text));
+  if (!isOverlay && sources.length > 0) return "only an overlay has NAT";
+  const unusable = sources.find((source) =>
+    [...UNUSABLE, subnet, subnet6].some((text) => Subnet.parse(text)?.overlaps(source))
+  );
+  if (unusable) return `${unusable} cannot be a NAT address: it is reserved, or in the network's own subnets`;
   if (!isOverlay && network.routed?.length) return "only an overlay can be routed by the hosts";
   if (!v6 && network.routed?.includes("ipv6")) return "it has no IPv6 subnet to route";
   if (isOverlay && gateways.length > 0) return "the gateway of an overlay is always its first address";

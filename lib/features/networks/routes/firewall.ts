@@ -8,7 +8,12 @@ import { invalidRequest } from "../../../http/body.ts";
 import * as z from "../../../wire/zod.ts";
 import { PROTOCOLS } from "../schema/rule_terms.ts";
 import { AddressSetSchema, GroupName } from "../schema/networks.ts";
-import { GroupStatusSchema, PathSchema, VmFirewallSchema } from "../schema/reports.ts";
+import {
+  BlockedConnectionsSchema,
+  GroupStatusSchema,
+  PathSchema,
+  VmFirewallSchema,
+} from "../schema/reports.ts";
 import { ADDRESS_SETS } from "../server/objects.ts";
 import { type NetworkRoutes, READING, valid } from "./common.ts";
 
@@ -16,6 +21,7 @@ const Shown = AddressSetSchema.openapi("AddressSet");
 const SetOptions = z.strictObject({ addresses: AddressSetSchema.shape.addresses.optional() }).openapi(
   "AddressSetOptions",
 );
+const Blocked = BlockedConnectionsSchema.openapi("BlockedConnections");
 const End = z.string().refine(
   (text) => isUuid(text) || family(text) !== 0,
   "must be a VM's UUID or an IP address",
@@ -82,6 +88,24 @@ export function addFirewallOperations(routes: NetworkRoutes): void {
       paths: await administer((all) => all.inspection.explain(from, to, { protocol, port })),
     });
   });
+
+  const connections = { ...READING, access: "admin", path: "/blocked-connections" } as const;
+  endpoints.add({
+    ...connections,
+    id: "BlockedConnectionList",
+    summary: "List the open connections that the firewall or the port forwards no longer allow",
+    answers: { 200: { description: "As the hosts track them", schema: Blocked } },
+  }, async () => respondJson(200, await administer((all) => all.inspection.connections("blocked"))));
+
+  endpoints.add({
+    ...connections,
+    id: "BlockedConnectionsEnd",
+    method: "delete",
+    summary: "End the open connections that the firewall or the port forwards no longer allow",
+    description: "Their packets are dropped for as long as they are not allowed.",
+    answers: { 200: { description: "Those that were ended", schema: Blocked } },
+    dryRun: () => administer((all) => all.inspection.connections("blocked")),
+  }, async () => respondJson(200, await administer((all) => all.inspection.connections("disconnect"))));
 
   endpoints.add({
     ...READING,

@@ -26,7 +26,13 @@ const Shown = NetworkSchema.extend({ bridge: text("A NIC joins the network as a 
 const Group = FirewallSchema.openapi("FirewallGroup");
 const Holders = z.object({
   items: z.array(
-    z.object({ vm: Uuid, name: text("The VM's name"), mac: z.string(), addresses: z.array(z.string()) }),
+    z.object({
+      vm: Uuid,
+      name: text("The VM's name"),
+      mac: z.string(),
+      addresses: z.array(z.string()),
+      extra: flag("Whether the NIC has these beside its first addresses").optional(),
+    }),
   ),
 }).openapi("NetworkAddresses");
 const Users = z.object({

@@ -4,7 +4,7 @@ import { MTU_MAX, VLAN_MAX } from "../../../model/limits.ts";
 import { GROUP_NAME, GROUP_NAME_RULE } from "../../../model/network.ts";
 import { Subnet } from "../../../model/definition/subnet.ts";
 import { flag, int32, text, Uuid } from "../../../wire/fields.ts";
-import { NetworkName } from "../../../wire/nics.ts";
+import { Mac, NetworkName } from "../../../wire/nics.ts";
 import * as z from "../../../wire/zod.ts";
 import { namedPeer, PROTOCOLS } from "./rule_terms.ts";
 
@@ -19,10 +19,15 @@ export const Cidr = z.string().refine(
   (text) => Subnet.parse(text)?.isExact,
   "must be an address, or a subnet without host bits such as 10.1.0.0/24",
 );
-const Ports = z.string().refine((text) => {
+export const Ports = z.string().refine((text) => {
   const [, first, last = first] = /^([1-9]\d*)(?:-([1-9]\d*))?$/.exec(text) ?? [];
   return Number(first) <= Number(last) && Number(last) <= 65_535;
 }, "must be a port from 1 to 65535, or a range such as 8000-8080");
+
+const PortList = z.string().refine((text) => {
+  const ranges = text.split(",");
+  return ranges.length <= 64 && ranges.every((range) => Ports.safeParse(range).success);
+}, "must be a port from 1 to 65535, or a range such as 8000-8080, or up to 64 of them with commas");
 
 const OptionalCidr = z.string().refine(
   (text) => text === "" || Subnet.parse(text)?.isExact,
@@ -52,6 +57,9 @@ export const NetworkSettingsSchema = z.object({
     .describe("The subnets of an overlay that the hosts route in both directions, without NAT"),
   forward_ports: z.array(Ports).max(64).optional().describe(
     "Ports or ranges that operators may forward to it",
+  ),
+  nat_addresses: z.array(Cidr).max(100).optional().describe(
+    "Source addresses for NAT, or subnets of them. For each IP version, a host uses the first that it has",
   ),
 });
 export type NetworkSettings = z.DataOf<typeof NetworkSettingsSchema>;
@@ -109,7 +117,7 @@ export type AddressSet = z.DataOf<typeof AddressSetSchema>;
 
 export const ListenerSchema = z.object({
   protocol: z.enum(["tcp", "udp"]),
-  ports: Ports.describe("The port or range that clients connect to"),
+  ports: PortList.describe("The ports that clients connect to: 443, 5000-5010 or 80,443"),
   listen: z.string().refine((text) => text === "" || family(text) !== 0, "must be an IP address")
     .describe("The address that clients connect to; empty: any of any host; 0.0.0.0: any IPv4 one"),
 });
@@ -121,12 +129,26 @@ export const ForwardSchema = ListenerSchema.extend({
   network: NetworkName.describe("An overlay with NAT"),
   vm: Uuid,
   target_port: int32("The guest's port, or the first of its range; 0: the same", 65_535),
+  mac: Mac.optional().describe(
+    "The VM's NIC. Default: the one that it leads to already, or else that with the lowest address",
+  ),
 });
 export type Forward = z.DataOf<typeof ForwardSchema>;
 
 /** What one host asks of all. The last three are the phases of a check. */
 export const NetworkStepSchema = z.object({
-  step: z.enum(["facts", "listeners", "nics", "enforced", "sync", "listen", "send", "collect"]),
+  step: z.enum([
+    "facts",
+    "listeners",
+    "nics",
+    "enforced",
+    "blocked",
+    "disconnect",
+    "sync",
+    "listen",
+    "send",
+    "collect",
+  ]),
   network: NetworkName.optional(),
   probe: Uuid.optional(),
   vm: Uuid.optional(),

@@ -81,3 +81,30 @@ export const PathSchema = z.object({
   steps: z.array(StepSchema).describe("Up to the first that blocks"),
 });
 export type Path = z.DataOf<typeof PathSchema>;
+
+export const CONNECTIONS_SHOWN = 1_000;
+
+const BlockedConnectionSchema = LogEntrySchema
+  .pick({ protocol: true, source: true, destination: true, port: true })
+  .extend({
+    source_port: int32("0 if there is none", 65_535),
+    vm: text("The UUID of the VM whose rules or port forward no longer allow it"),
+    reason: z.string(),
+  });
+export type BlockedConnection = z.DataOf<typeof BlockedConnectionSchema>;
+
+export const HostConnectionsSchema = z.object({
+  items: z.array(BlockedConnectionSchema),
+  total: int32("How many there are"),
+  unattributed: int32(
+    "Other connections, with addresses that virtxd does not assign. DELETE has the rules check their packets",
+  ),
+});
+export type HostConnections = z.DataOf<typeof HostConnectionsSchema>;
+
+export const BlockedConnectionsSchema = HostConnectionsSchema.extend({
+  items: z.array(BlockedConnectionSchema.extend({ vm_name: z.string(), host: text("The host's name") }))
+    .describe("Up to 1,000"),
+  missing: z.array(z.object({ name: z.string(), reason: z.string() })).describe("Hosts that took no part"),
+});
+export type BlockedConnections = z.DataOf<typeof BlockedConnectionsSchema>;

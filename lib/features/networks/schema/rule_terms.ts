@@ -20,6 +20,11 @@ export const PROTOCOL_NUMBERS = {
 export type Protocol = keyof typeof PROTOCOL_NUMBERS;
 export const PROTOCOLS = Object.keys(PROTOCOL_NUMBERS) as [Protocol, ...Protocol[]];
 
+/** The name of an IP protocol, or else its number. */
+export function protocolName(number: number): string {
+  return PROTOCOLS.find((name) => PROTOCOL_NUMBERS[name].some((one) => one === number)) ?? `${number}`;
+}
+
 export const DIRECTIONS = ["in", "out"] as const;
 export type Direction = (typeof DIRECTIONS)[number];
 

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import * as z from "zod";
-import { VirtxError } from "../../../model/error.ts";
+import { orRefusal, VirtxError } from "../../../model/error.ts";
 import {
   BY_NAME,
   ClusterObjects,
@@ -10,12 +10,14 @@ import {
 import { isSameData } from "../../../std/json.ts";
 import { KeyedMutex } from "../../../std/mutex.ts";
 import { Mac, type ManagedNic } from "../../../wire/nics.ts";
-import type { Network } from "../schema/networks.ts";
-import { fixedIndex, rangeOf, reservedIn } from "../model/addresses.ts";
+import type { Forward, Network } from "../schema/networks.ts";
+import { fixedIndex, guestIndex, rangeOf, reservedIn } from "../model/addresses.ts";
 
 /** Addresses per object: 10,000 NICs are 40 objects for each host to follow. */
 const BLOCK = 256;
 const ATTEMPTS = 50;
+/** Stands in an extra claim's `mac`. A host of 0.4 would take that claim for the NIC's only address. */
+const NO_MAC = "00:00:00:00:00:00";
 
 /** `vm` is empty once the NIC is gone. The claim stays, so that a restored NIC gets its address back. */
 const ClaimSchema = z.object({
@@ -24,6 +26,8 @@ const ClaimSchema = z.object({
   vm: z.string(),
   /** The firewall groups that the NIC names, so that all hosts know a group's addresses. */
   groups: z.array(z.string()).optional(),
+  /** The NIC, if this is not its first address. */
+  extraOf: Mac.optional(),
 });
 export type Claim = Readonly<z.output<typeof ClaimSchema>>;
 
@@ -39,9 +43,17 @@ const ADDRESSES: ObjectKind<Block | undefined> = {
   isPolled: true,
 };
 
-/** The NIC that a forward leads to: of a VM's NICs on that network, the one with the lowest address. */
-export function forwardTarget(claims: readonly Claim[], vm: string): Claim | undefined {
-  return claims.filter((claim) => claim.vm === vm).sort((a, b) => a.index - b.index)[0];
+/** The first address of a forward's NIC. If it names none, the lowest of the VM's on that network. */
+export function forwardTarget(
+  claims: readonly Claim[],
+  { vm, mac }: Pick<Forward, "vm" | "mac">,
+): Claim | undefined {
+  return claims.filter((claim) => claim.vm === vm && !claim.extraOf && claim.mac === (mac ?? claim.mac))
+    .sort((a, b) => a.index - b.index)[0];
+}
+
+export function macOf({ mac, extraOf }: Claim): string {
+  return extraOf ?? mac;
 }
 
 /** Gives each address to one NIC in the cluster, by compare-and-set on the shared storage. */
@@ -86,11 +98,41 @@ export class Addresses {
    * The offset that a NIC has or would get, by the claims as last read.
    * @throws VirtxError invalid, conflict
    */
-  async choose(network: Network, vm: string, { mac, ip }: ManagedNic): Promise<number> {
+  async choose(network: Network, vm: string, nic: ManagedNic): Promise<number> {
+    await this.#extraIndexes(network, vm, nic);
+    return await this.#firstIndex(network, vm, nic);
+  }
+
+  /** Whether {@link claim} has nothing to do. @param own the claims of the NIC's VM */
+  isClaimed(network: Network, own: readonly Claim[], nic: ManagedNic): boolean {
+    const first = own.find(({ mac }) => mac === nic.mac);
+    if (!first || nic.ip && guestIndex(network, nic.ip) !== first.index) return false;
+    const held = own.filter((claim) => macOf(claim) === nic.mac);
+    const wanted = new Set([first.index, ...this.#wishedExtras(network, nic)]);
+    return held.length === wanted.size &&
+      held.every(({ index, groups = [] }) => wanted.has(index) && isSameData(groups, nic.firewall));
+  }
+
+  #wishedExtras(network: Network, { extra_ips = [], guest_ips = [] }: ManagedNic): readonly number[] {
+    return [...extra_ips, ...guest_ips].flatMap((ip) => guestIndex(network, ip, this.ofHosts()) ?? []);
+  }
+
+  async #extraIndexes(network: Network, vm: string, nic: ManagedNic): Promise<ReadonlySet<number>> {
+    const indexes = new Set<number>();
+    for (const ip of nic.extra_ips ?? []) indexes.add(await this.#firstIndex(network, vm, { ...nic, ip }));
+    for (const ip of nic.guest_ips ?? []) {
+      const index = await orRefusal(this.#firstIndex(network, vm, { ...nic, ip }));
+      if (typeof index === "number") indexes.add(index);
+    }
+    return indexes;
+  }
+
+  async #firstIndex(network: Network, vm: string, nic: ManagedNic): Promise<number> {
+    const { mac, ip } = nic;
     const claims = this.of(network), byIndex = new Map(claims.map((claim) => [claim.index, claim]));
     const of = `of network "${network.name}"`;
     const isFree = async ({ vm }: Claim): Promise<boolean> => vm === "" || await this.isGone(vm);
-    const reserved = reservedIn(network, this.ofHosts());
+    const reserved = [...reservedIn(network, this.ofHosts()), ...this.#wishedExtras(network, nic)];
     const holder = ({ vm }: Claim): string =>
       this.nameOf(vm) ? `VM "${this.nameOf(vm)}" (${vm})` : `VM ${vm}`;
     const own = claims.find((claim) => claim.mac === mac);
@@ -101,7 +143,7 @@ export class Addresses {
       const index = fixedIndex(network, ip, this.ofHosts());
       const other = byIndex.get(index);
       // A NIC without a MAC address is only being checked, and may be the one that has the claim.
-      if (!other || other.mac === mac || !mac && other.vm === vm || await isFree(other)) return index;
+      if (!other || macOf(other) === mac || !mac && other.vm === vm || await isFree(other)) return index;
       throw new VirtxError("conflict", `address ${ip} ${of} belongs to ${holder(other)}`);
     }
     if (own) return own.index;
@@ -115,21 +157,41 @@ export class Addresses {
     throw new VirtxError("conflict", `all addresses ${of} are taken`);
   }
 
-  /** Gives a NIC an address, unless it has the right one. Call {@link read} first. */
+  /** Gives a NIC its addresses, unless it has the right ones. Call {@link read} first. */
   async claim(network: Network, vm: string, nic: ManagedNic): Promise<void> {
     await this.#turns.run("claim", async () => {
-      for (let attempt = 0; attempt < ATTEMPTS; attempt++) {
-        const claims = this.of(network), index = await this.choose(network, vm, nic);
-        const seen = claims.find((claim) => claim.index === index), { mac } = nic;
-        const former = claims.find((claim) => claim.mac === mac && claim !== seen);
-        const wanted = { index, mac, vm, ...nic.firewall.length > 0 && { groups: [...nic.firewall] } };
-        const isRight = seen?.mac === mac && seen.vm === vm && isSameData(seen.groups, wanted.groups);
-        if (!isRight) await this.#swap(network, index, seen, wanted);
-        else if (former) await this.#swap(network, former.index, former, undefined);
-        else return;
-      }
+      const held = this.of(network).filter(({ extraOf }) => extraOf === nic.mac);
+      const steps = ATTEMPTS + held.length + this.#wishedExtras(network, nic).length;
+      for (let step = 0; step < steps; step++) if (!await this.#claimNext(network, vm, nic)) return;
       throw new VirtxError("unavailable", "other hosts claim addresses all the time; try again");
     });
+  }
+
+  /** Tries to correct one claim. Returns false if all are right. */
+  async #claimNext(network: Network, vm: string, nic: ManagedNic): Promise<boolean> {
+    const { mac, firewall } = nic;
+    const claims = this.of(network);
+    const put = async (index: number, owner?: Pick<Claim, "mac" | "extraOf">): Promise<boolean> => {
+      const seen = claims.find((claim) => claim.index === index);
+      const next = owner && { index, ...owner, vm, ...firewall.length > 0 && { groups: [...firewall] } };
+      const content = (claim?: Claim): string =>
+        [claim?.mac, claim?.extraOf, claim?.vm, claim?.groups].join(" ");
+      if (content(seen) === content(next)) return false;
+      await this.#swap(network, index, seen, next);
+      return true;
+    };
+    const first = await this.#firstIndex(network, vm, nic);
+    if (await put(first, { mac })) return true;
+    const wished = this.#wishedExtras(network, nic);
+    const former = claims.find((claim) =>
+      macOf(claim) === mac && claim.index !== first && !(claim.extraOf && wished.includes(claim.index))
+    );
+    const extra = { mac: NO_MAC, extraOf: mac };
+    if (former) return await put(former.index, wished.includes(former.index) ? extra : undefined);
+    for (const index of await this.#extraIndexes(network, vm, nic)) {
+      if (index !== first && await put(index, extra)) return true;
+    }
+    return false;
   }
 
   async release(network: Network, claim: Claim): Promise<void> {

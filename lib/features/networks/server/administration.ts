@@ -6,14 +6,14 @@ import { given } from "../../../std/given.ts";
 import { isSameData } from "../../../std/json.ts";
 import { listed } from "../../../std/listed.ts";
 import type { AddressSet, Firewall, Network } from "../schema/networks.ts";
-import type { Addresses } from "./addresses.ts";
+import { type Addresses, macOf } from "./addresses.ts";
 import { type Finding, judge } from "./check.ts";
-import { FactsSchema, misfit } from "./facts.ts";
-import type { HostNetworksOptions } from "./host_networks.ts";
+import { addressesOf, FactsSchema, misfit } from "./facts.ts";
+import type { HostNetworksOptions } from "./options.ts";
 import { networkIdsIn } from "../../../host/nics.ts";
 import { onHost } from "./plan.ts";
 import { newNetwork, type Site, takenAddress } from "./settings.ts";
-import { type Holder, subnetsOf } from "../model/addresses.ts";
+import { type Holder, isInAny, subnetsOf } from "../model/addresses.ts";
 import { clash, contradiction, type NetworkRequest } from "../model/settings.ts";
 import { isLegacyRule } from "../model/legacy_rules.ts";
 import { allRules, peersOf, type Rule, ruleKey, ruleText } from "../model/rules.ts";
@@ -22,6 +22,7 @@ import { Inspection } from "./inspection.ts";
 import { tagsIn } from "./membership.ts";
 import { requireUnreferenced, whyUnresolved } from "./references.ts";
 import { type AskHosts, type Change, existing, Rollout, summary } from "./rollout.ts";
+import { EXTRA_ADDRESSES } from "./objects.ts";
 
 const FINDINGS_MAX = 2_000;
 
@@ -71,6 +72,10 @@ export class Administration {
       if (!how.defersReferences) refuse("invalid", await whyUnresolved(this.o, `group:${request.firewall}`));
     }
     if (request.routed?.length && !old?.routed?.length) this.#rollout.requireUpgraded("routed subnets");
+    const natAddresses = isSameData(request.nat_addresses, old?.nat_addresses)
+      ? []
+      : request.nat_addresses ?? [];
+    if (natAddresses.length > 0) this.#rollout.requireUpgraded("a NAT address", EXTRA_ADDRESSES);
     if (old?.nat && request.nat === false && !how.defersReferences) {
       const needy = (await this.forwards.list()).filter(({ network }) => network === name).map(({ name }) =>
         name
@@ -82,7 +87,7 @@ export class Administration {
       network && [onHost(network, host)?.uplink, network.mtu, network.range];
     const changed = old && { ...old, ...given(request) };
     const isRewired = !old || names.some((host) => !isSameData(wiring(old, host), wiring(changed, host)));
-    const sites = isRewired ? await this.#sites() : [];
+    const sites = isRewired || natAddresses.length > 0 ? await this.#sites() : [];
     if (old && changed?.mtu !== old.mtu && !how.mustBeNew) {
       await this.#requireUnused(`change the MTU of network "${name}"`, `network ${name}`);
     }
@@ -106,7 +111,12 @@ export class Administration {
     const late = !old && !how.isDryRun && clash(fresh, (await networks.all()).values());
     if (late) await networks.change(name, (now) => now?.id === fresh.id ? undefined : now);
     refuse("conflict", late);
-    return await this.#rollout.spread(how, name);
+    const group = request.firewall !== old?.firewall && this.o.firewalls.cached.get(request.firewall ?? "");
+    return [
+      await this.#rollout.spread(how, name),
+      ...missingNatAddresses(natAddresses, sites),
+      group && this.inspection.shadowed(group),
+    ].filter(Boolean).join("; ") || undefined;
   }
 
   async deleteNetwork(name: string, how: Change): Promise<string | undefined> {
@@ -154,6 +164,7 @@ export class Administration {
     await this.#rollout.guarded(Boolean(request.deny?.length), how, () => firewalls.change(name, edit, how));
     const warnings = await Promise.all([
       this.#rollout.spread(how),
+      this.inspection.shadowed({ name, rules: [], tags: [], ...old, ...given(request) }),
       this.inspection.unfiltered({ name, tags: request.tags ?? old?.tags ?? [] }),
       this.inspection.unmatched(request.tags?.filter((tag) => !old?.tags.includes(tag)) ?? []),
     ]);
@@ -210,11 +221,16 @@ export class Administration {
   async holders(network: Network): Promise<readonly Holder[]> {
     await this.addresses.read();
     const subnets = subnetsOf(network);
-    return this.addresses.of(network).toSorted((a, b) => a.index - b.index).flatMap(({ index, mac, vm }) => {
+    return this.addresses.of(network).toSorted((a, b) => a.index - b.index).flatMap((claim) => {
+      const { index, vm, extraOf } = claim;
       const name = this.o.inventory.vm(vm)?.name;
-      return name === undefined
-        ? []
-        : [{ vm, name, mac, addresses: subnets.map((subnet) => subnet.at(index)) }];
+      return name === undefined ? [] : [{
+        vm,
+        name,
+        mac: macOf(claim),
+        addresses: subnets.map((subnet) => subnet.at(index)),
+        ...extraOf && { extra: true },
+      }];
     });
   }
 
@@ -300,4 +316,16 @@ function withKeptDescriptions<T extends Rule>(
     const { description = kept.get(ruleKey(rule)), ...rest } = rule;
     return description ? { ...rest, description } : rest;
   });
+}
+
+function missingNatAddresses(wanted: readonly string[], sites: readonly Site[]): readonly string[] {
+  return [...Map.groupBy(wanted, (text) => text.includes(":") ? "IPv6" : "IPv4")].flatMap(
+    ([version, ranges]) => {
+      const names = sites.filter(({ facts }) => !addressesOf(facts).some((own) => isInAny(own, ranges)))
+        .map(({ name }) => name).sort();
+      return names.length > 0
+        ? `no ${version} NAT address is on ${listed(names)} at the moment, so guests there use the host's own`
+        : [];
+    },
+  );
 }

@@ -11,7 +11,7 @@ import { definitionTag, type Precondition } from "../../../vm/local/definition_t
 import type { OperationControl } from "../../../vm/operations/operation_handle.ts";
 import type { Network } from "../schema/networks.ts";
 import type { Administration } from "./administration.ts";
-import type { NetworkObjects } from "./host_networks.ts";
+import type { NetworkObjects } from "./options.ts";
 import { onHost } from "./plan.ts";
 
 /** Each lost race for a name has created a network, and a VM has few bridges. */

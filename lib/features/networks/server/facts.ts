@@ -109,3 +109,7 @@ export function factsByNetwork({ links, routes }: Facts): (network: string) => F
   );
   return (network) => ({ routes, links: [...owned.get(network) ?? [], ...owned.get("") ?? []] });
 }
+
+export function addressesOf({ links }: Facts): readonly string[] {
+  return links.flatMap(({ addr_info }) => addr_info.flatMap(({ local }) => local ?? []));
+}

@@ -1,21 +1,30 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import * as z from "zod";
-import { networkIdsIn } from "../../../host/nics.ts";
+import { managedNicsIn } from "../../../host/nics.ts";
 import type { User } from "../../../model/access/principal.ts";
 import { isInScope, matchesPattern } from "../../../model/access/vm_scope.ts";
 import { VirtxError } from "../../../model/error.ts";
 import { byName } from "../../../std/by_name.ts";
 import { isSameData } from "../../../std/json.ts";
 import { isInAny, subnetsOf } from "../model/addresses.ts";
-import { isWildcard, type Listener, listenersOverlap, listenerText, targetPorts } from "../model/forwards.ts";
-import { portRange, servicesOverlap } from "../model/rules.ts";
+import {
+  isWildcard,
+  type Listener,
+  listenersOverlap,
+  listenerText,
+  rangesOf,
+  targetPorts,
+} from "../model/forwards.ts";
+import { portRange, portsOverlap, ruleText, servicesOverlap } from "../model/rules.ts";
 import { UNUSABLE } from "../model/settings.ts";
 import { Address, type Forward, ListenerSchema, type Network } from "../schema/networks.ts";
 import { type Addresses, forwardTarget } from "./addresses.ts";
-import type { HostNetworksOptions } from "./host_networks.ts";
+import type { HostNetworksOptions } from "./options.ts";
 import { CLUSTER_SERVICES } from "./host_services.ts";
 import { originsOf, tagsIn } from "./membership.ts";
 import { type Change, existing, type Rollout } from "./rollout.ts";
+import { Precedence } from "../model/shadowing.ts";
+import { EXTRA_ADDRESSES } from "./objects.ts";
 
 /** Each port of a range that maps to other ports is an element in nftables. */
 const SHIFTED_PORTS_MAX = 1_024;
@@ -54,14 +63,15 @@ export class Forwards {
     return forwards.map((forward) => {
       const vm = this.o.inventory.vm(forward.vm);
       const network = networks.get(forward.network);
-      const target = vm && network?.nat && forwardTarget(this.addresses.of(network), vm.uuid);
+      const target = vm && network?.nat && forwardTarget(this.addresses.of(network), forward);
       const addresses = target ? subnetsOf(network).map((subnet) => subnet.at(target.index)) : [];
       return { ...forward, vm_name: vm?.name ?? "", addresses };
     });
   }
 
   /** @param operator the sender, unless that is an administrator */
-  async set(forward: Forward, how: Change, operator?: User): Promise<string | undefined> {
+  async set(wanted: Forward, how: Change, operator?: User): Promise<string | undefined> {
+    let forward = wanted;
     const { forwards } = this.o;
     const { name } = forward;
     const refuse = (code: "invalid" | "conflict" | "duplicate", why: string | false | undefined): void => {
@@ -72,7 +82,12 @@ export class Forwards {
     this.#authorize(operator, forward, networks);
     this.rollout.requireUpgraded("port forwards");
     refuse("invalid", contradiction(forward, [...networks.values()]));
-    if (!how.defersReferences || !how.isDryRun) refuse("invalid", await this.#whyNoTarget(forward, network));
+    if (rangesOf(forward).length > 1) this.rollout.requireUpgraded("a list of ports", EXTRA_ADDRESSES);
+    if (!how.defersReferences || !how.isDryRun) {
+      const macs = network ? await this.#macsOf(forward.vm, network) : [];
+      refuse("invalid", this.#whyNoTarget(forward, network, macs));
+      forward = this.#withNic(forward, await forwards.of(name), macs);
+    }
     const rival = async (): Promise<string | undefined> => {
       const other = (await forwards.all()).values().find((one) =>
         one.name !== name && listenersOverlap(one, forward)
@@ -128,34 +143,52 @@ export class Forwards {
       deny(`network "${forward.network}" is not given to your token`);
     }
     if (!isWildcard(forward.listen)) deny("a listen address needs the role admin");
-    const [first, last] = portRange(forward.ports);
-    if (forward_ports.map(portRange).some(([from, to]) => from <= first && last <= to)) return;
+    const isOffered = ([first, last]: readonly [number, number]): boolean =>
+      forward_ports.map(portRange).some(([from, to]) => from <= first && last <= to);
+    if (rangesOf(forward).map(portRange).every(isOffered)) return;
     const offered = forward_ports.length > 0 ? `only the ports ${forward_ports.join(", ")}` : "no ports";
     deny(
       `network "${forward.network}" offers operators ${offered}; see virtx network update --forward-ports`,
     );
   }
 
-  async #whyNoTarget(
-    { vm, network: name, listen }: Forward,
+  /** A VM's NICs on a network, the one with the lowest address first. */
+  async #macsOf(vm: string, network: Network): Promise<readonly string[]> {
+    const { monitor, search } = this.o;
+    await this.addresses.read();
+    const claimed = this.addresses.of(network).filter((claim) => claim.vm === vm && !claim.extraOf)
+      .sort((a, b) => a.index - b.index).map(({ mac }) => mac);
+    // Claims follow a definition a moment later.
+    let xml = monitor.domain(vm)?.xml;
+    if (!xml) {
+      for await (const found of search("", (uuid) => uuid === vm)) if (found.vm === vm) xml = found.xml;
+    }
+    const defined = managedNicsIn(xml).filter((nic) => nic.network === network.name).map(({ mac }) => mac);
+    if (defined.length === 0) return claimed;
+    return [...new Set([...claimed.filter((mac) => defined.includes(mac)), ...defined])];
+  }
+
+  /** A VM's only NIC is not recorded unless it is asked for, so that it can be replaced. */
+  #withNic(forward: Forward, old: Forward | undefined, macs: readonly string[]): Forward {
+    const usual = macs.find((mac) => mac === old?.mac) ?? macs[0];
+    const { mac = usual } = forward;
+    if (mac !== usual) this.rollout.requireUpgraded("a forward to another NIC", EXTRA_ADDRESSES);
+    return macs.length > 1 || mac === old?.mac ? { ...forward, mac } : forward;
+  }
+
+  #whyNoTarget(
+    { vm, network: name, listen, mac }: Forward,
     network: Network | undefined,
-  ): Promise<string | undefined> {
-    const { inventory, monitor, search } = this.o;
+    macs: readonly string[],
+  ): string | undefined {
+    const { inventory } = this.o;
     if (!network) return `there is no network "${name}"`;
     if (!network.nat) return `network "${name}" is not an overlay with NAT`;
     if (listen.includes(":") && !network.subnet6) return `network "${name}" has no IPv6 subnet`;
     const entry = inventory.vm(vm);
     if (!entry) return `there is no VM ${vm}`;
-    await this.addresses.read();
-    const id = `network ${name}`;
-    if (forwardTarget(this.addresses.of(network), vm) || networkIdsIn(monitor.domain(vm)?.xml).includes(id)) {
-      return undefined;
-    }
-    // A new VM has not claimed its address yet.
-    for await (const found of search(id)) {
-      if (found.vm === vm && networkIdsIn(found.xml).includes(id)) return undefined;
-    }
-    return `${entry.name} has no NIC on network "${name}"`;
+    if (macs.some((one) => one === (mac ?? one))) return undefined;
+    return `${entry.name} has no NIC ${mac ? `${mac} ` : ""}on network "${name}"`;
   }
 
   #whyTaken(
@@ -178,16 +211,26 @@ export class Forwards {
 
   #whyFiltered(forward: Forward, network: Network): string | undefined {
     const vm = this.o.inventory.vm(forward.vm);
-    const target = forwardTarget(this.addresses.of(network), forward.vm);
+    const target = forwardTarget(this.addresses.of(network), forward);
     if (!vm || !target) return undefined;
     const groups = this.o.firewalls.cached;
     const own = [...originsOf(target.groups ?? [], network, tagsIn(vm.custom), [...groups.values()]).keys()];
-    const wanted = { direction: "in", protocol: forward.protocol, ports: [targetPorts(forward)] } as const;
-    if (
-      own.length === 0 ||
-      own.some((name) => groups.get(name)?.rules.some((rule) => servicesOverlap(rule, wanted)))
-    ) return undefined;
-    const rule = `${wanted.protocol}:${wanted.ports}`;
+    const applied = own.flatMap((name) => groups.get(name) ?? []);
+    const precedence = new Precedence(applied);
+    const wanted = rangesOf({ ports: targetPorts(forward) }).map((range) =>
+      ({ direction: "in", protocol: forward.protocol, ports: [range] }) as const
+    );
+    for (const service of wanted) {
+      const blocker = precedence.blockerOf(service);
+      if (!blocker) continue;
+      const by = `rule ${ruleText(blocker.rule)} of group ${blocker.group}`;
+      return `the firewall of ${vm.name} blocks ${ruleText(service)} by ${by}`;
+    }
+    const closed = wanted.filter((service) =>
+      !applied.some(({ rules }) => rules.some((rule) => servicesOverlap(rule, service)))
+    );
+    if (own.length === 0 || closed.length === 0) return undefined;
+    const rule = `${forward.protocol}:${closed.flatMap(({ ports }) => ports)}`;
     return `the firewall of ${vm.name} drops ${rule}; allow it with virtx firewall update ${
       own[0]
     } --in ${rule}`;
@@ -195,8 +238,15 @@ export class Forwards {
 }
 
 function contradiction(forward: Forward, networks: readonly Network[]): string | undefined {
-  const { listen, ports } = forward;
-  const [first, last] = portRange(targetPorts(forward));
+  const { listen, target_port } = forward;
+  const ranges = rangesOf(forward);
+  if (ranges.length > 1 && target_port) return "a list of ports must keep its port numbers";
+  const repeated = ranges.find((range, at) =>
+    ranges.slice(0, at).some((other) => portsOverlap(range, other))
+  );
+  if (repeated) return `${repeated} overlaps another entry of the list`;
+  const [ports = ""] = ranges;
+  const [first, last] = portRange(targetPorts({ ports, target_port }));
   if (last > 65_535) return `the guest's ports would end at ${last}`;
   if (first !== portRange(ports)[0] && last - first >= SHIFTED_PORTS_MAX) {
     return `a range of more than ${SHIFTED_PORTS_MAX} ports must keep its port numbers`;

@@ -1,38 +1,28 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import type { Cluster } from "../../../cluster/cluster.ts";
-import type { Inventory } from "../../../cluster/inventory/inventory.ts";
 import { logPeriodicFailure } from "../../../diagnostics/defect.ts";
-import type { Fault, Health } from "../../../diagnostics/health.ts";
-import type { Logger } from "../../../diagnostics/log.ts";
+import type { Fault } from "../../../diagnostics/health.ts";
 import { tapOf, unfilteredNics } from "../../../domain_xml/managed_nics.ts";
 import type { DomainSummary } from "../../../domain_xml/mod.ts";
 import { showDomain } from "../../../domain_xml/show.ts";
-import type { HostMonitor, LocalDomain } from "../../../host/monitor.ts";
+import type { LocalDomain } from "../../../host/monitor.ts";
 import type { Mode } from "../../../model/dry_run.ts";
 import { type ErrorCode, type FieldIssue, orRefusal, VirtxError } from "../../../model/error.ts";
 import { type Assignment, bridgeOf, networkOf } from "../../../model/network.ts";
-import { Subnet } from "../../../model/definition/subnet.ts";
 import type { Vmdef } from "../../../model/vm.ts";
-import type { Libc } from "../../../posix/libc.ts";
-import type { ClusterObjects, ObjectStore } from "../../../registry/cluster_objects.ts";
 import type { ManagedNic } from "../../../wire/nics.ts";
-import type { Hypervisor } from "../../../libvirt/hypervisor.ts";
 import { isWildcard, type Listener, listenersOverlap, listenerText } from "../model/forwards.ts";
 import type { NicState, VmFirewall } from "../schema/reports.ts";
-import type { Groups } from "./groups.ts";
 import { GuestNics } from "./guest_nics.ts";
 import { blockade, HostFaults } from "./host_faults.ts";
 import { exposedListeners } from "./host_services.ts";
 import { type TaggedGroup, tagsIn } from "./membership.ts";
 import { nicStates, vmFirewall } from "./nic_states.ts";
-import { isLegacyPlan } from "./plan_format.ts";
-import type { RecordedDefinition, Registry } from "../../../registry/registry.ts";
+import { hasExtraAddresses, isLegacyPlan } from "./plan_format.ts";
 import { Coalescer } from "../../../std/coalescer.ts";
 import { isSameData } from "../../../std/json.ts";
 import { Job } from "../../../std/regularly.ts";
-import type { Storage } from "../../../storage/host/storage.ts";
 import type { AddressSet, Forward, Network, NetworkStep } from "../schema/networks.ts";
-import { Addresses, type Claim } from "./addresses.ts";
+import { Addresses } from "./addresses.ts";
 import { AgentClient, OUTDATED_AGENT } from "./agent_client.ts";
 import { readFacts } from "./host_devices.ts";
 import { hostPlan, type Tenant } from "./host_plan.ts";
@@ -43,7 +33,10 @@ import { isActive } from "../../../host/local_domains.ts";
 import { HOST_FIREWALL_REMEDY } from "./host_firewall.ts";
 import { UPGRADE_MARKER } from "./objects.ts";
 import { olderHosts } from "./older_hosts.ts";
-import type { RemoteVms } from "../../../vm/ownership/remote_vms.ts";
+import { addressesOf } from "./facts.ts";
+import type { HostNetworksOptions } from "./options.ts";
+import { LocalClaims } from "./local_claims.ts";
+import { readNeededObjects } from "./needed_objects.ts";
 
 const LOOK_MS = 15_000, GATHER_MS = 500;
 /** How long a migrated guest's TCP connections are picked up in mid-stream. */
@@ -55,37 +48,10 @@ const CLAIMED_MS = 2_000;
 /** How long repaired drift stays in the problem list. */
 const REPAIRED_MS = 3_600_000;
 
-export interface NetworkObjects {
-  readonly networks: ClusterObjects<Network | undefined>;
-  readonly firewalls: Groups;
-  readonly sets: ClusterObjects<AddressSet | undefined>;
-  readonly forwards: ClusterObjects<Forward | undefined>;
-}
-
-export interface HostNetworksOptions extends NetworkObjects {
-  readonly store: ObjectStore;
-  readonly libc: Pick<Libc, "findKernelFile">;
-  readonly monitor: Pick<HostMonitor, "uuid" | "domain" | "domains" | "hasBridge">;
-  readonly hypervisor: Pick<Hypervisor, "liveXml" | "setMetadata">;
-  /** The TCP ports of this virtxd. */
-  readonly ownPorts: readonly number[];
-  readonly inventory: Inventory;
-  readonly cluster: Pick<Cluster, "member">;
-  /** Whether the inventory may lack hosts or VMs. */
-  readonly isUnsure: () => boolean;
-  readonly registry: Pick<Registry, "everywhere">;
-  readonly remoteVms: Pick<RemoteVms, "of" | "cached">;
-  /** The definitions of other hosts that may have an ID, or whose VM is wanted. See DefinitionIndex. */
-  readonly search: (id: string, isVm?: (uuid: string) => boolean) => AsyncIterable<RecordedDefinition>;
-  readonly storage: Pick<Storage, "refusal">;
-  readonly testRoot: string | undefined;
-  readonly health: Health;
-  readonly log: Logger;
-}
-
 /** Claims addresses for this host's VMs, and keeps the agent's plan current. */
 export class HostNetworks implements AsyncDisposable {
   readonly addresses: Addresses;
+  readonly claims: LocalClaims;
   readonly #o: HostNetworksOptions;
   readonly #agent: AgentClient;
   readonly #guests: GuestNics;
@@ -120,6 +86,7 @@ export class HostNetworks implements AsyncDisposable {
       () => [...inventory.hosts()].flatMap(({ uuid }) => options.cluster.member(uuid)?.peer.address ?? []),
       (vm) => inventory.vm(vm)?.name ?? options.remoteVms.cached.get(vm)?.name,
     );
+    this.claims = new LocalClaims(options, this.addresses, (nic) => this.#isPlugged(nic));
     const onFailure = (error: unknown): void => logPeriodicFailure(log, "cannot update the networks", error);
     const job = (task: () => unknown, everyMs: number): Job =>
       this.#held.use(new Job(task, { everyMs, onFailure }));
@@ -173,9 +140,7 @@ export class HostNetworks implements AsyncDisposable {
           ...exposedListeners("udp", networks),
         ],
         forwards: this.#forwarded,
-        addresses: readFacts().links.flatMap(({ addr_info }) =>
-          addr_info.flatMap(({ local }) => local ?? [])
-        ),
+        addresses: addressesOf(readFacts()),
       };
     }
     if (request.step === "enforced") return await this.#inspect(request);
@@ -187,6 +152,11 @@ export class HostNetworks implements AsyncDisposable {
         network === request.network || groups.some(({ name }) => name === request.group);
       return { nics: nics.filter(isWanted), counters: enforced?.counters ?? {} };
     }
+    if (request.step === "blocked" || request.step === "disconnect") {
+      await this.#sync();
+      if (this.#problems.size === 0) return { items: [], total: 0, unattributed: 0 };
+      if (this.#isAgentOutdated) throw new VirtxError("conflict", OUTDATED_AGENT);
+    }
     if (request.step === "sync" || request.step === "listen") await this.#sync();
     if (request.step !== "sync") return await this.#agent.probe(request);
     const network = this.#o.networks.cached.get(request.network ?? "");
@@ -194,7 +164,8 @@ export class HostNetworks implements AsyncDisposable {
     const isOutdated = this.#problems.values().some((problem) => problem === OUTDATED_AGENT);
     const { networks, firewalls, sets, forwards } = this.#o;
     return {
-      rejected: networks.flaw ?? firewalls.stored.flaw ?? sets.flaw ?? forwards.flaw,
+      rejected: networks.flaw ?? firewalls.stored.flaw ?? sets.flaw ?? forwards.flaw ??
+        (this.#forwarded.length > 0 && this.#notes?.staleConnections || undefined),
       problem: isOutdated ? OUTDATED_AGENT : this.#problems.get(request.network ?? "") ?? "",
       blocked: blocked && `${blocked}; ${HOST_FIREWALL_REMEDY}`,
     };
@@ -219,18 +190,16 @@ export class HostNetworks implements AsyncDisposable {
 
   /** Why a VM cannot get the new or changed managed NICs of a definition. */
   async obstacles(vm: string, def: Vmdef, old?: Vmdef): Promise<(FieldIssue & { code: ErrorCode })[]> {
-    await this.#read();
     const nicsOf = (def?: Vmdef) => def?.nets.map((_, at) => managedNic(def, at)) ?? [];
     const nics = nicsOf(def), had = nicsOf(old), obstacles = [];
+    await this.#readFor({ nics: nics.flatMap((nic) => nic ?? []), custom: def.custom });
     for (const [at, nic] of nics.entries()) {
       if (!nic || had.some((one) => isSameData(one, nic))) continue;
       const check = async (): Promise<void> => {
         const network = this.#require(nic), { ip } = nic;
         if (ip && def.nets[at]?.ip) fixedIndex(network, ip);
-        if (ip && nics.slice(0, at).some((one) => one?.ip === ip && one.network === nic.network)) {
-          throw new VirtxError("invalid", `two NICs cannot both have ${ip}`);
-        }
-        if (network.subnet) await this.addresses.choose(network, vm, nic);
+        const before = had.find((one) => one?.mac === nic.mac && one.network === nic.network);
+        await this.claims.check(network, vm, nic, nics.slice(0, at), before);
       };
       const error = await orRefusal(check());
       if (error) obstacles.push({ code: error.code, field: `vmdef.nets[${at}]`, message: error.message });
@@ -246,22 +215,22 @@ export class HostNetworks implements AsyncDisposable {
       const why = `another tool put NIC ${stray.mac} on ${stray.name}, so no rules would apply to it`;
       throw new VirtxError("conflict", `${why}; remove it, and add it with virtx vm update`);
     }
+    const { custom } = showDomain(uuid, xml).def;
     // A start does not otherwise need the storage, if the disks are local.
-    if (await this.#o.storage.refusal({ atGlance: true }) === undefined) await this.#read();
+    if (await this.#o.storage.refusal({ atGlance: true }) === undefined) {
+      await this.#readFor({ nics, custom });
+    }
     for (const nic of nics) {
       const network = this.#require(nic);
       if (!network.subnet) continue;
-      if (!isDryRun) {
-        await this.#release(
-          network,
-          this.addresses.of(network).filter(({ vm }) => vm === uuid),
-          nics,
-        );
+      if (isDryRun) {
+        await this.addresses.choose(network, uuid, this.claims.wish(network, nic));
+        continue;
       }
-      await this.addresses[isDryRun ? "choose" : "claim"](network, uuid, this.#wish(nic));
+      await this.claims.release(network, this.addresses.of(network).filter(({ vm }) => vm === uuid), nics);
+      await this.claims.claim(network, uuid, nic, nics);
     }
     if (isDryRun) return;
-    const { custom } = showDomain(uuid, xml).def;
     const isNew = nics.some((nic) => this.#isPlugged(nic)) && (this.#expected.get(uuid)?.isNew ?? false);
     await this.#expect({ uuid, nics, custom, isNew });
   }
@@ -270,7 +239,7 @@ export class HostNetworks implements AsyncDisposable {
   async receive(uuid: string, nics: readonly ManagedNic[]): Promise<void> {
     const vm = this.#o.inventory.vm(uuid);
     if (!vm) throw new VirtxError("unavailable", "this host does not know the VM's tags yet; try again");
-    await this.#read();
+    await this.#readFor({ nics, custom: vm.custom });
     for (const nic of nics) this.#require(nic);
     await this.#expect({ uuid, nics, custom: vm.custom, isNew: true });
   }
@@ -278,8 +247,11 @@ export class HostNetworks implements AsyncDisposable {
   /** The addresses of a VM's NICs. */
   assignments(vm: string): readonly Assignment[] {
     return [...this.#o.networks.cached.values()].flatMap((network) =>
-      this.addresses.of(network).filter((claim) => claim.vm === vm).map(({ mac, index }) => ({
+      this.addresses.of(network).filter((claim) => claim.vm === vm && !claim.extraOf).map((
+        { mac, index },
+      ) => ({
         mac,
+        extras: this.claims.heldExtras(network, mac),
         addresses: subnetsOf(network).map((subnet) => `${subnet.at(index)}/${subnet.prefix}`),
         hasDhcp: network.driver === "overlay",
         gateways: network.gateways,
@@ -295,6 +267,11 @@ export class HostNetworks implements AsyncDisposable {
 
   get #notes(): AgentNotes | undefined {
     return this.#agent.notes === "outdated" ? undefined : this.#agent.notes;
+  }
+
+  /** Whether it is still that of 0.4 or earlier. */
+  get #isAgentOutdated(): boolean {
+    return this.#agent.notes !== undefined && this.#notes?.staleConnections === undefined;
   }
 
   get #ownListeners(): readonly Listener[] {
@@ -372,18 +349,20 @@ export class HostNetworks implements AsyncDisposable {
     return this.#o.libc.findKernelFile(`/sys/class/net/${tapOf(network, mac)}/ifindex`) !== undefined;
   }
 
-  /** A running guest keeps its address until its next start. */
-  #wish(nic: ManagedNic): ManagedNic {
-    return nic.ip && this.#isPlugged(nic) ? { ...nic, ip: undefined } : nic;
+  #definedNics({ summary, xml }: LocalDomain): readonly ManagedNic[] {
+    return this.#nics.getOrInsertComputed(summary, () => managedNicsIn(xml));
   }
 
   /** The managed NICs of its definition, and those that only its running guest still has. */
   #nicsOf(domain: LocalDomain): readonly ManagedNic[] {
-    const defined = this.#nics.getOrInsertComputed(domain.summary, () => managedNicsIn(domain.xml));
+    const defined = this.#definedNics(domain);
     const leftOver = (this.#guests.running(domain) ?? []).flatMap((net) => {
       const network = networkOf(net);
       const isDefined = defined.some((nic) => nic.mac === net.mac && nic.network === network);
-      return network && !isDefined ? [{ network, mac: net.mac, firewall: net.firewall ?? [] }] : [];
+      if (!network || isDefined) return [];
+      const on = this.#o.networks.cachedOf(network);
+      const guest_ips = on && this.claims.heldExtras(on, net.mac);
+      return [{ network, mac: net.mac, firewall: net.firewall ?? [], guest_ips }];
     });
     return [...defined, ...leftOver];
   }
@@ -396,7 +375,11 @@ export class HostNetworks implements AsyncDisposable {
     await this.#pushes.run();
   }
 
-  async #read(): Promise<void> {
+  async #readFor(vm: Pick<Tenant, "nics" | "custom">): Promise<void> {
+    await Promise.all([readNeededObjects(this.#o, vm), this.addresses.read()]);
+  }
+
+  async #sync(): Promise<void> {
     const { networks, firewalls, sets, forwards } = this.#o;
     const skip = (): undefined => undefined;
     await Promise.all([
@@ -406,10 +389,6 @@ export class HostNetworks implements AsyncDisposable {
       forwards.all(skip),
       this.addresses.read(),
     ]);
-  }
-
-  async #sync(): Promise<void> {
-    await this.#read();
     await this.#pushes.run();
   }
 
@@ -419,32 +398,23 @@ export class HostNetworks implements AsyncDisposable {
     await this.addresses.read();
     if (this.#o.isUnsure()) return; // other hosts may have taken these VMs over
     for (const network of networks.cached.values().filter(({ subnet }) => subnet !== "")) {
-      const claims = Map.groupBy(this.addresses.of(network), ({ vm }) => vm), v4 = new Subnet(network.subnet);
+      const claims = Map.groupBy(this.addresses.of(network), ({ vm }) => vm);
       for (const { uuid } of [...inventory.vmsOf(monitor.uuid)]) {
         const domain = monitor.domain(uuid), own = claims.get(uuid) ?? [];
         if (!domain?.xml || domain.flaw || domain.arriving) continue;
         const nics = this.#nicsOf(domain).filter((nic) => nic.network === network.name);
         const expected = this.#expected.get(uuid);
-        await this.#release(network, own, [...nics, ...expected && !expected.isNew ? expected.nics : []]);
+        await this.claims.release(network, own, [
+          ...nics,
+          ...expected && !expected.isNew ? expected.nics : [],
+        ]);
         for (const nic of nics) {
-          const isClaimed = own.some(({ mac, index, groups = [] }) =>
-            mac === nic.mac && (!nic.ip || v4.at(index) === nic.ip) && isSameData(groups, nic.firewall)
-          );
-          if (isClaimed) continue;
+          if (this.addresses.isClaimed(network, own, nic)) continue;
           // Its start reports a refusal.
-          const error = await orRefusal(this.addresses.claim(network, uuid, this.#wish(nic)));
+          const error = await orRefusal(this.claims.claim(network, uuid, nic, this.#definedNics(domain)));
           if (error) log.debug("cannot claim an address", { vm: uuid, reason: error.message });
         }
       }
-    }
-  }
-
-  /** Frees those of a VM's addresses that neither these NICs nor its guest have. */
-  async #release(network: Network, claims: readonly Claim[], nics: readonly ManagedNic[]): Promise<void> {
-    for (const claim of claims) {
-      const isUsed = nics.some((nic) => nic.mac === claim.mac && nic.network === network.name) ||
-        this.#isPlugged({ network: network.name, mac: claim.mac });
-      if (!isUsed) await this.addresses.release(network, claim);
     }
   }
 
@@ -493,7 +463,9 @@ export class HostNetworks implements AsyncDisposable {
     });
     this.#followsOthers = forwards.length > 0 || !isLegacyPlan(plan);
     const outcome = await orRefusal(this.#agent.apply(plan).then((told) => new Map(Object.entries(told))));
-    const outdated = this.#agent.notes === "outdated" && !isLegacyPlan(plan) ? OUTDATED_AGENT : undefined;
+    const isBeyondAgent = this.#agent.notes === "outdated" && !isLegacyPlan(plan) ||
+      this.#isAgentOutdated && hasExtraAddresses(plan);
+    const outdated = isBeyondAgent ? OUTDATED_AGENT : undefined;
     this.#problems = new Map(plan.networks.map(({ name, isolated }) => {
       const checked = isolated.includes(self)
         ? "it reached no other host in the last virtx network check"

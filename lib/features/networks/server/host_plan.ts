@@ -6,8 +6,9 @@ import type { ManagedNic } from "../../../wire/nics.ts";
 import type { Forward, Network } from "../schema/networks.ts";
 import { originsOf, type PeerView, resolvePeers, tagsIn } from "./membership.ts";
 import { peersOf } from "../model/rules.ts";
-import { forwardTarget } from "./addresses.ts";
+import { forwardTarget, macOf } from "./addresses.ts";
 import type { Plan, Port } from "./plan.ts";
+import { rangesOf } from "../model/forwards.ts";
 
 /** A VM that this host has or expects. */
 export interface Tenant {
@@ -32,17 +33,22 @@ export function hostPlan(view: HostView): Plan {
   const forwards: (Forward & { index: number })[] = [];
   const local = new Set(tenants.map(({ uuid }) => uuid));
   const indexes = new Map<string, number>(), ports = new Map<string, Port>();
+  const extras = new Map<string, number[]>();
   const planned = networks.toSorted(byName).map((network) => {
     const names: [number, string][] = [];
     const claims = claimsOf(network);
     const published = new Set(network.routed?.length ? claims.filter(({ vm }) => vm !== "") : []);
     for (const forward of view.forwards.filter((one) => one.network === network.name && network.nat)) {
-      const target = forwardTarget(claims, forward.vm);
+      const target = forwardTarget(claims, forward);
       if (!target || !vmOf(target.vm) && !isPartial) continue;
       published.add(target);
-      forwards.push({ ...forward, index: target.index });
+      forwards.push(...rangesOf(forward).map((ports) => ({ ...forward, ports, index: target.index })));
     }
-    for (const { index, mac, vm } of claims) {
+    for (const { index, mac, vm, extraOf } of claims) {
+      if (extraOf) {
+        extras.getOrInsert(`${network.name} ${extraOf} ${vm}`, []).push(index);
+        continue;
+      }
       if (local.has(vm)) indexes.set(`${network.name} ${mac} ${vm}`, index);
       const label = network.driver === "overlay" && dnsLabel(vmOf(vm)?.name ?? "");
       if (label) names.push([index, label]);
@@ -50,7 +56,9 @@ export function hostPlan(view: HostView): Plan {
     return {
       ...network,
       names: names.sort(([a], [b]) => a - b),
-      published: Array.from(published, ({ index, mac }) => [index, mac] as const).sort(([a], [b]) => a - b),
+      published: Array.from(published, (claim) => [claim.index, macOf(claim)] as const).sort(([a], [b]) =>
+        a - b
+      ),
     };
   });
   for (const { uuid, nics, custom, isNew } of tenants) {
@@ -63,7 +71,17 @@ export function hostPlan(view: HostView): Plan {
       const key = `${network} ${mac}`, index = indexes.get(`${key} ${uuid}`);
       // A copy that virsh made has the same MAC address, but not the claim.
       if (index || !ports.get(key)?.index) {
-        ports.set(key, { network, mac, index, groups, origins, vm: uuid, isNew });
+        const extraIndexes = extras.get(`${key} ${uuid}`)?.sort((a, b) => a - b);
+        ports.set(key, {
+          network,
+          mac,
+          index,
+          ...extraIndexes && { extraIndexes },
+          groups,
+          origins,
+          vm: uuid,
+          isNew,
+        });
       }
     }
   }

@@ -5,21 +5,34 @@ import { VirtxError } from "../../../model/error.ts";
 import { isUuid } from "../../../model/uuid.ts";
 import { byName } from "../../../std/by_name.ts";
 import { isInAny, subnetsOf } from "../model/addresses.ts";
-import { isWildcard, listenersOverlap, targetPorts } from "../model/forwards.ts";
+import { isWildcard, listenersOverlap } from "../model/forwards.ts";
 import { allRules, portRange } from "../model/rules.ts";
 import type { Firewall, Forward, NetworkStep } from "../schema/networks.ts";
-import { type GroupStatus, NicStateSchema, type Path } from "../schema/reports.ts";
+import {
+  type BlockedConnections,
+  CONNECTIONS_SHOWN,
+  type GroupStatus,
+  HostConnectionsSchema,
+  NicStateSchema,
+  type Path,
+} from "../schema/reports.ts";
 import type { Addresses } from "./addresses.ts";
 import { type Connection, type End, explain, type Service } from "./explain.ts";
 import { ServicesSchema } from "./forwards.ts";
-import type { HostNetworksOptions } from "./host_networks.ts";
-import { type TaggedGroup, tagsIn } from "./membership.ts";
+import type { HostNetworksOptions } from "./options.ts";
+import { originsOf, type TaggedGroup, tagsIn } from "./membership.ts";
 import { countedRule, portOf } from "./nic_states.ts";
-import { type Enforced, EnforcedSchema } from "./plan.ts";
+import { type Enforced, EnforcedSchema, indexesOf } from "./plan.ts";
 import { type Rollout, summary } from "./rollout.ts";
+import { Precedence } from "../model/shadowing.ts";
+import { EXTRA_ADDRESSES } from "./objects.ts";
+import { olderHosts } from "./older_hosts.ts";
 
 const NicsSchema = z.object({ nics: z.array(NicStateSchema), counters: EnforcedSchema.shape.counters });
 const VmSchema = z.object({ nics: z.array(NicStateSchema), enforced: EnforcedSchema.optional() });
+
+/** How many combinations of groups one change compares, so that it does not block the daemon. */
+const COMBINATIONS_MAX = 50;
 
 type FamilyEnd = End & { readonly family: 4 | 6 };
 
@@ -53,6 +66,51 @@ export class Inspection {
   async group(group: Firewall): Promise<GroupStatus> {
     const { counters, ...found } = await this.nics({ group: group.name });
     return { ...found, rules: allRules(group).map((rule) => countedRule(group.name, rule, counters)) };
+  }
+
+  /** The open connections that the rules and forwards no longer allow. The step `disconnect` ends them. */
+  async connections(step: "blocked" | "disconnect"): Promise<BlockedConnections> {
+    const { answers, failures } = await this.rollout.ask({ step }, HostConnectionsSchema);
+    const older = new Set(olderHosts(this.o, EXTRA_ADDRESSES).map(({ uuid }) => uuid));
+    const items = answers.entries().flatMap(([uuid, answer]) =>
+      answer.items.map((item) => (
+        { ...item, vm_name: this.o.inventory.vm(item.vm)?.name ?? "", host: this.rollout.nameOf(uuid) }
+      ))
+    );
+    return {
+      items: items.take(CONNECTIONS_SHOWN).toArray().sort((a, b) => a.vm_name.localeCompare(b.vm_name)),
+      total: answers.values().reduce((sum, { total }) => sum + total, 0),
+      unattributed: answers.values().reduce((sum, { unattributed }) => sum + unattributed, 0),
+      missing: Array.from(failures, ([host, reason]) => (
+        { name: this.rollout.nameOf(host), reason: older.has(host) ? "it needs an upgrade" : reason }
+      )).sort(byName),
+    };
+  }
+
+  /** Names the rules that can never match: within a group, or beside the other groups of one of its NICs. */
+  shadowed(group: Firewall): string | undefined {
+    const { firewalls, networks, inventory } = this.o;
+    const groups = new Map(firewalls.cached).set(group.name, group);
+    if (groups.values().every(({ deny }) => !deny?.length)) return undefined;
+    const tagged = [...groups.values()].filter(({ tags }) => tags.length > 0);
+    const combinations = new Map([[group.name, ""]]);
+    const note = (origins: ReadonlyMap<string, string>, where: string): void => {
+      if (origins.has(group.name)) combinations.getOrInsert([...origins.keys()].sort().join(), where);
+    };
+    for (const tag of group.tags) note(originsOf([], undefined, [tag], tagged), ` on VMs with ${tag}`);
+    for (const network of networks.cached.values()) {
+      for (const claim of this.addresses.of(network)) {
+        const vm = inventory.vm(claim.vm);
+        if (vm) note(originsOf(claim.groups ?? [], network, tagsIn(vm.custom), tagged), ` on ${vm.name}`);
+      }
+    }
+    const warnings = new Map<string, string>();
+    for (const [names, where] of combinations.entries().take(COMBINATIONS_MAX)) {
+      const together = new Precedence(names.split(",").flatMap((name) => groups.get(name) ?? []));
+      for (const warning of together.warnings(group.name)) warnings.getOrInsert(warning, warning + where);
+    }
+    const text = summary([...warnings.values()]);
+    return text && `${text} (the order of rules does not matter, and what no rule allows is dropped anyway)`;
   }
 
   /** Names the tags that no VM has, since a mistyped one silently leaves its VMs open. */
@@ -97,11 +155,12 @@ export class Inspection {
     );
     const indexes = network && subnetsOf(network).map((subnet) => subnet.indexOf(address));
     const claim = network && this.addresses.of(network).find(({ index }) => indexes?.includes(index));
-    const ofVm = claim && this.o.inventory.vm(claim.vm) ? await this.#endsOfVm(claim.vm) : [];
+    const ofVm = claim && this.o.inventory.vm(claim.vm) ? await this.#endsOfVm(claim.vm, claim.index) : [];
     return [ofVm.find((end) => end.address === address) ?? { address, network, family: parsed.family }];
   }
 
-  async #endsOfVm(uuid: string): Promise<readonly FamilyEnd[]> {
+  /** @param preferred the offset of an address to use instead of its NIC's first */
+  async #endsOfVm(uuid: string, preferred?: number): Promise<readonly FamilyEnd[]> {
     const vm = this.o.inventory.vm(uuid);
     if (!vm) throw new VirtxError("not_found", `There is no VM ${uuid}`);
     const { answers, failures } = await this.rollout.ask({ step: "enforced", vm: uuid }, VmSchema, [vm.host]);
@@ -117,7 +176,8 @@ export class Inspection {
     return nics.flatMap((nic): FamilyEnd[] => {
       const network = enforced?.plan.networks.find(({ name }) => name === nic.network) ??
         this.o.networks.cached.get(nic.network);
-      const index = enforced && portOf(enforced.plan, nic)?.index;
+      const port = enforced && portOf(enforced.plan, nic);
+      const index = port && (indexesOf(port).find((one) => one === preferred) ?? port.index);
       return network && index
         ? subnetsOf(network).map((subnet) => ({
           nic,
@@ -161,7 +221,7 @@ export class Inspection {
     if (inForce && !inForce.includes(name)) {
       return { doubt: `${this.rollout.nameOf(ingress ?? "")} has not confirmed port forward ${name}` };
     }
-    const offset = portRange(targetPorts(forward))[0] - portRange(forward.ports)[0];
+    const offset = forward.target_port && forward.target_port - portRange(forward.ports)[0];
     return { forward: { name, to, port: port + offset } };
   }
 

@@ -13,8 +13,9 @@ import type { FirewallObjects } from "./protection.ts";
 import type { AskHosts } from "./rollout.ts";
 import type { VmFirewall } from "../schema/reports.ts";
 import { agentPaths } from "../../../model/network_agent.ts";
-import type { HostNetworks, HostNetworksOptions, NetworkObjects } from "./host_networks.ts";
-import { managedNicsIn } from "../../../host/nics.ts";
+import type { HostNetworks } from "./host_networks.ts";
+import type { HostNetworksOptions, NetworkObjects } from "./options.ts";
+import { managedNic, managedNicsIn } from "../../../host/nics.ts";
 
 /** The way into managed networks. Their code is only loaded on hosts of a cluster that has one. */
 export class Networks implements ManagedNetworks, NetworkPermissions, AsyncDisposable {
@@ -57,6 +58,11 @@ export class Networks implements ManagedNetworks, NetworkPermissions, AsyncDispo
     return def.nets.some(networkOf) ? await (await this.host()).obstacles(vm, def, old) : [];
   }
 
+  async droppedAddresses(def: Vmdef): Promise<readonly string[]> {
+    const nic = managedNic(def, 0);
+    return nic?.guest_ips ? (await this.host()).claims.warnings(nic) : [];
+  }
+
   /** See {@link HostNetworks.admit}. @param cannot how an error begins */
   async admit(vm: string, xml: string, cannot: string, mode?: Mode): Promise<void> {
     if (managedNicsIn(xml).length === 0) return;
@@ -76,9 +82,10 @@ export class Networks implements ManagedNetworks, NetworkPermissions, AsyncDispo
   async permissionsOf(name: string): ReturnType<NetworkPermissions["permissionsOf"]> {
     const network = await this.o.networks.of(name);
     if (!network) return undefined;
-    const { isInRange } = await import("../model/addresses.ts");
+    const { guestIndex, isInRange } = await import("../model/addresses.ts");
     return {
       users: network.users,
+      assigns: (address) => guestIndex(network, address) !== undefined,
       allowsAddress: (address) => !network.range || isInRange(network, address),
     };
   }

@@ -25,6 +25,9 @@ export const NETWORKS: ObjectKind<Network | undefined> = {
 /** The capability for deny rules, named peers, a network's group, routed subnets and forwards. */
 export const FIREWALL_POLICIES = "firewall_policies";
 
+/** The capability for a NIC's extra addresses, NAT addresses, and a forward's list of ports and its NIC. */
+export const EXTRA_ADDRESSES = "extra_addresses";
+
 /** The name of an empty group that 0.3 cannot read. See Groups.keepOutOlderHosts. */
 export const UPGRADE_MARKER = "_upgrade-needed";
 

@@ -9,6 +9,7 @@ import {
   GroupName,
   type Network,
   NetworkSchema,
+  Ports,
   RuleSchema,
 } from "../schema/networks.ts";
 import type { DataOf } from "../../../wire/zod.ts";
@@ -29,6 +30,7 @@ const PortSchema = z.object({
   mac: Mac,
   /** The offset of its addresses in the subnets. */
   index: Index.optional(),
+  extraIndexes: z.array(Index).optional(),
   groups: z.array(GroupName),
   /** Why it has each group, for display. */
   origins: z.record(z.string(), z.string()).optional(),
@@ -37,6 +39,15 @@ const PortSchema = z.object({
   isNew: z.boolean(),
 });
 export type Port = DataOf<typeof PortSchema>;
+
+/** The offsets of all its addresses. */
+export function indexesOf({ index, extraIndexes = [] }: Port): readonly number[] {
+  return index === undefined ? [] : [index, ...extraIndexes];
+}
+
+/** One port or range of a forward. */
+const PlannedForwardSchema = ForwardSchema.extend({ ports: Ports, index: Index });
+export type PlannedForward = DataOf<typeof PlannedForwardSchema>;
 
 /** All that the agent needs to set up one host. */
 export const PlanSchema = z.object({
@@ -59,7 +70,12 @@ export const PlanSchema = z.object({
   peers: z.record(z.string(), z.array(Cidr)).optional(),
   /** The addresses of VMs whose tags are unknown for now. They stay with the peers that they were in. */
   undecided: z.array(Address).optional(),
-  forwards: z.array(ForwardSchema.extend({ index: Index })).optional(),
+  forwards: z.array(PlannedForwardSchema).optional(),
+  /**
+   * The agent adds the forwards of earlier plans, oldest first, to recognise their connections. A recent one
+   * has the UTC milliseconds until which its guest cannot send from its port.
+   */
+  retired: z.array(PlannedForwardSchema.extend({ closedUntil: z.number().optional() })).optional(),
 });
 export type Plan = DataOf<typeof PlanSchema>;
 
@@ -75,6 +91,8 @@ export type NetworkProblems = Readonly<Record<string, string>>;
 export const NOTES_HEADER = "virtxd-notes";
 
 export interface AgentNotes {
+  /** Why open connections do not follow the plan, or empty. An agent of 0.4 leaves it out. */
+  readonly staleConnections?: string;
   /** The nftables tables of a host firewall that drops our traffic. */
   readonly blockers: readonly string[];
   /** Whether they also see bridged packets, through br_netfilter. */

@@ -13,6 +13,11 @@ export function isLegacyPlan({ groups, networks }: Plan): boolean {
     networks.every(({ published }) => !published?.length);
 }
 
+/** Whether it has addresses that an agent of 0.4 ignores. */
+export function hasExtraAddresses({ ports, networks }: Plan): boolean {
+  return ports.some((port) => port.extraIndexes) || networks.some((one) => one.nat_addresses?.length);
+}
+
 export function encodePlan(plan: Plan): string {
   if (isLegacyPlan(plan)) return JSON.stringify(plan);
   // One group can deny what another allows, so each combination becomes a group.

@@ -7,7 +7,7 @@ import { VirtxError } from "../../../model/error.ts";
 import { listed } from "../../../std/listed.ts";
 import { peersOf } from "../model/rules.ts";
 import { namedPeer } from "../schema/rule_terms.ts";
-import type { NetworkObjects } from "./host_networks.ts";
+import type { NetworkObjects } from "./options.ts";
 
 /** Why a peer, KIND:NAME, cannot be used. */
 export async function whyUnresolved(objects: NetworkObjects, peer: string): Promise<string | undefined> {

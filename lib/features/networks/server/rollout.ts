@@ -2,10 +2,9 @@
 import * as z from "zod";
 import type { Mode } from "../../../model/dry_run.ts";
 import { VirtxError } from "../../../model/error.ts";
-import { listed } from "../../../std/listed.ts";
 import type { NetworkStep } from "../schema/networks.ts";
-import type { HostNetworksOptions } from "./host_networks.ts";
-import { olderHosts } from "./older_hosts.ts";
+import type { HostNetworksOptions } from "./options.ts";
+import { requireUpgraded } from "./older_hosts.ts";
 
 /** Has hosts take a step, by default all. Both results are by host UUID. */
 export type AskHosts = <T>(step: NetworkStep, schema: z.ZodType<T>, hosts?: readonly string[]) => Promise<
@@ -55,14 +54,8 @@ export class Rollout {
     return [...answers].flatMap(([host, { blocked }]) => blocked ? [[host, blocked] as const] : []);
   }
 
-  /** Refuses what a host of 0.3 would not enforce. */
-  requireUpgraded(what: string): void {
-    const older = olderHosts(this.o);
-    if (older.length === 0) return;
-    throw new VirtxError(
-      "conflict",
-      `Cannot use ${what} yet: upgrade ${listed(older.map(({ def }) => def.name))} first`,
-    );
+  requireUpgraded(what: string, capability?: string): void {
+    requireUpgraded(this.o, what, capability);
   }
 
   /**

@@ -15,6 +15,7 @@ import { NAME, parsed } from "../../../page/objects/values.ts";
 import { Matches, TagsField } from "../../../page/widgets/vms.tsx";
 import { rulesIn } from "./rule_row.ts";
 import { RulesField } from "./rule_rows.tsx";
+import { DISCONNECT } from "./disconnect.ts";
 
 export const ADD_FIREWALL: Offer = { label: "Add firewall group", may: "admin", run: () => edit() };
 
@@ -37,7 +38,7 @@ export function Firewalls(): JSX.Element {
           ["Outbound", (group) => chips(textsOf(allRules(group), "out", ruleText), "Everything")],
           ["VM tags", ({ tags }) => chips(tags, "None")],
         ]}
-        actions={[EXPLAIN, ADD_FIREWALL]}
+        actions={[EXPLAIN, DISCONNECT, ADD_FIREWALL]}
         rowActions={({ name }) => [
           { label: "Status", may: "viewer", run: () => setParameter("group", name) },
           { label: "Edit", may: "admin", run: () => edit(name) },

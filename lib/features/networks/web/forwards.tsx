@@ -11,6 +11,7 @@ import { Badge, VmLink } from "../../../page/parts/states.tsx";
 import { defaultName, listenerText, targetPorts } from "../model/forwards.ts";
 import { VmField } from "../../../page/widgets/vms.tsx";
 import { useAbsence } from "../../../page/live/absences.ts";
+import { macOf } from "../../../cli/definition/nets.ts";
 
 export const ADD_FORWARD: Offer = { label: "Add port forward", may: "operator", run: () => edit() };
 
@@ -47,7 +48,7 @@ export function Forwards(): JSX.Element {
             isDangerous: true,
             call: call("DELETE /port-forwards/{name}", { name }),
             words: ["network", "forward", "delete", name],
-            effects: ["The hosts accept no new connections for it."],
+            effects: ["The hosts accept no new connections for it, and its UDP flows end."],
             done: `Port forward ${name} was deleted.`,
           }),
           may: "operator",
@@ -71,6 +72,7 @@ async function edit(old?: string): Promise<void> {
       ports: now?.ports ?? "",
       listen: now?.listen ?? "",
       vm: now?.vm_name ?? "",
+      mac: "",
       target_port: `${now?.target_port || ""}`,
     },
     fields: () => [
@@ -83,7 +85,8 @@ async function edit(old?: string): Promise<void> {
         options: networks.map((name) => [name, name]),
       },
       !old && { key: "protocol", label: "Protocol", isHalf: true, options: [["tcp", "TCP"], ["udp", "UDP"]] },
-      !old && { key: "ports", label: "Port or range", isRequired: true, isHalf: true },
+      !old &&
+      { key: "ports", label: "Port or range", hint: "Or a list: 80,443", isRequired: true, isHalf: true },
       { key: "vm", label: "Target VM", widget: VmField, isRequired: true, isHalf: true },
       { key: "target_port", label: "Target port", placeholder: "The same", isHalf: true },
       !old &&
@@ -94,14 +97,23 @@ async function edit(old?: string): Promise<void> {
         isHalf: true,
         isAdvanced: true,
       },
+      {
+        key: "mac",
+        label: "MAC address of the NIC",
+        placeholder: now?.mac ?? "Automatic",
+        isHalf: true,
+        isAdvanced: true,
+      },
       !old && { key: "name", label: "Name", placeholder: "Automatic", isHalf: true, isAdvanced: true },
     ],
     plan(values) {
-      const { network, protocol, ports, listen } = values;
+      const { network, protocol, listen } = values;
+      const ports = values.ports.replace(/\s*,\s*/g, ",");
+      const mac = macOf(values.mac).toLowerCase() || undefined;
       const name = values.name || defaultName(values);
       const target_port = values.target_port ? countIn(values, "target_port") ?? 0 : 0;
       const vm = parsed(values, "vm", (ref) => uuidOf(ref, "VM")) ?? "";
-      const body = { network, protocol, ports, listen, target_port, vm };
+      const body = { network, protocol, ports, listen, target_port, vm, mac };
       const target = target_port || now?.target_port ? `${values.vm}:${target_port}` : values.vm;
       const options = flags({ listen: listen || undefined, name: values.name || undefined });
       return {
@@ -114,6 +126,7 @@ async function edit(old?: string): Promise<void> {
           "network",
           "forward",
           ...old ? ["update", name, target] : ["create", network, `${protocol}:${ports}`, target, ...options],
+          ...flags({ nic: mac }),
         ],
         effects: [
           `Every host forwards ${listenerText(values)} to ${values.vm}.`,

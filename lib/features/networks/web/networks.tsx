@@ -138,6 +138,7 @@ async function edit(old?: string): Promise<void> {
     firewall: now?.firewall ?? "",
     routed: now?.routed?.toSorted().join() ?? "",
     forward_ports: now?.forward_ports?.join(", ") ?? "",
+    nat_addresses: now?.nat_addresses?.join(", ") ?? "",
     nat: now?.nat ?? true,
     guard: now?.guard ?? true,
   };
@@ -166,6 +167,7 @@ async function edit(old?: string): Promise<void> {
         !old && { key: "subnet6", label: "IPv6 subnet", placeholder, isHalf: true },
         isOverlay && { key: "nat", label: "Reach the internet through NAT" },
         isOverlay && nat && { key: "reach", label: "Private subnets that NAT may reach", ...list },
+        isOverlay && nat && { key: "nat_addresses", label: "Source addresses for NAT", ...list },
         !isOverlay && { key: "gateways", label: "Gateways", ...list },
         isOverlay && { key: "routed", label: "Route without NAT", options: Object.entries(ROUTED), ...rare },
         isOverlay && nat && { key: "forward_ports", label: "Ports that operators may forward", ...list },
@@ -196,6 +198,7 @@ async function edit(old?: string): Promise<void> {
         (["gateways", "dns", "reach", "users", "routed", "forward_ports"] as const).map((key) =>
           parsed(edits, key, itemsOf)
         );
+      const nat_addresses = parsed(edits, "nat_addresses", itemsOf);
       const same = { vlan: countIn(edits, "vlan"), mtu: countIn(edits, "mtu"), subnet, subnet6, nat, guard };
       const body = {
         ...same,
@@ -209,6 +212,7 @@ async function edit(old?: string): Promise<void> {
         firewall,
         routed,
         forward_ports,
+        nat_addresses,
       };
       const words = flags({
         [v.driver === "vlan" ? "uplink" : "bridge"]: orNone(uplink),
@@ -221,6 +225,7 @@ async function edit(old?: string): Promise<void> {
         "firewall": orNone(firewall),
         "routed": orNone(routed),
         "forward-ports": orNone(forward_ports),
+        "nat-address": orNone(nat_addresses),
         "no-nat": nat === false,
         "no-guard": guard === false,
       });

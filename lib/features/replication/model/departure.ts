@@ -37,7 +37,10 @@ export function devicesOf(def: Vmdef): Pick<Departure, "disks" | "nets" | "bootO
  */
 export function omittedDevices(sent: Vmdef, arrived: Vmdef): readonly string[] {
   const disks = allDisks(sent).filter(({ id, path }) => path && !withId(allDisks(arrived), id)?.path);
-  const nets = sent.nets.filter(({ id, ip }) => ip && withId(arrived.nets, id)?.ip !== ip);
+  const nets = sent.nets.filter(({ id, ip, extra_ips = [] }) => {
+    const now = withId(arrived.nets, id);
+    return ip && now?.ip !== ip || extra_ips.some((one) => !now?.extra_ips?.includes(one));
+  });
   return [...disks, ...nets].flatMap(({ id }) => id ?? []);
 }
 

@@ -52,7 +52,7 @@ export function resolveEntry(entry: string, net: Net, { managed, has }: KnownNet
  * @param vlanid that of the VM
  */
 export function movedNet(net: Net, target: NetworkRef, vlanid: number, past: Past): Net {
-  const { ip, firewall, vlan, trunk, mtu, ...common } = { ...net, ...target };
+  const { ip, extra_ips, firewall, vlan, trunk, mtu, ...common } = { ...net, ...target };
   const recorded = withId(past.departure?.nets, net.id);
   const former = recorded && isSameNetwork(recorded, target) ? recorded : undefined;
   const wasManaged = networkOf(net) !== undefined;
@@ -66,9 +66,18 @@ export function movedNet(net: Net, target: NetworkRef, vlanid: number, past: Pas
     ...given({
       vlan: vlanid === 0 ? undefined : 0,
       ip: former?.ip && wasOmitted(past, net) ? former.ip : ip,
+      extra_ips: former?.extra_ips && wasOmitted(past, net) ? former.extra_ips : extra_ips,
       firewall: hasKeptGroups ? firewall : firewall ?? former?.firewall,
     }),
   };
+}
+
+/** An unmapped NIC. A cluster of 0.4.0, which reports no omissions, has dropped its extra addresses. */
+export function unmovedNet(net: Net, { departure, omitted }: Past): Net {
+  const former = withId(departure?.nets, net.id);
+  return !omitted && former?.extra_ips && isSameNetwork(former, net)
+    ? { extra_ips: former.extra_ips, ...net }
+    : net;
 }
 
 /**
@@ -89,7 +98,8 @@ export function reverseMap(
     const entry = entryFor(former, net, arrived);
     // Equal names may stand for different subnets, and only a mapped NIC may change its address.
     const isRight = entry === undefined
-      ? isSameNetwork(net, origin) && net.ip === origin.ip
+      ? isSameNetwork(net, origin) && net.ip === origin.ip &&
+        net.extra_ips?.join() === origin.extra_ips?.join()
       : leadsTo(entry, net, origin);
     if (isRight) return [];
     const needsOwnEntry = mapped(former, net.mac) !== undefined ||

@@ -1,14 +1,12 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
-import { agentPaths } from "../../../../lib/model/network_agent.ts";
-import { exists } from "../../../../scripts/files.ts";
-import { HostProcess } from "../../../../scripts/lab/host_process.ts";
 import { until } from "../../../../scripts/lab/until.ts";
 import { dependentSteps } from "../../../support/dependent_steps.ts";
 import { paths } from "../../../support/network/paths.ts";
 import { CliHost } from "../../support/cli_host.ts";
 import { LabCluster } from "../../support/lab_cluster.ts";
 import { NamespaceGuests } from "../../support/namespace_guests.ts";
+import { startNetworkAgent } from "../../support/network_agent.ts";
 import { TestLab } from "../../support/test_lab.ts";
 
 const PATIENCE_MS = 120_000;
@@ -20,11 +18,7 @@ Deno.test("a managed network connects guests on two hosts, and a firewall group 
   await using lab = await TestLab.up({ hosts: 2 });
   await using cluster = await LabCluster.start(lab);
   await using agents = new AsyncDisposableStack();
-  for (const host of lab.lab.hosts) {
-    agents.use(await HostProcess.spawn(host, ["virtxd", "--network-agent"], { log: "agent" }));
-    const socket = await host.path(agentPaths().socket);
-    await until(`the agent of ${host.name}`, async () => await exists(socket) || undefined, PATIENCE_MS);
-  }
+  for (const host of lab.lab.hosts) agents.use(await startNetworkAgent(host));
   const desk = await CliHost.set(cluster, 1);
   const guests = new NamespaceGuests();
   /** Runs a command that warns of each host where its change is not in force. */

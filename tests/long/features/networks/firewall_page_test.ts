@@ -48,6 +48,16 @@ Deno.test("the web UI shows the firewall that is in force, and publishes a port"
     await ui.look("forwards");
   });
 
+  await ui.job("blocked connections", "/ui/networks/firewall", async () => {
+    assert.deepEqual(await ui.does("End blocked connections", {}), ["firewall", "disconnect"]);
+    await sees(page, /Ended 0 connections/);
+  });
+
+  await ui.job("a NAT address", "/ui/networks", async () => {
+    await ui.does("Edit lan", { "Source addresses for NAT": cli.host.address });
+    await cli.shows("nft list ruleset", RegExp(`snat ip to ${cli.host.address}`));
+  });
+
   await ui.job("an explanation", "/ui/networks/firewall", async () => {
     await ui.does("Explain a connection", {
       Source: "192.0.2.7",

@@ -13,7 +13,7 @@ const CD = { device: DiskDevice.cdrom, bus: DiskBus.sata };
 /** The text fields of a definition that cannot name stored data. */
 const PLAIN_SETTING = new RegExp(
   "^vmdef\\.(name|description|genid|machine|cpudef\\.model|cpu_pin|cpu_features|(osdisk|disks)\\.serial|" +
-    "boot_order|(osdisk|disks|nets)\\.(id|label)|nets\\.(name|mac|ip|firewall)|custom\\.(name|value)|smbios\\.\\w+|" +
+    "boot_order|(osdisk|disks|nets)\\.(id|label)|nets\\.(name|mac|ip|extra_ips|firewall)|custom\\.(name|value)|smbios\\.\\w+|" +
     "cloud_init\\.(user|ssh_keys|packages|address|gateway|dns|extra_addresses|extra_gateway))$",
 );
 
@@ -32,7 +32,7 @@ const UNCHECKED: Readonly<Record<string, RegExp>> = {
   "a route that no scoped token may call": /^StorageFiles (host|kind|search)$/,
   "a port of the VM in the path": /^VmTunnel port$/,
   "a VM in the scope, and a network and ports that are given to the token":
-    /^PortForward(Create|Set) (ports|listen|network|vm)$/,
+    /^PortForward(Create|Set) (ports|listen|network|vm|mac)$/,
   "a request that is checked by itself": /^VmBatch items\.(uuid|host)$/,
   "a position among the changes of a batch": /^BatchGet since$/,
   "a pool, in which each VM has its own directory": /^(VmBackup|VmRestore|BackupRestore) pool$/,

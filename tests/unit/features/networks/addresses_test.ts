@@ -6,6 +6,9 @@ import type { ManagedNic } from "../../../../lib/wire/nics.ts";
 import { localTree } from "../../../support/local_tree.ts";
 import { network } from "../../../support/network/wired_hosts.ts";
 import { TempDir } from "../../../support/temp_dir.ts";
+import { cloudInitDocuments } from "../../../../lib/model/definition/cloud_init_documents.ts";
+import { normaliseVmdef } from "../../../../lib/model/definition/normalise.ts";
+import { NetType } from "../../../../lib/model/enums.ts";
 
 function nic(n: number, ip?: string): ManagedNic {
   return { network: "lan", mac: `52:54:00:00:00:${10 + n}`, ip, firewall: [] };
@@ -67,4 +70,39 @@ Deno.test("no guest gets the address of a host", async () => {
   for (const change of [{ range: "10.2.0.8-10.2.0.99" }, { subnet: "" }]) {
     assert.equal(takenAddress({ ...lan, ...change }, facts), undefined);
   }
+});
+
+Deno.test("a NIC's first and extra addresses can change places, and cloud-init gets only free ones", async () => {
+  await using dir = await TempDir.create();
+  const lan = network("lan", { subnet: "10.1.0.0/24", subnet6: "fd01::/64" });
+  const addresses = host(dir);
+  const claim = async (vm: string, wanted: ManagedNic): Promise<string> => {
+    await addresses.claim(lan, vm, wanted);
+    return addresses.of(lan).filter((one) => one.vm === vm)
+      .map(({ index, extraOf }) => index + (extraOf ? "+" : "")).sort().join(" ");
+  };
+  assert.equal(await claim("a", { ...nic(1), extra_ips: ["10.1.0.2"] }), "2+ 3");
+  assert.equal(await claim("a", { ...nic(1, "10.1.0.2"), extra_ips: ["10.1.0.3"] }), "2 3+");
+  assert.equal(await claim("b", { ...nic(2), guest_ips: ["10.1.0.3", "fd01::7", "192.0.2.1"] }), "4 7+");
+  await assert.rejects(claim("b", { ...nic(2), extra_ips: ["10.1.0.3"] }), /belongs to VM a/);
+  assert.equal(await claim("a", nic(1)), "2");
+  assert.equal(await claim("b", { ...nic(2), extra_ips: ["10.1.0.3"] }), "3+ 4");
+});
+
+Deno.test("cloud-init adds the extra addresses to those from DHCP, as a new instance", () => {
+  const { mac } = nic(1);
+  const net = { name: "vtx.lan", nettype: NetType.bridge, mac };
+  const [plain, extended] = [net, { ...net, extra_ips: ["10.1.0.9"] }].map((one) =>
+    cloudInitDocuments(
+      "uuid",
+      normaliseVmdef({ name: "a", nets: [one], cloud_init: { user: "ada" } }),
+      undefined,
+      [
+        { mac, addresses: ["10.1.0.2/24"], hasDhcp: true, gateways: [], dns: [], mtu: 1_450 },
+      ],
+    )
+  );
+  const { dhcp4, addresses } = JSON.parse(extended?.get("ci-networkconfig") ?? "").ethernets.eth0;
+  assert.deepEqual({ dhcp4, addresses }, { dhcp4: true, addresses: ["10.1.0.9/24"] });
+  assert.notEqual(extended?.get("ci-metadata"), plain?.get("ci-metadata"));
 });

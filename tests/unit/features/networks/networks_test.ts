@@ -137,16 +137,25 @@ Deno.test("managed networks on one host, with the real agent", { ignore: Deno.ui
       await refused(`${CREATE} blue --net ${net}`, /not given to/, blue);
     }
     await virtx("network update lan --user blue --range 198.51.100.2-198.51.100.99");
-    for (const flags of ["lan,ip=198.51.100.200", "lan --address 198.51.100.200/24"]) {
+    for (
+      const flags of [
+        "lan,ip=198.51.100.200",
+        "lan,extra-ips=198.51.100.200",
+        "lan --address 198.51.100.98/24 --address 198.51.100.200/24",
+        "lan --address 198.51.100.200/24",
+      ]
+    ) {
       await refused(`${CREATE} blue --net ${flags}`, /outside the range/, blue);
     }
     await virtx(`${CREATE} blue --net lan,ip=198.51.100.99`, blue);
+    await refused("firewall disconnect", /admin/, blue);
     const forward = "network forward create lan";
     await refused(`${forward} tcp:20443 blue`, /offers operators no ports/, blue);
     await virtx("network update lan --forward-ports 20000-20999");
     await virtx(`${forward} tcp:20001 web`);
     await virtx(`${forward} tcp:20443 blue:443`, blue);
     await refused(`${forward} tcp:20999-21000 blue`, /only the ports 20000-20999/, blue);
+    await refused(`${forward} tcp:20999,21000 blue`, /only the ports 20000-20999/, blue);
     await refused(`${forward} tcp:20002 blue --listen 192.0.2.1`, /needs the role admin/, blue);
     for (const line of ["create lan tcp:20002 web", "update tcp-20001 blue", "delete tcp-20001"]) {
       await refused(`network forward ${line}`, /not allowed/, blue);
@@ -231,6 +240,110 @@ Deno.test("managed networks on one host, with the real agent", { ignore: Deno.ui
     using service = Deno.listen({ port: 0 });
     await refused(`${forward} tcp:${service.addr.port} web`, /a service of \S+ uses|for migrations/);
     await virtx("network forward delete tcp-20080-20089");
+  });
+
+  await step("a NIC has several addresses, which no other VM gets", async () => {
+    const statics = ["198.51.100.60", "198.51.100.61", "192.0.2.7"].map((ip) => `--address ${ip}/24`).join(
+      " ",
+    );
+    const nic = "mac=52:54:00:00:00:60";
+    assert.match(
+      await virtx(`${CREATE} many --net lan,${nic},extra-ips=198.51.100.62 ${statics}`),
+      /drops\s+192.0.2.7/,
+    );
+    await shows(rules, /ip saddr { 198.51.100.60, 198.51.100.61, 198.51.100.62 } accept/);
+    assert.match(await virtx("firewall explain web 198.51.100.62 icmp"), /many has no firewall group/);
+    for (
+      const flags of [
+        ",ip=198.51.100.61",
+        ",extra-ips=198.51.100.62",
+        " --address 198.51.100.70/24 --address 198.51.100.62/24",
+      ]
+    ) {
+      await refused(`${CREATE} new --net lan${flags}`, /belongs to VM "many"/);
+    }
+    await refused(`${CREATE} new --net lan,extra-ips=198.51.100.1`, /not an address for guests/);
+    await refused(`${CREATE} new --net bridge=br0,extra-ips=198.51.100.70`, /needs a managed network/);
+    await virtx(`vm update many --net ${nic},extra-ips=198.51.100.63`);
+    await shows(rules, /100.61, 198.51.100.63 } accept/);
+    for (
+      const line of [
+        "vm clone many few",
+        "vm delete many --storage --yes",
+        "trash restore many",
+      ]
+    ) await virtx(line);
+    await shows(rules, /100.61, 198.51.100.63 } accept/);
+    assert.match(await virtx("vm export many"), /extra_ips:\W+198.51.100.63/);
+    assert.doesNotMatch(await virtx("vm export few"), /extra_ips/);
+    await virtx("vm delete many few --yes");
+  });
+
+  await step("apply moves an extra address between running VMs", async () => {
+    const file = host.root.at("service.json");
+    for (const owner of ["right", "left"]) {
+      const vms = ["left", "right"].map((name) => ({
+        name,
+        state: "running",
+        memory: "64MiB",
+        disks: [{ size: "1MiB" }],
+        nets: [{ managed: "lan", ...name === owner && { extra_ips: ["198.51.100.80"] } }],
+      }));
+      await Deno.writeTextFile(file, JSON.stringify(vms));
+      await virtx(`apply ${file}`);
+      await shows(() => virtx("network get lan"), RegExp(`${owner} .*100.80\\b`));
+    }
+    for (const line of ["vm kill left right --yes", "vm delete left right --yes"]) await virtx(line);
+  });
+
+  await step("a forward with a list of ports stays with its NIC", async () => {
+    const [first, second] = ["52:54:00:00:00:90", "52:54:00:00:00:40"];
+    const file = host.root.at("forward.json");
+    const forward = { kind: "port-forward", name: "two", network: "lan", ports: "20080,20443", vm: "two" };
+    await Deno.writeTextFile(file, JSON.stringify(forward));
+    await virtx(`${CREATE} two --net lan,mac=${first},ip=198.51.100.90,extra-ips=198.51.100.30`);
+    await virtx(`apply ${file}`);
+    await shows(rules, /dport 20080 dnat ip to 198.51.100.90[^]*dport 20443 dnat ip to 198.51.100.90/);
+    await refused("network forward create lan tcp:20001,20443 web", /"two" already has/);
+    await refused("network forward create lan tcp:20001,20002 web:80", /must keep its port numbers/);
+    await refused("network forward create lan tcp:20001,20000-20002 web", /overlaps another entry/);
+    await refused("network forward create lan tcp:20001, web", /must be a port/);
+    await virtx(`vm update two --net lan,mac=${second},ip=198.51.100.40`);
+    await shows(() => virtx("network get lan"), /two .*100.40\b/);
+    assert.match(await virtx(`apply ${file}`), /1 unchanged/);
+    await virtx("network forward update two two");
+    assert.match(await virtx("network forward get two"), /100.90\b/);
+    await refused(`network forward update two web --nic ${second}`, /web has no NIC 52:/);
+    await virtx(`network forward update two two --nic ${second}`);
+    assert.match(await rules(), /dport 20443 dnat ip to 198.51.100.40/);
+    await virtx(`vm update two --remove-net ${second}`);
+    await shows(() => virtx("network forward get two"), /none: no NIC/);
+    await Deno.writeTextFile(file, JSON.stringify({ ...forward, vm: "web" }));
+    await virtx(`apply ${file}`);
+    assert.match(await virtx("network forward get two"), /100.2\b/);
+    for (const line of ["network forward delete two", "vm delete two --yes"]) await virtx(line);
+  });
+
+  await step("dead rules, blocked forwards and absent NAT addresses get warnings", async () => {
+    assert.match(
+      await virtx("firewall update web --in drop:any"),
+      /tcp:443 can never match: drop:any outranks it/,
+    );
+    assert.match(
+      await virtx("network forward create lan tcp:20443 web:443"),
+      /blocks tcp:443 by rule drop:any/,
+    );
+    assert.match(
+      await virtx("firewall create more --in icmp --tag role=web"),
+      /of group web outranks it on VMs/,
+    );
+    await virtx("firewall update more --remove-tag role=web");
+    assert.doesNotMatch(await virtx("firewall update web --remove-in drop:any"), /Warning/);
+    await virtx("network forward delete tcp-20443");
+    assert.equal(await virtx("firewall disconnect"), "Ended 0 connections\n");
+    await refused("network update lan --nat-address 127.0.0.1", /cannot be a NAT address/);
+    assert.match(await virtx("network update lan --nat-address 203.0.113.7"), /no IPv4 NAT address is on/);
+    await virtx("network update lan --nat-address none");
   });
 
   await step("apply creates and prunes objects that name each other", async () => {

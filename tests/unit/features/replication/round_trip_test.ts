@@ -14,6 +14,7 @@ import {
   overridden,
   resolveEntry,
   reverseMap,
+  unmovedNet,
 } from "../../../../lib/features/replication/model/network_map.ts";
 import { NetModel, NetType } from "../../../../lib/model/enums.ts";
 import type { Net, Vmdef } from "../../../../lib/model/vm.ts";
@@ -62,7 +63,7 @@ Deno.test("round trip: random NICs return unchanged through random maps, and so 
       nic(
         n,
         pick<Partial<Net>>(
-          { ip: `10.0.0.${n}`, firewall: ["ssh"] },
+          { ip: `10.0.0.${n}`, extra_ips: [`10.0.1.${n}`], firewall: ["ssh"] },
           { name: "vtx.dr" },
           { name: "br0", vlan: 7, mtu: 9_000 },
           { name: "br1", trunk: [2, 3] },
@@ -100,4 +101,11 @@ Deno.test("round trip: the boot order stays with its disks while one is left out
   assert.deepEqual(arrivingBootOrder(away, home, departureOf(home)), home.boot_order);
   const changed = { ...away, boot_order: ["disk1", "disk0"] };
   assert.deepEqual(arrivingBootOrder(changed, home, departureOf(home)), ["disk2", "disk0"]);
+});
+
+Deno.test("round trip: extra addresses return if 0.4.0 has dropped them, but not if a user has", () => {
+  const sent = nic(1, { extra_ips: ["10.0.1.1"] });
+  const departure = departureOf({ nets: [sent] });
+  assert.deepEqual(unmovedNet(nic(1, {}), { departure, omitted: undefined }), sent);
+  assert.deepEqual(unmovedNet(nic(1, {}), { departure, omitted: [] }), nic(1, {}));
 });

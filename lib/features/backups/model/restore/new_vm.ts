@@ -99,8 +99,15 @@ export async function fittedToHost(
 
 function forCopy(net: Net, originals: readonly Net[]): Net {
   const original = originals.find(({ mac }) => mac === net.mac);
-  const { ip, ...others } = net;
-  return original ? { ...ip === original.ip ? others : net, mac: "" } : net;
+  if (!original) return net;
+  const { ip, extra_ips = [], ...others } = net;
+  const extras = extra_ips.filter((one) => !original.extra_ips?.includes(one));
+  return {
+    ...others,
+    ...ip && ip !== original.ip && { ip },
+    ...extras.length > 0 && { extra_ips: extras },
+    mac: "",
+  };
 }
 
 /** Ejects or detaches the CDs and shared disks with these paths. */

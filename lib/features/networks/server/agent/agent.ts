@@ -12,7 +12,7 @@ import { KeyedMutex } from "../../../../std/mutex.ts";
 import { regularly } from "../../../../std/regularly.ts";
 import { type NetworkStep, NetworkStepSchema } from "../../schema/networks.ts";
 import { AGENT_SERVICE, agentPaths } from "../../../../model/network_agent.ts";
-import { linkNamed } from "../facts.ts";
+import { addressesOf, linkNamed } from "../facts.ts";
 import {
   type Enforced,
   isPlanOfOlderDaemon,
@@ -26,6 +26,7 @@ import { tapsAtRisk } from "./rules/downgrade.ts";
 import { PacketLog } from "./packet_log.ts";
 import { encodePlan, PlanDecoder } from "../plan_format.ts";
 import { peersOf } from "../../model/rules.ts";
+import type { HostConnections } from "../../schema/reports.ts";
 
 const REPAIR_MS = 10_000, PROBE_MS = 300_000;
 
@@ -55,6 +56,9 @@ class Agent {
       const text = await request.text();
       if (request.method === "POST") {
         const step = NetworkStepSchema.parse(JSON.parse(text));
+        if (step.step === "blocked" || step.step === "disconnect") {
+          return Response.json(await this.#blocked(step));
+        }
         return Response.json(await (step.step === "enforced" ? this.#enforced(step) : this.#probe(step)));
       }
       // An unchanged plan is the usual case at a VM's start, and does not wait for a repair.
@@ -88,7 +92,15 @@ class Agent {
   async #verifyRules(): Promise<void> {
     const { tables, plan, devices } = this.plane;
     if (!this.#wanted) throw new VirtxError("conflict", "the network agent has no plan yet");
-    if (tables.mayHaveDrifted) await tables.enforce(plan, devices.read().routes);
+    if (tables.mayHaveDrifted) await this.plane.enforce(plan, devices.read());
+  }
+
+  #blocked({ step }: NetworkStep): Promise<HostConnections> {
+    return this.#turns.run("", async () => {
+      await this.#verifyRules();
+      const { plan, connections, devices } = this.plane;
+      return connections.blocked(plan, addressesOf(devices.read()), step === "disconnect");
+    });
   }
 
   /** What the kernel has for a VM, or else for all. */
@@ -96,7 +108,7 @@ class Agent {
     return this.#turns.run("", async () => {
       await this.#verifyRules();
       const { plan, tables, devices } = this.plane;
-      const { links, routes } = devices.read();
+      const facts = devices.read();
       const ports = plan.ports.filter((port) => !vm || (port.vm ?? vm) === vm);
       const groups = plan.groups.filter(({ name }) => ports.some((port) => port.groups.includes(name)));
       const named = peersOf(groups);
@@ -105,11 +117,11 @@ class Agent {
       );
       const networks = plan.networks.map((network) => ({ ...network, names: [], published: [] }));
       return {
-        plan: { ...plan, networks, ports, groups, peers, undecided: [] },
+        plan: { ...plan, networks, ports, groups, peers, undecided: [], retired: [] },
         counters: Object.fromEntries(groups.length > 0 ? await tables.counters() : []),
         log: vm ? ports.flatMap((port) => this.packets.of(port)).sort((a, b) => a.ts - b.ts) : [],
-        routes,
-        addresses: links.flatMap(({ addr_info }) => addr_info.flatMap(({ local }) => local ?? [])),
+        routes: facts.routes,
+        addresses: addressesOf(facts),
         translatesFirst: tables.tracking === "br_netfilter",
       };
     });

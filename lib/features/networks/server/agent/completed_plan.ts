@@ -3,6 +3,11 @@ import { tapOf } from "../../../../domain_xml/managed_nics.ts";
 import { peersOf } from "../../model/rules.ts";
 import type { Facts } from "../facts.ts";
 import type { Plan, Port } from "../plan.ts";
+import { translationKey } from "./translations.ts";
+
+const RETIRED_MAX = 1_000;
+/** Longer than the kernel keeps an idle UDP flow. */
+const CLOSED_MS = 300_000;
 
 /** Adds what running guests still need of the old plan, and what virtxd does not know at the moment. */
 export function completed(plan: Plan, old: Plan, { links }: Facts): Plan {
@@ -30,6 +35,7 @@ export function completed(plan: Plan, old: Plan, { links }: Facts): Plan {
   ];
   return {
     ...plan,
+    retired: retiredForwards(plan, old),
     peers: Object.fromEntries(peers),
     hosts: Object.fromEntries(hosts.map((host) => [host, plan.hosts[host] ?? old.hosts[host] ?? null])),
     networks: [
@@ -42,4 +48,16 @@ export function completed(plan: Plan, old: Plan, { links }: Facts): Plan {
     groups: [...plan.groups, ...keptGroups],
     ports: [...plan.ports, ...kept.map((port) => ({ ...port, isNew: false }))],
   };
+}
+
+function retiredForwards({ networks, forwards = [] }: Plan, old: Plan): Plan["retired"] {
+  const current = new Set(forwards.map(translationKey));
+  const names = new Set(networks.map(({ name }) => name));
+  const now = Date.now();
+  return [
+    ...(old.retired ?? []).map(({ closedUntil = 0, ...one }) =>
+      closedUntil > now ? { ...one, closedUntil } : one
+    ),
+    ...(old.forwards ?? []).map((one) => ({ ...one, closedUntil: now + CLOSED_MS })),
+  ].filter((one) => names.has(one.network) && !current.has(translationKey(one))).slice(-RETIRED_MAX);
 }

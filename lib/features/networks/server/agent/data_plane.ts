@@ -3,7 +3,7 @@ import { errorMessage } from "../../../../model/error.ts";
 import { bridgeOf } from "../../../../model/network.ts";
 import { isSameData } from "../../../../std/json.ts";
 import { hasRouter } from "../../model/addresses.ts";
-import { type Facts, factsByNetwork, foreignDevice, linkNamed, misfit } from "../facts.ts";
+import { addressesOf, type Facts, factsByNetwork, foreignDevice, linkNamed, misfit } from "../facts.ts";
 import { HostDevices, type Neighbour } from "../host_devices.ts";
 import {
   activeNetworks,
@@ -19,6 +19,7 @@ import { deviceCommands, floodCommands, neighbourCommands, removals } from "./de
 import { Dnsmasq, dnsmasqConfig, whyNoDns } from "./dnsmasq.ts";
 import { enableForwarding } from "./forwarding.ts";
 import { Tables } from "./tables.ts";
+import { Connections } from "./connections.ts";
 
 /** Without a notification, only a VXLAN device's destinations can drift. Few repairs look for that. */
 const FULL_REPAIR_EVERY = 6;
@@ -38,6 +39,7 @@ interface Pass {
 export class DataPlane implements AsyncDisposable {
   readonly devices: HostDevices = new HostDevices();
   readonly tables: Tables;
+  readonly connections: Connections;
   readonly #servers = new Map<string, Dnsmasq>();
   /** The networks that work, with what they were set up from. */
   #working = new Map<string, { readonly network: Network; readonly ports: string }>();
@@ -54,10 +56,21 @@ export class DataPlane implements AsyncDisposable {
     public plan: Plan = EMPTY_PLAN,
   ) {
     this.tables = new Tables(`${paths.run}/rules.nft`, (what) => this.#noteRepair(what));
+    this.connections = new Connections(this.tables);
   }
 
   get notes(): AgentNotes {
-    return { ...this.tables.hostFirewall, repaired: this.#repaired };
+    return {
+      ...this.tables.hostFirewall,
+      repaired: this.#repaired,
+      staleConnections: this.connections.failure ?? "",
+    };
+  }
+
+  /** Puts a plan's rules in force, also for open UDP flows. @throws VirtxError */
+  async enforce(plan: Plan, facts: Facts): Promise<void> {
+    await this.tables.enforce(plan, facts);
+    this.connections.follow(plan, addressesOf(facts));
   }
 
   /**
@@ -69,7 +82,8 @@ export class DataPlane implements AsyncDisposable {
     const isFull = isRepair && (++this.#repairs % FULL_REPAIR_EVERY === 0 || !this.devices.isQuiet);
     let facts = this.devices.read(isFull);
     // At rest, only dnsmasq and the forwarding need a look.
-    const isAtRest = wanted === this.#source?.wanted && facts === this.#source.facts;
+    const isAtRest = wanted === this.#source?.wanted && facts === this.#source.facts &&
+      !this.connections.failure;
     if (isAtRest && !this.tables.mayHaveDrifted) return await this.#connectAll(facts, isRepair);
     this.#source = undefined;
     const plan = completed(wanted, this.plan, facts);
@@ -86,7 +100,7 @@ export class DataPlane implements AsyncDisposable {
     }
     // No device may exist without its rules.
     if (await this.#batch("ip", removals({ ...plan, networks }, facts))) facts = this.devices.read();
-    await this.tables.enforce(plan, facts.routes);
+    await this.enforce(plan, facts);
     this.plan = plan;
     this.#source = { wanted, facts };
     return await this.#connectAll(this.devices.read(), isRepair);

@@ -4,7 +4,7 @@ import { errorMessage } from "../../../../model/error.ts";
 import { bridgeOf } from "../../../../model/network.ts";
 import { gatewayMac, subnetsOf } from "../../model/addresses.ts";
 import { actionOf, allRules, ruleText } from "../../model/rules.ts";
-import { DIRECTIONS, PROTOCOL_NUMBERS, PROTOCOLS } from "../../schema/rule_terms.ts";
+import { DIRECTIONS, protocolName } from "../../schema/rule_terms.ts";
 import type { LogEntry } from "../../schema/reports.ts";
 import { linkNamed } from "../facts.ts";
 import { attribute, encodeAttribute, Netlink, stringOf } from "../kernel/netlink.ts";
@@ -115,8 +115,7 @@ export class PacketLog implements AsyncDisposable {
       ts: Date.now(),
       mac: port.mac,
       ...cause,
-      protocol: PROTOCOLS.find((name) => PROTOCOL_NUMBERS[name].some((one) => one === packet.protocol)) ??
-        `${packet.protocol}`,
+      protocol: protocolName(packet.protocol),
       source: addressText(packet.source),
       destination: addressText(packet.destination),
       port: packet.port,

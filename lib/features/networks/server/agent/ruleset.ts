@@ -12,19 +12,21 @@ export const TABLES = ["bridge virtxd", "inet virtxd"] as const;
  * The input for `nft -f` that replaces both tables in one transaction.
  * @param routes the host's own
  * @param tracking undefined if no rule needs it
+ * @param addresses the host's own
  */
 export function ruleset(
   plan: Plan,
   routes: readonly string[],
   tracking: Tracking | undefined,
   closesStrays: boolean,
+  addresses: readonly string[] = [],
 ): string {
   const replaced = isPlanOfOlderDaemon(plan) ? TABLES : [...TABLES, DOWNGRADE_TABLE];
   const lines = replaced.flatMap((table) => [`table ${table}`, `delete table ${table}`]);
   if (plan.networks.length > 0) {
     const relay = relayRules(plan, tracking);
     lines.push(block(`table ${TABLES[0]}`, guestChains(plan, relay, tracking, closesStrays)));
-    lines.push(block(`table ${TABLES[1]}`, hostChains(plan, relay, routes, tracking)));
+    lines.push(block(`table ${TABLES[1]}`, hostChains(plan, relay, routes, tracking, addresses)));
   }
   return lines.join("\n") + "\n";
 }

@@ -9,6 +9,7 @@ import { downgradeRuleset } from "./rules/downgrade.ts";
 import { strayRule } from "./rules/guests.ts";
 import type { Tracking } from "./rules/syntax.ts";
 import { ruleset, TABLES } from "./ruleset.ts";
+import { addressesOf, type Facts } from "../facts.ts";
 
 const NFT_MSG_GETGEN = 10 << 8 | 16;
 const NFTA_GEN_ID = 1;
@@ -20,6 +21,9 @@ const BRIDGE_CALLS = "net.bridge.bridge-nf-call-iptables";
 /** Our nftables tables. Calls must not overlap. */
 export class Tables implements Disposable {
   tracking: Tracking | undefined;
+  /** How often the rules were loaded, and how often because of drift. */
+  loads = 0;
+  repairs = 0;
   hostFirewall: Omit<AgentNotes, "repaired"> = { blockers: [], blocksBridges: false };
   readonly #netlink = new Netlink("netfilter");
   #closesStrays = false;
@@ -38,7 +42,7 @@ export class Tables implements Disposable {
   }
 
   /** Loads a plan's rules, unless they are in force. @throws VirtxError */
-  async enforce(plan: Plan, routes: readonly string[]): Promise<void> {
+  async enforce(plan: Plan, facts: Facts): Promise<void> {
     const needsTracking = plan.ports.some(({ groups }) => groups.length > 0) ||
       plan.networks.some(({ published }) => published?.length);
     if (needsTracking) this.tracking ??= await findTracking();
@@ -46,7 +50,7 @@ export class Tables implements Disposable {
     this.#closesStrays ||= await supports(strayRule("i"));
     // Bridges keep calling br_netfilter once they do, and then still need their zones.
     const tracking = needsTracking || this.tracking === "br_netfilter" ? this.tracking : undefined;
-    const wanted = ruleset(plan, routes, tracking, this.#closesStrays);
+    const wanted = ruleset(plan, facts.routes, tracking, this.#closesStrays, addressesOf(facts));
     const before = this.#generation();
     const isTouched = before !== this.#verified;
     const isFirst = !this.#listed.includes(TABLES[0]);
@@ -55,7 +59,11 @@ export class Tables implements Disposable {
     if (!mustLoad && !isTouched) return;
     const hasTables = plan.networks.length > 0;
     const generation = mustLoad ? await this.#load(wanted, hasTables) : before;
-    if (hasDrifted) this.onRepair("the nftables rules");
+    if (mustLoad) this.loads++;
+    if (hasDrifted) {
+      this.repairs++;
+      this.onRepair("the nftables rules");
+    }
     if (isTouched || isFirst || generation !== before + 1) await this.#findHostFirewall(hasTables);
     this.#verified = generation;
   }

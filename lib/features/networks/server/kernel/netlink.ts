@@ -17,6 +17,12 @@ export interface Message {
   readonly body: Buffer;
 }
 
+export class NetlinkError extends VirtxError {
+  constructor(type: number, readonly errno: number) {
+    super("conflict", `netlink request ${type} failed with errno ${errno}`);
+  }
+}
+
 export class Netlink extends RawSocket {
   /** @param groups the bits of the multicast groups to listen to */
   constructor(protocol: keyof typeof PROTOCOLS, groups: number = 0) {
@@ -25,20 +31,24 @@ export class Netlink extends RawSocket {
 
   /** Returns the answers, which the kernel produces within our own calls. @throws VirtxError conflict */
   request(type: number, body: Uint8Array, flags: number = FLAGS.ack): readonly Message[] {
+    return [...this.answers(type, body, flags)];
+  }
+
+  /** The same one by one, by default for a dump. Read them all before the next request. */
+  *answers(type: number, body: Uint8Array, flags: number = FLAGS.dump): Generator<Message> {
     const request = Buffer.concat([Buffer.alloc(HEADER_BYTES), body]);
     request.writeUInt32LE(request.length, 0);
     request.writeUInt16LE(type, 4);
     request.writeUInt16LE(FLAGS.request | flags, 6);
     this.send(request);
-    const answers: Message[] = [];
     for (let batch = this.messages(); batch; batch = this.messages()) {
       for (const message of batch) {
         if (message.type === NLMSG_ERROR || message.type === NLMSG_DONE) {
           const errno = -message.body.readInt32LE(0);
-          if (errno <= 0) return answers;
-          throw new VirtxError("conflict", `netlink request ${type} failed with errno ${errno}`);
+          if (errno <= 0) return;
+          throw new NetlinkError(type, errno);
         }
-        answers.push(message);
+        yield message;
       }
     }
     throw new VirtxError("conflict", `netlink request ${type} got no answer`);
@@ -81,7 +91,7 @@ export function attribute(bytes: Buffer | undefined, type: number, start: number
   return undefined;
 }
 
-export function encodeAttribute(type: number, value: readonly number[]): Buffer {
+export function encodeAttribute(type: number, value: ArrayLike<number>): Buffer {
   const bytes = Buffer.alloc(aligned(4 + value.length));
   bytes.writeUInt16LE(4 + value.length, 0);
   bytes.writeUInt16LE(type, 2);

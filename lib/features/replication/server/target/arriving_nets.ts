@@ -6,7 +6,7 @@ import { NetType } from "../../../../model/enums.ts";
 import { networkOf } from "../../../../model/network.ts";
 import type { Net, Vmdef } from "../../../../model/vm.ts";
 import type { Departure, Past } from "../../model/departure.ts";
-import { entryFor, type KnownNetworks, movedNet, resolveEntry } from "../../model/network_map.ts";
+import { entryFor, type KnownNetworks, movedNet, resolveEntry, unmovedNet } from "../../model/network_map.ts";
 import type { Settings } from "../../model/settings.ts";
 import type { Site } from "../common/site.ts";
 import { readSourceFacts } from "../common/source_facts.ts";
@@ -25,15 +25,19 @@ export async function arrivingNets(
     const entry = entryFor(map, net, sent.nets);
     if (entry === undefined) {
       if (isKeptNet(net)) warnings.push(`the NIC on ${net.name} is left out; --net maps it`);
-      else nets.push(net);
+      else nets.push(unmovedNet(net, past));
       continue;
     }
     known ??= await knownNetworks(site);
-    const { ip, ...moved } = movedNet(net, resolveEntry(entry, net, known), sent.vlanid, past);
+    const { ip, extra_ips, ...moved } = movedNet(net, resolveEntry(entry, net, known), sent.vlanid, past);
     const isUsable = ip !== undefined && await canHaveAddress(site, vm, sent, { ...moved, ip });
-    nets.push(isUsable ? { ...moved, ip } : moved);
-    const lost = isUsable ? undefined : ip ?? net.ip;
-    if (lost) {
+    const extras: string[] = [];
+    for (const extra of extra_ips ?? []) {
+      if (await canHaveAddress(site, vm, sent, { ...moved, extra_ips: [extra] })) extras.push(extra);
+    }
+    nets.push({ ...moved, ...isUsable && { ip }, ...extras.length > 0 && { extra_ips: extras } });
+    const lostExtras = (extra_ips ?? net.extra_ips ?? []).filter((extra) => !extras.includes(extra));
+    for (const lost of [!isUsable && (ip ?? net.ip), ...lostExtras].filter(Boolean)) {
       warnings.push(
         `NIC ${net.mac} cannot have its fixed address ${lost} on ${networkOf(moved) ?? moved.name}`,
       );
@@ -68,5 +72,9 @@ async function knownNetworks({ apiPorts, hypervisor, monitor }: Site): Promise<K
 }
 
 async function canHaveAddress({ hooks }: Site, vm: string, def: Vmdef, net: Net): Promise<boolean> {
-  return (await hooks.networks?.obstacles(vm, { ...def, nets: [{ ...net, firewall: [] }] }))?.length === 0;
+  return (await hooks.networks?.obstacles(vm, {
+    ...def,
+    cloud_init: undefined,
+    nets: [{ ...net, firewall: [] }],
+  }))?.length === 0;
 }

@@ -14,6 +14,7 @@ import {
   gatewayServices,
   LISTENERS,
   RARP,
+  RECHECK_EXEMPTIONS,
   REJECTIONS,
   STATES,
   type Tracking,
@@ -82,6 +83,7 @@ export class Filters {
       `ether type { arp, ${RARP} } accept`,
       `icmpv6 type { ${DISCOVERY}, ${LISTENERS}, nd-router-advert } accept`,
       ...services,
+      ...this.tracking === "bridge" ? RECHECK_EXEMPTIONS.map((match) => `${match} accept`) : [],
       // A host to which a guest returns still has its connections, with outdated sequence numbers.
       port.isNew
         ? "tcp flags & (syn|ack) == ack accept"

@@ -7,21 +7,25 @@ import { isWildcard, targetPorts } from "../../../model/forwards.ts";
 import { portRange } from "../../../model/rules.ts";
 import { activeNetworks, type Plan } from "../../plan.ts";
 import { anyOf, block, BRIDGES, hook, ip, ranges } from "./syntax.ts";
+import { type Target, targetsOf } from "./nat.ts";
 
 /** The inet table's chains for port forwards, and their rules for its forward and source NAT hooks. */
 export function forwardRules(
   plan: Plan,
-): Readonly<Record<"chains" | "routed" | "sourceNat", readonly string[]>> {
+): Readonly<Record<"chains" | "routed" | "sourceNat" | "reservedPorts", readonly string[]>> {
   const networks = activeNetworks(plan);
-  const targets = (plan.forwards ?? []).flatMap((forward) =>
-    networks.filter(({ name }) => name === forward.network).flatMap(subnetsOf)
-      .filter(({ family }) => !forward.listen || new Subnet(forward.listen).family === family)
-      .map((subnet) => ({ ...forward, subnet, address: subnet.at(forward.index) }))
-  );
-  if (targets.length === 0) return { chains: [], routed: [], sourceNat: [] };
+  const targets = targetsOf(networks, plan.forwards);
+  const closed = targetsOf(networks, plan.retired?.filter(({ closedUntil }) => closedUntil));
+  const isUdp = ({ protocol }: Target): boolean => protocol === "udp";
+  // NAT keeps a source port. A former target that still answers its client would get the forward's port back.
+  const reservedPorts = [
+    ...targets.filter(isUdp).map((one) => `udp sport ${one.ports} ${ip(one.subnet)} saddr != ${one.address}`),
+    ...closed.filter(isUdp).map((one) => `udp sport ${one.ports} ${ip(one.subnet)} saddr ${one.address}`),
+  ];
+  if (targets.length === 0) return { chains: [], routed: [], sourceNat: [], reservedPorts };
 
   const translation = (
-    { subnet, address, protocol, ports, target_port, listen }: typeof targets[number],
+    { subnet, address, protocol, ports, target_port, listen }: Target,
   ): string => {
     const [first, last] = portRange(ports);
     const destination = isWildcard(listen)
@@ -44,6 +48,7 @@ export function forwardRules(
   );
   const members = Object.values(plan.hosts).flatMap((address) => address ?? []);
   return {
+    reservedPorts,
     chains: [
       block("chain any-address", targets.filter(({ listen }) => isWildcard(listen)).map(translation)),
       block("chain forwards", [

@@ -3,13 +3,14 @@
 import { addressBits } from "../../../../../model/definition/cloud_init.ts";
 import type { Subnet } from "../../../../../model/definition/subnet.ts";
 import { GATEWAY_LINK_LOCAL } from "../../../model/addresses.ts";
-import { type Plan, type Port, PROBE_TYPE, UPLINK_PREFIX } from "../../plan.ts";
+import { indexesOf, type Plan, type Port, PROBE_TYPE, UPLINK_PREFIX } from "../../plan.ts";
 import { Filters, type Tap, tapsOf } from "./filters.ts";
 import type { Relay } from "./relay.ts";
 import {
   anyOf,
   BRIDGES,
   DISCOVERY,
+  DROP_ENDED,
   hook,
   LISTENERS,
   RARP,
@@ -56,6 +57,7 @@ export function guestChains(
     return [UPLINK_PREFIX + name, ...own].map((device) => `"${device}" : ${zone}`);
   });
   const tracked = [...relay.afterTracking, ...filters.directions.has("out") ? outbound : []];
+  const ended = tracking === "bridge" ? [DROP_ENDED] : [];
   const hooks = [
     hook("guard", "filter hook prerouting priority -300", [
       ...closesStrays ? [strayRule("i")] : [],
@@ -64,13 +66,15 @@ export function guestChains(
       ...relay.beforeTracking,
       ...guarded,
     ]),
-    ...tracked.length > 0 ? [hook("from-guest", filters.outboundHook, tracked)] : [],
+    ...tracked.length > 0 ? [hook("from-guest", filters.outboundHook, [...ended, ...tracked])] : [],
     hook("to-guest", "filter hook postrouting priority 0", [
       ...closesStrays ? [strayRule("o")] : [],
+      ...ended,
       ...inbound,
     ]),
     // Every host is the gateway, with the same addresses, so each may only talk to its own guests.
     hook("to-host", "filter hook input priority 0", [
+      ...ended,
       ...relay.toHost,
       `iifname ${UPLINKS} ether type != ${PROBE_TYPE} drop`,
       ...dispatch("iifname", ({ network }) => network.driver === "overlay" ? "accept" : "drop"),
@@ -86,8 +90,10 @@ export function guestChains(
 }
 
 /** Drops what a guest must not claim to be. Addresses are only checked where they are managed. */
-function guard({ mac, index }: Port, subnets: readonly Subnet[]): readonly string[] {
-  const [v4, v6] = index === undefined ? [] : subnets.map((subnet) => subnet.at(index));
+function guard(port: Port, subnets: readonly Subnet[]): readonly string[] {
+  const { mac } = port;
+  const [all4 = [], all6 = []] = subnets.map((subnet) => indexesOf(port).map((index) => subnet.at(index)));
+  const [v4, v6] = [all4, all6].map((all) => all.length > 1 ? `{ ${all.join(", ")} }` : all[0]);
   // Older versions of nft have no name for the target of a neighbour advertisement.
   const advert = "icmpv6 type nd-neighbor-advert";
   const target = (address: string): string => `0x${BigInt(`0b${addressBits(address)}`).toString(16)}`;
@@ -103,12 +109,12 @@ function guard({ mac, index }: Port, subnets: readonly Subnet[]): readonly strin
     ...subnets.length === 0 ? ["accept"] : [
       `ether type ${RARP} accept`,
       "ip saddr 0.0.0.0 udp dport 67 accept",
-      `arp saddr ip { 0.0.0.0${v4 ? `, ${v4}` : ""} } accept`,
+      `arp saddr ip { ${["0.0.0.0", ...all4].join(", ")} } accept`,
       ...v6
         ? [
           `ip6 saddr ${GATEWAY_LINK_LOCAL} drop`,
           `${advert} @th,64,128 ${target(GATEWAY_LINK_LOCAL)} drop`,
-          `${advert} @th,64,16 != 0xfe80 @th,64,128 != ${target(v6)} drop`,
+          `${advert} @th,64,16 != 0xfe80 ${all6.map((one) => `@th,64,128 != ${target(one)}`).join(" ")} drop`,
           `ip6 saddr ${v6} accept`,
           "ip6 saddr fe80::/64 accept",
           `ip6 saddr :: icmpv6 type { ${DISCOVERY}, ${LISTENERS} } accept`,

@@ -12,14 +12,18 @@ import {
   BRIDGES,
   DHCP_REQUESTS,
   DISCOVERY,
+  DROP_ENDED,
   gatewayServices,
   hook,
   ip,
   ranges,
+  RECHECK_EXEMPTIONS,
   STATES,
   type Tracking,
 } from "./syntax.ts";
 import { zonesOf } from "./zones.ts";
+import { sourceNatOf } from "./nat.ts";
+import { bracketed } from "../../../../../std/address.ts";
 
 const UNMARK = "meta mark set meta mark & 0xffcfffff";
 
@@ -32,6 +36,7 @@ export function hostChains(
   relay: Relay,
   routes: readonly string[],
   tracking: Tracking | undefined,
+  addresses: readonly string[],
 ): readonly string[] {
   const isOverlay = ({ driver }: Network): boolean => driver === "overlay";
   const active = activeNetworks(plan);
@@ -54,8 +59,10 @@ export function hostChains(
     anyOf(`${key} != ${BRIDGES} udp dport ${VXLAN_PORT} @th,96,24`, vnis, verdict);
   const marks = (key: string, first: readonly string[] = []): readonly string[] => [
     `${key} != ${BRIDGES} accept`,
+    DROP_ENDED,
     ...first,
     ...Object.values(STATES).map(([state, bit]) => `ct state ${state} ${UNMARK} | ${bit} accept`),
+    ...RECHECK_EXEMPTIONS.map((match) => `${match} ${UNMARK} | ${STATES.known[1]} accept`),
     UNMARK,
   ];
   const leaving = (match: string, { name, reach }: Network): string =>
@@ -65,6 +72,20 @@ export function hostChains(
     ["ip", "ip6"].flatMap((family) =>
       anyOf(key, zones.map(({ device }) => device), `${nat} ${family} to ${family} ${field}`)
     );
+  const fixedSources = sourceNatOf(plan, addresses).flatMap(({ address, ...rest }) =>
+    address ? [{ ...rest, address }] : []
+  );
+  // NFS servers trust ports below 1024.
+  const sourceNat = (flags: string): readonly string[] => [
+    ...fixedSources.flatMap(({ network: name, subnet, address }) =>
+      [
+        `meta l4proto { 6, 17 } snat ${ip(subnet)} to ${bracketed(address)}:1024-65535 ${flags}`,
+        `snat ${ip(subnet)} to ${address}`,
+      ].map((rule) => `iifname ${bridge({ name })} meta nfproto ipv${subnet.family} ${rule}`)
+    ),
+    ...[`meta l4proto { 6, 17 } masquerade to :1024-65535 ${flags}`, "masquerade"]
+      .flatMap((rule) => anyOf("iifname", translated.map(bridge), rule)),
+  ];
   return [
     block("chain from-member", [...ranges("saddr", hosts, "accept"), "drop"]),
     block("chain to-outside", [...ranges("daddr", [...PRIVATE_RANGES, ...routes], "drop"), "accept"]),
@@ -95,6 +116,7 @@ export function hostChains(
       // With br_netfilter, bridged packets come here too.
       ...active.map((network) => `iifname ${bridge(network)} oifname ${bridge(network)} accept`),
       ...overlays.length === 0 ? [] : [
+        DROP_ENDED,
         "ct status dnat ct direction reply accept",
         ...anyOf("iifname", active.filter((network) => !hasRouter(network)).map(bridge), "drop"),
         // Port forwards, be they ours or the administrator's.
@@ -120,13 +142,13 @@ export function hostChains(
       hook("bridged-in", "nat hook prerouting priority -190", untranslated("iifname", "dnat", "daddr")),
       hook("bridged-out", "nat hook postrouting priority -190", untranslated("oifname", "snat", "saddr")),
     ],
+    ...forwards.reservedPorts.length === 0 ? [] : [block("chain other-port", sourceNat("random"))],
     ...translated.length === 0 ? [] : [hook("translated", "nat hook postrouting priority 100", [
       ...forwards.sourceNat,
       `oifname ${BRIDGES} accept`,
       ...ranges("saddr", routed.map(({ subnet }) => `${subnet}`), "accept"),
-      // NFS servers trust ports below 1024.
-      ...["meta l4proto { 6, 17 } masquerade to :1024-65535", "masquerade"]
-        .flatMap((rule) => anyOf("iifname", translated.map(bridge), rule)),
+      ...forwards.reservedPorts.map((match) => `${match} goto other-port`),
+      ...sourceNat(""),
     ])],
     ...tracking !== "br_netfilter" ? [] : [
       hook("state-in", "filter hook prerouting priority -150", marks("iifname", relay.marks)),

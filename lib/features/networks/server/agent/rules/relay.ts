@@ -16,6 +16,10 @@ const MAC_PREFIX = "06:76";
 const RELAYED = 0x00400000;
 const IS_RELAYED = `mark & 0xffcf0000 == ${RELAYED}`;
 
+export function isRelayed(mark: number): boolean {
+  return (mark & 0xffcf0000) === RELAYED;
+}
+
 /** Rules for the hooks of the bridge table, and for the inet table. */
 export interface Relay {
   readonly macs: ReadonlySet<string>;
@@ -89,7 +93,7 @@ export function relayRules({ networks, ports, hosts, self }: Plan, tracking: Tra
     fromHost: relayed.flatMap(({ name, published = [] }) =>
       anyOf(
         `oifname ${uplink(name)} ether type { ip, ip6 } ether daddr`,
-        published.map(([, mac]) => mac),
+        [...new Set(published.map(([, mac]) => mac))],
         `ether saddr set ${macs.get(self)} accept`,
       )
     ),

@@ -14,9 +14,21 @@ import { UPLINK_PREFIX } from "../../plan.ts";
  */
 export type Tracking = "bridge" | "br_netfilter";
 
+/** The conntrack mark of a connection that an administrator has ended. */
+export const ENDED_MARK = 0x00007678;
+export const DROP_ENDED = `ct mark ${ENDED_MARK} drop`;
+/** The marks of connections in which the rules decide on each packet of the source, or of the destination. */
+export const RECHECK_MARKS = { source: 0x0000767a, destination: 0x0000767b } as const;
+/** The packets of those that still skip the rules. */
+export const RECHECK_EXEMPTIONS = [
+  "ct state related",
+  `ct mark ${RECHECK_MARKS.source} ct direction reply`,
+  `ct mark ${RECHECK_MARKS.destination} ct direction original`,
+];
+
 /** The connection states, and the bits of the packet mark that carry them with br_netfilter. */
 export const STATES = {
-  known: ["established,related", "0x00100000"],
+  known: [`established,related ct mark & 0xfffffffe != ${RECHECK_MARKS.source}`, "0x00100000"],
   invalid: ["invalid", "0x00200000"],
 } as const;
 /** The mark of the agent's answers to rejected packets. No other packet has both state bits. */
@@ -50,9 +62,11 @@ export function stableNumbers(keys: readonly string[], most: number): ReadonlyMa
   );
 }
 
-/** DNS, and DHCP renewals. */
+/** DNS, and DHCP renewals, as protocol and port. */
+export const GATEWAY_SERVICES = ["6 . 53", "17 . 53", "17 . 67"];
+
 export function gatewayServices(subnet: Subnet): string {
-  const services = "meta l4proto . th dport { 6 . 53, 17 . 53, 17 . 67 }";
+  const services = `meta l4proto . th dport { ${GATEWAY_SERVICES.join(", ")} }`;
   return `${ip(subnet)} daddr ${subnet.at(GATEWAY_INDEX)} ${services} accept`;
 }
 
