@@ -292,6 +292,11 @@ export class HostMonitor implements AsyncDisposable {
     return isBridge(this.#o.libc, name, options);
   }
 
+  /** Whether this host has a network interface of any kind with that name. */
+  hasInterface(name: string): boolean {
+    return this.#o.libc.kernelNames("/sys/class/net").includes(name);
+  }
+
   /** The names of this host's bridges. */
   bridges(): readonly string[] {
     return bridgesOf(this.#o.libc);

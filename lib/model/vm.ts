@@ -476,6 +476,8 @@ export interface VmImportOptions extends Pick<DefinitionPermissions, "arrivesFro
   readonly xml: string;
   /** Give it a new UUID, new MAC addresses and a new generation id. */
   readonly newids: boolean;
+  /** Its macvtap NICs are known to be from this cluster. No request can say so. */
+  readonly allowsMacvtap?: boolean | undefined;
   readonly duplicateName?: boolean | undefined;
 }
 

@@ -53,6 +53,11 @@ export function withinReach(xml: string, reach: Reach): string {
   return document.print();
 }
 
+/** What {@link reachesOut} says of an element whose type is not for guests. */
+export function hostTypeFinding(name: string, type: string): string {
+  return `<${name} type="${type}"> belongs to the host`;
+}
+
 /** Elements with text that libvirt only stores. */
 const TEXTS = ["name", "title", "description", "metadata"];
 
@@ -93,7 +98,7 @@ function* reachesOf(of: XmlElement, ancestors: readonly XmlElement[], reach: Rea
   if (HOST_ELEMENTS.includes(name) && !isPlaceholder(of)) return yield `<${name}> belongs to the host`;
   const harmless = HARMLESS_TYPES[name];
   if (harmless && type !== undefined && !harmless.includes(type)) {
-    yield `<${name} type="${type}"> belongs to the host`;
+    yield hostTypeFinding(name, type);
   }
   if (name === "backend" && type === "passthrough") yield `<backend type="passthrough"> belongs to the host`;
   if (name === "secret" && (isMisplacedSecret(of, ancestors) || isMisplacedPoolSecret(of, ancestors))) {

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { basename } from "node:path/posix";
 import type { Inventory } from "../../cluster/inventory/inventory.ts";
+import { hostTypeFinding } from "../../domain_xml/checks/trust.ts";
 import { domainIds, withFreshIds, withUuid } from "../../domain_xml/copies/fresh_ids.ts";
 import { ifReadable } from "../../domain_xml/xml/if_readable.ts";
 import { libvirtName } from "../../domain_xml/libvirt_name.ts";
@@ -144,7 +145,7 @@ export class Imports {
   /** Plans the import of a definition from a file. */
   async #file(
     uuid: string,
-    { xml: given, newids, duplicateName, arrivesFrom }: VmImportOptions,
+    { xml: given, newids, duplicateName, arrivesFrom, allowsMacvtap }: VmImportOptions,
   ): Promise<ImportPlan> {
     const { checker, claims, monitor } = this.#o;
     const before = domainIdsOf(given);
@@ -164,7 +165,9 @@ export class Imports {
     const way = before.isLive
       ? "the file is of a running guest: virsh dumpxml --inactive leaves out what that alone has"
       : "if you trust the file, use virsh define, then import the domain";
-    const reaching = this.#o.shared.reachesOut(xml).map((message): DefinitionObstacle => ({
+    const findings = this.#o.shared.reachesOut(xml)
+      .filter((finding) => !allowsMacvtap || finding !== hostTypeFinding("interface", "direct"));
+    const reaching = findings.map((message): DefinitionObstacle => ({
       code: "conflict",
       field: "xml",
       message: `${message}; ${way}`,

@@ -15,6 +15,8 @@ export interface Departure extends Pick<Settings, "pools" | "networks"> {
   /** The pools of the disks, by their IDs. A host that lacks a pool cannot tell it from the path. */
   readonly diskPools: Readonly<Record<string, string>>;
   readonly nets: readonly Net[];
+  /** Those of `nets` that need libvirt's own description; see MacvtapNic. */
+  readonly macvtaps?: readonly Readonly<Record<"mac" | "device" | "xml", string>>[] | undefined;
   /** The IDs of its devices. */
   readonly bootOrder?: readonly string[] | undefined;
 }
@@ -32,14 +34,14 @@ export function devicesOf(def: Vmdef): Pick<Departure, "disks" | "nets" | "bootO
 }
 
 /**
- * The IDs of the devices that have lost their file or fixed address on arrival. Only these get it back on the
- * return: a CD that somebody has ejected meanwhile stays out.
+ * The IDs of the devices that were left out on arrival, or have lost their file or fixed address. Only these
+ * are restored on the return: a CD that somebody has ejected meanwhile stays out.
  */
 export function omittedDevices(sent: Vmdef, arrived: Vmdef): readonly string[] {
   const disks = allDisks(sent).filter(({ id, path }) => path && !withId(allDisks(arrived), id)?.path);
   const nets = sent.nets.filter(({ id, ip, extra_ips = [] }) => {
     const now = withId(arrived.nets, id);
-    return ip && now?.ip !== ip || extra_ips.some((one) => !now?.extra_ips?.includes(one));
+    return now === undefined || ip && now.ip !== ip || extra_ips.some((one) => !now.extra_ips?.includes(one));
   });
   return [...disks, ...nets].flatMap(({ id }) => id ?? []);
 }

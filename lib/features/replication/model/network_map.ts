@@ -92,7 +92,7 @@ export function reverseMap(
 ): NetworkMap {
   const moves = arrived.flatMap((net) => {
     const origin = sent.find(({ mac }) => mac === net.mac);
-    return origin && !isKeptNet(origin) ? [{ net, origin }] : [];
+    return origin ? [{ net, origin }] : [];
   });
   const entries = moves.flatMap(({ net, origin }) => {
     const entry = entryFor(former, net, arrived);
@@ -101,7 +101,8 @@ export function reverseMap(
       ? isSameNetwork(net, origin) && net.ip === origin.ip &&
         net.extra_ips?.join() === origin.extra_ips?.join()
       : leadsTo(entry, net, origin);
-    if (isRight) return [];
+    // No entry can name a macvtap device; such a NIC finds its way back without one.
+    if (isRight || isKeptNet(origin)) return [];
     const needsOwnEntry = mapped(former, net.mac) !== undefined ||
       moves.some((other) => other.net.name === net.name && !isSameNetwork(other.origin, origin));
     const kind = origin.nettype === NetType.bridge ? "bridge" : "network";

@@ -29,6 +29,7 @@ const DepartureSchema: z.ZodType<Departure> = z.object({
   nets: z.array(
     z.looseObject({ name: z.string(), nettype: z.enum(NetType), model: z.enum(NetModel), mac: z.string() }),
   ),
+  macvtaps: z.array(z.object({ mac: z.string(), device: z.string(), xml: z.string() })).optional(),
   bootOrder: z.array(z.string()).optional(),
   pools: SettingsSchema.shape.pools,
   networks: SettingsSchema.shape.networks,

@@ -8,6 +8,7 @@ const FILES = ["/vms/ds/web/a.qcow2", "/vms/ds/web/b.qcow2"] as const;
 Deno.test("each device stays itself", async (t) => {
   await using sites = await TwoSites.up();
   const a = sites.desk(1);
+  const b = sites.desk(2);
   const vm = await sites.replicatedVm("web");
   const comparisons = (): number =>
     sites.hosts.daemon(vm.at).process.output.split("has to be compared").length - 1;
@@ -57,5 +58,24 @@ Deno.test("each device stays itself", async (t) => {
     assert.equal(comparisons(), 0);
     await overwrite(1);
     await follows();
+  });
+
+  await t.step("macvtap NICs return, whether they were mapped or left out", async () => {
+    const create = "virtx vm create --name tap --cpu-model maximum --memory 64MiB --disk size=1MiB -q";
+    const uuid = (await a.must(`${create} --net bridge=br0`)).trim();
+    for (const mac of ["52:54:00:00:00:01", "52:54:00:00:00:02"]) {
+      await a.must(`virsh attach-interface ${uuid} direct br0 --model virtio --mac ${mac} --config`);
+    }
+    await a.shows("virtx vm export tap", /52:54:00:00:00:02/);
+    const state = (): Promise<string> =>
+      a.must(`virtx vm export tap && virsh dumpxml ${uuid} | sed -n '/<interface/,/<.interface/p'`);
+    const before = await state();
+    await sites.refuses(1, "virtx vm switchover tap --check", /dry run fails/);
+    await a.must("virtx vm replicate tap --to b --every 1d --net 52:54:00:00:00:02=bridge:br0");
+    await a.must("virtx replica sync tap && virtx vm switchover tap --check");
+    assert.match(await a.must("virtx vm switchover tap --yes"), /direct:br0 is left out/);
+    assert.doesNotMatch(await b.must("virtx vm export tap"), /direct/);
+    assert.doesNotMatch(await b.must("virtx vm switchover tap --yes"), /left out|cannot return|not restored/);
+    assert.equal(await state(), before);
   });
 });

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 /** Turns the VM that a remote has taken into the beginning of its replica. */
 import { layersOver } from "../../../../domain_xml/checks/disk_files.ts";
+import { macvtapNics } from "../../../../domain_xml/copies/macvtap.ts";
 import { parseDomainXml } from "../../../../domain_xml/parse.ts";
 import { OFF } from "../../../../model/cluster/desired_state.ts";
 import type { Mode } from "../../../../model/dry_run.ts";
@@ -119,7 +120,7 @@ async function recordDevices(
   xml: string,
   point: string | undefined,
 ): Promise<void> {
-  const devices = devicesOf(parseDomainXml(xml).def);
+  const devices = { ...devicesOf(parseDomainXml(xml).def), macvtaps: macvtapNics(xml) };
   const diskPools = Object.fromEntries(devices.disks.map(({ id = "", path }) => [id, poolOf(site, path)]));
   await site.departedDevices.change(vm, () => ({ ...devices, diskPools, remote, point, pools, networks }));
 }

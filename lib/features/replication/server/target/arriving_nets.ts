@@ -5,7 +5,7 @@ import { isKeptNet } from "../../../../model/definition/kept.ts";
 import { NetType } from "../../../../model/enums.ts";
 import { networkOf } from "../../../../model/network.ts";
 import type { Net, Vmdef } from "../../../../model/vm.ts";
-import type { Departure, Past } from "../../model/departure.ts";
+import { type Departure, type Past, wasOmitted } from "../../model/departure.ts";
 import { entryFor, type KnownNetworks, movedNet, resolveEntry, unmovedNet } from "../../model/network_map.ts";
 import type { Settings } from "../../model/settings.ts";
 import type { Site } from "../common/site.ts";
@@ -21,11 +21,22 @@ export async function arrivingNets(
   const nets: Net[] = [];
   const warnings: string[] = [];
   let known: KnownNetworks | undefined;
+  const { nets: formerNets = [], macvtaps = [] } = past.departure ?? {};
+  // Only this cluster's own record can give a VM a device of the host.
+  const canReturn = (net: Net): boolean =>
+    macvtaps.some(({ mac, device }) => mac === net.mac && site.monitor.hasInterface(device));
+  const lostText = ({ mac, name }: Net): string =>
+    `NIC ${mac} cannot return to ${name}; restore that with virsh`;
   for (const net of sent.nets) {
     const entry = entryFor(map, net, sent.nets);
     if (entry === undefined) {
-      if (isKeptNet(net)) warnings.push(`the NIC on ${net.name} is left out; --net maps it`);
-      else nets.push(unmovedNet(net, past));
+      const former = formerNets.filter(isKeptNet).find(({ mac }) => mac === net.mac);
+      if (former && canReturn(former)) nets.push(former);
+      else if (isKeptNet(net)) warnings.push(`the NIC on ${net.name} is left out; --net maps it`);
+      else {
+        nets.push(unmovedNet(net, past));
+        if (former) warnings.push(lostText(former));
+      }
       continue;
     }
     known ??= await knownNetworks(site);
@@ -42,6 +53,12 @@ export async function arrivingNets(
         `NIC ${net.mac} cannot have its fixed address ${lost} on ${networkOf(moved) ?? moved.name}`,
       );
     }
+  }
+  for (const [position, former] of formerNets.entries()) {
+    const isSent = sent.nets.some(({ id, mac }) => id === former.id || mac === former.mac);
+    if (isSent || !isKeptNet(former) || !wasOmitted(past, former)) continue;
+    if (canReturn(former)) nets.splice(position, 0, former);
+    else warnings.push(lostText(former));
   }
   return { nets, warnings };
 }

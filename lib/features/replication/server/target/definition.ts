@@ -1,9 +1,13 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 /** Turns the definition that a remote has sent into one for this cluster. */
 import { restoredXml } from "../../../../domain_xml/copies/restore.ts";
+import type { DomainContext } from "../../../../domain_xml/context.ts";
+import { withMacvtapNics } from "../../../../domain_xml/copies/macvtap.ts";
+import { editDomainXml } from "../../../../domain_xml/edit/edit.ts";
 import { parseDomainXml } from "../../../../domain_xml/parse.ts";
 import { lockedScreensWarning, withholdSecrets } from "../../../../domain_xml/secrets.ts";
 import { withBootOrder } from "../../../../model/definition/boot_order.ts";
+import { isKeptNet } from "../../../../model/definition/kept.ts";
 import { asNewFile } from "../../../../model/definition/second_vm.ts";
 import { validateVmdef } from "../../../../model/definition/validate.ts";
 import { ignoring, VirtxError } from "../../../../model/error.ts";
@@ -64,13 +68,13 @@ export async function planPromotion(
   const paths = await choosePaths(site, { vm, name, isRenamed: name !== sent.name }, point, departure);
   const choices = { name, networks, isSwitchover, paths };
   const { def, xml, warnings } = await localDefinition(site, vm, saved, point, choices, departure);
-  const issues = validateVmdef(def).map(({ field, message }) => `${field} ${message}`);
+  const issues = validateVmdef(withoutKeptNets(def)).map(({ field, message }) => `${field} ${message}`);
   if (issues.length > 0) {
     throw new VirtxError("conflict", `its definition is not valid: ${issues.join("; ")}`);
   }
   // The data is here already, so the disks must not count against the free space again.
   const vmdef = withDisks(
-    def,
+    withoutKeptNets(def),
     allDisks(def).map((disk) => disk.size > 0 ? { ...asNewFile(disk), size: 1 } : disk),
   );
   const verdict = await site.useCases.checkCreate({ vmdef, host: "", uuid: vm, arrivesFrom: remote });
@@ -94,7 +98,7 @@ export async function planPromotion(
   return { ...choices, def, xml, losses, hindrances, warnings: [...warnings, ...messages] };
 }
 
-/** The definition with this cluster's files and networks, and only what passes the checks of an import. */
+/** The definition with this cluster's files and networks, and what an import would accept of the rest. */
 export async function localDefinition(
   site: Site,
   vm: string,
@@ -119,15 +123,41 @@ export async function localDefinition(
   const context = await platform.context(def.firmware);
   const restored = restoredXml(withholdSecrets(saved), {
     uuid: vm,
-    def,
+    def: withoutKeptNets(def),
     files,
     context,
     reach: shared.reach,
   });
-  const { xml, refusal, warning } = await hypervisor.schema.fit(restored.xml);
+  const whole = withFormerMacvtaps({ ...restored, def }, departure, context);
+  const { xml, refusal, warning } = await hypervisor.schema.fit(whole.xml);
   if (refusal) throw new VirtxError("conflict", refusal);
   const notes = [warning, lockedScreensWarning(vm, xml)].flatMap((note) => note ?? []);
-  return { def, xml, warnings: [...ofDisks, ...ofNets, ...restored.warnings, ...notes] };
+  return { def: whole.def, xml, warnings: [...ofDisks, ...ofNets, ...whole.warnings, ...notes] };
+}
+
+/** Adds the returning macvtap NICs of `def` to the checked XML. They are no reason to leave the VM down. */
+function withFormerMacvtaps(
+  { def, xml, warnings }: LocalDefinition,
+  departure: Departure | undefined,
+  context: DomainContext,
+): LocalDefinition {
+  const macs = def.nets.filter(isKeptNet).map(({ mac }) => mac);
+  const nics = departure?.macvtaps?.filter(({ mac }) => macs.includes(mac)) ?? [];
+  if (nics.length === 0) return { def, xml, warnings };
+  try {
+    return { def, xml: editDomainXml(withMacvtapNics(xml, nics), def, context), warnings };
+  } catch (error) {
+    if (!(error instanceof VirtxError)) throw error;
+    const loss = `its macvtap NICs are left out: ${error.message}`;
+    return { def: withoutKeptNets(def), xml, warnings: [...warnings, loss] };
+  }
+}
+
+/** What a new VM could be given. */
+function withoutKeptNets(def: Vmdef): Vmdef {
+  if (!def.nets.some(isKeptNet)) return def;
+  const rest = { ...def, nets: def.nets.filter((net) => !isKeptNet(net)) };
+  return withBootOrder(rest, arrivingBootOrder(def, rest, undefined));
 }
 
 /** Undefined unless the VM has left this cluster for that remote. */

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { tpmOf } from "../../../../domain_xml/copies/left_behind.ts";
 import { parseDomainXml } from "../../../../domain_xml/parse.ts";
+import { isKeptNet } from "../../../../model/definition/kept.ts";
 import { DRY_RUN, type Mode } from "../../../../model/dry_run.ts";
 import { errorMessage, ignoring, orRefusal, VirtxError } from "../../../../model/error.ts";
 import { parentOf } from "../../../../posix/files.ts";
@@ -334,7 +335,9 @@ export class Promotions {
     if (state.uefi) await storage.variables.prepare();
     await new Generations(storage).takeOver({ vm, name: promotion.name }, state, { isRetired });
     await associations.expect(arrivalOf(record, { def, xml }));
-    await useCases.import({ host: "", vm: "", xml, newids: false, arrivesFrom: remote }, vm);
+    // The remote's part has been checked, and these NICs are from this cluster's signed record.
+    const allowsMacvtap = def.nets.some(isKeptNet);
+    await useCases.import({ host: "", vm: "", xml, newids: false, arrivesFrom: remote, allowsMacvtap }, vm);
   }
 
   /** Makes it a replica again. No guest has had its disks. */
