@@ -43,7 +43,22 @@ async function guarded(
   if (provided && isRead && Array.isArray(value) && value.includes(undefined)) {
     await requireUnchanged(files, provided); // otherwise the storage itself may be missing
   }
+  if (provided && call === "create") await removeIfMisplaced(files, provided, String(args[0]));
   return value;
+}
+
+/**
+ * An unmount between the check and the creation puts a file below the mount point, where nothing would ever
+ * remove it. Only a temporary name is certain to be no other file's.
+ */
+async function removeIfMisplaced(files: LocalFiles, guard: WriteGuard, path: string): Promise<void> {
+  if (!path.endsWith(".tmp")) return;
+  try {
+    await requireUnchanged(files, guard, true);
+  } catch (error) {
+    await files.unlink(path).catch(() => {}); // the unmount is the failure to report
+    throw error;
+  }
 }
 
 /** Checks that the file is still as it was. @throws PosixError unavailable */

@@ -19,8 +19,6 @@ const ALONE = { args: ["--serf-rpc", "none"] };
 const KNOWN_MS = 120_000;
 /** How often a cluster begins anew: without storage before, and in the place of another one. */
 const NEW_STORAGES = Deno.env.has("VIRTX_TEST_LONG") ? 8 : 2;
-/** How many run at a time. */
-const QEMU_IMGS = 2;
 
 function vmdef(name: string) {
   const made = { man: DiskManagement.managed, prov: DiskProvisioning.thin, size: 16 };
@@ -153,9 +151,8 @@ Deno.test("an unmount in the middle of changes leaves none of them below, and th
   await Promise.race(creates);
   await host.exec(["umount", "--lazy", "/vms"]);
   await Promise.all(creates);
-  // qemu-img opens by path, and makes what is not there: one that was just being started may do so below.
   const left = (await find(host, "/vms", "-xdev", "-type", "f")).split("\n").filter(Boolean);
-  assert.ok(left.length <= QEMU_IMGS && left.every((path) => path.endsWith(".tmp")), left.join(" "));
+  assert.deepEqual(left, []);
   await host.exec(["mount", "--bind", "/srv/one", "/vms"]);
   await daemon.ready(KNOWN_MS);
   await until("all to be settled", async () => {

@@ -151,3 +151,17 @@ Deno.test("on NFS a directory is synced beside the check of the storage, but not
   }
   assert.deepEqual(await files.directories(directory.path), []);
 });
+
+Deno.test("a temporary file is removed if the storage goes just after it was checked", async () => {
+  using libc = Libc.open();
+  await using directory = await TempDir.create();
+  const files = new LocalFiles(libc);
+  const path = directory.at("id");
+  await Deno.writeTextFile(path, "");
+  const provided = { path, ...await files.mountedFile(path) ?? assert.fail() };
+  files.create = (...args) => Deno.remove(path).then(() => LocalFiles.prototype.create.apply(files, args));
+  const args = [directory.at(".disk.tmp"), 0o600];
+  const reply = await replyTo(files, { id: 1, call: "create", args, mount: "", provided });
+  assert.equal("failure" in reply && reply.failure.code, "ESTALE");
+  assert.deepEqual(await files.names(directory.path), []);
+});
