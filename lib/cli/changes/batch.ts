@@ -126,7 +126,9 @@ class BatchFollower<T> {
   async #take({ items, waitsfor }: BatchStatus): Promise<void> {
     const { context, tracker } = this.options;
     const isInterrupted = tracker.interrupted || context.signal.aborted;
-    for (const item of items) {
+    // Items come by their last change. Those under way should be listed as they were asked for.
+    const underWay = items.filter((item) => !isSettled(item)).sort((a, b) => (a.index ?? 0) - (b.index ?? 0));
+    for (const item of [...items.filter(isSettled), ...underWay]) {
       const member = this.members[item.index ?? -1];
       if (!member || item.state === "waiting" || item.state === "skipped" && isInterrupted) continue;
       member.begun?.task.update(item);
