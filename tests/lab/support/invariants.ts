@@ -196,8 +196,24 @@ function equal({ hosts }: Observation): string[] {
   if (!first?.inventory) return [];
   return others.flatMap((other) => [
     ...differences(first, other, "VM", (host) => host.inventory?.vms, ignored),
-    ...differences(first, other, "host", (host) => host.inventory?.hosts, ignored),
+    ...differences(first, other, "host", (host) => comparableHosts(host, [first, other]), ignored),
   ]);
+}
+
+/** Capabilities travel as hashes, so an older version lists only those whose names it knows. */
+function comparableHosts(
+  { inventory }: HostObservation,
+  readers: readonly HostObservation[],
+): ReadonlyMap<string, Fields> | undefined {
+  const selves = readers.map((reader) => reader.inventory?.hosts.get(reader.uuid));
+  if (!inventory || new Set(selves.map((self) => self?.version)).size === 1) return inventory?.hosts;
+  const namesOf = (host: Fields | undefined) => (host?.capabilities ?? []) as readonly string[];
+  const isCommon = (name: string) => selves.every((self) => namesOf(self).includes(name));
+  return new Map(
+    inventory.hosts.entries().map((
+      [uuid, host],
+    ) => [uuid, { ...host, capabilities: namesOf(host).filter(isCommon) }]),
+  );
 }
 
 function differences(
