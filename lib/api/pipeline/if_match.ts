@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import type { EditGuard, Mode, SetMode } from "../../model/dry_run.ts";
+import type { EditGuard } from "../../model/dry_run.ts";
 import { VirtxError } from "../../model/error.ts";
 import { type ObjectKind, tagOf } from "../../registry/cluster_objects.ts";
 import type { Precondition } from "../../vm/local/definition_tag.ts";
@@ -46,9 +46,4 @@ export const IF_NONE_MATCH = {
 /** Whether a request has `If-None-Match: *` (RFC 9110 §13.1.2). */
 export function mustBeNew({ headers }: Request): boolean {
   return headers.get("if-none-match")?.trim() === "*";
-}
-
-/** Adds {@link mustBeNew} to the mode of a change. */
-export function setMode(request: Request, mode: Mode = {}): SetMode {
-  return { ...mode, mustBeNew: mustBeNew(request) };
 }
