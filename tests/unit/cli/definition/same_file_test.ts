@@ -134,7 +134,8 @@ Deno.test("vm update with a file", async (t) => {
     await must("network create lan --subnet 198.51.100.0/24");
     for (const group of ["web", "ssh"]) await must(`firewall create ${group}`);
     const nets =
-      "nets: [{managed: lan, ip: 198.51.100.9, firewall: [web, ssh]}, {managed: lan, firewall: []}]";
+      "nets: [{managed: lan, ip: 198.51.100.9, extra_ips: [198.51.100.10], firewall: [web, ssh]}, " +
+      "{managed: lan, firewall: []}]";
     await must(`vm create ${file("wired", [1], nets)} --host ${Deno.hostname()}`);
     await unchanged(`wired ${file("wired", [1], nets)}`);
     for (const field of setFields(await defOf("wired"))) if (field.startsWith(".nets")) covered.add(field);
