@@ -630,7 +630,10 @@ export class Hypervisor implements AsyncDisposable {
       this.#consoles.end({ kind: "lost", reason: away.message });
     }
     if (event.kind === "lifecycle" && event.event === LifecycleEvent.started) this.#ends.forget(event.uuid);
-    if (event.kind === "lifecycle" && event.event === LifecycleEvent.stopped) this.#figures.noteStop();
+    if (event.kind === "lifecycle" && event.event === LifecycleEvent.stopped) {
+      this.#figures.noteStop();
+      this.#calls.noteStop(event.uuid);
+    }
     this.events.push(event);
   }
 }

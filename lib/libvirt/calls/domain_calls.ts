@@ -105,6 +105,11 @@ export class DomainCalls {
     for (const uuid of before.keys()) this.#clear(uuid);
   }
 
+  /** The QEMU that did not respond has ended, so the next start need not wait for a new list. */
+  noteStop(uuid: string): void {
+    if (this.#suspects.delete(uuid)) this.#clear(uuid);
+  }
+
   /** The names of the stuck domains and what helps, for messages. Undefined if there are none. */
   describe(): string | undefined {
     const [first, ...others] = this.stuck.map(this.#o.nameOf);
