@@ -52,7 +52,7 @@ export async function lineRows(): Promise<BenchRow[]> {
 }
 
 async function createVms(sites: TwoSites): Promise<void> {
-  await sites.desk(1).must(`tar -c --sort=name /usr/bin 2>/dev/null | head -c ${SMALL_MIB}M >small
+  await sites.desk(1).must(`set -e; cd /vms/ds; tar -c --sort=name /usr/bin 2>/dev/null | head -c ${SMALL_MIB}M >small
     cat ${"small ".repeat(LARGE_MIB / SMALL_MIB)} >large
     for vm in small large; do
       qemu-img convert -f raw -O qcow2 $vm /vms/ds/$vm.qcow2 && rm $vm &&
@@ -72,8 +72,11 @@ async function firstCopy(sites: TwoSites, vm: string): Promise<Copy> {
     cpuS: await cpuSecondsOf([1, 2].map((n) => sites.hosts.daemon(n).process.pid ?? 0)),
     seconds: performance.now() / 1_000,
   });
+  const { uuid } = JSON.parse(await source.must(`virtx vm get ${vm} -o json`));
   const before = await counters();
-  await source.must(`virtx vm replicate ${vm} --to b --every 1d && virtx replica sync ${vm}`);
+  await source.must(`virtx vm replicate ${vm} --to b --every 1d`);
+  // The CLI polls, which would round the time up.
+  await sites.hosts.daemon(1).json("POST", `/replicas/${uuid}/sync`);
   const { seconds, cpuS, lineMiB } = await counters();
   await source.must(`virtx replica delete ${vm} --yes`);
   return { seconds: seconds - before.seconds, cpuS: cpuS - before.cpuS, lineMiB: lineMiB - before.lineMiB };
