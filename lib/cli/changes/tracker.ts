@@ -21,6 +21,8 @@ import { type BatchStatus, farewellText, lostError, questionText, timeoutError }
 /** Delays between two looks at an operation: the first and the longest. */
 const POLL_MS = 150;
 const POLL_MAX_MS = 1_000;
+/** So the end of an operation is noticed about a tenth of its duration late, at most. */
+const POLL_GROWTH = 1.1;
 /** Tasks get a line once they have taken this long. */
 const SHOW_AFTER_MS = 500;
 const REDRAW_MS = 250;
@@ -186,7 +188,7 @@ export class Tracker implements AsyncDisposable {
     task.stage = { kind: "operation", id };
     const cancelling = task.cancelled ? awaitedLater(this.#cancel(task, id)) : undefined;
     let lostSince: number | undefined;
-    for (let ms = POLL_MS;; ms = Math.min(POLL_MAX_MS, ms * 1.5)) {
+    for (let ms = POLL_MS;; ms = Math.min(POLL_MAX_MS, ms * POLL_GROWTH)) {
       let operation: OperationItem | undefined;
       try {
         operation = await this.#cluster.operation(id);
