@@ -11,7 +11,7 @@ const GROWTH_MAX = 4;
 /** Bytes per millisecond, about 130 Mbit/s. One core's compressed output would not fill a faster line. */
 export const FAST_RATE = 16 * 1024;
 const AVERAGED_MS = 2_000;
-/** For how long a line counts as fast after it has last proved to be. */
+/** For how long a line counts as fast after it has last proved to be. Idle time says nothing against it. */
 const FAST_MS = 5_000;
 
 /** A request that was answered. */
@@ -32,12 +32,13 @@ export function nextRequestBytes(current: number, { bytes, ms }: Delivery): numb
 
 /** Tells whether compression would slow the transfers to a remote down. Times are monotonic. */
 export class LineSpeed {
-  #fastUntil = -Infinity;
+  #fastMsLeft = 0;
+  #lastAnswerAt = -Infinity;
   #since = -Infinity;
   #bytesSince = 0;
 
-  isFast(now: number): boolean {
-    return now < this.#fastUntil;
+  get isFast(): boolean {
+    return this.#fastMsLeft > 0;
   }
 
   record({ bytes, ms, compressionMs }: Delivery, now: number): void {
@@ -49,6 +50,8 @@ export class LineSpeed {
       this.#since = now;
       this.#bytesSince = 0;
     }
-    if (isFast) this.#fastUntil = now + FAST_MS;
+    const busyMs = Math.min(ms, now - this.#lastAnswerAt); // requests overlap
+    this.#lastAnswerAt = now;
+    this.#fastMsLeft = isFast ? FAST_MS : this.#fastMsLeft - busyMs;
   }
 }

@@ -93,12 +93,19 @@ Deno.test("requests follow the speed of the line, and only a fast one goes uncom
       speed.record(delivery, now += delivery.ms);
       bytes = nextRequestBytes(bytes, delivery);
     }
-    return [Math.round(bytes / 1_024), speed.isFast(now)];
+    return [Math.round(bytes / 1_024), speed.isFast];
   };
   assert.deepEqual([2, 100, 1_000, 2, 0.1].map(settledAt), [[488, false], [4_112, false], [4_112, true], [
     488,
     false,
   ], [64, false]]);
+});
+
+Deno.test("a fast line is still known as fast in the next cycle", () => {
+  const speed = new LineSpeed();
+  speed.record({ bytes: 4 << 20, ms: 30, compressionMs: 0 }, 30);
+  speed.record({ bytes: REQUEST_MIN_BYTES, ms: 5, compressionMs: 0 }, 3_600_000);
+  assert.ok(speed.isFast);
 });
 
 Deno.test("a request runs once, whichever of its copies is complete first", async () => {

@@ -95,7 +95,7 @@ export class Link implements Disposable {
   /** Whether data should be compressed now. */
   get compresses(): boolean {
     const isLimited = this.#bitrate > 0 && this.#bitrate / 8_000 <= FAST_RATE;
-    return this.#decompresses && (isLimited || !this.#speed.isFast(performance.now()));
+    return this.#decompresses && (isLimited || !this.#speed.isFast);
   }
 
   /** A request goes out at the line's full speed, so under a limit it has a quarter of a second's data. */
