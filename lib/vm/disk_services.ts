@@ -28,7 +28,9 @@ export class DiskServices implements DiskUseCases {
   }
 
   readonly snapshots = once(async () => new (await import("./snapshots/snapshots.ts")).Snapshots(this.#o));
-  readonly templates = once(async () => new (await import("./changes/templates.ts")).Templates(this.#o));
+  readonly templates = once(async () =>
+    new (await import("./changes/templates.ts")).Templates({ ...this.#o, liveClones: this.liveClones })
+  );
   readonly space = once(async () => new (await import("./disk_space.ts")).DiskSpace(this.#o));
   readonly liveClones = once(async () => {
     const snapshots = await this.snapshots();

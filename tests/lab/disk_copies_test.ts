@@ -47,8 +47,9 @@ Deno.test("disks are made from images, moved, cloned and exported with all their
     assert.equal(await one.must("head -n 1 /vms/ds/web1/data.raw"), "precious\n");
   });
 
-  await step("a VM that runs is not exported", async () => {
-    assert.match((await one.sh("virtx vm export-ova web1 /vms/ds/web1.ova")).stderr, /is running/);
+  await step("the export of a running VM says what it lacks", async () => {
+    assert.match(await one.must("virtx vm export-ova web1 /vms/ds/live.ova 2>&1"), /it keeps running/);
+    await one.must("rm /vms/ds/live.ova");
   });
 
   await step("its clone is another machine with the same data", async () => {

@@ -291,7 +291,7 @@ export const VM_DEFINITION_COMMANDS: readonly Command[] = [
   {
     path: ["vm", "template"],
     safety: "harmless",
-    summary: "Create a template from a stopped VM",
+    summary: "Create a template from a running or stopped VM",
     description:
       "A template is an image with all disks of the VM, its definition and its UEFI variables. It never " +
       "changes, and the VM stays as it is. Every operator can then use it on any host: vm create --template.\n\n" +
@@ -399,7 +399,7 @@ export const VM_DEFINITION_COMMANDS: readonly Command[] = [
   {
     path: ["vm", "export-ova"],
     safety: "harmless",
-    summary: "Export a stopped VM and its disks to an OVA",
+    summary: "Export a running or stopped VM to an OVA",
     description: "The file has the disks, CDs, UEFI variables and settings. It lacks snapshots.",
     arguments: [VM, OVA],
     flags: [{ name: "tpm-state", summary: "Include the TPM's keys, unencrypted" }, ...WAIT_FLAGS],

@@ -129,7 +129,7 @@ export function exportOva(vm: VmRow): void {
     plan: (body) => ({
       call: call("POST /vms/{uuid}/ova", { uuid: vm.uuid, body }),
       words: ["vm", "export-ova", ...vmWords([vm]), body.path],
-      effects: ["The VM is written to the shared storage as an OVA. It must stay off meanwhile."],
+      effects: ["The VM is written to the shared storage as an OVA. Do not start or stop it meanwhile."],
       done: `${vm.name} was exported to ${body.path}.`,
     }),
   });

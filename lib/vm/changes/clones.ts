@@ -14,6 +14,7 @@ import { type FieldIssue, VirtxError } from "../../model/error.ts";
 import { allDisks, type Vmdef } from "../../model/vm.ts";
 import { onStorage } from "../../posix/storage_error.ts";
 import type { MeasuredContent } from "../../storage/content.ts";
+import type { NewDisk } from "../../storage/drivers/driver.ts";
 import type { Storage } from "../../storage/host/storage.ts";
 import type { LocalVms } from "../local/local_vms.ts";
 import { readable } from "../local/readable.ts";
@@ -40,11 +41,28 @@ export interface OriginalOptions {
   readonly shared: SharedDefinitions;
 }
 
-/** Creates clones of running VMs. */
+/** Which disks of a running VM are read, and for what. */
+export interface LiveRead {
+  readonly uuid: string;
+  readonly sources: readonly string[];
+  readonly verb: string;
+  readonly control?: OperationControl | undefined;
+}
+
+export interface TemporarySnapshot {
+  /** Where it has a disk's content. Empty for a disk that the guest does not write to. */
+  readonly sourceOf: (path: string) => Promise<Pick<NewDisk, "layers" | "staged">>;
+  /** Throws if its files have changed. Call it after the copy. */
+  readonly check: () => Promise<undefined>;
+  readonly signal: AbortSignal;
+}
+
+/** Copies the disks of running VMs. */
 export interface LiveCloning {
   apply(original: string, plan: ChangePlan, control?: OperationControl): Promise<void>;
   /** The dry run. */
-  check(original: string, disks: ChangePlan["provision"]): Promise<void>;
+  check(original: string, sources: readonly string[], verb?: string): Promise<void>;
+  read<T>(request: LiveRead, task: (snapshot: TemporarySnapshot) => Promise<T>): Promise<T>;
 }
 
 /**

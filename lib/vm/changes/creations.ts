@@ -184,7 +184,8 @@ export class Creations {
       });
       if (checked.obstacles.length === 0) original?.plan(uuid, checked.plan.def);
       if (checked.obstacles.length === 0 && original?.running) {
-        await (await this.#o.liveClones()).check(original.running, checked.plan.provision);
+        const sources = checked.plan.provision.flatMap(({ disk }) => disk.source ?? []);
+        await (await this.#o.liveClones()).check(original.running, sources);
       }
       const warnings = [...checked.warnings, ...original?.warnings(uuid, vmdef) ?? []];
       const restore = checked.obstacles.length === 0

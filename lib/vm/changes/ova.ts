@@ -17,22 +17,25 @@ import { onStorage } from "../../posix/storage_error.ts";
 import type { Extras } from "../foreign/own_export.ts";
 import type { OperationControl } from "../operations/operation_handle.ts";
 import type { Storage } from "../../storage/host/storage.ts";
-import { Original, type OriginalOptions } from "./clones.ts";
+import { Original } from "./clones.ts";
+import { checkDisks, type DiskReadOptions, withDisks } from "./disk_reads.ts";
 
 /** See VmUseCases.exportOva. */
 export async function exportOva(
-  o: OriginalOptions & { readonly storage: Pick<Storage, "appliances" | "tpm"> },
+  o: DiskReadOptions & { readonly storage: Pick<Storage, "appliances" | "tpm"> },
   uuid: string,
   { path, tpm_state, ha }: OvaExport,
   control?: OperationControl,
   { isDryRun }: Mode = {},
 ): Promise<void> {
-  const original = await Original.read(o, uuid, "export", isDryRun);
+  const original = await Original.read(o, uuid, "export", isDryRun, true);
   const def = { ...storableDefinition(original.xml), uuid };
   await onStorage(`Cannot export VM "${def.name}" to "${path}"`, async () => {
     const written = allDisks(def).filter(({ device }) => device !== DiskDevice.cdrom);
-    const disks = await original.contents(written.map(({ path }) => path));
-    if (isDryRun) return await o.storage.appliances.requireFree(path);
+    const request = { uuid, verb: "export", control, sources: written.map(({ path }) => path) };
+    await o.storage.appliances.requireFree(path);
+    if (isDryRun) return await checkDisks(o, original, request);
+    if (original.running) control?.warn("it keeps running, so the file lacks what it writes from now on");
     const cds = new Map<string, string>();
     for (const [at, { path }] of allDisks(def).filter((disk) => !written.includes(disk)).entries()) {
       const content = diskRef(path).inFilePool &&
@@ -51,13 +54,14 @@ export async function exportOva(
     const nvram = variablesFile(original.xml), { variables } = o.storage;
     const describe = (files: Parameters<typeof printOvf>[1]) =>
       printOvf(Object.assign(def, { extras }), files);
-    await o.storage.appliances.write(path, {
-      disks,
-      cds,
-      variables: nvram ? await variables.read(nvram) ?? await variables.read(variablesPath(uuid)) : undefined,
-      describe,
-      check: original.requireUnchanged,
-      signal: control?.signal,
-    });
+    const stored = nvram
+      ? await variables.read(nvram) ?? await variables.read(variablesPath(uuid))
+      : undefined;
+    await withDisks(
+      o,
+      original,
+      request,
+      (readable) => o.storage.appliances.write(path, { ...readable, cds, variables: stored, describe }),
+    );
   });
 }

@@ -12,12 +12,13 @@ import type { OperationControl } from "../operations/operation_handle.ts";
 import { warnOfLocalVariables } from "../../domain_xml/copies/variables.ts";
 import { writtenDisks } from "../../domain_xml/checks/disk_files.ts";
 import type { Storage } from "../../storage/host/storage.ts";
-import { Original, type OriginalOptions } from "./clones.ts";
+import { Original } from "./clones.ts";
+import { checkDisks, type DiskReadOptions, withDisks } from "./disk_reads.ts";
 
 /** A template is an image that has all disks of a VM, its definition and its UEFI variables. */
 export class Templates implements TemplateUseCases {
   constructor(
-    private readonly o: OriginalOptions & {
+    private readonly o: DiskReadOptions & {
       readonly storage: Pick<Storage, "images" | "paths">;
       readonly index: Pick<DefinitionIndex, "search">;
     },
@@ -26,28 +27,28 @@ export class Templates implements TemplateUseCases {
   async make(uuid: string, name: string, control?: OperationControl): Promise<Image> {
     const { storage, vms } = this.o;
     const verb = `make template "${name}" of`;
-    const original = await Original.read(this.o, uuid, verb);
+    const original = await Original.read(this.o, uuid, verb, false, true);
+    const request = { uuid, verb, control, sources: writtenDisks(original.xml) };
     const def = storableDefinition(original.xml);
     warnOfLocalVariables(original.xml, control);
     return await onStorage(
       `Cannot ${vms.what(uuid, verb)}`,
-      async () =>
-        await storage.images.addTemplate(name, {
-          def,
-          disks: await original.contents(writtenDisks(original.xml)),
-          variables: (file) => storage.variables.keep(uuid, file),
-          check: original.requireUnchanged,
-          signal: control?.signal,
-        }),
+      () =>
+        withDisks(this.o, original, request, (readable) =>
+          storage.images.addTemplate(name, {
+            ...readable,
+            def,
+            variables: (file) => storage.variables.keep(uuid, file),
+          })),
     );
   }
 
   async checkMake(uuid: string, name: string): Promise<void> {
     const { storage, vms } = this.o;
     const verb = `make template "${name}" of`;
-    const original = await Original.read(this.o, uuid, verb, true);
+    const original = await Original.read(this.o, uuid, verb, true, true);
     await onStorage(`Cannot ${vms.what(uuid, verb)}`, async () => {
-      await original.contents(writtenDisks(original.xml));
+      await checkDisks(this.o, original, { uuid, verb, sources: writtenDisks(original.xml) });
       await storage.images.requireFree(name);
     });
   }

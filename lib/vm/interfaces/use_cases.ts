@@ -113,7 +113,7 @@ export interface VmUseCases {
   checkImport(options: VmImportOptions, uuid: string): Promise<ImportVerdict>;
   /** The VM that an OVA on the shared storage describes. @throws VirtxError invalid */
   readOva(path: string, choice?: OvaChoice): Promise<OvaProposal>;
-  /** Writes a VM that is off to a new OVA on the shared storage. */
+  /** Writes a VM to a new OVA on the shared storage. */
   exportOva(uuid: string, options: OvaExport, control?: OperationControl): Promise<void>;
   /** Tells what {@link create} would do, without doing it. */
   checkCreate(options: VmCreateOptions & DefinitionPermissions): Promise<DefinitionVerdict>;

@@ -11,12 +11,10 @@ import type { SnapshotOptions } from "../../model/storage/snapshot.ts";
 import * as trees from "../../model/storage/snapshot_tree.ts";
 import { onStorage } from "../../posix/storage_error.ts";
 import { alsoAbortedBy } from "../../std/notices.ts";
-import type { NewDisk } from "../../storage/drivers/driver.ts";
 import type { Storage } from "../../storage/host/storage.ts";
 import type { ChangePlan } from "../changes/change_plan.ts";
 import type { Changes } from "../changes/changes.ts";
-import type { LiveCloning } from "../changes/clones.ts";
-import type { PlannedDisk } from "../changes/disks.ts";
+import type { LiveCloning, LiveRead, TemporarySnapshot } from "../changes/clones.ts";
 import type { BackupRuns } from "../local/backup_runs.ts";
 import type { OperationControl } from "../operations/operation_handle.ts";
 import { LayeredVm, type LayerState } from "./layered_vm.ts";
@@ -33,35 +31,50 @@ type Options = SnapshotsOptions & {
 };
 
 /**
- * Clones a running VM from a temporary snapshot. Like a backup, the copy does not hold the VM's lock, keeps
+ * Copies a running VM from a temporary snapshot. Like a backup, the copy does not hold the VM's lock, keeps
  * its snapshots from changing, and gives way to a start or migration. After a crash, the journal undoes the
  * clone and Snapshots.tidy deletes the snapshot.
  */
 export class LiveClones implements LiveCloning {
   constructor(private readonly o: Options) {}
 
-  async check(uuid: string, disks: readonly PlannedDisk[]): Promise<void> {
-    this.o.runs.requireNone(uuid, this.o.vms.what(uuid, "clone"));
+  async check(uuid: string, sources: readonly string[], verb: string = "clone"): Promise<void> {
+    this.o.runs.requireNone(uuid, this.o.vms.what(uuid, verb));
     await this.#locked(
       uuid,
+      verb,
       DRY_RUN,
-      async (vm) => checkSnapshot(this.o, vm, snapshotFor(await vm.read(), disks)),
+      async (vm) => checkSnapshot(this.o, vm, snapshotFor(await vm.read(), sources)),
     );
   }
 
   async apply(uuid: string, plan: ChangePlan, control?: OperationControl): Promise<void> {
-    const { runs, vms, changes, snapshots, monitor } = this.o;
-    runs.requireNone(uuid, vms.what(uuid, "clone"));
-    const copy = async (stopped: AbortSignal): Promise<void> => {
-      await changes.apply(await this.#locked(uuid, {}, (vm) => this.#fromSnapshot(vm, plan, control)), {
-        signal: alsoAbortedBy(control?.signal, stopped),
+    const sources = plan.provision.flatMap(({ disk }) => disk.source ?? []);
+    await this.read({ uuid, sources, verb: "clone", control }, async ({ sourceOf, check, signal }) => {
+      const provision = await Promise.all(plan.provision.map(async (one) => ({
+        ...one,
+        disk: { ...one.disk, ...await sourceOf(one.disk.source ?? "") },
+      })));
+      const complete: ChangePlan["complete"] = () => check().then(() => plan.complete?.());
+      await this.o.changes.apply({ ...plan, provision, complete }, {
+        signal,
         begun: () => control?.begun(),
         follow: (source) => control?.follow(source),
         warn: (text) => control?.warn(text),
       });
+    });
+  }
+
+  async read<T>(request: LiveRead, task: (snapshot: TemporarySnapshot) => Promise<T>): Promise<T> {
+    const { runs, vms, snapshots, monitor } = this.o;
+    const { uuid, verb, control } = request;
+    runs.requireNone(uuid, vms.what(uuid, verb));
+    const copy = async (stopped: AbortSignal): Promise<T> => {
+      const snapshot = await this.#locked(uuid, verb, {}, (vm) => this.#take(vm, request));
+      return await task({ ...snapshot, signal: alsoAbortedBy(control?.signal, stopped) });
     };
     try {
-      await runs.run(uuid, 1_000 * BACKUP_DEADLINE_S, copy, "cloned");
+      return await runs.run(uuid, 1_000 * BACKUP_DEADLINE_S, copy, "cloned");
     } finally {
       if (mayBeUnfinished(monitor.domain(uuid)?.xml)) {
         await snapshots.tidy(uuid).catch((error) => {
@@ -72,10 +85,12 @@ export class LiveClones implements LiveCloning {
     }
   }
 
-  /** Takes the snapshot, and returns the plan with that as the source of its disks. */
-  async #fromSnapshot(vm: LayeredVm, plan: ChangePlan, control?: OperationControl): Promise<ChangePlan> {
+  async #take(
+    vm: LayeredVm,
+    { sources, verb, control }: LiveRead,
+  ): Promise<Omit<TemporarySnapshot, "signal">> {
     const { contents, disks } = this.o.storage;
-    const state = await new Tidying(this.o, vm).prepare(QUICK), options = snapshotFor(state, plan.provision);
+    const state = await new Tidying(this.o, vm).prepare(QUICK), options = snapshotFor(state, sources);
     await takeSnapshot(this.o, vm, state, { ...options, isTemporary: true });
     const { tree } = await vm.read(), snapshot = tree.snapshots.find(({ name }) => name === options.name);
     if (snapshot === undefined) throw new VirtxError("conflict", "other tools have changed it meanwhile");
@@ -85,48 +100,43 @@ export class LiveClones implements LiveCloning {
     const chains = new Map(
       Object.entries(snapshot.layers).map(([disk, id]) => [disk, trees.chainOf(tree, { disk, id })]),
     );
-    const still = async (disk: NewDisk): Promise<NewDisk> => {
-      const { source = "" } = disk, chain = chains.get(source);
-      if (chain) return { ...disk, layers: chain.slice(0, -1) };
-      if (!snapshot.volumes?.includes(source)) return disk;
+    const sourceOf: TemporarySnapshot["sourceOf"] = async (source) => {
+      const chain = chains.get(source);
+      if (chain) return { layers: chain.slice(0, -1) };
+      if (!snapshot.volumes?.includes(source)) return {};
       const native = await disks.native(source), { physicalMiB } = await native.content(source);
       const content = await native.snapshots.content(source, trees.nativeName(snapshot));
-      return { ...disk, staged: { ...content, physicalMiB } };
+      return { staged: { ...content, physicalMiB } };
     };
     // virsh, or a host that has taken the VM over, may merge into these files.
     const stamp = async (): Promise<string> =>
       (await Promise.all([...chains.values()].flat().map((file) => contents.stamp(file)))).join();
     const before = await stamp();
     return {
-      ...plan,
-      provision: await Promise.all(
-        plan.provision.map(async (one) => ({ ...one, disk: await still(one.disk) })),
-      ),
-      complete: async () => {
-        if (await stamp() === before) return await plan.complete?.();
+      sourceOf,
+      check: async () => {
+        if (await stamp() === before) return;
         const why = "its snapshot changed while it was copied; try again";
-        throw new VirtxError("conflict", `Cannot ${this.o.vms.what(vm.uuid, "clone")}: ${why}`);
+        throw new VirtxError("conflict", `Cannot ${this.o.vms.what(vm.uuid, verb)}: ${why}`);
       },
     };
   }
 
-  async #locked<T>(uuid: string, mode: Mode, task: (vm: LayeredVm) => Promise<T>): Promise<T> {
+  async #locked<T>(uuid: string, verb: string, mode: Mode, task: (vm: LayeredVm) => Promise<T>): Promise<T> {
     const { work, vms } = this.o;
-    return await work.onStorage(uuid, "clone", async () => {
-      await using vm = await LayeredVm.open(this.o, uuid, "clone", [Runstate.running], mode);
-      return await onStorage(`Cannot ${vms.what(uuid, "clone")} while it runs`, () => task(vm));
+    return await work.onStorage(uuid, verb, async () => {
+      await using vm = await LayeredVm.open(this.o, uuid, verb, [Runstate.running], mode);
+      return await onStorage(`Cannot ${vms.what(uuid, verb)} while it runs`, () => task(vm));
     }, mode);
   }
 }
 
 /** A snapshot of only the disks that are copied. */
-function snapshotFor({ xml, live = xml }: LayerState, disks: readonly PlannedDisk[]): SnapshotOptions {
+function snapshotFor({ xml, live = xml }: LayerState, sources: readonly string[]): SnapshotOptions {
   return {
     name: `clone-${crypto.randomUUID().slice(0, 8)}`,
     description: "Temporary, for a clone",
     memory: false,
-    exclude: [...writtenDisks(xml), ...writtenDisks(live)].filter((path) =>
-      disks.every(({ disk }) => disk.source !== path)
-    ),
+    exclude: [...writtenDisks(xml), ...writtenDisks(live)].filter((path) => !sources.includes(path)),
   };
 }

@@ -163,7 +163,7 @@ export function addOvaOperations(
     path: "/vms/{uuid}/ova",
     tag: "VMs",
     summary: "Export a VM as an OVA",
-    description: "The VM must be off. The archive has its disks, CDs, UEFI variables and settings.",
+    description: "The VM may run. The archive has its disks, CDs, UEFI variables and settings.",
     body: {
       schema: z.strictObject({
         path: OvaPath,

@@ -26,7 +26,7 @@ export function addTemplateOperations(
     tag: "Images",
     summary: "Make a template of a VM",
     description:
-      "The VM must be off, and stays as it is. The template is an image with all its disks, its definition " +
+      "The VM may run, and stays as it is. The template is an image with all its disks, its definition " +
       "and its UEFI variables. Every operator can then make VMs with that data.",
     body: {
       schema: z.strictObject({ name: text("A name that no image has").regex(LABEL, LABEL_RULE) }).openapi(

@@ -1,0 +1,42 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+/** Reads the disks of a VM as of one instant, whether it runs or not. */
+import type { MeasuredContent } from "../../storage/content.ts";
+import type { LiveCloning, LiveRead, Original, OriginalOptions } from "./clones.ts";
+
+export interface DiskReadOptions extends OriginalOptions {
+  readonly liveClones: () => Promise<LiveCloning>;
+}
+
+interface ReadableDisks {
+  readonly disks: readonly MeasuredContent[];
+  /** Throws if they have changed. Call it after the copy. */
+  readonly check: () => Promise<undefined>;
+  readonly signal: AbortSignal | undefined;
+}
+
+/** The dry run of {@link withDisks}. */
+export async function checkDisks(o: DiskReadOptions, original: Original, request: LiveRead): Promise<void> {
+  const { uuid, sources, verb } = request;
+  await original.contents(sources);
+  if (original.running) await (await o.liveClones()).check(uuid, sources, verb);
+}
+
+export async function withDisks<T>(
+  o: DiskReadOptions,
+  original: Original,
+  request: LiveRead,
+  task: (readable: ReadableDisks) => Promise<T>,
+): Promise<T> {
+  const { sources, control } = request;
+  const present = await original.contents(sources);
+  if (!original.running) {
+    return await task({ disks: present, check: original.requireUnchanged, signal: control?.signal });
+  }
+  return await (await o.liveClones()).read(request, async ({ sourceOf, check, signal }) => {
+    const disks = await Array.fromAsync(sources, async (path) => {
+      const { staged, layers = [] } = await sourceOf(path);
+      return staged ?? await o.storage.contents.ofDisk(path, layers);
+    });
+    return await task({ disks, check, signal });
+  });
+}
