@@ -46,10 +46,9 @@ const REVIEWED: Readonly<Record<string, readonly [calls: number, why: string]>> 
   "recovery/preparation.ts": [3, "leases and HA records of a lost cluster"],
   "scheduler/drain/machine.ts": [1, "its own marker"],
   "storage/images/appliances.ts": [3, "files in its work directory"],
-  "storage/backups/backup_store.ts": [
-    6,
-    "new and staged files, verification markers, and a backup without a manifest",
-  ],
+  "storage/backups/catalog.ts": [2, "new files and markers"],
+  "storage/backups/removal.ts": [1, "a backup without a manifest"],
+  "storage/backups/writer.ts": [3, "staged files"],
   "storage/backups/checksums.ts": [1, "the list of checksums that it has just created"],
   "storage/drivers/file/creation.ts": [3, "the file that it has just created, proven by its inode"],
   "storage/firmware_variables.ts": [2, "both write to new names"],

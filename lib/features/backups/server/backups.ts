@@ -33,13 +33,13 @@ import { inBackground } from "../../../std/background.ts";
 import type { Clock } from "../../../std/clock.ts";
 import { parseIfJson } from "../../../std/json.ts";
 import type { KeyedMutex } from "../../../std/mutex.ts";
-import {
-  type BackupPlace,
-  type BackupStore,
-  type NewBackupImage,
-  oldestFirst,
-  type StoredBackup,
+import type {
+  BackupPlace,
+  BackupStore,
+  NewBackupImage,
+  StoredBackup,
 } from "../../../storage/backups/backup_store.ts";
+import { oldestFirst } from "../../../storage/backups/catalog.ts";
 import type { GuestFiles } from "./guestfs/guest_files.ts";
 import { toMiB } from "../../../storage/image.ts";
 import type { Storage } from "../../../storage/host/storage.ts";

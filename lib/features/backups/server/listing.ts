@@ -4,7 +4,8 @@ import { type Backup, BACKUP_NAME } from "../../../model/storage/backup.ts";
 import { inOrder } from "../../../model/storage/backup_order.ts";
 import { mapConcurrently } from "../../../std/concurrently.ts";
 import { PARALLEL_READS } from "../../../storage/backups/backup_history.ts";
-import { type BackupStore, oldestFirst, type StoredBackup } from "../../../storage/backups/backup_store.ts";
+import type { BackupStore, StoredBackup } from "../../../storage/backups/backup_store.ts";
+import { oldestFirst } from "../../../storage/backups/catalog.ts";
 
 /** The UUID of a VM, or a test of UUIDs. */
 export type BackupOwners = string | ((uuid: string) => boolean);

@@ -12,16 +12,15 @@ import { onStorage } from "../../../posix/storage_error.ts";
 import { parseIfJson } from "../../../std/json.ts";
 import { KeyedMutex } from "../../../std/mutex.ts";
 import { alsoAbortedBy } from "../../../std/notices.ts";
+import type { BackupPlace, StoredBackup } from "../../../storage/backups/backup_store.ts";
 import {
-  type BackupPlace,
   DAMAGED,
   directoryOf,
   FETCHED,
   MANIFEST,
-  type StoredBackup,
   UPLOADED,
   VERIFIED,
-} from "../../../storage/backups/backup_store.ts";
+} from "../../../storage/backups/layout.ts";
 import { toMiB } from "../../../storage/image.ts";
 import { type Restic, ResticError } from "./restic/restic.ts";
 import { type BackupSnapshot, listSnapshots, tagsOf } from "./restic/snapshots.ts";

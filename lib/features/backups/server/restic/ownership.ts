@@ -5,12 +5,8 @@ import { VirtxError } from "../../../../model/error.ts";
 import { AtomicDirectory } from "../../../../posix/atomic_directory.ts";
 import { errnoCode } from "../../../../posix/errno.ts";
 import { forEachConcurrently } from "../../../../std/concurrently.ts";
-import {
-  type BackupStore,
-  FETCHED,
-  type StoredBackup,
-  VERIFIED,
-} from "../../../../storage/backups/backup_store.ts";
+import type { BackupStore, StoredBackup } from "../../../../storage/backups/backup_store.ts";
+import { FETCHED, VERIFIED } from "../../../../storage/backups/layout.ts";
 import type { BackupSnapshot } from "./snapshots.ts";
 
 /** How much of a snapshot's ID is recorded. */

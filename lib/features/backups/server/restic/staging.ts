@@ -2,15 +2,15 @@
 import { VirtxError } from "../../../../model/error.ts";
 import type { Tree } from "../../../../posix/tree.ts";
 import { decodeManifest } from "../../../../storage/backups/backup_manifest.ts";
+import type { BackupPlace } from "../../../../storage/backups/backup_store.ts";
 import {
-  type BackupPlace,
   DAMAGED,
   directoryOf,
   FETCHED,
   MANIFEST,
   MANIFEST_MAX_BYTES,
   rootIn,
-} from "../../../../storage/backups/backup_store.ts";
+} from "../../../../storage/backups/layout.ts";
 import { matchesChecksums } from "../../../../storage/backups/checksums.ts";
 import { makeForGuests } from "../../../../storage/image_files.ts";
 import { PRIVATE_FILE } from "../../../../storage/work_directories.ts";

@@ -1,0 +1,156 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import type { Extent } from "../../model/api.gen.ts";
+import { STATE_FILES } from "../../model/storage/backup.ts";
+import { VirtxError } from "../../model/error.ts";
+import { OWN_DIRECTORY } from "../../model/paths.ts";
+import type { Manifest } from "./backup_manifest.ts";
+import type { MeasuredContent } from "../content.ts";
+import { inspectImage, toMiB } from "../image.ts";
+import { makeForGuests } from "../image_files.ts";
+import { Qcow2Reader } from "../qcow2_reader.ts";
+import { PRIVATE_FILE } from "../work_directories.ts";
+import { type BackupFile, directoryOf, type StoredBackup } from "./layout.ts";
+import { ifDamaged, isConflict } from "./damage.ts";
+import type { BackupCatalog, BackupStoreOptions } from "./catalog.ts";
+import { type BackupChains } from "./chains.ts";
+import { type BackupIntegrity } from "./integrity.ts";
+
+/** Twice the largest UEFI variables. */
+const STATE_MAX_BYTES = 128 << 20;
+
+interface Options extends BackupStoreOptions {
+  readonly catalog: BackupCatalog;
+  readonly chains: BackupChains;
+  readonly integrity: BackupIntegrity;
+}
+
+/** Reads the disks and the machine state in backups. */
+export class BackupContents {
+  readonly #o: Options;
+
+  constructor(options: Options) {
+    this.#o = options;
+  }
+
+  /** A disk as it was at the time of a backup. Throws as BackupChains.chain. */
+  async content(backup: StoredBackup, path: string): Promise<MeasuredContent> {
+    const parts: MeasuredContent[] = [];
+    const chain = await this.#chainToRead(backup, path);
+    for (const { file } of chain) {
+      const { bytes, physicalMiB } = await inspectImage(this.#o.tree.files, file, "qcow2", () => true);
+      parts.push({ file, format: "qcow2", bytes, physicalMiB });
+    }
+    const [top, ...bases] = parts as [MeasuredContent, ...MeasuredContent[]];
+    const physicalMiB = Math.min(toMiB(top.bytes), parts.reduce((sum, part) => sum + part.physicalMiB, 0));
+    const verify = async (signal?: AbortSignal) => {
+      const state = this.#o.integrity.filesOf(backup).filter(({ name }) => STATE_FILES.includes(name));
+      for (const one of [...state, ...chain]) {
+        if (!await this.#o.integrity.matches(one, { signal })) throw await this.#o.integrity.condemn(one);
+      }
+    };
+    return { ...top, bases, physicalMiB, verify };
+  }
+
+  /**
+   * The files of a disk, the latest first, for a program that follows their headers. Throws as BackupChains.chain.
+   */
+  async images(backup: StoredBackup, path: string): Promise<readonly string[]> {
+    const chain = await this.#chainToRead(backup, path);
+    for (const [at, { file }] of chain.entries()) {
+      const parent = chain[at + 1], expected = parent && `../${parent.backup.name}/${parent.name}`;
+      await inspectImage(this.#o.tree.files, file, "qcow2", (base) => base === expected);
+    }
+    return chain.map(({ file }) => file);
+  }
+
+  /**
+   * Puts an empty overlay on a disk, and lets QEMU's group read the backup until `held` is disposed.
+   * @returns the overlay, then {@link images}
+   */
+  async overlay(
+    backup: StoredBackup,
+    { path, bytes }: Manifest["disks"][number],
+    { file, group, held }: {
+      readonly file: string;
+      readonly group: number | undefined;
+      readonly held: AsyncDisposableStack;
+    },
+  ): Promise<readonly string[]> {
+    const { tree, qemuImg } = this.#o, images = await this.images(backup, path);
+    for (const directory of [OWN_DIRECTORY, directoryOf(backup)]) await makeForGuests(tree, directory);
+    for (const image of group === undefined ? [] : images) {
+      await tree.files.setAccess(image, 0o640, group);
+      held.defer(() => tree.files.setAccess(image, PRIVATE_FILE, undefined).catch(ifDamaged(undefined)));
+    }
+    await qemuImg.createOverlay(file, images[0], bytes);
+    return [file, ...images];
+  }
+
+  /** Reads a file beside the disks, if the backup has it. @throws VirtxError conflict: it is damaged */
+  async readState(backup: StoredBackup, name: string): Promise<Uint8Array<ArrayBuffer> | undefined> {
+    const one = { backup, name, file: this.#o.catalog.file(backup, name) };
+    if (!await this.#o.integrity.matches(one, {})) throw await this.#o.integrity.condemn(one);
+    return await this.#o.tree.files.read(one.file, STATE_MAX_BYTES);
+  }
+
+  /**
+   * The parts of a range that have changed since an earlier backup, in order. Without one, those that have
+   * data.
+   * @throws VirtxError conflict: the changes since then are not known; as BackupChains.chain
+   */
+  async extents(
+    backup: StoredBackup,
+    path: string,
+    range: Extent,
+    since?: string,
+  ): Promise<readonly Extent[]> {
+    const chain = await this.#chainToRead(backup, path);
+    const count = since === undefined ? chain.length : chain.findIndex((link) => link.backup.name === since);
+    if (count < 0) throw new VirtxError("conflict", `it does not build on backup ${since}; read all of it`);
+    const all: Extent[] = [];
+    for (const link of chain.slice(0, count)) {
+      const reader = await Qcow2Reader.open(this.#o.tree.files, link.file, this.#o.integrity.reader(link));
+      for (const run of await reader.runs(range.offset, range.offset + range.length)) {
+        if (since !== undefined || run.at !== undefined) all.push(run);
+      }
+    }
+    return joined(all);
+  }
+
+  /** Reads a range of a disk. Throws as BackupChains.chain. */
+  async bytes(
+    backup: StoredBackup,
+    path: string,
+    { offset, length }: Extent,
+  ): Promise<Uint8Array<ArrayBuffer>> {
+    const bytes = new Uint8Array(length);
+    for (const link of (await this.#chainToRead(backup, path)).toReversed()) {
+      await (await Qcow2Reader.open(this.#o.tree.files, link.file, this.#o.integrity.reader(link))).readInto(
+        bytes,
+        offset,
+      );
+    }
+    return bytes;
+  }
+
+  /** BackupChains.chain with checked headers. Damage raises the alert. */
+  async #chainToRead(backup: StoredBackup, path: string): Promise<readonly BackupFile[]> {
+    const chain = await this.#o.chains.chain(backup, path).catch(async (error) => {
+      if (isConflict(error)) await this.#o.integrity.review(backup.vm, backup.pool);
+      throw error;
+    });
+    for (const link of chain) await this.#o.integrity.reader(link)(1, 0);
+    return chain;
+  }
+}
+
+/** Sorts extents, and joins those that touch. */
+function joined(extents: readonly Extent[]): readonly Extent[] {
+  const result: { offset: number; length: number }[] = [];
+  for (const { offset, length } of extents.toSorted((a, b) => a.offset - b.offset)) {
+    const last = result.at(-1);
+    if (last === undefined || offset > last.offset + last.length) result.push({ offset, length });
+    else last.length = Math.max(last.length, offset + length - last.offset);
+  }
+  return result;
+}

@@ -1,0 +1,241 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import { type BackupTest, type Extent } from "../../model/api.gen.ts";
+import { DRILL_PICTURE, STATE_FILES } from "../../model/storage/backup.ts";
+import { nextName } from "../../model/storage/backup_order.ts";
+import { VirtxError } from "../../model/error.ts";
+import { IMAGES_ROOT, SHARED_ROOT } from "../../model/paths.ts";
+import { type Outline, vmNameIn } from "./backup_history.ts";
+import { encodeManifest, type Manifest } from "./backup_manifest.ts";
+import { type Checksum, writeChecksums } from "./checksums.ts";
+import { contentOf, type MeasuredContent } from "../content.ts";
+import { inspectImage, toMiB } from "../image.ts";
+import { makeForGuests } from "../image_files.ts";
+import { copyRanges } from "../range_copy.ts";
+import { PRIVATE_FILE } from "../work_directories.ts";
+import {
+  type BackupPlace,
+  directoryOf,
+  diskFile,
+  MANIFEST,
+  rootIn,
+  stageOf,
+  type StoredBackup,
+  TESTED,
+} from "./layout.ts";
+import { type BackupCatalog, type BackupStoreOptions, hasOtherName } from "./catalog.ts";
+import { type BackupChains } from "./chains.ts";
+
+/** Where QEMU writes a disk before it is copied into its backup. Holes cost 32 times less if it is coarse. */
+export interface Stage {
+  readonly pool: string;
+  readonly isCoarse: boolean;
+}
+
+/** The image of a disk in a backup that is being made. */
+export interface NewBackupImage {
+  /** The real path that QEMU writes to: the stage, if there is one. */
+  readonly file: string;
+  /** Copies a disk that no guest has open into the image. */
+  fill(content: MeasuredContent, signal: AbortSignal, bandwidthMiB?: number): Promise<void>;
+  /** Copies only the clusters with these ranges, for an increment. */
+  fillRanges(
+    content: MeasuredContent,
+    ranges: AsyncIterable<readonly Extent[]>,
+    signal: AbortSignal,
+    bandwidthMiB?: number,
+  ): Promise<void>;
+  /** Moves the stage, if any, into the image. */
+  unstage(signal: AbortSignal, bandwidthMiB?: number): Promise<void>;
+}
+
+interface Options extends BackupStoreOptions {
+  readonly catalog: BackupCatalog;
+  readonly chains: BackupChains;
+}
+
+/** Creates the files of new backups. */
+export class BackupWriter {
+  readonly #o: Options;
+
+  constructor(options: Options) {
+    this.#o = options;
+  }
+
+  /**
+   * Chooses the place of a new backup. Creates nothing.
+   * @param earlier the VM's backups in the pool
+   * @throws VirtxError no_such_pool
+   */
+  async plan(
+    vm: string,
+    pool: string,
+    now: number,
+    earlier: readonly Outline[] = [],
+  ): Promise<BackupPlace & Pick<Manifest, "follows">> {
+    const { tree, pools } = this.#o;
+    if (!this.#o.catalog.pools.includes(pool)) {
+      throw new VirtxError("no_such_pool", `this host has no file pool at ${pool}`);
+    }
+    await pools.requireRight(`${IMAGES_ROOT}/${rootIn(pool)}`);
+    // Another pool that hangs must not prevent this backup.
+    const namesIn = (one: string) =>
+      tree.directories(`${rootIn(one)}/${vm}`).catch((error) => one === pool ? Promise.reject(error) : []);
+    const names = await Promise.all(this.#o.catalog.pools.map(namesIn));
+    const followed = earlier.flatMap(({ follows }) => follows ?? []);
+    return { pool, vm, ...nextName(names.flat(), now, followed) };
+  }
+
+  /**
+   * Creates the empty image of a disk, and its stage.
+   * @param parent the backup and the file there on which it builds
+   */
+  async createImage(
+    place: BackupPlace,
+    index: number,
+    bytes: number,
+    parent?: string,
+    stage?: Stage,
+  ): Promise<NewBackupImage> {
+    const { tree, tree: { files }, qemuImg } = this.#o, image = this.#o.catalog.file(place, diskFile(index));
+    const base = parent && `../${parent.split("/").slice(-2).join("/")}`;
+    const file = !stage
+      ? image
+      : stage.pool === place.pool
+      ? `${image}.stage`
+      : tree.at(stageOf(stage.pool, place.vm, index));
+    await this.#o.catalog.guard(place, async () => {
+      await makeForGuests(tree, directoryOf(place));
+      await files.create(image, PRIVATE_FILE);
+      await qemuImg.createOverlay(
+        image,
+        base,
+        bytes,
+        false,
+      );
+    });
+    if (stage) {
+      await this.#o.catalog.guard(stage, async () => {
+        await makeForGuests(tree, rootIn(stage.pool));
+        await files.unlink(file);
+        await files.create(file, PRIVATE_FILE);
+        await (stage.isCoarse
+          ? qemuImg.createCoarse(file, bytes)
+          : qemuImg.createOverlay(file, undefined, bytes, false));
+      });
+    }
+    // An increment keeps its zeros, which hide data of its parent.
+    const fill: NewBackupImage["fill"] = (content, signal, bandwidthMiB) =>
+      this.#o.catalog.guard(
+        place,
+        (signal) =>
+          parent
+            ? qemuImg.commit({ ...content, bases: [{ file: image, format: "qcow2" }] }, signal, bandwidthMiB)
+            : qemuImg.fill(
+              content,
+              { path: image, format: "qcow2", maxMiB: toMiB(bytes), bandwidthMiB },
+              signal,
+            ),
+        signal,
+      );
+    const unstage: NewBackupImage["unstage"] = async (signal, bandwidthMiB) => {
+      if (!stage) return;
+      await fill(await contentOf(files, file, "qcow2"), signal, bandwidthMiB);
+      await this.#o.catalog.guard(stage, () => files.unlink(file));
+    };
+    const fillRanges: NewBackupImage["fillRanges"] = (content, ranges, signal, bandwidthMiB) =>
+      this.#o.catalog.guard(
+        place,
+        async (signal) => {
+          // A backing file in the header would take the place of the content.
+          await qemuImg.createOverlay(image, undefined, bytes, false);
+          await copyRanges(qemuImg, content, image, ranges, signal, bandwidthMiB);
+          if (base) await qemuImg.rebase(image, base);
+        },
+        signal,
+      );
+    return { file, fill, fillRanges, unstage };
+  }
+
+  /** The space that the files of a backup take so far. */
+  async writtenMiB(place: BackupPlace): Promise<number> {
+    let blocks = 0;
+    for (const name of await this.#o.catalog.directory(place).names()) {
+      blocks += (await this.#o.tree.files.lstat(this.#o.catalog.file(place, name)))?.blocks ?? 0;
+    }
+    return Math.floor(blocks / 2_048);
+  }
+
+  /** @param pools that of each disk. It may be staged there, or in /vms */
+  async discardStages(
+    { vm, pool: target }: Omit<BackupPlace, "name">,
+    pools: readonly string[],
+  ): Promise<void> {
+    const { tree } = this.#o;
+    for (const [index, own] of pools.entries()) {
+      for (
+        const pool of this.#o.catalog.pools.filter((pool) =>
+          pool !== target && [own, SHARED_ROOT].includes(pool)
+        )
+      ) {
+        if ((await tree.missing(rootIn(pool))).length > 0) continue;
+        await this.#o.catalog.guard({ pool }, () => tree.files.unlink(tree.at(stageOf(pool, vm, index))));
+      }
+    }
+  }
+
+  /** Makes a backup complete. It is on stable storage when this resolves. */
+  async finish(
+    place: BackupPlace,
+    { disks, ...manifest }: Omit<Manifest, "format" | "disks"> & {
+      readonly disks: readonly Omit<Manifest["disks"][number], "length" | "physical">[];
+    },
+    signal?: AbortSignal,
+  ): Promise<StoredBackup> {
+    const { files } = this.#o.tree;
+    const measured: Manifest["disks"] = [];
+    for (const [index, disk] of disks.entries()) {
+      const file = this.#o.catalog.file(place, diskFile(index));
+      await this.#o.catalog.guard(place, () => files.sync(file));
+      const { physicalMiB } = await inspectImage(files, file, "qcow2", () => true);
+      measured.push({ ...disk, length: (await files.lstat(file))?.size ?? 0, physical: physicalMiB });
+    }
+    const checksums: Record<string, Checksum> = {};
+    for (const name of [...disks.map((_, index) => diskFile(index)), ...STATE_FILES]) {
+      const file = this.#o.catalog.file(place, name);
+      if (!await files.lstat(file)) continue;
+      checksums[name] = await this.#o.catalog.guard(
+        place,
+        (signal) => writeChecksums(files, file, { signal }),
+        signal,
+      );
+    }
+    const earlier = this.#o.catalog.remembered(place);
+    const formerNames = [...new Set(earlier?.map(({ vmName }) => vmName))]
+      .filter((name) => typeof name === "string").filter((name) => name !== vmNameIn(manifest));
+    const backup: StoredBackup = {
+      ...place,
+      manifest: {
+        format: 1,
+        ...manifest,
+        ...formerNames.length > 0 && { formerNames },
+        disks: measured,
+        checksums,
+      },
+      damaged: [],
+    };
+    for (const { path } of disks) await this.#o.chains.chain(backup, path); // a parent may have been deleted meanwhile
+    const content = encodeManifest(backup.manifest);
+    await this.#o.catalog.guard(
+      place,
+      () => this.#o.catalog.directory(place).write(MANIFEST, () => content, PRIVATE_FILE),
+    );
+    if (!earlier?.length || hasOtherName(earlier, backup)) await this.#o.catalog.announceRename(place.pool);
+    return backup;
+  }
+
+  /** Records a restore drill in the place of the last one. */
+  async recordTest(backup: StoredBackup, test: BackupTest, picture?: Uint8Array<ArrayBuffer>): Promise<void> {
+    if (picture) await this.#o.catalog.writeState(backup, DRILL_PICTURE, picture);
+    await this.#o.catalog.writeState(backup, TESTED, new TextEncoder().encode(JSON.stringify(test)));
+  }
+}
