@@ -5,7 +5,7 @@ import { guestTarget } from "../../domain_xml/live/plan.ts";
 import type { Hypervisor } from "../../libvirt/hypervisor.ts";
 import { supports } from "../../model/storage/disk_ref.ts";
 import { ignoring, VirtxError } from "../../model/error.ts";
-import { allDisks, type Disk, ownsStorage, type Vmdef } from "../../model/vm.ts";
+import { allDisks, type Disk, isWritten, type Vmdef } from "../../model/vm.ts";
 import type { Storage } from "../../storage/host/storage.ts";
 
 /** A disk that is to grow, with its new size. */
@@ -16,7 +16,7 @@ export interface Growth extends Disk {
 
 /** Whether a disk is of the kind that virtxd enlarges. */
 export function canGrow(disk: Disk): boolean {
-  return ownsStorage(disk) && !disk.readonly && supports(disk.path, "resize");
+  return isWritten(disk) && supports(disk.path, "resize");
 }
 
 /**

@@ -10,6 +10,7 @@ import {
   type Disk,
   isCopy,
   isProvisioned,
+  isWritten,
   namedDisks,
   ownsStorage,
   type Vmdef,
@@ -99,14 +100,8 @@ export async function planDisks(
       const isLun = disk.device === DiskDevice.lun; // prov does not describe a LUN, and is kept as requested
       const prov = isLun ? disk.prov : ownsStorage(disk) ? kept?.prov || facts.prov : DiskProvisioning.none;
       if (disk.size !== 0 && disk.size !== facts.sizeMiB) {
-        const mayGrow = kept !== undefined && disk.size > facts.sizeMiB && canGrow(disk);
-        const message = `is ${facts.sizeMiB} MiB and ${
-          mayGrow
-            ? "can only be resized while the VM is off, or at once while its guest runs"
-            : disk.size < facts.sizeMiB
-            ? "cannot shrink"
-            : "cannot be changed"
-        }`;
+        const why = disk.size < facts.sizeMiB ? "cannot shrink" : whyNotLarger(disk, kept !== undefined);
+        const message = `is ${facts.sizeMiB} MiB and ${why}`;
         obstacles.push({ code: "invalid", field: `${field}.size`, message });
       }
       if (kept !== undefined && disk.prov !== DiskProvisioning.none && disk.prov !== prov) {
@@ -136,6 +131,17 @@ export async function planDisks(
     dropped: [...before.values()].flatMap((namesakes) => namesakes.find(ownsStorage) ?? []),
   };
   return { plan, obstacles, misnamed };
+}
+
+function whyNotLarger(disk: Disk, isAttached: boolean): string {
+  if (!isWritten(disk)) return "cannot be changed: it is read-only";
+  if (diskRef(disk.path).identity === "wwn") {
+    return "cannot be changed here: enlarge the LUN on its array, then run virtx vm rescan";
+  }
+  if (!canGrow(disk)) return "cannot be changed: its pool does not resize disks";
+  return isAttached
+    ? "can only be resized while the VM is off, or at once while its guest runs"
+    : "cannot be changed yet: attach it without a size first";
 }
 
 /**
