@@ -147,6 +147,7 @@ async function connect(
     version,
     signal,
     renews: true,
+    noWait: input.flag("no-wait") && !input.flag("wait"),
     isCompat: isCompat(input, "0.1"),
     guard: prefixGuard(command, input, { err, signal }),
     deletedVmSources: features.flatMap(({ deletedVms }) => deletedVms ?? []),

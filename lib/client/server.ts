@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { AnswerError } from "../http/answer_error.ts";
 import { ApiClient, type Reply, type RequestOptions } from "../http/client.ts";
-import { HEADERS } from "../http/headers.ts";
+import { HEADERS, WAIT_IF_BUSY } from "../http/headers.ts";
 import { neverSent } from "../http/transport.ts";
 import { VirtxError } from "../model/error.ts";
 import { NO_HTTP, NOT_TRUSTED, reasonOf, systemCode } from "../posix/reason.ts";
@@ -36,6 +36,8 @@ export interface ServerOptions {
   /** The default time limit of requests. */
   readonly timeoutMs?: number;
   readonly headers: Readonly<Record<string, string>>;
+  /** Whether asynchronous changes wait for a busy VM, and dry runs take that into account. */
+  readonly waitsIfBusy?: boolean | undefined;
   /** For endpoints that are asked by TLS. */
   readonly credentials?: Credentials | undefined;
   /** Gets others when a server has refused the token. Undefined if there are none. */
@@ -87,6 +89,11 @@ export class Server implements Disposable {
     // The first setTimeout, which ApiClient's own limit needs, costs a short command several milliseconds.
     const limit = AbortSignal.timeout(timeoutMs);
     const o = { ...options, timeoutMs: Infinity, signal: AbortSignal.any([signal, limit]) };
+    const prefer = options.headers?.prefer;
+    // Not other changes: they would go on after the client has timed out.
+    if (this.#o.waitsIfBusy && (prefer !== undefined || /[?&]dry_run=true/.test(path))) {
+      o.headers = { ...options.headers, prefer: prefer ? `${prefer}, ${WAIT_IF_BUSY}` : WAIT_IF_BUSY };
+    }
     try {
       const reply = await patiently(o.signal, () =>
         this.#try(

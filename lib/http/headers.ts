@@ -42,3 +42,6 @@ export const HEADERS = {
   /** On a forwarded request: the addresses of its client, and of the hosts and proxies in between. */
   forwardedFor: "x-forwarded-for",
 } as const;
+
+/** In the header Prefer: wait for background work on the VM, such as a backup. */
+export const WAIT_IF_BUSY = "wait-if-busy";

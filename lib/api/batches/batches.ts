@@ -18,6 +18,8 @@ import { BatchRun } from "./batch_run.ts";
 import { type BatchPlan, Ledger, type LedgerEntry } from "./ledger.ts";
 import { currentPrincipal, lostAccess, type Requester, requesterOf } from "./requester.ts";
 import { BatchRequests } from "./requests.ts";
+import { WAIT_IF_BUSY } from "../../http/headers.ts";
+import { currentRequest } from "../../vm/local/patience.ts";
 
 /** After a longer outage, nobody expects a batch to continue. */
 const RESUME_MS = 300_000;
@@ -63,7 +65,7 @@ export class Batches {
 
   /** Fixes the order, which later changes of the VMs then leave alone. */
   async plan(batch: Batch, sender: Pick<Requester, "principal" | "client">): Promise<BatchPlan> {
-    const requester = requesterOf(sender, this.#o.access);
+    const requester = { ...requesterOf(sender, this.#o.access), waitsIfBusy: currentRequest()?.waitsIfBusy };
     const source = batch.ordered ? this.ruleSources.get(batch.route) : undefined;
     const knownRule = await source?.(this.#requests(requester, this.#o.stopping));
     const turns = batch.items.map((item, index) => {
@@ -212,6 +214,7 @@ export class Batches {
     const { access, send } = this.#o;
     return new BatchRequests((request) => {
       const principal = currentPrincipal(requester, access);
+      if (requester.waitsIfBusy) request.headers.append("prefer", WAIT_IF_BUSY);
       return send(request, { loopback: false, principal, client: () => requester.client });
     }, signal);
   }

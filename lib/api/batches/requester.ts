@@ -11,6 +11,8 @@ export interface Requester {
   readonly isLocal: boolean;
   /** Another token can get the same name. */
   readonly tokenId: string | undefined;
+  /** See Preference. */
+  readonly waitsIfBusy?: boolean | undefined;
 }
 
 export function requesterOf(

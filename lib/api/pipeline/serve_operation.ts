@@ -11,6 +11,8 @@ import { type FilterFields, withFilter } from "../../wire/filter_body.ts";
 import type { Exchange } from "./exchange.ts";
 import type { Input, JsonBody, Operation, OperationHandler } from "./operation.ts";
 import { readQuery } from "./query.ts";
+import { readPreference } from "../../http/preferences.ts";
+import { onBehalfOf } from "../../vm/local/patience.ts";
 
 /**
  * Reads and checks a request, and calls the handler. A GET without a body stays synchronous.
@@ -88,7 +90,9 @@ async function serveBody<Query extends z.ZodObject, Body extends z.ZodType>(
   if (input.exchange.fromHost) requireInTime(input.request.headers);
   const body = checkBody(operation.body, value, issues);
   if (issues.length > 0) throw invalidRequest(issues);
-  return await handler({ ...input, body, bytes });
+  const { waitsIfBusy } = readPreference(input.request.headers);
+  const isDryRun = input.query.dry_run === "true";
+  return await onBehalfOf({ waitsIfBusy, isDryRun }, () => handler({ ...input, body, bytes }));
 }
 
 async function serveBinary(

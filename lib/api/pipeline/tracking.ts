@@ -13,6 +13,7 @@ import type { Ticket } from "./tracked_input.ts";
 import { respondJson } from "../../http/respond.ts";
 import { addWarning } from "../../http/warning.ts";
 import { toOperationJson } from "../schema/operation_json.ts";
+import { onBehalfOf, retryWhenFree } from "../../vm/local/patience.ts";
 
 /** The part of a TrackedInput that Tracking needs. */
 export interface TrackedRequest {
@@ -76,7 +77,7 @@ export class Tracking {
       vm,
       ...(principal && { by: nameOf(principal) }),
       ...ticket.idempotency,
-    }, (control) => change.run(vm, control, id));
+    }, (control) => onBehalfOf(ticket.preference, () => retryWhenFree(() => change.run(vm, control, id))));
     ticket.begun(run.operation.id);
     // A client that does not wait can look up the outcome.
     const answer = awaitedLater(this.#answerOf(run, change));

@@ -25,6 +25,8 @@ export interface OpenOptions extends ChoiceOptions {
   readonly onWarning: (text: string) => void;
   /** Whether there is time to get a new token from the issuer. */
   readonly renews?: boolean;
+  /** Whether changes fail at once if their VM is busy. */
+  readonly noWait?: boolean;
   /** See Cluster. */
   readonly guard?: PrefixGuard | undefined;
   readonly deletedVmSources?: readonly DeletedVmSource[];
@@ -56,7 +58,15 @@ export async function openCluster(o: OpenOptions): Promise<Cluster> {
     return await renewed(configPath(o.env), profile, refused, endpoints);
   };
   return new Cluster(
-    new Server({ endpoints, signal: o.signal, headers, credentials, renew, onWarning: o.onWarning }),
+    new Server({
+      endpoints,
+      signal: o.signal,
+      headers,
+      credentials,
+      renew,
+      onWarning: o.onWarning,
+      waitsIfBusy: !o.noWait,
+    }),
     o.guard,
     o.deletedVmSources,
   );

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { type AnswerOf, type Arguments, requestFor, type Route } from "../../client/routes.ts";
 import type { FieldIssue } from "../../model/error.ts";
+import { WAIT_IF_BUSY } from "../../http/headers.ts";
 
 /** A request that has failed. The message is a sentence for people. */
 export class ApiError extends Error {
@@ -30,9 +31,14 @@ export async function request<R extends Route>(
 ): Promise<Response> {
   const { method, path, body } = requestFor(route, ...input);
   const o: RequestOptions = input[0] ?? {};
+  const prefer = [o.headers?.prefer ?? [], WAIT_IF_BUSY].flat().join(", ");
   const response = await fetch(path, {
     method,
-    headers: { ...body !== undefined && { "content-type": "application/json" }, ...o.headers },
+    headers: {
+      ...body !== undefined && { "content-type": "application/json" },
+      ...o.headers,
+      ...method !== "GET" && { prefer },
+    },
     body: body === undefined ? null : JSON.stringify(body),
     signal: o.signal ?? null,
     cache: "no-store",

@@ -26,5 +26,7 @@ export function VmState({ vm: { runstate, lastrunstate, managedsave } }: { reado
 /** What is being done to a VM, if anything: "Migrate to virt2 42 %". */
 export function activityOf(vm: string): string | undefined {
   const operation = cluster.underWay.find((one) => one.vm === vm);
+  const awaited = operation?.progress?.waitsfor;
+  if (awaited) return `${operationTitle(operation)}: waits for ${awaited}`;
   return operation && operationTitle(operation) + targetText(operation) + progressText(operation);
 }

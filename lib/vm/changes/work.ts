@@ -10,6 +10,7 @@ import { reportingEdits } from "./definition_edits.ts";
 import type { Settlement } from "./settlement.ts";
 import type { LocalVms } from "../local/local_vms.ts";
 import type { TurnOptions, VmTurns } from "../local/turns.ts";
+import { retryWhenFree } from "../local/patience.ts";
 
 /** Dependencies of {@link VmWork}. */
 export interface VmWorkOptions {
@@ -77,6 +78,15 @@ export class VmWork implements AsyncDisposable {
     verb: string,
     task: () => Promise<T>,
     options: Omit<TurnOptions, "what"> = {},
+  ): Promise<T> {
+    return await retryWhenFree(() => this.#inTurn(uuid, verb, task, options));
+  }
+
+  async #inTurn<T>(
+    uuid: string,
+    verb: string,
+    task: () => Promise<T>,
+    options: Omit<TurnOptions, "what">,
   ): Promise<T> {
     const { hypervisor, vms, turns, settlement } = this.#o;
     const what = vms.what(uuid, verb);

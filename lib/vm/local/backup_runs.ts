@@ -1,12 +1,15 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { VirtxError } from "../../model/error.ts";
 import { settlesWithin } from "../../std/timeout.ts";
+import { currentOperation } from "../operations/operation_handle.ts";
+import { type Blocker, currentRequest, VmBlocked } from "./patience.ts";
 
-interface Run {
+const NAMES = { "backed up": "a backup", cloned: "a clone", replicated: "a replication cycle" } as const;
+
+interface Run extends Blocker {
   readonly stop: AbortController;
-  readonly ended: Promise<void>;
   readonly deadlineMs: number;
-  readonly done: "backed up" | "cloned" | "replicated";
+  readonly done: keyof typeof NAMES;
 }
 
 /** The backups and live clones under way on this host. They do not hold their VM's lock while they copy. */
@@ -17,11 +20,12 @@ export class BackupRuns {
     return this.#runs.has(vm);
   }
 
-  /** @throws VirtxError vm_busy */
+  /** Call it before any side effect. The dry run of a request that would wait passes. @throws VmBlocked */
   readonly requireNone = (vm: string, what: string): void => {
     const run = this.#runs.get(vm);
-    if (run === undefined) return;
-    throw new VirtxError("vm_busy", `Cannot ${what}: it is being ${run.done}`, { retryAfterS: 30 });
+    const request = currentRequest();
+    if (run === undefined || (request?.isDryRun && request.waitsIfBusy)) return;
+    throw new VmBlocked(`Cannot ${what}: it is being ${run.done}`, run);
   };
 
   /** @param work has to end soon when its signal aborts. The reason of that is the error to throw */
@@ -32,7 +36,7 @@ export class BackupRuns {
     done: Run["done"] = "backed up",
   ): Promise<T> {
     const [stop, { promise: ended, resolve }] = [new AbortController(), Promise.withResolvers<void>()];
-    this.#runs.set(vm, { stop, ended, deadlineMs, done });
+    this.#runs.set(vm, { stop, ended, deadlineMs, done, name: NAMES[done], operation: currentOperation() });
     try {
       return await work(stop.signal);
     } finally {
@@ -48,8 +52,13 @@ export class BackupRuns {
    */
   async giveWay(vm: string, { to, waits }: { readonly to: string; readonly waits: boolean }): Promise<void> {
     const run = this.#runs.get(vm);
-    if (run === undefined || (waits && await settlesWithin(run.deadlineMs, run.ended))) return;
+    if (run === undefined || (waits && await endsInTime(run))) return;
     run.stop.abort(new VirtxError("cancelled", `it was cancelled in favour of ${to}`));
     await run.ended;
   }
+}
+
+function endsInTime({ name, deadlineMs, ended, operation }: Run): Promise<boolean> {
+  const hasEnded = settlesWithin(deadlineMs, ended);
+  return currentOperation()?.waitFor(name, hasEnded, operation) ?? hasEnded;
 }

@@ -2,6 +2,8 @@
 import { VirtxError } from "../../model/error.ts";
 import type { KeyedMutex } from "../../std/mutex.ts";
 import { notify } from "../../std/notices.ts";
+import { currentOperation } from "../operations/operation_handle.ts";
+import { currentRequest } from "./patience.ts";
 
 /** An operation on a VM that waits for its turn or is running. */
 interface Turn {
@@ -12,6 +14,12 @@ interface Turn {
   readonly giveUp: AbortController;
   /** A forced power-off of the guest; resolves if it succeeds. */
   cutOffBy: Promise<void> | undefined;
+}
+
+interface Holder {
+  readonly what: string;
+  readonly since: number;
+  readonly isBackground: boolean;
 }
 
 /** Describes an operation that asks for a turn. */
@@ -28,13 +36,13 @@ export interface TurnOptions {
 
 /**
  * Lets one operation at a time work on a VM, in order of arrival. Waiting is limited, since an earlier
- * operation may take long or hang.
+ * operation may take long or hang. A request may ask to outwait background work, though.
  */
 export class VmTurns {
   readonly #locks: KeyedMutex;
   readonly #timeoutMs: number;
   readonly #turns = new Set<Turn>();
-  readonly #holders = new Map<string, { readonly what: string; readonly since: number }>();
+  readonly #holders = new Map<string, Holder>();
 
   constructor(locks: KeyedMutex, timeoutMs: number) {
     this.#locks = locks;
@@ -53,19 +61,25 @@ export class VmTurns {
   ): Promise<T> {
     const giveUp = new AbortController();
     const turn: Turn = { vm, onGuest, isDryRun, giveUp, cutOffBy: undefined };
-    const timer = setTimeout(() => giveUp.abort(this.#busy(vm)), this.#timeoutMs);
-    const leave = () => giveUp.abort(signal?.reason);
-    signal?.addEventListener("abort", leave);
+    const request = currentRequest();
+    const isPatient = request?.waitsIfBusy && !request.isDryRun;
+    const operationSignal = signal ?? (isPatient ? currentOperation()?.signal : undefined);
+    const timer = setInterval(() => {
+      const keepsWaiting = isPatient && this.#holders.get(vm)?.isBackground;
+      if (!keepsWaiting) giveUp.abort(this.#busy(vm));
+    }, this.#timeoutMs);
+    const leave = () => giveUp.abort(operationSignal?.reason);
+    operationSignal?.addEventListener("abort", leave);
     this.#turns.add(turn);
     let begun = false;
     const ahead = this.#holders.get(vm);
-    if (ahead) notify(signal, { waitsFor: `another operation (${ahead.what})` });
+    if (ahead) notify(operationSignal, { waitsFor: `another operation (${ahead.what})` });
     try {
       return await this.#locks.run(vm, async () => {
         begun = true;
-        notify(signal, { waitsFor: undefined });
-        clearTimeout(timer);
-        this.#holders.set(vm, { what, since: performance.now() });
+        notify(operationSignal, { waitsFor: undefined });
+        clearInterval(timer);
+        this.#holders.set(vm, { what, since: performance.now(), isBackground: request === undefined });
         try {
           return await task();
         } finally {
@@ -80,8 +94,8 @@ export class VmTurns {
       }
       throw begun ? error : VirtxError.wrap(error, `Cannot ${what}`);
     } finally {
-      clearTimeout(timer);
-      signal?.removeEventListener("abort", leave);
+      clearInterval(timer);
+      operationSignal?.removeEventListener("abort", leave);
       this.#turns.delete(turn);
     }
   }

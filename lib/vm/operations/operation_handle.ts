@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { VirtxError } from "../../model/error.ts";
-import { onNotice } from "../../std/notices.ts";
+import { onNotice, workingFor } from "../../std/notices.ts";
+import { AsyncLocalStorage } from "node:async_hooks";
 
 /** The progress of an operation. */
 export interface OperationProgress {
@@ -49,6 +50,13 @@ export function unlessCancelled(control: OperationControl | undefined, what: str
   if (control?.signal.aborted) throw new VirtxError("cancelled", `${what}: it was cancelled`);
 }
 
+const operations = new AsyncLocalStorage<OperationHandle>();
+
+/** The operation that the caller works for. */
+export function currentOperation(): OperationHandle | undefined {
+  return operations.getStore();
+}
+
 /**
  * A running operation: carried out through {@link OperationControl}, and watched and cancelled from outside.
  */
@@ -58,6 +66,7 @@ export class OperationHandle implements WorkflowControl {
   #source: ProgressSource = () => undefined;
   readonly #warnings: string[] = [];
   #waitsFor: string | undefined;
+  #awaited: OperationHandle | undefined;
 
   /** See {@link WorkflowControl.leftUndone}. */
   undone: VirtxError | undefined;
@@ -76,6 +85,28 @@ export class OperationHandle implements WorkflowControl {
   /** Resolves when the operation continues in the background. Never resolves if it finishes first. */
   get goesOn(): Promise<void> {
     return this.#begun.promise;
+  }
+
+  /** Runs its work as the {@link currentOperation}. */
+  carryOut<T>(work: () => T): T {
+    return operations.run(this, () => workingFor(this.signal, work));
+  }
+
+  /** Waits, and shows the progress of the other operation meanwhile. @throws VirtxError cancelled */
+  async waitFor<T>(what: string, ended: Promise<T>, other?: OperationHandle): Promise<T> {
+    const cancelled = Promise.withResolvers<never>();
+    const cancel = (): void => cancelled.reject(this.signal.reason);
+    this.signal.throwIfAborted();
+    this.signal.addEventListener("abort", cancel);
+    this.#waitsFor = what;
+    this.#awaited = other;
+    try {
+      return await Promise.race([ended, cancelled.promise]);
+    } finally {
+      this.signal.removeEventListener("abort", cancel);
+      this.#waitsFor = undefined;
+      this.#awaited = undefined;
+    }
   }
 
   begun(): void {
@@ -107,7 +138,14 @@ export class OperationHandle implements WorkflowControl {
 
   /** Its progress, or undefined if that is unknown. */
   async progress(): Promise<OperationProgress | undefined> {
-    if (this.#waitsFor) return { total: 0, done: 0, rate: 0, timeleft: 0, waitsfor: this.#waitsFor };
+    const what = this.#waitsFor;
+    if (!what) return await this.#ownProgress();
+    const other = this.#awaited && await this.#awaited.#ownProgress();
+    const waitsfor = other?.total ? `${what} (${Math.floor(100 * other.done / other.total)} %)` : what;
+    return { total: 0, done: 0, rate: 0, timeleft: 0, waitsfor };
+  }
+
+  async #ownProgress(): Promise<OperationProgress | undefined> {
     try {
       return await this.#source();
     } catch {

@@ -2,7 +2,6 @@
 import type { Mode } from "../../model/dry_run.ts";
 import type { Clock } from "../../std/clock.ts";
 import { inBackground } from "../../std/background.ts";
-import { workingFor } from "../../std/notices.ts";
 import { isDefect, logFailure } from "../../diagnostics/defect.ts";
 import { VirtxError } from "../../model/error.ts";
 import { CANCELLABLE } from "../../model/operation.ts";
@@ -270,7 +269,7 @@ export class Operations implements Disposable {
     let result: T;
     try {
       unlessCancelled(course, "Cannot start the operation");
-      result = await workingFor(course.signal, () => work(course));
+      result = await course.carryOut(() => work(course));
     } catch (error) {
       if (error instanceof UnsettledChange) {
         inBackground(this.#endWithChange(kept, error.settled));
