@@ -5,10 +5,17 @@ import { inspectImage } from "./image.ts";
 import { QCOW2_HEADER_BYTES } from "./formats/qcow2.ts";
 
 /** The bits of a table's entry. */
-const OFFSET = 0x00ff_ffff_ffff_fe00n, ZERO = 1n, COMPRESSED = 1n << 62n;
+const OFFSET = 0x00ff_ffff_ffff_fe00n;
+const COMPRESSED = 1n << 62n;
+export const ZERO_ENTRY = 1n;
+/** The incompatible feature by which clusters are compressed with zstd instead of zlib. */
+const ZSTD = 8n;
 /** The incompatible feature by which entries have another form. */
 const EXTENDED_L2 = 16n;
 const ENTRY_BYTES = 8;
+export const SECTOR_BYTES = 512;
+/** Compressed clusters are small, so several are read at once. */
+const READ_AHEAD_BYTES = 256 << 10;
 
 /** Reads a part of the image file. */
 export type ReadRange = (bytes: number, offset: number) => Promise<Uint8Array>;
@@ -20,6 +27,15 @@ export interface Run {
   readonly length: number;
   /** Where they are in the file. Undefined if they are all zero. */
   readonly at: number | undefined;
+  /** If set, `at` is where a whole compressed cluster begins, and it takes at most so many bytes. */
+  readonly compressedBytes?: number;
+}
+
+/** The sectors of the file that hold a cluster. */
+export interface StoredCluster {
+  readonly at: number;
+  readonly length: number;
+  readonly isCompressed: boolean;
 }
 
 /**
@@ -28,10 +44,11 @@ export interface Run {
 export class Qcow2Reader {
   private constructor(
     private readonly read: ReadRange,
-    private readonly clusterBytes: number,
+    readonly clusterBytes: number,
     /** Where each L2 table is. 0 if there is none. */
     private readonly tables: readonly number[],
     private readonly hasSubclusters: boolean,
+    readonly isZstd: boolean,
   ) {}
 
   /** @throws VirtxError invalid */
@@ -46,7 +63,8 @@ export class Qcow2Reader {
     const l1 = await readEntries(read, Number(header.getBigUint64(40)), header.getUint32(36));
     const tables = l1.map((entry) => Number(entry & OFFSET));
     const hasSubclusters = (header.getBigUint64(72) & EXTENDED_L2) !== 0n;
-    return new Qcow2Reader(read, 2 ** header.getUint32(20), tables, hasSubclusters);
+    const isZstd = (header.getBigUint64(72) & ZSTD) !== 0n;
+    return new Qcow2Reader(read, 2 ** header.getUint32(20), tables, hasSubclusters, isZstd);
   }
 
   /** Whether everything is read from the backing file. */
@@ -54,25 +72,46 @@ export class Qcow2Reader {
     return this.tables.every((at) => at === 0);
   }
 
+  /** The L2 tables that it has. */
+  get tableIndexes(): readonly number[] {
+    return this.tables.flatMap((at, index) => at === 0 ? [] : index);
+  }
+
+  /** The entries of an L2 table. None if it lacks that table. */
+  async entries(table: number): Promise<readonly bigint[]> {
+    if (this.hasSubclusters) throw unreadable(); // only backups are read, and they have none
+    const at = this.tables[table];
+    return at ? await readEntries(this.read, at, this.clusterBytes / ENTRY_BYTES) : [];
+  }
+
+  /** Where an entry other than 0 points. Undefined if its cluster is all zero. */
+  locate(entry: bigint): StoredCluster | undefined {
+    if (!(entry & COMPRESSED)) {
+      if (entry & ZERO_ENTRY) return undefined;
+      return { at: Number(entry & OFFSET), length: this.clusterBytes, isCompressed: false };
+    }
+    if (!this.isZstd) throw unreadable();
+    const offsetBits = 70 - Math.log2(this.clusterBytes);
+    const start = Number(BigInt.asUintN(offsetBits, entry));
+    const sectors = 1 + Number(BigInt.asUintN(62, entry) >> BigInt(offsetBits));
+    return { at: start - start % SECTOR_BYTES, length: sectors * SECTOR_BYTES, isCompressed: true };
+  }
+
   /** What the file has of a range of the disk, in order. The rest is read from the backing file. */
   async runs(start: number, end: number): Promise<readonly Run[]> {
-    if (this.hasSubclusters) throw unreadable(); // only backups are read, and they have none
     const { clusterBytes } = this;
     const perTable = clusterBytes / ENTRY_BYTES, span = perTable * clusterBytes;
     const runs: Run[] = [];
     for (let table = Math.floor(start / span); table * span < end; table++) {
-      const at = this.tables[table];
-      if (!at) continue;
-      for (const [index, entry] of (await readEntries(this.read, at, perTable)).entries()) {
+      for (const [index, entry] of (await this.entries(table)).entries()) {
         const cluster = table * span + index * clusterBytes;
         const offset = Math.max(start, cluster), length = Math.min(end, cluster + clusterBytes) - offset;
         if (length <= 0 || entry === 0n) continue;
-        if (entry & COMPRESSED) throw unreadable();
-        add(runs, {
-          offset,
-          length,
-          at: entry & ZERO ? undefined : Number(entry & OFFSET) + offset - cluster,
-        });
+        const stored = this.locate(entry);
+        if (stored?.isCompressed) {
+          const skipped = Number(entry % BigInt(SECTOR_BYTES));
+          runs.push({ offset, length, at: stored.at + skipped, compressedBytes: stored.length - skipped });
+        } else add(runs, { offset, length, at: stored && stored.at + offset - cluster });
       }
     }
     return runs;
@@ -80,9 +119,18 @@ export class Qcow2Reader {
 
   /** Puts what the file has into the bytes of a disk that begin at `start`. */
   async readInto(bytes: Uint8Array, start: number): Promise<void> {
-    for (const { offset, length, at } of await this.runs(start, start + bytes.length)) {
+    const readAhead = readingAhead(this.read);
+    for (const { offset, length, at, compressedBytes } of await this.runs(start, start + bytes.length)) {
       bytes.fill(0, offset - start, offset - start + length);
       if (at === undefined) continue;
+      if (compressedBytes !== undefined) {
+        const { decompressFrame } = await import("./formats/zstd_frame.ts");
+        const cluster = decompressFrame(await readAhead(compressedBytes, at), this.clusterBytes);
+        if (cluster === undefined) throw unreadable();
+        const skipped = offset % this.clusterBytes;
+        bytes.set(cluster.subarray(skipped, skipped + length), offset - start);
+        continue;
+      }
       const data = await this.read(length, at);
       // QEMU need not write the end of the last cluster.
       if (length - data.length >= this.clusterBytes) throw unreadable();
@@ -91,10 +139,22 @@ export class Qcow2Reader {
   }
 }
 
+function readingAhead(read: ReadRange): ReadRange {
+  let start = 0;
+  let data: Uint8Array = new Uint8Array();
+  return async (bytes, offset) => {
+    if (offset < start || offset + bytes > start + data.length) {
+      start = offset;
+      data = await read(Math.max(bytes, READ_AHEAD_BYTES), offset);
+    }
+    return data.subarray(offset - start, offset - start + bytes);
+  };
+}
+
 /** Joins a run to the last one if it continues that. */
 function add(runs: Run[], run: Run): void {
   const last = runs.at(-1);
-  const continues = last !== undefined && last.offset + last.length === run.offset &&
+  const continues = last !== undefined && !last.compressedBytes && last.offset + last.length === run.offset &&
     run.at === (last.at === undefined ? undefined : last.at + last.length);
   if (continues) runs[runs.length - 1] = { ...last, length: last.length + run.length };
   else runs.push(run);

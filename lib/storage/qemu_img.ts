@@ -86,6 +86,8 @@ interface Job {
   /** See FileProgram. */
   readonly others?: readonly string[];
   readonly literal?: readonly string[];
+  /** Makes exit code 1 a result instead of a failure. */
+  readonly onDifference?: () => void;
 }
 
 /** The file into which content is written. */
@@ -166,6 +168,49 @@ export class QemuImg {
     await this.#run({ path, args, maxMiB, content }, signal);
   }
 
+  /**
+   * Compresses content into an image that {@link createCompressed} has just made. Throws as {@link fill}.
+   * @param target.isIncrement takes only what the top file has, with its zeros. The content needs its true
+   * bases, since qemu-img copies a partial last cluster in any case
+   * @param target.isOrdered gives the same file for the same content, but uses only one core
+   */
+  async compress(
+    content: MeasuredContent,
+    target: { path: string; isIncrement: boolean; isOrdered: boolean; bandwidthMiB?: number | undefined },
+    signal?: AbortSignal,
+  ): Promise<void> {
+    const { path } = target;
+    const sources = filesOf(content);
+    const args = [
+      ...["convert", "-n", "-c", "-O", "qcow2"],
+      // With -n, the name of the base is neither opened nor recorded.
+      ...target.isIncrement ? ["-B", "base", "-F", "qcow2"] : ["--target-is-zero"],
+      ...target.isOrdered ? [] : ["-W"],
+      ...limitedTo(target.bandwidthMiB),
+      opened(content),
+      opened({ file: path, format: "qcow2" }, sources.length),
+    ];
+    await this.#run(
+      { path, args, content, others: [...sources, path], maxMiB: content.bytes / 2 ** 20 },
+      signal,
+    );
+  }
+
+  /** Whether a guest would see the same in both. Holes are not read. Throws as {@link fill}. */
+  async isIdentical(content: MeasuredContent, other: Content, signal?: AbortSignal): Promise<boolean> {
+    let isIdentical = true;
+    await this.#run({
+      path: content.file,
+      args: ["compare", "-q", opened(content), opened(other, filesOf(content).length)],
+      content,
+      others: [...filesOf(content), ...filesOf(other)],
+      isRemote: other.remote !== undefined,
+      maxMiB: 0,
+      onDifference: () => isIdentical = false,
+    }, signal);
+    return isIdentical;
+  }
+
   /** Writes content into a new volume on the network. Throws as {@link fill}. */
   async fillVolume(content: MeasuredContent, volume: Content, signal?: AbortSignal): Promise<void> {
     const args = [
@@ -228,6 +273,12 @@ export class QemuImg {
     await this.#run({ path, args, maxMiB: bytes / 2 ** 20 });
   }
 
+  /** Like {@link createOverlay} without subclusters, for clusters that are compressed with zstd. */
+  async createCompressed(path: string, base: string | undefined, bytes: number): Promise<void> {
+    const args = ["create", "-q", "-f", "qcow2", "-o", "compression_type=zstd", THE_FILE, String(bytes)];
+    await this.#run({ path, args, literal: base ? naming(base) : [], maxMiB: bytes / 2 ** 20 });
+  }
+
   /** Names another backing file in a header. No data is read or moved. Throws as {@link fill}. */
   async rebase(path: string, base: string): Promise<void> {
     const args = ["rebase", "-q", "-f", "qcow2", THE_FILE];
@@ -255,6 +306,7 @@ export class QemuImg {
   }
 
   async #run(job: Job, signal?: AbortSignal): Promise<void> {
+    await using _held = await job.content?.hold?.();
     if (!job.content?.verify) return await this.#queue(job, signal);
     // Both read the same pages at once. Nobody uses the copy until this resolves.
     const damaged = new AbortController();
@@ -338,7 +390,8 @@ export class QemuImg {
     killed.addEventListener("abort", kill);
     try {
       const end = await ended;
-      if (end.code !== 0) throw failureOf(end, path, limits);
+      if (end.code === 1 && job.onDifference) job.onDifference();
+      else if (end.code !== 0) throw failureOf(end, path, limits);
     } finally {
       over.abort();
       killed.removeEventListener("abort", kill);
@@ -398,11 +451,14 @@ function sizeOf({ sizeMiB }: NewImage): string {
   return Number.isInteger(sizeMiB) ? `${sizeMiB}M` : String(sizeMiB * 2 ** 20);
 }
 
-/** Names an image with all that QEMU would otherwise take from its content (qemu-img(1), "json:"). */
-function opened(content: Content): string {
+/**
+ * Names an image with all that QEMU would otherwise take from its content (qemu-img(1), "json:").
+ * @param first the position of its top file among the job's other files
+ */
+function opened(content: Content, first: number = 0): string {
   const node = [content, ...content.bases ?? []].reduceRight<object | null>(
     (below, { format, part, remote }, at) => {
-      const whole = remote ?? { driver: "file", filename: theOther(at) };
+      const whole = remote ?? { driver: "file", filename: theOther(first + at) };
       const file = part ? { driver: "raw", offset: part.offset, size: part.size, file: whole } : whole;
       // Otherwise QEMU takes the size of some VHDs from their geometry, which cuts off their end.
       if (format === "vpc") return { driver: format, force_size_calc: "current_size", file };

@@ -47,6 +47,8 @@ const REVIEWED: Readonly<Record<string, readonly [calls: number, why: string]>> 
   "scheduler/drain/machine.ts": [1, "its own marker"],
   "storage/images/appliances.ts": [3, "files in its work directory"],
   "storage/backups/catalog.ts": [2, "new files and markers"],
+  "storage/backups/folding.ts": [1, "replaces an image with one that QEMU has found identical"],
+  "storage/backups/qcow2_builder.ts": [2, "the image that it builds"],
   "storage/backups/removal.ts": [1, "a backup without a manifest"],
   "storage/backups/writer.ts": [3, "staged files"],
   "storage/backups/checksums.ts": [1, "the list of checksums that it has just created"],

@@ -10,6 +10,10 @@ import { allDisks, type CustomField, isWritten, type Vmdef } from "../vm.ts";
 
 /** The most backups that a restore has to read: a full one, and the incremental ones after it. */
 export const BACKUP_CHAIN_MAX = 30;
+/** The same where retention folds the chain, which is then about as long as the number of kept backups. */
+export const FOLDED_CHAIN_MAX = 100;
+/** After so many increments, a scheduled backup is compared with its disk. */
+export const COMPARE_EVERY = 30;
 
 /** The name of a backup is its time in UTC: 20261226-153000. */
 export const BACKUP_NAME = /^\d{8}-\d{6}$/;
@@ -48,6 +52,8 @@ export interface BackupOptions {
   readonly pool: string;
   /** Copy everything, not only what has changed. */
   readonly full: boolean;
+  /** With zstd. */
+  readonly compress?: boolean | undefined;
   /** The paths of disks that are left out. */
   readonly exclude: readonly string[];
   /** How many seconds a migration waits for it. Then the backup is given up. */
@@ -91,6 +97,11 @@ export function omittedDisks(
 ): readonly string[] {
   return allDisks(vmdef).filter(isWritten).map(({ path }) => path)
     .filter((path) => disks.every((saved) => saved.path !== path));
+}
+
+/** The space that backups take in their pools. */
+export function usedMiB(backups: readonly Pick<Backup, "disks">[]): number {
+  return backups.flatMap(({ disks }) => disks).reduce((sum, { physical }) => sum + physical, 0);
 }
 
 /** The latest backup that has all disks and no known damage. */
@@ -213,29 +224,53 @@ export function backupRuleProblem({ name, value }: CustomField): string | undefi
   return name !== BACKUP_FIELDS.pool || isPool ? undefined : "must be the path of a file pool";
 }
 
+type Retainable = Pick<Backup, "name" | "scheduled" | "disks" | "flaw" | "taken" | "job">;
+
+interface RetentionRule {
+  readonly keep: Keep;
+  readonly job?: string | undefined;
+  readonly timezone?: string | undefined;
+}
+
 /**
  * The backups of a job, or of the VM's own schedule, that are neither retained nor needed by a backup that
  * stays. Each comes before those that it needs.
  * @param backups those of one VM in one pool, the oldest first
  */
-export function expiredBackups<
-  B extends Pick<Backup, "name" | "scheduled" | "disks" | "flaw" | "taken" | "job">,
->(
+export function expiredBackups<B extends Retainable>(
   backups: readonly B[],
-  rule: { readonly keep: Keep; readonly job?: string | undefined; readonly timezone?: string | undefined },
+  rule: RetentionRule,
   spared: readonly string[] = [],
 ): readonly B[] {
-  const isOwn = ({ scheduled, job }: B): boolean => scheduled && job === rule.job;
-  const kept = new Set([
-    ...retained(backups.filter((one) => isOwn(one) && one.flaw === ""), rule.keep, rule.timezone),
-    ...backups.filter((one) => !isOwn(one) || spared.includes(one.name)),
-  ]);
-  // Without a sound backup, the damaged ones are all there is.
-  if (backups.every(({ flaw }) => flaw !== "")) return [];
+  const kept = keptBackups(backups, rule, spared);
   for (const { disks } of kept) {
     for (const parent of backups) if (disks.some((disk) => disk.parent === parent.name)) kept.add(parent);
   }
   return backups.filter((backup) => !kept.has(backup)).toReversed();
+}
+
+/** The same with those that others build on, which have to be folded. */
+export function unretainedBackups<B extends Retainable>(
+  backups: readonly B[],
+  rule: RetentionRule,
+  spared: readonly string[] = [],
+): readonly B[] {
+  const kept = keptBackups(backups, rule, spared);
+  return backups.filter((backup) => !kept.has(backup)).toReversed();
+}
+
+function keptBackups<B extends Retainable>(
+  backups: readonly B[],
+  rule: RetentionRule,
+  spared: readonly string[],
+): Set<B> {
+  // Without a sound backup, the damaged ones are all there is.
+  if (backups.every(({ flaw }) => flaw !== "")) return new Set(backups);
+  const isOwn = ({ scheduled, job }: B): boolean => scheduled && job === rule.job;
+  return new Set([
+    ...retained(backups.filter((one) => isOwn(one) && one.flaw === ""), rule.keep, rule.timezone),
+    ...backups.filter((one) => !isOwn(one) || spared.includes(one.name)),
+  ]);
 }
 
 /** The most VMs whose latest backups one request asks for. */

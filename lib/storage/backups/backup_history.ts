@@ -1,14 +1,14 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { isAhead } from "../../model/storage/backup_order.ts";
 import { forEachConcurrently } from "../../std/concurrently.ts";
-import type { Manifest } from "./backup_manifest.ts";
+import { type Manifest, parentsOf } from "./backup_manifest.ts";
 
 /** How many backups are read at a time. A file system has 12 places for reads, and others need some. */
 export const PARALLEL_READS = 8;
 /** How many outlines are kept, beside those of the VM that was asked for last. */
 const KEPT_MAX = 20_000;
 
-/** What relates a backup to the others of its VM. It never changes. */
+/** What relates a backup to the others of its VM. Only a fold changes it: it replaces parents. */
 export interface Outline {
   readonly name: string;
   readonly id: string;
@@ -57,8 +57,8 @@ export class BackupHistories {
     const learn = async (name: string): Promise<void> => {
       const manifest = await read(name);
       if (manifest === undefined) return;
-      const { id, follows, disks, vmdef } = manifest;
-      const parents = disks.flatMap(({ parent }) => parent ?? []);
+      const { id, follows, vmdef } = manifest;
+      const parents = parentsOf(manifest);
       const outline = { name, id, vmName: vmNameIn(manifest), follows, parents };
       // A damaged manifest may be repaired, and a name from a wrong clock may be given again.
       if (vmdef === undefined || follows !== undefined || isAhead(name, now)) others.push(outline);

@@ -8,6 +8,8 @@ import { parseIfJson } from "../../std/json.ts";
 import { storedVmdef } from "../stored_vmdef.ts";
 import { AssociationsSchema } from "../../wire/associations.ts";
 
+const ParentSchema = z.object({ name: z.string().regex(BACKUP_NAME), id: z.string() });
+
 /** on-disk-format.md describes it. */
 const ManifestSchema = z.object({
   format: z.literal(1),
@@ -35,7 +37,15 @@ const ManifestSchema = z.object({
     /** The length of its file, and the space that it takes in MiB. */
     length: z.int(),
     physical: z.int(),
-    parent: z.object({ name: z.string().regex(BACKUP_NAME), id: z.string() }).optional(),
+    /** For a compressed file: the space that its data takes when it is restored. */
+    dataMiB: z.int().optional(),
+    parent: ParentSchema.optional(),
+    /** During a fold, the rest describes `disk<n>.folded`, and `disk<n>.qcow2` may still need this. */
+    formerParent: ParentSchema.optional(),
+    /** The increments since the disk was last copied in full, including folded ones. */
+    increments: z.int().optional(),
+    /** The increments since it was last copied in full, or compared with its backup. */
+    uncompared: z.int().optional(),
     why: z.string(),
     /** The file in which the bitmap of the changes after this backup begins. */
     tracked: z.string().optional(),
@@ -49,6 +59,11 @@ const ManifestSchema = z.object({
     .optional(),
 });
 export type Manifest = z.infer<typeof ManifestSchema>;
+
+/** The backups on which the files of this one build. */
+export function parentsOf({ disks }: Pick<Manifest, "disks">): readonly z.infer<typeof ParentSchema>[] {
+  return disks.flatMap(({ parent, formerParent }) => [parent ?? [], formerParent ?? []].flat());
+}
 
 /** The result of a backup's last restore drill. */
 export const StoredTest = z.object({

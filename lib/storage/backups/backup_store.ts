@@ -5,9 +5,12 @@ import { BackupContents } from "./contents.ts";
 import { BackupIntegrity } from "./integrity.ts";
 import { BackupRemoval } from "./removal.ts";
 import { BackupWriter } from "./writer.ts";
+import { BackupHolds } from "./holds.ts";
+import { BackupFolding } from "./folding.ts";
+import { KeyedMutex } from "../../std/mutex.ts";
 
 export type { BackupPlace, StoredBackup } from "./layout.ts";
-export type { NewBackupImage, Stage } from "./writer.ts";
+export type { Compression, NewBackupImage, Stage } from "./writer.ts";
 
 /**
  * The backups in the pools of files. Each is a directory with a qcow2 image of each disk, and a manifest.
@@ -21,16 +24,21 @@ export class BackupStore extends BackupCatalog {
   readonly #contents: BackupContents;
   readonly #writer: BackupWriter;
   readonly #removal: BackupRemoval;
+  readonly #holds: BackupHolds;
+  readonly #folding: BackupFolding;
+  readonly #manifestLocks = new KeyedMutex();
 
   constructor(options: BackupStoreOptions) {
     super(options);
     const base = { ...options, catalog: this };
     this.#chains = new BackupChains(base);
     this.#integrity = new BackupIntegrity({ ...base, chains: this.#chains });
-    const parts = { ...base, chains: this.#chains, integrity: this.#integrity };
+    this.#holds = new BackupHolds(base);
+    const parts = { ...base, chains: this.#chains, integrity: this.#integrity, holds: this.#holds };
     this.#contents = new BackupContents(parts);
     this.#writer = new BackupWriter(parts);
     this.#removal = new BackupRemoval(parts);
+    this.#folding = new BackupFolding({ ...parts, manifestLocks: this.#manifestLocks });
   }
 
   describe: BackupChains["describe"] = (...args) => this.#chains.describe(...args);
@@ -45,17 +53,29 @@ export class BackupStore extends BackupCatalog {
   content: BackupContents["content"] = (...args) => this.#contents.content(...args);
   images: BackupContents["images"] = (...args) => this.#contents.images(...args);
   overlay: BackupContents["overlay"] = (...args) => this.#contents.overlay(...args);
+  matchesDisk: BackupContents["matchesDisk"] = (...args) => this.#contents.matchesDisk(...args);
   readState: BackupContents["readState"] = (...args) => this.#contents.readState(...args);
   extents: BackupContents["extents"] = (...args) => this.#contents.extents(...args);
   bytes: BackupContents["bytes"] = (...args) => this.#contents.bytes(...args);
 
   plan: BackupWriter["plan"] = (...args) => this.#writer.plan(...args);
   createImage: BackupWriter["createImage"] = (...args) => this.#writer.createImage(...args);
+  createStage: BackupWriter["createStage"] = (...args) => this.#writer.createStage(...args);
+  removeStage: BackupWriter["removeStage"] = (...args) => this.#writer.removeStage(...args);
   writtenMiB: BackupWriter["writtenMiB"] = (...args) => this.#writer.writtenMiB(...args);
   discardStages: BackupWriter["discardStages"] = (...args) => this.#writer.discardStages(...args);
   finish: BackupWriter["finish"] = (...args) => this.#writer.finish(...args);
   recordTest: BackupWriter["recordTest"] = (...args) => this.#writer.recordTest(...args);
 
-  delete: BackupRemoval["delete"] = (...args) => this.#removal.delete(...args);
+  hold: BackupHolds["hold"] = (...args) => this.#holds.hold(...args);
+  fold: BackupFolding["fold"] = (...args) => this.#folding.fold(...args);
+  finishFold: BackupFolding["finishFold"] = (...args) => this.#folding.finishFold(...args);
+  isInUse: BackupFolding["isInUse"] = (...args) => this.#folding.isInUse(...args);
+
+  delete: BackupRemoval["delete"] = (backup, mode) =>
+    this.#manifestLocks.run(backup.vm, () => this.#removal.delete(backup, mode));
+  expire: BackupRemoval["expire"] = (backup) =>
+    this.#manifestLocks.run(backup.vm, () => this.#removal.expire(backup));
+  sweep: BackupRemoval["sweep"] = (...args) => this.#removal.sweep(...args);
   discard: BackupRemoval["discard"] = (...args) => this.#removal.discard(...args);
 }

@@ -26,6 +26,7 @@ import {
   type BackupPlace,
   DAMAGED,
   directoryOf,
+  EXPIRED,
   MANIFEST,
   MANIFEST_MAX_BYTES,
   rootIn,
@@ -33,6 +34,7 @@ import {
   UPLOADED,
 } from "./layout.ts";
 import { ifDamaged } from "./damage.ts";
+import type { FaultHook } from "../../std/fault.ts";
 
 /** A write fails after so many probes in a row have found its pool hung. */
 const HUNG_PROBES = 10;
@@ -52,6 +54,7 @@ export interface BackupStoreOptions {
   readonly qemuImg: QemuImg;
   readonly alerts: BackupAlerts;
   readonly log: Logger;
+  readonly fault?: FaultHook | undefined;
 }
 
 /** Finds the backups in this host's pools, and reads their manifests and markers. */
@@ -65,7 +68,7 @@ export class BackupCatalog {
     this.#vmNames = new BackupNames(options.tree);
   }
 
-  /** The backups of one VM or of all, the oldest first. */
+  /** The backups of one VM or of all, the oldest first, without the expired ones. */
   async list(
     vm?: string | ((uuid: string) => boolean),
     pools?: readonly string[],
@@ -86,7 +89,7 @@ export class BackupCatalog {
       (one) => this.#readListed(one),
       signal,
     );
-    return oldestFirst(found.filter((backup) => backup !== undefined));
+    return oldestFirst(found.filter((backup) => backup !== undefined).filter(({ isExpired }) => !isExpired));
   }
 
   /** A VM's backups in a pool, the oldest first. It only reads the new ones; see BackupHistories. */
@@ -109,6 +112,23 @@ export class BackupCatalog {
     }, maxAgeMs);
     const entries = outlines.map((outline) => ({ ...outline, pool, vm, read: () => read(outline.name) }));
     return inOrder(entries, ({ follows }) => follows);
+  }
+
+  /** Reads all backups of a VM in a pool, also the expired ones. The oldest first. */
+  async listWithExpired(vm: string, pool: string): Promise<readonly StoredBackup[]> {
+    const found = await mapConcurrently(
+      PARALLEL_READS,
+      await this.history(vm, pool),
+      (entry) => entry.read(),
+    );
+    return found.filter((backup) => backup !== undefined);
+  }
+
+  /** Whether a fold has replaced files of a backup since it was read. */
+  async wasFolded(backup: StoredBackup): Promise<boolean> {
+    const now = (await this.read(backup))?.manifest;
+    return now?.id === backup.manifest.id &&
+      JSON.stringify(now.checksums) !== JSON.stringify(backup.manifest.checksums);
   }
 
   /** For each VM, the names that its newest readable backup records. */
@@ -143,7 +163,7 @@ export class BackupCatalog {
     }
     for (const name of names) {
       const backup = BACKUP_NAME.test(name) ? await this.read({ pool, vm, name }) : undefined;
-      if (backup?.damaged.length === 0) return backup;
+      if (backup?.damaged.length === 0 && !backup.isExpired) return backup;
     }
   }
 
@@ -203,7 +223,7 @@ export class BackupCatalog {
   /** Undefined if it is not complete, or of a later version. */
   async read(place: BackupPlace): Promise<StoredBackup | undefined> {
     if ((await this.#o.tree.missing(directoryOf(place))).length > 0) return undefined;
-    return await this.#readListed(place);
+    return await this.#readListed({ pool: place.pool, vm: place.vm, name: place.name });
   }
 
   /** The names of a VM's backups, complete or not. None of them is a symbolic link, or below one. */
@@ -231,7 +251,8 @@ export class BackupCatalog {
     }
     const damaged = Object.keys(manifest?.checksums ?? {}).filter((name) => names.includes(name + DAMAGED));
     const uploaded = names.flatMap((name) => name.startsWith(UPLOADED) ? name.slice(UPLOADED.length) : []);
-    return manifest && { ...place, manifest, damaged, uploaded, files: names };
+    return manifest &&
+      { ...place, manifest, damaged, uploaded, files: names, isExpired: names.includes(EXPIRED) };
   }
 
   /** @throws VirtxError no_such_backup */
@@ -239,7 +260,7 @@ export class BackupCatalog {
     let failure: unknown;
     for (const pool of BACKUP_NAME.test(name) ? this.pools : []) {
       const backup = await this.read({ pool, vm, name }).catch((error) => void (failure ??= error));
-      if (backup !== undefined) return backup;
+      if (backup !== undefined && !backup.isExpired) return backup;
     }
     throw failure ??
       new VirtxError("no_such_backup", `there is no backup ${name} of it; see virtx backup list`);

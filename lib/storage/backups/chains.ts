@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { type Backup, BACKUP_CHAIN_MAX, STATE_FILES } from "../../model/storage/backup.ts";
+import { type Backup, FOLDED_CHAIN_MAX, STATE_FILES } from "../../model/storage/backup.ts";
 import { VirtxError } from "../../model/error.ts";
 import { normaliseVmdef } from "../../model/definition/normalise.ts";
 import { mapConcurrently } from "../../std/concurrently.ts";
@@ -13,14 +13,18 @@ import {
   type BackupPlace,
   directoryOf,
   diskFile,
+  foldedFile,
   MANIFEST,
   MANIFEST_MAX_BYTES,
   type StoredBackup,
+  SUSPECT,
   TESTED,
   VERIFIED,
 } from "./layout.ts";
 import { ifDamaged, isConflict, requireUndamaged } from "./damage.ts";
 import type { BackupCatalog, BackupStoreOptions } from "./catalog.ts";
+
+type ReadBackup = (place: BackupPlace) => StoredBackup | undefined | Promise<StoredBackup | undefined>;
 
 interface Options extends BackupStoreOptions {
   readonly catalog: BackupCatalog;
@@ -34,7 +38,7 @@ export class BackupChains {
     this.#o = options;
   }
 
-  /** Backups as the API shows them. Bases that are not among them are read. */
+  /** Backups as the API shows them. Bases that are not among them are read, and expired ones left out. */
   async describe(backups: readonly StoredBackup[], signal?: AbortSignal): Promise<readonly Backup[]> {
     const known = new Map<string, StoredBackup | Promise<StoredBackup | undefined>>(
       backups.map((backup) => [directoryOf(backup), backup]),
@@ -50,14 +54,17 @@ export class BackupChains {
       return latest.get(vm);
     };
     const lengths = new Map<string, Promise<number | undefined>>();
-    return await mapConcurrently(PARALLEL_READS, backups, async (backup): Promise<Backup> => {
+    const listed = backups.filter(({ isExpired }) => !isExpired);
+    return await mapConcurrently(PARALLEL_READS, listed, async (backup): Promise<Backup> => {
       const { vm, name, pool, manifest: { taken, consistency, job, vmdef, disks } } = backup;
       const scheduled = backup.manifest.scheduled || job !== undefined;
       let flaw = "", checksums = backup.manifest.checksums !== undefined;
       let doubt: string | undefined;
+      const chains = new Map<string, readonly BackupFile[]>();
       for (const { path } of disks) {
         try {
           const chain = await this.chain(backup, path, readOnce, lengths);
+          chains.set(path, chain);
           checksums &&= chain.every((link) => link.backup.manifest.checksums);
           doubt ??= chain.find((link) => link.doubt)?.doubt;
         } catch (error) {
@@ -71,9 +78,7 @@ export class BackupChains {
       ) ?? normaliseVmdef({ name: vm });
       const time = await this.#readMarker(backup, VERIFIED, 32);
       const verified = Number(/^\d{1,13}$/.exec(new TextDecoder().decode(time))?.[0] ?? 0);
-      const shown = disks.map(({ path, id, bytes, physical, parent, why }) => {
-        return { path, ...id && { id }, bytes, physical, parent: parent?.name ?? "", why };
-      });
+      const shown = shownDisks(backup, chains);
       const tested = await this.#readMarker(backup, TESTED, MANIFEST_MAX_BYTES);
       const test = tested && StoredTest.safeParse(parseIfJson(tested)).data;
       const includes = STATE_FILES.filter((name) => backup.manifest.checksums?.[name]);
@@ -97,16 +102,44 @@ export class BackupChains {
   async chain(
     backup: StoredBackup,
     path: string,
-    read: (place: BackupPlace) => StoredBackup | undefined | Promise<StoredBackup | undefined> = (place) =>
-      this.#o.catalog.read(place),
+    read: ReadBackup = (place) => this.#o.catalog.read(place),
     lengths = new Map<string, Promise<number | undefined>>(),
+  ): Promise<readonly BackupFile[]> {
+    const { catalog } = this.#o;
+    const seen = [backup];
+    const readBase: ReadBackup = async (place) => {
+      const base = await read(place);
+      if (base) seen.push(base);
+      return base;
+    };
+    try {
+      return await this.#follow(backup, path, readBase, lengths);
+    } catch (error) {
+      // A fold on any host can make what was read before it look like damage.
+      const isUnexplained = isConflict(error) && seen.every(({ damaged }) => damaged.length === 0);
+      for (const one of isUnexplained ? seen : []) {
+        if (!await catalog.wasFolded(one)) continue;
+        const fresh = await catalog.read(backup); // undefined if it is still being made
+        return await this.chain(fresh?.manifest.id === backup.manifest.id ? fresh : backup, path);
+      }
+      throw error;
+    }
+  }
+
+  async #follow(
+    backup: StoredBackup,
+    path: string,
+    read: ReadBackup,
+    lengths: Map<string, Promise<number | undefined>>,
   ): Promise<readonly BackupFile[]> {
     const chain: BackupFile[] = [];
     let doubt: string | undefined;
     for (const name of [MANIFEST, ...STATE_FILES]) requireUndamaged(backup, name);
-    for (let at = backup; chain.length < BACKUP_CHAIN_MAX;) {
+    for (let at = backup; chain.length < FOLDED_CHAIN_MAX;) {
       const index = at.manifest.disks.findIndex((disk) => disk.path === path);
-      const [disk, file] = [at.manifest.disks[index], this.#o.catalog.file(at, diskFile(index))];
+      const disk = at.manifest.disks[index];
+      const name = disk?.formerParent ? foldedFile(index) : diskFile(index);
+      const file = this.#o.catalog.file(at, name);
       if (disk === undefined && at === backup) throw new VirtxError("invalid", "it has no such disk");
       if (!lengths.has(file)) {
         lengths.set(
@@ -118,8 +151,11 @@ export class BackupChains {
       if (disk === undefined || length !== disk.length) {
         throw new VirtxError("conflict", `a file of backup ${at.name} is missing or damaged`);
       }
-      requireUndamaged(at, diskFile(index));
-      chain.push({ backup: at, name: diskFile(index), file, doubt });
+      requireUndamaged(at, name);
+      if (at.files?.includes(diskFile(index) + SUSPECT)) {
+        doubt ??= `the increments of ${path} were found to differ from the disk`;
+      }
+      chain.push({ backup: at, name, file, doubt });
       if (disk.parent === undefined) return chain;
       const parent = await read({ pool: at.pool, vm: at.vm, name: disk.parent.name });
       if (parent) requireUndamaged(parent, MANIFEST);
@@ -133,4 +169,27 @@ export class BackupChains {
     }
     throw new VirtxError("conflict", "its backups have a circular dependency");
   }
+}
+
+/** Expired bases count as a part of the backup above them, with all the space that they still take. */
+function shownDisks(
+  { manifest }: StoredBackup,
+  chains: ReadonlyMap<string, readonly BackupFile[]>,
+): Backup["disks"] {
+  const absorbed = new Map<string, StoredBackup>();
+  const shown = manifest.disks.map(({ path, id, bytes, physical, parent, why, increments }) => {
+    let base = parent;
+    for (const { backup } of chains.get(path)?.slice(1) ?? []) {
+      if (!backup.isExpired) break;
+      absorbed.set(backup.name, backup);
+      base = backup.manifest.disks.find((disk) => disk.path === path)?.parent;
+    }
+    const reason = !base && (parent || increments) ? "older backups were folded into it" : why;
+    return { path, ...id && { id }, bytes, physical, parent: base?.name ?? "", why: reason };
+  });
+  for (const { path, physical } of absorbed.values().flatMap((backup) => backup.manifest.disks)) {
+    const heir = shown.find((disk) => disk.path === path) ?? shown[0];
+    if (heir) heir.physical += physical;
+  }
+  return shown;
 }

@@ -10,7 +10,7 @@ import { BLOCK_BYTES, blockSums, SUM_BYTES } from "../../posix/block_sums.ts";
 import type { Files } from "../../posix/files.ts";
 import { PRIVATE_FILE } from "../work_directories.ts";
 
-const SUMS = ".sums";
+export const SUMS = ".sums";
 /** Blocks per storage call. Short calls can be cancelled, and do not make a slow pool look hung. */
 const CALL_BLOCKS = 64;
 /** Blocks per access to the list, since each write is synced. */
@@ -51,6 +51,19 @@ export async function matchesChecksums(
   for await (const { at, digests } of batches(files, file, length, hashing)) {
     if (!await isListed(files, file, at, digests)) return false;
     hash.update(digests);
+  }
+  return hash.digest("hex") === sha256;
+}
+
+/** Whether a file's block checksums are its own, so that {@link readChecked} proves its content. */
+export async function hasOwnChecksums(
+  files: Files,
+  file: string,
+  { length, sha256 }: Checksum,
+): Promise<boolean> {
+  const hash = createHash("sha256");
+  for (let block = 0; block * BLOCK_BYTES < length; block += BATCH_BLOCKS) {
+    hash.update(await files.readStart(file + SUMS, BATCH_BLOCKS * SUM_BYTES, block * SUM_BYTES));
   }
   return hash.digest("hex") === sha256;
 }

@@ -4,16 +4,26 @@ import { STATE_FILES } from "../../model/storage/backup.ts";
 import { VirtxError } from "../../model/error.ts";
 import { OWN_DIRECTORY } from "../../model/paths.ts";
 import type { Manifest } from "./backup_manifest.ts";
-import type { MeasuredContent } from "../content.ts";
+import { type Content, type MeasuredContent } from "../content.ts";
 import { inspectImage, toMiB } from "../image.ts";
 import { makeForGuests } from "../image_files.ts";
 import { Qcow2Reader } from "../qcow2_reader.ts";
 import { PRIVATE_FILE } from "../work_directories.ts";
-import { type BackupFile, directoryOf, type StoredBackup } from "./layout.ts";
+import {
+  backingNameOf,
+  type BackupFile,
+  directoryOf,
+  diskFile,
+  type StoredBackup,
+  SUSPECT,
+} from "./layout.ts";
 import { ifDamaged, isConflict } from "./damage.ts";
 import type { BackupCatalog, BackupStoreOptions } from "./catalog.ts";
 import { type BackupChains } from "./chains.ts";
 import { type BackupIntegrity } from "./integrity.ts";
+import type { BackupHolds } from "./holds.ts";
+import { mapConcurrently } from "../../std/concurrently.ts";
+import { PARALLEL_READS } from "./backup_history.ts";
 
 /** Twice the largest UEFI variables. */
 const STATE_MAX_BYTES = 128 << 20;
@@ -22,6 +32,7 @@ interface Options extends BackupStoreOptions {
   readonly catalog: BackupCatalog;
   readonly chains: BackupChains;
   readonly integrity: BackupIntegrity;
+  readonly holds: BackupHolds;
 }
 
 /** Reads the disks and the machine state in backups. */
@@ -36,9 +47,10 @@ export class BackupContents {
   async content(backup: StoredBackup, path: string): Promise<MeasuredContent> {
     const parts: MeasuredContent[] = [];
     const chain = await this.#chainToRead(backup, path);
-    for (const { file } of chain) {
+    for (const { file, backup: { manifest } } of chain) {
       const { bytes, physicalMiB } = await inspectImage(this.#o.tree.files, file, "qcow2", () => true);
-      parts.push({ file, format: "qcow2", bytes, physicalMiB });
+      const { dataMiB = physicalMiB } = manifest.disks.find((disk) => disk.path === path) ?? {};
+      parts.push({ file, format: "qcow2", bytes, physicalMiB: dataMiB });
     }
     const [top, ...bases] = parts as [MeasuredContent, ...MeasuredContent[]];
     const physicalMiB = Math.min(toMiB(top.bytes), parts.reduce((sum, part) => sum + part.physicalMiB, 0));
@@ -48,16 +60,17 @@ export class BackupContents {
         if (!await this.#o.integrity.matches(one, { signal })) throw await this.#o.integrity.condemn(one);
       }
     };
-    return { ...top, bases, physicalMiB, verify };
+    return { ...top, bases, physicalMiB, verify, hold: () => this.#o.holds.hold(backup) };
   }
 
   /**
-   * The files of a disk, the latest first, for a program that follows their headers. Throws as BackupChains.chain.
+   * The files of a disk, the latest first, for a program that follows their headers.
+   * Throws as BackupChains.chain.
    */
   async images(backup: StoredBackup, path: string): Promise<readonly string[]> {
     const chain = await this.#chainToRead(backup, path);
     for (const [at, { file }] of chain.entries()) {
-      const parent = chain[at + 1], expected = parent && `../${parent.backup.name}/${parent.name}`;
+      const parent = chain[at + 1], expected = parent && backingNameOf(parent.file);
       await inspectImage(this.#o.tree.files, file, "qcow2", (base) => base === expected);
     }
     return chain.map(({ file }) => file);
@@ -76,7 +89,9 @@ export class BackupContents {
       readonly held: AsyncDisposableStack;
     },
   ): Promise<readonly string[]> {
-    const { tree, qemuImg } = this.#o, images = await this.images(backup, path);
+    const { tree, qemuImg, holds } = this.#o;
+    held.use(await holds.hold(backup));
+    const images = await this.images(backup, path);
     for (const directory of [OWN_DIRECTORY, directoryOf(backup)]) await makeForGuests(tree, directory);
     for (const image of group === undefined ? [] : images) {
       await tree.files.setAccess(image, 0o640, group);
@@ -84,6 +99,34 @@ export class BackupContents {
     }
     await qemuImg.createOverlay(file, images[0], bytes);
     return [file, ...images];
+  }
+
+  /**
+   * Whether a new increment, on top of its chain, shows what the disk held. If not, the increments since the
+   * last comparison are marked as suspect.
+   * @param previous the backup on which the increment builds
+   * @throws VirtxError conflict: the chain is damaged
+   */
+  async matchesDisk(
+    previous: StoredBackup,
+    path: string,
+    increment: string,
+    disk: Content,
+    signal: AbortSignal,
+  ): Promise<boolean> {
+    const { catalog, chains, qemuImg } = this.#o;
+    const below = await this.content(previous, path);
+    const saved = { ...below, file: increment, bases: [below, ...below.bases ?? []] };
+    if (await catalog.guard(previous, (signal) => qemuImg.isIdentical(saved, disk, signal), signal)) {
+      return true;
+    }
+    for (const [at, { backup }] of (await chains.chain(previous, path)).entries()) {
+      const index = backup.manifest.disks.findIndex((one) => one.path === path);
+      const { parent, uncompared = parent ? 1 : 0 } = backup.manifest.disks[index] ?? {};
+      if (at > 0 && uncompared === 0) break;
+      await catalog.writeState(backup, diskFile(index) + SUSPECT, new Uint8Array());
+    }
+    return false;
   }
 
   /** Reads a file beside the disks, if the backup has it. @throws VirtxError conflict: it is damaged */
@@ -104,17 +147,20 @@ export class BackupContents {
     range: Extent,
     since?: string,
   ): Promise<readonly Extent[]> {
-    const chain = await this.#chainToRead(backup, path);
-    const count = since === undefined ? chain.length : chain.findIndex((link) => link.backup.name === since);
-    if (count < 0) throw new VirtxError("conflict", `it does not build on backup ${since}; read all of it`);
-    const all: Extent[] = [];
-    for (const link of chain.slice(0, count)) {
-      const reader = await Qcow2Reader.open(this.#o.tree.files, link.file, this.#o.integrity.reader(link));
-      for (const run of await reader.runs(range.offset, range.offset + range.length)) {
-        if (since !== undefined || run.at !== undefined) all.push(run);
+    return await this.#readChain(backup, path, async (chain) => {
+      const count = since === undefined
+        ? chain.length
+        : chain.findIndex((link) => link.backup.name === since);
+      if (count < 0) throw new VirtxError("conflict", `it does not build on backup ${since}; read all of it`);
+      const all: Extent[] = [];
+      for (const link of chain.slice(0, count)) {
+        const reader = await Qcow2Reader.open(this.#o.tree.files, link.file, this.#o.integrity.reader(link));
+        for (const run of await reader.runs(range.offset, range.offset + range.length)) {
+          if (since !== undefined || run.at !== undefined) all.push(run);
+        }
       }
-    }
-    return joined(all);
+      return joined(all);
+    });
   }
 
   /** Reads a range of a disk. Throws as BackupChains.chain. */
@@ -123,14 +169,32 @@ export class BackupContents {
     path: string,
     { offset, length }: Extent,
   ): Promise<Uint8Array<ArrayBuffer>> {
-    const bytes = new Uint8Array(length);
-    for (const link of (await this.#chainToRead(backup, path)).toReversed()) {
-      await (await Qcow2Reader.open(this.#o.tree.files, link.file, this.#o.integrity.reader(link))).readInto(
-        bytes,
-        offset,
-      );
-    }
-    return bytes;
+    return await this.#readChain(backup, path, async (chain) => {
+      const bytes = new Uint8Array(length);
+      for (const link of chain.toReversed()) {
+        await (await Qcow2Reader.open(this.#o.tree.files, link.file, this.#o.integrity.reader(link)))
+          .readInto(
+            bytes,
+            offset,
+          );
+      }
+      return bytes;
+    });
+  }
+
+  /** Repeats a short read if a fold has replaced a file under it: block checksums do not show that. */
+  async #readChain<T>(
+    backup: StoredBackup,
+    path: string,
+    read: (chain: readonly BackupFile[]) => Promise<T>,
+  ): Promise<T> {
+    const { catalog } = this.#o;
+    const chain = await this.#chainToRead(backup, path);
+    const result = read(chain);
+    await Promise.allSettled([result]);
+    const folded = await mapConcurrently(PARALLEL_READS, chain, (link) => catalog.wasFolded(link.backup));
+    if (!folded.includes(true)) return await result;
+    return await this.#readChain(await catalog.find(backup.vm, backup.name), path, read);
   }
 
   /** BackupChains.chain with checked headers. Damage raises the alert. */

@@ -51,20 +51,23 @@ export class BackupIntegrity {
     hashing: Hashing,
   ): Promise<readonly StoredBackup[]> {
     const results: StoredBackup[] = [];
-    for (const backup of backups) {
-      const damaged: string[] = backup.damaged.filter((name) => name === MANIFEST);
-      for (const one of this.filesOf(backup)) {
-        if (!await this.matches(one, hashing)) {
-          damaged.push(one.name);
-          await this.condemn(one);
-        } else if (backup.damaged.includes(one.name)) {
-          await this.#o.catalog.removeState(backup, one.name + DAMAGED);
-        }
-      }
-      await this.#mark(backup, VERIFIED, String(now));
-      results.push({ ...backup, damaged, files: undefined });
-    }
+    for (const backup of backups) results.push(await this.#verifyOne(backup, now, hashing));
     return results;
+  }
+
+  async #verifyOne(backup: StoredBackup, now: number, hashing: Hashing): Promise<StoredBackup> {
+    const { catalog } = this.#o;
+    const damaged: string[] = backup.damaged.filter((name) => name === MANIFEST);
+    for (const one of this.filesOf(backup)) {
+      if (!await this.matches(one, hashing)) {
+        const folded = await catalog.wasFolded(backup) && await catalog.read(backup);
+        if (folded) return await this.#verifyOne(folded, now, hashing);
+        damaged.push(one.name);
+        await this.condemn(one);
+      } else if (backup.damaged.includes(one.name)) await catalog.removeState(backup, one.name + DAMAGED);
+    }
+    await this.#mark(backup, VERIFIED, String(now));
+    return { ...backup, damaged, files: backup.files && [...backup.files, VERIFIED] };
   }
 
   /**
@@ -75,7 +78,7 @@ export class BackupIntegrity {
     const { alerts, log } = this.#o;
     if (!this.#o.catalog.pools.includes(pool)) return [];
     const known = new Map(fresh.map((backup) => [directoryOf(backup), backup]));
-    const stored = await this.#o.catalog.list(vm, [pool]);
+    const stored = [...await this.#o.catalog.list(vm, [pool]), ...fresh.filter((one) => one.isExpired)];
     const backups = await this.#o.chains.describe(
       stored.map((backup) => known.get(directoryOf(backup)) ?? backup),
     );
@@ -160,6 +163,9 @@ export class BackupIntegrity {
     // This throws if the whole pool fails, which says nothing about the file.
     if (!await this.#o.catalog.directory(backup).read(MANIFEST, MANIFEST_MAX_BYTES)) {
       return new VirtxError("conflict", `backup ${backup.name} is gone`);
+    }
+    if (await this.#o.catalog.wasFolded(backup)) {
+      return new VirtxError("conflict", `older backups were folded into ${backup.name} meanwhile; try again`);
     }
     this.#o.log.warn("a backup is damaged", { vm: backup.vm, backup: backup.name, file: name });
     await this.#mark(backup, name + DAMAGED, "");

@@ -13,6 +13,10 @@ export const VERIFIED = "verified";
 export const UPLOADED = "offsite.";
 /** Marks a backup that came from a target, so that its `offsite.` marker does not prove who uploaded it. */
 export const FETCHED = "fetched";
+/** Marks a backup that retention has dropped. It is not listed, and its files stay until they are folded. */
+export const EXPIRED = "expired";
+/** `disk<n>.qcow2.suspect` marks an image whose chain was found to differ from its disk. */
+export const SUSPECT = ".suspect";
 
 /** Where a backup is, or will be. */
 export interface BackupPlace {
@@ -28,6 +32,8 @@ export interface StoredBackup extends BackupPlace {
   readonly damaged: readonly string[];
   /** The IDs of the repositories to which it was uploaded. */
   readonly uploaded?: readonly string[];
+  /** See {@link EXPIRED}. */
+  readonly isExpired?: boolean;
   /** The names of its files when it was read. */
   readonly files?: readonly string[] | undefined;
 }
@@ -37,7 +43,7 @@ export interface BackupFile {
   readonly backup: StoredBackup;
   readonly name: string;
   readonly file: string;
-  /** In a chain: why this may be the wrong base for the file before it. */
+  /** In a chain: why it may hold wrong data, or be the wrong base for the file before it. */
   readonly doubt?: string | undefined;
 }
 
@@ -56,4 +62,14 @@ export function directoryOf({ pool, vm, name }: BackupPlace): string {
 
 export function diskFile(index: number): string {
   return `disk${index}.qcow2`;
+}
+
+/** The name of a merged image until it has replaced {@link diskFile}. */
+export function foldedFile(index: number): string {
+  return `disk${index}.folded`;
+}
+
+/** How the header of an increment names the image with this path. */
+export function backingNameOf(file: string): string {
+  return `../${file.split("/").slice(-2).join("/").replace(/\.folded$/, ".qcow2")}`;
 }

@@ -2,9 +2,12 @@
 import type { Mode } from "../../model/dry_run.ts";
 import { VirtxError } from "../../model/error.ts";
 import type { Outline } from "./backup_history.ts";
-import { type BackupPlace, directoryOf, MANIFEST, rootIn, type StoredBackup } from "./layout.ts";
+import { type BackupPlace, directoryOf, EXPIRED, MANIFEST, rootIn, type StoredBackup } from "./layout.ts";
 import { type BackupCatalog, type BackupStoreOptions, hasOtherName } from "./catalog.ts";
 import { type BackupIntegrity } from "./integrity.ts";
+import type { BackupHolds } from "./holds.ts";
+import { parentsOf } from "./backup_manifest.ts";
+import { BACKUP_NAME } from "../../model/storage/backup.ts";
 
 /** A delete only trusts outlines within a series of deletes: nobody can undo it if a directory was edited. */
 const DELETE_SERIES_MS = 10_000;
@@ -12,6 +15,7 @@ const DELETE_SERIES_MS = 10_000;
 interface Options extends BackupStoreOptions {
   readonly catalog: BackupCatalog;
   readonly integrity: BackupIntegrity;
+  readonly holds: BackupHolds;
 }
 
 /** Deletes backups. */
@@ -22,22 +26,97 @@ export class BackupRemoval {
     this.#o = options;
   }
 
-  /** Deletes a backup for good. @throws VirtxError conflict: another one builds on it */
+  /**
+   * Deletes a backup for good, with the expired backups that only it has needed.
+   * @throws VirtxError conflict: another one builds on it
+   */
   async delete(backup: StoredBackup, { isDryRun }: Mode = {}): Promise<void> {
-    const { vm, pool, name } = backup;
-    const needs = ({ parents }: Outline) =>
-      parents.some((parent) =>
-        backup.damaged.includes(MANIFEST) ? parent.name === name : parent.id === backup.manifest.id
+    const dependents = await this.#dependents(backup);
+    const listed = dependents.at(-1);
+    if (listed && !listed.isExpired) {
+      throw new VirtxError(
+        "conflict",
+        `backup ${listed.name} builds on it; delete that first, or use --fold`,
       );
-    const history = await this.#o.catalog.history(vm, pool, { maxAgeMs: DELETE_SERIES_MS });
-    for (const child of history.filter(needs)) {
-      // It may have lost its manifest since it was outlined.
-      if ((await child.read())?.manifest.id !== child.id) continue;
-      throw new VirtxError("conflict", `backup ${child.name} builds on it; delete that first`);
     }
     if (isDryRun) return;
+    for (const orphan of dependents.toReversed()) await this.#remove(orphan);
+    await this.#removeWithBases(backup);
+  }
+
+  /** Deletes a backup, or marks it as expired if others build on it. Returns false if it is being read. */
+  async expire(backup: StoredBackup): Promise<boolean> {
+    if (await this.#o.holds.isHeld(backup)) return false;
+    if ((await this.#dependents(backup)).every(({ isExpired }) => isExpired)) await this.delete(backup);
+    else await this.#o.catalog.writeState(backup, EXPIRED, new Uint8Array());
+    return true;
+  }
+
+  /** Deletes the expired backups that nothing needs any more, and what a crash has left of such. */
+  async sweep(vm: string, pool: string): Promise<void> {
+    const { catalog, holds, tree, fault } = this.#o;
+    const backups = await catalog.listWithExpired(vm, pool);
+    const needed = new Set<string>();
+    for (const [at, backup] of [...backups.entries()].reverse()) {
+      // A damaged manifest does not tell its parent, and may yet be repaired.
+      const isNeeded = needed.has(backup.manifest.id) || backups[at + 1]?.damaged.includes(MANIFEST);
+      if (!backup.isExpired || isNeeded || await holds.isHeld(backup)) {
+        for (const { id } of parentsOf(backup.manifest)) needed.add(id);
+        continue;
+      }
+      await this.#remove(backup);
+      await fault?.("removed");
+    }
+    const complete = new Set(backups.map(({ name }) => name));
+    for (const name of await tree.directories(`${rootIn(pool)}/${vm}`)) {
+      if (complete.has(name) || !BACKUP_NAME.test(name)) continue;
+      if (await tree.files.lstat(catalog.file({ vm, pool, name }, EXPIRED))) {
+        await this.discard({ vm, pool, name });
+      }
+    }
+  }
+
+  /** The backups that build on one, directly or not, up to the first that has not expired. */
+  async #dependents(backup: StoredBackup, ignored?: StoredBackup): Promise<readonly StoredBackup[]> {
+    const history = await this.#o.catalog.history(backup.vm, backup.pool, { maxAgeMs: DELETE_SERIES_MS });
+    const ids = new Set(history.map(({ id }) => id));
+    const found = [backup];
+    for (const base of found) {
+      const isBase = ({ name, id }: Outline["parents"][number]): boolean =>
+        base.damaged.includes(MANIFEST) ? name === base.name : id === base.manifest.id;
+      for (const entry of history) {
+        if (entry.name === ignored?.name || found.some(({ name }) => name === entry.name)) continue;
+        // An outline whose parent is gone may date from before a fold.
+        if (!entry.parents.some((parent) => isBase(parent) || !ids.has(parent.id))) continue;
+        const child = await entry.read();
+        if (child === undefined || !parentsOf(child.manifest).some(isBase)) continue;
+        found.push(child);
+        if (!child.isExpired) return found.slice(1);
+      }
+    }
+    return found.slice(1);
+  }
+
+  async #removeWithBases(backup: StoredBackup): Promise<void> {
+    const { catalog } = this.#o;
+    const bases: StoredBackup[] = [];
+    for (const name of new Set(parentsOf(backup.manifest).map(({ name }) => name))) {
+      const base = await catalog.read({ ...backup, name });
+      if (!base?.isExpired || (await this.#dependents(base, backup)).length > 0) continue;
+      // Listed again, so that a crash leaves nothing that takes space unseen.
+      await catalog.removeState(base, EXPIRED);
+      bases.push(base);
+    }
+    await this.#remove(backup);
+    for (const base of bases) await this.#removeWithBases(base);
+  }
+
+  async #remove(backup: StoredBackup): Promise<void> {
+    const { vm, pool, name } = backup;
+    const history = this.#o.catalog.remembered(backup);
     await this.#o.catalog.guard(backup, () => this.#o.catalog.directory(backup).remove(MANIFEST));
-    if (hasOtherName(history, backup)) await this.#o.catalog.announceRename(pool);
+    if (backup.isExpired) await this.#o.fault?.("unlisted");
+    if (!history?.length || hasOtherName(history, backup)) await this.#o.catalog.announceRename(pool);
     await this.discard(backup);
     const alert = await this.#o.integrity.alertText(vm, pool);
     if (alert === "" || alert?.includes(name)) await this.#o.integrity.review(vm, pool);
@@ -52,6 +131,8 @@ export class BackupRemoval {
     const names = await tree.files.names(tree.at(directoryOf(place)));
     if (names.includes(MANIFEST)) return;
     await this.#o.catalog.guard(place, async () => {
+      // The marker goes last, since `sweep` recognizes the directory by it.
+      names.sort((a, b) => Number(a === EXPIRED) - Number(b === EXPIRED));
       for (const name of names) await tree.files.unlink(this.#o.catalog.file(place, name));
       await tree.files.rmdirIfEmpty(tree.at(directoryOf(place)));
       await tree.files.rmdirIfEmpty(tree.at(`${rootIn(place.pool)}/${place.vm}`));

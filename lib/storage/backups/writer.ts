@@ -8,11 +8,12 @@ import { type Outline, vmNameIn } from "./backup_history.ts";
 import { encodeManifest, type Manifest } from "./backup_manifest.ts";
 import { type Checksum, writeChecksums } from "./checksums.ts";
 import { contentOf, type MeasuredContent } from "../content.ts";
-import { inspectImage, toMiB } from "../image.ts";
+import { toMiB } from "../image.ts";
 import { makeForGuests } from "../image_files.ts";
 import { copyRanges } from "../range_copy.ts";
 import { PRIVATE_FILE } from "../work_directories.ts";
 import {
+  backingNameOf,
   type BackupPlace,
   directoryOf,
   diskFile,
@@ -24,11 +25,20 @@ import {
 } from "./layout.ts";
 import { type BackupCatalog, type BackupStoreOptions, hasOtherName } from "./catalog.ts";
 import { type BackupChains } from "./chains.ts";
+import { measureBackupImage } from "./measure.ts";
 
 /** Where QEMU writes a disk before it is copied into its backup. Holes cost 32 times less if it is coarse. */
 export interface Stage {
   readonly pool: string;
   readonly isCoarse: boolean;
+}
+
+/** How an image is compressed. */
+export interface Compression {
+  /** Keeps a full image in the order of its disk, for deduplication. */
+  readonly isOrdered: boolean;
+  /** For an increment: the disk in the backup on which it builds. */
+  readonly below?: (() => Promise<MeasuredContent>) | undefined;
 }
 
 /** The image of a disk in a backup that is being made. */
@@ -88,6 +98,7 @@ export class BackupWriter {
   /**
    * Creates the empty image of a disk, and its stage.
    * @param parent the backup and the file there on which it builds
+   * @param compression needs a stage, unless the image is made by `fill`
    */
   async createImage(
     place: BackupPlace,
@@ -95,57 +106,46 @@ export class BackupWriter {
     bytes: number,
     parent?: string,
     stage?: Stage,
+    compression?: Compression,
   ): Promise<NewBackupImage> {
-    const { tree, tree: { files }, qemuImg } = this.#o, image = this.#o.catalog.file(place, diskFile(index));
-    const base = parent && `../${parent.split("/").slice(-2).join("/")}`;
-    const file = !stage
-      ? image
-      : stage.pool === place.pool
-      ? `${image}.stage`
-      : tree.at(stageOf(stage.pool, place.vm, index));
-    await this.#o.catalog.guard(place, async () => {
+    const { tree, tree: { files }, qemuImg, catalog } = this.#o;
+    const image = catalog.file(place, diskFile(index));
+    const base = parent && backingNameOf(parent);
+    await catalog.guard(place, async () => {
       await makeForGuests(tree, directoryOf(place));
       await files.create(image, PRIVATE_FILE);
-      await qemuImg.createOverlay(
-        image,
-        base,
-        bytes,
-        false,
-      );
+      if (compression) await qemuImg.createCompressed(image, base, bytes);
+      else await qemuImg.createOverlay(image, base, bytes, false);
     });
-    if (stage) {
-      await this.#o.catalog.guard(stage, async () => {
-        await makeForGuests(tree, rootIn(stage.pool));
-        await files.unlink(file);
-        await files.create(file, PRIVATE_FILE);
-        await (stage.isCoarse
-          ? qemuImg.createCoarse(file, bytes)
-          : qemuImg.createOverlay(file, undefined, bytes, false));
-      });
-    }
+    const file = stage ? await this.createStage(place, index, bytes, stage) : image;
     // An increment keeps its zeros, which hide data of its parent.
+    const copy: NewBackupImage["fill"] = async (content, signal, bandwidthMiB) => {
+      const target = { path: image, bandwidthMiB };
+      if (compression) {
+        const below = await compression.below?.();
+        await using _held = await below?.hold?.();
+        const whole = below ? { ...content, bases: [below, ...below.bases ?? []] } : content;
+        const isOrdered = compression.isOrdered && !parent;
+        await qemuImg.compress(whole, { ...target, isIncrement: !!parent, isOrdered }, signal);
+      } else if (parent) {
+        await qemuImg.commit({ ...content, bases: [{ file: image, format: "qcow2" }] }, signal, bandwidthMiB);
+      } else await qemuImg.fill(content, { ...target, format: "qcow2", maxMiB: toMiB(bytes) }, signal);
+    };
     const fill: NewBackupImage["fill"] = (content, signal, bandwidthMiB) =>
-      this.#o.catalog.guard(
-        place,
-        (signal) =>
-          parent
-            ? qemuImg.commit({ ...content, bases: [{ file: image, format: "qcow2" }] }, signal, bandwidthMiB)
-            : qemuImg.fill(
-              content,
-              { path: image, format: "qcow2", maxMiB: toMiB(bytes), bandwidthMiB },
-              signal,
-            ),
-        signal,
-      );
+      catalog.guard(place, (signal) => copy(content, signal, bandwidthMiB), signal);
     const unstage: NewBackupImage["unstage"] = async (signal, bandwidthMiB) => {
       if (!stage) return;
       await fill(await contentOf(files, file, "qcow2"), signal, bandwidthMiB);
-      await this.#o.catalog.guard(stage, () => files.unlink(file));
+      await this.removeStage(stage, file);
     };
     const fillRanges: NewBackupImage["fillRanges"] = (content, ranges, signal, bandwidthMiB) =>
       this.#o.catalog.guard(
         place,
         async (signal) => {
+          if (stage) {
+            await copyRanges(qemuImg, content, file, ranges, signal, bandwidthMiB);
+            return await unstage(signal, bandwidthMiB);
+          }
           // A backing file in the header would take the place of the content.
           await qemuImg.createOverlay(image, undefined, bytes, false);
           await copyRanges(qemuImg, content, image, ranges, signal, bandwidthMiB);
@@ -154,6 +154,27 @@ export class BackupWriter {
         signal,
       );
     return { file, fill, fillRanges, unstage };
+  }
+
+  /** Creates an empty stage, and returns its real path. */
+  async createStage(place: BackupPlace, index: number, bytes: number, stage: Stage): Promise<string> {
+    const { tree, qemuImg, catalog } = this.#o;
+    const isInside = stage.pool === place.pool;
+    const file = isInside
+      ? catalog.file(place, `${diskFile(index)}.stage`)
+      : tree.at(stageOf(stage.pool, place.vm, index));
+    await catalog.guard(stage, async () => {
+      await makeForGuests(tree, isInside ? directoryOf(place) : rootIn(stage.pool));
+      await tree.files.unlink(file);
+      await tree.files.create(file, PRIVATE_FILE);
+      if (stage.isCoarse) await qemuImg.createCoarse(file, bytes);
+      else await qemuImg.createOverlay(file, undefined, bytes, false);
+    });
+    return file;
+  }
+
+  async removeStage(stage: Stage, file: string): Promise<void> {
+    await this.#o.catalog.guard(stage, () => this.#o.tree.files.unlink(file));
   }
 
   /** The space that the files of a backup take so far. */
@@ -196,8 +217,7 @@ export class BackupWriter {
     for (const [index, disk] of disks.entries()) {
       const file = this.#o.catalog.file(place, diskFile(index));
       await this.#o.catalog.guard(place, () => files.sync(file));
-      const { physicalMiB } = await inspectImage(files, file, "qcow2", () => true);
-      measured.push({ ...disk, length: (await files.lstat(file))?.size ?? 0, physical: physicalMiB });
+      measured.push({ ...disk, ...await measureBackupImage(files, file) });
     }
     const checksums: Record<string, Checksum> = {};
     for (const name of [...disks.map((_, index) => diskFile(index)), ...STATE_FILES]) {

@@ -13,6 +13,8 @@ export interface Content {
   readonly bases?: readonly Content[] | undefined;
   /** Throws if these files differ from their checksums. QemuImg calls it before it reads them. */
   readonly verify?: (signal?: AbortSignal) => Promise<void>;
+  /** Keeps these files from being replaced. QemuImg holds them while it reads. */
+  readonly hold?: () => Promise<AsyncDisposable>;
 }
 
 /** The same for a format that virtxd can measure. */

@@ -183,6 +183,7 @@ export class Storage {
         pools,
         alerts,
         log: options.log,
+        fault: withPrefix("fold", fault),
       })
     );
     this.files = new FileDriver({

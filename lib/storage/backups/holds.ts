@@ -1,0 +1,66 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import { logFailure } from "../../diagnostics/defect.ts";
+import { regularly } from "../../std/regularly.ts";
+import type { BackupCatalog, BackupStoreOptions } from "./catalog.ts";
+import type { BackupPlace, StoredBackup } from "./layout.ts";
+
+const HOLD = ".hold.";
+const RENEW_MS = 60_000;
+const EXPIRY_MS = 300_000;
+
+interface Options extends BackupStoreOptions {
+  readonly catalog: BackupCatalog;
+}
+
+/**
+ * Tells all hosts which backups are being read, so that retention leaves their chains alone: on NFS, a
+ * replaced file is lost even to those who have it open. The hold of a dead host expires.
+ */
+export class BackupHolds {
+  readonly #o: Options;
+
+  constructor(options: Options) {
+    this.#o = options;
+  }
+
+  /** Never fails, because backups in a full or read-only pool must stay readable. */
+  async hold(place: BackupPlace): Promise<AsyncDisposable> {
+    const { catalog, log } = this.#o;
+    const logged = (error: unknown): void =>
+      logFailure(log, "debug", "cannot update the hold on a backup", error, { vm: place.vm });
+    let marker: string | undefined;
+    const release = async (): Promise<void> => {
+      if (marker) await catalog.removeState(place, marker).catch(logged);
+    };
+    // Rewriting one marker would leave a moment without it.
+    const renew = async (): Promise<void> => {
+      const next = HOLD + crypto.randomUUID();
+      await catalog.writeState(place, next, new Uint8Array());
+      await release();
+      marker = next;
+    };
+    await renew().catch(logged);
+    const renewal = regularly(RENEW_MS, renew, logged);
+    return {
+      async [Symbol.asyncDispose](): Promise<void> {
+        renewal[Symbol.dispose]();
+        await renewal.idle;
+        await release();
+      },
+    };
+  }
+
+  /** @param backup as it has just been read */
+  async isHeld(backup: StoredBackup): Promise<boolean> {
+    const { catalog, tree: { files } } = this.#o;
+    for (const marker of backup.files?.filter((name) => name.startsWith(HOLD)) ?? []) {
+      const facts = await files.lstat(catalog.file(backup, marker));
+      const probe = catalog.file(backup, `.${crypto.randomUUID()}`);
+      // A full pool cannot tell its time, and needs retention most.
+      const now = await catalog.guard(backup, () => files.probe(probe).catch(() => undefined)) ?? Date.now();
+      if (facts === undefined || now - facts.modifiedAt < EXPIRY_MS) return true;
+      await catalog.removeState(backup, marker);
+    }
+    return false;
+  }
+}
