@@ -39,6 +39,7 @@ export const CANCELLABLE: readonly string[] = [
   "VmBackup",
   "BackupVerify",
   "BackupTest",
+  "BackupFold",
   "VmTemplate",
   "VmSparsify",
   "SnapshotDelete",

@@ -26,7 +26,7 @@ import type { BackupServices } from "./server/targets.ts";
 import { jobAssociations } from "../../scheduler/jobs/associations.ts";
 
 export const backupsFeature: ServerFeature<BackupService> = {
-  capabilities: ["backup_jobs", "backup_renames"],
+  capabilities: ["backup_jobs", "backup_renames", "backup_folding"],
   objectKinds: [
     { id: "BackupJobObject", kind: BACKUP_JOBS },
     { id: "BackupTargetObject", kind: BACKUP_TARGETS },
@@ -76,6 +76,12 @@ function clusterServices({ core, context: { directories } }: FeatureHost): Backu
     backupJobs: kinds.of(BACKUP_JOBS),
     backupTargets: kinds.of(BACKUP_TARGETS),
     slots: new WorkSlots(tree, hostUuid),
+    olderHosts: () =>
+      [...inventory.hosts()].filter(({ uuid }) => {
+        const capabilities = core.cluster.member(uuid)?.peer.capabilities;
+        // A prototype host has no capabilities, and never reads a backup.
+        return uuid !== hostUuid && !!capabilities?.size && !capabilities.has("backup_folding");
+      }).map(({ def }) => def.name),
     async identity() {
       const { id } = storage;
       const idFile = await files.lstat(tree.at(ID_FILE));

@@ -50,10 +50,17 @@ function BackupForm({ vm }: { readonly vm: VmRow }): JSX.Element {
     <FormDialog
       title={`Back up ${name}`}
       action="Back up"
-      initial={{ pool: SHARED_ROOT as string, full: false as boolean }}
-      fields={() => [{ key: "pool", label: "Pool", options }, { key: "full", label: "Full backup" }]}
+      initial={{ pool: SHARED_ROOT as string, full: false as boolean, compress: false as boolean }}
+      fields={() => [{ key: "pool", label: "Pool", options }, { key: "full", label: "Full backup" }, {
+        key: "compress",
+        label: "Compress",
+      }]}
       plan={(body) => ({
-        call: call("POST /vms/{uuid}/backups", { uuid, body }),
+        // Older hosts refuse the field.
+        call: call("POST /vms/{uuid}/backups", {
+          uuid,
+          body: { ...body, compress: body.compress || undefined },
+        }),
         words: ["vm", "backup", ...vmWords([vm]), ...flags(body)],
         effects: [
           `Its disks and its definition are copied to ${body.pool}.`,

@@ -8,6 +8,9 @@ import { ExitCode } from "../../../cli/core/exit_code.ts";
 import type { Input } from "../../../cli/core/input.ts";
 import { counted } from "../../../cli/output/human.ts";
 import { sanitize } from "../../../cli/output/sanitize.ts";
+import { carryOut } from "../../../cli/changes/change.ts";
+import { Tracker } from "../../../cli/changes/tracker.ts";
+import { requestFor } from "../../../client/routes.ts";
 
 /** `backup delete`. */
 export async function run(context: Context, input: Input): Promise<ExitCode> {
@@ -26,8 +29,14 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
   const owner = exists ? vm.name : `the deleted VM ${vm.name} (${vm.uuid})`;
   const question = sanitize(`Delete ${counted(chosen.length, "backup")} of ${owner} permanently?`);
   if (chosen.length > 0 && !await confirm(context, question, input.flag("yes"))) return ExitCode.refused;
+  await using tracker = input.flag("fold") ? await Tracker.start(context, cluster, [vm.name]) : undefined;
   for (const { name } of chosen.toReversed()) {
-    await cluster.call("DELETE /vms/{uuid}/backups", { uuid: vm.uuid, query: { name } });
+    const target = { uuid: vm.uuid, query: { name } };
+    if (tracker) {
+      const texts = { title: `Folding backup ${name} of ${vm.name}`, begun: "folding", done: () => "folded" };
+      const change = { vm, ...texts, ...requestFor("POST /vms/{uuid}/backups/fold", target) };
+      await carryOut(change, { context, cluster, tracker, noWait: false });
+    } else await cluster.call("DELETE /vms/{uuid}/backups", target);
     context.printer.done({ name, vmname: vm.name, vmuuid: vm.uuid }, `${vm.name}: backup ${name} deleted`);
   }
   return ExitCode.ok;

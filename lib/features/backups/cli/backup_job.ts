@@ -23,6 +23,8 @@ export async function set(context: Context, input: Input): Promise<ExitCode> {
     parallel: countOf(input.string("parallel"), "--parallel"),
     maxhosts: countOf(input.string("max-hosts"), "--max-hosts"),
     allowstall: eitherFlag(input, "allow-stall", "no-allow-stall"),
+    compress: eitherFlag(input, "compress", "no-compress"),
+    fullevery: countOf(input.string("full-every"), "--full-every"),
   };
   await cluster.call("PUT /backup-jobs/{name}", { name, body });
   reportJob(context.printer, name, (await cluster.call("GET /backup-jobs")).items);

@@ -6,7 +6,7 @@ import type { Cluster } from "../../../client/cluster.ts";
 import { type Directory, directoryOf } from "../../../client/directory.ts";
 import type { BackupList } from "../../../model/api.gen.ts";
 import { VirtxError } from "../../../model/error.ts";
-import { type Backup, omittedDisks, partialText } from "../../../model/storage/backup.ts";
+import { type Backup, omittedDisks, partialText, usedMiB } from "../../../model/storage/backup.ts";
 import type { Context } from "../../../cli/core/command.ts";
 import { ExitCode } from "../../../cli/core/exit_code.ts";
 import type { Input } from "../../../cli/core/input.ts";
@@ -54,7 +54,7 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
   const byUuid = new Map(owners.map((owner) => [owner.uuid, owner]));
   const labels = await ownerLabels(cluster, owners);
   const vmName = ({ vm, vmdef }: Pick<Backup, "vm" | "vmdef">) => byUuid.get(vm)?.name ?? vmdef.name;
-  const size = ({ disks }: Backup) => amount(disks.reduce((sum, { physical }) => sum + physical, 0));
+  const size = (backup: Backup): string => amount(usedMiB([backup]));
   await context.printer.list({
     name: ({ name }) => name,
     columns: [
@@ -93,6 +93,9 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
       vmdef: definitionTree(backup.vmdef),
     }),
   }, backups);
+  if (tells && backups.length > 1) {
+    context.err.line(`${backups.length} backups take ${amount(usedMiB(backups))}.`);
+  }
   for (const { name, flaw, checksums, ...backup } of tells ? backups : []) {
     if (flaw !== "") {
       context.err.line(sanitize(`Backup ${name} of ${vmName(backup)} cannot be restored: ${flaw}.`));

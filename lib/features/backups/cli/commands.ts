@@ -159,9 +159,12 @@ export const BACKUP_COMMANDS: readonly Command[] = [
     synonyms: ["backup remove"],
     safety: "confirming",
     summary: "Delete backups permanently",
-    description: "The base of an incremental backup can only be deleted with it or after it.",
+    description: "The base of an incremental backup can only be deleted with it, after it, or with --fold.",
     arguments: [OF_VM, { ...BACKUP, many: true, optional: true }],
-    flags: [{ name: "all", summary: "All backups of the VM" }, YES_FLAG],
+    flags: [{ name: "all", summary: "All backups of the VM" }, {
+      name: "fold",
+      summary: "Merge them into the backups that build on them",
+    }, YES_FLAG],
     examples: [{ command: "virtx backup delete web2 --all --yes", summary: "Without asking" }],
     load: () => import("./backup_delete.ts"),
   },
@@ -186,6 +189,7 @@ export const VM_BACKUP_COMMAND: Command = {
   flags: [
     { name: "pool", value: "<pool>", kind: "storage", summary: "The target file pool (default: /vms)" },
     { name: "full", summary: "Copy everything" },
+    { name: "compress", summary: "Compress it with zstd" },
     EXCLUDE_FLAG,
     { name: "deadline", value: "<time>", summary: "How long a migration waits for it (default: 1m)" },
     SELECTOR_FLAG,

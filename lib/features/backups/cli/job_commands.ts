@@ -63,6 +63,13 @@ export const BACKUP_JOB_COMMANDS: readonly Command[] = [
       { name: "bandwidth", value: "<size>", summary: "Limit per second and backup; 0: unlimited" },
       { name: "parallel", value: "<n>", summary: "Backups at a time on each host (default: 1)" },
       { name: "max-hosts", value: "<n>", summary: "Hosts that run it at a time; 0: all" },
+      { name: "compress", summary: "Compress its backups with zstd" },
+      { name: "no-compress", summary: "Store them as they are (default)" },
+      {
+        name: "full-every",
+        value: "<n>",
+        summary: "Make every nth backup a full one; 0: only the first (default)",
+      },
       { name: "allow-stall", summary: "Run without staging space; a hung pool then stalls the guest" },
       { name: "no-allow-stall", summary: "Fail instead (default)" },
       ...ENABLE_FLAGS,

@@ -18,7 +18,12 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
   const { cluster, vms } = await selectVms(context, input);
   const [wanted, deadlineMs] = [input.string("pool"), durationOf(input.string("deadline"), "--deadline")];
   const pool = wanted === undefined ? undefined : await pathOfPool(wanted, cluster, "--pool");
-  const options = { pool, full: input.flag("full"), deadline: deadlineMs && Math.ceil(deadlineMs / 1_000) };
+  const options = {
+    pool,
+    full: input.flag("full"),
+    compress: input.flag("compress") || undefined, // older hosts refuse the field
+    deadline: deadlineMs && Math.ceil(deadlineMs / 1_000),
+  };
   const excluded = new Map<string, readonly string[]>();
   for (const vm of vms) excluded.set(vm.uuid, await excludedDisks(input, cluster, vm));
   return await changeEach({ context, input, cluster, vms, parallel: 2 }, (vm) => ({

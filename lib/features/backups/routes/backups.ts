@@ -83,7 +83,7 @@ const BackupSchema = z.object({
       path: text("The path that it had in the VM"),
       id: text("Its ID in the VM. Missing in backups of earlier versions").optional(),
       bytes: int64("The size that the guest saw"),
-      physical: int64("MiB that it takes in this backup"),
+      physical: int64("MiB that it takes in this backup, with expired bases that are not folded yet"),
       parent: text("The backup since which it only has the changes; empty if it is complete"),
       why: text("Why it is complete, or empty"),
     }).openapi("BackupDisk"),
@@ -105,6 +105,7 @@ const BackupListSchema = z.object({
 const BackupOptionsSchema = z.strictObject({
   pool: text("The path of a file pool").default(SHARED_ROOT),
   full: flag("Copy everything, not only what has changed").default(false),
+  compress: flag("Compress it with zstd").optional(),
   exclude: ExcludeSchema,
   deadline: int32("How many seconds a migration waits for it, before it is given up", 86_400).default(
     BACKUP_DEADLINE_S,
@@ -336,6 +337,27 @@ export function addBackupOperations(
     await use("delete a backup", (backups) => backups.delete(uuid, query.name));
     return respondEmpty(204);
   });
+
+  endpoints.add({
+    ...common,
+    id: "BackupFold",
+    access: "admin",
+    method: "post",
+    path: "/vms/{uuid}/backups/fold",
+    summary: "Delete a backup of a VM that others build on",
+    description: "What they need of it is merged into them first. Deletion is permanent.",
+    query: z.strictObject({ name: Name }),
+    answers: { 204: { description: "It is deleted" } },
+    tracked: true,
+    takesSpace: true,
+    failures: [...common.failures, "cancelled"],
+    dryRun: async ({ uuid, query }) => (await service.backups()).fold(uuid, query.name, undefined, DRY_RUN),
+  }, (input) =>
+    tracking.answer(input, {
+      run: async (uuid, control) => await (await service.backups()).fold(uuid, input.query.name, control),
+      needsStorage: true,
+      answer: () => respondEmpty(204),
+    }));
 
   endpoints.add(
     {

@@ -12,6 +12,8 @@ export const JobSettingsSchema = z.object({
   maxhosts: int32("Hosts that run it at a time; 0: all", 64),
   target: text("The off-site target that gets its backups, or empty"),
   allowstall: flag("Back up without staging space, although a hung pool then stalls the guest").optional(),
+  compress: flag("Compress its backups with zstd").optional(),
+  fullevery: int32("Every so many backups of a VM, one is full; 0: only the first", 10_000).optional(),
 });
 
 export const StoredJobSchema = JobSettingsSchema.extend(JOB_RECORD);

@@ -48,7 +48,7 @@ import { Original, type OriginalOptions } from "../../../vm/changes/clones.ts";
 import type { FreezeOptions } from "../../../vm/guest/freezes.ts";
 import type { OperationControl } from "../../../vm/operations/operation_handle.ts";
 import type { BackupRuns } from "../../../vm/local/backup_runs.ts";
-import { endGuestBackup, type PlannedBackupDisk } from "./guest_backup.ts";
+import { endGuestBackup, type GuestBackupPlan, type PlannedBackupDisk } from "./guest_backup.ts";
 import { alsoAbortedBy } from "../../../std/notices.ts";
 import { saveMachineState } from "../../../vm/changes/machine_state.ts";
 import { beginLiveBackup, endNativeBackup } from "./native_backup.ts";
@@ -57,22 +57,28 @@ import { SpaceReservations } from "./reservation.ts";
 import { type BackupOwners, type BackupPage, type BackupQuery, listPage } from "./listing.ts";
 import type { BackupUseCases } from "./use_cases.ts";
 import type { VmAssociations } from "../../../vm/associations/associations.ts";
+import { beginReferences, ChainDiffers, compareWithDisks, isComparisonDue } from "./comparison.ts";
+import { BackupFolds } from "./folds.ts";
+import type { BackupServices } from "./targets.ts";
 
-/** Dependencies of {@link Backups}. Fault points: `backup.` and `marked`, `begun`, `copied`, `finished`. */
+/**
+ * Dependencies of {@link Backups}.
+ * Fault points: `backup.` and `marked`, `referenced`, `begun`, `copied`, `finished`.
+ */
 export type BackupsOptions = OriginalOptions & FreezeOptions & {
   readonly storage: Pick<Storage, "backups" | "disks" | "paths" | "tpm">;
   readonly store: BackupStore;
   readonly inventory: Inventory;
   readonly runs: BackupRuns;
   readonly associations: Pick<VmAssociations, "toRecord">;
-  readonly backupServices: BackupObjects;
+  readonly backupServices: BackupObjects & Pick<BackupServices, "slots" | "olderHosts">;
   /** One lock per VM. */
   readonly locks: KeyedMutex;
   readonly clock: Clock;
 };
 
-/** A schedule makes shorter chains, because it can only delete a chain as a whole. */
-type Request = BackupOptions & {
+type Request = BackupOptions & Pick<GuestBackupPlan, "fullEvery" | "compareEvery"> & {
+  /** A schedule that cannot fold makes shorter chains, because it can only delete a chain as a whole. */
   readonly chainMax?: number;
   readonly scheduled?: boolean;
   readonly job?: string | undefined;
@@ -101,6 +107,7 @@ const BROWSING_MAX = 2;
 
 /** The use cases for backups. */
 export class Backups implements BackupUseCases {
+  readonly folds: BackupFolds;
   readonly #o: BackupsOptions;
   readonly #room: SpaceReservations;
   #browsing = 0;
@@ -112,6 +119,7 @@ export class Backups implements BackupUseCases {
       requireFree: (mib, pool) =>
         options.storage.layers.requireRoom(`${pool === SHARED_ROOT ? IMAGES_ROOT : pool}/backup`, mib),
     });
+    this.folds = new BackupFolds({ ...options, room: this.#room });
   }
 
   async list(vm?: BackupOwners): Promise<readonly Backup[]> {
@@ -159,7 +167,12 @@ export class Backups implements BackupUseCases {
     const run = async (stopped: AbortSignal) => {
       try {
         const signal = alsoAbortedBy(control?.signal, stopped, work.closing);
-        return await this.#copy(uuid, request, signal, control);
+        return await this.#copy(uuid, request, signal, control).catch((error) => {
+          if (!(error instanceof ChainDiffers)) throw error;
+          log.warn("backups differ from their disk", { vm: uuid, reason: error.message });
+          control?.warn(`${error.message}, so it was copied in full`);
+          return this.#copy(uuid, { ...request, compareEvery: undefined }, signal, control);
+        });
       } finally {
         this.#room.release(uuid);
         await locks.run(uuid, () => this.close(uuid)).catch((error) =>
@@ -242,6 +255,14 @@ export class Backups implements BackupUseCases {
     if (!mode.isDryRun) log.info("backup deleted", { vm, name });
   }
 
+  async fold(vm: string, name: string, control?: OperationControl, mode: Mode = {}): Promise<void> {
+    const { runs, vms, log } = this.#o;
+    const what = vms.what(vm, `fold backup ${name} of`);
+    runs.requireNone(vm, what);
+    await onStorage(`Cannot ${what}`, () => this.folds.foldAway(vm, name, control, mode));
+    if (!mode.isDryRun) log.info("backup deleted", { vm, name });
+  }
+
   async verify(vm: string, name?: string, control?: OperationControl): Promise<BackupVerification> {
     const chosen = await this.checkVerify(vm, name);
     const all = await onStorage(
@@ -321,6 +342,8 @@ export class Backups implements BackupUseCases {
     signal: AbortSignal,
   ): Promise<GuestFiles> {
     const { store, work } = this.#o, backup = await store.find(vm, name), images: string[] = [];
+    await using opening = new AsyncDisposableStack();
+    opening.use(await store.hold(backup));
     for (const { path } of backup.manifest.disks) {
       images.push(...(await store.images(backup, path)).slice(0, 1));
     }
@@ -332,7 +355,8 @@ export class Backups implements BackupUseCases {
     }
     const files = new guestfs.GuestFiles(), stop = alsoAbortedBy(signal, work.closing);
     this.#browsing++;
-    inBackground(files.ended.then(() => this.#browsing--));
+    const held = opening.move();
+    inBackground(files.ended.then(() => this.#browsing--).then(() => held.disposeAsync()));
     const close = (): void => inBackground(files[Symbol.asyncDispose]());
     stop.addEventListener("abort", close);
     try {
@@ -386,47 +410,38 @@ export class Backups implements BackupUseCases {
     const { hypervisor, storage, store, vms, work, holders, clock, fault } = this.#o;
     const verb = "back up", cannot = `Cannot ${vms.what(uuid, verb)}`;
     const original = await hypervisor.isActive(uuid) ? undefined : await Original.read(this.#o, uuid, verb);
-    const id = crypto.randomUUID();
-    const { place, xml, begun } = await work.onStorage(uuid, verb, async () => {
-      await vms.require(uuid, verb, original ? OFF : [Runstate.running]);
-      await holders.require(uuid, verb);
-      return await onStorage(cannot, async () => {
-        const abandoned: Pick<BackupPlace, "pool" | "name">[] = [];
-        await this.close(uuid, abandoned);
-        const xml = original?.xml ?? await hypervisor.liveXml(uuid);
-        const paths = this.#chosenDisks(uuid, xml, request.exclude, control);
-        const earlier = await store.history(uuid, request.pool);
-        const previous = await earlier.at(-1)?.read();
-        const place = await store.plan(uuid, request.pool, clock(), earlier);
-        const stages = original ? [] : paths.map((path) => store.poolOf(path));
-        const mark = {
-          pool: place.pool,
-          name: place.name,
-          id,
-          stages,
-          abandoned,
-          previous: previous?.manifest.id,
-        };
-        await hypervisor.setMetadata(uuid, markChange("backup", JSON.stringify(mark)));
-        await vms.refresh(uuid);
-        await fault?.("backup.marked");
-        const chainMax = request.full ? 1 : Math.min(request.chainMax ?? Infinity, BACKUP_CHAIN_MAX);
-        const requireRoom = (mib: number, pool: string) =>
-          pool === place.pool ? this.#room.reserve(place, mib) : this.#room.require(uuid, mib, pool);
-        const dataMiB = (disk: PlannedBackupDisk) => this.#dataMiB(xml, disk);
-        const defined = allDisks(storableDefinition(await hypervisor.definition(uuid)));
-        const ids = new Map(defined.map(({ path, id }) => [path, id]));
-        const plan = { place, id, live: xml, paths, ids, previous, chainMax, requireRoom, dataMiB };
-        const { bandwidthMiB, isOffsite = this.#o.backupServices.backupTargets.cached.size > 0 } = request;
-        const begun = original
-          ? await this.#beginOffline(original, place, paths, bandwidthMiB)
-          : await beginLiveBackup(this.#o, { ...request, ...plan, isOffsite }, control);
-        // A guest has a CPU of its host in the place of host-model.
-        const definition = await hypervisor.definition(uuid);
-        await saveMachineState(storage, place, definition, original === undefined, control);
-        return { place, begun, xml: definition };
-      });
-    }, { signal });
+    const underLock = <T>(task: () => Promise<T>): Promise<T> =>
+      work.onStorage(uuid, verb, async () => {
+        await vms.require(uuid, verb, original ? OFF : [Runstate.running]);
+        await holders.require(uuid, verb);
+        return await onStorage(cannot, task);
+      }, { signal });
+    const begin = async (plan: GuestBackupPlan) => {
+      const begun = original
+        ? await this.#beginOffline(original, plan)
+        : await beginLiveBackup(this.#o, plan, control);
+      // A guest has a CPU of its host in the place of host-model.
+      const xml = await hypervisor.definition(uuid);
+      await saveMachineState(storage, plan.place, xml, original === undefined, control);
+      return { begun, xml };
+    };
+    const { plan, references, started } = await underLock(async () => {
+      const plan = await this.#planAndMark(uuid, request, original, control);
+      const references = original ? undefined : await beginReferences(this.#o, plan, control);
+      return { plan, references, started: references ? undefined : await begin(plan) };
+    });
+    const { id, place } = plan;
+    if (references) {
+      await onStorage(cannot, () => this.#room.watching(place, references.ended, signal));
+      await fault?.("backup.referenced");
+    }
+    const { begun, xml } = started ?? await underLock(async () => {
+      const live = await hypervisor.liveXml(uuid);
+      if (String(writtenDisks(live)) !== String(writtenDisks(plan.live))) {
+        throw new VirtxError("conflict", "its disks have changed meanwhile");
+      }
+      return await begin({ ...plan, live });
+    });
     const taken = clock();
     return await onStorage(cannot, async () => {
       await fault?.("backup.begun");
@@ -434,7 +449,8 @@ export class Backups implements BackupUseCases {
       await fault?.("backup.copied");
       const { consistency } = begun;
       const vmdef = storableDefinition(xml);
-      const disks = begun.disks.map((disk) => ({
+      const compared = await compareWithDisks(this.#o, plan, begun, references?.copies ?? [], signal);
+      const disks = compared.map((disk) => ({
         ...disk,
         id: allDisks(vmdef).find(({ path }) => path === disk.path)?.id,
       }));
@@ -454,6 +470,58 @@ export class Backups implements BackupUseCases {
       await fault?.("backup.finished");
       return backup;
     });
+  }
+
+  /** Ends an earlier backup, and records this one in the VM's definition. Needs the VM's lock. */
+  async #planAndMark(
+    uuid: string,
+    request: Request,
+    original: Original | undefined,
+    control?: OperationControl,
+  ): Promise<GuestBackupPlan> {
+    const { hypervisor, store, vms, backupServices, clock, fault } = this.#o;
+    const id = crypto.randomUUID();
+    const abandoned: Pick<BackupPlace, "pool" | "name">[] = [];
+    await this.close(uuid, abandoned);
+    const live = original?.xml ?? await hypervisor.liveXml(uuid);
+    const paths = this.#chosenDisks(uuid, live, request.exclude, control);
+    const earlier = await store.history(uuid, request.pool);
+    const previous = await earlier.at(-1)?.read();
+    const place = await store.plan(uuid, request.pool, clock(), earlier);
+    const stages = original ? [] : paths.map((path) => store.poolOf(path));
+    // The copies for a comparison have stages of their own.
+    if (paths.some((path) => isComparisonDue({ ...request, previous }, path))) stages.push(...stages);
+    const mark = {
+      pool: place.pool,
+      name: place.name,
+      id,
+      stages,
+      abandoned,
+      previous: previous?.manifest.id,
+    };
+    await hypervisor.setMetadata(uuid, markChange("backup", JSON.stringify(mark)));
+    await vms.refresh(uuid);
+    await fault?.("backup.marked");
+    const defined = allDisks(storableDefinition(await hypervisor.definition(uuid)));
+    const { obstacle } = this.folds;
+    if (obstacle && request.compress) control?.warn(`it is not compressed, because ${obstacle}`);
+    return {
+      ...request,
+      place,
+      id,
+      live,
+      paths,
+      previous,
+      ids: new Map(defined.map(({ path, id }) => [path, id])),
+      chainMax: Math.min(request.chainMax ?? Infinity, BACKUP_CHAIN_MAX),
+      canFold: !obstacle,
+      compress: request.compress && !obstacle,
+      isScheduled: request.scheduled || request.job !== undefined,
+      isOffsite: request.isOffsite ?? backupServices.backupTargets.cached.size > 0,
+      requireRoom: (mib, pool) =>
+        pool === place.pool ? this.#room.reserve(place, mib) : this.#room.require(uuid, mib, pool),
+      dataMiB: (disk) => this.#dataMiB(live, disk),
+    };
   }
 
   /** The disks that a backup copies. Every kind of backup, and its dry run, gets them from here. */
@@ -490,16 +558,15 @@ export class Backups implements BackupUseCases {
 
   async #beginOffline(
     original: Original,
-    place: BackupPlace,
-    paths: readonly string[],
-    bandwidthMiB?: number,
+    { place, paths, bandwidthMiB, compress, isOffsite }: GuestBackupPlan,
   ) {
     const { store } = this.#o;
     const contents = await original.contents(paths);
     await this.#room.reserve(place, sizeOf(contents));
     const images: NewBackupImage[] = [];
+    const compression = compress ? { isOrdered: isOffsite } : undefined;
     for (const [index, { bytes }] of contents.entries()) {
-      images.push(await store.createImage(place, index, bytes));
+      images.push(await store.createImage(place, index, bytes, undefined, undefined, compression));
     }
     const disks = paths.map((path, index) => ({
       path,

@@ -17,11 +17,12 @@ import { whyUntrusted } from "../../../model/storage/bitmap_trust.ts";
 import { whyNoChain } from "../../../model/storage/chain_limit.ts";
 import { VirtxError } from "../../../model/error.ts";
 import type { Manifest } from "../../../storage/backups/backup_manifest.ts";
-import type {
-  BackupPlace,
-  BackupStore,
-  NewBackupImage,
-  StoredBackup,
+import {
+  type BackupPlace,
+  type BackupStore,
+  type Compression,
+  type NewBackupImage,
+  type StoredBackup,
 } from "../../../storage/backups/backup_store.ts";
 import { diskWithId } from "../../../storage/backups/pairing.ts";
 import type { Storage } from "../../../storage/host/storage.ts";
@@ -29,11 +30,12 @@ import { backupJobEnded } from "../../../vm/guest/backup_job.ts";
 import { type FreezeOptions, whileFrozen } from "../../../vm/guest/freezes.ts";
 import type { OperationControl } from "../../../vm/operations/operation_handle.ts";
 import { planStages, type StagedDisk, type StagingRules } from "./staging.ts";
+import { FOLDED_CHAIN_MAX } from "../../../model/storage/backup.ts";
 
 /** The least bytes per second of a limited disk, so that a small one beside a huge one still advances. */
 const SLOWEST = 2 ** 20;
 
-type Options = FreezeOptions & {
+export type GuestBackupOptions = FreezeOptions & {
   readonly hypervisor: Hypervisor;
   readonly store: BackupStore;
   readonly storage: Pick<Storage, "paths">;
@@ -46,7 +48,7 @@ type Source = StagedDisk & Omit<CopiedDisk, "file"> & { readonly base: string | 
 
 /** What is to be copied. */
 export interface GuestBackupPlan extends StagingRules {
-  readonly place: BackupPlace;
+  readonly place: BackupPlace & Pick<Manifest, "follows">;
   readonly id: string;
   readonly live: string;
   readonly paths: readonly string[];
@@ -54,8 +56,16 @@ export interface GuestBackupPlan extends StagingRules {
   readonly ids: ReadonlyMap<string, string | undefined>;
   /** The latest backup in the pool. */
   readonly previous: StoredBackup | undefined;
-  /** The most backups in a chain. 1 asks for a full backup. */
+  readonly full?: boolean | undefined;
+  /** The most backups in a chain that is not folded. */
   readonly chainMax: number;
+  /** Whether all hosts can fold. */
+  readonly canFold?: boolean | undefined;
+  readonly isScheduled?: boolean | undefined;
+  /** Every so many backups, one is full. 0: never. */
+  readonly fullEvery?: number | undefined;
+  /** Every so many increments, one is compared with its disk. */
+  readonly compareEvery?: number | undefined;
   /** MiB/s for all disks together. */
   readonly bandwidthMiB?: number | undefined;
   /** Runs `begin` at the instant that the backup shows. Default: with the file systems frozen. */
@@ -72,7 +82,11 @@ function checkpointOf(id: string, suffix?: string): string {
 }
 
 /** Begins the job. Needs the VM's lock. @returns `ended` waits for the job, and needs no lock */
-export async function beginGuestBackup(o: Options, plan: GuestBackupPlan, control?: OperationControl) {
+export async function beginGuestBackup(
+  o: GuestBackupOptions,
+  plan: GuestBackupPlan,
+  control?: OperationControl,
+) {
   const { hypervisor, store } = o;
   const { place, id, live, paths, previous } = plan;
   const images = longestChain(readXml(live, "domain", "kept"), paths);
@@ -85,7 +99,7 @@ export async function beginGuestBackup(o: Options, plan: GuestBackupPlan, contro
     if (disk === undefined) throw new VirtxError("conflict", `the guest lacks disk "${path}"`);
     const bytes = await hypervisor.diskCapacity(place.vm, disk.target);
     const previousSuffix = previous?.manifest.disks.find((one) => one.path === path)?.bitmapSuffix;
-    const { why = "", base } = await baseOf(
+    const { why = "", base, counts } = await baseOf(
       o,
       plan,
       disk,
@@ -98,7 +112,7 @@ export async function beginGuestBackup(o: Options, plan: GuestBackupPlan, contro
     const inode = disk.tracked === undefined ? undefined : await o.storage.paths.inodeOf(disk.tracked);
     const bitmapSuffix = disk.tracked && checkpoints.length > 0 ? disk.target : undefined;
     if (disk.tracked) checkpoints.push({ name: checkpointOf(id, bitmapSuffix), disk: disk.target });
-    const planned = { path, bytes, parent, why, tracked: disk.tracked, inode, bitmapSuffix };
+    const planned = { path, bytes, parent, why, tracked: disk.tracked, inode, bitmapSuffix, ...counts };
     const since = parent && checkpointOf(parent.id, previousSuffix);
     const pool = store.poolOf(path);
     const changed = since ? await hypervisor.backups.changedBytes(place.vm, since, disk.target) : undefined;
@@ -110,14 +124,42 @@ export async function beginGuestBackup(o: Options, plan: GuestBackupPlan, contro
   const { stages, requireReserve } = await planStages(sources, plan, (text) => control?.warn(text));
   const copied: (Source & NewBackupImage)[] = [];
   for (const [index, disk] of sources.entries()) {
-    copied.push({ ...disk, ...await store.createImage(place, index, disk.bytes, disk.base, stages[index]) });
+    const compression = stages[index] && compressionOf(store, plan, disk);
+    const image = await store.createImage(place, index, disk.bytes, disk.base, stages[index], compression);
+    copied.push({ ...disk, ...image });
   }
   const since = copied.flatMap(({ since: name, target: disk }) => name ? [{ name, disk }] : []);
   const begin = () => hypervisor.backups.begin(place.vm, backupXml(copied), checkpoints, since);
-  const pid = hypervisor.qemuPid(place.vm, libvirtName(live));
+  const copyEnded = guestCopyWaiter(o, plan, copied, requireReserve, control);
   const consistency = await (plan.atInstant?.(begin) ?? whileFrozen(o, place.vm, begin, control));
   const ended = async (signal: AbortSignal) => {
-    const share = (plan.bandwidthMiB ?? 0) * 2 ** 20 / disks.reduce((sum, { bytes }) => sum + bytes, 0);
+    await copyEnded(signal);
+    for (const disk of copied) await disk.unstage(signal, plan.bandwidthMiB);
+  };
+  return { disks, consistency, ended };
+}
+
+/** Undefined unless the plan asks for it. */
+export function compressionOf(
+  store: BackupStore,
+  { compress, isOffsite, previous }: GuestBackupPlan,
+  { path, base }: { readonly path: string; readonly base?: string | undefined },
+): Compression | undefined {
+  if (!compress) return undefined;
+  return { isOrdered: isOffsite, below: base && previous ? () => store.content(previous, path) : undefined };
+}
+
+/** Call it before the job begins. The result limits the job's rate, and waits until it has succeeded. */
+export function guestCopyWaiter(
+  { hypervisor, store }: GuestBackupOptions,
+  { place, live, bandwidthMiB = 0 }: GuestBackupPlan,
+  copied: readonly { readonly target: string; readonly bytes: number }[],
+  requireReserve: () => Promise<void>,
+  control?: OperationControl,
+): (signal: AbortSignal) => Promise<void> {
+  const pid = hypervisor.qemuPid(place.vm, libvirtName(live));
+  return async (signal) => {
+    const share = bandwidthMiB * 2 ** 20 / copied.reduce((sum, { bytes }) => sum + bytes, 0);
     for (const { target, bytes } of share > 0 ? copied : []) {
       await hypervisor.backups.limit(place.vm, target, Math.max(SLOWEST, share * bytes));
     }
@@ -128,16 +170,12 @@ export async function beginGuestBackup(o: Options, plan: GuestBackupPlan, contro
     );
     const job = await hypervisor.migrations.completed(place.vm);
     const isSameGuest = hypervisor.qemuPid(place.vm, libvirtName(live)) === pid;
-    if (isSameGuest && job?.operation === JobOperation.backup && job.type === JobType.completed) {
-      for (const disk of copied) await disk.unstage(signal, plan.bandwidthMiB);
-      return;
-    }
+    if (isSameGuest && job?.operation === JobOperation.backup && job.type === JobType.completed) return;
     throw new VirtxError(
       "storage",
       `QEMU has stopped copying: ${job?.error ?? "the guest or its job has ended"}`,
     );
   };
-  return { disks, consistency, ended };
 }
 
 /**
@@ -145,7 +183,7 @@ export async function beginGuestBackup(o: Options, plan: GuestBackupPlan, contro
  * the latest complete one stay. Needs the VM's lock.
  */
 export async function endGuestBackup(
-  { hypervisor }: Pick<Options, "hypervisor">,
+  { hypervisor }: Pick<GuestBackupOptions, "hypervisor">,
   uuid: string,
   { id, previous }: { readonly id: string; readonly previous?: string | undefined },
   isComplete: boolean,
@@ -171,15 +209,21 @@ export async function endGuestBackup(
  * @param knowsChanges since the backup with this id
  */
 export async function baseOf(
-  { store, storage }: Options,
-  { place, live, ids, previous, chainMax }: GuestBackupPlan,
+  { store, storage }: GuestBackupOptions,
+  { place, live, ids, previous, full, chainMax, canFold, isScheduled, fullEvery }: GuestBackupPlan,
   { path, tracked }: Omit<GuestDisk, "target">,
   bytes: number,
   knowsChanges: (id: string) => Promise<boolean>,
-): Promise<{ readonly why?: string; readonly base?: string }> {
+): Promise<
+  {
+    readonly why?: string;
+    readonly base?: string;
+    readonly counts?: Pick<PlannedBackupDisk, "increments" | "uncompared">;
+  }
+> {
   const id = ids.get(path);
   const before = previous && id !== undefined ? diskWithId(previous, id) : undefined;
-  if (chainMax === 1) return { why: "that was asked for" };
+  if (full || chainMax === 1 && !canFold) return { why: "that was asked for" };
   if (tracked === undefined) return { why: "only qcow2 files record their changes" };
   if (previous === undefined || before === undefined) return { why: "there is no backup to build on" };
   // Older hosts, and whoever restores by hand, rely on the names of a chain being in order.
@@ -189,7 +233,16 @@ export async function baseOf(
   if (before.bytes !== bytes) return { why: "its size has changed" };
   try {
     const chain = await store.chain(previous, path);
-    if (chain.length >= chainMax) return { why: `the last ${chain.length} backups build on each other` };
+    const manifests = chain.map(({ backup }) => backup.manifest);
+    // A manual backup must not make a job's chain start anew. Files without checksums are never folded.
+    const isFolded = canFold && manifests.every(({ checksums }) => checksums) &&
+      (isScheduled || manifests.some(({ scheduled, job }) => scheduled || job));
+    if (chain.length >= (isFolded ? FOLDED_CHAIN_MAX : chainMax)) {
+      return { why: `the last ${chain.length} backups build on each other` };
+    }
+    const { increments = chain.length - 1, uncompared = increments } = before;
+    const counts = { increments: increments + 1, uncompared: uncompared + 1 };
+    if (fullEvery && counts.increments >= fullEvery) return { why: `its job has --full-every ${fullEvery}` };
     const origin = before.tracked === undefined ? undefined : { file: before.tracked, inode: before.inode };
     const why = chain.find(({ doubt }) => doubt)?.doubt ??
       await whyUntrusted({ checkpoint: previous.manifest.id, origin }, {
@@ -197,7 +250,7 @@ export async function baseOf(
         inodeOf: (file) => storage.paths.inodeOf(file),
         hasBitmap: knowsChanges,
       });
-    return why === undefined ? { base: chain[0]?.file ?? "" } : { why };
+    return why === undefined ? { base: chain[0]?.file ?? "", counts } : { why };
   } catch (error) {
     if (error instanceof VirtxError && error.kind === "conflict") return { why: error.message };
     throw error;

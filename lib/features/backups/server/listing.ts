@@ -100,7 +100,7 @@ async function choose(
       const entries = history.filter((entry) => entry.pool === pool && chosen.has(entry.name));
       return mapConcurrently(PARALLEL_READS, entries, (entry) => entry.read(), signal);
     });
-    for (const backup of found) if (backup) backups.push(backup);
+    for (const backup of found) if (backup && !backup.isExpired) backups.push(backup);
     const isFull = chosen.size < names.length || backups.length >= limit && vm !== remaining.at(-1);
     if (isFull) return { backups, next: `${vm}_${[...chosen][0]}` };
   }

@@ -16,8 +16,10 @@ import type { BackupPlace, StoredBackup } from "../../../storage/backups/backup_
 import {
   DAMAGED,
   directoryOf,
+  EXPIRED,
   FETCHED,
   MANIFEST,
+  SUSPECT,
   UPLOADED,
   VERIFIED,
 } from "../../../storage/backups/layout.ts";
@@ -29,11 +31,22 @@ import type { StoredTarget } from "../schema/targets.ts";
 import type { OperationControl } from "../../../vm/operations/operation_handle.ts";
 import type { BackupsOptions } from "./backups.ts";
 import { type BackupServices, Targets } from "./targets.ts";
+import { parentsOf } from "../../../storage/backups/backup_manifest.ts";
 
 /** `uploading.<repository ID>` outlives an upload that was interrupted. */
 const UPLOADING = "uploading.";
 /** Files in a backup's directory that change later, and only concern this copy. */
-const LOCAL_FILES = [`${UPLOADED}*`, `${UPLOADING}*`, `*${DAMAGED}`, VERIFIED, FETCHED, "drill.*", ".*"];
+const LOCAL_FILES = [
+  `${UPLOADED}*`,
+  `${UPLOADING}*`,
+  `*${DAMAGED}`,
+  VERIFIED,
+  FETCHED,
+  EXPIRED,
+  `*${SUSPECT}`,
+  "drill.*",
+  ".*",
+];
 
 /** The lines of `restic backup --json`. */
 const StatusSchema = z.object({ total_bytes: z.number(), bytes_done: z.number() });
@@ -94,7 +107,9 @@ export class Offsite {
   ): Promise<BackupTransfer> {
     const { store, log } = this.#o, { vm, name } = transfer;
     return await this.#transfer("upload", transfer, control, async (target, restic, snapshots, signal) => {
-      const place = await store.find(vm, name), chain = await this.#chainOf(place);
+      const place = await store.find(vm, name);
+      await using _held = isDryRun ? undefined : await store.hold(place);
+      const chain = await this.#chainOf(place);
       const { id: cluster, host } = await this.#o.backupServices.identity();
       // Another cluster may have a backup of the same name, or prune its copy of this one.
       const same = snapshots.filter((one) =>
@@ -151,14 +166,18 @@ export class Offsite {
       // A restore finds a backup by its name, so it must not be in two pools.
       const { pool } = await store.find(vm, name).catch(() => transfer), { snapshot } = found;
       await store.plan(vm, pool, clock());
-      const local = await store.list(vm, [pool]);
+      // The files of an expired backup are as good as any, and others build on them.
+      const local = (await store.listWithExpired(vm, pool)).map((one) => ({ ...one, isExpired: false }));
       const sound = (await store.describe(local)).filter(({ flaw }) => flaw === "");
       if (sound.some((one) => one.name === name && one.taken !== found.taken)) {
         throw new VirtxError("conflict", `the pool has another backup named ${name}`);
       }
       const paths = found.paths.filter((path) => BACKUP_NAME.test(basename(path))).sort();
       const kept = sound.filter((one) => paths.some((path) => basename(path) === one.name));
-      const wanted = paths.filter((path) => !kept.some((one) => one.name === basename(path)));
+      // The bases that it had at its upload may have been folded into it since.
+      const wanted = kept.some((one) => one.name === name)
+        ? []
+        : paths.filter((path) => !kept.some((one) => one.name === basename(path)));
       const mib = wanted.length > 0 ? Math.max(0, found.size - sizeOf(kept)) : 0;
       await using staged = isDryRun || wanted.length === 0 ? undefined : await this.#staging.open(pool);
       await storage.layers.requireRoom(`${pool === SHARED_ROOT ? IMAGES_ROOT : pool}/backup`, mib);
@@ -175,6 +194,7 @@ export class Offsite {
           await this.#mark(place, UPLOADED + target.id);
         }
       }
+      await store.removeState({ vm, pool, name }, EXPIRED);
       await store.review(vm, pool);
       await this.#chainOf({ vm, pool, name });
       log.info("backup fetched", { ...transfer, pool, snapshot });
@@ -232,9 +252,9 @@ export class Offsite {
       const link = names.has(entry.name) ? await entry.read() : undefined;
       if (link === undefined) continue;
       links.unshift(link);
-      for (const { parent } of link.manifest.disks) if (parent) names.add(parent.name);
+      for (const parent of parentsOf(link.manifest)) names.add(parent.name);
     }
-    const backup = (await store.describe(links)).at(-1);
+    const backup = (await store.describe(links)).find((one) => one.name === name);
     if (backup?.flaw !== "") throw new VirtxError("conflict", backup?.flaw ?? "it is gone");
     return { backup, links };
   }

@@ -34,7 +34,7 @@ export function keyOf(plan: BackupPlan): string {
 
 /** Carries work out as an operation that people can see and cancel. */
 export type Track = (
-  op: "VmBackup" | "BackupUpload" | "BackupTargetCheck" | "BackupVerify" | "BackupTest",
+  op: "VmBackup" | "BackupUpload" | "BackupTargetCheck" | "BackupVerify" | "BackupTest" | "BackupFold",
   vm: string,
   work: (control: OperationControl) => Promise<unknown>,
 ) => Promise<unknown>;

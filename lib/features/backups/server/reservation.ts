@@ -77,6 +77,6 @@ export class SpaceReservations {
   }
 }
 
-function isNoSpace(error: unknown): error is VirtxError {
+export function isNoSpace(error: unknown): error is VirtxError {
   return error instanceof VirtxError && error.code === "no_space";
 }

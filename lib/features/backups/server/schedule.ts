@@ -1,13 +1,15 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { logFailure } from "../../../diagnostics/defect.ts";
-import type { Health } from "../../../diagnostics/health.ts";
+import { type Fault, type Health } from "../../../diagnostics/health.ts";
 import type { Logger } from "../../../diagnostics/log.ts";
 import {
   type Backup,
   BACKUP_DEADLINE_S,
   type BackupRule,
+  COMPARE_EVERY,
   DRILL_DEADLINE_S,
   expiredBackups,
+  unretainedBackups,
 } from "../../../model/storage/backup.ts";
 import { drillFailure } from "../../../model/storage/drill.ts";
 import { errorMessage } from "../../../model/error.ts";
@@ -23,13 +25,16 @@ import type { Backups } from "./backups.ts";
 import type { Offsite } from "./offsite.ts";
 import { type BackupPlan, jobOf, keyOf, type PlanStatus, type Track } from "./plans.ts";
 import type { DrillUseCases } from "./use_cases.ts";
+import { onStorage } from "../../../posix/storage_error.ts";
 
 /** How many of a job's slots a waiting host tries at each pass. */
 const SLOT_TRIES = 4;
+/** How long a fold waits before it looks again whether its backups are still being read. */
+const FOLD_RETRY_MS = 60_000;
 
 /** Dependencies of {@link BackupSchedule}. */
 export interface BackupScheduleOptions {
-  readonly backups: Pick<Backups, "take" | "delete" | "isUnchangedSince" | "scrub">;
+  readonly backups: Pick<Backups, "take" | "delete" | "isUnchangedSince" | "scrub" | "folds">;
   readonly store: Pick<BackupStore, "list" | "describe" | "probe">;
   readonly slots: WorkSlots;
   readonly offsite: () => Promise<Offsite>;
@@ -50,9 +55,13 @@ type PlanState = { -readonly [K in keyof PlanStatus]: PlanStatus[K] } & {
   pending?: string | undefined;
   /** The rule by which it was found due, as JSON. */
   dueBy?: string;
+  /** Undefined if folds may be due, as after a run or a restart. */
+  folding?: "running" | "done" | undefined;
+  /** When a fold that had to wait for a reader is tried again. */
+  foldAt?: number;
 };
 
-type Kind = "backup" | "upload" | "verification" | "drill";
+type Kind = "backup" | "upload" | "verification" | "drill" | "fold";
 
 /**
  * Backs up, uploads and verifies the VMs of this host, by jobs and by their own rules. The backups themselves
@@ -82,19 +91,26 @@ export class BackupSchedule {
    * @param plans all of this host
    */
   async runDue(plans: readonly BackupPlan[], track: Track): Promise<void> {
+    const earlier = this.#plans;
     this.#plans = new Map(plans.map((plan) => {
       const key = keyOf(plan);
       return [key, Object.assign(this.#plans.get(key) ?? { key, addedAt: this.#lastPass, ran: 0 }, plan)];
     }));
     this.#lastPass = this.#o.clock();
     this.#forget("backup", (key) => this.#plans.has(key));
+    this.#forget("fold", (key) => this.#plans.has(key));
+    for (const key of earlier.keys()) if (!this.#plans.has(key)) this.#o.health?.clear(`suspect ${key}`);
     this.#forget("upload", (key) => this.#plans.get(key)?.pending !== undefined);
     const inLanes = (by: "name" | "target", run: (plans: readonly PlanState[]) => Promise<void>) =>
       [...Map.groupBy(this.#plans.values(), (plan) => `${by} ${jobOf(plan)?.[by] ?? ""}`)]
         .filter(([lane]) => !this.#lanes.isLocked(lane))
         .map(([lane, plans]) => this.#lanes.run(lane, () => run(plans)));
     await Promise.all([
-      ...inLanes("name", (plans) => this.#backUpAll(plans, track)),
+      ...inLanes("name", async (plans) => {
+        await this.#backUpAll(plans, track);
+        // Last, so that no VM's backup waits for another's fold.
+        for (const plan of plans) await this.#fold(plan, track);
+      }),
       ...inLanes("target", (plans) => this.#uploadAll(plans, track)),
     ]);
   }
@@ -217,7 +233,7 @@ export class BackupSchedule {
   async #uploadAll(plans: readonly PlanState[], track: Track): Promise<void> {
     for (const plan of plans) {
       const { vm, key } = plan, target = jobOf(plan)?.target;
-      if (!target || !plan.pending || this.#plans.get(key) !== plan) continue;
+      if (!target || !plan.pending || plan.folding === "running" || this.#plans.get(key) !== plan) continue;
       await this.#unlessDeferred("upload", plan, async () => {
         const offsite = await this.#o.offsite();
         if (await offsite.targets.isInMaintenance(target)) return undefined;
@@ -227,6 +243,11 @@ export class BackupSchedule {
         await this.#refreshStatus(plan);
         return 0;
       });
+      // On a slow line, this is the only time at which no upload reads the chain.
+      if (plan.foldAt && !this.#vms.isLocked(vm)) {
+        plan.foldAt = 0;
+        await this.#fold(plan, track);
+      }
     }
   }
 
@@ -242,6 +263,7 @@ export class BackupSchedule {
     const last = Math.max(0, ...times.filter((time) => time < horizon));
     if ("everyMs" in rule) plan.due = last ? last + rule.everyMs : Math.min(plan.due, now);
     else plan.due = dueTime(rule, last || plan.addedAt, horizon);
+    this.#reportSuspects(plan, all, own);
     plan.good = all.findLast(({ flaw }) => flaw === "")?.taken ?? 0;
     const id = target ? await (await offsite()).targets.idOf(target) : undefined;
     const isUploaded = ({ uploaded }: StoredBackup): boolean => id === undefined || !!uploaded?.includes(id);
@@ -274,6 +296,9 @@ export class BackupSchedule {
         chainMax: keepTotal(keepOf(plan)),
         bandwidthMiB: job?.bandwidth,
         mustStage: job && !job.allowstall,
+        compress: job?.compress,
+        fullEvery: job?.fullevery,
+        compareEvery: backups.folds.obstacle ? undefined : COMPARE_EVERY,
       };
       await track(
         "VmBackup",
@@ -284,12 +309,14 @@ export class BackupSchedule {
     plan.ran = now;
   }
 
-  async #prune(plan: BackupPlan, track: Track): Promise<void> {
+  async #prune(plan: PlanState, track: Track): Promise<void> {
     const { backups, offsite } = this.#o, { vm } = plan, job = jobOf(plan);
     const rule = { keep: keepOf(plan), job: job?.name, timezone: job?.timezone };
     let { all, own } = await this.#backupsOf(plan);
     const latest = own.at(-1);
-    if (latest === undefined || expiredBackups(all, rule).length === 0) return;
+    const canFold = backups.folds.obstacle === undefined;
+    const dropped = canFold ? unretainedBackups : expiredBackups;
+    if (latest === undefined || dropped(all, rule).length === 0) return;
     // Nothing is pruned until the latest backup has been read back intact.
     await track("BackupVerify", vm, async (control) => {
       all = await backups.scrub(vm, [latest], control);
@@ -297,10 +324,62 @@ export class BackupSchedule {
     if (!all.some(({ name, flaw }) => name === latest.name && flaw === "")) return;
     // On a line that is slower than retention, no upload would ever finish.
     const busy = job?.target ? (await offsite()).transferring(vm) : [];
-    for (const { name } of expiredBackups(all, rule, busy)) await backups.delete(vm, name);
+    const names = dropped(all, rule, busy).map(({ name }) => name);
+    if (canFold) {
+      await onStorage("Cannot prune its backups", () => backups.folds.expire(vm, plan.rule.pool, names));
+      plan.folding = undefined;
+      plan.foldAt = 0;
+    } else for (const name of names) await backups.delete(vm, name);
+  }
+
+  async #fold(plan: PlanState, track: Track): Promise<void> {
+    const { backups: { folds }, clock } = this.#o;
+    const { vm, key, rule: { pool } } = plan;
+    const waitMs = (plan.foldAt ?? 0) - clock();
+    if (plan.folding || waitMs > 0 && waitMs <= FOLD_RETRY_MS) return;
+    // `good` tells that the pool has answered, and has backups.
+    if (!plan.good || this.#plans.get(key) !== plan) return;
+    await this.#unlessDeferred("fold", plan, () =>
+      this.#vms.run(vm, async () => {
+        let isDone = false;
+        plan.folding = "running";
+        try {
+          isDone = !folds.obstacle && await onStorage("Cannot fold its backups", () =>
+            folds.foldDue(vm, pool, track, jobOf(plan)?.bandwidth));
+        } finally {
+          plan.folding = isDone ? "done" : undefined;
+        }
+        plan.foldAt = isDone ? 0 : clock() + FOLD_RETRY_MS;
+        return 0;
+      }));
+  }
+
+  #reportSuspects({ key }: PlanState, all: readonly Backup[], own: readonly StoredBackup[]): void {
+    const { backups, health } = this.#o;
+    const problem = comparisonProblem(all, own.at(-1));
+    if (problem && !backups.folds.obstacle) health?.report(`suspect ${key}`, problem);
+    else health?.clear(`suspect ${key}`);
   }
 }
 
 function keepOf({ rule: { keep } }: BackupPlan): Keep {
   return typeof keep === "number" ? { last: keep } : keep;
+}
+
+/** What the comparisons of a VM's backups with its disks have found, or that one could not be made. */
+function comparisonProblem(all: readonly Backup[], latest: StoredBackup | undefined): Fault | undefined {
+  const newest = all.at(-1);
+  if (newest === undefined) return undefined;
+  const problem = { code: "backup_suspect", subject: `vm:${newest.vm}` } as const;
+  const owner = `VM "${newest.vmdef.name}"`;
+  const suspect = all.findLast(({ doubt }) => doubt);
+  if (suspect) {
+    return { ...problem, reason: `backups of ${owner} up to ${suspect.name} are suspect: ${suspect.doubt}` };
+  }
+  const overdue = latest?.manifest.disks.find(({ uncompared = 0 }) => uncompared > COMPARE_EVERY);
+  return overdue && {
+    ...problem,
+    reason: `the last ${overdue.uncompared} backups of ${owner} were not compared with ${overdue.path}`,
+    remedy: "Free space for staging a full copy, or run virtx vm backup --full",
+  };
 }

@@ -29,6 +29,10 @@ export interface StagingRules {
   readonly place: { readonly pool: string };
   /** Whether it may be uploaded. QEMU's own order varies, which defeats deduplication. */
   readonly isOffsite: boolean;
+  /** QEMU cannot compress a backup, so that happens when the stage is copied. */
+  readonly compress?: boolean | undefined;
+  /** Whether the stages are all that is written. */
+  readonly isTemporary?: boolean | undefined;
   /** Fail rather than let a hung backup pool stall the guest. */
   readonly mustStage?: boolean | undefined;
   /** @throws VirtxError no_space */
@@ -42,7 +46,7 @@ export interface StagingRules {
  */
 export async function planStages(
   disks: readonly StagedDisk[],
-  { place: { pool: target }, isOffsite, mustStage, requireRoom }: StagingRules,
+  { place: { pool: target }, isOffsite, compress, isTemporary, mustStage, requireRoom }: StagingRules,
   warn: (text: string) => void,
 ): Promise<{ readonly stages: readonly (Stage | undefined)[]; requireReserve(): Promise<void> }> {
   const needs = new Map<string, number>(), stages: (Stage | undefined)[] = [];
@@ -51,13 +55,13 @@ export async function planStages(
     await requireRoom(sum, pool);
     needs.set(pool, sum);
   };
-  await reserve(target, disks.reduce((sum, { mib }) => sum + mib, 0));
+  if (!isTemporary) await reserve(target, disks.reduce((sum, { mib }) => sum + mib, 0));
   for (const { path, pool: own, bytes, mib, isFull } of disks) {
     const isSparse = isFull && bytes / 2 ** 20 >= Math.max(SPARSE_MIN_MIB, SPARSE_RATIO * mib);
     const outside = own === target ? [] : [...new Set([own, SHARED_ROOT])].filter((pool) => pool !== target);
     const choices = [...outside, target].flatMap((pool): Stage[] => [
       ...isSparse ? [{ pool, isCoarse: true }] : [],
-      ...pool !== target || isFull && isOffsite ? [{ pool, isCoarse: false }] : [],
+      ...pool !== target || compress || isTemporary || isFull && isOffsite ? [{ pool, isCoarse: false }] : [],
     ]);
     let stage: Stage | undefined, why = "";
     for (const choice of choices) {
@@ -76,7 +80,9 @@ export async function planStages(
       if (mustStage) throw new VirtxError("no_space", `${risk}; the job's --allow-stall accepts that`);
       warn(risk);
     }
-    if (!stage && isFull && isOffsite) {
+    if (!stage && (compress || isTemporary)) {
+      warn(`there is no room to stage ${path}, so it is not ${isTemporary ? "compared" : "compressed"}`);
+    } else if (!stage && isFull && isOffsite) {
       warn(`there is no room to reorder ${path}, so its upload will be larger`);
     }
     stages.push(stage);

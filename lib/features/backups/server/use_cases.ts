@@ -20,6 +20,8 @@ export interface BackupUseCases {
   /** The dry run of {@link take}. */
   checkTake(uuid: string, options: BackupOptions): Promise<void>;
   delete(vm: string, name: string, mode?: Mode): Promise<void>;
+  /** Deletes a backup, after merging it into those that build on it. */
+  fold(vm: string, name: string, control?: OperationControl, mode?: Mode): Promise<void>;
   /** Verifies one backup with its bases, or all. @throws VirtxError conflict: one is damaged */
   verify(vm: string, name?: string, control?: OperationControl): Promise<BackupVerification>;
   /** The dry run of {@link verify}. */

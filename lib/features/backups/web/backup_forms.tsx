@@ -163,16 +163,22 @@ export function upload(backup: Backup, targets: readonly BackupTarget[]): void {
   });
 }
 
-export function remove(backup: Backup): void {
+export function remove(backup: Backup, listed: readonly Backup[]): void {
   const { vm: uuid, name } = backup;
+  const child = listed.find(({ vm, disks }) => vm === uuid && disks.some(({ parent }) => parent === name));
   showForm({
     title: `Delete backup ${name} of ${vmNameOf(backup)}?`,
     action: "Delete backup",
     isDangerous: true,
     plan: () => ({
-      call: call("DELETE /vms/{uuid}/backups", { uuid, query: { name } }),
-      words: ["backup", "delete", vmWord(backup), name],
-      effects: ["It is deleted permanently. Off-site copies stay."],
+      call: child
+        ? call("POST /vms/{uuid}/backups/fold", { uuid, query: { name } })
+        : call("DELETE /vms/{uuid}/backups", { uuid, query: { name } }),
+      words: ["backup", "delete", vmWord(backup), name, ...flags({ fold: !!child })],
+      effects: [
+        !!child && `Backup ${child.name} builds on it, and first gets the data that it needs.`,
+        "It is deleted permanently. Off-site copies stay.",
+      ],
       done: `Backup ${name} was deleted.`,
     }),
   });

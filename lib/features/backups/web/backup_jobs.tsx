@@ -72,12 +72,14 @@ async function edit(old?: string): Promise<void> {
     pool: job.pool,
     target: job.target,
     parallel: `${job.parallel}`,
+    compress: job.compress ?? false,
+    fullevery: `${job.fullevery ?? 0}`,
   };
   const timezone = localTimeZone();
   showForm({
     title: old ? `Edit job ${old}` : "Add a backup job",
     action: old ? "Save" : "Add job",
-    initial: old ? before : { ...before, schedule: "02:30", timezone, daily: "7" },
+    initial: old ? before : { ...before, schedule: "02:30", timezone, daily: "7", compress: true },
     fields: (values) => [
       !old && { ...NAME, isHalf: false },
       ...selectorFields(values),
@@ -91,17 +93,24 @@ async function edit(old?: string): Promise<void> {
         options: [["", "None"], ...targets.items.map(({ name }) => [name, name] as const)],
       },
       { key: "parallel", label: "Parallel backups per host", isHalf: true, isAdvanced: true },
+      { key: "fullevery", label: "Full backup every N runs (0: never)", isHalf: true, isAdvanced: true },
+      { key: "compress", label: "Compress" },
       { key: "enabled", label: "Enabled", isAdvanced: !old },
     ],
     plan(v) {
       const edits = { ...!old && { selector: "" }, ...changed(before, v) }, shared = retentionChange(edits);
       const { name } = v;
-      const { pool, target } = edits;
+      const { pool, target, compress } = edits;
+      const fullevery = countIn(edits, "fullevery", 0);
       const parallel = countIn(edits, "parallel", 1);
       const coverage = coverageChange(edits);
-      const body = { ...shared.body, ...coverage.body, pool, target, parallel };
+      const body = { ...shared.body, ...coverage.body, pool, target, parallel, compress, fullevery };
       const change = call("PUT /backup-jobs/{name}", { name, body }, read?.etag);
-      const own = [...coverage.words, ...flags({ pool, target: orNone(target), parallel })];
+      const own = [
+        ...coverage.words,
+        ...flags({ pool, target: orNone(target), parallel }),
+        ...flags({ compress, "no-compress": compress === false, "full-every": fullevery }),
+      ];
       return {
         call: old ? change : unlessTaken(change, name, async () => (await ask("GET /backup-jobs")).items),
         words: ["backup", "job", "set", name, ...own, ...shared.words],

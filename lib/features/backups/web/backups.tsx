@@ -5,7 +5,7 @@ import { amount } from "../../../cli/output/human.ts";
 import { CONSISTENCY_WORDS } from "../../../cli/views/consistency.ts";
 import type { Backup } from "../../../model/api.gen.ts";
 import { fileName } from "../../../model/definition/new_paths.ts";
-import { omittedDisks } from "../../../model/storage/backup.ts";
+import { omittedDisks, usedMiB } from "../../../model/storage/backup.ts";
 import { ACTIONS, offerOf } from "../../../page/actions/actions.tsx";
 import { browse } from "./backup_files.tsx";
 import { remove, restore, restoreAsNew, upload, verify, vmNameOf } from "./backup_forms.tsx";
@@ -37,7 +37,7 @@ export function Backups({ vm }: { readonly vm?: VmRow }): JSX.Element {
       { label: "Files", may: isSound && "admin", run: () => browse(backup) },
       { label: "Verify", may, run: () => verify(backup) },
       { label: "Upload", may: isSound && targets.length > 0, run: () => upload(backup, targets) },
-      { label: "Delete", may: "admin", isDangerous: true, run: () => remove(backup) },
+      { label: "Delete", may: "admin", isDangerous: true, run: () => remove(backup, value?.items ?? []) },
     ];
   };
   return (
@@ -83,6 +83,9 @@ export function Backups({ vm }: { readonly vm?: VmRow }): JSX.Element {
         : [{ label: "List all", may: waits, run: () => setWaits(false) }]}
       rowActions={offers}
     >
+      {value && value.items.length > 1 && (
+        <p class="hint">{value.items.length} backups take {amount(usedMiB(value.items))}.</p>
+      )}
       {value?.missing?.map((pool) => (
         <Note key={pool} tone="warn">
           Pool {pool} does not answer on this host; its backups are left out.

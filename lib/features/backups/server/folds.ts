@@ -1,0 +1,160 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import type { Logger } from "../../../diagnostics/log.ts";
+import type { Mode } from "../../../model/dry_run.ts";
+import { VirtxError } from "../../../model/error.ts";
+import type { HeldSlot } from "../../../registry/work_slots.ts";
+import { delay } from "../../../std/delay.ts";
+import { alsoAbortedBy } from "../../../std/notices.ts";
+import type { BackupStore, StoredBackup } from "../../../storage/backups/backup_store.ts";
+import { BackupGraph, type Fold, whyUnfoldable } from "../../../storage/backups/fold_plan.ts";
+import { leftoversOf } from "../../../storage/backups/folding.ts";
+import { toMiB } from "../../../storage/image.ts";
+import type { OperationControl } from "../../../vm/operations/operation_handle.ts";
+import type { Track } from "./plans.ts";
+import { isNoSpace, type SpaceReservations } from "./reservation.ts";
+import type { BackupServices } from "./targets.ts";
+
+const BEING_READ = "a restore, a test or an upload is reading it";
+
+interface Options {
+  readonly store: BackupStore;
+  readonly backupServices: Pick<BackupServices, "slots" | "olderHosts">;
+  readonly room: Pick<SpaceReservations, "require">;
+  readonly work: { readonly closing: AbortSignal; awaited<T>(task: Promise<T>): Promise<T> };
+  readonly log: Logger;
+}
+
+/** Removes backups that others build on, for retention or on request. The errors only give the reason. */
+export class BackupFolds {
+  readonly #o: Options;
+
+  constructor(options: Options) {
+    this.#o = options;
+  }
+
+  /** Why backups can be neither folded nor compressed yet. */
+  get obstacle(): string | undefined {
+    const [host] = this.#o.backupServices.olderHosts();
+    return host === undefined ? undefined : `host "${host}" runs an older version`;
+  }
+
+  /** Drops backups from the lists, and deletes those that no other needs. @param names the newest first */
+  async expire(vm: string, pool: string, names: readonly string[]): Promise<void> {
+    const { store, log } = this.#o;
+    for (const name of names) {
+      const backup = await store.read({ vm, pool, name });
+      if (backup && await store.expire(backup)) log.info("backup expired", { vm, name });
+    }
+  }
+
+  /** Finishes interrupted folds, and makes those that are due. Returns false if some have to wait. */
+  async foldDue(vm: string, pool: string, track: Track, bandwidthMiB?: number): Promise<boolean> {
+    const { store } = this.#o;
+    const { backups } = await this.#graph(vm, pool);
+    if (!backups.some((backup) => backup.isExpired || leftoversOf(backup).length > 0)) {
+      await store.sweep(vm, pool);
+      return true;
+    }
+    await using slot = await this.#takeSlot(vm);
+    if (slot === undefined) return false;
+    let isDone = await this.#recover(vm, pool);
+    const foldAll = async (sparesFull: boolean): Promise<void> => {
+      for (const fold of (await this.#graph(vm, pool)).dueFolds(sparesFull)) {
+        if (await this.#whyUntrusted(fold)) continue;
+        if (await store.isInUse(fold.into)) isDone = false;
+        else {
+          await track("BackupFold", vm, async (control) => {
+            if (!await this.#fold(fold, control, bandwidthMiB)) isDone = false;
+            await store.sweep(vm, pool);
+          });
+        }
+      }
+    };
+    await foldAll(false).catch(async (error) => {
+      // Merging only the increments takes far less space, and still keeps the chain short.
+      if (isNoSpace(error)) await foldAll(true);
+      throw error;
+    });
+    return isDone;
+  }
+
+  /** Deletes a backup, after folding it into those that build on it. */
+  async foldAway(vm: string, name: string, control?: OperationControl, mode: Mode = {}): Promise<void> {
+    const { store } = this.#o;
+    const { pool } = await store.find(vm, name);
+    if (this.obstacle) throw new VirtxError("conflict", this.obstacle);
+    await using slot = mode.isDryRun ? null : await this.#takeSlot(vm);
+    if (slot === undefined) throw busy("its backups are being folded");
+    if (await store.isInUse({ vm, pool, name })) throw busy(BEING_READ);
+    if (slot) await this.#recover(vm, pool);
+    const graph = await this.#graph(vm, pool);
+    const folds = graph.backups.filter((backup) => backup.name === name)
+      .flatMap((backup) => foldsOver(graph, backup, []));
+    for (const fold of folds) {
+      const why = await this.#whyUntrusted(fold);
+      if (why) throw new VirtxError("conflict", why);
+    }
+    if (mode.isDryRun) return;
+    for (const fold of folds) if (!await this.#fold(fold, control)) throw busy(BEING_READ);
+    await store.delete(await store.find(vm, name));
+  }
+
+  async #fold(fold: Fold, control: OperationControl | undefined, bandwidthMiB: number = 0): Promise<boolean> {
+    const { store, room, work, log } = this.#o;
+    const { vm, pool, name } = fold.into;
+    const signal = alsoAbortedBy(control?.signal, work.closing);
+    const total = [fold.into, ...fold.bases].flatMap(({ manifest }) => manifest.disks)
+      .reduce((sum, { physical }) => sum + physical, 0);
+    const began = performance.now();
+    let readBytes = 0;
+    control?.follow(() => ({ done: Math.min(total, toMiB(readBytes)), total, rate: 0, timeleft: 0 }));
+    const isDone = await work.awaited(store.fold(fold, {
+      signal,
+      // No VM is exempt: a backup of this one may have reserved space too.
+      requireRoom: (mib) => room.require("", mib, pool),
+      async onRead(bytes) {
+        const aheadMs = bandwidthMiB &&
+          began + 1_000 * readBytes / 2 ** 20 / bandwidthMiB - performance.now();
+        readBytes += bytes;
+        if (aheadMs > 0) await delay(aheadMs);
+      },
+    }));
+    if (isDone) log.info("backups folded", { vm, into: name, count: fold.bases.length });
+    return isDone;
+  }
+
+  async #recover(vm: string, pool: string): Promise<boolean> {
+    const { store } = this.#o;
+    let isDone = true;
+    for (const backup of await store.listWithExpired(vm, pool)) {
+      if (leftoversOf(backup).length > 0 && !await store.finishFold(backup)) isDone = false;
+    }
+    await store.sweep(vm, pool);
+    return isDone;
+  }
+
+  async #whyUntrusted({ into, bases }: Fold): Promise<string | undefined> {
+    const [{ flaw = "", doubt = "" } = {}] = await this.#o.store.describe([into]);
+    return flaw || doubt || [into, ...bases].map(whyUnfoldable).find((why) => why);
+  }
+
+  async #graph(vm: string, pool: string): Promise<BackupGraph> {
+    return new BackupGraph(await this.#o.store.listWithExpired(vm, pool));
+  }
+
+  #takeSlot(vm: string): Promise<HeldSlot | undefined> {
+    return this.#o.backupServices.slots.take(`backup fold ${vm}`);
+  }
+}
+
+/** The folds after which no listed backup needs `base`, or those `below` it. */
+function foldsOver(graph: BackupGraph, base: StoredBackup, below: readonly StoredBackup[]): readonly Fold[] {
+  const bases = [base, ...below];
+  return graph.childrenOf(base).flatMap((into) =>
+    into.isExpired ? foldsOver(graph, into, bases) : { into, bases }
+  );
+}
+
+function busy(why: string): VirtxError {
+  return new VirtxError("vm_busy", why, { retryAfterS: 30 });
+}
