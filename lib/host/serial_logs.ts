@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { SERIAL_LOGS_ROOT, serialLogPath } from "../model/paths.ts";
 import { isUuid } from "../model/uuid.ts";
+import { readTail } from "../posix/read_tail.ts";
 import { unlessMissing } from "../posix/unless_missing.ts";
 import { concatBytes } from "../std/bytes.ts";
 
@@ -32,8 +33,8 @@ export class SerialLogs {
   /** The latest output, at most {@link SERIAL_LOG_BYTES}. Empty if there is none. */
   async read(uuid: string): Promise<Uint8Array<ArrayBuffer>> {
     const path = this.path(uuid);
-    const latest = await tail(path, SERIAL_LOG_BYTES);
-    return concatBytes([await tail(rotated(path), SERIAL_LOG_BYTES - latest.length), latest]);
+    const latest = await readTail(path, SERIAL_LOG_BYTES);
+    return concatBytes([await readTail(rotated(path), SERIAL_LOG_BYTES - latest.length), latest]);
   }
 
   /**
@@ -49,7 +50,7 @@ export class SerialLogs {
       if (!isHere(uuid) && now - (file.mtime?.getTime() ?? now) > ARRIVAL_MS) {
         await unlessMissing(Deno.remove(path));
       } else if (path === this.path(uuid) && file.size > FILE_MAX_BYTES) {
-        await Deno.writeFile(rotated(path), await tail(path, SERIAL_LOG_BYTES), { mode: 0o600 });
+        await Deno.writeFile(rotated(path), await readTail(path, SERIAL_LOG_BYTES), { mode: 0o600 });
         await Deno.truncate(path);
       }
     }
@@ -59,13 +60,4 @@ export class SerialLogs {
 /** virtlogd's name for the file before the present one. */
 function rotated(path: string): string {
   return `${path}.0`;
-}
-
-async function tail(path: string, most: number): Promise<Uint8Array> {
-  using file = await unlessMissing(Deno.open(path));
-  if (file === undefined) return new Uint8Array();
-  const { size } = await file.stat();
-  const bytes = new Uint8Array(Math.min(size, most));
-  await file.seek(size - bytes.length, Deno.SeekMode.Start);
-  return bytes.subarray(0, await file.read(bytes) ?? 0);
 }

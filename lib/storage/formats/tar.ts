@@ -2,12 +2,12 @@
 /** The headers of tar archives (POSIX, pax: "ustar Interchange Format"). */
 import { normalize } from "node:path/posix";
 import { VirtxError } from "../../model/error.ts";
+import { BINARY, filledUp, MAGIC, MODE, SIZE, TAR_BLOCK, tarHeader, TIME } from "../../std/tar_header.ts";
 
-/** Bytes in a header. Contents are filled up to a multiple of it. */
-export const TAR_BLOCK = 512;
+export { filledUp, TAR_BLOCK, tarHeader };
 
 /** Where the fields of a header begin. */
-const MODE = 100, OWNER = 108, GROUP = 116, SIZE = 124, TIME = 136, SUM = 148, TYPE = 156, MAGIC = 257;
+const TYPE = 156;
 const PREFIX = 345;
 /** More than an OVA has. */
 const ENTRIES_MAX = 4_096, EXTENSION_MAX_BYTES = 1 << 16;
@@ -62,34 +62,6 @@ export async function tarEntries(
   }
   return [...entries.values()];
 }
-
-/** The header of a regular file. @param name at most 100 bytes */
-export function tarHeader(name: string, size: number, modifiedAt: number): Uint8Array<ArrayBuffer> {
-  const header = new Uint8Array(TAR_BLOCK);
-  const put = (at: number, text: string) => header.set(new TextEncoder().encode(text), at);
-  const octal = (value: number, digits: number) => value.toString(8).padStart(digits, "0");
-  put(0, name);
-  put(MODE, octal(0o644, 7));
-  for (const id of [OWNER, GROUP]) put(id, octal(0, 7));
-  put(TIME, octal(Math.floor(modifiedAt / 1_000), 11));
-  put(SUM, "        0"); // the sum counts itself as spaces; then the type
-  put(MAGIC, "ustar\x0000");
-  if (size < 8 ** 11) put(SIZE, octal(size, 11));
-  else {
-    header[SIZE] = BINARY;
-    new DataView(header.buffer).setBigUint64(SIZE + 4, BigInt(size));
-  }
-  put(SUM, `${octal(header.reduce((sum, byte) => sum + byte, 0), 6)}\0`);
-  return header;
-}
-
-/** A size, rounded up to whole blocks. */
-export function filledUp(size: number): number {
-  return Math.ceil(size / TAR_BLOCK) * TAR_BLOCK;
-}
-
-/** Marks a size of 8 GiB or more, which GNU tar and VMware write as a binary number. */
-const BINARY = 0x80;
 
 /** NaN if it is no size. */
 function sizeIn(header: Uint8Array): number {
