@@ -227,6 +227,7 @@ export function createApp(o: ApiOptions): Api {
     endpoints,
     tracking,
     batchRules: batches.ruleSources,
+    inNameOf: (sender) => batches.inNameOf(sender),
     forwarder,
     gateway,
     inventory,

@@ -19,6 +19,8 @@ export interface RouteContext {
   readonly tracking: Tracking;
   /** Where a batch with this route finds the start order, if not in the inventory. */
   readonly batchRules: Batches["ruleSources"];
+  /** For an operation that consists of other requests. */
+  readonly inNameOf: Batches["inNameOf"];
   readonly forwarder: Forwarder;
   readonly gateway: ConsoleGateway;
   readonly inventory: Inventory;

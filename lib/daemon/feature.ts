@@ -52,6 +52,8 @@ export interface FeatureHost {
   /** Recovery and attach steps are added to its `hooks`. */
   readonly core: Core;
   readonly apiPorts: ApiPorts;
+  /** For jobs that send requests. It resolves before `started`. */
+  readonly api: Promise<RouteContext>;
   /** Disposed when the daemon has stopped. */
   readonly resources: AsyncDisposableStack;
   /** Runs a job periodically once the daemon has started. A failure is logged as "cannot" and `what`. */

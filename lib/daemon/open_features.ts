@@ -24,10 +24,12 @@ export function openFeatures(
 ): OpenFeatures {
   const listeners: Record<Phase, (() => void)[]> = { recovered: [], started: [], stopping: [] };
   const every = periodicJobs(held, context);
+  const api = Promise.withResolvers<RouteContext>();
   const host: FeatureHost = {
     context,
     core,
     apiPorts: {},
+    api: api.promise,
     resources: held,
     every: (periodMs, what, job) => listeners.started.push(() => every(periodMs, what, job)),
     on: (phase, listener) => listeners[phase].push(listener),
@@ -37,7 +39,7 @@ export function openFeatures(
       const service = feature.open(host);
       core.hooks.associations.push(...feature.associations?.(core, service) ?? []);
       return featureRoutes(feature, service, core.kinds);
-    }),
+    }).concat(api.resolve),
     apiPorts: host.apiPorts,
     enter: (phase) => listeners[phase].forEach((listener) => listener()),
   };

@@ -17,7 +17,7 @@ import { toOperationJson } from "../schema/operation_json.ts";
 import { BatchRun } from "./batch_run.ts";
 import { type BatchPlan, Ledger, type LedgerEntry } from "./ledger.ts";
 import { currentPrincipal, lostAccess, type Requester, requesterOf } from "./requester.ts";
-import { BatchRequests } from "./requests.ts";
+import { BatchRequests, type SendRequest } from "./requests.ts";
 import { WAIT_IF_BUSY } from "../../http/headers.ts";
 import { currentRequest } from "../../vm/local/patience.ts";
 
@@ -142,6 +142,17 @@ export class Batches {
     await this.#known.get(id)?.ledger.record({ mode });
   }
 
+  /** Sends requests as a batch does, for as long as the sender's token is valid. */
+  inNameOf(sender: Pick<Requester, "principal" | "client">): SendRequest {
+    const requester = requesterOf(sender, this.#o.access);
+    const send = this.#sender(requester);
+    return (request) => {
+      const objection = lostAccess(requester, this.#o.access, false);
+      if (objection) throw new VirtxError("denied", `Cannot continue: ${objection}`);
+      return send(request);
+    };
+  }
+
   #open(
     id: string | undefined,
     plan: BatchPlan,
@@ -211,12 +222,16 @@ export class Batches {
   }
 
   #requests(requester: Requester, signal: AbortSignal): BatchRequests {
+    return new BatchRequests(this.#sender(requester), signal);
+  }
+
+  #sender(requester: Requester): SendRequest {
     const { access, send } = this.#o;
-    return new BatchRequests((request) => {
+    return (request) => {
       const principal = currentPrincipal(requester, access);
       if (requester.waitsIfBusy) request.headers.append("prefer", WAIT_IF_BUSY);
       return send(request, { loopback: false, principal, client: () => requester.client });
-    }, signal);
+    };
   }
 
   #vm({ principal }: Requester, uuid: string): VmEntry | undefined {

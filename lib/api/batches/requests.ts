@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
+import type { ApiRequest } from "../../client/routes.ts";
 import { problemError, toError } from "../../http/answer_error.ts";
 import { HEADERS } from "../../http/headers.ts";
 import { JSON_TYPE } from "../../http/respond.ts";
@@ -17,17 +18,19 @@ const LOOK_MAX_MS = 500;
 /** How often in a row its host may fail to answer. */
 const FAILED_LOOKS_MAX = 240;
 
+export type SendRequest = (request: Request) => Response | Promise<Response>;
+
 /** A completed request. `error` says why a step after its change failed. */
 export type Completion = Pick<BatchOutcome, "result" | "warning" | "error">;
 export type OnProgress = (news: Pick<BatchOutcome, "operation" | "progress">) => Promise<void>;
 
 /** Sends requests in the name of a batch's user. All methods throw a VirtxError unless they succeed. */
 export class BatchRequests {
-  readonly #send: (request: Request) => Response | Promise<Response>;
+  readonly #send: SendRequest;
   readonly #signal: AbortSignal;
 
   /** @param signal ends the waiting, but no operation */
-  constructor(send: (request: Request) => Response | Promise<Response>, signal: AbortSignal) {
+  constructor(send: SendRequest, signal: AbortSignal) {
     this.#send = send;
     this.#signal = signal;
   }
@@ -36,15 +39,28 @@ export class BatchRequests {
     return await (await this.#ask(path, {})).json();
   }
 
+  async readText(path: string): Promise<string> {
+    return await (await this.#ask(path, {})).text();
+  }
+
   /** @param key the Idempotency-Key; undefined for a dry run */
   async change(
     { route, uuid, body }: { readonly route: BatchRoute; readonly uuid: string; readonly body: unknown },
     key: string | undefined,
     onProgress: OnProgress,
   ): Promise<Completion> {
-    this.#signal.throwIfAborted();
     const [method = "", path = ""] = route.replace("{uuid}", uuid).split(" ");
-    const answer = await this.#ask(key ? path : `${path}?dry_run=true`, {
+    return await this.submit({ method, path: key ? path : `${path}?dry_run=true`, body }, key, onProgress);
+  }
+
+  /** Sends any change, and waits for the end of its operation if it has one. */
+  async submit(
+    { method, path, body }: ApiRequest,
+    key: string | undefined,
+    onProgress: OnProgress,
+  ): Promise<Completion> {
+    this.#signal.throwIfAborted();
+    const answer = await this.#ask(path, {
       method,
       headers: { "content-type": JSON_TYPE, "prefer": "respond-async", ...key && { "idempotency-key": key } },
       body: JSON.stringify(body ?? null),
