@@ -29,6 +29,7 @@ import { haltingFault, type TestHooks } from "./test_hooks.ts";
 import { serveApi } from "./served_api.ts";
 import { openVms, recoverVms, type VmManagement } from "./vm_management.ts";
 import { startWatchers } from "./watchers.ts";
+import type { RecentLog } from "../diagnostics/recent_log.ts";
 
 /** How long it may take to release libvirt and the storage when all work is done. */
 const RELEASE_TIMEOUT_MS = 5_000;
@@ -37,6 +38,7 @@ export interface DaemonOptions {
   readonly config: Config;
   readonly version: string;
   readonly log: Logger;
+  readonly recentLog?: RecentLog | undefined;
   readonly logLevel: LogThreshold;
   /** All parts report lasting faults here, and /readyz shows them. */
   readonly health: Health;
@@ -87,6 +89,7 @@ export class Daemon {
     const context: StartContext = {
       config,
       version,
+      recentLog: options.recentLog,
       capabilities: options.features.flatMap((feature) => feature.capabilities),
       directories,
       credentials,

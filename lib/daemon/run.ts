@@ -16,6 +16,7 @@ import type { Config } from "./settings.ts";
 import { listenForSignals } from "./signals.ts";
 import { StartFailure } from "./start_failure.ts";
 import { raiseOnDemand, testHooks } from "./test_hooks.ts";
+import { RecentLog } from "../diagnostics/recent_log.ts";
 
 /** The timeout for writing the last log lines. */
 const FLUSH_TIMEOUT_MS = 2_000;
@@ -57,11 +58,15 @@ export async function runDaemon(
     "Internal errors in virtxd",
     () => defects.count,
   );
+  const recentLog = new RecentLog();
   const log = createLogger({
     threshold: logLevel,
     format,
     clock: systemClock,
-    write: (line) => writer.write(line),
+    write(line) {
+      writer.write(line);
+      recentLog.add(line);
+    },
     onDefect: (message, error) => defects.note(message, error),
   });
 
@@ -98,6 +103,7 @@ export async function runDaemon(
       version,
       features,
       log,
+      recentLog,
       logLevel,
       health,
       metrics,

@@ -10,6 +10,7 @@ import type { Clock } from "../std/clock.ts";
 import type { FaultHook } from "../std/fault.ts";
 import type { TimeScale } from "../std/time_scale.ts";
 import type { Config } from "./settings.ts";
+import type { RecentLog } from "../diagnostics/recent_log.ts";
 
 /** Until the next boot. */
 const RUN_DIRECTORY = "/run/virtxd";
@@ -70,6 +71,7 @@ export interface StartContext {
   /** See TestHooks. */
   readonly rekeyRecords?: number | undefined;
   readonly log: Logger;
+  readonly recentLog?: RecentLog | undefined;
   /** All parts report lasting faults here, and /readyz shows them. */
   readonly health: Health;
   /** All parts add their figures here, and /metrics shows them. */

@@ -4,7 +4,7 @@ import type { Problems } from "../setup/problems.ts";
 import { settlesWithin } from "../std/timeout.ts";
 
 /** How long a check may take: dead storage, for example, never answers. */
-const LIMIT_MS = 60_000;
+const LIMIT_S = 60;
 
 /** ENOTCONN, ESHUTDOWN and ESTALE on the shared storage: a dead FUSE, Ceph or NFS mount. */
 const DEAD_MOUNT = /\(os error (107|108|116)\).*'\/vms\b/;
@@ -15,10 +15,11 @@ export async function attempt<T>(
   what: string,
   check: () => T | Promise<T>,
 ): Promise<T | undefined> {
+  const limitS = Number(/^[1-9]\d{0,3}$/.exec(Deno.env.get("VIRTX_DOCTOR_TIMEOUT") ?? "")?.[0] ?? LIMIT_S);
   try {
     const running = Promise.resolve(check());
-    if (await settlesWithin(LIMIT_MS, running)) return await running;
-    problems.add({ what: `The checks of ${what} timed out after ${LIMIT_MS / 1_000} s` });
+    if (await settlesWithin(1_000 * limitS, running)) return await running;
+    problems.add({ what: `The checks of ${what} timed out after ${limitS} s` });
   } catch (error) {
     const why = errorMessage(error);
     problems.add({
