@@ -24,6 +24,11 @@ elif [ -s /etc/machine-id ] && ! grep -qs ' /etc/machine-id ' /proc/mounts && ! 
   systemctl try-restart --no-block systemd-journald systemd-networkd
 fi
 
+# udev has seen the channel before cloud-init installs the agent. Vendor scripts run after the packages.
+mkdir -p instance/scripts/vendor
+printf '#!/bin/sh\nsystemctl start --no-block qemu-guest-agent 2>/dev/null || :\n' >instance/scripts/vendor/virtxd-agent
+chmod 700 instance/scripts/vendor/virtxd-agent
+
 [ "$keys" != unmanaged ] || exit 0
 if [ -e data/virtxd-keys ]; then old=$(cat data/virtxd-keys)
 elif [ -e instance/sem/config_ssh ]; then old=$keys
