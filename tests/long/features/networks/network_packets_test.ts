@@ -44,3 +44,19 @@ Deno.test("managed networks on Debian's kernel, which has VLANs and tracks bridg
 
   await dataPlaneSteps(t, hosts);
 });
+
+Deno.test("a guest keeps its IPv6 address when its DHCPv6 identity changes", async () => {
+  await using machine = await privateMachine();
+  const hosts = await WiredHosts.on(machine);
+  const lan = network("lan", { subnet: "10.77.0.0/24", subnet6: "fd77::/64" });
+  await hosts.apply(1, { networks: [lan], ports: [port(lan, 2)] });
+  await hosts.boot(1, lan, 2);
+  for (const duid of ["LL", "LLT"]) {
+    const lease = await hosts.in(
+      "g2",
+      `timeout 120 dhclient -6 -1 -D ${duid} -sf /bin/true -lf /run/${duid} -pf /run/${duid}.pid eth0 >/dev/null 2>&1
+      until test -s /run/${duid}.pid; do sleep 0.1; done; kill $(cat /run/${duid}.pid); cat /run/${duid}`,
+    );
+    assert.match(lease, /iaaddr fd77::2 /, duid);
+  }
+});

@@ -106,6 +106,11 @@ export class DataPlane implements AsyncDisposable {
     return await this.#connectAll(this.devices.read(), isRepair);
   }
 
+  /** See {@link Dnsmasq.dropStaleLeases}. */
+  async dropStaleLeases(): Promise<void> {
+    for (const server of this.#servers.values()) await server.dropStaleLeases();
+  }
+
   async [Symbol.asyncDispose](): Promise<void> {
     await this.tables.prepareForDowngrade(this.plan).catch((error) => this.log(errorMessage(error)));
     for (const server of this.#servers.values()) await server.remove();

@@ -11,6 +11,7 @@ import { GATEWAY_INDEX, hasRouter, subnetsOf } from "../../model/addresses.ts";
 import { dirname } from "node:path/posix";
 import { unlessMissing } from "../../../../posix/unless_missing.ts";
 import { settlesWithin } from "../../../../std/timeout.ts";
+import { StaleLeases } from "./stale_leases.ts";
 
 const START_MS = 30_000;
 const FILES = ["leases", "names"] as const;
@@ -84,6 +85,7 @@ export function whyNoDns(network: Plan["networks"][number]): string | undefined 
 export class Dnsmasq implements AsyncDisposable {
   #running: { readonly child: Deno.ChildProcess; readonly ended: Promise<string> } | undefined;
   #config: DnsmasqConfig | undefined;
+  readonly #staleLeases = new StaleLeases();
 
   /** @param stem the start of its files' paths, in a directory that the user nobody can read */
   constructor(private readonly stem: string) {}
@@ -114,6 +116,7 @@ export class Dnsmasq implements AsyncDisposable {
     const follow = async (): Promise<string> => {
       let last = "";
       for await (const text of child.stderr.pipeThrough(new TextDecoderStream())) {
+        this.#staleLeases.read(text);
         last = (last + text).slice(-4_096);
         // It keeps running without its files, and then gives no guest an address.
         const [denied] = /(cannot read|failed to load names from) .*(?=\n)/.exec(last) ?? [];
@@ -121,6 +124,7 @@ export class Dnsmasq implements AsyncDisposable {
         else if (last.includes(`: read ${this.stem}.leases`)) started.resolve(undefined);
       }
       this.#running = undefined;
+      this.#staleLeases.forgotten();
       await child.status;
       return last.trim();
     };
@@ -130,6 +134,13 @@ export class Dnsmasq implements AsyncDisposable {
     if (failure === undefined) return;
     await this[Symbol.asyncDispose]();
     throw new VirtxError("conflict", failure || "dnsmasq does not start");
+  }
+
+  /** Restarts it if it withholds a guest's IPv6 address. @throws VirtxError */
+  async dropStaleLeases(): Promise<void> {
+    if (!this.#config || !this.#staleLeases.needsRestart) return;
+    await this[Symbol.asyncDispose]();
+    await this.serve(this.#config);
   }
 
   /** Stops it, and deletes its files. */
