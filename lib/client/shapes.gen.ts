@@ -322,7 +322,7 @@ export const SHAPES: Readonly<Record<string, string | Readonly<Record<string, st
   UploadedFile: { name: "string", size: "number", complete: "boolean" },
   Usage: { cpu: "number", memory: "number", read: "number", written: "number", received: "number", sent: "number" },
   UsageHistory: { range: "string", step: "number", ts: "number[]", cpu: "number|null[]", memory: "number|null[]", read: "number|null[]", written: "number|null[]", received: "number|null[]", sent: "number|null[]", memoryinuse: "number|null[]?" },
-  Vm: { uuid: "string", def: "Vmdef", machine: "string?", libvirtname: "string?", managedsave: "boolean?", flaw: "string?", guard: "string?", pending: "PendingChange[]?", lastend: "GuestEnd?", runinfo: "Vmruninfo", stats: "Vmstats", ts: "number" },
+  Vm: { uuid: "string", def: "Vmdef", machine: "string?", emulated: "boolean?", libvirtname: "string?", managedsave: "boolean?", flaw: "string?", guard: "string?", pending: "PendingChange[]?", lastend: "GuestEnd?", runinfo: "Vmruninfo", stats: "Vmstats", ts: "number" },
   VmFacts: { uuid: "string", disksize: "number", started: "number?" },
   VmFirewall: { nics: "VmFirewallNic[]", log: "VmFirewallLogItem[]" },
   VmFirewallLogItem: { ts: "number", mac: "string", direction: "string", action: "string", group: "string", rule: "string", protocol: "string", source: "string", destination: "string", port: "number" },

@@ -23,11 +23,12 @@ import type { VmManagement } from "./vm_management.ts";
 import { watchLease } from "../vm/guest/lease_watch.ts";
 import { reportExhaustion } from "../host/exhaustion.ts";
 import { feedMemoryLedger } from "./memory_budget.ts";
+import { reportEmulation } from "../host/emulation.ts";
 
 /** Starts what runs periodically beside the requests: it reports faults, tidies up, and frees memory. */
 export function startWatchers(
   held: AsyncDisposableStack,
-  { clock, directories, timeScale, log, health }: StartContext,
+  { config, clock, directories, timeScale, log, health }: StartContext,
   parts: LocalHost & OtherHosts & SharedStorage & VmManagement,
 ): void {
   const { libc, monitor, inventory, cluster } = parts;
@@ -98,6 +99,11 @@ export function startWatchers(
   every(60_000, "look for the disks of all VMs", () => missingDisks.look());
   if (parts.hypervisor.driver === "QEMU") {
     every(60_000, "limit the logs of serial consoles", tidyLogs);
+    every(
+      30_000,
+      "look for emulated VMs",
+      () => reportEmulation(monitor, config.domainType, health, hostName(monitor.uuid)),
+    ).run();
     const local = [directories.state, directories.run, "/var/lib/libvirt", "/var/log/libvirt"];
     every(30_000, "check what the host has left", async () => {
       const host = inventory.host(monitor.uuid);

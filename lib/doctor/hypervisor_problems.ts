@@ -13,6 +13,7 @@ import type { Libc } from "../posix/libc.ts";
 import type { Problem } from "../setup/problems.ts";
 import { autostartProblems } from "./autostart_problems.ts";
 import { cpuProblems } from "./cpu_problems.ts";
+import { enableKvm } from "../host/emulation.ts";
 
 /** QEMU 9.0 in the format of virConnectGetVersion. */
 const QEMU_9 = 9_000_000;
@@ -69,10 +70,4 @@ export async function capabilityProblems(
     });
   }
   return problems;
-}
-
-function enableKvm(libc: Pick<Libc, "findKernelFile">): string {
-  const [, flag] = /^flags\s*:.*\b(vmx|svm)\b/m.exec(libc.findKernelFile("/proc/cpuinfo") ?? "") ?? [];
-  if (flag === undefined) return "enable virtualization in the firmware of this machine (VT-x or AMD-V)";
-  return `modprobe ${flag === "vmx" ? "kvm_intel" : "kvm_amd"}`;
 }

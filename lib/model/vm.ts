@@ -236,6 +236,8 @@ export interface Vm {
   readonly libvirtname?: string | undefined;
   /** Set if it is off with a managed save image, from which its next start resumes. */
   readonly managedsave?: boolean | undefined;
+  /** Set if its guest runs, or will start, without KVM. */
+  readonly emulated?: boolean | undefined;
   /** The machine type that it starts with, whether or not `def` names one. */
   readonly machine?: string | undefined;
   /** Why the definition cannot be read. If set, `def` only contains what is known nevertheless. */

@@ -17,6 +17,7 @@ import type { LocalVms } from "./local/local_vms.ts";
 import type { RegisteredVms } from "./ownership/registered_vms.ts";
 import { machineInXml } from "../domain_xml/machine.ts";
 import type { EndLog } from "./guest/end_log.ts";
+import { isEmulated } from "../domain_xml/acceleration.ts";
 
 /** Dependencies of {@link VmDetails}. */
 export interface VmDetailsOptions {
@@ -58,6 +59,8 @@ export class VmDetails {
       this.#o.pending.of(domain),
       withMeasuredSizes(def, this.#o),
     ]);
+    // A guest keeps its accelerator until it ends.
+    const emulated = isEmulated(domain.xml) !== (pending ?? []).some(({ field }) => field === "emulated");
     return {
       uuid,
       def: sized,
@@ -65,6 +68,7 @@ export class VmDetails {
       ...(machine && { machine }),
       ...(flaw !== undefined && { flaw }),
       ...(monitor.hasManagedSave(uuid) && { managedsave: true }),
+      ...(emulated && { emulated }),
       ...(guard && { guard }),
       ...(pending && { pending }),
       ...(lastend && { lastend }),

@@ -308,6 +308,7 @@ export const VmSchema = z.object({
   uuid: Uuid,
   def: VmdefSchema,
   machine: text("The machine type that it starts with: pc-q35-7.2").optional(),
+  emulated: flag("Set if its guest runs, or will start, without KVM").optional(),
   libvirtname: text(
     "The VM's name in libvirt, if another tool gave it a title, which is then its name here",
   ).optional(),

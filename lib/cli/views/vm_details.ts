@@ -103,6 +103,11 @@ export async function vmText(
         ],
         ...o.extraLines,
         ["CPUs", cpuText(def.cpudef)],
+        ...vm.emulated
+          ? [
+            ["Emulated", "yes, which is slow; on a host with KVM, run virtx vm modernize", "yellow"] as const,
+          ]
+          : [],
         ["Memory", memoryText(def.memory)],
         [
           "Firmware",
@@ -192,6 +197,7 @@ export function vmRecord(
     libvirtname: vm.libvirtname || null,
     machine: vm.machine || null,
     state: runstateWord(vm.runstate),
+    emulated: vm.emulated ?? false,
     managedsave: vm.managedsave ?? false,
     reason: vm.reason || null,
     why: vm.why || null,

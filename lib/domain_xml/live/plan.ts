@@ -12,6 +12,7 @@ import { changedInterface, interfacesOf, lostInterface, newInterface } from "./i
 import { currentMiB, hasOtherMemory, MEMORY, otherMemory } from "./memory.ts";
 import { Slots } from "./slots.ts";
 import { allDisks } from "../../model/vm.ts";
+import { isEmulated } from "../acceleration.ts";
 
 /**
  * The steps by which a guest follows a change of its definition, in their order: removals come first. Other
@@ -48,8 +49,10 @@ export function planEdit(live: string, before: string, after: string): readonly 
 /** What the next start of a guest changes. Throws as {@link planEdit}. */
 export function pendingChanges(live: string, definition: string): readonly PendingChange[] {
   const guest: Machine = { ...readMachine(live), isGuest: true };
-  return [...differences(guest, readMachine(definition))].filter(({ isInternal }) => !isInternal)
+  const changes = [...differences(guest, readMachine(definition))].filter(({ isInternal }) => !isInternal)
     .map(({ field, what }) => ({ field, what }));
+  if (isEmulated(live) === isEmulated(definition)) return changes;
+  return [...changes, { field: "emulated", what: isEmulated(live) ? "run with KVM" : "run emulated" }];
 }
 
 /** The keys of what a guest has in another way than a definition says. Throws as {@link planEdit}. */

@@ -12,7 +12,7 @@ import { showDialog, tell } from "../parts/overlays.tsx";
 import { stateWord } from "../parts/states.tsx";
 import { DeleteDialog } from "./delete_dialog.tsx";
 import { Confirmation, MigrateDialog } from "./dialogs.tsx";
-import { changeEach, SHUTDOWN_S } from "./requests.ts";
+import { changeEach, modernizeEach, SHUTDOWN_S } from "./requests.ts";
 
 /** Something that a user can do with VMs. Buttons, menus, keys and the palette all come from these. */
 export interface Action {
@@ -201,6 +201,17 @@ export const ACTIONS = {
     states: [running, ...OFF],
     needsAdmin: true,
     form: async () => (await import("./copy_forms.tsx")).exportOva,
+  },
+  modernize: {
+    label: "Modernize",
+    icon: "vm",
+    command: ["modernize"],
+    states: [running, ...OFF],
+    run: confirmed(
+      "Modernize",
+      "From its next start, the VM has what a new one has: KVM, the standard devices and a current machine type.",
+      modernizeEach,
+    ),
   },
   tags: {
     label: "Tags",

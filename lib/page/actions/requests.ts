@@ -65,6 +65,12 @@ export function changeEach<R extends VmRoute>(vms: readonly VmRow[], route: R, o
   })());
 }
 
+/** Batches do not have this route. */
+export function modernizeEach(vms: readonly VmRow[]): void {
+  const endings = fromTab(vms, ({ uuid }) => carryOut("POST /vms/{uuid}/modernize", { uuid }), {});
+  inBackground(endings.then((all) => report(all, { done: "modernized" })));
+}
+
 async function submit<R extends VmRoute>(
   vms: readonly VmRow[],
   route: R,

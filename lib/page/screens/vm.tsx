@@ -175,6 +175,9 @@ function Overview({ row, vm }: { readonly row: VmRow; readonly vm: Vm }) {
       {lastend && !isRunning && (
         <Note tone="warn">Last ended {new Date(lastend.at).toLocaleString()}: {lastend.why}</Note>
       )}
+      {vm.emulated && (
+        <Note tone="warn">It is emulated, which is slow. On a host with KVM, Modernize converts it.</Note>
+      )}
       {pending.length > 0 && (
         <Note tone="warn">
           These changes wait for its next start: {pending.map(({ what }) => what).join("; ")}.

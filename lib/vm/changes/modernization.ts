@@ -20,6 +20,7 @@ import { chipsetOf, machineVersion, resolveMachine } from "../../model/cluster/m
 import { variablesPath } from "../../model/paths.ts";
 import type { Storage } from "../../storage/host/storage.ts";
 import type { Variables } from "./variables.ts";
+import { canUseKvm, isEmulated, withKvm } from "../../domain_xml/acceleration.ts";
 
 /** What the steps work with. */
 export interface StepParts {
@@ -54,6 +55,7 @@ type Steps = readonly Step[];
 
 /** Each returns the steps that the VM needs. A new kind of step is one more entry. */
 const STEPS: readonly ((parts: StepParts, vm: string, xml: string) => Promise<Steps> | Steps)[] = [
+  useKvm,
   shareVariables,
   addDevices,
   closeScreens,
@@ -79,6 +81,18 @@ export function leftAsItIs(xml: string): readonly string[] {
   return hasPinnedTpm(xml)
     ? ["the state of its TPM stays on its host, so high availability can only restart it there"]
     : [];
+}
+
+/** Memory snapshots stay usable: a guest resumes from one with the XML that it had, and so emulated. */
+async function useKvm({ platform }: StepParts, _vm: string, xml: string): Promise<Steps> {
+  if (!isEmulated(xml)) return [];
+  const context = await platform.context(parseDomainXml(xml).def.firmware);
+  if (!canUseKvm(xml, context)) return [];
+  return [{
+    name: "kvm",
+    what: "run it with KVM instead of emulation",
+    edit: (xml) => withKvm(xml, context),
+  }];
 }
 
 async function shareVariables(

@@ -107,3 +107,19 @@ Deno.test("defaults give way to what they do not work with", () => {
   assert.doesNotMatch(editDomainXml(xml, def, context), / io=|<driver queues|freePageReporting/);
   assert.match(JSON.stringify(validateVmdef({ ...DEF, osdisk: { ...osdisk, aio: "native" } })), /osdisk.aio/);
 });
+
+Deno.test("modernize converts an emulated VM to KVM, with the CPU that its owner asked for", async () => {
+  const def = { ...DEF, cpudef: { ...DEF.cpudef, model: "host-passthrough" } };
+  const emulated = buildDomainXml(VM, def, { ...KVM, domainType: "qemu" })
+    .replace('mode="host-passthrough"', 'mode="maximum"')
+    .replace("<metadata>", '$&<data-asked xmlns="virtxd-asked" cpu="host-passthrough"/>');
+  assert.deepEqual(read(emulated), def);
+  const converted = await modernized(emulated);
+  for (const part of [/<domain type="kvm"/, /mode="host-passthrough"/, /kvmclock/, /eoi="on"/, ...DEFAULTS]) {
+    assert.match(converted, part);
+  }
+  assert.deepEqual(read(converted), def);
+  assert.equal(await modernized(converted), converted);
+  assert.ok(pendingChanges(emulated, converted).some(({ what }) => what === "run with KVM"));
+  assert.match(await modernized(emulated.replace("x86_64", "aarch64")), /<domain type="qemu"/);
+});

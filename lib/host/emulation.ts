@@ -1,0 +1,44 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import type { Health } from "../diagnostics/health.ts";
+import { canUseKvm } from "../domain_xml/acceleration.ts";
+import { Firmware } from "../model/enums.ts";
+import type { Libc } from "../posix/libc.ts";
+import { listed } from "../std/listed.ts";
+import type { DomainTypeSetting } from "./local_host.ts";
+import type { HostMonitor } from "./monitor.ts";
+
+/** Identifies the fault in {@link Health}. */
+const CAUSE = "emulation";
+
+/** Whether new VMs are emulated although nobody has asked for that. */
+export function lacksKvm(monitor: Pick<HostMonitor, "context">, setting: DomainTypeSetting): boolean {
+  return setting === "auto" && monitor.context(Firmware.bios).domainType === "qemu";
+}
+
+/** What to do on a host without KVM. */
+export function enableKvm(libc: Pick<Libc, "findKernelFile">): string {
+  const [, flag] = /^flags\s*:.*\b(vmx|svm)\b/m.exec(libc.findKernelFile("/proc/cpuinfo") ?? "") ?? [];
+  if (flag === undefined) return "enable virtualization in the firmware of this machine (VT-x or AMD-V)";
+  return `modprobe ${flag === "vmx" ? "kvm_intel" : "kvm_amd"}`;
+}
+
+/** Reports a host without KVM, or else the VMs that still do without it. */
+export function reportEmulation(
+  monitor: Pick<HostMonitor, "context" | "domains">,
+  setting: DomainTypeSetting,
+  health: Health,
+  hostName: string,
+): void {
+  const context = monitor.context(Firmware.bios);
+  const names = [...monitor.domains()].filter(({ xml }) => canUseKvm(xml, context))
+    .map(({ summary }) => `VM "${summary.name}"`);
+  if (lacksKvm(monitor, setting)) {
+    const reason = `${hostName} has no KVM, so its VMs are emulated, which is very slow`;
+    health.report(CAUSE, { code: "kvm_unavailable", reason });
+  } else if (names.length > 0) {
+    health.report(CAUSE, {
+      code: "vm_emulated",
+      reason: `${hostName} has KVM, but emulates ${listed(names)}`,
+    });
+  } else health.clear(CAUSE);
+}
