@@ -18,9 +18,19 @@ export interface NetworkPermissions {
   >;
 }
 
+/** A host's own firewall that is in the way of guests. */
+export interface Hindrance {
+  /** Whether guests are certain to get no address. */
+  readonly dropsDhcp: boolean;
+  /** With the remedy. */
+  readonly message: string;
+}
+
 /** Lists managed networks, and creates one with default settings. */
 interface NetworkSetup {
   names(): Promise<readonly string[]>;
+  /** On this host. @throws VirtxError conflict if it cannot have managed networks */
+  hindrance(name: string, mode: Mode): Promise<Hindrance | undefined>;
   /** Returns a warning if it is not in force on all hosts. @throws VirtxError duplicate */
   create(name: string, forwarder: Forwarder, mode: Mode): Promise<string | undefined>;
 }

@@ -64,6 +64,7 @@ export const networksFeature: ServerFeature<Networks> = {
     apiPorts.networks = networks;
     apiPorts.networkSetup = {
       names: async () => [...(await networks.objects.networks.all()).keys()],
+      hindrance: async (name, mode) => await (await networks.host()).hindrance(name, mode),
       async create(name, forwarder, mode) {
         const ask = asking({ networks, inventory, hostUuid: core.hostUuid, forwarder });
         return await (await networks.administration(ask)).setNetwork(name, {}, { ...mode, mustBeNew: true });

@@ -29,7 +29,7 @@ import {
   freeName,
   SSH_TIMEOUT_MAX_S,
 } from "../model/defaults.ts";
-import { withoutMissing } from "../model/definition.ts";
+import { HOST_FIELD, withoutMissing } from "../model/definition.ts";
 import { createKey, findPublicKey } from "./ssh_key.ts";
 
 /** `launch`. */
@@ -50,10 +50,15 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
   const { host } = await placed(withoutMissing(described, missing), cluster, input);
   const requestOf = (vmdef: Vmdef): ApiRequest =>
     requestFor("POST /launch", { query: definitionQuery(input), body: { vmdef, host, ssh_timeout } });
+  let hostWarnings: readonly string[] = [];
   const numbered = await withFreeNumbers(
     described,
     input.strings("disk"),
-    async (vmdef) => (await cluster.verdictOn(requestOf(vmdef))).obstacles,
+    async (vmdef) => {
+      const { obstacles, warnings } = await cluster.verdictOn(requestOf(vmdef));
+      hostWarnings = warnings.filter(({ field }) => field === HOST_FIELD).map(({ message }) => message);
+      return obstacles;
+    },
   );
   const vmdef = await withOwnKey(numbered, context, input);
   if (!context.options.quiet) {
@@ -62,7 +67,11 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
     }
     if (missing.network) context.err.line(sanitize(`The private network ${choices.network} will be created`));
   }
-  if (!input.flag("dry-run")) return await launch(context, input, vmdef, requestOf(vmdef));
+  if (!input.flag("dry-run")) {
+    // Now, while Ctrl-C still saves the download.
+    for (const warning of hostWarnings) context.err.line(sanitize(`Warning: ${warning}`));
+    return await launch(context, input, vmdef, requestOf(vmdef));
+  }
   await printDryDefinition(context, vmdef);
   return await dryRun(context, cluster, requestOf(vmdef));
 }

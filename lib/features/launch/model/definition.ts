@@ -18,3 +18,6 @@ export function withoutMissing(vmdef: Vmdef, missing: Missing): Vmdef {
     ...missing.network && { nets: vmdef.nets.filter((net) => networkOf(net) !== DEFAULT_NETWORK) },
   };
 }
+
+/** The field of a verdict's obstacles and warnings that are about the host rather than the VM. */
+export const HOST_FIELD = "host";

@@ -4,7 +4,7 @@ import type { FeatureHost } from "../../../daemon/feature.ts";
 import type { Principal, User } from "../../../model/access/principal.ts";
 import { isGivenTo } from "../../../api/pipeline/token_scope.ts";
 import type { DefinitionVerdict, LaunchChoices } from "../../../model/api.gen.ts";
-import { DRY_RUN } from "../../../model/dry_run.ts";
+import { DRY_RUN, type Mode } from "../../../model/dry_run.ts";
 import { ignoring, orRefusal, VirtxError } from "../../../model/error.ts";
 import { networkOf } from "../../../model/network.ts";
 import { allDisks, isProvisioned, ownsStorage, type VmCreateOptions } from "../../../model/vm.ts";
@@ -12,11 +12,12 @@ import { methodsOf } from "../../../std/methods_of.ts";
 import { requireNone } from "../../../vm/changes/obstacles.ts";
 import { unlessCancelled, type WorkflowControl } from "../../../vm/operations/operation_handle.ts";
 import { DEFAULT_NETWORK } from "../model/defaults.ts";
-import { withoutMissing } from "../model/definition.ts";
+import { HOST_FIELD, withoutMissing } from "../model/definition.ts";
 import type { Distribution } from "../model/distributions.ts";
 import { awaitSsh } from "./await_ssh.ts";
 import { LaunchImages } from "./images.ts";
 import { showWait } from "./progress.ts";
+import { checkHost } from "./host_check.ts";
 
 interface LaunchRequest {
   readonly options: VmCreateOptions;
@@ -62,7 +63,7 @@ export class Launcher {
   }
 
   /** Checks all that can be checked without a download. */
-  async check({ options, by }: LaunchRequest): Promise<LaunchPlan> {
+  async check({ options, by, sshTimeoutS }: LaunchRequest, mode: Mode = DRY_RUN): Promise<LaunchPlan> {
     const { networkSetup } = this.host.apiPorts;
     const { vmdef } = options;
     const user = userOf(by);
@@ -79,8 +80,20 @@ export class Launcher {
       await networkSetup?.create(DEFAULT_NETWORK, this.api.forwarder, DRY_RUN).catch(ignoring("duplicate"));
     }
     const checkable = withoutMissing(vmdef, { image: download !== undefined, network: createsNetwork });
+    const verdict = await this.api.vms.checkCreate({ ...options, vmdef: checkable });
+    if (!verdict.fits) return { verdict, download, createsNetwork };
+    const { obstacles, warnings } = await checkHost(this.host, vmdef, {
+      ...mode,
+      awaitsSsh: sshTimeoutS > 0,
+    });
+    const ofHost = (message: string) => ({ field: HOST_FIELD, message });
     return {
-      verdict: await this.api.vms.checkCreate({ ...options, vmdef: checkable }),
+      verdict: {
+        ...verdict,
+        fits: obstacles.length === 0,
+        obstacles: obstacles.map(ofHost),
+        warnings: [...verdict.warnings, ...warnings.map(ofHost)],
+      },
       download,
       createsNetwork,
     };
@@ -90,8 +103,9 @@ export class Launcher {
   async launch(vm: string, request: LaunchRequest, control: WorkflowControl): Promise<string> {
     const { options } = request;
     const verb = `launch VM "${options.vmdef.name}"`;
-    const { verdict, download, createsNetwork } = await this.check(request);
+    const { verdict, download, createsNetwork } = await this.check(request, {});
     requireNone(verdict.obstacles.map((obstacle) => ({ ...obstacle, code: "conflict" })), verb);
+    for (const { field, message } of verdict.warnings) if (field === HOST_FIELD) control.warn(message);
     try {
       if (download) await this.#images.provide(download, control);
     } finally {

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { blockingTables, HOST_FIREWALL_REMEDY } from "../server/host_firewall.ts";
+import { blockingTables, hostFirewallRemedy } from "../server/host_firewall.ts";
 import { missingPackages, output, TOOLS } from "../server/tools.ts";
 import { installCommand } from "../../../posix/distribution.ts";
 import type { Problem } from "../../../setup/problems.ts";
@@ -12,6 +12,6 @@ export async function networkAdvice(): Promise<readonly Problem[]> {
     table,
   ) => ({
     what: `The host's firewall (nftables table ${table}) may block guests on managed networks`,
-    todo: HOST_FIREWALL_REMEDY,
+    todo: hostFirewallRemedy([table]),
   }));
 }

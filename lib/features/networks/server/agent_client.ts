@@ -36,6 +36,20 @@ export class AgentClient implements Disposable {
     }
   }
 
+  /**
+   * The nftables tables that drop guests' DHCP requests, as far as the agent can tell.
+   * @param mayStart whether to start an agent that no network has needed yet
+   * @throws VirtxError conflict if it cannot start
+   */
+  async dhcpBlockers(mayStart: boolean): Promise<readonly string[]> {
+    for (let looks = 0;; looks++) {
+      const tables = await this.#ask("GET", null).catch(() => []); // an older agent refuses the question
+      if (tables || !mayStart || this.testRoot !== undefined) return (tables ?? []) as readonly string[];
+      if (looks === START_LOOKS) silent();
+      await (looks === 0 ? start() : delay(LOOK_MS));
+    }
+  }
+
   async probe(step: NetworkStep): Promise<unknown> {
     return await this.#ask("POST", JSON.stringify(step)) ?? silent();
   }
@@ -51,7 +65,7 @@ export class AgentClient implements Disposable {
   }
 
   /** Undefined if the agent does not run. */
-  async #ask(method: string, body: string): Promise<unknown> {
+  async #ask(method: string, body: string | null): Promise<unknown> {
     const signal = AbortSignal.timeout(ANSWER_MS);
     const request = { method, body, client: this.#client, signal };
     const answer = await fetch("http://localhost/", request)

@@ -3,6 +3,7 @@ import type { Fault, Health } from "../../../diagnostics/health.ts";
 import type { Logger } from "../../../diagnostics/log.ts";
 import type { Network } from "../schema/networks.ts";
 import type { AgentNotes } from "./plan.ts";
+import { hostFirewallName } from "./host_firewall.ts";
 
 /** Keeps this host's problems with networks and the firewall in the problem list, and logs new ones. */
 export class HostFaults {
@@ -28,6 +29,5 @@ export function blockade(notes: AgentNotes | undefined, { driver }: Network): st
     return `it is unknown whether a host firewall drops guests' traffic (${notes.unreadable})`;
   }
   if (!notes?.blockers.length || driver !== "overlay" && !notes.blocksBridges) return undefined;
-  const tables = `nftables table ${notes.blockers.join(", ")}`;
-  return `a host firewall such as Docker's or ufw (${tables}) drops guests' traffic`;
+  return `${hostFirewallName(notes.blockers)} drops guests' traffic`;
 }

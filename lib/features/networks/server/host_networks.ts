@@ -30,13 +30,14 @@ import { managedNic, managedNicsIn } from "../../../host/nics.ts";
 import { type AgentNotes, EMPTY_PLAN, type Enforced, onHost, type Plan } from "./plan.ts";
 import { fixedIndex, subnetsOf } from "../model/addresses.ts";
 import { isActive } from "../../../host/local_domains.ts";
-import { HOST_FIREWALL_REMEDY } from "./host_firewall.ts";
+import { hostFirewallName, hostFirewallRemedy } from "./host_firewall.ts";
 import { UPGRADE_MARKER } from "./objects.ts";
 import { olderHosts } from "./older_hosts.ts";
 import { addressesOf } from "./facts.ts";
 import type { HostNetworksOptions } from "./options.ts";
 import { LocalClaims } from "./local_claims.ts";
 import { readNeededObjects } from "./needed_objects.ts";
+import type { Hindrance } from "../../../api/pipeline/feature_ports.ts";
 
 const LOOK_MS = 15_000, GATHER_MS = 500;
 /** How long a migrated guest's TCP connections are picked up in mid-stream. */
@@ -167,7 +168,7 @@ export class HostNetworks implements AsyncDisposable {
       rejected: networks.flaw ?? firewalls.stored.flaw ?? sets.flaw ?? forwards.flaw ??
         (this.#forwarded.length > 0 && this.#notes?.staleConnections || undefined),
       problem: isOutdated ? OUTDATED_AGENT : this.#problems.get(request.network ?? "") ?? "",
-      blocked: blocked && `${blocked}; ${HOST_FIREWALL_REMEDY}`,
+      blocked: blocked && `${blocked}; ${this.#firewallRemedy}`,
     };
   }
 
@@ -175,6 +176,26 @@ export class HostNetworks implements AsyncDisposable {
   async firewallOf(vm: string): Promise<VmFirewall> {
     const { nics, enforced } = await this.#inspect({ vm });
     return vmFirewall(nics, enforced, this.#o.firewalls.cached);
+  }
+
+  /** How this host's own firewall is in the way of a network, which may be an overlay yet to be created. */
+  async hindrance(name: string, { isDryRun }: Mode): Promise<Hindrance | undefined> {
+    const network = await this.#o.networks.of(name);
+    const tables = !network || network.driver === "overlay" ? await this.#agent.dhcpBlockers(!isDryRun) : [];
+    if (tables.length > 0) {
+      const what = `${hostFirewallName(tables)} drops guests' DHCP requests`;
+      return { dropsDhcp: true, message: `on ${this.#hostName}, ${what}; ${hostFirewallRemedy(tables)}` };
+    }
+    if (!network || !blockade(this.#notes, network)) return undefined;
+    await orRefusal(this.#pushes.run()); // it may just have been opened
+    const blocked = blockade(this.#notes, network);
+    return blocked
+      ? { dropsDhcp: false, message: `on ${this.#hostName}, ${blocked}; ${this.#firewallRemedy}` }
+      : undefined;
+  }
+
+  get #firewallRemedy(): string {
+    return hostFirewallRemedy(this.#notes?.blockers ?? []);
   }
 
   /** Why a network does not work here. A VM that is here already may start as long as there is a bridge. */

@@ -27,6 +27,8 @@ import { PacketLog } from "./packet_log.ts";
 import { encodePlan, PlanDecoder } from "../plan_format.ts";
 import { peersOf } from "../../model/rules.ts";
 import type { HostConnections } from "../../schema/reports.ts";
+import { tablesDroppingDhcp } from "../host_firewall.ts";
+import { output, TOOLS } from "../tools.ts";
 
 const REPAIR_MS = 10_000, PROBE_MS = 300_000;
 
@@ -53,6 +55,9 @@ class Agent {
 
   async answer(request: Request): Promise<Response> {
     try {
+      if (request.method === "GET") {
+        return Response.json(tablesDroppingDhcp(await output(TOOLS.nft, "--terse", "list", "ruleset")));
+      }
       const text = await request.text();
       if (request.method === "POST") {
         const step = NetworkStepSchema.parse(JSON.parse(text));
@@ -80,10 +85,13 @@ class Agent {
     }).catch((error) => log(errorMessage(error)));
   }
 
-  /** Restores the rules if another program has changed them. After a failure, that is left to the repair. */
+  /** Restores rules that another program has changed, and frees leases. A failure is left to the repair. */
   async watch(): Promise<void> {
     if (!this.#last) return;
-    await this.#turns.run("", () => this.#verifyRules()).catch((error) => {
+    await this.#turns.run("", async () => {
+      await this.#verifyRules();
+      await this.plane.dropStaleLeases();
+    }).catch((error) => {
       this.#last = undefined;
       log(errorMessage(error));
     });
