@@ -115,7 +115,10 @@ export class Admission {
     const { certificate } = await authority.read() ?? notHere();
     const peer = cluster.member(self)?.peer;
     if (peer !== undefined && !peer.closed) return { certificate, peer };
-    throw new VirtxError("unavailable", "Cannot invite a host: this one is not reachable for others yet");
+    throw new VirtxError(
+      "unavailable",
+      "Cannot invite a host: this one is not reachable for others yet. On a single host, run virtxd init first",
+    );
   }
 
   /**

@@ -21,13 +21,15 @@ import type { VmManagement } from "./vm_management.ts";
 const CHECK_MS = 3_600_000;
 
 /**
- * Constructs what gives libvirt and QEMU their certificates. Undefined if this host is not secured, or if its
- * hypervisor cannot migrate.
+ * Constructs what gives libvirt and QEMU their certificates. Undefined if this host is not secured, is alone,
+ * or its hypervisor cannot migrate.
  */
 export function libvirtCertificates(
   { config, credentials, directories, clock, health, log }: StartContext,
 ): LibvirtCertificates | undefined {
-  if (credentials === undefined || !config.libvirtUri.startsWith("qemu")) return undefined;
+  if (credentials === undefined || config.serfRpc === null || !config.libvirtUri.startsWith("qemu")) {
+    return undefined;
+  }
   const reloads = new CertificateReloads(`${directories.run}/libvirt.certificates`);
   return new LibvirtCertificates({ credentials, files: new LibvirtFiles(), reloads, clock, health, log });
 }

@@ -10,7 +10,7 @@ import { Libc } from "../posix/libc.ts";
 import { LocalFiles } from "../posix/local_files.ts";
 import { type HostPlan, planHost, requireRoot } from "../setup/examination.ts";
 import { passingHostUuid } from "../setup/libvirt_setup.ts";
-import { PKI_DIRECTORY } from "../setup/membership.ts";
+import { PKI_DIRECTORY } from "../setup/own_credentials.ts";
 import { platformAdvice } from "../setup/platform_advice.ts";
 import { type Problem, Problems } from "../setup/problems.ts";
 import { onSharedStorage } from "../setup/shared_files.ts";
@@ -28,18 +28,23 @@ import { leaseProblems } from "./lease_problems.ts";
 import { neighbourProblems } from "./neighbour_problems.ts";
 import { networkAdvice } from "../features/networks/doctor/network_advice.ts";
 import { permissionProblems } from "./permission_problems.ts";
-import { serviceProblems } from "./service_problems.ts";
+import { bootProblems, serviceProblems } from "./service_problems.ts";
 import { startProblems } from "./start_problems.ts";
 import { sameClientProblems, storageAdvice, storageProblems } from "./storage_problems.ts";
 import { timingProblems } from "./timing_problems.ts";
 import { scopedUsers, tokenAdvice } from "./token_advice.ts";
 import { askVirtxd, localServer } from "./told.ts";
+import { isSingleHost } from "../setup/service_unit.ts";
+import { planSingleHost } from "../setup/single_host.ts";
+import { snapperProblems } from "../storage/btrfs_flaws.ts";
 
 /** The state of a host and its cluster. */
 export interface Diagnosis {
   readonly host: string;
   /** The UUID of its secure cluster, or null if it is in none. */
   readonly cluster: string | null;
+  /** Set on a host that `virtxd install` has set up. */
+  readonly single?: true;
   readonly problems: readonly Problem[];
   /** What could be better, although the host works as it is. */
   readonly advice: readonly Problem[];
@@ -62,15 +67,19 @@ export async function diagnose(version: string): Promise<Diagnosis> {
     () => problems.unless(NEW_CERTIFICATE, () => new CredentialStore(PKI_DIRECTORY).read()),
   );
   const isMember = credentials !== undefined || problems.found.length > 0;
-  const plan = await attempt(
+  const isSingle = await isSingleHost();
+  const plan = await attempt<Pick<HostPlan, "uuid" | "name" | "program"> | undefined>(
     problems,
     "the host",
-    () => planHost({ address: undefined, force: !isMember, replaceInsecure: false }, problems),
+    () =>
+      isSingle
+        ? planSingleHost({ web: isMember }, problems)
+        : planHost({ address: undefined, force: !isMember, replaceInsecure: false }, problems),
   );
   const config = await attempt(problems, "the configuration", () => readConfig(problems));
   const systemd = await Systemd.find();
   const told = await attempt(problems, "virtxd", askVirtxd) ?? { away: "its check failed" };
-  if (isMember && "away" in told) {
+  if ((isMember || isSingle) && "away" in told) {
     const todo = "systemctl restart virtxd; if that does not help, journalctl -u virtxd -n 20 shows why";
     problems.add({ what: `virtxd does not answer: ${told.away}`, todo });
   }
@@ -79,8 +88,10 @@ export async function diagnose(version: string): Promise<Diagnosis> {
   const forHa = (hypervisor: Hypervisor) =>
     haProblems("away" in told ? { vms: [] } : told.ha, hypervisor, systemd);
   const checks: Readonly<Record<string, () => readonly Problem[] | Promise<readonly Problem[]>>> = {
-    "the services": () => isMember && systemd ? serviceProblems(systemd) : [],
+    "the services": () =>
+      !systemd ? [] : isSingle ? bootProblems(systemd, ["virtxd"]) : isMember ? serviceProblems(systemd) : [],
     "the shared storage": () => storageProblems(libc, others.length > 0),
+    "the snapshots of the system": snapperProblems,
     "the NFS clients": () => "away" in told ? [] : sameClientProblems(told.pools, plan?.uuid),
     "the leases": () => leaseProblems(systemd, isMember),
     "sanlock's timeouts": () => timingProblems("away" in told ? [] : told.hosts),
@@ -115,6 +126,7 @@ export async function diagnose(version: string): Promise<Diagnosis> {
   return {
     host: plan?.name ?? libc.readKernelFile("/proc/sys/kernel/hostname").trim(),
     cluster: credentials?.cluster ?? null,
+    ...isSingle && { single: true },
     problems: problems.found,
     advice: [...advice ?? [], ...forTokens ?? [], ..."away" in told ? [] : caFindings(told, "advice")],
     ...!("away" in told) && told.ha.failover && { failover: failoverTexts(told.ha) },
@@ -130,7 +142,7 @@ async function scopeAdvice(libc: Libc): Promise<readonly Problem[]> {
 /** While virtxd runs, it reports these itself. */
 async function certificateProblems(
   credentials: Credentials | undefined,
-  plan: HostPlan | undefined,
+  plan: Pick<HostPlan, "uuid"> | undefined,
 ): Promise<readonly Problem[]> {
   if (!credentials || !plan) return [];
   return await onSharedStorage((storage) => credentialProblems(credentials, plan, storage, Date.now()));

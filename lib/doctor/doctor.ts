@@ -63,14 +63,15 @@ export function parseDoctorArguments(args: readonly string[]): DoctorRequest {
   return { kind: "mistake", message };
 }
 
-function explain({ host, cluster, problems, advice, failover = [] }: Diagnosis, out: Terminal): void {
+function explain({ host, cluster, single, problems, advice, failover = [] }: Diagnosis, out: Terminal): void {
   const name = sanitize(host);
   const print = (problem: Problem) =>
     out.line(problemText(problem).split("\n").map((line) => sanitize(line)).join("\n"));
   if (problems.length > 0) {
     out.line(`${name}: ${counted(problems.length, "problem")}`);
     problems.forEach(print);
-  } else if (cluster === null) {
+  } else if (single) out.line(`${name} is healthy.`);
+  else if (cluster === null) {
     out.line(
       `${name} is ready for a cluster: virtxd init creates one, and virtxd join adds this host to one.`,
     );

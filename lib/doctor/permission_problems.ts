@@ -2,7 +2,7 @@
 import { DEFAULT_CONFIG_PATH } from "../daemon/settings.ts";
 import { readIfAny } from "../posix/read_if_any.ts";
 import { unlessMissing } from "../posix/unless_missing.ts";
-import { PKI_DIRECTORY } from "../setup/membership.ts";
+import { PKI_DIRECTORY } from "../setup/own_credentials.ts";
 import type { Problem } from "../setup/problems.ts";
 import { SERF_FILES } from "../setup/serf_settings.ts";
 import { SERF_UNIT_PATH } from "../setup/serf_unit.ts";

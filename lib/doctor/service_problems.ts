@@ -2,7 +2,7 @@
 import { AuthorityFile } from "../pki/authority_file.ts";
 import { readIfAny } from "../posix/read_if_any.ts";
 import { servingDaemon } from "../setup/libvirt_setup.ts";
-import { PKI_DIRECTORY } from "../setup/membership.ts";
+import { PKI_DIRECTORY } from "../setup/own_credentials.ts";
 import type { Problem } from "../setup/problems.ts";
 import { isOutdatedUnit, UNIT_PATH } from "../setup/service_unit.ts";
 import type { Systemd } from "../setup/systemd.ts";
@@ -22,18 +22,28 @@ export async function serviceProblems(systemd: Systemd): Promise<readonly Proble
       `systemctl stop ${libvirt}, then systemctl enable --now ${socket} and systemctl start ${libvirt}`;
     problems.push({ what: "libvirt does not serve the other hosts, so no VM can migrate to this one", todo });
   }
-  for (const service of ["serf", "virtxd", socket]) {
-    if (await systemd.isEnabled(service)) continue;
-    problems.push({
-      what: `${service} will not start at the next boot`,
-      todo: `systemctl enable ${service}`,
-    });
-  }
+  problems.push(...await bootProblems(systemd, ["serf", "virtxd", socket]));
   if (isOutdatedUnit(await readIfAny(UNIT_PATH) ?? "")) {
     const isFirst = await readIfAny(new AuthorityFile(PKI_DIRECTORY).path) !== undefined;
     problems.push({
       what: `${UNIT_PATH} was written by another version of virtxd, and lacks what this one needs`,
       todo: isFirst ? "virtxd init" : NEW_CERTIFICATE,
+    });
+  }
+  return problems;
+}
+
+/** Those of the services that are not enabled. */
+export async function bootProblems(
+  systemd: Systemd,
+  services: readonly string[],
+): Promise<readonly Problem[]> {
+  const problems: Problem[] = [];
+  for (const service of services) {
+    if (await systemd.isEnabled(service)) continue;
+    problems.push({
+      what: `${service} will not start at the next boot`,
+      todo: `systemctl enable ${service}`,
     });
   }
   return problems;

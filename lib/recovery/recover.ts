@@ -16,7 +16,7 @@ import { listed } from "../std/listed.ts";
 import { readMark } from "../setup/cluster_mark.ts";
 import { examineHost, type HostPlan } from "../setup/examination.ts";
 import { beginCluster, withSigningAuthority } from "../setup/init.ts";
-import { readCredentials } from "../setup/membership.ts";
+import { readCredentials } from "../setup/own_credentials.ts";
 import { awaitCluster } from "../setup/readiness.ts";
 import { Report } from "../setup/report.ts";
 import type { SetupOptions } from "../setup/setup_arguments.ts";

@@ -51,7 +51,7 @@ export function planSettings(
   if ("serf-key-file" in table && table["serf-key-file"] !== SERF_FILES.rpcKey) {
     refuse("another serf-key-file", `but the agent's key will be in ${SERF_FILES.rpcKey}`);
   }
-  if (listen !== undefined && address !== undefined && !includesAddress(listen, address)) {
+  if (listen !== undefined && address !== undefined && portAt(listen, address) === undefined) {
     refuse("listen without this host's address", `${address}, where the other hosts reach it`);
   }
   const missing = Object.entries(wanted).filter(([key]) => !(key in table)).map(([key, value]) =>
@@ -72,10 +72,20 @@ export function planSettings(
   };
 }
 
+/** What the configuration means for a single host. */
+interface SingleHostSettings extends Omit<SettingsPlan, "text"> {
+  /** The port of the API. */
+  readonly port: number;
+  readonly hostPort: number;
+  /** What the unit has to pass as --listen, because the file has no such setting. */
+  readonly listen: string | undefined;
+}
+
 /**
  * Reads the configuration file of a host that is to be alone. One that may be in a cluster is not taken out.
+ * @param address where it is to serve HTTPS, if it is
  */
-export function singleHostSettings(text: string): Omit<SettingsPlan, "text"> {
+export function singleHostSettings(text: string, address?: string): SingleHostSettings {
   const problems: Problem[] = [];
   const table = readTable(text, problems);
   const key = ["serf-rpc", "serf-key-file", "insecure"].find((key) => table[key]);
@@ -85,7 +95,20 @@ export function singleHostSettings(text: string): Omit<SettingsPlan, "text"> {
       todo: 'for a standalone host, set serf-rpc = "none" there',
     });
   }
-  return { problems, libvirtUri: libvirtUriOf(table) };
+  const refuse = (what: string) =>
+    problems.push({ what: `${DEFAULT_CONFIG_PATH} has ${what}`, todo: "remove that line" });
+  const port = address === undefined || table.listen === undefined ? API_PORT : portAt(table.listen, address);
+  if (port === undefined) refuse(`listen without this host's address, ${address}`);
+  if (address !== undefined && table.insecure === true) refuse("insecure = true, which turns HTTPS off");
+  return {
+    problems,
+    libvirtUri: libvirtUriOf(table),
+    port: port ?? API_PORT,
+    hostPort: typeof table["host-port"] === "number" ? table["host-port"] : SETTINGS.hostPort.default,
+    listen: address && table.listen === undefined
+      ? formatAddress({ hostname: address, port: API_PORT })
+      : undefined,
+  };
 }
 
 function libvirtUriOf({ "libvirt-uri": uri }: Readonly<Record<string, TomlValue>>): string {
@@ -109,10 +132,9 @@ function readTable(toml: string, problems: Problem[]): Readonly<Record<string, T
   }
 }
 
-function includesAddress(listen: TomlValue, address: string): boolean {
+/** The port on which the setting `listen` serves an address, if it does. */
+function portAt(listen: TomlValue, address: string): number | undefined {
   const texts = Array.isArray(listen) ? listen : [listen];
-  return texts.some((text) => {
-    const hostname = listenAddress.read(text)?.hostname;
-    return hostname !== undefined && [address, ...ANY].includes(hostname);
-  });
+  return texts.flatMap((text) => listenAddress.read(text) ?? [])
+    .find(({ hostname }) => [address, ...ANY].includes(hostname))?.port;
 }

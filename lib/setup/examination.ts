@@ -25,19 +25,28 @@ import { Problems } from "./problems.ts";
 import { programPath } from "../posix/program_path.ts";
 import { foreignSerfSettings, SERF_FILES } from "./serf_settings.ts";
 import { planSerfUnit } from "./serf_unit.ts";
-import { planUnit } from "./service_unit.ts";
+import { isSingleHost, planUnit } from "./service_unit.ts";
 import type { SetupOptions } from "./setup_arguments.ts";
 import { Systemd } from "./systemd.ts";
+import { scopeOf } from "../pki/host_certificate.ts";
+import { readCredentials } from "./own_credentials.ts";
 
 /** Where virtxd listens if it runs. */
 export const VIRTXD: Deno.UnixConnectOptions = { transport: "unix", path: "/run/virtxd/virtxd.sock" };
 
-/** The ports that other hosts connect to, and who listens there if it runs already. */
-const PORTS = [
-  { port: 7946, program: "Serf", at: SERF_RPC },
+/** A port, and who listens there if it runs already. */
+interface Port {
+  readonly port: number;
+  readonly program: string;
+  readonly at: Deno.ConnectOptions | Deno.UnixConnectOptions;
+}
+
+/** For clients, and for other hosts. */
+export const VIRTXD_PORTS = [
   { port: 8080, program: "virtxd", at: VIRTXD },
   { port: 8443, program: "virtxd", at: VIRTXD },
 ] as const;
+const CLUSTER_PORTS: readonly Port[] = [{ port: 7946, program: "Serf", at: SERF_RPC }, ...VIRTXD_PORTS];
 
 /** How long the shared storage may take. */
 const STORAGE_MS = 10_000;
@@ -126,15 +135,7 @@ export async function planHost(
       todo: "hostnamectl set-hostname NAME",
     });
   }
-  const address = await problems.unless(
-    "specify the address with --address",
-    async () =>
-      chooseAddress(
-        given ?? await earlierAddress(),
-        ownAddresses(),
-        libc.findKernelFile("/proc/net/route") ?? "",
-      ),
-  );
+  const address = await findAddress(libc, given, problems);
   const settings = planSettings(await readIfAny(DEFAULT_CONFIG_PATH), address, { force, replaceInsecure });
   problems.add(...settings.problems);
   const serf = await foreignSerfSettings(address);
@@ -146,13 +147,12 @@ export async function planHost(
   if (!replaceInsecure) problems.add(...await openDoors(systemd));
   const serfProgram = await requireSerf(problems);
   const host = await examineBasics(settings.libvirtUri, problems, { ask });
-  if (address !== undefined) await examinePorts(address, problems);
+  if (address !== undefined) await examinePorts(address, problems, CLUSTER_PORTS);
   if (address === undefined || host === undefined) return undefined;
-  const names = new Set([hostname, host.name].map((name) => name.toLowerCase()).filter(isCertifiable));
   return {
     uuid: host.uuid,
     name: serf.nodeName ?? hostname,
-    names: [...names],
+    names: certifiableNames(hostname, host),
     address,
     settings: settings.text,
     unit: unit.text,
@@ -195,8 +195,30 @@ export async function examineBasics(
   return host;
 }
 
+/** The names by which clients may reach this host. */
+export function certifiableNames(hostname: string, host: LibvirtHost): readonly string[] {
+  return [...new Set([hostname, host.name].map((name) => name.toLowerCase()).filter(isCertifiable))];
+}
+
+/** The address at which others reach this host. Undefined after a problem. */
+export async function findAddress(
+  libc: Libc,
+  given: string | undefined,
+  problems: Problems,
+): Promise<string | undefined> {
+  const routes = libc.findKernelFile("/proc/net/route") ?? "";
+  return await problems.unless(
+    "specify the address with --address",
+    async () => chooseAddress(given ?? await earlierAddress(), ownAddresses(), routes),
+  );
+}
+
 /** The address that an earlier setup has chosen. */
 async function earlierAddress(): Promise<string | undefined> {
+  if (await isSingleHost()) {
+    const credentials = await readCredentials();
+    return credentials && scopeOf(credentials.certificate).addresses[0];
+  }
   // A damaged file counts as missing, since it will be written again.
   const settings = looseFields(parseIfJson(await readIfAny(SERF_FILES.settings) ?? ""));
   const bind = settings.text("bind");
@@ -254,8 +276,13 @@ async function writeProbe(): Promise<number> {
   }
 }
 
-async function examinePorts(address: string, problems: Problems): Promise<void> {
-  for (const { port, program, at } of PORTS) {
+/** Reports the ports that other programs have taken. */
+export async function examinePorts(
+  address: string,
+  problems: Problems,
+  ports: readonly Port[],
+): Promise<void> {
+  for (const { port, program, at } of ports) {
     try {
       Deno.listen({ hostname: address, port }).close();
     } catch (error) {

@@ -6,7 +6,7 @@ import type { Authority } from "../pki/authority.ts";
 import type { Backup } from "../pki/backup.ts";
 import { AuthorityFile } from "../pki/authority_file.ts";
 import { type Credentials, newHostKeys, newTlsKey, toCredentials } from "../pki/credentials.ts";
-import { clusterOf } from "../pki/host_certificate.ts";
+import { clusterOf, scopeOf } from "../pki/host_certificate.ts";
 import { inviteLocally } from "../pki/invitations.ts";
 import { IssuedCertificates } from "../pki/issued_certificates.ts";
 import { fingerprintOf, formatJoinToken } from "../pki/join_token.ts";
@@ -19,13 +19,8 @@ import { systemClock } from "../std/clock.ts";
 import { PRIVATE } from "./changed_files.ts";
 import { claimStorage, MARK_PATH, readMark, releaseStorage } from "./cluster_mark.ts";
 import { examineHost, type HostPlan } from "./examination.ts";
-import {
-  PKI_DIRECTORY,
-  readCredentials,
-  requireRestart,
-  startServices,
-  writeMembership,
-} from "./membership.ts";
+import { requireRestart, startServices, writeCredentials, writeMembership } from "./membership.ts";
+import { PKI_DIRECTORY, readCredentials } from "./own_credentials.ts";
 import { wasUndone } from "./joint_change.ts";
 import { setUpLeases } from "./lease_setup.ts";
 import { awaitCluster } from "./readiness.ts";
@@ -36,6 +31,8 @@ import type { SetupOptions } from "./setup_arguments.ts";
 import { allOrNothing, type SetupTools } from "./setup_tools.ts";
 import { onSharedStorage } from "./shared_files.ts";
 import { STATE_DIRECTORY } from "../model/paths.ts";
+import { keepHostUuid } from "./libvirt_setup.ts";
+import { isSingleHost } from "./service_unit.ts";
 
 /**
  * `virtxd init`: begins a secure cluster with this host. Can be repeated: what is there stays.
@@ -82,6 +79,21 @@ export async function beginCluster(
   });
 }
 
+/** What the certificates of a host say about it. */
+type Identity = Pick<HostPlan, "uuid" | "name" | "names" | "address">;
+
+/** Gives a single host its CA and certificate. A later `virtxd init` keeps them, and so all tokens. */
+export async function secureSingleHost(tools: SetupTools, host: Identity): Promise<void> {
+  const existing = await existingCredentials(host, undefined);
+  const authority = await authorityOf(tools, host);
+  // A backup of the CA includes Serf's keys.
+  if (await readKeyring(SERF_FILES.keyring) === undefined) {
+    await tools.files.write(SERF_FILES.keyring, JSON.stringify([newSerfKey()]) + "\n", PRIVATE);
+  }
+  await keepHostUuid(tools, host.uuid);
+  await writeCredentials(tools, existing ?? await certify(tools, authority, host));
+}
+
 /** A backup with the authority that signs now. @throws VirtxError conflict if it lacks that; storage */
 export async function withSigningAuthority(backup: Backup): Promise<Backup> {
   const list = await onSharedStorage((tree) => new AccessDirectory(tree).latest());
@@ -125,7 +137,7 @@ async function restore(tools: SetupTools, { authority, issued, rotation, access 
 
 /** @throws VirtxError conflict if this host belongs to a cluster that another one began */
 async function existingCredentials(
-  plan: HostPlan,
+  plan: Identity,
   backup: Backup | undefined,
 ): Promise<Credentials | undefined> {
   const credentials = await readCredentials();
@@ -137,6 +149,13 @@ async function existingCredentials(
       "conflict",
       "This host is already in a cluster (see virtx host list). To remove it, run virtxd leave",
     );
+  }
+  if (await isSingleHost()) {
+    // No Serf tells its daemon of a new address or name.
+    const { names, addresses } = scopeOf(credentials.certificate);
+    if (!addresses.includes(plan.address) || plan.names.some((name) => !names.includes(name))) {
+      return undefined;
+    }
   }
   const now = systemClock();
   const isValid = credentials.host === plan.uuid && credentials.validFrom <= now &&
@@ -157,7 +176,7 @@ async function existingCredentials(
 /** The authority of an earlier attempt, or a new one. */
 async function authorityOf(
   { files, report, fault, undoLast }: SetupTools,
-  plan: HostPlan,
+  plan: Identity,
 ): Promise<Authority> {
   const file = new AuthorityFile(PKI_DIRECTORY);
   let authority = await file.read();
@@ -191,7 +210,7 @@ async function authorityOf(
 async function certify(
   { files }: SetupTools,
   authority: Authority,
-  { uuid: host, names, address }: HostPlan,
+  { uuid: host, names, address }: Identity,
 ): Promise<Credentials> {
   const { certifyBoth } = await import("../pki/authority.ts");
   const keys = { ...newHostKeys(), qemu: newTlsKey() };

@@ -14,19 +14,14 @@ import { CLOCK_TOLERANCE_MS, examineHost, type HostPlan } from "./examination.ts
 import { JointChange, wasUndone } from "./joint_change.ts";
 import { findAuthority, joinAddress, requestAdmission } from "./join_client.ts";
 import { setUpLeases } from "./lease_setup.ts";
-import {
-  type Membership,
-  PKI_DIRECTORY,
-  readCredentials,
-  renewUnit,
-  startServices,
-  writeMembership,
-} from "./membership.ts";
+import { type Membership, renewUnit, startServices, writeMembership } from "./membership.ts";
+import { PKI_DIRECTORY, readCredentials } from "./own_credentials.ts";
 import { awaitCluster } from "./readiness.ts";
 import type { Report } from "./report.ts";
 import type { JoinOptions } from "./setup_arguments.ts";
 import { allOrNothing, type SetupTools } from "./setup_tools.ts";
 import { onSharedStorage } from "./shared_files.ts";
+import { isSingleHost } from "./service_unit.ts";
 
 /**
  * `virtxd join`: makes this host a member of a secure cluster. Can be repeated with the same token.
@@ -131,7 +126,9 @@ async function belongsTo(authority: string, { uuid }: HostPlan): Promise<boolean
     if (credentials.cluster === clusterOf(authority) || await wasUndone(credentials.cluster)) return false;
     throw new VirtxError(
       "conflict",
-      "This host is in another cluster (see virtx host list). Run virtxd leave first",
+      await isSingleHost()
+        ? "This host has a CA of its own. Run virtxd init here and join the others to it, or virtxd leave first"
+        : "This host is in another cluster (see virtx host list). Run virtxd leave first",
     );
   }
   const { host, validFrom, validUntil } = credentials;

@@ -16,14 +16,17 @@ import { withoutOurLines } from "./daemon_settings.ts";
 import { requireRoot } from "./examination.ts";
 import { removeLeases } from "./lease_setup.ts";
 import { servingDaemon } from "./libvirt_setup.ts";
-import { GROUP_FILE, LEAVING, PKI_DIRECTORY, readCredentials } from "./membership.ts";
+import { GROUP_FILE, LEAVING } from "./membership.ts";
+import { PKI_DIRECTORY, readCredentials } from "./own_credentials.ts";
 import { wasUndone } from "./joint_change.ts";
 import { NETWORK_UNIT_PATH } from "./network_unit.ts";
 import type { Report } from "./report.ts";
 import { SERF_UNIT_PATH } from "./serf_unit.ts";
-import { isOurUnit, UNIT_PATH } from "./service_unit.ts";
+import { isOurUnit, isSingleHost, UNIT_PATH } from "./service_unit.ts";
 import { allOrNothing, type SetupTools } from "./setup_tools.ts";
 import { STATE_DIRECTORY } from "../model/paths.ts";
+import type { Credentials } from "../pki/credentials.ts";
+import { releaseStorage } from "./cluster_mark.ts";
 
 /** How long the cluster may take to answer. */
 const TIMEOUT_MS = 60_000;
@@ -50,6 +53,7 @@ export async function leave(report: Report): Promise<void> {
   const credentials = await readCredentials();
   if (credentials === undefined) throw new VirtxError("conflict", "This host is not in a secure cluster");
   const isLetGo = await readIfAny(LEAVING) !== undefined || await wasUndone(credentials.cluster);
+  if (await isSingleHost()) return await giveUpOwnCa(report, credentials, isLetGo);
   const isHolder = await new AuthorityFile(PKI_DIRECTORY).read() !== undefined;
   if (!isLetGo) {
     await askVirtxd((cluster) => requireSigner(cluster, { self: credentials.host, isHolder }));
@@ -65,7 +69,7 @@ export async function leave(report: Report): Promise<void> {
     await tools.fault(LEAVING);
     await stopServices(tools);
     await removeLeases(tools);
-    await removeFiles(tools);
+    await removeFiles(tools, await new LibvirtFiles().paths());
     return tools.systemd !== undefined;
   });
   report.line();
@@ -74,6 +78,29 @@ export async function leave(report: Report): Promise<void> {
   if (isHolder) {
     report.line("It held the cluster CA, so they rotate that. Then make a new virtx cluster backup.");
   }
+}
+
+/** Undoes `virtxd install --web`, so that the host can join a cluster. */
+async function giveUpOwnCa(report: Report, credentials: Credentials, isResumed: boolean): Promise<void> {
+  if (!isResumed) {
+    await askVirtxd(async (cluster) => {
+      await requireNoVms(cluster, credentials.host);
+      if ((await cluster.call("GET /cluster/ca")).backup?.current) return;
+      throw new VirtxError(
+        "conflict",
+        "Only this host has the key to its secrets, such as the passwords of off-site backups. Save it " +
+          "first: virtx cluster backup FILE",
+      );
+    });
+  }
+  await allOrNothing(report, async (tools) => {
+    await tools.files.write(LEAVING, "", PRIVATE);
+    await stopEach(tools, ["virtxd"]);
+    await removeFiles(tools);
+    await releaseStorage(credentials.cluster);
+  });
+  report.line();
+  report.line("This host has given up its CA and tokens. Mount a cluster's storage, and run virtxd join.");
 }
 
 /**
@@ -122,20 +149,30 @@ async function askVirtxd(ask: (cluster: Cluster) => Promise<unknown>): Promise<v
   }
 }
 
-async function stopServices({ systemd, report, fault }: SetupTools): Promise<void> {
+/** Stops these services, and the network agent. */
+async function stopEach({ systemd, report, fault }: SetupTools, services: readonly string[]): Promise<void> {
   if (systemd === undefined) return;
   const agent = await systemd.isEnabled(AGENT_SERVICE) ? [AGENT_SERVICE] : [];
-  for (const service of ["virtxd", "serf", ...agent]) {
+  for (const service of [...services, ...agent]) {
     await systemd.stop(service);
     report.step("stopped", service);
     await fault(service);
   }
+}
+
+async function stopServices(tools: SetupTools): Promise<void> {
+  const { systemd, report } = tools;
+  if (systemd === undefined) return;
+  await stopEach(tools, ["virtxd", "serf"]);
   const libvirt = await servingDaemon(systemd);
   await systemd.startWithoutSocket(libvirt, `${libvirt}-tls.socket`);
   report.step("closed", libvirt, "to other hosts");
 }
 
-async function removeFiles({ files, report, fault }: SetupTools): Promise<void> {
+async function removeFiles(
+  { files, report, fault }: SetupTools,
+  ofLibvirt: readonly string[] = [],
+): Promise<void> {
   for (const path of [UNIT_PATH, SERF_UNIT_PATH, NETWORK_UNIT_PATH]) {
     const unit = await readIfAny(path);
     if (unit !== undefined && isOurUnit(unit)) await files.remove(path);
@@ -144,7 +181,7 @@ async function removeFiles({ files, report, fault }: SetupTools): Promise<void> 
   const rest = settings === undefined ? undefined : withoutOurLines(settings);
   if (rest === "") await files.remove(DEFAULT_CONFIG_PATH);
   else if (rest !== undefined) await files.write(DEFAULT_CONFIG_PATH, rest, READABLE);
-  for (const path of [...await new LibvirtFiles().paths(), ...OURS, GROUP_FILE, "/etc/serf/virtxd.json"]) {
+  for (const path of [...ofLibvirt, ...OURS, GROUP_FILE, "/etc/serf/virtxd.json"]) {
     await files.remove(path);
   }
   for (const directory of [PKI_DIRECTORY, `${STATE_DIRECTORY}/serf`]) await files.removeAll(directory);

@@ -65,12 +65,19 @@ export async function writeLibvirtFiles(
   const configuration = configurationOf(await servingDaemon(systemd));
   const settings = withTlsSettings(await readIfAny(configuration) ?? "");
   const isConfigured = await files.write(configuration, settings, READABLE);
-  const { path, text, lasting } = await hostUuidSettings(systemd, credentials.host);
-  // The running daemon has this UUID already, so it need not be restarted for this.
-  if (lasting !== text) await files.write(path, lasting, READABLE);
+  await keepHostUuid({ files, systemd }, credentials.host);
   const isNew = isConfigured || results.some(({ changed }) => changed);
   report.step(isNew ? "wrote" : "kept", "/etc/pki", "the certificates of libvirt and QEMU");
   return isNew;
+}
+
+/** Makes libvirt keep the UUID that a certificate names. It has that already, so it need not restart. */
+export async function keepHostUuid(
+  { files, systemd }: Pick<SetupTools, "files" | "systemd">,
+  uuid: string,
+): Promise<void> {
+  const { path, text, lasting } = await hostUuidSettings(systemd, uuid);
+  if (lasting !== text) await files.write(path, lasting, READABLE);
 }
 
 /**

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { DEFAULT_CONFIG_PATH, DEFAULT_SOCKET_GROUP } from "../daemon/settings.ts";
-import { ignoring, VirtxError } from "../model/error.ts";
+import { VirtxError } from "../model/error.ts";
 import { readIfAny } from "../posix/read_if_any.ts";
 import { type Credentials, CredentialStore } from "../pki/credentials.ts";
 import { newSerfKey } from "../serf/keyring.ts";
@@ -15,9 +15,8 @@ import { isOurUnit, PACKAGED_UNIT_PATH, UNIT_PATH } from "./service_unit.ts";
 import type { SetupTools } from "./setup_tools.ts";
 import type { Systemd } from "./systemd.ts";
 import { STATE_DIRECTORY } from "../model/paths.ts";
-
-/** The host's credentials and, on one host, the cluster's authority. */
-export const PKI_DIRECTORY = `${STATE_DIRECTORY}/pki`;
+import { PKI_DIRECTORY, readCredentials } from "./own_credentials.ts";
+import { openFirewalld } from "./firewalld.ts";
 
 /** Exists from the first change of a file until the services have been restarted. */
 const UNFINISHED = `${STATE_DIRECTORY}/setup-unfinished`;
@@ -82,14 +81,22 @@ export async function writeMembership(
   if (await writeLibvirtFiles(tools, credentials)) changes++;
   await fault("/etc/pki");
 
+  if (await writeCredentials(tools, credentials)) changes++;
+  if (changes === 0 && !wasUnfinished) await Deno.remove(UNFINISHED);
+}
+
+/** Returns whether they are new. */
+export async function writeCredentials(tools: SetupTools, credentials: Credentials): Promise<boolean> {
   const path = `${PKI_DIRECTORY}/host.pem`;
   const isNew = (await readCredentials())?.certificate !== credentials.certificate;
   if (isNew) {
-    await files.rememberAll(PKI_DIRECTORY);
+    await requireRestart(tools);
+    await tools.files.rememberAll(PKI_DIRECTORY);
     await new CredentialStore(PKI_DIRECTORY).write(credentials);
   }
-  await note(isNew, path, "this host's certificate and keys");
-  if (changes === 0 && !wasUnfinished) await Deno.remove(UNFINISHED);
+  tools.report.step(isNew ? "wrote" : "kept", path, "this host's certificate and keys");
+  await tools.fault(path);
+  return isNew;
 }
 
 /** Makes `virtx` beside the executable. Returns its path, or undefined if there is something already. */
@@ -97,11 +104,6 @@ export async function linkClient({ files }: SetupTools, program: string): Promis
   const [directory, name] = splitPath(program);
   const path = `${directory}/virtx`;
   return await files.link(name, path) ? path : undefined;
-}
-
-/** Reads this host's credentials. Returns undefined if there are none, or if they cannot be used. */
-export async function readCredentials(): Promise<Credentials | undefined> {
-  return await new CredentialStore(PKI_DIRECTORY).read().catch(ignoring("invalid")); // they are replaced
 }
 
 /** Has the services restarted, whatever else is written. */
@@ -153,6 +155,7 @@ export async function startServices(
 ): Promise<boolean> {
   const { systemd, report, fault } = tools;
   if (systemd === undefined) return false;
+  await openFirewalld(tools);
   const haveChanged = await isUnfinished();
   if (haveChanged) await makeGroup(systemd, tools);
   const libvirt = await servingDaemon(systemd);

@@ -5,8 +5,16 @@ import { readIfAny } from "../posix/read_if_any.ts";
 import type { Problem } from "./problems.ts";
 import { UNIT_PATH } from "./service_unit.ts";
 import { Systemd } from "./systemd.ts";
+import { ConfigError, loadConfig } from "../daemon/config.ts";
+import { silentLogger } from "../diagnostics/log.ts";
+import { parseCapabilities } from "../domain_xml/host/capabilities.ts";
+import { enableKvm } from "../host/emulation.ts";
+import { domainTypeOf } from "../host/local_host.ts";
+import { Hypervisor } from "../libvirt/hypervisor.ts";
+import { copyOnWriteAdvice } from "../storage/btrfs_flaws.ts";
+import { VirtxError } from "../model/error.ts";
 
-const PORTS = "{7946/udp,7946/tcp,8080/tcp,8443/tcp,16514/tcp,49152-49215/tcp}";
+const PORTS = "{4789/udp,7946/udp,7946/tcp,8080/tcp,8443/tcp,16514/tcp,49152-49215/tcp}";
 
 /**
  * Defaults of the distribution that may get in the way. They are advice, not problems: a local SELinux module
@@ -15,7 +23,7 @@ const PORTS = "{7946/udp,7946/tcp,8080/tcp,8443/tcp,16514/tcp,49152-49215/tcp}";
 export async function platformAdvice(libc: Libc): Promise<readonly Problem[]> {
   const systemd = await Systemd.find();
   if (systemd === undefined) return [];
-  const advice = [...selinuxAdvice(libc, await systemd.isActive("sanlock"))];
+  const advice = [...selinuxAdvice(libc, await systemd.isActive("sanlock")), ...await copyOnWriteAdvice()];
   const isAlone = (await readIfAny(UNIT_PATH))?.includes("--serf-rpc none") ?? false;
   if (isAlone && await systemd.isActive("serf")) {
     advice.push({
@@ -30,6 +38,24 @@ export async function platformAdvice(libc: Libc): Promise<readonly Problem[]> {
     });
   }
   return advice;
+}
+
+/** Whether new VMs would be emulated unasked. Faults of libvirt and the settings are reported elsewhere. */
+export async function kvmAdvice(libc: Libc): Promise<readonly Problem[]> {
+  try {
+    const { libvirtUri: uri, domainType } = (await loadConfig({ values: new Map() }, {})).values;
+    if (domainType !== "auto") return [];
+    await using hypervisor = await Hypervisor.open({ uri, log: silentLogger });
+    const capabilities = parseCapabilities(await hypervisor.capabilities());
+    if (domainTypeOf(hypervisor.driver, capabilities, domainType) !== "qemu") return [];
+    return [{
+      what: "This host has no KVM, so VMs will be emulated, which is very slow",
+      todo: enableKvm(libc),
+    }];
+  } catch (error) {
+    if (error instanceof ConfigError || error instanceof VirtxError && !error.isDefect) return [];
+    throw error;
+  }
 }
 
 /** The SELinux booleans that this host's storage needs, if they are off and enforced. */

@@ -9,7 +9,7 @@ const UNIT = "virtxd-join";
 export const remoteSetup: SecuringUseCases = {
   async problems(address, self) {
     const { planHost } = await import("./examination.ts");
-    const { readCredentials } = await import("./membership.ts");
+    const { readCredentials } = await import("./own_credentials.ts");
     const { Problems, problemText } = await import("./problems.ts");
     const { Systemd } = await import("./systemd.ts");
     const problems = new Problems();

@@ -7,6 +7,7 @@ export type Done =
   | "kept"
   | "started"
   | "stopped"
+  | "opened"
   | "closed"
   | "removed"
   | "sent"
@@ -27,7 +28,7 @@ export class Report {
     thing: string,
     about?: string,
   ): void {
-    this.#out.line(`  ${done.padEnd(8)}${about === undefined ? thing : `${thing.padEnd(40)}${about}`}`);
+    this.#out.line(`  ${done.padEnd(8)}${about === undefined ? thing : `${thing.padEnd(39)} ${about}`}`);
   }
 
   /** Says how to start the services on a host without systemd. */

@@ -11,7 +11,7 @@ import { unbracketed } from "../std/address.ts";
 import { examineHost, requireRoot } from "./examination.ts";
 import { beginCluster } from "./init.ts";
 import { JointChange } from "./joint_change.ts";
-import { readCredentials } from "./membership.ts";
+import { readCredentials } from "./own_credentials.ts";
 import { awaitCluster } from "./readiness.ts";
 import type { Report } from "./report.ts";
 import { Systemd } from "./systemd.ts";

@@ -13,6 +13,8 @@ const UNIT_PATHS = [UNIT_PATH, "/usr/local/lib/systemd/system/virtxd.service", P
 /** How units begin that virtxd made, and may make again. */
 export const UNIT_MARK = "# Written by virtxd init, which replaces this file.";
 
+const WITHOUT_SERF = " --serf-rpc none";
+
 /** The sandbox that all our units share. Keep its order: {@link isOutdatedUnit} compares the text. */
 export function hardening({ managesNetworks = false }: { readonly managesNetworks?: boolean } = {}): string {
   return `ProtectClock=yes
@@ -41,8 +43,12 @@ SystemCallErrorNumber=EPERM`;
  * for, such as libvirt, may come back after hours. Memory dumps are left out, because they would have keys.
  * @param program the full path of the executable
  * @param o.isAlone whether the host is in no cluster. Then nothing may start Serf, which would have no key.
+ * @param o.listen where such a host serves HTTPS
  */
-export function serviceUnit(program: string, { isAlone = false } = {}): string {
+export function serviceUnit(
+  program: string,
+  { isAlone = false, listen }: { readonly isAlone?: boolean; readonly listen?: string | undefined } = {},
+): string {
   const serf = isAlone ? "" : " serf.service";
   return `${UNIT_MARK} To change it: systemctl edit virtxd
 [Unit]
@@ -54,7 +60,7 @@ RequiresMountsFor=/vms
 [Service]
 Type=notify
 NotifyAccess=main
-ExecStart=${program}${isAlone ? " --serf-rpc none" : ""}
+ExecStart=${program}${isAlone ? WITHOUT_SERF : ""}${listen ? ` --listen ${listen}` : ""}
 TimeoutStartSec=5min
 WatchdogSec=2min
 Restart=on-failure
@@ -86,6 +92,12 @@ export const PACKAGED_UNIT = serviceUnit(PACKAGED_PROGRAM).replace(UNIT_MARK, PA
 /** Whether virtxd has made a unit, so that it may also remove it. */
 export function isOurUnit(unit: string): boolean {
   return unit.startsWith(UNIT_MARK);
+}
+
+/** Whether `virtxd install` has set this host up, and it has not become part of a cluster since. */
+export async function isSingleHost(): Promise<boolean> {
+  const unit = await readIfAny(UNIT_PATH) ?? "";
+  return isOurUnit(unit) && unit.includes(WITHOUT_SERF);
 }
 
 /** Whether virtxd has made a unit, but an earlier version of it. */

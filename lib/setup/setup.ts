@@ -8,11 +8,12 @@ import { VirtxError } from "../model/error.ts";
 import type { Backup } from "../pki/backup.ts";
 import { Libc } from "../posix/libc.ts";
 import { readIfAny } from "../posix/read_if_any.ts";
-import { platformAdvice } from "./platform_advice.ts";
+import { kvmAdvice, platformAdvice } from "./platform_advice.ts";
 import { problemText } from "./problems.ts";
 import { Report } from "./report.ts";
 import { parseSetupArguments, type SetupCommand } from "./setup_arguments.ts";
 import { setupHelp } from "./setup_help.ts";
+import { snapperProblems } from "../storage/btrfs_flaws.ts";
 
 /** The longest text on standard input that can be a token. */
 const TOKEN_MAX = 1_024;
@@ -46,7 +47,7 @@ export async function setup(command: SetupCommand, args: readonly string[]): Pro
       }
       case "install": {
         const { install } = await import("./install.ts");
-        await install(report);
+        await install(request, report);
         break;
       }
       case "join": {
@@ -68,7 +69,7 @@ export async function setup(command: SetupCommand, args: readonly string[]): Pro
 /** On standard error, because scripts take the join command from the end of the output. */
 async function advise(err: Terminal): Promise<void> {
   using libc = Libc.open();
-  const advice = await platformAdvice(libc);
+  const advice = [...await kvmAdvice(libc), ...await snapperProblems(), ...await platformAdvice(libc)];
   if (advice.length > 0) err.line(`\nAdvice:${advice.map(problemText).join("")}`);
 }
 

@@ -19,12 +19,18 @@ export interface SetupOptions {
   readonly leases?: "watchdog" | "no-watchdog";
 }
 
+export interface InstallOptions extends Pick<SetupOptions, "address"> {
+  /** Whether HTTPS, and with it the web UI, was asked for. */
+  readonly web: boolean;
+}
+
 /** What the command line asks for. */
 export type SetupRequest =
   | { readonly kind: "help" }
   /** It cannot be understood, for this reason. */
   | { readonly kind: "mistake"; readonly message: string }
-  | { readonly kind: "leave" | "install" }
+  | { readonly kind: "leave" }
+  | ({ readonly kind: "install" } & InstallOptions)
   /** `restore` is the path of a backup, if one is given. */
   | ({ readonly kind: "init"; readonly restore: string | undefined } & SetupOptions)
   | ({ readonly kind: "recover"; readonly restore: string | undefined; readonly yes: boolean } & SetupOptions)
@@ -58,7 +64,7 @@ const FLAGS = [
 /** Reads the arguments behind one of the commands. */
 export function parseSetupArguments(command: SetupCommand, args: readonly string[]): SetupRequest {
   const mistake = (message: string): SetupRequest => ({ kind: "mistake", message });
-  if (command === "leave" || command === "install") {
+  if (command === "leave") {
     if (args.includes("--help") || args.includes("-h")) return { kind: "help" };
     return args.length === 0 ? { kind: command } : mistake(`${command} takes no argument ${args[0]}`);
   }
@@ -68,6 +74,7 @@ export function parseSetupArguments(command: SetupCommand, args: readonly string
   }
   const words: string[] = [];
   let yes = false;
+  let web = false;
   let address: string | undefined;
   let force = false;
   let replaceInsecure = false;
@@ -77,7 +84,10 @@ export function parseSetupArguments(command: SetupCommand, args: readonly string
   const rest = [...args];
   for (let arg = rest.shift(); arg !== undefined; arg = rest.shift()) {
     if (arg === "--help" || arg === "-h") return { kind: "help" };
-    else if (arg === "--force") force = true;
+    else if (command === "install" && arg === "--web") web = true;
+    else if (command === "install" && !/^--address(=|$)/.test(arg)) {
+      return mistake(`install takes no argument ${arg}${didYouMean(arg, ["--web", "--address"])}`);
+    } else if (arg === "--force") force = true;
     else if (command === "recover" && (arg === "--yes" || arg === "-y")) yes = true;
     else if (arg === "--leases") leases ??= "watchdog";
     else if (arg === "--no-watchdog") leases = "no-watchdog";
@@ -94,6 +104,9 @@ export function parseSetupArguments(command: SetupCommand, args: readonly string
     } else if (arg.startsWith("-") && arg !== "-") {
       return mistake(`there is no flag ${arg}${didYouMean(arg, FLAGS)}`);
     } else words.push(arg);
+  }
+  if (command === "install") {
+    return address && !web ? mistake("--address needs --web") : { kind: command, web, address };
   }
   const [token, at, ...more] = words;
   const options = { address, force, replaceInsecure, ...(leases && { leases }) };

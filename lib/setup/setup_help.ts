@@ -10,6 +10,7 @@ export function setupHelp(command: SetupCommand): string {
     `Usage: ${usage}\n`,
     section("Options", [
       ...command === "leave" || command === "install" ? [] : SETUP_OPTIONS,
+      ...command === "install" ? INSTALL_OPTIONS : [],
       ...command === "recover" ? RECOVER_OPTIONS : [],
       ...command === "init" ? [RESTORE] : [],
       ["-h, --help", "Print this."],
@@ -21,6 +22,14 @@ export function setupHelp(command: SetupCommand): string {
 const RESTORE = [
   "--restore <file>",
   "If all CA holders are lost: restore the CA from a file of virtx cluster backup.",
+] as const;
+
+const INSTALL_OPTIONS = [
+  [
+    "--web",
+    "Serve the web UI, remote clients and replication by HTTPS on port 8080, and print a login link.",
+  ],
+  ["--address <address>", "The address to serve them at. By default the one towards the default route."],
 ] as const;
 
 const RECOVER_OPTIONS = [
@@ -87,10 +96,14 @@ const HELP: Readonly<
     ],
   ],
   install: [
-    "virtxd install",
+    "virtxd install [options]",
     "Makes virtxd a confined service of systemd on a host that is in no cluster, and starts it. It needs no Serf. " +
-    "It can be repeated, never changes files of an administrator, and if it fails the host is as before.",
-    [["virtxd install", "On a single host, and again after an upgrade."]],
+    "It lets guests through firewalld, and on Btrfs keeps /vms out of the system's snapshots. " +
+    "It can be repeated, and if it fails the host is as before.",
+    [["virtxd install --web", "On a single host."], [
+      "virtxd install",
+      "With the unix socket only, or after an upgrade: --web stays on.",
+    ]],
   ],
   leave: [
     "virtxd leave",

@@ -21,6 +21,8 @@ import type { LazyReplicator, Replicator } from "./server/replicator.ts";
 import type { Status } from "./server/status.ts";
 import { SOURCE_STATES_CAPABILITY } from "./model/source_state.ts";
 import { replicationAssociations } from "./server/associations.ts";
+import { isLoopback } from "../../daemon/value_types.ts";
+import { ownCapabilities } from "../../model/cluster/capabilities.ts";
 
 const TICK_MS = 5_000;
 
@@ -99,6 +101,8 @@ async function load({ core, context, apiPorts }: FeatureHost): Promise<Replicato
     health,
     fault,
     credentials,
+    capabilities: ownCapabilities(context.capabilities, { isSecured: credentials !== undefined }),
+    apiPort: context.config.listen.find((address) => !isLoopback(address))?.port,
     apiPorts,
     registry: core.registry,
     ends: core.ends,

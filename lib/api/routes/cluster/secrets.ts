@@ -50,7 +50,7 @@ export function addSecretOperations(
     throw new VirtxError(
       "unimplemented",
       `Cannot ${what}: this cluster is not secured, so it cannot store secrets; run virtx cluster ` +
-        "secure, or virtxd init on a single host",
+        "secure, or virtxd install --web on a single host",
     );
   };
 

@@ -58,7 +58,8 @@ export function requireSecured<T>(access: T | undefined, what: string): T {
   if (access) return access;
   throw new VirtxError(
     "unimplemented",
-    `Cannot ${what}: this cluster is not secured, so it uses no tokens; run virtxd init`,
+    `Cannot ${what}: this cluster is not secured, so it uses no tokens; run virtxd init, or on a single host ` +
+      "virtxd install --web",
   );
 }
 

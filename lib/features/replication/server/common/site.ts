@@ -30,6 +30,9 @@ export type Site =
   & Pick<StartContext, "clock" | "log" | "health" | "fault" | "credentials">
   & VmService["primitives"]
   & {
+    /** This host's. Without Serf, it is no member of `cluster`. */
+    readonly capabilities: ReadonlySet<string>;
+    readonly apiPort: number | undefined;
     readonly useCases: VmService;
     readonly apiPorts: ApiPorts;
     /** /vms/ds */

@@ -23,6 +23,7 @@ import { fenceSecret } from "./fences.ts";
 import { Link } from "./link.ts";
 import { changedSelections } from "./selections.ts";
 import { isDigestOf, keySecret, QUESTION_MS, type Remotes } from "./remotes.ts";
+import { scopeOf } from "../../../../pki/host_certificate.ts";
 
 const INVITATION_MS = 3_600_000;
 /** How long the list waits for each remote. */
@@ -261,13 +262,19 @@ export class RemoteAdministration {
   #addressOf(host: string, flag: string): string {
     const peer = this.#site.cluster.member(host)?.peer;
     if (peer) return formatAddress({ hostname: peer.address, port: peer.port });
+    const { hostUuid, credentials, apiPort: port } = this.#site;
+    const [hostname] = credentials ? scopeOf(credentials.current.certificate).addresses : [];
+    if (host === hostUuid && hostname && port) return formatAddress({ hostname, port });
     throw new VirtxError("conflict", `The address of this cluster is not known; give it with ${flag}`);
   }
 
   #secrets(): SecretService {
     const { service } = this.#site.secrets;
     if (service) return service;
-    throw new VirtxError("unimplemented", "Remotes need a secured cluster; see virtx cluster secure");
+    throw new VirtxError(
+      "unimplemented",
+      "Remotes need a secured cluster; see virtx cluster secure, or on a single host virtxd install --web",
+    );
   }
 }
 

@@ -122,9 +122,9 @@ export class Remotes implements Disposable {
     return {
       authorities: credentials?.current.trusted ?? "",
       hosts: hosts.sort((a, b) => a.uuid.localeCompare(b.uuid)),
-      capabilities: [...cluster.member(hostUuid)?.peer.capabilities ?? []].filter((name) =>
-        hosts.every(({ uuid }) => cluster.member(uuid)?.peer.capabilities.has(name) !== false)
-      ),
+      capabilities: [...cluster.member(hostUuid)?.peer.capabilities ?? this.#site.capabilities].filter((
+        name,
+      ) => hosts.every(({ uuid }) => cluster.member(uuid)?.peer.capabilities.has(name) !== false)),
     };
   }
 
