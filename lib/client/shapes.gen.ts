@@ -122,6 +122,8 @@ export const SHAPES: Readonly<Record<string, string | Readonly<Record<string, st
   HostCertificatesQemu: { certificate: "string", trusted: "string" },
   HostCondition: { part: "string", reason: "string", since: "number" },
   HostCpudef: { model: "string", nodes: "number", sockets: "number", cores: "number", threads: "number" },
+  HostDirectory: { directory: "string", pool: "string", vms: "string[]" },
+  HostDirectoryList: { items: "HostDirectory[]" },
   HostDrainAnswer: { vms: "HostDrainAnswerVm[]" },
   HostDrainAnswerVm: { vm: "string", name: "string", state: "string", host: "string", reason: "string", interrupted: "boolean" },
   HostFenceDevice: { host: "string", address: "string", user: "string", system: "string", fingerprint: "string?", authority: "string?", poweron: "boolean" },
@@ -299,7 +301,7 @@ export const SHAPES: Readonly<Record<string, string | Readonly<Record<string, st
   SnapshotJobObjectListAnswerItem: { name: "string", spec: "unknown{}" },
   SnapshotJobSelector: { name: "string?", host: "string?", runstate: "Runstate?", lastrunstate: "Runstate?", vlanid: "number?", custom: "SnapshotJobSelectorCustom?" },
   SnapshotJobSelectorCustom: { name: "string", value: "string" },
-  SnapshotList: { items: "Snapshot[]", unfinished: "boolean", held: "number?", written: "number?" },
+  SnapshotList: { items: "Snapshot[]", unfinished: "boolean", libvirt: "string[]?", held: "number?", written: "number?" },
   Sparsified: { freed: "number" },
   StackMembers: { items: "StackMembersItem[]" },
   StackMembersItem: { name: "string", stack: "string" },
@@ -523,6 +525,11 @@ export const ANSWERS: { readonly [Route in keyof api.Routes]?: string } = {
   "GET /remotes": "RemoteList",
   "POST /remotes/{name}/invitation": "RemoteInvitation",
   "GET /replicas": "ReplicaList",
+  "GET /hosts/{uuid}/directories": "HostDirectoryList",
+  "POST /hosts/{uuid}/directories": "HostDirectory",
+  "POST /hosts/{uuid}/directories?dry_run=true": "HostDirectory",
+  "DELETE /hosts/{uuid}/directories": "HostDirectory",
+  "DELETE /hosts/{uuid}/directories?dry_run=true": "HostDirectory",
 };
 
 export interface Shapes {
@@ -533,7 +540,7 @@ export interface Shapes {
   EditStep: api.EditStep; EmptiedTrash: api.EmptiedTrash; EmptiedTrashLeftItem: api.EmptiedTrashLeftItem; ErrorCode: api.ErrorCode; Extent: api.Extent; Extents: api.Extents;
   FenceDeviceList: api.FenceDeviceList; FenceDeviceListItem: api.FenceDeviceListItem; FenceTest: api.FenceTest; FirewallExplanation: api.FirewallExplanation; FirewallExplanationPath: api.FirewallExplanationPath; FirewallExplanationPathStep: api.FirewallExplanationPathStep; FirewallGroup: api.FirewallGroup; FirewallGroupDenyItem: api.FirewallGroupDenyItem; FirewallGroupRule: api.FirewallGroupRule; FirewallListAnswer: api.FirewallListAnswer; FirewallObjectListAnswer: api.FirewallObjectListAnswer; FirewallObjectListAnswerItem: api.FirewallObjectListAnswerItem; FirewallStatus: api.FirewallStatus; FirewallStatusNic: api.FirewallStatusNic; FirewallStatusNicGroup: api.FirewallStatusNicGroup; FirewallStatusRule: api.FirewallStatusRule;
   GuestAddresses: api.GuestAddresses; GuestAddressesItem: api.GuestAddressesItem; GuestEnd: api.GuestEnd; GuestFile: api.GuestFile; GuestFileSystem: api.GuestFileSystem; GuestInfo: api.GuestInfo; GuestInterface: api.GuestInterface;
-  HaEviction: api.HaEviction; HaEvictionItem: api.HaEvictionItem; HaFailover: api.HaFailover; HaFreeze: api.HaFreeze; HaHost: api.HaHost; HaPolicy: api.HaPolicy; HaStatus: api.HaStatus; HaVm: api.HaVm; HaVmRestarted: api.HaVmRestarted; Health: api.Health; Host: api.Host; HostCertificates: api.HostCertificates; HostCertificatesQemu: api.HostCertificatesQemu; HostCondition: api.HostCondition; HostCpudef: api.HostCpudef; HostDrainAnswer: api.HostDrainAnswer; HostDrainAnswerVm: api.HostDrainAnswerVm; HostFenceDevice: api.HostFenceDevice; HostFigures: api.HostFigures; HostList: api.HostList; HostListFields: api.HostListFields; HostListItem: api.HostListItem; HostResources: api.HostResources; HostSettingsList: api.HostSettingsList; HostSettingsListItem: api.HostSettingsListItem; HostSettingsListItemMaintenance: api.HostSettingsListItemMaintenance; HostSettingsObjectListAnswer: api.HostSettingsObjectListAnswer; HostSettingsObjectListAnswerItem: api.HostSettingsObjectListAnswerItem; HostState: api.HostState; Hostdef: api.Hostdef; HostdefSysinfo: api.HostdefSysinfo; Hostresource: api.Hostresource;
+  HaEviction: api.HaEviction; HaEvictionItem: api.HaEvictionItem; HaFailover: api.HaFailover; HaFreeze: api.HaFreeze; HaHost: api.HaHost; HaPolicy: api.HaPolicy; HaStatus: api.HaStatus; HaVm: api.HaVm; HaVmRestarted: api.HaVmRestarted; Health: api.Health; Host: api.Host; HostCertificates: api.HostCertificates; HostCertificatesQemu: api.HostCertificatesQemu; HostCondition: api.HostCondition; HostCpudef: api.HostCpudef; HostDirectory: api.HostDirectory; HostDirectoryList: api.HostDirectoryList; HostDrainAnswer: api.HostDrainAnswer; HostDrainAnswerVm: api.HostDrainAnswerVm; HostFenceDevice: api.HostFenceDevice; HostFigures: api.HostFigures; HostList: api.HostList; HostListFields: api.HostListFields; HostListItem: api.HostListItem; HostResources: api.HostResources; HostSettingsList: api.HostSettingsList; HostSettingsListItem: api.HostSettingsListItem; HostSettingsListItemMaintenance: api.HostSettingsListItemMaintenance; HostSettingsObjectListAnswer: api.HostSettingsObjectListAnswer; HostSettingsObjectListAnswerItem: api.HostSettingsObjectListAnswerItem; HostState: api.HostState; Hostdef: api.Hostdef; HostdefSysinfo: api.HostdefSysinfo; Hostresource: api.Hostresource;
   Image: api.Image; ImageDependents: api.ImageDependents; ImageDependentsItem: api.ImageDependentsItem; ImageList: api.ImageList; ImportVerdict: api.ImportVerdict; ImportedCd: api.ImportedCd; ImportedNic: api.ImportedNic; Invitation: api.Invitation; IscsiDiscovery: api.IscsiDiscovery; IscsiDiscoveryClosedItem: api.IscsiDiscoveryClosedItem; IscsiDiscoveryItem: api.IscsiDiscoveryItem; IscsiDiscoveryMissingItem: api.IscsiDiscoveryMissingItem; IssuedToken: api.IssuedToken;
   JoinAnswer: api.JoinAnswer; JoinAnswerQemu: api.JoinAnswerQemu;
   LatestBackup: api.LatestBackup; LatestBackups: api.LatestBackups; LaunchChoices: api.LaunchChoices; LaunchImage: api.LaunchImage; Lease: api.Lease; LeaseHost: api.LeaseHost; LeaseKeys: api.LeaseKeys; LeaseList: api.LeaseList; LeaseListTiming: api.LeaseListTiming; LibvirtDomains: api.LibvirtDomains; LibvirtDomainsItem: api.LibvirtDomainsItem; LogLevelOption: api.LogLevelOption; LoginAttempt: api.LoginAttempt; LoginLink: api.LoginLink;

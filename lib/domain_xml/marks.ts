@@ -8,9 +8,16 @@ import { readXml } from "./xml/read.ts";
 /**
  * `frozen`: the guest's file systems may be frozen. `backup`: a backup has begun. `forgotten` stays: it has
  * the ids of layers that were given up. So does `replicated`, with the bitmaps that track changes for a
- * replica.
+ * replica. `adopted`, `renaming` and `formerPaths` belong to adoption.
  */
-export type MarkKind = "frozen" | "backup" | "forgotten" | "replicated";
+export type MarkKind =
+  | "frozen"
+  | "backup"
+  | "forgotten"
+  | "replicated"
+  | "adopted"
+  | "renaming"
+  | "formerPaths";
 
 /** The text of a mark, or undefined if the definition has none. */
 export function readMark(xml: string | undefined, kind: MarkKind): string | undefined {
@@ -26,10 +33,10 @@ export function markChange(kind: MarkKind, text: string | undefined) {
   return { uri, key: uri, xml: text === undefined ? text : printXml(element("mark", {}, text)), live: false };
 }
 
-/** The definition with a mark. */
-export function withMark(xml: string, kind: MarkKind, text: string): string {
+/** The definition with a mark, or without it. */
+export function withMark(xml: string, kind: MarkKind, text: string | undefined): string {
   const document = XmlDocument.parse(xml, "domain");
   const xmlns = WORK_NAMESPACES[kind];
-  putMetadata(document.root, xmlns, element("mark", { xmlns }, text));
+  putMetadata(document.root, xmlns, text === undefined ? undefined : element("mark", { xmlns }, text));
   return document.print();
 }

@@ -27,6 +27,9 @@ export const WORK_NAMESPACES = {
   backup: "virtxd-backup",
   forgotten: "virtxd-forgotten",
   replicated: "virtxd-replicated",
+  adopted: "virtxd-adopted",
+  renaming: "virtxd-renaming",
+  formerPaths: "virtxd-former-paths",
 } as const;
 
 /** A block device to which a path in the definition led when the VM last started, or when it got it. */

@@ -10,6 +10,7 @@ import { openTofuCli } from "./opentofu/cli.ts";
 import { REPLICATION_CLI } from "./replication/cli.ts";
 import { SNAPSHOT_JOBS_CLI } from "./snapshot_jobs/cli.ts";
 import { TUNNELS_CLI } from "./tunnels/cli.ts";
+import { ADOPTION_CLI } from "./adoption/cli.ts";
 
 /** The features of the CLI, in the order of their lines in `vm get`. */
 export const CLI_FEATURES: readonly CliFeature[] = [
@@ -23,4 +24,5 @@ export const CLI_FEATURES: readonly CliFeature[] = [
   HISTORY_CLI,
   openTofuCli(() => CLI_FEATURES),
   REPLICATION_CLI,
+  ADOPTION_CLI,
 ];

@@ -9,6 +9,7 @@ import { notificationsFeature } from "./notifications/server.ts";
 import { replicationFeature } from "./replication/server.ts";
 import { snapshotJobsFeature } from "./snapshot_jobs/server.ts";
 import { tunnelsFeature } from "./tunnels/server.ts";
+import { adoptionFeature } from "./adoption/server.ts";
 
 /** The daemon's features, in the order in which they are opened and started. */
 export const SERVER_FEATURES: readonly ServerFeature[] = [
@@ -21,4 +22,5 @@ export const SERVER_FEATURES: readonly ServerFeature[] = [
   launchFeature,
   historyFeature,
   replicationFeature,
+  adoptionFeature,
 ];

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { basename } from "node:path";
+import { basename, dirname } from "node:path";
 import { readIfAny } from "../posix/read_if_any.ts";
 import { UserFiles } from "../posix/user_files.ts";
 
@@ -22,7 +22,7 @@ export class GuestProfile {
   /**
    * Drops write denials, which by itself grants nothing. Returns the dropped rules.
    * @param overlay a snapshot overlay of the disk
-   * @param written the files beside it that QEMU must write to
+   * @param written the files that QEMU must write to. Only the former path of an adopted one is not beside it
    */
   async liftWriteDenials(overlay: string, written: readonly string[]): Promise<readonly string[]> {
     const rules = await this.#read();
@@ -32,7 +32,10 @@ export class GuestProfile {
       file?.endsWith(`/${basename(overlay)}`)
     );
     const directory = resolved?.slice(0, -basename(overlay).length);
-    const denials = written.map((file) => `deny "${directory}${basename(file)}" w,`);
+    const denials = await Promise.all(written.map(async (file) => {
+      const isBeside = dirname(file) === dirname(overlay);
+      return `deny "${isBeside ? `${directory}${basename(file)}` : await Deno.realPath(file)}" w,`;
+    }));
     const lifted = rules.filter((rule) => denials.includes(rule.trim()));
     if (lifted.length > 0) this.#write(rules.filter((rule) => !lifted.includes(rule)));
     return lifted;

@@ -129,7 +129,7 @@ async function allowBackingWrites(domain: Domain, disk: string): Promise<AsyncDi
   const path = guestDisks(live).find(({ target }) => target === disk)?.path ?? "";
   const [top, ...lower] = layersOver(live, path);
   if (top === undefined) return undefined;
-  const lifted = await profile.liftWriteDenials(top, [...lower, path]);
+  const lifted = await profile.liftWriteDenials(top, [...lower, await domain.libvirtPath(path)]);
   return {
     async [Symbol.asyncDispose](): Promise<void> {
       await profile.restore(lifted);

@@ -54,11 +54,13 @@ export class Mirrors {
     { file, parent, isTop }: { readonly file: string; readonly parent: string; readonly isTop: boolean },
     children: readonly string[],
   ): Promise<void> {
-    const [name, base, top] = [cString(disk), cString(parent), cString(file)];
+    const [name, top] = [cString(disk), cString(file)];
     const flags = isTop ? COMMIT_ACTIVE : 0;
     await this.#scheduler.relabel("merge a disk of", uuid, async (domain) => {
+      const basePath = await domain.libvirtPath(parent);
+      const base = cString(basePath);
       // libvirt regenerates the profile when the commit completes.
-      await new GuestProfile(uuid).liftWriteDenials(file, [parent, ...children]);
+      await new GuestProfile(uuid).liftWriteDenials(file, [basePath, ...children]);
       await domain.call((libvirt, d) => libvirt.virDomainBlockCommit(d, name, base, top, 0n, flags));
     });
   }

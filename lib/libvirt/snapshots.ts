@@ -2,6 +2,7 @@
 import { type Domain, withDomain } from "./bindings/domain.ts";
 import { cString, takeString } from "./bindings/memory.ts";
 import type { Scheduler } from "./calls/scheduler.ts";
+import { fromLibvirt } from "../domain_xml/former_paths.ts";
 
 /** virDomainSnapshotCreateFlags */
 const NO_METADATA = 1 << 2, DISK_ONLY = 1 << 4, REUSE_EXT = 1 << 5, ATOMIC = 1 << 7;
@@ -42,15 +43,30 @@ export class GuestSnapshots {
     );
   }
 
+  /** virDomainSnapshotListNames: the snapshots that other tools have had libvirt take. */
+  libvirtNames(uuid: string): Promise<readonly string[]> {
+    return this.#scheduler.look("list the snapshots of", uuid, async (domain) => {
+      const names = new BigUint64Array(await domain.call((libvirt, d) => libvirt.virDomainSnapshotNum(d, 0)));
+      if (names.length === 0) return [];
+      const count = await domain.call((libvirt, d) =>
+        libvirt.virDomainSnapshotListNames(d, names, names.length, 0)
+      );
+      return [...names.subarray(0, count)].flatMap((address) => {
+        const name = Deno.UnsafePointer.create(address);
+        return name ? takeString(domain.libvirt, name) : [];
+      }).sort();
+    });
+  }
+
   /** virDomainSaveImageGetXMLDesc: the guest whose memory is in a file. */
   savedXml(file: string): Promise<string> {
     const path = cString(file);
     return this.#scheduler.ask("read a memory state", async (connection) => {
       const { libvirt } = connection;
-      return takeString(
+      return fromLibvirt(takeString(
         libvirt,
         await connection.pointer((c) => libvirt.virDomainSaveImageGetXMLDesc(c, path, 0)),
-      );
+      ));
     });
   }
 

@@ -94,6 +94,7 @@ export interface Defaults { readonly presets: readonly DefaultsPreset[]; readonl
 export interface DefaultsPreset { readonly name: string; readonly flags: Readonly<Record<string, readonly string[]>> }
 export interface DefinitionIssue { readonly field: string; readonly message: string }
 export interface DefinitionVerdict { readonly host: string; readonly name: string; readonly fits: boolean; readonly obstacles: readonly DefinitionIssue[]; readonly warnings: readonly DefinitionIssue[]; readonly steps?: readonly EditStep[] | undefined }
+export interface DirectoryAdoption { readonly directory: string; readonly name?: string | undefined }
 export type DiskBus = 0 | 1 | 2 | 3;
 export type DiskDevice = 0 | 1 | 2;
 export type DiskManagement = 0 | 1;
@@ -158,6 +159,8 @@ export interface HostCertificates { readonly certificate: string; readonly trust
 export interface HostCertificatesQemu { readonly certificate: string; readonly trusted: string }
 export interface HostCondition { readonly part: "serf" | "virtxd" | "libvirt" | "storage"; readonly reason: string; readonly since: number }
 export interface HostCpudef { readonly model: string; readonly nodes: number; readonly sockets: number; readonly cores: number; readonly threads: number }
+export interface HostDirectory { readonly directory: string; readonly pool: string; readonly vms: readonly string[] }
+export interface HostDirectoryList { readonly items: readonly HostDirectory[] }
 export interface HostDrainAnswer { readonly vms: readonly HostDrainAnswerVm[] }
 export interface HostDrainAnswerVm { readonly vm: string; readonly name: string; readonly state: "waiting" | "migrating" | "stopping" | "relocating" | "starting" | "returning" | "moved" | "restarted" | "stopped" | "off" | "stayed" | "gone" | "back" | "away"; readonly host: string; readonly reason: string; readonly interrupted: boolean }
 export interface HostFenceDevice { readonly host: string; readonly address: string; readonly user: string; readonly system: string; readonly fingerprint?: string | undefined; readonly authority?: string | undefined; readonly poweron: boolean }
@@ -390,7 +393,7 @@ export interface SnapshotJobOptionsSelectorCustom { readonly name: string; reado
 export interface SnapshotJobSelector { readonly name?: string | undefined; readonly host?: string | undefined; readonly runstate?: Runstate | undefined; readonly lastrunstate?: Runstate | undefined; readonly vlanid?: number | undefined; readonly custom?: SnapshotJobSelectorCustom | undefined }
 export interface SnapshotJobSelectorCustom { readonly name: string; readonly value: string }
 export interface SnapshotLabels { readonly name?: string | undefined; readonly description?: string | undefined }
-export interface SnapshotList { readonly items: readonly Snapshot[]; readonly unfinished: boolean; readonly held?: number | undefined; readonly written?: number | undefined }
+export interface SnapshotList { readonly items: readonly Snapshot[]; readonly unfinished: boolean; readonly libvirt?: readonly string[] | undefined; readonly held?: number | undefined; readonly written?: number | undefined }
 export interface SnapshotName { readonly name: string; readonly stop?: boolean | undefined; readonly start?: boolean | undefined; readonly memory?: boolean | undefined }
 export interface SnapshotOptions { readonly name: string; readonly description?: string | undefined; readonly memory?: boolean | undefined; readonly exclude?: readonly string[] | undefined }
 export interface Sparsified { readonly freed: number }
@@ -790,4 +793,9 @@ export interface Routes {
   "POST /replicas/{uuid}/test": { uuid: string; body?: ReplicaTestOptions; answer: unknown };
   "POST /replicas/{uuid}/failback": { uuid: string; answer: unknown };
   "DELETE /replicas/{uuid}": { uuid: string; query?: { force?: boolean }; answer: unknown };
+  "GET /hosts/{uuid}/directories": { uuid: string; answer: HostDirectoryList };
+  "POST /hosts/{uuid}/directories": { uuid: string; body: DirectoryAdoption; answer: HostDirectory };
+  "POST /hosts/{uuid}/directories?dry_run=true": { uuid: string; body: DirectoryAdoption; answer: HostDirectory };
+  "DELETE /hosts/{uuid}/directories": { uuid: string; query: { directory: string }; answer: HostDirectory };
+  "DELETE /hosts/{uuid}/directories?dry_run=true": { uuid: string; query: { directory: string }; answer: HostDirectory };
 }

@@ -11,6 +11,7 @@ import { NOTIFICATIONS_WEB } from "../features/notifications/web/index.ts";
 import { REPLICATION_WEB } from "../features/replication/web/index.ts";
 import { SNAPSHOT_JOBS_WEB } from "../features/snapshot_jobs/web/index.ts";
 import type { WebFeature } from "./parts/feature.ts";
+import { ADOPTION_WEB } from "../features/adoption/web/index.ts";
 
 /** The features of the web UI, in the order of the navigation. */
 const FEATURES: readonly WebFeature[] = [
@@ -21,6 +22,7 @@ const FEATURES: readonly WebFeature[] = [
   HA_WEB,
   NOTIFICATIONS_WEB,
   LAUNCH_WEB,
+  ADOPTION_WEB,
 ];
 
 connect();

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { dirname, resolve } from "node:path/posix";
+import { dirname, join, relative, resolve } from "node:path/posix";
 import { diskRef, inNetworkPool } from "../model/storage/disk_ref.ts";
 import { isIscsi } from "../model/storage/iscsi.ts";
 import { DEVICES_ROOT, IMAGES_ROOT, isBelow } from "../model/paths.ts";
@@ -262,6 +262,19 @@ export class HostPaths {
       const name = await nameWithin(this.tree.root, path, { files: this.tree.files, mounts });
       return name && `${IMAGES_ROOT}/${name}`;
     });
+  }
+
+  /** The pool that contains a directory of this host, or lies in it, by any mount. It follows no links. */
+  async poolOverlapping(directory: string): Promise<string | undefined> {
+    const mounts = this.#mounts();
+    const root = await this.tree.files.realPath(this.tree.root) ?? this.tree.root;
+    const placeOf = (path: string): string => {
+      const mount = mountOf(path, mounts);
+      return mount ? join(mount.device, mount.root, relative(mount.path, path), "/") : path;
+    };
+    const own = placeOf(directory);
+    return [root, ...mounts.map(({ path }) => path).filter((path) => isBelow(path, root))]
+      .find((pool) => own.startsWith(placeOf(pool)) || placeOf(pool).startsWith(own));
   }
 
   /** Where symbolic links lead from a path below /vms/ds. Undefined if to no file, or to one elsewhere. */

@@ -4,7 +4,7 @@ import { parseAllDisks, parseDomainXml } from "../domain_xml/parse.ts";
 import { readTree } from "../domain_xml/copies/snapshots.ts";
 import type { DiskUsage } from "../model/api.gen.ts";
 import { OFF } from "../model/cluster/desired_state.ts";
-import { supports } from "../model/storage/disk_ref.ts";
+import { hostFileProblem, isHostFile, supports } from "../model/storage/disk_ref.ts";
 import type { Mode } from "../model/dry_run.ts";
 import { DiskDevice, DiskProvisioning } from "../model/enums.ts";
 import { VirtxError } from "../model/error.ts";
@@ -86,10 +86,15 @@ export class DiskSpace implements DiskSpaceUseCases {
 
 /** The files of the thin disks that a VM writes to, with their layers. It warns about the other disks. */
 function thinFiles(xml: string, control: OperationControl | undefined): readonly string[] {
-  const { thin = [], other = [] } = Object.groupBy(parseAllDisks(xml).filter(isWritten), ({ path, prov }) => {
-    const isPlain = supports(path, "sparsify") && plainImageProblem(xml, path) === undefined;
-    return isPlain && prov !== DiskProvisioning.thick ? "thin" : "other";
-  });
+  const { thin = [], other = [], outside = [] } = Object.groupBy(
+    parseAllDisks(xml).filter(isWritten),
+    ({ path, prov }) => {
+      if (isHostFile(path)) return "outside";
+      const isPlain = supports(path, "sparsify") && plainImageProblem(xml, path) === undefined;
+      return isPlain && prov !== DiskProvisioning.thick ? "thin" : "other";
+    },
+  );
+  for (const { path } of outside) control?.warn(`skipped: disk "${path}" ${hostFileProblem(path)}`);
   if (other.length > 0) {
     control?.warn(`skipped, because they are not thin files: ${other.map(({ path }) => path).join(", ")}`);
   }

@@ -351,8 +351,8 @@ export const VM_DEFINITION_COMMANDS: readonly Command[] = [
     description:
       "VMs that virsh or virt-manager made are listed and can be used without an import. The import " +
       "records the VM, its host and its disks on the shared storage, so that other hosts know them and " +
-      "do not give its disks to another VM. The VM does not change in libvirt, and no disk is moved or " +
-      "copied. You are told what keeps the VM from migrating.\n\n" +
+      "do not give its disks to another VM. Disks in an adopted directory (storage adopt) get their paths " +
+      "in its pool. No disk is moved or copied. You are told what keeps the VM from migrating.\n\n" +
       "With --file, a new VM is defined from libvirt's XML, as virsh dumpxml prints it. The file may " +
       "not give the VM access to the host itself, and another VM may not have its UUID, MAC addresses " +
       "or disks.\n\n" +
@@ -364,6 +364,7 @@ export const VM_DEFINITION_COMMANDS: readonly Command[] = [
       optional: true,
     }],
     flags: [
+      { name: "all", summary: "Every VM with disks to adopt, or those of --host" },
       { ...FILE_FLAG, summary: "Define a VM from the XML in this file; -: standard input" },
       {
         name: "host",

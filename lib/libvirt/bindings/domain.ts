@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { withholdSecrets } from "../../domain_xml/secrets.ts";
 import { unstartableXml } from "../../domain_xml/checks/unstartable.ts";
-import { VirtxError } from "../../model/error.ts";
+import { ignoring, VirtxError } from "../../model/error.ts";
 import { type GuestSignal, KEY_CODES } from "../../model/keys.ts";
 import { formatUuid, isUuid } from "../../model/uuid.ts";
 import type { Connection } from "./connection.ts";
@@ -26,6 +26,8 @@ import { type DomainJob, readJob } from "./job.ts";
 import { borrowString, cString, optionalCString, OutPointer, readPointers, takeString } from "./memory.ts";
 import { PARAMETER_SIZE, TypedParameters } from "./typed_params.ts";
 import { encodeTypedParameters, type TypedParameter } from "./typed_params_encode.ts";
+import { formerPathsIn, formerPathsInUse, fromLibvirt, toLibvirt } from "../../domain_xml/former_paths.ts";
+import { domainIds } from "../../domain_xml/copies/fresh_ids.ts";
 
 const UUID_BYTES = 16;
 
@@ -206,6 +208,17 @@ export class Domain implements Disposable {
   /** virDomainGetXMLDesc: the running domain, or the definition if it does not run. */
   liveXml(): Promise<string> {
     return this.#xml(0);
+  }
+
+  /** The XML of a running or saved guest with libvirt's own paths, see former_paths.ts. Otherwise empty. */
+  async untranslatedGuestXml(): Promise<string> {
+    return await this.isActive() || (await this.kept()).managedSave ? await this.#untranslatedXml(0) : "";
+  }
+
+  /** The path by which libvirt knows a file of the guest. */
+  async libvirtPath(file: string): Promise<string> {
+    const xml = await this.#untranslatedXml(0);
+    return formerPathsInUse(xml, xml).find(([, present]) => present === file)?.[0] ?? file;
   }
 
   /** virDomainGetState */
@@ -519,6 +532,10 @@ export class Domain implements Disposable {
   }
 
   async #xml(flags: number): Promise<string> {
+    return fromLibvirt(await this.#untranslatedXml(flags));
+  }
+
+  async #untranslatedXml(flags: number): Promise<string> {
     const xml = await this.#connection.pointer(() => this.#libvirt.virDomainGetXMLDesc(this.#pointer, flags));
     return takeString(this.#libvirt, xml);
   }
@@ -619,8 +636,18 @@ async function isValid(connection: Connection, present: string): Promise<boolean
   }
 }
 
+async function translated(connection: Connection, xml: string): Promise<string> {
+  if (formerPathsIn(xml).length === 0) return xml;
+  const { uuid } = domainIds(xml);
+  const guestXml = uuid &&
+    await withDomain(connection, uuid, (domain) => domain.untranslatedGuestXml()).catch(
+      ignoring("not_found"),
+    );
+  return toLibvirt(xml, guestXml ?? "");
+}
+
 async function defineWith(connection: Connection, xml: string, flags: number): Promise<Domain> {
-  const definition = cString(xml);
+  const definition = cString(await translated(connection, xml));
   return new Domain(
     connection,
     await connection.pointer((c) => connection.libvirt.virDomainDefineXMLFlags(c, definition, flags)),

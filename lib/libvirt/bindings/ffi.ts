@@ -338,6 +338,12 @@ const SYMBOLS = {
   virDomainSetAutostart: { parameters: ["pointer", "i32"], result: "i32", nonblocking: true },
   // int virDomainHasManagedSaveImage(virDomainPtr dom, unsigned int flags);
   virDomainHasManagedSaveImage: { parameters: ["pointer", "u32"], result: "i32", nonblocking: true },
+  // int virDomainSnapshotListNames(virDomainPtr domain, char **names, int nameslen, unsigned int flags);
+  virDomainSnapshotListNames: {
+    parameters: ["pointer", "buffer", "i32", "u32"],
+    result: "i32",
+    nonblocking: true,
+  },
   // int virDomainSnapshotNum(virDomainPtr domain, unsigned int flags);
   virDomainSnapshotNum: { parameters: ["pointer", "u32"], result: "i32", nonblocking: true },
   // int virDomainListAllCheckpoints(virDomainPtr domain, virDomainCheckpointPtr **checkpoints, unsigned int

@@ -141,5 +141,8 @@ export function isHostFile(path: string = ""): boolean {
 
 /** Why such a file cannot be copied or resized, and the way out. Undefined for other disks. */
 export function hostFileProblem(path: string): string | undefined {
-  return isHostFile(path) ? `is in no pool; move it first: virtx vm move-disk VM ${path} /vms` : undefined;
+  if (!isHostFile(path)) return undefined;
+  const directory = path.slice(0, Math.max(0, path.lastIndexOf("/"))) || "DIRECTORY";
+  return `is in no pool; adopt it in place (virtx storage adopt ${directory}, then virtx vm import VM), or ` +
+    `move it first: virtx vm move-disk VM ${path} /vms`;
 }

@@ -16,6 +16,7 @@ import { flags } from "../parts/flags.ts";
 import { showForm } from "../parts/form_dialog.tsx";
 import { List } from "../parts/list.tsx";
 import { capitalised } from "../parts/states.tsx";
+import { libvirtSnapshotAdvice } from "../../model/storage/libvirt_snapshots.ts";
 
 /** A snapshot in the tree. Without one, it is the VM's present state. */
 interface Branch {
@@ -63,6 +64,7 @@ export function Snapshots({ vm }: { readonly vm: VmRow }): JSX.Element {
           ]
           : []}
     >
+      {value?.libvirt && <Note tone="warn">{libvirtSnapshotAdvice(vm.uuid, value.libvirt)}.</Note>}
       {value?.unfinished && <Note tone="warn">Files of deleted snapshots are still to be merged.</Note>}
     </List>
   );

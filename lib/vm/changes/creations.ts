@@ -334,6 +334,7 @@ export class Creations {
       requireNone(obstacles, named);
       if (checked === undefined) {
         await this.#adopt(uuid, xml, verb);
+        await imports.adoptDisks(uuid);
       } else {
         using claim = claims.take(uuid, checked.def);
         requireNone(claim.issues.map((issue) => ({ ...issue, code: "disk_in_use" })), named);

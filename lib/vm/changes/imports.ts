@@ -33,11 +33,14 @@ import { baseOfClone } from "../ownership/linked_clones.ts";
 import { disksOf } from "../ownership/registered_disks.ts";
 import type { SharedDefinitions } from "./shared_definitions.ts";
 import { hasLocalVariables } from "./variables.ts";
+import type { VmHooks } from "../interfaces/hooks.ts";
 import type { RemoteVms } from "../ownership/remote_vms.ts";
+import { libvirtSnapshotAdvice } from "../../model/storage/libvirt_snapshots.ts";
 
 /** Dependencies of {@link Imports}. */
 export interface ImportsOptions {
-  readonly hypervisor: Pick<Hypervisor, "definitionWithSecrets" | "domains">;
+  readonly hypervisor: Pick<Hypervisor, "definitionWithSecrets" | "domains" | "snapshots">;
+  readonly hooks: Pick<VmHooks, "adoption">;
   readonly monitor: Pick<HostMonitor, "uuid" | "domains">;
   readonly inventory: Pick<Inventory, "vm" | "host">;
   readonly registry: Pick<Registry, "everywhere">;
@@ -59,12 +62,12 @@ export interface ImportPlan extends Omit<ImportVerdict, "obstacles"> {
 }
 
 /**
- * Plans how a VM of another tool becomes one of the cluster, without changing anything.
+ * Plans how a VM of another tool becomes one of the cluster.
  *
  * For a domain that this host's libvirt has, the import only records on the shared storage that it exists:
  * its definition, its host and its disks, so that other hosts know them and do not give them to other VMs.
- * libvirt's definition stays as it is, and no disk is moved. A definition from a file is defined anew, after
- * the checks for untrusted definitions.
+ * libvirt's definition only changes for disks in adopted directories, and no disk is moved. A definition
+ * from a file is defined anew, after the checks for untrusted definitions.
  */
 export class Imports {
   readonly #o: ImportsOptions;
@@ -82,6 +85,11 @@ export class Imports {
       if (error instanceof UnreadableXml) throw unusable(error.message, error);
       throw error;
     }
+  }
+
+  /** The last step of a domain's import. Needs the VM's lock. */
+  async adoptDisks(uuid: string): Promise<void> {
+    await (await this.#o.hooks.adoption?.())?.adopt(uuid);
   }
 
   /** Plans the import of a domain that this host's libvirt has. */
@@ -112,15 +120,33 @@ export class Imports {
     const isRecorded = recorded.some((one) => one.host === monitor.uuid && one.xml === xml);
     const here = this.#hostName(monitor.uuid);
     const name = libvirtName(xml) ?? uuid;
+    const disks = await (await this.#o.hooks.adoption?.())?.preview(uuid);
+    const adopted = [...disks?.adopted.keys() ?? []];
+    const snapshots = await hypervisor.snapshots.libvirtNames(uuid);
+    const warnings = [
+      // It has the disks already, so a refusal would protect nothing.
+      ...Array.from(base, ([path, clone]) => `do not start it: ${baseOfClone(path, clone)}`),
+      ...Array.from(disks?.skipped ?? [], ([path, why]) => `${path} is not adopted: ${why}`),
+      ...adopted.length > 0
+        ? [
+          "after a snapshot, a disk's file lacks the newer data; replace scripts that copy it with virtx vm backup",
+        ]
+        : [],
+      ...snapshots.length > 0 ? [libvirtSnapshotAdvice(uuid, snapshots)] : [],
+    ];
     return {
       ...this.#about(uuid, def.name),
       secretXml,
       xml,
       fits: obstacles.length === 0,
       keeps: [
-        `its definition in libvirt, all of it${name === uuid ? "" : `, and its name there, ${name}`}`,
-        ...diskLines(def),
-        ...this.#o.shared.reachesOut(xml).filter((line) => !paths.some((path) => line.includes(path)))
+        `its definition in libvirt, all ${adopted.length > 0 ? "but the paths below" : "of it"}${
+          name === uuid ? "" : `, and its name there, ${name}`
+        }`,
+        ...diskLines(def, [...adopted, ...disks?.skipped.keys() ?? []]),
+        ...this.#o.shared.reachesOut(xml).filter((line) =>
+          ![...paths, ...adopted].some((path) => line.includes(path))
+        )
           .map((line) => `what ties it to host "${here}": ${line}`),
         ...hasLocalVariables(xml)
           ? ["its UEFI variables where they are, on this host; a cold migration takes them to shared storage"]
@@ -128,17 +154,14 @@ export class Imports {
         ...xml === secretXml ? [] : ["its passwords, on this host alone: none is recorded on shared storage"],
       ],
       changes: [
-        isRecorded
+        ...disks?.adopted.values() ?? [],
+        isRecorded && adopted.length === 0
           ? `nothing of what is recorded of it: host "${here}" has its definition on shared storage already`
           : `its definition is recorded on shared storage as one of host "${here}"`,
         ...ownedLines(def, paths),
       ],
       obstacles,
-      // It has the disks already, so a refusal would protect nothing.
-      warnings: Array.from(base, ([path, clone]) => ({
-        field: "disks",
-        message: `do not start it: ${baseOfClone(path, clone)}`,
-      })),
+      warnings: warnings.map((message) => ({ field: "disks", message })),
     };
   }
 
@@ -297,15 +320,19 @@ function readable(secretXml: string, uuid: string): { readonly def: Vmdef; reado
   throw new VirtxError("conflict", `Cannot import VM ${uuid}: it cannot be read`);
 }
 
-function diskLines(def: Vmdef): readonly string[] {
-  return allDisks(def).filter(({ path }) => path !== "").map((disk) => `disk ${disk.path}${placeOf(disk)}`);
+function diskLines(def: Vmdef, except: readonly string[] = []): readonly string[] {
+  return allDisks(def).filter(({ path }) => path !== "" && !except.includes(path)).map((disk) =>
+    `disk ${disk.path}${placeOf(disk)}`
+  );
 }
 
 function placeOf(disk: Disk): string {
   if (!isKeptDisk(disk)) return "";
   return isHostFile(disk.path)
     ? ", where it is: it is not below /vms/ds, so the VM cannot leave this host" +
-      (isWritten(disk) ? `; virtx vm move-disk VM ${disk.path} /vms moves it to a pool` : "")
+      (isWritten(disk)
+        ? `; virtx vm move-disk VM ${disk.path} /vms moves it to a pool, and virtx storage adopt makes its directory one`
+        : "")
     : ", which virtxd keeps and does not change";
 }
 

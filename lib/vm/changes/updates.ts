@@ -314,14 +314,20 @@ export class Updates {
         "libvirt has snapshots or checkpoints of it, which a copy would lack; delete them first (virsh)";
       throw new VirtxError("conflict", `Cannot ${verb}: ${why}`);
     }
+    // QEMU does not resize a disk that it is copying.
+    const unlessBusy = (edit: VmEdit): VmEdit => {
+      const grows = allDisks(edit.def).some(({ size }, at) => size !== allDisks(def)[at]?.size);
+      if (grows) this.#o.requireNoBackup(domain.uuid, verb);
+      return edit;
+    };
     if (mode === undefined || OFF.includes(domain.runstate)) {
-      return await OfflineEdit.begin(this.#o, domain, def, isDryRun);
+      return unlessBusy(await OfflineEdit.begin(this.#o, domain, def, isDryRun));
     }
     if (!await hypervisor.isPersistent(domain.uuid)) {
       throw new VirtxError("conflict", `Cannot ${verb}: it is a transient domain`);
     }
     if (hasCopies) return await LiveMove.begin(this.#o, domain, { old, def, mode });
-    return await GuestEdit.begin(this.#o, domain, def, mode);
+    return unlessBusy(await GuestEdit.begin(this.#o, domain, def, mode));
   }
 
   async #carryOut(edit: VmEdit, control: OperationControl | undefined, change: DefinitionChange) {

@@ -66,6 +66,17 @@ export interface AssociationProvider {
   restore?(vm: VmSubject, had: Association, mode: Mode): Promise<string | undefined>;
 }
 
+/** What the import of a domain does with its disks in adopted directories. Both need the VM's lock. */
+export interface DiskAdoption {
+  preview(vm: string): Promise<{
+    /** What happens to each disk that is adopted, by its present path. */
+    readonly adopted: ReadonlyMap<string, string>;
+    /** Why each of the others is not. */
+    readonly skipped: ReadonlyMap<string, string>;
+  }>;
+  adopt(vm: string): Promise<void>;
+}
+
 /** Where features take part in a VM's life cycle. They fill it in before recovery begins. */
 export class VmHooks {
   /** Run before each start of a guest. */
@@ -77,4 +88,5 @@ export class VmHooks {
   readonly diskCleanups: DiskCleanup[] = [];
   readonly associations: AssociationProvider[] = [];
   networks: ManagedNetworks | undefined;
+  adoption: (() => Promise<DiskAdoption>) | undefined;
 }

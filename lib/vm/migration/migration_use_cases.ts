@@ -32,6 +32,7 @@ import { beginCopies } from "./disk_copies.ts";
 import type { Migrations } from "./migrations.ts";
 import type { MigrationPlanner } from "./migration_planner.ts";
 import { lastMigration, remainder } from "./migration_progress.ts";
+import { formerPathsIn, fromLibvirt } from "../../domain_xml/former_paths.ts";
 
 /** Dependencies of {@link MigrationUseCases}. */
 export interface MigrationUseCasesOptions {
@@ -99,6 +100,8 @@ export class MigrationUseCases {
         throw new VirtxError("conflict", `Cannot ${verb}: it is being powered off`);
       }
       if (options.migration_type === MigrationType.cold) await variables.share(uuid);
+      // Without a rewrite, libvirt would send the former paths of adopted disks.
+      const translation = formerPathsIn(domain.xml).length > 0 ? fromLibvirt : undefined;
       this.#beginning.add(uuid);
       try {
         await migrations.begin({
@@ -113,7 +116,7 @@ export class MigrationUseCases {
         }, {
           autostart,
           dataAddress,
-          rewrite: initiator === undefined ? undefined : this.#o.iscsiLogins.forHost(initiator),
+          rewrite: initiator === undefined ? translation : this.#o.iscsiLogins.forHost(initiator),
         });
       } finally {
         this.#beginning.delete(uuid);

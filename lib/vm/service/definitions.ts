@@ -48,6 +48,7 @@ export function createDefinitionParts(
     remoteVms,
   });
   const imports = new Imports({
+    hooks,
     hypervisor,
     monitor,
     inventory,

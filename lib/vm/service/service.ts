@@ -41,6 +41,7 @@ import type { VmServiceOptions } from "./options.ts";
 import { createOwnershipParts } from "./ownership.ts";
 import type { RemoteVms } from "../ownership/remote_vms.ts";
 import type { VmAssociations } from "../associations/associations.ts";
+import type { Changes } from "../changes/changes.ts";
 
 /** What features build their own operations on VMs from. */
 interface VmPrimitives {
@@ -50,6 +51,7 @@ interface VmPrimitives {
   readonly locks: KeyedMutex;
   readonly associations: VmAssociations;
   readonly runs: BackupRuns;
+  readonly changes: Pick<Changes, "apply">;
   readonly holders: VmHolders;
   readonly owners: DiskOwners;
   readonly shared: SharedDefinitions;
@@ -176,6 +178,7 @@ export function createVmService(options: VmServiceOptions): VmService {
     disks,
     diskRecovery,
     primitives: {
+      changes: journaling.changes,
       vms,
       work,
       locks,

@@ -8,7 +8,7 @@ import type { SnapshotList } from "../../model/api.gen.ts";
 import { OFF } from "../../model/cluster/desired_state.ts";
 import { AHEAD, DRY_RUN, type EditGuard, type Mode } from "../../model/dry_run.ts";
 import { Runstate } from "../../model/enums.ts";
-import { errorMessage, VirtxError } from "../../model/error.ts";
+import { errorMessage, ignoring, VirtxError } from "../../model/error.ts";
 import { labelsOf, layerId, type SnapshotOptions } from "../../model/storage/snapshot.ts";
 import * as trees from "../../model/storage/snapshot_tree.ts";
 import { onStorage } from "../../posix/storage_error.ts";
@@ -82,7 +82,16 @@ export class Snapshots implements SnapshotUseCases {
         Promise.all(items),
         layerSpace(tree, imageDisks(xml), (file) => layers.physicalMiB(file)),
       ]);
-      return { items: listed, unfinished: trees.nextStep(tree) !== undefined, ...space };
+      // The list itself needs no libvirt.
+      const libvirt = await this.#o.hypervisor.snapshots.libvirtNames(uuid).catch(
+        ignoring("unavailable", "timeout"),
+      );
+      return {
+        items: listed,
+        unfinished: trees.nextStep(tree) !== undefined,
+        ...space,
+        ...libvirt?.[0] && { libvirt },
+      };
     });
   }
 

@@ -58,6 +58,7 @@ const SnapshotListSchema = z.object({
     }).openapi("Snapshot"),
   ),
   unfinished: flag("Whether files of deleted snapshots are still to be merged or removed"),
+  libvirt: z.array(text("The name of a snapshot of libvirt's own, which only virsh manages")).optional(),
   held: int64("MiB in the files of all snapshots, with what deleted ones have left to them").optional(),
   written: int64("MiB in the files that the guest writes to, which the next snapshot would hold").optional(),
 }).openapi("SnapshotList");

@@ -188,7 +188,7 @@ export function addVmOperations(
       "on the shared storage. Or defines a new domain from the definition in the request, which may use" +
       " nothing of the host that guests are not allowed to use, and no UUID, name, MAC address or disk " +
       "of another VM. No disk is moved or created. With dry_run the answer lists what would be kept, " +
-      "changed and refused.",
+      "changed and refused. A domain's disks in an adopted directory get their paths in its pool.",
     query: DefinitionQuerySchema,
     body: {
       schema: VmImportOptionsSchema,

@@ -7,15 +7,17 @@ import { isForPeople } from "../../output/format.ts";
 import { amount, instant, instantOrNull } from "../../output/human.ts";
 import { sanitize } from "../../output/sanitize.ts";
 import { CONSISTENCY_WORDS } from "../../views/consistency.ts";
+import { libvirtSnapshotAdvice } from "../../../model/storage/libvirt_snapshots.ts";
 
 /** `snapshot list`. */
 export async function run(context: Context, input: Input): Promise<ExitCode> {
   const cluster = await context.cluster();
   const vm = await findVm(cluster, input.required("vm"));
-  const { items, unfinished } = await cluster.call("GET /vms/{uuid}/snapshots", { uuid: vm.uuid });
+  const { items, unfinished, libvirt } = await cluster.call("GET /vms/{uuid}/snapshots", { uuid: vm.uuid });
   const tells = isForPeople(context.options.format) && !context.options.quiet;
-  if (items.length === 0 && tells) context.err.line(`${sanitize(vm.name)} has no snapshots.`);
-  else {
+  if (items.length === 0 && tells) {
+    context.err.line(`${sanitize(vm.name)} has no snapshots${libvirt ? " taken with virtxd" : ""}.`);
+  } else {
     await context.printer.list({
       name: ({ name }) => name,
       columns: [
@@ -30,6 +32,7 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
       record: (snapshot) => ({ ...snapshot, taken: instantOrNull(snapshot.taken) }),
     }, items);
   }
+  if (libvirt && tells) context.err.line(sanitize(`${libvirtSnapshotAdvice(vm.uuid, libvirt)}.`));
   if (unfinished && tells) context.err.line("Files of deleted snapshots are still to be merged.");
   return ExitCode.ok;
 }

@@ -14,17 +14,56 @@ import type { Input } from "../../core/input.ts";
 import { isForPeople } from "../../output/format.ts";
 import { sanitize } from "../../output/sanitize.ts";
 import { IMPORT_VIEW, importLines } from "../../views/import_list.ts";
+import { HostState } from "../../../model/enums.ts";
 
 /** `vm import`. */
 export async function run(context: Context, input: Input): Promise<ExitCode> {
+  const cluster = await context.cluster();
+  if (!input.flag("all")) return await importOne(context, input, await bodyOf(cluster, input));
+  const domains = await adoptableDomains(cluster, input);
+  if (domains.length === 0 && !context.options.quiet) {
+    context.err.line("No VM has disks to adopt; virtx storage adopt makes their directory a pool.");
+  }
+  let code: ExitCode = ExitCode.ok;
+  for (const body of domains) {
+    if (await importOne(context, input, body) !== ExitCode.ok) code = ExitCode.refused;
+  }
+  return code;
+}
+
+/** The domains that have disks in adopted directories, but not by their paths in the pools. */
+async function adoptableDomains(
+  cluster: Cluster,
+  input: Input,
+): Promise<readonly BodyOf<"POST /vms/import">[]> {
+  if (input.argument("domain") !== undefined || input.string("file") !== undefined || input.flag("new-ids")) {
+    throw new VirtxError("invalid", "--all cannot be combined with a domain, --file or --new-ids");
+  }
+  const named = input.string("host");
+  const hosts = named === undefined
+    ? (await cluster.hosts()).filter(({ cstate }) => cstate === HostState.active)
+    : [await cluster.findHost(named)];
+  const domains: BodyOf<"POST /vms/import">[] = [];
+  for (const { uuid: host } of hosts) {
+    const { items } = await cluster.call("GET /hosts/{uuid}/directories", { uuid: host });
+    for (const vm of new Set(items.flatMap(({ pool, vms }) => pool ? vms : []))) domains.push({ host, vm });
+  }
+  return domains;
+}
+
+async function importOne(
+  context: Context,
+  input: Input,
+  body: BodyOf<"POST /vms/import">,
+): Promise<ExitCode> {
   const { err, options, printer } = context;
   const yes = input.flag("yes");
   const cluster = await context.cluster();
-  const body = await bodyOf(cluster, input);
   const query = definitionQuery(input);
   const verdict = await cluster.call("POST /vms/import?dry_run=true", { query, body });
   const isDry = input.flag("dry-run");
   const findings = importLines(verdict);
+  if (input.flag("all") && !options.quiet) context.out.line(`${sanitize(verdict.vmname)}:`);
   if (isDry || (!verdict.fits && !options.quiet)) await printer.list(IMPORT_VIEW, findings);
   else if (!options.quiet) context.out.write(await printer.table(IMPORT_VIEW, findings));
   const { name: host, vmname, fits } = verdict;
