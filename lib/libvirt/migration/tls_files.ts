@@ -8,13 +8,14 @@ const UPDATE_MS = 10_000;
 /** Longer than any answer. */
 const ANSWER_MAX_BYTES = 64 * 1024;
 
-/** The daemons that can accept TLS connections, with their sockets for administration. */
-const DAEMONS = [["libvirtd", "libvirt-admin-sock"], ["virtproxyd", "virtproxyd-admin-sock"]] as const;
+/** libvirtd's socket for administration. With the modular daemons, virtproxyd has it. */
+const ADMIN_SOCKET = "libvirt-admin-sock";
 
 /** From libvirt's admin_protocol.x. */
 const ADMIN_PROGRAM = 0x0690_0690, ADMIN_VERSION = 1;
 const Procedure = {
   connectOpen: 1,
+  connectListServers: 4,
   serverListClients: 8,
   clientGetInfo: 10,
   clientClose: 11,
@@ -38,7 +39,7 @@ type Removed = ReadonlyMap<string, number>;
  * continue, except those of hosts that were removed. If the new certificates are invalid, libvirt keeps those
  * that it has.
  *
- * The two calls are made here, because libvirt-admin.so crashes in a process that uses libvirt.so as well:
+ * The calls are made here, because libvirt-admin.so crashes in a process that uses libvirt.so as well:
  * both have the same types of GObject.
  *
  * @param directory where libvirt's sockets are
@@ -52,21 +53,37 @@ export async function updateTlsFiles(
   timeoutMs = UPDATE_MS,
   removed: Removed = new Map(),
 ): Promise<void> {
-  let failure = new VirtxError("unavailable", `No daemon of libvirt has a socket for administration`);
-  for (const [daemon, socket] of DAEMONS) {
-    try {
-      return await update(daemon, `${directory}/${socket}`, timeoutMs, removed);
-    } catch (error) {
-      if (error instanceof Deno.errors.NotFound) continue; // it is not in use
-      if (isDefect(error)) throw error;
-      const kind = error instanceof VirtxError ? error.kind : "unavailable";
-      failure = new VirtxError(
-        kind,
-        `${daemon} does not use the certificates: ${adviceOn(errorMessage(error), daemon)}`,
+  let daemon = "libvirt";
+  let isLate = false;
+  using held = new DisposableStack();
+  try {
+    const connection = held.use(
+      await Deno.connect({ transport: "unix", path: `${directory}/${ADMIN_SOCKET}` }),
+    );
+    const timer = setTimeout(() => {
+      isLate = true;
+      connection.close();
+    }, timeoutMs);
+    held.defer(() => clearTimeout(timer));
+    const flags = new Uint8Array(4);
+    await call(connection, Procedure.connectOpen, flags);
+    daemon = await serverName(connection);
+    await call(connection, Procedure.serverUpdateTlsFiles, concatBytes([xdrString(daemon), flags]));
+    if (removed.size > 0) await disconnect(connection, daemon, removed);
+  } catch (error) {
+    if (error instanceof Deno.errors.NotFound) {
+      throw new VirtxError(
+        "unavailable",
+        "No daemon of libvirt has a socket for administration: enable libvirtd-admin.socket " +
+          "(or virtproxyd-admin.socket)",
       );
     }
+    const what = `${daemon} does not use the certificates`;
+    if (isLate) throw new VirtxError("timeout", `${what}: it has not answered within ${timeoutMs / 1000} s`);
+    if (isDefect(error)) throw error;
+    const kind = error instanceof VirtxError ? error.kind : "unavailable";
+    throw new VirtxError(kind, `${what}: ${adviceOn(errorMessage(error), daemon)}`);
   }
-  throw failure;
 }
 
 function adviceOn(reason: string, daemon: string): string {
@@ -75,24 +92,11 @@ function adviceOn(reason: string, daemon: string): string {
     `${daemon}-tls.socket and systemctl start ${daemon}`;
 }
 
-async function update(daemon: string, path: string, timeoutMs: number, removed: Removed): Promise<void> {
-  using connection = await Deno.connect({ transport: "unix", path });
-  let late = false;
-  const timer = setTimeout(() => {
-    late = true;
-    connection.close();
-  }, timeoutMs);
-  try {
-    const flags = new Uint8Array(4);
-    await call(connection, Procedure.connectOpen, flags);
-    await call(connection, Procedure.serverUpdateTlsFiles, concatBytes([xdrString(daemon), flags]));
-    if (removed.size > 0) await disconnect(connection, daemon, removed);
-  } catch (error) {
-    if (late) throw new VirtxError("timeout", `it has not answered within ${timeoutMs / 1000} s`);
-    throw error;
-  } finally {
-    clearTimeout(timer);
-  }
+/** virAdmConnectListServers: a daemon has the server "admin", and one with its own name. */
+async function serverName(connection: Deno.UnixConn): Promise<string> {
+  const resultsAndNoFlags = new Uint8Array([0, 0, 0, 1, 0, 0, 0, 0]);
+  const servers = await call(connection, Procedure.connectListServers, resultsAndNoFlags);
+  return new TextDecoder().decode(servers).includes("virtproxyd") ? "virtproxyd" : "libvirtd";
 }
 
 /**

@@ -40,6 +40,10 @@ function answer(status: number, body: Uint8Array = new Uint8Array()): Uint8Array
     .opaque(body).bytes;
 }
 
+function servers(name: string): Uint8Array {
+  return answer(0, new XdrWriter().int(2).string("admin").string(name).int(2).bytes);
+}
+
 const refusal = answer(
   1,
   new XdrWriter().int(1).int(7).optionalString("internal error: no tls service found").int(2).bytes,
@@ -47,10 +51,11 @@ const refusal = answer(
 
 Deno.test("libvirt is asked to read its certificates again, by the daemon that is in use", async () => {
   await using directory = await TempDir.create();
-  using libvirt = daemon(directory.at("virtproxyd-admin-sock"), [answer(0), answer(0)]);
+  using libvirt = daemon(directory.at("libvirt-admin-sock"), [answer(0), servers("virtproxyd"), answer(0)]);
   await updateTlsFiles(directory.path);
   assert.deepEqual(libvirt.asked, [
     "00000020" + "06900690" + "00000001" + "00000001" + "00000000".repeat(3) + "00000000",
+    "00000024" + "06900690" + "00000001" + "00000004" + "00000000".repeat(3) + "00000001" + "00000000",
     "00000030" + "06900690" + "00000001" + "00000012" + "00000000".repeat(3) +
     "0000000a" + "7669727470726f787964" + "0000" + "00000000",
   ]);
@@ -61,7 +66,7 @@ Deno.test("why libvirt does not use new certificates is told, with what helps", 
   await assert.rejects(updateTlsFiles(directory.path), { kind: "unavailable", message: /No daemon/ });
   const path = directory.at("libvirt-admin-sock");
   {
-    using _refuses = daemon(path, [answer(0), refusal]);
+    using _refuses = daemon(path, [answer(0), servers("libvirtd"), refusal]);
     await assert.rejects(updateTlsFiles(directory.path), {
       kind: "refused",
       message: /^libvirtd does not use .* does not accept TLS .*libvirtd-tls\.socket/,
@@ -97,14 +102,14 @@ Deno.test("hosts that were removed lose the connections that they have, others k
   const info = (host = "") => answer(0, new TextEncoder().encode(`O=virtx-1,CN=${host}`.padEnd(60)));
   await using directory = await TempDir.create();
   using libvirt = daemon(directory.at("libvirt-admin-sock"), [
-    ...[answer(0), answer(0), answer(0, list)], // open, update, list
+    ...[answer(0), servers("libvirtd"), answer(0), answer(0, list)], // open, name, update, list
     ...[info(gone), answer(0)], // it is closed
     info(back), // it has joined again
     info(other),
     ...[refusal, answer(0)], // it has not said yet what it wants
   ]);
   await updateTlsFiles(directory.path, 60_000, new Map([[gone ?? "", removedAt], [back ?? "", removedAt]]));
-  const asked = libvirt.asked.slice(3).map((call) => [parseInt(call.slice(24, 32), 16), call.slice(56, -8)]);
+  const asked = libvirt.asked.slice(4).map((call) => [parseInt(call.slice(24, 32), 16), call.slice(56, -8)]);
   const [getInfo, close] = [10, 11];
   assert.deepEqual(asked, [
     [getInfo, before?.toHex()],
