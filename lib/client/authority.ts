@@ -1,14 +1,15 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { X509Certificate } from "node:crypto";
-import { errorMessage, VirtxError } from "../model/error.ts";
+import { httpsRequest, sendRequest } from "../http/node_messages.ts";
+import { VirtxError } from "../model/error.ts";
 import { pemBlocks } from "../pki/pem.ts";
+import { callOutside } from "../posix/outside_call.ts";
 import { NO_TLS, reasonOf } from "../posix/reason.ts";
 import { formatAddress, type SocketAddress } from "../std/address.ts";
-import { nodeHttps } from "../std/node_network.ts";
 import { AUTHORITY_PATH } from "../wire/joining.ts";
 
 /** Longer than a busy host takes. */
-const TIMEOUT_MS = 90_000;
+const SILENCE_MS = 90_000;
 /** More than all certificates have. */
 const MAX_BYTES = 256 * 1024;
 
@@ -53,43 +54,29 @@ function isAuthority(pem: string): boolean {
   }
 }
 
-function readUnverified(
-  { hostname, port }: SocketAddress,
+async function readUnverified(
+  at: SocketAddress,
   signal: AbortSignal | undefined,
-): Promise<{ readonly text: string; readonly date: string | undefined }> {
-  const { promise, resolve, reject } = Promise.withResolvers<{ text: string; date: string | undefined }>();
-  const what = `Cannot reach virtxd at ${formatAddress({ hostname, port })}`;
-  const fail = (reason: string) => reject(new VirtxError("unreachable", `${what}: ${reason}`));
+): Promise<{ readonly text: string; readonly date: string | null }> {
+  const address = formatAddress(at);
+  const failure = (reason: string): VirtxError =>
+    new VirtxError("unreachable", `Cannot reach virtxd at ${address}: ${reason}`);
   const options = {
-    host: hostname,
-    port,
-    path: AUTHORITY_PATH,
     agent: false,
     rejectUnauthorized: false,
     ca: [], // without it the runtime refuses every certificate if it has no authorities of its own
-    ...(signal && { signal }),
   };
-  const request = nodeHttps().get(options, (response) => {
-    let text = "";
-    response.setEncoding("utf8");
-    response.on("data", (part: string) => {
-      text += part;
-      if (text.length > MAX_BYTES) request.destroy();
-    });
-    response.on("end", () => {
-      if (response.statusCode === 200) resolve({ text, date: response.headers.date });
-      else fail("it has no certificate to show");
-    });
-    response.on("error", (error) => fail(errorMessage(error)));
-  });
-  request.on("error", (error) => {
+  const { status, headers, bytes } = await callOutside({
+    send: (signal) =>
+      sendRequest(httpsRequest(`https://${address}${AUTHORITY_PATH}`, options), undefined, signal),
+    isIdempotent: true,
+    silenceMs: SILENCE_MS,
+    maxBytes: MAX_BYTES,
+    signal,
+  }).catch((error) => {
     const reason = reasonOf(error);
-    fail(reason === NO_TLS ? "it is not secured; run virtxd init there" : reason);
+    throw failure(reason === NO_TLS ? "it is not secured; run virtxd init there" : reason);
   });
-  request.on("close", () => fail("the connection was closed")); // does nothing after an answer
-  request.setTimeout(TIMEOUT_MS, () => {
-    fail(`no answer within ${TIMEOUT_MS / 1_000} s`);
-    request.destroy();
-  });
-  return promise;
+  if (status !== 200 || bytes === undefined) throw failure("it has no certificate to show");
+  return { text: new TextDecoder().decode(bytes), date: headers.get("date") };
 }

@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 /** Reads a catalogue of images in simplestreams form, as Ubuntu and Incus publish them. It is not trusted. */
-import { readBytes } from "../http/read_bytes.ts";
 import { catalogueProblem } from "../model/definition/defaults.ts";
 import { VirtxError } from "../model/error.ts";
 import { parseChecksum } from "../model/storage/image.ts";
+import { callOutside } from "../posix/outside_call.ts";
 import { outsideClient } from "../posix/outside_client.ts";
 import { reasonOf } from "../posix/reason.ts";
 import { byName } from "../std/by_name.ts";
@@ -23,7 +23,9 @@ export interface OfferedImage {
 const DISK_TYPES = ["disk1.img", "disk-kvm.img", "uefi1.img"];
 /** Ubuntu's list of all its releases has some 20 MiB. */
 const FILE_MAX_BYTES = 128 << 20;
-const LISTS_MAX = 16, REDIRECTS_MAX = 5, TIMEOUT_MS = 120_000;
+const LISTS_MAX = 16;
+const REDIRECTS_MAX = 5;
+const SILENCE_MS = 120_000;
 
 /**
  * The images for an architecture, by name.
@@ -45,7 +47,9 @@ export async function offeredImages(catalogue: string, arch: string): Promise<re
     }
     return images.sort(byName);
   } catch (error) {
-    const known = error instanceof VirtxError ? error : new VirtxError("unreachable", reasonOf(error));
+    const known = error instanceof VirtxError && error.kind !== "timeout"
+      ? error
+      : new VirtxError("unreachable", reasonOf(error));
     throw VirtxError.wrap(known, `Cannot read the catalogue ${catalogue}`);
   }
 }
@@ -79,23 +83,26 @@ function below(root: string, path: unknown): string | undefined {
 
 /** Follows redirects itself, because none of them may lead over a connection without TLS. */
 async function fetchJson(client: Deno.HttpClient, first: string): Promise<unknown> {
-  const signal = AbortSignal.timeout(TIMEOUT_MS);
   const refuse = (why: string): never => {
     throw new VirtxError("invalid", why);
   };
   for (let url = first, count = 0; count <= REDIRECTS_MAX; count++) {
     const problem = catalogueProblem(url);
     if (problem !== undefined) refuse(`${url} ${problem}`);
-    const response = await fetch(url, { client, signal, redirect: "manual" });
+    const response = await callOutside({
+      send: (signal) => fetch(url, { client, signal, redirect: "manual" }),
+      isIdempotent: true,
+      silenceMs: SILENCE_MS,
+      maxBytes: FILE_MAX_BYTES,
+    });
     if (response.ok) {
-      const bytes = await readBytes(response.body, FILE_MAX_BYTES, () => refuse(`${url} is too large`));
+      const bytes = response.bytes ?? refuse(`${url} is too large`);
       try {
         return JSON.parse(new TextDecoder().decode(bytes));
       } catch {
         refuse(`${url} is not JSON`);
       }
     }
-    await response.body?.cancel();
     const next = response.headers.get("location");
     if (next === null) throw new VirtxError("unreachable", `${url} answers ${response.status}`);
     url = new URL(next, url).href;

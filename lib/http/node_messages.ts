@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { ClientRequest, IncomingMessage } from "node:http";
+import type { RequestOptions } from "node:https";
+import { nodeHttps } from "../std/node_network.ts";
 
 const PIECE_BYTES = 256 * 1024;
 
@@ -43,6 +45,11 @@ export function bodyOf(
       cancel();
     },
   });
+}
+
+/** Prepares a request. Given a connection, node:https would name port 443 as `Host: name:80`. */
+export function httpsRequest(url: string | URL, options: RequestOptions): ClientRequest {
+  return nodeHttps().request(url, { defaultPort: 443, ...options });
 }
 
 /**

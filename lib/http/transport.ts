@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { VirtxError } from "../model/error.ts";
-import { reasonOf } from "../posix/reason.ts";
+import { isConnectFailure, reasonOf } from "../posix/reason.ts";
 import { getWithBody } from "./get_with_body.ts";
 import { NotConnected, requestOnSocket, type TextAnswer } from "./socket_request.ts";
 
@@ -151,7 +151,7 @@ export async function exchange<T, Answer = Response>(
 /** Whether the connection failed, so that the request certainly did not reach the server. */
 export function neverSent(error: unknown): boolean {
   for (let at = error; at instanceof Error; at = at.cause) {
-    if (at instanceof NotConnected || at.message.includes("client error (Connect)")) return true;
+    if (at instanceof NotConnected) return true;
   }
-  return false;
+  return isConnectFailure(error);
 }

@@ -74,7 +74,14 @@ async function connect(to: WebSocketOptions["to"], signal: AbortSignal): Promise
   if ("path" in to) return await Deno.connect({ transport: "unix", path: to.path });
   const { hostname, port, tls } = to;
   if (tls === undefined) return await Deno.connect({ hostname, port, signal });
-  return await Deno.connectTls({ hostname, port, ...tls, alpnProtocols: ["http/1.1"] });
+  // connectTls takes no signal, and the kernel waits two minutes for a host that drops packets.
+  return await new Promise((resolve, reject) => {
+    const abort = (): void => reject(signal.reason);
+    signal.addEventListener("abort", abort);
+    Deno.connectTls({ hostname, port, ...tls, alpnProtocols: ["http/1.1"] })
+      .finally(() => signal.removeEventListener("abort", abort))
+      .then((connection) => signal.aborted ? connection.close() : resolve(connection), reject);
+  });
 }
 
 async function upgrade(connection: ByteStream, o: WebSocketOptions): Promise<WebSocketClient | Response> {

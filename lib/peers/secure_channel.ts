@@ -4,7 +4,7 @@ import type { ClientRequest } from "node:http";
 import type { Agent } from "node:https";
 import type { ConnectionOptions, TLSSocket } from "node:tls";
 import type { Peer } from "../cluster/members/ports.ts";
-import { sendRequest } from "../http/node_messages.ts";
+import { httpsRequest, sendRequest } from "../http/node_messages.ts";
 import { exchange, type Outgoing } from "../http/transport.ts";
 import { errorMessage } from "../model/error.ts";
 import type { CurrentCredentials } from "../pki/current_credentials.ts";
@@ -74,7 +74,7 @@ export class SecureChannel implements Disposable {
   async #send(peer: SecuredPeer, outgoing: Outgoing, signal: AbortSignal): Promise<Response> {
     if (outgoing.method !== "GET") return await this.#sendAlone(peer, outgoing, signal);
     const pool = this.#poolFor(peer);
-    const request = nodeHttps().request(outgoing.url, {
+    const request = httpsRequest(outgoing.url, {
       headers: Object.fromEntries(outgoing.headers),
       agent: pool.agent,
     });
@@ -91,7 +91,7 @@ export class SecureChannel implements Disposable {
     { method, url, headers, body }: Outgoing,
     signal: AbortSignal,
   ): Promise<Response> {
-    const request = nodeHttps().request(url, {
+    const request = httpsRequest(url, {
       method,
       headers: Object.fromEntries(headers),
       createConnection: () => this.open(peer),

@@ -117,6 +117,12 @@ export function reasonOf(error: unknown): string {
   return message.replace(/^.*client error \(\w+\): /, "").replace(/ \(os error \d+\).*$/, "");
 }
 
+/** Whether fetch has failed before it had a connection. */
+export function isConnectFailure(error: unknown): boolean {
+  return error instanceof Error &&
+    (error.message.includes("client error (Connect)") || isConnectFailure(error.cause));
+}
+
 function innermost(error: unknown): unknown {
   return error instanceof Error && error.cause instanceof Error ? innermost(error.cause) : error;
 }

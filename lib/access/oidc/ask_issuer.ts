@@ -1,12 +1,12 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { VirtxError } from "../../model/error.ts";
+import { callOutside } from "../../posix/outside_call.ts";
 import { outsideClient } from "../../posix/outside_client.ts";
 import { reasonOf } from "../../posix/reason.ts";
-import { ByteBuffer } from "../../std/bytes.ts";
 import { type Fields, looseFields } from "../../std/fields.ts";
 import { parseIfJson } from "../../std/json.ts";
 
-/** The default for the time of the whole answer. Requests of people may have to wait for it. */
+/** How long an issuer may be silent by default. Requests of people may have to wait for it. */
 const TIMEOUT_MS = 5_000;
 /** More than any answer has. */
 const MAX_BYTES = 512 * 1024;
@@ -25,7 +25,7 @@ export interface IssuerRequest {
   /** The value of that header. */
   readonly authorization?: string | undefined;
   readonly signal?: AbortSignal | undefined;
-  /** The time for the whole answer. */
+  /** How long the issuer may be silent. */
   readonly timeoutMs?: number;
 }
 
@@ -38,35 +38,28 @@ export async function askIssuer(
   { form, authorization, signal, timeoutMs = TIMEOUT_MS }: IssuerRequest = {},
 ): Promise<IssuerAnswer> {
   const what = `Cannot ask the identity provider at ${url}`;
-  const limit = AbortSignal.timeout(timeoutMs);
+  const request: RequestInit = {
+    headers: { accept: "application/json", ...authorization && { authorization } },
+    redirect: "manual",
+    ...(form !== undefined && { method: "POST", body: new URLSearchParams(form) }),
+  };
   try {
     using client = await outsideClient(url);
-    const response = await fetch(url, {
-      headers: { accept: "application/json", ...authorization && { authorization } },
-      redirect: "manual",
-      signal: signal === undefined ? limit : AbortSignal.any([signal, limit]),
-      client,
-      ...(form !== undefined && { method: "POST", body: new URLSearchParams(form) }),
+    const { status, bytes } = await callOutside({
+      send: (signal) => fetch(url, { ...request, client, signal }),
+      isIdempotent: form === undefined, // a code or refresh token that is used twice ends the session
+      silenceMs: timeoutMs,
+      maxBytes: MAX_BYTES,
+      readsRefusals: true,
+      signal,
     });
-    const { status } = response;
-    const text = await readText(response, what), body = looseFields(parseIfJson(text));
-    if (status >= 500) throw new VirtxError("unreachable", `${what}: it answers with status ${status}`);
-    return { status, text, body };
+    if (bytes === undefined) throw new VirtxError("unreachable", "its answer is too long");
+    if (status >= 500) throw new VirtxError("unreachable", `it answers with status ${status}`);
+    const text = new TextDecoder().decode(bytes);
+    return { status, text, body: looseFields(parseIfJson(text)) };
   } catch (cause) {
     signal?.throwIfAborted();
-    if (cause instanceof VirtxError) throw cause;
-    if (limit.aborted) {
-      throw new VirtxError("timeout", `${what}: no answer within ${timeoutMs / 1_000} s`, { cause });
-    }
+    if (cause instanceof VirtxError) throw VirtxError.wrap(cause, what);
     throw new VirtxError("unreachable", `${what}: ${reasonOf(cause)}`, { cause });
   }
-}
-
-async function readText({ body }: Response, what: string): Promise<string> {
-  const received = new ByteBuffer();
-  for await (const piece of body ?? []) {
-    received.append(piece);
-    if (received.length > MAX_BYTES) throw new VirtxError("unreachable", `${what}: its answer is too long`);
-  }
-  return new TextDecoder().decode(received.bytes);
 }

@@ -1,13 +1,10 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { createHash } from "node:crypto";
-import { VirtxError } from "../../model/error.ts";
+import { errorMessage, VirtxError } from "../../model/error.ts";
 import { parseChecksum, requireChecksum } from "../../model/storage/image.ts";
 import { outsideClient } from "../../posix/outside_client.ts";
-import { reasonOf } from "../../posix/reason.ts";
-import { ByteBuffer } from "../../std/bytes.ts";
-
-/** A server that sends nothing for this long is given up. */
-const SILENCE_MS = 60_000;
+import { callOutside } from "../../posix/outside_call.ts";
+import { DOWNLOAD_RETRIES, ResumedDownload } from "./resumed_download.ts";
 
 /** What to fetch. */
 export interface Download {
@@ -30,9 +27,10 @@ export async function* download(
   const wanted = parseChecksum(checksum);
   if (wanted === undefined) throw new VirtxError("invalid", "a download needs a checksum");
   const hash = createHash(wanted.algorithm);
-  let done = 0;
-  for await (const { piece, total } of pieces(url, signal)) {
-    if (Math.max(total, done += piece.length) > maxBytes) {
+  const file = new ResumedDownload(url, signal);
+  for await (const piece of file.pieces()) {
+    const { done, total } = file;
+    if (Math.max(total, done) > maxBytes) {
       throw new VirtxError("no_space", `it is larger than the ${maxBytes / 2 ** 20} MiB that can be spared`);
     }
     hash.update(piece);
@@ -42,42 +40,26 @@ export async function* download(
   await requireChecksum(checksum, () => hash.digest("hex"));
 }
 
-/** Fetches a small text, such as a checksum file. @throws VirtxError unreachable; invalid: it is too large */
-export async function downloadText(url: string, maxBytes: number, signal?: AbortSignal): Promise<string> {
-  const text = new ByteBuffer();
-  for await (const { piece } of pieces(url, signal)) {
-    text.append(piece);
-    if (text.length > maxBytes) throw new VirtxError("invalid", `it is larger than ${maxBytes} bytes`);
-  }
-  return new TextDecoder().decode(text.bytes);
-}
-
-async function* pieces(url: string, cancelled: AbortSignal | undefined) {
-  const silent = new AbortController();
-  const watch = () => setTimeout(() => silent.abort(), SILENCE_MS);
-  let timer = watch();
-  try {
-    using client = await outsideClient(url);
-    const signal = AbortSignal.any([silent.signal, ...cancelled ? [cancelled] : []]);
-    // The checksum is that of the bytes as they are sent.
-    const response = await fetch(url, { client, signal, headers: { "accept-encoding": "identity" } });
-    if (!response.ok) {
-      await response.body?.cancel();
-      throw new VirtxError("unreachable", `the server answers ${response.status}`);
-    }
-    const total = Number(response.headers.get("content-length")) || 0;
-    for await (const piece of response.body ?? []) {
-      clearTimeout(timer);
-      yield { piece, total };
-      timer = watch();
-    }
-  } catch (cause) {
-    if (cause instanceof VirtxError) throw cause;
-    // The runtime's reason repeats the URL, which may have a password or a token.
-    const reason = reasonOf(cause).replace(/https?:\/\/[^\s)]+/g, "the server");
-    const why = silent.signal.aborted ? `the server has sent nothing for ${SILENCE_MS / 1_000} s` : reason;
-    throw new VirtxError("unreachable", why);
-  } finally {
-    clearTimeout(timer);
-  }
+/**
+ * Fetches a small text, such as a checksum file. Undefined if the server answers 404.
+ * @throws VirtxError unreachable; invalid: it is too large
+ */
+export async function downloadText(
+  url: string,
+  maxBytes: number,
+  signal?: AbortSignal,
+): Promise<string | undefined> {
+  using client = await outsideClient(url);
+  const { ok, status, bytes } = await callOutside({
+    ...DOWNLOAD_RETRIES,
+    send: (signal) => fetch(url, { client, signal }),
+    maxBytes,
+    signal,
+  }).catch((error) => {
+    throw new VirtxError("unreachable", errorMessage(error));
+  });
+  if (status === 404) return undefined;
+  if (!ok) throw new VirtxError("unreachable", `the server answers ${status}`);
+  if (bytes === undefined) throw new VirtxError("invalid", `it is larger than ${maxBytes} bytes`);
+  return new TextDecoder().decode(bytes);
 }

@@ -1,17 +1,17 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { Buffer } from "node:buffer";
 import { createHmac, X509Certificate } from "node:crypto";
-import { connectToDevice } from "../../../pki/device_tls.ts";
-import { sendRequest } from "../../../http/node_messages.ts";
+import { type DeviceRequest, requestDevice } from "../../../http/device_request.ts";
 import { VirtxError } from "../../../model/error.ts";
+import { callOutside } from "../../../posix/outside_call.ts";
 import { outsideClient } from "../../../posix/outside_client.ts";
 import { proxyFor } from "../../../posix/proxy.ts";
 import { CA_AS_SERVER, NOT_TRUSTED, OTHER_NAMES, reasonOf } from "../../../posix/reason.ts";
-import { unbracketed } from "../../../std/address.ts";
-import { nodeHttps } from "../../../std/node_network.ts";
 import type { NotifyTarget } from "../schema/targets.ts";
 import { contentFor } from "./formats.ts";
 import { type Batch, webhookPayload } from "./message.ts";
+
+const SILENCE_MS = 30_000;
 
 /**
  * Posts one request, signed as in the Standard Webhooks specification.
@@ -38,7 +38,14 @@ export async function sendWebhook(
     "webhook-timestamp": timestamp,
     "webhook-signature": `v1,${signature.digest("base64")}`,
   };
-  const status = await post(url, { headers, body, signal }, target.ca).catch((error) => {
+  using client = await outsideClient(url, target.ca);
+  const { status } = await callOutside({
+    send: (signal) => post(client, url, { method: "POST", headers, body, signal }, target.ca),
+    isIdempotent: false, // a chat would show it twice; the notifier tries again later
+    silenceMs: SILENCE_MS,
+    maxBytes: 0,
+    signal,
+  }).catch((error) => {
     throw new VirtxError("unreachable", reasonOf(error).replaceAll(url, target.url));
   });
   if (status >= 200 && status < 300) return;
@@ -46,49 +53,23 @@ export async function sendWebhook(
   throw new VirtxError("unreachable", `it answers with status ${status}${hint}`);
 }
 
-interface Post {
-  readonly headers: Readonly<Record<string, string>>;
-  readonly body: string;
-  readonly signal: AbortSignal;
-}
-
-/** Returns the status. @param trusted a CA, or the receiver's own certificate */
-async function post(url: string, request: Post, trusted: string | undefined): Promise<number> {
-  using client = await outsideClient(url, trusted);
+/** @param trusted a CA, or the receiver's own certificate */
+async function post(
+  client: Deno.HttpClient,
+  url: string,
+  request: DeviceRequest & { readonly body: string },
+  trusted: string | undefined,
+): Promise<Response> {
   try {
-    const response = await fetch(url, { ...request, method: "POST", redirect: "manual", client });
-    await response.body?.cancel();
-    return response.status;
+    return await fetch(url, { ...request, redirect: "manual", client });
   } catch (error) {
     // The handshake has failed, so nothing was sent.
     const mayBePinned = [NOT_TRUSTED, OTHER_NAMES, CA_AS_SERVER].includes(reasonOf(error));
     if (trusted === undefined || !mayBePinned || proxyFor(new URL(url)) !== undefined) throw error;
-    const status = await postToPinned(new URL(url), request, trusted);
-    if (status === undefined) throw error;
-    return status;
-  }
-}
-
-/**
- * Posts to a receiver that shows exactly this certificate; undefined if it shows another. fetch refuses what
- * `openssl req -x509` makes by default: a CA's certificate without alternative names.
- */
-async function postToPinned(
-  url: URL,
-  { headers, body, signal }: Post,
-  pem: string,
-): Promise<number | undefined> {
-  const at = { hostname: unbracketed(url.hostname), port: Number(url.port || 443) };
-  const fingerprint = new X509Certificate(pem).fingerprint256;
-  const socket = await connectToDevice(at, { fingerprint }, signal).catch((error) => {
-    if (error instanceof VirtxError && error.kind === "conflict") return undefined;
-    throw error;
-  });
-  if (socket === undefined) return undefined;
-  try {
-    const request = nodeHttps().request(url, { method: "POST", headers, createConnection: () => socket });
-    return (await sendRequest(request, body, signal)).status;
-  } finally {
-    socket.destroy();
+    // fetch refuses what `openssl req -x509` makes by default: a CA's certificate without alternative names.
+    const fingerprint = new X509Certificate(trusted).fingerprint256;
+    return await requestDevice(url, { fingerprint }, request).catch((failure) => {
+      throw failure instanceof VirtxError && failure.kind === "conflict" ? error : failure;
+    });
   }
 }

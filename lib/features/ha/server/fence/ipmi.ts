@@ -35,8 +35,9 @@ export class Ipmi {
     return Number.parseInt(power, 16) & 1 ? "on" : "off";
   }
 
-  async turn(to: "on" | "off"): Promise<void> {
+  async turn(to: "on" | "off", confirm?: () => Promise<void>): Promise<void> {
     await this.#requireOwnMachine();
+    await confirm?.();
     await this.#ask([...CHASSIS_CONTROL, to === "on" ? 1 : 0]);
   }
 

@@ -9,8 +9,11 @@ import { deviceAddress, type FenceDevice, type PowerState } from "../../../../mo
  */
 export interface PowerSwitch {
   state(): Promise<PowerState>;
-  /** Asks for a change, which may take a while. `off` does not wait for the operating system. */
-  turn(to: "on" | "off"): Promise<void>;
+  /**
+   * Asks for a change, which may take a while. `off` does not wait for the operating system.
+   * @param confirm is called right before the command goes out, and may prevent it by throwing
+   */
+  turn(to: "on" | "off", confirm?: () => Promise<void>): Promise<void>;
 }
 
 /** Loads the code for a device's protocol. It connects to nothing yet. @throws VirtxError conflict */

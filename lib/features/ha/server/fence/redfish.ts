@@ -1,25 +1,29 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { sendRequest } from "../../../../http/node_messages.ts";
-import { readBytes } from "../../../../http/read_bytes.ts";
+import { requestDevice } from "../../../../http/device_request.ts";
 import { VirtxError } from "../../../../model/error.ts";
 import { type FenceDevice, isSystem, type PowerState } from "../../../../model/cluster/fence.ts";
 import { isUuid } from "../../../../model/uuid.ts";
-import { reasonOf } from "../../../../posix/reason.ts";
+import { callOutside, type OutsideAnswer } from "../../../../posix/outside_call.ts";
 import { formatAddress, type SocketAddress } from "../../../../std/address.ts";
 import { parseIfJson } from "../../../../std/json.ts";
-import { nodeHttps } from "../../../../std/node_network.ts";
-import { connectToDevice } from "../../../../pki/device_tls.ts";
+import { isIP } from "../../../../std/node_network.ts";
 import { otherMachine } from "./other_machine.ts";
 
 const SYSTEMS = "/redfish/v1/Systems";
-/** For one request. Some controllers take seconds. */
-const TIMEOUT_MS = 10_000;
+/** Some controllers take seconds. */
+const SILENCE_MS = 10_000;
 const ANSWER_MAX_BYTES = 1 << 20;
 /** More machines than a chassis has. */
 const SYSTEMS_MAX = 64;
 const REDIRECTS_MAX = 3;
 /** The device names the paths of its resources. The password goes nowhere else. */
 const OWN_PATH = /^\/redfish\/[!-~]{1,500}$/;
+
+/** What makes a request a POST. */
+interface Action {
+  readonly body: string;
+  readonly confirm: (() => Promise<void>) | undefined;
+}
 
 /** A PowerSwitch by Redfish (DMTF DSP0266; the schema ComputerSystem), with basic authentication. */
 export class Redfish {
@@ -43,10 +47,13 @@ export class Redfish {
     return state === "Off" ? "off" : state === "On" ? "on" : "changing";
   }
 
-  async turn(to: "on" | "off"): Promise<void> {
+  async turn(to: "on" | "off", confirm?: () => Promise<void>): Promise<void> {
     const target = valueAt(await this.#system(), "Actions", "#ComputerSystem.Reset", "target");
     if (!isOwnPath(target)) throw new VirtxError("conflict", "it has no power control action");
-    await this.#request("POST", target, { ResetType: to === "on" ? "On" : "ForceOff" });
+    await this.#request(target, {
+      body: JSON.stringify({ ResetType: to === "on" ? "On" : "ForceOff" }),
+      confirm,
+    });
   }
 
   /** Reads the machine that has the UUID. A chassis has several, and may give their paths to others. */
@@ -55,7 +62,7 @@ export class Redfish {
     const paths = this.#path === undefined ? await this.#members() : [this.#path];
     this.#path = undefined;
     for (const path of paths) {
-      const system = await this.#request("GET", path);
+      const system = await this.#request(path);
       const uuid = valueAt(system, "UUID");
       if (typeof uuid !== "string" || !isUuid(uuid.toLowerCase())) continue;
       if (isSystem(uuid, this.#device.system)) {
@@ -68,62 +75,51 @@ export class Redfish {
   }
 
   async #members(): Promise<readonly string[]> {
-    const members = valueAt(await this.#request("GET", SYSTEMS), "Members");
+    const members = valueAt(await this.#request(SYSTEMS), "Members");
     const paths = Array.isArray(members) ? members.map((member) => valueAt(member, "@odata.id")) : [];
     return paths.filter(isOwnPath).slice(0, SYSTEMS_MAX);
   }
 
   /** Returns the JSON of the answer, if it has any. Follows redirects within the device's Redfish service. */
-  async #request(method: string, path: string, body?: unknown, redirects: number = 0): Promise<unknown> {
-    const limit = new AbortController();
-    const late = new VirtxError("timeout", `it has not answered within ${TIMEOUT_MS / 1_000} s`);
-    const timer = setTimeout(() => limit.abort(late), TIMEOUT_MS);
-    using held = new DisposableStack();
-    held.defer(() => clearTimeout(timer));
-    try {
-      const socket = await connectToDevice(this.#at, this.#device, limit.signal);
-      held.defer(() => socket.destroy());
-      const login = Buffer.from(`${this.#device.user}:${this.#password}`).toString("base64");
-      const url = `https://${formatAddress(this.#at)}${path}`;
-      const request = nodeHttps().request(url, {
-        method,
-        headers: {
-          authorization: `Basic ${login}`,
-          accept: "application/json",
-          "OData-Version": "4.0",
-          ...(body !== undefined && { "content-type": "application/json" }),
-        },
-        createConnection: () => socket,
-      });
-      const text = body === undefined ? undefined : JSON.stringify(body);
-      const answer = await sendRequest(request, text, limit.signal);
-      const next = redirects < REDIRECTS_MAX ? redirectedPath(answer, url) : undefined;
-      if (next !== undefined) {
-        held.dispose(); // some controllers serve one connection at a time
-        return await this.#request(method, next, body, redirects + 1);
-      }
-      if (!answer.ok) throw refusal(answer.status, `${method} ${path}`);
-      return parseIfJson(
-        await readBytes(answer.body, ANSWER_MAX_BYTES, () => {
-          throw new VirtxError("conflict", `its answer to ${method} ${path} is too long`);
-        }),
-      );
-    } catch (error) {
-      if (limit.signal.aborted) throw late;
-      throw error instanceof VirtxError ? error : new VirtxError("unreachable", reasonOf(error));
-    }
+  async #request(path: string, action?: Action, redirects: number = 0): Promise<unknown> {
+    const method = action ? "POST" : "GET";
+    const url = `https://${formatAddress(this.#at)}${path}`;
+    const headers = {
+      authorization: `Basic ${Buffer.from(`${this.#device.user}:${this.#password}`).toString("base64")}`,
+      accept: "application/json",
+      "OData-Version": "4.0",
+      ...action && { "content-type": "application/json" },
+    };
+    const answer = await callOutside({
+      send: async (signal) => {
+        await action?.confirm?.();
+        return await requestDevice(url, this.#device, { method, headers, body: action?.body, signal });
+      },
+      isIdempotent: !action,
+      silenceMs: SILENCE_MS,
+      maxBytes: action ? 0 : ANSWER_MAX_BYTES,
+    });
+    const next = redirects < REDIRECTS_MAX ? redirectedPath(answer, url) : undefined;
+    if (next !== undefined) return await this.#request(next, action, redirects + 1);
+    if (!answer.ok) throw refusal(answer.status, `${method} ${path}`, this.#at);
+    if (!answer.bytes) throw new VirtxError("conflict", `its answer to ${method} ${path} is too long`);
+    return parseIfJson(answer.bytes);
   }
 }
 
 /** The device's own words are left out: they could repeat the password. */
-function refusal(status: number, request: string): VirtxError {
+function refusal(status: number, request: string, { hostname }: SocketAddress): VirtxError {
   if (status === 401) return new VirtxError("conflict", "it rejected the user name or password");
-  const hint = status === 403 ? "; the user needs the Operator role" : "";
+  const hint = status === 403
+    ? "; the user needs the Operator role"
+    : status === 400 && isIP(hostname) === 0
+    ? `; try its IP address, or set its DNS name to ${hostname}, as iDRAC refuses other names`
+    : "";
   return new VirtxError("conflict", `it answers ${request} with the status ${status}${hint}`);
 }
 
 /** iLO and others redirect to a trailing slash. After a 303 the request must not be repeated. */
-function redirectedPath({ status, headers }: Response, from: string): string | undefined {
+function redirectedPath({ status, headers }: OutsideAnswer, from: string): string | undefined {
   const location = [301, 302, 307, 308].includes(status) ? headers.get("location") : null;
   const to = location === null ? null : URL.parse(location, from);
   return to?.origin === new URL(from).origin && isOwnPath(to.pathname) ? to.pathname + to.search : undefined;

@@ -3,7 +3,7 @@ import type { X509Certificate } from "node:crypto";
 import { isIP } from "node:net";
 import type { TLSSocket } from "node:tls";
 import { readError } from "../../../../http/answer_error.ts";
-import { sendRequest } from "../../../../http/node_messages.ts";
+import { httpsRequest, sendRequest } from "../../../../http/node_messages.ts";
 import { readBytes } from "../../../../http/read_bytes.ts";
 import { BYTES_TYPE, JSON_TYPE } from "../../../../http/respond.ts";
 import { exchange } from "../../../../http/transport.ts";
@@ -13,7 +13,6 @@ import { readHostCertificate } from "../../../../pki/host_certificate.ts";
 import { TrustedAuthorities } from "../../../../pki/trusted_authorities.ts";
 import { parseAddress } from "../../../../std/address.ts";
 import { parseIfJson } from "../../../../std/json.ts";
-import { nodeHttps } from "../../../../std/node_network.ts";
 import { parse } from "../../../../wire/check.ts";
 import type * as z from "../../../../wire/zod.ts";
 import { type Delivery, FAST_RATE, LineSpeed } from "../../model/line_speed.ts";
@@ -204,7 +203,7 @@ export class Link implements Disposable {
       ? { createConnection: this.#open }
       : { agent: this.#pool.agent };
     const send = async (ended: AbortSignal): Promise<Response> => {
-      const request = nodeHttps().request(url, { method: "POST", headers, ...connection });
+      const request = httpsRequest(url, { method: "POST", headers, ...connection });
       try {
         return await sendRequest(request, body, ended);
       } catch (error) {

@@ -9,6 +9,7 @@ import {
   powerSwitchOf,
 } from "../../../../../../lib/features/ha/server/fence/power_switch.ts";
 import { deviceAddress, type FenceDevice, isSystem } from "../../../../../../lib/model/cluster/fence.ts";
+import { VirtxError } from "../../../../../../lib/model/error.ts";
 import { until } from "../../../../../../scripts/lab/until.ts";
 import { BMC_PASSWORD, BMC_USER, emptyMachine, IpmiBmc, RedfishBmc } from "../../../../../support/bmc.ts";
 import { TempDir } from "../../../../../support/temp_dir.ts";
@@ -145,6 +146,26 @@ Deno.test("Redfish follows redirects, but only a few, and only within the device
     assert.equal(bmc.requests.length, requests, to);
   }
   assert.deepEqual(other.requests, []);
+});
+
+Deno.test("Redfish repeats a command that a busy device refused, while it is still wanted", async () => {
+  await using bmc = await RedfishBmc.start([emptyMachine(UUID)]);
+  const power = await open(bmc.address, { fingerprint: bmc.fingerprint });
+  let posts = 0;
+  bmc.answer = (path) =>
+    path.endsWith("Reset") && ++posts <= 2 ? new Response(null, { status: 503 }) : undefined;
+  const veto = new VirtxError("conflict", "recovered");
+  await assert.rejects(power.turn("off", () => posts > 0 ? Promise.reject(veto) : Promise.resolve()), veto);
+  assert.equal(posts, 1);
+  await power.turn("off");
+  assert.deepEqual(bmc.resets, ["ForceOff"]);
+});
+
+Deno.test("a device that refuses its DNS name is reported with a remedy", async () => {
+  await using bmc = await RedfishBmc.start([emptyMachine(UUID)]);
+  bmc.answer = () => new Response(null, { status: 400 });
+  const power = await open(bmc.address.replace("127.0.0.1", "localhost"), { fingerprint: bmc.fingerprint });
+  await assert.rejects(power.state(), /status 400; try its IP address/);
 });
 
 Deno.test("a device with only outdated ciphers is reported as that", async () => {
