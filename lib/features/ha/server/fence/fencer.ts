@@ -4,6 +4,7 @@ import type { Logger } from "../../../../diagnostics/log.ts";
 import type { Counter, Metrics } from "../../../../diagnostics/metrics.ts";
 import type { Leases } from "../../../../lease/leases.ts";
 import { isPoolDevice } from "../../../../model/cluster/fence.ts";
+import { awaitPower } from "../../../../model/cluster/power_wait.ts";
 import { errorMessage, VirtxError } from "../../../../model/error.ts";
 import { deadAfterS, type HostLease, type LeaseTiming } from "../../../../model/lease.ts";
 import { inBackground } from "../../../../std/background.ts";
@@ -23,8 +24,8 @@ const LOOK_MS = 1_000;
 const ALERT_LOOK_MS = 500;
 /** The pause between two questions to a device, and that after a failure. */
 const AGAIN_MS = 1_000, RETRY_MS = 5_000;
-/** How often a device is asked after it was told to cut the power, and the pause in between. */
-const READ_BACKS = 40, READ_BACK_MS = 500;
+/** How long each half of a restart may take. iDRAC refuses "on" for up to a minute after "off". */
+const RESTART_MS = 300_000;
 
 /** Dependencies of {@link Fencer}. */
 export interface FencerOptions {
@@ -62,6 +63,8 @@ export class Fencer implements Disposable {
   readonly #busy = new Set<string>();
   /** What was last logged of each host's device. */
   readonly #failures = new Map<string, string>();
+  /** The hosts that are yet to be powered on, with the switch of the latest cut. */
+  readonly #restarts = new Map<string, PowerSwitch>();
   readonly #trigger = new BmcTrigger();
   readonly #looks: Job;
   readonly #beats: Job;
@@ -186,7 +189,7 @@ export class Fencer implements Disposable {
   }
 
   async #fence(host: string, seen: HostLease): Promise<void> {
-    const { leases, devices, presence, log } = this.#o;
+    const { leases, devices, presence, timers, log } = this.#o;
     const { device, power } = await devices.open(host);
     const [state, answers] = await Promise.all([power.state(), presence.answers(host)]);
     if (answers) return;
@@ -196,12 +199,22 @@ export class Fencer implements Disposable {
       if (!await this.#mayCut(host, seen)) return;
       const fields = { host: presence.nameOf(host), device: device.address };
       log.warn("cutting the power of a host that neither answers nor renews its leases", fields);
-      await power.turn("off");
-      await this.#untilOff(power);
-      await this.#revoke(host, seen, "switched_off");
-      if (!device.poweron) return;
-      await power.turn("on");
-      log.info("switched a fenced host on again", fields);
+      let isSpared = false;
+      try {
+        // A slow device may have given the host time to recover.
+        await power.turn("off", async () => {
+          isSpared = !await this.#mayCut(host, seen);
+          if (isSpared) throw new VirtxError("conflict", "the host no longer needs to be fenced");
+        }).catch(async (error) => {
+          if (!(error instanceof VirtxError) || error.kind === "conflict") throw error;
+          await awaitPower(power, "off", { timers, limitMs: RETRY_MS }); // perhaps only the answer was lost
+        });
+        if (await awaitPower(power, "off", { timers, isWanted: () => !this.#isDisposed })) {
+          await this.#revoke(host, seen, "switched_off");
+        }
+      } finally {
+        if (device.poweron && !isSpared) inBackground(this.#restart(host, seen, power));
+      }
     }).catch((error) => {
       if (!(error instanceof VirtxError) || error.code !== "lease_held") throw error; // another host does it
     });
@@ -216,10 +229,27 @@ export class Fencer implements Disposable {
     return isFailing && this.#renewals.hasMissed(host) || this.#dueForMs(host, seen) >= 0;
   }
 
-  async #untilOff(power: PowerSwitch): Promise<void> {
-    for (let left = READ_BACKS; await power.state() !== "off"; left--) {
-      if (left === 0) throw new VirtxError("timeout", "it did not confirm the power-off");
-      await this.#pause(READ_BACK_MS);
+  /**
+   * Powers a host on after a cut, also if the answer was lost or "off" comes late: whoever finds the host off
+   * then cannot tell that it was fenced. It runs without the exclusive lease, which other fences need.
+   */
+  async #restart(host: string, seen: HostLease, power: PowerSwitch): Promise<void> {
+    const { presence, timers, log } = this.#o;
+    const fields = { host: presence.nameOf(host) };
+    this.#restarts.set(host, power);
+    const isLatest = (): boolean => this.#restarts.get(host) === power;
+    const isWanted = (): boolean => isLatest() && !this.#isDisposed && !presence.mayBeActive(host);
+    const wait = { timers, limitMs: RESTART_MS, pollMs: RETRY_MS, isWanted };
+    try {
+      if (!await awaitPower(power, "off", wait)) return;
+      await this.#revoke(host, seen, "switched_off"); // the proof must be stored while it is true
+      if (await awaitPower(power, "on", { ...wait, command: () => power.turn("on") })) {
+        log.info("switched a fenced host on again", fields);
+      }
+    } catch (error) {
+      logFailure(log, "warn", "cannot switch a fenced host on again", error, fields);
+    } finally {
+      if (isLatest()) this.#restarts.delete(host);
     }
   }
 

@@ -4,16 +4,14 @@ import type { ApiPorts } from "../../../../api/pipeline/feature_ports.ts";
 import type { FenceDevice } from "../../../../model/cluster/fence.ts";
 import type { Mode } from "../../../../model/dry_run.ts";
 import { VirtxError } from "../../../../model/error.ts";
-import { delay } from "../../../../std/delay.ts";
+import { awaitPower } from "../../../../model/cluster/power_wait.ts";
+import { systemTimers } from "../../../../std/timers.ts";
 import { listed } from "../../../../std/listed.ts";
 import type * as z from "../../../../wire/zod.ts";
 import type { RemoteFenceOptions } from "../../schema/api.ts";
 import type { Remote } from "../../schema/objects.ts";
 import type { Site } from "../common/site.ts";
 import { keySecret, type Remotes } from "./remotes.ts";
-
-const OFF_MS = 60_000;
-const POLL_MS = 500;
 
 interface Login {
   readonly device: FenceDevice;
@@ -80,10 +78,14 @@ export async function fenceRemote(
 
 async function powerOff(site: Site, login: Login): Promise<void> {
   const power = await switchOf(site, login);
-  if (await power.state() !== "off") await power.turn("off");
-  for (const end = performance.now() + OFF_MS; await power.state() !== "off"; await delay(POLL_MS)) {
-    if (performance.now() > end) throw new VirtxError("timeout", `it is not off after ${OFF_MS / 1_000} s`);
-  }
+  if (await power.state() === "off") return;
+  const turnOff = (): Promise<void> => power.turn("off");
+  const hasFailed = await turnOff().then(() => false, (error) => {
+    if (error instanceof VirtxError && error.kind !== "conflict") return true;
+    throw error;
+  });
+  // Without an answer, the command may or may not have arrived.
+  await awaitPower(power, "off", { timers: systemTimers, command: hasFailed ? turnOff : undefined });
 }
 
 function switchOf(

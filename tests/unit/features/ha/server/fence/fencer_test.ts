@@ -27,6 +27,10 @@ interface Host {
   areGuestsStopped?: boolean;
   heartbeat?: LeaseHeartbeat;
   device: "works" | "stuck" | "away";
+  /** For how long after a cut its device still reports "on", fails all reads, and refuses "on". */
+  quirks?: { readonly staleMs?: number; readonly busyMs?: number; readonly settleMs?: number };
+  losesAnswers?: boolean;
+  cutAt?: number;
 }
 
 /** Hosts that renew leases, each with a Fencer. All reach all devices, also without the network. */
@@ -42,6 +46,7 @@ class Site implements Disposable {
   readonly beats = new Map<string, number>();
   /** Is called while a device is asked, before it answers. */
   whileAsked = () => {};
+  beforeCommand = () => {};
   readonly #held = new DisposableStack();
   #exclusive: Host | undefined;
 
@@ -195,17 +200,24 @@ class Site implements Disposable {
       await new Promise<void>((resolve) => this.#after(1_000, resolve));
       if (host.device === "away" || !asker.isOn) throw new VirtxError("unreachable", "no answer");
     };
+    const isWithin = (ms = 0): boolean => this.time.now() < (host.cutAt ?? -Infinity) + ms;
     return {
       state: async () => {
-        const state = host.isOn ? "on" : "off";
+        if (isWithin(host.quirks?.busyMs)) throw new VirtxError("conflict", "503");
+        const state = host.isOn || isWithin(host.quirks?.staleMs) ? "on" : "off";
         this.whileAsked();
         await slowly();
         return state;
       },
-      turn: async (to: "on" | "off") => {
+      turn: async (to: "on" | "off", confirm?: () => Promise<void>) => {
+        this.beforeCommand();
+        await confirm?.();
         await slowly();
+        if (to === "on" && isWithin(host.quirks?.settleMs)) throw new VirtxError("conflict", "409");
+        host.cutAt ??= this.time.now();
         this.switched.push(`${asker.name} ${to === "on" ? "starts" : "cuts"} ${host.name}`);
         if (host.device === "works") host.isOn = to === "on";
+        if (host.losesAnswers) throw new VirtxError("unreachable", "it hung up");
       },
     };
   }
@@ -234,6 +246,39 @@ Deno.test("a host that hangs loses its power when sanlock calls it failing, by o
   assert.equal(site.host("b").lease.proof, "fence");
   await site.pass(60_000);
   assert.match(site.switched.join(), /^(.) cuts b,\1 starts b$/);
+});
+
+Deno.test("a fenced host is powered on again, however slow or busy its BMC is", async () => {
+  const faults: readonly Partial<Host>[] = [
+    { quirks: { staleMs: 35_000 } },
+    { quirks: { staleMs: 100_000 } },
+    { quirks: { busyMs: 10_000 } },
+    { quirks: { settleMs: 60_000 } },
+    { losesAnswers: true },
+  ];
+  for (const fault of faults) {
+    using site = await after(150_000, { ...HUNG, ...fault }, new Site("abc", true));
+    assert.deepEqual(
+      [site.host("b").lease.proof, site.host("b").isOn],
+      ["fence", true],
+      JSON.stringify(fault),
+    );
+    assert.match(site.switched.join(), /^(.) cuts b,\1 starts b$/, JSON.stringify(fault));
+  }
+});
+
+Deno.test("a host that returns just before the command keeps its power", async () => {
+  using site = new Site("abc", true);
+  site.beforeCommand = () => site.host("b").hasNetwork = true;
+  await after(60_000, HUNG, site);
+  assert.deepEqual([site.host("b").hasNetwork, site.switched], [true, []]);
+});
+
+Deno.test("a host that survives a failed cut and is shut down later stays off", async () => {
+  using site = await after(30_000, { ...HUNG, device: "stuck" }, new Site("ab", true));
+  await after(60_000, { hasNetwork: true, hasStorage: true, device: "works" }, site);
+  await after(60_000, { isOn: false }, site);
+  assert.deepEqual(site.switched, ["a cuts b"]);
 });
 
 Deno.test("a host that renews its lease or answers is left alone", async () => {
