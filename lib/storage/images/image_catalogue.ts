@@ -40,6 +40,8 @@ import { type Bench, PRIVATE_FILE, type WorkDirectories } from "../work_director
 const DIRECTORY = ".virtxd/images", DISK = "disk.qcow2", ORIGIN = "origin";
 /** Only in the images of operators. */
 const OWNER = "owner";
+/** An empty file. See {@link Addition.isOfficial}. */
+const OFFICIAL = "official";
 /** An ISO is in its directory until that has claimed the name. */
 const ISO = "cd.iso";
 const ORIGIN_MAX_BYTES = 1_024;
@@ -64,6 +66,8 @@ export interface ImageCatalogueOptions {
 export interface Addition {
   /** See Image. */
   readonly owner?: string | undefined;
+  /** Whether virtxd itself has chosen the source: the distribution that the name stands for. */
+  readonly isOfficial?: boolean;
   /** The most that the image may take. */
   readonly quotaMiB?: number | undefined;
   readonly signal?: AbortSignal | undefined;
@@ -125,6 +129,13 @@ export class ImageCatalogue {
     if (imageNameProblem(name)) return undefined;
     const text = await tree.files.read(tree.at(`${DIRECTORY}/${name}/${OWNER}`), BODY_MAX_BYTES);
     return text && new TextDecoder().decode(text);
+  }
+
+  /** See {@link Addition.isOfficial}. */
+  async isOfficial(name: string): Promise<boolean> {
+    const { tree } = this.#o;
+    return !imageNameProblem(name) &&
+      await tree.files.lstat(tree.at(`${DIRECTORY}/${name}/${OFFICIAL}`)) !== undefined;
   }
 
   /** @throws VirtxError no_such_image; invalid: it is damaged */
@@ -223,6 +234,9 @@ export class ImageCatalogue {
       await files.sync(path);
       if (owner) {
         await files.write(`${made.directory}/${OWNER}`, new TextEncoder().encode(owner), PRIVATE_FILE);
+      }
+      if (addition.isOfficial) {
+        await files.write(`${made.directory}/${OFFICIAL}`, new Uint8Array(), PRIVATE_FILE);
       }
       if (content.isIso) return await this.#publishIso(made, name, withoutSecrets(from));
       await contentOf(files, path, "qcow2");

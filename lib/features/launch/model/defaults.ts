@@ -2,6 +2,7 @@
 import type { LaunchImage } from "../../../model/api.gen.ts";
 import { VirtxError } from "../../../model/error.ts";
 import { didYouMean } from "../../../model/suggest.ts";
+import { unlistedRelease } from "./distributions.ts";
 
 export const DEFAULT_CPUS = "2";
 export const DEFAULT_MEMORY = "2GiB";
@@ -10,13 +11,13 @@ export const SSH_TIMEOUT_MAX_S = 3_600;
 /** It is created if the cluster has no managed network. */
 export const DEFAULT_NETWORK = "lan";
 
-/** Finds `debian`, `debian-12`, `debian/12`, `debian:12`, or an image of the cluster. */
+/** Finds `debian`, `debian-12`, `debian/12`, `debian:12`, an image of the cluster, or an unlisted release. */
 export function findImage(images: readonly LaunchImage[], wanted: string): LaunchImage {
   const builtIn = images.filter(({ url }) => url !== "");
   const spelled = wanted.toLowerCase().replace(/[/:]/, "-");
   // Distributions come first: an operator's image named "debian" must not stand in for Debian.
   const found = builtIn.find(({ name }) => name === spelled || familyOf(name) === spelled) ??
-    images.find(({ name }) => name === wanted);
+    images.find(({ name }) => name === wanted) ?? unlistedImage(images, spelled);
   if (found) return found;
   const hint = didYouMean(wanted, [
     ...builtIn.map(({ name }) => familyOf(name)),
@@ -28,6 +29,15 @@ export function findImage(images: readonly LaunchImage[], wanted: string): Launc
       builtIn.map(({ name }) => name).join(", ")
     }`,
   );
+}
+
+/** Its URL only names the server. An image of the cluster keeps its name, even if that is a release's. */
+function unlistedImage(images: readonly LaunchImage[], name: string): LaunchImage | undefined {
+  const release = unlistedRelease(name);
+  const sibling = images.find((image) => image.url !== "" && familyOf(image.name) === familyOf(name));
+  if (!release || !sibling || images.some((image) => image.name === name)) return undefined;
+  const { title, user, diskGiB } = release;
+  return { name, title, user, disk: diskGiB * 1024, url: new URL(sibling.url).origin, present: false };
 }
 
 /** "debian" for "debian-13". */

@@ -12,6 +12,10 @@ export interface Distribution {
   readonly directory: string;
   readonly imageFile: string;
   readonly checksumFile: string;
+  /** Where `directory` moves at the release's end of life. */
+  readonly archive?: string;
+  /** Set if the files' names cannot be predicted. They are then found in the directory's index. */
+  readonly patterns?: { readonly image: RegExp; readonly checksum: RegExp };
 }
 
 export const DEFAULT_DISK_GIB = 20;
@@ -29,6 +33,22 @@ export const DISTRIBUTIONS: readonly Distribution[] = [
   rocky("9"),
   openSuse("16.0"),
 ];
+
+/** Debian's directories have no numbers, but it announces its codenames years ahead. */
+const DEBIAN_CODENAMES: Readonly<Record<string, string>> = { 11: "bullseye", 14: "forky", 15: "duke" };
+
+/** A release that is not in {@link DISTRIBUTIONS}, by its family's layout. It need not exist. */
+export function unlistedRelease(name: string): Distribution | undefined {
+  if (DISTRIBUTIONS.some((listed) => listed.name === name)) return undefined;
+  const version = name.slice(name.indexOf("-") + 1);
+  if (/^ubuntu-[1-9]\d\.(04|10)$/.test(name)) return ubuntu(version, version);
+  if (/^fedora-[1-9]\d$/.test(name)) return unlistedFedora(version);
+  if (/^almalinux-[1-9]\d?$/.test(name)) return almaLinux(version);
+  if (/^rocky-[1-9]\d?$/.test(name)) return rocky(version);
+  if (/^opensuse-[1-9]\d\.\d$/.test(name)) return openSuse(version);
+  const codename = /^debian-\d+$/.test(name) ? DEBIAN_CODENAMES[version] : undefined;
+  return codename === undefined ? undefined : debian(version, codename);
+}
 
 /** A mirror has one directory for each upstream host, as `wget --force-directories` makes them. */
 export function urlOf({ directory }: Distribution, file: string, mirror: string | null): string {
@@ -51,7 +71,7 @@ function debian(version: string, codename: string): Distribution {
 function ubuntu(version: string, codename: string): Distribution {
   return {
     name: `ubuntu-${version}`,
-    title: `Ubuntu ${version} LTS`,
+    title: `Ubuntu ${version}${/[02468]\.04$/.test(version) ? " LTS" : ""}`,
     user: "ubuntu",
     diskGiB: DEFAULT_DISK_GIB,
     directory: `cloud-images.ubuntu.com/releases/${codename}/release`,
@@ -69,9 +89,18 @@ function fedora(version: string, compose: string): Distribution {
     diskGiB: DEFAULT_DISK_GIB,
     // download.fedoraproject.org would redirect the checksum file to a third party's mirror.
     directory: `dl.fedoraproject.org/pub/fedora/linux/releases/${version}/Cloud/x86_64/images`,
+    archive: `dl.fedoraproject.org/pub/archive/fedora/linux/releases/${version}/Cloud/x86_64/images`,
     imageFile: `Fedora-Cloud-Base-Generic-${version}-${compose}.x86_64.qcow2`,
     checksumFile: `Fedora-Cloud-${version}-${compose}-x86_64-CHECKSUM`,
   };
+}
+
+function unlistedFedora(version: string): Distribution {
+  const patterns = {
+    image: /Fedora-Cloud-Base-(Generic[-.])?[-.\dx_]{1,40}\.qcow2/,
+    checksum: /Fedora-Cloud-[-.\dx_]{1,40}-CHECKSUM/,
+  };
+  return { ...fedora(version, ""), imageFile: "", checksumFile: "", patterns };
 }
 
 function almaLinux(version: string): Distribution {
@@ -100,7 +129,7 @@ function rocky(version: string): Distribution {
 }
 
 function openSuse(version: string): Distribution {
-  const imageFile = `Leap-${version}-Minimal-VM.x86_64-Cloud.qcow2`;
+  const imageFile = `${Number(version) < 16 ? "openSUSE-" : ""}Leap-${version}-Minimal-VM.x86_64-Cloud.qcow2`;
   return {
     name: `opensuse-${version}`,
     title: `openSUSE Leap ${version}`,

@@ -3,14 +3,18 @@ import type { User } from "../../../model/access/principal.ts";
 import type { LaunchImage } from "../../../model/api.gen.ts";
 import { VirtxError } from "../../../model/error.ts";
 import { delay } from "../../../std/delay.ts";
-import { downloadText } from "../../../storage/images/download.ts";
 import type { ImageCatalogue } from "../../../storage/images/image_catalogue.ts";
 import type { OperationControl } from "../../../vm/operations/operation_handle.ts";
-import { digestIn } from "../model/checksum_file.ts";
-import { DEFAULT_DISK_GIB, type Distribution, DISTRIBUTIONS, urlOf } from "../model/distributions.ts";
+import {
+  DEFAULT_DISK_GIB,
+  type Distribution,
+  DISTRIBUTIONS,
+  unlistedRelease,
+  urlOf,
+} from "../model/distributions.ts";
 import { showWait } from "./progress.ts";
+import { publishedImage } from "./published_image.ts";
 
-const CHECKSUM_FILE_MAX_BYTES = 1024 * 1024;
 const TURN_POLL_MS = 250;
 
 /** The images that can be launched. A downloaded distribution is an ordinary image of the cluster. */
@@ -21,7 +25,12 @@ export class LaunchImages {
 
   async list(user: User | undefined): Promise<readonly LaunchImage[]> {
     const stored = await this.catalogue.list();
-    const builtIn = DISTRIBUTIONS.map((distribution) => {
+    const releases = [...DISTRIBUTIONS];
+    for (const { name } of stored) {
+      const release = unlistedRelease(name);
+      if (release && await this.catalogue.isOfficial(name)) releases.push(release);
+    }
+    const builtIn = releases.map((distribution) => {
       const { name, title, user, diskGiB, imageFile } = distribution;
       const image = stored.find((one) => one.name === name);
       const disk = Math.max(diskGiB * 1024, image?.size ?? 0);
@@ -50,10 +59,12 @@ export class LaunchImages {
    * @throws VirtxError conflict: another user's upload has its name
    */
   async missing(name: string | undefined, user: User | undefined): Promise<Distribution | undefined> {
-    const distribution = DISTRIBUTIONS.find((one) => one.name === name);
+    const unlisted = unlistedRelease(name ?? "");
+    const distribution = unlisted ?? DISTRIBUTIONS.find((one) => one.name === name);
     if (distribution === undefined) return undefined;
     const image = (await this.catalogue.list()).find((one) => one.name === name);
-    if (image?.owner && image.owner !== user?.name) {
+    // Only the names of listed releases are reserved.
+    if (!unlisted && image?.owner && image.owner !== user?.name) {
       throw new VirtxError(
         "conflict",
         `Image "${name}" is another user's upload, not the official ${distribution.title}; ` +
@@ -77,13 +88,20 @@ export class LaunchImages {
     } finally {
       this.#downloading.delete(name);
     }
+    if (unlistedRelease(name) && !await this.catalogue.isOfficial(name)) {
+      throw new VirtxError(
+        "conflict",
+        `Image "${name}" was added meanwhile, and is not the official ${title}`,
+      );
+    }
   }
 
   async #download(distribution: Distribution, control: OperationControl): Promise<void> {
-    const { name, title, imageFile } = distribution;
-    const checksum = await this.#publishedDigest(distribution, control.signal);
+    const { name, title } = distribution;
+    const published = await publishedImage(distribution, this.mirror, control.signal);
     const beganMs = performance.now();
-    await this.catalogue.add({ name, checksum, from: urlOf(distribution, imageFile, this.mirror) }, {
+    await this.catalogue.add({ name, ...published }, {
+      isOfficial: true,
       signal: control.signal,
       progress(done, total) {
         if (done === total) return showWait(control, `the import of ${title}`);
@@ -92,22 +110,5 @@ export class LaunchImages {
         control.follow(() => ({ done, total, rate, timeleft }));
       },
     });
-  }
-
-  async #publishedDigest(distribution: Distribution, signal: AbortSignal): Promise<string> {
-    const url = urlOf(distribution, distribution.checksumFile, this.mirror);
-    const cannot = `Cannot download ${distribution.title}: ${url}`;
-    const text = await downloadText(url, CHECKSUM_FILE_MAX_BYTES, signal).catch((cause: VirtxError) => {
-      signal.throwIfAborted();
-      const advice = this.mirror === null
-        ? "Check the host's internet access, or set image-mirror"
-        : "Check image-mirror";
-      throw new VirtxError(cause.code, `${cannot}: ${cause.message}. ${advice} in virtxd.toml`, { cause });
-    });
-    const digest = digestIn(text, distribution);
-    if (digest === undefined) {
-      throw new VirtxError("unreachable", `${cannot} has no checksum for ${distribution.imageFile}`);
-    }
-    return digest;
   }
 }

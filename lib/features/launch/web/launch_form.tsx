@@ -17,6 +17,9 @@ import { DEFAULT_CPUS, DEFAULT_MEMORY, findImage, freeName } from "../model/defa
 import { type Missing, withoutMissing } from "../model/definition.ts";
 import { SizeField } from "../../../page/widgets/units.tsx";
 
+/** No image can have this name. */
+const OTHER_RELEASE = "*";
+
 export async function showLaunchForm(): Promise<void> {
   const [choices] = await Promise.all([
     ask("GET /launch", {}),
@@ -39,6 +42,7 @@ export async function showLaunchForm(): Promise<void> {
     action: "Launch",
     initial: {
       image: images[0]?.name ?? "",
+      release: "",
       name: "",
       key: "",
       cpus: DEFAULT_CPUS,
@@ -46,14 +50,25 @@ export async function showLaunchForm(): Promise<void> {
       disk: "",
       net: choices.network || (networks[0] ?? ""),
     },
-    fields: ({ image }) => [
+    fields: ({ image, release }) => [
       {
         key: "image",
         label: "System",
         isHalf: true,
-        options: images.map(({ name, title }) => [name, title] as const),
+        options: [
+          ...images.map(({ name, title }) => [name, title] as const),
+          ...cluster.may("admin") ? [[OTHER_RELEASE, "Another release…"] as const] : [],
+        ],
       },
-      { key: "name", label: "Name", isHalf: true, issue: "vmdef.name", placeholder: freeName(image, vms) },
+      {
+        key: "name",
+        label: "Name",
+        isHalf: true,
+        issue: "vmdef.name",
+        placeholder: freeName(image === OTHER_RELEASE ? release : image, vms),
+      },
+      image === OTHER_RELEASE &&
+      { key: "release", label: "Release", isRequired: true, hint: "For example, fedora-45 or ubuntu-22.04." },
       {
         key: "key",
         label: "Public SSH key",
@@ -69,12 +84,12 @@ export async function showLaunchForm(): Promise<void> {
         label: "Disk",
         widget: SizeField,
         isHalf: true,
-        placeholder: `${Math.ceil(findImage(images, image).disk / 1024)}`,
+        placeholder: image === OTHER_RELEASE ? "" : `${Math.ceil(findImage(images, image).disk / 1024)}`,
       },
       { key: "net", label: "Network", isHalf: true, options: networks.map((name) => [name, name] as const) },
     ],
     plan(values) {
-      const image = findImage(images, values.image);
+      const image = findImage(images, values.image === OTHER_RELEASE ? values.release : values.image);
       const name = values.name || freeName(image.name, vms);
       const hardware = {
         cpus: values.cpus,

@@ -33,6 +33,10 @@ Deno.test("the web UI's first step launches a VM, and says how to log in", async
   await form.getByLabel("Public SSH key").fill(publicKey());
   await form.getByLabel("Memory").fill("256 MiB");
   await form.getByLabel("vCPUs").fill("1");
+  await form.getByLabel("System").selectOption({ label: "Another release…" });
+  await form.getByRole("textbox", { name: "Release" }).fill("fedora-45");
+  await sees(form, /Fedora 45 is downloaded from 127.0.0.1:8000/);
+  await form.getByLabel("System").selectOption("debian-13");
   await sees(form, "Debian 13 is downloaded from 127.0.0.1:8000. The private network lan is created.");
   await browser.inspect(page, "launch");
   await button(form, "Launch").click();

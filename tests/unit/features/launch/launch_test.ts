@@ -56,9 +56,32 @@ const LAYOUTS: Readonly<Record<string, readonly [string, string, string, string]
   ],
 };
 
+const UNLISTED: typeof LAYOUTS = {
+  "fedora-40": [
+    "dl.fedoraproject.org/pub/archive/fedora/linux/releases/40/Cloud/x86_64/images",
+    "Fedora-Cloud-Base-Generic.x86_64-40-1.14.qcow2",
+    "Fedora-Cloud-40-1.14-x86_64-CHECKSUM",
+    "SHA256 (FILE) = SUM\n",
+  ],
+  "fedora-45": [
+    "dl.fedoraproject.org/pub/fedora/linux/releases/45/Cloud/x86_64/images",
+    "Fedora-Cloud-Base-Generic-45-1.3.x86_64.qcow2",
+    "Fedora-Cloud-45-1.3-x86_64-CHECKSUM",
+    "SHA256 (FILE) = SUM\n",
+  ],
+  "ubuntu-25.10": [
+    "cloud-images.ubuntu.com/releases/25.10/release",
+    "ubuntu-25.10-server-cloudimg-amd64.img",
+    "SHA256SUMS",
+    "SUM *FILE\n",
+  ],
+};
+
 function mirrorFiles(image: Uint8Array<ArrayBuffer>): ReadonlyMap<string, BodyInit> {
   const files = new Map<string, BodyInit>();
-  for (const [directory, file, checksumFile, format] of Object.values(LAYOUTS)) {
+  for (const [directory, file, checksumFile, format] of Object.values({ ...LAYOUTS, ...UNLISTED })) {
+    const index = ["Fedora-Cloud-Base-UEFI-UKI-45-1.3.x86_64.qcow2", file, checksumFile];
+    files.set(`/${directory}/`, index.map((name) => `<a href="${name}">${name.slice(0, 20)}</a>`).join());
     const digest = createHash(checksumFile.includes("512") ? "sha512" : "sha256").update(image).digest("hex");
     files.set(`/${directory}/${file}`, image);
     files.set(
@@ -150,6 +173,31 @@ Deno.test("launch", async (t) => {
       assert.deepEqual(cloud_init, { user: family, ssh_keys: [key] });
     }
   });
+
+  await t.step(
+    "unlisted releases launch too, unless the cluster has its own image of that name",
+    async () => {
+      const userOf = async (image: string): Promise<string> =>
+        JSON.parse(await launch(`${image} --dry-run -o json`)).cloud_init.user;
+      assert.equal(await userOf("opensuse/16.1"), "opensuse");
+      for (const release of Object.keys(UNLISTED)) {
+        assert.match(await launch(`${release} ${NO_SEED}`), /^\w+: running/);
+        assert.equal(await userOf(release), release.split("-")[0]);
+      }
+      assert.match(await launch("fedora --dry-run"), /fedora-44/);
+      assert.match(await launch("debian-14"), /Cannot download Debian 14: .*forky.*404. Check the release/);
+      assert.match(await launch("rocky-9/../8"), /No distribution or image named/);
+
+      const from = `http://127.0.0.1:${mirror.addr.port}/${LAYOUTS.debian?.slice(0, 2).join("/")}`;
+      const checksum = createHash("sha256").update(await Deno.readFile(home.at("image"))).digest("hex");
+      assert.doesNotMatch(
+        await virtx(`image add ubuntu-22.04 ${from} --checksum ${checksum}`),
+        /^exit/,
+      );
+      assert.equal(await userOf("ubuntu-22.04"), "user");
+      assert.match(await launch("ubuntu/22.04"), /No distribution or image named/);
+    },
+  );
 
   await t.step("without the mirror, only downloaded distributions launch", async () => {
     await mirror.shutdown();
