@@ -20,5 +20,5 @@ export function describePhantom(statusFile: string): string | undefined {
     throw error;
   }
   return "libvirt here keeps the VM without a process; if that stays so, " +
-    `stop libvirtd here, remove ${statusFile}, and start libvirtd again`;
+    `stop libvirtd (or virtqemud) here, remove ${statusFile}, and start it again`;
 }

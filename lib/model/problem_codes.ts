@@ -61,7 +61,7 @@ export const PROBLEM_CODES = {
   lease_expiring: ["critical", "Restore the host's access to /vms now, or shut the guests down"],
   leases_unavailable: ["critical", "Check sanlock and /vms on the host"],
   libvirt_certificates: ["warning", DOCTOR],
-  libvirt_unavailable: ["critical", "Restart libvirtd on the host; guests keep running"],
+  libvirt_unavailable: ["critical", "Restart libvirtd (or virtqemud) on the host; guests keep running"],
   listener_failed: ["critical", "Check the host's addresses, and whether another program uses the port"],
   mount_unsafe: ["warning", "Remount with the options that virtxd doctor shows"],
   network_blocked: ["warning", "Allow the devices vtx.* and UDP port 4789 in the host's firewall"],

@@ -52,11 +52,13 @@ export function startLibvirtCommand(family: Family = distributionFamily()): stri
   }`;
 }
 
+export const SERF_GO_PACKAGE = "github.com/hashicorp/serf/cmd/serf@v0.10.1";
+
 /** How to get HashiCorp's Serf. On RPM distributions "serf" can be Apache's HTTP library. */
 export function serfAdvice(family: Family = distributionFamily()): string {
   return family === "debian"
     ? installCommand(["serf"], family)
-    : "GOBIN=/usr/bin go install github.com/hashicorp/serf/cmd/serf@v0.10.1";
+    : `GOBIN=/usr/bin go install ${SERF_GO_PACKAGE}; or install a virtxd .rpm that was built with Go`;
 }
 
 function readOsRelease(): string {

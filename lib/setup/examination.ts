@@ -24,7 +24,7 @@ import { chooseAddress } from "./own_address.ts";
 import { Problems } from "./problems.ts";
 import { programPath } from "../posix/program_path.ts";
 import { foreignSerfSettings, SERF_FILES } from "./serf_settings.ts";
-import { planSerfUnit } from "./serf_unit.ts";
+import { PACKAGED_SERF, planSerfUnit } from "./serf_unit.ts";
 import { isSingleHost, planUnit } from "./service_unit.ts";
 import type { SetupOptions } from "./setup_arguments.ts";
 import { Systemd } from "./systemd.ts";
@@ -228,7 +228,7 @@ async function earlierAddress(): Promise<string | undefined> {
 /** Returns the path of Serf, if it is installed. */
 async function requireSerf(problems: Problems): Promise<string | undefined> {
   const path = (Deno.env.get("PATH") ?? "").split(":").filter((directory) => directory.startsWith("/"));
-  const serf = await firstOf(path.map((directory) => `${directory}/serf`));
+  const serf = await firstOf([...path.map((directory) => `${directory}/serf`), PACKAGED_SERF]);
   if (serf === undefined) problems.add({ what: "Serf is not installed", todo: serfAdvice() });
   return serf;
 }

@@ -159,6 +159,8 @@ export async function startServices(
   const haveChanged = await isUnfinished();
   if (haveChanged) await makeGroup(systemd, tools);
   const libvirt = await servingDaemon(systemd);
+  // virtproxyd only starts on demand. Without this socket, it could not be given certificates after a boot.
+  if (libvirt === "virtproxyd") await systemd.enable("virtproxyd-admin.socket");
   const socket = `${libvirt}-tls.socket`;
   const unwanted = replaceInsecure ? tcpSocket(libvirt) : undefined;
   const isOpen = unwanted !== undefined && await systemd.isOpen(unwanted);

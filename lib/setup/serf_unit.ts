@@ -2,6 +2,8 @@
 import { readIfAny } from "../posix/read_if_any.ts";
 import { isOurUnit, UNIT_MARK } from "./service_unit.ts";
 
+/** Where the .rpm has Serf. It is outside the PATH, so that it conflicts with no other package. */
+export const PACKAGED_SERF = "/usr/libexec/virtxd/serf";
 /** The unit of Serf that virtxd makes if there is no other. */
 export const SERF_UNIT_PATH = "/etc/systemd/system/serf.service";
 /** Where systemd looks for units, the strongest first. */

@@ -117,7 +117,8 @@ export class VmWork implements AsyncDisposable {
   requireService(what: string): void {
     this.requireOpen(what);
     if (this.#o.hypervisor.connected) return;
-    const why = `libvirt is unreachable on ${this.#here}; systemctl status libvirtd there may show why`;
+    const why =
+      `libvirt is unreachable on ${this.#here}; systemctl status libvirtd (or virtqemud) there may show why`;
     throw new VirtxError("libvirt_unavailable", `Cannot ${what}: ${why}`, { retryAfterS: 5 });
   }
 
