@@ -76,8 +76,7 @@ export class BackupChains {
         vmdef ?? backups.findLast((one) => one.vm === vm && one.manifest.vmdef)?.manifest.vmdef ??
           (await latestOnce(backup))?.manifest.vmdef,
       ) ?? normaliseVmdef({ name: vm });
-      const time = await this.#readMarker(backup, VERIFIED, 32);
-      const verified = Number(/^\d{1,13}$/.exec(new TextDecoder().decode(time))?.[0] ?? 0);
+      const verified = await this.verifiedAt(backup);
       const shown = shownDisks(backup, chains);
       const tested = await this.#readMarker(backup, TESTED, MANIFEST_MAX_BYTES);
       const test = tested && StoredTest.safeParse(parseIfJson(tested)).data;
@@ -85,6 +84,12 @@ export class BackupChains {
       const state = { flaw, checksums, verified, includes, job, ...doubt && { doubt }, ...test && { test } };
       return { vm, name, pool, taken, consistency, scheduled, vmdef: def, disks: shown, ...state };
     }, signal);
+  }
+
+  /** UTC milliseconds. 0 if it was never verified. */
+  async verifiedAt(backup: StoredBackup): Promise<number> {
+    const time = await this.#readMarker(backup, VERIFIED, 32);
+    return Number(/^\d{1,13}$/.exec(new TextDecoder().decode(time))?.[0] ?? 0);
   }
 
   async #readMarker(backup: StoredBackup, name: string, limitBytes: number): Promise<Uint8Array | undefined> {

@@ -6,7 +6,7 @@
 import { FOLDED_CHAIN_MAX } from "../../model/storage/backup.ts";
 import { SAFE_CHAIN_MAX } from "../../model/storage/chain_limit.ts";
 import { parentsOf } from "./backup_manifest.ts";
-import { type StoredBackup, SUSPECT } from "./layout.ts";
+import type { StoredBackup } from "./layout.ts";
 
 /** How many times larger than the backups above it a full backup may be. It bounds the wasted space. */
 const FULL_RATIO = 2;
@@ -90,12 +90,11 @@ export function isHalfFolded({ manifest }: StoredBackup): boolean {
   return manifest.disks.some(({ formerParent }) => formerParent);
 }
 
-/** Data that cannot be trusted must not get a new checksum. */
+/** What cannot be verified must not get a checksum. Damage and doubts are found per chain. */
 export function whyUnfoldable(backup: StoredBackup): string | undefined {
-  const { name, manifest, damaged, files = [] } = backup;
-  if (damaged.length > 0) return `backup ${name} is damaged`;
+  const { name, manifest } = backup;
   if (manifest.checksums === undefined) return `backup ${name} has no checksums`;
-  if (files.some((file) => file.endsWith(SUSPECT))) return `backup ${name} is suspect`;
+
   return isHalfFolded(backup) ? `an earlier fold into backup ${name} has not finished` : undefined;
 }
 

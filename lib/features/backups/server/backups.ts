@@ -168,9 +168,10 @@ export class Backups implements BackupUseCases {
       try {
         const signal = alsoAbortedBy(control?.signal, stopped, work.closing);
         return await this.#copy(uuid, request, signal, control).catch((error) => {
-          if (!(error instanceof ChainDiffers)) throw error;
-          log.warn("backups differ from their disk", { vm: uuid, reason: error.message });
-          control?.warn(`${error.message}, so it was copied in full`);
+          const { cause } = Object(error);
+          if (!(cause instanceof ChainDiffers)) throw error;
+          log.warn("backups differ from their disk", { vm: uuid, reason: cause.message });
+          control?.warn(`${cause.message}, so it was copied in full`);
           return this.#copy(uuid, { ...request, compareEvery: undefined }, signal, control);
         });
       } finally {
@@ -293,12 +294,14 @@ export class Backups implements BackupUseCases {
   /**
    * Verifies backups and their bases, each file once.
    * @param review decides which backups of the VM in their pools are returned: by default all
+   * @param trustedMs skips the backups that were verified within this time
    */
   async scrub(
     vm: string,
     chosen: readonly BackupPlace[],
     control?: OperationControl,
     review: "review" | "reviewSome" = "review",
+    trustedMs: number = 0,
   ): Promise<readonly Backup[]> {
     const { store, work, clock } = this.#o, results: Backup[] = [];
     const signal = alsoAbortedBy(control?.signal, work.closing);
@@ -309,8 +312,9 @@ export class Backups implements BackupUseCases {
       for (const entry of (await store.history(vm, pool)).toReversed()) {
         const backup = names.has(entry.name) ? await entry.read() : undefined;
         if (backup === undefined) continue;
-        needed.unshift(backup);
         for (const { parent } of backup.manifest.disks) if (parent) names.add(parent.name);
+        if (trustedMs > 0 && Math.abs(clock() - await store.verifiedAt(backup)) < trustedMs) continue;
+        needed.unshift(backup);
         for (const { length } of Object.values(backup.manifest.checksums ?? {})) total += length;
       }
       const fresh = await store.verify(needed, clock(), { signal, onRead: (bytes) => done += bytes });

@@ -267,13 +267,16 @@ export class Offsite {
     signal: AbortSignal,
   ): Promise<void> {
     const { store, clock } = this.#o, fresh: StoredBackup[] = [];
+    // A fold writes files after their own upload. They were verified for the upload that followed it.
+    const last = links.find(({ name }) => name === parent?.name);
+    const lastSent = last && await store.tree.files.lstat(store.file(last, UPLOADED + target.id));
     for (const link of links) {
       const [sent = 0, ...written] = await Array.fromAsync(
         [UPLOADED + target.id, ...Object.keys(link.manifest.checksums ?? {})],
         async (name) => (await store.tree.files.lstat(store.file(link, name)))?.modifiedAt,
       );
       const isSkipped = parent?.paths.includes(this.#pathOf(link)) &&
-        written.every((time = Infinity) => time < sent);
+        written.every((time = Infinity) => time < Math.max(sent, lastSent?.modifiedAt ?? 0));
       if (!isSkipped) fresh.push(link);
     }
     const all = await store.review(backup.vm, backup.pool, await store.verify(fresh, clock(), { signal }));

@@ -31,6 +31,8 @@ import { onStorage } from "../../../posix/storage_error.ts";
 const SLOT_TRIES = 4;
 /** How long a fold waits before it looks again whether its backups are still being read. */
 const FOLD_RETRY_MS = 60_000;
+/** How often retention reads a whole chain, as long as it only drops backups of that same chain. */
+const BASES_TRUSTED_MS = 7 * 86_400_000;
 
 /** Dependencies of {@link BackupSchedule}. */
 export interface BackupScheduleOptions {
@@ -317,9 +319,10 @@ export class BackupSchedule {
     const canFold = backups.folds.obstacle === undefined;
     const dropped = canFold ? unretainedBackups : expiredBackups;
     if (latest === undefined || dropped(all, rule).length === 0) return;
+    const trustedMs = expiredBackups(all, rule).length === 0 ? BASES_TRUSTED_MS : 0;
     // Nothing is pruned until the latest backup has been read back intact.
     await track("BackupVerify", vm, async (control) => {
-      all = await backups.scrub(vm, [latest], control);
+      all = await backups.scrub(vm, [latest], control, "review", trustedMs);
     });
     if (!all.some(({ name, flaw }) => name === latest.name && flaw === "")) return;
     // On a line that is slower than retention, no upload would ever finish.
