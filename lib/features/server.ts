@@ -10,6 +10,8 @@ import { replicationFeature } from "./replication/server.ts";
 import { snapshotJobsFeature } from "./snapshot_jobs/server.ts";
 import { tunnelsFeature } from "./tunnels/server.ts";
 import { adoptionFeature } from "./adoption/server.ts";
+import { clusterTestFeature } from "./cluster_test/server.ts";
+import { supportBundleFeature } from "./support_bundle/server.ts";
 
 /** The daemon's features, in the order in which they are opened and started. */
 export const SERVER_FEATURES: readonly ServerFeature[] = [
@@ -23,4 +25,6 @@ export const SERVER_FEATURES: readonly ServerFeature[] = [
   historyFeature,
   replicationFeature,
   adoptionFeature,
+  clusterTestFeature,
+  supportBundleFeature,
 ];

@@ -86,6 +86,10 @@ export interface ClusterProblem { readonly code: string; readonly severity: "cri
 export interface ClusterProblemHost { readonly uuid: string; readonly name: string }
 export interface ClusterProblemList { readonly items: readonly ClusterProblem[] }
 export interface ClusterProblemSubject { readonly kind: string; readonly name: string; readonly uuid?: string | undefined }
+export interface ClusterTestCheck { readonly check: "host" | "storage" | "network" | "fence" | "image" | "start" | "snapshot" | "backup" | "restore" | "migrate" | "cleanup"; readonly host: string; readonly target: string; readonly result: "passed" | "failed" | "skipped"; readonly ms: number; readonly detail: string; readonly remedy: string }
+export interface ClusterTestOptions { readonly hosts?: readonly string[] | undefined; readonly pools?: readonly string[] | undefined; readonly parallel?: number | undefined; readonly cpu_model?: string | undefined }
+export interface ClusterTestStatus { readonly running: boolean; readonly total: number; readonly items: readonly ClusterTestCheck[] }
+export interface ClusterTestSummary { readonly id: string; readonly passed: number; readonly failed: number; readonly skipped: number }
 export type Consistency = "off" | "memory" | "frozen" | "crash";
 export interface Cpuarch { readonly arch: string; readonly vendor: string }
 export interface CustomField { readonly name: string; readonly value?: string | undefined }
@@ -176,6 +180,9 @@ export interface HostSettingsListItemMaintenance { readonly purpose: string; rea
 export interface HostSettingsObjectListAnswer { readonly items: readonly HostSettingsObjectListAnswerItem[] }
 export interface HostSettingsObjectListAnswerItem { readonly name: string; readonly spec: Readonly<Record<string, unknown>> }
 export type HostState = 0 | 1 | 2 | 3;
+export interface HostSupport { readonly files: readonly HostSupportFile[]; readonly missing: readonly HostSupportMissingItem[] }
+export interface HostSupportFile { readonly name: string; readonly text: string }
+export interface HostSupportMissingItem { readonly name: string; readonly reason: string }
 export interface Hostdef { readonly name: string; readonly cpuarch: Cpuarch; readonly cpudef: HostCpudef; readonly tscfreq: number; readonly sysinfo: HostdefSysinfo; readonly osid: string; readonly osv: string }
 export interface HostdefSysinfo { readonly version: string; readonly date: string }
 export interface Hostresource { readonly total: number; readonly used: number; readonly free: number; readonly usedos: number; readonly reservedvms: number; readonly usedvms: number; readonly availablevms: number }
@@ -798,4 +805,7 @@ export interface Routes {
   "POST /hosts/{uuid}/directories?dry_run=true": { uuid: string; body: DirectoryAdoption; answer: HostDirectory };
   "DELETE /hosts/{uuid}/directories": { uuid: string; query: { directory: string }; answer: HostDirectory };
   "DELETE /hosts/{uuid}/directories?dry_run=true": { uuid: string; query: { directory: string }; answer: HostDirectory };
+  "POST /cluster/tests": { body?: ClusterTestOptions; answer: unknown };
+  "GET /cluster/tests/{uuid}": { uuid: string; query?: { offset?: string }; answer: ClusterTestStatus };
+  "GET /hosts/{uuid}/support": { uuid: string; answer: HostSupport };
 }

@@ -44,6 +44,7 @@ export const CANCELLABLE: readonly string[] = [
   "VmSparsify",
   "SnapshotDelete",
   "VmBatch",
+  "ClusterTest",
   "VmSwitchover",
   "ReplicaSync",
   "ReplicaTest",

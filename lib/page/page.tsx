@@ -12,6 +12,8 @@ import { REPLICATION_WEB } from "../features/replication/web/index.ts";
 import { SNAPSHOT_JOBS_WEB } from "../features/snapshot_jobs/web/index.ts";
 import type { WebFeature } from "./parts/feature.ts";
 import { ADOPTION_WEB } from "../features/adoption/web/index.ts";
+import { CLUSTER_TEST_WEB } from "../features/cluster_test/web/index.ts";
+import { SUPPORT_BUNDLE_WEB } from "../features/support_bundle/web/index.ts";
 
 /** The features of the web UI, in the order of the navigation. */
 const FEATURES: readonly WebFeature[] = [
@@ -23,6 +25,8 @@ const FEATURES: readonly WebFeature[] = [
   NOTIFICATIONS_WEB,
   LAUNCH_WEB,
   ADOPTION_WEB,
+  CLUSTER_TEST_WEB,
+  SUPPORT_BUNDLE_WEB,
 ];
 
 connect();

@@ -249,6 +249,8 @@ export const LAB_CASES = cases(`
 cluster status => hosts=2
 cluster cpu => hosts.length=2
 cluster verify => length=0
+cluster test --host virt1 --pool /vms => 0.check 0.result
+support-bundle support.tar.gz => 0.name=support.tar.gz 0.bytes
 licences => text
 vm guest get web1 => name=web1
 vm guest password web1 <<< secret => 0.user=root

@@ -25,6 +25,8 @@ export function outcomeAfterRestart(
     case "BackupRestore":
       if (domain) return vm;
       throw interrupted("it was undone");
+    case "ClusterTest":
+      throw interrupted("its VMs are removed; run the test again");
     case "VmDelete":
       if (!domain) return {};
       throw interrupted("it was undone");

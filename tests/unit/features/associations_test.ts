@@ -10,9 +10,11 @@ const LIB = new URL("../../../lib/", import.meta.url);
 
 /** The features that have nothing that a VM could lose, each with the reason. */
 const WITHOUT_ASSOCIATIONS: Readonly<Record<string, string>> = {
+  cluster_test: "it only has VMs of its own",
   history: "it records every VM by its UUID, and has no settings",
   launch: "it only creates VMs",
   notifications: "its targets select problems, not VMs",
+  support_bundle: "it only reads",
   tunnels: "a tunnel ends with its connection",
 };
 
