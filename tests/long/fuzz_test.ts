@@ -33,6 +33,7 @@ function tamer(): (request: DrawnRequest) => DrawnRequest | undefined {
   return (request) => {
     const { operationId } = request.operation;
     if (["VmBoot", "VmLaunch"].includes(operationId) && ++boots > MOST_BOOTS) return undefined;
+    if (operationId === "ClusterTest") return undefined; // each one boots guests
     // The host would ask the random issuer for its keys.
     if (operationId === "OidcSet" && !request.body?.includes('"keys":')) return undefined;
     // It would connect to the random address.

@@ -34,6 +34,8 @@ export const MANUAL_PAGES: Readonly<Record<string, string>> = {
   "access/sso": "security/authentication#single-sign-on-sso",
   "access/audit": "security/audit",
   "settings": "vms/create",
+  "settings/test": "cluster/test",
+  "settings/support": "support-bundle",
   "settings/secrets": "security/secrets",
   "settings/notifications": "cluster/notifications",
 };

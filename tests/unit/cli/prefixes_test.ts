@@ -19,6 +19,7 @@ const HARMLESS: readonly string[] = [
   ...["ha enable", "snapshot create", "trash restore", "backup verify", "plan", "storage check"],
   ...["storage iscsi discover", "storage iscsi login", "storage iscsi rescan", "vm import-ova"],
   "backup test",
+  "cluster test",
   "launch",
 ];
 
@@ -50,6 +51,7 @@ const PASSIVE: readonly string[] = [
   ...["storage files", "storage history", "vm history", "host history"],
   "storage trash", // needs an orphan
   "placement explain",
+  "support-bundle",
   "firewall explain",
   "firewall log",
   "network forward update", // needs a forward
