@@ -71,7 +71,7 @@ export function addStorageRoutes(api: RouteContext, o: StorageServices): void {
   if (o.leases) addLeaseOperations(endpoints, o.leases);
   if (o.images) addImageOperations(endpoints, { images: o.images, tracking, storage });
   if (disks) {
-    addSnapshotOperations(endpoints, { disks, tracking, workflows: vms.workflows });
+    addSnapshotOperations(endpoints, { disks, tracking, vms, inventory });
     addTemplateOperations(endpoints, { disks, tracking });
     addDiskOperations(endpoints, { disks, tracking });
   }

@@ -299,7 +299,7 @@ export const SHAPES: Readonly<Record<string, string | Readonly<Record<string, st
   SecretList: { items: "SecretListItem[]", lacking: "string[]" },
   SecretListItem: { name: "string", chap: "ChapBinding?", cloud_init: "boolean?", changed: "number", by: "string", vms: "string[]" },
   SecureCheck: { problems: "string[]" },
-  Snapshot: { name: "string", description: "string", taken: "number", parent: "string", current: "boolean", consistency: "Consistency", job: "string?", disks: "string[]", physical: "number" },
+  Snapshot: { name: "string", description: "string", taken: "number", parent: "string", current: "boolean", consistency: "Consistency", definition: "boolean?", job: "string?", disks: "string[]", physical: "number" },
   SnapshotJob: { selector: "SnapshotJobSelector", exclude: "string[]", schedule: "string", timezone: "string", keep: "SnapshotJobKeep", enabled: "boolean", only: "string[]", name: "string", since: "number", requested: "number", id: "string", vms: "number", next: "number" },
   SnapshotJobKeep: { last: "number?", daily: "number?", weekly: "number?", monthly: "number?", yearly: "number?" },
   SnapshotJobList: { items: "SnapshotJob[]" },

@@ -106,7 +106,12 @@ export async function openVms(
     mappingsFile: directories.stateFile(hostUuid, "mappings"),
     secretFor: async (name) => await parts.secrets.stored?.forCloudInit(name),
   });
-  const platform = new ClusterPlatform({ ...parts, records: platformRecords(tree), clock });
+  const platform = new ClusterPlatform({
+    ...parts,
+    records: platformRecords(tree),
+    clock,
+    lacks: (host, name) => cluster.member(host)?.peer.capabilities.has(name) === false,
+  });
   const unasked = (op: string, vm: string) => ({ id: newIdOfHost(hostUuid), op, vm, by: "virtxd" });
   const ends = held.use(
     new EndLog({
@@ -180,7 +185,8 @@ export async function openVms(
       registry,
       self: hostUuid,
       refusal: (depth) => storage.refusal(depth),
-      sized: (def) => withMeasuredSizes(def, { storage, log }, ({ path }) => supports(path, "copy")),
+      sized: (def, xml) =>
+        withMeasuredSizes(def, xml, { storage, log }, ({ path }) => supports(path, "copy")),
       // Its clock must stay the real one, which it compares with the ages of files.
       timers: { now: systemTimers.now, after: context.timeScale.timers.after },
       log,

@@ -26,6 +26,7 @@ export const WORK_NAMESPACES = {
   frozen: "virtxd-frozen",
   backup: "virtxd-backup",
   forgotten: "virtxd-forgotten",
+  merged: "virtxd-merged",
   replicated: "virtxd-replicated",
   adopted: "virtxd-adopted",
   renaming: "virtxd-renaming",

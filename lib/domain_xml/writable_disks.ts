@@ -75,7 +75,7 @@ export function writableDisks(xml: string): readonly string[] {
   const own = disksIn(readParts(xml, "domain", PARTS)).filter((disk) => useOf(disk) === "own");
   const sources = own.flatMap((disk) => [
     child(rootElement(disk), "source"), // the layers of its snapshots belong to whoever has that
-    child(child(disk, "mirror"), "source"),
+    ...children(disk, "mirror").map((mirror) => child(rootElement(mirror), "source")),
   ]);
   const paths = sources.flatMap((source) => {
     const path = attribute(source, "file") ?? attribute(source, "dev");

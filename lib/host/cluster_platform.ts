@@ -27,6 +27,8 @@ export interface ClusterPlatformOptions {
   readonly storage: { refusal(): Promise<VirtxError | undefined> };
   readonly libc?: Pick<Libc, "findKernelFile">;
   readonly records: PlatformRecords;
+  /** Whether a host is known to lack a capability. */
+  readonly lacks?: (host: string, capability: string) => boolean;
   readonly clock: Clock;
 }
 
@@ -72,6 +74,12 @@ export class ClusterPlatform {
     const { hosts, isComplete } = await this.#hosts();
     const aioModes = isComplete ? common(hosts, "aio") : undefined;
     return { ...context, clusterMachines: common(hosts, "machines"), aioModes };
+  }
+
+  /** The names of the hosts that lack a capability. */
+  hostsWithout(capability: string): readonly string[] {
+    const { inventory, lacks } = this.#o;
+    return [...inventory.hosts()].filter(({ uuid }) => lacks?.(uuid, capability)).map(({ def }) => def.name);
   }
 
   /** 0.2.0 publishes no record, and cannot tell whether a snapshot overlay with subclusters has data. */

@@ -80,9 +80,8 @@ export class IdleDisks implements Disposable {
     const sizes: DiskSizes[] = [];
     for (const { device, path } of parseAllDisks(xml)) {
       if (device === DiskDevice.cdrom) continue;
-      sizes.push(await this.#o.storage.disks.measure(path));
-      for (const layer of layersOver(xml, path)) {
-        sizes.push({ ...await this.#o.storage.disks.measure(layer), capacity: 0 });
+      for (const [depth, file] of [...layersOver(xml, path), path].entries()) {
+        sizes.push({ ...await this.#o.storage.disks.measure(file), ...depth > 0 && { capacity: 0 } });
       }
     }
     return sizes;

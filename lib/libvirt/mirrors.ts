@@ -36,9 +36,12 @@ export class Mirrors {
   /**
    * virDomainBlockCopy into an existing image. The guest's writes wait for both files, so the copy catches up
    * however fast it writes. The job ends with the guest.
+   * @param isShallow copies only the top layer, and the guest's writes do not wait. The copy has no backing
+   * file until the switch, so a small write to it would fill the rest of its cluster with zeros
    */
-  async begin(uuid: string, disk: string, destination: string): Promise<void> {
-    const flags = BlockCopyFlag.reuse | BlockCopyFlag.transientJob | BlockCopyFlag.synchronousWrites;
+  async begin(uuid: string, disk: string, destination: string, isShallow: boolean = false): Promise<void> {
+    const flags = BlockCopyFlag.reuse | BlockCopyFlag.transientJob |
+      (isShallow ? BlockCopyFlag.shallow : BlockCopyFlag.synchronousWrites);
     const [name, xml] = [cString(disk), cString(destination)];
     await this.#call("copy", uuid, (libvirt, d) => libvirt.virDomainBlockCopy(d, name, xml, null, 0, flags));
   }

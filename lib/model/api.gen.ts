@@ -387,7 +387,7 @@ export interface SecretListItem { readonly name: string; readonly chap?: ChapBin
 export interface SecretSetOptions { readonly value: string; readonly chap: ChapBinding }
 export interface SecureCheck { readonly problems: readonly string[] }
 export interface SecureRequest { readonly token: string; readonly at: string; readonly address: string; readonly hosts: number }
-export interface Snapshot { readonly name: string; readonly description: string; readonly taken: number; readonly parent: string; readonly current: boolean; readonly consistency: Consistency; readonly job?: string | undefined; readonly disks: readonly string[]; readonly physical: number }
+export interface Snapshot { readonly name: string; readonly description: string; readonly taken: number; readonly parent: string; readonly current: boolean; readonly consistency: Consistency; readonly definition?: boolean | undefined; readonly job?: string | undefined; readonly disks: readonly string[]; readonly physical: number }
 export interface SnapshotJob { readonly selector: SnapshotJobSelector; readonly exclude: readonly string[]; readonly schedule: string; readonly timezone: string; readonly keep: SnapshotJobKeep; readonly enabled: boolean; readonly only: readonly string[]; readonly name: string; readonly since: number; readonly requested: number; readonly id: string; readonly vms: number; readonly next: number }
 export interface SnapshotJobKeep { readonly last?: number | undefined; readonly daily?: number | undefined; readonly weekly?: number | undefined; readonly monthly?: number | undefined; readonly yearly?: number | undefined }
 export interface SnapshotJobList { readonly items: readonly SnapshotJob[] }
@@ -401,7 +401,7 @@ export interface SnapshotJobSelector { readonly name?: string | undefined; reado
 export interface SnapshotJobSelectorCustom { readonly name: string; readonly value: string }
 export interface SnapshotLabels { readonly name?: string | undefined; readonly description?: string | undefined }
 export interface SnapshotList { readonly items: readonly Snapshot[]; readonly unfinished: boolean; readonly libvirt?: readonly string[] | undefined; readonly held?: number | undefined; readonly written?: number | undefined }
-export interface SnapshotName { readonly name: string; readonly stop?: boolean | undefined; readonly start?: boolean | undefined; readonly memory?: boolean | undefined }
+export interface SnapshotName { readonly name: string; readonly stop?: boolean | undefined; readonly start?: boolean | undefined; readonly memory?: boolean | undefined; readonly definition?: boolean | undefined }
 export interface SnapshotOptions { readonly name: string; readonly description?: string | undefined; readonly memory?: boolean | undefined; readonly exclude?: readonly string[] | undefined }
 export interface Sparsified { readonly freed: number }
 export interface StackLockOptions { readonly client: string }
@@ -461,7 +461,7 @@ export interface VmRegisterOptions { readonly host?: string | undefined }
 export interface VmRestoreOptions { readonly backup: string; readonly disks?: readonly string[] | undefined; readonly exclude?: readonly string[] | undefined; readonly pool?: string | undefined; readonly plan?: string | undefined; readonly pairs?: readonly DiskPair[] | undefined }
 export interface VmRunstate { readonly runstate: Runstate; readonly host: string; readonly reason?: "io_error" | "host_away" | "not_defined" | undefined; readonly why?: string | undefined; readonly since?: number | undefined; readonly next?: "resume" | "leave" | "kill" | undefined; readonly lastrunstate: Runstate; readonly cstate: HostState; readonly seen: number }
 export interface VmShutdownOptions { readonly force?: 0 | 1 | 2 | undefined; readonly force_after?: number | undefined }
-export interface VmUpdateOptions { readonly vmdef: Vmdef; readonly deletestorage?: boolean | undefined; readonly apply?: "now" | "next" | "now-or-refuse" | undefined; readonly restart?: StopOptions | undefined }
+export interface VmUpdateOptions { readonly vmdef: Vmdef; readonly deletestorage?: boolean | undefined; readonly dropsnapshots?: boolean | undefined; readonly apply?: "now" | "next" | "now-or-refuse" | undefined; readonly restart?: StopOptions | undefined }
 export interface VmUsage { readonly uuid: string; readonly cpu: number; readonly memory: number; readonly read: number; readonly written: number; readonly received: number; readonly sent: number; readonly cpuhistory?: readonly number[] | undefined }
 export interface Vmruninfo { readonly runstate: Runstate; readonly host: string; readonly reason?: "io_error" | "host_away" | "not_defined" | undefined; readonly why?: string | undefined; readonly since?: number | undefined; readonly next?: "resume" | "leave" | "kill" | undefined }
 export interface Vmstats { readonly cpu_utilization: number; readonly mhz_used: number; readonly memory_capacity: number; readonly memory_used: number; readonly disk_capacity: number; readonly disk_allocation: number; readonly disk_physical: number; readonly net_rx_bw: number; readonly net_tx_bw: number; readonly oplog: VmstatsOplog }

@@ -298,6 +298,8 @@ export interface VmUpdateOptions {
   readonly vmdef: Vmdef;
   /** Also delete the storage of managed disks that the new definition no longer contains. */
   readonly deletestorage: boolean;
+  /** Delete the snapshots that cannot move with a disk. */
+  readonly dropsnapshots?: boolean | undefined;
   /** Without it, the VM must be off. */
   readonly apply?: ApplyMode | undefined;
 }

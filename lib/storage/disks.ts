@@ -4,25 +4,27 @@ import type { Logger } from "../diagnostics/log.ts";
 import { diskRef, type DriverKind } from "../model/storage/disk_ref.ts";
 import type { Mode } from "../model/dry_run.ts";
 import { DiskProvisioning, enumName } from "../model/enums.ts";
-import { errorMessage, VirtxError } from "../model/error.ts";
+import { errorMessage, ignoring, VirtxError } from "../model/error.ts";
 import { isBelow, SEEDS_ROOT } from "../model/paths.ts";
 import type { Disk } from "../model/vm.ts";
 import { onStorage } from "../posix/storage_error.ts";
-import type {
-  CheckDepth,
-  CreatedDisk,
-  DiskCreator,
-  DiskFacts,
-  DiskIdentity,
-  DiskPool,
-  DiskSizes,
-  NewDisk,
-  StorageDriver,
+import {
+  type CheckDepth,
+  type CreatedDisk,
+  type DiskCreator,
+  type DiskFacts,
+  type DiskIdentity,
+  type DiskPool,
+  type DiskSizes,
+  type NewDisk,
+  type StorageDriver,
+  toMiB,
 } from "./drivers/driver.ts";
 import type { FileMark } from "./drivers/file_mark.ts";
 import type { NativeDisks } from "./drivers/native.ts";
 import { locateDisk } from "./location.ts";
 import type { PoolRoom } from "./pool_room.ts";
+import { isSnapshotFile } from "../model/storage/snapshot.ts";
 
 /** Dependencies of {@link Disks}. */
 export interface DisksOptions {
@@ -44,8 +46,14 @@ export class Disks {
     this.#o = options;
   }
 
-  inspect({ path }: Disk): Promise<DiskFacts> {
-    return this.#on("use", path, (driver) => driver.inspect(path));
+  /** @param layers those of snapshots over it. The top one, which comes first, has its present size */
+  inspect({ path }: Disk, [top]: readonly string[] = []): Promise<DiskFacts> {
+    return this.#on("use", path, async (driver) => {
+      const facts = await driver.inspect(path);
+      // A merge may just have removed that layer.
+      const sizes = top === undefined ? undefined : await driver.measure(top).catch(ignoring("invalid"));
+      return sizes ? { ...facts, bytes: sizes.capacity, sizeMiB: toMiB(sizes.capacity) } : facts;
+    });
   }
 
   measure(path: string): Promise<DiskSizes> {
@@ -95,7 +103,7 @@ export class Disks {
     return this.#on("undo the creation of", created.path, (driver) => creatorOf(driver).undo(created));
   }
 
-  resize(disk: Disk, mode: Mode = {}): Promise<void> {
+  resize(disk: NewDisk, mode: Mode = {}): Promise<void> {
     return this.#on("enlarge", disk.path, (driver) => driver.resize?.(disk, mode) ?? never("enlarged"));
   }
 
@@ -128,7 +136,7 @@ export class Disks {
 
   /** @param isFile whether the path may be a file that is no disk. The file driver then validates it */
   async driver(path: string, isFile = false): Promise<StorageDriver> {
-    return await this.#o.drivers[isFile ? "file" : locateDisk(path).kind]();
+    return await this.#o.drivers[isFile || isSnapshotFile(path) ? "file" : locateDisk(path).kind]();
   }
 
   #on<T>(

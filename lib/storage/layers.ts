@@ -18,16 +18,22 @@ import type { Pools } from "./pools.ts";
 import { Qcow2Reader } from "./qcow2_reader.ts";
 import type { QemuImg } from "./qemu_img.ts";
 import { PRIVATE_FILE } from "./work_directories.ts";
+import { readBitmaps, type StoredBitmap } from "./formats/qcow2_bitmaps.ts";
+import type { ExactCopy } from "./drivers/driver.ts";
 
 /** What a full qcow2 image takes beside its data, with room for bitmaps. */
 const TABLES_SHARE = 1 / 4_096;
 const HEADERS_BYTES = 4 << 20;
 
+const SECTOR_BYTES = 512;
+/** The bitmaps of backups and replicas. */
+const OWN_BITMAP = /^virtxd-[\w-]+$/;
+
 /** Dependencies of {@link Layers}. */
 export interface LayersOptions {
   /** /vms/ds */
   readonly tree: Tree;
-  readonly pools: Pick<Pools, "requireRight" | "requireMounted">;
+  readonly pools: Pick<Pools, "requireRight" | "requireMounted" | "copiesItself">;
   readonly room: Pick<PoolRoom, "poolOf" | "freeMiB" | "spareMiB">;
   readonly qemuImg: QemuImg;
   readonly drafts: ImageDrafts;
@@ -140,7 +146,7 @@ export class Layers {
   async requireRoomToMerge([layer = "", ...bases]: readonly string[]): Promise<void> {
     const [parent = ""] = bases;
     const [{ bytes }, parentMiB, layerMiB] = await allInOrder([
-      this.content(bases),
+      this.content([layer, ...bases]),
       this.physicalMiB(parent),
       this.physicalMiB(layer),
     ]);
@@ -153,7 +159,59 @@ export class Layers {
     const [whole, physicalMiB] = await allInOrder([this.content(chain), this.physicalMiB(chain[0] ?? "")]);
     const content = { ...whole, physicalMiB };
     await this.#o.qemuImg.commit(content, signal);
-    await this.#files.sync(await this.#at(chain[1] ?? ""));
+    const [layer = "", parent = ""] = chain;
+    const file = await this.#at(parent);
+    const own = parent.endsWith(".qcow2") ? await this.bitmaps(layer) : [];
+    // Those that the parent has too have recorded the commit.
+    const shared = own.length > 0 ? (await this.bitmaps(parent)).map(({ name }) => name) : [];
+    for (const { name, isInUse, isEnabled } of own) {
+      if (isEnabled && !isInUse && !shared.includes(name)) {
+        await this.#o.qemuImg.copyBitmap(content.file, file, name);
+      }
+    }
+    await this.#files.sync(file);
+  }
+
+  /** virtxd's dirty bitmaps in a file. QEMU only stores them when it stops writing to it. */
+  async bitmaps(path: string): Promise<readonly StoredBitmap[]> {
+    if (!path.endsWith(".qcow2")) return [];
+    return (await readBitmaps(this.#files, await this.#at(path))).filter(({ name }) => OWN_BITMAP.test(name));
+  }
+
+  /** Removes those of these bitmaps that a file has. No guest may have it open. */
+  async removeBitmaps(path: string, names: readonly string[]): Promise<void> {
+    for (const { name } of await this.bitmaps(path)) {
+      if (names.includes(name)) await this.#o.qemuImg.bitmap(await this.#at(path), "remove", name);
+    }
+  }
+
+  /** @param path the real path of a new, empty file */
+  async copy(
+    { from, base, isEmpty, growToMiB }: ExactCopy,
+    path: string,
+    signal?: AbortSignal,
+  ): Promise<void> {
+    const { qemuImg, pools } = this.#o;
+    const file = await this.#at(from);
+    const layer = base === undefined ? undefined : await inspectImage(this.#files, file, "qcow2", () => true);
+    if (layer && isEmpty) return await qemuImg.createOverlay(path, base, layer.bytes);
+    const content = await contentOf(this.#files, file, "raw");
+    const sizeMiB = SECTOR_BYTES * Math.ceil(content.bytes / SECTOR_BYTES) / 2 ** 20;
+    await qemuImg.create({ path, format: "raw", sizeMiB, thick: false }, signal);
+    await qemuImg.fill(content, {
+      path,
+      format: "raw",
+      maxMiB: sizeMiB,
+      isOffloaded: pools.copiesItself(file, path),
+    }, signal);
+    if (base !== undefined) await qemuImg.rebase(path, base);
+    if (growToMiB) await qemuImg.grow({ path, format: "qcow2", sizeMiB: growToMiB, thick: false });
+  }
+
+  /** Enlarges the top layer of a chain that no guest has open. The others keep the sizes of their snapshots. */
+  async grow(chain: readonly string[], sizeMiB: number): Promise<void> {
+    const { file } = await this.content(chain);
+    await this.#o.qemuImg.grow({ path: file, format: "qcow2", sizeMiB, thick: false });
   }
 
   /**

@@ -297,6 +297,22 @@ export class QemuImg {
     await this.#run({ path, args, literal: [name], others: [path], maxMiB: DISK_MAX_MIB });
   }
 
+  /** Gives a qcow2 image a bitmap of another one of the same size. Throws as {@link fill}. */
+  async copyBitmap(from: string, path: string, name: string): Promise<void> {
+    const args = [
+      "bitmap",
+      "--add",
+      "--merge",
+      name,
+      "-b",
+      theOther(1),
+      "-F",
+      "qcow2",
+      opened({ file: path, format: "qcow2" }),
+    ];
+    await this.#run({ path, args, literal: [name], others: [path, from], maxMiB: DISK_MAX_MIB });
+  }
+
   /** Enlarges an image. qemu-img refuses to make it smaller. Throws as {@link fill}. */
   async grow(image: NewImage): Promise<void> {
     const { path, format } = image;

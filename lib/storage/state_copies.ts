@@ -72,11 +72,21 @@ export class StateCopies {
   async save(vm: string, id: string, part: StatePart, content: Bytes): Promise<string> {
     const path = copyPath(vm, id, part);
     const stored = part === "uefi" || content.length === 0 ? content : await this.tpm.seal(vm, content);
+    await this.write(path, stored);
+    return path;
+  }
+
+  /** Writes a file beside the UEFI variables durably. */
+  async write(path: string, content: Bytes): Promise<void> {
     await onStorage(
       `Cannot write ${path}`,
-      () => this.#directory.write(splitName(path).base, () => stored, PRIVATE_FILE),
+      () => this.#directory.write(splitName(path).base, () => content, PRIVATE_FILE),
     );
-    return path;
+  }
+
+  /** Undefined if it is missing. @param file its real path, if it is in the trash */
+  read(path: string, file: string = this.#at(path)): Promise<Bytes | undefined> {
+    return onStorage(`Cannot read ${path}`, () => this.tree.files.read(file, VARIABLES_MAX_BYTES));
   }
 
   /** The paths of the copies that a change has saved, and that are not in the trash. */
@@ -95,10 +105,7 @@ export class StateCopies {
    */
   async load(vm: string, path: string, file = this.#at(path)): Promise<MachineState> {
     const part = statePartAt(path);
-    const stored = await onStorage(
-      `Cannot read ${path}`,
-      () => this.tree.files.read(file, VARIABLES_MAX_BYTES),
-    );
+    const stored = await this.read(path, file);
     if (part === undefined || stored === undefined) return {};
     return { [part]: part === "uefi" ? stored : await this.tpm.unseal(vm, stored) };
   }

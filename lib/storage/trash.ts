@@ -384,7 +384,8 @@ export class Trash {
    */
   async #end(id: string, directory: string, vms: KnownVms): Promise<boolean> {
     const known = await this.#entries.whole(id, directory).catch(ignoring("conflict"));
-    if (known === undefined) return false;
+    // Without files, nothing shows how far an undo came. It refuses to be repeated.
+    if (known === undefined || known.info.files.length === 0) return false;
     const { info } = known;
     const files = known.files.map((file) => this.#placed(file, info.target));
     const vm = info.target?.vm ?? info.vm;

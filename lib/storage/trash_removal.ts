@@ -37,6 +37,8 @@ export interface Removal {
   /** The VM's definition, if the VM itself is deleted. */
   readonly xml: string | undefined;
   readonly replaced?: Replacement | undefined;
+  /** Set if the replaced disks stay with snapshots. The entry is then needed even without files. */
+  readonly hasRetained?: boolean | undefined;
   /** Set for the state of disks that are outside the trash. It is kept until somebody empties it. */
   readonly leftover?: true | undefined;
   /** Set if it is kept until somebody empties it, also if the trash is disabled. */
@@ -140,7 +142,8 @@ export class TrashRemoval {
     };
     const known = await this.#entries.info(entryName(id)).catch(unlessPermanent);
     const files = known?.files ?? await this.#decided(removal, failures);
-    if (files.length === 0) return { failures, until: undefined };
+    const isNeeded = isKept && removal.hasRetained === true;
+    if (files.length === 0 && !isNeeded) return { failures, until: undefined };
     const info = known ??
       await this.#record(removal, files, isKept ? graceMs : MOVING_MS).catch(unlessPermanent);
     for (const file of files) {
@@ -163,7 +166,7 @@ export class TrashRemoval {
     }
     if (info === undefined) return { failures, until: undefined };
     const there = isKept ? await this.#entries.there(id, entryName(id), info) : [];
-    if (there.some(({ isForeign }) => !isForeign)) return { failures, until: info.until };
+    if (isNeeded || there.some(({ isForeign }) => !isForeign)) return { failures, until: info.until };
     // Only forgotten, not emptied: a file that merely seems to be missing must survive.
     if (isKept && there.length === 0 && failures.length > 0) {
       await this.#entries.forget(id, entryName(id), info);

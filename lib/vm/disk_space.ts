@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { plainImageProblem } from "../domain_xml/checks/disk_files.ts";
+import { layersOver, plainImageProblem } from "../domain_xml/checks/disk_files.ts";
 import { parseAllDisks, parseDomainXml } from "../domain_xml/parse.ts";
 import { readTree } from "../domain_xml/copies/snapshots.ts";
 import type { DiskUsage } from "../model/api.gen.ts";
@@ -34,11 +34,13 @@ export class DiskSpace implements DiskSpaceUseCases {
       );
       return Promise.all(disks.map(async ({ path, id, label }) => {
         const { capacity = 0, allocation = 0 } = await storage.disks.measure(path).catch(unlessUnknown) ?? {};
+        const [top] = layersOver(xml, path);
+        const grown = top === undefined ? undefined : await storage.disks.measure(top).catch(unlessUnknown);
         const snapshots = await this.#physicalMiB(filesOfDisk(tree, path));
         return {
           path,
           ...given({ id, label }),
-          size: toMiB(capacity),
+          size: toMiB(grown?.capacity ?? capacity),
           physical: toMiB(allocation) + snapshots,
           snapshots,
         };

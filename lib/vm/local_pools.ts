@@ -10,6 +10,7 @@ import type { PoolView } from "../model/storage/pool.ts";
 import type { Storage } from "../storage/host/storage.ts";
 import type { IscsiDiscovery, PoolUseCases, UsedLun, UsedPool } from "./interfaces/use_cases.ts";
 import { IscsiLuns } from "./iscsi_luns.ts";
+import { retainedIn } from "../domain_xml/claimed_disks.ts";
 
 /** Dependencies of {@link LocalPools}. */
 export interface LocalPoolsOptions {
@@ -83,7 +84,8 @@ export class LocalPools implements PoolUseCases {
 
   /** The disks in the definition, and those that the guest has beside them. */
   #disksOf({ uuid, summary, xml }: LocalDomain): readonly string[] {
-    const defined = this.#defined.get(summary) ?? ifReadable(() => heldDisks(xml ?? "", "any")) ?? [];
+    const defined = this.#defined.get(summary) ??
+      ifReadable(() => [...heldDisks(xml ?? "", "any"), ...Object.keys(retainedIn(xml ?? ""))]) ?? [];
     if (xml !== undefined) this.#defined.set(summary, defined);
     return [...defined, ...this.#o.monitor.guestDisks(uuid) ?? []];
   }

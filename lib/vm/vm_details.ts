@@ -18,6 +18,7 @@ import type { RegisteredVms } from "./ownership/registered_vms.ts";
 import { machineInXml } from "../domain_xml/machine.ts";
 import type { EndLog } from "./guest/end_log.ts";
 import { isEmulated } from "../domain_xml/acceleration.ts";
+import { layersOver } from "../domain_xml/checks/disk_files.ts";
 
 /** Dependencies of {@link VmDetails}. */
 export interface VmDetailsOptions {
@@ -57,7 +58,7 @@ export class VmDetails {
     const [guard, pending, sized] = await Promise.all([
       this.#o.guestLeases.guardOf(domain),
       this.#o.pending.of(domain),
-      withMeasuredSizes(def, this.#o),
+      withMeasuredSizes(def, domain.xml, this.#o),
     ]);
     // A guest keeps its accelerator until it ends.
     const emulated = isEmulated(domain.xml) !== (pending ?? []).some(({ field }) => field === "emulated");
@@ -102,6 +103,7 @@ export class VmDetails {
  */
 export async function withMeasuredSizes(
   def: Vmdef,
+  xml: string | undefined,
   { storage, log }: Pick<VmDetailsOptions, "storage" | "log">,
   isVisible: (disk: Disk) => boolean = () => true,
 ): Promise<Vmdef> {
@@ -110,7 +112,7 @@ export async function withMeasuredSizes(
     const seen = storage.iscsi.lastSeen(disk.path); // a login for each request would flood the target
     if (seen !== undefined) return { ...disk, size: seen.sizeMiB };
     let { size } = disk;
-    const looked = storage.disks.inspect(disk).then(({ sizeMiB }) => {
+    const looked = storage.disks.inspect(disk, layersOver(xml ?? "", disk.path)).then(({ sizeMiB }) => {
       size = sizeMiB;
     }).catch((error) => {
       logFailure(log, "debug", "cannot inspect disk", error, { path: disk.path });
@@ -128,7 +130,7 @@ export async function measuredDefinition(
   options: Pick<VmDetailsOptions, "monitor" | "storage" | "log">,
 ): Promise<Vmdef | undefined> {
   const domain = options.monitor.domain(uuid);
-  return domain && await withMeasuredSizes(shown(domain).def, options);
+  return domain && await withMeasuredSizes(shown(domain).def, domain.xml, options);
 }
 
 /** The readable part of a VM's definition. Without a definition, what libvirt reports otherwise. */

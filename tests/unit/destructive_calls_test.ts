@@ -96,7 +96,7 @@ const REVIEWED: Readonly<Record<string, readonly [calls: number, why: string]>> 
   "vm/snapshots/native.ts": [1, "a revert on request"],
   "vm/registration.ts": [1, "keeps TPM state and UEFI variables"],
   "vm/restarts.ts": [1, "keeps TPM state and UEFI variables"],
-  "vm/snapshots/tidying.ts": [2, "files that no snapshot needs any more"],
+  "vm/snapshots/tidying.ts": [3, "moves a deleted disk to the trash; files that no snapshot needs any more"],
 };
 
 Deno.test("no code destroys data behind the trash's back", () => {

@@ -105,7 +105,7 @@ export interface Operation<Query extends z.ZodObject, Body extends z.ZodType> {
    */
   readonly performs?: (
     input: Input<Query, Body>,
-  ) => Promise<{ readonly create: VmCreateOptions } | { readonly update: VmUpdateOptions }>;
+  ) => Promise<{ readonly create: VmCreateOptions } | { readonly update: VmUpdateOptions } | undefined>;
   /** The uploads and images that it touches. All but administrators are confined to their own. */
   readonly transfer?: (input: Input<Query, Body>) => Transfer;
   /**

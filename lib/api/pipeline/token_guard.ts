@@ -168,8 +168,11 @@ export class TokenGuard {
   ): Promise<Response> {
     await this.#check(operation, input, user, scope);
     const first = await operation.performs(input);
-    const labelled = "create" in first ? withScopeFieldInCustom(input, first.create.vmdef, scope) : input;
+    const labelled = first && "create" in first
+      ? withScopeFieldInCustom(input, first.create.vmdef, scope)
+      : input;
     const change = labelled === input ? first : await operation.performs(labelled);
+    if (change === undefined) return await this.#limits.answer(operation, input, handler, undefined);
     const [path, uuid, body] = "create" in change
       ? ["/vms", "", change.create]
       : ["/vms/{uuid}", input.uuid, change.update];

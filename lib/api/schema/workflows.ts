@@ -37,7 +37,7 @@ export function checkStop(options: StopOptions | undefined, prefix = ""): readon
 export const WorkflowPlanSchema = z.object({
   steps: z.array(
     z.object({
-      action: text("stop, revert, keep, start or resume"),
+      action: text("stop, revert, detach, keep, start or resume"),
       disk: text("The path of the disk that it is about").optional(),
       what: text("The step in words"),
     }).openapi("WorkflowStep"),

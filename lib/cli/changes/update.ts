@@ -46,7 +46,12 @@ export function updating(
     ...requestFor("PUT /vms/{uuid}", {
       uuid: vm.uuid,
       query: definitionQuery(input),
-      body: { vmdef, deletestorage, ...(apply && { apply }) },
+      body: {
+        vmdef,
+        deletestorage,
+        ...(apply && { apply }),
+        ...input.flag("drop-snapshots") && { dropsnapshots: true },
+      },
     }),
     ifMatch: read.tag,
     // An immediate answer has all warnings in its result, an operation only some.

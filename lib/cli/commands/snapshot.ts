@@ -22,13 +22,12 @@ export const SNAPSHOT_COMMANDS: readonly Command[] = [
     safety: "harmless",
     summary: "Take a snapshot of a running or stopped VM",
     description:
-      "It has the VM's disk files and UEFI variables, but not its definition. A guest with an agent is " +
+      "It has the VM's disks, definition, UEFI variables and TPM state. A guest with an agent is " +
       "frozen for that instant. A snapshot is stored beside the disks, so it is not a backup.\n\n" +
       "Cost: no data is copied. What the guest writes afterwards takes new space, up to the size of its " +
       "disks, and each snapshot makes reads a little slower. With --memory, the guest is paused while " +
       "all its memory is written.\n\n" +
-      "Blocks: its disks cannot be resized, moved or detached until their snapshots are deleted. The VM " +
-      "can migrate.",
+      "Blocks: only moving a disk to or from Ceph or LVM, and migrating with local disks.",
     arguments: [VM, NAME],
     flags: [
       { name: "memory", summary: "Include the memory state, so that the guest can resume from this instant" },
@@ -62,12 +61,17 @@ export const SNAPSHOT_COMMANDS: readonly Command[] = [
     summary: "Roll a VM back to a snapshot",
     description:
       "What the VM has written since its last snapshot is lost permanently; take another one first to " +
-      "keep it. All snapshots stay, including later ones, and so does the definition.\n\nA running guest " +
+      "keep it. All snapshots stay, including later ones. Without --definition, so do the " +
+      "definition and the TPM state, and a warning names what differs.\n\nA running guest " +
       "is powered off and started again. If the snapshot includes memory state, the guest resumes from " +
       "it with the hardware of that time, and later changes are pending. The host checks all of this " +
       "before it stops the guest.\n\nCost: no disk is copied. Blocks: nothing afterwards.",
     arguments: [VM, NAME],
     flags: [
+      {
+        name: "definition",
+        summary: "Also revert the definition and TPM state; the name and custom fields stay",
+      },
       { name: "no-start", summary: "Leave the VM off" },
       { name: "no-memory", summary: "Boot the guest even if the snapshot has its memory" },
       { name: "dry-run", summary: "Only check it, and show what happens to each disk" },

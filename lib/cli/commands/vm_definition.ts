@@ -32,6 +32,11 @@ const DELETE_STORAGE: Flag = {
   summary: "Also delete its managed disks",
 };
 
+const DROP_SNAPSHOTS: Flag = {
+  name: "drop-snapshots",
+  summary: "Delete the snapshots that cannot move with a disk, as to or from Ceph",
+};
+
 /** Flags that describe a definition. */
 const DEFINITION_FLAGS: readonly Flag[] = [
   { name: "name", value: "<name>", summary: "Its name, at most 32 characters" },
@@ -308,13 +313,14 @@ export const VM_DEFINITION_COMMANDS: readonly Command[] = [
     description:
       "The disk is copied, and the VM switches to the copy. A running guest writes more slowly meanwhile, " +
       "and is paused for a moment at the end. If the move fails or is cancelled, the VM keeps its old " +
-      "file. Afterwards the old file goes to the trash, if virtxd manages it.",
+      "file. Afterwards the old file goes to the trash, if virtxd manages it. Snapshots move along " +
+      "between file pools.",
     arguments: [
       VM,
       { name: "disk", summary: "Its name, path, file name or ID", kind: "word" },
       { name: "to", summary: "A pool, or a new path that ends with .qcow2 or .raw", kind: "storage" },
     ],
-    flags: [{ name: "keep", summary: "Keep the old file" }, DRY_RUN, ...WAIT_FLAGS],
+    flags: [{ name: "keep", summary: "Keep the old file" }, DROP_SNAPSHOTS, DRY_RUN, ...WAIT_FLAGS],
     examples: [{
       command: "virtx vm move-disk web2 disk0.qcow2 /vms/ds/web2/root.raw",
       summary: "Another name and another format",
@@ -465,6 +471,7 @@ export const VM_DEFINITION_COMMANDS: readonly Command[] = [
       ...DEFINITION_FLAGS,
       ...REMOVAL_FLAGS,
       { ...DELETE_STORAGE, summary: "Also delete the managed disks that are removed" },
+      DROP_SNAPSHOTS,
       APPLY,
       { name: "restart", summary: "Restart the guest if it cannot take all changes while it runs" },
       { ...FORCE_AFTER_FLAG, summary: "With --restart: stop it by force if it is not off after this long" },
@@ -498,6 +505,7 @@ export const VM_DEFINITION_COMMANDS: readonly Command[] = [
         summary: "The format to edit (default: YAML)",
       },
       { ...DELETE_STORAGE, summary: "Also delete the managed disks that are removed" },
+      DROP_SNAPSHOTS,
       APPLY,
       DUPLICATE_NAME,
       DRY_RUN,

@@ -62,6 +62,7 @@ export function poolVolume(xml: string, path: string): { pool: string; volume: s
 
 /** The layers of snapshots over a disk's own file, the top first. */
 export function layersOver(xml: string, path: string): readonly string[] {
+  if (!xml.includes(".layer-")) return [];
   const disk = disksIn(xml).find((one) => sourcePath(one) === path);
   return disk === undefined ? [] : layerElements(disk).slice(0, -1).map(fileIn);
 }
@@ -90,7 +91,15 @@ export function mirrorTo(live: string, path: string): Mirror | undefined {
 export function mirrorXml(xml: string, path: string): string {
   const disk = disksIn(xml).find((one) => sourcePath(one) === path);
   const driver = element("driver", { type: attribute(child(disk, "driver"), "type") });
-  return printXml(element("disk", { type: diskRef(path).medium }, driver, child(disk, "source")));
+  return printXml(
+    element(
+      "disk",
+      { type: diskRef(path).medium },
+      driver,
+      child(disk, "source"),
+      child(disk, "backingStore"),
+    ),
+  );
 }
 
 /** The paths of all disks but CDs and read-only ones. */

@@ -5,6 +5,7 @@ import { readIdentities, writeIdentities } from "../identities.ts";
 import { ownNetworkPath } from "../network_volumes.ts";
 import { XmlDocument, type XmlNode } from "../xml/document.ts";
 import { withTree } from "./snapshots.ts";
+import { movedTree } from "../../model/storage/retained_disks.ts";
 
 /**
  * The definition after its disks and their layers have got other paths in the same pools.
@@ -32,16 +33,4 @@ export function withMovedDisks(
   }
   writeIdentities(document.root, identities, identities);
   return withTree(document.print(), movedTree(tree, paths));
-}
-
-function movedTree(tree: SnapshotTree, paths: Readonly<Record<string, string>>): SnapshotTree {
-  const moved = (path: string) => paths[path] ?? path;
-  const rekeyed = <T>(byDisk: Readonly<Record<string, T>>) =>
-    Object.fromEntries(Object.entries(byDisk).map(([disk, value]) => [moved(disk), value]));
-  const snapshots = tree.snapshots.map((snapshot) => ({
-    ...snapshot,
-    layers: rekeyed(snapshot.layers),
-    volumes: snapshot.volumes?.map(moved),
-  }));
-  return { ...tree, disks: rekeyed(tree.disks), snapshots };
 }

@@ -16,9 +16,14 @@ const NIC_BACKEND = ["source", "vlan", "virtualport", "port", "filterref", "band
 /**
  * The hardware that the guest had, with the files, networks, leases and names that the VM has now.
  * @param saved the XML in the memory's file
+ * @param pathNow tells where a disk of that time has moved
  * @throws VirtxError conflict: the guest had something that is no longer the VM's. It only gives the reason
  */
-export function resumedXml(saved: string, definition: string): string {
+export function resumedXml(
+  saved: string,
+  definition: string,
+  pathNow: (path: string) => string = (path) => path,
+): string {
   const document = XmlDocument.parse(saved, "domain");
   const then = document.root;
   const now = XmlDocument.parse(definition, "domain").root;
@@ -26,17 +31,17 @@ export function resumedXml(saved: string, definition: string): string {
   replace(then, now, "title", "description", "metadata");
   replace(then.child("os"), now.child("os"), "nvram");
   replace(then.child("devices"), now.child("devices"), "lease");
-  for (const disk of disksIn(then)) attachDisk(disk, disksIn(now));
+  for (const disk of disksIn(then)) attachDisk(disk, disksIn(now), pathNow);
   for (const nic of nicsIn(then)) connectNic(nic, nicsIn(now));
   return document.print();
 }
 
 /** A disk is found by its file, since its place may have changed. Its old chain ends in a frozen layer. */
-function attachDisk(disk: XmlNode, defined: readonly XmlNode[]): void {
+function attachDisk(disk: XmlNode, defined: readonly XmlNode[], pathNow: (path: string) => string): void {
   const isCd = (one: XmlElement) => attribute(one, "device") === "cdrom";
   const fileOf = (one: XmlElement) => isCd(one) ? "" : fileIn(rootElement(one));
   const present = defined.find((one) =>
-    isCd(one) === isCd(disk) && fileOf(one) === fileOf(disk) &&
+    isCd(one) === isCd(disk) && fileOf(one) === pathNow(fileOf(disk)) &&
     (fileOf(disk) !== "" || targetOf(one) === targetOf(disk))
   );
   if (present === undefined && isSeed(disk)) return;

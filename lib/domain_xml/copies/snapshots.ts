@@ -31,10 +31,14 @@ import {
 import { fileIn, layerElements, rootElement } from "../devices/layers.ts";
 import { metadataEntry, putMetadata, WORK_NAMESPACES } from "../metadata.ts";
 import { readXml } from "../xml/read.ts";
+import { DiskManagement, DiskProvisioning } from "../../model/enums.ts";
+import { isUuid } from "../../model/uuid.ts";
 
 const NAMESPACE = WORK_NAMESPACES.snapshots;
 /** Versions that would revert a VM without its volumes refuse the second format. */
 const FORMAT = "1", WITH_VOLUMES = "2";
+/** Those that know no retained disks refuse the third. */
+const WITH_RETAINED = "3";
 
 /** Ids become parts of file names. */
 const Id = z.string().regex(/^[0-9a-f]{8}$/), LayerId = Id.or(z.literal(""));
@@ -52,9 +56,23 @@ const StoredTree: z.ZodType<SnapshotTree> = z.looseObject({
     volumes: z.array(z.string()).optional(),
     isTemporary: z.literal(true).optional(),
     job: z.looseObject({ id: z.string(), name: z.string() }).optional(),
+    state: z.looseObject({ id: Id, sha256: z.string() }).optional(),
+    formerPaths: z.record(z.string(), z.string()).optional(),
   })),
   current: Id.optional(),
   isReverting: z.literal(true).optional(),
+  revertsTpm: z.literal(true).optional(),
+  retained: z.record(
+    z.string(),
+    z.looseObject({
+      id: z.string(),
+      man: z.enum(DiskManagement),
+      prov: z.enum(DiskProvisioning),
+      image: z.string().optional(),
+      isDeleted: z.boolean(),
+      entry: z.string().refine(isUuid),
+    }),
+  ).optional(),
   isPaused: z.literal(true).optional(),
 });
 
@@ -69,7 +87,7 @@ export function readTree(xml: string): SnapshotTree {
   if (entry === undefined || attribute(entry, "vm") !== trimmedText(child(domain, "uuid"))) {
     return NO_SNAPSHOTS;
   }
-  if (![FORMAT, WITH_VOLUMES].includes(attribute(entry, "format") ?? "")) {
+  if (![FORMAT, WITH_VOLUMES, WITH_RETAINED].includes(attribute(entry, "format") ?? "")) {
     throw new VirtxError("conflict", "a later version of virtxd has made its snapshots");
   }
   const tree = StoredTree.safeParse(parseIfJson(entry.text)).data;
@@ -113,7 +131,7 @@ export function withTree(xml: string, tree: SnapshotTree, images?: ReadonlyMap<s
     writeChain(disk, chain.length > 1 && isImageFile(image) ? [...chain, image] : chain);
   }
   const vm = trimmedText(child(root, "uuid"));
-  const format = volumesOf(tree).length > 0 ? WITH_VOLUMES : FORMAT;
+  const format = tree.retained ? WITH_RETAINED : volumesOf(tree).length > 0 ? WITH_VOLUMES : FORMAT;
   // Not `unfinished`: older hosts would look for that work for ever.
   const temporary = tree.snapshots.some(({ isTemporary }) => isTemporary) ? "yes" : undefined;
   const attributes = { xmlns: NAMESPACE, format, vm, unfinished: nextStep(tree) && "yes", temporary };

@@ -130,7 +130,12 @@ export const UndefineFlag = {
 export const ShutdownFlag = { acpiPowerButton: 1 << 0, guestAgent: 1 << 1 } as const;
 
 /** virDomainBlockCopyFlags */
-export const BlockCopyFlag = { reuse: 1 << 1, transientJob: 1 << 2, synchronousWrites: 1 << 3 } as const;
+export const BlockCopyFlag = {
+  shallow: 1 << 0,
+  reuse: 1 << 1,
+  transientJob: 1 << 2,
+  synchronousWrites: 1 << 3,
+} as const;
 
 /** VIR_DOMAIN_BLOCK_JOB_ABORT_PIVOT */
 export const PIVOT = 1 << 1;

@@ -17,6 +17,8 @@ export const CORE_CAPABILITIES: readonly { readonly name: string; readonly secur
   { name: "ordered_batches" },
   // It obeys the owners of VMs and disks, and the trash, on the shared storage.
   { name: "ownership_records" },
+  // It leaves the disks alone that a VM only keeps for its snapshots.
+  { name: "retained_disks" },
   // It can be one of several holders of the CA.
   { name: "shared_ca", securedOnly: true },
   // It signs the definitions that it records on the shared storage.

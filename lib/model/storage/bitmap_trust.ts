@@ -17,6 +17,24 @@ export interface BitmapOrigin {
   readonly inode?: string | undefined;
 }
 
+/** Bitmaps that began in a layer which was merged, and the file that has their first part now. */
+export interface MergedBitmaps {
+  readonly names: readonly string[];
+  readonly from: BitmapOrigin;
+  readonly into: BitmapOrigin;
+}
+
+/** Where the first part of a bitmap is after these merges. */
+export function originAfter(
+  merges: readonly MergedBitmaps[],
+  origin: BitmapOrigin | undefined,
+): BitmapOrigin | undefined {
+  const merge = merges.find(({ from }) =>
+    from.file === origin?.file && from.inode === (origin.inode ?? from.inode)
+  );
+  return merge?.into ?? origin;
+}
+
 /** What is known of the copy that is to be updated. */
 export interface CopyBase {
   readonly checkpoint: string;

@@ -14,7 +14,9 @@ export async function layerSpace(
   const total = async (files: readonly string[]): Promise<number> =>
     (await Promise.all(files.map(physicalMiB))).reduce((sum, mib) => sum + mib, 0);
   const frozen = Object.entries(tree.disks).flatMap(([disk, { top, parents }]) =>
-    [...new Set(Object.entries(parents).flat())].filter((id) => id !== top).map((id) => fileOf({ disk, id }))
+    [...new Set(Object.entries(parents).flat())].filter((id) => id !== top || tree.retained?.[disk]).map((
+      id,
+    ) => fileOf({ disk, id }))
   );
   const memories = tree.snapshots.filter(({ consistency }) => consistency === "memory")
     .map((snapshot) => sideFile(snapshot, "memory"));

@@ -41,6 +41,10 @@ export function layerId(path: string): string {
   return SNAPSHOT_FILE.exec(path)?.[1] ?? "";
 }
 
+export function newLayerId(): string {
+  return crypto.randomUUID().slice(0, 8);
+}
+
 /** The path of a file of a snapshot. It lies beside the disk: `root.raw` has `root.layer-1a2b3c4d.qcow2`. */
 export function snapshotFile(disk: string, id: string, kind: "qcow2" | "memory" | "fd" = "qcow2"): string {
   return `${disk.replace(/\.[^./]+$/, "")}.layer-${id}.${kind}`;

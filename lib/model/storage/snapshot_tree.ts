@@ -11,6 +11,7 @@
  */
 import { VARIABLES_ROOT } from "../paths.ts";
 import { type Consistency, snapshotFile, type SnapshotMaker } from "./snapshot.ts";
+import type { DiskManagement, DiskProvisioning } from "../enums.ts";
 
 /** The id of the layer that is the disk's own file. */
 const ROOT = "";
@@ -38,6 +39,24 @@ export interface SnapshotRecord {
   /** It only serves a clone. Any host deletes it once that has ended. */
   readonly isTemporary?: true | undefined;
   readonly job?: SnapshotMaker | undefined;
+  /** Identifies the file with its definition and TPM state. */
+  readonly state?: { readonly id: string; readonly sha256: string } | undefined;
+  /** The paths that moved disks had when it was taken, by their present ones. */
+  readonly formerPaths?: Readonly<Record<string, string>> | undefined;
+}
+
+/** A disk that has left the VM. It stays in the tree until no snapshot has it and its layers are merged. */
+export interface RetainedDisk {
+  /** As in the definition. A disk that has replaced it has the same ID. */
+  readonly id: string;
+  readonly man: DiskManagement;
+  readonly prov: DiskProvisioning;
+  /** The image that it is linked to. */
+  readonly image?: string | undefined;
+  /** Whether it goes to the trash in the end. */
+  readonly isDeleted: boolean;
+  /** The ID of that entry. It is a new one each time that the disk leaves. */
+  readonly entry: string;
 }
 
 export interface SnapshotTree {
@@ -48,6 +67,10 @@ export interface SnapshotTree {
   readonly current?: string | undefined;
   /** Set while the UEFI variables and volumes of the current snapshot are still to be put back. */
   readonly isReverting?: true | undefined;
+  /** Set if that includes the TPM state. */
+  readonly revertsTpm?: true | undefined;
+  /** By path. */
+  readonly retained?: Readonly<Record<string, RetainedDisk>> | undefined;
   /** Set while the guest may be paused for the end of a merge. */
   readonly isPaused?: true | undefined;
 }
@@ -67,10 +90,12 @@ export interface Layer {
  * - `resume`, `variables`: see {@link SnapshotTree}.
  * - `forget`: remove the memory and the variables of a snapshot without a name.
  * - `remove`: delete the file of a layer.
+ * - `release`: give up a retained disk.
  * - `merge`: write a layer into its parent, which nothing else needs as it is.
  */
 export type TidyStep =
   | { readonly kind: "resume" | "variables" }
+  | { readonly kind: "release"; readonly disk: string }
   | { readonly kind: "forget"; readonly snapshot: SnapshotRecord }
   | { readonly kind: "merged" | "remove" | "merge"; readonly layer: Layer };
 
@@ -97,8 +122,20 @@ export function sideFile({ id, layers, taken }: SnapshotRecord, kind: "memory" |
   return snapshotFile(Object.keys(layers)[0] ?? `${VARIABLES_ROOT}/${taken}`, id, kind);
 }
 
+/**
+ * The file with the definition and TPM state, if it has one. Every host can read it. It is named like
+ * variables, so that 0.4.0 takes it out of the trash.
+ */
+export function stateFiles({ state, taken }: SnapshotRecord): readonly string[] {
+  return state ? [snapshotFile(`${VARIABLES_ROOT}/${taken}`, state.id, "fd")] : [];
+}
+
 /** All files that the tree may have, but the roots. */
 export function filesOf(tree: SnapshotTree): readonly string[] {
+  return [...filesBesideDisks(tree), ...tree.snapshots.flatMap(stateFiles)];
+}
+
+function filesBesideDisks(tree: SnapshotTree): readonly string[] {
   return [
     ...layersOf(tree).map(fileOf),
     ...tree.snapshots.flatMap((snapshot) => [sideFile(snapshot, "memory"), sideFile(snapshot, "fd")]),
@@ -109,7 +146,7 @@ export function filesOf(tree: SnapshotTree): readonly string[] {
 export function filesOfDisk(tree: SnapshotTree, disk: string): readonly string[] {
   const ownSnapshots = tree.snapshots.filter(({ layers }) => Object.keys(layers)[0] === disk);
   const own = tree.disks[disk];
-  return own === undefined ? [] : filesOf({ disks: { [disk]: own }, snapshots: ownSnapshots });
+  return own === undefined ? [] : filesBesideDisks({ disks: { [disk]: own }, snapshots: ownSnapshots });
 }
 
 /** The tree without some disks. Their snapshots stay for the other disks, but without their memory. */
@@ -195,6 +232,9 @@ export function nextStep(
   const leaf = layersOf(tree).filter(isFree)
     .find((layer) => isLitter(tree, layer) && childrenOf(tree, layer).length === 0);
   if (leaf) return { kind: "remove", layer: leaf };
+  const disk = Object.keys(tree.retained ?? {})
+    .find((path) => !(path in tree.disks) && !volumesOf(tree).includes(path) && !kept.includes(path));
+  if (disk) return { kind: "release", disk };
   const layer = mergeable.find(isFree);
   return layer && { kind: "merge", layer };
 }
@@ -205,7 +245,11 @@ export function after(tree: SnapshotTree, step: TidyStep): SnapshotTree {
     case "resume":
       return { ...tree, isPaused: undefined };
     case "variables":
-      return { ...tree, isReverting: undefined };
+      return { ...tree, isReverting: undefined, revertsTpm: undefined };
+    case "release": {
+      const { [step.disk]: _, ...others } = tree.retained ?? {};
+      return { ...tree, retained: Object.keys(others).length > 0 ? others : undefined };
+    }
     case "forget":
       return pruned({ ...tree, snapshots: tree.snapshots.filter(({ id }) => id !== step.snapshot.id) });
     case "remove":

@@ -33,7 +33,7 @@ export function snapshot(vm: VmRow): void {
       effects: [
         "The state of its disks is kept beside them, so this is not a backup.",
         rest.memory ? "The guest is paused while its memory is saved." : !isOff(uuid) && KEEPS_RUNNING,
-        "Disks with snapshots cannot be resized, moved or detached.",
+        "It also has the VM's hardware settings and TPM state.",
       ],
       done: `Snapshot ${name} was taken.`,
     }),

@@ -50,8 +50,18 @@ export function isOff(uuid: string): boolean {
 }
 
 /** Replaces a definition, unless it has changed since it was read. */
-export function updating({ uuid, def: old, tag }: TaggedVm, def: Vmdef, deletestorage = false): Call {
-  const body = { vmdef: withRemovedSettings(def, old), deletestorage, ...!isOff(uuid) && { apply: "now" } };
+export function updating(
+  { uuid, def: old, tag }: TaggedVm,
+  def: Vmdef,
+  deletestorage = false,
+  dropsnapshots = false,
+): Call {
+  const body = {
+    vmdef: withRemovedSettings(def, old),
+    deletestorage,
+    ...dropsnapshots && { dropsnapshots },
+    ...!isOff(uuid) && { apply: "now" },
+  };
   return call("PUT /vms/{uuid}", { uuid, body }, tag ?? undefined);
 }
 

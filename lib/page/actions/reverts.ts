@@ -19,7 +19,9 @@ export function reverting(uuid: string, body: SnapshotName): Call {
           signal,
         });
         return [
-          ...steps.filter(({ action }) => action === "keep").map(({ what }) => `this will ${what}`),
+          ...steps.filter(({ action }) => action === "keep" || action === "detach").map(({ what }) =>
+            `this will ${what}`
+          ),
           ...warnings,
         ];
       } catch (error) {

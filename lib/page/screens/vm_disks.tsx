@@ -5,7 +5,7 @@ import { definitionFromFlags } from "../../cli/definition/flags.ts";
 import { pathInPool, withMovedDisk } from "../../cli/definition/moved_disk.ts";
 import { amount } from "../../cli/output/human.ts";
 import { DiskDevice, Runstate } from "../../model/enums.ts";
-import { inNetworkPool, needsLease } from "../../model/storage/disk_ref.ts";
+import { diskRef, inNetworkPool, needsLease } from "../../model/storage/disk_ref.ts";
 import { allDisks, type Disk, ownsStorage } from "../../model/vm.ts";
 import { isOff, readSizedVm, readVm, type TaggedVm, updating } from "../actions/definitions.ts";
 import { type Call, call, useListed } from "../live/calls.ts";
@@ -134,18 +134,28 @@ function MoveForm({ vm, read, disk }: Props & { readonly disk: Disk }): JSX.Elem
   const pools = usePoolChoices(vm.host, "copy").filter(([pool]) => pathIn(pool) !== disk.path);
   const options: Choices = [["", pools.length > 0 ? "Choose a pool" : "No other pool"], ...pools];
   const isOwn = ownsStorage(disk) && !disk.readonly;
+  const losesSnapshots = (pool: string): boolean =>
+    pool !== "" && [disk.path, pathIn(pool)].some((path) => !diskRef(path).inFilePool);
   return (
     <FormDialog
       title={`Move ${fileName(disk.path)}`}
       action="Move disk"
-      initial={{ pool: "", keep: !isOwn }}
-      fields={() => [
+      initial={{ pool: "", keep: !isOwn, drop: false }}
+      fields={({ pool }) => [
         { key: "pool", label: "Pool", options, isRequired: true },
         isOwn && { key: "keep", label: "Keep the old file" },
+        losesSnapshots(pool) && { key: "drop", label: "Delete snapshots that cannot move along" },
       ]}
-      plan={({ pool, keep }) => ({
-        call: updating(read, withMovedDisk(read.def, disk, pathIn(pool)), !keep),
-        words: ["vm", "move-disk", ...vmWords([vm]), disk.path, pool, ...flags({ keep })],
+      plan={({ pool, keep, drop }) => ({
+        call: updating(read, withMovedDisk(read.def, disk, pathIn(pool)), !keep, drop),
+        words: [
+          "vm",
+          "move-disk",
+          ...vmWords([vm]),
+          disk.path,
+          pool,
+          ...flags({ keep, "drop-snapshots": drop }),
+        ],
         effects: [
           `The disk is copied to ${pathIn(pool)}${isOff(vm.uuid) ? "" : " while the guest runs"}.`,
           keep ? "The old file stays." : "The old file is deleted, into the trash if that is enabled.",

@@ -84,26 +84,27 @@ function branches(all: readonly Snapshot[], parent?: Snapshot, depth = 0): reado
   });
 }
 
-function revert(vm: VmRow, { name, consistency }: Snapshot): void {
+function revert(vm: VmRow, { name, consistency, definition: hasDefinition = false }: Snapshot): void {
   const hasMemory = consistency === "memory";
   const hasGuest = !isOff(vm.uuid);
   showForm({
     title: `Revert ${vm.name} to ${name}?`,
     action: "Revert",
     isDangerous: true,
-    initial: { start: hasGuest || hasMemory, memory: hasMemory },
+    initial: { start: hasGuest || hasMemory, memory: hasMemory, definition: hasDefinition },
     fields: ({ start }) => [
+      hasDefinition && { key: "definition", label: "Also revert its hardware and TPM state" },
       (hasGuest || hasMemory) && { key: "start", label: "Start it afterwards" },
       start && hasMemory && { key: "memory", label: "Resume from the saved memory" },
     ],
-    plan: ({ start, memory }) => ({
-      call: reverting(vm.uuid, { name, stop: hasGuest, start, memory }),
+    plan: ({ start, memory, definition }) => ({
+      call: reverting(vm.uuid, { name, stop: hasGuest, start, memory, ...definition && { definition } }),
       words: [
         "snapshot",
         "revert",
         ...vmWords([vm]),
         name,
-        ...flags({ "no-start": !start, "no-memory": hasMemory && !memory }),
+        ...flags({ definition, "no-start": !start, "no-memory": hasMemory && !memory }),
       ],
       effects: [
         hasGuest && `${vm.name} is forced off.`,

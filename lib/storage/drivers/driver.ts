@@ -53,10 +53,21 @@ export interface StorageDriver {
 export type NewDisk = Disk & {
   readonly staged?: MeasuredContent;
   readonly isMirror?: boolean;
+  readonly fileCopy?: ExactCopy;
   readonly layers?: readonly string[];
   /** The result of {@link DiskCreator.draft}. */
   readonly draft?: Uint8Array<ArrayBuffer> | undefined;
 };
+
+/** A file of a disk with snapshots that is copied byte for byte. */
+export interface ExactCopy {
+  readonly from: string;
+  /** For a layer: the backing file of the copy. */
+  readonly base: string | undefined;
+  /** Whether the layer only gets the size of its original. */
+  readonly isEmpty: boolean;
+  readonly growToMiB: number | undefined;
+}
 
 /**
  * Creates disks in steps that the journal records, so that another process can finish or undo them after a

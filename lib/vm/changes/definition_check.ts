@@ -113,7 +113,7 @@ export class DefinitionChecker {
     },
   ): Promise<CheckedDefinition> {
     const [{ plan, obstacles, misnamed }, networks, ids] = await Promise.all([
-      planDisks(this.#o.storage, def, old, tag, isRestored),
+      planDisks(this.#o.storage, def, old, tag, isRestored, this.#o.monitor.domain(vm)?.xml),
       this.#networks(def),
       this.#idsElsewhere(vm, def, old),
     ]);

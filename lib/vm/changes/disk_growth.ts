@@ -12,6 +12,8 @@ import type { Storage } from "../../storage/host/storage.ts";
 export interface Growth extends Disk {
   /** libvirt's name for it: vda. */
   readonly target: string;
+  /** Those of snapshots over it, the top first. Only that one grows. */
+  readonly layers: readonly string[];
 }
 
 /** Whether a disk is of the kind that virtxd enlarges. */
@@ -32,16 +34,11 @@ export async function growingDisks(
   for (const disk of allDisks(def).filter((disk) => canGrow(disk) && disk.size > 0)) {
     const target = guestTarget(xml, disk.path);
     if (target === undefined || plainImageProblem(xml, disk.path) !== undefined) continue;
+    const layers = layersOver(xml, disk.path);
     // The check of the definition tells what is wrong with a file that cannot be measured.
-    const sizes = await storage.disks.measure(disk.path).catch(ignoring("invalid"));
+    const sizes = await storage.disks.measure(layers[0] ?? disk.path).catch(ignoring("invalid"));
     if (!sizes || disk.size <= Math.ceil(sizes.capacity / 2 ** 20)) continue;
-    if (layersOver(xml, disk.path).length > 0) {
-      throw new VirtxError(
-        "conflict",
-        `Cannot enlarge disk "${disk.path}": it has snapshots; delete them first`,
-      );
-    }
-    growing.push({ ...disk, target });
+    growing.push({ ...disk, target, layers });
   }
   return growing;
 }

@@ -9,8 +9,9 @@ import type { Change } from "../../registry/change.ts";
 import type { Storage } from "../../storage/host/storage.ts";
 import type { ChangeOutcome } from "../interfaces/use_cases.ts";
 import { endDiskLeases, endUnusedLeases } from "../leases/ended_leases.ts";
-import { nameIn, unleased } from "./change_plan.ts";
+import { lost, nameIn, unleased } from "./change_plan.ts";
 import type { StateStep } from "./state_step.ts";
+import { retainedIn } from "../../domain_xml/claimed_disks.ts";
 
 /** Dependencies of {@link DiskRemoval}. */
 export interface DiskRemovalOptions {
@@ -62,16 +63,17 @@ export class DiskRemoval {
         xml: newXml === undefined ? oldXml : undefined,
         pruned: newXml === undefined ? change.pruned === true : undefined,
         replaced,
+        hasRetained: replaced && lost(change).some((path) => path in retainedIn(replaced.newXml)),
         files: [...files, ...state.files],
         untilEmptied: change.untilEmptied,
         now: now === true,
       });
-      const lost = until === undefined
+      const destroyed = until === undefined
         ? []
         : volumes.map(({ path }) => `volume "${path}" is deleted permanently`);
       // A restore of a lost disk leaves nothing to go back to.
       const undoes = replaced !== undefined && marked.length === removed.length;
-      const failures = [...failed, ...lost, ...state.warnings];
+      const failures = [...failed, ...destroyed, ...state.warnings];
       return {
         ...(failures.length > 0 && { warning: failures.join("; ") }),
         ...(until !== undefined && { trash: { id, until, ...undoes && { undoes } } }),

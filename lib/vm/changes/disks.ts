@@ -21,6 +21,7 @@ import type { Storage } from "../../storage/host/storage.ts";
 import { canGrow } from "./disk_growth.ts";
 import type { DefinitionObstacle } from "./obstacles.ts";
 import type { OperationProgress } from "../operations/operation_handle.ts";
+import { layersOver } from "../../domain_xml/checks/disk_files.ts";
 
 /** A disk to be created, with its planned file names. */
 export interface PlannedDisk {
@@ -51,6 +52,7 @@ export interface DiskPlan {
  * @param old undefined for a new VM
  * @param tag makes the temporary names of this change unique
  * @param isRestored a deleted VM gets its disks back, whatever is in them
+ * @param xml the VM's present definition
  * @throws VirtxError if the storage cannot be read
  */
 export async function planDisks(
@@ -59,6 +61,7 @@ export async function planDisks(
   old: Vmdef | undefined,
   tag: string,
   isRestored: boolean = false,
+  xml?: string,
 ): Promise<
   {
     readonly plan: DiskPlan;
@@ -94,7 +97,7 @@ export async function planDisks(
       if (isCopy(disk)) {
         throw new VirtxError("invalid", `disk "${disk.path}" exists, and only a new one can be a copy`);
       }
-      const facts = await storage.disks.inspect(disk);
+      const facts = await storage.disks.inspect(disk, xml ? layersOver(xml, disk.path) : []);
       const warning = kept === undefined && !isRestored && await storage.files.checkContent(disk.path);
       if (warning) misnamed.push({ field: `${field}.path`, message: warning });
       const isLun = disk.device === DiskDevice.lun; // prov does not describe a LUN, and is kept as requested

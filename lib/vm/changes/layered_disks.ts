@@ -4,39 +4,16 @@ import { layersOver } from "../../domain_xml/checks/disk_files.ts";
 import { mayHaveNetworkVolumes } from "../../domain_xml/network_volumes.ts";
 import { knowsLayer, mayBeUnfinished, readTree } from "../../domain_xml/copies/snapshots.ts";
 import { inNetworkPool, supports } from "../../model/storage/disk_ref.ts";
-import { DiskDevice } from "../../model/enums.ts";
+import { DiskDevice, DiskManagement } from "../../model/enums.ts";
 import { VirtxError } from "../../model/error.ts";
 import { isBelow, VARIABLES_ROOT } from "../../model/paths.ts";
-import { filesOf, volumesOf } from "../../model/storage/snapshot_tree.ts";
+import { filesOf } from "../../model/storage/snapshot_tree.ts";
 import { allDisks, type Disk, ownsStorage, type Vmdef } from "../../model/vm.ts";
 import type { HostPaths } from "../../storage/host_paths.ts";
 import type { Layers } from "../../storage/layers.ts";
 import { disksOf } from "../ownership/registered_disks.ts";
 import type { PlannedDisk } from "./disks.ts";
-import type { DefinitionObstacle } from "./obstacles.ts";
-
-/** Without its layers, the file of a disk has old data. So it can neither leave its VM nor be replaced. */
-export function layerObstacles(
-  xml: string,
-  old: Vmdef,
-  def: Vmdef,
-  abandoned: readonly string[] = [],
-): readonly DefinitionObstacle[] {
-  const stays = ({ path }: Disk) =>
-    allDisks(def).some((one) => one.path === path && one.device === DiskDevice.disk && !one.readonly);
-  const leaving = allDisks(old).filter((disk) => inNetworkPool(disk.path) && !stays(disk));
-  const native = leaving.filter(({ path }) => volumesOf(readTree(xml)).includes(path));
-  return [...layeredDisks(xml, old), ...native].filter((disk) =>
-    !stays(disk) && !abandoned.includes(disk.path)
-  ).map((
-    { path },
-  ) => ({
-    code: "conflict",
-    field: "vmdef.disks",
-    message:
-      `disk "${path}" has snapshots, so it cannot be moved, replaced, shared or removed; delete them first`,
-  }));
-}
+import { retainedIn } from "../../domain_xml/claimed_disks.ts";
 
 /**
  * The disks whose snapshots a restore gives up. It does so if a file is lost, since they cannot be merged.
@@ -55,13 +32,22 @@ export async function abandonedDisks(
   return [];
 }
 
+/** The retained disks that are deleted with a VM's storage. @param isAll also those that are not managed */
+export function deletedRetained(xml: string, isAll: boolean): readonly string[] {
+  return Object.entries(retainedIn(xml)).filter(([, { man }]) => isAll || man === DiskManagement.managed).map(
+    ([path]) => path,
+  );
+}
+
 /**
  * The files of snapshots that are deleted with a VM.
  * @param deleted the paths of the disks that are
  * @throws VirtxError conflict: a disk with layers stays
  */
 export function snapshotFiles(xml: string, def: Vmdef, deleted: readonly string[]): readonly string[] {
-  const layered = layeredDisks(xml, def);
+  const retained = Object.entries(retainedIn(xml)).filter(([path]) => path in readTree(xml).disks)
+    .map(([path, { man }]): Disk => ({ ...def.osdisk, device: DiskDevice.disk, path, man }));
+  const layered = [...layeredDisks(xml, def), ...retained];
   const kept = layered.find((disk) => !deleted.includes(disk.path));
   if (kept !== undefined) {
     const way = ownsStorage(kept) ? ", or the VM with its storage" : "";

@@ -229,7 +229,8 @@ export class LibvirtStep {
   async #cancelMirror({ vm, copies, created }: Change): Promise<void> {
     const { hypervisor } = this.#o;
     if (copies !== "mirror" || !await this.#defined(vm)) return;
-    const mirror = mirrorTo(await hypervisor.liveXml(vm), created[0]?.path ?? "");
+    const live = await hypervisor.liveXml(vm);
+    const [mirror] = created.flatMap(({ path }) => mirrorTo(live, path) ?? []);
     if (mirror !== undefined) await hypervisor.mirrors.cancel(vm, mirror.target);
   }
 

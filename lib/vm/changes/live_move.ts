@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { isDeepStrictEqual } from "node:util";
-import { isEncrypted, mirrorTo, mirrorXml } from "../../domain_xml/checks/disk_files.ts";
+import { isEncrypted, layersOver, mirrorTo, mirrorXml } from "../../domain_xml/checks/disk_files.ts";
 import { guestTarget, planEdit } from "../../domain_xml/live/plan.ts";
 import type { DefinedDomain } from "../../host/monitor.ts";
 import { Runstate } from "../../model/enums.ts";
@@ -25,6 +25,8 @@ const LOOK_MS = 250;
  * An update that moves one disk of a running guest to another file. QEMU copies the disk while the guest
  * writes to both files. Then the guest is paused, and goes on when libvirt, the registry and the journal name
  * the new file. So whichever file a restart uses after a crash, it has all that the guest has written.
+ *
+ * Of a disk that takes its snapshots along, QEMU only copies the top layer. The others are copied before.
  *
  * Fault points: `update.` and `mirroring`, `paused`, `switched`.
  */
@@ -62,6 +64,8 @@ export class LiveMove {
     }
     const why = mode === "next" || domain.runstate !== Runstate.running || target === undefined
       ? "a disk is only copied while its VM is off, or moved while its guest runs with it"
+      : layersOver(live, source).join() !== layersOver(domain.xml, source).join()
+      ? "the guest has other overlays than its definition"
       : !isOnlyMove(old, def, disk)
       ? "while the guest runs, an update that moves a disk cannot change anything else"
       : disk.size * 2 ** 20 - await o.hypervisor.diskCapacity(domain.uuid, target) >= 2 ** 20
@@ -89,9 +93,10 @@ export class LiveMove {
     const { hypervisor, fault } = this.#o;
     const { uuid } = this.#domain;
     await using held = new AsyncDisposableStack();
+    const isMirror = layersOver(plan.newXml, this.#disk.path).length === 0;
     return await apply({
       ...plan,
-      provision: plan.provision.map((planned) => ({ ...planned, disk: { ...planned.disk, isMirror: true } })),
+      provision: plan.provision.map((planned) => ({ ...planned, disk: { ...planned.disk, isMirror } })),
       copies: "mirror",
       complete: async () => {
         await this.#copy(plan.newXml, control);
@@ -116,10 +121,11 @@ export class LiveMove {
   async #copy(newXml: string, control: OperationControl | undefined): Promise<void> {
     const { hypervisor, fault } = this.#o;
     const [{ uuid }, { path }] = [this.#domain, this.#disk];
+    const [top = path] = layersOver(newXml, path);
     const labelled = await readyToOpen(this.#o, { uuid, xml: newXml }, this.#what);
     // QEMU 7.2 crashes if the guest writes before a synchronous mirror is set up. Undoing resumes it, too.
     await hypervisor.suspend(uuid);
-    await hypervisor.mirrors.begin(uuid, this.#target, mirrorXml(labelled, path));
+    await hypervisor.mirrors.begin(uuid, this.#target, mirrorXml(labelled, path), top !== path);
     await hypervisor.resume(uuid);
     await fault?.("update.mirroring");
     control?.follow(async () => {
@@ -132,7 +138,7 @@ export class LiveMove {
       this.#o.work.requireOpen(`move disk "${this.#disk.source}"`);
       const live = await poll();
       if (live === undefined) continue;
-      const mirror = mirrorTo(live, path);
+      const mirror = mirrorTo(live, top);
       if (mirror?.isReady) return;
       if (mirror === undefined) {
         throw this.#failure("QEMU has stopped copying: the guest has ended, or a pool is full or fails");

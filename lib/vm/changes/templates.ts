@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { storableDefinition } from "../../domain_xml/copies/cloud_instance.ts";
 import { ifReadable } from "../../domain_xml/xml/if_readable.ts";
-import { usedDisks } from "../../domain_xml/writable_disks.ts";
 import { diskRef } from "../../model/storage/disk_ref.ts";
 import { type Image, imageNameIn } from "../../model/storage/image.ts";
 import { isSnapshotFile } from "../../model/storage/snapshot.ts";
@@ -14,6 +13,7 @@ import { writtenDisks } from "../../domain_xml/checks/disk_files.ts";
 import type { Storage } from "../../storage/host/storage.ts";
 import { Original } from "./clones.ts";
 import { checkDisks, type DiskReadOptions, withDisks } from "./disk_reads.ts";
+import { claimedDisks } from "../../domain_xml/claimed_disks.ts";
 
 /** A template is an image that has all disks of a VM, its definition and its UEFI variables. */
 export class Templates implements TemplateUseCases {
@@ -64,7 +64,7 @@ export class Templates implements TemplateUseCases {
       }
       const found: { uuid: string; name: string }[] = [];
       for (const [uuid, xml] of definitions) {
-        const { name = uuid, disks = [] } = ifReadable(() => usedDisks(xml)) ?? {};
+        const { name = uuid, disks = [] } = ifReadable(() => claimedDisks(xml)) ?? {};
         const files = disks.flatMap(({ source }) => typeof source === "string" ? source : [])
           .filter((path) => diskRef(path).inFilePool && path.endsWith(".qcow2") && !isSnapshotFile(path));
         const bases = await Promise.all(files.map((path) => storage.paths.backingFile(path)));

@@ -13,6 +13,8 @@ import type { ChangeOutcome } from "../interfaces/use_cases.ts";
 import { UnsettledChange } from "../operations/unsettled_change.ts";
 import { planUndo } from "./undo_plan.ts";
 import type { Updates } from "./updates.ts";
+import { retainedIn } from "../../domain_xml/claimed_disks.ts";
+import { disksOf } from "../ownership/registered_disks.ts";
 
 /** Dependencies of {@link undo}. */
 export interface UndoOptions {
@@ -40,8 +42,9 @@ export async function undo(o: UndoOptions, entry: TrashEntry, { isDryRun }: Mode
   const target = { paths, isUndo: true } as const;
   await trash.checkRestore(id, target);
   const state = await stateOf(o, entry, info).catch(refuse);
-  const { def, disks, precondition } = await updates.checkUndo(info.vm, async (present) => {
+  const { def, disks, precondition } = await updates.checkUndo(info.vm, async (present, xml) => {
     try {
+      await requireRetained(o, info, xml);
       const plan = planUndo(present, info.replaced, paths);
       await requireEarlier(o, entry, plan.disks, paths);
       return plan;
@@ -105,6 +108,27 @@ async function stateOf(
     state = { ...state, ...part };
   }
   return state;
+}
+
+/** Makes sure that the earlier disks which stayed with their snapshots are as the restore left them. */
+async function requireRetained(
+  { storage }: UndoOptions,
+  { replaced }: TrashInfo,
+  xml: string,
+): Promise<void> {
+  const earlier = replaced && disksOf(replaced.oldXml) || [];
+  for (const [path, { entry }] of Object.entries(retainedIn(replaced?.newXml ?? ""))) {
+    const now = retainedIn(xml)[path];
+    if (!earlier.includes(path) || now?.entry === entry) continue;
+    if (now || disksOf(xml)?.includes(path)) {
+      throw new VirtxError("conflict", `the VM has used disk "${path}" again since, as after a revert`);
+    }
+    if ((await storage.trash.list()).every(({ id }) => id !== entry)) continue;
+    throw new VirtxError(
+      "conflict",
+      `disk "${path}" went to the trash with its last snapshot; run virtx trash restore ${entry} first`,
+    );
+  }
 }
 
 /** Makes sure that each earlier disk is in the entry, or has stayed in its place. */

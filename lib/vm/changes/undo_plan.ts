@@ -8,6 +8,7 @@ import { VirtxError } from "../../model/error.ts";
 import { supports } from "../../model/storage/disk_ref.ts";
 import { allDisks, type Disk, type Vmdef } from "../../model/vm.ts";
 import type { Replacement } from "../../storage/trash_info.ts";
+import { retainedIn } from "../../domain_xml/claimed_disks.ts";
 
 export interface UndoPlan {
   readonly def: Vmdef;
@@ -39,7 +40,7 @@ export function planUndo(
     pairs.push({ id: added.id ?? "", present: detached?.path ?? "", earlier: "" });
   }
   for (const disk of earlier) {
-    if (layersOver(replaced.oldXml, disk.path).length > 0) {
+    if (layersOver(replaced.oldXml, disk.path).length > 0 && !(disk.path in retainedIn(replaced.newXml))) {
       throw new VirtxError("conflict", `a file of the snapshots of disk "${disk.path}" was lost before it`);
     }
     const path = paths[disk.path] ?? disk.path;

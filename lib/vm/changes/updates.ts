@@ -6,7 +6,6 @@ import { tpmOf } from "../../domain_xml/copies/left_behind.ts";
 import { parseDomainXml } from "../../domain_xml/parse.ts";
 import { withholdSecrets } from "../../domain_xml/secrets.ts";
 import { showDomain } from "../../domain_xml/show.ts";
-import { readTree, withTree } from "../../domain_xml/copies/snapshots.ts";
 import { variablesFile } from "../../domain_xml/copies/variables.ts";
 import type { ClusterPlatform } from "../../host/cluster_platform.ts";
 import { readDefinition } from "../../host/definition.ts";
@@ -19,17 +18,14 @@ import { DiskManagement, Runstate } from "../../model/enums.ts";
 import { errorMessage, isInvalid, VirtxError } from "../../model/error.ts";
 import type { ApplyMode } from "../../model/live_edit.ts";
 import { variablesPath } from "../../model/paths.ts";
-import { filesOfDisk, withoutDisks } from "../../model/storage/snapshot_tree.ts";
 import {
   allDisks,
-  type DefinitionPermissions,
   type DefinitionVerdict,
   type Disk,
   isWritten,
   ownsStorage,
   type Vmdef,
   type VmDeleteOptions,
-  type VmUpdateOptions,
 } from "../../model/vm.ts";
 import { isWipedWithVm } from "../../model/wipe.ts";
 import { onStorage } from "../../posix/storage_error.ts";
@@ -48,7 +44,7 @@ import type { DiskOwners } from "../ownership/disk_owners.ts";
 import { withNewDevices } from "../ownership/known_devices.ts";
 import type { VmHolders } from "../ownership/vm_holders.ts";
 import { readable, unreadable } from "../local/readable.ts";
-import { type ChangeOutcome, withWarning } from "../interfaces/use_cases.ts";
+import { type ChangeOutcome, type UpdateRequest, withWarning } from "../interfaces/use_cases.ts";
 import type { VmWork } from "./work.ts";
 import type { ChangePlan } from "./change_plan.ts";
 import type { Changes } from "./changes.ts";
@@ -60,7 +56,7 @@ import { requireProtectedDisksKept, requireUnprotected } from "./deletion_protec
 import { unwiped } from "./disks.ts";
 import { Generations } from "./generations.ts";
 import { type DefinitionChange, GuestEdit, type GuestEditOptions } from "./guest_edit.ts";
-import { abandonedDisks, layerObstacles, snapshotFiles, withSourceLayers } from "./layered_disks.ts";
+import { deletedRetained, snapshotFiles } from "./layered_disks.ts";
 import { LiveMove } from "./live_move.ts";
 import { leftAsItIs, stepsFor } from "./modernization.ts";
 import { requireNone } from "./obstacles.ts";
@@ -70,6 +66,8 @@ import type { UndoPlan } from "./undo_plan.ts";
 import { requireValidChange } from "./valid_change.ts";
 import type { Variables } from "./variables.ts";
 import type { VmAssociations } from "../associations/associations.ts";
+import { planSnapshotEdit } from "./snapshot_edit.ts";
+import type { Snapshots } from "../snapshots/snapshots.ts";
 
 /** Dependencies of {@link Updates}. */
 export interface UpdatesOptions extends GuestEditOptions {
@@ -86,6 +84,7 @@ export interface UpdatesOptions extends GuestEditOptions {
   readonly work: VmWork;
   readonly associations: Pick<VmAssociations, "deleting" | "checkDelete">;
   readonly changes: Changes;
+  readonly snapshots: () => Promise<Pick<Snapshots, "finishUpdate">>;
   readonly checker: DefinitionChecker;
   readonly claims: DiskClaims;
   readonly owners: DiskOwners;
@@ -118,12 +117,12 @@ export class Updates {
 
   async checkUpdate(
     uuid: string,
-    { vmdef, deletestorage, apply, duplicateName }: VmUpdateOptions & DefinitionPermissions,
+    { vmdef, deletestorage, apply, duplicateName, dropsnapshots = false, revert }: UpdateRequest,
     precondition?: Precondition,
   ): Promise<DefinitionVerdict> {
     const { platform, vms, work, claims, checker } = this.#o;
     return await work.onStorage(uuid, "update", async () => {
-      const domain = await vms.require(uuid, "update", apply ? CHANGEABLE : OFF);
+      const domain = await vms.require(uuid, "update", apply || revert ? CHANGEABLE : OFF);
       await this.#requireTag(uuid, precondition, "update");
       await this.#requireNoSavedMemory(uuid, "update");
       const { def: old } = readable(domain, "update");
@@ -143,12 +142,28 @@ export class Updates {
       });
       if (deletestorage) await this.#requireTrash(uuid, "update", removable(checked.plan.dropped), DRY_RUN);
       if (guest instanceof OfflineEdit && checked.obstacles.length > 0) return checker.verdict(checked);
-      const newXml = editDomainXml(domain.xml, checked.plan.def, await platform.context(def.firmware));
-      if (guest instanceof OfflineEdit) return checker.verdict(checked);
+      const layered = checked.obstacles.length > 0 ? undefined : await planSnapshotEdit(this.#o, {
+        xml: domain.xml,
+        old,
+        plan: checked.plan,
+        tag: uuid,
+        hasGuest: !(guest instanceof OfflineEdit),
+        deleted: deletestorage ? removable(checked.plan.dropped) : [],
+        mayDrop: dropsnapshots,
+        goesBack: revert && "revert",
+      });
+      const notes = layered?.notes.map((message) => ({ field: "vmdef.disks", message })) ?? [];
+      const warnings = [...checked.warnings, ...notes];
+      const editXml = revert ? editWithEarlierDisks : editDomainXml;
+      const edited = editXml(domain.xml, checked.plan.def, await platform.context(def.firmware));
+      const newXml = layered?.edit(edited) ?? edited;
+      revert?.edit(newXml);
+      if (guest instanceof OfflineEdit) return checker.verdict({ ...checked, warnings });
       const barred = onlyWhileOff(old, vmdef);
       const { steps, obstacles } = await guest.preview(domain.xml, newXml);
       const verdict = checker.verdict({
         ...checked,
+        warnings,
         obstacles: [...checked.obstacles, ...barred, ...obstacles],
       });
       if (verdict.fits && guest instanceof GuestEdit) await guest.checkHotplug(domain.xml, newXml);
@@ -163,7 +178,7 @@ export class Updates {
    */
   async checkUndo(
     uuid: string,
-    planFrom: (def: Vmdef) => Promise<UndoPlan>,
+    planFrom: (def: Vmdef, xml: string) => Promise<UndoPlan>,
   ): Promise<UndoPlan & { readonly precondition: Precondition }> {
     const { hypervisor, vms, work } = this.#o;
     return await work.onStorage(uuid, "update", async () => {
@@ -171,8 +186,9 @@ export class Updates {
       await this.#requireHeld(domain, "update", DRY_RUN);
       await this.#requireNoSavedMemory(uuid, "update");
       readable(domain, "update");
-      const { def: old } = showDomain(uuid, await hypervisor.definition(uuid));
-      const plan = await planFrom(old);
+      const xml = await hypervisor.definition(uuid);
+      const { def: old } = showDomain(uuid, xml);
+      const plan = await planFrom(old, xml);
       requireValidChange(plan.def, old);
       await this.#beginEdit(domain, old, plan.def, undefined, true);
       await this.#requireTrash(uuid, "update", plan.disks.flatMap(({ present }) => present || []), DRY_RUN);
@@ -183,7 +199,7 @@ export class Updates {
   /** @param earlierState set for an undo: the state that belongs to the disks of `vmdef` */
   async update(
     uuid: string,
-    { vmdef, deletestorage, apply, duplicateName }: VmUpdateOptions & DefinitionPermissions,
+    { vmdef, deletestorage, apply, duplicateName, dropsnapshots = false, revert }: UpdateRequest,
     control?: OperationControl,
     precondition?: Precondition,
     earlierState?: MachineState,
@@ -195,6 +211,7 @@ export class Updates {
       await this.#requireHeld(domain, "update");
       await this.#requireTag(uuid, precondition, "update");
       await this.#requireNoSavedMemory(uuid, "update");
+      await revert?.prepare?.();
       const { xml, secretXml } = await this.#editable(uuid);
       const { def: old } = parseDomainXml(xml);
       requireValidChange(vmdef, old);
@@ -226,20 +243,28 @@ export class Updates {
         restoredFrom(vmdef) !== undefined,
       );
       await this.#requireTrash(uuid, "update", [...remove.keys()]);
+      const goesBack = revert ? "revert" : earlierState && "undo";
+      const layered = await planSnapshotEdit(this.#o, {
+        xml,
+        old,
+        plan,
+        tag,
+        hasGuest,
+        goesBack,
+        deleted: [...remove.keys()],
+        mayDrop: dropsnapshots,
+      });
+      const removed = [...remove].filter(([path]) => !layered.retained.includes(path));
       if (this.#o.wipesLuns) {
         await this.#o.wipes.wipe(updateWipes(uuid, vmdef, { def: old, xml }, this.#o.storage), control);
       }
       const loss = { vm: uuid, old, def: plan.def, removed: [...remove.keys()], hasGuest };
       const context = await platform.context(plan.def.firmware);
-      const abandoned = await abandonedDisks(this.#o.storage.paths, xml, vmdef);
-      const layers = abandoned.filter((disk) => remove.has(disk)).flatMap((disk) =>
-        filesOfDisk(readTree(xml), disk)
-      );
-      const pruned = (before: string) =>
-        abandoned.length === 0 ? before : withTree(before, withoutDisks(readTree(before), abandoned));
-      const editXml = earlierState ? editWithEarlierDisks : editDomainXml;
+      const completed = (after: string): string =>
+        revert ? revert.edit(layered.edit(after)) : layered.edit(after);
+      const editXml = goesBack ? editWithEarlierDisks : editDomainXml;
       const edited = (before: string) =>
-        withNewDevices(this.#o.storage, editXml(pruned(before), plan.def, context), before);
+        withNewDevices(this.#o.storage, completed(editXml(before, plan.def, context)), before);
       const replaces = hasGuest ? undefined : await this.#replacement(uuid, vmdef, edited(xml), earlierState);
       const outcome = await this.#carryOut(edit, control, {
         plan: {
@@ -248,8 +273,8 @@ export class Updates {
           oldXml: xml,
           newXml: edited(xml),
           ...(secretXml !== undefined && { secret: { oldXml: secretXml, newXml: edited(secretXml) } }),
-          provision: withSourceLayers(plan.provision, xml),
-          remove: new Map([...remove, ...await this.#marked(layers)]),
+          provision: layered.provision,
+          remove: new Map([...removed, ...await this.#marked(layered.obsolete)]),
           hasGuest,
           ...replaces && { replaces },
           duplicateName,
@@ -269,10 +294,18 @@ export class Updates {
       const kept = new Set(allDisks(vmdef).map(({ path }) => path));
       const dropped = allDisks(old).filter(({ path }) => !kept.has(path));
       const misnamed = checked.misnamed.map(({ message }) => message);
-      const lost = abandoned.map((disk) => `the snapshots of disk "${disk}" are given up`);
-      return [...misnamed, ...lost, keptDisks, deletestorage ? unwiped(dropped) : undefined].reduce(
+      const tidied = revert || layered.needsMerge
+        ? await (await this.#o.snapshots()).finishUpdate(uuid, layered.needsMerge, control)
+        : {};
+      return [
+        ...misnamed,
+        ...layered.notes,
+        tidied.warning,
+        keptDisks,
+        deletestorage ? unwiped(dropped) : undefined,
+      ].reduce(
         withWarning,
-        outcome,
+        { ...tidied.trash && { trash: tidied.trash }, ...outcome },
       );
     }, { signal: control?.signal });
   }
@@ -301,8 +334,7 @@ export class Updates {
     const { hypervisor } = this.#o;
     requireProtectedDisksKept(old, def);
     const verb = `change VM "${old.name}"`, hasCopies = sourcesOf(def).length > 0;
-    const abandoned = await abandonedDisks(this.#o.storage.paths, domain.xml, def);
-    requireNone([...sourceObstacles(def, domain), ...layerObstacles(domain.xml, old, def, abandoned)], verb);
+    requireNone(sourceObstacles(def, domain), verb);
     const paths = (def: Vmdef) => allDisks(def).map(({ path }) => path).join();
     if (paths(def) !== paths(old)) this.#o.requireNoBackup(domain.uuid, verb);
     if (allDisks(def).some(({ backup, source }) => backup && source) && !OFF.includes(domain.runstate)) {
@@ -430,7 +462,11 @@ export class Updates {
         : [];
       const { remove, kept } = await this.#deletable(uuid, own);
       const loss = { vm: uuid, old: def, removed: [...remove.keys()] };
-      const layers = await this.#marked(snapshotFiles(domain.xml, def, loss.removed));
+      const retained = deletestorage ? await this.#deletableRetained(uuid, domain.xml, alsoDisks) : [];
+      const layers = await this.#marked([
+        ...retained,
+        ...snapshotFiles(domain.xml, def, [...loss.removed, ...retained]),
+      ]);
       const plan: ChangePlan = {
         op: "delete",
         vm: uuid,
@@ -511,7 +547,11 @@ export class Updates {
       }
       const own = deletestorage ? allDisks(def).filter(ownsStorage).map(({ path }) => path) : [];
       const kept = [...await owners.users(own, uuid, "any")];
-      snapshotFiles(xml, def, own.filter((path) => kept.every(([other]) => other !== path)));
+      const retained = deletestorage ? await this.#deletableRetained(uuid, xml, alsoDisks) : [];
+      snapshotFiles(xml, def, [
+        ...retained,
+        ...own.filter((path) => kept.every(([other]) => other !== path)),
+      ]);
       return [
         ...kept.map(([path, user]) => `disk "${path}" is kept: it belongs to ${user}`),
         ...await this.#o.associations.checkDelete({ uuid, def, pruned }),
@@ -630,6 +670,17 @@ export class Updates {
       }
     }
     return { remove, kept: kept.length === 0 ? undefined : kept.join("; ") };
+  }
+
+  /** @param alsoDisks set if the VM leaves for a remote, and takes unmanaged disks along */
+  async #deletableRetained(
+    uuid: string,
+    xml: string,
+    alsoDisks: VmDeleteOptions["alsoDisks"],
+  ): Promise<readonly string[]> {
+    const paths = deletedRetained(xml, alsoDisks !== undefined);
+    const others = paths.length > 0 ? await this.#o.owners.users(paths, uuid, "any") : undefined;
+    return paths.filter((path) => !others?.has(path));
   }
 
   /** Those of the files that exist. */

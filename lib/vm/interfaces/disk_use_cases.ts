@@ -1,10 +1,12 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { type DiskUsage, type SnapshotList } from "../../model/api.gen.ts";
+import type { DiskUsage, SnapshotList } from "../../model/api.gen.ts";
 import type { EditGuard, Mode } from "../../model/dry_run.ts";
 import type { Image } from "../../model/storage/image.ts";
 import type { SnapshotOptions } from "../../model/storage/snapshot.ts";
 import type { OperationControl } from "../operations/operation_handle.ts";
 import type { Workflow } from "./workflow.ts";
+import type { VmUseCases } from "./use_cases.ts";
+import type { Vmdef } from "../../model/vm.ts";
 
 /** A revert with what comes before and after it. */
 export interface RevertOptions {
@@ -14,9 +16,14 @@ export interface RevertOptions {
   readonly start?: boolean | undefined;
   /** False boots the guest even if the snapshot has its memory. */
   readonly memory?: boolean | undefined;
+  /** Also revert the definition and the TPM state. */
+  readonly definition?: boolean | undefined;
   /** See VmBootOptions. */
   readonly hasQuota?: boolean | undefined;
 }
+
+/** A revert that changes the definition is an update. */
+export type RevertUpdates = Pick<VmUseCases, "update" | "checkUpdate">;
 
 /** The snapshots of this host's VMs. A VM must be off or run, unless something else is said. */
 export interface SnapshotUseCases {
@@ -25,7 +32,9 @@ export interface SnapshotUseCases {
   /** Returns the disks of a VM that is off to a snapshot. What was written after the last one is lost. */
   revert(uuid: string, name: string, control?: OperationControl): Promise<void>;
   /** The workflow around {@link revert}. It has the dry run. */
-  reverting(uuid: string, options: RevertOptions): Promise<Workflow>;
+  reverting(uuid: string, options: RevertOptions, updates: RevertUpdates): Promise<Workflow>;
+  /** The definition that a revert would ask for. Any host can tell. @param host the VM's */
+  definitionAfter(uuid: string, host: string, name: string): Promise<Vmdef>;
   /** Renames a snapshot or changes its description. No file is touched. */
   update(uuid: string, name: string, labels: SnapshotLabels, mode?: Mode): Promise<void>;
   /**

@@ -68,6 +68,16 @@ export interface ChangeOutcome {
   readonly trash?: { readonly id: string; readonly until: number; readonly undoes?: true };
 }
 
+export interface UpdateRequest extends VmUpdateOptions, DefinitionPermissions {
+  /** A revert to a snapshot that takes effect with the update. Its dry run allows a guest. */
+  readonly revert?: {
+    /** Called under the VM's lock, before the definition is read. Not in a dry run. */
+    prepare?(): Promise<void>;
+    /** Completes the new definition. */
+    edit(xml: string): string;
+  };
+}
+
 /** Adds a warning to an outcome. */
 export function withWarning(outcome: ChangeOutcome, message: string | undefined): ChangeOutcome {
   if (message === undefined) return outcome;
@@ -120,7 +130,7 @@ export interface VmUseCases {
   /** Tells what {@link update} would do, without doing it. */
   checkUpdate(
     uuid: string,
-    options: VmUpdateOptions & DefinitionPermissions,
+    options: UpdateRequest,
     precondition?: Precondition,
   ): Promise<DefinitionVerdict>;
   get(uuid: string): Promise<Vm>;
@@ -137,7 +147,7 @@ export interface VmUseCases {
    */
   update(
     uuid: string,
-    options: VmUpdateOptions & DefinitionPermissions,
+    options: UpdateRequest,
     control?: OperationControl,
     precondition?: Precondition,
   ): Promise<ChangeOutcome>;

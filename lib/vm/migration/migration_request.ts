@@ -32,6 +32,7 @@ import { localVariables } from "../../domain_xml/copies/variables.ts";
 import type { TargetCheck } from "../../wire/migrations.ts";
 import { localDisksIn, measureLocalDisks } from "./disk_copies.ts";
 import { diskPlaces } from "./disk_places.ts";
+import { retainedIn } from "../../domain_xml/claimed_disks.ts";
 
 /** The description of a VM with which other hosts are asked to take it. */
 export interface MigrationRequest {
@@ -147,6 +148,9 @@ export async function describeForTarget(
       ...live ? platform.unmovable : platform.local,
       ...live ? await inheritedBlockers(hypervisor, platform, xml) : [],
       ...keptHere(kept),
+      ...Object.keys(retainedIn(definition)).filter((path) => storage.pools.isLocal(path)).map((path) =>
+        `snapshots of disk "${path}" in a local pool; delete them first`
+      ),
       ...live
         ? await unsharedForLibvirt(
           storage,

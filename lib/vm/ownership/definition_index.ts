@@ -2,7 +2,6 @@
 import type { Inventory } from "../../cluster/inventory/inventory.ts";
 import { ifReadable } from "../../domain_xml/xml/if_readable.ts";
 import { showDomain } from "../../domain_xml/show.ts";
-import { usedDisks } from "../../domain_xml/writable_disks.ts";
 import type { HostMonitor } from "../../host/monitor.ts";
 import { addressBits, staticAddresses } from "../../model/definition/cloud_init.ts";
 import { diskRef, needsLease } from "../../model/storage/disk_ref.ts";
@@ -16,6 +15,7 @@ import { isSameData } from "../../std/json.ts";
 import type { Storage } from "../../storage/host/storage.ts";
 import type { LinkedClones } from "./linked_clones.ts";
 import { pathsIn } from "./named_paths.ts";
+import { claimedDisks } from "../../domain_xml/claimed_disks.ts";
 
 /** Raise it for a new kind of ID. Hosts with another version are scanned. */
 const VERSION = 2;
@@ -282,7 +282,7 @@ export class DefinitionIndex {
     const run = this.#runOf(vm, monitor.uuid), open = run ? monitor.guestDisks(vm) : undefined;
     const [stamp] = await registry.stamps([vm]);
     const xml = await registry.skim(vm) ?? "";
-    const disks = ifReadable(() => usedDisks(xml))?.disks;
+    const disks = ifReadable(() => claimedDisks(xml))?.disks;
     if (!stamp || !disks || disks.some(({ source }) => typeof source !== "string")) return undefined;
     const isFile = (path: string) => diskRef(path).inFilePool;
     const sources = disks.map(({ source }) => String(source));

@@ -1,12 +1,13 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { ifReadable } from "../../domain_xml/xml/if_readable.ts";
 import { textOfDisk } from "../../domain_xml/devices/iscsi.ts";
-import { COUNTS_AS, type DiskUse, type UsedDisk, usedDisks } from "../../domain_xml/writable_disks.ts";
+import { COUNTS_AS, type DiskUse, type UsedDisk } from "../../domain_xml/writable_disks.ts";
 import { needsLease } from "../../model/storage/disk_ref.ts";
 import type { HostPaths } from "../../storage/host_paths.ts";
 import type { Storage } from "../../storage/host/storage.ts";
 import type { Wanted } from "./definition_index.ts";
 import type { LinkedClones } from "./linked_clones.ts";
+import { claimedDisks } from "../../domain_xml/claimed_disks.ts";
 
 /** A disk that a VM has, by a path of this host. */
 export interface HeldDisk {
@@ -163,7 +164,7 @@ export function disksIn(
   wanted: readonly string[],
 ): { readonly name?: string; readonly disks: readonly UsedDisk[] } {
   const named = () => wanted.filter((path) => xml.includes(textOfDisk(path)));
-  return ifReadable(() => usedDisks(xml)) ?? { disks: named().map((source) => ({ source, use: "own" })) };
+  return ifReadable(() => claimedDisks(xml)) ?? { disks: named().map((source) => ({ source, use: "own" })) };
 }
 
 /**

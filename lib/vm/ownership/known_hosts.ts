@@ -51,7 +51,7 @@ export interface KnownHostsOptions {
   /** Why the storage cannot be used, or undefined if it can. */
   readonly refusal: (depth?: CheckDepth) => Promise<VirtxError | undefined>;
   /** Adds the sizes of those disks that this host can measure. */
-  readonly sized?: (def: Vm["def"]) => Promise<Vm["def"]>;
+  readonly sized?: (def: Vm["def"], xml: string) => Promise<Vm["def"]>;
   readonly timers: Timers;
   readonly log: Logger;
 }
@@ -133,8 +133,7 @@ export class KnownHosts implements HostUseCases, Disposable {
   async getAway(vm: string): Promise<Vm> {
     const host = this.#o.inventory.vm(vm)?.host;
     if (host === undefined) throw unknownVm(vm, "get");
-    const found = await this.#vms.get(host, vm, "host_away");
-    return { ...found, def: await this.#o.sized?.(found.def) ?? found.def };
+    return await this.#vms.get(host, vm, "host_away", this.#o.sized);
   }
 
   async remove(host: string, { force, isDryRun }: Mode & { readonly force: boolean }): Promise<void> {

@@ -81,15 +81,21 @@ export class RegisteredVms {
    * Everything that is known of a VM.
    * @throws VirtxError not_found, storage
    */
-  async get(host: string, vm: string, reason: RunstateReason): Promise<Vm> {
+  async get(
+    host: string,
+    vm: string,
+    reason: RunstateReason,
+    sized?: (def: Vm["def"], xml: string) => Promise<Vm["def"]>,
+  ): Promise<Vm> {
     const xml = await this.#registry.of(host).read(vm);
     if (xml === undefined) {
       throw new VirtxError("no_such_vm", `Cannot get VM ${vm}: the registry does not have it`);
     }
     const { flaw } = readDefinition(xml, vm);
+    const { def } = showDomain(vm, xml);
     return {
       uuid: vm,
-      def: showDomain(vm, xml).def,
+      def: await sized?.(def, xml) ?? def,
       ...(flaw !== undefined && { flaw }),
       runinfo: { runstate: Runstate.none, host, reason },
       stats: { ...NO_FIGURES, oplog: { items: flaw === undefined ? operationsOf(xml) : [] } },

@@ -93,6 +93,7 @@ export function createDefinitionParts(
     liveClones: disks.liveClones,
   });
   const updates = new Updates({
+    snapshots: disks.snapshots,
     associations,
     storage,
     monitor,

@@ -29,15 +29,15 @@ const REPEATABLE_STEPS: readonly string[] = ["pausing", "resume", "forget", "rem
 /** Dependencies of {@link LayeredVm}. */
 export interface LayeredVmOptions {
   readonly hypervisor: Hypervisor;
-  readonly monitor: Pick<HostMonitor, "expectRefresh">;
+  readonly monitor: Pick<HostMonitor, "uuid" | "expectRefresh">;
   readonly storage: Pick<
     Storage,
-    "disks" | "layers" | "leases" | "network" | "paths" | "reach" | "variables"
+    "disks" | "files" | "layers" | "leases" | "network" | "paths" | "reach" | "states" | "tpm" | "variables"
   >;
-  readonly registry: Pick<Registry, "write">;
+  readonly registry: Pick<Registry, "write" | "everywhere">;
   readonly vms: LocalVms;
   readonly holders: Pick<VmHolders, "require" | "requireIdle">;
-  readonly owners: Pick<DiskOwners, "requireOwn">;
+  readonly owners: Pick<DiskOwners, "requireOwn" | "users">;
   readonly cloneBases: Pick<CloneBases, "requireNone" | "whyNeeded">;
   readonly desired: Pick<DesiredStates, "isLeftOver">;
   readonly log: Logger;
@@ -125,7 +125,9 @@ export class LayeredVm implements AsyncDisposable {
     const used = live === undefined ? new Map<string, readonly string[]>() : chainsIn(live);
     const chains = new Map([...defined, ...used]);
     const isRight = (disk: string) =>
-      isSound(tree, disk, defined.get(disk)) && isSound(tree, disk, chains.get(disk));
+      tree.retained?.[disk] && !defined.has(disk)
+        ? !used.has(disk)
+        : isSound(tree, disk, defined.get(disk)) && isSound(tree, disk, chains.get(disk));
     const layered = [...chains].filter(([, chain]) => chain.length > 1).map(([disk]) => disk);
     const changed = [...Object.keys(tree.disks), ...layered].find((disk) => !isRight(disk));
     if (changed !== undefined) {

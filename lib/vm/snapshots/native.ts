@@ -6,6 +6,7 @@ import { nativeName, type SnapshotRecord } from "../../model/storage/snapshot_tr
 import { onStorage } from "../../posix/storage_error.ts";
 import type { Storage } from "../../storage/host/storage.ts";
 import { networkVolumes } from "../attach/pool_clients.ts";
+import { retainedIn } from "../../domain_xml/claimed_disks.ts";
 
 /** Begins the names of the snapshots from which incremental backups count changes. */
 export const BACKUP_SNAPSHOT = "virtxd-backup-";
@@ -54,6 +55,7 @@ export async function rollBackNative(
   snapshot: SnapshotRecord,
 ): Promise<void> {
   for (const path of ownVolumes(xml, snapshot)) {
+    if (path in retainedIn(xml)) continue;
     await onStorage(`disk "${path}" is not rolled back yet`, async () => {
       const { snapshots, fence } = await storage.disks.native(path), names = await snapshots.list(path);
       // No repetition could succeed, and the VM could never be used again.
@@ -80,5 +82,5 @@ export async function deleteNative(
 
 /** A volume that other tools have detached may belong to another VM by now. */
 function ownVolumes(xml: string, { volumes = [] }: SnapshotRecord): readonly string[] {
-  return networkVolumes(xml).filter((path) => volumes.includes(path));
+  return [...networkVolumes(xml), ...Object.keys(retainedIn(xml))].filter((path) => volumes.includes(path));
 }

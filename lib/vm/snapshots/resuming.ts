@@ -12,6 +12,7 @@ import type { Start } from "../attach/attachments.ts";
 import type { SharedDefinitions } from "../changes/shared_definitions.ts";
 import type { Resumption } from "../guest/guests.ts";
 import type { LayeredVmOptions } from "./layered_vm.ts";
+import { presentPath } from "../../model/storage/retained_disks.ts";
 
 type Options = Pick<LayeredVmOptions, "hypervisor" | "storage"> & {
   readonly shared: Pick<SharedDefinitions, "require">;
@@ -57,7 +58,11 @@ export async function planResumption(
   return {
     xml: resumed,
     async launch() {
-      await hypervisor.snapshots.restore(uuid, file, (definition) => resumedXml(saved, definition));
+      await hypervisor.snapshots.restore(
+        uuid,
+        file,
+        (definition) => resumedXml(saved, definition, movesOf(snapshot)),
+      );
       warnOfPending(await hypervisor.liveXml(uuid).catch(() => resumed));
     },
   };
@@ -75,7 +80,7 @@ async function readMemory(
   const file = await layers.find(path);
   if (!file) throw new VirtxError("conflict", `its memory file "${path}" is missing`);
   const saved = await hypervisor.snapshots.savedXml(file);
-  const resumed = resumedXml(saved, xml);
+  const resumed = resumedXml(saved, xml, movesOf(snapshot));
   shared.require(resumed, { vm: uuid, from: "snapshot", known: xml });
   const then = showDomain(uuid, resumed).def;
   const now = showDomain(uuid, xml).def;
@@ -87,4 +92,8 @@ async function readMemory(
     );
   }
   return { file, saved, resumed };
+}
+
+function movesOf(snapshot: trees.SnapshotRecord): (path: string) => string {
+  return (path) => presentPath(snapshot, path) ?? path;
 }

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { isDefect, logFailure } from "../../diagnostics/defect.ts";
 import { markChange } from "../../domain_xml/marks.ts";
-import { chainsIn, readTree, withNewGeneration } from "../../domain_xml/copies/snapshots.ts";
+import { chainsIn, readTree, withNewGeneration, withTree } from "../../domain_xml/copies/snapshots.ts";
 import type { DefinedDomain } from "../../host/monitor.ts";
 import type { ClusterPlatform } from "../../host/cluster_platform.ts";
 import type { SnapshotList } from "../../model/api.gen.ts";
@@ -17,21 +17,32 @@ import { regularly } from "../../std/regularly.ts";
 import { imageDisks } from "../changes/layered_disks.ts";
 import type { SharedDefinitions } from "../changes/shared_definitions.ts";
 import type { VmWork } from "../changes/work.ts";
-import type { VmBootOptions } from "../../model/vm.ts";
+import type { VmBootOptions, Vmdef } from "../../model/vm.ts";
 import type { Start } from "../attach/attachments.ts";
 import type { Resumption } from "../guest/guests.ts";
 import { offOrAhead } from "../local/local_vms.ts";
 import type { CheckedChange, Workflow } from "../interfaces/workflow.ts";
-import type { RevertOptions, SnapshotLabels, SnapshotUseCases } from "../interfaces/disk_use_cases.ts";
+import type {
+  RevertOptions,
+  RevertUpdates,
+  SnapshotLabels,
+  SnapshotUseCases,
+} from "../interfaces/disk_use_cases.ts";
 import type { VmTurns } from "../local/turns.ts";
 import type { OperationControl } from "../operations/operation_handle.ts";
 import { LayeredVm, type LayeredVmOptions } from "./layered_vm.ts";
 import { planResumption } from "./resuming.ts";
-import { checkRevert, disksBeside, layersOf } from "./reverting.ts";
+import { checkRevert, layersOf, revertWarnings } from "./reverting.ts";
 import { checkSnapshot, takeSnapshot, withNewTops } from "./taking.ts";
 import { layerSpace } from "../../model/storage/layer_space.ts";
 import { ALL, QUICK, Tidying, URGENT } from "./tidying.ts";
 import { alsoAbortedBy } from "../../std/notices.ts";
+import { asRequested, type RevertTarget, revertTarget } from "./revert_target.ts";
+import { asUpdate } from "./reverted_definition.ts";
+import { definitionTag } from "../local/definition_tag.ts";
+import type { ChangeOutcome } from "../interfaces/use_cases.ts";
+import { requireNone } from "../changes/obstacles.ts";
+import { retainedIn } from "../../domain_xml/claimed_disks.ts";
 
 /** Dependencies of {@link Snapshots}. */
 export interface SnapshotsOptions extends LayeredVmOptions {
@@ -42,6 +53,12 @@ export interface SnapshotsOptions extends LayeredVmOptions {
   /** @throws VirtxError vm_busy: the VM is being backed up */
   readonly requireNoBackup: (uuid: string, what: string) => void;
   readonly clock: Clock;
+}
+
+interface RevertPlan {
+  readonly snapshot: trees.SnapshotRecord;
+  readonly target: RevertTarget;
+  readonly checked: CheckedChange;
 }
 
 /** The states in which layers are made and merged. A paused guest holds no leases. */
@@ -73,6 +90,7 @@ export class Snapshots implements SnapshotUseCases {
           ...{ name, description, taken, consistency },
           parent: tree.snapshots.find((one) => one.id === snapshot.parent)?.name ?? "",
           current: id === tree.current,
+          ...snapshot.state && { definition: true },
           ...snapshot.job && { job: snapshot.job.name },
           disks: [...Object.keys(snapshot.layers), ...snapshot.volumes ?? []],
           physical: sizes.reduce((sum, mib) => sum + mib, 0),
@@ -106,7 +124,8 @@ export class Snapshots implements SnapshotUseCases {
     });
   }
 
-  async reverting(uuid: string, { name, stop, start, memory, hasQuota }: RevertOptions): Promise<Workflow> {
+  async reverting(uuid: string, options: RevertOptions, updates: RevertUpdates): Promise<Workflow> {
+    const { name, stop, start, memory, hasQuota, definition = false } = options;
     const { vms, hypervisor } = this.#o;
     vms.find(uuid, "revert");
     const { id, consistency } = await onStorage(
@@ -119,18 +138,110 @@ export class Snapshots implements SnapshotUseCases {
       // Not SIGKILL, so that QEMU closes the files of the disks that stay.
       stop: stop ? { force: 1 } : undefined,
       change: {
-        check: () => this.#checkRevert(uuid, name, stop ? AHEAD : DRY_RUN),
-        run: (control) => this.revert(uuid, name, control, id),
+        check: () => this.#checkRevert(uuid, options, updates),
+        run: async (control) => {
+          const mayUpdate = definition ||
+            Object.keys(retainedIn(await hypervisor.definition(uuid))).length > 0;
+          const plan = mayUpdate ? await this.#planRevert(uuid, { name, definition }, id) : undefined;
+          await (plan?.target.needsUpdate
+            ? this.#revertByUpdate(uuid, plan, updates, control)
+            : this.revert(uuid, name, control, id));
+        },
       },
       start: start ? { cloud_init: [], ...resumes && { snapshot: name, hasQuota } } : undefined,
     };
   }
 
-  #checkRevert(uuid: string, name: string, mode: Mode): Promise<CheckedChange> {
+  async definitionAfter(uuid: string, host: string, name: string): Promise<Vmdef> {
+    return await onStorage(`Cannot revert VM ${uuid}`, async () => {
+      const { xml = "" } = (await this.#o.registry.everywhere(uuid)).find((one) => one.host === host) ?? {};
+      const snapshot = find(readTree(xml), name);
+      return await asRequested(this.#o, await revertTarget(this.#o, uuid, xml, snapshot, true), snapshot);
+    });
+  }
+
+  #planRevert(
+    uuid: string,
+    { name, stop, definition = false }: RevertOptions,
+    id?: string,
+  ): Promise<RevertPlan> {
+    const mode = stop ? AHEAD : DRY_RUN;
     return this.#change(uuid, "revert", offOrAhead(mode), mode, async (vm) => {
       const state = await vm.read();
-      return await checkRevert(this.#o, uuid, state, find(state.tree, name));
+      const snapshot = find(state.tree, name, id);
+      const target = await revertTarget(this.#o, uuid, state.xml, snapshot, definition);
+      return { snapshot, target, checked: await checkRevert(this.#o, uuid, state, snapshot, target) };
     });
+  }
+
+  async #checkRevert(uuid: string, options: RevertOptions, updates: RevertUpdates): Promise<CheckedChange> {
+    const { snapshot, target, checked } = await this.#planRevert(uuid, options);
+    if (!target.needsUpdate) return checked;
+    let xml = "";
+    const edit = (updated: string): string =>
+      xml = withTree(updated, trees.withTops(readTree(updated), layersOf(snapshot, target)));
+    const request = { vmdef: asUpdate(target.def, target.now), deletestorage: false, revert: { edit } };
+    const { obstacles, warnings } = await updates.checkUpdate(uuid, request);
+    requireNone(obstacles.map((issue) => ({ ...issue, code: "conflict" })), this.#o.vms.what(uuid, "revert"));
+    return { ...checked, xml, warnings: [...target.warnings, ...warnings.map(({ message }) => message)] };
+  }
+
+  /** The new tops are litter until the update defines them, so disks and definition change at one instant. */
+  async #revertByUpdate(
+    uuid: string,
+    { snapshot: { name, id }, target }: RevertPlan,
+    updates: RevertUpdates,
+    control: OperationControl,
+  ): Promise<void> {
+    let tops: readonly trees.Layer[] = [];
+    let warnings: readonly string[] = [];
+    const what = this.#o.vms.what(uuid, "revert");
+    const prepare = async (): Promise<void> => {
+      this.#o.requireNoBackup(uuid, what);
+      await using vm = await LayeredVm.open(this.#o, uuid, "revert", OFF);
+      await onStorage(`Cannot ${what}`, async () => {
+        const state = await new Tidying(this.#o, vm).prepare(QUICK);
+        const snapshot = find(state.tree, name, id);
+        const layers = layersOf(snapshot, target);
+        const topped = await withNewTops(this.#o, vm, state.tree, layers);
+        tops = layers.map(({ disk }) => trees.topOf(topped, disk));
+        warnings = revertWarnings(snapshot, target);
+      });
+    };
+    const marks = {
+      current: id,
+      isReverting: true,
+      revertsTpm: target.isWhole && target.hasTpm || undefined,
+    } as const;
+    const edit = (xml: string): string =>
+      withNewGeneration(withTree(xml, { ...trees.withTops(readTree(xml), tops), ...marks }));
+    const request = {
+      vmdef: asUpdate(target.def, target.now),
+      deletestorage: false,
+      revert: { prepare, edit },
+    };
+    const { warning } = await updates.update(
+      uuid,
+      request,
+      control,
+      (tag) => tag === definitionTag(target.now),
+    );
+    for (const text of [...warnings, ...warning ? [warning] : []]) control.warn(text);
+    this.#o.log.info("VM reverted", { vm: uuid, name, definition: target.isWhole });
+  }
+
+  /** Does what an update has left in the tree. Needs the VM's lock. What fails is tried again later. */
+  async finishUpdate(uuid: string, merges: boolean, control?: OperationControl): Promise<ChangeOutcome> {
+    try {
+      return await onStorage("the work on its snapshots goes on later", async () => {
+        await using vm = await LayeredVm.open(this.#o, uuid, "merge the snapshots of", STEADY);
+        const { trash } = await this.#tidy(vm, merges ? ALL : QUICK, control);
+        return trash ? { trash } : {};
+      });
+    } catch (error) {
+      if (isDefect(error)) throw error;
+      return { warning: errorMessage(error) };
+    }
   }
 
   /** @param id of the snapshot that had the name when the revert was checked */
@@ -139,10 +250,14 @@ export class Snapshots implements SnapshotUseCases {
       const state = await new Tidying(this.#o, vm).prepare(QUICK);
       const { tree, xml } = state;
       const snapshot = find(tree, name, id);
-      await checkRevert(this.#o, uuid, state, snapshot);
+      const target = await revertTarget(this.#o, uuid, xml, snapshot, false);
+      if (target.needsUpdate) {
+        throw new VirtxError("conflict", "its disks were replaced meanwhile; try again");
+      }
+      await checkRevert(this.#o, uuid, state, snapshot, target);
       let failure: string | undefined;
       try {
-        const reverted = await withNewTops(this.#o, vm, tree, layersOf(snapshot));
+        const reverted = await withNewTops(this.#o, vm, tree, layersOf(snapshot, target));
         if (await this.#o.hypervisor.isActive(uuid)) {
           throw new VirtxError("conflict", "other tools have started it meanwhile");
         }
@@ -156,8 +271,7 @@ export class Snapshots implements SnapshotUseCases {
         failure = await this.#tidyOrLeave(vm, QUICK);
       }
       if (failure !== undefined) control?.warn(`the old files are removed later: ${failure}`);
-      const others = disksBeside(xml, snapshot);
-      if (others.length > 0) control?.warn(`not in the snapshot, and left as they are: ${others.join(", ")}`);
+      for (const warning of revertWarnings(snapshot, target)) control?.warn(warning);
       this.#o.log.info("VM reverted", { vm: uuid, name });
     });
   }
@@ -276,13 +390,15 @@ export class Snapshots implements SnapshotUseCases {
   }
 
   /** A merge gives way to any other operation on the VM, and is begun again later. */
-  async #tidy(vm: LayeredVm, kinds: typeof ALL, control?: OperationControl): Promise<void> {
+  async #tidy(vm: LayeredVm, kinds: typeof ALL, control?: OperationControl): Promise<Tidying> {
     const { work, turns } = this.#o;
     const awaited = new AbortController();
     using _watch = regularly(LOOK_MS, () => (work.isClosing || turns.isAwaited(vm.uuid)) && awaited.abort());
     try {
       const signal = alsoAbortedBy(control?.signal, awaited.signal);
-      await new Tidying(this.#o, vm, signal, control).run(kinds);
+      const tidying = new Tidying(this.#o, vm, signal, control);
+      await tidying.run(kinds);
+      return tidying;
     } catch (error) {
       const hasGivenWay = awaited.signal.aborted && error instanceof VirtxError && error.kind === "cancelled";
       throw hasGivenWay ? new VirtxError("cancelled", "another operation has priority") : error;

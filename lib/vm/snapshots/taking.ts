@@ -3,7 +3,6 @@
 import { plainImageProblem, writtenDisks } from "../../domain_xml/checks/disk_files.ts";
 import { migrationBlockers } from "../../domain_xml/migration_blockers.ts";
 import { readXml } from "../../domain_xml/xml/read.ts";
-import { hasLocalTpm } from "../../domain_xml/copies/left_behind.ts";
 import { parseDomainXml } from "../../domain_xml/parse.ts";
 import { longestChain } from "../../domain_xml/devices/layers.ts";
 import { switchXml } from "../../domain_xml/copies/snapshots.ts";
@@ -13,7 +12,12 @@ import { LONG_CHAIN_WARNING, SAFE_CHAIN_MAX, whyNoChain } from "../../model/stor
 import { hostFileProblem, inNetworkPool, supports } from "../../model/storage/disk_ref.ts";
 import { VirtxError } from "../../model/error.ts";
 import { IMAGES_ROOT, variablesPath } from "../../model/paths.ts";
-import { type Consistency, type SnapshotOptions, SNAPSHOTS_MAX } from "../../model/storage/snapshot.ts";
+import {
+  type Consistency,
+  newLayerId,
+  type SnapshotOptions,
+  SNAPSHOTS_MAX,
+} from "../../model/storage/snapshot.ts";
 import * as trees from "../../model/storage/snapshot_tree.ts";
 import { nameBelowRoot } from "../../storage/location.ts";
 import { inBackground } from "../../std/background.ts";
@@ -24,6 +28,7 @@ import type { OperationControl } from "../operations/operation_handle.ts";
 import { readyToOpen } from "../ownership/kept_owners.ts";
 import type { LayeredVm, LayeredVmOptions, LayerState } from "./layered_vm.ts";
 import { takeNative } from "./native.ts";
+import { saveState } from "./saved_state.ts";
 
 type Options = LayeredVmOptions & {
   readonly clock: Clock;
@@ -48,7 +53,7 @@ export async function takeSnapshot(
   const disks = chosen.filter((path) => !inNetworkPool(path)), volumes = chosen.filter(inNetworkPool);
   const below = disks.map((disk) => trees.topOf(state.tree, disk));
   const snapshot: trees.SnapshotRecord = {
-    id: newId(),
+    id: newLayerId(),
     name: "",
     description: options.description,
     taken: clock(),
@@ -56,7 +61,7 @@ export async function takeSnapshot(
     consistency: "off",
     layers: Object.fromEntries(below.map(({ disk, id }) => [disk, id])),
     ...volumes.length > 0 && { volumes },
-    ...options.isTemporary && { isTemporary: true },
+    ...options.isTemporary ? { isTemporary: true } : { state: { id: newLayerId(), sha256: "" } },
     ...options.job && { job: options.job },
   };
   const memory = options.memory ? trees.sideFile(snapshot, "memory") : undefined;
@@ -76,10 +81,10 @@ export async function takeSnapshot(
   if (variablesFile(state.xml) === variablesPath(uuid) && await variables.exist(uuid)) {
     await layers.fill(trees.sideFile(snapshot, "fd"), (file) => variables.keep(uuid, file));
   }
-  await vm.save(trees.completed(tree, { ...snapshot, name: options.name, consistency }), "named");
+  const whole = await saveState(o.storage, uuid, state.xml, snapshot, control);
+  await vm.save(trees.completed(tree, { ...whole, name: options.name, consistency }), "named");
   warnOfLocalVariables(state.xml, control);
   if (chainAfter(state, disks) > SAFE_CHAIN_MAX) control?.warn(LONG_CHAIN_WARNING);
-  if (hasLocalTpm(state.xml) && !memory) control?.warn("the state of its TPM is not in the snapshot");
 }
 
 /** The dry run of {@link takeSnapshot}. */
@@ -97,7 +102,7 @@ export async function withNewTops(
   before: trees.SnapshotTree,
   below: readonly trees.Layer[],
 ): Promise<trees.SnapshotTree> {
-  const tops = below.map(({ disk, id }) => ({ disk, id: newId(), parent: id }));
+  const tops = below.map(({ disk, id }) => ({ disk, id: newLayerId(), parent: id }));
   for (const top of tops) nameBelowRoot(`${trees.fileOf(top)}y`); // it may be too long, and ".memory" is longer
   const tree = trees.withLayers(before, tops);
   const subclusters = await platform.readsSubclusters();
@@ -194,8 +199,4 @@ async function chosenDisks(
 /** The longest chain of these disks once they have new tops. */
 function chainAfter({ xml, live = xml }: Pick<LayerState, "xml" | "live">, paths: readonly string[]): number {
   return 1 + longestChain(readXml(live, "domain", "kept"), paths);
-}
-
-function newId(): string {
-  return crypto.randomUUID().slice(0, 8);
 }

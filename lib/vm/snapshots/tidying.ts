@@ -5,7 +5,7 @@ import { chainsIn } from "../../domain_xml/copies/snapshots.ts";
 import { variablesFile } from "../../domain_xml/copies/variables.ts";
 import { DomainState, PausedReason } from "../../libvirt/bindings/constants.ts";
 import { patientPoll } from "../../libvirt/calls/job_poll.ts";
-import { VirtxError } from "../../model/error.ts";
+import { errorMessage, VirtxError } from "../../model/error.ts";
 import { variablesPath } from "../../model/paths.ts";
 import * as trees from "../../model/storage/snapshot_tree.ts";
 import { allInOrder } from "../../std/concurrently.ts";
@@ -14,13 +14,20 @@ import { isSameData } from "../../std/json.ts";
 import type { OperationControl } from "../operations/operation_handle.ts";
 import type { LayeredVm, LayeredVmOptions, LayerState } from "./layered_vm.ts";
 import { deleteNative, rollBackNative } from "./native.ts";
+import { BitmapMerges } from "./bitmaps.ts";
+import { readState, tpmStateIn } from "./saved_state.ts";
+import { tpmOf } from "../../domain_xml/copies/left_behind.ts";
+import type { ChangeOutcome } from "../interfaces/use_cases.ts";
+import { isDefect } from "../../diagnostics/defect.ts";
+import { snapshotsWith } from "../../model/storage/retained_disks.ts";
+import { onStorage } from "../../posix/storage_error.ts";
 
 /** How often libvirt is asked whether a merge is ready: soon at first, because most are small. */
 const FIRST_LOOK_MS = 4, LOOK_MS = 250;
 
 /** The steps that must come before the guest runs, and those that copy no data. */
 export const URGENT: readonly trees.TidyStep["kind"][] = ["merged", "resume", "variables"];
-export const QUICK: readonly trees.TidyStep["kind"][] = [...URGENT, "forget", "remove"];
+export const QUICK: readonly trees.TidyStep["kind"][] = [...URGENT, "forget", "remove", "release"];
 export const ALL: readonly trees.TidyStep["kind"][] = [...QUICK, "merge"];
 
 /**
@@ -34,13 +41,19 @@ export class Tidying {
   /** The files of the layers that such overlays need, each with the reason. */
   readonly #kept = new Map<string, string>();
 
+  readonly #bitmaps: BitmapMerges;
+  /** The entry of the last retained disk that went to the trash. */
+  trash: ChangeOutcome["trash"];
+
   /** @param signal ends a merge */
   constructor(
     private readonly o: LayeredVmOptions,
     private readonly vm: LayeredVm,
     private readonly signal?: AbortSignal,
     private readonly control?: OperationControl,
-  ) {}
+  ) {
+    this.#bitmaps = new BitmapMerges(o);
+  }
 
   /**
    * Like {@link run}, for a caller that saves before it touches a file. A tidy VM then needs no write.
@@ -72,17 +85,81 @@ export class Tidying {
       if (!isPivot) await this.vm.record(state.xml);
       if (step === undefined || !kinds.includes(step.kind)) return state;
       if (step.kind === "remove" && await this.#mustStay(trees.fileOf(step.layer))) continue;
-      if (step.kind === "merge") await this.#merge(state, step.layer);
+      if (step.kind === "release") await this.#orKeep(step.disk, () => this.#release(state.tree, step.disk));
+      else if (step.kind === "merge" && state.tree.retained?.[step.layer.disk]) {
+        await this.#orKeep(trees.fileOf(step.layer), () => this.#mergeRetained(state, step.layer));
+      } else if (step.kind === "merge") await this.#merge(state, step.layer);
       else {
         await this.#take(state, step);
         await this.o.fault?.(`snapshot.${step.kind}.done`);
         const tree = trees.after(state.tree, step), next = trees.nextStep(tree, state.chains, kept);
         // Forgetting can be repeated, so it need not be saved before a merge that saves the tree anyway.
         const isSavedNext = step.kind === "forget" && next?.kind === "merge" && kinds.includes("merge") &&
-          trees.childrenOf(tree, next.layer).length === 0;
-        await (isSavedNext ? this.#merge({ ...state, tree }, next.layer) : this.vm.save(tree, step.kind));
+          trees.childrenOf(tree, next.layer).length === 0 && !tree.retained?.[next.layer.disk];
+        const edit = step.kind === "merged"
+          ? await this.#bitmaps.record(state.tree, step.layer, isPivot && state.used.has(step.layer.disk))
+          : undefined;
+        await (isSavedNext
+          ? this.#merge({ ...state, tree }, next.layer)
+          : this.vm.save(tree, step.kind, edit));
       }
     }
+  }
+
+  /** A retained disk may have been replaced because it is damaged. That must not hold up the others. */
+  async #orKeep(file: string, task: () => Promise<void>): Promise<void> {
+    try {
+      await onStorage(`"${file}" stays`, task);
+    } catch (error) {
+      if (isDefect(error) || this.signal?.aborted) throw error;
+      this.#kept.set(file, errorMessage(error));
+    }
+  }
+
+  async #mergeRetained(state: LayerState, layer: trees.Layer): Promise<void> {
+    const { storage, cloneBases } = this.o;
+    const { tree } = state;
+    const { disk } = layer;
+    if (snapshotsWith(tree, disk).length === 0 && await storage.disks.mark(disk) === undefined) {
+      // Somebody has deleted its own file, so the layers are of no use.
+      return await this.vm.save(trees.withTops(tree, [{ disk, id: "" }]), "merge");
+    }
+    const reason = await cloneBases.whyNeeded(this.vm.uuid, disk);
+    if (reason !== undefined) throw new VirtxError("disk_in_use", reason);
+    await this.#merge(state, layer);
+  }
+
+  async #release(tree: trees.SnapshotTree, path: string): Promise<void> {
+    const { storage, owners, monitor, fault } = this.o;
+    const { uuid: vm, summary: { name } } = this.vm.domain;
+    const { entry: id = "", isDeleted } = tree.retained?.[path] ?? {};
+    const mark = isDeleted && await storage.disks.mark(path);
+    if (mark && (await owners.users([path], vm, "any")).size === 0) {
+      const removal = {
+        id,
+        vm,
+        name,
+        host: monitor.uuid,
+        xml: undefined,
+        files: [{ path, mark }],
+        now: false,
+      };
+      const { failures, until } = await storage.files.discard(removal);
+      if (failures.length > 0) throw new VirtxError("storage", failures.join("; "));
+      if (until !== undefined) this.trash = { id, until };
+    }
+    await fault?.("snapshot.release.done");
+    await this.vm.save(trees.after(tree, { kind: "release", disk: path }), "release");
+  }
+
+  async #revertTpm(xml: string, snapshot: trees.SnapshotRecord): Promise<void> {
+    const { storage } = this.o;
+    const { uuid } = this.vm;
+    // A disk that is not in the snapshot may need the present keys.
+    await storage.states.install(uuid, await tpmStateIn(storage, await readState(storage, snapshot)), {
+      keepsOld: true,
+    });
+    await storage.tpm.publish(tpmOf(uuid, xml));
   }
 
   async #mustStay(file: string): Promise<boolean> {
@@ -91,7 +168,10 @@ export class Tidying {
     return reason !== undefined;
   }
 
-  async #take({ xml, live, tree, used }: LayerState, step: trees.TidyStep): Promise<void> {
+  async #take(
+    { xml, live, tree, used }: LayerState,
+    step: Exclude<trees.TidyStep, { kind: "release" }>,
+  ): Promise<void> {
     const { layers, variables } = this.o.storage;
     const { uuid } = this.vm;
     switch (step.kind) {
@@ -108,6 +188,7 @@ export class Tidying {
       case "variables": {
         const snapshot = tree.snapshots.find(({ id }) => id === tree.current);
         if (snapshot && live === undefined) await rollBackNative(this.o, uuid, xml, snapshot);
+        if (snapshot && live === undefined && tree.revertsTpm) await this.#revertTpm(xml, snapshot);
         if (snapshot === undefined || live !== undefined || variablesFile(xml) !== variablesPath(uuid)) {
           return;
         }
@@ -117,7 +198,11 @@ export class Tidying {
       case "forget":
         await deleteNative(this.o, xml, step.snapshot);
         await allInOrder(
-          (["memory", "fd"] as const).map((kind) => layers.remove(trees.sideFile(step.snapshot, kind))),
+          [
+            trees.sideFile(step.snapshot, "memory"),
+            trees.sideFile(step.snapshot, "fd"),
+            ...trees.stateFiles(step.snapshot),
+          ].map((file) => layers.remove(file)),
         );
         return;
       default:
@@ -140,13 +225,19 @@ export class Tidying {
       layers.requireRoomToMerge(chain),
     ]);
     this.#hasNoClones = true;
-    if (live !== undefined && used.get(layer.disk)?.includes(trees.fileOf(layer))) {
+    const isOpen = used.get(layer.disk)?.includes(trees.fileOf(layer)) === true;
+    await this.#bitmaps.prepare(tree, layer, isOpen);
+    if (live !== undefined && isOpen) {
       return await this.#mergeInGuest(tree, layer, guestTarget(live, layer.disk) ?? "");
     }
     await layers.merge(chain, this.signal);
     await fault?.("snapshot.merge.done");
     await this.#take(state, { kind: "merged", layer });
-    await this.vm.save(trees.after(tree, { kind: "merged", layer }), "merge");
+    await this.vm.save(
+      trees.after(tree, { kind: "merged", layer }),
+      "merge",
+      await this.#bitmaps.record(tree, layer, false),
+    );
     // Other tools may have started the VM with the layer just before. Then it has data again.
     const now = live === undefined && await hypervisor.isActive(this.vm.uuid) &&
       chainsIn(await hypervisor.liveXml(this.vm.uuid));
@@ -210,7 +301,8 @@ export class Tidying {
       await this.vm.record(xml);
       await this.#resume();
       await fault?.("snapshot.resumed");
-      await this.vm.save(trees.after(tree, { kind: "merged", layer }), "merged"); // it also clears isPaused
+      const edit = await this.#bitmaps.record(tree, layer, true);
+      await this.vm.save(trees.after(tree, { kind: "merged", layer }), "merged", edit); // it also clears isPaused
       isDone = true;
     } finally {
       if (!isDone) await this.#run(URGENT);

@@ -4,6 +4,7 @@ import { createHash } from "node:crypto";
 import type { Backup } from "../../../lib/model/storage/backup.ts";
 import { CliHost } from "./cli_host.ts";
 import type { LabCluster } from "./lab_cluster.ts";
+import { allDisks, type Vm } from "../../../lib/model/vm.ts";
 
 export const BLOCK_BYTES = 65_536;
 const BLOCKS = 32;
@@ -76,7 +77,10 @@ export class KnownVm {
             `'qemu-io -d /machine/peripheral/${aliases[disk]}/virtio-backend "${command}"'`,
         );
       for (let n = 0; n < count; n++) {
-        const [block, byte] = [Math.floor(this.random() * BLOCKS), n && 1 + Math.floor(this.random() * 255)];
+        const [block, byte] = [
+          Math.floor(this.random() * blocks.length),
+          n && 1 + Math.floor(this.random() * 255),
+        ];
         blocks[block] = byte;
         io(`write -P ${byte} ${block * BLOCK_BYTES} ${BLOCK_BYTES}`);
       }
@@ -84,6 +88,20 @@ export class KnownVm {
       return blocks;
     });
     await this.desk.host.exec(["virsh", "-q", lines.join(";")]);
+  }
+
+  /** Adds 1 MiB to the disk at this position. */
+  async grow(disk: number): Promise<void> {
+    const blocks = [...this.content[disk] ?? [], ...Array(2 ** 20 / BLOCK_BYTES).fill(0)];
+    await this.must(
+      `vm update --disk path=${(await this.paths())[disk]},size=${blocks.length * BLOCK_BYTES / 2 ** 20}MiB`,
+    );
+    this.content = this.content.with(disk, blocks);
+  }
+
+  async paths(): Promise<readonly string[]> {
+    const { def } = await this.desk.cluster.daemon(this.at).json<Vm>("GET", `/vms/${this.uuid}`);
+    return allDisks(def).map(({ path }) => path);
   }
 
   async migrate(): Promise<void> {

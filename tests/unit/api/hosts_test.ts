@@ -122,6 +122,7 @@ Deno.test("hosts are listed with their capabilities", async () => {
     "large_objects",
     "ordered_batches",
     "ownership_records",
+    "retained_disks",
     "sample",
   ]);
   assert.deepEqual(listed(cluster.host(1).uuid), ["ownership_records"]);

@@ -138,7 +138,7 @@ Deno.test("host get shows the host's capabilities", async () => {
   const { stdout } = await virtx("host get virt1");
   assert.match(
     stdout,
-    /^Capabilities +attended_reboot ha host_watch\s+large_objects\s+ordered_batches\s+ownership_records\s+sample$/m,
+    /^Capabilities +attended_reboot ha host_watch\s+large_objects\s+ordered_batches\s+ownership_records\s+retained_disks\s+sample$/m,
   );
   const { capabilities } = JSON.parse((await virtx("host get virt1 -o json")).stdout);
   assert.deepEqual(capabilities, [
@@ -148,6 +148,7 @@ Deno.test("host get shows the host's capabilities", async () => {
     "large_objects",
     "ordered_batches",
     "ownership_records",
+    "retained_disks",
     "sample",
   ]);
 });

@@ -46,7 +46,7 @@ Deno.test("trash restore", async (t) => {
       /matches 2 .*replaced by a restore.*deleted VM/s,
     );
     assert.match(await must("trash restore web"), /defined again/);
-    assert.match((await virtx("trash restore web --yes")).stderr, /has snapshots/);
+    assert.ok((await must("trash restore web --dry-run")).includes(`${FIRST} replaces`));
     await must("vm delete web --storage --yes");
     await must("vm create --name web --memory 64MiB --disk size=2MiB --disk size=2MiB");
     await must(`vm update web --remove-disk ${await diskOf("web")} --storage --yes`);
@@ -56,7 +56,7 @@ Deno.test("trash restore", async (t) => {
   await t.step("another name moves the files, with their snapshots", async () => {
     const entries: { id: string; kind: string }[] = JSON.parse(await must("trash list -o json"));
     const id = entries.find(({ kind }) => kind === "vm")?.id;
-    assert.match(await must(`trash restore ${id} --name old`), /defined again as old, with 2 files\n/);
+    assert.match(await must(`trash restore ${id} --name old`), /defined again as old, with 3 files\n/);
     const disk = await diskOf("old");
     const layer = [...Deno.readDirSync(root.at("ds/old"))].find(({ name }) => name.includes(".layer-"));
     assert.match(disk, /^\/vms\/ds\/old\//);

@@ -19,9 +19,10 @@ import { hasQuota } from "../../pipeline/exchange.ts";
 import { editGuard, IF_MATCH, readIfMatch } from "../../pipeline/if_match.ts";
 import { ETAG, tagged } from "../../pipeline/object_change.ts";
 import { StartAfterwards, WorkflowPlanSchema } from "../../schema/workflows.ts";
-import type { WorkflowUseCases } from "../../../vm/interfaces/workflow.ts";
 import type { DiskRouteOptions } from "./disks.ts";
 import type { TrackedRequest } from "../../pipeline/tracking.ts";
+import type { VmUseCases } from "../../../vm/interfaces/use_cases.ts";
+import type { Inventory } from "../../../cluster/inventory/inventory.ts";
 
 export const ConsistencySchema = z.enum(CONSISTENCIES).openapi("Consistency", {
   description:
@@ -41,6 +42,8 @@ const RevertOptionsSchema = Named.extend({
   stop: flag("Stop a running guest by force first").optional(),
   start: StartAfterwards,
   memory: flag("false: boot the guest even if the snapshot has its memory").optional(),
+  definition: flag("Also revert the definition and the TPM state. The name and custom fields stay")
+    .optional(),
 }).openapi("SnapshotName");
 
 const SnapshotListSchema = z.object({
@@ -52,6 +55,7 @@ const SnapshotListSchema = z.object({
       parent: text("The snapshot from which the VM had come, or empty"),
       current: flag("Whether the VM's present state comes from it"),
       consistency: ConsistencySchema,
+      definition: flag("Whether it has the definition and the TPM state").optional(),
       job: text("The snapshot job that took it").optional(),
       disks: z.array(text("The path of a disk in it")),
       physical: int64("MiB on the storage: what the guest had written since its parent, and its memory"),
@@ -81,9 +85,10 @@ const SnapshotOptionsSchema = z.strictObject({
 /** Operations on the snapshots of a VM. */
 export function addSnapshotOperations(
   endpoints: Endpoints,
-  o: DiskRouteOptions & { readonly workflows: WorkflowUseCases },
+  o: DiskRouteOptions & { readonly vms: VmUseCases; readonly inventory: Pick<Inventory, "vm"> },
 ): void {
-  const { disks, tracking, workflows } = o;
+  const { disks, tracking, vms, inventory } = o;
+  const { workflows } = vms;
   const failures = [
     "conflict",
     "refused",
@@ -132,9 +137,8 @@ export function addSnapshotOperations(
     path: "/vms/{uuid}/snapshots",
     summary: "Take a snapshot of a VM",
     description:
-      "It has the files of its disks and its UEFI variables. If the guest has an agent, its file systems " +
-      "are frozen for that instant. Until the snapshot is deleted, its disks cannot be resized, moved or " +
-      "detached.",
+      "It has the disks, the definition, the UEFI variables and the TPM state. If the guest has an agent, " +
+      "its file systems are frozen for that instant.",
     body: { schema: SnapshotOptionsSchema, example: { name: "before-upgrade" } },
     answers: { 204: { description: "It is taken" } },
     snapshot: ({ body }) => body,
@@ -149,27 +153,44 @@ export function addSnapshotOperations(
       path: "/vms/{uuid}/snapshots/revert",
       summary: "Revert a VM to a snapshot",
       description:
-        "Without stop, the VM must be off. What it has written since its last snapshot is lost. Its " +
-        "definition and all snapshots stay. A start resumes from the snapshot's memory, if it has any, with " +
+        "Without stop, the VM must be off. What it has written since its last snapshot is lost. All " +
+        "snapshots stay. A start resumes from the snapshot's memory, if it has any, with " +
         "the hardware of that time. All of this is checked before the guest is stopped.",
       body: { schema: RevertOptionsSchema, example: { name: "before-upgrade", stop: true, start: true } },
       answers: {
-        200: { description: "With dry_run, and stop or start: the steps", schema: WorkflowPlanSchema },
+        200: {
+          description: "With dry_run, and stop, start or definition: the steps",
+          schema: WorkflowPlanSchema,
+        },
         204: { description: "Its disks are those of the snapshot" },
       },
       starts: ({ body }) => body.start === true,
+      async performs({ uuid, body }) {
+        if (!body.definition) return undefined;
+        const vmdef = await endpoints.onStorage(
+          "read a snapshot",
+          async () =>
+            (await disks.snapshots()).definitionAfter(uuid, inventory.vm(uuid)?.host ?? "", body.name),
+        );
+        return { update: { ...body, vmdef, deletestorage: true } };
+      },
       async dryRun({ uuid, body, exchange }) {
         const options = { ...body, hasQuota: hasQuota(exchange) };
-        const plan = await workflows.plan(uuid, await (await disks.snapshots()).reverting(uuid, options));
-        // Clients that know neither field expect 204.
-        return (body.stop ?? body.start) === undefined ? undefined : respondJson(200, plan);
+        const plan = await workflows.plan(
+          uuid,
+          await (await disks.snapshots()).reverting(uuid, options, vms),
+        );
+        // Clients that know none of these fields expect 204.
+        return (body.stop ?? body.start ?? body.definition) === undefined
+          ? undefined
+          : respondJson(200, plan);
       },
     },
     (input) =>
       tracking.answer(input, {
         async run(uuid, control) {
           const options = { ...input.body, hasQuota: input.hasQuota };
-          await workflows.run(uuid, await (await disks.snapshots()).reverting(uuid, options), control);
+          await workflows.run(uuid, await (await disks.snapshots()).reverting(uuid, options, vms), control);
         },
         needsStorage: true,
         answer: () => respondEmpty(204),

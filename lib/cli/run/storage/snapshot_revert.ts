@@ -31,12 +31,26 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
       `VM "${vm.name}" has no snapshot ${JSON.stringify(name)}${hint}`,
     );
   }
+  const definition = input.flag("definition");
+  if (definition && !snapshot.definition) {
+    const why = "an earlier version took it, or runs on the VM's host";
+    throw new VirtxError(
+      "conflict",
+      `Snapshot "${name}" has no definition: ${why}; revert without --definition`,
+    );
+  }
   const hasGuest = !OFF.includes((await cluster.vm(vm.uuid)).runstate);
   const hasMemory = snapshot.consistency === "memory";
   const start = !input.flag("no-start") && (hasGuest || hasMemory);
   const resumes = start && hasMemory && !input.flag("no-memory");
   // A guest that starts while the user is asked is not ended.
-  const body = { name, stop: hasGuest, start, ...hasMemory && !resumes && { memory: false } };
+  const body = {
+    name,
+    stop: hasGuest,
+    start,
+    ...hasMemory && !resumes && { memory: false },
+    ...definition && { definition },
+  };
   if (input.flag("dry-run")) return await tryOut(context, vm, body);
   const question = `${hasGuest ? `Power off ${vm.name} and revert it` : `Revert ${vm.name}`} to ${name}? ` +
     "What it has written since its last snapshot is lost.";

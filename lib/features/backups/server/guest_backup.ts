@@ -13,16 +13,16 @@ import type { Hypervisor } from "../../../libvirt/hypervisor.ts";
 import { layersOver } from "../../../domain_xml/checks/disk_files.ts";
 import { longestChain } from "../../../domain_xml/devices/layers.ts";
 import { readXml } from "../../../domain_xml/xml/read.ts";
-import { whyUntrusted } from "../../../model/storage/bitmap_trust.ts";
+import { originAfter, whyUntrusted } from "../../../model/storage/bitmap_trust.ts";
 import { whyNoChain } from "../../../model/storage/chain_limit.ts";
 import { VirtxError } from "../../../model/error.ts";
 import type { Manifest } from "../../../storage/backups/backup_manifest.ts";
-import {
-  type BackupPlace,
-  type BackupStore,
-  type Compression,
-  type NewBackupImage,
-  type StoredBackup,
+import type {
+  BackupPlace,
+  BackupStore,
+  Compression,
+  NewBackupImage,
+  StoredBackup,
 } from "../../../storage/backups/backup_store.ts";
 import { diskWithId } from "../../../storage/backups/pairing.ts";
 import type { Storage } from "../../../storage/host/storage.ts";
@@ -31,6 +31,7 @@ import { type FreezeOptions, whileFrozen } from "../../../vm/guest/freezes.ts";
 import type { OperationControl } from "../../../vm/operations/operation_handle.ts";
 import { planStages, type StagedDisk, type StagingRules } from "./staging.ts";
 import { FOLDED_CHAIN_MAX } from "../../../model/storage/backup.ts";
+import { readMerges } from "../../../domain_xml/copies/merged_bitmaps.ts";
 
 /** The least bytes per second of a limited disk, so that a small one beside a huge one still advances. */
 const SLOWEST = 2 ** 20;
@@ -209,7 +210,7 @@ export async function endGuestBackup(
  * @param knowsChanges since the backup with this id
  */
 export async function baseOf(
-  { store, storage }: GuestBackupOptions,
+  { hypervisor, store, storage }: GuestBackupOptions,
   { place, live, ids, previous, full, chainMax, canFold, isScheduled, fullEvery }: GuestBackupPlan,
   { path, tracked }: Omit<GuestDisk, "target">,
   bytes: number,
@@ -243,7 +244,8 @@ export async function baseOf(
     const { increments = chain.length - 1, uncompared = increments } = before;
     const counts = { increments: increments + 1, uncompared: uncompared + 1 };
     if (fullEvery && counts.increments >= fullEvery) return { why: `its job has --full-every ${fullEvery}` };
-    const origin = before.tracked === undefined ? undefined : { file: before.tracked, inode: before.inode };
+    const began = before.tracked === undefined ? undefined : { file: before.tracked, inode: before.inode };
+    const origin = originAfter(readMerges(await hypervisor.definition(place.vm)), began);
     const why = chain.find(({ doubt }) => doubt)?.doubt ??
       await whyUntrusted({ checkpoint: previous.manifest.id, origin }, {
         chain: [...layersOver(live, path), path],

@@ -6,7 +6,8 @@ import { type Files, JUST_WRITTEN, type JustWritten, parentOf } from "../../../p
 import type { Tree } from "../../../posix/tree.ts";
 import type { CreatedDisk } from "../driver.ts";
 import type { Draft } from "../../image_drafts.ts";
-import { locateImage, nameBelowRoot, pathOf, splitName } from "../../location.ts";
+import { nameBelowRoot, pathOf, splitName } from "../../location.ts";
+import { imageAt } from "../../image_files.ts";
 
 /** The allowed characters of a tag, which makes temporary names unique among all changes of all hosts. */
 const TAG = /^[0-9a-zA-Z.-]{1,80}$/;
@@ -47,7 +48,7 @@ export class Creation {
   /** Plans the names of a new file, whose path must be free. Creates nothing. */
   async plan(path: string, tag: string): Promise<CreatedDisk> {
     if (!TAG.test(tag)) throw new VirtxError("internal", `"${tag}" cannot be part of a file name`);
-    const { name, directory } = locateImage(path);
+    const { name, directory } = imageAt(path);
     const temp = tempPathOf(path, tag);
     nameBelowRoot(temp); // it may be too long
     const missing = await this.#tree.missing(directory);
@@ -173,7 +174,7 @@ export class Creation {
    * @throws VirtxError invalid
    */
   #resolve({ path, temp, directories }: CreatedDisk): Names {
-    const { name, directory } = locateImage(path);
+    const { name, directory } = imageAt(path);
     const tempName = nameBelowRoot(temp);
     const { base } = splitName(name);
     const tempBase = splitName(tempName).base;

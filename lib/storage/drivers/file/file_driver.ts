@@ -36,6 +36,7 @@ import type { Pools } from "../../pools.ts";
 import type { NewImage, QemuImg } from "../../qemu_img.ts";
 import type { Trash } from "../../trash.ts";
 import type { Removal, RemovalOutcome } from "../../trash_removal.ts";
+import { isSnapshotFile } from "../../../model/storage/snapshot.ts";
 
 /** The largest size whose MiB fit into an int32. */
 const MAX_SIZE_MIB = 0x7fff_ffff;
@@ -50,7 +51,7 @@ export interface FileDriverOptions {
   readonly images: ImageFiles;
   readonly drafts: ImageDrafts;
   readonly trash: Trash;
-  readonly layers: Pick<Layers, "content" | "allocate" | "physicalMiB">;
+  readonly layers: Pick<Layers, "content" | "copy" | "grow" | "allocate" | "physicalMiB">;
   readonly arriving: Pick<ArrivingDisks, "isUnfinished">;
   readonly contentFor: (disk: NewDisk) => Promise<MeasuredContent | undefined>;
   readonly log: Logger;
@@ -104,7 +105,8 @@ export class FileDriver implements StorageDriver, DiskCreator {
 
   async plan(disk: Disk, tag: string): Promise<CreatedDisk> {
     const { pools } = this.#o;
-    if (!isImportedCd(disk)) newImage(disk); // its size is only known once it is unpacked
+    // The size of an imported CD is only known once it is unpacked.
+    if (!isImportedCd(disk) && !isSnapshotFile(disk.path)) newImage(disk);
     await pools.requireMounted(disk.path);
     await pools.requireOnePlace(disk.path);
     return await this.#creation.plan(disk.path, tag);
@@ -123,6 +125,11 @@ export class FileDriver implements StorageDriver, DiskCreator {
 
   async create(created: CreatedDisk, disk: NewDisk, signal?: AbortSignal): Promise<void> {
     const { pools, room, qemuImg, contentFor } = this.#o;
+    const { fileCopy } = disk;
+    if (fileCopy) {
+      await pools.requireMounted(disk.path);
+      return await this.#creation.create(created, (path) => this.#o.layers.copy(fileCopy, path, signal));
+    }
     const isImported = inOva(disk.source ?? "") !== undefined && disk.backup === undefined;
     if (isImported && !disk.staged) throw new VirtxError("internal", "its source has not been verified");
     const content = await contentFor(disk);
@@ -184,8 +191,9 @@ export class FileDriver implements StorageDriver, DiskCreator {
   }
 
   /** A thick disk takes its new blocks at once. */
-  async resize({ path, size, prov }: Disk, { isDryRun }: Mode): Promise<void> {
+  async resize({ path, size, prov, layers: overlays = [] }: NewDisk, { isDryRun }: Mode): Promise<void> {
     const { layers, room, qemuImg } = this.#o, thick = prov === DiskProvisioning.thick;
+    if (overlays.length > 0) return isDryRun ? undefined : await layers.grow([...overlays, path], size);
     if (isDryRun && !thick) return;
     const { file, bytes, physicalMiB } = await layers.content([path]);
     const needed = size - toMiB(bytes);

@@ -4,6 +4,7 @@ import assert from "node:assert/strict";
 import { action, canRun, freeNames, manualVms, NAMES, powerOff } from "./action.ts";
 import {
   describeDisk,
+  isInSnapshot,
   type MachineState,
   type ModelBackup,
   type ModelDisk,
@@ -37,7 +38,7 @@ async function restoreDeleted(world: World, backup: ModelBackup): Promise<ModelV
 function backupsOfLivingVms({ model }: World): readonly { backup: ModelBackup; vm: ModelVm }[] {
   return model.backups.flatMap((backup) => {
     const vm = model.find(backup.vm);
-    return vm?.snapshots.size === 0 && !vm.declared ? [{ backup, vm }] : [];
+    return vm && !vm.declared ? [{ backup, vm }] : [];
   });
 }
 
@@ -57,6 +58,9 @@ async function expectSwap(
     variables: incoming.variables && vm.variables,
     tpm: incoming.tpm && vm.tpm,
   };
+  const retained = state.disks.filter((disk) => isInSnapshot(vm, disk));
+  for (const disk of incoming.disks) if (!vm.retained.includes(disk)) disk.file = world.model.nextNumber();
+  vm.retained = [...vm.retained.filter((disk) => !incoming.disks.includes(disk)), ...retained];
   vm.disks = vm.disks.filter(({ key }) => !dropped.includes(key)).map((disk) => replacementOf(disk) ?? disk);
   vm.variables = incoming.variables ?? vm.variables;
   vm.tpm = incoming.tpm ?? vm.tpm;
@@ -74,6 +78,7 @@ async function expectSwap(
     kind: "replaced",
     uuid: vm.uuid,
     state,
+    retained,
     added: attached.map(({ key }) => key),
   });
 }
@@ -127,7 +132,7 @@ export const BACKUP_ACTIONS = {
     ({ model }) =>
       model.trash.filter((entry) => entry.kind === "replaced").flatMap((entry) => {
         const vm = model.find(entry.uuid);
-        return vm?.snapshots.size === 0 ? [{ entry, vm }] : [];
+        return vm && entry.retained.every((disk) => vm.retained.includes(disk)) ? [{ entry, vm }] : [];
       }),
     async (world, { entry, vm }) => {
       await powerOff(world, vm);

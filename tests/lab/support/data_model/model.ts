@@ -10,6 +10,8 @@ export interface ModelDisk {
   /** By offset. A write replaces only one, so an increment on the wrong base shows in the others. */
   markers: Readonly<Record<number, string>>;
   sizeMiB: number;
+  /** Tells a restored disk from the one that it has replaced. */
+  file?: number;
 }
 
 /** What belongs together in a backup or a trash entry. Only UEFI VMs have variables and a TPM. */
@@ -24,6 +26,8 @@ export interface ModelVm extends MachineState {
   name: string;
   isRunning: boolean;
   snapshots: Map<string, MachineState & { readonly hasMemory: boolean }>;
+  /** The deleted and replaced disks that stay for its snapshots. */
+  retained: ModelDisk[];
   /** Set if the stack's file declares it. */
   declared?: { hasDiskNames: boolean } | undefined;
 }
@@ -55,6 +59,8 @@ export type TrashEntry =
     readonly state: MachineState;
     /** The keys of the disks that the restore has attached. */
     readonly added: readonly number[];
+    /** The replaced disks that stayed for snapshots. */
+    readonly retained: readonly ModelDisk[];
   };
 
 /** The form in which the model and the host are compared. */
@@ -167,6 +173,14 @@ export class Model {
 export function describeDisk({ markers, sizeMiB }: Omit<ModelDisk, "key">): string {
   const content = Object.entries(markers).map(([offset, marker]) => `${marker}@${offset}`).join(" ");
   return `${content || "empty"}, ${sizeMiB} MiB`;
+}
+
+export function isSameFile(one: ModelDisk, other: ModelDisk): boolean {
+  return one.key === other.key && one.file === other.file;
+}
+
+export function isInSnapshot({ snapshots }: ModelVm, disk: ModelDisk): boolean {
+  return snapshots.values().some(({ disks }) => disks.some((one) => isSameFile(one, disk)));
 }
 
 /** A copy that later writes do not reach. */

@@ -94,7 +94,7 @@ export const REPLICA_ACTIONS = {
 
   // The new disk is the last one, but has the file name of the second. Sizes do not tell the two apart.
   replaceDisk: action(
-    (world) => manualVms(world).filter(({ snapshots }) => snapshots.size === 0),
+    manualVms,
     async (world, vm) => {
       while (vm.disks.length < MAX_DISKS) await addDisk(world, vm, 1);
       const [, second, third] = vm.disks;

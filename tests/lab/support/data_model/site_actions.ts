@@ -39,6 +39,7 @@ async function move(world: World, vm: ModelVm, travel: () => Promise<boolean>): 
     model.trash.push({ id: await world.newTrashEntry(), kind: "deleted", vm: old });
   }
   vm.snapshots = new Map();
+  vm.retained = [];
   model.remove(vm);
   model.away.set(vm.uuid, departure);
   remote.model.away.delete(vm.uuid);

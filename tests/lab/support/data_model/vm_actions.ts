@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { until } from "../../../../scripts/lab/until.ts";
 import { action, canRun, freeNames, manualVms, MAX_DISKS, MAX_SIZE_MIB, powerOff } from "./action.ts";
-import { type ModelDisk, type ModelVm, stateOf, type TrashEntry } from "./model.ts";
+import { isInSnapshot, isSameFile, type ModelDisk, type ModelVm, stateOf, type TrashEntry } from "./model.ts";
 import type { World } from "./world.ts";
 
 const MAX_SNAPSHOTS = 2;
@@ -83,14 +83,46 @@ export async function removeDisk(
   await powerOff(world, vm);
   await world.runWorkflow(`vm update ${vm.name} --remove-disk ${path}${isDeleted ? " --storage" : ""}`);
   vm.disks = vm.disks.filter((other) => other !== disk);
-  if (isDeleted) world.model.trash.push({ id: await world.newTrashEntry(), kind: "removed", disk });
-  else world.model.keptFiles.set(path, disk);
+  if (isDeleted || isInSnapshot(vm, disk)) vm.retained.push(disk);
+  if (!isDeleted) world.model.keptFiles.set(path, disk);
+  await world.expectReleases(vm);
 }
 
 export async function deleteSnapshot(world: World, vm: ModelVm, name: string): Promise<void> {
   await world.runWorkflow(`snapshot delete ${vm.name} ${name} --yes`);
   await until("the merge", async () => !(await world.snapshots(vm.uuid)).unfinished || undefined, MERGE_MS);
   vm.snapshots.delete(name);
+  await world.expectReleases(vm);
+}
+
+type Snapshot = ReturnType<typeof snapshotsOf>[number];
+
+function addedSince({ vm, state }: Snapshot): readonly ModelDisk[] {
+  return vm.disks.filter((disk) => state.disks.every(({ key }) => key !== disk.key));
+}
+
+/** Without the definition, the TPM and newer disks stay as they are, and so do detached ones. */
+async function revert(world: World, snapshot: Snapshot, isWhole: boolean): Promise<void> {
+  const { vm, name, state } = snapshot;
+  const paths = await world.paths(vm);
+  const added = addedSince(snapshot);
+  const resumes = state.hasMemory && (isWhole || vm.disks.length - added.length === state.disks.length);
+  const flags = `${isWhole ? " --definition" : ""}${state.hasMemory && !resumes ? " --no-memory" : ""}`;
+  await world.runWorkflow(`snapshot revert ${vm.name} ${name}${flags} --yes`);
+  for (const disk of isWhole ? added : []) {
+    world.model.keptFiles.set(paths[vm.disks.indexOf(disk)] ?? "", disk);
+  }
+  const disks = isWhole
+    ? state.disks
+    : vm.disks.map((disk) => state.disks.find(({ key }) => key === disk.key) ?? disk);
+  vm.retained = [...vm.retained, ...vm.disks.filter((disk) => !added.includes(disk))].filter((disk) =>
+    !disks.some((one) => isSameFile(one, disk))
+  );
+  vm.disks = disks.map((disk) => ({ ...disk }));
+  vm.variables = state.variables;
+  if (isWhole) vm.tpm = state.tpm;
+  vm.isRunning ||= state.hasMemory;
+  await world.expectReleases(vm);
 }
 
 export const VM_ACTIONS = {
@@ -133,7 +165,7 @@ export const VM_ACTIONS = {
 
   growDisk: action(
     (world) =>
-      withoutSnapshots(world).flatMap((vm) =>
+      manualVms(world).flatMap((vm) =>
         vm.disks.filter(({ sizeMiB }) => sizeMiB < MAX_SIZE_MIB).map((disk) => ({ vm, disk }))
       ),
     async (world, { vm, disk }) => {
@@ -142,8 +174,19 @@ export const VM_ACTIONS = {
     },
   ),
 
+  moveDisk: action(
+    (world) => manualVms(world).flatMap((vm) => vm.disks.map((disk) => ({ vm, disk }))),
+    async (world, { vm, disk }) => {
+      const path = (await world.paths(vm))[vm.disks.indexOf(disk)];
+      await world.runWorkflow(
+        `vm move-disk ${vm.name} ${path} /vms/ds/moved/m${world.model.nextNumber()}.qcow2`,
+      );
+      world.model.trash.push({ id: await world.newTrashEntry(), kind: "removed", disk });
+    },
+  ),
+
   removeDisk: action(
-    (world) => withoutSnapshots(world).flatMap((vm) => vm.disks.slice(1).map((disk) => ({ vm, disk }))),
+    (world) => manualVms(world).flatMap((vm) => vm.disks.slice(1).map((disk) => ({ vm, disk }))),
     (world, { vm, disk }) => removeDisk(world, vm, disk, world.chance(0.7)),
   ),
 
@@ -158,13 +201,14 @@ export const VM_ACTIONS = {
     },
   ),
 
-  // The TPM and newer disks are in no snapshot, and stay as they are.
-  revert: action(snapshotsOf, async (world, { vm, name, state }) => {
-    await world.runWorkflow(`snapshot revert ${vm.name} ${name} --yes`);
-    vm.disks = vm.disks.map((disk) => ({ ...state.disks.find(({ key }) => key === disk.key) ?? disk }));
-    vm.variables = state.variables;
-    vm.isRunning ||= state.hasMemory;
-  }),
+  revert: action(snapshotsOf, (world, snapshot) => revert(world, snapshot, false)),
+
+  // The model cannot read a detached disk while it has overlays.
+  revertDefinition: action(
+    (world) =>
+      snapshotsOf(world).filter((one) => !addedSince(one).some((disk) => isInSnapshot(one.vm, disk))),
+    (world, snapshot) => revert(world, snapshot, true),
+  ),
 
   deleteSnapshot: action(snapshotsOf, (world, { vm, name }) => deleteSnapshot(world, vm, name)),
 
@@ -202,6 +246,7 @@ export const VM_ACTIONS = {
       world.model.trash = world.model.trash.filter((other) => other !== entry);
       const vm = await world.adopt(name, stateOf(entry.vm));
       vm.snapshots = entry.vm.snapshots;
+      vm.retained = structuredClone(entry.vm.retained);
       assert.equal(vm.uuid === entry.vm.uuid, isUuidFree);
     },
   ),

@@ -9,7 +9,14 @@ import type { LabDaemon } from "../lab_daemon.ts";
 import type { TwoSites } from "../two_sites.ts";
 import { runAndKill } from "./dying_client.ts";
 import { readDisks, readDomains, readTpm, readVariables, writeMarkers } from "./markers.ts";
-import { type MachineState, Model, type ModelVm, type Summary, type VmSummary } from "./model.ts";
+import {
+  isInSnapshot,
+  type MachineState,
+  Model,
+  type ModelVm,
+  type Summary,
+  type VmSummary,
+} from "./model.ts";
 
 const REFUSALS: readonly number[] = [ExitCode.refused, ExitCode.notFound, ExitCode.conflict, ExitCode.usage];
 
@@ -101,7 +108,7 @@ export class World {
   async adopt(name: string, state: MachineState, isRunning = false): Promise<ModelVm> {
     const [domain, another] = (await readDomains(this.desk)).filter(({ uuid }) => !this.model.find(uuid));
     assert.ok(domain && !another, `one new VM ${name}`);
-    const vm = { ...state, uuid: domain.uuid, name, isRunning, snapshots: new Map() };
+    const vm = { ...state, uuid: domain.uuid, name, isRunning, snapshots: new Map(), retained: [] };
     this.model.add(vm);
     return vm;
   }
@@ -111,6 +118,20 @@ export class World {
     const added = (await this.trash()).filter(({ id }) => this.model.trash.every((known) => known.id !== id));
     assert.equal(added.length, 1, "what one command removes goes into one trash entry");
     return added[0]?.id ?? "";
+  }
+
+  /** Each retained disk that no snapshot has any more must have got an entry of the trash. */
+  async expectReleases(vm: ModelVm): Promise<void> {
+    const released = vm.retained.filter((disk) => !isInSnapshot(vm, disk));
+    const added = (await this.trash()).filter(({ id }) => this.model.trash.every((known) => known.id !== id));
+    for (const [at, disk] of released.entries()) {
+      this.model.trash.push({
+        id: added[at]?.id ?? assert.fail("a disk is not in the trash"),
+        kind: "removed",
+        disk,
+      });
+    }
+    vm.retained = vm.retained.filter((disk) => !released.includes(disk));
   }
 
   async trash(): Promise<TrashList["items"]> {

@@ -39,6 +39,27 @@ Deno.test("replication goes on through all that happens to a VM", async (t) => {
     await follows();
     await vm.must("snapshot delete one --yes");
     await vm.snapshots();
+    await follows();
+  });
+
+  await step("no disk is compared after a merge, and one that grows over a snapshot follows", async () => {
+    const comparisons = (): number => a.cluster.daemon(1).process.output.split("has to be compared").length;
+    const before = comparisons();
+    for (const isStopped of [false, true]) {
+      await vm.must("snapshot create two");
+      await follows();
+      await vm.write();
+      if (isStopped) await vm.must("vm stop --force");
+      await vm.must("snapshot delete two --yes");
+      await sites.sync(vm);
+      await sites.requirePoint(2, vm, vm.content);
+      if (isStopped) await vm.must("vm start");
+    }
+    assert.equal(comparisons(), before);
+    await vm.must("snapshot create three");
+    await vm.grow(0);
+    await follows(false);
+    await vm.must("snapshot delete three --yes");
     await follows(false);
   });
 

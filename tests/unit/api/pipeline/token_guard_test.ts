@@ -352,6 +352,23 @@ Deno.test("a scoped token reaches only data that it made, that its VMs had, or t
     await blue.isRefused("POST /vms", defined("blue2", disk("/vms/ds/.iso/../tools.iso", CD)), /path/, 400);
   });
 
+  await t.step("a revert of the definition counts as an update", async () => {
+    const pink = await team("pink", { name: "pink*", limits: { memory: 128 } });
+    const sized = (total: number) => ({ vmdef: { ...defined("pink").vmdef, memory: { total, hp: false } } });
+    const vm: string = await admin.does("POST /vms", sized(256));
+    for (const [name, next] of [["large", 128], ["small", 64]] as const) {
+      await admin.does(`POST /vms/${vm}/snapshots`, { name });
+      await admin.does(`PUT /vms/${vm}`, sized(next));
+    }
+    const revert = `POST /vms/${vm}/snapshots/revert`;
+    await pink.isRefused(revert, { name: "large", definition: true }, /at most 128/);
+    await blue.isRefused(revert, { name: "small", definition: true });
+    await pink.does(revert, { name: "large" });
+    await pink.does(revert, { name: "small", definition: true });
+    assert.equal((await pink.does(`GET /vms/${vm}`)).def.memory.total, 128);
+    await admin.does(`DELETE /vms/${vm}`, { deletestorage: true, now: true });
+  });
+
   await t.step("only its team undoes a restore, and a new name must be in the scope", async () => {
     const { vmdef } = defined("red-undo");
     const vm: string = await red.does("POST /vms", { vmdef, host: "" });

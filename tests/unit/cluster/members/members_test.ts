@@ -244,7 +244,7 @@ Deno.test("a host has the capabilities that it announces, as far as the reader k
   assert.equal(announcing(["ha"]).caps, "yyPYDC61hpOH2CEp7hkCNebGinpO");
   assert.equal(
     capabilitiesIn(announcing(["sample", "future"]), ["sample", "ha"]),
-    "attended_reboot host_watch large_objects ordered_batches ownership_records sample",
+    "attended_reboot host_watch large_objects ordered_batches ownership_records retained_disks sample",
   );
   const members = new Members(silentLogger, ["one", "two"]);
   members.replace([withTags(announcing(["one"]))]);
@@ -270,7 +270,7 @@ Deno.test("unknown text in the tag gives a host no capability", () => {
   const property = fc.property(fc.string({ unit: "binary" }), (text) => {
     assert.equal(
       capabilitiesIn({ ...tags, caps: tags.caps + text }, ["ha"]),
-      "attended_reboot host_watch large_objects ordered_batches ownership_records",
+      "attended_reboot host_watch large_objects ordered_batches ownership_records retained_disks",
     );
   });
   fc.assert(property, { seed: 1 });

@@ -54,7 +54,7 @@ Deno.test("a VM comes back from the trash with its snapshots, also if its deleti
   await assert.rejects(scene.vms.delete(vm, { deletestorage: false }), /without its latest data/);
   await assert.rejects(scene.vms.delete(vm, { deletestorage: true }), /injected/);
   await using vms = await host.restart();
-  assert.deepEqual(await shared.names(), []);
+  assert.deepEqual(await shared.names(), ["nvram/"]);
   const deleted = new DeletedVms({
     ...{ hostUuid: host.host.monitor.uuid, inventory: host.host.inventory, log: silentLogger },
     ...{ trash: host.storage.trash, registry: host.registry, secrets: host.trashSecrets },
@@ -66,7 +66,7 @@ Deno.test("a VM comes back from the trash with its snapshots, also if its deleti
   await hasAll(COPY.path);
   await (await vms.disks.snapshots()).delete(vm, "a");
   await hasAll(ROOT);
-  assert.deepEqual(await shared.names(), ["copy.qcow2", "web.raw"]);
+  assert.deepEqual(await shared.names(), ["copy.qcow2", "nvram/", "web.raw"]);
   assert.deepEqual(await host.owned(), [COPY.path, ROOT]);
 });
 

@@ -28,7 +28,11 @@ Deno.test("a protected VM stays wanted during a workflow, and HA leaves it alone
     await ha.host.vms.shutdown(vm, { force: 2 });
     await snapshots.take(vm, { name: "a", description: "", memory: false, exclude: [] });
     await ha.host.vms.boot(vm, { cloud_init: [] });
-    await workflows.run(vm, await snapshots.reverting(vm, { name: "a", stop: true }), new OperationHandle());
+    await workflows.run(
+      vm,
+      await snapshots.reverting(vm, { name: "a", stop: true }, ha.host.vms),
+      new OperationHandle(),
+    );
     await ha.steps(8);
     assert.deepEqual(between, [[Runstate.poweroff, "running"]]);
     assert.deepEqual(await now(), [Runstate.poweroff, "stopped"]);

@@ -4,7 +4,13 @@ import { OFF } from "../../../../model/cluster/desired_state.ts";
 import { DRY_RUN } from "../../../../model/dry_run.ts";
 import { Runstate } from "../../../../model/enums.ts";
 import { ignoring, VirtxError } from "../../../../model/error.ts";
-import { type CopyBase, type TrackedDisk, whyUntrusted } from "../../../../model/storage/bitmap_trust.ts";
+import {
+  type CopyBase,
+  type MergedBitmaps,
+  originAfter,
+  type TrackedDisk,
+  whyUntrusted,
+} from "../../../../model/storage/bitmap_trust.ts";
 import { awaitedLater } from "../../../../std/background.ts";
 import { isSameData } from "../../../../std/json.ts";
 import { toMiB } from "../../../../storage/drivers/driver.ts";
@@ -37,6 +43,7 @@ import {
   withCheckpoint,
   writeTracking,
 } from "../common/tracking.ts";
+import { readMerges } from "../../../../domain_xml/copies/merged_bitmaps.ts";
 
 const VERB = "replicate";
 /** Up to this much is staged under the VM's lock, so that other operations wait instead of being refused. */
@@ -119,11 +126,12 @@ export async function whileReadable<T>(
 export async function capture(site: Site, request: CaptureRequest): Promise<Capture> {
   const { vm, disks, bases, knownStamp } = request;
   const { result } = await whileReadable(site, request, async (readable) => {
-    const before = readTracking(await site.hypervisor.definition(vm));
+    const xml = await site.hypervisor.definition(vm);
+    const before = readTracking(xml);
     // Removing a bitmap would change the stamp.
     const tracking = before && knownStamp === readable.epoch ? before : neededFor(before ?? UNTRACKED, bases);
     await dropCheckpoints(site, vm, disks, before ?? UNTRACKED, Object.keys(tracking.checkpoints));
-    const capturing = new Capturing(site, request, readable, tracking);
+    const capturing = new Capturing(site, request, readable, tracking, readMerges(xml));
     const begun = readable.run === undefined
       ? { result: await capturing.ofStopped() }
       : await capturing.ofGuest();
@@ -141,15 +149,23 @@ class Capturing {
   readonly #request: CaptureRequest;
   readonly #readable: ReadableVm;
   readonly #tracking: Tracking;
+  readonly #merges: readonly MergedBitmaps[];
   /** The new checkpoints are derived from it. */
   readonly #id = crypto.randomUUID();
   readonly #transferId = crypto.randomUUID();
 
-  constructor(site: Site, request: CaptureRequest, readable: ReadableVm, tracking: Tracking) {
+  constructor(
+    site: Site,
+    request: CaptureRequest,
+    readable: ReadableVm,
+    tracking: Tracking,
+    merges: readonly MergedBitmaps[],
+  ) {
     this.#site = site;
     this.#request = request;
     this.#readable = readable;
     this.#tracking = tracking;
+    this.#merges = merges;
   }
 
   /** The result is a promise if a large copy goes on without the lock. */
@@ -330,7 +346,8 @@ class Capturing {
 
   #base({ key }: SourceDisk): CopyBase {
     const { bases, partial } = this.#request;
-    return copyBase(this.#tracking, key, mapped(bases, key) ?? "", partial.includes(key));
+    const base = copyBase(this.#tracking, key, mapped(bases, key) ?? "", partial.includes(key));
+    return { ...base, origin: originAfter(this.#merges, base.origin) };
   }
 
   /** @param renewed the disks with the new checkpoint. The others have not changed since their own */
@@ -349,11 +366,18 @@ class Capturing {
       run: this.#readable.run,
       inodeOf: (file) => storage.paths.inodeOf(file),
       hasBitmap,
-    });
+    }) ?? await this.#whyUnmergeable(disk, base);
     if (why !== undefined && base.origin !== undefined) {
       log.info("a disk has to be compared with its replica", { vm: this.#request.vm, disk: disk.path, why });
     }
     return why === undefined;
+  }
+
+  /** QEMU only combines the bitmaps of layers that have one size. */
+  async #whyUnmergeable({ top, bytes }: SourceDisk, { origin }: CopyBase): Promise<string | undefined> {
+    if (origin === undefined || origin.file === top) return undefined;
+    const { capacity } = await this.#site.storage.disks.measure(origin.file);
+    return capacity === bytes ? undefined : "it has grown since a snapshot";
   }
 
   /**

@@ -18,6 +18,7 @@ import { EMPTY, ReplicaStore } from "../target/store.ts";
 import { problemOf, type SourceDisk, sourceDisks, sourceState } from "./disks.ts";
 import { bitmapOf, readTracking } from "../common/tracking.ts";
 import { reserveDeparted } from "../target/reservations.ts";
+import { retainedIn } from "../../../../domain_xml/claimed_disks.ts";
 
 /**
  * After a switchover, the disks equal the remote's first checkpoint, and become the first point. After a
@@ -133,7 +134,8 @@ function deletionOf(xml: string, hasMoved: boolean): VmDeleteOptions {
   const written = allDisks(parseDomainXml(xml).def).filter(isWritten);
   const alsoDisks = written.filter((disk) => !ownsStorage(disk) && problemOf(xml, disk.path) === undefined)
     .map(({ path }) => path);
-  const hasSnapshots = written.some(({ path }) => layersOver(xml, path).length > 0);
+  const hasSnapshots = written.some(({ path }) => layersOver(xml, path).length > 0) ||
+    Object.keys(retainedIn(xml)).length > 0;
   return {
     deletestorage: true,
     hasMoved,

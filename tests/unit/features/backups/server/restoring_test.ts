@@ -128,7 +128,7 @@ Deno.test("restores on bad days", async (t) => {
 
   await t.step("a lost overlay costs only the snapshots of its disk", async () => {
     await must("snapshot create web one");
-    assert.match((await virtx("backup restore web --yes")).stderr, /has snapshots/);
+    assert.match(await must("backup restore web --dry-run"), /stays for its snapshots \(one\)/);
     await must("snapshot create web two");
     const layers = () =>
       [...Deno.readDirSync(root.at("ds/web"))].filter(({ name }) => name.includes(".layer-"));

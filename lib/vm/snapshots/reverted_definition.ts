@@ -1,0 +1,93 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+/** The definition that a revert gives a VM. Pure. */
+import { withRemovedSettings } from "../../model/definition/settings.ts";
+import { DiskDevice } from "../../model/enums.ts";
+import { disksHeldBy, presentPath } from "../../model/storage/retained_disks.ts";
+import type { SnapshotRecord, SnapshotTree } from "../../model/storage/snapshot_tree.ts";
+import { allDisks, type Disk, type Vmdef } from "../../model/vm.ts";
+
+/** For a plain revert: a disk that has replaced one of the snapshot gives way to that again. */
+export function withSnapshotDisks(
+  now: Vmdef,
+  { retained = {} }: SnapshotTree,
+  snapshot: SnapshotRecord,
+): Vmdef {
+  const held = disksHeldBy(snapshot);
+  return withDisks(
+    now,
+    allDisks(now).map((disk) => {
+      const found = Object.entries(retained).find(([path, { id }]) => held.includes(path) && id === disk.id);
+      if (found === undefined || held.includes(disk.path)) return disk;
+      const [path, { man, prov }] = found;
+      return { ...disk, path, man, prov };
+    }),
+  );
+}
+
+/**
+ * The definition of a snapshot, with its disks where they are now. What identifies and protects the VM stays:
+ * custom fields decide who owns it, and which jobs cover it.
+ * @returns also the paths of the disks that neither the VM nor the snapshot has
+ */
+export function savedDefinition(
+  now: Vmdef,
+  then: Vmdef,
+  tree: SnapshotTree,
+  snapshot: SnapshotRecord,
+): { readonly def: Vmdef; readonly missing: readonly string[] } {
+  const missing: string[] = [];
+  const disks = allDisks(then).flatMap((disk): Disk[] => {
+    if (disk.device === DiskDevice.cdrom) return [disk];
+    const held = presentPath(snapshot, disk.path);
+    const attached = allDisks(now).find(({ id, path }) =>
+      held === undefined ? id === disk.id : path === held
+    );
+    const found = attached ?? tree.retained?.[held ?? ""];
+    if (found) {
+      return [{
+        ...disk,
+        path: attached?.path ?? held ?? "",
+        id: found.id,
+        man: found.man,
+        prov: found.prov,
+      }];
+    }
+    missing.push(disk.path);
+    return [];
+  });
+  const { deletion_protection: _, ...hardware } = then;
+  const kept = { name: now.name, custom: now.custom, genid: then.genid && (now.genid || "auto") };
+  return { def: withDisks({ ...hardware, ...kept }, disks), missing };
+}
+
+/** The request for exactly this definition, also for disks that take the place of others. */
+export function asUpdate(def: Vmdef, now: Vmdef): Vmdef {
+  const renamed = allDisks(now).map((disk) => ({
+    ...disk,
+    path: allDisks(def).find(({ id }) => id === disk.id)?.path ?? disk.path,
+  }));
+  return withRemovedSettings(def, withDisks(now, renamed));
+}
+
+/** The fields in which two definitions differ: memory.total, disks[0].bus. */
+export function differingFields(one: unknown, other: unknown, field: string = ""): readonly string[] {
+  if (typeof one !== "object" || typeof other !== "object" || !one || !other) {
+    return one === other ? [] : [field];
+  }
+  const left = new Map(Object.entries(one));
+  const right = new Map(Object.entries(other));
+  if (Array.isArray(one) && left.size !== right.size) return [field];
+  // A NIC or drive that was removed and added again only has another ID.
+  return [...new Set([...left.keys(), ...right.keys()])].filter((key) => key !== "id" && key !== "origin")
+    .flatMap((key) =>
+      differingFields(
+        left.get(key),
+        right.get(key),
+        Array.isArray(one) ? `${field}[${key}]` : field ? `${field}.${key}` : key,
+      )
+    );
+}
+
+export function withDisks(def: Vmdef, [osdisk = def.osdisk, ...disks]: readonly Disk[]): Vmdef {
+  return { ...def, osdisk, disks };
+}

@@ -1,0 +1,210 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+/** Disks with snapshots grow, move, leave and are restored, also if virtxd is killed half-way. */
+import assert from "node:assert/strict";
+import { type Content, KnownVm } from "../lab/support/known_vm.ts";
+import { LabCluster } from "../lab/support/lab_cluster.ts";
+import { TestLab } from "../lab/support/test_lab.ts";
+import { seededRandom } from "../support/virtual_time.ts";
+import { Ceph } from "../../scripts/lab/ceph.ts";
+import { CephDesk } from "../lab/support/ceph_desk.ts";
+
+/** A running VM whose snapshots are known. */
+class Scene {
+  readonly moments = new Map<string, Content>();
+
+  private constructor(readonly vm: KnownVm, readonly directory: string) {}
+
+  static async start(cluster: LabCluster, name: string, second: string = "b.raw"): Promise<Scene> {
+    const vm = await KnownVm.start(cluster, seededRandom(1), `/vms/ds/${name}`, { second });
+    await vm.write(20);
+    return new Scene(vm, `/vms/ds/${name}`);
+  }
+
+  async take(name: string, flags: string = ""): Promise<void> {
+    await this.vm.must(`snapshot create ${name} ${flags}`);
+    this.moments.set(name, this.vm.content);
+    await this.vm.write();
+  }
+
+  async revert(name: string, flags: string = ""): Promise<string> {
+    const said = await this.vm.must(`snapshot revert ${name} ${flags} --yes`);
+    this.vm.content = this.moments.get(name) ?? [];
+    await this.vm.check(`snapshot ${name}`);
+    return said;
+  }
+
+  async whileOff(...lines: readonly string[]): Promise<void> {
+    for (const line of ["vm stop --force", ...lines, "vm start"]) await this.vm.must(line);
+  }
+
+  /** Without its snapshots, the VM has the same data, and only its disks and these files are left. */
+  async end(...kept: readonly string[]): Promise<void> {
+    const { vm } = this;
+    for (const name of await vm.snapshots()) await vm.must(`snapshot delete ${name} --yes`);
+    await vm.check("without snapshots");
+    const files = await vm.desk.must(`find ${this.directory} -type f`);
+    assert.deepEqual(files.trim().split("\n").sort(), [...await vm.paths(), ...kept].sort());
+    await vm.must("vm kill --yes");
+  }
+}
+
+Deno.test("snapshots survive the changes of a running guest's disks", async (t) => {
+  await using lab = await TestLab.up({ hosts: 1 });
+  await using cluster = await LabCluster.start(lab);
+
+  await t.step("growth and moves, with memory and branches", async () => {
+    const scene = await Scene.start(cluster, "moves");
+    const { vm, directory } = scene;
+    await scene.take("a", "--memory");
+    await scene.take("branch");
+    await scene.revert("a");
+    for (const disk of [0, 1]) await vm.grow(disk);
+    await vm.write(20);
+    await scene.take("b");
+    await vm.must(`vm move-disk a.qcow2 ${directory}/other/a.qcow2`);
+    await vm.must(`vm move-disk b.raw ${directory}/b.qcow2 --keep`);
+    await vm.requireFiles([`${directory}/b.raw`], vm.content.slice(1), "the kept file");
+    await vm.write();
+    await vm.check("after the moves");
+    await scene.take("c");
+    assert.match(await scene.revert("a"), /resumed from its memory/);
+    for (const name of ["branch", "b", "c"]) await scene.revert(name);
+    await scene.end(`${directory}/b.raw`);
+  });
+
+  await t.step("a detached disk and a restore", async () => {
+    const scene = await Scene.start(cluster, "leaves");
+    const { vm, directory } = scene;
+    await vm.must("vm backup");
+    const backedUp = vm.content;
+    await vm.write();
+    await scene.take("a", "--memory");
+    await scene.whileOff("backup restore --yes");
+    vm.content = backedUp;
+    await scene.take("b");
+    await scene.whileOff("vm update --memory 96MiB");
+    assert.match(await scene.revert("a"), /resumed from its memory.*memory\.total/);
+    await vm.write();
+    await scene.whileOff(`vm update --remove-disk ${directory}/b.raw`);
+    await vm.requireFiles([`${directory}/b.raw`], vm.content.slice(1), "the detached file");
+    assert.match(await scene.revert("a", "--definition"), /resumed from its memory/);
+    await scene.revert("b");
+    await scene.end(`${directory}/b.raw`);
+  });
+
+  await t.step("backups stay incremental when snapshots are deleted", async () => {
+    const scene = await Scene.start(cluster, "bitmaps", "b.qcow2");
+    const { vm } = scene;
+    const backUp = async (what: string): Promise<void> => {
+      await vm.write();
+      await vm.must("vm backup");
+      const { name = "", disks = [] } = (await vm.backups()).at(-1) ?? {};
+      const files = [0, 1].map((n) => `/vms/ds/.virtxd/backups/${vm.uuid}/${name}/disk${n}.qcow2`);
+      await vm.requireFiles(files, vm.content, what);
+      assert.deepEqual(disks.map(({ why }) => why), ["", ""], what);
+      await vm.write();
+    };
+    await vm.must("vm backup");
+    for (const how of ["running", "stopped"]) {
+      const remove = (name: string): Promise<unknown> =>
+        how === "running"
+          ? vm.must(`snapshot delete ${name} --yes`)
+          : scene.whileOff(`snapshot delete ${name} --yes`);
+      for (const name of ["a", "b"]) await scene.take(name);
+      await backUp("over snapshots");
+      await scene.take("c");
+      for (const name of ["b", "a"]) await remove(name);
+      await backUp(`after two merges below the top, ${how}`);
+      await remove("c");
+      await backUp(`after a merge of the top, ${how}`);
+    }
+    await scene.end();
+  });
+});
+
+/** Each command, whether the VM runs, and the fault points before and after which it holds. */
+const KILLS: readonly (readonly [command: string, runs: boolean, undone: string, finished: string])[] = [
+  ["vm move-disk b.raw DIR/new/b.qcow2", true, "update.mirroring", "update.switched"],
+  ["vm move-disk b.raw DIR/new/b.qcow2", false, "update.provisioned", "update.defined"],
+  ["vm update --remove-disk DIR/b.raw", false, "update.registered", "snapshot.merge.done"],
+  ["backup restore --yes", false, "update.replaced", "update.committed"],
+  ["snapshot revert a --definition --yes", false, "update.defined", "update.committed snapshot.release.done"],
+];
+
+Deno.test("a kill in such a change loses no snapshot and leaves no file", async (t) => {
+  await using lab = await TestLab.up({ hosts: 1 });
+  await using cluster = await LabCluster.start(lab);
+  let count = 0;
+  for (const [command, runs, undone, finished] of KILLS) {
+    for (const point of [undone, ...finished.split(" ")]) {
+      await t.step(`${command}, at ${point}`, async () => {
+        const scene = await Scene.start(cluster, `killed${++count}`);
+        const { vm, directory } = scene;
+        const holds = point !== undone;
+        const isRevert = command.includes("revert");
+        const isRestore = command.includes("restore");
+        const detached = holds && command.includes("remove") ? [`${directory}/b.raw`] : [];
+        const backedUp = vm.content;
+        if (isRevert || isRestore) await vm.must("vm backup");
+        await vm.write();
+        await scene.take("a");
+        if (!runs) await vm.must("vm kill --yes");
+        if (isRevert) await vm.must("backup restore --yes");
+        const before = await vm.paths();
+        await cluster.startDaemon(1, { env: { VIRTX_TEST_STOP_AT: point } });
+        await vm.desk.must(`${vm.line(command.replace("DIR", directory))} > /dev/null 2>&1 &`);
+        await cluster.daemon(1).says("halted at a fault point");
+        if (point === "update.mirroring") await vm.write();
+        await cluster.killDaemon(1);
+        await cluster.startDaemon(1);
+        if (!runs) await vm.must("vm start");
+        await vm.desk.shows(`virsh domstate ${vm.uuid}`, /running/);
+        assert.deepEqual(await vm.snapshots(), ["a"]);
+        assert.equal((await vm.paths()).join() !== before.join(), holds);
+        if (isRevert || isRestore && holds) {
+          vm.content = isRevert && holds ? scene.moments.get("a") ?? [] : backedUp;
+        }
+        await vm.requireFiles([...await vm.tops(), ...detached], vm.content, "after the restart");
+        await scene.revert("a", "--definition");
+        await scene.end(...detached);
+      });
+    }
+  }
+});
+
+Deno.test("snapshots on Ceph survive a restore, and a move needs the flag that drops them", async () => {
+  await using lab = await TestLab.up({ hosts: 1 });
+  await using cluster = await LabCluster.start(lab);
+  const desk = await CephDesk.set(cluster, await Ceph.ofLab(lab.lab.record));
+  const virtx = (...lines: string[]): Promise<string> =>
+    desk.cli.must(lines.map((line) => `virtx ${line}`).join(" && "));
+  const vm = await desk.create("web", "--start");
+  await virtx("vm backup web");
+  await desk.write(1, vm, 1);
+  await virtx("snapshot create web one");
+  await desk.write(1, vm, 2);
+  await virtx(
+    "vm stop web --force",
+    "backup restore web --yes",
+    "snapshot revert web one --yes",
+    "vm start web",
+  );
+  await desk.has("web.disk0", 1);
+  for (
+    const [disk, to, byte] of [["web.disk0", "/vms/ds/web/a.qcow2", 3], [
+      "a.qcow2",
+      "rbd://vms/back",
+      4,
+    ]] as const
+  ) {
+    await virtx("snapshot create web two");
+    await desk.write(1, vm, byte);
+    await desk.refuses(`virtx vm move-disk web ${disk} ${to} --dry-run`, /two; --drop-snapshots/);
+    assert.match(
+      await virtx(`vm move-disk web ${disk} ${to} --drop-snapshots`),
+      /in the trash.* are deleted: .*two/,
+    );
+    assert.doesNotMatch(await desk.cli.must(`virsh dumpxml --inactive ${vm}`), /virtxd-snapshots/);
+  }
+  await desk.has("back", 4);
+});
