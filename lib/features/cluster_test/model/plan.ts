@@ -3,13 +3,18 @@
 import type { HostListItem, Pool, PoolList } from "../../../model/api.gen.ts";
 import { HostState } from "../../../model/enums.ts";
 import { VirtxError } from "../../../model/error.ts";
+import { SHARED_ROOT } from "../../../model/paths.ts";
 import { TEST_CAPABILITY } from "./checks.ts";
 
 export interface TestHost {
   readonly uuid: string;
   readonly name: string;
   /** Why it gets no VM. */
-  readonly obstacle: { readonly result: "failed" | "skipped"; readonly detail: string; readonly remedy?: string } | undefined;
+  readonly obstacle: {
+    readonly result: "failed" | "skipped";
+    readonly detail: string;
+    readonly remedy?: string;
+  } | undefined;
 }
 
 export interface TestPlan {
@@ -26,7 +31,11 @@ export interface Selection {
 /** @throws VirtxError no_such_host, no_such_pool */
 export function planTest(
   wanted: Selection,
-  site: { readonly hosts: readonly HostListItem[]; readonly drained: readonly string[]; readonly storage: PoolList },
+  site: {
+    readonly hosts: readonly HostListItem[];
+    readonly drained: readonly string[];
+    readonly storage: PoolList;
+  },
 ): TestPlan {
   // A LUN is left out: it is one disk, and may have somebody's data.
   const { items, lvm = [], network = [] } = site.storage;
@@ -38,6 +47,11 @@ export function planTest(
     })).sort((a, b) => a.name.localeCompare(b.name, "en", { numeric: true })),
     pools: selected([...items, ...lvm, ...network], wanted.pools, "pool"),
   };
+}
+
+/** Whether each host has its own. /vms is shared, even if it is a local disk of the host that exports it. */
+export function isLocal({ kind, path }: Pool): boolean {
+  return kind === "local" && path !== SHARED_ROOT;
 }
 
 /** The other hosts as a ring, beginning after this one. */
@@ -52,7 +66,9 @@ function selected<T extends { readonly uuid: string }>(
   kind: "host" | "pool",
 ): readonly T[] {
   const unknown = wanted.find((uuid) => !all.some((one) => one.uuid === uuid));
-  if (unknown) throw new VirtxError(`no_such_${kind}`, `Cannot test the cluster: there is no ${kind} ${unknown}`);
+  if (unknown) {
+    throw new VirtxError(`no_such_${kind}`, `Cannot test the cluster: there is no ${kind} ${unknown}`);
+  }
   return wanted.length === 0 ? all : all.filter(({ uuid }) => wanted.includes(uuid));
 }
 
@@ -63,7 +79,11 @@ function obstacleOf(host: HostListItem["fields"], isDrained: boolean): TestHost[
     return { result: "failed", detail: host.conditions.map(({ reason }) => reason).join("; ") };
   }
   if (!host.capabilities?.includes(TEST_CAPABILITY)) {
-    return { result: "failed", detail: "its virtxd is too old for this test", remedy: `Upgrade ${host.name}` };
+    return {
+      result: "failed",
+      detail: "its virtxd is too old for this test",
+      remedy: `Upgrade ${host.name}`,
+    };
   }
   if (host.cpuarch.arch !== "x86_64") return { result: "skipped", detail: "the test guest needs x86_64" };
   return undefined;

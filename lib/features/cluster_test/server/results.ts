@@ -10,7 +10,8 @@ export class WrongData extends VirtxError {
   }
 }
 
-const WRONG_DATA_REMEDY = "Put no VMs there until you know why. Check the storage's caches and mount options and " +
+const WRONG_DATA_REMEDY =
+  "Put no VMs there until you know why. Check the storage's caches and mount options and " +
   "the host's memory, and report it with virtx support-bundle";
 
 type Outcome = Pick<ClusterTestCheck, "result"> & Partial<Pick<ClusterTestCheck, "ms" | "detail" | "remedy">>;
@@ -32,7 +33,7 @@ export class Results {
   }
 
   skip(subject: Subject, detail: string): void {
-    this.add(subject, { result: "skipped", detail });
+    if (!this.cancelled.aborted) this.add(subject, { result: "skipped", detail });
   }
 
   /** Runs a check, which may return a detail. Returns whether it has passed. */
@@ -51,7 +52,9 @@ export class Results {
     } catch (error) {
       if (this.cancelled.aborted && subject.check !== "cleanup") return undefined;
       if (!(error instanceof VirtxError)) throw error;
-      const issues = error.issues.map(({ message }) => message).filter((text) => !error.message.includes(text));
+      const issues = error.issues.map(({ message }) => message).filter((text) =>
+        !error.message.includes(text)
+      );
       this.add(subject, {
         result: "failed",
         ms: elapsedMs(),

@@ -17,6 +17,9 @@ import type { UnfinishedTests } from "./unfinished.ts";
 
 /** How long a VM may still turn up, on a host that was down or hung in the middle of creating it. */
 const WATCH_MS = 7 * DAY_MS;
+/** Each attempt to clean up is audited, so they get rarer as a test ages. */
+const RETRY_SHARE_OF_AGE = 0.1;
+const RETRY_MAX_MS = 3_600_000;
 const KEPT_RESULTS = 4;
 const PAGE = 500;
 
@@ -38,6 +41,7 @@ export class ClusterTests {
   readonly #fixtures: Fixtures;
   /** The unfinished tests that had nothing left at the last look. */
   readonly #cleaned = new Set<string>();
+  readonly #retryAt = new Map<string, number>();
   #kept: readonly Results[] = [];
   #running: string | undefined;
 
@@ -81,17 +85,26 @@ export class ClusterTests {
     this.#kept = [...this.#kept, results].slice(-KEPT_RESULTS);
     await unfinished.add(id, context.clock());
     await orRefusal(this.#removeAbandoned());
-    await runChecks(plan, { api, results, fixtures: this.#fixtures, parallel: request.parallel, cpuModel: request.cpu_model });
+    await runChecks(plan, {
+      api,
+      results,
+      fixtures: this.#fixtures,
+      parallel: request.parallel,
+      cpuModel: request.cpu_model,
+    });
     await results.check({ check: "cleanup", host: "", target: "" }, () => this.#fixtures.removeAll(id));
 
     const { summary } = results;
     for (const { result, check, host, target, detail } of results.items) {
-      if (result === "failed") context.log.warn("a check of the cluster test failed", { check, host, target, detail });
+      if (result === "failed") {
+        context.log.warn("a check of the cluster test failed", { check, host, target, detail });
+      }
     }
     stopping.throwIfAborted();
     if (control.signal.aborted) throw new VirtxError("cancelled", "The test was cancelled");
-    if (summary.failed > 0) control.warn(`${summary.failed} of ${summary.failed + summary.passed} checks failed`);
-    else await unfinished.remove(id);
+    if (summary.failed > 0) {
+      control.warn(`${summary.failed} of ${summary.failed + summary.passed} checks failed`);
+    } else await unfinished.remove(id);
     return summary;
   }
 
@@ -99,24 +112,32 @@ export class ClusterTests {
   status(id: string, offset: number): ClusterTestStatus {
     const operation = this.o.host.core.operations.get(id);
     const items = this.#kept.find((results) => results.id === id)?.items;
-    if (operation?.op !== "ClusterTest" || (operation.state === "completed" && !items)) throw unknownOperation(id);
-    return { running: operation.state === "running", total: items?.length ?? 0, items: items?.slice(offset, offset + PAGE) ?? [] };
+    if (operation?.op !== "ClusterTest" || (operation.state === "completed" && !items)) {
+      throw unknownOperation(id);
+    }
+    return {
+      running: operation.state === "running",
+      total: items?.length ?? 0,
+      items: items?.slice(offset, offset + PAGE) ?? [],
+    };
   }
 
   /** Removes what this host's earlier tests have left. */
   async sweep(): Promise<void> {
     const { unfinished, host: { context } } = this.o;
     for (const { id, started } of await unfinished.all()) {
-      if (id === this.#running) continue;
+      const now = context.clock();
+      if (id === this.#running || now < (this.#retryAt.get(id) ?? 0)) continue;
+      this.#retryAt.delete(id);
       if (this.#fixtures.vmsOf(id).length > 0) this.#cleaned.delete(id);
-      if (!this.#cleaned.has(id)) {
-        const failure = await orRefusal(this.#fixtures.removeAll(id));
-        if (failure) context.log.debug("cannot clean up after a test yet", { operation: id, error: failure.message });
-        else this.#cleaned.add(id);
-      } else if (context.clock() - started > WATCH_MS) {
+      const failure = this.#cleaned.has(id) ? undefined : await orRefusal(this.#fixtures.removeAll(id));
+      if (failure) {
+        context.log.warn("cannot clean up after a test yet", { operation: id, error: failure.message });
+        this.#retryAt.set(id, now + Math.min(RETRY_SHARE_OF_AGE * (now - started), RETRY_MAX_MS));
+      } else if (this.#cleaned.has(id) && now - started > WATCH_MS) {
         await unfinished.remove(id);
         this.#cleaned.delete(id);
-      }
+      } else this.#cleaned.add(id);
     }
   }
 
@@ -124,14 +145,19 @@ export class ClusterTests {
   async #removeAbandoned(): Promise<void> {
     for (const uuid of await this.#fixtures.tests()) {
       const operation = await orRefusal(this.#asRoot.call("GET /operations/{uuid}", { uuid }));
-      const hasEnded = operation instanceof VirtxError ? isNotFound(operation) : operation.state !== "running";
+      const hasEnded = operation instanceof VirtxError
+        ? isNotFound(operation)
+        : operation.state !== "running";
       if (hasEnded) await orRefusal(this.#fixtures.removeAll(uuid));
     }
   }
 
   #takeTurn(id: string): Disposable {
     if (this.#running !== undefined) {
-      throw new VirtxError("conflict", `Cannot test the cluster: a test is running; virtx operation cancel ${this.#running} ends it`);
+      throw new VirtxError(
+        "conflict",
+        `Cannot test the cluster: a test is running; virtx operation cancel ${this.#running} ends it`,
+      );
     }
     this.#running = id;
     return { [Symbol.dispose]: () => this.#running = undefined };

@@ -11,7 +11,7 @@ import { TEST_FIELD } from "../../../model/test_vm.ts";
 import type { CustomField, Vmdef } from "../../../model/vm.ts";
 import type { Subject } from "../model/checks.ts";
 import { DISK_MIB, type DiskContent } from "../model/guest.ts";
-import type { TestHost } from "../model/plan.ts";
+import { isLocal, type TestHost } from "../model/plan.ts";
 import type { TestApi } from "./api.ts";
 import { Guest } from "./guest.ts";
 import type { Results } from "./results.ts";
@@ -40,7 +40,11 @@ export class VmChecks {
   /** The UUIDs of the VMs that the caller has to remove. */
   readonly created: string[] = [];
 
-  constructor(private readonly api: TestApi, private readonly results: Results, private readonly vm: VmCase) {}
+  constructor(
+    private readonly api: TestApi,
+    private readonly results: Results,
+    private readonly vm: VmCase,
+  ) {}
 
   async run(): Promise<void> {
     const { results, vm: { host, pool, next } } = this;
@@ -95,7 +99,9 @@ export class VmChecks {
       pool: pool.kind === "lvm" ? SHARED_ROOT : pool.path,
       custom: this.#mark(),
     };
-    const copy = await this.#boot(await this.api.call("POST /vms/{uuid}/backups/restore", { uuid, body }) as string);
+    const copy = await this.#boot(
+      await this.api.call("POST /vms/{uuid}/backups/restore", { uuid, body }) as string,
+    );
     copy.requireContent(content, "from the restored backup");
   }
 
@@ -105,7 +111,10 @@ export class VmChecks {
     const { content } = guest;
     await this.api.call("POST /vms/{uuid}/snapshots", { uuid, body: { name: SNAPSHOT } });
     await guest.write(1);
-    await this.api.call("POST /vms/{uuid}/snapshots/revert", { uuid, body: { name: SNAPSHOT, stop: true, start: true } });
+    await this.api.call("POST /vms/{uuid}/snapshots/revert", {
+      uuid,
+      body: { name: SNAPSHOT, stop: true, start: true },
+    });
     await guest.booted();
     guest.requireContent(content, "after the revert");
     await guest.write(3);
@@ -117,12 +126,12 @@ export class VmChecks {
   async #migrate(guest: Guest, next: TestHost): Promise<string> {
     const { uuid } = guest;
     await guest.write(0);
-    const body = { host: next.uuid, migration_type: MigrationType.live, copy_disks: this.vm.pool.kind === "local" };
+    const body = { host: next.uuid, migration_type: MigrationType.live, copy_disks: isLocal(this.vm.pool) };
     await this.api.call("POST /vms/{uuid}/runstate/migrate", { uuid, body });
     await guest.read();
     guest.requireContent(guest.content, `after its migration to ${next.name}`);
     await guest.write(2);
-    const { host } = await this.api.call("GET /vms/{uuid}/runstate", { uuid });
+    const { host } = (await this.api.call("GET /vms/{uuid}", { uuid })).runinfo;
     if (host !== next.uuid) throw new VirtxError("conflict", `The guest does not run on ${next.name}`);
     return `to ${next.name}`;
   }

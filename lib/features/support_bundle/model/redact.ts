@@ -18,7 +18,7 @@ const RULES: readonly (readonly [RegExp, string])[] = [
   [/(vx[a-z]_)[\w-]{16,}/g, `$1${HIDDEN}`],
   [/\beyJ[\w-]{8,}\.[\w-]+\.[\w-]*/g, HIDDEN], // JWT
   [/\bAQ[A-Za-z0-9+/]{36}==/g, HIDDEN], // CephX
-  [/(:\/\/)[^\s/"]*@/g, `$1${HIDDEN}@`],
+  [/(:\/\/)[^\s"]{1,512}@/g, `$1${HIDDEN}@`],
   // The path of a webhook and the query of a signed URL are credentials.
   [/(https?:\/\/[^\s/?#"'\\]+)[/?#][^\s"\\]+/gi, `$1/${HIDDEN}`],
   // QEMU's arguments that carry keys, or data for the guest.

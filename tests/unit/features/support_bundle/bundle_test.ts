@@ -18,7 +18,7 @@ const FORMS = [
   '{"execute":"guest-set-user-password","arguments":{"password":"a\\"§"}}',
   "cannot reach https://hooks.example.org/services/§",
   "rest:https://me:a@§@example.org",
-  "smtp://me:§@example.org:587",
+  "smtp://me:§/a@example.org:587",
   "virtxd join vxj_§ 10.0.0.1",
   "eyJhbGciOiJSUzI1.§.§",
   `-object '{"qom-type":"secret","id":"a","data":"§"}'`,
