@@ -24,6 +24,7 @@ import type { InstallOptions } from "./setup_arguments.ts";
 import { allOrNothing } from "./setup_tools.ts";
 import { planSingleHost, type SingleHostPlan } from "./single_host.ts";
 import { Systemd } from "./systemd.ts";
+import { ifAnswered } from "../client/optional.ts";
 
 const LINK_TIMEOUT_MS = 60_000;
 
@@ -55,10 +56,24 @@ export async function install(options: InstallOptions, report: Report): Promise<
   await awaitCluster(1);
   report.line();
   report.line("virtxd is running, and starts at boot. Launch your first VM: virtx launch debian");
+  await suggestAdoption(report);
   if (web === undefined) {
     report.line("For the web UI, remote clients and replication, run virtxd install --web.");
     report.line("To add this host to a cluster later, run virtxd init or virtxd join.");
   } else if (options.web) await explainWeb(formatAddress({ hostname: web.address, port: web.port }), report);
+}
+
+async function suggestAdoption(report: Report): Promise<void> {
+  const signal = AbortSignal.timeout(LINK_TIMEOUT_MS);
+  using server = new Server({ endpoints: DEFAULT_ENDPOINTS, signal, headers: {} });
+  const cluster = new Cluster(server);
+  const [host] = await ifAnswered(cluster.hosts()) ?? [];
+  const found = host && await ifAnswered(cluster.call("GET /hosts/{uuid}/directories", { uuid: host.uuid }));
+  const directories = found?.items.filter(({ pool }) => pool === "") ?? [];
+  if (directories.length === 0) return;
+  report.line("Your existing VMs get snapshots, clones and more once you adopt their disks in place:");
+  for (const { directory } of directories) report.line(`  virtx storage adopt '${directory}'`);
+  report.line("  virtx vm import --all");
 }
 
 async function explainWeb(address: string, report: Report): Promise<void> {

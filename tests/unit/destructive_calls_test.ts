@@ -24,6 +24,8 @@ const OWN_FILES =
 /** All other such calls: how many a file has, and why they lose nothing that a user wants. */
 const REVIEWED: Readonly<Record<string, readonly [calls: number, why: string]>> = {
   "features/backups/cli/backup_files.ts": [1, "its own partial download"],
+  "features/adoption/server/disks.ts": [1, "one of two names of a file"],
+  "features/adoption/server/mount_units.ts": [2, "its own units"],
   "cli/run/vm/vm_edit.ts": [1, "its own temporary file"],
   "features/history/server/store.ts": [4, "its own files of metrics"],
   "host/certificate_reloads.ts": [1, "its own record"],

@@ -8,6 +8,7 @@ import { settlesWithin } from "../../std/timeout.ts";
 import type { Domain } from "../bindings/domain.ts";
 import type { TypedParameter } from "../bindings/typed_params_encode.ts";
 import { remoteUri } from "../calls/uri.ts";
+import { formerPathsIn, withFormerPaths } from "../../domain_xml/former_paths.ts";
 
 /** Where and how to migrate a domain. */
 export interface MigrationOptions {
@@ -157,11 +158,15 @@ export function migrationParameters(
 /** The documents for the target. They have passwords, and are read last so that they have all metadata. */
 async function rewritten(domain: Domain, { live, rewrite }: MigrationOptions): Promise<TypedParameter[]> {
   if (rewrite === undefined) return [];
-  const definition = rewrite(await domain.migratableXml({ live: false }));
+  const forTarget = async (live: boolean): Promise<string> => {
+    const xml = await domain.migratableXml({ live });
+    return rewrite(formerPathsIn(xml).length > 0 ? withFormerPaths(xml, []) : xml);
+  };
+  const definition = await forTarget(false);
   // Without a guest, libvirt skips the phase that carries persistent_xml.
   if (live === undefined) return text("destination_xml", definition);
   return [
-    ...text("destination_xml", rewrite(await domain.migratableXml({ live: true }))),
+    ...text("destination_xml", await forTarget(true)),
     ...text("persistent_xml", definition),
   ];
 }

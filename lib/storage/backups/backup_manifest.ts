@@ -8,7 +8,12 @@ import { parseIfJson } from "../../std/json.ts";
 import { storedVmdef } from "../stored_vmdef.ts";
 import { AssociationsSchema } from "../../wire/associations.ts";
 
-const ParentSchema = z.object({ name: z.string().regex(BACKUP_NAME), id: z.string() });
+const ParentSchema = z.object({
+  name: z.string().regex(BACKUP_NAME),
+  id: z.string(),
+  /** The disk's path in that backup, if it was adopted or given back since. */
+  path: z.string().optional(),
+});
 
 /** on-disk-format.md describes it. */
 const ManifestSchema = z.object({

@@ -171,6 +171,7 @@ export class BackupChains {
       if (mispaired?.isCertain) throw new VirtxError("conflict", mispaired.reason);
       doubt = mispaired?.reason;
       at = parent;
+      path = disk.parent.path ?? path;
     }
     throw new VirtxError("conflict", "its backups have a circular dependency");
   }
@@ -184,10 +185,12 @@ function shownDisks(
   const absorbed = new Map<string, StoredBackup>();
   const shown = manifest.disks.map(({ path, id, bytes, physical, parent, why, increments }) => {
     let base = parent;
+    let basePath = path;
     for (const { backup } of chains.get(path)?.slice(1) ?? []) {
       if (!backup.isExpired) break;
       absorbed.set(backup.name, backup);
-      base = backup.manifest.disks.find((disk) => disk.path === path)?.parent;
+      basePath = base?.path ?? basePath;
+      base = backup.manifest.disks.find((disk) => disk.path === basePath)?.parent;
     }
     const reason = !base && (parent || increments) ? "older backups were folded into it" : why;
     return { path, ...id && { id }, bytes, physical, parent: base?.name ?? "", why: reason };

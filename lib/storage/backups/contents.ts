@@ -125,6 +125,7 @@ export class BackupContents {
       const { parent, uncompared = parent ? 1 : 0 } = backup.manifest.disks[index] ?? {};
       if (at > 0 && uncompared === 0) break;
       await catalog.writeState(backup, diskFile(index) + SUSPECT, new Uint8Array());
+      path = parent?.path ?? path;
     }
     return false;
   }

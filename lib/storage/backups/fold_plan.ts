@@ -50,13 +50,14 @@ export class BackupGraph {
       const bases = this.basesOf(into);
       let paths = into.manifest.disks.filter(({ parent }) => parent).map(({ path }) => path);
       let above = bytesOf(into, paths);
+      paths = pathsInParent(into, paths);
       let count = 0;
       for (const [at, base] of bases.entries()) {
         if (!base.isExpired || this.childrenOf(base).length > 1 || whyUnfoldable(base)) break;
         const needed = bytesOf(base, paths);
         // Such as the image of a raw disk, which each backup has in full.
         const freed = bytesOf(base) - needed;
-        paths = paths.filter((path) => base.manifest.disks.some((disk) => disk.path === path && disk.parent));
+        paths = pathsInParent(base, paths);
         const isFull = paths.length === 0;
         // An uploaded image is only compacted once half of it is overwritten; see qcow2_merge.ts.
         const ratio = isFull && !isUploaded({ into, bases }) ? FULL_RATIO : 1;
@@ -102,5 +103,12 @@ function bytesOf({ manifest }: StoredBackup, paths?: readonly string[]): number 
   return manifest.disks.filter(({ path }) => paths?.includes(path) ?? true).reduce(
     (sum, { length }) => sum + length,
     0,
+  );
+}
+
+/** The paths that those of the disks that are increments have in the backup below. */
+function pathsInParent({ manifest }: StoredBackup, paths: readonly string[]): string[] {
+  return manifest.disks.flatMap(({ path, parent }) =>
+    parent && paths.includes(path) ? parent.path ?? path : []
   );
 }

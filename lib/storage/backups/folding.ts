@@ -175,7 +175,12 @@ export class BackupFolding {
     if (!old || !await qemuImg.isIdentical(old, { file, format: "qcow2" }, signal)) {
       throw new VirtxError("storage", `the merged image of ${path} differs from its sources`);
     }
-    const parent = below && { name: below.backup.name, id: below.backup.manifest.id };
+    const pathBelow = links.reduce(
+      (at, { backup }) => backup.manifest.disks.find((one) => one.path === at)?.parent?.path ?? at,
+      path,
+    );
+    const parent = below &&
+      { name: below.backup.name, id: below.backup.manifest.id, ...pathBelow !== path && { path: pathBelow } };
     const counts = { increments: chain.length - 1, uncompared: chain.length - 1 }; // older versions record none
     return { name, checksum, disk: { ...counts, ...disk, ...sizes, parent, formerParent: disk.parent } };
   }

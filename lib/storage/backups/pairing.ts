@@ -33,12 +33,12 @@ export interface Mispairing {
 /** Checks the increment of a disk in the backup `name`, which lies on the parent's disk with its path. */
 export function mispairing(
   name: string,
-  { id, path, bytes }: SavedDisk,
+  { id, path, bytes, parent: link }: SavedDisk,
   parent: SavedVm,
 ): Mispairing | undefined {
   if (id === undefined) return undefined; // those versions had no switchover
   const own = diskWithId(parent, id);
-  if (own?.path === path) return undefined;
+  if (own?.path === (link?.path ?? path)) return undefined;
   const subject = `the increment of ${path} in backup ${name}`;
   if (own) {
     const reason = `${subject} is based on another disk (it belongs on ${own.path} of ${parent.name})`;

@@ -32,7 +32,7 @@ import { beginCopies } from "./disk_copies.ts";
 import type { Migrations } from "./migrations.ts";
 import type { MigrationPlanner } from "./migration_planner.ts";
 import { lastMigration, remainder } from "./migration_progress.ts";
-import { formerPathsIn, fromLibvirt } from "../../domain_xml/former_paths.ts";
+import { formerPathsIn } from "../../domain_xml/former_paths.ts";
 
 /** Dependencies of {@link MigrationUseCases}. */
 export interface MigrationUseCasesOptions {
@@ -101,7 +101,7 @@ export class MigrationUseCases {
       }
       if (options.migration_type === MigrationType.cold) await variables.share(uuid);
       // Without a rewrite, libvirt would send the former paths of adopted disks.
-      const translation = formerPathsIn(domain.xml).length > 0 ? fromLibvirt : undefined;
+      const translation = formerPathsIn(domain.xml).length > 0 ? (xml: string) => xml : undefined;
       this.#beginning.add(uuid);
       try {
         await migrations.begin({

@@ -50,6 +50,7 @@ const PASSIVE: readonly string[] = [
   ],
   ...["storage files", "storage history", "vm history", "host history"],
   "storage trash", // needs an orphan
+  "storage adopt", // needs the real /vms
   "placement explain",
   "support-bundle",
   "firewall explain",

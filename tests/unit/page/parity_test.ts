@@ -11,7 +11,7 @@ const NOT_IN_WEB_UI: Exceptions = {
     "HostSecure GossipKeyReplace CaHoldersSet CaBackupRecord AuthorityReplace",
   "steps of a runbook for a lost host, where a slip runs a VM twice":
     "HostConfirmDead HaEvict LeaseBreak VmRegister",
-  "they take over what virsh or the prototype has made": "VmImport SnapshotForget",
+  "they take over what virsh or the prototype has made": "SnapshotForget",
   "a one-time move; the VM's settings offer the managed networks": "VmAdoptNics",
   "debugging, with the result on a host or in the guest": "VmDump VmInterrupt LogLevelSet",
   "the VNC console sends keys, Cancel aborts a migration, and uploads expire":

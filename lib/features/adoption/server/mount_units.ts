@@ -81,7 +81,7 @@ export function removeUnit(pool: string): void {
 }
 
 /** systemd-escape(1), for the characters that a pool's name can have. */
-function unitName(pool: string): string {
+export function unitName(pool: string): string {
   return `${pool.slice(1).replaceAll("-", "\\x2d").replaceAll("/", "-")}.mount`;
 }
 

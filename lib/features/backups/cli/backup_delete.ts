@@ -29,14 +29,19 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
   const owner = exists ? vm.name : `the deleted VM ${vm.name} (${vm.uuid})`;
   const question = sanitize(`Delete ${counted(chosen.length, "backup")} of ${owner} permanently?`);
   if (chosen.length > 0 && !await confirm(context, question, input.flag("yes"))) return ExitCode.refused;
-  await using tracker = input.flag("fold") ? await Tracker.start(context, cluster, [vm.name]) : undefined;
+  await using tracker = await Tracker.start(context, cluster, [vm.name]);
   for (const { name } of chosen.toReversed()) {
     const target = { uuid: vm.uuid, query: { name } };
-    if (tracker) {
-      const texts = { title: `Folding backup ${name} of ${vm.name}`, begun: "folding", done: () => "folded" };
-      const change = { vm, ...texts, ...requestFor("POST /vms/{uuid}/backups/fold", target) };
-      await carryOut(change, { context, cluster, tracker, noWait: false });
-    } else await cluster.call("DELETE /vms/{uuid}/backups", target);
+    const request = requestFor(
+      input.flag("fold") ? "POST /vms/{uuid}/backups/fold" : "DELETE /vms/{uuid}/backups",
+      target,
+    );
+    const texts = {
+      title: `Deleting backup ${name} of ${vm.name}`,
+      begun: "deleting",
+      done: () => "deleted",
+    };
+    await carryOut({ vm, ...texts, ...request }, { context, cluster, tracker, noWait: false });
     context.printer.done({ name, vmname: vm.name, vmuuid: vm.uuid }, `${vm.name}: backup ${name} deleted`);
   }
   return ExitCode.ok;

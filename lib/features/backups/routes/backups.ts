@@ -329,11 +329,21 @@ export function addBackupOperations(
     method: "delete",
     path: "/vms/{uuid}/backups",
     summary: "Delete a backup of a VM",
-    description: "Deletion is permanent. No other backup may build on it.",
+    description:
+      "Deletion is permanent. No other backup may build on it. Only wait-if-busy makes it an operation.",
     query: z.strictObject({ name: Name }),
     answers: { 204: { description: "It is deleted" } },
     dryRun: async ({ uuid, query }) => (await service.backups()).delete(uuid, query.name, DRY_RUN),
-  }, async ({ uuid, query }) => {
+    tracked: true,
+  }, async (input) => {
+    const { uuid, query, ticket } = input;
+    if (ticket.preference.waitsIfBusy) {
+      return await tracking.answer(input, {
+        run: async () => await (await service.backups()).delete(uuid, query.name),
+        needsStorage: true,
+        answer: () => respondEmpty(204),
+      });
+    }
     await use("delete a backup", (backups) => backups.delete(uuid, query.name));
     return respondEmpty(204);
   });

@@ -117,7 +117,9 @@ export async function compareWithDisks(
       ? { file: increment, format: "qcow2", bases: [{ file: copy.file, format: "qcow2" }] }
       : snapshots?.get(path);
     if (!previous || !disk.parent || !truth || !isComparisonDue(plan, path)) continue;
-    if (!await store.matchesDisk(previous, path, increment, truth, signal)) differing = path;
+    if (!await store.matchesDisk(previous, disk.parent.path ?? path, increment, truth, signal)) {
+      differing = path;
+    }
     checked[index] = { ...disk, uncompared: 0 };
   }
   for (const { stage, file } of copies) await store.removeStage(stage, file);

@@ -32,6 +32,7 @@ import type { OperationControl } from "../../../vm/operations/operation_handle.t
 import { planStages, type StagedDisk, type StagingRules } from "./staging.ts";
 import { FOLDED_CHAIN_MAX } from "../../../model/storage/backup.ts";
 import { readMerges } from "../../../domain_xml/copies/merged_bitmaps.ts";
+import { isHostFile } from "../../../model/storage/disk_ref.ts";
 
 /** The least bytes per second of a limited disk, so that a small one beside a huge one still advances. */
 const SLOWEST = 2 ** 20;
@@ -99,7 +100,8 @@ export async function beginGuestBackup(
     const disk = guestDisks(live).find((one) => one.path === path);
     if (disk === undefined) throw new VirtxError("conflict", `the guest lacks disk "${path}"`);
     const bytes = await hypervisor.diskCapacity(place.vm, disk.target);
-    const previousSuffix = previous?.manifest.disks.find((one) => one.path === path)?.bitmapSuffix;
+    const before = previous && diskWithId(previous, plan.ids.get(path) ?? "");
+    const previousSuffix = before?.bitmapSuffix;
     const { why = "", base, counts } = await baseOf(
       o,
       plan,
@@ -107,9 +109,8 @@ export async function beginGuestBackup(
       bytes,
       (id) => hypervisor.backups.hasTracked(place.vm, checkpointOf(id, previousSuffix), disk.target),
     );
-    const parent = base === undefined
-      ? undefined
-      : previous && { name: previous.name, id: previous.manifest.id };
+    const parent = base === undefined ? undefined : previous &&
+      { name: previous.name, id: previous.manifest.id, ...before?.path !== path && { path: before?.path } };
     const inode = disk.tracked === undefined ? undefined : await o.storage.paths.inodeOf(disk.tracked);
     const bitmapSuffix = disk.tracked && checkpoints.length > 0 ? disk.target : undefined;
     if (disk.tracked) checkpoints.push({ name: checkpointOf(id, bitmapSuffix), disk: disk.target });
@@ -143,11 +144,15 @@ export async function beginGuestBackup(
 /** Undefined unless the plan asks for it. */
 export function compressionOf(
   store: BackupStore,
-  { compress, isOffsite, previous }: GuestBackupPlan,
+  { compress, isOffsite, previous, ids }: GuestBackupPlan,
   { path, base }: { readonly path: string; readonly base?: string | undefined },
 ): Compression | undefined {
   if (!compress) return undefined;
-  return { isOrdered: isOffsite, below: base && previous ? () => store.content(previous, path) : undefined };
+  const pathBefore = previous && diskWithId(previous, ids.get(path) ?? "")?.path || path;
+  return {
+    isOrdered: isOffsite,
+    below: base && previous ? () => store.content(previous, pathBefore) : undefined,
+  };
 }
 
 /** Call it before the job begins. The result limits the job's rate, and waits until it has succeeded. */
@@ -229,11 +234,13 @@ export async function baseOf(
   if (previous === undefined || before === undefined) return { why: "there is no backup to build on" };
   // Older hosts, and whoever restores by hand, rely on the names of a chain being in order.
   if (previous.name > place.name) return { why: `backup ${previous.name} is dated in the future` };
-  // They also follow a chain by the path.
-  if (before.path !== path) return { why: "its path has changed" };
+  // They also follow a chain by the path. Only an adoption or its undo keeps the file, as the bitmap proves.
+  if (before.path !== path && isHostFile(before.path) === isHostFile(path)) {
+    return { why: "its path has changed" };
+  }
   if (before.bytes !== bytes) return { why: "its size has changed" };
   try {
-    const chain = await store.chain(previous, path);
+    const chain = await store.chain(previous, before.path);
     const manifests = chain.map(({ backup }) => backup.manifest);
     // A manual backup must not make a job's chain start anew. Files without checksums are never folded.
     const isFolded = canFold && manifests.every(({ checksums }) => checksums) &&
@@ -245,7 +252,8 @@ export async function baseOf(
     const counts = { increments: increments + 1, uncompared: uncompared + 1 };
     if (fullEvery && counts.increments >= fullEvery) return { why: `its job has --full-every ${fullEvery}` };
     const began = before.tracked === undefined ? undefined : { file: before.tracked, inode: before.inode };
-    const origin = originAfter(readMerges(await hypervisor.definition(place.vm)), began);
+    const merged = originAfter(readMerges(await hypervisor.definition(place.vm)), began);
+    const origin = merged?.file === before.path ? { ...merged, file: path } : merged;
     const why = chain.find(({ doubt }) => doubt)?.doubt ??
       await whyUntrusted({ checkpoint: previous.manifest.id, origin }, {
         chain: [...layersOver(live, path), path],

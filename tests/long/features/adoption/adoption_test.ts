@@ -70,14 +70,19 @@ Deno.test("an existing libvirt host is adopted in place", async (t) => {
     await old.sh("virtx vm backup live");
     const [first, second] = JSON.parse(await old.sh("virtx backup list live -o json"));
     assert.equal(second.disks[0].parent, first.name, JSON.stringify(second));
-    await old.sh(`virtx backup verify live; virtx backup delete live ${first.name} --fold --yes
+    await old.sh("virtx vm backup live");
+    for (const { name } of [second, first]) {
+      await old.sh(`virtx backup verify live; virtx backup delete live ${name} --fold --yes`);
+    }
+    await old.sh(`virtx backup verify live
       virtx backup restore live --name restored --host virt1`);
     await old.assertPattern("restored", 2);
   });
 
   await t.step("jobs wait for a backup, unless they are told not to", async () => {
+    const [oldest] = JSON.parse(await old.sh("virtx backup list live -o json"));
     await haltAt(old.host, "backup.begun");
-    const jobs = [awaitedLater(old.sh("virtx vm backup live"))];
+    const jobs = [awaitedLater(old.sh("virtx vm backup live --full"))];
     try {
       await cluster.daemon(1).says("halted at a fault point");
       await haltAt(old.host, "");
@@ -85,8 +90,9 @@ Deno.test("an existing libvirt host is adopted in place", async (t) => {
       await old.eventually("virtx operation list -o json | grep 'it is being backed up'");
       const commands = [
         "snapshot create live waited",
+        `backup delete live ${oldest.name} --yes`,
         "vm backup live",
-        "vm clone live copy --host virt1",
+        "vm clone live copy",
         `vm update live --disk ${POOL}/live.qcow2,size=16MiB`,
       ];
       jobs.push(...commands.map((command) => awaitedLater(old.sh(`virtx ${command}`))));
@@ -116,6 +122,7 @@ Deno.test("an existing libvirt host is adopted in place", async (t) => {
     const other = new OldHost(lab.host(2));
     await other.sh(`${adopt.replace("virt1", "virt2")}; virtx vm migrate live --host virt2 --copy-disks`);
     await other.assertPattern("live", 4);
+    assert.doesNotMatch(await other.sh("virsh dumpxml live --inactive"), /former-paths/);
     await other.sh(`virsh domblklist live | grep ${POOL}; virsh domblklist live --inactive | grep ${POOL}`);
   });
 
@@ -146,4 +153,12 @@ Deno.test("an existing libvirt host is adopted in place", async (t) => {
     await old.sh("virtx vm kill back --yes; virtx backup restore back --yes");
     await old.assertPattern("back", 1);
   });
+});
+
+Deno.test("virtxd install points to the directories of existing VMs", async () => {
+  await using lab = await TestLab.up({ hosts: 1, bare: true });
+  const old = new OldHost(lab.host(1));
+  assert.doesNotMatch(await old.sh("virtxd install"), /adopt/);
+  await old.define("old", "old.qcow2");
+  assert.match(await old.sh("virtxd install"), new RegExp(`virtx storage adopt '${IMAGES}'`));
 });
