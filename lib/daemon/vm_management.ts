@@ -156,6 +156,10 @@ export async function openVms(
       haRecords,
       savedAssociations: new SavedAssociations(parts.kinds.of(SAVED_ASSOCIATIONS)),
       wipesLuns: context.config.wipeLuns,
+      hostsWithout: (capability) =>
+        [...inventory.hosts()]
+          .filter(({ uuid }) => cluster.member(uuid)?.peer.capabilities.has(capability) === false)
+          .map(({ def }) => def.name),
       signs: new SignsOfLife(tree),
       rekeyRecords: context.rekeyRecords,
       migrations: new MigrationRecords({ tree, hostUuid, log, seal: seals?.journal, health, fault }),

@@ -37,6 +37,7 @@ import { askVirtxd, localServer } from "./told.ts";
 import { isSingleHost } from "../setup/service_unit.ts";
 import { planSingleHost } from "../setup/single_host.ts";
 import { snapperProblems } from "../storage/btrfs_flaws.ts";
+import { secureBootToolAdvice, secureBootVmAdvice } from "./secure_boot_advice.ts";
 
 /** The state of a host and its cluster. */
 export interface Diagnosis {
@@ -114,12 +115,16 @@ export async function diagnose(version: string): Promise<Diagnosis> {
     async () => [
       ...storageAdvice(libc),
       ...await importAdvice(),
+      ...await secureBootToolAdvice(),
       ...await guestfsAdvice(),
       ...await networkAdvice(),
       ...await platformAdvice(libc),
     ],
   );
   // Advice that cannot be given is no problem: the checks above report a daemon or storage that is away.
+  const forVms = plan && !("away" in told)
+    ? await attempt(new Problems(), "Secure Boot", () => secureBootVmAdvice(plan.uuid))
+    : [];
   const forTokens = credentials && !("away" in told) && config?.compat !== "0.2"
     ? await attempt(new Problems(), "the scoped tokens", () => scopeAdvice(libc))
     : [];
@@ -128,7 +133,12 @@ export async function diagnose(version: string): Promise<Diagnosis> {
     cluster: credentials?.cluster ?? null,
     ...isSingle && { single: true },
     problems: problems.found,
-    advice: [...advice ?? [], ...forTokens ?? [], ..."away" in told ? [] : caFindings(told, "advice")],
+    advice: [
+      ...advice ?? [],
+      ...forVms ?? [],
+      ...forTokens ?? [],
+      ..."away" in told ? [] : caFindings(told, "advice"),
+    ],
     ...!("away" in told) && told.ha.failover && { failover: failoverTexts(told.ha) },
   };
 }

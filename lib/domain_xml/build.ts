@@ -100,7 +100,7 @@ function domainElement(
 const OTHER_PCI_DEVICES = 7;
 
 /** libvirt would only add the root ports that the devices need, and one more. */
-function pciControllers(def: Vmdef, context: DomainContext): readonly XmlElement[] {
+export function pciControllers(def: Vmdef, context: DomainContext): readonly XmlElement[] {
   if (!["q35", "virt"].includes(chipsetOf(machineName(def, context) ?? ""))) return [];
   const disks = allDisks(def).filter(({ bus }) => bus !== DiskBus.sata);
   return [
@@ -153,7 +153,7 @@ export function numatuneElement(): XmlElement {
  * Lets libvirt choose the firmware. `bios` is the default of a machine, so it is only named where libvirt
  * knows that name; `<bios>` marks it in any case. The UEFI variables are on shared storage.
  */
-function osElement(uuid: string, def: Vmdef, context: DomainContext): XmlElement {
+export function osElement(uuid: string, def: Vmdef, context: DomainContext): XmlElement {
   const { arch } = context;
   if (arch === "aarch64" && def.firmware !== Firmware.uefi) {
     throw new VirtxError("invalid", `Cannot define VM "${def.name}": aarch64 machines have no BIOS`, {

@@ -6,6 +6,7 @@ import type { XmlNode } from "./xml/document.ts";
 import { attribute, element, type XmlElement } from "./xml/element.ts";
 import { metadataEntry, putMetadata } from "./metadata.ts";
 import { tabletElement } from "./devices/standard_devices.ts";
+import { isWindows, profileOf } from "../model/definition/os_profile.ts";
 
 /** Namespace of `data-os`, which only virtxd uses. */
 const NAMESPACE = "virtxd-os";
@@ -28,16 +29,20 @@ const HYPERV_TIMER = { name: "hypervclock", present: "yes" };
 
 /** Undefined if none was chosen, or one of a later version. */
 export function readGuestSystem(domain: XmlElement): GuestSystem | undefined {
-  const name = attribute(metadataEntry(domain, NAMESPACE), "name");
-  return GUEST_SYSTEMS.find((known) => known === name);
+  const entry = metadataEntry(domain, NAMESPACE);
+  const named = (key: string): GuestSystem | undefined =>
+    GUEST_SYSTEMS.find((known) => known === attribute(entry, key));
+  return named("profile") ?? named("name");
 }
 
 /** Changes nothing if the domain has this system already. */
 export function writeGuestSystem(domain: XmlNode, os: GuestSystem | undefined, context: DomainContext): void {
   const before = readGuestSystem(domain);
   if (before === os) return;
-  putMetadata(domain, NAMESPACE, os && element("data-os", { xmlns: NAMESPACE, name: os }));
-  if (os === "windows" || before === "windows") suitWindows(domain, os === "windows", context);
+  // Versions that know no profiles still see Windows.
+  const names = { name: isWindows(os) ? "windows" : os, profile: profileOf(os) && os };
+  putMetadata(domain, NAMESPACE, os && element("data-os", { xmlns: NAMESPACE, ...names }));
+  if (isWindows(os) !== isWindows(before)) suitWindows(domain, isWindows(os), context);
 }
 
 function suitWindows(domain: XmlNode, isWindows: boolean, context: DomainContext): void {

@@ -39,7 +39,7 @@ export function writeMachine(domain: XmlNode, def: Vmdef, context: DomainContext
     throw refusal(
       def,
       "machine",
-      `is ${actual}, and only its version can change: another chipset needs a new VM`,
+      `is ${actual}, and only its version can change: another chipset needs other firmware, or a new VM`,
     );
   }
   domain.child("os")?.child("type")?.set("machine", resolveMachine(machine, context.clusterMachines));

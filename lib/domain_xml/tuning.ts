@@ -13,6 +13,7 @@ import { attribute, child, children, descend, element, integer, type XmlElement 
 import { writeEnlightenments } from "./guest_system.ts";
 import { localChildren, metadataEntry, putMetadata } from "./metadata.ts";
 import { diskElements, disksOfElements } from "./parse_devices.ts";
+import { isWindows } from "../model/definition/os_profile.ts";
 
 const NAMESPACE = "virtxd-tuning";
 /** Each queue costs a thread on the host. oVirt stops here as well. */
@@ -78,7 +79,7 @@ export function writeTuning(domain: XmlNode, def: Vmdef, context: DomainContext,
     (node.child("driver") ?? node.append(element("driver"))).set("queues", count > 1 ? count : undefined);
   }
   writeReporting(domain, def, context, old);
-  if (def.os === "windows" && (old?.os !== def.os || old.hyperv !== def.hyperv)) {
+  if (isWindows(def.os) && (!isWindows(old?.os) || old?.hyperv !== def.hyperv)) {
     writeEnlightenments(domain, def.hyperv ?? true, context);
   }
   recordChoices(domain, def, queues);

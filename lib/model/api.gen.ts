@@ -385,6 +385,7 @@ export interface Secret { readonly name: string; readonly chap?: ChapBinding | u
 export interface SecretList { readonly items: readonly SecretListItem[]; readonly lacking: readonly string[] }
 export interface SecretListItem { readonly name: string; readonly chap?: ChapBinding | undefined; readonly cloud_init?: boolean | undefined; readonly changed: number; readonly by: string; readonly vms: readonly string[] }
 export interface SecretSetOptions { readonly value: string; readonly chap: ChapBinding }
+export interface SecureBootStatus { readonly state: "off" | "current" | "outdated" | "unknown"; readonly missing: readonly string[] }
 export interface SecureCheck { readonly problems: readonly string[] }
 export interface SecureRequest { readonly token: string; readonly at: string; readonly address: string; readonly hosts: number }
 export interface Snapshot { readonly name: string; readonly description: string; readonly taken: number; readonly parent: string; readonly current: boolean; readonly consistency: Consistency; readonly definition?: boolean | undefined; readonly job?: string | undefined; readonly disks: readonly string[]; readonly physical: number }
@@ -488,6 +489,9 @@ export interface Routes {
   "GET /hosts/{uuid}/domains": { uuid: string; query: { name: string }; answer: LibvirtDomains };
   "POST /vms/{uuid}/modernize": { uuid: string; answer: unknown };
   "POST /vms/{uuid}/modernize?dry_run=true": { uuid: string; answer: Modernization };
+  "GET /vms/{uuid}/secure-boot": { uuid: string; answer: SecureBootStatus };
+  "POST /vms/{uuid}/secure-boot/enroll": { uuid: string; answer: unknown };
+  "POST /vms/{uuid}/secure-boot/enroll?dry_run=true": { uuid: string; answer: Modernization };
   "PUT /vms/{uuid}/register": { uuid: string; body?: VmRegisterOptions; answer: unknown };
   "POST /vms/{uuid}/runstate/boot": { uuid: string; body?: VmBootOptions; answer: unknown };
   "DELETE /vms/{uuid}/runstate/boot": { uuid: string; body?: VmShutdownOptions; answer: unknown };

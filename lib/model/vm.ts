@@ -143,7 +143,7 @@ export const LINK_STATES = ["up", "down"] as const;
 export type LinkState = (typeof LINK_STATES)[number];
 
 /** Windows gets a clock in local time, the interfaces of Hyper-V, and a tablet that needs no driver. */
-export const GUEST_SYSTEMS = ["linux", "windows", "other"] as const;
+export const GUEST_SYSTEMS = ["linux", "windows", "windows11", "other"] as const;
 export type GuestSystem = (typeof GUEST_SYSTEMS)[number];
 
 /** A name and a value that a user has given to a VM. */

@@ -44,7 +44,7 @@ export interface Change {
    * Set if the VM's disks and state are replaced as a unit, which its entry of the trash can undo. Copies of
    * the replaced state are named after the change.
    */
-  readonly replacedBy?: "restore" | "undo" | undefined;
+  readonly replacedBy?: "restore" | "undo" | "firmware" | undefined;
   /** Set if its entry of the trash neither expires nor makes room for new disks. */
   readonly untilEmptied?: true | undefined;
   /** Set if the disks are to be deleted immediately. */

@@ -27,7 +27,7 @@ const StoredChange: z.ZodType<Change> = z.object({
   keepsFirmware: z.literal(true).optional(),
   pruned: z.literal(true).optional(),
   marks: z.record(z.string(), FileMark).optional(),
-  replacedBy: z.enum(["restore", "undo"]).optional(),
+  replacedBy: z.enum(["restore", "undo", "firmware"]).optional(),
   untilEmptied: z.literal(true).optional(),
   now: z.literal(true).optional(),
   copies: z.enum(["files", "mirror"]).optional(),

@@ -124,6 +124,22 @@ export class FirmwareVariables {
     );
   }
 
+  /** Creates that file. One that is there stays, even if this host's NFS cache has not shown it. */
+  async installFirst(vm: string, content: Uint8Array<ArrayBuffer>): Promise<void> {
+    await this.prepare();
+    const file = this.#tree.at(nameBelowRoot(variablesPath(vm)));
+    await onStorage(
+      `Cannot write ${variablesPath(vm)}`,
+      () => this.#tree.files.writeOnce(file, content, FILE_MODE),
+    );
+  }
+
+  /** Whether a file of this host or of the storage is known not to exist. */
+  async isMissing(path: string): Promise<boolean> {
+    if (isBelow(path, IMAGES_ROOT)) return !await this.#tree.files.lstat(this.#tree.at(nameBelowRoot(path)));
+    return isBelow(path, LOCAL_VARIABLES_ROOT) && !await this.#local.lstat(path);
+  }
+
   /** Writes the VM's variables to a new file with this real path, if it has any on the shared storage. */
   async keep(vm: string, file: string): Promise<void> {
     const content = await this.#shared.read(fileName(vm), VARIABLES_MAX_BYTES);

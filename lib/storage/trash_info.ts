@@ -39,7 +39,7 @@ export type RestoreTarget = z.output<typeof RestoreTarget>;
 
 /** The replacement of a VM's disks and state, with the VM's definitions without passwords. */
 const Replacement = z.object({
-  /** `restore` or `undo`. */
+  /** `restore`, `undo` or `firmware`. */
   by: z.string(),
   oldXml: z.string(),
   newXml: z.string(),

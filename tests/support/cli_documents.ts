@@ -49,6 +49,9 @@ vm move-disk late disk0.qcow2 /vms/ds/late.raw => 0.changes.0.after=/vms/ds/late
 vm sparsify web => 0.freed
 vm modernize web --dry-run => 0.kind
 vm modernize web => 0.steps
+vm secure-boot list web => 0.state=off
+vm secure-boot enroll web --dry-run => 0.kind
+vm secure-boot enroll web --yes => 0.steps
 vm register web => 0.uuid
 vm template web base => 0.template=base
 vm export-ova web /vms/ds/web.ova => 0.path

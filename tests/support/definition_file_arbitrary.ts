@@ -67,7 +67,7 @@ const anySettings = withOneOf(
     genid: ["", "auto", "0A5E0C7E-5F6B-4B53-9C0B-3E6F1D2A7B11"],
     on_io_error: ["resume", "report", "kill"],
     watchdog: ["none", "reset"],
-    os: ["linux", "windows", "other"],
+    os: ["linux", "windows", "windows11", "other"],
     description: ["", "NAME", " Shop <&>\n\tGrüße\n", " "],
     tpm: SWITCH,
     network_boot: ["first", "last", "none"],

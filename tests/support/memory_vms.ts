@@ -219,6 +219,10 @@ export class MemoryVms implements VmUseCases {
     await this.#change(uuid, Runstate.running, Runstate.paused);
   }
 
+  secureBoot(): Promise<{ state: "off"; missing: never[] }> {
+    return Promise.resolve({ state: "off", missing: [] });
+  }
+
   modernize(): Promise<{ steps: never[]; obstacles: never[]; warnings: never[] }> {
     return Promise.resolve({ steps: [], obstacles: [], warnings: [] });
   }

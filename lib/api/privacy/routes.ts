@@ -43,6 +43,7 @@ const OWN_VM = `
   VmInterrupt VmKeys VmRescan VmMigrate VmMigrateGet VmMigrateAbort VmPlacement VmSamples VmHistory
   VmGuestGet VmGuestPassword VmGuestKeys VmGuestTrim VmGuestTime
   VmConsole VmConsoleLog VmScreen VmScreenshot VmTunnel VmTunnelTarget
+  VmSecureBootGet VmSecureBootEnroll
   VmDiskList VmSparsify SnapshotList SnapshotCreate SnapshotDelete SnapshotRevert SnapshotForget
   SnapshotUpdate
   VmBackup VmRestore VmFirewallGet HaVmGet HaEnable HaDisable`;

@@ -25,8 +25,8 @@ const TrashedVmSchema = z.object({
   kind: z.enum(TRASH_KINDS).optional().openapi({
     description:
       "vm: a deleted VM. disks: removed or moved disks. restore, undo: what a restore in place or " +
-      "its undo has replaced. leftover: UEFI variables and TPM state for disks outside the trash, which do " +
-      "not expire. TrashUndo takes the last three",
+      "its undo has replaced. leftover: UEFI variables and TPM state for disks outside the trash, which " +
+      "only expire if a change of firmware or keys has replaced them. TrashUndo takes the last three",
   }),
   custom: z.array(z.object({ name: z.string(), value: z.string() })).optional().openapi({
     description: "The custom fields of that definition",

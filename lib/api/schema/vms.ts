@@ -53,6 +53,7 @@ import {
 } from "../../wire/fields.ts";
 import { HARDWARE } from "./hardware.ts";
 import { END_CAUSES } from "../../model/guest_end.ts";
+import { withProfile } from "../../model/definition/os_profile.ts";
 
 /**
  * VMs as JSON (protocol.md §1). Fields that a request leaves out get the zero value, as in the prototype,
@@ -209,7 +210,11 @@ export const VmdefSchema = z.strictObject({
   disks: list(Disk, DEVICES_MAX, `Disks beside the OS disk. ${upTo(EXTRA_DISKS_MAX)}`),
   nets: list(Net, DEVICES_MAX, `NICs. ${upTo(NETS_MAX)}`),
   vlanid: int16("VLAN id; 0: none", VLAN_MAX).optional(),
-  firmware: enumeration("Firmware", "bios is machine type pc, uefi is q35", Firmware).optional(),
+  firmware: enumeration(
+    "Firmware",
+    "bios is machine type pc, uefi is q35. To change it to bios, an update also needs secure_boot: false",
+    Firmware,
+  ).optional(),
   genid: text('Generation id; empty: none; "auto": generated; else a UUID').toLowerCase().optional(),
   on_io_error: z.enum(IO_ERROR_POLICIES).optional().openapi({
     description:
@@ -224,18 +229,22 @@ export const VmdefSchema = z.strictObject({
       "An update without this field keeps it",
   }),
   os: z.enum(model.GUEST_SYSTEMS).optional().openapi({
-    description: `The guest OS. windows gets local time, Hyper-V enlightenments and a USB tablet. ${KEPT}`,
+    description: `The guest OS. windows gets local time, Hyper-V enlightenments and a USB tablet. ` +
+      "windows11 also changes the defaults of a request that names it: 2 cores, sata, e1000e and, without " +
+      `firmware, uefi with secure_boot and tpm. ${KEPT}`,
   }),
   description: text(`Free text; empty: none. ${newText(DESCRIPTION_MAX)} ${KEPT}`).optional(),
   tpm: flag(`An emulated TPM 2.0. ${KEPT}`).optional(),
-  secure_boot: flag(`With uefi: only signed systems boot. It cannot be changed later. ${KEPT}`).optional(),
+  secure_boot: flag(`With uefi: only signed systems boot. ${KEPT}`).optional(),
   network_boot: z.enum(model.NETWORK_BOOTS).optional().openapi({
     description: `PXE boot from the first NIC, before or after the disks. ${KEPT}`,
   }),
   cloud_init: CloudInit.optional(),
   ...HARDWARE,
   custom: list(CustomField, CUSTOM_FIELDS_MAX, "Custom fields"),
-}).transform(normaliseVmdef).openapi("Vmdef", { description: "The definition of a VM" }) satisfies z.ZodType<
+}).transform((def) => normaliseVmdef(withProfile(def))).openapi("Vmdef", {
+  description: "The definition of a VM",
+}) satisfies z.ZodType<
   model.Vmdef
 >;
 

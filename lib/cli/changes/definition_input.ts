@@ -102,6 +102,7 @@ export async function definitionReader(
     parseDefinition(text, formatOf(path, text), path === "-" ? "standard input" : path, {
       ...options,
       oneSocket: isOld,
+      os: input.string("os"),
     }, library);
 }
 

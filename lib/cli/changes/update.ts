@@ -22,6 +22,7 @@ import { sanitize } from "../output/sanitize.ts";
 import { fieldLabel } from "../core/field_labels.ts";
 import { type Change, warningOf } from "./change.ts";
 import { OUTCOME_VIEW } from "./outcome.ts";
+import { hasSameFirmware } from "../../model/definition/firmware.ts";
 
 /** The query of a request that creates or changes a VM, with what --allow-duplicate-name asks for. */
 export function definitionQuery(input: Input): QueryOf<"POST /vms"> {
@@ -40,6 +41,8 @@ export function updating(
   const byDefault = isCompat(input, "0.1") ? undefined : "now";
   const apply = OFF.includes(read.runstate) ? undefined : input.string("apply") ?? byDefault;
   const vmdef = withRemovedSettings(def, read.def);
+  const trashed = (result: unknown): string =>
+    hasSameFirmware(def, read.def) ? trashOf(result, "the removed disks are in the trash") : undoOf(result);
   return {
     vm,
     title: `Changing ${vm.name}`,
@@ -56,7 +59,7 @@ export function updating(
     ifMatch: read.tag,
     // An immediate answer has all warnings in its result, an operation only some.
     done: (result, warning) =>
-      `changed${trashOf(result, "the removed disks are in the trash")}${warningOf(result)}${
+      `changed${trashed(result)}${warningOf(result)}${
         warningOf(result).includes(warning) ? "" : `; ${warning}`
       }`,
     details: (result) => ({

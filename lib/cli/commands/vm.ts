@@ -5,6 +5,7 @@ import { SELECTOR_FLAG, VM } from "./common.ts";
 import { VM_DEFINITION_COMMANDS } from "./vm_definition.ts";
 import { VM_GUEST_COMMANDS } from "./vm_guest.ts";
 import { VM_RUN_COMMANDS } from "./vm_run.ts";
+import { VM_SECURE_BOOT_COMMANDS } from "./vm_secure_boot.ts";
 
 /** Commands that show VMs. Those that change them are in vm_definition.ts and vm_run.ts. */
 const VM_VIEW_COMMANDS: readonly Command[] = [
@@ -204,6 +205,7 @@ const ORDER: readonly string[] = [
   "dump",
   "register",
   "modernize",
+  "secure-boot",
   "rescan",
 ];
 
@@ -212,4 +214,5 @@ export const VM_COMMANDS: readonly Command[] = [
   ...VM_DEFINITION_COMMANDS,
   ...VM_RUN_COMMANDS,
   ...VM_GUEST_COMMANDS,
+  ...VM_SECURE_BOOT_COMMANDS,
 ].sort((a, b) => ORDER.indexOf(a.path[1] ?? "") - ORDER.indexOf(b.path[1] ?? ""));

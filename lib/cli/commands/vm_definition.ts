@@ -72,7 +72,9 @@ const DEFINITION_FLAGS: readonly Flag[] = [
   {
     name: "cdrom",
     value: "<path>",
-    summary: "An ISO image or .iso file for its CD-ROM drive, or none to eject",
+    repeat: true,
+    summary:
+      "An ISO image or .iso file, or none to eject; one per CD drive, or cdrom1=… for the second alone",
   },
   {
     name: "net",
@@ -107,8 +109,9 @@ const DEFINITION_FLAGS: readonly Flag[] = [
   {
     name: "os",
     value: "<system>",
-    choices: ["linux", "windows", "other"],
-    summary: "The guest OS: windows gets local time and Hyper-V enlightenments",
+    choices: ["linux", "windows", "windows11", "other"],
+    summary: "The guest OS: windows gets local time and Hyper-V enlightenments; windows11 also the " +
+      "hardware that its installer needs",
   },
   { name: "description", value: "<text>", summary: "A free-text description" },
   { name: "custom", alias: "tag", value: "<name=value>", repeat: true, summary: "A tag (custom field)" },
@@ -160,7 +163,8 @@ const DEFINITION_FLAGS: readonly Flag[] = [
   ...MACHINE_FLAGS,
 ];
 
-const SECURE_BOOT: Flag = { name: "secure-boot", summary: "UEFI Secure Boot; cannot be changed later" };
+const SECURE_BOOT: Flag = { name: "secure-boot", summary: "UEFI with Secure Boot" };
+const NO_SECURE_BOOT: Flag = { name: "no-secure-boot", summary: "Turn Secure Boot off" };
 
 /** The same for a new VM. */
 export const NEW_VM_FLAGS: readonly Flag[] = [
@@ -175,7 +179,7 @@ const REMOVAL_FLAGS: readonly Flag[] = [
     name: "remove-disk",
     value: "<disk>",
     repeat: true,
-    summary: "Detach the disk with this name, path or ID",
+    summary: "Detach the disk with this name, path or ID, or a CD drive such as cdrom1",
   },
   {
     name: "remove-net",
@@ -237,6 +241,8 @@ export const VM_DEFINITION_COMMANDS: readonly Command[] = [
         summary: "Take default flags from this preset",
       },
       ...NEW_VM_FLAGS,
+      NO_SECURE_BOOT,
+      { name: "no-tpm", summary: "Leave out the TPM of --os windows11" },
       ON_HOST,
       {
         name: "template",
@@ -441,6 +447,7 @@ export const VM_DEFINITION_COMMANDS: readonly Command[] = [
       { name: "new-ids", summary: "Give it new MAC addresses, UUID and generation ID" },
       ...DEFINITION_FLAGS,
       SECURE_BOOT,
+      NO_SECURE_BOOT,
       ON_HOST,
       START,
       DUPLICATE_NAME,
@@ -469,6 +476,8 @@ export const VM_DEFINITION_COMMANDS: readonly Command[] = [
     flags: [
       FILE_FLAG,
       ...DEFINITION_FLAGS,
+      SECURE_BOOT,
+      NO_SECURE_BOOT,
       ...REMOVAL_FLAGS,
       { ...DELETE_STORAGE, summary: "Also delete the managed disks that are removed" },
       DROP_SNAPSHOTS,

@@ -13,6 +13,7 @@ import { checkPreset } from "./preset.ts";
 import { definitionTree } from "./print.ts";
 import { invalidDefinition } from "./read.ts";
 import { templateDefinition } from "./template.ts";
+import { profileOf } from "../../model/definition/os_profile.ts";
 
 type Tree = Readonly<Record<string, unknown>>;
 
@@ -45,7 +46,7 @@ export async function withBase(
   if (preset && template) throw refuse("cannot be combined with a template");
   if (typeof name !== "string") throw refuse("must be a name");
   try {
-    const base = await (field === "preset" ? presetTree(name, library) : templateTree(name, library));
+    const base = await (field === "preset" ? presetTree(name, library, own.os) : templateTree(name, library));
     const custom = Object.entries(customTable(base.custom)).filter(([key]) => isNew || key !== IMAGE_FIELD);
     return merged({ ...base, custom: Object.fromEntries(custom) }, own);
   } catch (error) {
@@ -68,8 +69,9 @@ export async function imageSizesFor(
   ]));
 }
 
-async function presetTree(name: string, library: Library): Promise<Tree> {
-  const flags = await library.preset(name);
+async function presetTree(name: string, library: Library, os: unknown): Promise<Tree> {
+  const preset = await library.preset(name);
+  const flags = profileOf(os) ? { ...preset, os: String(os) } : preset;
   const { image } = flags;
   const { name: _, disks, memory, custom, ...tree } = definitionTree(
     checkPreset({ ...flags, disk: [], image: undefined }),
@@ -84,6 +86,8 @@ async function presetTree(name: string, library: Library): Promise<Tree> {
   );
   return {
     ...tree,
+    // Only a choice may change the firmware of an existing VM.
+    ...!flags.firmware && !flags.secureBoot && { firmware: null, secure_boot: null },
     // The first disk, and a size that the preset lacks, are only those of checkPreset.
     memory: flags.memory ? memory : isTable(memory) ? { ...memory, size: null } : null,
     disks: [...located, ...[disks].flat().slice(1)],

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { DiskDevice, Firmware } from "../../model/enums.ts";
 import { VirtxError } from "../../model/error.ts";
-import { IMAGE_FIELD, imageNameProblem, isoPath } from "../../model/storage/image.ts";
+import { IMAGE_FIELD } from "../../model/storage/image.ts";
 import { MEMORY_MAX_MIB } from "../../model/limits.ts";
 import { bootDevices, keptBootOrder, withBootOrder } from "../../model/definition/boot_order.ts";
 import { normaliseCloudInit } from "../../model/definition/normalise.ts";
@@ -37,6 +37,9 @@ import { withImage } from "./image_size.ts";
 import { Names } from "./names.ts";
 import { readNet } from "./nets.ts";
 import { namedIssues } from "./read.ts";
+import { withProfileBuses, withProfileFlags } from "./profile.ts";
+import { driveNames, withMedia } from "./drives.ts";
+import { profileOf, windowsNicModel } from "../../model/definition/os_profile.ts";
 
 /** The flags that describe a definition, as the user wrote them. */
 export interface DefinitionFlags {
@@ -56,8 +59,8 @@ export interface DefinitionFlags {
   readonly firmware?: string | undefined;
   /** `size=20GiB`, `path=/vms/ds/x.qcow2,bus=sata`, a path or a size alone. */
   readonly disk?: readonly string[] | undefined;
-  /** The medium of the first CD-ROM drive: an ISO image, a path, or `none`. */
-  readonly cdrom?: string | undefined;
+  /** The media of the CD-ROM drives, see {@link withMedia}: ISO images, paths, or `none`. */
+  readonly cdrom?: readonly string[] | undefined;
   /** `bridge=br0,model=e1000`, `network=default`. */
   readonly net?: readonly string[] | undefined;
   /** A number, or `none`. */
@@ -103,7 +106,7 @@ export interface DefinitionFlags {
 export function definitionFromFlags(flags: DefinitionFlags, base?: Vmdef, old?: Vmdef): Vmdef {
   const issues = new Issues();
   const names = new Names();
-  const def = new FlagReader(flags, base, issues, names).read();
+  const def = new FlagReader(base ? flags : withProfileFlags(flags), base, issues, names).read();
   const found = issues.found.length > 0 ? issues.found : namedIssues(def, names, old);
   if (found.length === 0) return def;
   throw new VirtxError("invalid", "These flags do not describe a valid VM", { issues: found });
@@ -176,7 +179,8 @@ class FlagReader {
     const { name = this.#base?.name ?? this.#missing("--name") ?? "" } = this.#flags;
     const { onIoError = this.#base?.on_io_error, watchdog = this.#base?.watchdog } = this.#flags;
     const { os = this.#base?.os, description = this.#base?.description } = this.#flags;
-    const { tpm = this.#base?.tpm, secureBoot = this.#base?.secure_boot } = this.#flags;
+    const { tpm = this.#base?.tpm, firmware } = this.#flags;
+    const { secureBoot = firmware !== "bios" && this.#base?.secure_boot } = this.#flags;
     const { networkBoot = this.#base?.network_boot, cloudInit } = this.#flags;
     const hardware = hardwareFromFlags(this.#issues, this.#flags.hardware ?? {}, this.#base ?? {});
     const def: Vmdef = {
@@ -184,8 +188,8 @@ class FlagReader {
       cpudef: this.#withRoom(this.#cpus()),
       memory: { ...this.#memory(), ...(hardware.hugepage_size && { hp: true }) },
       numa: { placement: this.#flags.numaPlacement ?? this.#base?.numa.placement ?? false },
-      ...this.#disks(name),
-      nets: this.#nets(),
+      ...this.#disks(name, os),
+      nets: this.#nets(os),
       vlanid: this.#vlan(),
       firmware: this.#firmware(),
       genid: this.#genid(),
@@ -292,7 +296,7 @@ class FlagReader {
 
   #firmware(): Firmware {
     const { firmware, secureBoot } = this.#flags;
-    if (firmware === undefined) return this.#base?.firmware ?? (secureBoot ? Firmware.uefi : Firmware.bios);
+    if (firmware === undefined) return secureBoot ? Firmware.uefi : this.#base?.firmware ?? Firmware.bios;
     return this.#field("--firmware", firmware).word(Firmware) ?? Firmware.bios;
   }
 
@@ -303,10 +307,15 @@ class FlagReader {
   }
 
   /** Existing disks keep their positions, new ones follow. */
-  #disks(vmName: string): Pick<Vmdef, "osdisk" | "disks"> {
+  #disks(vmName: string, os: string | undefined): Pick<Vmdef, "osdisk" | "disks"> {
     const { removeDisk } = this.#flags;
     const base = this.#base === undefined ? [] : allDisks(this.#base);
-    const staying = this.#without("--remove-disk", base, removeDisk, namesOfDisk);
+    const staying = this.#without(
+      "--remove-disk",
+      base,
+      removeDisk,
+      (disk) => [...namesOfDisk(disk), ...driveNames(disk, base)],
+    );
     const drafts = this.#drafts().map((draft) => withPathOfNamed(draft, staying));
     const changes = new Map<string, DiskDraft>();
     for (const draft of drafts) {
@@ -322,12 +331,16 @@ class FlagReader {
     });
     const known = new Set(kept.map(({ disk }) => disk.path));
     const added = completeDisks(
-      drafts.filter(({ given }) => given.path === undefined || !known.has(given.path)),
+      withProfileBuses(
+        drafts.filter(({ given }) => given.path === undefined || !known.has(given.path)),
+        os,
+        staying.find(({ device }) => device === DiskDevice.disk),
+      ),
       vmName,
       [...base.map(({ path }) => path), ...this.#flags.taken ?? []],
     );
     const keepsOsDisk = this.#base !== undefined && staying.includes(this.#base.osdisk);
-    const listed = this.#withMedium([...kept, ...added]);
+    const listed = withMedia([...kept, ...added], this.#flags.cdrom ?? [], this.#issues);
     const all = keepsOsDisk ? listed : osDiskFirst(listed);
     for (const [position, { naming }] of all.entries()) {
       this.#names.add(position === 0 ? "osdisk" : `disks[${position - 1}]`, naming);
@@ -340,7 +353,8 @@ class FlagReader {
   /** The disks of the flags. One with an image is as large as that, unless it has a size. */
   #drafts(): readonly DiskDraft[] {
     const { disk, image, imageSizes = new Map<string, number>() } = this.#flags;
-    const fields = this.#fields("--disk", disk, diskPairs);
+    const profile = this.#base || image || disk?.length ? undefined : profileOf(this.#flags.os);
+    const fields = this.#fields("--disk", profile ? [`${profile.diskMiB}MiB`] : disk, diskPairs);
     const drafts = (fields.length === 0 && image !== undefined ? [this.#imageDisk()] : fields).map(readDisk);
     return drafts.map((draft, at) => {
       const name = draft.given.image ?? (at === 0 ? image : undefined);
@@ -355,25 +369,7 @@ class FlagReader {
     return this.#field("--image", { path: disk.path, size: `${disk.size}MiB` });
   }
 
-  /** Puts the medium into the first drive. A VM without a drive gets one. */
-  #withMedium(disks: readonly NamedDisk[]): readonly NamedDisk[] {
-    const { cdrom } = this.#flags;
-    if (cdrom === undefined) return disks;
-    const path = cdrom === "none"
-      ? ""
-      : imageNameProblem(cdrom) || cdrom.endsWith(".iso")
-      ? cdrom
-      : isoPath(cdrom);
-    const at = disks.findIndex(({ disk }) => disk.device === DiskDevice.cdrom);
-    const drive = disks[at]?.disk ?? completeDisk({ path, device: DiskDevice.cdrom });
-    const named = {
-      disk: { ...drive, path, size: drive.path === path ? drive.size : 0 },
-      naming: () => "--cdrom",
-    };
-    return at < 0 ? [...disks, named] : disks.with(at, named);
-  }
-
-  #nets(): readonly Net[] {
+  #nets(os: string | undefined): readonly Net[] {
     const { net, removeNet } = this.#flags;
     const nets = this.#without(
       "--remove-net",
@@ -383,7 +379,8 @@ class FlagReader {
     )
       .map((net) => ({ net, naming: (key = "name") => `${net.name} ${key}` }));
     for (const field of this.#fields("--net", net, netPairs)) {
-      const read = readNet(field, false, nets.map(({ net }) => net));
+      const model = profileOf(os) && windowsNicModel(nets[0]?.net.model);
+      const read = readNet(field, false, nets.map(({ net }) => net), model);
       const same = nets.findIndex(({ net }) => net === read.meant);
       if (same === -1) nets.push(read);
       else nets[same] = read;

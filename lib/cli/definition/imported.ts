@@ -17,7 +17,9 @@ export function importedDefinition(
 ): { readonly vmdef: Vmdef; readonly warnings: readonly string[] } {
   const { name = found.name } = flags;
   const renamed = { ...keepsIds ? found : withOwnIdentity(found, name), name };
-  const [osdisk = found.osdisk, ...disks] = [...allDisks(renamed), ...flags.cdrom ? [] : cds].map((disk) => ({
+  const [osdisk = found.osdisk, ...disks] = [...allDisks(renamed), ...flags.cdrom?.length ? [] : cds].map((
+    disk,
+  ) => ({
     ...disk,
     path: disk.path.replace(`${IMAGES_ROOT}/${found.name}/`, () => `${IMAGES_ROOT}/${name}/`),
   }));

@@ -43,6 +43,7 @@ export function readNet(
   field: Field,
   sparse: boolean,
   known: readonly Net[],
+  defaultModel: NetModel = NetModel.virtio,
 ): { net: Net; naming: Naming; meant: Net | undefined } {
   const table = field.table(NET_KEYS, "a table such as {bridge: br0} or {network: default}");
   const mac = macOf(table?.get("mac")?.text() ?? "").toLowerCase();
@@ -95,7 +96,7 @@ export function readNet(
       ...givenOf({ id: meant?.id ?? id, label: label ?? meant?.label }),
       name: name ?? meant?.name ?? "",
       nettype: key === undefined && meant ? meant.nettype : type ?? TYPES[key ?? "name"],
-      model: model ?? meant?.model ?? NetModel.virtio,
+      model: model ?? meant?.model ?? defaultModel,
       mac: mac || (meant?.mac ?? ""),
       ...(link === "down" && { link }),
       ...givenOf({

@@ -2,6 +2,7 @@
 import { normaliseVmdef } from "../../model/definition/normalise.ts";
 import type { Vmdef } from "../../model/vm.ts";
 import { type DefinitionFlags, definitionFromFlags } from "./flags.ts";
+import { withProfileFlags } from "./profile.ts";
 
 /** What a preset may leave to each VM. */
 const REST = normaliseVmdef({
@@ -16,8 +17,5 @@ const REST = normaliseVmdef({
  * @throws VirtxError invalid
  */
 export function checkPreset(flags: DefinitionFlags): Vmdef {
-  return definitionFromFlags(
-    { ...flags, firmware: flags.firmware ?? (flags.secureBoot ? "uefi" : undefined) },
-    REST,
-  );
+  return definitionFromFlags(withProfileFlags(flags), REST);
 }

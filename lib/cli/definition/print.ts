@@ -16,6 +16,7 @@ import { formatSize } from "../output/units.ts";
 import { completeDisk } from "./disks.ts";
 import type { Format } from "./format.ts";
 import { hardwareOf } from "./hardware.ts";
+import { profileOf } from "../../model/definition/os_profile.ts";
 
 /**
  * A definition as text, with words and units. Reading it returns the same definition.
@@ -53,8 +54,8 @@ export function definitionTree(def: Vmdef): Record<string, unknown> {
     cpus: cpuTree(def.cpudef),
     memory: memoryTree(memory),
     firmware: wordOf(Firmware, def.firmware),
-    ...(def.secure_boot && { secure_boot: true }),
-    ...(def.tpm && { tpm: true }),
+    ...((def.secure_boot || profileOf(def.os)) && { secure_boot: def.secure_boot ?? false }),
+    ...((def.tpm || profileOf(def.os)) && { tpm: def.tpm ?? false }),
     ...(def.network_boot && { network_boot: def.network_boot }),
     ...(named && { osdisk: diskTree(osdisk) }),
     ...(list.length > 0 && { disks: list }),

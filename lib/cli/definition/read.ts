@@ -4,7 +4,7 @@ import { type FieldIssue, VirtxError } from "../../model/error.ts";
 import { MEMORY_MAX_MIB } from "../../model/limits.ts";
 import { Issues } from "../../model/rules.ts";
 import { validateVmdef } from "../../model/definition/validate.ts";
-import type { Vmdef } from "../../model/vm.ts";
+import type { Net, Vmdef } from "../../model/vm.ts";
 import { given as givenOf } from "../../std/given.ts";
 import { readChoices } from "./choices.ts";
 import { readCloudInit } from "./cloud_init.ts";
@@ -18,6 +18,8 @@ import { HARDWARE_KEYS, readHardware } from "./hardware.ts";
 import { withImageSizes } from "./image_size.ts";
 import { Names } from "./names.ts";
 import { readNet } from "./nets.ts";
+import { profileOf, windowsNicModel } from "../../model/definition/os_profile.ts";
+import { withProfileBuses } from "./profile.ts";
 
 /** The keys of a definition, with their names in the API. */
 const KEYS = {
@@ -68,6 +70,8 @@ export interface ReadOptions {
   readonly imageSizes?: ReadonlyMap<string, number> | undefined;
   /** Fills in what the text leaves open from that VM, instead of choosing new values. */
   readonly existing?: ExistingVm;
+  /** The guest OS that a flag names. Its profile applies instead of that of the text. */
+  readonly os?: string | undefined;
   /** See defaultTopology. */
   readonly oneSocket?: boolean;
 }
@@ -121,12 +125,15 @@ class Reader {
   readonly #names: Names;
   readonly #options: ReadOptions;
   readonly #sparse: boolean;
+  readonly #os: unknown;
 
   constructor(table: Table<Key>, names: Names, options: ReadOptions) {
     this.#table = table;
     this.#names = names;
     this.#options = options;
     this.#sparse = table.spelling("cpus") === "cpudef";
+    // The API omits what is off, so a whole definition in its format gets no defaults.
+    this.#os = this.#sparse && table.get("firmware") ? undefined : options.os ?? table.get("os")?.value;
     for (const key of ["name", "vlanid", "genid", "custom", "disks", "nets"]) {
       names.add(key, () => table.name(key));
     }
@@ -140,6 +147,7 @@ class Reader {
       ?.text();
     const name = (existing && given) ?? own ?? fallback ?? "";
     const description = table.get("description")?.text();
+    const { firmware, secure_boot } = this.#firmware();
     const netFields = table.get("nets")?.items() ?? [];
     const def: Vmdef = {
       name,
@@ -149,7 +157,7 @@ class Reader {
       ...this.#disks(name, own),
       nets: this.#nets(netFields),
       vlanid: table.get("vlan")?.count() ?? 0,
-      firmware: table.get("firmware")?.word(Firmware) ?? Firmware.bios,
+      firmware,
       genid: table.get("genid")?.text()?.toLowerCase() ?? "",
       ...readChoices({
         on_io_error: table.get("on_io_error"),
@@ -158,8 +166,8 @@ class Reader {
         network_boot: table.get("network_boot"),
       }),
       ...givenOf({
-        tpm: table.get("tpm")?.flag() || undefined,
-        secure_boot: table.get("secure_boot")?.flag() || undefined,
+        tpm: (table.get("tpm")?.flag() ?? profileOf(this.#os) !== undefined) || undefined,
+        secure_boot: secure_boot || undefined,
         cloud_init: readCloudInit(table.get("cloud_init")),
       }),
       ...(description && { description }),
@@ -173,9 +181,25 @@ class Reader {
     return this.#table.get(key) ?? this.#table.missing(key);
   }
 
+  /** A default must not change the firmware of an existing VM, which might no longer boot. */
+  #firmware(): Pick<Vmdef, "firmware" | "secure_boot"> {
+    const hasProfile = profileOf(this.#os) !== undefined;
+    const { old, existing } = this.#options;
+    const chosen = this.#table.get("firmware")?.word(Firmware);
+    const firmware = chosen ?? old?.firmware ?? (hasProfile ? Firmware.uefi : Firmware.bios);
+    const usual = firmware === old?.firmware ? old.secure_boot : hasProfile && firmware === Firmware.uefi;
+    const secure = this.#table.get("secure_boot")?.flag();
+    const isKept = chosen === undefined && (firmware === Firmware.uefi) !== hasProfile ||
+      secure === undefined && Boolean(usual) !== (hasProfile && firmware === Firmware.uefi);
+    if (isKept) {
+      existing?.notes.add("The VM keeps its firmware; write firmware and secure_boot to change it.");
+    }
+    return { firmware, secure_boot: secure ?? usual };
+  }
+
   #cpus(): Vmdef["cpudef"] {
     const field = this.#table.get("cpus");
-    if (field === undefined) return DEFAULT_CPUS;
+    if (field === undefined) return { ...DEFAULT_CPUS, cores: profileOf(this.#os)?.cpus ?? 1 };
     const base = this.#sparse ? { ...DEFAULT_CPUS, model: "" } : DEFAULT_CPUS;
     const { cpudef, naming } = readCpus(field, base, this.#options.oneSocket);
     this.#names.add("cpudef", naming);
@@ -183,6 +207,8 @@ class Reader {
   }
 
   #memory(): Vmdef["memory"] {
+    const profile = profileOf(this.#os);
+    if (profile && !this.#table.get("memory")) return { total: profile.memoryMiB, hp: false };
     const field = this.#required("memory");
     if (!field?.isTable) {
       this.#requireUnit(field, BARE_MEMORY_MIN_MIB);
@@ -217,8 +243,11 @@ class Reader {
   }
 
   #nets(fields: readonly Field[]): Vmdef["nets"] {
+    let first: Net | undefined;
     return fields.map((item, index) => {
-      const { net, naming } = readNet(item, this.#sparse, []);
+      const model = profileOf(this.#os) && windowsNicModel(first?.model);
+      const { net, naming } = readNet(item, this.#sparse, [], model);
+      first ??= net;
       this.#names.add(`nets[${index}]`, naming);
       return net;
     });
@@ -243,7 +272,7 @@ class Reader {
     if (osField === undefined && drafts.length === 0) this.#table.missing(this.#sparse ? "osdisk" : "disks");
     const named = osField === undefined ? [] : [readDisk(osField)];
     const { existing, taken = [] } = this.#options;
-    const listed = [...named, ...drafts];
+    const listed = withProfileBuses([...named, ...drafts], this.#os);
     const sized = withImageSizes(existing?.disks(listed, fileName) ?? listed, this.#options.imageSizes);
     const all = completeDisks(sized, vmName, taken, this.#sparse);
     const ordered = named.length > 0 ? all : osDiskFirst(all);

@@ -28,7 +28,7 @@ export function similarDefinition(original: Vmdef, form: Vmdef): Vmdef {
   return definitionFromFlags({
     cpus: isSameCount ? undefined : String(vcpus(form.cpudef)),
     cpuModel: copy.cpudef.model || form.cpudef.model,
-    cdrom: form.disks[0]?.path,
+    cdrom: form.disks.map(({ path }) => path),
     cloudInit: image === undefined ? undefined : { user: "", ssh_keys: [], ...form.cloud_init },
   }, {
     ...copy,

@@ -3,6 +3,7 @@
 import { DiskDevice, Firmware } from "../../model/enums.ts";
 import { allDisks, vcpus, type VmCreateOptions, type Vmdef } from "../../model/vm.ts";
 import { type Content, element, printXml } from "../xml/element.ts";
+import { isWindows } from "../../model/definition/os_profile.ts";
 
 const OTHER = 1, CPU = 3, MEMORY = 4, ETHERNET = 10, CD = 15, DISK = 17, SATA = 20;
 const CIM = "http://schemas.dmtf.org/wbem/wscim/1/cim-schema/2";
@@ -36,7 +37,7 @@ export function printOvf(def: Vmdef, files: readonly OvfFile[]): string {
   const networks = [...new Set(def.nets.map(({ name }) => name))].map((name) =>
     element("Network", { "ovf:name": name })
   );
-  const os = def.os === "windows" ? "windows9_64Guest" : "otherLinux64Guest";
+  const os = isWindows(def.os) ? "windows9_64Guest" : "otherLinux64Guest";
   return '<?xml version="1.0" encoding="UTF-8"?>\n' + printXml(element(
     "Envelope",
     {

@@ -1,5 +1,4 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { Firmware } from "../../model/enums.ts";
 import { VirtxError } from "../../model/error.ts";
 import { withoutIds } from "../../model/definition/identity.ts";
 import { withKeptSettings } from "../../model/definition/settings.ts";
@@ -11,7 +10,7 @@ import { XmlDocument } from "../xml/document.ts";
 import { editCells, editCpu, editMemory, editPlacement } from "./edit_cpu.ts";
 import { editDisks, isNoDisk, keepDiskOrder } from "./edit_disks.ts";
 import { editNets } from "./edit_nets.ts";
-import { type Edit, refusal } from "../editing.ts";
+import type { Edit } from "../editing.ts";
 import { child, element } from "../xml/element.ts";
 import { editErrorPolicy } from "../error_policy.ts";
 import { identitiesIn, readIdentities, writeIdentities } from "../identities.ts";
@@ -20,6 +19,7 @@ import { parseDomainXml } from "../parse.ts";
 import { writeSettings } from "../settings.ts";
 import { writeTuning } from "../tuning.ts";
 import { editWatchdog } from "../watchdog.ts";
+import { editFirmware } from "./edit_firmware.ts";
 
 /**
  * Changes a domain's inactive XML to match a new definition. Everything that the model cannot describe stays
@@ -35,12 +35,6 @@ export function editDomainXml(xml: string, request: Vmdef, context: DomainContex
   const domain = document.root;
   const devices = domain.child("devices") ?? domain.append(element("devices"));
   const edit: Edit = { domain, devices, from, to, context };
-  if (from.firmware !== to.firmware) {
-    throw refusal(to, "firmware", `is ${firmwareName(from)}, and cannot be changed without a new machine`);
-  }
-  if (from.secure_boot !== to.secure_boot) {
-    throw refusal(to, "secure_boot", "cannot be changed: the keys are in the UEFI variables of the VM");
-  }
   const identities = readIdentities(domain);
   editName(edit);
   editGenid(edit);
@@ -49,6 +43,7 @@ export function editDomainXml(xml: string, request: Vmdef, context: DomainContex
   editCells(edit);
   editPlacement(edit);
   const disks = editDisks(edit);
+  editFirmware(edit);
   editErrorPolicy(edit);
   editNets(edit);
   writeBootOrder(domain, disks, to, from);
@@ -61,10 +56,6 @@ export function editDomainXml(xml: string, request: Vmdef, context: DomainContex
   const edited = document.print();
   requireTold(withoutIds(parseDomainXml(edited).def), withoutIds(to));
   return edited;
-}
-
-function firmwareName({ firmware }: Vmdef): string {
-  return firmware === Firmware.uefi ? "uefi" : "bios";
 }
 
 /**

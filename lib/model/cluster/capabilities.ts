@@ -9,6 +9,8 @@
 export const CORE_CAPABILITIES: readonly { readonly name: string; readonly securedOnly?: true }[] = [
   // It takes the requests by which a client lets a rolling reboot continue.
   { name: "attended_reboot" },
+  // It knows the OS windows11, and recovers a change of firmware.
+  { name: "guest_firmware" },
   // It watches other hosts, and reports their faults.
   { name: "host_watch" },
   // It reads cluster objects of more than 64 KiB.

@@ -7,8 +7,8 @@ import type { Disk, Net } from "../vm.ts";
 
 /**
  * Finds the old disk for each new one; -1 if there is none. A copy takes the place of a disk that goes. A
- * CD-ROM drive stays, whatever medium is in it. IDs do not count: a program that copies an entry or changes
- * its path means another disk.
+ * CD-ROM drive stays, whatever medium is in it. The IDs of disks do not count: a program that copies an entry
+ * or changes its path means another disk.
  */
 export function matchDisks(old: readonly Disk[], wanted: readonly Disk[]): number[] {
   const isDrive = (disk: Disk) => disk.device === DiskDevice.cdrom;
@@ -17,6 +17,12 @@ export function matchDisks(old: readonly Disk[], wanted: readonly Disk[]): numbe
       isDrive(before) && isDrive(after) && Boolean(after.label) && before.label === after.label,
     // Other tools can give a VM several disks with one path.
     (before, after) => before.path === after.path && after.id !== undefined && before.id === after.id,
+    (before, after) => isDrive(before) && isDrive(after) && after.id !== undefined && before.id === after.id,
+    (before, after) => before.path === after.path && after.path !== "",
+    // Being empty does not identify a drive.
+    (before, after, at, index) =>
+      isDrive(before) && isDrive(after) && before.bus === after.bus && at === index &&
+      old.length === wanted.length,
     (before, after) => before.path === after.path,
     (before, after) => before.path === after.source,
     (before, after) => isDrive(before) && isDrive(after) && before.bus === after.bus,

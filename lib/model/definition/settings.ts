@@ -113,7 +113,8 @@ function identified(def: Vmdef, request: Vmdef, old?: Vmdef): Pick<Vmdef, "osdis
 /** The request for exactly this definition: it removes the settings that only the old one has. */
 export function withRemovedSettings(def: Vmdef, old: Vmdef): Vmdef {
   return merged(
-    def,
+    // That tells a return to BIOS from a request that has left the firmware out.
+    def.firmware === old.firmware ? def : { ...def, secure_boot: def.secure_boot ?? false },
     old,
     (wanted, before, neutral) => wanted ?? (before === undefined ? undefined : neutral),
   );

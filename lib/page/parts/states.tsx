@@ -95,6 +95,7 @@ const TITLES: Readonly<Record<string, string>> = {
   TrashRestore: "Restore from trash",
   TrashUndo: "Undo restore",
   UploadPut: "Upload file",
+  VmSecureBootEnroll: "Enroll Secure Boot CAs",
   PoolStep: "Check pool",
   NetworkStep: "Check network",
 };

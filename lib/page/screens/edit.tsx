@@ -3,10 +3,10 @@ import type { JSX } from "preact";
 import { useLayoutEffect } from "preact/hooks";
 import type { DefinitionFlags } from "../../cli/definition/flags.ts";
 import { formatSize } from "../../cli/output/units.ts";
-import { DiskDevice } from "../../model/enums.ts";
+import { DiskBus, DiskDevice, NetModel } from "../../model/enums.ts";
 import { isKeptNet } from "../../model/definition/kept.ts";
 import { SHARED_ROOT } from "../../model/paths.ts";
-import { allDisks, vcpus, type Vmdef } from "../../model/vm.ts";
+import { allDisks, type Disk, vcpus, type Vmdef } from "../../model/vm.ts";
 import { escaped } from "../parts/flags.ts";
 import { Field } from "../parts/forms.tsx";
 import { IsoField } from "../parts/iso_field.tsx";
@@ -18,21 +18,33 @@ import { SizeField } from "../widgets/units.tsx";
 import { DefinitionForm, type Editing, type VmFormProps } from "./definition_form.tsx";
 import { flagWords, newDiskWord, nicTitle, sizeWord } from "./form_parts.tsx";
 import { type Nic, NicFields, nicOf, nicWord } from "./nic_fields.tsx";
+import { isWindows, profileOf, windowsBus, windowsNicModel } from "../../model/definition/os_profile.ts";
+import { wordOf } from "../../model/words.ts";
 
 /** Only what the user has changed. So it can be applied to a definition that somebody else has changed. */
 interface Changes {
   readonly fields: Readonly<Partial<Record<keyof ReturnType<typeof fieldsOf>, string | undefined>>>;
   /** The new sizes of disks, by their paths. */
   readonly sizes: Readonly<Record<string, string | undefined>>;
-  /** The paths of disks, and the MAC addresses of interfaces. */
+  /** The paths of disks, the IDs of CD drives, and the MAC addresses of interfaces. */
   readonly removed: readonly string[];
-  readonly newDisks: readonly { readonly size: string; readonly pool: string }[];
+  readonly newDisks: readonly { readonly size: string; readonly pool: string; readonly bus: string }[];
+  /** The new media of CD drives, by their positions. Those after the last drive add one. */
+  readonly media: Readonly<Record<number, string>>;
   readonly newNets: readonly Nic[];
   /** By MAC address. */
   readonly nics: Readonly<Record<string, Partial<Nic>>>;
 }
 
-const NO_CHANGES: Changes = { fields: {}, sizes: {}, removed: [], newDisks: [], newNets: [], nics: {} };
+const NO_CHANGES: Changes = {
+  fields: {},
+  sizes: {},
+  removed: [],
+  newDisks: [],
+  media: {},
+  newNets: [],
+  nics: {},
+};
 
 function fieldsOf(def: Vmdef) {
   return {
@@ -40,8 +52,19 @@ function fieldsOf(def: Vmdef) {
     description: def.description ?? "",
     cpus: String(def.cpudef.online ?? vcpus(def.cpudef)),
     memory: formatSize(def.memory.total, ""),
-    cdrom: allDisks(def).find(({ device }) => device === DiskDevice.cdrom)?.path ?? "",
   };
+}
+
+function drivesOf(def: Vmdef): readonly Disk[] {
+  return allDisks(def).filter(({ device }) => device === DiskDevice.cdrom);
+}
+
+/** The bus and NIC of new devices. */
+function usualDevices(def: Vmdef, forWindows: boolean): { readonly bus: string; readonly nic: Nic } {
+  const nic = nicOf(undefined, def.vlanid);
+  if (!forWindows) return { bus: wordOf(DiskBus, DiskBus.virtioBlk), nic };
+  const model = wordOf(NetModel, windowsNicModel(def.nets[0]?.model));
+  return { bus: wordOf(DiskBus, windowsBus(def.osdisk.bus)), nic: { ...nic, model } };
 }
 
 /** Changes a VM's name, size and devices. */
@@ -54,7 +77,7 @@ export function EditForm(props: VmFormProps): JSX.Element {
       wordsOf={(changes, def) => flagWords(flagsOf(changes, def))}
       faultsOf={({ issues }) =>
         new Map(
-          issues.filter(({ field }) => /^--(name|description|cpus|memory|cdrom)$/.test(field))
+          issues.filter(({ field }) => /^--(name|description|cpus|memory)$/.test(field))
             .map((issue) => [issue.field, issue]),
         )}
     >
@@ -63,7 +86,10 @@ export function EditForm(props: VmFormProps): JSX.Element {
   );
 }
 
-function flagsOf({ fields, sizes, removed, newDisks, newNets, nics }: Changes, def: Vmdef): DefinitionFlags {
+function flagsOf(
+  { fields, sizes, removed, newDisks, newNets, nics, media }: Changes,
+  def: Vmdef,
+): DefinitionFlags {
   const paths = allDisks(def).map(({ path }) => path);
   const resized = paths.flatMap((path) => {
     const size = sizes[path];
@@ -73,19 +99,46 @@ function flagsOf({ fields, sizes, removed, newDisks, newNets, nics }: Changes, d
     const before = nicOf(net, def.vlanid);
     return `${nicWord({ ...before, ...nics[net.mac] }, before)},mac=${net.mac}`;
   });
+  const implied = usualDevices(def, profileOf(def.os) !== undefined);
+  const drives = drivesOf(def);
+  const goneDrives = drives.filter(({ id }) => removed.includes(id ?? ""));
+  // --cdrom counts the drives that stay.
+  const cdrom = Object.entries(media).flatMap(([key, medium]) => {
+    if (goneDrives.some((drive) => drives.indexOf(drive) === Number(key))) return [];
+    const at = Number(key) - goneDrives.filter((drive) => drives.indexOf(drive) < Number(key)).length;
+    return `${at === 0 ? "" : `cdrom${at}=`}${medium || "none"}`;
+  });
+  // A profile's default follows the first NIC, which this form may change too.
+  const unsaid = profileOf(def.os) ? { ...implied.nic, model: "" } : implied.nic;
   return {
     ...fields,
     memory: fields.memory && sizeWord(fields.memory),
-    cdrom: fields.cdrom === "" ? "none" : fields.cdrom,
-    disk: [...resized, ...newDisks.map(({ size, pool }) => newDiskWord(size, pool))],
-    removeDisk: paths.filter((path) => removed.includes(path)),
-    net: [...changed, ...newNets.map((nic) => nicWord(nic, nicOf(undefined, def.vlanid)))],
+    cdrom,
+    disk: [
+      ...resized,
+      ...newDisks.map(({ size, pool, bus }) =>
+        newDiskWord(size, pool) + (bus === implied.bus ? "" : `,bus=${bus}`)
+      ),
+    ],
+    removeDisk: [
+      ...paths.filter((path) => removed.includes(path)),
+      ...goneDrives.flatMap(({ id }) => id ?? []),
+    ],
+    net: [...changed, ...newNets.map((nic) => nicWord(nic, unsaid))],
     removeNet: def.nets.map(({ mac }) => mac).filter((mac) => removed.includes(mac)),
   };
 }
 
 function Fields({ host, def, changes, change, faults }: Editing<Changes> & { readonly host: string }) {
-  const { fields, sizes, removed, newDisks, newNets, nics } = changes;
+  const { fields, sizes, removed, newDisks, newNets, nics, media } = changes;
+  const usual = usualDevices(def, isWindows(def.os));
+  const drives = drivesOf(def);
+  const driveCount = Math.max(drives.length, ...Object.keys(media).map((at) => Number(at) + 1));
+  const insert = (at: number, medium: string): void => {
+    const { [at]: _, ...others } = media;
+    const isAsBefore = medium === drives[at]?.path || medium === "" && !drives[at] && driveCount === 1;
+    change({ media: isAsBefore ? others : { ...others, [at]: medium } });
+  };
   const pools = usePoolChoices(newDisks.length > 0 ? host : undefined, "empty");
   const networks = (useNetworks(host) ?? []).map((net) => [networkWord(net), networkTitle(net)] as const);
   useLayoutEffect(() => document.querySelector<HTMLElement>("main input")?.focus(), []);
@@ -97,14 +150,14 @@ function Fields({ host, def, changes, change, faults }: Editing<Changes> & { rea
       change({ fields: { ...fields, [key]: value === before[key] ? undefined : value } }),
     problem: capitalised(faults.get(`--${key}`)?.message ?? "") || undefined,
   });
-  const remover = (id: string) => (
+  const remover = (id: string, name = id) => (
     <button
       type="button"
       onClick={() =>
         change({ removed: removed.includes(id) ? removed.filter((one) => one !== id) : [...removed, id] })}
     >
       {removed.includes(id) ? "Keep" : "Remove"}
-      <span class="unseen">{id}</span>
+      <span class="unseen">{name}</span>
     </button>
   );
   const [firstNetwork] = networks;
@@ -130,21 +183,27 @@ function Fields({ host, def, changes, change, faults }: Editing<Changes> & { rea
             {path !== def.osdisk.path && remover(path)}
           </div>
         ))}
-        {newDisks.map(({ size, pool }, at) => (
+        {newDisks.map(({ size, pool, bus }, at) => (
           <div key={at} class="device">
             <SizeField
               label="Size of the new disk"
               value={size}
-              set={(size) => change({ newDisks: newDisks.with(at, { size, pool }) })}
+              set={(size) => change({ newDisks: newDisks.with(at, { size, pool, bus }) })}
             />
             {pools.length > 1 && (
               <Field
                 label="Pool"
                 options={pools}
                 value={pool}
-                set={(pool) => change({ newDisks: newDisks.with(at, { size, pool }) })}
+                set={(pool) => change({ newDisks: newDisks.with(at, { size, pool, bus }) })}
               />
             )}
+            <Field
+              label="Bus"
+              options={Object.values(DiskBus).map((one) => [wordOf(DiskBus, one), wordOf(DiskBus, one)])}
+              value={bus}
+              set={(bus) => change({ newDisks: newDisks.with(at, { size, pool, bus }) })}
+            />
             <button type="button" onClick={() => change({ newDisks: newDisks.toSpliced(at, 1) })}>
               Remove
             </button>
@@ -152,14 +211,33 @@ function Fields({ host, def, changes, change, faults }: Editing<Changes> & { rea
         ))}
         <button
           type="button"
-          onClick={() => change({ newDisks: [...newDisks, { size: "10 GiB", pool: SHARED_ROOT }] })}
+          onClick={() =>
+            change({ newDisks: [...newDisks, { size: "10 GiB", pool: SHARED_ROOT, bus: usual.bus }] })}
         >
           <Icon name="plus" />Add a disk
         </button>
       </fieldset>
-      <div class="whole">
-        <IsoField label="CD-ROM" {...field("cdrom")} />
-      </div>
+      <fieldset class="whole">
+        <legend>CD drives</legend>
+        {Array.from({ length: driveCount || 1 }, (_, at) => {
+          const { id = "", path = "" } = drives[at] ?? {};
+          const label = at === 0 ? "CD-ROM" : `CD-ROM ${at + 1}`;
+          return (
+            <div key={at} class={`device ${removed.includes(id) ? "removed" : ""}`}>
+              <IsoField label={label} value={media[at] ?? path} set={(medium) => insert(at, medium)} />
+              {id && drives[at] !== def.osdisk && remover(id, label)}
+            </div>
+          );
+        })}
+        {driveCount > 0 && (
+          <button
+            type="button"
+            onClick={() => change({ media: { ...media, [driveCount]: "" } })}
+          >
+            <Icon name="plus" />Add a CD drive
+          </button>
+        )}
+      </fieldset>
       <fieldset class="whole">
         <legend>Network</legend>
         {def.nets.map((net) => {
@@ -209,8 +287,7 @@ function Fields({ host, def, changes, change, faults }: Editing<Changes> & { rea
         {firstNetwork && (
           <button
             type="button"
-            onClick={() =>
-              change({ newNets: [...newNets, { ...nicOf(undefined, def.vlanid), net: firstNetwork[0] }] })}
+            onClick={() => change({ newNets: [...newNets, { ...usual.nic, net: firstNetwork[0] }] })}
           >
             <Icon name="plus" />Add a NIC
           </button>

@@ -224,7 +224,7 @@ function NewVmForm(
           <div class="half">
             <Field
               label="Guest OS"
-              options={[["", "Linux or other"], ["windows", "Windows"]]}
+              options={[["", "Linux or other"], ["windows11", "Windows 11"], ["windows", "Windows"]]}
               hint={values.os && "Chooses Secure Boot, a TPM, and devices that need no extra drivers."}
               {...field("os")}
             />
@@ -233,6 +233,11 @@ function NewVmForm(
         {values.system === FROM_CD && (
           <div class="whole">
             <IsoField label="ISO file" {...field("cdrom")} />
+          </div>
+        )}
+        {values.system === FROM_CD && (values.os || preset.os || values.drivers) && (
+          <div class="whole">
+            <IsoField label="Driver ISO (virtio-win)" {...field("drivers")} />
           </div>
         )}
         <Field label="vCPUs" type="number" {...field("cpus")} />

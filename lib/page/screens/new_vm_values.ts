@@ -3,7 +3,7 @@
 import { keyedNet } from "../../cli/definition/flag_values.ts";
 import { formatSize } from "../../cli/output/units.ts";
 import type { Preset } from "../../model/definition/defaults.ts";
-import { Firmware } from "../../model/enums.ts";
+import { DiskBus, Firmware, NetModel } from "../../model/enums.ts";
 import { SHARED_ROOT } from "../../model/paths.ts";
 import { type Image, IMAGE_FIELD } from "../../model/storage/image.ts";
 import { vcpus, type Vmdef } from "../../model/vm.ts";
@@ -13,13 +13,28 @@ import { entriesOf, type FlagValues } from "../settings/setting.ts";
 import { type Network, networkWord } from "../parts/network_choices.ts";
 import { newDiskWord, sizeWord } from "./form_parts.tsx";
 import { type Nic, nicOf, nicWord } from "./nic_fields.tsx";
+import {
+  isWindows,
+  profileOf,
+  WINDOWS_11,
+  windowsBus,
+  windowsNicModel,
+} from "../../model/definition/os_profile.ts";
+import { wordOf } from "../../model/words.ts";
 
 /** The choices of a system beside images, whose names have no spaces. */
 export const FROM_CD = " cd";
 export const EMPTY = "";
 
-/** What Windows 11 needs. Its installer has no virtio drivers. */
-const WINDOWS = { cpus: "2", memory: "4GiB", firmware: "secure", tpm: "on", model: "e1000e", bus: "sata" };
+/** The profile in the form's words. Other versions of Windows are offered the same hardware. */
+const WINDOWS = {
+  cpus: `${WINDOWS_11.cpus}`,
+  memory: formatSize(WINDOWS_11.memoryMiB, ""),
+  firmware: "secure",
+  tpm: "on",
+  model: wordOf(NetModel, windowsNicModel()),
+  bus: wordOf(DiskBus, windowsBus()),
+};
 
 /** A checkbox is "on" or empty. */
 export type Values =
@@ -30,6 +45,7 @@ export type Values =
       | "preset"
       | "system"
       | "cdrom"
+      | "drivers"
       | "cpus"
       | "memory"
       | "disk"
@@ -68,20 +84,23 @@ export function defaultsOf({ images, networks, like, preset }: Origin, typed: Pa
   const hasOwnSystem = like || typed.os || preset.cdrom || wanted !== undefined;
   const image = images.find(({ name, owner, vmdef }) => hasOwnSystem ? name === wanted : !owner && !vmdef);
   const base = like ?? image?.vmdef;
-  const isWindows = typed.os === "windows" && !base;
+  const isForWindows = (isWindows(typed.os) || profileOf(given("os")) !== undefined) && !base;
   const net = like ? like.nets[0] : networks[0];
   const usual = {
     ...nicOf(),
     ...{ name: "", preset: "", pool: SHARED_ROOT, bus: "", linked: "", os: "", tpm: "", host: "" },
-    ...{ cdrom: "", address: "", gateway: "" },
-    system: image?.name ?? (isWindows ? FROM_CD : EMPTY),
+    ...{ cdrom: "", drivers: "", address: "", gateway: "" },
+    system: image?.name ?? (isForWindows && !preset.cdrom ? FROM_CD : EMPTY),
     cpus: String(base ? base.cpudef.online ?? vcpus(base.cpudef) : 1),
     memory: formatSize(base?.memory.total ?? 1024, ""),
-    disk: formatSize(like?.osdisk.size || Math.max((isWindows ? 64 : 10) * 1024, image?.size ?? 0), ""),
+    disk: formatSize(
+      like?.osdisk.size || Math.max(isForWindows ? WINDOWS_11.diskMiB : 10 * 1024, image?.size ?? 0),
+      "",
+    ),
     net: net ? networkWord(net) : "",
     firmware: like?.firmware === Firmware.uefi ? "uefi" : "bios",
     key: base?.cloud_init?.ssh_keys?.join("\n") ?? "",
-    ...isWindows && WINDOWS,
+    ...isForWindows && WINDOWS,
   };
   return {
     ...usual,
@@ -108,15 +127,20 @@ export function isDecided(flag: string, preset: Preset["flags"]): boolean {
 /** The flags for a VM from an image, an ISO or nothing. What the preset has already is left out. */
 export function flagsOf(values: Values, isImage: boolean, preset: Preset["flags"]): FlagValues {
   const off = (flag: string, word: string): string => flag in preset ? word : "";
+  // Where the user departs from a profile, the usual default has to be spelled out.
+  const hasProfile = profileOf(preset.os?.at(-1) ?? values.os) !== undefined;
+  const bus = values.bus || (hasProfile ? "virtio" : "");
   const own = flagValues({
     "name": values.name,
     "cpus": values.cpus || "?",
     "memory": sizeWord(values.memory) || "?",
     "image": isImage && values.system,
-    "disk": newDiskWord(values.disk, values.pool) + (values.bus && `,bus=${values.bus}`),
-    "cdrom": values.system === FROM_CD && (values.cdrom.trim() || "?"),
-    "net": values.net && nicWord(values),
-    "firmware": values.firmware === "uefi" && "uefi",
+    "disk": newDiskWord(values.disk, values.pool) + (bus && `,bus=${bus}`),
+    "cdrom": values.system === FROM_CD && [values.cdrom.trim() || "?", values.drivers],
+    "net": values.net && nicWord(values, { ...nicOf(), ...hasProfile && { model: WINDOWS.model } }),
+    "firmware": (values.firmware === "uefi" || hasProfile && values.firmware === "bios") && values.firmware,
+    "no-secure-boot": hasProfile && values.firmware === "uefi",
+    "no-tpm": hasProfile && values.tpm === "",
     "secure-boot": values.firmware === "secure",
     "tpm": values.tpm !== "",
     "os": values.os,

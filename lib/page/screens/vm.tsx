@@ -27,6 +27,8 @@ import { Charts } from "./lazy_charts.tsx";
 import { nicTitle } from "./form_parts.tsx";
 import { OperationTable } from "./operations.tsx";
 import type { WithSiteMap } from "../parts/feature.ts";
+import { isWindows } from "../../model/definition/os_profile.ts";
+import { SecureBootNote } from "./secure_boot_note.tsx";
 
 const THUMBNAIL_MS = 5_000;
 /** Changes by other tools, such as virsh, are no operations and may change nothing in the list. */
@@ -171,6 +173,7 @@ function Overview({ row, vm }: { readonly row: VmRow; readonly vm: Vm }) {
   return (
     <>
       {flaw && <Note tone="bad">{flaw}</Note>}
+      {def.firmware === Firmware.uefi && <SecureBootNote vm={row} />}
       {runinfo.why && <Note tone="bad">It is paused: {runinfo.why}</Note>}
       {lastend && !isRunning && (
         <Note tone="warn">Last ended {new Date(lastend.at).toLocaleString()}: {lastend.why}</Note>
@@ -195,8 +198,8 @@ function Overview({ row, vm }: { readonly row: VmRow; readonly vm: Vm }) {
               "Memory": (
                 <>{amount(def.memory.total)}{def.memory.hp && " in hugepages"} {later("memory.total")}</>
               ),
-              "Disks": allDisks(def).map(({ path, size, device }) => (
-                <p key={path}>
+              "Disks": allDisks(def).map(({ path, size, device }, at) => (
+                <p key={at}>
                   {device === DiskDevice.cdrom ? "CD-ROM" : size > 0 && amount(size)}{" "}
                   <code>{path || "empty"}</code>
                 </p>
@@ -208,7 +211,7 @@ function Overview({ row, vm }: { readonly row: VmRow; readonly vm: Vm }) {
               )),
               "Addresses": guest &&
                 reachableAddresses(guest.interfaces, def.nets.map(({ mac }) => mac)).join(", "),
-              "OS": guest?.os || def.os === "windows" && "Windows",
+              "OS": guest?.os || isWindows(def.os) && "Windows",
               "VLAN": def.vlanid,
               "Passthrough": def.mappings?.join(", "),
               "Firmware": [

@@ -35,6 +35,8 @@ export function Disks({ vm, read }: Props): JSX.Element {
     const usage = value?.items.find(({ path }) => path === disk.path);
     return usage && amount(usage[figure]);
   };
+  // The API boots once from this one.
+  const firstCd = disks.find(({ device, path }) => device === DiskDevice.cdrom && path !== "");
   const edit = (): void => go(`/ui/vms/${uuid}/edit`);
   const nameOf = ({ path }: Disk): string => fileName(path) || "Empty CD drive";
   return (
@@ -66,7 +68,7 @@ export function Disks({ vm, read }: Props): JSX.Element {
         disk.device === DiskDevice.cdrom
           ? [
             { label: "Change", may, run: edit },
-            { label: "Boot once", may: may && isOff(uuid) && disk.path !== "", run: () => bootFromCd(vm) },
+            { label: "Boot once", may: may && isOff(uuid) && disk === firstCd, run: () => bootFromCd(vm) },
           ]
           : [{
             label: "Move",

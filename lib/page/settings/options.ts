@@ -10,6 +10,7 @@ import { BACKUP_FIELDS, BACKUP_PLAIN_FIELD, DEFAULT_KEEP } from "../../model/sto
 import { vcpus, type Vmdef } from "../../model/vm.ts";
 import { deviceGroups, rateLimits } from "./devices.ts";
 import { customSetting, flagSetting, type Setting, type SettingGroup } from "./setting.ts";
+import { Firmware } from "../../model/enums.ts";
 
 const SMBIOS_LABELS = {
   manufacturer: "Manufacturer",
@@ -166,8 +167,13 @@ function machine(def: Vmdef): readonly Setting[] {
   const generations = new Map([["", "None"], ["auto", "Generate one"]]);
   return [
     flagSetting("os", "Guest OS", def.os ?? "other", {
-      options: [["other", "Other"], ["linux", "Linux"], ["windows", "Windows"]],
+      options: [["other", "Other"], ["linux", "Linux"], ["windows", "Windows"], ["windows11", "Windows 11"]],
     }),
+    flagSetting("firmware", "Firmware", def.firmware === Firmware.uefi ? "uefi" : "bios", {
+      options: [["bios", "BIOS"], ["uefi", "UEFI"]],
+      hint: "The VM must be off, and the guest needs a boot loader for it.",
+    }),
+    pairedSwitch("secure-boot", "Secure Boot", def.secure_boot),
     flagSetting("machine", "Machine type", def.machine, { control: "machine", placeholder: "Not pinned" }),
     flagSetting("video", "Video card", def.video ?? "virtio", {
       options: VIDEO_MODELS.map((model) => [model, model]),

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-/** Reads the UEFI variables of edk2 (MdeModulePkg's VariableFormat.h). Guests write them, so none is trusted. */
+/** Reads the UEFI variables of edk2 (MdeModulePkg's VariableFormat.h). Guests can damage them. */
 import { Buffer } from "node:buffer";
 
 export interface UefiVariable {

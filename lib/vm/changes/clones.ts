@@ -28,6 +28,7 @@ import type { SharedDefinitions } from "./shared_definitions.ts";
 import type { VmWork } from "./work.ts";
 import { copyNotes } from "../../model/definition/second_vm.ts";
 import { showDomain } from "../../domain_xml/show.ts";
+import { changesFirmware } from "../../model/definition/firmware.ts";
 
 /** Dependencies of {@link Original}. */
 export interface OriginalOptions {
@@ -155,7 +156,9 @@ export class Original {
     def: Vmdef,
     context = this.o.monitor.context(def.firmware),
   ): { readonly newXml: string } & Pick<ChangePlan, "copies" | "complete"> {
-    const variables = variablesFile(this.xml);
+    const variables = changesFirmware(def, showDomain(uuid, this.xml).def)
+      ? undefined
+      : variablesFile(this.xml);
     const newXml = editDomainXml(cloneXml(this.xml, uuid), def, context);
     const reaching = this.o.shared.reachesOut(newXml).join("; ");
     if (reaching !== "") {

@@ -54,6 +54,7 @@ import type { SharedDefinitions } from "./shared_definitions.ts";
 import { subjectOf, type VmAssociations } from "../associations/associations.ts";
 import { type Succession, succession } from "../associations/succession.ts";
 import type { VmSubject } from "../interfaces/hooks.ts";
+import { secureBoot } from "./firmware_change.ts";
 
 /** Dependencies of {@link Creations}. */
 export interface CreationsOptions {
@@ -147,6 +148,7 @@ export class Creations {
       if (original?.running) await (await this.#o.liveClones()).apply(original.running, change, control);
       else await changes.apply(change, control);
       await vms.refresh(uuid);
+      await this.#prepareSecureBoot(uuid, plan.def, !restore && !(own && plan.def.tpm), control);
       for (const { message } of [...checked.warnings, ...original?.warnings(uuid, vmdef) ?? []]) {
         control?.warn(message);
       }
@@ -192,6 +194,10 @@ export class Creations {
         ? await this.#restore(uuid, checked.plan.def) ??
           await this.#exported(uuid, checked.plan.def, { ...more, ova })
         : undefined;
+      const { arch, capabilities } = this.#o.monitor.context(vmdef.firmware);
+      const outdated = vmdef.secure_boot && capabilities && !original && !restore && !more.arrivesFrom &&
+        await (await secureBoot()).newVariablesWarning(arch);
+      if (outdated) warnings.push({ field: "vmdef.secure_boot", message: outdated });
       const subject = { uuid: kept ?? uuid, def: checked.plan.def, xml: restore?.newXml ?? "" };
       const losses = await this.#succession(subject, clone_of, original, restore)?.check() ?? [];
       for (const message of [...restore?.warnings ?? [], ...losses]) {
@@ -199,6 +205,18 @@ export class Creations {
       }
       return this.#o.checker.verdict({ ...checked, warnings });
     });
+  }
+
+  /** @param isUnsealed see prepareVariables */
+  async #prepareSecureBoot(
+    uuid: string,
+    def: Vmdef,
+    isUnsealed: boolean,
+    control?: OperationControl,
+  ): Promise<void> {
+    if (!def.secure_boot) return;
+    const warning = await (await secureBoot()).prepareVariables(this.#o, uuid, { isUnsealed });
+    if (warning) control?.warn(warning);
   }
 
   /** Undefined unless the VM is a clone, or is restored from a backup. */
@@ -340,6 +358,7 @@ export class Creations {
         requireNone(claim.issues.map((issue) => ({ ...issue, code: "disk_in_use" })), named);
         const { duplicateName, arrivesFrom } = options;
         await this.#define(uuid, { xml, secretXml, duplicateName, arrivesFrom, ...checked }, named, control);
+        if (!arrivesFrom) await this.#prepareSecureBoot(uuid, checked.def, false, control);
       }
       await vms.refresh(uuid);
       log.info("VM imported", { vm: uuid, name: vmname, from: checked === undefined ? "libvirt" : "a file" });

@@ -34,6 +34,8 @@ import { isExclusive } from "../ownership/registered_disks.ts";
 import { vlanProblem } from "./vlan_support.ts";
 import type { RemoteVms } from "../ownership/remote_vms.ts";
 import { headroomOf } from "../../model/cluster/memory_budget.ts";
+import { isWindows } from "../../model/definition/os_profile.ts";
+import { guestWarnings, type HostsWithout, upgradeObstacles } from "./firmware_change.ts";
 
 /** Dependencies of {@link DefinitionChecker}. */
 export interface DefinitionCheckerOptions {
@@ -48,6 +50,7 @@ export interface DefinitionCheckerOptions {
   readonly owners: Pick<DiskOwners, "recorded">;
   readonly remoteVms: Pick<RemoteVms, "obstacles" | "isUnused">;
   readonly nameClaims: Pick<NameClaims, "knownRefusal" | "refusal">;
+  readonly hostsWithout?: HostsWithout | undefined;
   /** Whether the `prov` of a new LUN is honoured. */
   readonly wipesLuns?: boolean | undefined;
 }
@@ -149,6 +152,7 @@ export class DefinitionChecker {
         ...isRestored ? [] : doubledLuns(this.#o.storage, def, gainedDisks(def, old, plan)),
         ...rooms.flatMap(({ obstacles }) => obstacles),
         ...this.#platform(def, old),
+        ...isRestored || arrivesFrom ? [] : upgradeObstacles(this.#o.hostsWithout, def, old),
         ...!isRestored && await this.#o.hooks.networks?.obstacles(vm, def, old) || [],
         ...isRestored ? [] : this.#machine(vm, def, old),
       ],
@@ -157,6 +161,7 @@ export class DefinitionChecker {
         ...misnamed,
         ...this.#capacity(def, guestMiB),
         ...networks,
+        ...isRestored || arrivesFrom ? [] : guestWarnings(def, old),
         ...backupPoolWarnings(def, old, this.#o.storage.pools),
         ...await cloudInitWarnings(this.#o, vm, def, old),
         ...await this.#unequipped(vm, def, old),
@@ -363,7 +368,7 @@ export class DefinitionChecker {
     const { monitor, inventory } = this.#o;
     const { arch, capabilities, domainType } = monitor.context(def.firmware);
     if (
-      def.os === "windows" && domainType === "kvm" && capabilities?.enlightenments?.has("relaxed") === false
+      isWindows(def.os) && domainType === "kvm" && capabilities?.enlightenments?.has("relaxed") === false
     ) {
       yield {
         field: "vmdef.os",

@@ -470,6 +470,7 @@ export class DeletedVms implements TrashUseCases {
 
 function kindOf(info: TrashInfo | undefined): TrashKind {
   if (info?.xml !== undefined) return "vm";
+  if (info?.replaced?.by === "firmware") return "leftover";
   if (info?.replaced) return info.replaced.by === "undo" ? "undo" : "restore";
   return info?.leftover ? "leftover" : "disks";
 }

@@ -12,7 +12,7 @@ import {
   withRootPorts,
 } from "../../domain_xml/devices/standard_devices.ts";
 import { writeTuning } from "../../domain_xml/tuning.ts";
-import { localVariables, withVariablesFile } from "../../domain_xml/copies/variables.ts";
+import { localVariables, variablesFile, withVariablesFile } from "../../domain_xml/copies/variables.ts";
 import type { ClusterPlatform } from "../../host/cluster_platform.ts";
 import type { Hypervisor } from "../../libvirt/hypervisor.ts";
 import { VirtxError } from "../../model/error.ts";
@@ -21,12 +21,15 @@ import { variablesPath } from "../../model/paths.ts";
 import type { Storage } from "../../storage/host/storage.ts";
 import type { Variables } from "./variables.ts";
 import { canUseKvm, isEmulated, withKvm } from "../../domain_xml/acceleration.ts";
+import { isWindows } from "../../model/definition/os_profile.ts";
+import { awaitedUpgrade, type HostsWithout, secureBoot } from "./firmware_change.ts";
 
 /** What the steps work with. */
 export interface StepParts {
   readonly hypervisor: Pick<Hypervisor, "isActive" | "liveXml" | "kept">;
   readonly platform: Pick<ClusterPlatform, "context">;
   readonly storage: Pick<Storage, "variables">;
+  readonly hostsWithout?: HostsWithout | undefined;
   readonly variables: Pick<Variables, "putAway">;
 }
 
@@ -41,6 +44,10 @@ export interface Step {
   readonly obstacle?: string | undefined;
   /** Whether the VM must be off. Otherwise a guest gets it at its next start. */
   readonly needsOff?: boolean;
+  /** What may surprise afterwards. */
+  readonly warning?: string | undefined;
+  /** Returns the VM's new UEFI variables. The old ones go to the trash. */
+  variables?(): Promise<Uint8Array<ArrayBuffer>>;
   /** Returns the new definition. It may be called several times, and changes nothing. */
   edit(xml: string): string;
   /** Makes what the new definition needs. The old one must stay valid, because the change may be undone. */
@@ -74,6 +81,17 @@ const TUNED_ELEMENTS = {
 /** The steps that a VM of this host needs. */
 export async function stepsFor(parts: StepParts, vm: string, xml: string): Promise<readonly Step[]> {
   return (await Promise.all(STEPS.map((find) => find(parts, vm, xml)))).flat();
+}
+
+/** The steps that give a VM Microsoft's Secure Boot CAs. Only shared variables can be replaced safely. */
+export async function enrollmentSteps(parts: StepParts, vm: string, xml: string): Promise<readonly Step[]> {
+  const step = await (await secureBoot()).enrollmentStep(parts.storage, xml);
+  if (step === undefined) return [];
+  const sharing = await shareVariables(parts, vm, xml);
+  const obstacle = sharing.length > 0 || variablesFile(xml) === variablesPath(vm)
+    ? step.obstacle ?? awaitedUpgrade(parts.hostsWithout, "that")
+    : `move its UEFI variables to ${variablesPath(vm)} first (virsh edit)`;
+  return [...sharing, { ...step, obstacle }];
 }
 
 /** What stays on the VM's host, whatever steps are taken. */
@@ -129,7 +147,7 @@ async function shareVariables(
 async function upgradeMachine({ platform }: StepParts, _vm: string, xml: string): Promise<Steps> {
   const { def } = parseDomainXml(xml), machine = machineInXml(xml) ?? "";
   if (
-    machineVersion(machine) === 0 || def.machine === machine || def.os === "windows" || /<hyperv\b/.test(xml)
+    machineVersion(machine) === 0 || def.machine === machine || isWindows(def.os) || /<hyperv\b/.test(xml)
   ) return [];
   if (hasMemorySnapshots(xml)) return [];
   const newest = resolveMachine(chipsetOf(machine), (await platform.context(def.firmware)).clusterMachines);

@@ -4,6 +4,7 @@ import { lostLeases } from "../../model/storage/lease_key.ts";
 import { IMAGES_ROOT } from "../../model/paths.ts";
 import { allDisks, type Vmdef } from "../../model/vm.ts";
 import type { DefinitionObstacle } from "./obstacles.ts";
+import { changesFirmware } from "../../model/definition/firmware.ts";
 
 /**
  * The changes that cannot wait in the definition for the next start of a guest. Other hosts take the
@@ -20,6 +21,7 @@ export function onlyWhileOff(old: Vmdef, def: Vmdef): readonly DefinitionObstacl
       obstacle("disks", `add disk "${path}", which is not a file below ${IMAGES_ROOT},`)
     ),
     ...unleased.map((path) => obstacle("disks", `make disk "${path}" unmanaged`)),
+    ...changesFirmware(def, old) ? [obstacle("firmware", "change the firmware or Secure Boot")] : [],
     ...isAlike ? [] : [obstacle("memory.hp", "change the use of hugepages")],
   ];
 }

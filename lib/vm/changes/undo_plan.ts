@@ -9,6 +9,7 @@ import { supports } from "../../model/storage/disk_ref.ts";
 import { allDisks, type Disk, type Vmdef } from "../../model/vm.ts";
 import type { Replacement } from "../../storage/trash_info.ts";
 import { retainedIn } from "../../domain_xml/claimed_disks.ts";
+import { withFirmwareOf } from "../../model/definition/firmware.ts";
 
 export interface UndoPlan {
   readonly def: Vmdef;
@@ -28,7 +29,9 @@ export function planUndo(
   paths: Readonly<Record<string, string>> = {},
 ): UndoPlan {
   if (replaced === undefined) return { def, disks: [] };
-  const before = allDisks(parseDomainXml(replaced.oldXml).def);
+  const earlierDef = parseDomainXml(replaced.oldXml).def;
+  if (replaced.by === "firmware") return { def: withFirmwareOf(def, earlierDef), disks: [] };
+  const before = allDisks(earlierDef);
   const after = allDisks(parseDomainXml(replaced.newXml).def);
   const disks = [...allDisks(def)];
   const pairs: TrashUndo["disks"][number][] = [];
@@ -61,8 +64,10 @@ export function planUndo(
   const real = disks.filter(({ path, device }) => path !== "" || device === DiskDevice.cdrom);
   const [osdisk, ...others] = real;
   if (osdisk === undefined) throw new VirtxError("conflict", "the VM would have no disk");
-  // The guest's disks go back in time.
-  return { def: { ...def, genid: def.genid && "auto", osdisk, disks: others }, disks: pairs };
+  if (pairs.length === 0) return { def: withFirmwareOf(def, earlierDef), disks: [] };
+  // The guest's disks go back in time, and its system needs the firmware of that time.
+  const base = osdisk.path === def.osdisk.path ? def : withFirmwareOf(def, earlierDef);
+  return { def: { ...base, genid: def.genid && "auto", osdisk, disks: others }, disks: pairs };
 }
 
 /** The disks with data whose paths the others lack. */

@@ -10,7 +10,7 @@ import { variablesFile } from "../../domain_xml/copies/variables.ts";
 import type { ClusterPlatform } from "../../host/cluster_platform.ts";
 import { readDefinition } from "../../host/definition.ts";
 import type { DefinedDomain, HostMonitor } from "../../host/monitor.ts";
-import type { Modernization } from "../../model/api.gen.ts";
+import type { Modernization, SecureBootStatus } from "../../model/api.gen.ts";
 import { restoredFrom } from "../../model/storage/backup.ts";
 import { OFF } from "../../model/cluster/desired_state.ts";
 import { DRY_RUN, type Mode } from "../../model/dry_run.ts";
@@ -58,7 +58,7 @@ import { Generations } from "./generations.ts";
 import { type DefinitionChange, GuestEdit, type GuestEditOptions } from "./guest_edit.ts";
 import { deletedRetained, snapshotFiles } from "./layered_disks.ts";
 import { LiveMove } from "./live_move.ts";
-import { leftAsItIs, stepsFor } from "./modernization.ts";
+import { enrollmentSteps, leftAsItIs, stepsFor } from "./modernization.ts";
 import { requireNone } from "./obstacles.ts";
 import { OfflineEdit } from "./offline_edit.ts";
 import { onlyWhileOff } from "./only_while_off.ts";
@@ -68,6 +68,16 @@ import type { Variables } from "./variables.ts";
 import type { VmAssociations } from "../associations/associations.ts";
 import { planSnapshotEdit } from "./snapshot_edit.ts";
 import type { Snapshots } from "../snapshots/snapshots.ts";
+import { changesFirmware } from "../../model/definition/firmware.ts";
+import {
+  firmwareObstacles,
+  gatherVariables,
+  GUEST_FIELDS,
+  type HostsWithout,
+  secureBoot,
+  withoutOldVariables,
+} from "./firmware_change.ts";
+import { undoCommand } from "../../model/storage/trash.ts";
 
 /** Dependencies of {@link Updates}. */
 export interface UpdatesOptions extends GuestEditOptions {
@@ -91,6 +101,7 @@ export interface UpdatesOptions extends GuestEditOptions {
   readonly holders: VmHolders;
   readonly variables: Pick<Variables, "putAway">;
   readonly wipes: Pick<LunWipes, "wipe" | "check">;
+  readonly hostsWithout?: HostsWithout | undefined;
   /** Whether the `prov` of a new LUN is honoured. */
   readonly wipesLuns?: boolean | undefined;
   /** @throws VirtxError vm_busy: the VM is being backed up */
@@ -127,6 +138,7 @@ export class Updates {
       await this.#requireNoSavedMemory(uuid, "update");
       const { def: old } = readable(domain, "update");
       requireValidChange(vmdef, old);
+      if (!revert) requireNone(firmwareObstacles(vmdef, old), `change VM "${old.name}"`);
       vmdef = await platform.resolve(vmdef, old);
       const guest = await this.#beginEdit(domain, old, vmdef, apply, true);
       const taken = claims.issues(uuid, vmdef, old);
@@ -153,7 +165,10 @@ export class Updates {
         goesBack: revert && "revert",
       });
       const notes = layered?.notes.map((message) => ({ field: "vmdef.disks", message })) ?? [];
-      const warnings = [...checked.warnings, ...notes];
+      const warnings = [
+        ...checked.warnings.filter(({ field }) => !revert || !GUEST_FIELDS.includes(field)),
+        ...notes,
+      ];
       const editXml = revert ? editWithEarlierDisks : editDomainXml;
       const edited = editXml(domain.xml, checked.plan.def, await platform.context(def.firmware));
       const newXml = layered?.edit(edited) ?? edited;
@@ -215,6 +230,7 @@ export class Updates {
       const { xml, secretXml } = await this.#editable(uuid);
       const { def: old } = parseDomainXml(xml);
       requireValidChange(vmdef, old);
+      if (!earlierState && !revert) requireNone(firmwareObstacles(vmdef, old), `change VM "${old.name}"`);
       vmdef = await platform.resolve(vmdef, old, control);
       using claim = claims.take(uuid, vmdef, old);
       const tag = `${uuid}.${started}`;
@@ -265,7 +281,11 @@ export class Updates {
       const editXml = goesBack ? editWithEarlierDisks : editDomainXml;
       const edited = (before: string) =>
         withNewDevices(this.#o.storage, completed(editXml(before, plan.def, context)), before);
-      const replaces = hasGuest ? undefined : await this.#replacement(uuid, vmdef, edited(xml), earlierState);
+      const restored = hasGuest ? undefined : await this.#replacement(uuid, vmdef, edited(xml), earlierState);
+      const former = changesFirmware(vmdef, old)
+        ? await gatherVariables(this.#o.storage, uuid, xml)
+        : undefined;
+      const replaces = former ? withoutOldVariables(restored) : restored;
       const outcome = await this.#carryOut(edit, control, {
         plan: {
           op: "update",
@@ -288,8 +308,12 @@ export class Updates {
         apply: (change) => changes.apply(change, control),
       });
       for (const { field, message } of checked.warnings) {
-        if (field === CLOUD_INIT_FIELD || field === "custom") control?.warn(message);
+        if ([CLOUD_INIT_FIELD, "custom", ...goesBack ? [] : GUEST_FIELDS].includes(field)) {
+          control?.warn(message);
+        }
       }
+      const unprepared = former && await (await secureBoot()).prepareVariables(this.#o, uuid, { former });
+      if (unprepared) control?.warn(unprepared);
       log.info("VM updated", { vm: uuid, name: vmdef.name, ms: clock() - started });
       const kept = new Set(allDisks(vmdef).map(({ path }) => path));
       const dropped = allDisks(old).filter(({ path }) => !kept.has(path));
@@ -336,7 +360,7 @@ export class Updates {
     const verb = `change VM "${old.name}"`, hasCopies = sourcesOf(def).length > 0;
     requireNone(sourceObstacles(def, domain), verb);
     const paths = (def: Vmdef) => allDisks(def).map(({ path }) => path).join();
-    if (paths(def) !== paths(old)) this.#o.requireNoBackup(domain.uuid, verb);
+    if (paths(def) !== paths(old) || changesFirmware(def, old)) this.#o.requireNoBackup(domain.uuid, verb);
     if (allDisks(def).some(({ backup, source }) => backup && source) && !OFF.includes(domain.runstate)) {
       throw new VirtxError("wrong_state", `Cannot ${verb}: a backup is only restored while it is off`);
     }
@@ -378,16 +402,28 @@ export class Updates {
     else await holders.requireLeasedGuest(uuid, verb, mode);
   }
 
+  /** See VmUseCases.secureBoot. */
+  async secureBoot(uuid: string): Promise<SecureBootStatus> {
+    const { hypervisor, storage, vms } = this.#o;
+    const xml = vms.find(uuid, "read").xml ?? await hypervisor.definition(uuid);
+    return await (await secureBoot()).secureBootStatus(storage, xml);
+  }
+
   /** See VmUseCases.modernize. */
-  async modernize(uuid: string, { isDryRun }: { readonly isDryRun: boolean }): Promise<Modernization> {
+  async modernize(
+    uuid: string,
+    { isDryRun, enrolls }: { readonly isDryRun: boolean; readonly enrolls?: boolean },
+  ): Promise<Modernization> {
     const { vms, work, changes, log } = this.#o;
-    const verb = "modernize", cannot = `Cannot ${vms.what(uuid, verb)}`;
+    const verb = enrolls ? "enroll the CAs in" : "modernize";
+    const cannot = `Cannot ${vms.what(uuid, verb)}`;
     return await work.onStorage(uuid, verb, async () => {
       vms.find(uuid, verb);
       const { xml, secretXml } = await this.#editable(uuid, verb);
-      const steps = await stepsFor(this.#o, uuid, xml);
+      const steps = await (enrolls ? enrollmentSteps : stepsFor)(this.#o, uuid, xml);
       const obstacles = steps.flatMap(({ obstacle }) => obstacle ?? []);
-      const told = { steps: steps.map(({ name, what }) => ({ name, what })), warnings: leftAsItIs(xml) };
+      const warnings = [...enrolls ? [] : leftAsItIs(xml), ...steps.flatMap(({ warning }) => warning ?? [])];
+      const told = { steps: steps.map(({ name, what }) => ({ name, what })), warnings };
       if (steps.length === 0) return { ...told, obstacles };
       const requireIdle = async () => {
         const domain = await vms.require(
@@ -420,7 +456,10 @@ export class Updates {
           });
         }
       };
-      const { warning } = await changes.apply({
+      const uefi = await steps.find((step) => step.variables)?.variables?.().catch((error) => {
+        throw VirtxError.wrap(error, cannot);
+      });
+      const { warning, trash } = await changes.apply({
         op: "update",
         vm: uuid,
         oldXml: xml,
@@ -428,17 +467,19 @@ export class Updates {
         ...(secretXml !== undefined && { secret: { oldXml: secretXml, newXml: edited(secretXml) } }),
         provision: [],
         remove: new Map(),
+        ...uefi && { replaces: { by: "firmware", state: { uefi } } },
         confirm: each("prepare"),
         verify: each("verify"),
       });
       await each("tidy")();
       await vms.refresh(uuid);
       log.info("VM modernized", { vm: uuid, steps: steps.map(({ name }) => name).join(", ") });
+      const undo = trash && `to undo that: ${undoCommand(trash.id)}`;
       const later = OFF.includes(domain.runstate) ? undefined : "this takes effect at its next start";
       return {
         ...told,
         obstacles,
-        warnings: [...told.warnings, warning, later].filter((text) => text !== undefined),
+        warnings: [...told.warnings, warning, later, undo].filter((text) => text !== undefined),
       };
     });
   }

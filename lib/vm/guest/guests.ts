@@ -40,13 +40,14 @@ import type { Agents } from "./agents.ts";
 import type { DefinitionChecker } from "../changes/definition_check.ts";
 import { setResumedClock } from "./resumed_clock.ts";
 import type { EndLog } from "./end_log.ts";
+import { prepareFirstStart } from "../changes/firmware_change.ts";
 
 /** Dependencies of {@link Guests}. */
 export interface GuestsOptions {
   readonly hypervisor: Hypervisor;
   readonly monitor: Pick<HostMonitor, "ioPauses">;
   readonly equipment: Equipment;
-  readonly storage: Pick<Storage, "pools" | "seeds">;
+  readonly storage: Pick<Storage, "pools" | "seeds" | "variables">;
   readonly vms: LocalVms;
   readonly work: VmWork;
   readonly settlement: Settlement;
@@ -111,6 +112,7 @@ export class Guests {
     const { adapt: map, vendorData } = await equip(this.#o, domain, vms.what(uuid, "start"));
     const adapt = isDryRun ? undefined : adaptingAll(once, map, await equipConsoles(hypervisor, uuid));
     const hold = async (rest: Launch) => {
+      if (!isDryRun) await prepareFirstStart(this.#o, domain);
       const assigned = await this.#o.hooks.networks?.assignments(uuid);
       await this.#seed.around(domain, { ...options, vendorData, control, assigned }, rest);
     };

@@ -5,6 +5,7 @@ import type {
   Modernization,
   RescanItem,
   RestoredVm,
+  SecureBootStatus,
   TrashedVm,
   TrashUndo,
 } from "../../model/api.gen.ts";
@@ -155,8 +156,14 @@ export interface VmUseCases {
    * Gives an old VM what a new one has, see changes/modernization.ts. If there is something to do, it needs
    * the same as {@link update}, and some steps a VM that is off. A dry run changes nothing, and returns the
    * obstacles instead of throwing them.
+   * @param options.enrolls give it Microsoft's Secure Boot CAs instead, which only happens on request
    */
-  modernize(uuid: string, options: { readonly isDryRun: boolean }): Promise<Modernization>;
+  modernize(
+    uuid: string,
+    options: { readonly isDryRun: boolean; readonly enrolls?: boolean },
+  ): Promise<Modernization>;
+  /** Which of those CAs it lacks. */
+  secureBoot(uuid: string): Promise<SecureBootStatus>;
   /** Needs POWEROFF or CRASHED, and the precondition. After a failed wipe it throws, but the VM is gone. */
   delete(
     uuid: string,

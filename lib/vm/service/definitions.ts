@@ -27,7 +27,7 @@ export function createDefinitionParts(
   devices: DeviceParts,
 ): DefinitionParts {
   const { hypervisor, monitor, equipment, hooks, platform, inventory, storage, registry, ends } = options;
-  const { remoteVms, wipesLuns, clock, log, fault } = options;
+  const { remoteVms, hostsWithout, wipesLuns, clock, log, fault } = options;
   const { vms, runs, pending, variables, associations } = local;
   const { claims, index, diskUsers, owners, holders, nameClaims } = ownership;
   const { shared, changes, work, disks } = journaling;
@@ -45,6 +45,7 @@ export function createDefinitionParts(
     wipesLuns,
     diskUsers,
     nameClaims,
+    hostsWithout,
     remoteVms,
   });
   const imports = new Imports({
@@ -116,6 +117,7 @@ export function createDefinitionParts(
     inventory,
     fault,
     checker,
+    hostsWithout,
     variables,
   });
   return { checker, details, creations, updates };

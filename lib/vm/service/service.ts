@@ -267,7 +267,7 @@ export function createVmService(options: VmServiceOptions): VmService {
       ),
 
     ...methodsOf(creations, "checkCreate", "readOva", "exportOva", "import", "checkImport"),
-    ...methodsOf(updates, "update", "checkUpdate", "modernize"),
+    ...methodsOf(updates, "update", "checkUpdate", "modernize", "secureBoot"),
     ...methodsOf(details, "get"),
     ...methodsOf(registration, "register"),
     ...methodsOf(guests, "pause", "resume", "signal"),

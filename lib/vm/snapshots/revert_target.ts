@@ -12,6 +12,7 @@ import type { LayeredVmOptions } from "./layered_vm.ts";
 import { differingFields, savedDefinition, withDisks, withSnapshotDisks } from "./reverted_definition.ts";
 import { readState, tpmStateIn } from "./saved_state.ts";
 import { ignoring } from "../../model/error.ts";
+import { otherFirmwareOf } from "../../domain_xml/copies/snapshot_firmware.ts";
 
 type Options = Pick<LayeredVmOptions, "storage">;
 
@@ -40,7 +41,11 @@ export async function revertTarget(
   const now = showDomain(uuid, xml).def;
   const plain = withSnapshotDisks(now, tree, snapshot);
   const needsUpdate = isWhole || differingFields(now, plain).length > 0;
-  const target = { now, def: plain, isWhole, needsUpdate, hasTpm: false, differences: [], warnings: [] };
+  const firmware = otherFirmwareOf(xml, snapshot.id, now);
+  const notes = firmware
+    ? [`the snapshot was taken with ${firmware}, but the firmware and its variables stay`]
+    : [];
+  const target = { now, def: plain, isWhole, needsUpdate, hasTpm: false, differences: [], warnings: notes };
   const reading = readState(storage, snapshot).then(async (saved) => ({
     ...saved,
     state: await tpmStateIn(storage, saved),
@@ -64,7 +69,7 @@ export async function revertTarget(
     const warning = `these differ from the snapshot, and only --definition reverts them: ${
       differences.join(", ")
     }`;
-    return { ...known, warnings: differences.length > 0 ? [warning] : [] };
+    return { ...known, warnings: differences.length > 0 ? [warning, ...notes] : notes };
   }
   const warnings = missing.map((path) => `disk "${path}" is not in the snapshot, and stays detached`);
   const disks = await Array.fromAsync(allDisks(def), async (disk) => {

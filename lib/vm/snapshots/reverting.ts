@@ -12,6 +12,7 @@ import { requireNative } from "./native.ts";
 import type { RevertTarget } from "./revert_target.ts";
 import { allDisks, isWritten } from "../../model/vm.ts";
 import { disksHeldBy } from "../../model/storage/retained_disks.ts";
+import { otherFirmwareOf } from "../../domain_xml/copies/snapshot_firmware.ts";
 
 /** The layers of a snapshot for the disks that the VM has after the revert. */
 export function layersOf({ layers }: trees.SnapshotRecord, { def }: RevertTarget): readonly trees.Layer[] {
@@ -87,7 +88,8 @@ export async function checkRevert(
       what: `revert its definition: ${target.differences.join(", ") || "nothing differs"}`,
     });
   }
-  if (await o.storage.layers.find(trees.sideFile(snapshot, "fd"))) {
+  const fitsFirmware = otherFirmwareOf(xml, snapshot.id, target.def) === undefined;
+  if (fitsFirmware && await o.storage.layers.find(trees.sideFile(snapshot, "fd"))) {
     steps.push({ action: "revert", what: "revert its UEFI variables" });
   }
   if (target.isWhole && target.hasTpm) steps.push({ action: "revert", what: "revert its TPM state" });

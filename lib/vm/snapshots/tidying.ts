@@ -21,6 +21,8 @@ import type { ChangeOutcome } from "../interfaces/use_cases.ts";
 import { isDefect } from "../../diagnostics/defect.ts";
 import { snapshotsWith } from "../../model/storage/retained_disks.ts";
 import { onStorage } from "../../posix/storage_error.ts";
+import { otherFirmwareOf } from "../../domain_xml/copies/snapshot_firmware.ts";
+import { showDomain } from "../../domain_xml/show.ts";
 
 /** How often libvirt is asked whether a merge is ready: soon at first, because most are small. */
 const FIRST_LOOK_MS = 4, LOOK_MS = 250;
@@ -192,6 +194,8 @@ export class Tidying {
         if (snapshot === undefined || live !== undefined || variablesFile(xml) !== variablesPath(uuid)) {
           return;
         }
+        // Those of plain UEFI would silently turn Secure Boot off.
+        if (otherFirmwareOf(xml, snapshot.id, showDomain(uuid, xml).def)) return;
         const file = await layers.find(trees.sideFile(snapshot, "fd"));
         return file === undefined ? undefined : await variables.restore(uuid, file);
       }

@@ -97,7 +97,7 @@ Deno.test("the order stays with its devices when others are removed", () => {
 
 Deno.test("another OS disk, or a new CD-ROM, does not disturb the order", () => {
   const xml = built({ ...VM, disks: [disk("/vms/ds/a.qcow2")], boot_order: ["net0", "disk0"] });
-  assert.deepEqual(bootSources(updated(xml, { cdrom: "/vms/ds/cd.iso" })), ["br0", "os.qcow2"]);
+  assert.deepEqual(bootSources(updated(xml, { cdrom: ["/vms/ds/cd.iso"] })), ["br0", "os.qcow2"]);
   const swapped = edited(xml, { ...VM, osdisk: disk("/vms/ds/a.qcow2"), disks: [VM.osdisk] });
   assert.deepEqual(bootSources(swapped), ["br0", "os.qcow2", "a.qcow2"]);
   assert.deepEqual(allDisks(read(swapped)).map(({ path }) => path), ["/vms/ds/a.qcow2", "/vms/ds/os.qcow2"]);

@@ -46,7 +46,7 @@ Deno.test("an unchanged definition stays the same byte for byte", () => {
 Deno.test("any definition can be changed into any other", () => {
   fc.assert(
     fc.property(anyVmdef, anyVmdef, (from, to) => {
-      const wanted = { ...to, firmware: from.firmware };
+      const wanted = to;
       const xml = editDomainXml(buildDomainXml(UUID, from, CONTEXT), wanted, CONTEXT);
       assert.deepEqual(parseWithoutIds(xml).def, wanted);
     }),
@@ -94,7 +94,7 @@ Deno.test("settings of other tools survive any change", () => {
       const xml = buildDomainXml(UUID, from, CONTEXT)
         .replace("<devices>", `<devices>${devices}`)
         .replace("  <devices>", `${tune}\n  <devices>`);
-      const after = editDomainXml(xml, { ...to, firmware: from.firmware }, CONTEXT);
+      const after = editDomainXml(xml, to, CONTEXT);
       for (const foreign of [devices, tune]) assert.ok(after.includes(foreign));
     }),
     { numRuns: 100 },
@@ -315,12 +315,6 @@ const REFUSED: readonly {
   readonly field: string;
 }[] = [
   {
-    what: "another firmware",
-    xml: (built) => built,
-    change: (def) => ({ ...def, firmware: 1 }),
-    field: "vmdef.firmware",
-  },
-  {
     what: "memory beside memory modules",
     xml: (built) => built.replace("<devices>", "<devices><memory model='dimm'/>"),
     change: (def) => ({ ...def, memory: { ...def.memory, total: 512 } }),
@@ -348,10 +342,10 @@ const REFUSED: readonly {
     field: "vmdef.cpudef",
   },
   {
-    what: "Secure Boot",
-    xml: (built) => built.replace("</os>", `<nvram template='/usr/share/OVMF/OVMF_VARS_4M.ms.fd'/></os>`),
-    change: (def) => ({ ...def, secure_boot: false }),
-    field: "vmdef.secure_boot",
+    what: "Secure Boot on the chipset pc",
+    xml: (built) => built,
+    change: (def) => ({ ...def, firmware: 1, secure_boot: true, machine: "pc" }),
+    field: "vmdef.machine",
   },
 ];
 

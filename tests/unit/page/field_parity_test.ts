@@ -25,7 +25,7 @@ const IN_OTHER_FORMS: Readonly<Record<string, string>> = {
   "screens/edit.tsx": "name description memory.total disk.path disk.size disk.device " +
     "--name --description --memory --cdrom --remove-disk --remove-net",
   "screens/nic_fields.tsx": "net.name net.nettype net.model net.vlan net.ip net.extra_ips net.firewall",
-  "screens/new_vm_values.ts": "firmware secure_boot disk.image disk.linked --firmware",
+  "screens/new_vm_values.ts": "disk.image disk.linked",
   "screens/definition_form.tsx": "--apply --restart",
   "actions/setting_forms.ts": "mappings --map",
 };

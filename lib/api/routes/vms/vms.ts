@@ -43,6 +43,7 @@ import type { TrackedRequest, Tracking } from "../../pipeline/tracking.ts";
 import type { VmHosts } from "../../pipeline/vm_hosts.ts";
 import { VM_CREATE_EXAMPLE } from "../../schema/vm_example.ts";
 import { withoutIdentities } from "../../../model/definition/identity.ts";
+import { addSecureBootRoutes } from "./secure_boot.ts";
 
 const OFF = "The VM must be off: poweroff or crashed.";
 
@@ -365,6 +366,8 @@ export function addVmOperations(
       answer: (done) => respondJson(200, done),
     });
   });
+
+  addSecureBootRoutes(endpoints, vms, tracking);
 
   endpoints.add({
     id: "VmRegister",

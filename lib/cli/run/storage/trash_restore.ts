@@ -71,9 +71,8 @@ function isUndone(context: Context, input: Input, entry: Entry): boolean {
 async function confirmUndo(context: Context, cluster: Cluster, entry: Entry): Promise<boolean> {
   const plan = await cluster.call("POST /trash/{uuid}/undo?dry_run=true", { uuid: entry.id });
   for (const line of [...swapWords(plan), ...plan.warnings]) context.err.line(sanitize(`  ${line}`));
-  const question =
-    `Roll ${entry.name} back to how it was before ${instant(entry.deleted)}? Its current disks go to the ` +
-    "trash.";
+  const question = `Roll ${entry.name} back to how it was before ${instant(entry.deleted)}? ` +
+    (plan.disks.length > 0 ? "Its current disks go to the trash." : "Its disks stay as they are.");
   return await confirm(context, sanitize(question), false);
 }
 

@@ -67,9 +67,9 @@ Deno.test("--cdrom makes a drive, changes its medium, and empties it", () => {
     const [cdrom, path] of [["/vms/ds/a.iso", "/vms/ds/a.iso"], ["/vms/ds/b.iso", "/vms/ds/b.iso"], [
       "none",
       "",
-    ]]
+    ]] as const
   ) {
-    def = definitionFromFlags({ cdrom }, def);
+    def = definitionFromFlags({ cdrom: [cdrom] }, def);
     assert.deepEqual(def.disks.map((disk) => [disk.path, disk.device]), [[path, 1]]);
   }
 });

@@ -49,6 +49,6 @@ Deno.test("the usual spellings of a MAC address mean the same", () => {
 });
 
 Deno.test("a difference calls an empty drive so", () => {
-  const [first] = diffDefinitions(definitionFromFlags({ cdrom: "none" }, VM), VM);
+  const [first] = diffDefinitions(definitionFromFlags({ cdrom: ["none"] }, VM), VM);
   assert.match(`${first?.field}: ${first?.before}`, /^disk \(empty drive\): cdrom/);
 });

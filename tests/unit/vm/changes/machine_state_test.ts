@@ -114,6 +114,28 @@ async function windows(fault?: FaultHook) {
   };
 }
 
+Deno.test("a change of firmware that fails half-way keeps the variables, and so does the trash", async () => {
+  let failing = "";
+  await using win = await windows((point) =>
+    failing && point.endsWith(failing)
+      ? Promise.reject(new VirtxError("storage", "injected"))
+      : Promise.resolve()
+  );
+  const vmdef = { ...(await win.vms.get(win.uuid)).def, firmware: Firmware.bios, secure_boot: false };
+  const change = () => win.vms.update(win.uuid, { vmdef, deletestorage: false });
+  for (failing of ["replaced", "defined"]) {
+    await assert.rejects(change, /injected/);
+    assert.deepEqual(await win.read(), all("saved"));
+    assert.equal((await win.vms.get(win.uuid)).def.firmware, Firmware.uefi);
+  }
+  failing = "";
+  const { trash } = await change();
+  assert.deepEqual(await win.read(), ["saved 0", "saved 1", undefined, "saved"]);
+  await win.trash.undo(trash?.id ?? "", {});
+  assert.deepEqual(await win.read(), all("saved"));
+  assert.equal((await win.vms.get(win.uuid)).def.firmware, Firmware.uefi);
+});
+
 Deno.test("each generation of a VM has its own state in the trash", async (t) => {
   await using win = await windows();
   const { trash, uuid, shared, storage } = win;

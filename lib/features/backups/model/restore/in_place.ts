@@ -24,6 +24,7 @@ import {
   type RestoreSource,
   savedPath,
 } from "./plan.ts";
+import { withFirmwareOf } from "../../../../model/definition/firmware.ts";
 
 /** The user's word on which disk of the VM a disk of the backup is. */
 export interface StatedPair {
@@ -76,7 +77,9 @@ export function planInPlace(
   // A system disk that comes back boots first again, unless the VM may have got another one.
   if (system >= 0 && newer.length === 0) disks.unshift(...disks.splice(present.length + system, 1));
   const [osdisk = def.osdisk, ...others] = disks;
-  const keepsFirmware = disks.some((disk) => isWritten(disk) && !disk.backup) &&
+  // The system only boots with the firmware that it had.
+  const base = osdisk.backup ? withFirmwareOf(def, backup.vmdef) : def;
+  const keepsFirmware = base === def && disks.some((disk) => isWritten(disk) && !disk.backup) &&
     (def.tpm || def.firmware === Firmware.uefi);
   const notes = [
     ...partialNotes(source, choice),
@@ -86,9 +89,10 @@ export function planInPlace(
       ? [`the backup's system disk is added as an extra disk; the VM still boots from ${osdisk.path}`]
       : [],
     ...misleadingNames(present, backup, choice, targets),
+    ...base === def ? [] : ["the VM gets the firmware that it had at the time of the backup"],
     ...keepsFirmware ? ["the UEFI variables and TPM state stay, because not all disks are restored"] : [],
   ];
-  return { vmdef: { ...def, genid: def.genid && "auto", osdisk, disks: others }, notes };
+  return { vmdef: { ...base, genid: def.genid && "auto", osdisk, disks: others }, notes };
 }
 
 /** The disks of a backup that only the user can pair, each with the disks of the VM that it may be. */

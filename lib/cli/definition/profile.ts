@@ -1,0 +1,29 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+/** Applies the profile of a guest OS to what flags and files leave open. */
+import { profileOf, windowsBus } from "../../model/definition/os_profile.ts";
+import { DiskDevice } from "../../model/enums.ts";
+import type { Disk } from "../../model/vm.ts";
+import { completeDisk, type DiskDraft } from "./disks.ts";
+import type { DefinitionFlags } from "./flags.ts";
+
+/** For a new VM. */
+export function withProfileFlags(flags: DefinitionFlags): DefinitionFlags {
+  const profile = profileOf(flags.os);
+  if (profile === undefined) return flags;
+  const { cpus = `${profile.cpus}`, memory = `${profile.memoryMiB}MiB`, tpm = true } = flags;
+  const { firmware = "uefi", secureBoot = firmware === "uefi" } = flags;
+  return { ...flags, cpus, memory, tpm, firmware, secureBoot };
+}
+
+/** @param osDisk by default the first of the drafts that is a disk */
+export function withProfileBuses(
+  drafts: readonly DiskDraft[],
+  os: unknown,
+  osDisk?: Disk,
+): readonly DiskDraft[] {
+  if (profileOf(os) === undefined) return drafts;
+  const isDisk = ({ given }: DiskDraft): boolean =>
+    completeDisk({ path: "", ...given }).device === DiskDevice.disk;
+  const bus = windowsBus((osDisk ?? drafts.find(isDisk)?.given)?.bus);
+  return drafts.map((draft) => isDisk(draft) ? { ...draft, given: { bus, ...draft.given } } : draft);
+}

@@ -1,0 +1,41 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import type { JSX } from "preact";
+import { BITLOCKER_WARNING } from "../../model/definition/firmware.ts";
+import { isOff } from "../actions/definitions.ts";
+import { call, useListed } from "../live/calls.ts";
+import type { VmRow } from "../live/messages.ts";
+import { cluster } from "../live/store.ts";
+import { Note } from "../parts/basics.tsx";
+import { vmWords } from "../parts/command_line.tsx";
+import { showForm } from "../parts/form_dialog.tsx";
+
+/** Offers Microsoft's CAs of 2023 to a VM that lacks them. */
+export function SecureBootNote({ vm }: { readonly vm: VmRow }): JSX.Element | null {
+  const { value } = useListed("GET /vms/{uuid}/secure-boot", { uuid: vm.uuid });
+  if (value?.state !== "outdated") return null;
+  return (
+    <Note tone="warn">
+      Secure Boot lacks Microsoft's CAs of 2023, so it refuses newer boot loaders.{" "}
+      {cluster.mayOperate(vm) && (isOff(vm.uuid)
+        ? <button type="button" onClick={() => enroll(vm, value.missing)}>Enroll the CAs</button>
+        : "Stop the VM to enroll them.")}
+    </Note>
+  );
+}
+
+function enroll(vm: VmRow, missing: readonly string[]): void {
+  showForm({
+    title: `Enroll the CAs in ${vm.name}?`,
+    action: "Enroll",
+    plan: () => ({
+      call: call("POST /vms/{uuid}/secure-boot/enroll", { uuid: vm.uuid }),
+      words: ["vm", "secure-boot", "enroll", ...vmWords([vm])],
+      effects: [
+        `It will trust ${missing.join(", ")}.`,
+        `${BITLOCKER_WARNING}.`,
+        "Its old UEFI variables go to the trash, if that is enabled.",
+      ],
+      done: "The CAs were enrolled.",
+    }),
+  });
+}

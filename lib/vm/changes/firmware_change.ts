@@ -1,0 +1,115 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+/** The rules for a VM that gets other firmware or an OS profile. */
+import { variablesFile } from "../../domain_xml/copies/variables.ts";
+import { BITLOCKER_WARNING, changesFirmware } from "../../model/definition/firmware.ts";
+import { profileOf, windowsWarnings } from "../../model/definition/os_profile.ts";
+import { withKeptSettings } from "../../model/definition/settings.ts";
+import { Firmware } from "../../model/enums.ts";
+import type { FieldIssue } from "../../model/error.ts";
+import { variablesPath } from "../../model/paths.ts";
+import { restoredFrom } from "../../model/storage/backup.ts";
+import { allDisks, isWritten, type Vmdef } from "../../model/vm.ts";
+import type { Storage } from "../../storage/host/storage.ts";
+import type { DefinitionObstacle } from "./obstacles.ts";
+import type { ChangePlan } from "./change_plan.ts";
+import type { Logger } from "../../diagnostics/log.ts";
+import { showDomain } from "../../domain_xml/show.ts";
+import type { SecureBootParts } from "./secure_boot.ts";
+
+/** The names of the hosts that lack a capability. */
+export type HostsWithout = (capability: string) => readonly string[];
+
+/** The fields of {@link guestWarnings}. */
+export const GUEST_FIELDS: readonly string[] = ["vmdef.os", "vmdef.firmware"];
+
+/** Loads the certificates and the parser, which only VMs with UEFI need. */
+export function secureBoot(): Promise<typeof import("./secure_boot.ts")> {
+  return import("./secure_boot.ts");
+}
+
+/** Older hosts could neither recover such a change nor restore such a VM. */
+export function awaitedUpgrade(hostsWithout: HostsWithout | undefined, what: string): string | undefined {
+  const [host] = hostsWithout?.("guest_firmware") ?? [];
+  return host && `${what} needs all hosts upgraded, and "${host}" is not`;
+}
+
+export function upgradeObstacles(
+  hostsWithout: HostsWithout | undefined,
+  def: Vmdef,
+  old: Vmdef | undefined,
+): readonly DefinitionObstacle[] {
+  if (restoredFrom(def)) return [];
+  return obstacles({
+    os: profileOf(def.os) && def.os !== old?.os && awaitedUpgrade(hostsWithout, `the OS ${def.os}`),
+    firmware: old && changesFirmware(def, old) && awaitedUpgrade(hostsWithout, "a change of firmware"),
+  });
+}
+
+/** For an update that is no undo. */
+export function firmwareObstacles(def: Vmdef, old: Vmdef): readonly DefinitionObstacle[] {
+  if (!changesFirmware(def, old)) return [];
+  const paths = allDisks(def).map(({ path }) => path);
+  const losesDisk = allDisks(old).some((disk) => isWritten(disk) && !paths.includes(disk.path));
+  return obstacles({
+    // A request that merely leaves the field out must not make a guest unbootable.
+    firmware: def.firmware === Firmware.bios && def.secure_boot !== false &&
+      "its firmware is uefi; to change that to bios, also send secure_boot: false",
+    // Each has its own entry in the trash, so that one can be undone without the other.
+    disks: losesDisk && !restoredFrom(def) &&
+      "change the firmware in one update, and remove or move disks in another",
+  });
+}
+
+/** What the guest may not cope with. */
+export function guestWarnings(request: Vmdef, old: Vmdef | undefined): readonly FieldIssue[] {
+  if (restoredFrom(request)) return [];
+  const def = withKeptSettings(request, old);
+  // The old definition comes from XML, which has no sizes.
+  const warnings = windowsWarnings(def, old && { ...old, osdisk: { ...old.osdisk, size: def.osdisk.size } });
+  if (!old || !changesFirmware(request, old)) return warnings;
+  const loader = def.firmware === Firmware.uefi
+    ? "a UEFI boot loader (Windows: mbr2gpt)"
+    : "a BIOS boot loader";
+  const messages = [
+    def.firmware === old.firmware
+      ? "its UEFI variables are replaced, including any keys that the guest has enrolled"
+      : `the guest needs ${loader}, and may rename its NICs if the chipset changes`,
+    ...old.tpm ? [BITLOCKER_WARNING] : [],
+  ];
+  return [...warnings, ...messages.map((message) => ({ field: "vmdef.firmware", message }))];
+}
+
+/** Reads the variables that a VM is about to lose, and puts them where the change keeps a copy of them. */
+export async function gatherVariables(
+  { variables }: Pick<Storage, "variables">,
+  vm: string,
+  xml: string,
+): Promise<Uint8Array<ArrayBuffer>> {
+  await variables.prepare();
+  const file = variablesFile(xml);
+  const content = file === undefined ? undefined : await variables.read(file);
+  if (content && file !== variablesPath(vm)) await variables.install(vm, content);
+  return content ?? new Uint8Array();
+}
+
+/** What a change of firmware replaces: a restore may bring variables, and otherwise the VM gets new ones. */
+export function withoutOldVariables(restored: ChangePlan["replaces"]): ChangePlan["replaces"] {
+  return { by: restored?.by ?? "firmware", state: { uefi: new Uint8Array(), ...restored?.state } };
+}
+
+/** For a VM with Secure Boot and no variables yet, such as one from before virt-fw-vars was installed. */
+export async function prepareFirstStart(
+  parts: SecureBootParts & { readonly log: Logger },
+  { uuid, xml }: { readonly uuid: string; readonly xml: string },
+): Promise<void> {
+  if (!xml.includes(variablesPath(uuid)) || !showDomain(uuid, xml).def.secure_boot) return;
+  if (await parts.storage.variables.exist(uuid)) return;
+  const warning = await (await secureBoot()).prepareVariables(parts, uuid);
+  if (warning) parts.log.warn(warning, { vm: uuid });
+}
+
+function obstacles(byField: Record<string, string | false | undefined>): readonly DefinitionObstacle[] {
+  return Object.entries(byField).flatMap(([field, message]) =>
+    message ? { code: "conflict", field: `vmdef.${field}`, message } : []
+  );
+}
