@@ -17,7 +17,7 @@ export const RUNTIME_FLAGS: readonly string[] = [
   "/run/virtxd-network,/var/lib/virtxd-network,/var/lib/libvirt/dnsmasq," +
   "/var/lib/libvirt/swtpm," + // TPM state of VMs that arrive or are restored
   "/etc/iscsi/nodes,/var/lib/iscsi/nodes,/run/sanlock/sanlock.sock,/run/udev/rules.d," +
-  "/run/libvirt/libvirt-admin-sock,/run/libvirt/virtproxyd-admin-sock",
+  "/run/libvirt/libvirt-admin-sock",
   // systemctl: reboots a host that is drained; itself: lib/iscsi/probe_command.ts
   "--allow-run=/usr/bin/guestfish,/usr/bin/ipmitool,/usr/bin/qemu-img,/usr/sbin/dmsetup," +
   "/usr/sbin/iscsiadm,/usr/sbin/lvm," +
