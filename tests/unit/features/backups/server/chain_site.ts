@@ -7,6 +7,7 @@ import { seededRandom } from "../../../../support/virtual_time.ts";
 import { VmHost } from "../../../../support/vm_host.ts";
 import { SMALL_VMDEF } from "../../../../support/vmdef_examples.ts";
 import { CONTROL } from "./job_site.ts";
+import type { Extent } from "../../../../../lib/model/api.gen.ts";
 
 export const POOL = "/vms";
 export const DISK = "/vms/ds/web.qcow2";
@@ -32,13 +33,15 @@ export async function chainSite(seed: number) {
   const file = (name: string, file = "disk0.qcow2"): string => store.file({ vm, pool: POOL, name }, file);
 
   /** Zeros, data that compresses, and data that does not. */
-  const writeTo = async (image: string, share: number): Promise<void> => {
+  const writeTo = async (image: string, share: number): Promise<Extent[]> => {
+    const changes: Extent[] = [];
     const commands: string[] = [];
     for (let at = 0; at < disk.length; at += CLUSTER) {
       if (random() >= share) continue;
       const cluster = disk.subarray(at, at + CLUSTER);
       const values = [0, 2, 16, 256][Math.floor(4 * random())] ?? 0;
       cluster.set(cluster.map(() => random() * values));
+      changes.push({ offset: WINDOW.offset + at, length: cluster.length });
       await Deno.writeFile(scratch + at, cluster);
       commands.push(
         "-c",
@@ -46,6 +49,7 @@ export async function chainSite(seed: number) {
       );
     }
     await run("qemu-io", "-t", "unsafe", ...commands, "-c", "flush", image);
+    return changes;
   };
 
   return {
@@ -65,8 +69,19 @@ export async function chainSite(seed: number) {
         stage,
         compression,
       );
-      await writeTo(image.file, share);
-      await image.unstage(CONTROL.signal);
+      if (expected.size === 2) {
+        // As from the snapshot of a volume.
+        await Deno.copyFile(image.file, scratch);
+        const changes = ReadableStream.from([await writeTo(scratch, share)]);
+        await image.fillRanges(
+          { file: scratch, format: "qcow2", bytes: BYTES, physicalMiB: 1 },
+          changes,
+          CONTROL.signal,
+        );
+      } else {
+        await writeTo(image.file, share);
+        await image.unstage(CONTROL.signal);
+      }
       const parent = previous && { name: previous.name, id: previous.manifest.id };
       const disks = [{ path: DISK, bytes: BYTES, why: "", parent }];
       await store.finish(place, {
