@@ -16,6 +16,8 @@ import type { LocalHost } from "./local_host.ts";
 import { openRecertification, type RecertificationParts } from "./recertification.ts";
 import type { StartContext } from "./start_context.ts";
 import type { VmManagement } from "./vm_management.ts";
+import type { Config } from "./settings.ts";
+import { isLoopback } from "./value_types.ts";
 
 /** How often the certificates are checked while all is in order. */
 const CHECK_MS = 3_600_000;
@@ -32,6 +34,12 @@ export function libvirtCertificates(
   }
   const reloads = new CertificateReloads(`${directories.run}/libvirt.certificates`);
   return new LibvirtCertificates({ credentials, files: new LibvirtFiles(), reloads, clock, health, log });
+}
+
+/** The IPv4 address at which others reach a single host, if its settings leave no doubt. */
+function soleAddress({ listen }: Config): string | undefined {
+  const [first, ...others] = listen.filter((address) => !isLoopback(address)).map(({ hostname }) => hostname);
+  return others.length === 0 && first !== "0.0.0.0" && /^[\d.]+$/.test(first ?? "") ? first : undefined;
 }
 
 /** What keeps the certificates of this host current. */
@@ -59,7 +67,8 @@ export function openCertificates(
   const renewal = new Renewal({
     credentials,
     store: new CredentialStore(directories.pki),
-    address: () => cluster.member(hostUuid)?.peer.address,
+    address: () =>
+      context.config.serfRpc === null ? soleAddress(context.config) : cluster.member(hostUuid)?.peer.address,
     async request(request) {
       const { current } = credentials;
       if (credentials.isRevoked(current)) throw new VirtxError("denied", credentials.fault(clock()) ?? "");

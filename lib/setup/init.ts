@@ -151,7 +151,7 @@ async function existingCredentials(
     );
   }
   if (await isSingleHost()) {
-    // No Serf tells its daemon of a new address or name.
+    // Its daemon cannot always tell a new address, and never a new name.
     const { names, addresses } = scopeOf(credentials.certificate);
     if (!addresses.includes(plan.address) || plan.names.some((name) => !names.includes(name))) {
       return undefined;

@@ -412,6 +412,6 @@ function requireDeletable({ appendonly }: StoredTarget): void {
 }
 
 function unsecured(): VirtxError {
-  const todo = "run virtx cluster secure, or virtxd init on a single host";
+  const todo = "run virtx cluster secure, or virtxd install --web on a single host";
   return new VirtxError("unimplemented", `only a secured cluster can keep its password; ${todo}`);
 }
