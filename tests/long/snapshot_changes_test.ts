@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 /** Disks with snapshots grow, move, leave and are restored, also if virtxd is killed half-way. */
 import assert from "node:assert/strict";
-import { type Content, KnownVm } from "../lab/support/known_vm.ts";
+import { BLOCK_BYTES, type Content, KnownVm } from "../lab/support/known_vm.ts";
 import { LabCluster } from "../lab/support/lab_cluster.ts";
 import { TestLab } from "../lab/support/test_lab.ts";
 import { seededRandom } from "../support/virtual_time.ts";
@@ -118,6 +118,44 @@ Deno.test("snapshots survive the changes of a running guest's disks", async (t) 
       await remove("c");
       await backUp(`after a merge of the top, ${how}`);
     }
+    await scene.end();
+  });
+});
+
+Deno.test("a live move of a disk with snapshots loses no data", async (t) => {
+  await using lab = await TestLab.up({ hosts: 1 });
+  await using cluster = await LabCluster.start(lab);
+  const scene = await Scene.start(cluster, "exact");
+  const { vm, directory } = scene;
+  await vm.must("vm backup");
+  await vm.write(20);
+  await scene.take("a");
+
+  await t.step("in the next backup, if the disk is back at its path", async () => {
+    await vm.must(`vm move-disk a.qcow2 ${directory}/c.qcow2`);
+    await vm.desk.must("virtx trash empty --all --yes");
+    await vm.must(`vm move-disk c.qcow2 ${directory}/a.qcow2`);
+    await vm.must("vm backup");
+    // Not because of its inode, which the file system may use again.
+    assert.equal((await vm.backups()).at(-1)?.disks[0]?.why, "its changes were not recorded");
+  });
+
+  await t.step("around a write that is smaller than a cluster", async () => {
+    await cluster.startDaemon(1, { env: { VIRTX_TEST_STOP_AT: "update.mirroring" } });
+    await vm.desk.must(`${vm.line(`vm move-disk a.qcow2 ${directory}/d.qcow2`)} > /dev/null 2>&1 &`);
+    await cluster.daemon(1).says("halted at a fault point");
+    await vm.desk.shows(`virsh dumpxml ${vm.uuid}`, /ready='yes'/);
+    const [, alias] =
+      /<disk [^]*?<alias name='([^']+)'/.exec(await vm.desk.must(`virsh dumpxml ${vm.uuid}`)) ?? [];
+    const writes = (vm.content[0] ?? []).map((byte, block) =>
+      `qemu-monitor-command ${vm.uuid} --hmp 'qemu-io -d /machine/peripheral/${alias}/virtio-backend ` +
+      `"write -P ${byte} ${block * BLOCK_BYTES + 512} 512"'`
+    );
+    await vm.desk.host.exec(["virsh", "-q", [...writes, `blockjob ${vm.uuid} vda --pivot`].join(";")]);
+    await cluster.killDaemon(1);
+    await cluster.startDaemon(1);
+    await scene.whileOff();
+    assert.equal((await vm.paths())[0], `${directory}/d.qcow2`);
     await scene.end();
   });
 });

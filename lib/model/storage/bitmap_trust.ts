@@ -21,18 +21,26 @@ export interface BitmapOrigin {
 export interface MergedBitmaps {
   readonly names: readonly string[];
   readonly from: BitmapOrigin;
-  readonly into: BitmapOrigin;
+  /**
+   * Undefined if that part was lost, because the disk has moved without it. Its layers still have the rest,
+   * and a move back may give it the same path and inode.
+   */
+  readonly into?: BitmapOrigin | undefined;
 }
 
 /** Where the first part of a bitmap is after these merges. */
 export function originAfter(
   merges: readonly MergedBitmaps[],
-  origin: BitmapOrigin | undefined,
+  { checkpoint, origin }: CopyBase,
 ): BitmapOrigin | undefined {
-  const merge = merges.find(({ from }) =>
-    from.file === origin?.file && from.inode === (origin.inode ?? from.inode)
+  const present =
+    merges.find(({ from, into }) =>
+      into && from.file === origin?.file && from.inode === (origin.inode ?? from.inode)
+    )?.into ?? origin;
+  const isLost = merges.some(({ names, from, into }) =>
+    !into && from.file === present?.file && names.some((name) => name.includes(checkpoint))
   );
-  return merge?.into ?? origin;
+  return isLost ? undefined : present;
 }
 
 /** What is known of the copy that is to be updated. */

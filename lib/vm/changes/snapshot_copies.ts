@@ -56,8 +56,7 @@ export async function withSnapshotCopies(
     };
     const { bytes } = await layers.content([from]);
     // The disk's own file keeps the size that its first snapshot had.
-    const rootMiB = files.some(({ isTop }) => isTop) ? toMiB(bytes) : moved?.disk.size ?? 0;
-    if (moved) planned.push({ ...moved, disk: { ...moved.disk, layers: [], size: rootMiB } });
+    if (moved) planned.push({ ...moved, disk: { ...moved.disk, layers: [], size: toMiB(bytes) } });
     else await add({ from, to });
     for (const file of files) {
       if (await layers.find(file.from)) await add(file);

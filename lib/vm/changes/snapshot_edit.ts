@@ -10,6 +10,7 @@ import { abandonedDisks, withSourceLayers } from "./layered_disks.ts";
 import { withSnapshotCopies } from "./snapshot_copies.ts";
 import { SnapshotPlan, type SnapshotRequest } from "./snapshot_plan.ts";
 import { snapshotsWith } from "../../model/storage/retained_disks.ts";
+import { withLosses } from "../../domain_xml/copies/merged_bitmaps.ts";
 
 /** The part of an update that concerns snapshots, see snapshot_plan.ts. */
 export interface SnapshotEdit {
@@ -61,13 +62,22 @@ export async function planSnapshotEdit(
         `disk "${retained[0]}" has snapshots; delete them first, or upgrade ${older.join(", ")}`,
       );
     }
+    // The copy of a disk's own file may have another format, and gets no bitmaps.
+    const losses = await Array.fromAsync(
+      copies.filter(({ to }) => !retained.includes(to)),
+      async ({ from: file }) => ({
+        from: { file },
+        names: (await storage.layers.bitmaps(file)).map(({ name }) => name),
+      }),
+    );
     return {
       provision: await withSnapshotCopies(storage, copies, { ...request, provision, disks: allDisks(old) }),
       retained,
       obsolete,
       notes,
       needsMerge: retained.some((disk) => snapshotsWith(tree, disk).length === 0),
-      edit: (xml: string) => withTree(xml, tree, images),
+      edit: (xml: string) =>
+        withLosses(withTree(xml, tree, images), losses.filter(({ names }) => names.length > 0)),
     };
   });
 }

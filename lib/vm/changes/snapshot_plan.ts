@@ -133,7 +133,8 @@ export class SnapshotPlan {
 
   #move(disk: Disk, successor: Disk, isDeleted: boolean): void {
     const { path } = disk;
-    if (diskRef(path).inFilePool && diskRef(successor.path).inFilePool && isWritten(successor)) {
+    const hasLayers = layersOver(this.#request.xml, path).length > 0;
+    if (hasLayers && diskRef(successor.path).inFilePool && isWritten(successor)) {
       this.#copy(path, successor.path, !isDeleted);
       if (!isDeleted) this.#retain(disk, false);
       return;

@@ -68,9 +68,9 @@ export class BitmapMerges {
     return (xml) => {
       const files = [...chainsIn(xml).keys(), ...trees.filesOf(tree)];
       const isNeeded = (merge: MergedBitmaps): boolean =>
-        merge.into.file === parent
+        merge.into?.file === parent
           ? merge.names.some((name) => existing.includes(name))
-          : files.includes(merge.into.file);
+          : !merge.into || files.includes(merge.into.file);
       const before = readMerges(xml);
       const moved = before.map((merge) => isSameData(merge.into, from) ? { ...merge, into } : merge);
       const merges = [...moved, { names, from, into }].filter(isNeeded);

@@ -252,7 +252,10 @@ export async function baseOf(
     const counts = { increments: increments + 1, uncompared: uncompared + 1 };
     if (fullEvery && counts.increments >= fullEvery) return { why: `its job has --full-every ${fullEvery}` };
     const began = before.tracked === undefined ? undefined : { file: before.tracked, inode: before.inode };
-    const merged = originAfter(readMerges(await hypervisor.definition(place.vm)), began);
+    const merged = originAfter(readMerges(await hypervisor.definition(place.vm)), {
+      checkpoint: previous.manifest.id,
+      origin: began,
+    });
     const origin = merged?.file === before.path ? { ...merged, file: path } : merged;
     const why = chain.find(({ doubt }) => doubt)?.doubt ??
       await whyUntrusted({ checkpoint: previous.manifest.id, origin }, {

@@ -347,7 +347,7 @@ class Capturing {
   #base({ key }: SourceDisk): CopyBase {
     const { bases, partial } = this.#request;
     const base = copyBase(this.#tracking, key, mapped(bases, key) ?? "", partial.includes(key));
-    return { ...base, origin: originAfter(this.#merges, base.origin) };
+    return { ...base, origin: originAfter(this.#merges, base) };
   }
 
   /** @param renewed the disks with the new checkpoint. The others have not changed since their own */
