@@ -56,7 +56,7 @@ const REVIEWED: Readonly<Record<string, readonly [calls: number, why: string]>> 
   "storage/backups/checksums.ts": [1, "the list of checksums that it has just created"],
   "storage/drivers/file/creation.ts": [3, "the file that it has just created, proven by its inode"],
   "storage/firmware_variables.ts": [2, "both write to new names"],
-  "storage/images/image_catalogue.ts": [10, "new files, and an unused image on request"],
+  "storage/images/image_catalogue.ts": [11, "new files, and an unused image on request"],
   "storage/formats/staging.ts": [1, "files in its work directory"],
   "storage/image_drafts.ts": [3, "its own empty images in memory"],
   "storage/tpm_states.ts": [5, "keeps replaced state; removes that of drills and of VMs deleted for good"],
