@@ -132,6 +132,7 @@ export async function openVms(
   await ends.start();
   const vms: VmService = held.use(
     createVmService({
+      track: (op, vm, work) => operations.run(unasked(op, vm), work).done,
       ends,
       equipment,
       hooks,

@@ -16,6 +16,7 @@ export type MarkKind =
   | "forgotten"
   | "merged"
   | "replicated"
+  | "streams"
   | "adopted"
   | "renaming"
   | "formerPaths";

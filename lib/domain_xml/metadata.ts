@@ -28,6 +28,7 @@ export const WORK_NAMESPACES = {
   forgotten: "virtxd-forgotten",
   merged: "virtxd-merged",
   replicated: "virtxd-replicated",
+  streams: "virtxd-streams",
   adopted: "virtxd-adopted",
   renaming: "virtxd-renaming",
   formerPaths: "virtxd-former-paths",

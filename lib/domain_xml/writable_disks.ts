@@ -10,6 +10,7 @@ import { networkPathOf, ownNetworkPath } from "./network_volumes.ts";
 import { type Parts, readParts } from "./xml/read_parts.ts";
 import { isSeed } from "./seed.ts";
 import { shownName } from "./summary.ts";
+import { isBackupFile } from "../model/disk_stream.ts";
 
 const PARTS: Parts = new Map<string, Parts>([
   ["name", "all"],
@@ -113,7 +114,8 @@ export function usedDisks(xml: string): { readonly name: string; readonly disks:
       sourcesWithin(disk),
       (source, at): UsedDisk => ({
         source,
-        use: isPath(source) && isImageFile(source) ? "any" : useOf(disk), // all linked clones read it
+        // All linked clones and live restores read these.
+        use: isPath(source) && (isImageFile(source) || at > 0 && isBackupFile(source)) ? "any" : useOf(disk),
         isRaw: isRaw && at === 0,
         ...isForeign(source) && { isForeign: true },
       }),

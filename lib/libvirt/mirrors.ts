@@ -68,6 +68,16 @@ export class Mirrors {
     });
   }
 
+  /** virDomainBlockPull: fills a disk from its backing files, and then drops them. 0 MiB/s is unlimited. */
+  async pull(uuid: string, disk: string, bandwidthMiB: number): Promise<void> {
+    const name = cString(disk);
+    await this.#call(
+      "fill",
+      uuid,
+      (libvirt, d) => libvirt.virDomainBlockPull(d, name, BigInt(bandwidthMiB), 0),
+    );
+  }
+
   /** virDomainGetBlockJobInfo, in bytes. Both are 0 if there is no job. */
   async progress(
     uuid: string,

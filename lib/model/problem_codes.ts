@@ -38,6 +38,10 @@ export const PROBLEM_CODES = {
   disk_missing: ["critical", "Mount the pool on the host, or restore the disk"],
   disk_shared: ["critical", "Remove the disk from all VMs but one"],
   disk_unfenced: ["warning", "Check the pool with virtx storage check; virtxd retries automatically"],
+  disk_source_damaged: [
+    "critical",
+    "Restore another backup, or check the data and accept it with virtx vm move-disk",
+  ],
   disk_work_stuck: ["warning", "Fix the cause; virtxd retries automatically"],
   fence_unusable: ["warning", "Fix the cause; until then, a failover waits for the host's lease"],
   firewall_outdated: ["warning", "Upgrade the host, or move its VMs on managed networks to other hosts"],

@@ -20,6 +20,7 @@ import type { ApplyMode, EditStep, PendingChange } from "./live_edit.ts";
 import type { Operation } from "./operation.ts";
 import type { WipeMode } from "./wipe.ts";
 import type { GuestEnd } from "./guest_end.ts";
+import type { DiskStream } from "./disk_stream.ts";
 
 /**
  * The shapes of a VM, named as in JSON (protocol.md §1). Sizes are in MiB, timestamps in UTC milliseconds. An
@@ -310,6 +311,8 @@ export interface DefinitionPermissions {
   readonly duplicateName?: boolean;
   /** The ID of the remote that hands the VM over. Its VMs' reservations are no obstacle then. */
   readonly arrivesFrom?: string | undefined;
+  /** The new disks that are copied in the background. Never from a request. */
+  readonly streams?: readonly DiskStream[] | undefined;
 }
 
 export interface VmDeleteOptions {

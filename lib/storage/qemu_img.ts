@@ -238,7 +238,8 @@ export class QemuImg {
     ranges: readonly Extent[],
     signal?: AbortSignal,
   ): Promise<void> {
-    const overlay = { ...content, file: path, format: "qcow2", remote: undefined, bases: [content] } as const;
+    const bases = [content, ...content.bases ?? []];
+    const overlay = { ...content, file: path, format: "qcow2", remote: undefined, bases } as const;
     const reads = ranges.flatMap(({ offset, length }) => ["-c", `read -q ${offset} ${length}`]);
     const args = ["-C", "-t", "writeback", ...reads, "-c", "flush", opened(overlay)];
     const program = this.#program.replace(/img$/, "io"), maxMiB = content.bytes / 2 ** 20;
@@ -492,6 +493,7 @@ function filesOf({ file, bases = [] }: Content): readonly string[] {
 
 /** The options that write a backing file into a header, without opening it. */
 function naming(base: string): readonly string[] {
+  if (base === "") return ["-u", "-b", ""];
   return ["-u", "-b", base, "-F", base.endsWith(".qcow2") ? "qcow2" : "raw"];
 }
 

@@ -14,6 +14,8 @@ import type { VmHooks } from "./interfaces/hooks.ts";
 import type { BackupRuns } from "./local/backup_runs.ts";
 import type { LocalVms } from "./local/local_vms.ts";
 import type { Snapshots } from "./snapshots/snapshots.ts";
+import type { Streams } from "./streams/streams.ts";
+import { hasStreamMark } from "../domain_xml/copies/streams.ts";
 
 interface DiskRecoveryOptions extends FreezeOptions {
   readonly monitor: Pick<HostMonitor, "domain" | "domains">;
@@ -23,6 +25,7 @@ interface DiskRecoveryOptions extends FreezeOptions {
   readonly runs: BackupRuns;
   readonly snapshots: () => Promise<Snapshots>;
   readonly hooks: VmHooks;
+  readonly streams: Pick<Streams, "resume" | "review">;
   readonly health?: Health | undefined;
 }
 
@@ -51,16 +54,19 @@ export class DiskRecovery {
 
   /** Begins the work that is left on each VM, in the background. */
   resumeAll(): void {
-    const { monitor, locks, runs, work, hooks, health } = this.#o;
+    const { monitor, locks, runs, work, hooks, streams, health } = this.#o;
+    streams.review();
     const open = new Set<string>();
     for (const domain of monitor.domains()) {
       const { uuid, xml, summary } = domain;
       if (xml === undefined || this.#clean.has(summary)) continue;
+      const hasStreams = hasStreamMark(xml);
+      if (hasStreams) streams.resume(uuid);
       if (
         !mayBeUnfinished(xml) && readMark(xml, "frozen") === undefined &&
         !hooks.diskCleanups.some((cleanup) => cleanup.isNeeded(xml))
       ) {
-        this.#clean.add(summary);
+        if (!hasStreams) this.#clean.add(summary);
         continue;
       }
       open.add(uuid);

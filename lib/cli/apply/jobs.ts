@@ -8,7 +8,7 @@ import { namedVms, uuidOfVm } from "./vm_names.ts";
 
 type Selection = Pick<ScheduledJob, "selector" | "exclude" | "only">;
 
-/** The fields that list VMs. Backup jobs lack the second. */
+/** The fields that list VMs. */
 const VM_LISTS = ["exclude", "only"] as const;
 
 /** The API keeps what a request leaves out. */

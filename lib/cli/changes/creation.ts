@@ -87,7 +87,8 @@ export async function createVm(
 export async function requestVm(
   name: string,
   request: ApiRequest & Pick<Change, "details">,
-  { context, cluster, input, chosen, withStart }: {
+  { context, cluster, input, chosen, withStart, starts = input.flag("start") }: {
+    readonly starts?: boolean | undefined;
     readonly withStart?: ApiRequest | undefined;
     readonly context: Context;
     readonly cluster: Cluster;
@@ -100,7 +101,7 @@ export async function requestVm(
   const { created, hasStart } = await create(name, request, withStart, chosen, options);
   let started = false;
   try {
-    if (!input.flag("start") || created.state !== "completed") return ExitCode.ok;
+    if (!starts || created.state !== "completed") return ExitCode.ok;
     const code = await start(created, options, hasStart);
     started = code === ExitCode.ok;
     return code;

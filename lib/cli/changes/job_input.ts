@@ -20,15 +20,20 @@ export function retentionIn(input: Input): Settings<"keep" | "timezone"> {
   };
 }
 
+/** Names replace the selector, unless both are given. */
 export async function coverageIn(
   input: Input,
   cluster: Cluster,
-): Promise<Settings<"selector" | "exclude" | "schedule" | "enabled">> {
+): Promise<Settings<"selector" | "only" | "exclude" | "schedule" | "enabled">> {
   const isAll = eitherFlag(input, "all", "selector");
+  const isByName = eitherFlag(input, "vm", "all") === true;
   return {
     selector: isAll === false
       ? await selectorOf(await directoryOf(cluster), input.strings("selector").join(","))
-      : isAll && {},
+      : isAll || isByName
+      ? {}
+      : undefined,
+    only: isByName ? await uuidsOf(input.strings("vm"), cluster) : undefined,
     exclude: input.flag("exclude")
       ? await uuidsOf(input.strings("exclude").filter((vm) => vm !== "none"), cluster)
       : undefined,

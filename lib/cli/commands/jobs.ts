@@ -6,6 +6,7 @@ export const JOB: Argument = { name: "name", summary: "The name of the job", kin
 
 /** Which VMs, and when. */
 export const COVERAGE_FLAGS: readonly Flag[] = [
+  { name: "vm", value: "<vm>", kind: "vm", repeat: true, summary: "Only these VMs" },
   { name: "all", summary: "All VMs" },
   { name: "selector", value: "<filters>", repeat: true, summary: "The VMs that match, such as env=prod" },
   { name: "exclude", value: "<vm>", kind: "vm", repeat: true, summary: "Leave these VMs out; or none" },

@@ -10,6 +10,7 @@
 import type { FeatureHost, ServerFeature } from "../../daemon/feature.ts";
 import { logPeriodicFailure } from "../../diagnostics/defect.ts";
 import { newIdOfHost } from "../../model/cluster/host_id.ts";
+import { STREAMS_CAPABILITY } from "../../model/disk_stream.ts";
 import { VirtxError } from "../../model/error.ts";
 import { WorkSlots } from "../../registry/work_slots.ts";
 import { inBackground } from "../../std/background.ts";
@@ -24,9 +25,10 @@ import type { Track } from "./server/plans.ts";
 import { BackupService } from "./server/service.ts";
 import type { BackupServices } from "./server/targets.ts";
 import { jobAssociations } from "../../scheduler/jobs/associations.ts";
+import { JOB_VMS_CAPABILITY, JobRuns } from "./server/job_runs.ts";
 
 export const backupsFeature: ServerFeature<BackupService> = {
-  capabilities: ["backup_jobs", "backup_renames", "backup_folding"],
+  capabilities: ["backup_jobs", JOB_VMS_CAPABILITY, STREAMS_CAPABILITY, "backup_renames", "backup_folding"],
   objectKinds: [
     { id: "BackupJobObject", kind: BACKUP_JOBS },
     { id: "BackupTargetObject", kind: BACKUP_TARGETS },
@@ -63,9 +65,28 @@ export const backupsFeature: ServerFeature<BackupService> = {
       [...inventory.hosts()].every(({ uuid }) =>
         api.peerOf(uuid)?.capabilities.has("backup_renames") ?? true
       );
+    const lacks = (host: string, capability: string): boolean =>
+      api.peerOf(host)?.capabilities.has(capability) === false;
+    const requireEverywhere = (capability: string, what: string): void => {
+      const older = [...inventory.hosts()].find(({ uuid }) =>
+        !api.peerOf(uuid)?.prototype && lacks(uuid, capability)
+      );
+      if (older) {
+        throw new VirtxError("conflict", `Cannot ${what} until host "${older.def.name}" is upgraded`);
+      }
+    };
+    const runs = new JobRuns({ ...api, service, isOlder: (host) => lacks(host, JOB_VMS_CAPABILITY) });
     addBackupOperations(endpoints, { service, tracking, inventory, allAnnounceRenames });
-    addRestoreOperations(endpoints, { service, vms, tracking, inventory, definitionOf, scheduling });
-    addBackupJobOperations(endpoints, { ...objects, inventory, runsJobs, clock });
+    addRestoreOperations(endpoints, {
+      service,
+      vms,
+      tracking,
+      inventory,
+      definitionOf,
+      scheduling,
+      requireEverywhere,
+    });
+    addBackupJobOperations(endpoints, { ...objects, inventory, runsJobs, clock, runs, requireEverywhere });
     addBackupTargetOperations(endpoints, { ...objects, offsite, tracking, signer, catchUp });
   },
 };
@@ -97,7 +118,10 @@ function clusterServices({ core, context: { directories } }: FeatureHost): Backu
   };
 }
 
-function registerJobs({ core, context: { log, health }, every }: FeatureHost, service: BackupService): void {
+function registerJobs(
+  { core, context: { log, health }, every, on }: FeatureHost,
+  service: BackupService,
+): void {
   const { hostUuid, operations, storage } = core;
   const track: Track = (op, vm, work) =>
     operations.run({ id: newIdOfHost(hostUuid), op, vm, by: "schedule" }, work).done;
@@ -105,7 +129,11 @@ function registerJobs({ core, context: { log, health }, every }: FeatureHost, se
   const isUnsure = (): boolean => core.unsure() !== undefined;
 
   // Not awaited, so that a long backup or upload does not delay other jobs.
-  every(15_000, "make the scheduled backups", () => inBackground(service.backUp(track).catch(logFailure)));
+  const backUp = (): void => inBackground(service.backUp(track).catch(logFailure));
+  every(15_000, "make the scheduled backups", backUp);
+  on("started", () => service.wake = backUp);
+  // Only this host can tell whether an overlay in one of its local pools is gone.
+  every(3_600_000, "unpin the backups of abandoned restores", () => storage.streamPins.needing(() => true));
   every(15_000, "look for missed backups", () => service.reportBackupGaps(isUnsure()));
   every(60_000, "maintain the backup targets", () => service.maintainTargets(track));
   every(60_000, "verify backups", () => service.verifyBackups(track));

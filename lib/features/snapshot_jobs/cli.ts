@@ -20,7 +20,6 @@ export const SNAPSHOT_JOBS_CLI: CliFeature = {
         "Blocks: disks with snapshots cannot be resized, moved or detached.",
       arguments: [JOB],
       flags: [
-        { name: "vm", value: "<vm>", kind: "vm", repeat: true, summary: "Only these VMs" },
         ...COVERAGE_FLAGS,
         ...retentionFlags("snapshot"),
         ...ENABLE_FLAGS,

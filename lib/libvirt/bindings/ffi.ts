@@ -245,6 +245,8 @@ const SYMBOLS = {
   },
   // int virDomainBlockJobAbort(virDomainPtr dom, const char *disk, unsigned int flags);
   virDomainBlockJobAbort: { parameters: ["pointer", "buffer", "u32"], result: "i32", nonblocking: true },
+  // int virDomainBlockPull(virDomainPtr dom, const char *disk, unsigned long bandwidth, unsigned int flags);
+  virDomainBlockPull: { parameters: ["pointer", "buffer", "u64", "u32"], result: "i32", nonblocking: true },
   // int virDomainBlockCommit(virDomainPtr dom, const char *disk, const char *base, const char *top,
   //     unsigned long bandwidth, unsigned int flags);
   virDomainBlockCommit: {

@@ -18,7 +18,7 @@ export interface ScheduledJob extends Calendar {
   readonly name: string;
   readonly selector: JobSelector;
   /** If there are any, no VMs but those with these UUIDs. */
-  readonly only?: readonly string[];
+  readonly only?: readonly string[] | undefined;
   readonly exclude: readonly string[];
   readonly keep: Keep;
   readonly enabled: boolean;

@@ -17,8 +17,10 @@ import { countIn, orNone, parsed, uuidOf } from "./values.ts";
 
 export type KeepTexts = Record<keyof Keep | "timezone", string>;
 type Retention = { readonly keep?: Keep | undefined; readonly timezone?: string | undefined };
-type Coverage = { [Key in "selector" | "exclude" | "schedule" | "enabled"]?: ScheduledJob[Key] | undefined };
-type CoverageTexts = Record<"selector" | "exclude" | "schedule", string> & { enabled: boolean };
+type Coverage = {
+  [Key in "only" | "selector" | "exclude" | "schedule" | "enabled"]?: ScheduledJob[Key] | undefined;
+};
+type CoverageTexts = Record<"only" | "selector" | "exclude" | "schedule", string> & { enabled: boolean };
 
 /** The body and the flags for the changed fields. */
 interface Change<Body> {
@@ -55,12 +57,13 @@ export function vmText(uuid: string): string {
 }
 
 /** Parses such a list, with one VM on each line. */
-export function vmsIn(text: string): readonly string[] {
+function vmsIn(text: string): readonly string[] {
   return linesOf(text).map((ref) => uuidOf(ref, "VM"));
 }
 
 export function coverageValues(job: Coverage): CoverageTexts {
   return {
+    only: (job.only ?? []).map(vmText).join("\n"),
     selector: filtersOf(job.selector ?? {}),
     exclude: (job.exclude ?? []).map(vmText).join("\n"),
     schedule: job.schedule ?? "",
@@ -68,8 +71,18 @@ export function coverageValues(job: Coverage): CoverageTexts {
   };
 }
 
-export function selectorFields({ exclude }: CoverageTexts): readonly FieldSpec<CoverageTexts>[] {
-  return [
+export function selectorFields(
+  { only, exclude }: CoverageTexts,
+  before: CoverageTexts,
+): readonly FieldSpec<CoverageTexts>[] {
+  const named = {
+    key: "only",
+    label: "Only these VMs",
+    placeholder: "All that match below",
+    widget: VmsField,
+  } as const;
+  return only && !before.selector && !before.exclude ? [named] : [
+    named,
     {
       key: "selector",
       label: "VMs",
@@ -88,19 +101,31 @@ export function scheduleField(timezone: string): FieldSpec<CoverageTexts> {
   };
 }
 
-export function coverageChange(edits: Partial<CoverageTexts>): Change<Coverage> {
+export function coveredText({ only, selector }: CoverageTexts): string {
+  return only ? "These VMs" : `${selector ? "Matching" : "All"} VMs, including future ones,`;
+}
+
+export function coverageChange(
+  differing: Partial<CoverageTexts>,
+  values: Partial<CoverageTexts> = differing,
+): Change<Coverage> {
+  // The command replaces the selector and the names together.
+  const isChosen = "only" in differing || "selector" in differing;
+  const edits = { ...differing, ...isChosen && { only: values.only ?? "", selector: values.selector ?? "" } };
   const { selector, schedule, enabled } = edits;
   const selectorIn = (text: string): JobSelector =>
     text ? storedSelector(parseSelector(text, (ref) => uuidOf(ref, "host"), "The selector")) : {};
   return {
     body: {
+      only: parsed(edits, "only", vmsIn),
       selector: parsed(edits, "selector", selectorIn),
       exclude: parsed(edits, "exclude", vmsIn),
       schedule,
       enabled,
     },
     words: flags({
-      all: selector === "",
+      vm: parsed(edits, "only", linesOf),
+      all: selector === "" && !values.only,
       selector,
       exclude: orNone(parsed(edits, "exclude", linesOf)),
       schedule,

@@ -65,6 +65,7 @@ export function operationTitle({ op, action }: Pick<Operation, "op" | "action">)
 /** Others get their last word first, so that "backup-job-run" becomes "Run backup job". */
 const TITLES: Readonly<Record<string, string>> = {
   VmUpdate: "Edit",
+  DiskStream: "Copy disks",
   VmShutdown: "Shut down",
   VmBatch: "Change several VMs",
   VmMigrateAbort: "Abort migration",

@@ -35,6 +35,7 @@ import {
 } from "./layout.ts";
 import { ifDamaged } from "./damage.ts";
 import type { FaultHook } from "../../std/fault.ts";
+import type { StreamPins } from "../streams/stream_pins.ts";
 
 /** A write fails after so many probes in a row have found its pool hung. */
 const HUNG_PROBES = 10;
@@ -53,6 +54,7 @@ export interface BackupStoreOptions {
   readonly pools: Pick<Pools, "mounted" | "requireRight" | "isLocal" | "recorded">;
   readonly qemuImg: QemuImg;
   readonly alerts: BackupAlerts;
+  readonly pins: Pick<StreamPins, "needing">;
   readonly log: Logger;
   readonly fault?: FaultHook | undefined;
 }

@@ -95,7 +95,11 @@ export class BackupContents {
     for (const directory of [OWN_DIRECTORY, directoryOf(backup)]) await makeForGuests(tree, directory);
     for (const image of group === undefined ? [] : images) {
       await tree.files.setAccess(image, 0o640, group);
-      held.defer(() => tree.files.setAccess(image, PRIVATE_FILE, undefined).catch(ifDamaged(undefined)));
+      held.defer(async () => {
+        // NFS checks the mode at each read.
+        if (await holds.restoredDisk({ pool: backup.pool, vm: backup.vm })) return;
+        await tree.files.setAccess(image, PRIVATE_FILE, undefined).catch(ifDamaged(undefined));
+      });
     }
     await qemuImg.createOverlay(file, images[0], bytes);
     return [file, ...images];

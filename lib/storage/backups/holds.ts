@@ -2,7 +2,9 @@
 import { logFailure } from "../../diagnostics/defect.ts";
 import { regularly } from "../../std/regularly.ts";
 import type { BackupCatalog, BackupStoreOptions } from "./catalog.ts";
-import type { BackupPlace, StoredBackup } from "./layout.ts";
+import { type BackupPlace, rootIn, type StoredBackup } from "./layout.ts";
+import { VirtxError } from "../../model/error.ts";
+import { IMAGES_ROOT } from "../../model/paths.ts";
 
 const HOLD = ".hold.";
 const RENEW_MS = 60_000;
@@ -61,6 +63,22 @@ export class BackupHolds {
       if (facts === undefined || now - facts.modifiedAt < EXPIRY_MS) return true;
       await catalog.removeState(backup, marker);
     }
-    return false;
+    return await this.restoredDisk(backup) !== undefined;
+  }
+
+  /** A disk that a live restore has not yet filled from this backup, or without a name from any of the VM. */
+  async restoredDisk(
+    { pool, vm, name }: Omit<BackupPlace, "name"> & { readonly name?: string },
+  ): Promise<string | undefined> {
+    const directory = `${IMAGES_ROOT}/${rootIn(pool)}/${vm}/${name ? `${name}/` : ""}`;
+    return (await this.#o.pins.needing((base) => base.startsWith(directory)))[0]?.path;
+  }
+
+  /** @throws VirtxError conflict */
+  async requireUnpinned(backup: BackupPlace): Promise<void> {
+    const disk = await this.restoredDisk(backup);
+    if (disk === undefined) return;
+    const remedy = "let that finish, or delete the disk, also from the trash";
+    throw new VirtxError("conflict", `the live restore of "${disk}" still needs it; ${remedy}`);
   }
 }

@@ -2,7 +2,15 @@
 import type { Mode } from "../../model/dry_run.ts";
 import { VirtxError } from "../../model/error.ts";
 import type { Outline } from "./backup_history.ts";
-import { type BackupPlace, directoryOf, EXPIRED, MANIFEST, rootIn, type StoredBackup } from "./layout.ts";
+import {
+  type BackupPlace,
+  directoryOf,
+  EXPIRED,
+  MANIFEST,
+  MANIFEST_MAX_BYTES,
+  rootIn,
+  type StoredBackup,
+} from "./layout.ts";
 import { type BackupCatalog, type BackupStoreOptions, hasOtherName } from "./catalog.ts";
 import { type BackupIntegrity } from "./integrity.ts";
 import type { BackupHolds } from "./holds.ts";
@@ -39,6 +47,7 @@ export class BackupRemoval {
         `backup ${listed.name} builds on it; delete that first, or use --fold`,
       );
     }
+    for (const one of [backup, ...dependents]) await this.#o.holds.requireUnpinned(one);
     if (isDryRun) return;
     for (const orphan of dependents.toReversed()) await this.#remove(orphan);
     await this.#removeWithBases(backup);
@@ -114,7 +123,16 @@ export class BackupRemoval {
   async #remove(backup: StoredBackup): Promise<void> {
     const { vm, pool, name } = backup;
     const history = this.#o.catalog.remembered(backup);
-    await this.#o.catalog.guard(backup, () => this.#o.catalog.directory(backup).remove(MANIFEST));
+    const directory = this.#o.catalog.directory(backup);
+    const manifest = backup.damaged.includes(MANIFEST)
+      ? undefined
+      : await directory.read(MANIFEST, MANIFEST_MAX_BYTES);
+    await this.#o.catalog.guard(backup, () => directory.remove(MANIFEST));
+    // A live restore pins first and then reads the manifest, so one of the two sees the other.
+    await this.#o.holds.requireUnpinned(backup).catch(async (error) => {
+      if (manifest) await this.#o.catalog.writeState(backup, MANIFEST, manifest);
+      throw error;
+    });
     if (backup.isExpired) await this.#o.fault?.("unlisted");
     if (!history?.length || hasOtherName(history, backup)) await this.#o.catalog.announceRename(pool);
     await this.discard(backup);

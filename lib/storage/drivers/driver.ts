@@ -5,6 +5,7 @@ import type { Disk } from "../../model/vm.ts";
 import type { MeasuredContent } from "./content.ts";
 import type { FileMark } from "./file_mark.ts";
 import type { NativeDisks } from "./native.ts";
+import type { DiskStream } from "../../model/disk_stream.ts";
 
 /** Identifies a disk on every host that shares it. */
 export interface DiskIdentity {
@@ -54,6 +55,8 @@ export type NewDisk = Disk & {
   readonly staged?: MeasuredContent;
   readonly isMirror?: boolean;
   readonly fileCopy?: ExactCopy;
+  /** Set if it begins as an empty overlay on its content. */
+  readonly streamed?: { readonly vm: string; readonly stream: DiskStream };
   readonly layers?: readonly string[];
   /** The result of {@link DiskCreator.draft}. */
   readonly draft?: Uint8Array<ArrayBuffer> | undefined;

@@ -37,6 +37,8 @@ import { Trash } from "../trash.ts";
 import { NO_VOLUME_POOLS, type VolumePoolRecords } from "../drivers/lvm/volume_pool_records.ts";
 import type { Volumes } from "../drivers/lvm/volumes.ts";
 import { WorkDirectories } from "../work_directories.ts";
+import { StreamPins } from "../streams/stream_pins.ts";
+import type { StreamFiles } from "../streams/stream_files.ts";
 
 export interface StorageOptions {
   readonly libc: Libc;
@@ -117,6 +119,8 @@ export class Storage {
   readonly arriving: ArrivingDisks;
   /** Their code is loaded by the first call. */
   readonly backups: () => Promise<BackupStore>;
+  readonly streamPins: StreamPins;
+  readonly streamFiles: () => Promise<StreamFiles>;
   readonly workDirectories: WorkDirectories;
   readonly qemuImg: QemuImg;
   readonly #tree: Tree;
@@ -176,12 +180,24 @@ export class Storage {
     const drafts = new ImageDrafts({ directory: options.drafts, pools, log: options.log });
     this.layers = new Layers({ ...tools, pools, drafts });
     this.arriving = new ArrivingDisks({ ...tools, pools, fault: withPrefix("arriving", fault) });
+    const { paths, reach, trash } = this;
+    const pins = this.streamPins = new StreamPins({
+      ...tools,
+      hostUuid: options.hostUuid,
+      pools,
+      paths,
+      trash,
+    });
+    this.streamFiles = once(async () =>
+      new (await import("../streams/stream_files.ts")).StreamFiles({ ...tools, reach, pins })
+    );
     const alerts = this.backupAlerts = new BackupAlerts(this.#tree);
     this.backups = once(async () =>
       new (await import("../backups/backup_store.ts")).BackupStore({
         ...tools,
         pools,
         alerts,
+        pins,
         log: options.log,
         fault: withPrefix("fold", fault),
       })
@@ -194,6 +210,7 @@ export class Storage {
       layers: this.layers,
       drafts,
       arriving: this.arriving,
+      streamPins: pins,
       log: options.log,
       contentFor: (disk) => this.contents.contentFor(disk),
       fault: withPrefix("storage", fault),

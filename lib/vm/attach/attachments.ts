@@ -39,13 +39,23 @@ import { attach, type Attachment } from "./protocol.ts";
 import { regainImages } from "./regain_images.ts";
 import { resumeAfterIoError } from "./resumption.ts";
 import type { RemoteVms } from "../ownership/remote_vms.ts";
+import { openBases, type StreamedDisks } from "../ownership/stream_bases.ts";
 
 /** Dependencies of {@link Attachments}. */
 export interface AttachmentsOptions extends ImageLocksOptions {
   readonly hypervisor: Hypervisor;
   readonly storage: Pick<
     Storage,
-    "arriving" | "layers" | "leases" | "network" | "paths" | "pools" | "reach" | "tpm" | "variables"
+    | "arriving"
+    | "layers"
+    | "leases"
+    | "network"
+    | "paths"
+    | "pools"
+    | "reach"
+    | "streamFiles"
+    | "tpm"
+    | "variables"
   >;
   readonly desired: { requireCurrent(vm: string): Promise<void> };
   readonly owners: DiskOwners;
@@ -61,6 +71,7 @@ export interface AttachmentsOptions extends ImageLocksOptions {
   readonly guestLeases: GuestLeases;
   readonly remoteVms: Pick<RemoteVms, "requireHere">;
   readonly hooks: VmHooks;
+  readonly streams: { resume(vm: string): unknown };
 }
 
 /** What the caller adds to a start. */
@@ -95,6 +106,7 @@ export class Attachments {
     // Before a restart, the leases and devices that the start needs are still those of the VM's own guest.
     const running = how.isAhead === true && !OFF.includes(domain.runstate);
     let chains: ImageChains = new Map();
+    let streamed: StreamedDisks | undefined;
     await attach([
       { acquire: async () => xml.includes(variablesPath(uuid)) && await variables.prepare() },
       { check: () => o.iscsiLogins.preflight(domain, "start") },
@@ -119,12 +131,14 @@ export class Attachments {
       { hold: (rest) => new ImageLocks(o).around(uuid, rest, how.control) },
       { check: async () => chains = await requireContainedFiles({ hypervisor, reach }, domain, cannot) },
       { check: ({ isDryRun }) => isDryRun && this.#requirePresent(uuid, chains, cannot) },
+      { check: async (mode) => streamed = await onStorage(cannot, () => openBases(o, xml, mode)) },
       { acquire: () => o.storage.tpm.fetch(tpmOf(uuid, xml), "missing") },
       { acquire: how.lastCheck },
       { acquire: () => o.fences.seize(xml, what) },
       { hold: (rest) => o.poolClients.start(domain, cannot, rest) },
       { hold: (rest) => o.guestVolumes.around(domain, what, rest) },
-      { acquire: () => startKeepingOwners(o, uuid, chains, what, launch) },
+      { acquire: () => startKeepingOwners(o, uuid, chains, what, launch, streamed) },
+      { acquire: () => Promise.resolve(o.streams.resume(uuid)) },
     ], { isDryRun: how.isDryRun });
   }
 

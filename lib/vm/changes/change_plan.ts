@@ -9,6 +9,7 @@ import type { FileMark } from "../../storage/drivers/file_mark.ts";
 import type { MachineState } from "../../storage/state_copies.ts";
 import { disksOf } from "../ownership/registered_disks.ts";
 import type { PlannedDisk } from "./disks.ts";
+import type { DiskStream } from "../../model/disk_stream.ts";
 
 /**
  * The plan of a change: the VM's old and new definition, and the disks to create and to delete. A new VM has
@@ -22,6 +23,8 @@ export interface ChangePlan {
   /** Both definitions with their passwords, if they have any. */
   readonly secret?: SecretDefinition | undefined;
   readonly provision: readonly PlannedDisk[];
+  /** For those of them that are copied in the background. */
+  readonly streams?: readonly DiskStream[] | undefined;
   /** Whether a new name may be that of another VM. */
   readonly duplicateName?: boolean | undefined;
   /** See DefinitionPermissions. */
@@ -61,7 +64,7 @@ export interface ChangePlan {
 }
 
 /** The disks that the VM gets by a change. */
-export function gained({ oldXml, newXml }: Change): readonly string[] {
+export function gained({ oldXml, newXml }: Pick<Change, "oldXml" | "newXml">): readonly string[] {
   const before = new Set(oldXml === undefined ? [] : disksOf(oldXml));
   return newXml === undefined ? [] : disksOf(newXml)?.filter((path) => !before.has(path)) ?? [];
 }

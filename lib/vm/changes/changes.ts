@@ -62,6 +62,7 @@ import { StateStep } from "./state_step.ts";
 import { type ChangeEnd, UnsettledChanges } from "./unsettled_changes.ts";
 import type { RemoteVms } from "../ownership/remote_vms.ts";
 import { showDomain } from "../../domain_xml/show.ts";
+import { withStreamedDisks } from "./streamed_disks.ts";
 
 /** After an outage of the storage there may be many half-done changes, and one of them may hang. */
 const SETTLED_AT_ONCE = 8;
@@ -72,7 +73,7 @@ export interface ChangesOptions {
   readonly monitor: Pick<HostMonitor, "expectRefresh">;
   readonly storage: Pick<
     Storage,
-    "disks" | "files" | "images" | "leases" | "seeds" | "states" | "trash" | "variables"
+    "disks" | "files" | "images" | "leases" | "seeds" | "states" | "streamPins" | "trash" | "variables"
   >;
   readonly shared: SharedDefinitions;
   readonly registry: Registry;
@@ -130,6 +131,7 @@ export class Changes {
    * went away), an UnsettledChange; the change stays in the journal for {@link settleAll}.
    */
   async apply(plan: ChangePlan, control?: OperationControl): Promise<ChangeOutcome> {
+    plan = await withStreamedDisks(this.#o.storage, plan);
     const prepared: Change = {
       id: crypto.randomUUID(),
       op: plan.op,

@@ -29,6 +29,7 @@ import type { VmWork } from "./work.ts";
 import { copyNotes } from "../../model/definition/second_vm.ts";
 import { showDomain } from "../../domain_xml/show.ts";
 import { changesFirmware } from "../../model/definition/firmware.ts";
+import { requireNoStream } from "../../domain_xml/copies/streams.ts";
 
 /** Dependencies of {@link Original}. */
 export interface OriginalOptions {
@@ -95,6 +96,7 @@ export class Original {
     const what = vms.what(uuid, verb);
     return await work.onStorage(uuid, verb, async () => {
       const domain = await vms.require(uuid, verb, mayRun ? [...OFF, Runstate.running] : OFF);
+      requireNoStream(domain.xml, what);
       if (domain.runstate === Runstate.running) {
         const xml = await hypervisor.definition(uuid);
         readable({ ...domain, xml }, verb);

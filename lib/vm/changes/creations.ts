@@ -132,6 +132,7 @@ export class Creations {
         vm: uuid,
         oldXml: undefined,
         duplicateName,
+        streams: more.streams,
         ...made,
         newXml: withNewDevices(storage, made.newXml),
         provision: original ? withSourceLayers(plan.provision, original.xml) : plan.provision,

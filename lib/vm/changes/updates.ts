@@ -78,6 +78,7 @@ import {
   withoutOldVariables,
 } from "./firmware_change.ts";
 import { undoCommand } from "../../model/storage/trash.ts";
+import { requireStreamsKept } from "./streamed_disks.ts";
 
 /** Dependencies of {@link Updates}. */
 export interface UpdatesOptions extends GuestEditOptions {
@@ -128,19 +129,20 @@ export class Updates {
 
   async checkUpdate(
     uuid: string,
-    { vmdef, deletestorage, apply, duplicateName, dropsnapshots = false, revert }: UpdateRequest,
+    { vmdef, deletestorage, apply, duplicateName, dropsnapshots = false, revert, isAhead }: UpdateRequest,
     precondition?: Precondition,
   ): Promise<DefinitionVerdict> {
     const { platform, vms, work, claims, checker } = this.#o;
     return await work.onStorage(uuid, "update", async () => {
-      const domain = await vms.require(uuid, "update", apply || revert ? CHANGEABLE : OFF);
+      const domain = await vms.require(uuid, "update", apply || revert || isAhead ? CHANGEABLE : OFF);
       await this.#requireTag(uuid, precondition, "update");
       await this.#requireNoSavedMemory(uuid, "update");
       const { def: old } = readable(domain, "update");
       requireValidChange(vmdef, old);
       if (!revert) requireNone(firmwareObstacles(vmdef, old), `change VM "${old.name}"`);
       vmdef = await platform.resolve(vmdef, old);
-      const guest = await this.#beginEdit(domain, old, vmdef, apply, true);
+      const asThen = isAhead ? { ...domain, runstate: Runstate.poweroff } : domain;
+      const guest = await this.#beginEdit(asThen, old, vmdef, apply, true);
       const taken = claims.issues(uuid, vmdef, old);
       const def = await withHostFiles(this.#o, domain.xml, guest.def);
       const checked = await checker.check({
@@ -214,7 +216,7 @@ export class Updates {
   /** @param earlierState set for an undo: the state that belongs to the disks of `vmdef` */
   async update(
     uuid: string,
-    { vmdef, deletestorage, apply, duplicateName, dropsnapshots = false, revert }: UpdateRequest,
+    { vmdef, deletestorage, apply, duplicateName, dropsnapshots = false, revert, streams }: UpdateRequest,
     control?: OperationControl,
     precondition?: Precondition,
     earlierState?: MachineState,
@@ -297,6 +299,7 @@ export class Updates {
           remove: new Map([...removed, ...await this.#marked(layered.obsolete)]),
           hasGuest,
           ...replaces && { replaces },
+          streams,
           duplicateName,
           confirm: async (recorded) =>
             requireNone(
@@ -362,8 +365,11 @@ export class Updates {
     const paths = (def: Vmdef) => allDisks(def).map(({ path }) => path).join();
     if (paths(def) !== paths(old) || changesFirmware(def, old)) this.#o.requireNoBackup(domain.uuid, verb);
     if (allDisks(def).some(({ backup, source }) => backup && source) && !OFF.includes(domain.runstate)) {
-      throw new VirtxError("wrong_state", `Cannot ${verb}: a backup is only restored while it is off`);
+      const why = "a backup is only restored while it is off; stop it first, or use --restart";
+      throw new VirtxError("wrong_state", `Cannot ${verb}: ${why}`);
     }
+    const hasGuest = !OFF.includes(domain.runstate);
+    await requireStreamsKept(this.#o.storage, { xml: domain.xml, def, hasGuest }, verb);
     const kept = hasCopies ? await hypervisor.kept(domain.uuid) : undefined;
     if (kept?.snapshots || kept?.checkpoints) {
       const why =

@@ -4,6 +4,7 @@ import { element } from "../../domain_xml/xml/element.ts";
 import { fileIn } from "../../domain_xml/devices/layers.ts";
 import { STANDARD_DEVICES } from "../../domain_xml/devices/standard_devices.ts";
 import { variablesFile, withVariablesFile } from "../../domain_xml/copies/variables.ts";
+import { borrowedChain } from "../../domain_xml/copies/streams.ts";
 
 /** Devices that reach nothing outside the guest. */
 const SELF_CONTAINED = ["emulator", "controller", "video", "input", "memballoon", "memory", "iommu", "tpm"];
@@ -36,17 +37,7 @@ export function drillXml(
     }
     device.put(device.child("driver"), element("driver", { name: "qemu", type: "qcow2", cache: "unsafe" }));
     device.put(device.child("source"), element("source", { file: overlay }));
-    device.append(
-      bases.reduceRight((below, file) =>
-        element(
-          "backingStore",
-          { type: "file" },
-          element("format", { type: "qcow2" }),
-          // libvirt would give the file to QEMU's user for good.
-          element("source", { file }, element("seclabel", { model: "dac", relabel: "no" })),
-          below,
-        ), element("backingStore")),
-    );
+    device.append(borrowedChain(bases.map((path) => ({ path, format: "qcow2" }))));
   }
   devices?.append(element("serial", { type: "null" })); // some images do not boot without one
   devices?.append(

@@ -7,6 +7,7 @@ import type { Assignment } from "../../model/network.ts";
 import type { Vmdef } from "../../model/vm.ts";
 import type { ManagedNic } from "../../wire/nics.ts";
 import type { Association, AssociationKind } from "../../model/association.ts";
+import type { DiskStream } from "../../model/disk_stream.ts";
 
 /** What VMs need from managed networks. */
 export interface ManagedNetworks {
@@ -39,6 +40,12 @@ interface DiskCleanup {
   /** Whether the domain XML has the mark of such work. */
   isNeeded(xml: string | undefined): boolean;
   run(vm: string): Promise<void>;
+}
+
+/** Where the data of disk streams comes from. */
+interface StreamSource {
+  /** Runs beside the copy. Returns why the data cannot be trusted, and throws if it cannot tell yet. */
+  verify(stream: DiskStream, signal: AbortSignal): Promise<string | undefined>;
 }
 
 /** A VM of this host, or one as it would be defined here. */
@@ -86,6 +93,8 @@ export class VmHooks {
   /** Run when the daemon starts, before temporary files are removed and the journal is replayed. */
   readonly recoverySteps: Recoverable[] = [];
   readonly diskCleanups: DiskCleanup[] = [];
+  /** By {@link DiskStream.source}. */
+  readonly streamSources = new Map<string, StreamSource>();
   readonly associations: AssociationProvider[] = [];
   networks: ManagedNetworks | undefined;
   adoption: (() => Promise<DiskAdoption>) | undefined;

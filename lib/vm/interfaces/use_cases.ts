@@ -70,6 +70,8 @@ export interface ChangeOutcome {
 }
 
 export interface UpdateRequest extends VmUpdateOptions, DefinitionPermissions {
+  /** For a dry run: the guest will be off by then. */
+  readonly isAhead?: boolean;
   /** A revert to a snapshot that takes effect with the update. Its dry run allows a guest. */
   readonly revert?: {
     /** Called under the VM's lock, before the definition is read. Not in a dry run. */

@@ -3,6 +3,7 @@ import { VirtxError } from "../../model/error.ts";
 import { settlesWithin } from "../../std/timeout.ts";
 import { currentOperation } from "../operations/operation_handle.ts";
 import { type Blocker, currentRequest, VmBlocked } from "./patience.ts";
+import { STILL_STREAMING } from "../../model/disk_stream.ts";
 
 const NAMES = { "backed up": "a backup", cloned: "a clone", replicated: "a replication cycle" } as const;
 
@@ -16,16 +17,23 @@ interface Run extends Blocker {
 export class BackupRuns {
   readonly #runs = new Map<string, Run>();
 
+  /** The work on a VM's disk streams, if it has any. */
+  streamsOf: (vm: string) => Blocker | undefined = () => undefined;
+
   has(vm: string): boolean {
     return this.#runs.has(vm);
   }
 
   /** Call it before any side effect. The dry run of a request that would wait passes. @throws VmBlocked */
   readonly requireNone = (vm: string, what: string): void => {
+    this.requireNoneButStreams(vm, what);
+    refuseFor(this.streamsOf(vm), `Cannot ${what}: ${STILL_STREAMING}`);
+  };
+
+  /** The same for work that can go ahead while disks are streamed. */
+  readonly requireNoneButStreams = (vm: string, what: string): void => {
     const run = this.#runs.get(vm);
-    const request = currentRequest();
-    if (run === undefined || (request?.isDryRun && request.waitsIfBusy)) return;
-    throw new VmBlocked(`Cannot ${what}: it is being ${run.done}`, run);
+    refuseFor(run, `Cannot ${what}: it is being ${run?.done}`);
   };
 
   /** @param work has to end soon when its signal aborts. The reason of that is the error to throw */
@@ -56,6 +64,11 @@ export class BackupRuns {
     run.stop.abort(new VirtxError("cancelled", `it was cancelled in favour of ${to}`));
     await run.ended;
   }
+}
+
+function refuseFor(blocker: Blocker | undefined, message: string): void {
+  const request = currentRequest();
+  if (blocker && !(request?.isDryRun && request.waitsIfBusy)) throw new VmBlocked(message, blocker);
 }
 
 function endsInTime({ name, deadlineMs, ended, operation }: Run): Promise<boolean> {

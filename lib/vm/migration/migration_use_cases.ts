@@ -33,6 +33,7 @@ import type { Migrations } from "./migrations.ts";
 import type { MigrationPlanner } from "./migration_planner.ts";
 import { lastMigration, remainder } from "./migration_progress.ts";
 import { formerPathsIn } from "../../domain_xml/former_paths.ts";
+import type { Streams } from "../streams/streams.ts";
 
 /** Dependencies of {@link MigrationUseCases}. */
 export interface MigrationUseCasesOptions {
@@ -50,6 +51,7 @@ export interface MigrationUseCasesOptions {
   readonly iscsiLogins: Pick<IscsiLogins, "forHost">;
   readonly powerOffs: PowerOffs;
   readonly runs: BackupRuns;
+  readonly streams: Pick<Streams, "interrupt">;
   readonly clock: Clock;
   readonly log: Logger;
 }
@@ -81,7 +83,7 @@ export class MigrationUseCases {
     const { monitor, vms, work, planner, migrations, variables, attachments, powerOffs, clock } = this.#o;
     await this.#outlastBackup(uuid, options);
     return await work.onStorage(uuid, "migrate", async () => {
-      this.#o.runs.requireNone(uuid, vms.what(uuid, "migrate"));
+      this.#o.runs.requireNoneButStreams(uuid, vms.what(uuid, "migrate"));
       const domain = await vms.require(uuid, "migrate", migratable(options));
       const { def: { name } } = readable(domain, "migrate");
       await attachments.leave(domain, options.migration_type === MigrationType.live);
@@ -102,6 +104,7 @@ export class MigrationUseCases {
       if (options.migration_type === MigrationType.cold) await variables.share(uuid);
       // Without a rewrite, libvirt would send the former paths of adopted disks.
       const translation = formerPathsIn(domain.xml).length > 0 ? (xml: string) => xml : undefined;
+      await this.#o.streams.interrupt(uuid);
       this.#beginning.add(uuid);
       try {
         await migrations.begin({

@@ -25,6 +25,7 @@ import {
 } from "./operation_record.ts";
 import type { OperationState } from "../../wire/operations.ts";
 import { UnsettledChange } from "./unsettled_change.ts";
+import { STREAM_OPERATION } from "../../model/disk_stream.ts";
 
 /** How long an operation is kept after its end. */
 const KEPT_MS = 24 * 60 * 60 * 1000;
@@ -178,7 +179,9 @@ export class Operations implements Disposable {
     if (!entry) throw new VirtxError("no_such_operation", `${what}: it does not exist, or has expired`);
     const { operation: { op, state }, running } = entry;
     if (!running) throw new VirtxError("operation_ended", `${what}: it has already finished (${state})`);
-    if (!CANCELLABLE.includes(op) && await running.course.progress() === undefined) {
+    if (
+      op === STREAM_OPERATION || !CANCELLABLE.includes(op) && await running.course.progress() === undefined
+    ) {
       throw new VirtxError("operation_not_cancellable", `${what}: ${op} cannot be cancelled`);
     }
     if (isDryRun) return entry.operation;

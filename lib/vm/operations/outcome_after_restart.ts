@@ -1,9 +1,10 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { wasReverted } from "../../domain_xml/copies/snapshots.ts";
+import { chainsIn, wasReverted } from "../../domain_xml/copies/snapshots.ts";
 import { operationsOf } from "../../domain_xml/parse.ts";
 import type { LocalDomain } from "../../host/monitor.ts";
 import { VirtxError } from "../../model/error.ts";
 import type { TrackedOperation } from "./operation_record.ts";
+import { STREAM_OPERATION } from "../../model/disk_stream.ts";
 
 /**
  * The outcome of an operation that a restart of virtxd interrupted, judged by what exists after recovery
@@ -33,6 +34,12 @@ export function outcomeAfterRestart(
     case "VmMigrate":
       if (domain) throw stayed(domain, started);
       return {};
+    case "VmRestore":
+      if (before === undefined) throw interrupted("check the VM to see whether it took effect");
+      if (domain?.xml && chainsIn(domain.xml).has(before)) return {};
+      throw interrupted("it was undone");
+    case STREAM_OPERATION:
+      throw interrupted("another operation does what is left");
     case "SnapshotRevert":
       if (before !== undefined && domain?.xml && wasReverted(domain.xml, before)) return undefined;
       throw interrupted("check the VM to see whether it took effect");

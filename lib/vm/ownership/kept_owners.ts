@@ -16,6 +16,8 @@ import type { ImageReach } from "../../storage/image_reach.ts";
 import type { NetworkPools } from "../../storage/network_pools.ts";
 import { redefine } from "./redefine.ts";
 import { type ImageChains, requireContainedFiles } from "./contained_files.ts";
+import { withBases, withoutBases } from "../../domain_xml/copies/streams.ts";
+import type { StreamedDisks } from "./stream_bases.ts";
 
 /** Dependencies of {@link startKeepingOwners}. */
 export interface KeptOwnersOptions {
@@ -50,10 +52,13 @@ export async function startKeepingOwners(
   chains: ImageChains,
   what: string,
   start = () => o.hypervisor.start(uuid),
+  streamed: StreamedDisks = new Map(),
 ): Promise<void> {
   const { hypervisor, log } = o;
+  // The bases of streams keep their owner.
+  const own = new Map([...chains].map(([path, chain]) => [path, streamed.has(path) ? [path] : chain]));
   const hasBase = (file: string): boolean => (chains.get(file)?.length ?? 0) > 1;
-  if (!hasNfs(o, chains) && !chains.keys().some(hasBase)) return await start();
+  if (!hasNfs(o, chains) && !chains.keys().some(hasBase) && streamed.size === 0) return await start();
   const before = await redefine(
     hypervisor,
     uuid,
@@ -61,7 +66,7 @@ export async function startKeepingOwners(
     (xml) =>
       onStorage(`Cannot ${what}`, async () =>
         await withWholeChains(
-          await keepingOwners(o, xml, chains),
+          withBases(await keepingOwners(o, withoutBases(xml, streamed.keys()), own), streamed),
           async (file) => hasBase(file) ? (await o.storage.reach.chain(file, true)).slice(1) : [],
         )),
   );

@@ -108,7 +108,7 @@ export function createDefinitionParts(
     holders,
     wipes,
     wipesLuns,
-    requireNoBackup: runs.requireNone,
+    requireNoBackup: runs.requireNoneButStreams,
     clock,
     hypervisor,
     hooks,

@@ -81,6 +81,7 @@ export function createDeviceParts(
   const iscsiLogins = new IscsiLogins({ hypervisor, storage, vmName });
   const guestLeases = new GuestLeases({ hypervisor, storage, haRecords, log, fault, vms, work });
   const attachments = new Attachments({
+    streams: journaling.streams,
     remoteVms: options.remoteVms,
     hypervisor,
     storage,

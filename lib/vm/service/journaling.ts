@@ -9,6 +9,7 @@ import { measuredDefinition } from "../vm_details.ts";
 import type { LocalParts } from "./local.ts";
 import type { VmServiceOptions } from "./options.ts";
 import type { OwnershipParts } from "./ownership.ts";
+import { Streams } from "../streams/streams.ts";
 
 /** What makes a change to a VM or its disks finish or roll back, even after a crash. */
 export interface JournalingParts {
@@ -18,6 +19,7 @@ export interface JournalingParts {
   readonly work: VmWork;
   readonly disks: DiskServices;
   readonly diskRecovery: DiskRecovery;
+  readonly streams: Streams;
 }
 
 export function createJournalingParts(
@@ -91,6 +93,9 @@ export function createJournalingParts(
     locks,
     turns,
   });
+  const streams = new Streams({ ...options, vms, work, holders, owners, cloneBases, desired });
+  runs.streamsOf = (vm) => streams.resume(vm);
+  storage.streamPins.definitionsOf = (vm) => registry.everywhere(vm);
   const diskRecovery: DiskRecovery = new DiskRecovery({
     monitor,
     vms,
@@ -103,6 +108,7 @@ export function createJournalingParts(
     log,
     fault,
     snapshots: disks.snapshots,
+    streams,
   });
-  return { shared, changes, settlement, work, disks, diskRecovery };
+  return { shared, changes, settlement, work, disks, diskRecovery, streams };
 }

@@ -107,6 +107,7 @@ export function createMigrationParts(
     ranking,
   });
   const migrationUseCases: MigrationUseCases = new MigrationUseCases({
+    streams: journaling.streams,
     hypervisor,
     monitor,
     inventory,

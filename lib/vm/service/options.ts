@@ -29,6 +29,7 @@ import type { LastOwners } from "../ownership/last_owners.ts";
 import type { RemoteVms } from "../ownership/remote_vms.ts";
 import type { SavedAssociations } from "../../registry/saved_associations.ts";
 import type { HostsWithout } from "../changes/firmware_change.ts";
+import type { TrackWork } from "../streams/streams.ts";
 
 /** Dependencies of the VM service. `fault` is called at each named step of a change. */
 export interface VmServiceOptions {
@@ -65,6 +66,7 @@ export interface VmServiceOptions {
   readonly peers: MigrationPeers;
   /** Without it, no workflow starts a VM on another host. */
   readonly others?: OtherHosts | undefined;
+  readonly track?: TrackWork | undefined;
   readonly clock: Clock;
   readonly log: Logger;
   readonly health?: Health | undefined;

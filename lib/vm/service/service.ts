@@ -279,7 +279,7 @@ export function createVmService(options: VmServiceOptions): VmService {
     },
     create: (request, uuid = crypto.randomUUID(), control) => creations.create(request, uuid, control),
     async delete(uuid, ...others) {
-      runs.requireNone(uuid, vms.what(uuid, "delete"));
+      runs.requireNoneButStreams(uuid, vms.what(uuid, "delete"));
       const outcome = await updates.delete(uuid, ...others);
       await desired.deleted(uuid);
       return outcome;
@@ -307,7 +307,7 @@ export function createVmService(options: VmServiceOptions): VmService {
       rescan: async (uuid) => void await rescans.rescan(uuid, DRY_RUN),
       askAgent: (...args) => agents.check(...args),
       delete: async (uuid, ...others) => {
-        runs.requireNone(uuid, vms.what(uuid, "delete"));
+        runs.requireNoneButStreams(uuid, vms.what(uuid, "delete"));
         return await updates.checkDelete(uuid, ...others);
       },
       register: (uuid) => registration.check(uuid),

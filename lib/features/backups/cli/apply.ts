@@ -11,8 +11,12 @@ const BACKUP_JOB = {
   async list(site: Site): Promise<readonly { readonly name: string }[]> {
     return (await site.cluster.call("GET /backup-jobs")).items.map((job) => jobInFile(job, site));
   },
-  async complete(fields: Fields, site: Site): Promise<Fields> {
-    const job = await completeJob({ ...JOB_DEFAULTS, keep: { last: DEFAULT_KEEP }, ...fields }, site);
+  async complete({ only, ...fields }: Fields, site: Site): Promise<Fields> {
+    const named = [only ?? []].flat().length > 0 && { selector: "all", only };
+    const job = await completeJob(
+      { ...JOB_DEFAULTS, keep: { last: DEFAULT_KEEP }, ...named, ...fields },
+      site,
+    );
     return { ...job, pool: poolPath(String(job.pool)) };
   },
   needs(job: Fields, site: Site): readonly Need[] {

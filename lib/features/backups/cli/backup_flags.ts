@@ -10,6 +10,11 @@ export function sharedSettings(
 ): { keep: Keep | undefined; timezone: string | undefined; bandwidth: number | undefined } {
   return {
     ...retentionIn(input),
-    bandwidth: sizeOf(input.string("bandwidth")?.replace(/\/s$/, ""), "--bandwidth"),
+    bandwidth: bandwidthIn(input),
   };
+}
+
+/** In MiB/s. */
+export function bandwidthIn(input: Input): number | undefined {
+  return sizeOf(input.string("bandwidth")?.replace(/\/s$/, ""), "--bandwidth");
 }

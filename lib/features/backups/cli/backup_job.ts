@@ -55,14 +55,6 @@ export async function uncovered({ cluster, printer }: Context): Promise<ExitCode
   return ExitCode.ok;
 }
 
-/** `backup job run`. */
-export async function start({ cluster, printer }: Context, input: Input): Promise<ExitCode> {
-  const name = input.required("name");
-  await (await cluster()).call("POST /backup-jobs/{name}/run", { name });
-  printer.done({ name }, `${name}: starts within 30 seconds; see virtx operation list`);
-  return ExitCode.ok;
-}
-
 /** `backup job delete`. */
 export async function remove({ cluster, printer }: Context, input: Input): Promise<ExitCode> {
   const name = input.required("name");

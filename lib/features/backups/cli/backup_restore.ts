@@ -11,6 +11,7 @@ import type { Input } from "../../../cli/core/input.ts";
 import { sanitize } from "../../../cli/output/sanitize.ts";
 import { restoreAsNewVm } from "./restore_new_vm.ts";
 import { restoreInPlace } from "./restore_in_place.ts";
+import { bandwidthIn } from "./backup_flags.ts";
 
 /** `backup restore`. */
 export async function run(context: Context, input: Input): Promise<ExitCode> {
@@ -24,11 +25,15 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
     disks: input.strings("disk"),
     exclude: input.strings("exclude"),
     pool: pool === undefined ? undefined : await pathOfPool(pool, cluster, "--pool"),
+    live: input.flag("live") || undefined,
+    bandwidth: bandwidthIn(input),
   };
   const restore = { context, input, cluster, source: { backup, backups }, choice };
   const isCopy = input.string("name") !== undefined;
   if (isCopy || !exists) {
-    if (input.flag("pair")) throw new VirtxError("invalid", "--pair is for a restore in place");
+    for (const flag of ["pair", "restart"]) {
+      if (input.flag(flag)) throw new VirtxError("invalid", `--${flag} is for a restore in place`);
+    }
     const { name } = backup.vmdef;
     const isTaken = !isCopy && directory.vms.some((other) => other.name === name);
     if (isTaken && !input.flag("allow-duplicate-name") && !input.flag("dry-run")) {

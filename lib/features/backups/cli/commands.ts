@@ -26,10 +26,10 @@ export const BACKUP_COMMANDS: readonly Command[] = [
     summary: "Restore a backup as a new VM, or in place",
     description:
       "With --name, it becomes another VM with its own MAC addresses. A VM that was deleted comes back with " +
-      "its UUID, addresses and backups. Otherwise the VM must be off, and have no snapshots. It keeps its definition " +
+      "its UUID, addresses and backups. Otherwise the VM must be off, or needs --restart. It keeps its definition " +
       "and gets new disk files, and the old ones go to the trash. The question and --dry-run " +
       "show which disk replaces which.\n\n" +
-      "Cost: all data is copied. Blocks: in place, the VM cannot start meanwhile.",
+      "Cost: all data is copied. Blocks: in place, the VM cannot start meanwhile, except with --live.",
     arguments: [OF_VM, LATEST],
     flags: [
       { name: "name", value: "<name>", summary: "The name of the new VM" },
@@ -67,6 +67,9 @@ export const BACKUP_COMMANDS: readonly Command[] = [
       },
       DUPLICATE_NAME,
       { name: "start", summary: "Start the new VM" },
+      { name: "restart", summary: "In place: power the VM off if it runs, and start it afterwards" },
+      { name: "live", summary: "Start the VM at once, and copy its disks in the background" },
+      { name: "bandwidth", value: "<size>", summary: "With --live: the limit per second for that copy" },
       { name: "dry-run", summary: "Validate the request without changing anything" },
       YES_FLAG,
       ...WAIT_FLAGS,

@@ -34,7 +34,7 @@ const TARGET_SETTINGS: readonly Flag[] = [
   { name: "no-append-only", summary: "Allow that again" },
 ];
 
-const job = (name: "set" | "list" | "uncovered" | "start" | "remove"): Command["load"] => async () => ({
+const job = (name: "set" | "list" | "uncovered" | "remove"): Command["load"] => async () => ({
   run: (await import("./backup_job.ts"))[name],
 });
 const target = (name: "add" | "set" | "list" | "remove" | "check"): Command["load"] => async () => ({
@@ -52,7 +52,8 @@ export const BACKUP_JOB_COMMANDS: readonly Command[] = [
     derives: { verbs: ["create", "update", "get"], what: "backup job", missing: "not_found" },
     summary: "Create or change a backup job",
     description:
-      "A new job needs --schedule, and --all or --selector. It also covers future VMs. Without a --keep " +
+      "A new job needs --schedule, and --vm, --all or --selector. The last two also cover future VMs." +
+      " Without a --keep " +
       "flag it keeps the last 7 backups. Omitted flags keep their values.",
     arguments: [JOB],
     flags: [
@@ -97,8 +98,9 @@ export const BACKUP_JOB_COMMANDS: readonly Command[] = [
     summary: "Request an extra run of a job",
     description: "Hosts start it within 30 seconds. virtx operation list shows the backups.",
     arguments: [JOB],
+    flags: [{ name: "wait", summary: "Start at once, and report each VM; exit code 1 if one fails" }],
     examples: [{ command: "virtx backup job run nightly", summary: "Without waiting for the night" }],
-    load: job("start"),
+    load: () => import("./job_run.ts"),
   },
   {
     path: ["backup", "job", "delete"],

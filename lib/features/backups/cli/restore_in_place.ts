@@ -7,12 +7,21 @@ import { VirtxError } from "../../../model/error.ts";
 import { NO_DISK, planInPlace, type StatedPair } from "../model/restore/in_place.ts";
 import { diskSteps, NOTE_FIELD } from "../model/restore/plan.ts";
 import { changeEach, doEach } from "../../../cli/changes/bulk.ts";
-import { type Change, warningOf } from "../../../cli/changes/change.ts";
+import { carryOut, type Change, type ChangeOptions, warningOf } from "../../../cli/changes/change.ts";
 import { confirm } from "../../../cli/changes/prompt.ts";
 import { showVerdict, undoOf, updating } from "../../../cli/changes/update.ts";
 import { ExitCode } from "../../../cli/core/exit_code.ts";
 import { sanitize } from "../../../cli/output/sanitize.ts";
-import { planOnHost, type Restore, type Shown, shownIn, showNotes, showSteps } from "./restore_plans.ts";
+import {
+  planOnHost,
+  type Restore,
+  showCopy,
+  type Shown,
+  shownIn,
+  showNotes,
+  showSteps,
+} from "./restore_plans.ts";
+import type { Outcome } from "../../../cli/changes/outcome.ts";
 
 interface Planned extends Shown {
   readonly request: Pick<Change, "method" | "path" | "body" | "ifMatch">;
@@ -56,9 +65,22 @@ export async function restoreInPlace(restore: Restore, vm: Named): Promise<ExitC
     return showVerdict(context, { ...verdict, warnings: [...own, ...verdict.warnings] }, change);
   }
   showNotes(context, planned);
-  const question = sanitize(`Restore ${vm.name} from backup ${backup.name} as listed above?`);
+  const verb = input.flag("restart") ? "Power off and restore" : "Restore";
+  const question = sanitize(`${verb} ${vm.name} from backup ${backup.name} as listed above?`);
   if (!await confirm(context, question, input.flag("yes"))) return ExitCode.refused;
-  return await changeEach(bulk, () => change);
+  const code = input.flag("live") || input.flag("restart")
+    ? await doEach(bulk, (_vm, options) => restoreAndStart(change, options))
+    : await changeEach(bulk, () => change);
+  await showCopy(restore, vm.name);
+  return code;
+}
+
+async function restoreAndStart(change: Change, options: ChangeOptions): Promise<Outcome> {
+  const outcome = await carryOut({ ...change, hasSteps: true }, options);
+  if (outcome.undone) {
+    throw VirtxError.wrap(outcome.undone, `${change.vm.name} ${outcome.said}; but it is off`);
+  }
+  return outcome.state === "completed" ? { ...outcome, said: `started, and ${outcome.said}` } : outcome;
 }
 
 async function plan(
@@ -69,9 +91,15 @@ async function plan(
   const restoring = (plan?: string) =>
     requestFor("POST /vms/{uuid}/restore", {
       uuid: vm.uuid,
-      body: { backup: source.backup.name, ...choice, pairs, plan },
+      body: {
+        backup: source.backup.name,
+        ...choice,
+        pairs,
+        plan,
+        restart: input.flag("restart") || undefined,
+      },
     });
-  const verdict = await planOnHost(cluster, restoring());
+  const verdict = await planOnHost({ cluster, input }, restoring());
   if (verdict) return { ...shownIn(verdict), verdict, request: restoring(verdict.plan) };
   const read = await cluster.vm(vm.uuid);
   const { vmdef, notes } = planInPlace(read.def, source, { ...choice, pairs });

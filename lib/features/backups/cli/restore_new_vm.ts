@@ -19,7 +19,7 @@ import { isCompat } from "../../../cli/core/compat.ts";
 import type { ExitCode } from "../../../cli/core/exit_code.ts";
 import type { Input } from "../../../cli/core/input.ts";
 import { reconnectedNets } from "./restored_nets.ts";
-import { planOnHost, type Restore, shownIn, showNotes, showSteps } from "./restore_plans.ts";
+import { planOnHost, type Restore, showCopy, shownIn, showNotes, showSteps } from "./restore_plans.ts";
 
 /** How many hosts are asked in search of an upgraded one. */
 const HOST_TRIES = 16;
@@ -40,7 +40,7 @@ export async function restoreAsNewVm(restore: Restore, directory: Directory): Pr
       query: definitionQuery(input),
       body: { backup: backup.name, ...choice, host, start: input.flag("start"), ...confirmed },
     });
-  const verdict = await planOnHost(cluster, restoring());
+  const verdict = await planOnHost(restore, restoring());
   if (verdict === undefined) return await onOlderHost(restore, choice);
   const shown = shownIn(verdict);
   if (input.flag("dry-run")) {
@@ -51,13 +51,16 @@ export async function restoreAsNewVm(restore: Restore, directory: Directory): Pr
   showNotes(context, shown);
   const details = () => ({ backup: backup.name, ...shown });
   const request = restoring({ host: verdict.host, plan: verdict.plan });
-  return await requestVm(verdict.vmdef.name, { ...request, details }, {
+  const code = await requestVm(verdict.vmdef.name, { ...request, details }, {
     context,
     cluster,
     input,
     chosen: host === undefined && directory.hosts.length > 1 ? verdict.name : undefined,
     withStart: request,
+    starts: choice.live,
   });
+  await showCopy(restore, verdict.vmdef.name);
+  return code;
 }
 
 /** Adds the NICs as --net and --remove-net leave them. */

@@ -16,6 +16,8 @@ import {
 import type { Context } from "../../../cli/core/command.ts";
 import type { Input } from "../../../cli/core/input.ts";
 import { sanitize } from "../../../cli/output/sanitize.ts";
+import { STREAM_OPERATION } from "../../../model/disk_stream.ts";
+import { ifAnswered } from "../../../client/optional.ts";
 
 /** What both kinds of restore start from. */
 export interface Restore {
@@ -36,12 +38,16 @@ export interface Shown {
 const NO_ROUTE: readonly string[] = ["not_found", "unimplemented", "prototype_host"];
 
 /** The dry run, which waits for the VM's lock. Undefined if the host is too old to plan a restore. */
-export async function planOnHost(cluster: Cluster, request: ApiRequest): Promise<RestoreVerdict | undefined> {
+export async function planOnHost(
+  { cluster, input }: Pick<Restore, "cluster" | "input">,
+  request: ApiRequest,
+): Promise<RestoreVerdict | undefined> {
   try {
     return readAs("RestoreVerdict", (await cluster.dryRun(request, { timeoutMs: CHANGE_MS })).body);
   } catch (error) {
-    if (error instanceof VirtxError && NO_ROUTE.includes(error.code)) return undefined;
-    throw error;
+    if (!(error instanceof VirtxError) || !NO_ROUTE.includes(error.code)) throw error;
+    const flag = ["live", "restart"].find((name) => input.flag(name));
+    if (flag) throw new VirtxError("unimplemented", `The host is too old for --${flag}`);
   }
 }
 
@@ -51,6 +57,17 @@ export function shownIn({ disks, warnings }: RestoreVerdict): Shown {
 
 export function showSteps({ err }: Context, { disks }: Shown): void {
   for (const step of disks) err.line(sanitize(`  ${stepText(step)}`));
+}
+
+/** Tells how to follow the copy of a live restore, unless it is over already. */
+export async function showCopy(
+  { context: { err, options }, cluster, choice }: Restore,
+  vmName: string,
+): Promise<void> {
+  if (!choice.live || options.quiet) return;
+  const running = await ifAnswered(cluster.operations({ state: "running" }));
+  const copy = running?.items.find(({ op, vmname }) => op === STREAM_OPERATION && vmname === vmName);
+  if (copy) err.line(sanitize(`Its disks are being copied; for progress: virtx operation wait ${copy.id}`));
 }
 
 export function showNotes({ err }: Context, { notes }: Shown): void {

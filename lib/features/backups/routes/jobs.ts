@@ -22,6 +22,8 @@ import { int32, text, timestamp, Uuid } from "../../../wire/fields.ts";
 import * as z from "../../../wire/zod.ts";
 import type { Endpoints } from "../../../api/pipeline/endpoints.ts";
 import { addObjectEdit } from "../../../api/pipeline/object_change.ts";
+import { JOB_VMS_CAPABILITY, type JobRuns } from "../server/job_runs.ts";
+import { JobRunSchema } from "../schema/job_runs.ts";
 
 const OptionsSchema = JobSettingsSchema.extend({ ...RETENTION_FIELDS, selector: SelectorSchema.strict() })
   .partial().strict().openapi("BackupJobOptions");
@@ -38,9 +40,11 @@ const ListSchema = z.object({
 /** Operations on backup jobs. Any host answers. */
 export function addBackupJobOperations(
   endpoints: Endpoints,
-  { backupJobs, backupTargets, inventory, clock, runsJobs }: BackupObjects & {
+  { backupJobs, backupTargets, inventory, clock, runsJobs, runs, requireEverywhere }: BackupObjects & {
     readonly inventory: Inventory;
     readonly clock: Clock;
+    readonly runs: JobRuns;
+    readonly requireEverywhere: (capability: string, what: string) => void;
     /** False for a host of an older version. */
     readonly runsJobs: (host: string) => boolean;
   },
@@ -84,18 +88,50 @@ export function addBackupJobOperations(
     method: "put",
     summary: "Create or change a backup job",
     exists: (now) => now !== undefined,
-    description: "Omitted fields keep their values, also within keep. A new job needs selector and schedule.",
+    description:
+      "Omitted fields keep their values, also within keep. But selector without only clears only. " +
+      "A new job needs schedule, and selector or only.",
     body: { schema: OptionsSchema, example: { selector: {}, schedule: "02:30", keep: { daily: 7 } } },
     async check(input) {
       const { pool = SHARED_ROOT, target } = input.body;
       await edits.check(input);
+      // An older host would back up all that the selector matches.
+      if (input.body.only?.length) requireEverywhere(JOB_VMS_CAPABILITY, "name the VMs of a backup job");
       const message = backupRuleProblem({ name: BACKUP_FIELDS.pool, value: pool });
       if (message) throw invalidRequest([{ field: "pool", message }]);
       if (target && !await backupTargets.of(target)) {
         throw new VirtxError("not_found", `There is no backup target "${target}"`);
       }
     },
-  }, (now, input) => edits.set(now, input, { ...JOB_DEFAULTS, keep: { last: DEFAULT_KEEP } }));
+  }, (now, input) => {
+    // Clients that do not know `only` mean all that their selector matches.
+    const only = input.body.only ?? (input.body.selector ? [] : now?.only ?? []);
+    const defaults = {
+      ...JOB_DEFAULTS,
+      keep: { last: DEFAULT_KEEP },
+      ...only.length > 0 && { selector: {} },
+    };
+    const { only: _, ...job } = edits.set(now, input, defaults);
+    return only.length > 0 ? { ...job, only } : job;
+  });
+
+  endpoints.add({
+    id: "BackupJobRunGet",
+    access: "admin",
+    method: "get",
+    path: "/backup-jobs/{name}/run",
+    tag: "Backups",
+    summary: "Show the latest run of a backup job, VM by VM",
+    query: z.strictObject({ host: Uuid.optional().openapi({ description: "Only the VMs of this host" }) }),
+    at: ({ query: { host } }) => host,
+    answers: { 200: { description: "The VMs that the job covers", schema: JobRunSchema } },
+    failures: ["not_found", "conflict", "storage", "unavailable", "timeout"],
+  }, async ({ name, query, request }) => {
+    const job = await endpoints.onStorage("read a backup job", () => backupJobs.of(name));
+    if (job === undefined) throw new VirtxError("not_found", `There is no backup job "${name}"`);
+    const items = query.host ? runs.onThisHost(job) : await runs.everywhere(job, request.signal);
+    return respondJson(200, { requested: job.requested, items });
+  });
 
   addObjectEdit(endpoints, {
     ...changing,
@@ -103,7 +139,8 @@ export function addBackupJobOperations(
     method: "post",
     path: "/backup-jobs/{name}/run",
     summary: "Request an extra run of a backup job",
-    description: "Hosts start it within 30 seconds. Each backup is an operation.",
+    description: "Hosts start it within 30 seconds, or as soon as BackupJobRunGet asks them. " +
+      "Each backup is an operation.",
   }, (now, { name }) => edits.run(now, name));
 
   addObjectEdit(endpoints, {

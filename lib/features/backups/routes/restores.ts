@@ -64,7 +64,8 @@ export function addRestoreOperations(
     summary: "Restore a VM in place",
     description:
       "Replaces the VM's disks by those of one of its backups; the old ones go to the trash. The VM " +
-      "must be off, unless disks are only added. Disks are paired by their IDs. If a backup without IDs " +
+      "must be off, unless disks are only added or restart is set. " +
+      "Disks are paired by their IDs. If a backup without IDs " +
       `allows several readings, pairs must decide (422). ${CONFIRMATION}`,
     query: RestoreQuerySchema,
     body: { schema: VmRestoreOptionsSchema, example: { backup: "20261226-153000" } },

@@ -1,11 +1,14 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { flag, int32, text } from "../../../wire/fields.ts";
+import { flag, int32, text, Uuid } from "../../../wire/fields.ts";
 import { JOB_RECORD, JOB_SETTINGS } from "../../../wire/jobs.ts";
 import * as z from "../../../wire/zod.ts";
 
 /** What an administrator sets. */
 export const JobSettingsSchema = z.object({
   ...JOB_SETTINGS,
+  only: z.array(Uuid).max(1_000).optional().openapi({
+    description: "If not empty, it covers no VMs but these",
+  }),
   pool: text("The path of a file pool"),
   bandwidth: int32("MiB/s for each backup; 0: unlimited", 1_000_000),
   parallel: int32("Backups at a time on each host", 16, 1),

@@ -4,7 +4,7 @@ import { normaliseField, normaliseNet } from "../../../model/definition/normalis
 import { CUSTOM_FIELDS_MAX, EXTRA_DISKS_MAX, NETS_MAX } from "../../../model/limits.ts";
 import { DISK_ACTIONS } from "../model/restore/plan.ts";
 import { BACKUP_NAME } from "../../../model/storage/backup.ts";
-import { flag, hostWish, text } from "../../../wire/fields.ts";
+import { flag, hostWish, int32, text } from "../../../wire/fields.ts";
 import * as z from "../../../wire/zod.ts";
 import { DefinitionQuerySchema } from "../../../api/schema/queries.ts";
 import { CustomField, DefinitionVerdictSchema, Net, VmdefSchema } from "../../../api/schema/vms.ts";
@@ -18,6 +18,8 @@ const COMMON = {
   exclude: z.array(SavedDisk).max(DISKS_MAX).optional().openapi({ description: "Not these" }),
   pool: text("The path of the pool for the new disks").refine(isPoolPath, "must be the path of a pool")
     .optional(),
+  live: flag("Start the VM at once. The operation DiskStream then copies its disks").optional(),
+  bandwidth: int32("With live: MiB/s for that copy; 0: unlimited", 1_000_000).optional(),
   plan: text("From the dry run").regex(/^[0-9a-f]{32}$/, "must be that of a dry run").optional(),
 };
 
@@ -25,6 +27,7 @@ export const RestoreQuerySchema = DefinitionQuerySchema.pick({ dry_run: true });
 
 export const VmRestoreOptionsSchema = z.strictObject({
   ...COMMON,
+  restart: flag("Power a running VM off once all checks have passed, and start it afterwards").optional(),
   pairs: z.array(
     z.strictObject({
       saved: SavedDisk,

@@ -251,7 +251,7 @@ export class Backups implements BackupUseCases {
   async delete(vm: string, name: string, mode: Mode = {}): Promise<void> {
     const { store, runs, vms, log } = this.#o;
     const what = vms.what(vm, `delete backup ${name} of`);
-    runs.requireNone(vm, what);
+    runs.requireNoneButStreams(vm, what);
     await onStorage(`Cannot ${what}`, async () => store.delete(await store.find(vm, name), mode));
     if (!mode.isDryRun) log.info("backup deleted", { vm, name });
   }
@@ -259,7 +259,7 @@ export class Backups implements BackupUseCases {
   async fold(vm: string, name: string, control?: OperationControl, mode: Mode = {}): Promise<void> {
     const { runs, vms, log } = this.#o;
     const what = vms.what(vm, `fold backup ${name} of`);
-    runs.requireNone(vm, what);
+    runs.requireNoneButStreams(vm, what);
     await onStorage(`Cannot ${what}`, () => this.folds.foldAway(vm, name, control, mode));
     if (!mode.isDryRun) log.info("backup deleted", { vm, name });
   }

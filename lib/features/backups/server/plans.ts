@@ -2,6 +2,7 @@
 import type { BackupRule } from "../../../model/storage/backup.ts";
 import type { StoredJob } from "../schema/jobs.ts";
 import type { OperationControl } from "../../../vm/operations/operation_handle.ts";
+import type { RunOutcome } from "../schema/job_runs.ts";
 
 /** Why a VM is backed up regularly: by its own schedule, or by a job. */
 export interface BackupPlan {
@@ -21,6 +22,8 @@ export interface PlanStatus extends BackupPlan {
   readonly behind?: number | undefined;
   /** What a backup that is due is doing: it waits for a slot of `maxhosts` or for its turn, or it runs. */
   readonly stage?: "slot" | "queue" | "running" | undefined;
+  /** What has become of a job's run that was requested at this time. */
+  readonly run?: { readonly requested: number; readonly outcome: RunOutcome };
 }
 
 export function jobOf({ rule }: BackupPlan): StoredJob | undefined {

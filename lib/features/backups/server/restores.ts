@@ -6,6 +6,7 @@ import { VirtxError } from "../../../model/error.ts";
 import { type InPlaceChoice, newFileMark, planInPlace } from "../model/restore/in_place.ts";
 import { fittedToHost, type NewVmChoice, planNewVm } from "../model/restore/new_vm.ts";
 import {
+  type DiskChoice,
   type DiskStep,
   diskSteps,
   NOTE_FIELD,
@@ -13,17 +14,21 @@ import {
   type RestoreSource,
 } from "../model/restore/plan.ts";
 import { isComplete, requireIntact } from "../../../model/storage/backup.ts";
-import type {
-  DefinitionPermissions,
-  DefinitionVerdict,
-  VmCreateOptions,
-  Vmdef,
-  VmUpdateOptions,
+import {
+  allDisks,
+  type DefinitionPermissions,
+  type DefinitionVerdict,
+  type VmCreateOptions,
+  type Vmdef,
+  type VmUpdateOptions,
 } from "../../../model/vm.ts";
 import type { ChangeOutcome, VmUseCases } from "../../../vm/interfaces/use_cases.ts";
 import { definitionTag, type Precondition } from "../../../vm/local/definition_tag.ts";
 import type { OperationControl, WorkflowControl } from "../../../vm/operations/operation_handle.ts";
 import type { LazyBackups } from "./use_cases.ts";
+import { type DiskStream, STREAMS_CAPABILITY } from "../../../model/disk_stream.ts";
+import type { LiveRestores } from "./live_restores.ts";
+import type { CheckedChange, Workflow } from "../../../vm/interfaces/workflow.ts";
 
 interface RestoreRequest {
   /** The name of the backup. */
@@ -32,7 +37,7 @@ interface RestoreRequest {
   readonly plan?: string | undefined;
 }
 
-export type InPlaceRequest = RestoreRequest & InPlaceChoice;
+export type InPlaceRequest = RestoreRequest & InPlaceChoice & { readonly restart?: boolean | undefined };
 export type NewVmRequest = RestoreRequest & NewVmChoice & DefinitionPermissions & {
   readonly start?: boolean;
 };
@@ -46,13 +51,23 @@ export interface RestoreVerdict extends DefinitionVerdict {
 
 export interface RestoresOptions {
   readonly vms: Pick<VmUseCases, "get" | "create" | "checkCreate" | "update" | "checkUpdate" | "workflows">;
-  readonly service: Pick<LazyBackups, "backups">;
+  readonly service: Pick<LazyBackups, "backups"> & { liveRestores(): Promise<Pick<LiveRestores, "plan">> };
+  /** @throws VirtxError conflict: a host lacks the capability */
+  readonly requireEverywhere?: (capability: string, what: string) => void;
 }
 
 interface Planned extends RestorePlan {
   readonly source: RestoreSource;
   /** The mark of the new files, and a hash of all that was decided. */
   readonly token: string;
+}
+
+interface InPlace {
+  readonly planned: Planned;
+  readonly update: VmUpdateOptions & DefinitionPermissions;
+  readonly precondition: Precondition;
+  /** Whether a guest is powered off for it. */
+  readonly stops: boolean;
 }
 
 /**
@@ -81,19 +96,54 @@ export class Restores {
   }
 
   async checkInPlace(uuid: string, request: InPlaceRequest): Promise<RestoreVerdict> {
-    const { planned, update, precondition } = await this.#planInPlace(uuid, request);
-    return verdictOf(planned, await this.#o.vms.checkUpdate(uuid, update, precondition));
+    const { vms } = this.#o;
+    const restore = await this.#planInPlace(uuid, request);
+    const { planned, update, precondition, stops } = restore;
+    const verdict = await vms.checkUpdate(uuid, { ...update, isAhead: stops }, precondition);
+    if (verdict.fits && stops) await vms.workflows.plan(uuid, this.#withStart(uuid, restore, async () => {}));
+    return verdictOf(planned, verdict);
   }
 
   async inPlace(
     uuid: string,
     request: InPlaceRequest,
-    control?: OperationControl,
+    control: WorkflowControl,
   ): Promise<ChangeOutcome & Pick<RestoreVerdict, "disks">> {
-    const { planned, update, precondition } = await this.#planInPlace(uuid, request);
-    const outcome = await this.#o.vms.update(uuid, update, control, precondition);
-    tellNotes(planned, request, control);
-    return { ...outcome, disks: diskSteps(planned.vmdef, planned.source.backup) };
+    const { vms } = this.#o;
+    const restore = await this.#planInPlace(uuid, request);
+    const { planned, update, precondition } = restore;
+    const run = async (): Promise<ChangeOutcome & Pick<RestoreVerdict, "disks">> => {
+      const outcome = await vms.update(uuid, update, control, precondition);
+      tellNotes(planned, request, control);
+      return { ...outcome, disks: diskSteps(planned.vmdef, planned.source.backup) };
+    };
+    if (!request.live && !request.restart) return await run();
+    return await vms.workflows.run(uuid, this.#withStart(uuid, restore, run), control);
+  }
+
+  #withStart<Result>(
+    uuid: string,
+    { update, precondition, stops }: InPlace,
+    run: () => Promise<Result>,
+  ): Workflow<Result> {
+    const { vmdef } = update;
+    const check = async (): Promise<CheckedChange> => {
+      const verdict = stops &&
+        await this.#o.vms.checkUpdate(uuid, { ...update, isAhead: true }, precondition);
+      if (verdict && !verdict.fits) {
+        const why = verdict.obstacles.map(({ message }) => message).join("; ");
+        throw new VirtxError("conflict", `Cannot restore VM "${vmdef.name}": ${why}`);
+      }
+      return { before: allDisks(vmdef).find(({ backup }) => backup)?.path ?? "" };
+    };
+    return {
+      verb: "restore",
+      // Not SIGKILL, so that QEMU closes the files, which an undo brings back.
+      stop: stops ? { force: 1 } : undefined,
+      // The start is checked with the old disks, which a VM that is off may have lost.
+      change: { check, run, ...!stops && { places: "here" } },
+      start: { cloud_init: [] },
+    };
   }
 
   /** @param vm the UUID of the VM that the backup is of */
@@ -111,7 +161,7 @@ export class Restores {
       tellNotes(planned, request, control);
       return uuid;
     };
-    const start = request.start ? { cloud_init: [] } : undefined;
+    const start = request.start || request.live ? { cloud_init: [] } : undefined;
     return await vms.workflows.run(
       uuid,
       { verb: "restore", change: { places: "here", run }, start },
@@ -122,20 +172,28 @@ export class Restores {
   async #planInPlace(
     uuid: string,
     request: InPlaceRequest,
-  ): Promise<
-    { readonly planned: Planned; readonly update: VmUpdateOptions; readonly precondition: Precondition }
-  > {
+  ): Promise<InPlace> {
     const { def, runinfo } = await this.#o.vms.get(uuid);
     const source = await this.source(uuid, request.backup);
     const mark = request.plan?.slice(0, 4) ?? newFileMark();
     const plan = planInPlace(def, source, request, mark);
     const before = definitionTag(def);
+    const isOff = OFF.includes(runinfo.runstate);
+    if (request.live && !isOff && !request.restart) {
+      throw new VirtxError("wrong_state", `Cannot restore VM "${def.name}": stop it first, or use --restart`);
+    }
     // A guest can get a disk back that it has lost. The update refuses to replace one under it.
-    const apply = OFF.includes(runinfo.runstate) ? {} : { apply: "now" as const };
+    const apply = isOff || request.restart ? {} : { apply: "now" as const };
     return {
       planned: confirmed({ ...plan, source, token: tokenOf(mark, plan.vmdef, before) }, request),
-      update: { vmdef: plan.vmdef, deletestorage: true, ...apply },
+      update: {
+        vmdef: plan.vmdef,
+        deletestorage: true,
+        ...apply,
+        streams: await this.#streams(plan, request),
+      },
       precondition: (tag) => tag === before,
+      stops: !isOff && request.restart === true,
     };
   }
 
@@ -156,7 +214,17 @@ export class Restores {
       async (vmdef) => (await this.#o.vms.checkCreate(creating(vmdef))).obstacles,
     );
     const token = tokenOf("0000", plan.vmdef, name === undefined ? vm : "");
-    return { planned: confirmed({ ...plan, source, token }, request), creation: creating(plan.vmdef) };
+    const creation = { ...creating(plan.vmdef), streams: await this.#streams(plan, request) };
+    return { planned: confirmed({ ...plan, source, token }, request), creation };
+  }
+
+  async #streams({ vmdef }: RestorePlan, { live, bandwidth }: DiskChoice): Promise<readonly DiskStream[]> {
+    if (!live && bandwidth) {
+      throw new VirtxError("invalid", "A bandwidth limit needs a live restore (--live)");
+    }
+    if (!live) return [];
+    this.#o.requireEverywhere?.(STREAMS_CAPABILITY, `restore VM "${vmdef.name}" live`);
+    return await (await this.#o.service.liveRestores()).plan(vmdef, bandwidth ?? 0);
   }
 }
 

@@ -26,6 +26,7 @@ import type { Offsite } from "./offsite.ts";
 import { type BackupPlan, jobOf, keyOf, type PlanStatus, type Track } from "./plans.ts";
 import type { DrillUseCases } from "./use_cases.ts";
 import { onStorage } from "../../../posix/storage_error.ts";
+import type { RunOutcome } from "../schema/job_runs.ts";
 
 /** How many of a job's slots a waiting host tries at each pass. */
 const SLOT_TRIES = 4;
@@ -57,6 +58,8 @@ type PlanState = { -readonly [K in keyof PlanStatus]: PlanStatus[K] } & {
   pending?: string | undefined;
   /** The rule by which it was found due, as JSON. */
   dueBy?: string;
+  /** Its latest backup. */
+  latest?: { readonly name: string; readonly taken: number } | undefined;
   /** Undefined if folds may be due, as after a run or a restart. */
   folding?: "running" | "done" | undefined;
   /** When a fold that had to wait for a reader is tried again. */
@@ -202,7 +205,14 @@ export class BackupSchedule {
         await this.#unlessDeferred(
           "backup",
           plan,
-          async () => await this.#refreshStatus(plan) ?? void due.push(plan),
+          () =>
+            recordingRun(plan, async (record, requested) => {
+              const next = await this.#refreshStatus(plan);
+              if (next === undefined) due.push(plan);
+              // It ran before a restart, or on the VM's previous host.
+              else if (!plan.run) record((plan.latest?.taken ?? -1) >= requested ? "completed" : "skipped");
+              return next;
+            }),
         );
       }
     }
@@ -213,13 +223,17 @@ export class BackupSchedule {
     await forEachConcurrently(job?.parallel ?? 1, due, (plan) =>
       this.#vms.run(plan.vm, async () => {
         if (this.#plans.get(plan.key) !== plan) return; // the VM or the job has gone meanwhile
-        await this.#unlessDeferred("backup", plan, async () => {
-          plan.stage = "running";
-          await this.#backUp(plan, track).finally(() => plan.stage = undefined);
-          await this.#refreshStatus(plan); // the upload does not depend on pruning
-          await this.#prune(plan, track);
-          return await this.#refreshStatus(plan) ?? 0;
-        });
+        await this.#unlessDeferred("backup", plan, () =>
+          recordingRun(plan, async (record) => {
+            const before = plan.latest?.name;
+            record("running");
+            plan.stage = "running";
+            await this.#backUp(plan, track).finally(() => plan.stage = undefined);
+            await this.#refreshStatus(plan); // the upload does not depend on pruning
+            await this.#prune(plan, track);
+            record(plan.latest?.name === before ? "unchanged" : "completed");
+            return await this.#refreshStatus(plan) ?? 0;
+          }));
       }));
   }
 
@@ -266,6 +280,11 @@ export class BackupSchedule {
     if ("everyMs" in rule) plan.due = last ? last + rule.everyMs : Math.min(plan.due, now);
     else plan.due = dueTime(rule, last || plan.addedAt, horizon);
     this.#reportSuspects(plan, all, own);
+    const requested = jobOf(plan)?.requested;
+    // The clock of the host that has taken the request may be behind.
+    if (requested && plan.run && plan.run.requested !== requested) plan.due = Math.min(plan.due, requested);
+    const newest = own.at(-1);
+    plan.latest = newest && { name: newest.name, taken: newest.manifest.taken };
     plan.good = all.findLast(({ flaw }) => flaw === "")?.taken ?? 0;
     const id = target ? await (await offsite()).targets.idOf(target) : undefined;
     const isUploaded = ({ uploaded }: StoredBackup): boolean => id === undefined || !!uploaded?.includes(id);
@@ -362,6 +381,24 @@ export class BackupSchedule {
     const problem = comparisonProblem(all, own.at(-1));
     if (problem && !backups.folds.obstacle) health?.report(`suspect ${key}`, problem);
     else health?.clear(`suspect ${key}`);
+  }
+}
+
+/** Keeps what a step finds for the request that was the latest when it began, or its failure. */
+async function recordingRun<T>(
+  plan: PlanState,
+  step: (record: (state: RunOutcome["state"]) => void, requested: number) => Promise<T>,
+): Promise<T> {
+  const requested = jobOf(plan)?.requested ?? 0;
+  const record = (state: RunOutcome["state"], reason = ""): void => {
+    const backup = state === "completed" || state === "unchanged" ? plan.latest?.name ?? "" : "";
+    plan.run = { requested, outcome: { state, backup, reason } };
+  };
+  try {
+    return await step(record, requested);
+  } catch (error) {
+    record("failed", errorMessage(error));
+    throw error;
   }
 }
 

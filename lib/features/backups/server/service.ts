@@ -34,6 +34,9 @@ export class BackupService implements LazyBackups {
   /** Undefined until a part has been loaded. */
   #store: BackupsOptions["store"] | undefined;
 
+  /** Runs {@link backUp} ahead of its time. It does nothing until the daemon has started. */
+  wake: () => void = () => {};
+
   constructor(options: BackupServiceOptions) {
     this.#o = options;
   }
@@ -49,6 +52,9 @@ export class BackupService implements LazyBackups {
   readonly backups = once(async () => new (await import("./backups.ts")).Backups(await this.#parts()));
   readonly offsite = once(async () => new (await import("./offsite.ts")).Offsite(await this.#parts()));
   readonly drills = once(async () => new (await import("./drills.ts")).Drills(await this.#parts()));
+  readonly liveRestores = once(async () =>
+    new (await import("./live_restores.ts")).LiveRestores(await this.#parts())
+  );
   readonly #gaps = once(async () => new (await import("./gaps.ts")).BackupGaps(await this.#parts()));
   readonly #schedule = once(async () => {
     const { BackupSchedule } = await import("./schedule.ts");
@@ -61,6 +67,9 @@ export class BackupService implements LazyBackups {
   registerRecovery(hooks: VmHooks): void {
     const { work, runs } = this.#o;
     hooks.recoverySteps.push({ name: "restore drills", recover: () => this.endDrills(), isOptional: true });
+    hooks.streamSources.set("backup", {
+      verify: async (stream, signal) => await (await this.liveRestores()).verify(stream, signal),
+    });
     hooks.diskCleanups.push({
       isNeeded: (xml) => readMark(xml, "backup") !== undefined,
       run: async (vm) => {

@@ -13,7 +13,8 @@ import { hostChoices } from "../../../page/parts/host_choices.ts";
 import { showDialog } from "../../../page/parts/overlays.tsx";
 import { usePoolChoices } from "../../../page/parts/pool_choices.ts";
 import { anyHost, readVm } from "../../../page/actions/definitions.ts";
-import { restoringAsNew, restoringInPlace } from "./restores.ts";
+import { type LiveChoice, restoringAsNew, restoringInPlace } from "./restores.ts";
+import { countIn } from "../../../page/objects/values.ts";
 
 export function vmNameOf({ vm, vmdef }: Backup): string {
   return cluster.vms.get(vm)?.name ?? vmdef.name;
@@ -29,44 +30,73 @@ function timeOf({ taken }: Backup): string {
   return new Date(taken).toLocaleString();
 }
 
+const NOT_LIVE = { live: false as boolean, bandwidth: "" };
+const LIVE_FIELD = { key: "live", label: "Live restore: run it while its disks are copied" } as const;
+const BANDWIDTH_FIELD = { key: "bandwidth", label: "Bandwidth limit (MiB/s)", placeholder: "None" } as const;
+
+function livePlan(
+  live: boolean,
+  limit: string,
+): { body: LiveChoice; words: readonly string[]; effects: readonly string[] } {
+  if (!live) return { body: {}, words: [], effects: [] };
+  const bandwidth = limit ? countIn({ bandwidth: limit }, "bandwidth", 1) : undefined;
+  return {
+    body: { live, bandwidth },
+    words: flags({ live, bandwidth: bandwidth && `${bandwidth}MiB` }),
+    effects: ["It starts at once, and needs the backup's pool until the copy has finished."],
+  };
+}
+
 /** Replaces the disks of its VM, or brings a deleted VM back. */
 export async function restore(backup: Backup): Promise<void> {
   if (!cluster.vms.has(backup.vm)) return showDialog(() => <NewVmForm backup={backup} isCopy={false} />);
   const { def } = await readVm(backup.vm);
   const uncertain = uncertainDisks(def, backup);
-  showForm<Record<string, string>, unknown>({
+  showForm<Record<string, string | boolean>, unknown>({
     title: `Restore ${def.name} in place?`,
     action: "Restore",
     confirmWith: def.name,
-    initial: Object.fromEntries(uncertain.map(({ saved }) => [saved, ""])),
-    fields: () =>
-      uncertain.map(({ saved, candidates }) => ({
+    initial: {
+      ...Object.fromEntries(uncertain.map(({ saved }) => [saved, ""])),
+      ...NOT_LIVE,
+      restart: false,
+    },
+    fields: ({ live }) => [
+      ...uncertain.map(({ saved, candidates }) => ({
         key: saved,
         label: `The backup of ${fileName(saved)} replaces`,
         isRequired: true,
         options: [["", "Choose a disk"], ...candidates.map((path) => [path, path] as const), [
           NO_DISK,
           "None: add it",
-        ]],
+        ]] as const,
       })),
-    plan: (values) => {
+      { key: "restart", label: "Power it off if it runs, and start it afterwards" },
+      LIVE_FIELD,
+      live === true && BANDWIDTH_FIELD,
+    ],
+    plan: ({ live, bandwidth, restart, ...values }) => {
+      const how = livePlan(live === true, String(bandwidth));
       const chosen = Object.entries(values);
       const pairs = chosen.map(([saved, present]) => ({
         saved,
-        present: present === NO_DISK ? "" : present,
+        present: present === NO_DISK ? "" : String(present),
       }));
       return {
-        call: restoringInPlace(backup, pairs),
+        call: restoringInPlace(backup, pairs, { ...how.body, ...restart === true && { restart } }),
         words: [
           "backup",
           "restore",
           vmWord(backup),
           backup.name,
           ...chosen.flatMap((pair) => ["--pair", pair.join("=")]),
+          ...how.words,
+          ...flags({ restart }),
         ],
         effects: [
-          `Its disks go back to ${timeOf(backup)}. It must be off, and have no snapshots.`,
+          `Its disks go back to ${timeOf(backup)}. ${restart ? "It is restarted" : "It must be off"}.`,
           "The replaced disks are deleted, into the trash if that is enabled. Its CPUs, memory and NICs stay.",
+          ...how.effects,
         ],
         done: `${def.name} was restored.`,
       };
@@ -84,28 +114,38 @@ function NewVmForm({ backup, isCopy }: { readonly backup: Backup; readonly isCop
     <FormDialog
       title={isCopy ? `Restore ${old} as a new VM` : `Restore the deleted VM ${old}`}
       action="Restore"
-      initial={{ name: "", pool: "", host: "", start: false as boolean }}
-      fields={() => [
+      initial={{ name: "", pool: "", host: "", start: false as boolean, ...NOT_LIVE }}
+      fields={({ live }) => [
         isCopy && { key: "name", label: "Name of the new VM", isRequired: true },
         { key: "pool", label: "Pool", options: [["", "Default"], ...pools], isHalf: true },
         { key: "host", label: "Host", options: hostChoices("Automatic"), isHalf: true },
-        { key: "start", label: "Start it afterwards" },
+        LIVE_FIELD,
+        live ? BANDWIDTH_FIELD : { key: "start", label: "Start it afterwards" },
       ]}
       plan={({ pool, host, start, ...values }) => {
+        const how = livePlan(values.live, values.bandwidth);
         const name = values.name || undefined;
         const restored = name ?? backup.vmdef.name;
         return {
-          call: restoringAsNew(backup, { name, pool: pool || undefined, host: host || undefined, start }),
+          call: restoringAsNew(backup, {
+            name,
+            pool: pool || undefined,
+            host: host || undefined,
+            start,
+            ...how.body,
+          }),
           words: [
             "backup",
             "restore",
             vmWord(backup),
             backup.name,
             ...flags({ name, pool, host: host && cluster.hostName(host), start }),
+            ...how.words,
           ],
           effects: [
             `${restored} is created with the hardware and disks of ${timeOf(backup)}.`,
             isCopy ? "It gets new MAC addresses." : "It gets its MAC addresses back.",
+            ...how.effects,
           ],
           done: `${restored} was restored.`,
         };

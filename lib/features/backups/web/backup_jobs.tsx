@@ -13,6 +13,7 @@ import { confirmed, twoLines, unlessTaken } from "../../../page/objects/common.t
 import {
   coverageChange,
   coverageValues,
+  coveredText,
   JOB_COLUMNS,
   scheduleField,
   selectorFields,
@@ -21,6 +22,8 @@ import { filePools } from "../../../page/objects/pools.tsx";
 import { retentionChange, retentionEffect, retentionFields, retentionValues } from "./retention.ts";
 import { changed, countIn, NAME, orNone } from "../../../page/objects/values.ts";
 import { localTimeZone } from "../../../page/widgets/schedule.tsx";
+import { JobResults } from "./job_results.tsx";
+import { showDialog } from "../../../page/parts/overlays.tsx";
 
 export const ADD_JOB: Offer = { label: "Add backup job", may: "admin", run: () => edit() };
 
@@ -46,6 +49,11 @@ export function BackupJobs(): JSX.Element {
           effects: [`The job backs up ${counted(vms, "VM")}, and applies its retention.`],
           done: `${name} starts within 30 seconds. See Operations.`,
         }),
+        {
+          label: "Results",
+          may: enabled && "admin",
+          run: () => showDialog(() => <JobResults name={name} />),
+        },
         { label: "Edit", may: "admin", run: () => edit(name) },
         confirmed("Delete", `job ${name}`, {
           isDangerous: true,
@@ -82,7 +90,7 @@ async function edit(old?: string): Promise<void> {
     initial: old ? before : { ...before, schedule: "02:30", timezone, daily: "7", compress: true },
     fields: (values) => [
       !old && { ...NAME, isHalf: false },
-      ...selectorFields(values),
+      ...selectorFields(values, before),
       scheduleField(values.timezone),
       ...retentionFields().map((field) => ({ ...field, isHalf: !!field.isAdvanced })),
       { key: "pool", label: "Pool", isHalf: true, options: pools },
@@ -103,7 +111,7 @@ async function edit(old?: string): Promise<void> {
       const { pool, target, compress } = edits;
       const fullevery = countIn(edits, "fullevery", 0);
       const parallel = countIn(edits, "parallel", 1);
-      const coverage = coverageChange(edits);
+      const coverage = coverageChange(edits, v);
       const body = { ...shared.body, ...coverage.body, pool, target, parallel, compress, fullevery };
       const change = call("PUT /backup-jobs/{name}", { name, body }, read?.etag);
       const own = [
@@ -115,7 +123,7 @@ async function edit(old?: string): Promise<void> {
         call: old ? change : unlessTaken(change, name, async () => (await ask("GET /backup-jobs")).items),
         words: ["backup", "job", "set", name, ...own, ...shared.words],
         effects: !v.enabled ? ["The job does not run."] : [
-          `${v.selector ? "Matching" : "All"} VMs, including future ones, are backed up to ${v.pool}.`,
+          `${coveredText(v)} are backed up to ${v.pool}.`,
           v.target && `Each backup is also uploaded to ${v.target}.`,
           retentionEffect(v),
         ],

@@ -3,20 +3,32 @@
 import type { Backup, RestoreVerdict } from "../../../model/api.gen.ts";
 import { planInPlace, type StatedPair } from "../model/restore/in_place.ts";
 import { fittedToHost, planNewVm } from "../model/restore/new_vm.ts";
-import { diskSteps, type RestorePlan, type RestoreSource, stepText } from "../model/restore/plan.ts";
+import {
+  type DiskChoice,
+  diskSteps,
+  type RestorePlan,
+  type RestoreSource,
+  stepText,
+} from "../model/restore/plan.ts";
 import { ApiError, ask } from "../../../page/live/api.ts";
 import { type Call, call, type PlannedCall, type Preview } from "../../../page/live/calls.ts";
 import { carryOut, until } from "../../../page/live/changes.ts";
 import { cluster } from "../../../page/live/store.ts";
 import { advise, creating, readVm, updating } from "../../../page/actions/definitions.ts";
 
-export function restoringInPlace(backup: Backup, pairs: readonly StatedPair[]): PlannedCall {
+export type LiveChoice = Pick<DiskChoice, "live" | "bandwidth">;
+
+export function restoringInPlace(
+  backup: Backup,
+  pairs: readonly StatedPair[],
+  how: LiveChoice & { readonly restart?: true },
+): PlannedCall {
   const { vm: uuid } = backup;
-  const body = { backup: backup.name, pairs };
+  const body = { backup: backup.name, pairs, ...how };
   return {
     async preview(signal) {
       const verdict = await ask("POST /vms/{uuid}/restore?dry_run=true", { uuid, body, signal }).catch(
-        unlessOlder,
+        (error) => unlessOlder(error, how.live || how.restart),
       );
       if (verdict) {
         const { send } = call("POST /vms/{uuid}/restore", { uuid, body: { ...body, plan: verdict.plan } });
@@ -32,7 +44,7 @@ export function restoringInPlace(backup: Backup, pairs: readonly StatedPair[]): 
 /** @param choice without a name, the deleted VM comes back */
 export function restoringAsNew(
   backup: Backup,
-  choice: {
+  choice: LiveChoice & {
     readonly name: string | undefined;
     readonly pool: string | undefined;
     readonly host: string | undefined;
@@ -44,7 +56,7 @@ export function restoringAsNew(
   return {
     async preview(signal) {
       const verdict = await ask("POST /vms/{uuid}/backups/restore?dry_run=true", { uuid, body, signal })
-        .catch(unlessOlder);
+        .catch((error) => unlessOlder(error, choice.live));
       if (verdict) {
         const confirmed = { ...body, host: verdict.host, plan: verdict.plan };
         return {
@@ -71,7 +83,8 @@ export function restoringAsNew(
   };
 }
 
-function unlessOlder(error: unknown): undefined {
+function unlessOlder(error: unknown, needsHost = false): undefined {
+  if (needsHost) throw error;
   if (!(error instanceof ApiError && ["no_such_path", "prototype_host"].includes(error.code))) throw error;
 }
 

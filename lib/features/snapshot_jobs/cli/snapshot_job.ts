@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { eitherFlag } from "../../../cli/changes/either_flag.ts";
-import { coverageIn, retentionIn, uuidsOf } from "../../../cli/changes/job_input.ts";
+import { coverageIn, retentionIn } from "../../../cli/changes/job_input.ts";
 import type { Context } from "../../../cli/core/command.ts";
 import { ExitCode } from "../../../cli/core/exit_code.ts";
 import type { Input } from "../../../cli/core/input.ts";
@@ -9,13 +8,11 @@ import { jobView, reportJob } from "../../../cli/changes/job_output.ts";
 /** `snapshot job set`. */
 export async function set(context: Context, input: Input): Promise<ExitCode> {
   const name = input.required("name");
-  const isByName = eitherFlag(input, "vm", "all") === true;
   const cluster = await context.cluster();
   const coverage = await coverageIn(input, cluster);
   // Each way to choose the VMs replaces the other, unless both are given.
-  const selector = coverage.selector ?? (isByName ? {} : undefined);
-  const only = selector && await uuidsOf(input.strings("vm"), cluster);
-  const body = { ...retentionIn(input), ...coverage, selector, only };
+  const only = coverage.only ?? (coverage.selector && []);
+  const body = { ...retentionIn(input), ...coverage, only };
   await cluster.call("PUT /snapshot-jobs/{name}", { name, body });
   reportJob(context.printer, name, (await cluster.call("GET /snapshot-jobs")).items);
   return ExitCode.ok;

@@ -9,6 +9,7 @@ import { confirmed, unlessTaken } from "../../../page/objects/common.tsx";
 import {
   coverageChange,
   coverageValues,
+  coveredText,
   JOB_COLUMNS,
   KEEP_FIELDS,
   keepChange,
@@ -16,17 +17,13 @@ import {
   keepValues,
   scheduleField,
   selectorFields,
-  vmsIn,
   vmText,
 } from "../../../page/objects/jobs.tsx";
-import { changed, NAME, parsed } from "../../../page/objects/values.ts";
+import { changed, NAME } from "../../../page/objects/values.ts";
 import type { FeatureTabs } from "../../../page/parts/feature.ts";
-import { flags } from "../../../page/parts/flags.ts";
 import { showForm } from "../../../page/parts/form_dialog.tsx";
 import { List, type Offer } from "../../../page/parts/list.tsx";
-import { linesOf } from "../../../page/parts/tags.tsx";
 import { localTimeZone } from "../../../page/widgets/schedule.tsx";
-import { VmsField } from "../../../page/widgets/vms.tsx";
 import { JOB_DEFAULTS } from "../model/job.ts";
 
 const ADD_JOB: Offer = { label: "Add snapshot job", may: "admin", run: () => edit() };
@@ -78,8 +75,7 @@ function SnapshotJobs(): JSX.Element {
 async function edit(old?: string): Promise<void> {
   const read = old ? await readTagged("GET /objects/snapshot-jobs/{name}", { name: old }) : undefined;
   const job = { ...JOB_DEFAULTS, keep: {}, ...read?.value.spec as Partial<SnapshotJob> };
-  const only = job.only.map(vmText).join("\n");
-  const before = { ...keepValues(job), ...coverageValues(job), name: old ?? "", only };
+  const before = { ...keepValues(job), ...coverageValues(job), name: old ?? "" };
   // A VM's Snapshots tab links here.
   const proposed = {
     only: vmText(parameter("vm")),
@@ -93,35 +89,24 @@ async function edit(old?: string): Promise<void> {
     initial: old ? before : { ...before, ...proposed },
     fields: (values) => [
       !old && { ...NAME, isHalf: false },
-      { key: "only", label: "Only these VMs", placeholder: "All that match below", widget: VmsField },
-      ...values.only && !before.selector && !before.exclude ? [] : selectorFields(values),
+      ...selectorFields(values, before),
       scheduleField(values.timezone),
       ...KEEP_FIELDS,
       { key: "enabled", label: "Enabled", isAdvanced: !old },
     ],
     plan(values) {
       const { name } = values;
-      const differing = changed(before, values);
-      // The command replaces the selector and the names together.
-      const isChosen = !old || "only" in differing || "selector" in differing;
-      const edits = { ...differing, ...isChosen && { only: values.only, selector: values.selector } };
-      const coverage = coverageChange(edits);
+      const edits = { ...!old && { selector: "" }, ...changed(before, values) };
+      const coverage = coverageChange(edits, values);
       const retention = keepChange(edits);
-      const body = { ...coverage.body, ...retention.body, only: parsed(edits, "only", vmsIn) };
+      const body = { ...coverage.body, ...retention.body };
       const change = call("PUT /snapshot-jobs/{name}", { name, body }, read?.etag);
-      const words = [
-        ...flags({ vm: parsed(edits, "only", linesOf) }),
-        ...coverage.words.filter((word) => word !== "--all" || !values.only),
-        ...retention.words,
-      ];
-      const covered = values.only
-        ? "These VMs"
-        : `${values.selector ? "Matching" : "All"} VMs, including future ones,`;
+      const words = [...coverage.words, ...retention.words];
       return {
         call: old ? change : unlessTaken(change, name, async () => (await ask("GET /snapshot-jobs")).items),
         words: ["snapshot", "job", "set", name, ...words],
         effects: !values.enabled ? ["The job does not run."] : [
-          `${covered} get a snapshot at each run.`,
+          `${coveredText(values)} get a snapshot at each run.`,
           keepEffect(values, "This job's older snapshots"),
           "Disks with snapshots cannot be resized, moved or detached.",
         ],

@@ -37,6 +37,7 @@ import type { NewImage, QemuImg } from "../../qemu_img.ts";
 import type { Trash } from "../../trash.ts";
 import type { Removal, RemovalOutcome } from "../../trash_removal.ts";
 import { isSnapshotFile } from "../../../model/storage/snapshot.ts";
+import type { StreamPins } from "../../streams/stream_pins.ts";
 
 /** The largest size whose MiB fit into an int32. */
 const MAX_SIZE_MIB = 0x7fff_ffff;
@@ -53,6 +54,7 @@ export interface FileDriverOptions {
   readonly trash: Trash;
   readonly layers: Pick<Layers, "content" | "copy" | "grow" | "allocate" | "physicalMiB">;
   readonly arriving: Pick<ArrivingDisks, "isUnfinished">;
+  readonly streamPins: Pick<StreamPins, "add" | "streamOf">;
   readonly contentFor: (disk: NewDisk) => Promise<MeasuredContent | undefined>;
   readonly log: Logger;
   /** See {@link Creation}. */
@@ -76,7 +78,7 @@ export class FileDriver implements StorageDriver, DiskCreator {
   async inspect(path: string): Promise<DiskFacts> {
     const { name, directory, format } = locateImage(path);
     await this.#o.tree.missing(directory);
-    const facts = await inspectImage(this.#o.tree.files, this.#o.tree.at(name), format, isImageFile);
+    const facts = await this.#inspectOwn(path, this.#o.tree.at(name), format);
     if (facts.dirty) this.#o.log.info("image is in use or was not closed properly", { path });
     return facts;
   }
@@ -93,7 +95,7 @@ export class FileDriver implements StorageDriver, DiskCreator {
     const { name, format } = isBelow(path, SEEDS_ROOT) ? seedAt(path) : locateImage(path);
     await this.#o.tree.missing(splitName(name).directory);
     const file = this.#o.tree.at(name);
-    const { sizeMiB } = await inspectImage(this.#o.tree.files, file, format, isImageFile);
+    const { sizeMiB } = await this.#inspectOwn(path, file, format);
     const found = await this.#o.tree.files.identity(file);
     const born = found?.born;
     return {
@@ -146,7 +148,12 @@ export class FileDriver implements StorageDriver, DiskCreator {
       disk.size,
       isBounded ? await room.spareMiB(await room.poolOf(disk.path)) : Infinity,
     );
+    const { streamed } = disk;
     const fill = async (path: string) => {
+      // Before QEMU 8.2, copy-on-read can crash on subclusters.
+      if (streamed) {
+        return await qemuImg.createOverlay(path, streamed.stream.base, image.sizeMiB * 2 ** 20, false);
+      }
       if (disk.linked) {
         const { name, file } = imagePart(disk.image ?? "");
         return await qemuImg.createOverlay(
@@ -162,6 +169,9 @@ export class FileDriver implements StorageDriver, DiskCreator {
       await qemuImg.fill(content, { ...image, path, maxMiB, isOffloaded }, signal);
     };
     await room.making(image, () => this.#creation.create(created, disk.draft ?? fill), signal);
+    if (streamed === undefined) return;
+    await this.#o.streamPins.add(streamed.vm, streamed.stream);
+    await contentFor(disk); // it may have been deleted before it was pinned
   }
 
   async writtenMiB(created: CreatedDisk): Promise<number> {
@@ -266,6 +276,16 @@ export class FileDriver implements StorageDriver, DiskCreator {
     return await onStorage(`Cannot delete the disks of VM "${removal.name}"`, async () => {
       for (const { path } of removal.files) await this.#o.pools.requireMounted(path);
       return await this.#o.trash.put(removal);
+    });
+  }
+
+  /** Accepts only the backing files that virtxd gives to disks. */
+  async #inspectOwn(path: string, file: string, format: ImageFormat): Promise<DiskFacts> {
+    const { tree: { files }, streamPins } = this.#o;
+    return await inspectImage(files, file, format, isImageFile).catch(async (error) => {
+      const stream = isInvalid(error) && await streamPins.streamOf(path);
+      if (!stream) throw error;
+      return await inspectImage(files, file, format, (base) => base === stream.base);
     });
   }
 

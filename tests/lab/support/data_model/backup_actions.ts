@@ -35,7 +35,7 @@ async function restoreDeleted(world: World, backup: ModelBackup): Promise<ModelV
 }
 
 /** The backups that can be restored in place, each with its VM. */
-function backupsOfLivingVms({ model }: World): readonly { backup: ModelBackup; vm: ModelVm }[] {
+export function backupsOfLivingVms({ model }: World): readonly { backup: ModelBackup; vm: ModelVm }[] {
   return model.backups.flatMap((backup) => {
     const vm = model.find(backup.vm);
     return vm && !vm.declared ? [{ backup, vm }] : [];
@@ -46,7 +46,7 @@ function backupsOfLivingVms({ model }: World): readonly { backup: ModelBackup; v
  * Follows a restore in place or its undo. What the VM loses becomes one trash entry.
  * @param dropped the keys of disks that go without a replacement
  */
-async function expectSwap(
+export async function expectSwap(
   world: World,
   vm: ModelVm,
   incoming: MachineState,

@@ -13,13 +13,20 @@ import { TestLab } from "../test_lab.ts";
 import { TwoSites } from "../two_sites.ts";
 import { BACKUP_ACTIONS, restoreAsCopy } from "./backup_actions.ts";
 import { FOLD_ACTIONS } from "./fold_actions.ts";
+import { LIVE_RESTORE_ACTIONS } from "./live_restore_actions.ts";
 import { REPLICA_ACTIONS, syncAll } from "./replica_actions.ts";
 import { SITE_ACTIONS, switchOver } from "./site_actions.ts";
 import { STACK_ACTIONS } from "./stack_actions.ts";
 import { deleteForGood, removeKeptFiles, undelete, VM_ACTIONS } from "./vm_actions.ts";
 import { type Course, World } from "./world.ts";
 
-const LOCAL_ACTIONS = { ...VM_ACTIONS, ...BACKUP_ACTIONS, ...FOLD_ACTIONS, ...STACK_ACTIONS };
+const LOCAL_ACTIONS = {
+  ...VM_ACTIONS,
+  ...BACKUP_ACTIONS,
+  ...LIVE_RESTORE_ACTIONS,
+  ...FOLD_ACTIONS,
+  ...STACK_ACTIONS,
+};
 const ACTIONS = { ...LOCAL_ACTIONS, ...REPLICA_ACTIONS, ...SITE_ACTIONS };
 
 /** What is also done at the remote, to the VMs that have moved there. They begin and end at home. */

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 /** Backups of a VM that migrates, restarts and crashes, compared with what it had at their instants. */
 import assert from "node:assert/strict";
-import { QEMU_CONF, startLibvirtd } from "../../../../scripts/lab/services.ts";
+import { useUnprivilegedQemu } from "../../support/unprivileged_qemu.ts";
 import { CliHost } from "../../../lab/support/cli_host.ts";
 import { BLOCK_BYTES, type Content, KnownVm } from "../../../lab/support/known_vm.ts";
 import { LabCluster } from "../../../lab/support/lab_cluster.ts";
@@ -143,15 +143,7 @@ Deno.test("a slow backup gives way to a migration, a drain and a power-off", asy
 Deno.test("a QEMU that is not root reaches layers, backups and templates", async () => {
   await using lab = await TestLab.up({ hosts: 1 });
   const host = lab.host(1);
-  // libvirt probes QEMU again at each call if KVM works for root but not for QEMU's user. So this host has
-  // no KVM, and a cache of its own.
-  const hideKvm = "install -m 600 /dev/null /run/no-kvm && mount --bind /run/no-kvm /dev/kvm";
-  await host.exec(["sh", "-c", `[ ! -e /dev/kvm ] || { ${hideKvm}; }`]);
-  await host.exec(["mount", "-t", "tmpfs", "own", "/var/cache/libvirt/qemu/capabilities"]);
-  const stdin = QEMU_CONF.replace(/^(user|group|dynamic_ownership|remember_owner) .*$/gm, "");
-  await host.exec(["tee", "/etc/libvirt/qemu.conf"], { stdin });
-  await host.stopDaemon("libvirtd");
-  await startLibvirtd(host);
+  await useUnprivilegedQemu(host);
   await host.exec(["install", "-d", "-m", "700", "/vms/ds/.virtxd"]);
   await using cluster = await LabCluster.start(lab);
   const vm = await KnownVm.start(cluster, seededRandom(2));

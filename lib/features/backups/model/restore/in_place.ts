@@ -62,10 +62,13 @@ export function planInPlace(
   const targets = targetsOf(def, backup, choice, pairings);
   const present = allDisks(def);
   const disks = [...present];
+  const converted: string[] = [];
   for (const [saved, replaced] of targets) {
     const disk = replaced ?? namedDisk(saved.path, disksOfThen(backup), "the backup");
     const number = backup.disks.indexOf(saved);
-    const path = restoredPath(disk.path, { vmName: def.name, pool: choice.pool, mark, number }, disks);
+    const like = choice.live ? disk.path.replace(/\.raw$/, ".qcow2") : disk.path;
+    if (like !== disk.path) converted.push(`${disk.path} is restored as qcow2, which a live restore needs`);
+    const path = restoredPath(like, { vmName: def.name, pool: choice.pool, mark, number }, disks);
     const copy = { ...restoredDisk(disk, backup, saved), path };
     if (replaced) disks[present.indexOf(replaced)] = { ...copy, id: replaced.id, source: replaced.path };
     else disks.push(copy);
@@ -84,6 +87,7 @@ export function planInPlace(
   const notes = [
     ...partialNotes(source, choice),
     ...doubtNotes(source),
+    ...converted,
     ...newer.map(({ path }) => `${path} is not in backup ${backup.name}, and keeps its present data`),
     ...system >= 0 && newer.length > 0
       ? [`the backup's system disk is added as an extra disk; the VM still boots from ${osdisk.path}`]

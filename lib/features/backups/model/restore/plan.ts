@@ -25,6 +25,9 @@ export interface DiskChoice {
   readonly exclude?: readonly string[] | undefined;
   /** The path of the pool for the new files. */
   readonly pool?: string | undefined;
+  /** The VM starts on overlays, which are filled at up to `bandwidth` MiB/s. */
+  readonly live?: boolean | undefined;
+  readonly bandwidth?: number | undefined;
 }
 
 export interface RestorePlan {

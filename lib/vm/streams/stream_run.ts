@@ -1,0 +1,319 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import { isDefect, logFailure, unlessDefect } from "../../diagnostics/defect.ts";
+import type { Health } from "../../diagnostics/health.ts";
+import { declaredChain } from "../../domain_xml/checks/disk_files.ts";
+import { guestTarget } from "../../domain_xml/live/plan.ts";
+import { readStreams, withoutBases, withStreams } from "../../domain_xml/copies/streams.ts";
+import type { HostMonitor } from "../../host/monitor.ts";
+import { DomainState, PausedReason } from "../../libvirt/bindings/constants.ts";
+import { OFF } from "../../model/cluster/desired_state.ts";
+import { Runstate } from "../../model/enums.ts";
+import { errorMessage, VirtxError } from "../../model/error.ts";
+import type { DiskStream } from "../../model/disk_stream.ts";
+import { onStorage } from "../../posix/storage_error.ts";
+import { awaitedLater } from "../../std/background.ts";
+import { delay } from "../../std/delay.ts";
+import { alsoAbortedBy } from "../../std/notices.ts";
+import { settlesWithin } from "../../std/timeout.ts";
+import type { Storage } from "../../storage/host/storage.ts";
+import type { VmWork } from "../changes/work.ts";
+import type { VmHooks } from "../interfaces/hooks.ts";
+import type { OperationControl, OperationProgress } from "../operations/operation_handle.ts";
+import { redefine } from "../ownership/redefine.ts";
+import { LayeredVm, type LayeredVmOptions } from "../snapshots/layered_vm.ts";
+
+export interface StreamRunOptions extends LayeredVmOptions {
+  readonly monitor: HostMonitor;
+  readonly storage: Storage;
+  readonly work: VmWork;
+  readonly hooks: Pick<VmHooks, "streamSources">;
+  readonly health?: Health | undefined;
+}
+
+const VERB = "copy the disks of";
+const MIB = 2 ** 20;
+const POLL_MS = 500;
+const RETRY_MAX_MS = 60_000;
+/** A restart, also by HA, should not find the VM's lease taken. */
+const OFF_GRACE_MS = 5_000;
+/** What is copied under the lock of a VM that is off. A start waits for it. */
+const BATCH_MIB = 128;
+const WITH_GUEST: readonly Runstate[] = [Runstate.running, Runstate.paused];
+/** The VM is busy, or has changed its state. */
+const PASSING: readonly string[] = ["vm_busy", "wrong_state", "shutting_down", "no_such_vm"];
+
+/**
+ * Works on a VM's streams until it has none on this host, and retries whatever fails. It takes the VM's lock
+ * only for short steps, so the VM can be started, stopped, migrated and deleted meanwhile.
+ */
+export class StreamRun {
+  /** By stream ID. Each resolves when its result is in the definition. */
+  readonly #verifications = new Map<string, Promise<void>>();
+  /** In bytes, by stream ID. */
+  readonly #positions = new Map<string, { done: number; readonly total: number }>();
+  readonly #completed = new Set<string>();
+  readonly #damage = new Set<string>();
+  readonly #ended = new AbortController();
+  readonly #signal: AbortSignal;
+  #waitsFor: string | undefined;
+  #failures = 0;
+
+  constructor(
+    private readonly o: StreamRunOptions,
+    private readonly vm: string,
+    private readonly control: OperationControl,
+  ) {
+    this.#signal = alsoAbortedBy(o.work.closing, this.#ended.signal);
+  }
+
+  /** @throws VirtxError conflict: a source is damaged; shutting_down */
+  async finish(): Promise<void> {
+    this.control.follow(() => this.#progress());
+    try {
+      for (let [stream] = this.#streams; stream; [stream] = this.#streams) {
+        const next = stream;
+        await onStorage(this.#cannot, () => this.#fill(next)).catch((error) => this.#backOff(error));
+      }
+    } finally {
+      this.#ended.abort(new VirtxError("cancelled", "the copy has ended"));
+      this.#recovered();
+      await Promise.allSettled(this.#verifications.values());
+    }
+    if (this.#damage.size > 0) throw new VirtxError("conflict", [...this.#damage].join("; "));
+    if (this.#completed.size < this.#positions.size) {
+      this.control.warn("the VM or a disk has left this host first; the copy continues wherever it is used");
+    }
+  }
+
+  /** Returns early if the VM changes meanwhile. */
+  async #fill(stream: DiskStream): Promise<void> {
+    const { hypervisor, storage, fault } = this.o;
+    const files = await storage.streamFiles();
+    if (readStreams(this.#xml).isPaused) await this.#locked([...OFF, ...WITH_GUEST], () => this.#unpause());
+    for (const one of this.#streams.filter(({ id }) => !this.#positions.has(id))) {
+      await storage.streamPins.add(this.vm, one); // the overlay may have another path or VM by now
+      this.#positions.set(one.id, { done: 0, total: await files.sizeBytes(one) });
+    }
+    const hasGuest = await this.#waitForGuest();
+    const verification = this.#verifications.get(stream.id) ?? awaitedLater(this.#verify(stream));
+    this.#verifications.set(stream.id, verification);
+    if (!await (hasGuest ? this.#pull(stream) : this.#copy(stream))) {
+      return await delay(POLL_MS, this.#signal);
+    }
+    await fault?.("stream.copied");
+    if (hasGuest && await this.#hasGaps(stream)) await this.#flush();
+    if (await this.#hasGaps(stream)) {
+      if (!await hypervisor.isActive(this.vm) || await this.#pullTarget(stream)) return;
+      throw new VirtxError("conflict", `"${stream.path}" lacks data; stop the VM, and start it with virtx`);
+    }
+    await files.sync(stream);
+    this.#advance(stream, 1);
+    while (!await settlesWithin(POLL_MS, verification)) {
+      this.#waitsFor = "the verification of the source";
+      if (!this.#has(stream)) return;
+    }
+    await verification;
+    await this.#complete(stream);
+  }
+
+  async #waitForGuest(): Promise<boolean> {
+    for (let waitedMs = 0; waitedMs < OFF_GRACE_MS; waitedMs += POLL_MS) {
+      if (await this.o.hypervisor.isActive(this.vm)) return true;
+      await delay(POLL_MS, this.#signal);
+    }
+    return false;
+  }
+
+  /** Has QEMU copy. Returns whether the guest has let go of the base. */
+  async #pull(stream: DiskStream): Promise<boolean> {
+    const { hypervisor: { mirrors }, vms, work, fault } = this.o;
+    const target = await this.#locked(WITH_GUEST, async () => {
+      const target = await this.#pullTarget(stream);
+      // An earlier virtxd may have begun it.
+      if (target && !(await mirrors.progress(this.vm, target)).exists) {
+        await mirrors.pull(this.vm, target, stream.bandwidth);
+      }
+      return target;
+    });
+    if (target === undefined) return this.#has(stream);
+    await fault?.("stream.pulling");
+    for (let ms = 10;; ms = Math.min(2 * ms, POLL_MS)) {
+      const { exists, done, total } = await mirrors.progress(this.vm, target);
+      if (!exists) break;
+      this.#advance(stream, total && done / total);
+      await delay(ms, this.#signal);
+    }
+    // A migration that has ended the job shows once it has given up the lock.
+    await work.exclusively(this.vm, VERB, () => vms.require(this.vm, VERB, WITH_GUEST));
+    if (await this.#pullTarget(stream) === undefined) return true;
+    throw new VirtxError("storage", `QEMU has stopped copying "${stream.base}": a pool is full or fails`);
+  }
+
+  /** libvirt's name for the disk, as long as the guest reads its base. */
+  async #pullTarget({ path }: DiskStream): Promise<string | undefined> {
+    const live = await this.o.hypervisor.liveXml(this.vm);
+    return declaredChain(live, path).length > 1 ? guestTarget(live, path) : undefined;
+  }
+
+  /** Copies while the VM is off. Returns whether the VM still has the stream. */
+  async #copy(stream: DiskStream): Promise<boolean> {
+    const files = await this.o.storage.streamFiles();
+    const { bandwidth, id } = stream;
+    const batchMiB = Math.min(BATCH_MIB, bandwidth || Infinity);
+    for await (const ranges of files.missing(stream, batchMiB * MIB)) {
+      const due = performance.now() + (bandwidth && 1_000 * batchMiB / bandwidth);
+      await this.#locked(
+        OFF,
+        async () => this.#has(stream) && await files.copy(stream, ranges, this.#signal),
+      );
+      if (!this.#has(stream)) break;
+      this.#advance(stream, (ranges.at(-1)?.offset ?? 0) / (this.#positions.get(id)?.total ?? 1));
+      await delay(Math.max(0, due - performance.now()), this.#signal);
+    }
+    return this.#has(stream);
+  }
+
+  async #hasGaps(stream: DiskStream): Promise<boolean> {
+    return !(await (await this.o.storage.streamFiles()).missing(stream, 1).next()).done;
+  }
+
+  /** QEMU keeps the last tables in memory until the guest flushes. libvirt can only force that by a pause. */
+  async #flush(): Promise<void> {
+    await this.#locked([Runstate.running], async () => {
+      await this.#edit((xml) => withStreams(xml, { isPaused: true }));
+      try {
+        await this.o.hypervisor.suspend(this.vm);
+        await this.o.fault?.("stream.paused");
+      } finally {
+        await this.#unpause();
+      }
+    });
+  }
+
+  async #unpause(): Promise<void> {
+    const { hypervisor } = this.o;
+    const { state, reason } = await hypervisor.state(this.vm);
+    if (state === DomainState.paused && reason === PausedReason.user) await hypervisor.resume(this.vm);
+    await this.#edit((xml) => withStreams(xml, { isPaused: undefined }));
+  }
+
+  /** The copy goes on after damage, because it is the only way to keep what the guest has written. */
+  async #verify(stream: DiskStream): Promise<void> {
+    const { id, path, source } = stream;
+    try {
+      const flaw = await (this.o.hooks.streamSources.get(source)?.verify(stream, this.#signal) ??
+        Promise.reject(
+          new VirtxError("conflict", `this version cannot verify a source of kind "${source}"`),
+        ));
+      if (flaw === undefined) return;
+      const reason = `disk "${path}" may have wrong data: ${flaw}`;
+      this.#damage.add(reason);
+      await this.#locked([...OFF, ...WITH_GUEST], async (vm) => {
+        if (!this.#has(stream)) return;
+        const others = readStreams(vm.domain.xml).damaged.filter((disk) => disk.path !== path);
+        await this.#edit((xml) => withStreams(xml, { damaged: [...others, { path, reason }] }));
+      });
+    } catch (error) {
+      this.#verifications.delete(id);
+      throw error;
+    }
+  }
+
+  /** The pin goes last: until the registry has lost the mark, another host would start with the base. */
+  async #complete(stream: DiskStream): Promise<void> {
+    const { hypervisor, storage, log, fault } = this.o;
+    const { id, path } = stream;
+    const files = await storage.streamFiles();
+    await this.#locked([...OFF, ...WITH_GUEST], async (vm) => {
+      const isOff = OFF.includes(vm.domain.runstate);
+      if (!this.#has(stream) || (!isOff && await this.#pullTarget(stream))) return;
+      if (isOff) await files.detach(stream);
+      await files.sync(stream);
+      await fault?.("stream.detached");
+      await this.#edit((xml) =>
+        withStreams(withoutBases(xml, [path]), {
+          streams: readStreams(xml).streams.filter((one) => one.id !== id),
+        })
+      );
+      this.#completed.add(id);
+      await fault?.("stream.unmarked");
+      await vm.record(await hypervisor.definition(this.vm));
+      await onStorage(this.#cannot, () => files.release(stream))
+        .catch(unlessDefect(log, "cannot release the source of a disk", { path }));
+      log.info("disk copied in the background", { vm: this.vm, path });
+    });
+  }
+
+  async #backOff(error: unknown): Promise<void> {
+    const { health, log } = this.o;
+    this.#signal.throwIfAborted();
+    if (isDefect(error)) throw error;
+    // A guest that ends or leaves causes a single failure.
+    const isPassing = error instanceof VirtxError && PASSING.includes(error.code);
+    if (!isPassing && ++this.#failures > 1) {
+      const reason = errorMessage(error);
+      this.#waitsFor = `another attempt (${reason})`;
+      if (
+        health?.report(this.#cause, { code: "disk_work_stuck", subject: `vm:${this.vm}`, reason }) ?? true
+      ) {
+        logFailure(log, "warn", "cannot copy a disk in the background yet", error, { vm: this.vm });
+      }
+    }
+    const before = this.#xml;
+    const end = performance.now() + Math.min(RETRY_MAX_MS, POLL_MS * 2 ** this.#failures);
+    do await delay(POLL_MS, this.#signal); while (performance.now() < end && this.#xml === before);
+  }
+
+  /** A job that is begun again skips quickly to where the last one has failed, which is no progress. */
+  #advance({ id }: DiskStream, share: number): void {
+    const position = this.#positions.get(id);
+    if (position === undefined || share * position.total <= position.done) return;
+    position.done = share * position.total;
+    this.#recovered();
+  }
+
+  #recovered(): void {
+    this.#failures = 0;
+    this.#waitsFor = undefined;
+    this.o.health?.clear(this.#cause);
+  }
+
+  #progress(): OperationProgress {
+    const mibOf = (key: "done" | "total"): number =>
+      Math.ceil(this.#positions.values().reduce((sum, position) => sum + position[key], 0) / MIB);
+    const waitsfor = this.#waitsFor;
+    return { done: mibOf("done"), total: mibOf("total"), rate: 0, timeleft: 0, ...waitsfor && { waitsfor } };
+  }
+
+  /** Runs a step while no other operation and no other host can use the VM. */
+  #locked<T>(states: readonly Runstate[], step: (vm: LayeredVm) => Promise<T>): Promise<T> {
+    return this.o.work.onStorage(this.vm, VERB, async () => {
+      await using vm = await LayeredVm.open(this.o, this.vm, VERB, states);
+      return await step(vm);
+    }, { signal: this.#signal });
+  }
+
+  async #edit(edit: (xml: string) => string): Promise<void> {
+    await redefine(this.o.hypervisor, this.vm, this.#cannot, edit);
+  }
+
+  #has({ id, path }: DiskStream): boolean {
+    return this.#streams.some((stream) => stream.id === id && stream.path === path);
+  }
+
+  get #streams(): readonly DiskStream[] {
+    return readStreams(this.#xml).streams;
+  }
+
+  get #xml(): string | undefined {
+    return this.o.monitor.domain(this.vm)?.xml;
+  }
+
+  get #cause(): string {
+    return `streams ${this.vm}`;
+  }
+
+  get #cannot(): string {
+    return `Cannot ${this.o.vms.what(this.vm, VERB)}`;
+  }
+}

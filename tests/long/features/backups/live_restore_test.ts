@@ -1,0 +1,191 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import assert from "node:assert/strict";
+import { kill } from "../../../../scripts/lab/faults/processes.ts";
+import { until } from "../../../../scripts/lab/until.ts";
+import { Runstate } from "../../../../lib/model/enums.ts";
+import { seededRandom } from "../../../support/virtual_time.ts";
+import { HA_PATIENCE_MS, untilShown } from "../../../lab/support/ha_status.ts";
+import { KnownVm } from "../../../lab/support/known_vm.ts";
+import { LabCluster } from "../../../lab/support/lab_cluster.ts";
+import { untilJoined } from "../../../lab/support/leased_lab.ts";
+import { FAST_POLLING, TestLab } from "../../../lab/support/test_lab.ts";
+import { useUnprivilegedQemu } from "../../support/unprivileged_qemu.ts";
+
+const PATIENCE_MS = 120_000;
+const STOP_FILE = "/vms/stop-at";
+const BACKUPS = "/vms/ds/.virtxd/backups";
+const DAEMON = { args: ["--ha-cold-start", "0s"], env: { VIRTX_TEST_STOP_AT: `@${STOP_FILE}` } };
+
+/** Waits for the end of the copy. Then the files alone must have the content. */
+async function requireCopied(vm: KnownVm): Promise<void> {
+  const isOver = async (): Promise<true | undefined> =>
+    !(await vm.desk.must(`virsh dumpxml --inactive ${vm.uuid}`)).includes("virtxd-streams") || undefined;
+  await until(`the copy of ${vm.name}`, isOver, PATIENCE_MS, 1_000).catch(async (cause) => {
+    throw new Error((await vm.desk.sh("virtx problem list; virtx operation list")).stdout, { cause });
+  });
+  for (const file of await vm.tops()) {
+    assert.doesNotMatch(await vm.desk.must(`qemu-img info -U ${file}`), /backing file/);
+  }
+  await vm.check("after the copy");
+}
+
+/** Has the daemon halt at a fault point during some work. */
+async function haltAt(cluster: LabCluster, vm: KnownVm, point: string, line: string): Promise<void> {
+  await vm.desk.must(`echo ${point} > ${STOP_FILE}`);
+  await vm.must(line);
+  await cluster.daemon(vm.at).says(point.replace(/:.*/, ""));
+  await vm.desk.must(`rm ${STOP_FILE}`);
+}
+
+Deno.test("a live restore loses nothing when virtxd or QEMU is killed at any step", async (t) => {
+  await using lab = await TestLab.up({ hosts: 1, timeScale: FAST_POLLING });
+  await useUnprivilegedQemu(lab.host(1));
+  await using cluster = await LabCluster.start(lab, DAEMON);
+  const vm = await KnownVm.start(cluster, seededRandom(1));
+  for (const count of [40, 5]) {
+    await vm.write(count);
+    await vm.must("vm backup");
+  }
+  const saved = vm.content;
+  const restoreUntil = async (point: string): Promise<void> => {
+    await haltAt(cluster, vm, point, "backup restore --live --restart --yes --no-wait");
+    await cluster.killDaemon(1);
+  };
+
+  await t.step("before it is committed, the old disks stay", async () => {
+    await vm.write();
+    await restoreUntil("update.provisioned");
+    await cluster.startDaemon(1, DAEMON);
+    await cluster.daemon(1).until(vm.uuid, Runstate.running);
+    await vm.check("rolled back");
+  });
+
+  for (
+    const point of ["workflow.start", "stream.pulling", "stream.paused", "stream.detached", "stream.unmarked"]
+  ) {
+    await t.step(`virtxd at ${point}`, async () => {
+      await restoreUntil(point);
+      vm.content = saved;
+      await cluster.startDaemon(1, DAEMON);
+      await cluster.daemon(1).until(vm.uuid, Runstate.running);
+      await vm.write();
+      await requireCopied(vm);
+    });
+  }
+
+  for (const isStarted of [true, false]) {
+    await t.step(
+      `QEMU before it has flushed its copy; the VM ${isStarted ? "starts" : "stays off"}`,
+      async () => {
+        await restoreUntil("stream.copied");
+        vm.content = saved;
+        await kill(lab.host(1), { guest: vm.uuid });
+        await cluster.startDaemon(1, DAEMON);
+        if (isStarted) await vm.must("vm start");
+        await requireCopied(vm);
+      },
+    );
+  }
+
+  await t.step("the backups are private again, and no pin is left", async () => {
+    await vm.desk.shows(`stat -c '%a %U' ${BACKUPS}/*/*/*.qcow2 | sort -u`, /^600 root\n$/);
+    await vm.must("backup verify");
+    await vm.must("backup delete --all --yes");
+  });
+});
+
+Deno.test("a live restore goes on wherever its VM goes", async (t) => {
+  await using lab = await TestLab.up({ hosts: 2, sanlock: true, timeScale: FAST_POLLING });
+  await using cluster = await LabCluster.start(lab, DAEMON);
+  await untilJoined(cluster);
+  const vm = await KnownVm.start(cluster, seededRandom(2));
+  const { desk } = vm;
+  await vm.write(40);
+  await vm.must("vm backup --compress");
+  await vm.write(5);
+  await vm.must("vm backup --compress");
+  const saved = vm.content;
+  const refusalOf = async (line: string): Promise<string> =>
+    (await desk.sh(line)).stderr.replace(/\s+/g, " ");
+
+  await t.step("a slow copy is shown, pins its backup, and survives a crash and a migration", async () => {
+    const disk = "/vms/ds/big.qcow2";
+    await desk.must(`qemu-img create -f qcow2 ${disk} 1G && qemu-io -c 'write -P 7 0 400M' ${disk}`);
+    await desk.must(
+      `virtx vm create --name big --host virt2 --cpu-model maximum --memory 64MiB --disk ${disk}`,
+    );
+    await desk.must("virtx backup job set two --vm big --schedule '0 0 29 2 *'");
+    assert.match(await desk.must("virtx backup job run two --wait"), /^big +completed +\d{8}-/m);
+    const restore = "virtx backup restore big --live --bandwidth 1MiB --host virt1 --name";
+    assert.match(await desk.must(`${restore} slow 2>&1`), /started[^]*virtx operation wait/);
+    await desk.must(`${restore} second`);
+    const slow = await vm.copy("slow");
+    const { items } = await cluster.daemon(1).json<{ items: { id: string; op: string }[] }>(
+      "GET",
+      `/operations?vm=${slow.uuid}&state=running`,
+    );
+    await desk.shows(`virtx operation get ${items[0]?.id} -o json`, /DiskStream[^]*"total\w*": ?1024/);
+    assert.match(await refusalOf(`virtx operation cancel ${items[0]?.id}`), /cannot be cancelled/);
+    assert.match(
+      await refusalOf("virtx backup delete big --all --yes >&2"),
+      /live restore .* still needs it/,
+    );
+    await assert.rejects(
+      cluster.daemon(1).json("POST", `/vms/${slow.uuid}/backups`, {}),
+      /still being copied/,
+    );
+    await desk.must("virtx vm kill second --yes && virtx vm delete second --storage --now --yes");
+    await slow.must("vm update --custom a=b");
+    await kill(lab.host(1), { guest: slow.uuid });
+    await desk.shows(`${slow.line("vm start")}; virsh blockjob ${slow.uuid} vda 2>&1`, /Block Pull/);
+    await slow.migrate();
+    await slow.desk.shows(`virsh blockjob ${slow.uuid} vda --bandwidth 0 && echo unlimited`, /unlimited/);
+    await slow.must("vm backup"); // waits for the copy
+    await desk.must(`qemu-img compare -U ${disk} /vms/ds/slow/disk0.qcow2`);
+    assert.equal(await slow.ownBytes("-U /vms/ds/slow/disk0.qcow2"), 400 * 2 ** 20);
+    await desk.must("virtx backup delete big --all --yes && virtx vm kill slow --yes");
+  });
+
+  await t.step("a copy of a compressed chain is complete", async () => {
+    await vm.must("backup restore --live --name copy --host virt1");
+    const copy = await vm.copy("copy");
+    await copy.write();
+    await requireCopied(copy);
+    await copy.must("vm kill --yes");
+  });
+
+  await t.step("a running VM with a snapshot is only restored with --restart", async () => {
+    await vm.write();
+    await vm.must("snapshot create before");
+    const atSnapshot = vm.content;
+    for (const restore of ["backup restore --yes", "backup restore --yes --live"]) {
+      assert.match(await refusalOf(vm.line(restore)), /use --restart/);
+      assert.match(await vm.must(`${restore} --restart`), /started/);
+      vm.content = saved;
+      await vm.write();
+      await requireCopied(vm);
+      await vm.must("snapshot revert before --yes");
+      vm.content = atSnapshot;
+      await vm.check("reverted");
+      await desk.sh(vm.line("vm start"));
+    }
+  });
+
+  await t.step("its writes survive a failover", async () => {
+    await vm.must("ha enable --accept-no-watchdog");
+    await vm.write();
+    await vm.must("vm kill --yes");
+    await haltAt(cluster, vm, "stream.pulling", "backup restore --live --yes");
+    vm.content = saved;
+    await vm.write();
+    await cluster.killDaemon(1);
+    const [, place = ""] = /^s (\S+)/m.exec(await desk.must("sanlock client gets")) ?? [];
+    await lab.host(1).exec(["sanlock", "client", "rem_lockspace", "-s", place], {
+      timeoutMs: HA_PATIENCE_MS,
+    });
+    await untilShown(cluster, 2, vm.uuid, { state: "running", host: cluster.uuid(2) });
+    vm.at = 2;
+    await requireCopied(vm);
+    await vm.must("backup verify");
+  });
+});
