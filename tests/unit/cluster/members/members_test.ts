@@ -241,10 +241,10 @@ function capabilitiesIn(tags: Readonly<Record<string, string>>, known: readonly 
 }
 
 Deno.test("a host has the capabilities that it announces, as far as the reader knows them", () => {
-  assert.equal(announcing(["ha"]).caps, "yyPYDC61hpOH2CEp7hkCNebGinpO");
+  assert.equal(announcing(["ha"]).caps, "yyPYDC618_RXhpOH2CEp7hkCNebGinpO");
   assert.equal(
     capabilitiesIn(announcing(["sample", "future"]), ["sample", "ha"]),
-    "attended_reboot host_watch large_objects ordered_batches ownership_records retained_disks sample",
+    "attended_reboot guest_firmware host_watch large_objects ordered_batches ownership_records retained_disks sample",
   );
   const members = new Members(silentLogger, ["one", "two"]);
   members.replace([withTags(announcing(["one"]))]);
@@ -270,7 +270,7 @@ Deno.test("unknown text in the tag gives a host no capability", () => {
   const property = fc.property(fc.string({ unit: "binary" }), (text) => {
     assert.equal(
       capabilitiesIn({ ...tags, caps: tags.caps + text }, ["ha"]),
-      "attended_reboot host_watch large_objects ordered_batches ownership_records retained_disks",
+      "attended_reboot guest_firmware host_watch large_objects ordered_batches ownership_records retained_disks",
     );
   });
   fc.assert(property, { seed: 1 });
