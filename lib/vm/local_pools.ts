@@ -10,7 +10,7 @@ import type { PoolView } from "../model/storage/pool.ts";
 import type { Storage } from "../storage/host/storage.ts";
 import type { IscsiDiscovery, PoolUseCases, UsedLun, UsedPool } from "./interfaces/use_cases.ts";
 import { IscsiLuns } from "./iscsi_luns.ts";
-import { retainedIn } from "../domain_xml/claimed_disks.ts";
+import { retainedIn } from "../domain_xml/copies/claimed_disks.ts";
 
 /** Dependencies of {@link LocalPools}. */
 export interface LocalPoolsOptions {

@@ -11,7 +11,7 @@ import type { ChangeOutcome } from "../interfaces/use_cases.ts";
 import { endDiskLeases, endUnusedLeases } from "../leases/ended_leases.ts";
 import { lost, nameIn, unleased } from "./change_plan.ts";
 import type { StateStep } from "./state_step.ts";
-import { retainedIn } from "../../domain_xml/claimed_disks.ts";
+import { retainedIn } from "../../domain_xml/copies/claimed_disks.ts";
 
 /** Dependencies of {@link DiskRemoval}. */
 export interface DiskRemovalOptions {

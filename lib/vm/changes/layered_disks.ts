@@ -13,7 +13,7 @@ import type { HostPaths } from "../../storage/host_paths.ts";
 import type { Layers } from "../../storage/layers.ts";
 import { disksOf } from "../ownership/registered_disks.ts";
 import type { PlannedDisk } from "./disks.ts";
-import { retainedIn } from "../../domain_xml/claimed_disks.ts";
+import { retainedIn } from "../../domain_xml/copies/claimed_disks.ts";
 
 /**
  * The disks whose snapshots a restore gives up. It does so if a file is lost, since they cannot be merged.

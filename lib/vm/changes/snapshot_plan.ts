@@ -9,7 +9,7 @@
  */
 import { declaredChain, layersOver } from "../../domain_xml/checks/disk_files.ts";
 import { chainsIn, mayBeUnfinished, readTree } from "../../domain_xml/copies/snapshots.ts";
-import { retainedIn } from "../../domain_xml/claimed_disks.ts";
+import { retainedIn } from "../../domain_xml/copies/claimed_disks.ts";
 import { DiskManagement, DiskProvisioning } from "../../model/enums.ts";
 import { diskRef, inNetworkPool, supports } from "../../model/storage/disk_ref.ts";
 import { isImageFile } from "../../model/storage/image.ts";

@@ -13,7 +13,7 @@ import { writtenDisks } from "../../domain_xml/checks/disk_files.ts";
 import type { Storage } from "../../storage/host/storage.ts";
 import { Original } from "./clones.ts";
 import { checkDisks, type DiskReadOptions, withDisks } from "./disk_reads.ts";
-import { claimedDisks } from "../../domain_xml/claimed_disks.ts";
+import { claimedDisks } from "../../domain_xml/copies/claimed_disks.ts";
 
 /** A template is an image that has all disks of a VM, its definition and its UEFI variables. */
 export class Templates implements TemplateUseCases {

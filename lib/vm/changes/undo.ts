@@ -13,7 +13,7 @@ import type { ChangeOutcome } from "../interfaces/use_cases.ts";
 import { UnsettledChange } from "../operations/unsettled_change.ts";
 import { planUndo } from "./undo_plan.ts";
 import type { Updates } from "./updates.ts";
-import { retainedIn } from "../../domain_xml/claimed_disks.ts";
+import { retainedIn } from "../../domain_xml/copies/claimed_disks.ts";
 import { disksOf } from "../ownership/registered_disks.ts";
 
 /** Dependencies of {@link undo}. */

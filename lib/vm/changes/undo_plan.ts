@@ -8,7 +8,7 @@ import { VirtxError } from "../../model/error.ts";
 import { supports } from "../../model/storage/disk_ref.ts";
 import { allDisks, type Disk, type Vmdef } from "../../model/vm.ts";
 import type { Replacement } from "../../storage/trash_info.ts";
-import { retainedIn } from "../../domain_xml/claimed_disks.ts";
+import { retainedIn } from "../../domain_xml/copies/claimed_disks.ts";
 import { withFirmwareOf } from "../../model/definition/firmware.ts";
 
 export interface UndoPlan {

@@ -67,7 +67,6 @@ import { requireValidChange } from "./valid_change.ts";
 import type { Variables } from "./variables.ts";
 import type { VmAssociations } from "../associations/associations.ts";
 import { planSnapshotEdit } from "./snapshot_edit.ts";
-import type { Snapshots } from "../snapshots/snapshots.ts";
 import { changesFirmware } from "../../model/definition/firmware.ts";
 import {
   firmwareObstacles,
@@ -79,6 +78,7 @@ import {
 } from "./firmware_change.ts";
 import { undoCommand } from "../../model/storage/trash.ts";
 import { requireStreamsKept } from "./streamed_disks.ts";
+import type { SnapshotUseCases } from "../interfaces/disk_use_cases.ts";
 
 /** Dependencies of {@link Updates}. */
 export interface UpdatesOptions extends GuestEditOptions {
@@ -95,7 +95,7 @@ export interface UpdatesOptions extends GuestEditOptions {
   readonly work: VmWork;
   readonly associations: Pick<VmAssociations, "deleting" | "checkDelete">;
   readonly changes: Changes;
-  readonly snapshots: () => Promise<Pick<Snapshots, "finishUpdate">>;
+  readonly snapshots: () => Promise<Pick<SnapshotUseCases, "finishUpdate">>;
   readonly checker: DefinitionChecker;
   readonly claims: DiskClaims;
   readonly owners: DiskOwners;

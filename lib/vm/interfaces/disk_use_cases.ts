@@ -5,7 +5,7 @@ import type { Image } from "../../model/storage/image.ts";
 import type { SnapshotOptions } from "../../model/storage/snapshot.ts";
 import type { OperationControl } from "../operations/operation_handle.ts";
 import type { Workflow } from "./workflow.ts";
-import type { VmUseCases } from "./use_cases.ts";
+import type { ChangeOutcome, VmUseCases } from "./use_cases.ts";
 import type { Vmdef } from "../../model/vm.ts";
 
 /** A revert with what comes before and after it. */
@@ -35,6 +35,8 @@ export interface SnapshotUseCases {
   reverting(uuid: string, options: RevertOptions, updates: RevertUpdates): Promise<Workflow>;
   /** The definition that a revert would ask for. Any host can tell. @param host the VM's */
   definitionAfter(uuid: string, host: string, name: string): Promise<Vmdef>;
+  /** Does what an update has left in the tree. Needs the VM's lock. What fails is tried again later. */
+  finishUpdate(uuid: string, merges: boolean, control?: OperationControl): Promise<ChangeOutcome>;
   /** Renames a snapshot or changes its description. No file is touched. */
   update(uuid: string, name: string, labels: SnapshotLabels, mode?: Mode): Promise<void>;
   /**

@@ -32,7 +32,7 @@ import { localVariables } from "../../domain_xml/copies/variables.ts";
 import type { TargetCheck } from "../../wire/migrations.ts";
 import { localDisksIn, measureLocalDisks } from "./disk_copies.ts";
 import { diskPlaces } from "./disk_places.ts";
-import { retainedIn } from "../../domain_xml/claimed_disks.ts";
+import { retainedIn } from "../../domain_xml/copies/claimed_disks.ts";
 
 /** The description of a VM with which other hosts are asked to take it. */
 export interface MigrationRequest {

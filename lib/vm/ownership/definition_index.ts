@@ -15,7 +15,7 @@ import { isSameData } from "../../std/json.ts";
 import type { Storage } from "../../storage/host/storage.ts";
 import type { LinkedClones } from "./linked_clones.ts";
 import { pathsIn } from "./named_paths.ts";
-import { claimedDisks } from "../../domain_xml/claimed_disks.ts";
+import { claimedDisks } from "../../domain_xml/copies/claimed_disks.ts";
 
 /** Raise it for a new kind of ID. Hosts with another version are scanned. */
 const VERSION = 2;

@@ -7,7 +7,7 @@ import type { HostPaths } from "../../storage/host_paths.ts";
 import type { Storage } from "../../storage/host/storage.ts";
 import type { Wanted } from "./definition_index.ts";
 import type { LinkedClones } from "./linked_clones.ts";
-import { claimedDisks } from "../../domain_xml/claimed_disks.ts";
+import { claimedDisks } from "../../domain_xml/copies/claimed_disks.ts";
 
 /** A disk that a VM has, by a path of this host. */
 export interface HeldDisk {

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { heldDisks } from "../../domain_xml/writable_disks.ts";
 import { ifReadable } from "../../domain_xml/xml/if_readable.ts";
-import { retainedIn } from "../../domain_xml/claimed_disks.ts";
+import { retainedIn } from "../../domain_xml/copies/claimed_disks.ts";
 
 /** These parts of a definition may mention files that its VM no longer has. */
 const PROSE = /<(metadata|description|title)>[^]*?<\/\1>/g;

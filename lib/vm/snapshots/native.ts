@@ -6,7 +6,7 @@ import { nativeName, type SnapshotRecord } from "../../model/storage/snapshot_tr
 import { onStorage } from "../../posix/storage_error.ts";
 import type { Storage } from "../../storage/host/storage.ts";
 import { networkVolumes } from "../attach/pool_clients.ts";
-import { retainedIn } from "../../domain_xml/claimed_disks.ts";
+import { retainedIn } from "../../domain_xml/copies/claimed_disks.ts";
 
 /** Begins the names of the snapshots from which incremental backups count changes. */
 export const BACKUP_SNAPSHOT = "virtxd-backup-";

@@ -42,7 +42,7 @@ import { asUpdate } from "./reverted_definition.ts";
 import { definitionTag } from "../local/definition_tag.ts";
 import type { ChangeOutcome } from "../interfaces/use_cases.ts";
 import { requireNone } from "../changes/obstacles.ts";
-import { retainedIn } from "../../domain_xml/claimed_disks.ts";
+import { retainedIn } from "../../domain_xml/copies/claimed_disks.ts";
 
 /** Dependencies of {@link Snapshots}. */
 export interface SnapshotsOptions extends LayeredVmOptions {
@@ -230,7 +230,6 @@ export class Snapshots implements SnapshotUseCases {
     this.#o.log.info("VM reverted", { vm: uuid, name, definition: target.isWhole });
   }
 
-  /** Does what an update has left in the tree. Needs the VM's lock. What fails is tried again later. */
   async finishUpdate(uuid: string, merges: boolean, control?: OperationControl): Promise<ChangeOutcome> {
     try {
       return await onStorage("the work on its snapshots goes on later", async () => {

@@ -18,7 +18,7 @@ import { EMPTY, ReplicaStore } from "../target/store.ts";
 import { problemOf, type SourceDisk, sourceDisks, sourceState } from "./disks.ts";
 import { bitmapOf, readTracking } from "../common/tracking.ts";
 import { reserveDeparted } from "../target/reservations.ts";
-import { retainedIn } from "../../../../domain_xml/claimed_disks.ts";
+import { retainedIn } from "../../../../domain_xml/copies/claimed_disks.ts";
 
 /**
  * After a switchover, the disks equal the remote's first checkpoint, and become the first point. After a

@@ -58,7 +58,8 @@ Deno.test("an increment on another disk is flagged, and its chain is not continu
       ids: new Map([[path, id]]),
       chainMax: 9,
     };
-    const options = { store, storage } as unknown as Parameters<typeof baseOf>[0];
+    const hypervisor = { definition: () => Promise.resolve(plan.live) };
+    const options = { hypervisor, store, storage } as unknown as Parameters<typeof baseOf>[0];
     const { why } = await baseOf(
       options,
       plan as GuestBackupPlan,

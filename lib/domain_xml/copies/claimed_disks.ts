@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 /** The disks that a VM keeps for its snapshots, although they are not attached. */
-import { readTree } from "./copies/snapshots.ts";
-import { type UsedDisk, usedDisks } from "./writable_disks.ts";
-import type { RetainedDisk } from "../model/storage/snapshot_tree.ts";
-import { VirtxError } from "../model/error.ts";
+import { readTree } from "./snapshots.ts";
+import { type UsedDisk, usedDisks } from "../writable_disks.ts";
+import type { RetainedDisk } from "../../model/storage/snapshot_tree.ts";
+import { VirtxError } from "../../model/error.ts";
 
 /** By path. Live XML has none: its tree is that of the guest's start. Nor has a tree that cannot be read. */
 export function retainedIn(xml: string): Readonly<Record<string, RetainedDisk>> {
