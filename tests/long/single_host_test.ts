@@ -13,7 +13,7 @@ const LINK = /^(https:\/\/[\d.]+:8080)\/ui\/#login=\S+$/m;
 /** The host's own bus and network namespace. */
 const FIREWALLD = `mkdir -p /run/dbus /etc/firewalld
   echo 'messagebus:x:990:990::/:/bin/false' >>/etc/passwd
-  printf 'ip 0\\nicmp 1\\ntcp 6\\nudp 17\\nipv6-icmp 58\\n' >/etc/protocols
+  cat >/etc/protocols
   echo DefaultZone=public >/etc/firewalld/firewalld.conf
   dbus-daemon --system >/var/log/dbus.log 2>&1; firewalld >/var/log/firewalld.out 2>&1`;
 
@@ -24,6 +24,7 @@ const BTRFS_ROOT = `truncate -s 2G /var/tmp/btrfs; mkfs.btrfs -q /var/tmp/btrfs
   echo "$device / btrfs defaults 0 0" >/etc/fstab
   for one in usr etc run var dev proc sys tmp root; do mkdir /new/$one; mount --rbind /$one /new/$one; done
   cp -a /bin /sbin /lib /lib64 /new
+  ln -s /proc/self/mounts /etc/mtab
   mkdir -p /etc/snapper/configs; echo 'SNAPPER_CONFIGS=""' >/etc/default/snapper
   chroot /new snapper --no-dbus create-config /`;
 
@@ -52,7 +53,7 @@ Deno.test("single hosts are complete without Serf, under firewalld and on Btrfs"
   });
 
   await t.step("under firewalld, launch stops before the download, with a command that helps", async () => {
-    await one.host.exec(["sh", "-ec", FIREWALLD]);
+    await one.host.exec(["sh", "-ec", FIREWALLD], { stdin: await Deno.readTextFile("/etc/protocols") });
     await one.shows("firewall-cmd --state 2>&1", /^running/);
     const said = await refusal(one, "virtx launch debian");
     assert.match(said, /^Warning: this host has no KVM/m);
@@ -118,6 +119,8 @@ Deno.test("single hosts are complete without Serf, under firewalld and on Btrfs"
     );
     await one.must(`virtxd install --web --address ${address}`);
     assert.match(await vmsAt(address), /web1/);
+    // The rotation may have renewed the certificate at the same time.
+    await one.shows("openssl x509 -in /var/lib/virtxd/pki/host.pem -noout -ext subjectAltName", /\.77\b/);
     assert.match(await refusal(one, "virtx host invite"), /run virtxd init first/);
     await one.must("umount /usr/bin/serf && virtxd init --force && virtx host invite && virtx vm start web1");
     assert.match(await vmsAt(address), /web1/);
