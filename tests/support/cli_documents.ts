@@ -136,6 +136,7 @@ vm start --selector name=web --dry-run => 0.name=web 0.state=poweroff
 vm backup --selector name=web --dry-run => 0.name=web 0.state=poweroff
 vm sparsify --selector name=web --dry-run => 0.name=web 0.state=poweroff
 vm disks --selector name=web --dry-run => 0.name=web 0.state=poweroff
+vm secure-boot list --selector name=web --dry-run => 0.name=web 0.state=poweroff
 ha enable --selector name=web --dry-run => 0.name=web 0.state=poweroff
 ha disable --selector name=web --dry-run => 0.name=web 0.state=poweroff
 vm start web copy => length=2 1.state=completed

@@ -76,6 +76,7 @@ const REVIEWED: Readonly<Record<string, readonly [calls: number, why: string]>> 
     7,
     "second names, a copy that joins its entry, and entries that are expired or emptied",
   ],
+  "storage/uefi/virt_fw_vars.ts": [2, "files in its work directory"],
   "storage/trash_claims.ts": [2, "renames an entry to claim it"],
   "storage/trash_entries.ts": [2, "its own probe"],
   "storage/trash_removal.ts": [4, "moves to the trash; unlinks only for a permanent deletion"],

@@ -37,7 +37,7 @@ import { withImage } from "./image_size.ts";
 import { Names } from "./names.ts";
 import { readNet } from "./nets.ts";
 import { namedIssues } from "./read.ts";
-import { withProfileBuses, withProfileFlags } from "./profile.ts";
+import { withProfileBuses } from "./profile.ts";
 import { driveNames, withMedia } from "./drives.ts";
 import { profileOf, windowsNicModel } from "../../model/definition/os_profile.ts";
 
@@ -110,6 +110,15 @@ export function definitionFromFlags(flags: DefinitionFlags, base?: Vmdef, old?: 
   const found = issues.found.length > 0 ? issues.found : namedIssues(def, names, old);
   if (found.length === 0) return def;
   throw new VirtxError("invalid", "These flags do not describe a valid VM", { issues: found });
+}
+
+/** Adds the defaults of a new VM's OS profile. */
+export function withProfileFlags(flags: DefinitionFlags): DefinitionFlags {
+  const profile = profileOf(flags.os);
+  if (profile === undefined) return flags;
+  const { cpus = `${profile.cpus}`, memory = `${profile.memoryMiB}MiB`, tpm = true } = flags;
+  const { firmware = "uefi", secureBoot = firmware === "uefi" } = flags;
+  return { ...flags, cpus, memory, tpm, firmware, secureBoot };
 }
 
 /** The flags for the fields of a definition. */

@@ -96,7 +96,7 @@ export function readNet(
       ...givenOf({ id: meant?.id ?? id, label: label ?? meant?.label }),
       name: name ?? meant?.name ?? "",
       nettype: key === undefined && meant ? meant.nettype : type ?? TYPES[key ?? "name"],
-      model: model ?? meant?.model ?? defaultModel,
+      model: model ?? meant?.model ?? (count("queues") ? NetModel.virtio : defaultModel),
       mac: mac || (meant?.mac ?? ""),
       ...(link === "down" && { link }),
       ...givenOf({

@@ -1,8 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { normaliseVmdef } from "../../model/definition/normalise.ts";
 import type { Vmdef } from "../../model/vm.ts";
-import { type DefinitionFlags, definitionFromFlags } from "./flags.ts";
-import { withProfileFlags } from "./profile.ts";
+import { type DefinitionFlags, definitionFromFlags, withProfileFlags } from "./flags.ts";
 
 /** What a preset may leave to each VM. */
 const REST = normaliseVmdef({

@@ -1,19 +1,9 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-/** Applies the profile of a guest OS to what flags and files leave open. */
-import { profileOf, windowsBus } from "../../model/definition/os_profile.ts";
+/** Applies the profile of a guest OS to the disks of flags and files. */
+import { needsVirtio, profileOf, windowsBus } from "../../model/definition/os_profile.ts";
 import { DiskDevice } from "../../model/enums.ts";
 import type { Disk } from "../../model/vm.ts";
 import { completeDisk, type DiskDraft } from "./disks.ts";
-import type { DefinitionFlags } from "./flags.ts";
-
-/** For a new VM. */
-export function withProfileFlags(flags: DefinitionFlags): DefinitionFlags {
-  const profile = profileOf(flags.os);
-  if (profile === undefined) return flags;
-  const { cpus = `${profile.cpus}`, memory = `${profile.memoryMiB}MiB`, tpm = true } = flags;
-  const { firmware = "uefi", secureBoot = firmware === "uefi" } = flags;
-  return { ...flags, cpus, memory, tpm, firmware, secureBoot };
-}
 
 /** @param osDisk by default the first of the drafts that is a disk */
 export function withProfileBuses(
@@ -25,5 +15,7 @@ export function withProfileBuses(
   const isDisk = ({ given }: DiskDraft): boolean =>
     completeDisk({ path: "", ...given }).device === DiskDevice.disk;
   const bus = windowsBus((osDisk ?? drafts.find(isDisk)?.given)?.bus);
-  return drafts.map((draft) => isDisk(draft) ? { ...draft, given: { bus, ...draft.given } } : draft);
+  return drafts.map((draft) =>
+    isDisk(draft) && !needsVirtio(draft.given) ? { ...draft, given: { bus, ...draft.given } } : draft
+  );
 }

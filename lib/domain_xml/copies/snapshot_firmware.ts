@@ -6,7 +6,7 @@
 import { Firmware } from "../../model/enums.ts";
 import type { Vmdef } from "../../model/vm.ts";
 import { localChildren, metadataEntry, putMetadata } from "../metadata.ts";
-import type { XmlNode } from "../xml/document.ts";
+import { XmlDocument } from "../xml/document.ts";
 import { attribute, element, type XmlElement } from "../xml/element.ts";
 import { readXml } from "../xml/read.ts";
 import { readTree } from "./snapshots.ts";
@@ -14,11 +14,14 @@ import { readTree } from "./snapshots.ts";
 const NAMESPACE = "virtxd-snapshot-firmware";
 
 /** @param old the definition with the firmware that the domain is losing */
-export function recordSnapshotFirmware(domain: XmlNode, old: Vmdef): void {
-  const entries = readTree(domain.print()).snapshots
+export function withSnapshotFirmware(xml: string, old: Vmdef): string {
+  const document = XmlDocument.parse(xml, "domain");
+  const domain = document.root;
+  const entries = readTree(xml).snapshots
     .map(({ id }) => element("taken", { id, firmware: recorded(domain, id) ?? nameOf(old) }));
   const record = element("data-snapshot-firmware", { xmlns: NAMESPACE }, entries);
   putMetadata(domain, NAMESPACE, entries.length > 0 ? record : undefined);
+  return document.print();
 }
 
 /** The firmware of a snapshot in words, if it is known to differ from that of `def`. */

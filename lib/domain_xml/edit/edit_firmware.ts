@@ -11,7 +11,6 @@ import { machineOf } from "../machine.ts";
 import { metadataEntry, putMetadata } from "../metadata.ts";
 import type { XmlNode } from "../xml/document.ts";
 import { attribute, element, trimmedText } from "../xml/element.ts";
-import { recordSnapshotFirmware } from "../copies/snapshot_firmware.ts";
 
 /** Namespace of `data-chipset`: the machine type that a VM has left for UEFI, and returns to with a BIOS. */
 const NAMESPACE = "virtxd-chipset";
@@ -23,7 +22,6 @@ const CHIPSET_BUSES = ["pci", "usb"];
 export function editFirmware(edit: Edit): void {
   const { domain, from, to, context } = edit;
   if (hasSameFirmware(from, to)) return;
-  recordSnapshotFirmware(domain, from);
   const wanted = osElement(trimmedText(domain.child("uuid")), to, context);
   const os = domain.child("os") ?? domain.append(wanted);
   os.set("firmware", attribute(wanted, "firmware"));

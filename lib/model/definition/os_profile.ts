@@ -28,6 +28,11 @@ export function windowsBus(osDiskBus?: DiskBus | null): DiskBus {
   return osDiskBus === DiskBus.virtioBlk || osDiskBus === DiskBus.virtioScsi ? osDiskBus : DiskBus.sata;
 }
 
+/** Whether a disk has a setting that SATA lacks. It then keeps the usual default. */
+export function needsVirtio(disk: Loose<Disk>): boolean {
+  return disk?.readonly === true || disk?.iothread === false;
+}
+
 /** The model for another NIC of Windows. */
 export function windowsNicModel(firstNicModel?: NetModel | null): NetModel {
   return firstNicModel ?? NetModel.e1000e;
@@ -41,7 +46,7 @@ export function withProfile(def: Loose<Vmdef>): Loose<Vmdef> {
   const profile = profileOf(def?.os);
   if (!def || !profile) return def;
   const withBus = (disk: Loose<Disk>): Loose<Disk> => {
-    if (disk?.device === DiskDevice.lun) return disk;
+    if (disk?.device === DiskDevice.lun || needsVirtio(disk)) return disk;
     const usual = disk?.device === DiskDevice.cdrom ? DiskBus.sata : windowsBus(def.osdisk?.bus);
     return { ...disk, bus: disk?.bus ?? usual };
   };
@@ -53,7 +58,9 @@ export function withProfile(def: Loose<Vmdef>): Loose<Vmdef> {
       { firmware: Firmware.uefi, secure_boot: def.secure_boot ?? true, tpm: def.tpm ?? true },
     osdisk: withBus(def.osdisk),
     disks: def.disks?.map(withBus),
-    nets: def.nets?.map((net) => ({ ...net, model: net?.model ?? windowsNicModel(def.nets?.[0]?.model) })),
+    nets: def.nets?.map((net) =>
+      net?.queues ? net : ({ ...net, model: net?.model ?? windowsNicModel(def.nets?.[0]?.model) })
+    ),
   };
 }
 

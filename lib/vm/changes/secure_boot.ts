@@ -16,7 +16,7 @@ import { missingCas } from "../../storage/uefi/microsoft_cas.ts";
 import { findTemplate } from "../../storage/uefi/templates.ts";
 import { hasSameLayout, keyDatabase, readVariables } from "../../storage/uefi/variable_store.ts";
 import { bootEntries, completed, findVirtFwVars, missingToolText } from "../../storage/uefi/virt_fw_vars.ts";
-import type { Step } from "./modernization.ts";
+import type { Step } from "./modernization_step.ts";
 
 type Bytes = Uint8Array<ArrayBuffer>;
 

@@ -79,6 +79,7 @@ import {
 import { undoCommand } from "../../model/storage/trash.ts";
 import { requireStreamsKept } from "./streamed_disks.ts";
 import type { SnapshotUseCases } from "../interfaces/disk_use_cases.ts";
+import { withSnapshotFirmware } from "../../domain_xml/copies/snapshot_firmware.ts";
 
 /** Dependencies of {@link Updates}. */
 export interface UpdatesOptions extends GuestEditOptions {
@@ -281,8 +282,10 @@ export class Updates {
       const completed = (after: string): string =>
         revert ? revert.edit(layered.edit(after)) : layered.edit(after);
       const editXml = goesBack ? editWithEarlierDisks : editDomainXml;
+      const noted = (before: string): string =>
+        changesFirmware(vmdef, old) ? withSnapshotFirmware(before, old) : before;
       const edited = (before: string) =>
-        withNewDevices(this.#o.storage, completed(editXml(before, plan.def, context)), before);
+        withNewDevices(this.#o.storage, completed(editXml(noted(before), plan.def, context)), before);
       const restored = hasGuest ? undefined : await this.#replacement(uuid, vmdef, edited(xml), earlierState);
       const former = changesFirmware(vmdef, old)
         ? await gatherVariables(this.#o.storage, uuid, xml)

@@ -29,6 +29,7 @@ const PASSIVE: readonly string[] = [
     "vm list",
     "vm get",
     "vm disks",
+    "vm secure-boot list",
     "vm export",
     "vm top",
     "vm wait",
