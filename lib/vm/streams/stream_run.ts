@@ -279,8 +279,10 @@ export class StreamRun {
   }
 
   #progress(): OperationProgress {
+    // A later restore may have replaced a disk.
+    const ids = new Set([...this.#completed, ...this.#streams.map(({ id }) => id)]);
     const mibOf = (key: "done" | "total"): number =>
-      Math.ceil(this.#positions.values().reduce((sum, position) => sum + position[key], 0) / MIB);
+      Math.ceil(ids.values().reduce((sum, id) => sum + (this.#positions.get(id)?.[key] ?? 0), 0) / MIB);
     const waitsfor = this.#waitsFor;
     return { done: mibOf("done"), total: mibOf("total"), rate: 0, timeleft: 0, ...waitsfor && { waitsfor } };
   }

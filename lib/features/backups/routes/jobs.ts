@@ -117,7 +117,7 @@ export function addBackupJobOperations(
 
   endpoints.add({
     id: "BackupJobRunGet",
-    access: "admin",
+    access: "viewer",
     method: "get",
     path: "/backup-jobs/{name}/run",
     tag: "Backups",

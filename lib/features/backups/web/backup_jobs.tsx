@@ -51,7 +51,7 @@ export function BackupJobs(): JSX.Element {
         }),
         {
           label: "Results",
-          may: enabled && "admin",
+          may: enabled && "viewer",
           run: () => showDialog(() => <JobResults name={name} />),
         },
         { label: "Edit", may: "admin", run: () => edit(name) },

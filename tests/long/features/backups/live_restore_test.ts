@@ -29,6 +29,10 @@ async function requireCopied(vm: KnownVm): Promise<void> {
   await vm.check("after the copy");
 }
 
+async function refusalOf({ desk }: KnownVm, line: string): Promise<string> {
+  return (await desk.sh(line)).stderr.replace(/\s+/g, " ");
+}
+
 /** Has the daemon halt at a fault point during some work. */
 async function haltAt(cluster: LabCluster, vm: KnownVm, point: string, line: string): Promise<void> {
   await vm.desk.must(`echo ${point} > ${STOP_FILE}`);
@@ -94,7 +98,7 @@ Deno.test("a live restore loses nothing when virtxd or QEMU is killed at any ste
   });
 });
 
-Deno.test("a live restore goes on wherever its VM goes", async (t) => {
+Deno.test("a live restore works with compression, snapshots and HA", async (t) => {
   await using lab = await TestLab.up({ hosts: 2, sanlock: true, timeScale: FAST_POLLING });
   await using cluster = await LabCluster.start(lab, DAEMON);
   await untilJoined(cluster);
@@ -105,46 +109,6 @@ Deno.test("a live restore goes on wherever its VM goes", async (t) => {
   await vm.write(5);
   await vm.must("vm backup --compress");
   const saved = vm.content;
-  const refusalOf = async (line: string): Promise<string> =>
-    (await desk.sh(line)).stderr.replace(/\s+/g, " ");
-
-  await t.step("a slow copy is shown, pins its backup, and survives a crash and a migration", async () => {
-    const disk = "/vms/ds/big.qcow2";
-    await desk.must(`qemu-img create -f qcow2 ${disk} 1G && qemu-io -c 'write -P 7 0 400M' ${disk}`);
-    await desk.must(
-      `virtx vm create --name big --host virt2 --cpu-model maximum --memory 64MiB --disk ${disk}`,
-    );
-    await desk.must("virtx backup job set two --vm big --schedule '0 0 29 2 *'");
-    assert.match(await desk.must("virtx backup job run two --wait"), /^big +completed +\d{8}-/m);
-    const restore = "virtx backup restore big --live --bandwidth 1MiB --host virt1 --name";
-    assert.match(await desk.must(`${restore} slow 2>&1`), /started[^]*virtx operation wait/);
-    await desk.must(`${restore} second`);
-    const slow = await vm.copy("slow");
-    const { items } = await cluster.daemon(1).json<{ items: { id: string; op: string }[] }>(
-      "GET",
-      `/operations?vm=${slow.uuid}&state=running`,
-    );
-    await desk.shows(`virtx operation get ${items[0]?.id} -o json`, /DiskStream[^]*"total\w*": ?1024/);
-    assert.match(await refusalOf(`virtx operation cancel ${items[0]?.id}`), /cannot be cancelled/);
-    assert.match(
-      await refusalOf("virtx backup delete big --all --yes >&2"),
-      /live restore .* still needs it/,
-    );
-    await assert.rejects(
-      cluster.daemon(1).json("POST", `/vms/${slow.uuid}/backups`, {}),
-      /still being copied/,
-    );
-    await desk.must("virtx vm kill second --yes && virtx vm delete second --storage --now --yes");
-    await slow.must("vm update --custom a=b");
-    await kill(lab.host(1), { guest: slow.uuid });
-    await desk.shows(`${slow.line("vm start")}; virsh blockjob ${slow.uuid} vda 2>&1`, /Block Pull/);
-    await slow.migrate();
-    await slow.desk.shows(`virsh blockjob ${slow.uuid} vda --bandwidth 0 && echo unlimited`, /unlimited/);
-    await slow.must("vm backup"); // waits for the copy
-    await desk.must(`qemu-img compare -U ${disk} /vms/ds/slow/disk0.qcow2`);
-    assert.equal(await slow.ownBytes("-U /vms/ds/slow/disk0.qcow2"), 400 * 2 ** 20);
-    await desk.must("virtx backup delete big --all --yes && virtx vm kill slow --yes");
-  });
 
   await t.step("a copy of a compressed chain is complete", async () => {
     await vm.must("backup restore --live --name copy --host virt1");
@@ -159,7 +123,7 @@ Deno.test("a live restore goes on wherever its VM goes", async (t) => {
     await vm.must("snapshot create before");
     const atSnapshot = vm.content;
     for (const restore of ["backup restore --yes", "backup restore --yes --live"]) {
-      assert.match(await refusalOf(vm.line(restore)), /use --restart/);
+      assert.match(await refusalOf(vm, vm.line(restore)), /use --restart/);
       assert.match(await vm.must(`${restore} --restart`), /started/);
       vm.content = saved;
       await vm.write();
@@ -188,4 +152,48 @@ Deno.test("a live restore goes on wherever its VM goes", async (t) => {
     await requireCopied(vm);
     await vm.must("backup verify");
   });
+});
+
+Deno.test("a slow live restore is shown, pins its backup, and survives a crash and a migration", async () => {
+  await using lab = await TestLab.up({ hosts: 2, timeScale: FAST_POLLING });
+  await using cluster = await LabCluster.start(lab);
+  const vm = await KnownVm.start(cluster, seededRandom(3));
+  const { desk } = vm;
+  const disk = "/vms/ds/big.qcow2";
+  await desk.must(`qemu-img create -f qcow2 ${disk} 1G && qemu-io -c 'write -P 7 0 400M' ${disk}`);
+  await desk.must(
+    `virtx vm create --name big --host virt2 --cpu-model maximum --memory 64MiB --disk ${disk}`,
+  );
+  await desk.must("virtx backup job set two --vm big --keep-last 1 --schedule '0 0 29 2 *'");
+  assert.match(await desk.must("virtx backup job run two --wait"), /^big +completed +\d{8}-/m);
+  const restore = "virtx backup restore big --live --bandwidth 1MiB --host virt1 --name";
+  assert.match(await desk.must(`${restore} slow 2>&1`), /started[^]*virtx operation wait/);
+  await desk.must(`${restore} second`);
+  const slow = await vm.copy("slow");
+  const { items } = await cluster.daemon(1).json<{ items: { id: string; op: string }[] }>(
+    "GET",
+    `/operations?vm=${slow.uuid}&state=running`,
+  );
+  await desk.shows(`virtx operation get ${items[0]?.id} -o json`, /DiskStream[^]*"total\w*": ?1024/);
+  assert.match(await refusalOf(vm, `virtx operation cancel ${items[0]?.id}`), /cannot be cancelled/);
+  assert.match(
+    await refusalOf(vm, "virtx backup delete big --all --yes >&2"),
+    /live restore .* still needs it/,
+  );
+  await assert.rejects(
+    cluster.daemon(1).json("POST", `/vms/${slow.uuid}/backups`, {}),
+    /still being copied/,
+  );
+  await desk.must("virtx vm kill second --yes && virtx vm delete second --storage --now --yes");
+  await desk.must("virtx vm update big --custom a=b && virtx backup job run two --wait");
+  assert.equal((await (await vm.copy("big")).backups()).length, 2, "retention keeps the pinned backup");
+  await slow.must("vm update --custom a=b");
+  await kill(lab.host(1), { guest: slow.uuid });
+  await desk.shows(`${slow.line("vm start")}; virsh blockjob ${slow.uuid} vda 2>&1`, /Block Pull/);
+  await slow.migrate();
+  await slow.desk.shows(`virsh blockjob ${slow.uuid} vda --bandwidth 0 && echo unlimited`, /unlimited/);
+  await slow.must("vm backup"); // waits for the copy
+  await desk.must(`qemu-img compare -U ${disk} /vms/ds/slow/disk0.qcow2`);
+  assert.equal(await slow.ownBytes("-U /vms/ds/slow/disk0.qcow2"), 400 * 2 ** 20);
+  await desk.must("virtx backup delete big --all --yes");
 });
