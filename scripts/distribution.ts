@@ -1,12 +1,13 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 /**
  * Builds the executable, and from it a .deb and an .rpm package in dist/. The second needs rpmbuild, which is
- * installed if it is missing. Takes the flags of build.ts.
+ * installed if it is missing, and includes Serf if this machine has Go. Takes the flags of build.ts.
  */
 import { must, run } from "./command.ts";
 import { layOut } from "./distribution/contents.ts";
 import { buildDeb } from "./distribution/deb.ts";
 import { buildRpm } from "./distribution/rpm.ts";
+import { layOutSerf } from "./distribution/serf.ts";
 import { ensureOnly } from "./packages.ts";
 import { ROOT } from "./paths.ts";
 import { printedProgress as progress } from "./progress.ts";
@@ -29,8 +30,12 @@ const work = await Deno.makeTempDir({ dir: dist, prefix: "package-" });
 held.defer(() => Deno.remove(work, { recursive: true }));
 const root = `${work}/root`;
 await progress.step("collect the files", () => layOut(root));
-// The first only reads the files, and the second adds a directory to them.
-const rpm = await progress.step("rpmbuild", () => buildRpm(root, work, dist));
+const rpmRoot = `${work}/rpm-root`;
+await must(["cp", "--archive", "--link", root, rpmRoot]);
+if (!await progress.step("build Serf", () => layOutSerf(rpmRoot))) {
+  progress.note("Go is not installed, so the .rpm lacks Serf, which clusters need");
+}
+const rpm = await progress.step("rpmbuild", () => buildRpm(rpmRoot, work, dist));
 const deb = await progress.step("dpkg-deb", () => buildDeb(root, dist));
 for (const path of [deb, rpm]) {
   progress.note(`built ${path}: ${((await Deno.stat(path)).size / 1e6).toFixed(1)} MB`);

@@ -1,10 +1,22 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
+import { dirname } from "node:path";
 import project from "../../deno.json" with { type: "json" };
+import { PACKAGED_SERF, SERF_UNIT_PATH } from "../../lib/setup/serf_unit.ts";
 import { must } from "../command.ts";
+import { exists } from "../files.ts";
 import { AFTER_INSTALLATION, BEFORE_REMOVAL, DESCRIPTION, OWN_DIRECTORIES, SUMMARY } from "./contents.ts";
 
 /** The name of the package's file. */
 export const RPM_NAME = `virtxd-${project.version}-1.${Deno.build.arch}.rpm`;
+
+const USES_PACKAGED_SERF = `grep -qs '^ExecStart=${PACKAGED_SERF} ' ${SERF_UNIT_PATH}`;
+
+/** An upgrade that removed Serf would go unnoticed until the next boot. */
+const KEEP_SERF = `%pre
+if ${USES_PACKAGED_SERF}; then
+  echo "This host runs ${PACKAGED_SERF}, which this package lacks. Build it on a machine with Go." >&2
+  exit 1
+fi`;
 
 /**
  * Makes the package for openSUSE, Fedora and their relatives, and returns its path.
@@ -12,9 +24,11 @@ export const RPM_NAME = `virtxd-${project.version}-1.${Deno.build.arch}.rpm`;
  * @param work a directory that rpmbuild may use
  */
 export async function buildRpm(root: string, work: string, directory: string): Promise<string> {
+  const hasSerf = await exists(root + PACKAGED_SERF);
+  const ownDirectories = [...OWN_DIRECTORIES, ...hasSerf ? [dirname(PACKAGED_SERF)] : []];
   const found = await must(["find", root, "!", "-type", "d", "-printf", "/%P\\n"]);
   const others = found.trim().split("\n").filter((path) =>
-    !OWN_DIRECTORIES.some((own) => path.startsWith(`${own}/`))
+    !ownDirectories.some((own) => path.startsWith(`${own}/`))
   );
   // rpmbuild's usual steps would strip the executable, and so cut off the program at its end.
   const spec = `%global __os_install_post %{nil}
@@ -24,10 +38,11 @@ Name: virtxd
 Version: ${project.version}
 Release: 1
 Summary: ${SUMMARY}
-License: ${project.license}
+License: ${project.license}${hasSerf ? " AND MPL-2.0 AND Apache-2.0 AND BSD-3-Clause AND MIT" : ""}
 AutoReqProv: no
 Requires: coreutils, gzip, tar, /usr/bin/flock
-Recommends: (libvirt-daemon-kvm or libvirt-daemon-qemu), (qemu-img or qemu-tools), hashicorp-serf
+Recommends: (libvirt-daemon-kvm or libvirt-daemon-qemu), (qemu-img or qemu-tools)
+${hasSerf ? "Provides: bundled(hashicorp-serf)" : "Recommends: hashicorp-serf"}
 Recommends: dnsmasq, (iproute or iproute2), nftables, openssh-clients
 
 %description
@@ -36,16 +51,19 @@ ${DESCRIPTION.join("\n")}
 %install
 cp -a "$VIRTXD_FILES/." "%{buildroot}"
 
+${hasSerf ? "" : KEEP_SERF}
+
 %post
 ${AFTER_INSTALLATION}
 
 %preun
 [ "$1" = 0 ] || exit 0
 ${BEFORE_REMOVAL}
+if ${USES_PACKAGED_SERF}; then systemctl disable --now serf.service || true; fi
 
 %files
 %defattr(-,root,root)
-${[...OWN_DIRECTORIES, ...others].toSorted().join("\n")}
+${[...ownDirectories, ...others].toSorted().join("\n")}
 `;
   await Deno.writeTextFile(`${work}/virtxd.spec`, spec);
   const macros = { _topdir: `${work}/rpm`, _rpmdir: `${work}/built`, _build_name_fmt: RPM_NAME };
