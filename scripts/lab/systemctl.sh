@@ -39,10 +39,12 @@ find_unit() {
 setting() { sed -n "s/^$1=//p" "$file" | tail -n 1; }
 
 # libvirt has either one daemon, or one for each driver and virtproxyd, which serves other hosts. Debian has none of the latter, so
-# libvirtd takes the part of virtproxyd and virtqemud, with their settings.
+# libvirtd takes the part of virtproxyd and virtqemud, with their settings, unless modular_libvirt.ts has installed the real ones.
 start_libvirt() {
   set -- "/etc/libvirt/$unit.conf"
-  [ "$unit" = libvirtd ] || set -- "$@" /etc/libvirt/virtqemud.conf
+  program=/usr/local/sbin/$unit
+  [ -e "$program" ] || program=/usr/sbin/libvirtd
+  [ "$unit" = "${program##*/}" ] || set -- "$@" /etc/libvirt/virtqemud.conf
   sed -E '/^listen_(tcp|tls) *=/d' "$@" >"/run/$unit.conf"
   set --
   for kind in tcp tls; do
@@ -50,9 +52,10 @@ start_libvirt() {
     [ ! -e "/run/$unit-$kind.socket" ] || { listen=1 && set -- --listen; }
     echo "listen_$kind = $listen" >>"/run/$unit.conf"
   done
+  [ "$program" = /usr/sbin/libvirtd ] || set -- # the others have no --listen
   LD_PRELOAD=/usr/local/lib/shared_storage.so LIBVIRT_DRIVER_DIR=/usr/local/lib/libvirt-drivers \
     start-stop-daemon --start --quiet --oknodo --pidfile "/run/$unit.pid" \
-    --startas /usr/sbin/libvirtd -- --daemon "--pid-file=/run/$unit.pid" "--config=/run/$unit.conf" "$@"
+    --startas "$program" -- --daemon "--pid-file=/run/$unit.pid" "--config=/run/$unit.conf" "$@"
 }
 
 # sanlock and wdmd are started by the last command line of their unit and its drop-in, but stay in the foreground.
@@ -71,7 +74,7 @@ start() {
   case $unit in
     sanlock | wdmd) start_sanlock && return ;;
     *.socket) touch "/run/$unit" && return ;;
-    libvirtd | virtproxyd) start_libvirt && return ;;
+    libvirtd | virtproxyd | virtqemud | virtsecretd | virtnetworkd) start_libvirt && return ;;
   esac
   find_unit
   # Without Serf's agent virtxd ends. systemd would start it again.
@@ -90,7 +93,7 @@ start() {
 stop() {
   case $unit in
     *.socket) rm -f "/run/$unit" && return ;;
-    libvirtd | virtproxyd) signal=TERM ;;
+    libvirtd | virtproxyd | virtqemud | virtsecretd | virtnetworkd) signal=TERM ;;
     *) find_unit && signal=$(setting KillSignal) ;;
   esac
   signal=${signal#SIG}
