@@ -100,6 +100,7 @@ const LINES = [
   "backup restore mac --name mac-copy",
   "backup restore mac --yes",
   "trash restore mac --yes",
+  "backup delete mac --all --fold --yes",
   // A second libvirt.
   `POST /vms/$lost/runstate/migrate {"host":"","migration_type":1} => unimplemented`,
   "DELETE /vms/$lost/runstate/migrate => not_migrating",
