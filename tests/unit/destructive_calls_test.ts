@@ -27,6 +27,8 @@ const REVIEWED: Readonly<Record<string, readonly [calls: number, why: string]>> 
   "features/adoption/server/disks.ts": [1, "one of two names of a file"],
   "features/adoption/server/mount_units.ts": [2, "its own units"],
   "cli/run/vm/vm_edit.ts": [1, "its own temporary file"],
+  "features/cluster_test/server/service.ts": [3, "the VMs, backups and image that record the ID of a test"],
+  "features/support_bundle/cli/run.ts": [1, "the empty file that it has just created"],
   "features/history/server/store.ts": [4, "its own files of metrics"],
   "host/certificate_reloads.ts": [1, "its own record"],
   "host/pause_times.ts": [2, "its own record"],
