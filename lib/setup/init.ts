@@ -64,6 +64,7 @@ export async function beginCluster(
 ): Promise<boolean> {
   const existing = await existingCredentials(plan, backup);
   return await allOrNothing(report, async (tools) => {
+    if (!existing) await pauseRenewal(tools);
     if (backup) await restore(tools, backup);
     const authority = await authorityOf(tools, plan);
     const credentials = existing ?? await certify(tools, authority, plan);
@@ -85,6 +86,7 @@ type Identity = Pick<HostPlan, "uuid" | "name" | "names" | "address">;
 /** Gives a single host its CA and certificate. A later `virtxd init` keeps them, and so all tokens. */
 export async function secureSingleHost(tools: SetupTools, host: Identity): Promise<void> {
   const existing = await existingCredentials(host, undefined);
+  if (!existing) await pauseRenewal(tools);
   const authority = await authorityOf(tools, host);
   // A backup of the CA includes Serf's keys.
   if (await readKeyring(SERF_FILES.keyring) === undefined) {
@@ -92,6 +94,11 @@ export async function secureSingleHost(tools: SetupTools, host: Identity): Promi
   }
   await keepHostUuid(tools, host.uuid);
   await writeCredentials(tools, existing ?? await certify(tools, authority, host));
+}
+
+/** The daemon of a single host renews its certificate itself, and must not write the same files meanwhile. */
+async function pauseRenewal({ systemd, undoLast }: SetupTools): Promise<void> {
+  if (systemd && await isSingleHost() && await readCredentials()) undoLast(await systemd.pause("virtxd"));
 }
 
 /** A backup with the authority that signs now. @throws VirtxError conflict if it lacks that; storage */

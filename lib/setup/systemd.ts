@@ -60,6 +60,15 @@ export class Systemd {
     throw cannotStart(service);
   }
 
+  /** Stops a service, but leaves it enabled. Returns what undoes that, which must follow {@link restore}. */
+  async pause(service: string): Promise<() => Promise<void>> {
+    const wasActive = await this.isActive(service);
+    if (wasActive) await systemctl("stop", service);
+    return async () => {
+      if (wasActive) await restart(service);
+    };
+  }
+
   /** Has a service start at each boot, and leaves it alone now. @throws VirtxError unavailable */
   async enable(service: string): Promise<void> {
     await systemctl("daemon-reload");

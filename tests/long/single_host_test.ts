@@ -8,6 +8,7 @@ import { Desk } from "./support/desk.ts";
 
 const SETTINGS = "/etc/virtxd/virtxd.toml";
 const SMALL = "--memory 64MiB --disk size=1MiB";
+const LAUNCH = "HOME=/var/tmp virtx launch debian"; // /root is read-only
 const LINK = /^(https:\/\/[\d.]+:8080)\/ui\/#login=\S+$/m;
 
 /** The host's own bus and network namespace. */
@@ -55,15 +56,15 @@ Deno.test("single hosts are complete without Serf, under firewalld and on Btrfs"
   await t.step("under firewalld, launch stops before the download, with a command that helps", async () => {
     await one.host.exec(["sh", "-ec", FIREWALLD], { stdin: await Deno.readTextFile("/etc/protocols") });
     await one.shows("firewall-cmd --state 2>&1", /^running/);
-    const said = await refusal(one, "virtx launch debian");
+    const said = await refusal(one, LAUNCH);
     assert.match(said, /^Warning: this host has no KVM/m);
     const command = /firewalld .* drops guests' DHCP requests; run (.*)/.exec(said)?.[1];
     assert.ok(command, said);
     assert.equal(await one.must("virtx network list -o name"), "");
     await one.must("virtx network create lan");
-    assert.match(await refusal(one, "virtx launch debian"), /drops guests' DHCP/);
+    assert.match(await refusal(one, LAUNCH), /drops guests' DHCP/);
     await one.must(command);
-    assert.doesNotMatch(await refusal(one, "virtx launch debian"), /firewalld/); // the mirror is down
+    assert.doesNotMatch(await refusal(one, LAUNCH), /firewalld/); // the mirror is down
     await one.must(
       "firewall-cmd --permanent --zone=trusted --remove-interface=vtx.+ && firewall-cmd --reload",
     );
@@ -113,13 +114,16 @@ Deno.test("single hosts are complete without Serf, under firewalld and on Btrfs"
 
   await t.step("tokens and VMs survive a new CA, a new address, and the step to a cluster", async () => {
     await one.must("virtx cluster recertify --now");
+    await one.shows(
+      "curl -s --unix-socket /run/virtxd/virtxd.sock http://localhost/cluster/recertification",
+      /"phase":"none"/,
+    );
     const address = one.host.address.replace(/\d+$/, "77");
     await one.must(
       `ip address add ${address}/24 dev $(ip -o address show to ${one.host.address} | cut -d' ' -f2)`,
     );
     await one.must(`virtxd install --web --address ${address}`);
     assert.match(await vmsAt(address), /web1/);
-    // The rotation may have renewed the certificate at the same time.
     await one.shows("openssl x509 -in /var/lib/virtxd/pki/host.pem -noout -ext subjectAltName", /\.77\b/);
     assert.match(await refusal(one, "virtx host invite"), /run virtxd init first/);
     await one.must("umount /usr/bin/serf && virtxd init --force && virtx host invite && virtx vm start web1");
@@ -129,7 +133,7 @@ Deno.test("single hosts are complete without Serf, under firewalld and on Btrfs"
 
   await t.step("a single host gives up its CA only after a backup", async () => {
     assert.match(await refusal(two, "virtxd leave"), /virtx cluster backup/);
-    await two.must("echo a-long-passphrase | virtx cluster backup /root/ca && virtxd leave");
+    await two.must("echo a-long-passphrase | virtx cluster backup /var/tmp/ca && virtxd leave");
     assert.match(await two.must("virtxd doctor -o json || true"), /"cluster": ?null/);
   });
 });
