@@ -22,15 +22,18 @@ export const clusterTestFeature: ServerFeature<{ readonly load: () => Promise<Cl
 
   open(host) {
     const stopping = new AbortController();
-    const unfinished = new UnfinishedTests(host.context.directories.stateFile(host.core.hostUuid, "tests.json"));
+    const unfinished = new UnfinishedTests(
+      host.context.directories.stateFile(host.core.hostUuid, "tests.json"),
+    );
     const load = once(async () => {
       const { ClusterTests } = await import("./server/service.ts");
       return new ClusterTests({ host, routes: await host.api, unfinished, stopping: stopping.signal });
     });
     host.on("stopping", () => stopping.abort(new VirtxError("shutting_down", "virtxd is stopping")));
-    host.every(SWEEP_MS, "clean up after a cluster test", async () => {
+    const sweep = async (): Promise<void> => {
       if ((await unfinished.all()).length > 0) await (await load()).sweep();
-    });
+    };
+    host.every(SWEEP_MS, "clean up after a cluster test", () => sweep());
     return { load };
   },
 

@@ -107,7 +107,7 @@ export function SectionScreen(
     <>
       <Heading title={section.title} />
       {tabs.length > 1 && (
-        <nav class="tabs" aria-label={section.title}>
+        <nav class={tabs.length > 4 ? "tabs many" : "tabs"} aria-label={section.title}>
           {tabs.map(({ path, title }) => (
             <a key={path} href={`/ui/${path}`} aria-current={path === shown?.path ? "page" : undefined}>
               {title}

@@ -9,7 +9,17 @@ export const DEFAULT_PARALLEL = 4;
 export const PARALLEL_MAX = 64;
 
 export const CHECK_NAMES = [
-  "host", "storage", "network", "fence", "image", "start", "snapshot", "backup", "restore", "migrate", "cleanup",
+  "host",
+  "storage",
+  "network",
+  "fence",
+  "image",
+  "start",
+  "snapshot",
+  "backup",
+  "restore",
+  "migrate",
+  "cleanup",
 ] as const;
 
 /** What is checked, and where. */
@@ -18,12 +28,14 @@ export type Subject = Pick<ClusterTestCheck, "check" | "host" | "target">;
 /** What to do about a failed check. */
 export function remedyFor({ check, host, target }: Subject, error?: Pick<VirtxError, "code">): string {
   const doctor = `run virtxd doctor on ${host || "each host"}`;
-  if (error?.code === "no_space") return "Free some space in that pool: virtx storage files shows what takes it";
+  if (error?.code === "no_space") {
+    return "Free some space in that pool: virtx storage files shows what takes it";
+  }
   switch (check) {
     case "host":
       return `Start ${host} and its services, or ${doctor}. If it is gone for good: virtx host remove ${host}`;
     case "storage":
-      return `Make ${target} available and writable for root, with the same storage behind it on each host. ` +
+      return `Make ${target} available and writable for root. If it is shared, all hosts need the same storage. ` +
         `For details: virtx storage get ${target}`;
     case "network":
       return "Check the uplinks, VLANs and MTU of the hosts and switches, and open UDP port 4789 for an " +

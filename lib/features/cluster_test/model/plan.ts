@@ -19,6 +19,8 @@ export interface TestHost {
 
 export interface TestPlan {
   readonly hosts: readonly TestHost[];
+  /** With those that were not selected. */
+  readonly allHosts: readonly TestHost[];
   readonly pools: readonly Pool[];
 }
 
@@ -39,12 +41,14 @@ export function planTest(
 ): TestPlan {
   // A LUN is left out: it is one disk, and may have somebody's data.
   const { items, lvm = [], network = [] } = site.storage;
+  const allHosts = site.hosts.map(({ uuid, fields }) => ({
+    uuid,
+    name: fields.name,
+    obstacle: obstacleOf(fields, site.drained.includes(uuid)),
+  })).sort((a, b) => a.name.localeCompare(b.name, "en", { numeric: true }));
   return {
-    hosts: selected(site.hosts, wanted.hosts, "host").map(({ uuid, fields }) => ({
-      uuid,
-      name: fields.name,
-      obstacle: obstacleOf(fields, site.drained.includes(uuid)),
-    })).sort((a, b) => a.name.localeCompare(b.name, "en", { numeric: true })),
+    allHosts,
+    hosts: selected(allHosts, wanted.hosts, "host"),
     pools: selected([...items, ...lvm, ...network], wanted.pools, "pool"),
   };
 }
@@ -76,7 +80,11 @@ function obstacleOf(host: HostListItem["fields"], isDrained: boolean): TestHost[
   if (isDrained) return { result: "skipped", detail: "it is in maintenance" };
   if (host.cstate !== HostState.active) return { result: "failed", detail: "it is not active" };
   if (host.conditions.length > 0) {
-    return { result: "failed", detail: host.conditions.map(({ reason }) => reason).join("; ") };
+    return {
+      result: "failed",
+      detail: host.conditions.map(({ reason }) => reason).join("; "),
+      remedy: `Run virtxd doctor on ${host.name}`,
+    };
   }
   if (!host.capabilities?.includes(TEST_CAPABILITY)) {
     return {

@@ -20,15 +20,20 @@ export interface RunOptions {
 }
 
 /** Runs all checks. After a cancellation, it returns once no request is under way. */
-export async function runChecks(plan: TestPlan, { api, results, fixtures, parallel, cpuModel }: RunOptions): Promise<void> {
+export async function runChecks(
+  plan: TestPlan,
+  { api, results, fixtures, parallel, cpuModel }: RunOptions,
+): Promise<void> {
   for (const { name, obstacle } of plan.hosts) {
     if (obstacle) results.add({ check: "host", host: name, target: "" }, obstacle);
   }
   const hosts = plan.hosts.filter(({ obstacle }) => !obstacle);
   // All at once, so that a pool that hangs delays no other.
-  const pools = await Promise.all(plan.pools.map(async (pool) => ({ pool, working: await checkPool(api, results, pool, hosts) })));
-  await checkNetworks(api, results);
-  await checkFencing(api, results, hosts);
+  const pools = await Promise.all(
+    plan.pools.map(async (pool) => ({ pool, working: await checkPool(api, results, pool, hosts) })),
+  );
+  await checkNetworks(api, results, hosts);
+  await checkFencing(api, results, hosts, plan.allHosts);
   if (api.cancelled.aborted) return;
   if (pools.every(({ working }) => working.length === 0)) {
     return results.add({ check: "start", host: "", target: "" }, {
@@ -38,7 +43,10 @@ export async function runChecks(plan: TestPlan, { api, results, fixtures, parall
     });
   }
 
-  const cd = await results.attempt({ check: "image", host: "", target: SHARED_ROOT }, () => fixtures.addCd(results.id));
+  const cd = await results.attempt(
+    { check: "image", host: "", target: SHARED_ROOT },
+    () => fixtures.addCd(results.id),
+  );
   if (!cd) return;
   let count = 0;
   await forEachConcurrently(parallel, hosts, async (host) => {

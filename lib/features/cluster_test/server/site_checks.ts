@@ -43,11 +43,13 @@ export async function checkPool(
   return working;
 }
 
+/** `storage check` only knows shared file pools and Ceph. For the others, their health counts. */
 async function verdictsOn(
   api: TestApi,
-  { uuid, kind, hosts }: Pool,
+  pool: Pool,
 ): Promise<readonly Omit<PoolVerdict, "name">[]> {
-  if (kind !== "lvm") return (await api.call("POST /storage/{uuid}/check", { uuid })).hosts;
+  const { uuid, kind, hosts } = pool;
+  if (kind !== "lvm" && !isLocal(pool)) return (await api.call("POST /storage/{uuid}/check", { uuid })).hosts;
   return hosts.map(({ host, health, reason, warnings = [] }) =>
     health === "ok"
       ? { host, verdict: "ok", problems: [], warnings }
@@ -55,13 +57,21 @@ async function verdictsOn(
   );
 }
 
-export async function checkNetworks(api: TestApi, results: Results): Promise<void> {
+export async function checkNetworks(
+  api: TestApi,
+  results: Results,
+  hosts: readonly TestHost[],
+): Promise<void> {
   const subject = (target: string): Subject => ({ check: "network", host: "", target });
   const networks = (await results.attempt(subject(""), () => api.call("GET /networks")))?.value.items;
   if (networks?.length === 0) results.skip(subject(""), "there is no managed network");
   for (const { name } of networks ?? []) {
     await results.check(subject(name), async () => {
-      const { findings } = await api.call("POST /networks/{name}/check", { name });
+      const checked = await api.call("POST /networks/{name}/check", { name });
+      // A host that is down or left out is no fault of the network.
+      const findings = checked.findings.filter(({ from, to }) =>
+        hosts.some((host) => host.name === from || host.name === to)
+      );
       if (findings.length === 0) return;
       const shown = findings.slice(0, FINDINGS_SHOWN).map(({ from, to, message }) =>
         `${from}${to && ` to ${to}`}: ${message}`
@@ -72,11 +82,12 @@ export async function checkNetworks(api: TestApi, results: Results): Promise<voi
   }
 }
 
-/** Only reads the power state. @param hosts those that are up */
+/** Only reads the power state. */
 export async function checkFencing(
   api: TestApi,
   results: Results,
   hosts: readonly TestHost[],
+  allHosts: readonly TestHost[],
 ): Promise<void> {
   const subject = (host: string): Subject => ({ check: "fence", host, target: "" });
   const devices = (await results.attempt(subject(""), () => api.call("GET /fence-devices")))?.value.items;
@@ -87,7 +98,8 @@ export async function checkFencing(
     if (!devices.some((device) => device.host === uuid)) {
       return results.skip(subject(name), "it has no fence device");
     }
-    const askers = hosts.length > 1 ? hostsAfter(host, hosts).slice(0, FENCE_ASKERS) : hosts;
+    const others = hostsAfter(host, allHosts).slice(0, FENCE_ASKERS);
+    const askers = others.length > 0 ? others : [host];
     await results.check(subject(name), async () => {
       for (const from of askers) {
         const { power } = await api.call("POST /hosts/{uuid}/fence-device/test", {

@@ -2,6 +2,7 @@
 /** Puts a bundle together. A client does that, so that no host has to hold the logs of all others. */
 import type { HostSupport } from "../../../model/api.gen.ts";
 import { errorMessage } from "../../../model/error.ts";
+import { awaitedLater } from "../../../std/background.ts";
 import { forEachConcurrently } from "../../../std/concurrently.ts";
 import { filledUp, TAR_BLOCK, tarHeader } from "../../../std/tar_header.ts";
 import { redactedJson } from "../model/redact.ts";
@@ -36,7 +37,10 @@ export type Gap = HostSupport["missing"][number];
 
 export interface BundleSources {
   readonly hosts: readonly { readonly uuid: string; readonly name: string }[];
-  readonly readCluster: (route: (typeof CLUSTER_FILES)[keyof typeof CLUSTER_FILES], timeoutMs: number) => Promise<unknown>;
+  readonly readCluster: (
+    route: (typeof CLUSTER_FILES)[keyof typeof CLUSTER_FILES],
+    timeoutMs: number,
+  ) => Promise<unknown>;
   readonly readHost: (uuid: string, timeoutMs: number) => Promise<HostSupport>;
   /** The program that collects it. */
   readonly client: string;
@@ -54,7 +58,7 @@ export interface Bundle {
 export async function collectBundle(sources: BundleSources): Promise<Bundle> {
   const { hosts, client, now } = sources;
   const gzip = new CompressionStream("gzip");
-  const packed = new Response(gzip.readable).arrayBuffer();
+  const packed = awaitedLater(new Response(gzip.readable).arrayBuffer());
   const writer = gzip.writable.getWriter();
   const add = (name: string, text: string): Promise<void> => writer.write(tarEntry(name, text, now));
   const gaps: Gap[] = [];
@@ -62,10 +66,16 @@ export async function collectBundle(sources: BundleSources): Promise<Bundle> {
     work().catch((error) => void gaps.push({ name, reason: errorMessage(error) }));
 
   sources.report("Collecting the cluster's state");
-  await Promise.all(Object.entries(CLUSTER_FILES).map(([topic, route]) => {
-    const name = `cluster/${topic}.json`;
-    return orGap(name, async () => await add(name, redactedJson(await sources.readCluster(route, CLUSTER_MS), FREE_FORM_FIELDS)));
-  }));
+  await Promise.all(
+    Object.entries(CLUSTER_FILES).map(([topic, route]) => {
+      const name = `cluster/${topic}.json`;
+      return orGap(
+        name,
+        async () =>
+          await add(name, redactedJson(await sources.readCluster(route, CLUSTER_MS), FREE_FORM_FIELDS)),
+      );
+    }),
+  );
 
   let done = 0;
   const report = (): void => sources.report(`Collecting logs: ${done} of ${hosts.length} hosts`);
