@@ -8,7 +8,8 @@ import { readXml } from "./xml/read.ts";
 /**
  * `frozen`: the guest's file systems may be frozen. `backup`: a backup has begun. `forgotten` stays: it has
  * the ids of layers that were given up. So does `replicated`, with the bitmaps that track changes for a
- * replica, and `merged`, with the files to which merges have moved bitmaps. `adopted`, `renaming` and `formerPaths` belong to adoption.
+ * replica, and `merged`, with the files to which merges have moved bitmaps.
+ * `adopted`, `renaming` and `formerPaths` belong to adoption.
  */
 export type MarkKind =
   | "frozen"

@@ -208,7 +208,7 @@ export class Layers {
     if (growToMiB) await qemuImg.grow({ path, format: "qcow2", sizeMiB: growToMiB, thick: false });
   }
 
-  /** Enlarges the top layer of a chain that no guest has open. The others keep the sizes of their snapshots. */
+  /** Enlarges the top layer of a chain that no guest has open. The others keep their sizes. */
   async grow(chain: readonly string[], sizeMiB: number): Promise<void> {
     const { file } = await this.content(chain);
     await this.#o.qemuImg.grow({ path: file, format: "qcow2", sizeMiB, thick: false });
