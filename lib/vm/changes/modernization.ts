@@ -22,7 +22,7 @@ import type { Storage } from "../../storage/host/storage.ts";
 import type { Variables } from "./variables.ts";
 import { canUseKvm, isEmulated, withKvm } from "../../domain_xml/acceleration.ts";
 import { isWindows } from "../../model/definition/os_profile.ts";
-import { awaitedUpgrade, type HostsWithout, secureBoot } from "./firmware_change.ts";
+import { awaitedUpgrade, type HostsWithout } from "./firmware_change.ts";
 import type { Step } from "./modernization_step.ts";
 
 /** What the steps work with. */
@@ -61,7 +61,7 @@ export async function stepsFor(parts: StepParts, vm: string, xml: string): Promi
 
 /** The steps that give a VM Microsoft's Secure Boot CAs. Only shared variables can be replaced safely. */
 export async function enrollmentSteps(parts: StepParts, vm: string, xml: string): Promise<readonly Step[]> {
-  const step = await (await secureBoot()).enrollmentStep(parts.storage, xml);
+  const step = await (await import("./secure_boot.ts")).enrollmentStep(parts.storage, xml);
   if (step === undefined) return [];
   const sharing = await shareVariables(parts, vm, xml);
   const obstacle = sharing.length > 0 || variablesFile(xml) === variablesPath(vm)

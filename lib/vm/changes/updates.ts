@@ -415,7 +415,7 @@ export class Updates {
   async secureBoot(uuid: string): Promise<SecureBootStatus> {
     const { hypervisor, storage, vms } = this.#o;
     const xml = vms.find(uuid, "read").xml ?? await hypervisor.definition(uuid);
-    return await (await secureBoot()).secureBootStatus(storage, xml);
+    return await (await import("./secure_boot.ts")).secureBootStatus(storage, xml);
   }
 
   /** See VmUseCases.modernize. */
