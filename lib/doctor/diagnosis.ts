@@ -30,7 +30,7 @@ import { networkAdvice } from "../features/networks/doctor/network_advice.ts";
 import { permissionProblems } from "./permission_problems.ts";
 import { bootProblems, serviceProblems } from "./service_problems.ts";
 import { startProblems } from "./start_problems.ts";
-import { sameClientProblems, storageAdvice, storageProblems } from "./storage_problems.ts";
+import { hungPoolProblems, sameClientProblems, storageAdvice, storageProblems } from "./storage_problems.ts";
 import { timingProblems } from "./timing_problems.ts";
 import { scopedUsers, tokenAdvice } from "./token_advice.ts";
 import { askVirtxd, localServer } from "./told.ts";
@@ -69,6 +69,18 @@ export async function diagnose(version: string): Promise<Diagnosis> {
   );
   const isMember = credentials !== undefined || problems.found.length > 0;
   const isSingle = await isSingleHost();
+  const hung = await hungPoolProblems(libc);
+  if (hung.length > 0) {
+    problems.add(...hung);
+    await checkWithoutStorage(libc, problems, isMember && !isSingle);
+    return {
+      host: hostName(libc),
+      cluster: credentials?.cluster ?? null,
+      ...isSingle && { single: true },
+      problems: problems.found,
+      advice: storageAdvice(libc),
+    };
+  }
   const plan = await attempt<Pick<HostPlan, "uuid" | "name" | "program"> | undefined>(
     problems,
     "the host",
@@ -129,7 +141,7 @@ export async function diagnose(version: string): Promise<Diagnosis> {
     ? await attempt(new Problems(), "the scoped tokens", () => scopeAdvice(libc))
     : [];
   return {
-    host: plan?.name ?? libc.readKernelFile("/proc/sys/kernel/hostname").trim(),
+    host: plan?.name ?? hostName(libc),
     cluster: credentials?.cluster ?? null,
     ...isSingle && { single: true },
     problems: problems.found,
@@ -141,6 +153,20 @@ export async function diagnose(version: string): Promise<Diagnosis> {
     ],
     ...!("away" in told) && told.ha.failover && { failover: failoverTexts(told.ha) },
   };
+}
+
+function hostName(libc: Libc): string {
+  return libc.readKernelFile("/proc/sys/kernel/hostname").trim();
+}
+
+/** The checks that are safe while a pool hangs. */
+async function checkWithoutStorage(libc: Libc, problems: Problems, isInCluster: boolean): Promise<void> {
+  await attempt(problems, "the configuration", () => readConfig(problems));
+  const systemd = await Systemd.find();
+  if (systemd && isInCluster) {
+    problems.add(...await attempt(problems, "the services", () => serviceProblems(systemd)) ?? []);
+  }
+  problems.add(...await attempt(problems, "the bridges", () => bridgeProblems(libc)) ?? []);
 }
 
 async function scopeAdvice(libc: Libc): Promise<readonly Problem[]> {

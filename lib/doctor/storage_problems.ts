@@ -12,9 +12,10 @@ import {
   mountsIn,
   nfsLeaseSeconds,
 } from "../posix/mounts.ts";
-import type { Problem } from "../setup/problems.ts";
+import { type Problem, Problems } from "../setup/problems.ts";
 import { mountFlaws } from "../storage/mount_flaws.ts";
 import { leaseWarnings } from "../storage/nfs_client.ts";
+import { attempt } from "./attempt.ts";
 
 const MIB = 1 << 20;
 /** With less free space, changes fail soon. */
@@ -26,6 +27,23 @@ const LEAST = [
   },
   { path: SHARED_ROOT, mib: 1_024, todo: "run virtx trash empty --all, or free some other space" },
 ];
+
+/**
+ * The pools that do not answer. It asks through libc, because Deno's file functions can block the main
+ * thread on such a pool, and with it every time limit.
+ */
+export async function hungPoolProblems(
+  libc: Pick<Libc, "readKernelFile" | "fileSystem">,
+): Promise<readonly Problem[]> {
+  const [, ...pools] = poolMounts(libc.readKernelFile(MOUNTS_FILE));
+  const problems = new Problems();
+  await Promise.all([
+    attempt(problems, "the shared storage", () => libc.fileSystem(IMAGES_ROOT)),
+    ...pools.map(({ path }) => attempt(problems, `pool ${path}`, () => libc.fileSystem(path))),
+  ]);
+  const todo = "restore the connection to its server, and repeat this: the checks that read it were skipped";
+  return problems.found.map(({ what }) => ({ what, todo }));
+}
 
 /** What is wrong with the mounts and the free space. @param isShared whether there are other hosts */
 export async function storageProblems(

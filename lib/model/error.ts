@@ -113,3 +113,8 @@ export async function orRefusal<T>(answer: Promise<T>): Promise<T | VirtxError> 
     return error;
   }
 }
+
+/** Like {@link orRefusal}, but it also returns the error of a service that is away. */
+export function orFailure<T>(answer: Promise<T>): Promise<T | VirtxError> {
+  return answer.catch((error) => error instanceof VirtxError ? error : Promise.reject(error));
+}

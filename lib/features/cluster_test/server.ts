@@ -30,10 +30,10 @@ export const clusterTestFeature: ServerFeature<{ readonly load: () => Promise<Cl
       return new ClusterTests({ host, routes: await host.api, unfinished, stopping: stopping.signal });
     });
     host.on("stopping", () => stopping.abort(new VirtxError("shutting_down", "virtxd is stopping")));
-    const sweep = async (): Promise<void> => {
+    const { every } = host;
+    every(SWEEP_MS, "clean up after a cluster test", async () => {
       if ((await unfinished.all()).length > 0) await (await load()).sweep();
-    };
-    host.every(SWEEP_MS, "clean up after a cluster test", () => sweep());
+    });
     return { load };
   },
 

@@ -12,7 +12,7 @@ import { findPool, isPool } from "../../../client/pools.ts";
 import { readAs } from "../../../client/read.ts";
 import { type BodyOf, requestFor } from "../../../client/routes.ts";
 import type { ClusterTestCheck } from "../../../model/api.gen.ts";
-import { isNotFound, orRefusal, VirtxError } from "../../../model/error.ts";
+import { isNotFound, orFailure, VirtxError } from "../../../model/error.ts";
 import { followTest, inTableOrder, tally } from "../client/follow.ts";
 import { PARALLEL_MAX } from "../model/checks.ts";
 
@@ -41,19 +41,24 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
   using _diverted = interrupts.divert(() => {
     if (isInterrupted) return interrupts.abort();
     isInterrupted = true;
-    live.above(() => err.line("Cancelling the test. Press Ctrl-C again to leave; the host cleans up anyway."));
+    live.above(() =>
+      err.line("Cancelling the test. Press Ctrl-C again to leave; the host cleans up anyway.")
+    );
   });
   const uuid = await begin(cluster, body);
 
   let checks: readonly ClusterTestCheck[] = [];
   let isCancelled = false;
   try {
-    const updates = followTest((offset) => cluster.call("GET /cluster/tests/{uuid}", { uuid, query: { offset } }), signal);
+    const updates = followTest(
+      (offset) => cluster.call("GET /cluster/tests/{uuid}", { uuid, query: { offset } }),
+      signal,
+    );
     for await (checks of updates) {
       live.show([`Testing: ${tally(checks)}`]);
       if (!isInterrupted || isCancelled) continue;
       isCancelled = true;
-      await orRefusal(cluster.call("DELETE /operations/{uuid}", { uuid }));
+      await orFailure(cluster.call("DELETE /operations/{uuid}", { uuid }));
     }
   } catch (error) {
     live.above(() => err.line(`The host cleans up when the test ends: virtx operation get ${uuid}`));
@@ -87,11 +92,15 @@ async function optionsOf(cluster: Cluster, input: Input): Promise<BodyOf<"POST /
 /** Returns the ID of the test. */
 async function begin(cluster: Cluster, body: BodyOf<"POST /cluster/tests">): Promise<string> {
   try {
-    const reply = await cluster.change(requestFor("POST /cluster/tests", { body }), { headers: { prefer: "respond-async" } });
+    const reply = await cluster.change(requestFor("POST /cluster/tests", { body }), {
+      headers: { prefer: "respond-async" },
+    });
     return readAs("TrackedOperation", reply.body).id;
   } catch (cause) {
     if (!isNotFound(cause)) throw cause;
-    throw new VirtxError("unimplemented", "Cannot test the cluster: upgrade the host that answers first", { cause });
+    throw new VirtxError("unimplemented", "Cannot test the cluster: upgrade the host that answers first", {
+      cause,
+    });
   }
 }
 

@@ -2,7 +2,7 @@
 import { BatchRequests, type SendRequest } from "../../../api/batches/requests.ts";
 import { type AnswerOf, type Arguments, requestFor, type Route } from "../../../client/routes.ts";
 import { problemError } from "../../../http/answer_error.ts";
-import { orRefusal, VirtxError } from "../../../model/error.ts";
+import { orFailure, VirtxError } from "../../../model/error.ts";
 import { settlesWithin } from "../../../std/timeout.ts";
 
 /** Ample for a disk of 16 MiB, and longer than the limits of the checks that the test calls. */
@@ -32,7 +32,7 @@ export class TestApi {
         if (!this.cancelled.aborted && !late.aborted) return;
         const path = running && `/operations/${running}`;
         running = "";
-        if (path) await orRefusal(requests.submit({ method: "DELETE", path }, undefined, async () => {}));
+        if (path) await orFailure(requests.submit({ method: "DELETE", path }, undefined, async () => {}));
         late.throwIfAborted();
       });
       if (error) throw problemError(error);

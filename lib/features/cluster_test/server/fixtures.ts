@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { Inventory } from "../../../cluster/inventory/inventory.ts";
 import type { Image } from "../../../model/api.gen.ts";
-import { ignoring, orRefusal, VirtxError } from "../../../model/error.ts";
+import { ignoring, orFailure, VirtxError } from "../../../model/error.ts";
 import { testName, testOf } from "../../../model/test_vm.ts";
 import { isUuid } from "../../../model/uuid.ts";
 import { isWritten } from "../../../model/vm.ts";
@@ -47,7 +47,7 @@ export class Fixtures {
   /** Removes as much as it can. @throws VirtxError the first failure */
   async removeAll(test: string): Promise<void> {
     const { api, uploads } = this.o;
-    const outcomes = await Array.fromAsync(this.vmsOf(test), (uuid) => orRefusal(this.removeVm(test, uuid)));
+    const outcomes = await Array.fromAsync(this.vmsOf(test), (uuid) => orFailure(this.removeVm(test, uuid)));
     const failure = outcomes.find((outcome) => outcome instanceof VirtxError);
     if (failure) throw failure;
     const image = (await api.call("GET /images")).items.find((image) => testOfImage(image) === test);
@@ -60,18 +60,24 @@ export class Fixtures {
     const { api } = this.o;
     const { def, runinfo } = await api.call("GET /vms/{uuid}", { uuid }).catch(ignoring("not_found")) ?? {};
     if (def === undefined || testOf(def) !== test) return;
-    const refusal = (why: string): VirtxError => new VirtxError("conflict", `Cannot delete VM "${def.name}": ${why}`);
+    const refusal = (why: string): VirtxError =>
+      new VirtxError("conflict", `Cannot delete VM "${def.name}": ${why}`);
     if (def.deletion_protection) throw refusal("somebody has protected it");
     if (def.disks.some(isWritten) || def.osdisk.size > DISK_MIB || !def.osdisk.path.includes(def.name)) {
       throw refusal("somebody has changed its disks; delete or rename it yourself");
     }
-    const running = await api.call("GET /operations", { query: { vm: uuid, host: runinfo?.host, state: "running" } });
+    const running = await api.call("GET /operations", {
+      query: { vm: uuid, host: runinfo?.host, state: "running" },
+    });
     if (running.items.length > 0) throw refusal("an operation on it is still running");
     const backups = await api.call("GET /vms/{uuid}/backups", { uuid, query: { partial: true } });
     for (const { name } of backups.items.toReversed()) {
       await api.call("DELETE /vms/{uuid}/backups", { uuid, query: { name } });
     }
-    await api.call("DELETE /vms/{uuid}", { uuid, body: { deletestorage: true, now: true, stop: { force: 1 } } });
+    await api.call("DELETE /vms/{uuid}", {
+      uuid,
+      body: { deletestorage: true, now: true, stop: { force: 1 } },
+    });
   }
 }
 

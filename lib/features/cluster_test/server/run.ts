@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { orRefusal } from "../../../model/error.ts";
+import { orFailure } from "../../../model/error.ts";
 import { SHARED_ROOT } from "../../../model/paths.ts";
 import { testName } from "../../../model/test_vm.ts";
 import { forEachConcurrently } from "../../../std/concurrently.ts";
@@ -57,7 +57,7 @@ export async function runChecks(
       const checks = new VmChecks(api, results, { name, host, pool, next, cd: cd.value, cpuModel });
       await checks.run();
       // The final cleanup tries again, and reports a failure.
-      for (const uuid of checks.created) await orRefusal(fixtures.removeVm(results.id, uuid));
+      for (const uuid of checks.created) await orFailure(fixtures.removeVm(results.id, uuid));
     }
   });
 }

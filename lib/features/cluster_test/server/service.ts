@@ -4,7 +4,7 @@ import type { RouteContext } from "../../../api/route_context.ts";
 import type { FeatureHost } from "../../../daemon/feature.ts";
 import { LOCAL_USER } from "../../../model/access/principal.ts";
 import type { ClusterTestStatus, ClusterTestSummary } from "../../../model/api.gen.ts";
-import { isNotFound, orRefusal, VirtxError } from "../../../model/error.ts";
+import { isNotFound, orFailure, VirtxError } from "../../../model/error.ts";
 import { unknownOperation } from "../../../model/error_texts.ts";
 import { DAY_MS } from "../../../model/history.ts";
 import type { OperationControl } from "../../../vm/operations/operation_handle.ts";
@@ -63,7 +63,7 @@ export class ClusterTests {
     const [hosts, storage, settings] = await Promise.all([
       this.#asRoot.call("GET /hosts"),
       this.#asRoot.call("GET /storage"),
-      orRefusal(this.#asRoot.call("GET /placement/hosts")), // the checks report storage that hangs
+      orFailure(this.#asRoot.call("GET /placement/hosts")), // the checks report storage that hangs
     ]);
     const drained = settings instanceof VirtxError ? [] : settings.items.filter((item) => item.maintenance);
     return planTest(selection, { hosts: hosts.items, storage, drained: drained.map(({ host }) => host) });
@@ -84,7 +84,7 @@ export class ClusterTests {
     const results = new Results(id, cancelled);
     this.#kept = [...this.#kept, results].slice(-KEPT_RESULTS);
     await unfinished.add(id, context.clock());
-    await orRefusal(this.#removeAbandoned());
+    await orFailure(this.#removeAbandoned());
     await runChecks(plan, {
       api,
       results,
@@ -130,7 +130,7 @@ export class ClusterTests {
       if (id === this.#running || now < (this.#retryAt.get(id) ?? 0)) continue;
       this.#retryAt.delete(id);
       if (this.#fixtures.vmsOf(id).length > 0) this.#cleaned.delete(id);
-      const failure = this.#cleaned.has(id) ? undefined : await orRefusal(this.#fixtures.removeAll(id));
+      const failure = this.#cleaned.has(id) ? undefined : await orFailure(this.#fixtures.removeAll(id));
       if (failure) {
         context.log.warn("cannot clean up after a test yet", { operation: id, error: failure.message });
         this.#retryAt.set(id, now + Math.min(RETRY_SHARE_OF_AGE * (now - started), RETRY_MAX_MS));
@@ -144,11 +144,11 @@ export class ClusterTests {
   /** Cleans up after the tests of other hosts, which may never return. */
   async #removeAbandoned(): Promise<void> {
     for (const uuid of await this.#fixtures.tests()) {
-      const operation = await orRefusal(this.#asRoot.call("GET /operations/{uuid}", { uuid }));
+      const operation = await orFailure(this.#asRoot.call("GET /operations/{uuid}", { uuid }));
       const hasEnded = operation instanceof VirtxError
         ? isNotFound(operation)
         : operation.state !== "running";
-      if (hasEnded) await orRefusal(this.#fixtures.removeAll(uuid));
+      if (hasEnded) await orFailure(this.#fixtures.removeAll(uuid));
     }
   }
 

@@ -5,7 +5,7 @@ import type { Backup, Pool } from "../../../model/api.gen.ts";
 import { newPath } from "../../../model/definition/new_paths.ts";
 import { normaliseVmdef } from "../../../model/definition/normalise.ts";
 import { MigrationType } from "../../../model/enums.ts";
-import { orRefusal, VirtxError } from "../../../model/error.ts";
+import { orFailure, VirtxError } from "../../../model/error.ts";
 import { SHARED_ROOT } from "../../../model/paths.ts";
 import { TEST_FIELD } from "../../../model/test_vm.ts";
 import type { CustomField, Vmdef } from "../../../model/vm.ts";
@@ -63,7 +63,7 @@ export class VmChecks {
     if (pool.kind === "lvm") results.skip(subject("snapshot"), "LVM pools have no snapshots");
     else if (!await results.check(subject("snapshot"), () => this.#snapshot(guest))) {
       // A failed revert can leave the guest off.
-      if (await orRefusal(guest.read()) instanceof VirtxError) {
+      if (await orFailure(guest.read()) instanceof VirtxError) {
         return results.skip(subject("migrate"), "the guest no longer runs");
       }
     }

@@ -6,7 +6,7 @@ import { LiveLines } from "../../../cli/output/live_lines.ts";
 import { sanitize } from "../../../cli/output/sanitize.ts";
 import type { Cluster } from "../../../client/cluster.ts";
 import { DEFAULT_ENDPOINTS } from "../../../client/endpoint.ts";
-import { isAway, isNotFound, orRefusal, VirtxError } from "../../../model/error.ts";
+import { isAway, isNotFound, orFailure, VirtxError } from "../../../model/error.ts";
 import { Libc } from "../../../posix/libc.ts";
 import { UserFiles } from "../../../posix/user_files.ts";
 import { type BundleSources, collectBundle, PRIVACY_NOTE } from "../client/bundle.ts";
@@ -42,20 +42,24 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
 }
 
 async function readersOf(cluster: Cluster, wanted: readonly string[]): Promise<Readers> {
-  const hosts = await orRefusal(cluster.hosts());
+  const hosts = await orFailure(cluster.hosts());
   if (hosts instanceof VirtxError) {
     const isLocal = wanted.length === 0 && DEFAULT_ENDPOINTS.includes(cluster.server.endpoint);
     if (isAway(hosts) && isLocal && await isHypervisor()) return thisHostAlone(hosts);
     throw hosts;
   }
-  const { role } = await cluster.call("GET /whoami").catch((error) => isNotFound(error) ? { role: "admin" } : Promise.reject(error));
+  const { role } = await cluster.call("GET /whoami").catch((error) =>
+    isNotFound(error) ? { role: "admin" } : Promise.reject(error)
+  );
   if (role !== "admin") throw new VirtxError("role_required", "A support bundle needs the admin role");
   return {
     hosts: wanted.length > 0 ? [...new Set(await cluster.findHosts(wanted, hosts))] : hosts,
     readCluster: (route, timeoutMs) => cluster.call(route, { timeoutMs }),
     readHost: (uuid, timeoutMs) =>
       cluster.call("GET /hosts/{uuid}/support", { uuid, timeoutMs }).catch((error) => {
-        throw isNotFound(error) ? new VirtxError("unimplemented", "that host or the one that answers is too old") : error;
+        throw isNotFound(error)
+          ? new VirtxError("unimplemented", "that host or the one that answers is too old")
+          : error;
       }),
   };
 }

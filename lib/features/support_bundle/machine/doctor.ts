@@ -8,14 +8,21 @@ import { parseIfJson } from "../../../std/json.ts";
 import { settlesWithin } from "../../../std/timeout.ts";
 
 export const DOCTOR_MS = 150_000;
-/** Several checks read the shared storage, one after the other. */
+/** So that several checks can time out, one after the other. */
 const CHECK_SECONDS = 15;
 
 /** The JSON of `virtxd doctor`. It is a process of its own, because storage that hangs blocks its threads. */
 export async function runDoctor(libc: Pick<Libc, "readKernelFile">): Promise<unknown> {
   const [program = "", ...args] = selfCommand(libc, ["doctor", "-o", "json"]);
   const env = { VIRTX_ARGV0: await programPath(), VIRTX_DOCTOR_TIMEOUT: `${CHECK_SECONDS}` };
-  const child = new Deno.Command(program, { args, env, cwd: "/", stdin: "null", stdout: "piped", stderr: "piped" }).spawn();
+  const child = new Deno.Command(program, {
+    args,
+    env,
+    cwd: "/",
+    stdin: "null",
+    stdout: "piped",
+    stderr: "piped",
+  }).spawn();
   const report = awaitedLater(readReport(child));
   const hasEnded = await settlesWithin(DOCTOR_MS, report);
   try {
