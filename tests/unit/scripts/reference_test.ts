@@ -9,6 +9,7 @@ import { metricsPage } from "../../../scripts/reference/metrics.ts";
 import { problemsPage } from "../../../scripts/reference/problems.ts";
 import { vmDefinitionPage } from "../../../scripts/reference/vm_definition.ts";
 import { DaemonProcess, daemonStorage } from "../../support/daemon_process.ts";
+import { refusalsPage } from "../../lab/support/matrix/refusals.ts";
 import { fixture, golden } from "../../support/fixtures.ts";
 
 /** Relative to tests/fixtures. help_test.ts keeps cli.md current. */
@@ -22,6 +23,7 @@ Deno.test("the generated reference pages are current", async () => {
     configuration: configurationPage(),
     problems: problemsPage(),
     errors: errorsPage(),
+    refusals: refusalsPage(),
     metrics: metricsPage(await (await fetch(`${address}/metrics`)).text()),
     "vm-definition": vmDefinitionPage(await (await fetch(`${address}/openapi.json`)).json()),
   };

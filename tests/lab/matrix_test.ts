@@ -1,0 +1,20 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import { dependentSteps } from "../support/dependent_steps.ts";
+import { withEverything } from "./support/matrix/kinds.ts";
+import { refusalOf } from "./support/matrix/refusals.ts";
+import { ALL_JOBS, revertAll, runCell } from "./support/matrix/run.ts";
+import { labSite } from "./support/matrix/site.ts";
+import { TwoSites } from "./support/two_sites.ts";
+
+Deno.test("every job works on a linked UEFI VM with TPM, snapshots, jobs, HA and a replica", async (t) => {
+  const step = dependentSteps(t);
+  await using sites = await TwoSites.up(3, { sanlock: true });
+  const vm = await withEverything(await labSite(sites));
+  for (const job of ALL_JOBS) {
+    if (job === "Switch over and back") await step("its snapshots still revert", () => revertAll(vm));
+    await step(job, async () => {
+      await vm.setRunning(refusalOf(job, undefined, true) === undefined);
+      await runCell(vm, job);
+    });
+  }
+});

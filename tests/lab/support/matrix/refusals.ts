@@ -1,0 +1,77 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+/** The only cells of the matrix that may be refused. The manual's table is generated from them. */
+import { type Job, JOBS } from "./jobs.ts";
+import { type Kind, KINDS } from "./kinds.ts";
+
+interface Refusal {
+  readonly job: Job;
+  /** Default: all. */
+  readonly kinds?: readonly Kind[];
+  readonly state?: "running" | "stopped";
+  /** What in QEMU, libvirt or the storage stands in the way. */
+  readonly reason: string;
+  readonly instead: string;
+  readonly message: RegExp;
+}
+
+const REFUSALS: readonly Refusal[] = [
+  {
+    job: "Sparsify",
+    state: "running",
+    reason: "QEMU allows no second writer",
+    instead: "`vm guest trim`",
+    message: /running/,
+  },
+  {
+    job: "Delete and undelete",
+    state: "running",
+    reason: "QEMU has the disks open",
+    instead: "Stop it",
+    message: /running/,
+  },
+  {
+    job: "Switch over and back",
+    kinds: ["raw", "RBD"],
+    reason: "QEMU stores dirty bitmaps only in qcow2",
+    instead: "Move the disk to a .qcow2 file",
+    message: /qcow2/,
+  },
+  {
+    job: "Migrate",
+    kinds: ["adopted"],
+    state: "stopped",
+    reason: "libvirt copies local disks only in a live migration",
+    instead: "Start it, or move the disk",
+    message: /local/,
+  },
+];
+
+export function refusalOf(job: Job, kind: Kind | undefined, isRunning: boolean): Refusal | undefined {
+  return REFUSALS.find((refusal) =>
+    refusal.job === job &&
+    (refusal.kinds?.some((one) => one === kind) ?? true) &&
+    refusal.state !== (isRunning ? "stopped" : "running")
+  );
+}
+
+export function refusalsPage(): string {
+  const rows = REFUSALS.map(({ job, kinds = [], state, reason, instead }) =>
+    `| ${job} | ${[kinds.join(", "), state].filter(Boolean).join("; ")} | ${reason} | ${instead} |`
+  );
+  const jobs = Object.keys(JOBS).map((job) => job.replace(/^./, (first) => first.toLowerCase()));
+  return `# What works on which VM
+
+<!-- Generated: run tests/unit/scripts/reference_test.ts with UPDATE_GOLDEN=1. -->
+
+A test runs each job on each kind of VM, running and stopped, and compares every byte of the disks.
+
+- **Jobs:** ${jobs.join(", ")}.
+- **Kinds:** ${Object.keys(KINDS).join(", ")}.
+
+LVM volumes and LUNs have [fewer features](../storage/overview.md). Otherwise, only these are refused:
+
+| Job | VM | Reason | Instead |
+| --- | --- | --- | --- |
+${rows.join("\n")}
+`;
+}
