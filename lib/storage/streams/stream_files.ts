@@ -62,7 +62,9 @@ export class StreamFiles {
   /** Undoes {@link share} where no other stream needs it, and removes the pin. */
   async release(stream: DiskStream): Promise<void> {
     const { pins } = this.#o;
-    const bases = await this.bases(stream).finally(() => pins.remove(stream));
+    // A fold may change the chain once the pin is gone.
+    const bases = await this.bases(stream);
+    await pins.remove(stream);
     const others = await Array.fromAsync(await pins.needing(isBackupFile), (other) => this.bases(other));
     const shared = new Set(others.flat().map(({ path }) => path));
     await this.#setAccess(bases.filter(({ path }) => !shared.has(path)), PRIVATE_FILE, undefined);
