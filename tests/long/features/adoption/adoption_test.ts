@@ -98,13 +98,16 @@ Deno.test("an existing libvirt host is adopted in place", async (t) => {
       jobs.push(...commands.map((command) => awaitedLater(old.sh(`virtx ${command}`))));
       await Promise.race([
         ...jobs,
-        old.eventually(`test $(virtx operation list -o json | grep -c '"a backup') = ${commands.length}`),
+        old.eventually(
+          `test $(virtx operation list --state running -o name | xargs -n 1 virtx operation get -o json |
+          grep -c '"a backup') = ${commands.length}`,
+        ),
       ]);
     } finally {
       cluster.daemon(1).process.kill("SIGCONT");
       await Promise.allSettled(jobs);
+      await old.sh("virtx snapshot delete live waited --yes");
     }
-    await old.sh("virtx snapshot delete live waited --yes");
     await Promise.all(jobs);
     await old.assertPattern("copy", 2);
     assert.match(await old.sh("virsh domblkinfo live vda"), /Capacity: +16777216/);
