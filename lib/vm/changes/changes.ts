@@ -63,6 +63,7 @@ import { type ChangeEnd, UnsettledChanges } from "./unsettled_changes.ts";
 import type { RemoteVms } from "../ownership/remote_vms.ts";
 import { showDomain } from "../../domain_xml/show.ts";
 import { withStreamedDisks } from "./streamed_disks.ts";
+import { withholdSecrets } from "../../domain_xml/secrets.ts";
 
 /** After an outage of the storage there may be many half-done changes, and one of them may hang. */
 const SETTLED_AT_ONCE = 8;
@@ -317,10 +318,14 @@ export class Changes {
   }
 
   /** Checks definitions in the journal, since others can write to the shared storage. */
-  async #requireTrusted({ vm, phase, oldXml, newXml }: Change): Promise<void> {
+  async #requireTrusted({ id, vm, phase, oldXml, newXml, secret }: Change): Promise<void> {
     const known = await this.#libvirt.definition(vm);
     const defines = phase === "prepared" ? oldXml : known === undefined ? newXml : undefined;
-    if (defines !== undefined) this.#o.shared.require(defines, { vm, from: "journal", known });
+    if (defines === undefined) return;
+    // Only root on this host can write the copy with passwords.
+    const ownCopy = secret ? (await this.#o.secrets.read(id))?.oldXml : undefined;
+    const isOwn = ownCopy !== undefined && withholdSecrets(ownCopy) === defines;
+    this.#o.shared.require(defines, { vm, from: "journal", known: isOwn ? defines : known });
   }
 
   /** Commits the change. From here on it is in force, whatever happens. */

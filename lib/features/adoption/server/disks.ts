@@ -113,8 +113,8 @@ export class AdoptedDisks implements DiskAdoption {
       vm,
       oldXml,
       newXml,
-      ...secretXml !== oldXml &&
-        { secret: { oldXml: secretXml, newXml: withPaths(secretXml, changes, hasGuest) } },
+      // Also without passwords: recovery takes no host paths from the shared journal alone.
+      secret: { oldXml: secretXml, newXml: withPaths(secretXml, changes, hasGuest) },
       provision: [],
       remove: new Map(),
       verify: async () => {

@@ -100,7 +100,11 @@ function importing(host: string, { directory, vms }: HostDirectory): Offer {
           );
           if (!verdict.fits) continue;
           importable.push(vm);
-          steps.push(`Import ${verdict.vmname}: ${verdict.changes.join("; ")}`);
+          steps.push(
+            `Import ${verdict.vmname}: ${
+              verdict.changes.filter((line) => line.startsWith("disk ")).join("; ") || "no disk is adopted"
+            }`,
+          );
         }
         if (importable.length === 0) throw new ApiError(warnings.join("; "));
         return {

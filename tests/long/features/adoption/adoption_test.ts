@@ -92,7 +92,6 @@ Deno.test("an existing libvirt host is adopted in place", async (t) => {
         "snapshot create live waited",
         `backup delete live ${oldest.name} --yes`,
         "vm backup live",
-        "vm clone live copy",
         `vm update live --disk ${POOL}/live.qcow2,size=16MiB`,
       ];
       jobs.push(...commands.map((command) => awaitedLater(old.sh(`virtx ${command}`))));
@@ -109,6 +108,7 @@ Deno.test("an existing libvirt host is adopted in place", async (t) => {
       await old.sh("virtx snapshot delete live waited --yes");
     }
     await Promise.all(jobs);
+    await old.sh("virtx vm clone live copy");
     await old.assertPattern("copy", 2);
     assert.match(await old.sh("virsh domblkinfo live vda"), /Capacity: +16777216/);
   });
