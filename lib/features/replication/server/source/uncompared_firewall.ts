@@ -27,5 +27,9 @@ export async function checkUncomparedFirewall(
   });
   const weakenings = await hooks.networks?.weakenings(protection, { ...def, nets }) ?? [];
   if (keepsFirewall) requireNoWeakening(weakenings);
-  return [...weakenings, ...blocked, "the remote cannot compare firewall rules until it is upgraded; check them there"];
+  return [
+    ...weakenings,
+    ...blocked,
+    "the remote cannot compare firewall rules until it is upgraded; check them there",
+  ];
 }
