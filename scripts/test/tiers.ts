@@ -11,7 +11,9 @@ export const DEFAULT_LAB_TESTS: readonly string[] = [
   "apply",
   "data_model",
   "page_team",
+  "features/adoption/running_guest",
   "features/backups/backups",
+  "features/cluster_test/single_host",
   "features/ha/ha",
   "features/history/history",
   "features/launch/crash",
@@ -20,6 +22,7 @@ export const DEFAULT_LAB_TESTS: readonly string[] = [
   "features/opentofu/provider",
   "features/replication/replication",
   "features/snapshot_jobs/snapshot_jobs",
+  "features/support_bundle/bundle",
   "features/tunnels/path",
 ].map((name) => `tests/lab/${name}_test.ts`);
 

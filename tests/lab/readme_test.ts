@@ -88,7 +88,7 @@ Deno.test("the README leads from three new hosts to a live migration in a secure
 });
 
 Deno.test("hosts that are to work with the prototype are set up as the manual says", async (t) => {
-  const [each = ""] = await examples("lib/docs/reference/compatibility.md", "openSUSE/virtx");
+  const [each = ""] = await examples("lib/docs/reference/opensuse-virtx.md", "openSUSE/virtx");
   const example = `address=10.0.0.1 others='"10.0.0.2", "10.0.0.3"'`;
   assert.ok(each.includes(example), "the page says what to edit");
   const [anywhere = ""] = (await examples("README.md", "Create a cluster")).slice(-1);
