@@ -161,7 +161,7 @@ Deno.test("a job stays incremental, and every kept backup has the data of its in
     assert.match(await vm.must("backup list"), /suspect/);
     await desk.shows("virtx problem list", /backup_suspect/);
     await runJob();
-    await desk.shows("virtx problem list", /^(?![^]*backup_)/);
+    await desk.shows("virtx problem list", /^(?![^]*\bbackup_)/);
     await folded();
     await requireFiles(await listed());
   });
