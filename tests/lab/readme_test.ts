@@ -28,7 +28,7 @@ done
 /** The shell examples of a section of a page, in their order. */
 async function examples(page: string, heading: string): Promise<string[]> {
   const text = await Deno.readTextFile(`${ROOT}/${page}`);
-  const section = new RegExp(`^## ${heading}$([^]*?)^## `, "m").exec(text)?.[1] ?? "";
+  const section = new RegExp(`^##? ${heading}$([^]*?)^## `, "m").exec(text)?.[1] ?? "";
   return shellBlocks(section);
 }
 
