@@ -64,6 +64,7 @@ import type { RemoteVms } from "../ownership/remote_vms.ts";
 import { showDomain } from "../../domain_xml/show.ts";
 import { withStreamedDisks } from "./streamed_disks.ts";
 import { withholdSecrets } from "../../domain_xml/secrets.ts";
+import { isSnapshotFile } from "../../model/storage/snapshot.ts";
 
 /** After an outage of the storage there may be many half-done changes, and one of them may hang. */
 const SETTLED_AT_ONCE = 8;
@@ -220,12 +221,12 @@ export class Changes {
    * Marks the files that a guest has given up as they are now. They have grown if the guest has written to
    * them meanwhile, or if QEMU has stored its record of changes in them, and would count as other files.
    */
-  async #markedAgain(change: Change): Promise<Change> {
+  async #markedAgain(change: Change, isWanted: (path: string) => boolean = () => true): Promise<Change> {
     const { storage, log } = this.#o;
     if (change.marks === undefined) return change;
     const marks = { ...change.marks };
     for (const [path, { inode, born }] of Object.entries(marks)) {
-      if (!supports(path, "trash")) continue;
+      if (!supports(path, "trash") || !isWanted(path)) continue;
       const now = await storage.disks.mark(path).catch(unlessDefect(log, "cannot inspect a disk", { path }));
       if (now && now.inode === inode && now.born === born) marks[path] = now;
     }
@@ -292,6 +293,8 @@ export class Changes {
       if (!await this.#libvirt.cannotRevert(change) && await this.#undo(change, others)) {
         return { end: "undone", outcome: {} };
       }
+      // The old top layer has grown during the move. Left behind, it would block the next disk at that path.
+      if (change.copies === "mirror") change = await this.#markedAgain(change, isSnapshotFile);
       await this.#o.journal.write({ ...change, phase: "committed" });
       await this.#register(change.vm);
     }
