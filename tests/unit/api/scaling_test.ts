@@ -24,6 +24,7 @@ import { securedHost } from "../pki/support/credentials.ts";
 const UNCOUNTED = Object.values({
   "need an iSCSI portal, or change the machine's sessions":
     "IscsiDiscover IscsiLogin IscsiRescan IscsiLogout",
+  "change the machine's mounts": "DirectoryAdopt DirectoryRelease",
   "need a second cluster": `RemoteInvite RemoteAdd RemoteUpdate RemoteDelete RemoteConfirmDown RemoteFenceSet
     RemotePair RemoteGreet VmReplicate VmSwitchover ReplicaSync ReplicaPromote ReplicaTest ReplicaFailback
     ReplicaVerify ReplicaReportStates ReplicaRunLastCycle ReplicaRunLastCycleHere RemoteVmRelease
