@@ -261,7 +261,8 @@ export class Snapshots implements SnapshotUseCases {
           throw new VirtxError("conflict", "other tools have started it meanwhile");
         }
         await vm.save(
-          { ...reverted, current: snapshot.id, isReverting: true },
+          // 0.4.0 leaves `revertsTpm` set when it finishes an interrupted revert.
+          { ...reverted, current: snapshot.id, isReverting: true, revertsTpm: undefined },
           "reverted",
           withNewGeneration,
         );
@@ -421,6 +422,13 @@ export class Snapshots implements SnapshotUseCases {
 }
 
 function requireNoLayers({ domain }: LayeredVm): void {
+  const retained = Object.keys(retainedIn(domain.xml));
+  const layered = retained.length > 0 ? Object.keys(readTree(domain.xml).disks) : [];
+  // If other tools have merged an attached disk, forgetting has to remain as the way out.
+  if (layered.length > 0 && layered.every((path) => retained.includes(path))) {
+    const why = `the retained disk "${layered[0]}" has its latest data in their overlays`;
+    throw new VirtxError("conflict", `${why}; delete the snapshots instead`);
+  }
   const [disk] = [...chainsIn(domain.xml)].find(([, chain]) => chain.length > 1) ?? [];
   if (disk === undefined) return;
   throw new VirtxError(
