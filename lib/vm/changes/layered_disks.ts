@@ -7,6 +7,7 @@ import { inNetworkPool, supports } from "../../model/storage/disk_ref.ts";
 import { DiskDevice, DiskManagement } from "../../model/enums.ts";
 import { VirtxError } from "../../model/error.ts";
 import { isBelow, VARIABLES_ROOT } from "../../model/paths.ts";
+import { snapshotsWith } from "../../model/storage/retained_disks.ts";
 import { filesOf } from "../../model/storage/snapshot_tree.ts";
 import { allDisks, type Disk, ownsStorage, type Vmdef } from "../../model/vm.ts";
 import type { HostPaths } from "../../storage/host_paths.ts";
@@ -34,9 +35,11 @@ export async function abandonedDisks(
 
 /** The retained disks that are deleted with a VM's storage. @param isAll also those that are not managed */
 export function deletedRetained(xml: string, isAll: boolean): readonly string[] {
-  return Object.entries(retainedIn(xml)).filter(([, { man }]) => isAll || man === DiskManagement.managed).map(
-    ([path]) => path,
-  );
+  return Object.entries(retainedIn(xml)).filter(([path, { man, isDeleted }]) => {
+    // The user has detached it in order to keep it: a volume, or a file that only waits for its merge.
+    const isKept = !isDeleted && (inNetworkPool(path) || snapshotsWith(readTree(xml), path).length === 0);
+    return isAll || man === DiskManagement.managed && !isKept;
+  }).map(([path]) => path);
 }
 
 /**
@@ -51,7 +54,9 @@ export function snapshotFiles(xml: string, def: Vmdef, deleted: readonly string[
   const kept = layered.find((disk) => !deleted.includes(disk.path));
   if (kept !== undefined) {
     const way = ownsStorage(kept) ? ", or the VM with its storage" : "";
-    const why = `disk "${kept.path}" would stay without its latest data; delete the snapshots first${way}`;
+    const isMerging = retained.includes(kept) && snapshotsWith(readTree(xml), kept.path).length === 0;
+    const remedy = isMerging ? "wait until its overlays are merged" : `delete the snapshots first${way}`;
+    const why = `disk "${kept.path}" would stay without its latest data; ${remedy}`;
     throw new VirtxError("conflict", `Cannot delete VM "${def.name}": ${why}`);
   }
   if (layered.length === 0 && !deleted.some(inNetworkPool)) return [];

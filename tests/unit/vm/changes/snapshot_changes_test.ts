@@ -7,6 +7,7 @@ import { TempDir } from "../../../support/temp_dir.ts";
 import { VmHost } from "../../../support/vm_host.ts";
 import { SMALL_VMDEF } from "../../../support/vmdef_examples.ts";
 import { chainsIn } from "../../../../lib/domain_xml/copies/snapshots.ts";
+import { VirtxError } from "../../../../lib/model/error.ts";
 import { allDisks, type Vmdef } from "../../../../lib/model/vm.ts";
 import { OperationHandle } from "../../../../lib/vm/operations/operation_handle.ts";
 import { planInPlace } from "../../../../lib/features/backups/model/restore/in_place.ts";
@@ -74,6 +75,7 @@ async function setUp() {
     vms,
     vm,
     shared,
+    layers: host.storage.layers,
     snapshots,
     trash,
     def,
@@ -161,6 +163,7 @@ Deno.test("the snapshots before and after a restore in place revert, and the res
   await trash.undo(await restore([DATA]));
   await has(3);
   const entry = await restore();
+  await assert.rejects(scene.snapshots.forget(vm), /retained disk .* has its latest data in their overlays/);
   await scene.take("b");
   await assert.rejects(scene.attachElsewhere(DATA), /belongs to VM "web"/);
   await revert("a");
@@ -195,4 +198,18 @@ Deno.test("a damaged disk that a restore has replaced holds up no other merge", 
   await Deno.remove(scene.shared.at(DATA));
   await scene.snapshots.tidy(scene.vm);
   assert.equal((await scene.files()).length, 2);
+});
+
+Deno.test("a detached disk whose merge has failed is not deleted with the VM", async () => {
+  await using scene = await setUp();
+  const { vms, vm, layers } = scene;
+  const merge = layers.merge.bind(layers);
+  layers.merge = () => Promise.reject(new VirtxError("storage", "the pool fails"));
+  await scene.update(() => ({ disks: [] }), false);
+  await assert.rejects(vms.delete(vm, { deletestorage: true }), /wait until its overlays are merged/);
+  layers.merge = merge;
+  await scene.snapshots.tidy(vm);
+  await vms.delete(vm, { deletestorage: true });
+  assert.deepEqual(await scene.files(), ["b.qcow2"]);
+  await scene.io([DATA], "read -P 3 0 4k");
 });
