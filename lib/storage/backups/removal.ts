@@ -55,10 +55,17 @@ export class BackupRemoval {
 
   /** Deletes a backup, or marks it as expired if others build on it. Returns false if it is being read. */
   async expire(backup: StoredBackup): Promise<boolean> {
-    if (await this.#o.holds.isHeld(backup)) return false;
-    if ((await this.#dependents(backup)).every(({ isExpired }) => isExpired)) await this.delete(backup);
-    else await this.#o.catalog.writeState(backup, EXPIRED, new Uint8Array());
-    return true;
+    const { catalog, holds } = this.#o;
+    if (await holds.isHeld(backup)) return false;
+    if ((await this.#dependents(backup)).every(({ isExpired }) => isExpired)) {
+      await this.delete(backup);
+      return true;
+    }
+    await catalog.writeState(backup, EXPIRED, new Uint8Array());
+    // A live restore that has pinned it meanwhile could never verify a backup that is not listed.
+    if (await holds.restoredDisk(backup) === undefined) return true;
+    await catalog.removeState(backup, EXPIRED);
+    return false;
   }
 
   /** Deletes the expired backups that nothing needs any more, and what a crash has left of such. */
