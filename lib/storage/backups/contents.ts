@@ -49,7 +49,8 @@ export class BackupContents {
     const chain = await this.#chainToRead(backup, path);
     for (const { file, backup: { manifest } } of chain) {
       const { bytes, physicalMiB } = await inspectImage(this.#o.tree.files, file, "qcow2", () => true);
-      const { dataMiB = physicalMiB } = manifest.disks.find((disk) => disk.path === path) ?? {};
+      const { dataMiB = physicalMiB, parent } = manifest.disks.find((disk) => disk.path === path) ?? {};
+      path = parent?.path ?? path;
       parts.push({ file, format: "qcow2", bytes, physicalMiB: dataMiB });
     }
     const [top, ...bases] = parts as [MeasuredContent, ...MeasuredContent[]];
