@@ -32,6 +32,7 @@ import { localVariables } from "../../domain_xml/copies/variables.ts";
 import type { TargetCheck } from "../../wire/migrations.ts";
 import { localDisksIn, measureLocalDisks } from "./disk_copies.ts";
 import { diskPlaces } from "./disk_places.ts";
+import { readStreams } from "../../domain_xml/copies/streams.ts";
 import { retainedIn } from "../../domain_xml/copies/claimed_disks.ts";
 
 /** The description of a VM with which other hosts are asked to take it. */
@@ -148,6 +149,9 @@ export async function describeForTarget(
       ...live ? platform.unmovable : platform.local,
       ...live ? await inheritedBlockers(hypervisor, platform, xml) : [],
       ...keptHere(kept),
+      ...readStreams(definition).streams.filter(({ base }) => storage.pools.isLocal(base)).map(({ path }) =>
+        `data of disk "${path}" that is still being copied from a local pool; let that finish first`
+      ),
       ...Object.keys(retainedIn(definition)).filter((path) => storage.pools.isLocal(path)).map((path) =>
         `snapshots of disk "${path}" in a local pool; delete them first`
       ),
