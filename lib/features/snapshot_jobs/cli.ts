@@ -16,8 +16,7 @@ export const SNAPSHOT_JOBS_CLI: CliFeature = {
       description:
         "A new job needs --schedule, and --vm, --selector or --all. After each snapshot it deletes those of " +
         "its own that it no longer keeps, and never any other. Without a --keep flag it keeps the last 7, and " +
-        "the counts add up to at most 19. Omitted flags keep their values.\n\n" +
-        "Blocks: disks with snapshots cannot be resized, moved or detached.",
+        "the counts add up to at most 19. Omitted flags keep their values.",
       arguments: [JOB],
       flags: [
         ...COVERAGE_FLAGS,

@@ -108,7 +108,6 @@ async function edit(old?: string): Promise<void> {
         effects: !values.enabled ? ["The job does not run."] : [
           `${coveredText(values)} get a snapshot at each run.`,
           keepEffect(values, "This job's older snapshots"),
-          "Disks with snapshots cannot be resized, moved or detached.",
         ],
         done: `Job ${name} was saved.`,
       };
