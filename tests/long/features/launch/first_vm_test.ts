@@ -136,7 +136,11 @@ Deno.test("on a new Debian with firewalld and no Serf, the README leads to a she
     const read = async () => hasEnded ? "" : await readIfAny(`${shared}/link`);
     const link = await until("a login link", read, PATIENCE_MS, 1_000);
     assert.ok(link, "the session has ended early");
-    await useConsole(link, `${shared}/https`).finally(() => Deno.remove(`${shared}/link`));
+    try {
+      await useConsole(link, `${shared}/https`);
+    } finally {
+      await Deno.remove(`${shared}/link`); // lets the session go on
+    }
   });
 
   const { code, output, end } = await session;
