@@ -56,7 +56,7 @@ const REPORTED_LOG_LENGTH = 2_000;
 
 export interface WalkOptions {
   readonly seed: number;
-  /** It takes up to twice as many while an action has had no turn. */
+  /** It takes up to three times as many while an action has had no turn. */
   readonly steps: number;
   /** All by default. */
   readonly actions?: readonly ActionName[];
@@ -104,7 +104,7 @@ export async function walk(options: WalkOptions): Promise<WalkResult> {
   const counts = new Map(names.map((name) => [name, 0]));
   let position = "";
   try {
-    const goesOn = (step: number) => step <= steps || step <= 2 * steps && [...counts.values()].includes(0);
+    const goesOn = (step: number) => step <= steps || step <= 3 * steps && [...counts.values()].includes(0);
     for (let step = 1; goesOn(step); step++) {
       const name = opening[step - 1] ?? nextAction(world, counts);
       position = `step ${step}, ${name}`;
