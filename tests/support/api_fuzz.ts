@@ -12,7 +12,7 @@ const PATIENCE_MS = 60_000;
 const LOOK_MS = 200;
 
 /** What an operation may wait for as long as its request says. */
-const WAITS_FOR_GUESTS = ["the guest to shut down", "the guest to boot and start SSH"];
+const REQUESTED_WAITS = ["the guest to shut down", "the guest to boot and start SSH", "the end of a pause"];
 
 /** The statuses that are allowed for any request, whatever its operation declares. */
 const ALWAYS = ["400", "403", "404", "405", "413", "415"];
@@ -112,7 +112,7 @@ async function cancelWaitsForGuests({ send, base }: Api): Promise<void> {
   const { items }: OperationList = await call("GET", "?state=running&limit=1000");
   for (const { id } of items) {
     const { progress }: TrackedOperation = await call("GET", `/${id}`);
-    if (WAITS_FOR_GUESTS.includes(progress?.waitsfor ?? "")) await call("DELETE", `/${id}`);
+    if (REQUESTED_WAITS.includes(progress?.waitsfor ?? "")) await call("DELETE", `/${id}`);
   }
 }
 

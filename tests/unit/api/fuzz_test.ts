@@ -36,6 +36,7 @@ Deno.test("no workflow stalls the fuzzer with a guest that ignores its shutdown"
       ["DELETE", `/vms/${uuid}`, { stop }],
       ["PUT", `/vms/${uuid}`, { vmdef: SMALL_VMDEF, restart: stop }],
       ["POST", "/batches", { route: `POST /vms/{uuid}${restart}`, items: [{ uuid }] }],
+      ["POST", "/batches", { route: `POST /vms/{uuid}${restart}`, items: [{ uuid }], paused: true }],
     ] as const
   ) {
     const headers = { "content-type": "application/json" };

@@ -31,6 +31,7 @@ const UNCOUNTED = Object.values({
     ReplicaDelete ReplicaAsk ReplicaBegin ReplicaExtents ReplicaDigests ReplicaWrite ReplicaWriteState
     ReplicaRecord ReplicaCommit ReplicaCheckTakeover ReplicaTakeover ReplicaRelease ReplicaReleaseHere
     ReplicaDiscard RemoteRequestAsk`,
+  "needs guests that run, and only calls other routes": "ClusterTest",
   "needs Ceph": "StorageAddNetwork",
   "exists only on hosts that run with --insecure": "HostSecure",
 }).flatMap((routes) => routes.split(/\s+/));
