@@ -15,15 +15,20 @@ const CONFIGURATIONS: readonly (readonly string[])[] = [[], ["--permanent"]];
  * Lets the guests of managed networks through a running firewalld. Our own nftables rules keep them from the
  * host. A zone that an administrator has chosen for the bridges stays.
  * @param web also opens this port, in the zone of this address
- * @throws VirtxError unavailable
+ * @throws VirtxError unavailable: that port cannot be opened
  */
 export async function openFirewalld(
   tools: SetupTools,
   web?: { readonly address: string; readonly port: number },
 ): Promise<void> {
   if (!await tools.systemd?.isActive("firewalld")) return;
-  const bridgeZone = await zoneOf(BRIDGES) ?? await zoneOf(BRIDGES, "--permanent") ?? "trusted";
-  await add(tools, bridgeZone, `interface=${BRIDGES}`, [`--get-zone-of-interface=${BRIDGES}`]);
+  try {
+    const bridgeZone = await zoneOf(BRIDGES) ?? await zoneOf(BRIDGES, "--permanent") ?? "trusted";
+    await add(tools, bridgeZone, `interface=${BRIDGES}`, [`--get-zone-of-interface=${BRIDGES}`]);
+  } catch (error) {
+    if (!(error instanceof VirtxError)) throw error;
+    tools.report.line(`Warning: firewalld may block guests on managed networks: ${error.message}`);
+  }
   if (web === undefined) return;
   const device = ownAddresses().find(({ address }) => address === web.address)?.device;
   const zone = device && await zoneOf(device) || await firewallCmd("--get-default-zone");
