@@ -99,6 +99,12 @@ export class Directories {
       const adopted = (await adoptedDirectories()).find((one) => one.directory === directory);
       if (adopted === undefined) throw new VirtxError("not_found", "this host has not adopted it");
       const { pool } = adopted;
+      const [stream] = await storage.streamPins.needing((base) => isBelow(base, pool));
+      if (stream) {
+        refuse(
+          `disk "${stream.path}" is still being copied from it; let that finish, or delete the disk, also from the trash`,
+        );
+      }
       const warnings = await this.#leftovers(directory);
       const isAlone = [...inventory.hosts()].length === 1;
       if (!isAlone) warnings.push(`once no host has the pool, run virtx storage forget ${pool}`);

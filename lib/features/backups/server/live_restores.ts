@@ -10,6 +10,7 @@ import { onStorage } from "../../../posix/storage_error.ts";
 import type { BackupStore, StoredBackup } from "../../../storage/backups/backup_store.ts";
 import { directoryOf, diskFile } from "../../../storage/backups/layout.ts";
 import { canStream } from "../../../vm/changes/streamed_disks.ts";
+import { isHalfFolded } from "../../../storage/backups/fold_plan.ts";
 
 interface Options {
   readonly store: BackupStore;
@@ -29,6 +30,10 @@ export class LiveRestores {
         throw new VirtxError("conflict", `"${path}" would not be a qcow2 file; ${remedy}`);
       }
       const { backup, index, saved } = await this.#find(origin);
+      // QEMU would follow the headers to the former images, which have no checksums any more.
+      if ((await store.chain(backup, saved)).some((link) => isHalfFolded(link.backup))) {
+        throw new VirtxError("conflict", "its backups are being folded; try again later, or without --live");
+      }
       const { length } = await store.images(backup, saved);
       if (whyNoChain(length + 1, hypervisor.libvirtVersion)) {
         const why = `the backup has ${length} layers, and this libvirt runs at most ${SAFE_CHAIN_MAX - 1}`;

@@ -14,6 +14,8 @@ import { mayStartWithout } from "../../../../model/definition/needs.ts";
 import { allDisks } from "../../../../model/vm.ts";
 import { isSharedDisk } from "../../../../vm/leases/lease_plan.ts";
 import { type HaParts, hostName, vmName } from "./parts.ts";
+import { readStreams } from "../../../../domain_xml/copies/streams.ts";
+import { onStorage } from "../../../../posix/storage_error.ts";
 
 /**
  * Why no other host may restart a VM of this host, each with what to do about it. Another host could not
@@ -85,6 +87,12 @@ export async function lacking(
       diskRef(path).access !== "login" && !networkDisks.includes(path) && !volumes.has(path);
     for (const path of diskPaths(uuid, xml).filter(isSeen)) {
       await storage.disks.identify(path, { atGlance: true });
+    }
+    for (const stream of readStreams(xml).streams) {
+      await onStorage(
+        `it cannot read disk "${stream.path}"`,
+        async () => (await storage.streamFiles()).bases(stream),
+      );
     }
     const needs = [...needsInXml(xml), ...platformNeedsInXml(xml)].filter((need) => !mayStartWithout(need));
     return (await equipment.lacks(needs, uuid))[0]?.message ?? (await hypervisor.schema.fit(xml)).refusal;

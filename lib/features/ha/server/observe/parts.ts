@@ -24,7 +24,7 @@ export interface HaParts {
   readonly records: HaRecords;
   readonly hostSettings: Pick<HostSettingsRecords, "all">;
   readonly registry: Pick<Registry, "everywhere">;
-  readonly storage: Pick<Storage, "disks" | "leases" | "paths" | "refusal">;
+  readonly storage: Pick<Storage, "disks" | "leases" | "paths" | "refusal" | "streamFiles">;
   readonly hypervisor: Hypervisor;
   readonly monitor: HostMonitor;
   readonly equipment: Pick<Equipment, "lacks">;
