@@ -493,8 +493,10 @@ export class Backups implements BackupUseCases {
     const previous = await earlier.at(-1)?.read();
     const place = await store.plan(uuid, request.pool, clock(), earlier);
     const stages = original ? [] : paths.map((path) => store.poolOf(path));
+    const defined = allDisks(storableDefinition(await hypervisor.definition(uuid)));
+    const ids = new Map(defined.map(({ path, id }) => [path, id]));
     // The copies for a comparison have stages of their own.
-    if (paths.some((path) => isComparisonDue({ ...request, previous }, path))) stages.push(...stages);
+    if (paths.some((path) => isComparisonDue({ ...request, previous, ids }, path))) stages.push(...stages);
     const mark = {
       pool: place.pool,
       name: place.name,
@@ -506,7 +508,6 @@ export class Backups implements BackupUseCases {
     await hypervisor.setMetadata(uuid, markChange("backup", JSON.stringify(mark)));
     await vms.refresh(uuid);
     await fault?.("backup.marked");
-    const defined = allDisks(storableDefinition(await hypervisor.definition(uuid)));
     const { obstacle } = this.folds;
     if (obstacle && request.compress) control?.warn(`it is not compressed, because ${obstacle}`);
     return {
@@ -516,7 +517,7 @@ export class Backups implements BackupUseCases {
       live,
       paths,
       previous,
-      ids: new Map(defined.map(({ path, id }) => [path, id])),
+      ids,
       chainMax: Math.min(request.chainMax ?? Infinity, BACKUP_CHAIN_MAX),
       canFold: !obstacle,
       compress: request.compress && !obstacle,

@@ -18,6 +18,7 @@ import {
   type PlannedBackupDisk,
 } from "./guest_backup.ts";
 import { planStages } from "./staging.ts";
+import { diskWithId } from "../../../storage/backups/pairing.ts";
 
 /** The chain has been marked as suspect, so the next backup copies that disk in full. */
 export class ChainDiffers extends VirtxError {
@@ -40,14 +41,15 @@ export interface References {
 
 /** Whether the increment that a disk is about to get has to be compared. */
 export function isComparisonDue(
-  { previous, compareEvery = Infinity, fullEvery }: Pick<
+  { previous, ids, compareEvery = Infinity, fullEvery }: Pick<
     GuestBackupPlan,
-    "previous" | "compareEvery" | "fullEvery"
+    "previous" | "ids" | "compareEvery" | "fullEvery"
   >,
   path: string,
 ): boolean {
-  const { uncompared = 0, increments = 0 } = previous?.manifest.disks.find((disk) => disk.path === path) ??
-    {};
+  const id = ids.get(path);
+  const before = previous && id !== undefined ? diskWithId(previous, id) : undefined;
+  const { uncompared = 0, increments = 0 } = before ?? {};
   return uncompared + 1 >= compareEvery && increments + 1 < (fullEvery || Infinity);
 }
 
