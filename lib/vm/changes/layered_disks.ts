@@ -35,11 +35,10 @@ export async function abandonedDisks(
 
 /** The retained disks that are deleted with a VM's storage. @param isAll also those that are not managed */
 export function deletedRetained(xml: string, isAll: boolean): readonly string[] {
-  return Object.entries(retainedIn(xml)).filter(([path, { man, isDeleted }]) => {
-    // The user has detached it in order to keep it: a volume, or a file that only waits for its merge.
-    const isKept = !isDeleted && (inNetworkPool(path) || snapshotsWith(readTree(xml), path).length === 0);
-    return isAll || man === DiskManagement.managed && !isKept;
-  }).map(([path]) => path);
+  // The user has been told that the others keep their data.
+  return Object.entries(retainedIn(xml))
+    .filter(([, { man, isDeleted }]) => isAll || man === DiskManagement.managed && isDeleted)
+    .map(([path]) => path);
 }
 
 /**
@@ -53,7 +52,8 @@ export function snapshotFiles(xml: string, def: Vmdef, deleted: readonly string[
   const layered = [...layeredDisks(xml, def), ...retained];
   const kept = layered.find((disk) => !deleted.includes(disk.path));
   if (kept !== undefined) {
-    const way = ownsStorage(kept) ? ", or the VM with its storage" : "";
+    const isDetached = retainedIn(xml)[kept.path]?.isDeleted === false;
+    const way = ownsStorage(kept) && !isDetached ? ", or the VM with its storage" : "";
     const isMerging = retained.includes(kept) && snapshotsWith(readTree(xml), kept.path).length === 0;
     const remedy = isMerging ? "wait until its overlays are merged" : `delete the snapshots first${way}`;
     const why = `disk "${kept.path}" would stay without its latest data; ${remedy}`;

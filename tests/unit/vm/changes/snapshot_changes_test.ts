@@ -213,3 +213,18 @@ Deno.test("a detached disk whose merge has failed is not deleted with the VM", a
   assert.deepEqual(await scene.files(), ["b.qcow2"]);
   await scene.io([DATA], "read -P 3 0 4k");
 });
+
+Deno.test("a disk that a revert has detached is not deleted with the VM", async () => {
+  await using scene = await setUp();
+  const { vms, vm } = scene;
+  const newer = "/vms/ds/c.qcow2";
+  await scene.update(({ disks }) => ({ disks: [...disks, diskAt(newer, { size: 1 })] }));
+  await scene.take("b");
+  await scene.write(4);
+  await scene.revert("a", true);
+  await assert.rejects(vms.delete(vm, { deletestorage: true }), /c.qcow2.*delete the snapshots first$/);
+  await scene.snapshots.delete(vm, "b");
+  await vms.delete(vm, { deletestorage: true });
+  assert.deepEqual(await scene.files(), ["c.qcow2"]);
+  await scene.io([newer], "read -P 4 0 4k");
+});
