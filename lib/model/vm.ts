@@ -301,6 +301,8 @@ export interface VmUpdateOptions {
   readonly deletestorage: boolean;
   /** Delete the snapshots that cannot move with a disk. */
   readonly dropsnapshots?: boolean | undefined;
+  /** Allow the update to turn Secure Boot off. */
+  readonly dropsecureboot?: boolean | undefined;
   /** Without it, the VM must be off. */
   readonly apply?: ApplyMode | undefined;
 }

@@ -102,10 +102,15 @@ export interface Operation<Query extends z.ZodObject, Body extends z.ZodType> {
   /**
    * The create or update that it works out by itself. Scoped tokens are checked as if they had requested
    * that. The body of one that creates must take `custom`, for the field that such a token needs.
+   * `pinned` is added to the body, so that the handler acts on what was checked.
    */
   readonly performs?: (
     input: Input<Query, Body>,
-  ) => Promise<{ readonly create: VmCreateOptions } | { readonly update: VmUpdateOptions } | undefined>;
+  ) => Promise<
+    | { readonly create: VmCreateOptions }
+    | { readonly update: VmUpdateOptions; readonly pinned?: object }
+    | undefined
+  >;
   /** The uploads and images that it touches. All but administrators are confined to their own. */
   readonly transfer?: (input: Input<Query, Body>) => Transfer;
   /**

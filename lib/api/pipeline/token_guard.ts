@@ -39,6 +39,7 @@ import {
   isVisible,
   type KnownObjects,
   outOfScope,
+  withBody,
   withScopeField,
   withScopeFieldInCustom,
 } from "./token_scope.ts";
@@ -180,7 +181,9 @@ export class TokenGuard {
     const performed = { ...rest, path };
     const asked = { ...input, uuid, body: body as z.output<Body> };
     const defined = await this.#check(performed, asked, user, scope);
-    return await this.#limits.answer(performed, asked, () => handler(labelled), defined);
+    const pinned = "update" in change && change.pinned;
+    const checked = pinned ? withBody(labelled, (sent) => ({ ...Object(sent), ...pinned })) : labelled;
+    return await this.#limits.answer(performed, asked, () => handler(checked), defined);
   }
 
   /** @returns the VM that the request defines, if any */

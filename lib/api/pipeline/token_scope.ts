@@ -55,7 +55,7 @@ export function withScopeFieldInCustom<Query extends z.ZodObject, Body extends z
   return withBody(input, (body) => ({ ...Object(body), custom: [...Object(body).custom ?? [], field] }));
 }
 
-function withBody<Query extends z.ZodObject, Body extends z.ZodType>(
+export function withBody<Query extends z.ZodObject, Body extends z.ZodType>(
   input: Input<Query, Body>,
   changed: (body: unknown) => z.output<Body>,
 ): Input<Query, Body> {

@@ -396,6 +396,7 @@ export const VmUpdateOptionsSchema = z.strictObject({
   deletestorage: flag("Also delete the storage of managed disks that the new definition no longer has")
     .default(false),
   dropsnapshots: flag("Delete the snapshots that cannot move with a disk, as to or from Ceph").optional(),
+  dropsecureboot: flag("Allow the update to turn Secure Boot off").optional(),
   apply: z.enum(APPLY_MODES).optional().openapi({
     description:
       "When the change reaches a running guest. now: as far as possible, and the rest at its next start. " +

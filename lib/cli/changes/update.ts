@@ -22,7 +22,7 @@ import { sanitize } from "../output/sanitize.ts";
 import { fieldLabel } from "../core/field_labels.ts";
 import { type Change, warningOf } from "./change.ts";
 import { OUTCOME_VIEW } from "./outcome.ts";
-import { hasSameFirmware } from "../../model/definition/firmware.ts";
+import { hasSameFirmware, secureBootConsent } from "../../model/definition/firmware.ts";
 
 /** The query of a request that creates or changes a VM, with what --allow-duplicate-name asks for. */
 export function definitionQuery(input: Input): QueryOf<"POST /vms"> {
@@ -54,6 +54,7 @@ export function updating(
         deletestorage,
         ...(apply && { apply }),
         ...input.flag("drop-snapshots") && { dropsnapshots: true },
+        ...secureBootConsent(def, read.def),
       },
     }),
     ifMatch: read.tag,

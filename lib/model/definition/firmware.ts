@@ -17,6 +17,14 @@ export function changesFirmware({ firmware, secure_boot }: FirmwareChoice, old: 
   return !hasSameFirmware({ firmware, secure_boot: secure_boot ?? old.secure_boot }, old);
 }
 
+/** What a client adds to an update in which its user has chosen to turn Secure Boot off. */
+export function secureBootConsent(
+  def: FirmwareChoice,
+  old: FirmwareChoice,
+): { readonly dropsecureboot?: true } {
+  return old.secure_boot && !def.secure_boot ? { dropsecureboot: true } : {};
+}
+
 /** The update that gives a VM the firmware of an earlier time, and a chipset that can have it. */
 export function withFirmwareOf(def: Vmdef, earlier: Vmdef): Vmdef {
   if (hasSameFirmware(def, earlier)) return def;

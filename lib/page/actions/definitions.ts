@@ -15,6 +15,7 @@ import type { Operation } from "../live/messages.ts";
 import { useObserved } from "../live/observable.ts";
 import { cluster } from "../live/store.ts";
 import { lacksFields } from "./requests.ts";
+import { secureBootConsent } from "../../model/definition/firmware.ts";
 
 const HA_MS = 30_000;
 
@@ -60,6 +61,7 @@ export function updating(
     vmdef: withRemovedSettings(def, old),
     deletestorage,
     ...dropsnapshots && { dropsnapshots },
+    ...secureBootConsent(def, old),
     ...!isOff(uuid) && { apply: "now" },
   };
   return call("PUT /vms/{uuid}", { uuid, body }, tag ?? undefined);

@@ -24,6 +24,7 @@ import { Field, Form } from "../parts/forms.tsx";
 import { tell } from "../parts/overlays.tsx";
 import { capitalised } from "../parts/states.tsx";
 import { type Draft, drafted, Objections, TYPING_MS } from "./form_parts.tsx";
+import { secureBootConsent } from "../../model/definition/firmware.ts";
 
 export interface VmFormProps {
   readonly vm: VmRow;
@@ -93,6 +94,7 @@ function LoadedForm<Changes extends object>(
   const hasGuest = !OFF.includes(vm.runstate);
   const bodyOf = (def: Vmdef) => ({
     vmdef: withRemovedSettings(def, seen.def),
+    ...secureBootConsent(def, seen.def),
     ...hasGuest && TIMINGS[timing].body,
   });
   const draftOf = (taken?: ReadonlySet<string>): Draft =>

@@ -46,7 +46,11 @@ export function upgradeObstacles(
 }
 
 /** For an update that is no undo. */
-export function firmwareObstacles(def: Vmdef, old: Vmdef): readonly DefinitionObstacle[] {
+export function firmwareObstacles(
+  def: Vmdef,
+  old: Vmdef,
+  mayDropSecureBoot: boolean = false,
+): readonly DefinitionObstacle[] {
   if (!changesFirmware(def, old)) return [];
   const paths = allDisks(def).map(({ path }) => path);
   const losesDisk = allDisks(old).some((disk) => isWritten(disk) && !paths.includes(disk.path));
@@ -54,6 +58,9 @@ export function firmwareObstacles(def: Vmdef, old: Vmdef): readonly DefinitionOb
     // A request that merely leaves the field out must not make a guest unbootable.
     firmware: def.firmware === Firmware.bios && def.secure_boot !== false &&
       "its firmware is uefi; to change that to bios, also send secure_boot: false",
+    // Older clients send secure_boot: false for a file that leaves it out.
+    secure_boot: old.secure_boot === true && !mayDropSecureBoot && !restoredFrom(def) &&
+      "it has Secure Boot; keep firmware: uefi and secure_boot: true, or also send dropsecureboot: true",
     // Each has its own entry in the trash, so that one can be undone without the other.
     disks: losesDisk && !restoredFrom(def) &&
       "change the firmware in one update, and remove or move disks in another",

@@ -80,6 +80,8 @@ import { undoCommand } from "../../model/storage/trash.ts";
 import { requireStreamsKept } from "./streamed_disks.ts";
 import type { SnapshotUseCases } from "../interfaces/disk_use_cases.ts";
 import { withSnapshotFirmware } from "../../domain_xml/copies/snapshot_firmware.ts";
+import { heldDisks } from "../../domain_xml/writable_disks.ts";
+import { isHostFile } from "../../model/storage/disk_ref.ts";
 
 /** Dependencies of {@link Updates}. */
 export interface UpdatesOptions extends GuestEditOptions {
@@ -130,7 +132,8 @@ export class Updates {
 
   async checkUpdate(
     uuid: string,
-    { vmdef, deletestorage, apply, duplicateName, dropsnapshots = false, revert, isAhead }: UpdateRequest,
+    { vmdef, deletestorage, apply, duplicateName, dropsnapshots = false, dropsecureboot, revert, isAhead }:
+      UpdateRequest,
     precondition?: Precondition,
   ): Promise<DefinitionVerdict> {
     const { platform, vms, work, claims, checker } = this.#o;
@@ -140,7 +143,7 @@ export class Updates {
       await this.#requireNoSavedMemory(uuid, "update");
       const { def: old } = readable(domain, "update");
       requireValidChange(vmdef, old);
-      if (!revert) requireNone(firmwareObstacles(vmdef, old), `change VM "${old.name}"`);
+      if (!revert) requireNone(firmwareObstacles(vmdef, old, dropsecureboot), `change VM "${old.name}"`);
       vmdef = await platform.resolve(vmdef, old);
       const asThen = isAhead ? { ...domain, runstate: Runstate.poweroff } : domain;
       const guest = await this.#beginEdit(asThen, old, vmdef, apply, true);
@@ -217,7 +220,8 @@ export class Updates {
   /** @param earlierState set for an undo: the state that belongs to the disks of `vmdef` */
   async update(
     uuid: string,
-    { vmdef, deletestorage, apply, duplicateName, dropsnapshots = false, revert, streams }: UpdateRequest,
+    { vmdef, deletestorage, apply, duplicateName, dropsnapshots = false, dropsecureboot, revert, streams }:
+      UpdateRequest,
     control?: OperationControl,
     precondition?: Precondition,
     earlierState?: MachineState,
@@ -233,7 +237,9 @@ export class Updates {
       const { xml, secretXml } = await this.#editable(uuid);
       const { def: old } = parseDomainXml(xml);
       requireValidChange(vmdef, old);
-      if (!earlierState && !revert) requireNone(firmwareObstacles(vmdef, old), `change VM "${old.name}"`);
+      if (!earlierState && !revert) {
+        requireNone(firmwareObstacles(vmdef, old, dropsecureboot), `change VM "${old.name}"`);
+      }
       vmdef = await platform.resolve(vmdef, old, control);
       using claim = claims.take(uuid, vmdef, old);
       const tag = `${uuid}.${started}`;
@@ -682,7 +688,9 @@ export class Updates {
     const { flaw, summary } = readDefinition(full, uuid);
     const xml = withholdSecrets(full);
     if (flaw !== undefined || xml === undefined) throw unreadable(summary.name, verb, flaw ?? "");
-    return { xml, secretXml: xml === full ? undefined : full };
+    // Recovery takes no host paths from the shared journal alone.
+    const needsOwnCopy = xml !== full || heldDisks(xml, "any").some((path) => isHostFile(path));
+    return { xml, secretXml: needsOwnCopy ? full : undefined };
   }
 
   /**

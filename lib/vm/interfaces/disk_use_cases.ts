@@ -11,6 +11,8 @@ import type { Vmdef } from "../../model/vm.ts";
 /** A revert with what comes before and after it. */
 export interface RevertOptions {
   readonly name: string;
+  /** Of the snapshot that had the name when the request was checked. */
+  readonly id?: string | undefined;
   /** Whether a running guest is stopped by force first. */
   readonly stop?: boolean | undefined;
   readonly start?: boolean | undefined;
@@ -34,7 +36,11 @@ export interface SnapshotUseCases {
   /** The workflow around {@link revert}. It has the dry run. */
   reverting(uuid: string, options: RevertOptions, updates: RevertUpdates): Promise<Workflow>;
   /** The definition that a revert would ask for. Any host can tell. @param host the VM's */
-  definitionAfter(uuid: string, host: string, name: string): Promise<Vmdef>;
+  definitionAfter(
+    uuid: string,
+    host: string,
+    name: string,
+  ): Promise<{ readonly id: string; readonly vmdef: Vmdef }>;
   /** Does what an update has left in the tree. Needs the VM's lock. What fails is tried again later. */
   finishUpdate(uuid: string, merges: boolean, control?: OperationControl): Promise<ChangeOutcome>;
   /** Renames a snapshot or changes its description. No file is touched. */

@@ -130,7 +130,7 @@ export class Snapshots implements SnapshotUseCases {
     vms.find(uuid, "revert");
     const { id, consistency } = await onStorage(
       `Cannot ${vms.what(uuid, "revert")}`,
-      async () => find(readTree(await hypervisor.definition(uuid)), name),
+      async () => find(readTree(await hypervisor.definition(uuid)), name, options.id),
     );
     const resumes = consistency === "memory" && memory !== false;
     return {
@@ -152,11 +152,16 @@ export class Snapshots implements SnapshotUseCases {
     };
   }
 
-  async definitionAfter(uuid: string, host: string, name: string): Promise<Vmdef> {
+  async definitionAfter(
+    uuid: string,
+    host: string,
+    name: string,
+  ): Promise<{ readonly id: string; readonly vmdef: Vmdef }> {
     return await onStorage(`Cannot revert VM ${uuid}`, async () => {
       const { xml = "" } = (await this.#o.registry.everywhere(uuid)).find((one) => one.host === host) ?? {};
       const snapshot = find(readTree(xml), name);
-      return await asRequested(this.#o, await revertTarget(this.#o, uuid, xml, snapshot, true), snapshot);
+      const target = await revertTarget(this.#o, uuid, xml, snapshot, true);
+      return { id: snapshot.id, vmdef: await asRequested(this.#o, target, snapshot) };
     });
   }
 

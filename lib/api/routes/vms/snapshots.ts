@@ -44,6 +44,7 @@ const RevertOptionsSchema = Named.extend({
   memory: flag("false: boot the guest even if the snapshot has its memory").optional(),
   definition: flag("Also revert the definition and the TPM state. The name and custom fields stay")
     .optional(),
+  id: text("Set between hosts: the snapshot that a scoped token was checked for").optional(),
 }).openapi("SnapshotName");
 
 const SnapshotListSchema = z.object({
@@ -167,12 +168,12 @@ export function addSnapshotOperations(
       starts: ({ body }) => body.start === true,
       async performs({ uuid, body }) {
         if (!body.definition) return undefined;
-        const vmdef = await endpoints.onStorage(
+        const { id, vmdef } = await endpoints.onStorage(
           "read a snapshot",
           async () =>
             (await disks.snapshots()).definitionAfter(uuid, inventory.vm(uuid)?.host ?? "", body.name),
         );
-        return { update: { ...body, vmdef, deletestorage: true } };
+        return { update: { ...body, vmdef, deletestorage: true }, pinned: { id } };
       },
       async dryRun({ uuid, body, exchange }) {
         const options = { ...body, hasQuota: hasQuota(exchange) };

@@ -28,6 +28,7 @@ const UNCHECKED: Readonly<Record<string, RegExp>> = {
     /^(VmImportOva environment\.[\w.]+|VmBoot cloud_init\.value|VmGuest(Password|Keys) (user|password|keys))$/,
   "a part of the VM in the path":
     /^(VmBoot snapshot|Snapshot\w+ (name|description|exclude)|VmBackup exclude|Backup(Config|Screenshot|Test|Data|Extents|Verify) (name|since))$/,
+  "a condition on the named snapshot, which selects nothing": /^SnapshotRevert id$/,
   "the start of the VM in the path": /^VmMigrate start\.(cloud_init\.value|snapshot)$/,
   "a route that no scoped token may call": /^StorageFiles (host|kind|search)$/,
   "a port of the VM in the path": /^VmTunnel port$/,
@@ -364,6 +365,8 @@ Deno.test("a scoped token reaches only data that it made, that its VMs had, or t
     await pink.isRefused(revert, { name: "large", definition: true }, /at most 128/);
     await blue.isRefused(revert, { name: "small", definition: true });
     await pink.does(revert, { name: "large" });
+    await pink.isRefused(revert, { name: "small", id: "other" }, /replaced meanwhile/, 422);
+    await pink.does(revert, { name: "small", definition: true, id: "other" }); // the guard sets its own
     await pink.does(revert, { name: "small", definition: true });
     assert.equal((await pink.does(`GET /vms/${vm}`)).def.memory.total, 128);
     await admin.does(`DELETE /vms/${vm}`, { deletestorage: true, now: true });

@@ -18,6 +18,7 @@ import {
   upgradeObstacles,
 } from "../../../../lib/vm/changes/firmware_change.ts";
 import { fixture } from "../../../support/fixtures.ts";
+import { secureBootConsent } from "../../../../lib/model/definition/firmware.ts";
 
 const CONTEXT: DomainContext = {
   arch: "x86_64",
@@ -141,6 +142,12 @@ Deno.test("firmware never changes by omission, nor before all hosts are upgraded
   const uefi = { ...PLAIN, firmware: Firmware.uefi };
   assert.match(firmwareObstacles(PLAIN, uefi)[0]?.message ?? "", /also send secure_boot: false/);
   assert.deepEqual(firmwareObstacles(withRemovedSettings(PLAIN, uefi), uefi), []);
+  const secure = { ...uefi, secure_boot: true };
+  for (const def of [PLAIN, uefi]) {
+    const request = { ...def, secure_boot: false };
+    assert.match(firmwareObstacles(request, secure)[0]?.message ?? "", /it has Secure Boot/);
+    assert.deepEqual(firmwareObstacles(request, secure, secureBootConsent(def, secure).dropsecureboot), []);
+  }
   assert.deepEqual(upgradeObstacles(() => ["old"], WIN, PLAIN).map(({ field }) => field), [
     "vmdef.os",
     "vmdef.firmware",

@@ -122,7 +122,7 @@ Deno.test("a change of firmware that fails half-way keeps the variables, and so 
       : Promise.resolve()
   );
   const vmdef = { ...(await win.vms.get(win.uuid)).def, firmware: Firmware.bios, secure_boot: false };
-  const change = () => win.vms.update(win.uuid, { vmdef, deletestorage: false });
+  const change = () => win.vms.update(win.uuid, { vmdef, deletestorage: false, dropsecureboot: true });
   for (failing of ["replaced", "defined"]) {
     await assert.rejects(change, /injected/);
     assert.deepEqual(await win.read(), all("saved"));
