@@ -614,7 +614,7 @@ export interface Routes {
   "POST /trash/{uuid}/restore": { uuid: string; body?: TrashRestoreOptions; answer: RestoredVm };
   "POST /trash/{uuid}/undo": { uuid: string; answer: TrashUndo };
   "POST /trash/{uuid}/undo?dry_run=true": { uuid: string; answer: TrashUndo };
-  "DELETE /trash/{uuid}": { uuid: string; query?: { force?: boolean }; answer: unknown };
+  "DELETE /trash/{uuid}": { uuid: string; query?: { host?: string; force?: boolean }; answer: unknown };
   "POST /placement/ranking": { body: PlacementRankOptions; answer: Ranking };
   "GET /vms/{uuid}/placement": { uuid: string; answer: Ranking };
   "POST /placement/plan": { body: WhatIf; answer: CapacityPlan };

@@ -56,6 +56,7 @@ export const TrashListQuery = z.strictObject({
 });
 
 export const TrashEmptyQuery = z.strictObject({
+  host: Uuid.optional().openapi({ description: "The host that deletes it, for an entry in a local pool" }),
   force: z.enum(["true", "false"]).optional().openapi({
     description: "Also remove files that nobody wanted to delete, and entries that cannot be read",
   }),

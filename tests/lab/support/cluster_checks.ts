@@ -33,7 +33,7 @@ export function assertPassed(
   }
 }
 
-/** Prints whatever a test has left on a host or its pools. The audit log has to remember it. */
+/** Prints whatever a test has left on a host or its pools. The audit log and the index cache may name it. */
 export const LEFTOVERS = `virsh -q list --all --title | grep virtx-test
   find /vms -path '*virtx-test*' -o -path '*/backups/*' -o -path '*/uploads/*' -o -path '*/trash/*'
-  grep -rlI --exclude-dir=audit virtx-test /vms; true`;
+  grep -rlI --exclude-dir=audit --exclude-dir=index virtx-test /vms; true`;

@@ -96,6 +96,7 @@ export function addTrashOperations(endpoints: Endpoints, trash: TrashUseCases): 
     tag: "Trash",
     summary: "Delete a trash entry",
     query: TrashEmptyQuery,
+    at: ({ query }) => query.host ?? "",
     answers: { 204: { description: "The entry is removed" } },
     failures: ["not_found", "conflict", "storage", "unavailable", "timeout"],
     dryRun: ({ uuid, query: { force } }) => trash.checkEmpty(uuid, { force: force === "true" }),

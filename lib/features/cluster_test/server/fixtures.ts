@@ -74,6 +74,11 @@ export class Fixtures {
     for (const { name } of backups.items.toReversed()) {
       await api.call("DELETE /vms/{uuid}/backups", { uuid, query: { name } });
     }
+    // A migration puts the old file of a local disk into the trash of its source.
+    for (const { id, host, files } of (await api.call("GET /trash", { query: { vm: uuid } })).items) {
+      const isOldCopy = files.length === 1 && files[0]?.path === def.osdisk.path;
+      if (isOldCopy) await api.call("DELETE /trash/{uuid}", { uuid: id, query: { host } });
+    }
     await api.call("DELETE /vms/{uuid}", {
       uuid,
       body: { deletestorage: true, now: true, stop: { force: 1 } },
