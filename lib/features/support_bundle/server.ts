@@ -25,7 +25,12 @@ export const supportBundleFeature: ServerFeature<{ readonly collect: () => Promi
 async function collect({ context, core }: FeatureHost): Promise<HostSupport> {
   const { collectFiles, machineSources } = await import("./machine/collect.ts");
   return await collectFiles({
-    "versions.json": async () => ({ virtxd: context.version, deno: Deno.version.deno, libvirt: await versionOf(() => core.hypervisor.libvirtVersion), qemu: await versionOf(() => core.hypervisor.hypervisorVersion()) }),
+    "versions.json": async () => ({
+      virtxd: context.version,
+      deno: Deno.version.deno,
+      libvirt: await versionOf(() => core.hypervisor.libvirtVersion),
+      qemu: await versionOf(() => core.hypervisor.hypervisorVersion()),
+    }),
     "host.json": () => core.inventory.host(core.hostUuid),
     "settings.json": () => context.config,
     "virtxd.log": () => context.recentLog?.text(),
@@ -36,5 +41,8 @@ async function collect({ context, core }: FeatureHost): Promise<HostSupport> {
 
 /** libvirt's 7002000 as "7.2.0", or why it is unknown. */
 function versionOf(read: () => number | Promise<number>): Promise<string> {
-  return Promise.try(read).then((version) => [1e6, 1e3, 1].map((unit) => Math.floor(version / unit) % 1e3).join("."), errorMessage);
+  return Promise.try(read).then(
+    (version) => [1e6, 1e3, 1].map((unit) => Math.floor(version / unit) % 1e3).join("."),
+    errorMessage,
+  );
 }

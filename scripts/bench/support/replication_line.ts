@@ -52,12 +52,14 @@ export async function lineRows(): Promise<BenchRow[]> {
 }
 
 async function createVms(sites: TwoSites): Promise<void> {
-  await sites.desk(1).must(`set -e; cd /vms/ds; tar -c --sort=name /usr/bin 2>/dev/null | head -c ${SMALL_MIB}M >small
+  await sites.desk(1).must(
+    `set -e; cd /vms/ds; tar -c --sort=name /usr/bin 2>/dev/null | head -c ${SMALL_MIB}M >small
     cat ${"small ".repeat(LARGE_MIB / SMALL_MIB)} >large
     for vm in small large; do
       qemu-img convert -f raw -O qcow2 $vm /vms/ds/$vm.qcow2 && rm $vm &&
         virtx vm create --name $vm --cpu-model maximum --memory 64MiB --disk /vms/ds/$vm.qcow2 || exit
-    done`);
+    done`,
+  );
 }
 
 async function slowCopy(sites: TwoSites): Promise<Copy> {

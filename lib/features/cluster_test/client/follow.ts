@@ -23,10 +23,14 @@ export async function* followTest(
 /** By host and pool, with those of the whole cluster last. */
 export function inTableOrder(checks: readonly ClusterTestCheck[]): readonly ClusterTestCheck[] {
   const { compare } = new Intl.Collator("en", { numeric: true });
-  const ofHosts = checks.filter(({ host }) => host).sort((a, b) => compare(a.host, b.host) || compare(a.target, b.target));
+  const ofHosts = checks.filter(({ host }) => host).sort((a, b) =>
+    compare(a.host, b.host) || compare(a.target, b.target)
+  );
   return [...ofHosts, ...checks.filter(({ host }) => !host)];
 }
 
 export function tally(checks: readonly ClusterTestCheck[]): string {
-  return ["passed", "failed", "skipped"].map((word) => `${checks.filter(({ result }) => result === word).length} ${word}`).join(", ");
+  return ["passed", "failed", "skipped"].map((word) =>
+    `${checks.filter(({ result }) => result === word).length} ${word}`
+  ).join(", ");
 }

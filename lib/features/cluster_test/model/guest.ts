@@ -60,7 +60,10 @@ export function bootCd(): Uint8Array<ArrayBuffer> {
   const code = 20;
   const cd = new Uint8Array(sectors * CD_SECTOR);
   const put = (sector: number, offset: number, content: string | ArrayLike<number>): void =>
-    cd.set(typeof content === "string" ? new TextEncoder().encode(content) : content, sector * CD_SECTOR + offset);
+    cd.set(
+      typeof content === "string" ? new TextEncoder().encode(content) : content,
+      sector * CD_SECTOR + offset,
+    );
   put(16, 0, "\x01CD001\x01");
   put(16, 80, [sectors, 0, 0, 0, 0, 0, 0, sectors]);
   put(16, 128, [0, CD_SECTOR >> 8, CD_SECTOR >> 8, 0]);

@@ -13,7 +13,9 @@ const Options = z.strictObject({
   hosts: list(Uuid, SELECTED_MAX, "The hosts that get VMs; empty: all"),
   pools: list(Uuid, SELECTED_MAX, "The pools that get disks; empty: all"),
   parallel: int32("Hosts at a time", PARALLEL_MAX, 1).default(DEFAULT_PARALLEL),
-  cpu_model: text("The CPU model of the VMs").regex(/^[\w.-]{1,64}$/, "must be a CPU model").default("host-model"),
+  cpu_model: text("The CPU model of the VMs").regex(/^[\w.-]{1,64}$/, "must be a CPU model").default(
+    "host-model",
+  ),
 }).openapi("ClusterTestOptions");
 
 const Summary = z.object({
@@ -39,7 +41,10 @@ const Status = z.object({
   ),
 }).openapi("ClusterTestStatus");
 
-export function addTestOperations({ endpoints, tracking, inventory }: RouteContext, load: () => Promise<ClusterTests>): void {
+export function addTestOperations(
+  { endpoints, tracking, inventory }: RouteContext,
+  load: () => Promise<ClusterTests>,
+): void {
   endpoints.add({
     id: "ClusterTest",
     access: "admin",
@@ -47,7 +52,8 @@ export function addTestOperations({ endpoints, tracking, inventory }: RouteConte
     path: "/cluster/tests",
     tag: "Hosts",
     summary: "Test the cluster",
-    description: "Checks the pools, networks and fence devices. On each host and pool, it starts, backs up, restores, " +
+    description:
+      "Checks the pools, networks and fence devices. On each host and pool, it starts, backs up, restores, " +
       "snapshots and migrates a throwaway VM. It removes what it has created, also if it is cancelled. " +
       "The `vm` of the operation means nothing.",
     body: { schema: Options, optional: true, example: { parallel: 2 } },
@@ -68,11 +74,14 @@ export function addTestOperations({ endpoints, tracking, inventory }: RouteConte
     path: "/cluster/tests/{uuid}",
     tag: "Hosts",
     summary: "Get the checks of a cluster test",
-    description: "Any host answers, by the id of the test's operation. A host keeps its last four tests until virtxd restarts.",
+    description:
+      "Any host answers, by the id of the test's operation. A host keeps its last four tests until virtxd restarts.",
     query: z.strictObject({
       offset: text("How many checks to leave out").regex(/^\d{1,9}$/, "must be a number").optional(),
     }),
-    answers: { 200: { description: "Up to 500 checks, in the order in which they have ended", schema: Status } },
+    answers: {
+      200: { description: "Up to 500 checks, in the order in which they have ended", schema: Status },
+    },
     at: hostOfOperation(inventory),
   }, async ({ uuid, query }) => respondJson(200, (await load()).status(uuid, Number(query.offset ?? 0))));
 }

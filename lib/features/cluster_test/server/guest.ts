@@ -14,7 +14,10 @@ export class Guest {
   content: DiskContent = new DiskContent();
   #last: GuestReport | undefined;
 
-  constructor(private readonly api: Pick<TestApi, "call" | "serialLog" | "cancelled">, readonly uuid: string) {}
+  constructor(
+    private readonly api: Pick<TestApi, "call" | "serialLog" | "cancelled">,
+    readonly uuid: string,
+  ) {}
 
   /** Waits for a new boot. */
   async booted(): Promise<void> {
@@ -41,8 +44,13 @@ export class Guest {
   async #press(key: string): Promise<GuestReport> {
     const before = this.#last;
     await this.api.call("POST /vms/{uuid}/runstate/keys", { uuid: this.uuid, body: { keys: [key] } });
-    const report = await this.#report("has not answered", ({ boot, keys }) => boot !== before?.boot || keys > before.keys);
-    if (report.boot !== before?.boot) throw new VirtxError("conflict", "The guest has restarted unexpectedly");
+    const report = await this.#report(
+      "has not answered",
+      ({ boot, keys }) => boot !== before?.boot || keys > before.keys,
+    );
+    if (report.boot !== before?.boot) {
+      throw new VirtxError("conflict", "The guest has restarted unexpectedly");
+    }
     return report;
   }
 
@@ -55,6 +63,9 @@ export class Guest {
     }
     const { paused } = await this.api.call("GET /storage");
     const why = paused.find(({ vm }) => vm === this.uuid)?.why;
-    throw new VirtxError("timeout", `The guest ${failure} within ${ANSWER_MS / 1_000} s${why ? `: ${why}` : ""}`);
+    throw new VirtxError(
+      "timeout",
+      `The guest ${failure} within ${ANSWER_MS / 1_000} s${why ? `: ${why}` : ""}`,
+    );
   }
 }

@@ -35,7 +35,10 @@ export function machineSources(libc: Pick<Libc, "readKernelFile">): Sources {
   const units = (...names: string[]) => () => readJournal(names.map((name) => `--unit=${name}.service`));
   return {
     "doctor.json": () => runDoctor(libc),
-    "kernel.txt": () => ["version", "uptime", "loadavg", "meminfo"].map((name) => libc.readKernelFile(`/proc/${name}`)).join(""),
+    "kernel.txt": () =>
+      ["version", "uptime", "loadavg", "meminfo"].map((name) => libc.readKernelFile(`/proc/${name}`)).join(
+        "",
+      ),
     "mounts.txt": () => libc.readKernelFile(MOUNTS_FILE),
     "addresses.txt": async () => (await runTool(IP, ["address"])).stdout,
     ...Object.fromEntries(CONFIG_FILES.map((path) => [basename(path), () => readConfig(path)])),
@@ -53,17 +56,23 @@ export function machineSources(libc: Pick<Libc, "readKernelFile">): Sources {
 export async function collectFiles(sources: Sources): Promise<HostSupport> {
   const files: HostSupport["files"][number][] = [];
   const missing: HostSupport["missing"][number][] = [];
-  await Promise.all(Object.entries(sources).map(async ([name, read]) => {
-    const reading = Promise.try(read);
-    if (!await settlesWithin(SOURCE_MS, reading)) return void missing.push({ name, reason: "it has timed out" });
-    try {
-      const content = await reading;
-      if (content === undefined) return;
-      files.push({ name, text: typeof content === "string" ? redactText(content) : redactedJson(content) });
-    } catch (error) {
-      missing.push({ name, reason: redactText(errorMessage(error)) });
-    }
-  }));
+  await Promise.all(
+    Object.entries(sources).map(async ([name, read]) => {
+      const reading = Promise.try(read);
+      if (!await settlesWithin(SOURCE_MS, reading)) {
+        return void missing.push({ name, reason: "it has timed out" });
+      }
+      try {
+        const content = await reading;
+        if (content === undefined) {
+          return;
+        }
+        files.push({ name, text: typeof content === "string" ? redactText(content) : redactedJson(content) });
+      } catch (error) {
+        missing.push({ name, reason: redactText(errorMessage(error)) });
+      }
+    }),
+  );
   return { files, missing };
 }
 

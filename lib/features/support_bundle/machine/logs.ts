@@ -17,7 +17,12 @@ const QEMU_LOG_MARK = /^\d{4}-\d\d-\d\d [\d:.+]+: (starting up libvirt version|s
 export async function readJournal(matches: readonly string[]): Promise<string | undefined> {
   if (!await unlessMissing(Deno.stat("/run/systemd/journal"))) return undefined;
   const { code, stdout, stderr } = await runTool(JOURNALCTL, [
-    "--no-pager", "--quiet", "--utc", "--output=short-iso-precise", `--lines=${JOURNAL_LINES}`, ...matches,
+    "--no-pager",
+    "--quiet",
+    "--utc",
+    "--output=short-iso-precise",
+    `--lines=${JOURNAL_LINES}`,
+    ...matches,
   ]);
   if (code !== 0) throw new VirtxError("refused", stderr);
   return stdout.length > LOG_BYTES ? withoutFirstLine(stdout.slice(-LOG_BYTES)) : stdout;

@@ -18,7 +18,8 @@ export function addSupportOperation({ endpoints }: RouteContext, collect: () => 
     path: "/hosts/{uuid}/support",
     tag: "Hosts",
     summary: "Collect a host's part of a support bundle",
-    description: "Its versions, settings, logs and the report of its doctor, without credentials. While storage hangs, " +
+    description:
+      "Its versions, settings, logs and the report of its doctor, without credentials. While storage hangs, " +
       "this takes up to three minutes. The files may change between versions.",
     answers: { 200: { description: "What could be collected", schema: Support } },
     at: ({ uuid }) => uuid,
