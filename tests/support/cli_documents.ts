@@ -317,6 +317,10 @@ export const SCENE_CASES = {
   "notify test": { file: "unit/features/notifications/delivery_test.ts", checks: "0.name=ops 0.sender" },
   "ha evict": { file: "long/features/ha/ha_policies_test.ts", checks: "0.name=db1 0.refusal=" },
   "storage adopt": { file: "long/features/adoption/adoption_test.ts", checks: "0.pool=/vms/ds/images" },
+  "storage adopt --dry-run": {
+    file: "lab/features/adoption/running_guest_test.ts",
+    checks: "0.pool=/vms/ds/images",
+  },
   "storage update": { file: "lab/ceph_test.ts", checks: "0.verdict=ok" },
   "remote add": { file: "lab/support/two_sites.ts", checks: "0.name=b" },
   "remote confirm-down": { file: "long/features/replication/guards_test.ts", checks: "0.name=b" },

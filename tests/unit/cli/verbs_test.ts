@@ -14,7 +14,7 @@ import { TempDir } from "../../support/temp_dir.ts";
 
 /** Groups that are no collection of objects that users create: actions, single settings and records. */
 const NO_COLLECTIONS = [
-  ...["", "cluster", "ha", "placement", "provider", "storage iscsi", "vm guest"],
+  ...["", "cluster", "ha", "placement", "provider", "storage iscsi", "vm guest", "vm secure-boot"],
   ...["ca", "image catalogue", "oidc"],
   ...["event", "lease", "operation", "problem", "trash"],
   "replica", // made and changed by vm replicate, at the source
