@@ -12,17 +12,18 @@ import type { Disk, Net } from "../vm.ts";
  */
 export function matchDisks(old: readonly Disk[], wanted: readonly Disk[]): number[] {
   const isDrive = (disk: Disk) => disk.device === DiskDevice.cdrom;
+  const oldDrives = old.flatMap((disk, at) => isDrive(disk) ? at : []);
+  const wantedDrives = wanted.flatMap((disk, at) => isDrive(disk) ? at : []);
   return matchDevices(old, wanted, [
     (before, after) =>
       isDrive(before) && isDrive(after) && Boolean(after.label) && before.label === after.label,
     // Other tools can give a VM several disks with one path.
     (before, after) => before.path === after.path && after.id !== undefined && before.id === after.id,
     (before, after) => isDrive(before) && isDrive(after) && after.id !== undefined && before.id === after.id,
-    (before, after) => before.path === after.path && after.path !== "",
-    // Being empty does not identify a drive.
+    // Clients send no IDs, and a medium can move to another drive.
     (before, after, at, index) =>
-      isDrive(before) && isDrive(after) && before.bus === after.bus && at === index &&
-      old.length === wanted.length,
+      oldDrives.length === wantedDrives.length && oldDrives[wantedDrives.indexOf(index)] === at &&
+      before.bus === after.bus,
     (before, after) => before.path === after.path,
     (before, after) => before.path === after.source,
     (before, after) => isDrive(before) && isDrive(after) && before.bus === after.bus,

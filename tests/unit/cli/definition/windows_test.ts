@@ -19,6 +19,7 @@ import {
 } from "../../../../lib/vm/changes/firmware_change.ts";
 import { fixture } from "../../../support/fixtures.ts";
 import { secureBootConsent } from "../../../../lib/model/definition/firmware.ts";
+import { withoutIds } from "../../../../lib/model/definition/identity.ts";
 
 const CONTEXT: DomainContext = {
   arch: "x86_64",
@@ -38,7 +39,11 @@ function hardware({ cpudef, memory, firmware, secure_boot, tpm, osdisk, nets }: 
 
 function updated(xml: string, flags: DefinitionFlags): string {
   const { def } = parseDomainXml(xml);
-  return editDomainXml(xml, withRemovedSettings(definitionFromFlags(flags, def, def), def), CONTEXT);
+  return editDomainXml(
+    xml,
+    withoutIds(withRemovedSettings(definitionFromFlags(flags, def, def), def)),
+    CONTEXT,
+  );
 }
 
 Deno.test("windows11 is the same VM by flags, a file, a preset and the API", async () => {
