@@ -7,6 +7,7 @@ import { asRoot } from "../root.ts";
 import type { Dependencies } from "./dependencies.ts";
 import { guestfsEnvironment } from "./guestfs.ts";
 import { keycloakArchive } from "./keycloak.ts";
+import { secureBootTools } from "./secure_boot_tools.ts";
 
 /** The Debian packages that these test files need, beyond those of the demo. */
 export function packagesFor(files: readonly string[], dependencies: Dependencies): readonly string[] {
@@ -33,5 +34,6 @@ export async function installFor(
   if (files.includes("tests/long/page_sso_test.ts")) await keycloakArchive(progress);
   // Browser tests have no network.
   if (files.includes("tests/long/page_weekly_cluster_test.ts")) await guestfsEnvironment();
+  if (files.includes("tests/long/page_windows_test.ts")) await secureBootTools();
   await asRoot([]); // sudo asks now, rather than when all is built
 }

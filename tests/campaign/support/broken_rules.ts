@@ -52,7 +52,7 @@ export const BROKEN_RULES: readonly BrokenRule[] = [
       },
       {
         file: "lib/vm/changes/updates.ts",
-        find: "editXml(pruned(before), plan.def, context)",
+        find: "editXml(noted(before), plan.def, context)",
         put: "buildDomainXml(uuid, plan.def, context)",
       },
     ],

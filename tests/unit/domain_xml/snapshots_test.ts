@@ -30,7 +30,7 @@ Deno.test("a disk keeps its path while the guest writes to a layer over it", () 
 Deno.test("a tree that was copied, is damaged or is of a later version is not followed", () => {
   const xml = withTree(PLAIN, TREE);
   assert.deepEqual(readTree(xml.replace(`<uuid>1`, "<uuid>2")), NO_SNAPSHOTS);
-  assert.throws(() => readTree(xml.replace('format="1"', 'format="3"')), /later version/);
+  assert.throws(() => readTree(xml.replace('format="1"', 'format="4"')), /later version/);
   for (const entry of ['"0000000a":"0000000a"', '"0000000a":"0000000c"', '"0000000a":"","../../x":""']) {
     const spoiled = xml.replaceAll("&quot;", '"').replace('"0000000a":""', entry);
     assert.throws(() => readTree(spoiled), /damaged/);

@@ -10,6 +10,7 @@ const LIB = new URL("../../../lib/", import.meta.url);
 
 /** The features that have nothing that a VM could lose, each with the reason. */
 const WITHOUT_ASSOCIATIONS: Readonly<Record<string, string>> = {
+  adoption: "an adopted disk is part of the definition",
   cluster_test: "it only has VMs of its own",
   history: "it records every VM by its UUID, and has no settings",
   launch: "it only creates VMs",

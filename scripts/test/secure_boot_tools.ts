@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { must } from "../../../scripts/command.ts";
-import { ROOT } from "../../../scripts/paths.ts";
+import { must } from "../command.ts";
+import { ROOT } from "../paths.ts";
 
 /** The version in Debian 13. Debian 12 has none. */
 const VIRT_FIRMWARE = "virt-firmware==24.11";

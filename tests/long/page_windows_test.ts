@@ -11,7 +11,7 @@ import { PageJobs } from "../lab/support/page_jobs.ts";
 import { pageLab, sees } from "../lab/support/page_lab.ts";
 import { emptyIso } from "../support/imports/samples.ts";
 import { variablesWithCas } from "../support/uefi_variables.ts";
-import { secureBootTools } from "./support/secure_boot_tools.ts";
+import { secureBootTools } from "../../scripts/test/secure_boot_tools.ts";
 
 const SMALL = "--cpu-model maximum --memory 256MiB";
 
