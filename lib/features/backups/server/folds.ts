@@ -4,7 +4,7 @@ import type { Mode } from "../../../model/dry_run.ts";
 import { VirtxError } from "../../../model/error.ts";
 import type { HeldSlot } from "../../../registry/work_slots.ts";
 import { delay } from "../../../std/delay.ts";
-import { alsoAbortedBy } from "../../../std/notices.ts";
+import { alsoAbortedBy, notify } from "../../../std/notices.ts";
 import type { BackupStore, StoredBackup } from "../../../storage/backups/backup_store.ts";
 import { BackupGraph, type Fold, whyUnfoldable } from "../../../storage/backups/fold_plan.ts";
 import { leftoversOf } from "../../../storage/backups/folding.ts";
@@ -14,6 +14,7 @@ import type { Track } from "./plans.ts";
 import { isNoSpace, type SpaceReservations } from "./reservation.ts";
 import type { BackupServices } from "./targets.ts";
 
+const SLOT_POLL_MS = 1_000;
 const BEING_READ = "a restore, a test or an upload is reading it";
 
 interface Options {
@@ -143,8 +144,26 @@ export class BackupFolds {
   }
 
   #takeSlot(vm: string): Promise<HeldSlot | undefined> {
-    return this.#o.backupServices.slots.take(`backup fold ${vm}`);
+    return this.#o.backupServices.slots.take(slotOf(vm));
   }
+}
+
+/** Waits for a fold of the VM's backups on any host, and keeps others from beginning until it is disposed. */
+export async function withoutFolds(
+  slots: BackupServices["slots"],
+  vm: string,
+  signal: AbortSignal,
+): Promise<HeldSlot> {
+  for (;;) {
+    const slot = await slots.take(slotOf(vm));
+    notify(signal, { waitsFor: slot ? undefined : "a fold of its backups" });
+    if (slot) return slot;
+    await delay(SLOT_POLL_MS, signal);
+  }
+}
+
+function slotOf(vm: string): string {
+  return `backup fold ${vm}`;
 }
 
 /** The folds after which no listed backup needs `base`, or those `below` it. */

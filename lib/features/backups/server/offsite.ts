@@ -30,6 +30,7 @@ import { Staging } from "./restic/staging.ts";
 import type { StoredTarget } from "../schema/targets.ts";
 import type { OperationControl } from "../../../vm/operations/operation_handle.ts";
 import type { BackupsOptions } from "./backups.ts";
+import { withoutFolds } from "./folds.ts";
 import { type BackupServices, Targets } from "./targets.ts";
 import { parentsOf } from "../../../storage/backups/backup_manifest.ts";
 
@@ -166,6 +167,8 @@ export class Offsite {
       // A restore finds a backup by its name, so it must not be in two pools.
       const { pool } = await store.find(vm, name).catch(() => transfer), { snapshot } = found;
       await store.plan(vm, pool, clock());
+      // A fold would delete the local bases on which this relies.
+      await using _slot = isDryRun ? undefined : await withoutFolds(this.#o.backupServices.slots, vm, signal);
       // The files of an expired backup are as good as any, and others build on them.
       const local = (await store.listWithExpired(vm, pool)).map((one) => ({ ...one, isExpired: false }));
       const sound = (await store.describe(local)).filter(({ flaw }) => flaw === "");
