@@ -50,7 +50,10 @@ Deno.test("history follows a VM, and its disk becomes an orphan", async (t) => {
     );
     await cli.must("virtx vm migrate web --host virt2");
     await cli.shows(`ls ${FILES}`, new RegExp(`vm.${vm}`));
-    assert.equal((await minutes())[0], first);
+    assert.equal(
+      await until("a sample at its new host", async () => (await minutes())[0], PATIENCE_MS),
+      first,
+    );
     assert.match(await cli.must("virtx vm history web --range year"), /^Memory +[\d.]+ MiB/m);
   });
 
