@@ -10,6 +10,7 @@ import { replicationFeature } from "./replication/server.ts";
 import { snapshotJobsFeature } from "./snapshot_jobs/server.ts";
 import { tunnelsFeature } from "./tunnels/server.ts";
 import { adoptionFeature } from "./adoption/server.ts";
+import { importsFeature } from "./imports/server.ts";
 import { clusterTestFeature } from "./cluster_test/server.ts";
 import { supportBundleFeature } from "./support_bundle/server.ts";
 
@@ -25,6 +26,7 @@ export const SERVER_FEATURES: readonly ServerFeature[] = [
   historyFeature,
   replicationFeature,
   adoptionFeature,
+  importsFeature,
   clusterTestFeature,
   supportBundleFeature,
 ];
