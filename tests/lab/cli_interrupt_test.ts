@@ -141,8 +141,10 @@ Deno.test("only VMs that were killed at Ctrl-C are reported as killed", async ()
   await desk.startAll();
   desk.vms.quick = 2;
   await using terminal = await desk.terminal();
+  // The first results arrive after Ctrl-C, and must not be printed behind its echo.
+  desk.beforePoll = desk.vms.held.promise;
   await terminal.command("virtx vm kill --selector name=vm --parallel 2 --yes");
-  await begun(desk, 4);
+  await until("4 begun", () => desk.vms.begun.length === 4 || undefined, 120_000);
   await terminal.press("C-c");
   await terminal.shows(/2 done, 2 in progress, 8 not begun/);
   desk.vms.held.resolve();

@@ -266,6 +266,8 @@ export class Tracker implements AsyncDisposable {
     this.#stopped = true;
     if (pause === undefined) return this.#askOrLeave(signal);
     this.#isPausing = true;
+    // The server's answer can bring results, which are printed before the question.
+    this.#live.eraseEcho();
     inBackground(
       pause().then(() => true, () => false).then((isPaused) => {
         this.#isPausing = false;

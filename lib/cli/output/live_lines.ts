@@ -86,6 +86,11 @@ export class LiveLines implements Disposable {
     this.#terminal.write(blank(rows));
   }
 
+  /** Erases the ^C that the terminal has echoed, so that the next output does not begin with it. */
+  eraseEcho(): void {
+    if (this.enabled) this.#terminal.write(`\r${END_OF_LINE}`);
+  }
+
   /** Hides the lines until {@link resume}. */
   suspend(): void {
     this.#erase();

@@ -81,6 +81,8 @@ export class TerminalDesk implements AsyncDisposable {
   #listeners: Listeners | undefined;
   /** Whether changes are never answered. */
   isMute = false;
+  /** Polls of batches wait for this, so that the client's view falls behind. */
+  beforePoll: Promise<void> = Promise.resolve();
   /** The ids of operations that clients have looked up. */
   readonly #followed = new Set<string>();
   #operations: Operations | undefined;
@@ -120,12 +122,13 @@ export class TerminalDesk implements AsyncDisposable {
       ...hasBatches && { capabilities: [] },
     });
     this.#operations = operations;
-    const fetch: Api["fetch"] = (request, connection) => {
+    const fetch: Api["fetch"] = async (request, connection) => {
       const [, id] = /\/operations\/([0-9a-f-]{36})$/.exec(request.url) ?? [];
       if (id !== undefined) this.#followed.add(id);
       if (request.url.includes("/batches/")) {
         for (const { id } of operations.list({ state: "running", limit: Infinity })) this.#followed.add(id);
       }
+      if (request.method === "GET" && request.url.includes("/batches/")) await this.beforePoll;
       return this.isMute && request.method !== "GET" ? this.#held.promise : app.fetch(request, connection);
     };
     const api: Api = { ...app, fetch };
