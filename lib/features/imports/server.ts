@@ -1,9 +1,10 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 /** Imports: VMs move here from VMware or Proxmox, with one reboot each. */
 import type { ServerFeature } from "../../daemon/feature.ts";
+import { IMPORTS_CAPABILITY } from "./model/capability.ts";
 
 export const importsFeature: ServerFeature<void> = {
-  capabilities: [],
+  capabilities: [IMPORTS_CAPABILITY],
   open() {},
   addRoutes() {},
 };
