@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { Terminal } from "./cli/output/terminal.ts";
+import { whenOrphaned } from "./posix/orphan.ts";
+import { starterNode } from "./posix/platform.ts";
 import { hideProxyVariables } from "./posix/proxy_variables.ts";
 
 /** The name under which the executable is the client alone. */
@@ -35,7 +37,7 @@ export async function main(args: readonly string[], version: string): Promise<nu
     Deno.env.delete("DENO_TLS_CA_STORE");
   }
   const [command, ...rest] = args;
-  if (await calledAs() === CLIENT) return await client(args, CLIENT, version);
+  if (starterNode() || await calledAs() === CLIENT) return await client(args, CLIENT, version);
   if (command === undefined || command.startsWith("-")) return await serve(args, version);
   if (command === "serve") return await serve(rest, version);
   if (command === "init" || command === "join" || command === "leave" || command === "install") {
@@ -63,10 +65,19 @@ async function client(args: readonly string[], program: string, version: string)
     import("./cli/main.ts"),
     import("./features/cli.ts"),
   ]);
+  // A starter that is killed cannot pass that on, and the command would go on changing the cluster.
+  using _watch = starterNode() ? whenOrphaned(() => Deno.kill(Deno.pid, "SIGTERM")) : undefined;
   return await runClient({ args, program, version, features: CLI_FEATURES, secureCluster });
 }
 
 async function secureCluster(out: Terminal, signal: AbortSignal): Promise<void> {
+  if (starterNode()) {
+    const { VirtxError } = await import("./model/error.ts");
+    throw new VirtxError(
+      "unimplemented",
+      "The npm package cannot set up hosts; run virtxd cluster secure on one",
+    );
+  }
   const { secureCluster } = await import("./setup/secure.ts");
   const { Report } = await import("./setup/report.ts");
   await secureCluster(new Report(out), signal);

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { type FileAccess, UserFiles } from "../posix/user_files.ts";
+import type { FileAccess } from "../posix/file_calls.ts";
+import { UserFiles } from "../posix/user_files.ts";
 import type { Credentials } from "./credentials.ts";
 import type { QemuCredentials } from "./qemu_credentials.ts";
 import type { RevocationLists } from "./authority.ts";

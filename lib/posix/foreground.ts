@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { VirtxError } from "../model/error.ts";
-import { errnoName, PosixError } from "./errno.ts";
+import { errnoCode, errnoName, PosixError } from "./errno.ts";
 import { openLibc } from "./open_libc.ts";
+import { hasLibc } from "./platform.ts";
 import { cString } from "./symbols.ts";
 
 const SYMBOLS = {
@@ -46,12 +47,34 @@ export interface ForegroundOptions {
 
 /**
  * Runs a program in the foreground of the terminal, such as an editor, until it ends. Returns its exit code,
- * or 128 plus the signal's number if a signal ended it. It uses posix_spawnp(3), because the executable has
- * no permission to run anything but qemu-img and itself.
+ * or 128 plus the signal's number if a signal ended it.
  *
  * @throws VirtxError `unavailable` if the program cannot be run
  */
 export async function runInForeground(o: ForegroundOptions): Promise<number> {
+  return await (hasLibc() ? runByLibc(o) : runByRuntime(o));
+}
+
+async function runByRuntime({ argv, env, isOnItsOwn = false }: ForegroundOptions): Promise<number> {
+  const [program = "", ...args] = argv;
+  try {
+    const child = new Deno.Command(program, { args, env, clearEnv: true, detached: isOnItsOwn }).spawn();
+    return (await child.status).code;
+  } catch (error) {
+    throw cannotRun(
+      program,
+      error instanceof Deno.errors.NotFound ? "ENOENT" : errnoCode(error) ?? "ENOEXEC",
+    );
+  }
+}
+
+function cannotRun(program: string, code: string): PosixError {
+  const why = code === "ENOENT" ? "there is no such program" : code;
+  return new PosixError(code, `Cannot run "${program}": ${why}`, "unavailable");
+}
+
+/** By posix_spawnp(3), because the executable's runtime may only run a fixed list of programs. */
+async function runByLibc(o: ForegroundOptions): Promise<number> {
   using library = openLibc(SYMBOLS, o.libc);
   const { symbols } = library;
   const [program = ""] = o.argv;
@@ -75,11 +98,7 @@ export async function runInForeground(o: ForegroundOptions): Promise<number> {
     argv.pointers,
     envp.pointers,
   );
-  if (errno !== 0) {
-    const code = errnoName(errno);
-    const why = code === "ENOENT" ? "there is no such program" : code;
-    throw new PosixError(code, `Cannot run "${program}": ${why}`, "unavailable");
-  }
+  if (errno !== 0) throw cannotRun(program, errnoName(errno));
   const status = new Int32Array(1);
   for (let n = 0; n < RETRIES; n++) {
     if (await symbols.waitpidOnPool(pid[0] ?? -1, bytesOf(status), 0) > 0) return exitCodeOf(status[0] ?? 0);

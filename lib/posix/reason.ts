@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { errorMessage } from "../model/error.ts";
 import { errnoCode } from "./errno.ts";
+import { IS_WINDOWS, starterNode } from "./platform.ts";
 
 /**
  * The reasons of system errors, by the names of errno(3). They continue a message such as "Cannot read x".
@@ -34,7 +35,7 @@ const WORDS: Readonly<Record<string, string>> = {
 };
 
 /** fetch reports numbers instead of names. They are asm-generic. */
-const NUMBERS: Readonly<Record<string, string>> = {
+const LINUX_NUMBERS: Readonly<Record<string, string>> = {
   2: "ENOENT",
   13: "EACCES",
   24: "EMFILE",
@@ -47,6 +48,25 @@ const NUMBERS: Readonly<Record<string, string>> = {
   113: "EHOSTUNREACH",
 };
 
+/** From <sys/errno.h> of macOS. Winsock adds 10,000 to them. */
+const BSD_NUMBERS: Readonly<Record<string, string>> = {
+  2: "ENOENT",
+  13: "EACCES",
+  24: "EMFILE",
+  32: "EPIPE",
+  51: "ENETUNREACH",
+  54: "ECONNRESET",
+  60: "ETIMEDOUT",
+  61: "ECONNREFUSED",
+  64: "EHOSTDOWN",
+  65: "EHOSTUNREACH",
+};
+
+function nameOfNumber(number: number): string | undefined {
+  if (Deno.build.os === "linux") return LINUX_NUMBERS[number];
+  return BSD_NUMBERS[IS_WINDOWS ? number - 10_000 : number];
+}
+
 /** What {@link reasonOf} says of servers that are asked in the wrong way. */
 export const NO_HTTP = "it does not speak HTTP";
 export const NO_TLS = "it does not speak TLS: try http://";
@@ -57,7 +77,7 @@ export const CA_AS_SERVER = `${NOT_TRUSTED}: it is that of a CA (CA:TRUE), not o
 /** Messages of fetch, node:https and node:tls about connections, matched against the innermost cause. */
 const CONNECTIONS: readonly (readonly [RegExp, string])[] = [
   [
-    /failed to lookup address|dns error|name or service not known|ENOTFOUND|EAI_AGAIN/i,
+    /failed to lookup address|dns error|name or service not known|no such host is known|ENOTFOUND|EAI_AGAIN/i,
     "the name is not known (DNS)",
   ],
   [
@@ -96,7 +116,7 @@ export function systemCode(error: unknown): string | undefined {
   if (code !== undefined) return code;
   for (let at = error; at instanceof Error; at = at.cause) {
     const number = /\(os error (\d+)\)/.exec(at.message)?.[1];
-    if (number !== undefined) return NUMBERS[number];
+    if (number !== undefined) return nameOfNumber(Number(number));
   }
   return undefined;
 }
@@ -108,6 +128,7 @@ export function systemCode(error: unknown): string | undefined {
  */
 export function reasonOf(error: unknown): string {
   if (error instanceof Deno.errors.NotCapable) {
+    if (starterNode()) return "this program may not read devices or system files";
     return "this program may only write below /vms, /run/virtxd and /var/lib/virtxd, and may not read devices or system files";
   }
   const words = WORDS[systemCode(error) ?? ""];

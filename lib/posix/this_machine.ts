@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { openLibc } from "./open_libc.ts";
+import { hasLibc } from "./platform.ts";
 import { readSocketName } from "./socket_addresses.ts";
 
 /** What Deno only tells programs with more permissions than virtxd has. */
@@ -37,6 +38,17 @@ export function isRoot(): boolean {
 
 /** The addresses of all interfaces that are up (getifaddrs(3)), without loopback and link-local ones. */
 export function ownAddresses(): readonly OwnAddress[] {
+  const found = hasLibc() ? addressesByLibc() : addressesByRuntime();
+  return found.filter(({ address }) => !/^(169\.254\.|fe[89ab])/.test(address));
+}
+
+function addressesByRuntime(): readonly OwnAddress[] {
+  return Deno.networkInterfaces()
+    .filter(({ name, address }) => name !== "lo" && !/^(127\.|::1$)/.test(address))
+    .map(({ name, address }) => ({ device: name, address }));
+}
+
+function addressesByLibc(): readonly OwnAddress[] {
   using libc = openLibc(SYMBOLS);
   const first = new BigUint64Array(1);
   if (libc.symbols.getifaddrs(new Uint8Array(first.buffer)) !== 0) return [];
@@ -53,7 +65,7 @@ export function ownAddresses(): readonly OwnAddress[] {
     at = entry.getPointer();
   }
   libc.symbols.freeifaddrs(list);
-  return found.filter(({ address }) => !/^(169\.254\.|fe[89ab])/.test(address));
+  return found;
 }
 
 /** Undefined if it is no IP address. */

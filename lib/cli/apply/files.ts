@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { isMap, isNode, isScalar, isSeq } from "yaml";
 import { VirtxError } from "../../model/error.ts";
+import { IS_WINDOWS } from "../../posix/platform.ts";
 import { reasonOf } from "../../posix/reason.ts";
 import { readText } from "../changes/text_input.ts";
 import { formatOf } from "../definition/format.ts";
@@ -39,7 +40,8 @@ export async function readEntries(paths: readonly string[], mistakes: string[]):
   function filesAt(path: string, isNamed: boolean): string[] {
     try {
       const { isDirectory, dev, ino } = Deno.statSync(path);
-      const id = `${dev}:${ino}`;
+      // The file IDs of NTFS are too long for a number, so different files could seem to be the same.
+      const id = IS_WINDOWS ? Deno.realPathSync(path) : `${dev}:${ino}`;
       const isWanted = isDirectory || isNamed || /\.(ya?ml|toml|(?<!schema\.)json)$/i.test(path);
       if (!isWanted && !EXPECTED.test(path)) ignored.push(path);
       if (!isWanted || seen.has(id)) return [];

@@ -3,6 +3,7 @@ import type { Cluster } from "../../client/cluster.ts";
 import { ifAnswered } from "../../client/optional.ts";
 import { isAway, VirtxError } from "../../model/error.ts";
 import { STACK_LOCK_MS } from "../../model/stack.ts";
+import { starterNode } from "../../posix/platform.ts";
 import { delay } from "../../std/delay.ts";
 import { Job } from "../../std/regularly.ts";
 import type { Context } from "../core/command.ts";
@@ -106,6 +107,7 @@ export class StackLock implements AsyncDisposable {
 
 /** Lets others find this process. The executable has no permission for Deno.hostname(). */
 async function clientText(): Promise<string> {
-  const [machine] = /^[\w.-]{1,64}/m.exec(await Deno.readTextFile("/etc/hostname").catch(() => "")) ?? [];
+  const hostname = starterNode() ? Deno.hostname() : await Deno.readTextFile("/etc/hostname").catch(() => "");
+  const [machine] = /^[\w.-]{1,64}/m.exec(hostname) ?? [];
   return `pid ${Deno.pid}${machine ? ` on ${machine}` : ""}`;
 }

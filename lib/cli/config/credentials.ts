@@ -3,6 +3,8 @@ import type { Credentials } from "../../client/credentials.ts";
 import type { Renewal } from "../../client/issuer_login.ts";
 import { VirtxError } from "../../model/error.ts";
 import { pemBlocks } from "../../pki/pem.ts";
+import { parentOf } from "../../posix/local_path.ts";
+import { IS_WINDOWS } from "../../posix/platform.ts";
 import { reasonOf } from "../../posix/reason.ts";
 import { looseFields } from "../../std/fields.ts";
 import { parseIfJson } from "../../std/json.ts";
@@ -23,7 +25,7 @@ interface CredentialPaths {
 
 /** @param config the path of the configuration file */
 function credentialPaths(config: string, profile: string): CredentialPaths {
-  const directory = `${config.slice(0, config.lastIndexOf("/"))}/credentials`;
+  const directory = `${parentOf(config)}/credentials`;
   const path = `${directory}/${encodeURIComponent(profile)}`;
   return {
     authorities: `${path}.pem`,
@@ -58,7 +60,8 @@ async function readSecret(path: string, what: string): Promise<string | undefine
   const secret = await readIfAny(path);
   if (secret === undefined) return undefined;
   const { mode } = await Deno.stat(path);
-  if (((mode ?? 0) & OTHERS) !== 0) {
+  // Windows has no modes. The ACL of the user's profile directory protects the file.
+  if (!IS_WINDOWS && ((mode ?? 0) & OTHERS) !== 0) {
     throw new VirtxError(
       "bad_configuration",
       `Other users can read your ${what} in "${path}". Run chmod 600 on it; if it may have leaked, ` +
@@ -106,7 +109,11 @@ export async function readRenewal(config: string, profile: string): Promise<Rene
 
 /** Waits until no other command renews the token of a profile, and keeps others from it until disposed. */
 export async function lockCredentials(config: string, profile: string): Promise<Disposable> {
-  const file = await Deno.open(credentialPaths(config, profile).authorities);
+  const { authorities } = credentialPaths(config, profile);
+  // On Windows a lock also keeps readers out, so it needs a file of its own.
+  const file = IS_WINDOWS
+    ? await Deno.open(`${authorities}.lock`, { write: true, create: true })
+    : await Deno.open(authorities);
   await file.lock(true).catch(() => {}); // not every file system has locks
   return file;
 }
@@ -124,7 +131,7 @@ export async function writeCredentials(
   const { UserFiles } = await import("../../posix/user_files.ts");
   const paths = credentialPaths(config, profile);
   using files = UserFiles.open();
-  files.makeDirectory(paths.token.slice(0, paths.token.lastIndexOf("/")));
+  files.makeDirectory(parentOf(paths.token));
   if (renewal === undefined) files.remove(paths.renewal);
   else files.replace(paths.renewal, `${JSON.stringify(renewal)}\n`); // first: the old one may have ended
   if (o.identity === undefined) files.remove(paths.identity);

@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { VirtxError } from "../../model/error.ts";
+import { isAbsolute } from "../../posix/local_path.ts";
+import { IS_WINDOWS } from "../../posix/platform.ts";
 
 /** Reads an environment variable. */
 type Environment = (name: string) => string | undefined;
@@ -27,7 +29,7 @@ export function configPathIfAny(env: Environment): string | undefined {
  * VIRTX_HOME, because the runtime gets another one.
  */
 export function homeOf(env: Environment): string | undefined {
-  return absolute(env("VIRTX_HOME") ?? env("HOME"));
+  return absolute(env("VIRTX_HOME") ?? env(IS_WINDOWS ? "USERPROFILE" : "HOME"));
 }
 
 /** The directory of the client's caches, or undefined if the user has no home. */
@@ -37,7 +39,7 @@ export function cachePath(env: Environment): string | undefined {
 
 /** The path, unless it is relative: the working directory has nothing to do with it. */
 function absolute(path: string | undefined): string | undefined {
-  return path?.startsWith("/") ? path : undefined;
+  return isAbsolute(path ?? "") ? path : undefined;
 }
 
 /** A path below a directory of the XDG Base Directory Specification, which is in the home by default. */

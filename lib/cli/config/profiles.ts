@@ -3,6 +3,7 @@ import { parse, stringify, TomlError } from "smol-toml";
 import { parseEndpoint } from "../../client/endpoint.ts";
 import { VirtxError } from "../../model/error.ts";
 import { didYouMean } from "../../model/suggest.ts";
+import { parentOf } from "../../posix/local_path.ts";
 import { readIfAny } from "../../posix/read_if_any.ts";
 import { reasonOf } from "../../posix/reason.ts";
 import { OBJECT, TEXT, TEXTS } from "../../std/fields.ts";
@@ -101,6 +102,6 @@ export function printProfiles({ default: fallback, profiles }: Profiles): string
 export async function writeProfiles(path: string, profiles: Profiles): Promise<void> {
   const { UserFiles } = await import("../../posix/user_files.ts");
   using files = UserFiles.open();
-  files.makeDirectory(path.slice(0, path.lastIndexOf("/")));
+  files.makeDirectory(parentOf(path));
   files.replace(path, printProfiles(profiles));
 }

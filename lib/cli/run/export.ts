@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { VirtxError } from "../../model/error.ts";
+import { IS_WINDOWS } from "../../posix/platform.ts";
 import { UserFiles } from "../../posix/user_files.ts";
 import { forEachConcurrently } from "../../std/concurrently.ts";
 import { listed } from "../../std/listed.ts";
@@ -15,6 +16,11 @@ import { sanitize, sanitizeLines } from "../output/sanitize.ts";
 import type { CliFeature } from "../extension/feature.ts";
 
 type Exported = Fields & { readonly kind: string; readonly name: string };
+
+/** What a file name cannot have. That includes a leading dot, because apply skips hidden files. */
+const ESCAPED = IS_WINDOWS
+  ? /^\.|[/%\\:*?"<>|]|^(?=(?:con|prn|aux|nul|com\d|lpt\d)(?:\.|$))./gi
+  : /^\.|[/%]/g;
 
 /** `export`. */
 export async function run(
@@ -35,8 +41,7 @@ export async function run(
     files.createDirectory(target);
     for (const kind of new Set(objects.map(({ kind }) => kind))) files.createDirectory(`${target}/${kind}`);
     for (const object of objects) {
-      // apply skips hidden files.
-      const file = object.name.replace(/^\.|[/%]/g, (char) => `%${char.charCodeAt(0).toString(16)}`);
+      const file = object.name.replace(ESCAPED, (char) => `%${char.charCodeAt(0).toString(16)}`);
       const name = `${target}/${object.kind}/${file}.yaml`;
       files.create(name, printYaml(object, false));
       printer.done({ name }, `${name}: written`);

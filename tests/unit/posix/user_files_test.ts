@@ -3,6 +3,7 @@ import assert from "node:assert/strict";
 import { PosixError } from "../../../lib/posix/errno.ts";
 import { UserFiles } from "../../../lib/posix/user_files.ts";
 import { TempDir } from "../../support/temp_dir.ts";
+import { testWithAndWithoutFfi } from "./support/with_and_without_ffi.ts";
 
 function codeOf(action: () => void): string {
   try {
@@ -18,7 +19,7 @@ function modeOf({ mode }: Deno.FileInfo): number {
   return (mode ?? 0) & 0o777;
 }
 
-Deno.test("a file is written for its user only, and replaced atomically", async () => {
+testWithAndWithoutFfi("a file is written for its user only, and replaced atomically", async () => {
   await using dir = await TempDir.create();
   using files = UserFiles.open();
   const path = dir.at("config.toml");
@@ -29,24 +30,27 @@ Deno.test("a file is written for its user only, and replaced atomically", async 
   assert.deepEqual((await Array.fromAsync(Deno.readDir(dir.path))).map(({ name }) => name), ["config.toml"]);
 });
 
-Deno.test("a file is written for whom it is for, whatever the umask is; a link replaces nothing", async () => {
-  await using dir = await TempDir.create();
-  using files = UserFiles.open();
-  const umask = Deno.umask(0o077);
-  try {
-    files.makeDirectory(dir.at("all/below"), 0o755);
-    files.replace(dir.at("all/below/file"), "x", { mode: 0o644, owner: 0 });
-  } finally {
-    Deno.umask(umask);
-  }
-  for (const path of ["all", "all/below"]) assert.equal(modeOf(await Deno.stat(dir.at(path))), 0o755);
-  assert.equal(modeOf(await Deno.stat(dir.at("all/below/file"))), 0o644);
-  files.link("below/file", dir.at("all/link"));
-  assert.equal(await Deno.readTextFile(dir.at("all/link")), "x");
-  assert.equal(codeOf(() => files.link("elsewhere", dir.at("all/link"))), "EEXIST");
-});
+testWithAndWithoutFfi(
+  "a file is written for whom it is for, whatever the umask is; a link replaces nothing",
+  async () => {
+    await using dir = await TempDir.create();
+    using files = UserFiles.open();
+    const umask = Deno.umask(0o077);
+    try {
+      files.makeDirectory(dir.at("all/below"), 0o755);
+      files.replace(dir.at("all/below/file"), "x", { mode: 0o644, owner: 0 });
+    } finally {
+      Deno.umask(umask);
+    }
+    for (const path of ["all", "all/below"]) assert.equal(modeOf(await Deno.stat(dir.at(path))), 0o755);
+    assert.equal(modeOf(await Deno.stat(dir.at("all/below/file"))), 0o644);
+    files.link("below/file", dir.at("all/link"));
+    assert.equal(await Deno.readTextFile(dir.at("all/link")), "x");
+    assert.equal(codeOf(() => files.link("elsewhere", dir.at("all/link"))), "EEXIST");
+  },
+);
 
-Deno.test("a file that must be new does not replace another", async () => {
+testWithAndWithoutFfi("a file that must be new does not replace another", async () => {
   await using dir = await TempDir.create();
   using files = UserFiles.open();
   files.create(dir.at("x"), "mine");
@@ -54,7 +58,7 @@ Deno.test("a file that must be new does not replace another", async () => {
   assert.equal(await Deno.readTextFile(dir.at("x")), "mine");
 });
 
-Deno.test("directories are created with their parents, for their user only", async () => {
+testWithAndWithoutFfi("directories are created with their parents, for their user only", async () => {
   await using dir = await TempDir.create();
   using files = UserFiles.open();
   files.makeDirectory(dir.at("a/b/c"));
@@ -64,7 +68,7 @@ Deno.test("directories are created with their parents, for their user only", asy
   assert.equal(codeOf(() => files.makeDirectory(dir.at("file/below"))), "ENOTDIR");
 });
 
-Deno.test("a failed write is reported and leaves nothing behind", async () => {
+testWithAndWithoutFfi("a failed write is reported and leaves nothing behind", async () => {
   await using dir = await TempDir.create();
   using files = UserFiles.open();
   assert.equal(codeOf(() => files.replace(dir.at("none/x"), "")), "ENOENT");
@@ -73,7 +77,7 @@ Deno.test("a failed write is reported and leaves nothing behind", async () => {
   assert.deepEqual((await Array.fromAsync(Deno.readDir(dir.path))).map(({ name }) => name), ["taken"]);
 });
 
-Deno.test("removing a missing file is not an error", async () => {
+testWithAndWithoutFfi("removing a missing file is not an error", async () => {
   await using dir = await TempDir.create();
   using files = UserFiles.open();
   files.create(dir.at("x"), "");

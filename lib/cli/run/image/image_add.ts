@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { resolve } from "node:path/posix";
 import { requestFor } from "../../../client/routes.ts";
+import { isAbsolute } from "../../../posix/local_path.ts";
 import { looseFields } from "../../../std/fields.ts";
 import { changeEach } from "../../changes/bulk.ts";
 import { catalogueImages, chooseImage } from "../../changes/catalogue.ts";
@@ -8,6 +8,7 @@ import { withUpload } from "../../changes/upload.ts";
 import type { Context } from "../../core/command.ts";
 import { ExitCode } from "../../core/exit_code.ts";
 import type { Input } from "../../core/input.ts";
+import { sourcePath } from "../../core/source_path.ts";
 import { formatSize } from "../../output/units.ts";
 
 /** `image add`. */
@@ -17,7 +18,7 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
   const offered = input.flag("catalogue")
     ? chooseImage(await catalogueImages(cluster, input), from)
     : undefined;
-  const source = offered?.url ?? (URL.canParse(from) ? from : resolve(from));
+  const source = offered?.url ?? (URL.canParse(from) && !isAbsolute(from) ? from : sourcePath(from));
   return await withUpload(context, input, source, async (source) => {
     const request = requestFor("POST /images", {
       body: { name, from: source, checksum: input.string("checksum") ?? offered?.sha256 ?? "" },

@@ -3,6 +3,8 @@ import { findVm } from "../../../client/directory.ts";
 import { OFF } from "../../../model/cluster/desired_state.ts";
 import { errorMessage, VirtxError } from "../../../model/error.ts";
 import type { Vmdef } from "../../../model/vm.ts";
+import { isAbsolute } from "../../../posix/local_path.ts";
+import { IS_WINDOWS } from "../../../posix/platform.ts";
 import { reasonOf } from "../../../posix/reason.ts";
 import { UserFiles } from "../../../posix/user_files.ts";
 import { carryOut } from "../../changes/change.ts";
@@ -109,8 +111,8 @@ async function edited(
  * may be those of another user, as after su(1).
  */
 function createTemporary(files: UserFiles, { env }: Context, name: string, text: string): string {
-  for (const directory of [env("XDG_RUNTIME_DIR"), env("TMPDIR")]) {
-    if (!directory?.startsWith("/")) continue;
+  for (const directory of [env("XDG_RUNTIME_DIR"), env(IS_WINDOWS ? "TEMP" : "TMPDIR")]) {
+    if (!isAbsolute(directory ?? "")) continue;
     try {
       files.create(`${directory}/${name}`, text);
       return `${directory}/${name}`;
@@ -133,7 +135,7 @@ async function readBack(path: string): Promise<string> {
 }
 
 async function openEditor(context: Context, path: string): Promise<void> {
-  const editor = context.env("VISUAL") || context.env("EDITOR") || "vi";
+  const editor = context.env("VISUAL") || context.env("EDITOR") || (IS_WINDOWS ? "notepad" : "vi");
   // The editor can have arguments ("code --wait"), but quotes have no meaning, because there is no shell.
   const argv = [...editor.trim().split(/\s+/), path];
   const code = await handOver(context, argv).catch((error) => {

@@ -1,5 +1,4 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { resolve } from "node:path/posix";
 import { VirtxError } from "../../../model/error.ts";
 import type { OvaProposal } from "../../../model/storage/ova.ts";
 import { createVm, placed } from "../../changes/creation.ts";
@@ -9,6 +8,7 @@ import type { Context } from "../../core/command.ts";
 import { isCompat } from "../../core/compat.ts";
 import type { ExitCode } from "../../core/exit_code.ts";
 import type { Input } from "../../core/input.ts";
+import { sourcePath } from "../../core/source_path.ts";
 import type { DefinitionFlags } from "../../definition/flags.ts";
 import { importedDefinition } from "../../definition/imported.ts";
 import { withProperties } from "../../definition/ovf_properties.ts";
@@ -22,7 +22,7 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
   // A mistyped host or file must not cost a whole upload.
   const host = input.string("host"), flags = await definitionFlags(input, context);
   if (host !== undefined) await (await context.cluster()).findHost(host);
-  const source = resolve(input.required("file"));
+  const source = sourcePath(input.required("file"));
   return await withUpload(context, input, source, (path) => create(context, input, path, flags), "vm");
 }
 

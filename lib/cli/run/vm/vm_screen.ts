@@ -4,7 +4,7 @@ import { findVm } from "../../../client/directory.ts";
 import type { ConsoleStream } from "../../../http/console_stream.ts";
 import { closeQuietly } from "../../../http/ws.ts";
 import { errorMessage, VirtxError } from "../../../model/error.ts";
-import { Libc } from "../../../posix/libc.ts";
+import { IS_WINDOWS } from "../../../posix/platform.ts";
 import { reasonOf } from "../../../posix/reason.ts";
 import { isOwnConnection } from "../../../posix/socket_owner.ts";
 import { inBackground } from "../../../std/background.ts";
@@ -20,6 +20,12 @@ const LOOPBACK = "127.0.0.1";
 export async function run(context: Context, input: Input): Promise<ExitCode> {
   const { printer, err, options, signal, program } = context;
   const say = (text: string) => options.quiet || err.line(`${program}: ${sanitize(text)}`);
+  if (IS_WINDOWS) {
+    throw new VirtxError(
+      "unimplemented",
+      "On Windows, a local VNC port would be open to other users; open the console with virtx ui",
+    );
+  }
   const wanted = portOf(input.string("port") ?? "0");
   const cluster = await context.cluster();
   const { uuid, name } = await findVm(cluster, input.required("vm"));
@@ -30,7 +36,6 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
   };
   (await dial()).close(); // a viewer could not show why there is no screen
 
-  using libc = Libc.open();
   const listener = listen(wanted);
   signal.addEventListener("abort", () => listener.close(), { once: true });
   const { port } = listener.addr;
@@ -43,7 +48,7 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
   const serve = async (viewer: Deno.TcpConn) => {
     try {
       // The screen asks for no password, and all users of this machine reach the port.
-      if (!isOwnConnection(libc, { from: viewer.remoteAddr.port, to: port })) {
+      if (!await isOwnConnection({ from: viewer.remoteAddr.port, to: port })) {
         return say("Refused a connection from another local user");
       }
       const reason = await relay(viewer, await dial());

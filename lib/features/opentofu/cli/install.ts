@@ -6,6 +6,7 @@ import { ExitCode } from "../../../cli/core/exit_code.ts";
 import type { Input } from "../../../cli/core/input.ts";
 import { sanitize } from "../../../cli/output/sanitize.ts";
 import { VirtxError } from "../../../model/error.ts";
+import { IS_WINDOWS } from "../../../posix/platform.ts";
 import { UserFiles } from "../../../posix/user_files.ts";
 
 /** What `virtx/virtx` is short for in OpenTofu and in Terraform. Neither is contacted. */
@@ -17,8 +18,11 @@ const SCRIPT = '#!/bin/sh\nexec "${VIRTX_PROGRAM:-virtx}" provider serve\n';
 
 /** `provider install`. */
 export async function run({ env, err, printer }: Context, input: Input): Promise<ExitCode> {
+  if (IS_WINDOWS) {
+    throw new VirtxError("unimplemented", "The provider runs on Linux and macOS; on Windows, use it in WSL");
+  }
   const directory = resolve(input.string("directory") ?? defaultDirectory(env));
-  const platform = Deno.build.arch === "aarch64" ? "linux_arm64" : "linux_amd64";
+  const platform = `${Deno.build.os}_${Deno.build.arch === "aarch64" ? "arm64" : "amd64"}`;
   using files = UserFiles.open();
   for (const registry of DEFAULT_REGISTRIES) {
     const packageDirectory = `${directory}/${registry}/virtx/virtx/${VERSION}/${platform}`;

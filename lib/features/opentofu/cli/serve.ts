@@ -4,12 +4,11 @@ import type { Context } from "../../../cli/core/command.ts";
 import { ExitCode } from "../../../cli/core/exit_code.ts";
 import type { CliFeature } from "../../../cli/extension/feature.ts";
 import { VirtxError } from "../../../model/error.ts";
-import { openLibc } from "../../../posix/open_libc.ts";
+import { whenOrphaned } from "../../../posix/orphan.ts";
 import { listen } from "./protocol/grpc_server.ts";
 import { Provider } from "./provider.ts";
 
 const PROTOCOL_VERSION = "6";
-const PARENT_CHECK_MS = 500;
 
 /** `provider serve`: the handshake of HashiCorp's go-plugin, and then its calls until the client is done. */
 export async function serve(
@@ -20,7 +19,7 @@ export async function serve(
   const finished = Promise.withResolvers<void>();
   // Ctrl-C reaches the whole process group. The client then asks for a stop, and needs the last results.
   using _ignored = context.interrupts.divert(() => {});
-  using _watch = whenOrphaned(finished.resolve);
+  using _watch = whenOrphaned(finished.resolve); // a client that is killed does not end its providers
   await using provider = new Provider(context, await kindsOf(features));
   await using server = await listen(clientCertificate, provider.calls, () => {
     provider.forgetCompletedCreations();
@@ -44,16 +43,4 @@ function requireClient(env: Context["env"]): string {
   // Without it, any local user could call the provider, and so use its token.
   if (!certificate) throw new VirtxError("invalid", "The provider needs TLS; unset TF_DISABLE_PLUGIN_TLS");
   return certificate;
-}
-
-/** A client that is killed does not end its providers. */
-function whenOrphaned(end: () => void): Disposable {
-  const held = new DisposableStack();
-  const libc = held.use(openLibc({ getppid: { parameters: [], result: "i32" } }));
-  const parent = libc.symbols.getppid();
-  const timer = setInterval(() => {
-    if (libc.symbols.getppid() !== parent) end();
-  }, PARENT_CHECK_MS);
-  held.defer(() => clearInterval(timer));
-  return held;
 }

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { VirtxError } from "../../../model/error.ts";
+import { isAbsolute } from "../../../posix/local_path.ts";
 import { PORT_MAX } from "../model/protocol.ts";
 
 export interface PortPair {
@@ -27,7 +28,7 @@ export interface Copy {
 
 /** Reads the arguments of `vm cp`. As for scp, a colon after a slash is part of a local name. */
 export function parseCopy(words: readonly string[]): Copy {
-  const vms = words.map((word) => /^([^/:]+):/.exec(word)?.[1]);
+  const vms = words.map((word) => isAbsolute(word) ? undefined : /^([^/:]+):/.exec(word)?.[1]);
   const [vm, ...others] = new Set(vms.filter((name) => name !== undefined));
   const isUpload = vms.at(-1) !== undefined;
   const isOneWay = vms.slice(0, -1).every((name) => (name === undefined) === isUpload);
@@ -42,6 +43,11 @@ export function parseCopy(words: readonly string[]): Copy {
     path: vms[at] ? word.slice(vm.length + 1) : word,
   }));
   return { vm, paths };
+}
+
+/** Makes a Windows program take a text as one word, by the rules of CommandLineToArgvW. */
+export function windowsWord(text: string): string {
+  return `"${text.replace(/\\+(?="|$)/g, "$&$&").replaceAll('"', '\\"')}"`;
 }
 
 /** Makes a POSIX shell take a text as one word. */

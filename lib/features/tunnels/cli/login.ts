@@ -12,10 +12,11 @@ import { reachableAddresses } from "../../../model/guest.ts";
 import { networkOf } from "../../../model/network.ts";
 import { isUuid } from "../../../model/uuid.ts";
 import type { Net, Vmdef } from "../../../model/vm.ts";
+import { IS_WINDOWS, starterNode } from "../../../posix/platform.ts";
 import { calledAs } from "../../../posix/program_path.ts";
 import { ownAddresses } from "../../../posix/this_machine.ts";
 import { bracketed } from "../../../std/address.ts";
-import { shellWord } from "./arguments.ts";
+import { shellWord, windowsWord } from "./arguments.ts";
 
 /** Nothing that a server says may become an option of ssh. */
 const ADDRESS = /^[0-9a-f.:]+$/;
@@ -89,13 +90,17 @@ async function isOnItsHost(cluster: Cluster, vm: VmItem, { nets }: Vmdef): Promi
 
 /** Makes OpenSSH run this program for the tunnel. @param direct an address to try first */
 async function proxyOption(vm: string, input: Input, direct: string | undefined): Promise<string> {
+  const node = starterNode();
   const words = [
+    ...node ? [node] : [],
     await calledAs(),
     ...["vm", "port-forward", "--stdio", vm],
     ...direct === undefined ? [] : ["--direct", direct],
     ...["server", "profile"].flatMap((flag) => input.strings(flag).map((value) => `--${flag}=${value}`)),
   ];
-  return `-oProxyCommand=${words.map(shellWord).join(" ").replaceAll("%", "%%")} %p`;
+  return `-oProxyCommand=${
+    words.map(IS_WINDOWS ? windowsWord : shellWord).join(" ").replaceAll("%", "%%")
+  } %p`;
 }
 
 async function plainRoute(

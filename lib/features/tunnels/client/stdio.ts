@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { openLibc } from "../../../posix/open_libc.ts";
+import { hasLibc } from "../../../posix/platform.ts";
 import { CHUNK_BYTES } from "../model/protocol.ts";
 import type { LocalEnd } from "./splice.ts";
 
@@ -32,7 +33,7 @@ function pipeGrower(descriptor: number): (bytes: number) => void {
   return (bytes) => {
     if (total >= BULK_BYTES) return;
     total += bytes;
-    if (total < BULK_BYTES) return;
+    if (total < BULK_BYTES || !hasLibc()) return;
     using libc = openLibc({ fcntl: { parameters: ["i32", "i32", "i32"], result: "i32" } } as const);
     libc.symbols.fcntl(descriptor, F_SETPIPE_SZ, CHUNK_BYTES); // it fails harmlessly on files and sockets
   };

@@ -1,8 +1,18 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
 import fc from "fast-check";
-import { parseCopy, parsePorts, shellWord } from "../../../../lib/features/tunnels/cli/arguments.ts";
+import {
+  parseCopy,
+  parsePorts,
+  shellWord,
+  windowsWord,
+} from "../../../../lib/features/tunnels/cli/arguments.ts";
 import { must } from "../../../../scripts/command.ts";
+
+Deno.test("in a word for Windows, only backslashes before a quote are doubled", () => {
+  assert.equal(windowsWord("C:\\Program Files\\node.exe"), '"C:\\Program Files\\node.exe"');
+  assert.equal(windowsWord('a\\"b\\'), '"a\\\\\\"b\\\\"');
+});
 
 Deno.test("ports are read in all three forms, and refused outside their range", () => {
   const port = fc.integer({ min: 1, max: 65_535 });
