@@ -11,6 +11,8 @@ export interface Credentials {
   /** The user has either this or an identity. */
   readonly token?: string | undefined;
   readonly identity?: ClientIdentity | undefined;
+  /** The environment variable that the token is from, for messages. */
+  readonly variable?: string;
 }
 
 /** Adds the token to the headers for an endpoint, if only a host of the cluster can read it there. */

@@ -216,7 +216,7 @@ export class Server implements Disposable {
         failures.push({ endpoint: this.#o.endpoints[at] ?? "", error });
       }
     }
-    throw unreachable(failures);
+    throw unreachable(failures, used);
   }
 
   #client(at: number): ApiClient {
@@ -258,11 +258,13 @@ interface Failure {
 }
 
 /** The error if no endpoint can be reached. It is `denied` if only rights are missing. */
-function unreachable(failures: readonly Failure[]): VirtxError {
+function unreachable(failures: readonly Failure[], used: Credentials | undefined): VirtxError {
   let isLoginNeeded = false;
   const reasons = failures.map(({ endpoint, error }) => {
     const reason = reasonFor(endpoint, error);
-    const login = loginFor(endpoint, reason);
+    const login = used?.variable && reason.startsWith(NOT_TRUSTED)
+      ? "check VIRTX_CA_CERT"
+      : loginFor(endpoint, reason);
     isLoginNeeded ||= login !== undefined;
     return `${endpoint}: ${reason}${login === undefined ? "" : `; ${login}`}`;
   });
@@ -292,6 +294,8 @@ function notLoggedIn(endpoint: string, cause: VirtxError, used: Credentials | un
   const login = `virtx login ${shortEndpoint(endpoint)}`;
   const message = used?.identity
     ? `${endpoint} does not accept your certificate: ${CERTIFICATE_REFUSED}`
+    : used?.variable
+    ? `${endpoint} does not accept ${used.variable}: it is incomplete, has expired or was revoked`
     : used
     ? `${endpoint} does not accept your token: it has expired or was revoked. With a new one: ${login}`
     : `${endpoint} requires a token: ${login}`;

@@ -4,6 +4,8 @@ import { type Credentials, schemeFor } from "../../client/credentials.ts";
 import { DEFAULT_ENDPOINTS, parseEndpoints } from "../../client/endpoint.ts";
 import type { PrefixGuard } from "../../client/resolve.ts";
 import { Server } from "../../client/server.ts";
+import { VirtxError } from "../../model/error.ts";
+import { IS_WINDOWS } from "../../posix/platform.ts";
 import { readCredentials } from "./credentials.ts";
 import { configPath, configPathIfAny } from "./paths.ts";
 
@@ -50,7 +52,13 @@ export interface Choice {
  */
 export async function openCluster(o: OpenOptions): Promise<Cluster> {
   const { endpoints, profile, credentials } = await choose(o);
+  if (IS_WINDOWS && endpoints.some((endpoint) => endpoint.startsWith("unix:"))) {
+    throw new VirtxError("login_needed", "No server is configured: run virtx login HOST");
+  }
   if (credentials !== undefined) trustOnlyGivenAuthorities();
+  // Scripts have long set VIRTX_TOKEN for curl or Ansible, so alone it must not change who the client is.
+  const token = o.profile === undefined && o.env("VIRTX_TOKEN")?.trim();
+  if (token && token !== credentials?.token) o.onWarning("VIRTX_TOKEN is ignored without VIRTX_CA_CERT");
   const headers = { "user-agent": `virtx/${o.version}` };
   const renew = async (refused: Credentials) => {
     if (!o.renews || profile === undefined || refused.token === undefined) return undefined;
@@ -83,13 +91,17 @@ export function trustOnlyGivenAuthorities(): void {
 /**
  * Chooses the servers by --server, --profile, VIRTX_API_SERVER, VIRTX_PROFILE and the default profile, in
  * this order. Without any of them it is this host's own server. The credentials are those of the profile,
- * even if the servers are not.
+ * even if the servers are not. VIRTX_TOKEN with VIRTX_CA_CERT replaces every profile but that of --profile.
  */
 export async function choose({ servers, profile, env, isCompat }: ChoiceOptions): Promise<Choice> {
   // Any local user can listen at that port, so it is only tried on request.
   const own = isCompat ? { ...OWN, endpoints: [...OWN.endpoints, "http://127.0.0.1:8080"] } : OWN;
   const variable = profile === undefined ? env("VIRTX_API_SERVER") || undefined : undefined;
   const [given, because] = servers === undefined ? [variable, "VIRTX_API_SERVER"] : [servers, "--server"];
+  if (profile === undefined && env("VIRTX_CA_CERT")) {
+    const { environmentLogin } = await import("./environment.ts");
+    return { ...await environmentLogin(env, given), because: `${because}, with VIRTX_TOKEN` };
+  }
   const named = profile ?? (env("VIRTX_PROFILE") || undefined);
   const path = configPathIfAny(env);
   // The TOML library is only loaded if there is a file to read.

@@ -229,6 +229,8 @@ export const FIRST_STEPS: readonly Entry[] = [
 export const ENVIRONMENT: readonly Entry[] = [
   ["VIRTX_API_SERVER", "The server to ask, or several separated by commas, like --server"],
   ["VIRTX_PROFILE", "The profile to use, like --profile"],
+  ["VIRTX_TOKEN", "With VIRTX_CA_CERT: an API token, instead of a login"],
+  ["VIRTX_CA_CERT", "The cluster's CA as PEM, or a file with it"],
   ["VIRTX_CONFIG", "Another configuration file"],
   ["VIRTX_COMPAT", "The version to behave like, as with --compat"],
   ["NO_COLOR", "If it is not empty: no colours"],

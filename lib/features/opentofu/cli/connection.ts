@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 /** The provider's own settings, which choose the cluster. */
 import { requireNone } from "../../../cli/apply/kind.ts";
+import { environmentAuthorities } from "../../../cli/config/environment.ts";
 import { openCluster, trustOnlyGivenAuthorities } from "../../../cli/config/servers.ts";
 import type { Context } from "../../../cli/core/command.ts";
 import { Cluster } from "../../../client/cluster.ts";
@@ -39,15 +40,16 @@ export async function connect(settings: Values, { env, version, signal }: Contex
   };
   const profile = setting("profile");
   const servers = setting("server");
-  const token = setting("token")?.trim();
-  const authorities = setting("ca_certificate") ?? "";
+  const certificate = setting("ca_certificate");
+  const token = (setting("token") ?? (certificate && env("VIRTX_TOKEN")))?.trim();
   if (token === undefined) {
-    if (authorities !== "") refuse("ca_certificate", "is only used with a token");
+    if (certificate !== undefined) refuse("ca_certificate", "is only used with a token");
     return await openCluster({ servers, profile, env, version, signal, renews: true, onWarning: () => {} });
   }
 
   if (profile !== undefined) refuse("profile", "cannot be combined with a token");
   if (!/^[!-~]+$/.test(token)) refuse("token", "is not an API token");
+  const authorities = certificate ?? await environmentAuthorities(env);
   if (pemBlocks(authorities).length === 0) {
     refuse("ca_certificate", "must be the cluster's CA certificate, as PEM");
   }
