@@ -20,10 +20,23 @@ export interface Site {
   };
 }
 
+/**
+ * Without KVM, each start of OVMF takes many CPU seconds, and these guests have nothing to boot. So SeaBIOS
+ * goes into their flash. They keep their variables and their TPM, and it starts their disks' I/O threads.
+ */
+const QUICK_FIRMWARE = `set -e; bios=/usr/share/seabios/bios-256k.bin
+  for code in $(find /usr/share/OVMF -type f -name 'OVMF_CODE*'); do
+    flash=/run/$(basename $code)
+    truncate -s $(($(stat -c %s $code) - $(stat -c %s $bios))) $flash
+    cat $bios >> $flash
+    mount --bind $flash $code
+  done`;
+
 /** @param sites three hosts with leases */
 export async function labSite(sites: TwoSites, ceph?: Ceph): Promise<Site> {
   const desk = (host: string) => sites.desk(Number(host.replace("virt", "")));
   const first = sites.desk(1);
+  for (const n of sites.hosts.numbers) await sites.desk(n).must(QUICK_FIRMWARE);
   await untilJoined(sites.hosts);
   await first.shows("virtx host list --state active -o name", /virt3/);
   for (const n of [1, 3]) {
