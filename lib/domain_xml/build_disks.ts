@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { inNetworkPool } from "../model/storage/disk_ref.ts";
+import { formatAt, inNetworkPool } from "../model/storage/disk_ref.ts";
 import { DiskBus, DiskDevice } from "../model/enums.ts";
 import type { IoErrorPolicy } from "../model/io_error_policy.ts";
 import { isIscsi, parseIscsi } from "../model/storage/iscsi.ts";
@@ -83,7 +83,7 @@ export function diskElement(disk: Disk, place: DiskPlace, policy?: IoErrorPolicy
     },
     element("driver", {
       name: "qemu",
-      type: disk.path.endsWith(".qcow2") && !block ? "qcow2" : "raw",
+      type: formatAt(disk.path),
       cache: lun ? "directsync" : "none",
       ...errorAttributes(DEVICE_NAMES[disk.device], policy),
       iothread: place.iothread,
@@ -98,7 +98,7 @@ export function diskElement(disk: Disk, place: DiskPlace, policy?: IoErrorPolicy
 }
 
 /** The `<source>` of a disk. */
-export function sourceElement({ path, device }: Disk): XmlElement {
+export function sourceElement({ path, device }: Pick<Disk, "path" | "device">): XmlElement {
   if (inNetworkPool(path)) return networkSource(path);
   const address = parseIscsi(path);
   if (address !== undefined) return iscsiSource(address);

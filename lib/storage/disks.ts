@@ -2,7 +2,6 @@
 import { isDefect } from "../diagnostics/defect.ts";
 import type { Logger } from "../diagnostics/log.ts";
 import { diskRef, type DriverKind } from "../model/storage/disk_ref.ts";
-import type { Mode } from "../model/dry_run.ts";
 import { DiskProvisioning, enumName } from "../model/enums.ts";
 import { errorMessage, ignoring, VirtxError } from "../model/error.ts";
 import { isBelow, SEEDS_ROOT } from "../model/paths.ts";
@@ -17,6 +16,7 @@ import {
   type DiskPool,
   type DiskSizes,
   type NewDisk,
+  type ResizeMode,
   type StorageDriver,
   toMiB,
 } from "./drivers/driver.ts";
@@ -103,7 +103,7 @@ export class Disks {
     return this.#on("undo the creation of", created.path, (driver) => creatorOf(driver).undo(created));
   }
 
-  resize(disk: NewDisk, mode: Mode = {}): Promise<void> {
+  resize(disk: NewDisk, mode: ResizeMode = {}): Promise<void> {
     return this.#on("enlarge", disk.path, (driver) => driver.resize?.(disk, mode) ?? never("enlarged"));
   }
 

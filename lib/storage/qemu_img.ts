@@ -13,6 +13,7 @@ import type { Files } from "../posix/files.ts";
 import type { ProgramLimits } from "../posix/confinement.ts";
 import type { Content, MeasuredContent } from "./content.ts";
 import type { ImageFormat } from "./location.ts";
+import { DEVICES_ROOT, isBelow } from "../model/paths.ts";
 
 type Runner = Pick<Files, "run" | "stop" | "activity">;
 
@@ -211,7 +212,7 @@ export class QemuImg {
     return isIdentical;
   }
 
-  /** Writes content into a new volume on the network. Throws as {@link fill}. */
+  /** Writes content into a new volume that reads as zeros. Throws as {@link fill}. */
   async fillVolume(content: MeasuredContent, volume: Content, signal?: AbortSignal): Promise<void> {
     const args = [
       "convert",
@@ -225,7 +226,7 @@ export class QemuImg {
       opened(content),
       opened(volume),
     ];
-    await this.#run({ path: volume.file, args, maxMiB: 0, content, isRemote: true }, signal);
+    await this.#run({ path: volume.file, args, maxMiB: 0, content, isRemote: !!volume.remote }, signal);
   }
 
   /**
@@ -402,7 +403,9 @@ export class QemuImg {
       program: job.program ?? this.#program,
       limits,
     });
-    inBackground(this.#stopIfStalled(files, path, id, stop, over.signal));
+    // The executable may not look at a device, so only the program's own I/O shows that it advances.
+    const watched = isBelow(path, DEVICES_ROOT) ? "/" : path;
+    inBackground(this.#stopIfStalled(files, watched, id, stop, over.signal));
     const kill = () => inBackground(this.#kill(files, id, ended));
     killed.addEventListener("abort", kill);
     try {
@@ -474,8 +477,10 @@ function sizeOf({ sizeMiB }: NewImage): string {
  */
 function opened(content: Content, first: number = 0): string {
   const node = [content, ...content.bases ?? []].reduceRight<object | null>(
-    (below, { format, part, remote }, at) => {
-      const whole = remote ?? { driver: "file", filename: theOther(first + at) };
+    (below, { file: filename, format, part, remote, isDevice }, at) => {
+      // The path of a device is a link that only root can change.
+      const device = isDevice ? { driver: "host_device", filename, cache: { direct: true } } : undefined;
+      const whole = remote ?? device ?? { driver: "file", filename: theOther(first + at) };
       const file = part ? { driver: "raw", offset: part.offset, size: part.size, file: whole } : whole;
       // Otherwise QEMU takes the size of some VHDs from their geometry, which cuts off their end.
       if (format === "vpc") return { driver: format, force_size_calc: "current_size", file };

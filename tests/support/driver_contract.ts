@@ -141,6 +141,73 @@ export function driverContract(
     assert.deepEqual(await disks.identify(path), identity);
   });
 
+  if (kind === "lvm") {
+    test("a resize that is killed leaves the old or the new size, and can be repeated", async () => {
+      const reached: string[] = [];
+      for (let n = 1; reached.length === n - 1; n++) {
+        await using host = await open(kind, start);
+        const { site, disks, disk, path } = host;
+        await host.create();
+        const point = await runKilledAt(n, PROGRAM, "resize", JSON.stringify({ site, created: { path } }));
+        if (point !== undefined) reached.push(`${point} ${(await disks.identify(path)).sizeMiB}`);
+        await disks.resize({ ...disk, size: 32 });
+        assert.deepEqual(volumesAt(site).map(({ name, bytes }) => [name, bytes]), [["a.disk0", 32 << 20]]);
+      }
+      const points = ["leased 16", "created 16", "leased 16", "freed 16", "extended 32"];
+      assert.deepEqual(reached, points.map((point) => `volume.${point}`));
+    });
+
+    test("a resize that is cancelled or too large takes no space", async () => {
+      await using host = await open(kind, start);
+      const { disks, disk, path } = host;
+      await host.create();
+      await assert.rejects(disks.resize({ ...disk, size: 1_041 }, DRY_RUN), /only 1024 MiB free/);
+      const stop = new AbortController();
+      const onProgress = () => stop.abort(new VirtxError("cancelled", "it was cancelled"));
+      await assert.rejects(
+        disks.resize({ ...disk, size: 32 }, { signal: stop.signal, onProgress }),
+        /cancelled/,
+      );
+      assert.deepEqual([await host.contents(), (await disks.identify(path)).sizeMiB], [["a.disk0"], 16]);
+    });
+
+    test("readers share one lease, and refuse a volume that has changed", async () => {
+      await using host = await open(kind, start);
+      const { storage: { contents, leases }, disks, disk, path } = host;
+      await host.create();
+      let held = 0;
+      leases.hold = () => {
+        held++;
+        return Promise.resolve({ [Symbol.asyncDispose]: () => Promise.resolve(void held--) });
+      };
+      const stamp = await contents.stamp(path);
+      const { hold = assert.fail() } = await contents.ofDisk(path, []);
+      for (const reader of await Promise.all([hold(), hold()])) {
+        assert.equal(held, 1);
+        await reader[Symbol.asyncDispose]();
+      }
+      assert.equal(await contents.stamp(path), stamp);
+      await disks.resize({ ...disk, size: 32 });
+      await assert.rejects(hold, /replaced or resized/);
+      assert.equal(held, 0);
+      await using _guest = await disks.activate(path);
+      assert.notEqual(await contents.stamp(path), stamp);
+    });
+
+    test("qemu-img copies one device to another", async () => {
+      await using host = await open(kind, start);
+      await using source = await LoopDevice.create(16);
+      const data = new Uint8Array(16 << 20).fill(7, 4_096, 8_192);
+      await Deno.writeFile(source.backing, data);
+      const device = { format: "raw", isDevice: true, bytes: data.length, physicalMiB: 16 } as const;
+      const { qemuImg, devices } = host.storage;
+      const before = devices.writtenBytes(host.site.device);
+      await qemuImg.fillVolume({ ...device, file: source.path }, { ...device, file: host.site.device });
+      assert.deepEqual(await Deno.readFile(host.site.device), data);
+      assert.ok(devices.writtenBytes(host.site.device) - before >= 4_096);
+    });
+  }
+
   for (const [step, points] of steps) {
     test(`killed at any fault point of ${step}, it recovers`, async () => {
       const reached: string[] = [];

@@ -101,11 +101,18 @@ function simulateLvm(site: DriverSite, { leases, devices }: Storage): void {
     write([...volumesAt(site), { name, identity: `LVM-${name}`, bytes: mib << 20, tags: [name] }]);
   lvm.rename = (from, name) => write(volumesAt(site).map((lv) => lv.name === from ? { ...lv, name } : lv));
   lvm.remove = (name) => write(volumesAt(site).filter((lv) => lv.name !== name));
+  lvm.extents = () => Promise.resolve(["0-15"]);
+  lvm.extend = (name, mib) =>
+    write(volumesAt(site).map((lv) => lv.name === name ? { ...lv, bytes: mib << 20 } : lv));
+  lvm.activate = done;
   VolumeMappings.prototype.requireUsable = done;
   const hold = () => Promise.resolve(new AsyncDisposableStack());
   const underLease = (_: unknown, task: () => Promise<void>) => task();
   Object.assign(leases, { requireReady: done, end: done, hold, holdLasting: hold, underLease });
   devices.mappedVolumes = () => [];
-  devices.find = () => ({ identity: "LVM-new", sizeMiB: 16 });
+  devices.find = (path) => {
+    const volume = volumesAt(site).find(({ name }) => path.endsWith(`/${name}`));
+    return volume && { identity: volume.identity, sizeMiB: volume.bytes >> 20 };
+  };
   devices.open = () => OpenDevice.open(deviceWorker(), site.device, { exclusive: false });
 }

@@ -7,7 +7,7 @@ import { IMAGES_ROOT, isBelow } from "../../model/paths.ts";
 import { allDisks, type Disk, isWritten, type Vmdef } from "../../model/vm.ts";
 import { isVolume, volumeAt, volumePoolPath } from "../../model/storage/volume.ts";
 import { inherited, shared, withOwnIdentity } from "../../model/definition/second_vm.ts";
-import { newPath } from "../../model/definition/new_paths.ts";
+import { newPath, provisioningAt } from "../../model/definition/new_paths.ts";
 
 /**
  * Derives the definition of a new VM from that of another one. Disks that virtxd manages become new, empty
@@ -67,7 +67,8 @@ export function cloneDefinition(def: Vmdef, name: string, pool?: string): Vmdef 
 
 /** A new managed disk with the content and the settings of another one. */
 export function copyOfDisk(disk: Disk, path: string): Disk {
-  const prov = disk.prov === DiskProvisioning.none || inNetworkPool(path) ? DiskProvisioning.thin : disk.prov;
+  // Nobody chose that a volume is thick.
+  const prov = provisioningAt(path, isVolume(disk.path) ? undefined : disk.prov);
   return { ...disk, path, source: disk.path, man: DiskManagement.managed, prov };
 }
 

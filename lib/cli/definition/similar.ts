@@ -4,7 +4,6 @@ import { DiskDevice, DiskManagement } from "../../model/enums.ts";
 import { IMAGE_FIELD } from "../../model/storage/image.ts";
 import { isKeptNet } from "../../model/definition/kept.ts";
 import { allDisks, type Disk, isWritten, vcpus, type Vmdef } from "../../model/vm.ts";
-import { isVolume } from "../../model/storage/volume.ts";
 import { copyDefinition } from "./copy.ts";
 import { definitionFromFlags } from "./flags.ts";
 
@@ -39,10 +38,7 @@ export function similarDefinition(original: Vmdef, form: Vmdef): Vmdef {
     },
     firmware: form.firmware,
     secure_boot: copy.secure_boot && form.firmware === copy.firmware,
-    // Images are only copied into files.
-    osdisk: image !== undefined && isVolume(copy.osdisk.path)
-      ? { ...copy.osdisk, ...form.osdisk, bus: copy.osdisk.bus }
-      : { ...copy.osdisk, size, ...image !== undefined && { image } },
+    osdisk: { ...copy.osdisk, size, ...image !== undefined && { image } },
     nets: [
       ...form.nets.map((net) => ({ ...first ?? net, name: net.name, nettype: net.nettype })),
       ...others.filter((net) => !isKeptNet(net)),

@@ -9,6 +9,7 @@ import { isImageFile } from "../../model/storage/image.ts";
 import { attribute, child, descend, element, printXml } from "../xml/element.ts";
 import { fileIn, layerElements, rootElement } from "../devices/layers.ts";
 import { sourcePath } from "../parse_devices.ts";
+import { isVolume } from "../../model/storage/volume.ts";
 
 /**
  * Why virtxd must not copy or enlarge a file as the image that its name says, or undefined if it may. Other
@@ -20,7 +21,11 @@ export function plainImageProblem(xml: string, path: string): string | undefined
   if (isEncrypted(xml, path)) return "is encrypted";
   const own = rootElement(disk);
   const format = attribute(child(own, "driver") ?? child(own, "format"), "type") ?? "raw";
-  if (inNetworkPool(path) ? format !== "raw" : !isHostFile(path) && !path.endsWith(`.${format}`)) {
+  if (
+    inNetworkPool(path) || isVolume(path)
+      ? format !== "raw"
+      : !isHostFile(path) && !path.endsWith(`.${format}`)
+  ) {
     return `is read as ${format}, which is not what its name says`;
   }
   const source = child(disk, "source");
@@ -79,7 +84,7 @@ export interface Mirror {
 export function mirrorTo(live: string, path: string): Mirror | undefined {
   const disk = disksIn(live).find((one) => {
     const source = descend(one, "mirror", "source");
-    return (attribute(source, "file") ?? ownNetworkPath(source)) === path;
+    return (attribute(source, "file") ?? attribute(source, "dev") ?? ownNetworkPath(source)) === path;
   });
   return disk && {
     target: targetOf(disk),

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { diskRef, inNetworkPool } from "../../model/storage/disk_ref.ts";
+import { diskRef, formatAt } from "../../model/storage/disk_ref.ts";
 import { VirtxError } from "../../model/error.ts";
 import { variablesPath } from "../../model/paths.ts";
 import { withRemovedSettings } from "../../model/definition/settings.ts";
@@ -13,12 +13,13 @@ import { editDomainXml } from "../edit/edit.ts";
 import { element } from "../xml/element.ts";
 import { domainIds } from "./fresh_ids.ts";
 import { readIdentities, writeIdentities } from "../identities.ts";
-import { networkSource } from "../network_volumes.ts";
 import { parseDomainXml } from "../parse.ts";
 import { sourcePath } from "../parse_devices.ts";
 import { parsePlatform } from "../platform.ts";
 import { type Reach, reachesOut, withinReach } from "../checks/trust.ts";
 import { variablesFile, withVariablesFile } from "./variables.ts";
+import { sourceElement } from "../build_disks.ts";
+import { DiskDevice } from "../../model/enums.ts";
 
 /** The VM that a backup's XML is to become. */
 export interface RestoreTarget {
@@ -77,9 +78,9 @@ function relocated(saved: string, { uuid, def, files, context }: RestoreTarget):
     }
     disk.set("type", file === undefined ? "file" : diskRef(file).medium);
     if (file !== undefined) {
-      disk.append(inNetworkPool(file) ? networkSource(file) : element("source", { file }));
+      disk.append(sourceElement({ path: file, device: DiskDevice.disk }));
       (disk.child("driver") ?? disk.append(element("driver", { name: "qemu" })))
-        .set("type", file.endsWith(".qcow2") ? "qcow2" : "raw");
+        .set("type", formatAt(file));
     } else if (disk.attributes.get("device") !== "cdrom") devices?.remove(disk);
   }
   writeIdentities(document.root, identities, identities, context.seed);

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { leasePath, LOCKSPACE } from "../../model/lease.ts";
-import { isLeaseKey, lostLeases, vmLeaseKey } from "../../model/storage/lease_key.ts";
-import type { Vmdef } from "../../model/vm.ts";
+import { isLeaseKey, lostLeases, vmLeaseKey, volumeLeaseKeys } from "../../model/storage/lease_key.ts";
+import { allDisks, type Vmdef } from "../../model/vm.ts";
 import { XmlDocument, type XmlNode } from "../xml/document.ts";
 import { attribute, child, children, element, trimmedText, type XmlElement } from "../xml/element.ts";
 import { ifReadable } from "../xml/if_readable.ts";
@@ -58,12 +58,14 @@ export function withLeases(xml: string, keys: readonly string[]): string {
 }
 
 /**
- * Removes the `<lease>` elements of managed disks that only the first definition has. These leases end with
- * the change, and libvirt does not start a VM whose lease is missing.
+ * Removes the `<lease>` elements of managed disks and volumes that only the first definition has. They end
+ * with the change, and libvirt does not start a VM whose lease is missing.
  */
 export function dropLeases(devices: XmlNode, from: Vmdef, to?: Vmdef): void {
   const gone = lostLeases(from, to);
-  removeLeases(devices, (key) => gone.has(key));
+  const ofVolumes = (def?: Vmdef) => new Set(def && volumeLeaseKeys(allDisks(def).map(({ path }) => path)));
+  const detached = ofVolumes(from).difference(ofVolumes(to));
+  removeLeases(devices, (key) => gone.has(key) || detached.has(key));
 }
 
 /** The definition of a deleted VM without the leases that have ended with it. */

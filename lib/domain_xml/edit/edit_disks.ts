@@ -11,6 +11,7 @@ import { type Edit, refusal, textNumber } from "../editing.ts";
 import { attribute, child, children, descend, element, integer, type XmlElement } from "../xml/element.ts";
 import { dropLeases } from "../devices/leases.ts";
 import { diskElements } from "../parse_devices.ts";
+import { formatAt } from "../../model/storage/disk_ref.ts";
 
 /** A disk that stays, and its new properties. */
 interface Kept {
@@ -86,7 +87,7 @@ function change({ node, before, after }: Kept, places: Places): XmlNode {
     node.child("driver")?.set("iothread", places.threadFor(after));
   }
   if (before.path !== after.path) {
-    node.child("driver")?.set("type", after.path.endsWith(".qcow2") ? "qcow2" : "raw");
+    node.child("driver")?.set("type", formatAt(after.path));
     node.remove(node.child("backingStore"));
     if (after.path === "") node.remove(node.child("source"));
     else {

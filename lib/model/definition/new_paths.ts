@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 /** Where the new disks of a VM are created. */
-import { DiskDevice } from "../enums.ts";
+import { DiskDevice, DiskProvisioning } from "../enums.ts";
 import { IMAGES_ROOT, isBelow, SEEDS_ROOT, SHARED_ROOT } from "../paths.ts";
 import { inNetworkPool } from "../storage/disk_ref.ts";
 import { isVolume, volumeName } from "../storage/volume.ts";
@@ -42,6 +42,15 @@ export function newPath(
       : `${directory}/disk${number}.qcow2`;
     if (!taken.has(path)) return path;
   }
+}
+
+/** How a new disk at a path is provisioned. Only files have a choice. */
+export function provisioningAt(
+  path: string,
+  wanted: DiskProvisioning = DiskProvisioning.none,
+): DiskProvisioning {
+  if (isVolume(path)) return DiskProvisioning.thick;
+  return inNetworkPool(path) || wanted === DiskProvisioning.none ? DiskProvisioning.thin : wanted;
 }
 
 /** Also of a libvirt volume, whose path is POOL:NAME. */

@@ -5,7 +5,7 @@ import { DiskDevice, DiskManagement, DiskProvisioning } from "../enums.ts";
 import { VirtxError } from "../error.ts";
 import { type CloudInit, type CustomField, type Disk, isTag, isWritten, type Vmdef } from "../vm.ts";
 import { unlessEmpty } from "./cloud_init.ts";
-import { newPath } from "./new_paths.ts";
+import { newPath, provisioningAt } from "./new_paths.ts";
 import { LEASE_FIELD } from "../lease.ts";
 import { DRAIN_FIELD, RULE_FIELDS, rulesOf } from "../placement_rules.ts";
 import { STACK_FIELD } from "../stack.ts";
@@ -13,6 +13,7 @@ import { BACKUP_FIELDS, BACKUP_PLAIN_FIELD, backupRuleOf } from "../storage/back
 import { IMAGE_FIELD } from "../storage/image.ts";
 import { START_FIELDS, startRuleOf } from "./start_order.ts";
 import { TEST_FIELD } from "../test_vm.ts";
+import { isVolume } from "../storage/volume.ts";
 
 /**
  * - `copy`: a clone, or a VM that is restored from a backup or the trash under another name.
@@ -139,7 +140,7 @@ export function withNewFiles(def: Vmdef, all: readonly Disk[], pool: string | un
       throw new VirtxError("invalid", `No directory can have the name ${JSON.stringify(def.name)}`);
     }
     taken.add(path);
-    return { ...disk, path };
+    return { ...disk, path, ...isVolume(path) && { prov: provisioningAt(path) } };
   });
   return { ...def, osdisk, disks };
 }

@@ -64,7 +64,7 @@ export function validateDisk(issues: Issues, at: string, disk: Disk): void {
   }
 }
 
-/** Only image files and network volumes are copied, into ones that virtxd creates. */
+/** Only image files and volumes are copied, into ones that virtxd creates. */
 function validateCopy(issues: Issues, at: string, disk: Disk): void {
   const { image, source, path, prov, size } = disk;
   const isMovedIn = isHostFile(source) && disk.backup === undefined; // only its host knows its size
@@ -84,6 +84,7 @@ function validateCopy(issues: Issues, at: string, disk: Disk): void {
   }
   if (image !== undefined) issues.report(field, imageNameProblem(imagePart(image).name));
   else if (source !== undefined && inNetworkPool(source)) issues.report(field, networkVolumeProblem(source));
+  else if (source !== undefined && isVolume(source)) issues.check(isValidVolume(source), field, VOLUME_RULE);
   else if (
     source !== undefined &&
     issues.report(field, pathProblem(isMovedIn ? source.replace(/^\/?/, "/") : source))

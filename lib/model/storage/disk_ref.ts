@@ -61,7 +61,7 @@ const TRAITS: Readonly<Record<DiskRef["kind"], DiskTraits>> = {
     isCommon: true,
     identity: "path",
     access: "activation",
-    can: ["create", "destroy"],
+    can: ["create", "destroy", "resize", "hotplug", "copy"],
   },
   rbd: {
     ...LEASED,
@@ -109,6 +109,16 @@ export function supports(path: string, capability: Capability): boolean {
 /** Whether only records and leases protect a disk from a second writer. */
 export function needsLease(path: string): boolean {
   return diskRef(path).lock === "lease";
+}
+
+/** Whether it is only a device of a host while something there uses it. */
+export function needsActivation(path: string): boolean {
+  return diskRef(path).access === "activation";
+}
+
+/** The format of a disk that virtxd attaches. Only the name of a file tells it. */
+export function formatAt(path: string): "qcow2" | "raw" {
+  return path.endsWith(".qcow2") && !needsLease(path) ? "qcow2" : "raw";
 }
 
 /** Whether it is a network pool or a volume in one. Its driver then has the parts of NativeDisks. */

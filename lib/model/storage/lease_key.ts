@@ -60,6 +60,11 @@ function leasesOf(def: Vmdef): readonly (readonly [key: string, path: string])[]
   });
 }
 
+/** The leases of the LVM volumes among some disks. They have one whether they are managed or not. */
+export function volumeLeaseKeys(paths: readonly string[]): readonly string[] {
+  return paths.filter(isVolume).map(lunLeaseKey);
+}
+
 /** The key of the lease that gives a VM the right to run. */
 export function vmLeaseKey(uuid: string): string {
   return uuid;

@@ -4,11 +4,11 @@ import { useJson } from "../live/answers.ts";
 
 export type Choices = readonly (readonly [value: string, text: string])[];
 
-/** The pools of a host that can take something, by path. Backups need files, and LVM takes no copies. */
+/** The pools of a host that can take something, by path. Backups need files. */
 export function usePoolChoices(host: string | undefined, use: "backup" | "copy" | "empty"): Choices {
   const { items = [], network = [], lvm = [] } =
     useJson("GET /storage", host ? { query: { host } } : undefined).value ?? {};
-  return [...items, ...use === "backup" ? [] : network, ...use === "empty" ? lvm : []].map((
+  return [...items, ...use === "backup" ? [] : [...network, ...lvm]].map((
     { path, free },
   ) => [path, free === undefined ? path : `${path} (${amount(free)} free)`]);
 }

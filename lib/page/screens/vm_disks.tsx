@@ -5,7 +5,7 @@ import { definitionFromFlags } from "../../cli/definition/flags.ts";
 import { pathInPool, withMovedDisk } from "../../cli/definition/moved_disk.ts";
 import { amount } from "../../cli/output/human.ts";
 import { DiskDevice, Runstate } from "../../model/enums.ts";
-import { diskRef, inNetworkPool, needsLease } from "../../model/storage/disk_ref.ts";
+import { diskRef, inNetworkPool, needsLease, supports } from "../../model/storage/disk_ref.ts";
 import { allDisks, type Disk, ownsStorage } from "../../model/vm.ts";
 import { isOff, readSizedVm, readVm, type TaggedVm, updating } from "../actions/definitions.ts";
 import { type Call, call, useListed } from "../live/calls.ts";
@@ -72,7 +72,7 @@ export function Disks({ vm, read }: Props): JSX.Element {
           ]
           : [{
             label: "Move",
-            may: may && !isBlockDevice(disk),
+            may: may && (!isBlockDevice(disk) || supports(disk.path, "copy")),
             run: () => move(vm, disk),
           }]}
     />
@@ -160,7 +160,11 @@ function MoveForm({ vm, read, disk }: Props & { readonly disk: Disk }): JSX.Elem
         ],
         effects: [
           `The disk is copied to ${pathIn(pool)}${isOff(vm.uuid) ? "" : " while the guest runs"}.`,
-          keep ? "The old file stays." : "The old file is deleted, into the trash if that is enabled.",
+          keep
+            ? "The old file stays."
+            : supports(disk.path, "destroy")
+            ? "The old volume is deleted permanently."
+            : "The old file is deleted, into the trash if that is enabled.",
         ],
         done: `The disk was moved to ${pool}.`,
       })}

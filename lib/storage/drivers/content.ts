@@ -7,6 +7,8 @@ export interface Content {
   readonly format: "qcow2" | "raw" | "vmdk" | "vhdx" | "vdi" | "vpc";
   /** QEMU's options for a volume on the network. `file` is then the one with its login. */
   readonly remote?: Readonly<Record<string, string>> | undefined;
+  /** Set if `file` is a block device. It only exists during {@link hold}. */
+  readonly isDevice?: boolean;
   /** Where the image is in the file, if that is an archive. In bytes. */
   readonly part?: { readonly offset: number; readonly size: number } | undefined;
   /** The files below it, the nearest first. They are used instead of the one that a header names. */

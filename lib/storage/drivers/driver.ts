@@ -6,6 +6,8 @@ import type { MeasuredContent } from "./content.ts";
 import type { FileMark } from "./file_mark.ts";
 import type { NativeDisks } from "./native.ts";
 import type { DiskStream } from "../../model/disk_stream.ts";
+import { inOva } from "../../model/storage/ova.ts";
+import { VirtxError } from "../../model/error.ts";
 
 /** Identifies a disk on every host that shares it. */
 export interface DiskIdentity {
@@ -38,12 +40,21 @@ export interface StorageDriver {
   readonly creator?: DiskCreator;
   /** Only for network pools. */
   readonly native?: NativeDisks;
-  /** Enlarges a disk that no guest has open. That cannot be undone. @throws VirtxError no_space */
-  resize?(disk: Disk, mode: Mode): Promise<void>;
+  /**
+   * Enlarges a block device, or another disk that no guest has open. That cannot be undone.
+   * @throws VirtxError no_space
+   */
+  resize?(disk: Disk, mode: ResizeMode): Promise<void>;
   /** Permanently deletes the disk that was marked, and no later one of its name. May be repeated. */
   destroy?(path: string, mark: FileMark): Promise<void>;
   /** Makes a disk a device of this host. After disposal, it stays one only while QEMU has it open. */
   activate?(path: string): Promise<AsyncDisposable>;
+}
+
+/** A driver that has to write the added space tells its progress, and can be cancelled. */
+export interface ResizeMode extends Mode {
+  readonly signal?: AbortSignal | undefined;
+  readonly onProgress?: (doneMiB: number, totalMiB: number) => void;
 }
 
 /**
@@ -61,6 +72,15 @@ export type NewDisk = Disk & {
   /** The result of {@link DiskCreator.draft}. */
   readonly draft?: Uint8Array<ArrayBuffer> | undefined;
 };
+
+/** The last check before a volume is filled. @throws VirtxError conflict */
+export function requireCopyable(disk: NewDisk, content: MeasuredContent | undefined): void {
+  const isImported = inOva(disk.source ?? "") !== undefined && disk.backup === undefined;
+  if (isImported && !disk.staged) throw new VirtxError("internal", "its source has not been verified");
+  if (content !== undefined && toMiB(content.bytes) > disk.size) {
+    throw new VirtxError("conflict", "what it is copied from has grown meanwhile; try again");
+  }
+}
 
 /** A file of a disk with snapshots that is copied byte for byte. */
 export interface ExactCopy {

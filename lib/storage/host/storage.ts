@@ -222,6 +222,8 @@ export class Storage {
       records,
       leases,
       devices: this.devices,
+      contents: this.contents,
+      qemuImg,
       luns: () => this.paths.luns(),
       fault,
     };

@@ -13,6 +13,8 @@ import type { HostPaths } from "../host_paths.ts";
 import type { ImageCatalogue } from "./image_catalogue.ts";
 import type { Layers } from "../layers.ts";
 import type { StoredVm } from "../stored_vmdef.ts";
+import { isVolume } from "../../model/storage/volume.ts";
+import type { Volumes } from "../drivers/lvm/volumes.ts";
 
 interface ContentSources {
   readonly images: ImageCatalogue;
@@ -20,6 +22,7 @@ interface ContentSources {
   readonly layers: Layers;
   readonly disks: Pick<Disks, "native">;
   readonly paths: Pick<HostPaths, "modifiedAt">;
+  readonly volumes: () => Promise<Pick<Volumes, "content" | "stamp">>;
   readonly backups: () => Promise<BackupStore>;
 }
 
@@ -56,13 +59,15 @@ export class DiskContents {
   /** What a guest would see of a disk. @param layers those of snapshots over it, the top first */
   async ofDisk(path: string, layers: readonly string[]): Promise<MeasuredContent> {
     const { from } = this;
+    if (isVolume(path)) return await (await from.volumes()).content(path);
     return await (inNetworkPool(path)
       ? (await from.disks.native(path)).content(path)
       : from.layers.content([...layers, path]));
   }
 
-  /** A text that changes if a guest has written to a file or volume. */
+  /** A text that changes if a guest has written to a file or volume. For LVM, see Volumes.stamp. */
   async stamp(path: string): Promise<string> {
+    if (isVolume(path)) return (await this.from.volumes()).stamp(path);
     if (!inNetworkPool(path)) return String(await this.from.paths.modifiedAt(path));
     return await onStorage(
       `Cannot use disk "${path}"`,

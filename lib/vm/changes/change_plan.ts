@@ -10,6 +10,7 @@ import type { MachineState } from "../../storage/state_copies.ts";
 import { disksOf } from "../ownership/registered_disks.ts";
 import type { PlannedDisk } from "./disks.ts";
 import type { DiskStream } from "../../model/disk_stream.ts";
+import { leasesIn, withLeases } from "../../domain_xml/devices/leases.ts";
 
 /**
  * The plan of a change: the VM's old and new definition, and the disks to create and to delete. A new VM has
@@ -61,6 +62,17 @@ export interface ChangePlan {
   readonly replaces?: { readonly by: NonNullable<Change["replacedBy"]>; readonly state: MachineState };
   /** Called when libvirt and the registry have the new definition. If it throws, the change is undone. */
   readonly verify?: () => Promise<void>;
+}
+
+/** A change whose new definition also has these leases. */
+export function withMoreLeases<Plan extends ChangePlan & { readonly newXml: string }>(
+  plan: Plan,
+  keys: readonly string[],
+): Plan {
+  if (keys.length === 0) return plan;
+  const leased = (xml: string): string => withLeases(xml, [...new Set([...leasesIn(xml).keys, ...keys])]);
+  const { newXml, secret } = plan;
+  return { ...plan, newXml: leased(newXml), secret: secret && { ...secret, newXml: leased(secret.newXml) } };
 }
 
 /** The disks that the VM gets by a change. */

@@ -369,6 +369,7 @@ export class Changes {
       await this.#register(change.vm);
     }
     const unresumed = await this.#libvirt.resumeMoved(change);
+    await this.#libvirt.releaseVolumes(change, lost(change));
     for (const created of change.created) await storage.disks.commit(created);
     await this.#faultPoint(change, "kept");
     const taken = await owners.hold(change.vm, lost(change).filter((path) => change.removed.includes(path)));
@@ -412,6 +413,7 @@ export class Changes {
   async #undo(change: Change, others = NOBODY, isDefined = true): Promise<boolean> {
     if (isDefined && !await this.#libvirt.retract(change)) return false;
     await this.#libvirt.resumeMoved(change);
+    await this.#libvirt.releaseVolumes(change, gained(change));
     await this.#state.putBack(change);
     if (change.oldXml === undefined) await this.#o.registry.remove(change.vm);
     else await this.#register(change.vm);

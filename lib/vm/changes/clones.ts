@@ -8,7 +8,7 @@ import { variablesFile } from "../../domain_xml/copies/variables.ts";
 import type { HostMonitor } from "../../host/monitor.ts";
 import type { Hypervisor } from "../../libvirt/hypervisor.ts";
 import { OFF } from "../../model/cluster/desired_state.ts";
-import { hostFileProblem, supports } from "../../model/storage/disk_ref.ts";
+import { hostFileProblem, needsActivation, supports } from "../../model/storage/disk_ref.ts";
 import { Runstate } from "../../model/enums.ts";
 import { type FieldIssue, VirtxError } from "../../model/error.ts";
 import { allDisks, type Vmdef } from "../../model/vm.ts";
@@ -78,8 +78,8 @@ export class Original {
     readonly xml: string,
     /** See {@link watchSources}. */
     readonly requireUnchanged: () => Promise<undefined>,
-    /** Stays the same until its files are written to or replaced. */
-    readonly stamp: string,
+    /** Stays the same until its files are written to or replaced. LVM volumes cannot tell that. */
+    readonly stamp: string | undefined,
     /** Its UUID if it runs. Only {@link LiveCloning} can copy its disks then. */
     readonly running?: string,
   ) {}
@@ -120,7 +120,7 @@ export class Original {
       const times = await Promise.all(
         files.map(async (path) => `${path} ${await o.storage.contents.stamp(path)}`),
       );
-      return new Original(o, xml, check, times.join());
+      return new Original(o, xml, check, files.some(needsActivation) ? undefined : times.join());
     }, { isDryRun });
   }
 

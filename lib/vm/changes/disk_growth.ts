@@ -1,12 +1,13 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-/** Enlarges image files. That cannot be undone, so it comes after all else of a change. */
+/** Enlarges disks. That cannot be undone, so it comes after all else of a change. */
 import { layersOver, plainImageProblem } from "../../domain_xml/checks/disk_files.ts";
 import { guestTarget } from "../../domain_xml/live/plan.ts";
 import type { Hypervisor } from "../../libvirt/hypervisor.ts";
-import { supports } from "../../model/storage/disk_ref.ts";
+import { diskRef, supports } from "../../model/storage/disk_ref.ts";
 import { ignoring, VirtxError } from "../../model/error.ts";
 import { allDisks, type Disk, isWritten, type Vmdef } from "../../model/vm.ts";
 import type { Storage } from "../../storage/host/storage.ts";
+import type { OperationControl } from "../operations/operation_handle.ts";
 
 /** A disk that is to grow, with its new size. */
 export interface Growth extends Disk {
@@ -63,6 +64,23 @@ export async function growAll(
       );
     });
   }
+}
+
+/** Has the driver enlarge a disk. */
+export async function growOnStorage(
+  { disks }: Pick<Storage, "disks">,
+  disk: Growth,
+  control?: OperationControl,
+): Promise<void> {
+  await disks.resize(disk, {
+    signal: control?.signal,
+    onProgress: (done, total) => control?.follow(() => ({ done, total, rate: 0, timeleft: 0 })),
+  });
+}
+
+/** QEMU cannot enlarge a block device. It only tells the guest of the new size. */
+export function isDeviceGrowth({ path }: Growth): boolean {
+  return diskRef(path).medium === "block";
 }
 
 /** QEMU does it, because it has the file open. It never cuts a disk that other tools have made larger. */

@@ -4,7 +4,7 @@ import type { Logger } from "../../diagnostics/log.ts";
 import { leasesIn } from "../../domain_xml/devices/leases.ts";
 import { supports } from "../../model/storage/disk_ref.ts";
 import { errorMessage } from "../../model/error.ts";
-import { vmLeaseKey } from "../../model/storage/lease_key.ts";
+import { vmLeaseKey, volumeLeaseKeys } from "../../model/storage/lease_key.ts";
 import type { Change } from "../../registry/change.ts";
 import type { Storage } from "../../storage/host/storage.ts";
 import type { ChangeOutcome } from "../interfaces/use_cases.ts";
@@ -93,6 +93,11 @@ export class DiskRemoval {
     const { vm, oldXml, newXml } = change;
     const left = await endDiskLeases(this.#o, vm, unleased(change).filter((path) => !running.includes(path)));
     if (newXml === undefined) await endUnusedLeases(this.#o, vm, [...leasesIn(oldXml).keys, vmLeaseKey(vm)]);
+    else {await endUnusedLeases(
+        this.#o,
+        vm,
+        volumeLeaseKeys(lost(change).filter((path) => !running.includes(path))),
+      );}
     return left;
   }
 }

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { logFailure } from "../../diagnostics/defect.ts";
 import type { Logger } from "../../diagnostics/log.ts";
-import { leasesIn, withLeases } from "../../domain_xml/devices/leases.ts";
+import { leasesIn } from "../../domain_xml/devices/leases.ts";
 import type { Difference } from "../../domain_xml/live/difference.ts";
 import { MEMORY } from "../../domain_xml/live/memory.ts";
 import { differingKeys } from "../../domain_xml/live/plan.ts";
@@ -12,7 +12,7 @@ import { DRY_RUN, type Mode } from "../../model/dry_run.ts";
 import { Runstate } from "../../model/enums.ts";
 import { VirtxError } from "../../model/error.ts";
 import { GUEST_LEASES_MAX } from "../../model/lease.ts";
-import { leaseKey } from "../../model/storage/lease_key.ts";
+import { leaseKey, volumeLeaseKeys } from "../../model/storage/lease_key.ts";
 import type { ApplyMode, EditStep } from "../../model/live_edit.ts";
 import { allDisks, ownsStorage, type Vmdef } from "../../model/vm.ts";
 import type { Storage } from "../../storage/host/storage.ts";
@@ -20,11 +20,21 @@ import type { VmHooks } from "../interfaces/hooks.ts";
 import { readyToOpen } from "../ownership/kept_owners.ts";
 import { type ChangeOutcome, withWarning } from "../interfaces/use_cases.ts";
 import { endUnusedLeases } from "../leases/ended_leases.ts";
-import type { ChangePlan } from "./change_plan.ts";
-import { beforeGrowth, growAll, growingDisks, growInGuest, type Growth } from "./disk_growth.ts";
+import { type ChangePlan, withMoreLeases } from "./change_plan.ts";
+import {
+  beforeGrowth,
+  growAll,
+  growingDisks,
+  growInGuest,
+  growOnStorage,
+  type Growth,
+  isDeviceGrowth,
+} from "./disk_growth.ts";
 import { GuestSteps, type GuestStepsOptions } from "./guest_steps.ts";
 import { type DefinitionObstacle, requireNone } from "./obstacles.ts";
 import { vlanProblem } from "./vlan_support.ts";
+import type { OperationControl } from "../operations/operation_handle.ts";
+import { whyUnleasable } from "../leases/volume_leases.ts";
 
 /** Dependencies of {@link GuestEdit}. */
 export interface GuestEditOptions extends GuestStepsOptions {
@@ -94,6 +104,7 @@ export class GuestEdit {
   ): Promise<GuestEdit> {
     const live = await o.hypervisor.liveXml(domain.uuid);
     const growing = whyUntouched(domain, mode) === undefined ? await growingDisks(o.storage, live, def) : [];
+    for (const disk of growing.filter(isDeviceGrowth)) await o.storage.disks.resize(disk, DRY_RUN);
     return new GuestEdit(o, domain, { mode, live, def, growing });
   }
 
@@ -121,22 +132,22 @@ export class GuestEdit {
    * Carries the change out.
    * @throws VirtxError needs_restart; what the change throws; why the guest cannot follow
    */
-  async carryOut({ plan, holdLeases, apply }: DefinitionChange): Promise<ChangeOutcome> {
+  async carryOut(
+    { plan, holdLeases, apply }: DefinitionChange,
+    control?: OperationControl,
+  ): Promise<ChangeOutcome> {
     const { hypervisor } = this.#o;
     const { uuid } = this.#domain;
     const planned = await this.#steps.plan(plan.oldXml, plan.newXml);
     requireNone(this.#obstacles(planned), this.#what);
     const keys = this.#newLeases(planned, plan.newXml);
-    const leased = (xml: string) =>
-      keys.length === 0 ? xml : withLeases(xml, [...leasesIn(xml).keys, ...keys]);
-    let [defined, steps] = [leased(plan.newXml), planned];
+    const leased = withMoreLeases(plan, keys);
+    let [defined, steps] = [leased.newXml, planned];
     let outcome: ChangeOutcome, failure: unknown;
     try {
       await using held = new AsyncDisposableStack();
       outcome = await apply({
-        ...plan,
-        newXml: defined,
-        secret: plan.secret && { ...plan.secret, newXml: leased(plan.secret.newXml) },
+        ...leased,
         confirm: async (recorded) => {
           await plan.confirm?.(recorded);
           await this.#take(planned.filter(({ isRemoval }) => isRemoval));
@@ -166,7 +177,7 @@ export class GuestEdit {
         "The new definition stays, because the guest keeps a new disk; vm get shows what is pending";
       throw VirtxError.wrap(failure, kept);
     }
-    return (await this.#finish(steps, defined)).reduce(withWarning, outcome);
+    return (await this.#finish(steps, defined, control)).reduce(withWarning, outcome);
   }
 
   get #what(): string {
@@ -174,6 +185,10 @@ export class GuestEdit {
   }
 
   #obstacles(steps: readonly Difference[]): readonly DefinitionObstacle[] {
+    const unleasable = whyUnleasable(this.#live, gainedFiles(steps));
+    if (unleasable) {
+      return [{ code: "needs_restart", field: "vmdef.disks", message: `${unleasable}; stop the VM first` }];
+    }
     return steps.flatMap(
       ({ key, field, what, remedy, isRemoval, isInternal, path }): DefinitionObstacle[] => {
         const untaggable = typeof remedy !== "string" && !isRemoval && this.#vlanProblem(key);
@@ -196,13 +211,16 @@ export class GuestEdit {
     return net && vlanProblem(net, vlanid, this.#o.monitor.context(firmware));
   }
 
-  /** The leases of the managed disks that the guest gets, if it runs under leases and has room for them. */
+  /** The leases of the volumes and managed disks that the guest gets, if it has leases and room for more. */
   #newLeases(steps: readonly Difference[], newXml: string): readonly string[] {
     const present = leasesIn(this.#live);
     if (!present.isGuarded || !leasesIn(newXml).isGuarded) return [];
     const paths = gainedFiles(steps);
-    const keys = allDisks(this.def).filter((disk) => ownsStorage(disk) && paths.includes(disk.path))
-      .flatMap(({ path }) => leaseKey(path) ?? []).filter((key) => !leasesIn(newXml).keys.includes(key));
+    const managed = allDisks(this.def).filter((disk) => ownsStorage(disk) && paths.includes(disk.path))
+      .flatMap(({ path }) => leaseKey(path) ?? []);
+    const keys = [...volumeLeaseKeys(paths), ...managed].filter((key) =>
+      !leasesIn(newXml).keys.includes(key)
+    );
     return keys.slice(0, Math.max(0, GUEST_LEASES_MAX - present.keys.length - present.foreign));
   }
 
@@ -263,8 +281,15 @@ export class GuestEdit {
   }
 
   /** What follows when the change is in force. Returns the warnings. */
-  async #finish(steps: readonly Difference[], defined: string): Promise<readonly (string | undefined)[]> {
-    await growAll(this.#growing, (disk) => growInGuest(this.#o.hypervisor, this.#domain.uuid, disk));
+  async #finish(
+    steps: readonly Difference[],
+    defined: string,
+    control?: OperationControl,
+  ): Promise<readonly (string | undefined)[]> {
+    await growAll(this.#growing, async (disk) => {
+      if (isDeviceGrowth(disk)) await growOnStorage(this.#o.storage, disk, control);
+      await growInGuest(this.#o.hypervisor, this.#domain.uuid, disk);
+    });
     const isResized = steps.some(({ key, remedy }) => key === MEMORY && typeof remedy !== "string");
     const later = told(steps).filter(({ when }) => when === "next")
       .map(({ what, why }) => this.#mode === "next" ? what : `${what} (${why})`);

@@ -10,6 +10,8 @@ import { VirtxError } from "../../model/error.ts";
 import { delay } from "../../std/delay.ts";
 import type { FaultHook } from "../../std/fault.ts";
 import { headroomOf } from "../../model/cluster/memory_budget.ts";
+import { needsActivation } from "../../model/storage/disk_ref.ts";
+import type { Storage } from "../../storage/host/storage.ts";
 
 /** How long a guest has to give a device up, and to reach another amount of memory. */
 const REMOVAL_MS = 30_000, MEMORY_MS = 10_000;
@@ -20,6 +22,7 @@ export interface GuestStepsOptions {
   readonly hypervisor: Pick<Hypervisor, "liveXml" | "changeGuest">;
   readonly monitor: Pick<HostMonitor, "uuid">;
   readonly inventory: Pick<Inventory, "host">;
+  readonly storage: Pick<Storage, "disks">;
   readonly fault?: FaultHook | undefined;
 }
 
@@ -51,9 +54,13 @@ export class GuestSteps {
    * @throws VirtxError which begins with the step that has failed
    */
   async take(steps: readonly Difference[]): Promise<void> {
-    for (const { what, remedy } of steps) {
+    for (const { what, remedy, path = "", isRemoval } of steps) {
       if (typeof remedy === "string") continue;
       try {
+        // An earlier step has given the guest its lease.
+        await using _active = !isRemoval && needsActivation(path)
+          ? await this.#o.storage.disks.activate(path)
+          : undefined;
         for (const action of remedy) await this.#act(action);
       } catch (error) {
         // The step says more than the hypervisor's own preface.

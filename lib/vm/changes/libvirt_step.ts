@@ -16,6 +16,7 @@ import type { SecretDefinition, SecretDefinitions } from "../../registry/secret_
 import { disksOf } from "../ownership/registered_disks.ts";
 import { type ChangePlan, gained, lost, named } from "./change_plan.ts";
 import { hasLocalVariables } from "./variables.ts";
+import { releaseVolumeLeases } from "../leases/volume_leases.ts";
 
 /** Dependencies of {@link LibvirtStep}. */
 export interface LibvirtStepOptions {
@@ -94,6 +95,16 @@ export class LibvirtStep {
       logFailure(log, "warn", "a guest stays paused after the move of a disk", error, { vm });
       return `its guest stays paused: ${error.message}`;
     }
+  }
+
+  /** See {@link releaseVolumeLeases}. Resume first: a paused guest has no leases to give up. */
+  async releaseVolumes({ vm, op }: Change, paths: readonly string[]): Promise<void> {
+    const { hypervisor, log } = this.#o;
+    if (op !== "update") return;
+    await releaseVolumeLeases(hypervisor, vm, paths).catch((error) => {
+      if (!(error instanceof VirtxError) || error.kind !== "refused") throw error;
+      logFailure(log, "warn", "a guest keeps the lease of a volume that it does not have", error, { vm });
+    });
   }
 
   /**

@@ -6,7 +6,7 @@ import type { DefinedDomain } from "../../host/monitor.ts";
 import { Runstate } from "../../model/enums.ts";
 import { patientPoll } from "../../libvirt/calls/job_poll.ts";
 import { VirtxError } from "../../model/error.ts";
-import { leaseKey } from "../../model/storage/lease_key.ts";
+import { leaseKey, volumeLeaseKeys } from "../../model/storage/lease_key.ts";
 import type { ApplyMode, EditStep } from "../../model/live_edit.ts";
 import { withKeptSettings } from "../../model/definition/settings.ts";
 import { allDisks, type Disk, type Vmdef } from "../../model/vm.ts";
@@ -17,6 +17,9 @@ import { readyToOpen } from "../ownership/kept_owners.ts";
 import type { DefinitionChange, GuestEditOptions } from "./guest_edit.ts";
 import { GuestSteps } from "./guest_steps.ts";
 import { type DefinitionObstacle, requireNone } from "./obstacles.ts";
+import { needsActivation } from "../../model/storage/disk_ref.ts";
+import { withMoreLeases } from "./change_plan.ts";
+import { whyUnleasable } from "../leases/volume_leases.ts";
 
 /** How often libvirt is asked whether the copy is ready. */
 const LOOK_MS = 250;
@@ -62,15 +65,18 @@ export class LiveMove {
     if (isEncrypted(live, source)) {
       throw new VirtxError("conflict", `Cannot change VM "${old.name}": disk "${source}" is encrypted`);
     }
+    const bytes = target === undefined ? 0 : await o.hypervisor.diskCapacity(domain.uuid, target);
     const why = mode === "next" || domain.runstate !== Runstate.running || target === undefined
       ? "a disk is only copied while its VM is off, or moved while its guest runs with it"
       : layersOver(live, source).join() !== layersOver(domain.xml, source).join()
       ? "the guest has other overlays than its definition"
       : !isOnlyMove(old, def, disk)
       ? "while the guest runs, an update that moves a disk cannot change anything else"
-      : disk.size * 2 ** 20 - await o.hypervisor.diskCapacity(domain.uuid, target) >= 2 ** 20
+      : disk.size * 2 ** 20 - bytes >= 2 ** 20
       ? "while the guest runs, a disk cannot be resized and moved at once"
-      : undefined;
+      : needsActivation(disk.path) && bytes % 2 ** 20 !== 0
+      ? "QEMU only mirrors to a disk of the same size, and LVM volumes have whole MiB; enlarge it first"
+      : whyUnleasable(live, [disk.path]);
     const obstacle = { code: "needs_restart", field: "vmdef.disks", message: why ?? "" } as const;
     requireNone(why === undefined ? [] : [obstacle], `change VM "${old.name}"`);
     return new LiveMove(o, domain, def, disk, target ?? "");
@@ -92,6 +98,12 @@ export class LiveMove {
   ): Promise<ChangeOutcome> {
     const { hypervisor, fault } = this.#o;
     const { uuid } = this.#domain;
+    const keys = volumeLeaseKeys([this.#disk.path]);
+    plan = withMoreLeases(plan, keys);
+    const followLease = async (lease: string | undefined): Promise<void> => {
+      const steps = planEdit(await hypervisor.liveXml(uuid), plan.oldXml, plan.newXml);
+      await new GuestSteps(this.#o, uuid).take(steps.filter(({ key }) => key === `lease ${lease}`));
+    };
     await using held = new AsyncDisposableStack();
     const isMirror = layersOver(plan.newXml, this.#disk.path).length === 0;
     return await apply({
@@ -99,14 +111,16 @@ export class LiveMove {
       provision: plan.provision.map((planned) => ({ ...planned, disk: { ...planned.disk, isMirror } })),
       copies: "mirror",
       complete: async () => {
+        for (const key of keys) {
+          await this.#o.storage.leases.create([key], uuid);
+          await followLease(key);
+        }
         await this.#copy(plan.newXml, control);
         if (await hypervisor.definition(uuid) !== plan.oldXml) {
           throw this.#failure("other tools have changed its definition meanwhile; try again");
         }
         // A paused guest has no leases to give up. The new file gets its own at the next start.
-        const lease = `lease ${leaseKey(this.#disk.source)}`;
-        const steps = planEdit(await hypervisor.liveXml(uuid), plan.oldXml, plan.newXml);
-        await new GuestSteps(this.#o, uuid).take(steps.filter(({ key }) => key === lease));
+        await followLease(leaseKey(this.#disk.source));
         held.use(await holdLeases());
         await hypervisor.suspend(uuid);
         await fault?.("update.paused");
@@ -123,6 +137,7 @@ export class LiveMove {
     const [{ uuid }, { path }] = [this.#domain, this.#disk];
     const [top = path] = layersOver(newXml, path);
     const labelled = await readyToOpen(this.#o, { uuid, xml: newXml }, this.#what);
+    await using _active = needsActivation(path) ? await this.#o.storage.disks.activate(path) : undefined;
     // QEMU 7.2 crashes if the guest writes before a synchronous mirror is set up. Undoing resumes it, too.
     await hypervisor.suspend(uuid);
     await hypervisor.mirrors.begin(uuid, this.#target, mirrorXml(labelled, path), top !== path);

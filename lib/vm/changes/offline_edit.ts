@@ -10,9 +10,10 @@ import type { Storage } from "../../storage/host/storage.ts";
 import type { ChangeOutcome } from "../interfaces/use_cases.ts";
 import type { DiskOwners } from "../ownership/disk_owners.ts";
 import { fileOf, sourcesOf, watchSources } from "./copies.ts";
-import { beforeGrowth, growAll, growingDisks, type Growth } from "./disk_growth.ts";
+import { beforeGrowth, growAll, growingDisks, growOnStorage, type Growth } from "./disk_growth.ts";
 import type { DefinitionChange } from "./guest_edit.ts";
 import { requireKnownLayers } from "./layered_disks.ts";
+import type { OperationControl } from "../operations/operation_handle.ts";
 
 /** Dependencies of {@link OfflineEdit}. */
 interface Options {
@@ -51,7 +52,10 @@ export class OfflineEdit {
   }
 
   /** Carries the change out. */
-  async carryOut({ plan, holdLeases, apply }: DefinitionChange): Promise<ChangeOutcome> {
+  async carryOut(
+    { plan, holdLeases, apply }: DefinitionChange,
+    control?: OperationControl,
+  ): Promise<ChangeOutcome> {
     await using _leases = await holdLeases();
     const files = await Promise.all(
       sourcesOf(this.def).map((path) => fileOf(this.#o.hypervisor, plan.oldXml, path)),
@@ -61,7 +65,7 @@ export class OfflineEdit {
       ? await watchSources(this.#o, this.#uuid, sources, `change VM "${this.def.name}"`)
       : undefined;
     const outcome = await apply({ ...plan, ...check && { copies: "files", complete: check } });
-    await growAll(this.#growing, (disk) => this.#o.storage.disks.resize(disk));
+    await growAll(this.#growing, (disk) => growOnStorage(this.#o.storage, disk, control));
     return outcome;
   }
 }

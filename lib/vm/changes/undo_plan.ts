@@ -5,7 +5,6 @@ import { parseDomainXml } from "../../domain_xml/parse.ts";
 import type { TrashUndo } from "../../model/api.gen.ts";
 import { DiskDevice } from "../../model/enums.ts";
 import { VirtxError } from "../../model/error.ts";
-import { supports } from "../../model/storage/disk_ref.ts";
 import { allDisks, type Disk, type Vmdef } from "../../model/vm.ts";
 import type { Replacement } from "../../storage/trash_info.ts";
 import { retainedIn } from "../../domain_xml/copies/claimed_disks.ts";
@@ -52,13 +51,6 @@ export function planUndo(
     if (present) disks[placeOf(disk)] = { ...present, path, man: disk.man, prov: disk.prov, size: 0 };
     else disks.splice(before.indexOf(disk), 0, { ...disk, path, size: 0 });
     pairs.push({ id: disk.id ?? "", present: present?.path ?? "", earlier: path });
-  }
-  const volume = pairs.find(({ present }) => supports(present, "destroy"));
-  if (volume) {
-    throw new VirtxError(
-      "conflict",
-      `the trash cannot take volume "${volume.present}"; move that disk first`,
-    );
   }
   // A VM without disks has a placeholder for its first.
   const real = disks.filter(({ path, device }) => path !== "" || device === DiskDevice.cdrom);

@@ -81,7 +81,7 @@ import { requireStreamsKept } from "./streamed_disks.ts";
 import type { SnapshotUseCases } from "../interfaces/disk_use_cases.ts";
 import { withSnapshotFirmware } from "../../domain_xml/copies/snapshot_firmware.ts";
 import { heldDisks } from "../../domain_xml/writable_disks.ts";
-import { isHostFile } from "../../model/storage/disk_ref.ts";
+import { isHostFile, supports } from "../../model/storage/disk_ref.ts";
 
 /** Dependencies of {@link Updates}. */
 export interface UpdatesOptions extends GuestEditOptions {
@@ -265,7 +265,7 @@ export class Updates {
       const { remove, kept: keptDisks } = await this.#deletable(
         uuid,
         deletestorage ? plan.dropped : [],
-        restoredFrom(vmdef) !== undefined,
+        restoredFrom(vmdef) !== undefined || earlierState !== undefined,
       );
       await this.#requireTrash(uuid, "update", [...remove.keys()]);
       const goesBack = revert ? "revert" : earlierState && "undo";
@@ -715,6 +715,10 @@ export class Updates {
       if (user !== undefined) {
         log.warn("keeping a disk that another VM uses", { vm: uuid, path, user });
         kept.push(`disk "${path}" is kept: it belongs to ${user}`);
+        continue;
+      }
+      if (isRestore && supports(path, "destroy")) {
+        kept.push(`volume "${path}" is kept, as its pool has no trash; virtx storage delete frees it`);
         continue;
       }
       try {

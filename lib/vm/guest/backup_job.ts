@@ -1,15 +1,37 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { JobOperation } from "../../libvirt/bindings/constants.ts";
+import { JobOperation, JobType } from "../../libvirt/bindings/constants.ts";
 import { patientPoll } from "../../libvirt/calls/job_poll.ts";
 import type { Hypervisor } from "../../libvirt/hypervisor.ts";
 import { VirtxError } from "../../model/error.ts";
 import { delay } from "../../std/delay.ts";
 import type { OperationControl } from "../operations/operation_handle.ts";
+import { libvirtName } from "../../domain_xml/libvirt_name.ts";
 
 /** How often libvirt is asked whether the copy is ready: soon at first, because most are small. */
 const FIRST_LOOK_MS = 20, LOOK_MS = 250;
 /** How often the free space beside the stages is checked. */
 const RESERVE_MS = 5_000;
+
+/** Call it before a backup job begins. After its end, the result throws unless it has succeeded. */
+export function backupJobCheck(hypervisor: Hypervisor, uuid: string, live: string): () => Promise<void> {
+  const pid = hypervisor.qemuPid(uuid, libvirtName(live));
+  return async () => {
+    const job = await hypervisor.migrations.completed(uuid);
+    const isSameGuest = hypervisor.qemuPid(uuid, libvirtName(live)) === pid;
+    if (isSameGuest && job?.operation === JobOperation.backup && job.type === JobType.completed) return;
+    throw new VirtxError(
+      "storage",
+      `QEMU has stopped copying: ${job?.error ?? "the guest or its job has ended"}`,
+    );
+  };
+}
+
+/** Ends the backup job of a running guest, if it has one. */
+export async function abortBackupJob(hypervisor: Hypervisor, uuid: string): Promise<void> {
+  if ((await hypervisor.job(uuid))?.operation !== JobOperation.backup) return;
+  await hypervisor.migrations.abort(uuid);
+  await backupJobEnded(hypervisor, uuid, AbortSignal.timeout(60_000));
+}
 
 /** Waits until a guest has no backup job, whatever its outcome. @param check throws to end the wait */
 export async function backupJobEnded(

@@ -12,11 +12,12 @@ import type { LocalVms } from "../local/local_vms.ts";
 import type { KnownDevices } from "../ownership/known_devices.ts";
 import type { RegistrySync } from "../ownership/registry_sync.ts";
 import type { IscsiLogins } from "../attach/iscsi_logins.ts";
+import { needsActivation } from "../../model/storage/disk_ref.ts";
 
 /** Dependencies of {@link Rescans}. */
 export interface RescansOptions {
   readonly hypervisor: Pick<Hypervisor, "liveXml" | "diskCapacity" | "resizeDisk">;
-  readonly storage: Pick<Storage, "disks">;
+  readonly storage: Pick<Storage, "disks" | "volumes">;
   readonly vms: Pick<LocalVms, "require" | "what">;
   readonly work: Pick<VmWork, "exclusively">;
   readonly iscsiLogins: Pick<IscsiLogins, "preflight">;
@@ -60,6 +61,8 @@ export class Rescans {
       } MiB; give it its size back`;
       throw new VirtxError("conflict", `Cannot ${vms.what(uuid, verb)}: ${why}`);
     }
+    // virtxd may have been killed while it enlarged the volume.
+    if (capacity > before && needsActivation(path)) await (await storage.volumes()).refresh(path);
     if (capacity > before) await hypervisor.resizeDisk(uuid, name, capacity);
     return { path, before: toMiB(before), size: toMiB(capacity) };
   }

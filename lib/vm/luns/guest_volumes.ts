@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { DefinedDomain, HostMonitor } from "../../host/monitor.ts";
-import { diskRef } from "../../model/storage/disk_ref.ts";
+import { needsActivation } from "../../model/storage/disk_ref.ts";
 import { Runstate } from "../../model/enums.ts";
 import { lunLeaseKey } from "../../model/storage/lease_key.ts";
 import { onStorage } from "../../posix/storage_error.ts";
@@ -109,8 +109,4 @@ export class GuestVolumes {
   async #activate(active: AsyncDisposableStack, paths: readonly string[]): Promise<void> {
     for (const path of paths) active.use(await this.#o.storage.disks.activate(path));
   }
-}
-
-function needsActivation(path: string): boolean {
-  return diskRef(path).access === "activation";
 }

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { isDefect } from "../../diagnostics/defect.ts";
-import { writtenDisks } from "../../domain_xml/checks/disk_files.ts";
+import { layersOver, writtenDisks } from "../../domain_xml/checks/disk_files.ts";
 import { mayBeUnfinished } from "../../domain_xml/copies/snapshots.ts";
 import type { HostMonitor } from "../../host/monitor.ts";
 import { DRY_RUN, type Mode } from "../../model/dry_run.ts";
@@ -21,8 +21,12 @@ import { LayeredVm, type LayerState } from "./layered_vm.ts";
 import type { Snapshots, SnapshotsOptions } from "./snapshots.ts";
 import { checkSnapshot, takeSnapshot } from "./taking.ts";
 import { QUICK, Tidying } from "./tidying.ts";
+import { beginScratchCopy, planScratchCopy, type ScratchCopyOptions } from "./scratch_copy.ts";
+import { supports } from "../../model/storage/disk_ref.ts";
 
-type Options = SnapshotsOptions & {
+const NOT_FROZEN = "the original's file systems were not frozen, so the disks are only crash-consistent";
+
+type Options = SnapshotsOptions & ScratchCopyOptions & {
   readonly monitor: Pick<HostMonitor, "domain">;
   readonly storage: Pick<Storage, "contents">;
   readonly changes: Pick<Changes, "apply">;
@@ -44,7 +48,10 @@ export class LiveClones implements LiveCloning {
       uuid,
       verb,
       DRY_RUN,
-      async (vm) => checkSnapshot(this.o, vm, snapshotFor(await vm.read(), sources)),
+      async (vm) => {
+        if (sources.some(lacksSnapshots)) await planScratchCopy(this.o, { uuid, sources, verb });
+        else await checkSnapshot(this.o, vm, snapshotFor(await vm.read(), sources));
+      },
     );
   }
 
@@ -70,8 +77,10 @@ export class LiveClones implements LiveCloning {
     const { uuid, verb, control } = request;
     runs.requireNone(uuid, vms.what(uuid, verb));
     const copy = async (stopped: AbortSignal): Promise<T> => {
+      const signal = alsoAbortedBy(control?.signal, stopped);
+      if (request.sources.some(lacksSnapshots)) return await this.#readScratchCopy(request, signal, task);
       const snapshot = await this.#locked(uuid, verb, {}, (vm) => this.#take(vm, request));
-      return await task({ ...snapshot, signal: alsoAbortedBy(control?.signal, stopped) });
+      return await task({ ...snapshot, signal });
     };
     try {
       return await runs.run(uuid, 1_000 * BACKUP_DEADLINE_S, copy, "cloned");
@@ -85,6 +94,26 @@ export class LiveClones implements LiveCloning {
     }
   }
 
+  async #readScratchCopy<T>(
+    request: LiveRead,
+    signal: AbortSignal,
+    task: (snapshot: TemporarySnapshot) => Promise<T>,
+  ): Promise<T> {
+    const { hypervisor, vms, work } = this.o;
+    const { uuid, verb, control } = request;
+    await using copy = await this.#locked(uuid, verb, {}, () => beginScratchCopy(this.o, request));
+    if (copy.consistency === "crash") control?.warn(NOT_FROZEN);
+    const copies = await onStorage(
+      `Cannot ${vms.what(uuid, verb)}`,
+      () => copy.ended(alsoAbortedBy(signal, work.closing)),
+    );
+    const sourceOf: TemporarySnapshot["sourceOf"] = async (path) => {
+      const staged = copies.get(path);
+      return staged ? { staged } : { layers: layersOver(await hypervisor.definition(uuid), path) };
+    };
+    return await task({ sourceOf, check: () => Promise.resolve(undefined), signal });
+  }
+
   async #take(
     vm: LayeredVm,
     { sources, verb, control }: LiveRead,
@@ -94,9 +123,7 @@ export class LiveClones implements LiveCloning {
     await takeSnapshot(this.o, vm, state, { ...options, isTemporary: true });
     const { tree } = await vm.read(), snapshot = tree.snapshots.find(({ name }) => name === options.name);
     if (snapshot === undefined) throw new VirtxError("conflict", "other tools have changed it meanwhile");
-    if (snapshot.consistency === "crash") {
-      control?.warn("the original's file systems were not frozen, so the disks are only crash-consistent");
-    }
+    if (snapshot.consistency === "crash") control?.warn(NOT_FROZEN);
     const chains = new Map(
       Object.entries(snapshot.layers).map(([disk, id]) => [disk, trees.chainOf(tree, { disk, id })]),
     );
@@ -129,6 +156,10 @@ export class LiveClones implements LiveCloning {
       return await onStorage(`Cannot ${vms.what(uuid, verb)} while it runs`, () => task(vm));
     }, mode);
   }
+}
+
+function lacksSnapshots(path: string): boolean {
+  return supports(path, "copy") && !supports(path, "snapshot");
 }
 
 /** A snapshot of only the disks that are copied. */

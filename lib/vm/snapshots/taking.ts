@@ -9,7 +9,7 @@ import { switchXml } from "../../domain_xml/copies/snapshots.ts";
 import { variablesFile, warnOfLocalVariables } from "../../domain_xml/copies/variables.ts";
 import type { ClusterPlatform } from "../../host/cluster_platform.ts";
 import { LONG_CHAIN_WARNING, SAFE_CHAIN_MAX, whyNoChain } from "../../model/storage/chain_limit.ts";
-import { hostFileProblem, inNetworkPool, supports } from "../../model/storage/disk_ref.ts";
+import { hostFileProblem, inNetworkPool, needsActivation, supports } from "../../model/storage/disk_ref.ts";
 import { VirtxError } from "../../model/error.ts";
 import { IMAGES_ROOT, variablesPath } from "../../model/paths.ts";
 import {
@@ -167,7 +167,9 @@ async function chosenDisks(
     if (hostFileProblem(path)) {
       throw refuse(`disk "${path}" ${hostFileProblem(path)}; or leave it out (--exclude)`);
     }
-    const problem = !supports(path, "snapshot")
+    const problem = needsActivation(path)
+      ? "is an LVM volume, which has no snapshots in a shared pool"
+      : !supports(path, "snapshot")
       ? `is not a file below ${IMAGES_ROOT}`
       : plainImageProblem(xml, path) ??
         (used.includes(path) ? plainImageProblem(live ?? xml, path) : undefined);

@@ -15,4 +15,5 @@ const storage = storageAt(site, libc, killAtPoint(Number(point)));
 await using _drivers = storage.network.drivers;
 if (step === "create") await storage.disks.provision(created, diskAt(created.path));
 else if (step === "commit" || step === "undo") await storage.disks[step](created);
+else if (step === "resize") await storage.disks.resize({ ...diskAt(created.path), size: 32 });
 else await deleteDisk(storage, created.path, mark);

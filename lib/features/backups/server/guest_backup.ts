@@ -6,9 +6,7 @@ import {
   type GuestDisk,
   guestDisks,
 } from "../../../domain_xml/copies/backups.ts";
-import { libvirtName } from "../../../domain_xml/libvirt_name.ts";
 import type { DiskCheckpoint } from "../../../libvirt/backups.ts";
-import { JobOperation, JobType } from "../../../libvirt/bindings/constants.ts";
 import type { Hypervisor } from "../../../libvirt/hypervisor.ts";
 import { layersOver } from "../../../domain_xml/checks/disk_files.ts";
 import { longestChain } from "../../../domain_xml/devices/layers.ts";
@@ -26,7 +24,7 @@ import type {
 } from "../../../storage/backups/backup_store.ts";
 import { diskWithId } from "../../../storage/backups/pairing.ts";
 import type { Storage } from "../../../storage/host/storage.ts";
-import { backupJobEnded } from "../../../vm/guest/backup_job.ts";
+import { abortBackupJob, backupJobCheck, backupJobEnded } from "../../../vm/guest/backup_job.ts";
 import { type FreezeOptions, whileFrozen } from "../../../vm/guest/freezes.ts";
 import type { OperationControl } from "../../../vm/operations/operation_handle.ts";
 import { planStages, type StagedDisk, type StagingRules } from "./staging.ts";
@@ -163,7 +161,7 @@ export function guestCopyWaiter(
   requireReserve: () => Promise<void>,
   control?: OperationControl,
 ): (signal: AbortSignal) => Promise<void> {
-  const pid = hypervisor.qemuPid(place.vm, libvirtName(live));
+  const requireSuccess = backupJobCheck(hypervisor, place.vm, live);
   return async (signal) => {
     const share = bandwidthMiB * 2 ** 20 / copied.reduce((sum, { bytes }) => sum + bytes, 0);
     for (const { target, bytes } of share > 0 ? copied : []) {
@@ -174,13 +172,7 @@ export function guestCopyWaiter(
       (signal) => backupJobEnded(hypervisor, place.vm, signal, control, requireReserve),
       signal,
     );
-    const job = await hypervisor.migrations.completed(place.vm);
-    const isSameGuest = hypervisor.qemuPid(place.vm, libvirtName(live)) === pid;
-    if (isSameGuest && job?.operation === JobOperation.backup && job.type === JobType.completed) return;
-    throw new VirtxError(
-      "storage",
-      `QEMU has stopped copying: ${job?.error ?? "the guest or its job has ended"}`,
-    );
+    await requireSuccess();
   };
 }
 
@@ -195,10 +187,7 @@ export async function endGuestBackup(
   isComplete: boolean,
 ): Promise<void> {
   const isActive = await hypervisor.isActive(uuid);
-  if (isActive && (await hypervisor.job(uuid))?.operation === JobOperation.backup) {
-    await hypervisor.migrations.abort(uuid);
-    await backupJobEnded(hypervisor, uuid, AbortSignal.timeout(60_000));
-  }
+  if (isActive) await abortBackupJob(hypervisor, uuid);
   const targets = trackedTargets(guestDisks(await hypervisor.liveXml(uuid)));
   const drop = async (backup: string, withBitmaps: boolean): Promise<void> => {
     await hypervisor.backups.drop(uuid, checkpointOf(backup), withBitmaps ? targets : []);

@@ -99,6 +99,12 @@ export class BlockDevices implements StorageDriver {
     return ifThere(path, () => this.#libc.kernelNames(slaves()))?.map((name) => `/dev/${name}`) ?? [];
   }
 
+  /** How much this host has written to a device since it appeared (the kernel's block/stat.rst). */
+  writtenBytes(path: string): number {
+    const read = () => this.#libc.findKernelFile(`/sys/dev/block/${this.#libc.blockDeviceNumber(path)}/stat`);
+    return 512 * Number(ifThere(path, read)?.trim().split(/\s+/)[6] ?? 0);
+  }
+
   /** The volumes of virtxd's pools that are active on this host, by their names in /dev/mapper. */
   mappedVolumes(): readonly string[] {
     return this.#libc.kernelNames("/sys/class/block").filter((device) => device.startsWith("dm-"))

@@ -153,6 +153,35 @@ export class Lvm {
     await this.#run("lvremove", () => ["--yes", `${this.#group}/${name}`]);
   }
 
+  /** The ranges of physical extents that a volume has, such as "12-62". */
+  async extents(name: string): Promise<readonly string[]> {
+    const said = await this.#read("lvs", [
+      "--noheadings",
+      "--options",
+      "seg_pe_ranges",
+      `${this.#group}/${name}`,
+    ]);
+    const ranges = said.match(/(?<=:)\d+-\d+(?=\s|$)/g);
+    if (ranges === null) throw new VirtxError("storage", `lvs lists no extents of ${name}`);
+    return ranges;
+  }
+
+  /**
+   * Enlarges a volume with free extents of these ranges only. Its mapping stays as it is: an lvm that is
+   * killed could leave one with extents that the metadata does not give to it.
+   */
+  async extend(name: string, sizeMiB: number, ranges: readonly string[]): Promise<void> {
+    await this.#run("lvextend", (device) => [
+      ...["--driverloaded", "n", "--size", `${sizeMiB}m`, `${this.#group}/${name}`],
+      [device.replaceAll(":", "\\:"), ...ranges].join(":"),
+    ]);
+  }
+
+  /** Makes the mapping of an active volume follow the metadata. Its I/O waits for a moment. */
+  async refresh(name: string): Promise<void> {
+    await this.#read("lvchange", ["--refresh", `${this.#group}/${name}`]);
+  }
+
   /** Maps a volume on this host, as the metadata describes it now. */
   async activate(name: string): Promise<void> {
     await this.#read("lvchange", ["--activate", "y", "--ignoreactivationskip", `${this.#group}/${name}`]);

@@ -79,6 +79,11 @@ export class VolumeGroups {
     await this.#groupOf(pool).lvm.activate(name);
   }
 
+  /** See {@link Lvm.refresh}. */
+  async refresh(pool: VolumePoolRecord, name: string): Promise<void> {
+    await this.#groupOf(pool).lvm.refresh(name);
+  }
+
   /**
    * Changes the metadata of a pool, while no other host does.
    * @param work gets the record as it is by then

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { logFailure } from "../../../diagnostics/defect.ts";
+import { logFailure, unlessDefect } from "../../../diagnostics/defect.ts";
 import type { Logger } from "../../../diagnostics/log.ts";
 import { VirtxError } from "../../../model/error.ts";
 import { GROUP_PREFIX, type VolumeAddress } from "../../../model/storage/volume.ts";
@@ -72,10 +72,29 @@ export class VolumeMappings {
     return { [Symbol.asyncDispose]: release };
   }
 
+  /** Runs `reload` if a volume is active, and does not leave it suspended if that fails. */
+  async refresh(volume: VolumeAddress, reload: () => Promise<void>): Promise<void> {
+    const name = mappingName(volume);
+    await this.#turns.run(name, async () => {
+      if (!this.#exists(name)) return;
+      await reload().catch(async (error) => {
+        await runTool(DMSETUP, ["resume", name]);
+        throw error;
+      });
+    });
+  }
+
   /** Lets go of the mappings that an earlier virtxd has made. Those of guests end with them. */
   async releaseLeftovers(): Promise<void> {
     for (const name of this.#o.mapped()) {
-      await this.#turns.run(name, async () => void (this.#makers.has(name) || await this.#release(name)));
+      await this.#turns.run(name, async () => {
+        if (this.#makers.has(name)) return;
+        // A refresh that was killed leaves it suspended, and its guest waiting.
+        await runTool(DMSETUP, ["resume", name]).catch(
+          unlessDefect(this.#o.log, "cannot resume a volume", { mapping: name }),
+        );
+        await this.#release(name);
+      });
     }
   }
 

@@ -2,7 +2,7 @@
 import type { Leases } from "../../../lease/leases.ts";
 import { DiskProvisioning } from "../../../model/enums.ts";
 import { VirtxError } from "../../../model/error.ts";
-import { lunLeaseKey } from "../../../model/storage/lease_key.ts";
+import { deviceKey, lunLeaseKey } from "../../../model/storage/lease_key.ts";
 import type { Disk } from "../../../model/vm.ts";
 import {
   isValidVolume,
@@ -20,14 +20,22 @@ import {
   type DiskIdentity,
   type DiskPool,
   type DiskSizes,
+  type NewDisk,
+  requireCopyable,
+  type ResizeMode,
   type StorageDriver,
   toMiB,
 } from "../driver.ts";
 import type { FileMark } from "../file_mark.ts";
-import type { LogicalVolume } from "./lvm.ts";
+import type { LogicalVolume, Lvm } from "./lvm.ts";
 import { VolumeGroups, type VolumeGroupsOptions } from "./volume_groups.ts";
 import { VolumeMappings } from "./volume_mappings.ts";
 import { wipeDevice } from "../lun/wipe.ts";
+import type { Content, MeasuredContent } from "../content.ts";
+import type { QemuImg } from "../../qemu_img.ts";
+import { SharedHolds } from "./shared_holds.ts";
+import type { VolumePoolRecord } from "./volume_pool_records.ts";
+import { unlessDefect } from "../../../diagnostics/defect.ts";
 
 /** How old the metadata may be where it is only shown. Each report starts a program. */
 const SHOWN_MS = 5_000;
@@ -37,10 +45,15 @@ const UNFINISHED = /^_new\.[0-9a-f]{32}$/;
 /** How the metadata is read: from the LUN now, or by that method of GroupReports. */
 type Reading = "fresh" | "recent" | "prompt";
 
-/** Dependencies of {@link Volumes}. Fault points: `volume.` and `created`, `zeroed`, `named`, `removed`. */
+/**
+ * Dependencies of {@link Volumes}.
+ * Fault points: `volume.` and `created`, `zeroed`, `named`, `removed`, `freed`, `extended`.
+ */
 export interface VolumesOptions extends VolumeGroupsOptions {
   readonly leases: VolumeGroupsOptions["leases"] & Pick<Leases, "underLease" | "hold" | "end">;
-  readonly devices: Pick<BlockDevices, "open" | "find" | "beneath" | "mappedVolumes">;
+  readonly devices: Pick<BlockDevices, "open" | "find" | "beneath" | "mappedVolumes" | "writtenBytes">;
+  readonly contents: { contentFor(disk: NewDisk): Promise<MeasuredContent | undefined> };
+  readonly qemuImg: Pick<QemuImg, "fillVolume">;
 }
 
 /**
@@ -52,8 +65,10 @@ export class Volumes implements StorageDriver, DiskCreator {
   readonly groups: VolumeGroups;
   readonly mappings: VolumeMappings;
   readonly #o: VolumesOptions;
-  /** The bytes that are zeros, of each volume that is being created. */
-  readonly #zeroed = new Map<string, number>();
+  /** Tells how many bytes are done, for each volume that is being created. */
+  readonly #progress = new Map<string, () => number>();
+  readonly #readers = new SharedHolds();
+  readonly #stamps = new Map<string, string>();
 
   constructor(options: VolumesOptions) {
     this.#o = options;
@@ -115,9 +130,82 @@ export class Volumes implements StorageDriver, DiskCreator {
   }
 
   async activate(path: string): Promise<AsyncDisposable> {
+    this.#stamps.delete(path);
+    return await this.#map(path);
+  }
+
+  /** Changes when a guest of this host gets the volume. Writes on other hosts go unseen. */
+  stamp(path: string): string {
+    return this.#stamps.getOrInsertComputed(path, () => crypto.randomUUID());
+  }
+
+  /** How qemu-img reads a volume: under its lease, so that no host writes to it or gives its blocks away. */
+  async content(path: string): Promise<MeasuredContent> {
+    const { leases, devices } = this.#o;
+    const { identity, bytes } = await this.#require(path, "fresh");
+    const open = async (): Promise<AsyncDisposable> => {
+      await using held = new AsyncDisposableStack();
+      await leases.requireReady();
+      held.use(await leases.hold([lunLeaseKey(path)]));
+      held.use(await this.#map(path));
+      const mapped = devices.find(path);
+      if (mapped?.identity !== identity || mapped.sizeMiB !== toMiB(bytes)) throw changedMeanwhile(path);
+      return held.move();
+    };
+    const hold = () => this.#readers.hold(`${identity} ${bytes}`, open);
+    return { ...deviceAt(path), bytes, physicalMiB: toMiB(bytes), hold };
+  }
+
+  /**
+   * The added extents are zeroed as a volume of their own, and handed over in one turn of the pool. So no
+   * crash leaves a VM with the data of others, and other hosts do not wait for the zeros.
+   */
+  async resize({ path, size }: Disk, { isDryRun, signal, onProgress }: ResizeMode): Promise<void> {
+    const { leases, fault } = this.#o;
+    const address = volumeAt(path);
+    const pool = await this.groups.require(address.pool);
+    const { identity, bytes } = await this.#require(path, "fresh");
+    const addedMiB = size - toMiB(bytes);
+    if (addedMiB <= 0) return;
+    const temp = extensionOf(path, identity);
+    const extension = volumeAt(temp).name;
+    if (isDryRun) {
+      await this.mappings.requireUsable();
+      const { freeBytes, volumes } = await this.groups.report(pool);
+      const leftover = volumes.find(({ name }) => name === extension);
+      return requireRoom(pool, freeBytes + (leftover?.bytes ?? 0), addedMiB);
+    }
+    const handOver = async (lvm: Lvm): Promise<void> => {
+      const now = (await lvm.report()).volumes.find(({ name }) => name === address.name);
+      if (now?.identity !== identity || now.bytes !== bytes) throw changedMeanwhile(path);
+      const ranges = await lvm.extents(extension);
+      await lvm.remove(extension);
+      await fault("volume.freed");
+      await lvm.extend(address.name, size, ranges);
+    };
+    await this.#discard(temp);
+    try {
+      await leases.underLease([lunLeaseKey(temp)], async () => {
+        await using _mapping = await this.#allocate(pool, temp, addedMiB, signal);
+        await fault("volume.created");
+        await this.#zero(temp, (done) => onProgress?.(toMiB(done), addedMiB), signal);
+        await this.groups.change(pool, handOver, signal);
+      });
+    } catch (error) {
+      await this.#discard(temp).catch(
+        unlessDefect(this.#o.log, "an unfinished volume stays", { path: temp }),
+      );
+      throw error;
+    }
+    await fault("volume.extended");
+    await this.refresh(path);
+  }
+
+  /** Gives the device of an active volume the size that the metadata has. */
+  async refresh(path: string): Promise<void> {
     const volume = volumeAt(validated(path));
     const pool = await this.groups.require(volume.pool);
-    return await this.mappings.map(volume, () => this.groups.activate(pool, volume.name));
+    await this.mappings.refresh(volume, () => this.groups.refresh(pool, volume.name));
   }
 
   async plan({ path }: Disk): Promise<CreatedDisk> {
@@ -130,22 +218,16 @@ export class Volumes implements StorageDriver, DiskCreator {
     return { path, temp: volumePath({ ...volumeAt(path), name }), directories: [] };
   }
 
-  async create({ path, temp }: CreatedDisk, { size }: Disk, signal?: AbortSignal): Promise<void> {
+  async create({ path, temp }: CreatedDisk, disk: NewDisk, signal?: AbortSignal): Promise<void> {
     const { leases, fault } = this.#o;
     const unfinished = volumeAt(temp);
     const pool = await this.groups.require(unfinished.pool);
-    const allocate = () =>
-      this.groups.change(pool, async (lvm, { ready }) => {
-        if (!ready) throw new VirtxError("no_such_pool", "its pool is being forgotten");
-        const free = toMiB((await lvm.report()).freeBytes);
-        if (free < size) throw new VirtxError("no_space", `pool ${pool.name} has only ${free} MiB free`);
-        await lvm.create(unfinished.name, size);
-      }, signal);
-    // Its lease keeps other hosts from deleting it, and from giving its blocks away, while zeros are written.
+    const content = await this.#contentFor(disk);
+    // Its lease keeps other hosts from deleting it, and from giving its blocks away, while it is written.
     await leases.underLease([lunLeaseKey(temp)], async () => {
-      await using _mapping = await this.mappings.map(unfinished, allocate);
+      await using _mapping = await this.#allocate(pool, temp, disk.size, signal);
       await fault("volume.created");
-      await this.#zero(temp, signal);
+      await this.#fill(temp, disk.size, content, signal);
     });
     await fault("volume.zeroed");
     await this.groups.change(pool, (lvm) => lvm.rename(unfinished.name, volumeAt(path).name), signal);
@@ -153,15 +235,14 @@ export class Volumes implements StorageDriver, DiskCreator {
   }
 
   writtenMiB({ temp }: CreatedDisk): Promise<number> {
-    return Promise.resolve(toMiB(this.#zeroed.get(temp) ?? 0));
+    return Promise.resolve(toMiB(this.#progress.get(temp)?.() ?? 0));
   }
 
   /** A volume that has not got its name is removed: it may have the data of others. */
   async commit({ temp }: CreatedDisk): Promise<void> {
-    this.#zeroed.delete(temp);
+    this.#progress.delete(temp);
     if (!UNFINISHED.test(volumeAt(temp).name)) return; // others can write to the journal
-    await this.remove(temp, () => true);
-    await this.#o.leases.end(lunLeaseKey(temp), "");
+    await this.#discard(temp);
   }
 
   async undo(created: CreatedDisk): Promise<void> {
@@ -178,6 +259,7 @@ export class Volumes implements StorageDriver, DiskCreator {
 
   async destroy(path: string, mark: FileMark): Promise<void> {
     await this.remove(path, ({ identity }) => identity === mark.inode);
+    await this.#discard(extensionOf(path, mark.inode));
   }
 
   /**
@@ -198,6 +280,7 @@ export class Volumes implements StorageDriver, DiskCreator {
     await using _lease = await leases.hold([key], path);
     return await this.groups.change(pool, async (lvm) => {
       if (!isThere(await lvm.report())) return false;
+      this.#stamps.delete(path);
       await lvm.remove(address.name);
       // A paused guest of a lost host may still have it mapped. Without this lease it cannot be resumed, and
       // the lease has to go before another host can give the blocks away.
@@ -207,15 +290,66 @@ export class Volumes implements StorageDriver, DiskCreator {
     });
   }
 
-  async #zero(path: string, signal = new AbortController().signal): Promise<void> {
+  async #map(path: string): Promise<AsyncDisposable> {
+    const volume = volumeAt(validated(path));
+    const pool = await this.groups.require(volume.pool);
+    return await this.mappings.map(volume, () => this.groups.activate(pool, volume.name));
+  }
+
+  /** Creates an unfinished volume, which is active until the result is disposed. */
+  async #allocate(
+    pool: VolumePoolRecord,
+    temp: string,
+    sizeMiB: number,
+    signal?: AbortSignal,
+  ): Promise<AsyncDisposable> {
+    const volume = volumeAt(temp);
+    return await this.mappings.map(volume, () =>
+      this.groups.change(pool, async (lvm, { ready }) => {
+        if (!ready) throw new VirtxError("no_such_pool", "its pool is being forgotten");
+        requireRoom(pool, (await lvm.report()).freeBytes, sizeMiB);
+        await lvm.create(volume.name, sizeMiB);
+      }, signal));
+  }
+
+  async #discard(temp: string): Promise<void> {
+    await this.remove(temp, () => true);
+    await this.#o.leases.end(lunLeaseKey(temp), "");
+  }
+
+  /** What is copied into a new volume, if anything. */
+  async #contentFor(disk: NewDisk): Promise<MeasuredContent | undefined> {
+    const content = await this.#o.contents.contentFor(disk);
+    requireCopyable(disk, content);
+    return disk.isMirror ? undefined : content;
+  }
+
+  /** qemu-img skips the holes of the content, so the zeros come first. */
+  async #fill(temp: string, sizeMiB: number, content?: MeasuredContent, signal?: AbortSignal): Promise<void> {
+    const { devices, qemuImg } = this.#o;
+    const bytes = sizeMiB * 2 ** 20;
+    const share = sizeMiB / (sizeMiB + (content?.physicalMiB ?? 0));
+    await this.#zero(temp, (done) => this.#progress.set(temp, () => share * done), signal);
+    if (content !== undefined) {
+      const before = devices.writtenBytes(temp);
+      this.#progress.set(temp, () => share * (bytes + devices.writtenBytes(temp) - before));
+      await qemuImg.fillVolume(content, deviceAt(temp), signal);
+    }
+    this.#progress.set(temp, () => bytes);
+  }
+
+  async #zero(
+    path: string,
+    onProgress: (bytes: number) => void,
+    signal = new AbortController().signal,
+  ): Promise<void> {
     const { devices } = this.#o;
     const name = devices.find(path)?.identity ?? "";
     if (!name.startsWith("LVM-")) throw new VirtxError("storage", `udev has not made ${path}`);
     await using device = await devices.open(path, name, { exclusive: true });
     const bytes = await device.bytes();
-    const beforeStep = (done: number) => Promise.resolve(void this.#zeroed.set(path, done));
+    const beforeStep = (done: number) => Promise.resolve(void onProgress(done));
     await wipeDevice(device, { bytes, mode: "zero", rate: 0, signal, beforeStep });
-    this.#zeroed.set(path, bytes);
   }
 
   async #require(path: string, how: Reading): Promise<LogicalVolume> {
@@ -231,6 +365,24 @@ export class Volumes implements StorageDriver, DiskCreator {
     const report = how === "fresh" ? this.groups.report(pool) : this.groups.reports(pool)[how](SHOWN_MS);
     return (await report).volumes.find(({ name }) => name === address.name);
   }
+}
+
+function deviceAt(path: string): Content {
+  return { file: path, format: "raw", isDevice: true };
+}
+
+/** Where a volume's new extents are zeroed. It is always the same, so what a crash leaves is found again. */
+function extensionOf(path: string, identity: string): string {
+  return volumePath({ ...volumeAt(path), name: `_new.${deviceKey(identity)}` });
+}
+
+function requireRoom({ name }: VolumePoolRecord, freeBytes: number, neededMiB: number): void {
+  const free = toMiB(freeBytes);
+  if (free < neededMiB) throw new VirtxError("no_space", `pool ${name} has only ${free} MiB free`);
+}
+
+function changedMeanwhile(path: string): VirtxError {
+  return new VirtxError("conflict", `"${path}" was replaced or resized meanwhile; try again`);
 }
 
 /** Definitions of other tools have not been validated. */

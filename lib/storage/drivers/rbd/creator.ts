@@ -10,7 +10,14 @@ import { KeyedMutex } from "../../../std/mutex.ts";
 import type { DiskContents } from "../../images/disk_contents.ts";
 import type { QemuImg } from "../../qemu_img.ts";
 import type { MeasuredContent } from "../content.ts";
-import { type CreatedDisk, type DiskCreator, type DiskPool, type NewDisk, toMiB } from "../driver.ts";
+import {
+  type CreatedDisk,
+  type DiskCreator,
+  type DiskPool,
+  type NewDisk,
+  requireCopyable,
+  toMiB,
+} from "../driver.ts";
 import type { FileMark } from "../file_mark.ts";
 import type { Connection } from "./connection.ts";
 import type { Connections } from "./connections.ts";
@@ -55,9 +62,7 @@ export class RbdCreator implements DiskCreator {
 
   async create({ path, temp }: CreatedDisk, disk: NewDisk, signal?: AbortSignal): Promise<void> {
     const { contents, fault } = this.o, content = await contents.contentFor(disk);
-    if (content && toMiB(content.bytes) > disk.size) {
-      throw new VirtxError("conflict", "what it is copied from has grown meanwhile; try again");
-    }
+    requireCopyable(disk, content);
     // A partition table has a part at the very end of its disk.
     const bytes = content && toMiB(content.bytes) === disk.size ? content.bytes : disk.size * 2 ** 20;
     if (content && disk.linked) await this.#clone(await this.#base(temp, disk, content, signal), temp, bytes);

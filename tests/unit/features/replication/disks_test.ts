@@ -21,7 +21,7 @@ Deno.test("each disk that is no plain qcow2 file is refused as what it is, with 
   // move-disk refuses these.
   assert.match(problemWith("/dev/disk/by-id/wwn-0x1"), /^is a LUN; .*restore/);
   assert.match(problemWith("iscsi://192.0.2.1/iqn.2000-01.org.example:a/1"), /^is a LUN; .*restore/);
-  assert.match(problemWith(`${volumePoolPath("san")}/a`), /^is an LVM volume; .*restore/);
+  assert.match(problemWith(`${volumePoolPath("san")}/a`), /^is an LVM volume; .*move-disk/);
   assert.match(
     problemWith("/vms/ds/a.qcow2", "qcow2", "<encryption format='luks'/>"),
     /^is encrypted; .*detach/,

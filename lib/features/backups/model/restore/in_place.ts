@@ -2,14 +2,14 @@
 /** Plans a restore into the VM that the backup is of. */
 import type { BackupDisk } from "../../../../model/api.gen.ts";
 import { stemOf } from "../../../../model/definition/identity.ts";
-import { directoryIn, fileName } from "../../../../model/definition/new_paths.ts";
+import { directoryIn, fileName, provisioningAt } from "../../../../model/definition/new_paths.ts";
 import { type DiskPairing, pairDisks } from "../../../../model/definition/saved_disks.ts";
 import { Firmware } from "../../../../model/enums.ts";
 import { VirtxError } from "../../../../model/error.ts";
 import { SHARED_ROOT } from "../../../../model/paths.ts";
 import { type Backup, omittedDisks } from "../../../../model/storage/backup.ts";
 import { inNetworkPool, supports } from "../../../../model/storage/disk_ref.ts";
-import { volumeName } from "../../../../model/storage/volume.ts";
+import { isVolume, volumeName } from "../../../../model/storage/volume.ts";
 import { allDisks, type Disk, isWritten, type Vmdef } from "../../../../model/vm.ts";
 import {
   type DiskChoice,
@@ -25,6 +25,9 @@ import {
   savedPath,
 } from "./plan.ts";
 import { withFirmwareOf } from "../../../../model/definition/firmware.ts";
+
+/** So much of a VM's name fits into that of a restored LVM volume. */
+const LVM_STEM_MAX = 18;
 
 /** The user's word on which disk of the VM a disk of the backup is. */
 export interface StatedPair {
@@ -68,8 +71,10 @@ export function planInPlace(
     const number = backup.disks.indexOf(saved);
     const like = choice.live ? disk.path.replace(/\.raw$/, ".qcow2") : disk.path;
     if (like !== disk.path) converted.push(`${disk.path} is restored as qcow2, which a live restore needs`);
-    const path = restoredPath(like, { vmName: def.name, pool: choice.pool, mark, number }, disks);
-    const copy = { ...restoredDisk(disk, backup, saved), path };
+    // The pool of a volume that the VM has lost may be gone, too.
+    const pool = choice.pool ?? (!replaced && isVolume(like) ? SHARED_ROOT : undefined);
+    const path = restoredPath(like, { vmName: def.name, pool, mark, number }, disks);
+    const copy = { ...restoredDisk(disk, backup, saved), path, prov: provisioningAt(path) };
     if (replaced) disks[present.indexOf(replaced)] = { ...copy, id: replaced.id, source: replaced.path };
     else disks.push(copy);
   }
@@ -223,11 +228,12 @@ function restoredPath(
   const directory = pool === undefined && supports(old, "copy")
     ? old.replace(/\/[^/]*$/, "")
     : directoryIn(pool ?? SHARED_ROOT, vmName);
-  const volume = volumeName(vmName, Number(/disk(\d+)(\.\w+)?$/.exec(old)?.[1] ?? number));
+  const stem = isVolume(directory) ? vmName.slice(0, LVM_STEM_MAX) : vmName;
+  const volume = volumeName(stem, Number(/disk(\d+)(\.\w+)?$/.exec(old)?.[1] ?? number));
   // Two disks with one file name may end up in one directory.
   for (let next = parseInt(mark, 16);; next++) {
     const infix = `restored-${(next % 0x10000).toString(16).padStart(4, "0")}`;
-    const path = inNetworkPool(directory)
+    const path = inNetworkPool(directory) || isVolume(directory)
       ? `${pool ?? directory}/${volume.replace(/(?=disk\d+$)/, `${infix}.`)}`
       : `${directory}/${stemOf(old)}.${infix}.${old.endsWith(".raw") ? "raw" : "qcow2"}`;
     if (taken.every((disk) => disk.path !== path)) return path;

@@ -75,7 +75,7 @@ export function problemOf(xml: string, path: string): string | undefined {
     case "iscsi":
       return `is a LUN; ${RULE}, so ${BY_RESTORE}`;
     case "lvm":
-      return `is an LVM volume; ${RULE}, so ${BY_RESTORE}`;
+      return `is an LVM volume; ${RULE}, so ${byMove}`;
     case "rbd":
       return `is a Ceph image; ${RULE}, so ${byMove}`;
     case "hostFile":
