@@ -222,7 +222,7 @@ export const SHAPES: Readonly<Record<string, string | Readonly<Record<string, st
   OperationList: { items: "TrackedOperation[]", missing: "OperationListMissingItem[]" },
   OperationListMissingItem: { host: "string", name: "string", reason: "string" },
   OperationProgress: { total: "number", done: "number", rate: "number", timeleft: "number", waitsfor: "string?", target: "string?" },
-  OvaProposal: { restore_domain: "boolean?", vmdef: "Vmdef", warnings: "string[]", path: "string?", cds: "ImportedCd[]?", nics: "ImportedNic[]?", uuid: "string?", environment: "OvfProperties?" },
+  OvaProposal: { restore_domain: "boolean?", locks: "string[]?", live: "boolean?", vmdef: "Vmdef", warnings: "string[]", path: "string?", cds: "ImportedCd[]?", nics: "ImportedNic[]?", uuid: "string?", environment: "OvfProperties?" },
   OvfProperties: { id: "string", iso: "boolean", properties: "OvfProperty[]" },
   OvfProperty: { key: "string", value: "string", label: "string", type: "string", qualifiers: "string", configurable: "boolean", password: "boolean" },
   PendingChange: { field: "string", what: "string" },

@@ -286,8 +286,8 @@ export interface OperationProgress { readonly total: number; readonly done: numb
 export interface OrphanRequest { readonly files: readonly OrphanRequestFile[]; readonly host?: string | undefined; readonly now?: boolean | undefined }
 export interface OrphanRequestFile { readonly path: string; readonly id?: string | undefined }
 export interface OvaExportOptions { readonly path: string; readonly tpm_state?: boolean | undefined }
-export interface OvaImportOptions { readonly ova: string; readonly uuid?: string | undefined; readonly environment?: OvfEnvironment | undefined; readonly restore_domain?: boolean | undefined; readonly reset_nvram?: boolean | undefined; readonly vmdef: Vmdef; readonly host?: string | undefined; readonly start?: boolean | undefined }
-export interface OvaProposal { readonly restore_domain?: boolean | undefined; readonly vmdef: Vmdef; readonly warnings: readonly string[]; readonly path?: string | undefined; readonly cds?: readonly ImportedCd[] | undefined; readonly nics?: readonly ImportedNic[] | undefined; readonly uuid?: string | undefined; readonly environment?: OvfProperties | undefined }
+export interface OvaImportOptions { readonly ova: string; readonly uuid?: string | undefined; readonly environment?: OvfEnvironment | undefined; readonly restore_domain?: boolean | undefined; readonly reset_nvram?: boolean | undefined; readonly live?: boolean | undefined; readonly bandwidth?: number | undefined; readonly keep_nic_names?: boolean | undefined; readonly ignore_locks?: boolean | undefined; readonly vmdef: Vmdef; readonly host?: string | undefined; readonly start?: boolean | undefined }
+export interface OvaProposal { readonly restore_domain?: boolean | undefined; readonly locks?: readonly string[] | undefined; readonly live?: boolean | undefined; readonly vmdef: Vmdef; readonly warnings: readonly string[]; readonly path?: string | undefined; readonly cds?: readonly ImportedCd[] | undefined; readonly nics?: readonly ImportedNic[] | undefined; readonly uuid?: string | undefined; readonly environment?: OvfProperties | undefined }
 export interface OvfEnvironment { readonly id: string; readonly properties: readonly OvfValue[] }
 export interface OvfProperties { readonly id: string; readonly iso: boolean; readonly properties: readonly OvfProperty[] }
 export interface OvfProperty { readonly key: string; readonly value: string; readonly label: string; readonly type: string; readonly qualifiers: string; readonly configurable: boolean; readonly password: boolean }
@@ -656,7 +656,7 @@ export interface Routes {
   "GET /hosts/{uuid}/mappings": { uuid: string; answer: MappingList };
   "POST /hosts/{uuid}/mappings": { uuid: string; body: Mapping; answer: unknown };
   "DELETE /hosts/{uuid}/mappings": { uuid: string; query: { name: string }; answer: unknown };
-  "GET /ova": { query: { path: string; vm?: string; size?: string; trust?: boolean }; answer: OvaProposal };
+  "GET /ova": { query: { path: string; vm?: string; size?: string; datastores?: string; trust?: boolean }; answer: OvaProposal };
   "POST /ova/import": { query?: { duplicate_name?: string }; body: OvaImportOptions; answer: unknown };
   "POST /ova/import?dry_run=true": { query?: { duplicate_name?: string }; body: OvaImportOptions; answer: DefinitionVerdict };
   "POST /vms/{uuid}/ova": { uuid: string; body: OvaExportOptions; answer: unknown };

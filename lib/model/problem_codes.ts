@@ -40,7 +40,7 @@ export const PROBLEM_CODES = {
   disk_unfenced: ["warning", "Check the pool with virtx storage check; virtxd retries automatically"],
   disk_source_damaged: [
     "critical",
-    "Restore another backup, or check the data and accept it with virtx vm move-disk",
+    "Restore another backup or import again, or check the data and accept it with virtx vm move-disk",
   ],
   disk_work_stuck: ["warning", "Fix the cause; virtxd retries automatically"],
   fence_unusable: ["warning", "Fix the cause; until then, a failover waits for the host's lease"],

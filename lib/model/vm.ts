@@ -293,6 +293,13 @@ export interface VmCreateOptions {
   readonly reset_nvram?: boolean | undefined;
   /** With `ova`: uses the domain XML and TPM state in an export of virtxd. */
   readonly restore_domain?: boolean | undefined;
+  /** With `ova`: its disks are copied in the background, at up to `bandwidth` MiB/s. */
+  readonly live?: boolean | undefined;
+  readonly bandwidth?: number | undefined;
+  /** With `ova`: adds a udev rule with the former names of its NICs to a Linux guest. */
+  readonly keep_nic_names?: boolean | undefined;
+  /** With `ova`: imports it although it seems to be running. */
+  readonly ignore_locks?: boolean | undefined;
 }
 
 export interface VmUpdateOptions {

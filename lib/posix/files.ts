@@ -24,6 +24,9 @@ export interface FileFacts {
    * not report it.
    */
   readonly modifiedAt: number;
+  /** Its owner and its permission bits. */
+  readonly uid?: number;
+  readonly mode?: number;
 }
 
 export type FileKind = Pick<FileFacts, "isDirectory" | "isSymlink">;

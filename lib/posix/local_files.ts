@@ -71,7 +71,7 @@ export class LocalFiles implements Files {
     await this.#revalidate(path, isParentFresh);
     const info = await absentAs(undefined, Deno.lstat(path));
     if (info === undefined) return undefined;
-    const { isFile, isDirectory, isSymlink, size, blocks, nlink, mtime } = info;
+    const { isFile, isDirectory, isSymlink, size, blocks, nlink, mtime, uid, mode } = info;
     return {
       isFile,
       isDirectory,
@@ -80,6 +80,8 @@ export class LocalFiles implements Files {
       blocks: blocks ?? 0,
       links: nlink ?? 1,
       modifiedAt: mtime?.getTime() ?? 0,
+      uid: uid ?? 0,
+      mode: mode ?? 0,
     };
   }
 

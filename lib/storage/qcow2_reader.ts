@@ -117,6 +117,21 @@ export class Qcow2Reader {
     return runs;
   }
 
+  /** The clusters with data in a range, however they are compressed. */
+  async dataClusters(start: number, end: number): Promise<readonly Pick<Run, "offset" | "length">[]> {
+    const { clusterBytes: length } = this;
+    const span = length / ENTRY_BYTES * length;
+    const clusters: Pick<Run, "offset" | "length">[] = [];
+    for (let table = Math.floor(start / span); table * span < end; table++) {
+      for (const [index, entry] of (await this.entries(table)).entries()) {
+        const offset = table * span + index * length;
+        if (entry === 0n || offset < start || offset >= end) continue;
+        if (entry & COMPRESSED || !(entry & ZERO_ENTRY)) clusters.push({ offset, length });
+      }
+    }
+    return clusters;
+  }
+
   /** Puts what the file has into the bytes of a disk that begin at `start`. */
   async readInto(bytes: Uint8Array, start: number): Promise<void> {
     const readAhead = readingAhead(this.read);
@@ -137,6 +152,11 @@ export class Qcow2Reader {
       bytes.set(data, offset - start);
     }
   }
+}
+
+/** Whether {@link Qcow2Reader.dataClusters} can read the image of another tool that has this header. */
+export function hasPlainTables(header: Uint8Array): boolean {
+  return viewOf(header).getUint32(4) === 3 && !(viewOf(header).getBigUint64(72) & EXTENDED_L2);
 }
 
 function readingAhead(read: ReadRange): ReadRange {

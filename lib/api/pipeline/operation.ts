@@ -154,6 +154,8 @@ export interface Transfer {
   readonly deletesImage?: string;
   /** It defines a VM from the domain XML in its source. */
   readonly hasXml?: boolean | undefined;
+  /** It opens the guest's file systems with libguestfs, whose appliance runs as root. */
+  readonly editsGuest?: boolean | undefined;
 }
 
 export interface RequestHeader {

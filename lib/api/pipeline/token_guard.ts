@@ -123,7 +123,11 @@ export class TokenGuard {
   }
 
   /** Other files have no owner, and a URL could reach into the hosts' network. */
-  async #checkTransfer({ name }: User, { source, deletesImage, hasXml }: Transfer): Promise<void> {
+  async #checkTransfer(
+    { name }: User,
+    { source, deletesImage, hasXml, editsGuest }: Transfer,
+  ): Promise<void> {
+    if (editsGuest) throw new VirtxError("role_required", "Editing a guest's files needs the admin role");
     if (hasXml) throw new VirtxError("role_required", "Importing domain XML needs the admin role");
     if (source !== undefined && !source.startsWith(uploadsOf(name))) {
       const why =

@@ -64,8 +64,16 @@ export async function createVm(
   });
   if (input.flag("dry-run")) return await tryOut(context, cluster, await renumbered(), input);
   const request = (body: VmCreateOptions): Promise<ExitCode> => {
-    const withStart = input.flag("start") ? creating(body, input, true) : undefined;
-    return requestVm(body.vmdef.name, creating(body, input), { context, cluster, input, chosen, withStart });
+    const starts = input.flag("start") || wanted.live === true;
+    const withStart = starts ? creating(body, input, true) : undefined;
+    return requestVm(body.vmdef.name, creating(body, input), {
+      context,
+      cluster,
+      input,
+      chosen,
+      withStart,
+      starts,
+    });
   };
   // The route for imports does not renumber.
   if (wanted.ova !== undefined) return await request(await renumbered());

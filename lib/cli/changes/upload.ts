@@ -5,6 +5,11 @@ import type { Cluster } from "../../client/cluster.ts";
 import type { AnswerOf } from "../../client/routes.ts";
 import { sendFile } from "../../client/upload.ts";
 import { VirtxError } from "../../model/error.ts";
+import {
+  descriptorsAmong,
+  runningSourceProblem,
+  vmwareLocksAmong,
+} from "../../model/storage/import_folder.ts";
 import { importFormat, UPLOAD_DAYS } from "../../model/storage/ova.ts";
 import { IMAGES_ROOT, isBelow } from "../../model/paths.ts";
 import { systemReason } from "../../posix/errno.ts";
@@ -18,7 +23,7 @@ import { Tracker } from "./tracker.ts";
 const PART_TIMEOUT_MS = 3_600_000, MIB = 2 ** 20;
 /** What a VM's folder has beside logs and swap files. */
 const VM_FILES =
-  /\.(ovf|vmx|mf|cert|vmdk|vdi|vhdx?|img|qcow2|raw|iso|flp|nvram|msg|json|txt|png)(\.gz)?(\.\d{9})?$/i;
+  /\.(ovf|vmx|conf|mf|cert|vmdk|vdi|vhdx?|img|qcow2|raw|iso|flp|nvram|msg|json|txt|png)(\.gz)?(\.\d{9})?$/i;
 const EXTENT = /^(.*)-(flat|[sf]\d{3,})\.vmdk$/i;
 
 interface LocalFile {
@@ -51,6 +56,13 @@ export async function withUpload(
       "invalid",
       `${source} is not an .ova or .vma file; for a disk image, see virtx image add`,
     );
+  }
+  if (files.some(({ path }) => importFormat(path) === "vmx") && !input.flag("ignore-locks")) {
+    // Lock files are not uploaded.
+    const locks = vmwareLocksAmong(await Array.fromAsync(Deno.readDir(source), ({ name }) => name));
+    if (locks.length > 0) {
+      throw new VirtxError("conflict", `Cannot import ${source}: ${runningSourceProblem(locks)}`);
+    }
   }
   // The same files get the same name, so a repeated command resumes.
   const name = nameFor(files), upload = await cluster.call("GET /uploads/{name}", { name });
@@ -119,7 +131,7 @@ async function send(
 async function filesAt(source: string): Promise<LocalFile[]> {
   const stat = (path: string) => Deno.stat(path).catch(unreadable(path));
   const { isDirectory, isFile } = await stat(source), paths = isFile ? [source] : [];
-  if (/\.(ovf|vmx)$/i.test(source) && isFile) {
+  if (/\.(ovf|vmx|conf)$/i.test(source) && isFile) {
     throw new VirtxError("invalid", `To upload a VM with its disks, name its folder: ${dirname(source)}`);
   }
   if (isDirectory) {
@@ -134,7 +146,7 @@ async function filesAt(source: string): Promise<LocalFile[]> {
       if (isFile && EXTENT.exec(name)?.[1] === stem) paths.push(join(dirname(source), name));
     }
   }
-  const descriptors = paths.filter((path) => /\/[^./][^/]*\.(ovf|vmx)$/i.test(path));
+  const descriptors = descriptorsAmong(paths.map((path) => basename(path)));
   if (descriptors.length > 1) {
     throw new VirtxError("invalid", `${source} has several .ovf or .vmx files; move all but one away`);
   }

@@ -426,7 +426,8 @@ export const VM_DEFINITION_COMMANDS: readonly Command[] = [
     path: ["vm", "import-ova"],
     safety: "harmless",
     summary: "Import a VM from VMware, VirtualBox, Proxmox or an OVA",
-    description: "Reads an OVA, an .ovf or .vmx file or its folder, or a Proxmox backup (.vma). " +
+    description:
+      "Reads an OVA, an .ovf or .vmx file or its folder, or Proxmox's VMID.conf or backup (.vma). " +
       "Its disks are copied, flags override its settings, and whatever is not imported is listed.\n\n" +
       "The n-th --net connects the n-th NIC; --net from=NAME,bridge=br0 connects all NICs of that former " +
       "network. MAC addresses and any SMBIOS UUID are kept, unless you make a copy with --name or " +
@@ -441,6 +442,19 @@ export const VM_DEFINITION_COMMANDS: readonly Command[] = [
         repeat: true,
         summary: "Set an OVF property; --dry-run lists them",
       },
+      {
+        name: "datastore",
+        value: "<name=directory>",
+        repeat: true,
+        summary: "Where a datastore or Proxmox storage with its disks is mounted below /vms/ds",
+      },
+      { name: "live", summary: "Start it at once on the original's disks, and copy them in the background" },
+      { name: "bandwidth", value: "<size>", summary: "With --live: the limit per second for that copy" },
+      {
+        name: "keep-nic-names",
+        summary: "Add a udev rule to a Linux guest, so that its NICs keep their names",
+      },
+      { name: "ignore-locks", summary: "Import it although it seems to be running" },
       { name: "trust", summary: "For your own export: keep networks, host resources, devices and TPM state" },
       { name: "reset-nvram", summary: "Leave out the UEFI variables of an export" },
       { name: "keep-ids", summary: "Keep MAC addresses, UUID and generation ID under another name" },

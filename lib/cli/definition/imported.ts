@@ -49,6 +49,20 @@ export function importedDefinition(
   };
 }
 
+/** The parameter `datastores` of OvaGet for these values of --datastore. @throws VirtxError invalid */
+export function datastoresParameter(values: readonly string[]): string | undefined {
+  const directories = new Map<string, string>();
+  for (const value of values) {
+    const [, name, directory] = /^(.+?)=(\/.*?)\/?$/.exec(value) ?? [];
+    if (!name || !directory) {
+      throw new VirtxError("invalid", `--datastore must be like NAME=${IMAGES_ROOT}/esxi, not "${value}"`);
+    }
+    if (directories.has(name)) throw new VirtxError("invalid", `--datastore names "${name}" twice`);
+    directories.set(name, directory);
+  }
+  return values.length > 0 ? JSON.stringify(Object.fromEntries(directories)) : undefined;
+}
+
 /** Completes each --net from the NIC that it stands for: by `from=`, or else by position. */
 function connect(
   nics: readonly ImportedNic[],

@@ -21,6 +21,10 @@ export interface OvaProposal {
   readonly environment?: OvfEnvironment | undefined;
   /** See VmCreateOptions. */
   readonly restore_domain?: boolean | undefined;
+  /** The signs that its hypervisor still runs it, if any. */
+  readonly locks?: readonly string[] | undefined;
+  /** Whether a guest can run on one of its disks while that is copied. */
+  readonly live?: boolean | undefined;
 }
 
 export interface OvaExport {
@@ -77,6 +81,8 @@ export interface OvaChoice {
   readonly trust?: boolean | undefined;
   /** Only then does `trust` cover its domain XML and TPM state. */
   readonly isAdmin?: boolean | undefined;
+  /** The directories below /vms/ds of VMware's datastores or Proxmox's storages, by name. */
+  readonly datastores?: Readonly<Record<string, string>> | undefined;
 }
 
 /** The warning of a proposal about a NIC. Clients omit it if they connect the NIC. */
@@ -84,11 +90,11 @@ export function nicWarning({ network, mac }: ImportedNic): string {
   return `its NIC ${mac && `${mac} `}on "${network}" is left out; --net connects it`;
 }
 
-export type ImportFormat = "ova" | "ovf" | "vmx" | "vma";
+export type ImportFormat = "ova" | "ovf" | "vmx" | "vma" | "conf";
 
 /** The kind of import source that a file name stands for. */
 export function importFormat(path: string): ImportFormat | undefined {
-  const [, archive, text] = /\.(?:(ova|vma)(?:\.(?:gz|xz|zst|bz2|lzo))?|(ovf|vmx))$/i.exec(path) ?? [];
+  const [, archive, text] = /\.(?:(ova|vma)(?:\.(?:gz|xz|zst|bz2|lzo))?|(ovf|vmx|conf))$/i.exec(path) ?? [];
   return (archive ?? text)?.toLowerCase() as ImportFormat | undefined;
 }
 
@@ -114,10 +120,17 @@ export function sourceIn(ova: string, name: string): string {
   return `${ova}/${name.replace(/^\.\//, "").replaceAll("/", "%2F")}`;
 }
 
+/** The path that such a name stands for, if its file has been looked up in a datastore. */
+export function locatedPath(name: string): string | undefined {
+  const path = name.replaceAll("%2F", "/");
+  return path.startsWith("/") ? path : undefined;
+}
+
 /** Splits such a source. Undefined for other sources. */
 export function inOva(source: string): { readonly ova: string; readonly name: string } | undefined {
   const [, ova = "", name = ""] = /^(.*)\/([^/]+)$/.exec(source) ?? [], format = importFormat(ova);
-  const isOurs = format !== "ova" && /\.(qcow2|raw)$/.test(name); // a disk of a VM named "x.vmx"
+  // It may be a disk of a VM named "x.vmx".
+  const isOurs = format !== "ova" && /\.(qcow2|raw)$/.test(name) && !locatedPath(name);
   return format && (!isOurs || isBelow(ova, UPLOADS_ROOT)) ? { ova, name } : undefined;
 }
 

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { JSX } from "preact";
-import { importedDefinition } from "../../cli/definition/imported.ts";
+import { datastoresParameter, importedDefinition } from "../../cli/definition/imported.ts";
 import { withProperties } from "../../cli/definition/ovf_properties.ts";
 import { amount, counted } from "../../cli/output/human.ts";
 import { importFormat, type OvaProposal } from "../../model/storage/ova.ts";
@@ -28,7 +28,13 @@ export function importVm(): void {
   showForm({
     title: "Import a VM",
     action: "Continue",
-    initial: { file: undefined as File | undefined, path: "", name: "", trust: false as boolean },
+    initial: {
+      file: undefined as File | undefined,
+      path: "",
+      name: "",
+      datastores: "",
+      trust: false as boolean,
+    },
     fields: ({ file, path }) => [
       {
         key: "file",
@@ -41,7 +47,13 @@ export function importVm(): void {
       {
         key: "path",
         label: "Or a path on the shared storage",
-        hint: "Also a folder with an .ovf or .vmx file.",
+        hint: "Also a folder with an .ovf or .vmx file, or Proxmox's VMID.conf.",
+      },
+      !file && path.trim() !== "" && !isDisk(path.trim()) && {
+        key: "datastores",
+        label: "Datastores of its other disks",
+        rows: 2,
+        hint: "One on each line: NAME=/vms/ds/DIRECTORY",
       },
       isDisk(file ?? path.trim())
         ? { key: "name", label: "Name of the image", isRequired: true }
@@ -51,8 +63,10 @@ export function importVm(): void {
           hint: "Keeps its networks, tags and TPM state. Anyone can forge an export.",
         },
     ],
-    plan: ({ file, path, name, trust }) =>
-      isDisk(file ?? path) ? addDisk(file ?? path, name) : readAppliance(file ?? path, trust),
+    plan: ({ file, path, name, trust, datastores }) =>
+      isDisk(file ?? path)
+        ? addDisk(file ?? path, name)
+        : readAppliance(file ?? path, trust, file ? "" : datastores),
     after: ({ result: goOn }) => goOn(),
   });
 }
@@ -82,20 +96,22 @@ function addDisk(source: File | string, name: string): FirstStep {
   };
 }
 
-function readAppliance(source: File | string, trust: boolean): FirstStep {
-  if (source instanceof File && /\.(ovf|vmx)$/i.test(source.name)) {
+function readAppliance(source: File | string, trust: boolean, lines: string): FirstStep {
+  if (source instanceof File && /\.(ovf|vmx|conf)$/i.test(source.name)) {
     throw new Error(
       "This file lacks the disks. Choose an OVA, or upload the folder with virtx vm import-ova.",
     );
   }
-  const words = ["vm", "import-ova", nameOf(source), ...flags({ trust })];
+  const datastore = lines.split("\n").map((line) => line.trim()).filter(Boolean);
+  const choice = { trust: trust || undefined, datastores: datastoresParameter(datastore) };
+  const words = ["vm", "import-ova", nameOf(source), ...flags({ trust, datastore })];
   return {
     call: {
       async send(report) {
         const upload = source instanceof File ? await uploadFile(source, report) : undefined;
         const path = upload?.path ?? nameOf(source);
         report("Reading…");
-        const proposal = { path, ...await ask("GET /ova", { query: { path, trust: trust || undefined } }) };
+        const proposal = { path, ...await ask("GET /ova", { query: { path, ...choice } }) };
         const after = (): void => upload && inBackground(upload.remove());
         return {
           result: () => showDialog(() => <ImportForm words={words} proposal={proposal} after={after} />),
@@ -126,7 +142,14 @@ function ImportForm(
   const unchosen = (values: typeof initial): string =>
     found.nets.length > 0 && former.every((name) => !values[`net ${name}`]) ? "As exported" : "Not connected";
   const properties = proposal.environment?.properties.filter(({ configurable }) => configurable) ?? [];
-  const initial: Record<string, string | boolean> = { name: found.name, host: "", start: false };
+  const initial: Record<string, string | boolean> = {
+    name: found.name,
+    host: "",
+    start: false,
+    live: false,
+    keepNicNames: false,
+    ignoreLocks: false,
+  };
   return (
     <FormDialog
       title={`Import ${found.name}`}
@@ -146,10 +169,21 @@ function ImportForm(
           label: label || key,
           ...password ? { type: "password" as const } : { placeholder: value },
         })),
-        { key: "start", label: "Start it afterwards" },
+        former.length > 0 && !found.os && cluster.may("admin") && {
+          key: "keepNicNames",
+          label: "Keep the names of its NICs",
+          hint: "Adds a udev rule to a Linux guest. The host needs guestfish.",
+        },
+        proposal.locks !== undefined &&
+        { key: "ignoreLocks", label: "The original is off: ignore its locks" },
+        proposal.live === true && { key: "live", label: "Start at once, and copy in the background" },
+        !values.live && { key: "start", label: "Start it afterwards" },
       ]}
       plan={(values) => {
         const name = `${values.name}`, host = `${values.host}`, start = values.start === true;
+        const live = values.live === true || undefined;
+        const keep_nic_names = values.keepNicNames === true || undefined;
+        const ignore_locks = values.ignoreLocks === true || undefined;
         const net = former.flatMap((from) =>
           values[`net ${from}`] ? `from=${escaped(from)},${values[`net ${from}`]}` : []
         );
@@ -168,16 +202,28 @@ function ImportForm(
             for (const text of [...imported.warnings, ...warnings]) {
               warn(text.replace(/; (an admin's )?--.*/, "").replace("--property", "a value"));
             }
-            return { vmdef, host, ova, environment, restore_domain, ...keepsIds && { uuid } };
-          }, start),
+            return {
+              vmdef,
+              host,
+              ova,
+              environment,
+              restore_domain,
+              live,
+              keep_nic_names,
+              ignore_locks,
+              ...keepsIds && { uuid },
+            };
+          }, live ?? start),
           words: [
             ...words,
             ...flags({ name, net, property: typed(true), host: host && cluster.hostName(host), start }),
+            ...flags({ live, "keep-nic-names": keep_nic_names, "ignore-locks": ignore_locks }),
           ],
           effects: [
             `${name} is created with ${counted(vcpus(vmdef.cpudef), "vCPU")}, ${
               amount(vmdef.memory.total)
             } of memory and ${disks}.`,
+            live === true && "The original must stay off, and its files in place, until the copy has ended.",
             keepsIds && "It keeps its MAC addresses, so do not run the original on the same network.",
           ],
           done: `${name} was imported.`,

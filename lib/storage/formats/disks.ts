@@ -45,7 +45,7 @@ export async function checkOnlyDisk(staging: Staging, file: Slice): Promise<void
 }
 
 /** The bytes of a file in which a disk has its data. */
-export type DataRange = Pick<Slice, "name" | "file" | "offset" | "size">;
+export type DataRange = Pick<Slice, "name" | "file" | "offset" | "size"> & { readonly isFlat?: true };
 
 export function overlap(a: DataRange, b: DataRange): boolean {
   return a.file === b.file && a.offset < b.offset + b.size && b.offset < a.offset + a.size;
@@ -88,7 +88,7 @@ export async function measureDisk(
       } else {
         const { offset } = extent.part({ name, offset: SECTOR * Number(skipped), size });
         extents.push(`RW ${sectors} FLAT "${extent.file}" ${offset / SECTOR}`);
-        ranges.push({ name, file: extent.file, offset, size });
+        ranges.push({ name, file: extent.file, offset, size, isFlat: true });
       }
     });
     bytes += size;

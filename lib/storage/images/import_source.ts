@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
+import { dirname } from "node:path/posix";
 import { unescape } from "node:querystring";
 import { DiskDevice } from "../../model/enums.ts";
 import {
@@ -7,7 +8,15 @@ import {
   type ImportFormat,
   importFormat,
   inOva,
+  isTransferPath,
+  locatedPath,
+  UPLOADS_ROOT,
 } from "../../model/storage/ova.ts";
+import { IMAGES_ROOT, isBelow } from "../../model/paths.ts";
+import { descriptorsAmong, vmwareLocksAmong } from "../../model/storage/import_folder.ts";
+import type { Tree } from "../../posix/tree.ts";
+import { hasPlainTables } from "../qcow2_reader.ts";
+import { QCOW2_HEADER_BYTES } from "../formats/qcow2.ts";
 import type { Disk } from "../../model/vm.ts";
 import { onStorage } from "../../posix/storage_error.ts";
 import { once } from "../../std/once.ts";
@@ -26,6 +35,8 @@ import { extractVma, readVmaHeader, type VmaHeader } from "../formats/vma.ts";
 
 const isOvf = (name: string): boolean => /\.ovf$/i.test(name);
 const VARIABLES_MAX_BYTES = 64 << 20; // aarch64
+/** A datastore may also hold our own disks, which have other names. */
+const DATASTORE_DISK = /\.vmdk$|\/(vm|base)-\d+-[^/]+\.(raw|qcow2)$/i;
 const NO_OVA = "it is not a tar archive, so it is not an OVA";
 
 /** The files of a VM from another product. Only {@link stage} writes. */
@@ -35,6 +46,7 @@ export class ImportSource implements AsyncDisposable {
     readonly format: ImportFormat,
     readonly staging: Staging,
     private readonly file: Slice,
+    private readonly tree: Tree,
   ) {}
 
   /** @param path below /vms/ds. A folder stands for its only descriptor */
@@ -42,14 +54,23 @@ export class ImportSource implements AsyncDisposable {
     const { tree } = o, name = nameBelowRoot(path);
     await tree.missing(splitName(name).directory); // it refuses symbolic links
     if ((await tree.files.lstat(tree.at(name)))?.isDirectory) {
-      const found = (await tree.files.names(tree.at(name))).filter((one) => /^[^.].*\.(ovf|vmx)$/i.test(one));
+      const found = descriptorsAmong(await tree.files.names(tree.at(name)));
       if (found.length === 1) return await ImportSource.open(o, `${path}/${found[0]}`);
-      refuse(found.length ? `name one of ${found.sort().join(", ")}` : "the folder has no .ovf or .vmx file");
+      refuse(
+        found.length
+          ? `name one of ${found.toSorted().join(", ")}`
+          : "the folder has no .ovf or .vmx file, and no VMID.conf",
+      );
     }
     const staging = new Staging(o), file = await staging.open(tree.at(name));
     const format = importFormat(path) ??
-      refuse("it is not an .ova, .ovf, .vmx or .vma file; for a disk image, see virtx image add");
-    return new ImportSource(path, format, staging, file);
+      refuse("it is not an .ova, .ovf, .vmx, .conf or .vma file; for a disk image, see virtx image add");
+    return new ImportSource(path, format, staging, file, tree);
+  }
+
+  /** Whether these are the files that its hypervisor runs the VM from, rather than an export. */
+  get isInPlace(): boolean {
+    return this.format === "vmx" || this.format === "conf";
   }
 
   /** The text that describes the VM. */
@@ -88,14 +109,55 @@ export class ImportSource implements AsyncDisposable {
     }
     if (await isPacked(this.file)) return undefined;
     const chunks = await this.#member(name);
+    if (this.#isRaw(name)) {
+      const blocks = (await this.tree.files.lstat(chunks[0].file))?.blocks ?? 0;
+      return { ...rawContent(chunks[0]), physicalMiB: Math.ceil(blocks / 2_048), ranges: chunks };
+    }
     if (await isPacked(...chunks)) return undefined;
     if (/\.iso$/i.test(name)) return rawContent(chunks[0]);
     const content = await onStorage(
       `"${name}"`,
-      async () => measureDisk(await this.#bundle(), chunks[0], { isDisk: true, isQuick: true }),
+      async () => measureDisk(await this.#bundleOf(name), chunks[0], { isDisk: true, isQuick: true }),
     );
     // A flat extent is as long as its disk, however little of it is used.
     return content.extents ? { ...content, physicalMiB: 0 } : content;
+  }
+
+  /** The signs that its hypervisor still has the VM open. @param disks their names in this source */
+  async locks(disks: readonly string[]): Promise<readonly string[]> {
+    if (!this.isInPlace) return [];
+    const { files } = this.tree;
+    const images = await Array.fromAsync(disks, async (name) => (await this.#member(name))[0]);
+    const locks: string[] = [];
+    if (this.format === "vmx") {
+      for (const folder of new Set([this.file, ...images].map(({ file }) => dirname(file)))) {
+        locks.push(...vmwareLocksAmong(await files.names(folder)));
+      }
+    } else {
+      for (const { name, file } of images) if (await files.isLocked(file)) locks.push(`a lock on ${name}`);
+    }
+    return locks;
+  }
+
+  /**
+   * The file below /vms/ds that a guest can use as the backing file of this disk, if there is one. It has
+   * to be raw or qcow2 as its name says: a VMDK header can name any file, and blocks live migration.
+   */
+  async backingFile(name: string): Promise<string | undefined> {
+    if (!this.isInPlace || isBelow(this.path, UPLOADS_ROOT)) return undefined; // uploads expire
+    const content = await this.measure(name);
+    const [range, another] = content?.ranges ?? [];
+    if (!content || !range || another) return undefined;
+    const whole = await this.staging.open(range.file);
+    const fits = range.file.endsWith(".qcow2")
+      ? content.format === "qcow2" && hasPlainTables(await whole.read(0, QCOW2_HEADER_BYTES))
+      : content.format === "raw" || range.isFlat;
+    const isWhole = range.size === whole.size && (content.format === "qcow2" || content.bytes === whole.size);
+    return fits && isWhole ? IMAGES_ROOT + range.file.slice(this.tree.root.length) : undefined;
+  }
+
+  async isBeside(name: string): Promise<boolean> {
+    return (await this.#bundle()).names.includes(name);
   }
 
   /** Compares the files with their manifest. That runs while the first disk is copied. */
@@ -128,10 +190,11 @@ export class ImportSource implements AsyncDisposable {
             await this.#scratch(name, environment ?? refuse("the request has no environment")),
           );
         }
+        if (this.#isRaw(name)) return rawContent((await this.#member(name))[0]);
         const image = await (targets.get(name)?.close() ?? staging.unpack(...await this.#member(name)));
         if (device === DiskDevice.cdrom) await isIso(image); // it refuses a truncated one
         if (format === "vma" || device === DiskDevice.cdrom) return rawContent(image);
-        return await diskIn(staging, await this.#bundle(), image, { isDisk: true });
+        return await diskIn(staging, await this.#bundleOf(name), image, { isDisk: true });
       });
       contents.set(path, await verifiedBy(this.verify, content));
     }
@@ -175,7 +238,36 @@ export class ImportSource implements AsyncDisposable {
       : await Bundle.beside(this.staging, this.file)
   );
 
+  /** The guest decides what its raw disk starts with, so that is never probed. */
+  #isRaw(name: string): boolean {
+    return this.format === "conf" && name.endsWith(".raw");
+  }
+
+  /** Where the extents of a disk are. */
+  async #bundleOf(name: string): Promise<Bundle> {
+    const path = locatedPath(name);
+    return await (path ? Bundle.beside(this.staging, await this.#inDatastore(path)) : this.#bundle());
+  }
+
+  /** Any operator may import an upload, so that stays within its folder. Other sources need an admin. */
+  async #inDatastore(path: string): Promise<Slice> {
+    const isInReach = isBelow(this.path, UPLOADS_ROOT)
+      ? isBelow(path, dirname(this.path))
+      : !isBelow(path, UPLOADS_ROOT);
+    if (!this.isInPlace || !isTransferPath(path) || !isInReach) {
+      refuse(`"${path}" is outside its archive or folder`);
+    }
+    if (!DATASTORE_DISK.test(path)) refuse(`"${path}" is not named like a disk of VMware or Proxmox`);
+    return await onStorage(`"${path}"`, async () => {
+      const name = nameBelowRoot(path);
+      await this.tree.missing(splitName(name).directory); // it refuses symbolic links
+      return await this.staging.open(this.tree.at(name));
+    });
+  }
+
   async #member(name: string): Promise<readonly [Slice, ...Slice[]]> {
+    const path = locatedPath(name);
+    if (path) return [await this.#inDatastore(path)];
     const bundle = await this.#bundle();
     // An href is a URL, but not every product escapes it.
     return await bundle.file(bundle.names.includes(name) ? name : unescape(name), bundle.names.find(isOvf));

@@ -78,21 +78,24 @@ export class StreamFiles {
   async *missing(stream: DiskStream, batchBytes: number): AsyncGenerator<readonly Extent[]> {
     const open = (path: string): Promise<Qcow2Reader> => Qcow2Reader.open(this.#o.tree.files, this.#at(path));
     const bases = await this.bases(stream);
-    const isAllData = bases.some(({ format }) => format === "raw");
-    const readers = isAllData ? [] : await Array.fromAsync(bases, ({ path }) => open(path));
+    const raw = bases.find(({ format }) => format === "raw");
+    // The disk may be larger than its base.
+    const rawBytes = raw ? (await this.#o.tree.files.lstat(this.#at(raw.path)))?.size ?? Infinity : 0;
+    const readers = await Array.fromAsync(bases.filter((base) => base !== raw), ({ path }) => open(path));
     const overlay = await open(stream.path);
     const bytes = await this.sizeBytes(stream);
     for (let start = 0; start < bytes; start += WINDOW_BYTES) {
       const end = Math.min(bytes, start + WINDOW_BYTES);
-      const wanted = new Uint8Array(Math.ceil((end - start) / CLUSTER_BYTES)).fill(Number(isAllData));
+      const wanted = new Uint8Array(Math.ceil((end - start) / CLUSTER_BYTES));
       const mark = ({ offset, length }: Extent, value: number): void =>
         void wanted.fill(
           value,
           Math.floor((offset - start) / CLUSTER_BYTES),
           Math.ceil((offset + length - start) / CLUSTER_BYTES),
         );
+      if (rawBytes > start) mark({ offset: start, length: rawBytes - start }, 1);
       for (const reader of readers) {
-        for (const run of await reader.runs(start, end)) if (run.at !== undefined) mark(run, 1);
+        for (const cluster of await reader.dataClusters(start, end)) mark(cluster, 1);
       }
       for (const run of await overlay.runs(start, end)) mark(run, 0);
       yield* batchesOf(wanted, start, end, batchBytes);

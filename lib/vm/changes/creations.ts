@@ -53,7 +53,7 @@ import { type DefinitionObstacle, requireNone } from "./obstacles.ts";
 import type { SharedDefinitions } from "./shared_definitions.ts";
 import { subjectOf, type VmAssociations } from "../associations/associations.ts";
 import { type Succession, succession } from "../associations/succession.ts";
-import type { VmSubject } from "../interfaces/hooks.ts";
+import type { GuestImport, VmHooks, VmSubject } from "../interfaces/hooks.ts";
 import { secureBoot } from "./firmware_change.ts";
 
 /** Dependencies of {@link Creations}. */
@@ -65,6 +65,7 @@ export interface CreationsOptions {
     Storage,
     "appliances" | "backups" | "contents" | "layers" | "paths" | "states" | "tpm" | "trash" | "variables"
   >;
+  readonly hooks: Pick<VmHooks, "planImport">;
   readonly registry: Registry;
   readonly vms: LocalVms;
   readonly work: VmWork;
@@ -111,6 +112,8 @@ export class Creations {
       const checked = await this.#check(uuid, vmdef, claim, { duplicateName, isConfirmed: true });
       requireNone(checked.obstacles, verb);
       const { plan } = checked;
+      const guest = await this.#guestImport(plan.def, { ...more, ova });
+      requireNone(guest?.obstacles ?? [], verb);
       await using staged = ova === undefined ? undefined : await (await import("./staged_import.ts"))
         .stageImport(storage.appliances, { ...more, ova }, plan.provision, control);
       await this.#requireUnused(kept, verb, ova); // staging can take hours
@@ -127,18 +130,26 @@ export class Creations {
       for (const warning of (restore ?? own)?.warnings ?? []) control?.warn(warning);
       if (this.#o.wipesLuns) await this.#o.wipes.wipe(provisioningWipes(uuid, vmdef), control);
       if (plan.def.firmware === Firmware.uefi) await storage.variables.prepare();
+      const newXml = withNewDevices(storage, guest?.edit(made.newXml) ?? made.newXml);
       const change: ChangePlan = {
         op: "create",
         vm: uuid,
         oldXml: undefined,
         duplicateName,
-        streams: more.streams,
+        streams: guest?.streams ?? more.streams,
         ...made,
-        newXml: withNewDevices(storage, made.newXml),
+        newXml,
         provision: original ? withSourceLayers(plan.provision, original.xml) : plan.provision,
         ...staged && {
           provision: staged.provision,
-          complete: () => staged.requireUnchanged().then(own?.complete).then(made.complete),
+          complete: async () => {
+            await staged.requireUnchanged();
+            for (const warning of await guest?.complete(newXml, control?.signal) ?? []) {
+              control?.warn(warning);
+            }
+            await own?.complete?.();
+            return await made.complete?.();
+          },
         },
         remove: new Map(),
         confirm: async (recorded) =>
@@ -150,7 +161,12 @@ export class Creations {
       else await changes.apply(change, control);
       await vms.refresh(uuid);
       await this.#prepareSecureBoot(uuid, plan.def, !restore && !(own && plan.def.tpm), control);
-      for (const { message } of [...checked.warnings, ...original?.warnings(uuid, vmdef) ?? []]) {
+      for (
+        const { message } of [
+          ...checked.warnings,
+          ...original?.warnings(uuid, vmdef) ?? guest?.warnings ?? [],
+        ]
+      ) {
         control?.warn(message);
       }
       log.info("VM created", {
@@ -204,8 +220,25 @@ export class Creations {
       for (const message of [...restore?.warnings ?? [], ...losses]) {
         warnings.push({ field: "vmdef", message });
       }
-      return this.#o.checker.verdict({ ...checked, warnings });
+      const guest = checked.obstacles.length === 0
+        ? await this.#guestImport(checked.plan.def, { ...more, ova })
+        : undefined;
+      warnings.push(...guest?.warnings ?? []);
+      return this.#o.checker.verdict({
+        ...checked,
+        obstacles: guest?.obstacles ?? checked.obstacles,
+        warnings,
+      });
     });
+  }
+
+  async #guestImport(
+    def: Vmdef,
+    { ova, ...rest }: Partial<VmCreateOptions>,
+  ): Promise<GuestImport | undefined> {
+    if (ova === undefined) return undefined;
+    const context = await this.#o.platform.context(def.firmware);
+    return await this.#o.hooks.planImport?.({ options: { ...rest, ova }, def, context });
   }
 
   /** @param isUnsealed see prepareVariables */

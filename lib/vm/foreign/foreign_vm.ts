@@ -4,6 +4,7 @@ import type { Loose } from "../../model/definition/normalise.ts";
 import type { ImportedNic, OvfEnvironment } from "../../model/storage/ova.ts";
 import type { Disk, Vmdef } from "../../model/vm.ts";
 import { refuse } from "../../storage/formats/slice.ts";
+import type { NicNaming } from "./nic_names.ts";
 
 /** What each reader makes of another product's description of a VM. */
 export interface ForeignVm {
@@ -12,6 +13,8 @@ export interface ForeignVm {
   /** The boot disk first. */
   readonly disks: readonly ForeignDisk[];
   readonly nics: readonly ImportedNic[];
+  /** For each of the `nics`. */
+  readonly naming?: readonly NicNaming[];
   /** Its SMBIOS UUID. */
   readonly uuid?: string | undefined;
   /** Whether it may be imported without that UUID if another VM has it. Copies of a folder share theirs. */
@@ -31,7 +34,11 @@ export interface ForeignVm {
 }
 
 /** Without a `file`, it is empty. */
-export type ForeignDisk = Partial<Disk> & { readonly file?: string | undefined };
+export type ForeignDisk = Partial<Disk> & {
+  readonly file?: string | undefined;
+  /** The datastore or storage to which `file` is relative, if not to the descriptor. */
+  readonly datastore?: string | undefined;
+};
 
 /** @throws VirtxError invalid */
 export function count(text: string | undefined, what: string): number {

@@ -22,6 +22,7 @@ import {
   nic,
   topology,
 } from "./foreign_vm.ts";
+import { type NicNaming, virtualBoxNaming, vmwareNaming } from "./nic_names.ts";
 import { all, type Node, type OvfElement, ovfTree, text, unreadIn, valueOf } from "./ovf_tree.ts";
 import { withOwnSettings } from "./own_export.ts";
 import { type Unread, unreadSettings } from "./unread.ts";
@@ -82,7 +83,7 @@ export function readOvf(xml: string, choice: OvaChoice = {}): ForeignVm {
       os: guestSystem(guest),
     },
     disks,
-    nics: nicsOf(ofType(ETHERNET), vbox),
+    ...nicsOf(ofType(ETHERNET), vbox),
     notes,
     environment: properties.length > 0 ? { id: valueOf(system, "id"), iso, properties } : undefined,
     hasVariables: all(envelope, "File").some((file) => valueOf(file, "href") === EXPORTED_VARIABLES),
@@ -282,10 +283,16 @@ function disksOf(envelope: Node, drives: readonly Node[], size: string, dropped:
   });
 }
 
-function nicsOf(items: readonly OvfElement[], vbox: Node): ImportedNic[] {
+function nicsOf(items: readonly OvfElement[], vbox: Node): { nics: ImportedNic[]; naming: NicNaming[] } {
   const adapters = all(vbox, "Adapter").filter((one) => valueOf(one, "enabled") === "true");
   const unit = (item: Node) => Number(text(item, "AddressOnParent"));
-  return items.toSorted((a, b) => unit(a) - unit(b)).map((item, at) => {
+  const sorted = items.toSorted((a, b) => unit(a) - unit(b));
+  const naming = sorted.map((item, at) => {
+    if (adapters[at]) return virtualBoxNaming(Number(valueOf(adapters[at], "slot")));
+    const slot = all(item, "Config").find((one) => valueOf(one, "key") === "slotInfo.pciSlotNumber");
+    return vmwareNaming(valueOf(slot, "value"));
+  });
+  const nics = sorted.map((item, at) => {
     const [type, mac, cable] = ["type", "MACAddress", "cable"].map((name) => valueOf(adapters[at], name));
     const isDown = [text(item, "AutomaticAllocation"), cable].some((on = "") => /^(false|0)$/i.test(on));
     return {
@@ -297,6 +304,7 @@ function nicsOf(items: readonly OvfElement[], vbox: Node): ImportedNic[] {
       ...isDown && { link: "down" as const },
     };
   });
+  return { nics, naming };
 }
 
 function amountOf(item: Node, what: string): number {

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
+import { basename, dirname } from "node:path/posix";
 import { chipsetOf } from "../../model/cluster/machine_type.ts";
 import type { DomainContext } from "../../domain_xml/context.ts";
 import { DiskBus, DiskDevice, DiskManagement, DiskProvisioning, Firmware } from "../../model/enums.ts";
@@ -7,6 +8,7 @@ import { normaliseVmdef } from "../../model/definition/normalise.ts";
 import {
   isEnvironmentFile,
   isImportedCd,
+  locatedPath,
   nicWarning,
   type OvaChoice,
   type OvaProposal,
@@ -21,7 +23,7 @@ import { toMiB } from "../../storage/image.ts";
 import { type DataRange, overlap } from "../../storage/formats/disks.ts";
 import { refuse } from "../../storage/formats/slice.ts";
 import type { ImportSource } from "../../storage/images/import_source.ts";
-import type { ForeignVm } from "./foreign_vm.ts";
+import type { ForeignDisk, ForeignVm } from "./foreign_vm.ts";
 import { readOvf } from "./ovf.ts";
 import { readProxmox } from "./proxmox.ts";
 import { readVmx } from "./vmx.ts";
@@ -38,7 +40,7 @@ export async function propose(
 ): Promise<OvaProposal> {
   return await onStorage(`Cannot read "${sourceName(path)}"`, async () => {
     await using source = await appliances.open(path);
-    const vm = await read(source, choice), { def, nics, environment } = vm;
+    const vm = await readForeignVm(source, choice), { def, nics, environment } = vm;
     if (vm.arch && vm.arch !== host.arch) refuse(`it is a VM for ${vm.arch}, and this host is ${host.arch}`);
     // An export often returns to the cluster that has its original, or remains of it.
     const uuid = vm.isUuidOptional && vm.uuid && !await isUnused(vm.uuid) ? undefined : vm.uuid;
@@ -46,7 +48,9 @@ export async function propose(
     const isLacking = def.machine && !vm.isOwn && machines.length > 0 && !machines.includes(def.machine);
     const machine = isLacking ? chipsetOf(def.machine) : def.machine;
     const name = nameOf(vm);
-    const [osdisk = refuse("its VM has no disk"), ...disks] = await disksOf(source, vm, name);
+    if (vm.disks.length > DISKS_MAX) refuse("its VM has too many devices");
+    const located = await Array.fromAsync(vm.disks, (disk) => locate(source, disk, choice));
+    const [osdisk = refuse("its VM has no disk"), ...disks] = await disksOf(source, located, name);
     const vmdef = normaliseVmdef({
       ...def,
       ...{ name, osdisk, disks, machine },
@@ -70,7 +74,12 @@ export async function propose(
     ];
     const lost = dropped.map((what) => `not imported: ${what}`);
     const cds = vmdef.disks.filter(isImportedCd);
+    const files = located.flatMap(({ file, device }) => file && device !== DiskDevice.cdrom ? file : []);
+    const locks = await source.locks(files);
+    const bases = await Array.fromAsync(files, (file) => source.backingFile(file));
     return {
+      ...locks.length > 0 && { locks },
+      ...bases.some(Boolean) && { live: true },
       path: source.path,
       vmdef: { ...vmdef, disks: vmdef.disks.filter((disk) => !cds.includes(disk)) },
       cds,
@@ -89,30 +98,65 @@ function nameOf({ def: { name }, isOwn }: ForeignVm): string {
   return [...plain || "appliance"].slice(0, NAME_MAX).join("");
 }
 
-async function read(source: ImportSource, choice: OvaChoice): Promise<ForeignVm> {
+export async function readForeignVm(source: ImportSource, choice: OvaChoice): Promise<ForeignVm> {
   const text = await source.descriptor();
   if (source.format === "ova" || source.format === "ovf") return readOvf(text, choice);
   if (choice.vm || choice.size) refuse("--vm and --size are only for OVA and OVF");
   if (source.format === "vmx") return readVmx(text);
+  if (source.format === "conf") return readProxmox(text);
   const { devices, configs } = await source.vma(), vm = readProxmox(text, devices.map(({ name }) => name));
   return configs.has("qemu-server.fw") ? { ...vm, dropped: [...vm.dropped, "firewall rules"] } : vm;
 }
 
+/** Gives a disk in a datastore its whole path. Only the user may lead an import out of its folder. */
+async function locate(
+  source: ImportSource,
+  { datastore, ...disk }: ForeignDisk,
+  { datastores = {} }: OvaChoice,
+): Promise<ForeignDisk> {
+  const { file = "" } = disk;
+  if (datastore === undefined) {
+    return locatedPath(sourceIn("", file).slice(1))
+      ? refuse(`"${file}" is outside its archive or folder`)
+      : disk;
+  }
+  if (Object.hasOwn(datastores, datastore)) return { ...disk, file: `${datastores[datastore]}/${file}` };
+  const remedy = `mount it below ${IMAGES_ROOT}, and pass --datastore ${datastore}=DIRECTORY`;
+  // VMware gives the first disk in each datastore the same name, so a file beside the VMX proves nothing.
+  if (source.format === "vmx") {
+    refuse(`disk "${file}" is outside its folder, in datastore "${datastore}"; ${remedy}`);
+  }
+  if (await source.isBeside(basename(file))) {
+    return { ...disk, file: `${dirname(source.path)}/${basename(file)}` };
+  }
+  refuse(
+    file.includes("/")
+      ? `disk "${file}" is in storage "${datastore}"; ${remedy}`
+      : `storage "${datastore}" has no files. In Proxmox, move its disks to NFS, or copy the volume to ` +
+        `"${file}" beside the configuration`,
+  );
+}
+
 /** The disks, then the CDs. They are on SATA by default, because the guest may lack virtio drivers. */
-async function disksOf(source: ImportSource, vm: ForeignVm, name: string): Promise<Partial<Disk>[]> {
-  if (vm.disks.length > DISKS_MAX) refuse("its VM has too many devices");
+async function disksOf(
+  source: ImportSource,
+  located: readonly ForeignDisk[],
+  name: string,
+): Promise<Partial<Disk>[]> {
   const disks: Partial<Disk>[] = [], cds: Partial<Disk>[] = [];
   const used: DataRange[] = [];
-  for (const { file, ...disk } of vm.disks) {
+  for (const { file, ...disk } of located) {
     const measured = file === undefined ? undefined : await source.measure(file);
-    // An OVF may make several disks from one image. VMware's own disks are written to.
-    if (source.format === "vmx" && disk.device !== DiskDevice.cdrom) {
+    // An OVF may make several disks from one image. A hypervisor's own disks are written to.
+    if (source.isInPlace && disk.device !== DiskDevice.cdrom) {
       const ranges = measured?.ranges ?? [];
       const shared = ranges.find((range) => used.some((other) => overlap(range, other)));
       if (shared) {
         refuse(
           `disk "${file}" and another one both have their data in "${shared.name}". ` +
-            "If you have renamed a disk's files, change their names in the VMX and in its descriptor too",
+            (source.format === "conf"
+              ? "Give each storage its own directory with --datastore"
+              : "If you have renamed a disk's files, change their names in the VMX and in its descriptor too"),
         );
       }
       used.push(...ranges);

@@ -7,6 +7,7 @@ import { SMBIOS_FIELDS } from "../../model/hardware.ts";
 import { isUuid } from "../../model/uuid.ts";
 import { given } from "../../std/given.ts";
 import { bootLosses, byAddress, count, type ForeignDisk, type ForeignVm, nic } from "./foreign_vm.ts";
+import { proxmoxNaming } from "./nic_names.ts";
 
 /** Bookkeeping, and devices that every VM of virtxd has. */
 const IMPLIED = /^((meta|digest|parent|lock|agent|tablet|rng0):|serial0:socket$|hotplug:(?!.*(cpu|memory)))/;
@@ -15,10 +16,10 @@ const BOOT_LETTERS: Readonly<Record<string, string>> = { c: "disk", d: "cdrom", 
 
 /**
  * Reads Proxmox's qemu-server.conf (qm.conf(5)).
- * @param devices the names of the disks in the backup
+ * @param devices the names of the disks in a backup. Without them, the disks are in their storages
  * @throws VirtxError invalid
  */
-export function readProxmox(text: string, devices: readonly string[]): ForeignVm {
+export function readProxmox(text: string, devices?: readonly string[]): ForeignVm {
   const lines = (text.split(/^\[/m)[0] ?? "").split(/\r?\n/); // sections are snapshots and pending changes
   const values = new Map(lines.flatMap((line) => {
     const [, key, value = ""] = /^([\w-]+):(.*)/.exec(line) ?? [];
@@ -42,16 +43,22 @@ export function readProxmox(text: string, devices: readonly string[]): ForeignVm
 
   const order = [...options("boot").get("order")?.split(";", 64) ?? [], get("bootdisk")];
   const scsi = get("scsihw").startsWith("virtio") ? DiskBus.virtioScsi : DiskBus.sata;
+  const imported = new Set<string>();
   const disks = keys(/^(ide|sata|scsi|virtio)\d+$/, order).flatMap((key): ForeignDisk[] => {
-    const disk = options(key), volume = disk.get("") ?? disk.get("file"), file = `drive-${key}`;
-    if (!devices.includes(file)) {
-      if (volume !== "none") dropped.push(`${key} "${volume}", which is not in the backup`);
+    const disk = options(key), volume = disk.get("") ?? disk.get("file") ?? "";
+    const place = devices
+      ? devices.includes(`drive-${key}`) && { file: `drive-${key}` }
+      : disk.get("media") !== "cdrom" && inStorage(volume);
+    if (!place) {
+      const what = devices ? "is not in the backup" : "is a CD or a device of its host";
+      if (volume !== "none") dropped.push(`${key} "${volume}", which ${what}`);
       return [];
     }
+    imported.add(key);
     reportRest(key, /^(|file|size|format|media|backup|iothread|discard|serial)$/);
     const bus = key.startsWith("virtio") ? DiskBus.virtioBlk : key.startsWith("scsi") ? scsi : DiskBus.sata;
     const discard = disk.get("discard") === "on" || undefined;
-    return [{ file, bus, ...given({ discard, serial: disk.get("serial") }) }];
+    return [{ ...place, bus, ...given({ discard, serial: disk.get("serial") }) }];
   });
   const nics = keys(/^net\d+$/).map((key) => {
     const net = options(key), [type = "", mac = ""] = [...net].find(([, value]) => value.includes(":")) ?? [];
@@ -65,7 +72,7 @@ export function readProxmox(text: string, devices: readonly string[]): ForeignVm
   const letters = [...get("boot") || options("boot").get("legacy") || ""];
   const bootKinds = letters.length > 0
     ? letters.map((letter) => BOOT_LETTERS[letter] ?? "")
-    : order.map((key) => devices.includes(`drive-${key}`) ? "disk" : key);
+    : order.map((key) => imported.has(key) ? "disk" : key);
   dropped.push(...bootLosses(bootKinds, disks));
   reportRest("machine", /^(|type)$/);
   if (options("tpmstate0").get("version") === "v1.2") dropped.push("TPM version 1.2; it gets a TPM 2.0");
@@ -84,6 +91,7 @@ export function readProxmox(text: string, devices: readonly string[]): ForeignVm
     "",
   )
     .replace(/^pc-(?=\d)/, "pc-i440fx-");
+  const naming = keys(/^net\d+$/).map((key) => proxmoxNaming(Number(key.slice(3)), chipsetOf(machine)));
   if (secure_boot && chipsetOf(machine) === "pc") {
     dropped.push(`machine type ${machine}; it gets q35, which Secure Boot needs here`);
     machine = "q35";
@@ -110,5 +118,17 @@ export function readProxmox(text: string, devices: readonly string[]): ForeignVm
     values.get(key) === "0" && !/^(acpi|balloon|kvm|reboot|localtime)$/.test(key);
   const rest = [...unread].filter((key) => !IMPLIED.test(`${key}:${values.get(key)}`) && !isDefault(key));
   if (rest.length > 0) dropped.push(`settings ${rest.join(", ")}`);
-  return { def, disks, nics, arch, uuid: isUuid(uuid) ? uuid : undefined, dropped };
+  return { def, disks, nics, naming, arch, uuid: isUuid(uuid) ? uuid : undefined, dropped };
+}
+
+/**
+ * Where a volume is: `STORAGE:100/vm-100-disk-0.qcow2`, after its base if it is a linked clone. A volume of
+ * LVM, ZFS or Ceph has no suffix, and is expected as a raw copy.
+ */
+function inStorage(volume: string): ForeignDisk | undefined {
+  const [, datastore, path = ""] = /^([^:/]+):(.+)$/.exec(volume) ?? [];
+  if (!datastore) return undefined;
+  const parts = path.split("/");
+  const isFile = /\.(raw|qcow2|vmdk)$/.test(path);
+  return { datastore, file: isFile ? `images/${parts.slice(-2).join("/")}` : `${parts.at(-1)}.raw` };
 }

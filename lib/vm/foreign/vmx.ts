@@ -12,11 +12,13 @@ import {
   nic,
   topology,
 } from "./foreign_vm.ts";
+import { vmwareNaming } from "./nic_names.ts";
 import { unreadSettings } from "./unread.ts";
 import { biosUuid, generationId } from "./vmware_ids.ts";
 
 const DRIVE = /^(ide|nvme|sata|scsi)\d+:\d+$/;
 const NIC = /^ethernet\d+$/;
+const IN_DATASTORE = /^(?:\/vmfs\/volumes\/([^/]+)\/|\[([^\]]+)\] )(.+)$/;
 /** Devices that are named as a whole instead of by their settings. */
 const LOST_DEVICE = /^(usb|usb_xhci|sound|(floppy|parallel|serial|pcipassthru|nvdimm|sharedfolder)[\d:]+)$/;
 
@@ -52,15 +54,17 @@ export function readVmx(text: string): ForeignVm {
   for (const name of devices.filter((name) => DRIVE.test(name))) {
     const path = get(`${name}.filename`), type = get(`${name}.devicetype`), isElsewhere = /[\\/]/.test(path);
     const isCd = /cdrom/i.test(type);
+    const [, volume, label, below] = IN_DATASTORE.exec(path) ?? [];
+    const datastore = volume ?? label;
     if (isCd && !/\.iso$/i.test(path)) {
       const isHostDrive = /^(\/|[a-z]:)/i.test(path) && !/false/i.test(get(`${name}.startconnected`));
       if (isHostDrive) dropped.push(`CD drive "${path}" of its host`);
-    } else if (isCd && isElsewhere) dropped.push(`CD "${path}"`);
+    } else if (isCd && (isElsewhere || datastore)) dropped.push(`CD "${path}"`);
     else if (/passthru/i.test(type)) dropped.push(`SCSI passthrough ${name}`);
-    else if (isElsewhere) refuse(elsewhereProblem(name, path));
+    else if (isElsewhere && !datastore) refuse(elsewhereProblem(name, path));
     else {
-      const file = path || refuse(`its ${name}.fileName is missing`);
-      disks.push(isCd ? { file, device: DiskDevice.cdrom } : { file });
+      const file = below || path || refuse(`its ${name}.fileName is missing`);
+      disks.push(isCd ? { file, device: DiskDevice.cdrom } : { file, ...datastore && { datastore } });
       imported.add(name);
       if (/nonpersistent/i.test(values.get(`${name}.mode`) ?? "")) {
         dropped.push(`mode ${get(`${name}.mode`)} of ${name}; "${file}" now keeps what the guest writes`);
@@ -93,6 +97,8 @@ export function readVmx(text: string): ForeignVm {
       genid,
     },
     disks,
+    naming: devices.filter((name) => NIC.test(name))
+      .map((name) => vmwareNaming(values.get(`${name}.pcislotnumber`) ?? "")),
     nics: devices.filter((name) => NIC.test(name)).map((name) => {
       const first = (...keys: string[]) => keys.map((key) => get(`${name}.${key}`)).find(Boolean) ?? "";
       const network = first("networkname", "dvs.portgroupid", "vnet", "connectiontype") || "bridged";

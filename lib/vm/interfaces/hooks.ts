@@ -4,7 +4,8 @@ import type { Mode } from "../../model/dry_run.ts";
 import type { FieldIssue } from "../../model/error.ts";
 import type { ErrorCode } from "../../model/error_codes.ts";
 import type { Assignment } from "../../model/network.ts";
-import type { Vmdef } from "../../model/vm.ts";
+import type { DomainContext } from "../../domain_xml/context.ts";
+import type { VmCreateOptions, Vmdef } from "../../model/vm.ts";
 import type { ManagedNic } from "../../wire/nics.ts";
 import type { Association, AssociationKind } from "../../model/association.ts";
 import type { DiskStream } from "../../model/disk_stream.ts";
@@ -46,6 +47,26 @@ interface DiskCleanup {
 interface StreamSource {
   /** Runs beside the copy. Returns why the data cannot be trusted, and throws if it cannot tell yet. */
   verify(stream: DiskStream, signal: AbortSignal): Promise<string | undefined>;
+  /** Others can write to it. It is then verified every few seconds and after the copy, which must be quick. */
+  readonly mayChange?: boolean;
+}
+
+/** A VM of another product that is about to be created. */
+export interface ImportRequest {
+  readonly options: Partial<VmCreateOptions> & { readonly ova: string };
+  /** It has passed the checks of any new VM. */
+  readonly def: Vmdef;
+  readonly context: DomainContext;
+}
+
+/** What an import needs for its guest to work, beside the definition and the copies of its disks. */
+export interface GuestImport {
+  readonly obstacles: readonly (FieldIssue & { code: ErrorCode })[];
+  readonly warnings: readonly FieldIssue[];
+  readonly streams: readonly DiskStream[];
+  edit(xml: string): string;
+  /** Runs when the disks exist, before the VM is defined with this XML. Returns warnings. */
+  complete(xml: string, signal?: AbortSignal): Promise<readonly string[]>;
 }
 
 /** A VM of this host, or one as it would be defined here. */
@@ -97,5 +118,6 @@ export class VmHooks {
   readonly streamSources = new Map<string, StreamSource>();
   readonly associations: AssociationProvider[] = [];
   networks: ManagedNetworks | undefined;
+  planImport: ((request: ImportRequest) => Promise<GuestImport>) | undefined;
   adoption: (() => Promise<DiskAdoption>) | undefined;
 }

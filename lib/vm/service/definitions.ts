@@ -72,6 +72,7 @@ export function createDefinitionParts(
     registeredVms: new RegisteredVms({ inventory, registry }),
   });
   const creations = new Creations({
+    hooks,
     associations,
     hypervisor,
     monitor,

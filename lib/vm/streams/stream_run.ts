@@ -33,6 +33,7 @@ export interface StreamRunOptions extends LayeredVmOptions {
 const VERB = "copy the disks of";
 const MIB = 2 ** 20;
 const POLL_MS = 500;
+const WATCH_MS = 2_000;
 const RETRY_MAX_MS = 60_000;
 /** A restart, also by HA, should not find the VM's lease taken. */
 const OFF_GRACE_MS = 5_000;
@@ -57,11 +58,13 @@ export class StreamRun {
   readonly #signal: AbortSignal;
   #waitsFor: string | undefined;
   #failures = 0;
+  #watchedAt = performance.now();
 
   constructor(
     private readonly o: StreamRunOptions,
     private readonly vm: string,
     private readonly control: OperationControl,
+    private readonly onDamage: () => void,
   ) {
     this.#signal = alsoAbortedBy(o.work.closing, this.#ended.signal);
   }
@@ -113,7 +116,24 @@ export class StreamRun {
       if (!this.#has(stream)) return;
     }
     await verification;
+    if (this.#needsWatching(stream)) await this.#verify(stream);
     await this.#complete(stream);
+  }
+
+  /** Notices early that a source has changed. One that cannot be read now is checked at the end of its copy. */
+  async #watch(): Promise<void> {
+    if (performance.now() - this.#watchedAt < WATCH_MS) return;
+    this.#watchedAt = performance.now();
+    for (const stream of this.#streams.filter((one) => this.#needsWatching(one))) {
+      await onStorage(this.#cannot, () => this.#verify(stream)).catch((error) => {
+        if (isDefect(error)) throw error;
+      });
+    }
+  }
+
+  #needsWatching({ source, path }: DiskStream): boolean {
+    return this.o.hooks.streamSources.get(source)?.mayChange === true &&
+      !readStreams(this.#xml).damaged.some((disk) => disk.path === path);
   }
 
   async #waitForGuest(): Promise<boolean> {
@@ -141,6 +161,7 @@ export class StreamRun {
       const { exists, done, total } = await mirrors.progress(this.vm, target);
       if (!exists) break;
       this.#advance(stream, total && done / total);
+      await this.#watch();
       await delay(ms, this.#signal);
     }
     // A migration that has ended the job shows once it has given up the lock.
@@ -168,6 +189,7 @@ export class StreamRun {
       );
       if (!this.#has(stream)) break;
       this.#advance(stream, (ranges.at(-1)?.offset ?? 0) / (this.#positions.get(id)?.total ?? 1));
+      await this.#watch();
       await delay(Math.max(0, due - performance.now()), this.#signal);
     }
     return this.#has(stream);
@@ -213,6 +235,7 @@ export class StreamRun {
         const others = readStreams(vm.domain.xml).damaged.filter((disk) => disk.path !== path);
         await this.#edit((xml) => withStreams(xml, { damaged: [...others, { path, reason }] }));
       });
+      this.onDamage();
     } catch (error) {
       this.#verifications.delete(id);
       throw error;

@@ -88,7 +88,7 @@ export class Streams {
       await track(STREAM_OPERATION, vm, async (control) => {
         onBegin();
         const { StreamRun } = await import("./stream_run.ts");
-        await new StreamRun(this.#o, vm, control).finish();
+        await new StreamRun(this.#o, vm, control, () => this.#reportDamage(vm)).finish();
       });
     } catch (error) {
       if (isDefect(error)) throw error; // the operation has any other

@@ -3,8 +3,10 @@ import { respondEmpty, respondJson } from "../../../http/respond.ts";
 import { ENVIRONMENT_CD, isTransferPath, type OvaProposal } from "../../../model/storage/ova.ts";
 import { isOwn } from "../../../model/paths.ts";
 import { ALWAYS_RESPONSIVE, type Responsive } from "../../../posix/files.ts";
+import { VirtxError } from "../../../model/error.ts";
+import { parseIfJson } from "../../../std/json.ts";
 import type { VmUseCases } from "../../../vm/interfaces/use_cases.ts";
-import { hostWish, text, Uuid } from "../../../wire/fields.ts";
+import { flag, hostWish, int32, text, Uuid } from "../../../wire/fields.ts";
 import * as z from "../../../wire/zod.ts";
 import type { Endpoints } from "../../pipeline/endpoints.ts";
 import type { ApiPorts } from "../../pipeline/feature_ports.ts";
@@ -22,7 +24,7 @@ const OvaPath = text("An .ova file below /vms/ds")
     (path) => isTransferPath(path) && !isOwn(path) && path.endsWith(".ova"),
     "must be an .ova file below /vms/ds",
   );
-const SourcePath = text("Below /vms/ds: an OVA, an .ovf or .vmx file, or a Proxmox backup (.vma)")
+const SourcePath = text("Below /vms/ds: an OVA, an .ovf or .vmx file, or Proxmox's .conf or backup (.vma)")
   .refine(isTransferPath, "must be below /vms/ds");
 
 const NicSchema = Net.omit({ name: true, nettype: true }).required({ model: true, mac: true })
@@ -41,6 +43,8 @@ const RestoreDomain = z.boolean().optional()
 
 const ProposalSchema = z.object({
   restore_domain: RestoreDomain,
+  locks: z.array(text("A sign that its hypervisor still runs it")).optional(),
+  live: flag("Whether VmImportOva can take live").optional(),
   vmdef: VmdefSchema,
   warnings: z.array(text("What the archive has and the definition lacks")),
   path: text("The file that was read, for VmImportOva. For a folder, its descriptor").optional(),
@@ -97,6 +101,8 @@ export function addOvaOperations(
         path: SourcePath,
         vm: text("Which of several VMs in an OVF descriptor").optional(),
         size: text("Which of its deployment sizes, instead of the default").optional(),
+        datastores: text("A JSON object: the directory below /vms/ds of each datastore or storage")
+          .optional(),
         trust: z.enum(["true", "false"]).optional().openapi({
           description: "true: an export of virtxd also keeps its networks, custom fields and host resources",
         }),
@@ -104,12 +110,13 @@ export function addOvaOperations(
       answers: { 200: { description: "The VM that it describes", schema: ProposalSchema } },
       failures,
     },
-    async ({ query: { path, trust, ...choice }, exchange: { principal: user } }) => {
+    async ({ query: { path, trust, datastores: mapped, ...choice }, exchange: { principal: user } }) => {
       const isAdmin = user?.kind !== "user" || user.role === "admin";
+      const datastores = datastoresIn(mapped);
       const found = await onStorage(
         storage,
         "read an OVA",
-        () => vms.readOva(path, { ...choice, trust: trust === "true", isAdmin }),
+        () => vms.readOva(path, { ...choice, datastores, trust: trust === "true", isAdmin }),
       );
       if (!found.uuid || user?.kind !== "user" || !user.scope) return respondJson(200, found);
       const warnings = [...found.warnings, "not imported: SMBIOS UUID, which a scoped token cannot choose"];
@@ -120,7 +127,11 @@ export function addOvaOperations(
   endpoints.add({
     id: "VmImportOva",
     access: "operator",
-    transfer: ({ body }) => ({ source: body.ova, hasXml: body.restore_domain }),
+    transfer: ({ body }) => ({
+      source: body.ova,
+      hasXml: body.restore_domain,
+      editsGuest: body.keep_nic_names,
+    }),
     namedHost: ({ body }) => body.host,
     method: "post",
     path: "/ova/import",
@@ -139,6 +150,11 @@ export function addOvaOperations(
         }).openapi("OvfEnvironment").optional(),
         restore_domain: RestoreDomain,
         reset_nvram: z.boolean().optional().openapi({ description: "Leave out its UEFI variables" }),
+        live: flag("Copy its disks in the background, as the operation DiskStream").optional(),
+        bandwidth: int32("With live: MiB/s for that copy; 0: unlimited", 1_000_000).optional(),
+        keep_nic_names: flag("Add a udev rule to a Linux guest. Needs guestfish and the role admin")
+          .optional(),
+        ignore_locks: flag("Import it although it seems to be running").optional(),
         vmdef: VmdefSchema,
         host: hostWish("Host to create it on, or empty for the host that receives the request"),
         start: StartAfterwards,
@@ -186,4 +202,20 @@ export function addOvaOperations(
       needsStorage: true,
       answer: () => respondEmpty(204),
     }));
+}
+
+function datastoresIn(json: string = "{}"): Readonly<Record<string, string>> {
+  const found = parseIfJson(json);
+  if (typeof found !== "object" || found === null || Array.isArray(found)) {
+    throw new VirtxError("invalid", "The parameter datastores must be a JSON object");
+  }
+  return Object.fromEntries(
+    Object.entries(found).map(([name, directory]) => {
+      if (typeof directory === "string" && isTransferPath(directory)) return [name, directory];
+      throw new VirtxError(
+        "invalid",
+        `The directory of datastore ${JSON.stringify(name)} must be below /vms/ds`,
+      );
+    }),
+  );
 }

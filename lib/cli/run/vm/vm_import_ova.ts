@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { VirtxError } from "../../../model/error.ts";
+import { IMAGES_ROOT, isBelow } from "../../../model/paths.ts";
 import type { OvaProposal } from "../../../model/storage/ova.ts";
+import { showBackgroundCopy } from "../../changes/background_copy.ts";
 import { createVm, placed } from "../../changes/creation.ts";
 import { definitionFlags } from "../../changes/definition_input.ts";
 import { withUpload } from "../../changes/upload.ts";
@@ -10,9 +12,10 @@ import type { ExitCode } from "../../core/exit_code.ts";
 import type { Input } from "../../core/input.ts";
 import { sourcePath } from "../../core/source_path.ts";
 import type { DefinitionFlags } from "../../definition/flags.ts";
-import { importedDefinition } from "../../definition/imported.ts";
+import { datastoresParameter, importedDefinition } from "../../definition/imported.ts";
 import { withProperties } from "../../definition/ovf_properties.ts";
 import { sanitize } from "../../output/sanitize.ts";
+import { sizeOf } from "../../output/units.ts";
 
 /** `vm import-ova`. */
 export async function run(context: Context, input: Input): Promise<ExitCode> {
@@ -23,6 +26,10 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
   const host = input.string("host"), flags = await definitionFlags(input, context);
   if (host !== undefined) await (await context.cluster()).findHost(host);
   const source = sourcePath(input.required("file"));
+  const needsMount = input.flag("live") || input.string("bandwidth") || input.strings("datastore").length > 0;
+  if (needsMount && !isBelow(source, IMAGES_ROOT)) {
+    throw new VirtxError("invalid", `--live, --bandwidth and --datastore need a source below ${IMAGES_ROOT}`);
+  }
   return await withUpload(context, input, source, (path) => create(context, input, path, flags), "vm");
 }
 
@@ -37,6 +44,7 @@ async function create(
     path,
     vm: input.string("vm"),
     size: input.string("size"),
+    datastores: datastoresParameter(input.strings("datastore")),
     trust: input.flag("trust") || undefined,
   };
   const proposed = await cluster.call("GET /ova", { query });
@@ -56,15 +64,21 @@ async function create(
     context.err.line(sanitize(`${name}: ${warning}`));
   }
   const { host, chosen } = await placed(vmdef, cluster, input);
-  return await createVm({
+  const code = await createVm({
     vmdef,
     host,
     ova,
     environment,
     restore_domain: proposal.restore_domain,
     reset_nvram: input.flag("reset-nvram") || undefined,
+    live: input.flag("live") || undefined,
+    bandwidth: sizeOf(input.string("bandwidth")?.replace(/\/s$/, ""), "--bandwidth"),
+    keep_nic_names: input.flag("keep-nic-names") || undefined,
+    ignore_locks: input.flag("ignore-locks") || undefined,
     ...keepsIds && { uuid },
   }, { context, cluster, input, chosen });
+  if (input.flag("live") && !input.flag("dry-run")) await showBackgroundCopy(context, cluster, vmdef.name);
+  return code;
 }
 
 /** 0.2 imported no CDs, and made each --net a new NIC. */

@@ -16,8 +16,7 @@ import {
 import type { Context } from "../../../cli/core/command.ts";
 import type { Input } from "../../../cli/core/input.ts";
 import { sanitize } from "../../../cli/output/sanitize.ts";
-import { STREAM_OPERATION } from "../../../model/disk_stream.ts";
-import { ifAnswered } from "../../../client/optional.ts";
+import { showBackgroundCopy } from "../../../cli/changes/background_copy.ts";
 
 /** What both kinds of restore start from. */
 export interface Restore {
@@ -61,13 +60,10 @@ export function showSteps({ err }: Context, { disks }: Shown): void {
 
 /** Tells how to follow the copy of a live restore, unless it is over already. */
 export async function showCopy(
-  { context: { err, options }, cluster, choice }: Restore,
+  { context, cluster, choice }: Restore,
   vmName: string,
 ): Promise<void> {
-  if (!choice.live || options.quiet) return;
-  const running = await ifAnswered(cluster.operations({ state: "running" }));
-  const copy = running?.items.find(({ op, vmname }) => op === STREAM_OPERATION && vmname === vmName);
-  if (copy) err.line(sanitize(`Its disks are being copied; for progress: virtx operation wait ${copy.id}`));
+  if (choice.live) await showBackgroundCopy(context, cluster, vmName);
 }
 
 export function showNotes({ err }: Context, { notes }: Shown): void {

@@ -3,9 +3,8 @@ import { Buffer } from "node:buffer";
 import { basename, dirname } from "node:path/posix";
 import type { BackupFiles, GuestFile } from "../../../../model/api.gen.ts";
 import { VirtxError } from "../../../../model/error.ts";
-import { Guestfish } from "./guestfish.ts";
+import { Guestfish, toBytes } from "../../../../storage/guestfish.ts";
 
-const SANDBOX = "on,obsolete=deny,elevateprivileges=deny,spawn=deny,resourcecontrol=deny";
 /** By the S_IFMT bits of a mode. */
 const TYPES: Readonly<Record<number, GuestFile["type"]>> = { 4: "directory", 8: "file", 10: "link" };
 const ENTRIES_MAX = 50_000, BATCH_BYTES = 1_000;
@@ -30,8 +29,7 @@ export class GuestFiles implements AsyncDisposable {
   async mount(images: readonly string[], filesystem?: string): Promise<void> {
     const fish = this.#fish;
     for (const image of images) await fish.ask("add-drive", toBytes(image), "readonly:true", "format:qcow2");
-    await fish.ask("config", "-sandbox", SANDBOX);
-    await fish.ask("run");
+    await fish.launch();
     const all = this.#filesystems = pairsIn(await fish.ask("list-filesystems"))
       .map(([device, type]) => ({ device, type })).filter(({ type }) => !["swap", "unknown"].includes(type));
     const root = filesystem || all.length < 2 ? "" : await fish.ask("-inspect-os");
@@ -110,10 +108,6 @@ export class GuestFiles implements AsyncDisposable {
     if (isDirectory || await fish.ask("is-file", path) === "true") return { path, isDirectory };
     throw new VirtxError("invalid", `${JSON.stringify(wanted)} is neither a regular file nor a directory`);
   }
-}
-
-function toBytes(text: string): string {
-  return Buffer.from(text).toString("latin1");
 }
 
 /** Parses lines of `key: value`. */

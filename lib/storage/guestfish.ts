@@ -1,12 +1,13 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { Buffer } from "node:buffer";
-import { VirtxError } from "../../../../model/error.ts";
-import { installCommand } from "../../../../posix/distribution.ts";
-import { settlesWithin } from "../../../../std/timeout.ts";
+import { VirtxError } from "../model/error.ts";
+import { installCommand } from "../posix/distribution.ts";
+import { settlesWithin } from "../std/timeout.ts";
 
 export const GUESTFISH = "/usr/bin/guestfish";
 /** Settings for hosts on which libguestfs finds no kernel or appliance by itself. */
 const INHERITED = /^(LIBGUESTFS_(PATH|CACHEDIR|BACKEND_SETTINGS|MEMSIZE)|SUPERMIN_\w+)$/;
+const SANDBOX = "on,obsolete=deny,elevateprivileges=deny,spawn=deny,resourcecontrol=deny";
 /** The first launch builds the appliance, and may have to emulate it. */
 const SILENCE_MS = 900_000;
 const ANSWER_MAX_BYTES = 16 << 20, ERRORS_MAX = 2_000;
@@ -24,12 +25,12 @@ export class Guestfish implements AsyncDisposable {
   readonly #marker = `${crypto.randomUUID()}\n`;
 
   /** @throws VirtxError conflict: it is not installed */
-  constructor() {
+  constructor(access: "ro" | "rw" = "ro") {
     const inherited = Object.entries(Deno.env.toObject()).filter(([name]) => INHERITED.test(name));
     const own = { LC_ALL: "C", PATH: "/usr/sbin:/usr/bin", LIBGUESTFS_BACKEND: "direct" };
     try {
       this.#child = new Deno.Command(GUESTFISH, {
-        args: ["--ro", "--no-progress-bars"],
+        args: [`--${access}`, "--no-progress-bars"],
         cwd: "/",
         clearEnv: true,
         env: { ...Object.fromEntries(inherited), ...own },
@@ -66,6 +67,12 @@ export class Guestfish implements AsyncDisposable {
     return answer.slice(0, -tail.length).replace(/\n$/, "");
   }
 
+  /** Boots the appliance with the drives that were added. */
+  async launch(): Promise<void> {
+    await this.ask("config", "-sandbox", SANDBOX);
+    await this.ask("run");
+  }
+
   /** Runs the last command of the session. {@link read} returns its output. */
   finish(command: string, ...args: readonly string[]): Promise<void> {
     return this.#send(command, args, "quit\n");
@@ -99,6 +106,10 @@ export class Guestfish implements AsyncDisposable {
     if (line.length > 8_000) throw new VirtxError("invalid", "a path is too long for guestfish");
     await this.#input.write(Buffer.from(`${line}\n${next}`)).catch(() => {}); // the next read tells why
   }
+}
+
+export function toBytes(text: string): string {
+  return Buffer.from(text).toString("latin1");
 }
 
 /** Escapes all that guestfish could take for a pipe, a shell command or another line. */

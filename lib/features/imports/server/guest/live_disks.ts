@@ -1,0 +1,77 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+/** The original's disks as the bases of disk streams; see vm/streams/. */
+import type { Core } from "../../../../daemon/feature.ts";
+import { guestUser } from "../../../../domain_xml/checks/image_owners.ts";
+import { type DiskStream, STREAMS_CAPABILITY } from "../../../../model/disk_stream.ts";
+import { DiskProvisioning } from "../../../../model/enums.ts";
+import type { ErrorCode, FieldIssue } from "../../../../model/error.ts";
+import type { Disk } from "../../../../model/vm.ts";
+import type { ImportSource } from "../../../../storage/images/import_source.ts";
+import { canStream } from "../../../../vm/changes/streamed_disks.ts";
+import type { GuestImport, ImportRequest } from "../../../../vm/interfaces/hooks.ts";
+import { factsOf, IMPORT_SOURCE, stampOf } from "./source_stamp.ts";
+
+/** A new disk, with its field in the definition and its name in the source. */
+export interface SourceDisk {
+  readonly field: string;
+  readonly disk: Disk;
+  readonly name: string;
+}
+
+type StreamPlan = Pick<GuestImport, "streams" | "obstacles" | "warnings">;
+
+const READABLE_BY_GROUP_OR_ALL = 0o044;
+const NO_BASE = "its source is not a flat VMDK, raw or plain qcow2 file of a mounted .vmx or .conf";
+
+/** Disks that cannot be streamed are copied before the start. */
+export async function planStreams(
+  { cluster, hypervisor, inventory, storage, tree }: Core,
+  source: ImportSource,
+  disks: readonly SourceDisk[],
+  { live, bandwidth }: ImportRequest["options"],
+): Promise<StreamPlan> {
+  if (!live && bandwidth !== undefined) return refusal("a bandwidth limit needs --live", "invalid");
+  if (!live) return { streams: [], obstacles: [], warnings: [] };
+  const older = [...inventory.hosts()].find(({ uuid }) => {
+    const peer = cluster.member(uuid)?.peer;
+    return peer && !peer.prototype && !peer.capabilities.has(STREAMS_CAPABILITY);
+  });
+  if (older) return refusal(`--live needs all hosts upgraded, and "${older.def.name}" is not`);
+
+  const qemu = guestUser(await hypervisor.capabilities())?.uid ?? 0;
+  const streams: DiskStream[] = [];
+  const warnings: FieldIssue[] = [];
+  for (const { field, name, disk: { path, prov } } of disks) {
+    const base = await source.backingFile(name);
+    if (!base || !canStream(path) || prov === DiskProvisioning.thick) {
+      const why = base ? "it is not a thin qcow2 file" : NO_BASE;
+      warnings.push({ field, message: `disk "${path}" has to be copied before the start: ${why}` });
+      continue;
+    }
+    const facts = await factsOf(tree, base);
+    if (qemu !== 0 && qemu !== facts.uid && !((facts.mode ?? 0) & READABLE_BY_GROUP_OR_ALL)) {
+      const problem = `only its owner may read "${base}", and QEMU runs as user ${qemu}`;
+      if (!storage.paths.isOnNfs(base)) {
+        return refusal(`${problem}; make it readable, or import without --live`);
+      }
+      // Only the server knows how it maps users.
+      const message = `${problem}; the start fails unless the export has all_squash,anonuid=${facts.uid}`;
+      warnings.push({ field, message });
+    }
+    const origin = stampOf(facts);
+    streams.push({
+      id: crypto.randomUUID(),
+      path,
+      base,
+      source: IMPORT_SOURCE,
+      origin,
+      bandwidth: bandwidth ?? 0,
+    });
+  }
+  if (streams.length > 0) return { streams, obstacles: [], warnings };
+  return refusal(`${warnings[0]?.message ?? "it has no disk to copy"}; import it without --live`);
+}
+
+function refusal(message: string, code: ErrorCode = "conflict"): StreamPlan {
+  return { streams: [], obstacles: [{ code, field: "live", message }], warnings: [] };
+}

@@ -1,0 +1,101 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+/**
+ * A guest ties its addresses to where its NICs are plugged in. They get their former PCI slots where our
+ * machine has those. Otherwise Linux can be told their names, or the user is warned.
+ */
+import { pciControllers } from "../../../../domain_xml/build.ts";
+import { macIn, requireMac } from "../../../../domain_xml/managed_nics.ts";
+import { XmlDocument, type XmlNode } from "../../../../domain_xml/xml/document.ts";
+import { element } from "../../../../domain_xml/xml/element.ts";
+import { isWindows } from "../../../../model/definition/os_profile.ts";
+import { ignoring } from "../../../../model/error.ts";
+import type { Net } from "../../../../model/vm.ts";
+import { installCommand } from "../../../../posix/distribution.ts";
+import { onStorage } from "../../../../posix/storage_error.ts";
+import { GUESTFISH } from "../../../../storage/guestfish.ts";
+import type { ImportSource } from "../../../../storage/images/import_source.ts";
+import type { ForeignVm } from "../../../../vm/foreign/foreign_vm.ts";
+import type { NicNaming } from "../../../../vm/foreign/nic_names.ts";
+import { readForeignVm } from "../../../../vm/foreign/proposal.ts";
+import type { GuestImport, ImportRequest } from "../../../../vm/interfaces/hooks.ts";
+import { keepNicNames } from "./udev_rules.ts";
+
+/** @param at its position among the new VM's NICs */
+type FormerNic = NicNaming & { readonly at: number };
+
+const UNKNOWN: NicNaming = { names: [] };
+
+/** @param disks the paths of the copies */
+export async function planNics(
+  source: ImportSource,
+  disks: readonly string[],
+  { def, context, options }: ImportRequest,
+): Promise<Omit<GuestImport, "streams">> {
+  // The request does not say which of several VMs in an OVF it is about.
+  const original = await readForeignVm(source, {}).catch(ignoring("invalid"));
+  const nics = original?.isOwn ? [] : formerNics(def.nets, original);
+  const isI440fx = pciControllers(def, context).length === 0;
+  const pinned = nics.filter(({ slot }) => slot !== undefined && isI440fx);
+  const moved = nics.filter((nic) => !pinned.includes(nic));
+  const renamed = options.keep_nic_names && !isWindows(def.os) ? moved : [];
+  const lacksTool = renamed.length > 0 && !await Deno.stat(GUESTFISH).then(() => true, () => false);
+  const message = `--keep-nic-names needs guestfish on this host; ${installCommand(["guestfish"])}`;
+  return {
+    obstacles: lacksTool ? [{ code: "conflict", field: "keep_nic_names", message }] : [],
+    warnings: moved.length > renamed.length
+      ? [{ field: "vmdef.nets", message: lossOf(moved, isWindows(def.os)) }]
+      : [],
+    edit: (xml) => pinned.length + renamed.length > 0 ? withAddresses(xml, pinned) : xml,
+    async complete(xml, signal) {
+      if (renamed.length === 0) return [];
+      const macs = interfacesOf(XmlDocument.parse(xml, "domain")).map(macIn);
+      const wanted = renamed.map(({ at, names }) => ({ mac: macs[at] ?? "", names }));
+      return await onStorage(
+        `Cannot keep the NIC names of VM "${def.name}"`,
+        () => keepNicNames(disks, { nics: wanted, isOnlyNic: (original?.nics ?? nics).length === 1 }, signal),
+      );
+    },
+  };
+}
+
+/**
+ * Finds the original of each NIC by its MAC address. Those with new addresses are in their former order,
+ * which only tells which is which if none was left out. Added NICs come last, and are not returned.
+ */
+export function formerNics(
+  nets: readonly Pick<Net, "mac">[],
+  original: Pick<ForeignVm, "nics" | "naming"> | undefined,
+): readonly FormerNic[] {
+  if (original === undefined) return nets.map((_, at) => ({ ...UNKNOWN, at }));
+  const matches = nets.map(({ mac }) => original.nics.findIndex((nic) => mac !== "" && nic.mac === mac));
+  const unmatched = [...original.nics.keys()].filter((index) => !matches.includes(index));
+  return matches.flatMap((match, at) => {
+    if (match < 0 && nets.length < original.nics.length) return { ...UNKNOWN, at };
+    const index = match < 0 ? unmatched.shift() : match;
+    return index === undefined ? [] : { ...original.naming?.[index] ?? UNKNOWN, at };
+  });
+}
+
+function lossOf(moved: readonly FormerNic[], isWindows: boolean): string {
+  if (isWindows) {
+    return "Windows will find new NICs and use DHCP; set any static addresses again on its console";
+  }
+  const names = moved.flatMap(({ names }) => names.slice(0, 1)).join(", ");
+  return `Linux will rename its NICs${names && ` (${names})`}, and lose the addresses that are configured ` +
+    "by name; --keep-nic-names prevents that";
+}
+
+/** Sets the PCI slots, and the MAC addresses that libvirt would only choose after the rules are written. */
+function withAddresses(xml: string, pinned: readonly FormerNic[]): string {
+  const document = XmlDocument.parse(xml, "domain");
+  for (const [at, node] of interfacesOf(document).entries()) {
+    requireMac(document.root, node);
+    const slot = pinned.find((nic) => nic.at === at)?.slot;
+    if (slot) node.append(element("address", { type: "pci", domain: 0, bus: 0, slot, function: 0 }));
+  }
+  return document.print();
+}
+
+function interfacesOf(document: XmlDocument): readonly XmlNode[] {
+  return document.root.child("devices")?.children.filter(({ name }) => name === "interface") ?? [];
+}
