@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 /** Makes requests and objects fit for the audit log: without secrets, and of a limited size. */
+import { shownUserData } from "../model/definition/user_data.ts";
 
 const HIDDEN = "(hidden)";
 /** Field names that are secrets wherever they occur, or whose free text may have one. */
@@ -60,6 +61,7 @@ function cleaned(value: unknown, limit: number, path: readonly string[]): unknow
   return Object.fromEntries(
     Object.entries(value).map(([key, field]) => {
       const isSecret = field && SECRET_FIELD.test(key) && !(key === "value" && isPlainTag);
+      if (key === "user_data" && field) return [key, shownUserData({ user_data: String(field) })];
       if (!isSecret) return [key, cleaned(field, limit, [...path, key])];
       return [key, Array.isArray(field) ? [HIDDEN] : HIDDEN];
     }),

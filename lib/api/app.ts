@@ -66,6 +66,7 @@ import type { RemoteVms } from "../vm/ownership/remote_vms.ts";
 import { addRemoteVmOperations } from "./routes/vms/remote_vms.ts";
 import { Batches } from "./batches/batches.ts";
 import { inBackground } from "../std/background.ts";
+import { addKeptDiskOperation } from "./routes/storage/kept_disks.ts";
 
 /** How long another host may take to answer a read, and a change that writes no disk. */
 const READ_MS = 10_000;
@@ -242,6 +243,7 @@ export function createApp(o: ApiOptions): Api {
     catchUp: async () => await o.access?.refresh(),
   };
   addVmOperations(endpoints, { vms, tracking, hosts: o.hosts, vmHosts });
+  addKeptDiskOperation(endpoints, { data: o.data, inventory });
   addRunstateOperations(endpoints, { vms, tracking });
   addBatchOperations(endpoints, { tracking, batches, operations, inventory, hostUuid, forwarder, others });
   addGuestOperations(endpoints, { vms, clock });

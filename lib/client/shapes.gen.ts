@@ -154,7 +154,7 @@ export const SHAPES: Readonly<Record<string, string | Readonly<Record<string, st
   ImageDependentsItem: { uuid: "string", name: "string" },
   ImageList: { items: "Image[]" },
   ImportVerdict: { host: "string", name: "string", fits: "boolean", obstacles: "DefinitionIssue[]", warnings: "DefinitionIssue[]", steps: "EditStep[]?", vm: "string", vmname: "string", keeps: "string[]", changes: "string[]" },
-  ImportedCd: { id: "string?", label: "string?", origin: "string?", path: "string", device: "DiskDevice", bus: "DiskBus", man: "DiskManagement", prov: "DiskProvisioning", size: "number", iops: "number?", bandwidth: "number?", discard: "boolean?", cache: "string?", aio: "string?", iothread: "boolean?", readonly: "boolean?", detect_zeroes: "boolean?", serial: "string?", image: "string?", source: "string?", linked: "boolean?", backup: "string?" },
+  ImportedCd: { id: "string?", label: "string?", origin: "string?", path: "string", device: "DiskDevice", bus: "DiskBus", man: "DiskManagement", prov: "DiskProvisioning", size: "number", iops: "number?", bandwidth: "number?", discard: "boolean?", cache: "string?", aio: "string?", iothread: "boolean?", readonly: "boolean?", keep: "boolean?", detect_zeroes: "boolean?", serial: "string?", image: "string?", source: "string?", linked: "boolean?", backup: "string?" },
   ImportedNic: { id: "string?", label: "string?", model: "NetModel", mac: "string", link: "string?", vlan: "number?", trunk: "number[]?", mtu: "number?", bandwidth: "number?", queues: "number?", ip: "string?", extra_ips: "string[]?", firewall: "string[]?", network: "string" },
   Invitation: { token: "string", address: "string", expires: "number" },
   IscsiDiscovery: { host: "string", initiator: "string", items: "IscsiDiscoveryItem[]", closed: "IscsiDiscoveryClosedItem[]", missing: "IscsiDiscoveryMissingItem[]" },
@@ -164,6 +164,8 @@ export const SHAPES: Readonly<Record<string, string | Readonly<Record<string, st
   IssuedToken: { id: "string", name: "string", role: "Role", created: "number", expires: "number", by: "string", scope: "TokenScope?", certificate: "string?", token: "string?" },
   JoinAnswer: { certificate: "string", trusted: "string", qemu: "JoinAnswerQemu", serfKeys: "string[]", members: "string[]" },
   JoinAnswerQemu: { certificate: "string", trusted: "string" },
+  KeptDisk: { path: "string", label: "string", size: "number", vm: "string", name: "string", stack: "string", host: "string" },
+  KeptDiskList: { items: "KeptDisk[]" },
   LatestBackup: { vm: "string", taken: "number", partial: "boolean?" },
   LatestBackups: { items: "LatestBackup[]", missing: "string[]" },
   LaunchChoices: { images: "LaunchImage[]", networks: "string[]", network: "string", creates_network: "boolean" },
@@ -298,6 +300,7 @@ export const SHAPES: Readonly<Record<string, string | Readonly<Record<string, st
   Samples: { ts: "number[]", cpu: "number|null[]", memory: "number|null[]", read: "number|null[]", written: "number|null[]", received: "number|null[]", sent: "number|null[]" },
   ScheduleRuns: { items: "number[]" },
   Secret: { name: "string", chap: "ChapBinding?", cloud_init: "boolean?", changed: "number", by: "string" },
+  SecretComparison: { matches: "boolean" },
   SecretList: { items: "SecretListItem[]", lacking: "string[]" },
   SecretListItem: { name: "string", chap: "ChapBinding?", cloud_init: "boolean?", changed: "number", by: "string", vms: "string[]" },
   SecureBootStatus: { state: "string", missing: "string[]" },
@@ -333,6 +336,7 @@ export const SHAPES: Readonly<Record<string, string | Readonly<Record<string, st
   UploadedFile: { name: "string", size: "number", complete: "boolean" },
   Usage: { cpu: "number", memory: "number", read: "number", written: "number", received: "number", sent: "number" },
   UsageHistory: { range: "string", step: "number", ts: "number[]", cpu: "number|null[]", memory: "number|null[]", read: "number|null[]", written: "number|null[]", received: "number|null[]", sent: "number|null[]", memoryinuse: "number|null[]?" },
+  UserDataDigest: { id: "string", sha256: "string" },
   Vm: { uuid: "string", def: "Vmdef", machine: "string?", emulated: "boolean?", libvirtname: "string?", managedsave: "boolean?", flaw: "string?", guard: "string?", pending: "PendingChange[]?", lastend: "GuestEnd?", runinfo: "Vmruninfo", stats: "Vmstats", ts: "number" },
   VmFacts: { uuid: "string", disksize: "number", started: "number?" },
   VmFirewall: { nics: "VmFirewallNic[]", log: "VmFirewallLogItem[]" },
@@ -362,11 +366,13 @@ export const ANSWERS: { readonly [Route in keyof api.Routes]?: string } = {
   "GET /vms": "VmList",
   "GET /vms/{uuid}": "Vm",
   "PUT /vms/{uuid}?dry_run=true": "DefinitionVerdict",
+  "GET /vms/{uuid}/user-data": "UserDataDigest",
   "POST /vms/import?dry_run=true": "ImportVerdict",
   "GET /hosts/{uuid}/domains": "LibvirtDomains",
   "POST /vms/{uuid}/modernize?dry_run=true": "Modernization",
   "GET /vms/{uuid}/secure-boot": "SecureBootStatus",
   "POST /vms/{uuid}/secure-boot/enroll?dry_run=true": "Modernization",
+  "GET /kept-disks": "KeptDiskList",
   "POST /vms/{uuid}/runstate/restart?dry_run=true": "WorkflowPlan",
   "POST /vms/{uuid}/runstate/rescan": "Rescan",
   "POST /vms/{uuid}/runstate/migrate?dry_run=true": "MigrationVerdict[]",
@@ -397,6 +403,7 @@ export const ANSWERS: { readonly [Route in keyof api.Routes]?: string } = {
   "GET /oidc": "Oidc",
   "GET /secrets": "SecretList",
   "GET /secrets/{name}": "Secret",
+  "POST /secrets/{name}/compare": "SecretComparison",
   "POST /cluster/invitations": "Invitation",
   "POST /cluster/hosts": "JoinAnswer",
   "POST /cluster/certificates/expired": "HostCertificates",
@@ -557,6 +564,7 @@ export interface Shapes {
   HaEviction: api.HaEviction; HaEvictionItem: api.HaEvictionItem; HaFailover: api.HaFailover; HaFreeze: api.HaFreeze; HaHost: api.HaHost; HaPolicy: api.HaPolicy; HaStatus: api.HaStatus; HaVm: api.HaVm; HaVmRestarted: api.HaVmRestarted; Health: api.Health; Host: api.Host; HostCertificates: api.HostCertificates; HostCertificatesQemu: api.HostCertificatesQemu; HostCondition: api.HostCondition; HostCpudef: api.HostCpudef; HostDirectory: api.HostDirectory; HostDirectoryList: api.HostDirectoryList; HostDrainAnswer: api.HostDrainAnswer; HostDrainAnswerVm: api.HostDrainAnswerVm; HostFenceDevice: api.HostFenceDevice; HostFigures: api.HostFigures; HostList: api.HostList; HostListFields: api.HostListFields; HostListItem: api.HostListItem; HostResources: api.HostResources; HostSettingsList: api.HostSettingsList; HostSettingsListItem: api.HostSettingsListItem; HostSettingsListItemMaintenance: api.HostSettingsListItemMaintenance; HostSettingsObjectListAnswer: api.HostSettingsObjectListAnswer; HostSettingsObjectListAnswerItem: api.HostSettingsObjectListAnswerItem; HostState: api.HostState; HostSupport: api.HostSupport; HostSupportFile: api.HostSupportFile; HostSupportMissingItem: api.HostSupportMissingItem; Hostdef: api.Hostdef; HostdefSysinfo: api.HostdefSysinfo; Hostresource: api.Hostresource;
   Image: api.Image; ImageDependents: api.ImageDependents; ImageDependentsItem: api.ImageDependentsItem; ImageList: api.ImageList; ImportVerdict: api.ImportVerdict; ImportedCd: api.ImportedCd; ImportedNic: api.ImportedNic; Invitation: api.Invitation; IscsiDiscovery: api.IscsiDiscovery; IscsiDiscoveryClosedItem: api.IscsiDiscoveryClosedItem; IscsiDiscoveryItem: api.IscsiDiscoveryItem; IscsiDiscoveryMissingItem: api.IscsiDiscoveryMissingItem; IssuedToken: api.IssuedToken;
   JoinAnswer: api.JoinAnswer; JoinAnswerQemu: api.JoinAnswerQemu;
+  KeptDisk: api.KeptDisk; KeptDiskList: api.KeptDiskList;
   LatestBackup: api.LatestBackup; LatestBackups: api.LatestBackups; LaunchChoices: api.LaunchChoices; LaunchImage: api.LaunchImage; Lease: api.Lease; LeaseHost: api.LeaseHost; LeaseKeys: api.LeaseKeys; LeaseList: api.LeaseList; LeaseListTiming: api.LeaseListTiming; LibvirtDomains: api.LibvirtDomains; LibvirtDomainsItem: api.LibvirtDomainsItem; LogLevelOption: api.LogLevelOption; LoginAttempt: api.LoginAttempt; LoginLink: api.LoginLink;
   ManagedNetwork: api.ManagedNetwork; MappingList: api.MappingList; MappingListItem: api.MappingListItem; MemoryBudget: api.MemoryBudget; MigrationInfo: api.MigrationInfo; MigrationInfoProgress: api.MigrationInfoProgress; MigrationState: api.MigrationState; MigrationVerdict: api.MigrationVerdict; MigrationVerdictObstacle: api.MigrationVerdictObstacle; Modernization: api.Modernization; ModernizationStep: api.ModernizationStep;
   NetModel: api.NetModel; NetType: api.NetType; Network: api.Network; NetworkAddresses: api.NetworkAddresses; NetworkAddressesItem: api.NetworkAddressesItem; NetworkCheck: api.NetworkCheck; NetworkCheckFinding: api.NetworkCheckFinding; NetworkList: api.NetworkList; NetworkListAnswer: api.NetworkListAnswer; NetworkObjectListAnswer: api.NetworkObjectListAnswer; NetworkObjectListAnswerItem: api.NetworkObjectListAnswerItem; NetworkUsers: api.NetworkUsers; NetworkUsersItem: api.NetworkUsersItem; NicAdoption: api.NicAdoption; NicAdoptionNic: api.NicAdoptionNic; NotifyTarget: api.NotifyTarget; NotifyTargetAdded: api.NotifyTargetAdded; NotifyTargetList: api.NotifyTargetList; NotifyTargetObjectListAnswer: api.NotifyTargetObjectListAnswer; NotifyTargetObjectListAnswerItem: api.NotifyTargetObjectListAnswerItem; NotifyTargetTested: api.NotifyTargetTested;
@@ -564,9 +572,9 @@ export interface Shapes {
   PendingChange: api.PendingChange; Pool: api.Pool; PoolAnswer: api.PoolAnswer; PoolAnswerMissingItem: api.PoolAnswerMissingItem; PoolAnswerVolume: api.PoolAnswerVolume; PoolAnswerWipe: api.PoolAnswerWipe; PoolCheck: api.PoolCheck; PoolFile: api.PoolFile; PoolFileList: api.PoolFileList; PoolFileListKind: api.PoolFileListKind; PoolForecast: api.PoolForecast; PoolHistory: api.PoolHistory; PoolList: api.PoolList; PoolListMissingItem: api.PoolListMissingItem; PoolListPausedItem: api.PoolListPausedItem; PoolOnHost: api.PoolOnHost; PoolVerdict: api.PoolVerdict; PoolVolume: api.PoolVolume; PoolWarning: api.PoolWarning; PoolWipe: api.PoolWipe; PortForward: api.PortForward; PortForwardListAnswer: api.PortForwardListAnswer; PortForwardObjectListAnswer: api.PortForwardObjectListAnswer; PortForwardObjectListAnswerItem: api.PortForwardObjectListAnswerItem; Problem: api.Problem; ProblemError: api.ProblemError; ProblemLibvirt: api.ProblemLibvirt; PrometheusTarget: api.PrometheusTarget; PrometheusTargetLabels: api.PrometheusTargetLabels;
   Quota: api.Quota; QuotaLimits: api.QuotaLimits; QuotaSpace: api.QuotaSpace; QuotaUsage: api.QuotaUsage;
   Ranking: api.Ranking; Ready: api.Ready; Rebalancing: api.Rebalancing; RebalancingMove: api.RebalancingMove; RebootedHost: api.RebootedHost; Recertification: api.Recertification; Remote: api.Remote; RemoteHost: api.RemoteHost; RemoteInvitation: api.RemoteInvitation; RemoteList: api.RemoteList; RemoteObjectListAnswer: api.RemoteObjectListAnswer; RemoteObjectListAnswerItem: api.RemoteObjectListAnswerItem; RemoteSelection: api.RemoteSelection; RemoteSelectionSelector: api.RemoteSelectionSelector; RemoteSelectionSelectorCustom: api.RemoteSelectionSelectorCustom; RemoteSelectionSettings: api.RemoteSelectionSettings; RemoteVm: api.RemoteVm; RemoteVmList: api.RemoteVmList; Replica: api.Replica; ReplicaList: api.ReplicaList; ReplicaPoint: api.ReplicaPoint; ReplicaSynced: api.ReplicaSynced; ReplicaTested: api.ReplicaTested; ReplicaVerified: api.ReplicaVerified; ReplicationObjectListAnswer: api.ReplicationObjectListAnswer; ReplicationObjectListAnswerItem: api.ReplicationObjectListAnswerItem; Rescan: api.Rescan; RescanItem: api.RescanItem; RestoreVerdict: api.RestoreVerdict; RestoredDisk: api.RestoredDisk; RestoredVm: api.RestoredVm; Role: api.Role; RollingReboot: api.RollingReboot; RollingRebootPlan: api.RollingRebootPlan; RollingRebootPlanHost: api.RollingRebootPlanHost; RollingRebootPlanHostVm: api.RollingRebootPlanHostVm; Runstate: api.Runstate;
-  Samples: api.Samples; ScheduleRuns: api.ScheduleRuns; Secret: api.Secret; SecretList: api.SecretList; SecretListItem: api.SecretListItem; SecureBootStatus: api.SecureBootStatus; SecureCheck: api.SecureCheck; Snapshot: api.Snapshot; SnapshotJob: api.SnapshotJob; SnapshotJobKeep: api.SnapshotJobKeep; SnapshotJobList: api.SnapshotJobList; SnapshotJobObjectListAnswer: api.SnapshotJobObjectListAnswer; SnapshotJobObjectListAnswerItem: api.SnapshotJobObjectListAnswerItem; SnapshotJobSelector: api.SnapshotJobSelector; SnapshotJobSelectorCustom: api.SnapshotJobSelectorCustom; SnapshotList: api.SnapshotList; Sparsified: api.Sparsified; StackMembers: api.StackMembers; StackMembersItem: api.StackMembersItem;
+  Samples: api.Samples; ScheduleRuns: api.ScheduleRuns; Secret: api.Secret; SecretComparison: api.SecretComparison; SecretList: api.SecretList; SecretListItem: api.SecretListItem; SecureBootStatus: api.SecureBootStatus; SecureCheck: api.SecureCheck; Snapshot: api.Snapshot; SnapshotJob: api.SnapshotJob; SnapshotJobKeep: api.SnapshotJobKeep; SnapshotJobList: api.SnapshotJobList; SnapshotJobObjectListAnswer: api.SnapshotJobObjectListAnswer; SnapshotJobObjectListAnswerItem: api.SnapshotJobObjectListAnswerItem; SnapshotJobSelector: api.SnapshotJobSelector; SnapshotJobSelectorCustom: api.SnapshotJobSelectorCustom; SnapshotList: api.SnapshotList; Sparsified: api.Sparsified; StackMembers: api.StackMembers; StackMembersItem: api.StackMembersItem;
   Token: api.Token; TokenList: api.TokenList; TokenScope: api.TokenScope; TokenScopeCustom: api.TokenScopeCustom; TokenScopeLimits: api.TokenScopeLimits; TrackedOperation: api.TrackedOperation; TrashList: api.TrashList; TrashUndo: api.TrashUndo; TrashUndoDisk: api.TrashUndoDisk; TrashedFile: api.TrashedFile; TrashedOrphan: api.TrashedOrphan; TrashedOrphans: api.TrashedOrphans; TrashedVm: api.TrashedVm; TrashedVmCustomItem: api.TrashedVmCustomItem; TunnelTarget: api.TunnelTarget;
-  Upload: api.Upload; UploadedFile: api.UploadedFile; Usage: api.Usage; UsageHistory: api.UsageHistory;
+  Upload: api.Upload; UploadedFile: api.UploadedFile; Usage: api.Usage; UsageHistory: api.UsageHistory; UserDataDigest: api.UserDataDigest;
   Vm: api.Vm; VmFacts: api.VmFacts; VmFirewall: api.VmFirewall; VmFirewallLogItem: api.VmFirewallLogItem; VmFirewallNic: api.VmFirewallNic; VmFirewallNicDefault: api.VmFirewallNicDefault; VmFirewallNicGroup: api.VmFirewallNicGroup; VmFirewallNicRule: api.VmFirewallNicRule; VmList: api.VmList; VmListFields: api.VmListFields; VmListFieldsCustom: api.VmListFieldsCustom; VmListItem: api.VmListItem; VmRunstate: api.VmRunstate; VmUsage: api.VmUsage; Vmruninfo: api.Vmruninfo; Vmstats: api.Vmstats; VmstatsOplog: api.VmstatsOplog; VolumePoolObjectListAnswer: api.VolumePoolObjectListAnswer; VolumePoolObjectListAnswerItem: api.VolumePoolObjectListAnswerItem;
   Whoami: api.Whoami; WorkflowPlan: api.WorkflowPlan; WorkflowStep: api.WorkflowStep;
 }

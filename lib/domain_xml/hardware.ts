@@ -14,6 +14,7 @@ import { readChosenMachine } from "./machine.ts";
 import { readMappings, writeMappings } from "./mappings.ts";
 import { memoryMiB } from "./memory_size.ts";
 import { readSmbios, writeSmbios } from "./smbios.ts";
+import { readUserData, writeUserData } from "./user_data.ts";
 
 /** Without neutral values. */
 export function readHardware(domain: XmlElement): Hardware {
@@ -29,6 +30,7 @@ export function readHardware(domain: XmlElement): Hardware {
       smbios: readSmbios(domain),
       mappings: readMappings(domain),
       cloud_init_secret: readCloudInitSecret(domain),
+      user_data: readUserData(domain)?.id,
       deletion_protection: readDeletionProtection(domain),
     }),
   };
@@ -47,6 +49,8 @@ export function writeHardware(domain: XmlNode, devices: XmlNode, def: Vmdef): vo
   writeSmbios(domain, def.smbios);
   writeMappings(domain, devices, def.mappings);
   if (before.cloud_init_secret !== def.cloud_init_secret) writeCloudInitSecret(domain, def.cloud_init_secret);
+  // Only planUserData can add it, since `def` has just the placeholder.
+  if (before.user_data && !def.user_data) writeUserData(domain, undefined);
   writeDeletionProtection(domain, def.deletion_protection ?? false);
 }
 

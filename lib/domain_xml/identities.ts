@@ -59,6 +59,7 @@ export function readIdentities(domain: XmlElement): Identities {
       found.set(node, {
         id,
         ...LABEL.test(label) && { label },
+        ...attribute(entry, "keep") === "yes" && { keep: true },
         ...given({ origin: attribute(entry, "origin") }),
       });
     }
@@ -92,8 +93,8 @@ export function writeIdentities(domain: XmlNode, wanted: Identities, before: Ide
   // With another epoch, a later device in the place of one that is gone derives another ID.
   const epoch = digest(trimmedText(child(domain, "uuid")), attribute(record, "epoch") ?? "", seed);
   const entries = nodes.flatMap((node, position) => {
-    const { id = addedId(epoch, String(position)), label, origin } = wanted.get(node) ?? {};
-    if (node.name === "disk") return [diskEntry(node, { id, label, origin })];
+    const { id = addedId(epoch, String(position)), label, origin, keep } = wanted.get(node) ?? {};
+    if (node.name === "disk") return [diskEntry(node, { id, label, origin, keep })];
     if (label !== undefined) requireMac(domain, node);
     // Its ID follows from the address that libvirt chooses.
     return macIn(node) === "" ? [] : [element("device", { id, label, key: digest(keyOf(node)) })];
@@ -105,8 +106,8 @@ export function writeIdentities(domain: XmlNode, wanted: Identities, before: Ide
 export function identitiesIn(def: Vmdef, domain: XmlElement, disks: readonly XmlElement[]): Identities {
   const pairs = (nodes: readonly XmlElement[], devices: readonly Identity[]) =>
     nodes.map((node, at) => {
-      const { id, label, origin } = devices[at] ?? {};
-      return [node, { id, label, origin }] as const;
+      const { id, label, origin, keep } = devices[at] ?? {};
+      return [node, { id, label, origin, keep }] as const;
     });
   const nics = children(child(domain, "devices"), "interface");
   // The placeholder for a missing OS disk has no element.
@@ -125,7 +126,12 @@ function diskEntry(node: XmlNode, identity: Identity): XmlElement {
   const place = isMarked(node)
     ? { stem: digest(stemOf(keyOf(node))), alias: digest(aliasOf(node) ?? ""), letter: letterOf(node) }
     : {};
-  return element("device", { ...identity, key: digest(keyOf(node)), ...place });
+  return element("device", {
+    ...identity,
+    keep: identity.keep ? "yes" : undefined,
+    key: digest(keyOf(node)),
+    ...place,
+  });
 }
 
 function devicesOf<E extends XmlElement & { readonly children: readonly E[] }>(domain: E): readonly E[] {

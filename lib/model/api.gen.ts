@@ -194,7 +194,7 @@ export interface ImageDependents { readonly items: readonly ImageDependentsItem[
 export interface ImageDependentsItem { readonly uuid: string; readonly name: string }
 export interface ImageList { readonly items: readonly Image[] }
 export interface ImportVerdict { readonly host: string; readonly name: string; readonly fits: boolean; readonly obstacles: readonly DefinitionIssue[]; readonly warnings: readonly DefinitionIssue[]; readonly steps?: readonly EditStep[] | undefined; readonly vm: string; readonly vmname: string; readonly keeps: readonly string[]; readonly changes: readonly string[] }
-export interface ImportedCd { readonly id?: string | undefined; readonly label?: string | undefined; readonly origin?: string | undefined; readonly path: string; readonly device: DiskDevice; readonly bus: DiskBus; readonly man: DiskManagement; readonly prov: DiskProvisioning; readonly size: number; readonly iops?: number | undefined; readonly bandwidth?: number | undefined; readonly discard?: boolean | undefined; readonly cache?: "none" | "directsync" | "writethrough" | "writeback" | undefined; readonly aio?: "auto" | "io_uring" | "native" | "threads" | undefined; readonly iothread?: boolean | undefined; readonly readonly?: boolean | undefined; readonly detect_zeroes?: boolean | undefined; readonly serial?: string | undefined; readonly image?: string | undefined; readonly source?: string | undefined; readonly linked?: boolean | undefined; readonly backup?: string | undefined }
+export interface ImportedCd { readonly id?: string | undefined; readonly label?: string | undefined; readonly origin?: string | undefined; readonly path: string; readonly device: DiskDevice; readonly bus: DiskBus; readonly man: DiskManagement; readonly prov: DiskProvisioning; readonly size: number; readonly iops?: number | undefined; readonly bandwidth?: number | undefined; readonly discard?: boolean | undefined; readonly cache?: "none" | "directsync" | "writethrough" | "writeback" | undefined; readonly aio?: "auto" | "io_uring" | "native" | "threads" | undefined; readonly iothread?: boolean | undefined; readonly readonly?: boolean | undefined; readonly keep?: boolean | undefined; readonly detect_zeroes?: boolean | undefined; readonly serial?: string | undefined; readonly image?: string | undefined; readonly source?: string | undefined; readonly linked?: boolean | undefined; readonly backup?: string | undefined }
 export interface ImportedNic { readonly id?: string | undefined; readonly label?: string | undefined; readonly model: NetModel; readonly mac: string; readonly link?: "up" | "down" | undefined; readonly vlan?: number | undefined; readonly trunk?: readonly number[] | undefined; readonly mtu?: number | undefined; readonly bandwidth?: number | undefined; readonly queues?: number | undefined; readonly ip?: string | undefined; readonly extra_ips?: readonly string[] | undefined; readonly firewall?: readonly string[] | undefined; readonly network: string }
 export interface Invitation { readonly token: string; readonly address: string; readonly expires: number }
 export interface IscsiDiscovery { readonly host: string; readonly initiator: string; readonly items: readonly IscsiDiscoveryItem[]; readonly closed: readonly IscsiDiscoveryClosedItem[]; readonly missing: readonly IscsiDiscoveryMissingItem[] }
@@ -207,6 +207,8 @@ export interface IssuedToken { readonly id: string; readonly name: string; reado
 export interface JoinAnswer { readonly certificate: string; readonly trusted: string; readonly qemu: JoinAnswerQemu; readonly serfKeys: readonly string[]; readonly members: readonly string[] }
 export interface JoinAnswerQemu { readonly certificate: string; readonly trusted: string }
 export interface JoinRequest { readonly secret: string; readonly name: string; readonly certificate: CertificateRequest; readonly earlier?: string | undefined }
+export interface KeptDisk { readonly path: string; readonly label: string; readonly size: number; readonly vm: string; readonly name: string; readonly stack: string; readonly host: string }
+export interface KeptDiskList { readonly items: readonly KeptDisk[] }
 export interface KeyPress { readonly keys: readonly ("0" | "1" | "2" | "3" | "4" | "5" | "6" | "7" | "8" | "9" | "esc" | "minus" | "equal" | "backspace" | "tab" | "q" | "w" | "e" | "r" | "t" | "y" | "u" | "i" | "o" | "p" | "enter" | "ctrl" | "a" | "s" | "d" | "f" | "g" | "h" | "j" | "k" | "l" | "shift" | "backslash" | "z" | "x" | "c" | "v" | "b" | "n" | "m" | "comma" | "dot" | "slash" | "alt" | "space" | "capslock" | "f1" | "f2" | "f3" | "f4" | "f5" | "f6" | "f7" | "f8" | "f9" | "f10" | "f11" | "f12" | "sysrq" | "altgr" | "home" | "up" | "pageup" | "left" | "right" | "end" | "down" | "pagedown" | "insert" | "delete" | "meta")[] }
 export interface LateRenewal { readonly request: CertificateRequest; readonly earlier: string; readonly proof: string }
 export interface LatestBackup { readonly vm: string; readonly taken: number; readonly partial?: boolean | undefined }
@@ -384,6 +386,8 @@ export type Runstate = 0 | 1 | 2 | 3 | 4 | 5 | 6 | 7 | 8 | 9;
 export interface Samples { readonly ts: readonly number[]; readonly cpu: readonly (number | null)[]; readonly memory: readonly (number | null)[]; readonly read: readonly (number | null)[]; readonly written: readonly (number | null)[]; readonly received: readonly (number | null)[]; readonly sent: readonly (number | null)[] }
 export interface ScheduleRuns { readonly items: readonly number[] }
 export interface Secret { readonly name: string; readonly chap?: ChapBinding | undefined; readonly cloud_init?: boolean | undefined; readonly changed: number; readonly by: string }
+export interface SecretCompareOptions { readonly value: string }
+export interface SecretComparison { readonly matches: boolean }
 export interface SecretList { readonly items: readonly SecretListItem[]; readonly lacking: readonly string[] }
 export interface SecretListItem { readonly name: string; readonly chap?: ChapBinding | undefined; readonly cloud_init?: boolean | undefined; readonly changed: number; readonly by: string; readonly vms: readonly string[] }
 export interface SecretSetOptions { readonly value: string; readonly chap: ChapBinding }
@@ -442,6 +446,7 @@ export interface Upload { readonly path: string; readonly files: readonly Upload
 export interface UploadedFile { readonly name: string; readonly size: number; readonly complete: boolean }
 export interface Usage { readonly cpu: number; readonly memory: number; readonly read: number; readonly written: number; readonly received: number; readonly sent: number }
 export interface UsageHistory { readonly range: "hour" | "day" | "week" | "month" | "year"; readonly step: number; readonly ts: readonly number[]; readonly cpu: readonly (number | null)[]; readonly memory: readonly (number | null)[]; readonly read: readonly (number | null)[]; readonly written: readonly (number | null)[]; readonly received: readonly (number | null)[]; readonly sent: readonly (number | null)[]; readonly memoryinuse?: readonly (number | null)[] | undefined }
+export interface UserDataDigest { readonly id: string; readonly sha256: string }
 export interface Vm { readonly uuid: string; readonly def: Vmdef; readonly machine?: string | undefined; readonly emulated?: boolean | undefined; readonly libvirtname?: string | undefined; readonly managedsave?: boolean | undefined; readonly flaw?: string | undefined; readonly guard?: "lease" | "records" | "lost" | undefined; readonly pending?: readonly PendingChange[] | undefined; readonly lastend?: GuestEnd | undefined; readonly runinfo: Vmruninfo; readonly stats: Vmstats; readonly ts: number }
 export interface VmBootOptions { readonly cloud_init?: readonly VmBootOptionsCloudInitItem[] | undefined; readonly once?: "cdrom" | "network" | undefined; readonly snapshot?: string | undefined; readonly ignore_memory?: boolean | undefined }
 export interface VmBootOptionsCloudInitItem { readonly name: "ci-userdata" | "ci-metadata" | "ci-networkconfig"; readonly value: string }
@@ -486,6 +491,7 @@ export interface Routes {
   "PUT /vms/{uuid}": { uuid: string; query?: { duplicate_name?: string }; body: VmUpdateOptions; answer: unknown };
   "PUT /vms/{uuid}?dry_run=true": { uuid: string; query?: { duplicate_name?: string }; body: VmUpdateOptions; answer: DefinitionVerdict };
   "DELETE /vms/{uuid}": { uuid: string; body?: VmDeleteOptions; answer: unknown };
+  "GET /vms/{uuid}/user-data": { uuid: string; answer: UserDataDigest };
   "POST /vms/import": { query?: { duplicate_name?: string }; body: VmImportOptions; answer: unknown };
   "POST /vms/import?dry_run=true": { query?: { duplicate_name?: string }; body: VmImportOptions; answer: ImportVerdict };
   "GET /hosts/{uuid}/domains": { uuid: string; query: { name: string }; answer: LibvirtDomains };
@@ -495,6 +501,7 @@ export interface Routes {
   "POST /vms/{uuid}/secure-boot/enroll": { uuid: string; answer: unknown };
   "POST /vms/{uuid}/secure-boot/enroll?dry_run=true": { uuid: string; answer: Modernization };
   "PUT /vms/{uuid}/register": { uuid: string; body?: VmRegisterOptions; answer: unknown };
+  "GET /kept-disks": { answer: KeptDiskList };
   "POST /vms/{uuid}/runstate/boot": { uuid: string; body?: VmBootOptions; answer: unknown };
   "DELETE /vms/{uuid}/runstate/boot": { uuid: string; body?: VmShutdownOptions; answer: unknown };
   "POST /vms/{uuid}/runstate/restart": { uuid: string; body?: StopOptions; answer: unknown };
@@ -555,6 +562,7 @@ export interface Routes {
   "GET /secrets/{name}": { name: string; answer: Secret };
   "PUT /secrets/{name}": { name: string; body: SecretSetOptions; answer: unknown };
   "DELETE /secrets/{name}": { name: string; query?: { force?: boolean }; answer: unknown };
+  "POST /secrets/{name}/compare": { name: string; body: SecretCompareOptions; answer: SecretComparison };
   "PUT /secrets/{name}/cloud-init": { name: string; body: CloudInitSecret; answer: unknown };
   "GET /cluster/authority": { answer: unknown };
   "POST /cluster/invitations": { answer: Invitation };

@@ -49,6 +49,8 @@ export interface Hardware {
   readonly mappings?: readonly string[] | undefined;
   /** The name of a secret of the cluster, which cloud-init gets as vendor-data. */
   readonly cloud_init_secret?: string | undefined;
+  /** A document for cloud-init, or its placeholder; see definition/user_data.ts. */
+  readonly user_data?: string | undefined;
   /** The VM and the data on its disks cannot be destroyed, see vm/changes/deletion_protection.ts. */
   readonly deletion_protection?: boolean | undefined;
 }
@@ -69,6 +71,7 @@ export const NEUTRAL_HARDWARE = {
   smbios: {},
   mappings: [],
   cloud_init_secret: "",
+  user_data: "",
   deletion_protection: false,
 } as const satisfies Required<Hardware>;
 

@@ -51,6 +51,8 @@ export interface Disk {
   readonly id?: string | undefined;
   /** The user's name for it, which files and flags call `name`. A setting. */
   readonly label?: string | undefined;
+  /** Whether it outlives its VM; see definition/kept_disks.ts. A setting. */
+  readonly keep?: boolean | undefined;
   /** The image from which it was made, if that is known. Like the ID, only a host writes it. */
   readonly origin?: string | undefined;
   /** Below /vms/ds, where the extension decides the format, a block device below /dev, or `iscsi://…`. */
@@ -561,7 +563,12 @@ export function namedDisks(def: Vmdef): readonly (readonly [field: string, disk:
   ) => [index === 0 ? "vmdef.osdisk" : `vmdef.disks[${index - 1}]`, disk]);
 }
 
-/** Whether deleting the VM with its storage deletes this disk's: it is managed and not a CD-ROM. */
+/** Whether a disk stays for a successor when its VM is deleted, even with its storage. */
+export function outlivesVm({ keep }: Disk): boolean {
+  return keep === true;
+}
+
+/** Whether virtxd may delete this disk's storage: it is managed and not a CD-ROM. */
 export function ownsStorage(disk: Disk): boolean {
   return disk.man === DiskManagement.managed && disk.device === DiskDevice.disk;
 }

@@ -38,6 +38,8 @@ export interface LastOwner {
   readonly identity: string;
   readonly born?: string | undefined;
   readonly sizeMiB: number;
+  /** Set if the disk has outlived that VM: its name there, and whether only `host` has its pool. */
+  readonly kept?: { readonly label: string; readonly isLocal: boolean } | undefined;
 }
 
 export type LastOwnerRecords = Generations<LastOwner>;
@@ -112,6 +114,7 @@ export function lastOwnerRecords(tree: Tree): LastOwnerRecords {
       identity: z.string(),
       born: z.string().optional(),
       sizeMiB: z.number(),
+      kept: z.object({ label: z.string(), isLocal: z.boolean() }).optional(),
     }),
     called: "the last owner of a disk",
   });

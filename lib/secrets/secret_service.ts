@@ -16,6 +16,7 @@ import { delay } from "../std/delay.ts";
 import { listed } from "../std/listed.ts";
 import type { ClusterSecrets } from "./cluster_secrets.ts";
 import { byName } from "../std/by_name.ts";
+import { sha256 } from "../std/sha256.ts";
 
 /** How long a new secret waits for active hosts to send their keys. They notice it within 2.5 s. */
 const READERS_MS = 10_000, LOOK_MS = 100;
@@ -64,6 +65,19 @@ export class SecretService {
     const secret = this.#o.secrets.items.find((item) => item.name === name);
     if (secret === undefined) throw new VirtxError("not_found", `There is no secret "${name}"`);
     return secret;
+  }
+
+  /** Whether a secret for CHAP or cloud-init has this value. @throws VirtxError not_found */
+  async matches(name: string, value: string): Promise<boolean> {
+    const { secrets } = this.#o;
+    await secrets.refresh();
+    const found = await secrets.reveal((items) =>
+      items.find((item) => item.name === name && (item.chap ?? item.cloud_init))
+    );
+    if (found === undefined) throw new VirtxError("not_found", `There is no secret "${name}"`);
+    // Digests, so that the time taken reveals no prefix.
+    const digest = (text: string): string => sha256(new TextEncoder().encode(found.item.write + text));
+    return digest(found.value) === digest(value);
   }
 
   /**

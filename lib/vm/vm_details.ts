@@ -19,12 +19,19 @@ import { machineInXml } from "../domain_xml/machine.ts";
 import type { EndLog } from "./guest/end_log.ts";
 import { isEmulated } from "../domain_xml/acceleration.ts";
 import { layersOver } from "../domain_xml/checks/disk_files.ts";
+import type { UserDataDigest } from "../model/api.gen.ts";
+import { userDataDigest } from "./guest/user_data.ts";
+import { unknownVm } from "../model/error_texts.ts";
+import type { Registry } from "../registry/registry.ts";
+import type { Inventory } from "../cluster/inventory/inventory.ts";
 
 /** Dependencies of {@link VmDetails}. */
 export interface VmDetailsOptions {
   readonly hypervisor: Hypervisor;
   readonly monitor: HostMonitor;
-  readonly storage: Pick<Storage, "disks" | "iscsi">;
+  readonly storage: Pick<Storage, "disks" | "iscsi" | "tpm">;
+  readonly inventory: Pick<Inventory, "vm">;
+  readonly registry: Pick<Registry, "of">;
   readonly vms: LocalVms;
   readonly guestLeases: Pick<GuestLeases, "guardOf">;
   readonly pending: Pick<PendingChanges, "of">;
@@ -42,6 +49,15 @@ export class VmDetails {
 
   constructor(options: VmDetailsOptions) {
     this.#o = options;
+  }
+
+  /** See VmUseCases.userData. */
+  async userData(uuid: string): Promise<UserDataDigest> {
+    const { monitor, inventory, registry, storage } = this.#o;
+    const host = inventory.vm(uuid)?.host;
+    const xml = monitor.domain(uuid)?.xml ?? (host && await registry.of(host).read(uuid));
+    if (!xml) throw unknownVm(uuid, "read the user-data of");
+    return await userDataDigest(storage.tpm, xml);
   }
 
   /** @throws VirtxError not_found */

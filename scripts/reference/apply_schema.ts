@@ -50,6 +50,7 @@ const SHORTHANDS: readonly (readonly [RegExp, (schema: Json) => Json])[] = [
     plus({
       state: { enum: ["running", "stopped"], description: "Without it, the run state is left alone" },
       host: text("The host on which it is created"),
+      user_data_file: text("A local file with its user_data"),
       preset: text("The preset that provides what this definition leaves out"),
       template: text("The template that provides its disks, and what this definition leaves out"),
     }),
@@ -70,6 +71,17 @@ const SHORTHANDS: readonly (readonly [RegExp, (schema: Json) => Json])[] = [
       or("string")({ ...group.properties?.rules, description: `${way} rules` });
     return plus({ in: list("Inbound"), out: list("Outbound") })(group);
   }],
+  [
+    /^secret$/,
+    plus({
+      value: text("It cannot be read back. Without it or value_file, the secret must exist"),
+      value_file: text("A local file with the value"),
+      cloud_init: { enum: ["document", "password"], description: "What it is, if it is for cloud-init" },
+      portal: text("For CHAP: the iSCSI portal"),
+      target: text("For CHAP: the only target that it is for"),
+      user: text("The CHAP name"),
+    }),
+  ],
   [
     /^pool$/,
     plus({

@@ -203,6 +203,7 @@ ha status => freeze
 ha thaw => 0.state=completed
 storage list => 0.uuid
 storage get /vms => uuid
+storage kept => length=0
 storage files => 0.path 0.kind
 storage files /vms --kind orphan --search raw1 => length=1 0.kind=orphan
 storage trash /vms/ds/raw1/disk0.qcow2 --dry-run => 0.files.0

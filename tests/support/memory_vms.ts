@@ -219,6 +219,10 @@ export class MemoryVms implements VmUseCases {
     await this.#change(uuid, Runstate.running, Runstate.paused);
   }
 
+  userData(): Promise<{ id: string; sha256: string }> {
+    return Promise.resolve({ id: "", sha256: "" });
+  }
+
   secureBoot(): Promise<{ state: "off"; missing: never[] }> {
     return Promise.resolve({ state: "off", missing: [] });
   }

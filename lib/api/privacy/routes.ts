@@ -43,7 +43,7 @@ const OWN_VM = `
   VmInterrupt VmKeys VmRescan VmMigrate VmMigrateGet VmMigrateAbort VmPlacement VmSamples VmHistory
   VmGuestGet VmGuestPassword VmGuestKeys VmGuestTrim VmGuestTime
   VmConsole VmConsoleLog VmScreen VmScreenshot VmTunnel VmTunnelTarget
-  VmSecureBootGet VmSecureBootEnroll
+  VmSecureBootGet VmSecureBootEnroll VmUserDataGet
   VmDiskList VmSparsify SnapshotList SnapshotCreate SnapshotDelete SnapshotRevert SnapshotForget
   SnapshotUpdate
   VmBackup VmRestore VmFirewallGet HaVmGet HaEnable HaDisable`;
@@ -63,7 +63,7 @@ const WITHOUT_VMS = `
   NetworkList NetworkGet FirewallList FirewallGet`;
 
 /** Pages, streams and VMs of no host cannot be filtered afterwards. The document is the same for all. */
-const BY_HANDLER = "VmList Events BackupList VmBackupList RemoteVmList OpenApi";
+const BY_HANDLER = "VmList Events BackupList VmBackupList RemoteVmList KeptDiskList OpenApi";
 
 const FILTERS: Readonly<Record<string, NonNullable<PrivacyRule["json"]>>> = {
   HostDomains: itemsBy("uuid"),

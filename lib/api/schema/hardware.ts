@@ -53,6 +53,10 @@ export const HARDWARE = {
   ),
   cloud_init_secret: text(`The secret that cloud-init gets as vendor-data; empty: none. ${RESERVED}`)
     .optional(),
+  user_data: text(
+    "A document for cloud-init, of up to 64 KiB; empty: none. Answers only have a placeholder, hidden:ID, " +
+      `which a request for the same VM or for a copy of it can repeat. ${KEPT}`,
+  ).optional(),
   deletion_protection: flag(
     "Refuse to delete the VM, to remove its disks, and to overwrite them by a restore or a revert. " +
       `Turning it off takes an update of its own. ${KEPT}`,

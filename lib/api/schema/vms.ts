@@ -91,6 +91,11 @@ const Cpudef = z.strictObject({
  * The longest definition that can be imported, in characters. Those of libvirt are rarely longer than 20,000.
  */
 export const XML_MAX = 500_000;
+
+export const UserDataDigestSchema = z.object({
+  id: text("The placeholder in its definition. Empty if it has no user-data"),
+  sha256: text("Of the document, in hex. Empty if there is none, or if this cluster cannot decrypt it"),
+}).openapi("UserDataDigest");
 export const UUID_OR_NOTHING = /^$|^[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}$/;
 
 const IDENTITY = {
@@ -127,6 +132,8 @@ export const Disk = z.strictObject({
   }),
   iothread: flag(`On virtio-blk: whether it has an I/O thread of its own, as by default. ${KEPT}`).optional(),
   readonly: flag(`The guest only reads the file, and other VMs can do the same. ${KEPT}`).optional(),
+  keep: flag(`The disk outlives its VM, for the next one of that name. It needs a name itself. ${KEPT}`)
+    .optional(),
   detect_zeroes: flag(`Zeros that the guest writes take no space. ${KEPT}`).optional(),
   serial: text(`The serial number that the guest sees; empty: none. ${KEPT}`).optional(),
   image: text("Only in requests: a new file gets the content of the image with this name (GET /images)")

@@ -138,6 +138,8 @@ export interface Kind {
   readonly name: string;
   /** The route whose body has its fields, for the JSON Schema. */
   readonly put?: string;
+  /** Set if its exports are incomplete, so that only `export --kind` writes them. */
+  readonly isExportedOnRequest?: true;
   readonly open: (site: Site) => OpenKind;
   /**
    * Checks the state after the steps of all kinds, even if the files have no object of this one.

@@ -5,8 +5,10 @@ import { PRESET } from "./presets.ts";
 import { IMAGE, POOL } from "./storage.ts";
 import { openVms } from "./vms.ts";
 import { inserted, type Positioned } from "../../std/inserted.ts";
+import { SECRET } from "./secrets.ts";
 
 const CORE_KINDS: readonly Kind[] = [
+  SECRET,
   namedObject("pool", POOL),
   namedObject("image", IMAGE),
   clusterObject("preset", "/defaults/presets", PRESET),

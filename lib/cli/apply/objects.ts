@@ -33,7 +33,12 @@ export interface ObjectApi<Item extends Listed = Listed> {
   /** For objects that belong to a VM: its UUID. */
   readonly vmOf?: (item: Item) => string;
   /** Adds defaults to a file's fields, and spells them as `list` does. @throws VirtxError */
-  readonly complete?: (fields: Fields, site: Site, now: Fields | undefined) => Fields | Promise<Fields>;
+  readonly complete?: (
+    fields: Fields,
+    site: Site,
+    now: Fields | undefined,
+    name: string,
+  ) => Fields | Promise<Fields>;
   /** Leaves secrets out of the diff. */
   readonly shown?: (fields: Fields) => Fields;
   /** The objects that it refers to. A dry run leaves out the fields whose objects do not exist yet. */
@@ -116,7 +121,7 @@ export function namedObject<Item extends Listed>(kind: string, api: ObjectApi<It
       const owner = (await owners()).get(name);
       const wanted = {
         ...emptied(now),
-        ...await api.complete?.(fieldsOf(fields), site, now) ?? fieldsOf(fields),
+        ...await api.complete?.(fieldsOf(fields), site, now, name) ?? fieldsOf(fields),
       };
       const changes = diffFields(now, api.shown?.(wanted) ?? wanted);
       if (now && !api.remove) {

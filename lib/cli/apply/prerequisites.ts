@@ -47,7 +47,10 @@ export async function verdictToday(
 ): Promise<DefinitionVerdict> {
   const verdict = await site.cluster.verdictOn(requestFor(asOfToday(site, def)));
   const nics = networkNeeds(def).filter(({ id }) => isAwaited(site, id)).map(({ field }) => field);
-  const exact = [...nics, ...inherited].map((field) => `vmdef.${field}`);
+  const secret = def.cloud_init_secret && isAwaited(site, `secret/${def.cloud_init_secret}`)
+    ? ["cloud_init_secret"]
+    : [];
+  const exact = [...nics, ...secret, ...inherited].map((field) => `vmdef.${field}`);
   const disks = namedDisks(def)
     .filter(([, { path }]) => newPoolOf(site, path) ?? isAwaited(site, `image/${isoNameIn(path) ?? ""}`));
   const holds = ({ field }: FieldIssue): boolean =>

@@ -59,7 +59,8 @@ export const POOL: ObjectApi = {
 export function newPools({ planned }: Site): ReadonlyMap<string, string> {
   const pools = new Map<string, string>();
   for (const [id, { action, wanted }] of planned) {
-    if (!id.startsWith("pool/")) break; // they are planned first
+    if (id.startsWith("secret/")) continue;
+    if (!id.startsWith("pool/")) break; // they are planned next
     const name = id.slice("pool/".length);
     if (action === "create") pools.set(name, wanted?.lun ? volumePoolPath(name) : poolPath(name));
   }

@@ -29,6 +29,10 @@ import {
 import { asOfToday, networkNeeds, verdictToday } from "./prerequisites.ts";
 import { settle } from "./settle.ts";
 import { UNKNOWN_MIB, usesNewImage, type VmFile } from "./vm_file.ts";
+import { type Handover, handOver } from "../../model/definition/kept_disks.ts";
+import { withKnownUserData } from "../changes/cloud_init_input.ts";
+import { ifAnswered } from "../../client/optional.ts";
+import type { Named } from "../../client/resolve.ts";
 
 export interface VmSite extends Site {
   readonly user: () => Promise<Whoami>;
@@ -51,9 +55,12 @@ export function planCreation(
 ): VmStep {
   const { cluster, directory, stack, newVms } = site;
   newVms.set(name, crypto.randomUUID());
-  const define = (taken: Iterable<string>): Vmdef =>
-    withStack(file.read({ name, taken: [...taken, ...avoided] }), stack);
-  const def = define([]);
+  const reserved = [...avoided, ...file.kept.map(({ path }) => path)];
+  const handover = (taken: Iterable<string>): Handover =>
+    handOver(withStack(file.read({ name, taken: [...taken, ...reserved] }), stack), file.kept);
+  const define = (taken: Iterable<string>): Vmdef => handover(taken).def;
+  const { def, host: withDisks, disks: kept } = handover([]);
+  pinned ||= withDisks;
   const plan: VmPlan = { now: undefined, def, inherited: new Set() };
   requireNewName(name);
 
@@ -77,7 +84,7 @@ export function planCreation(
     if (usesNewImage(site, def)) await file.refresh();
     const [request] = await prepare(false);
     await untilInherited(plan, request, options);
-    return await carryOut({
+    const outcome = await carryOut({
       ...request,
       vm: { uuid: "", name },
       title: `Creating ${name}`,
@@ -87,6 +94,8 @@ export function planCreation(
       },
       begun: "",
     }, options);
+    await growKeptDisks(site, { uuid: newVms.get(name) ?? "", name }, kept, options);
+    return outcome;
   };
   const check = async (): Promise<void> => {
     directory.requireComplete(name);
@@ -95,7 +104,10 @@ export function planCreation(
   };
   return {
     action: "create",
-    changes: shownAsNew(site, def),
+    changes: [
+      ...shownAsNew(site, def),
+      ...kept.map(({ label, path }) => ({ field: `kept disk ${label}`, before: "", after: path })),
+    ],
     host: pinned,
     owner: "",
     vm: plan,
@@ -103,6 +115,34 @@ export function planCreation(
     check,
     phases: { create },
   };
+}
+
+/** A host only resizes a disk that is attached. If this fails, the next run finds the difference. */
+async function growKeptDisks(
+  { cluster, input }: Site,
+  vm: Named,
+  kept: Handover["disks"],
+  options: ChangeOptions,
+): Promise<void> {
+  if (kept.every(({ size, wantedMiB }) => size >= wantedMiB)) return;
+  await settle(
+    async () => await ifAnswered(cluster.whereabouts(vm.uuid)) !== undefined,
+    options.context.signal,
+  );
+  const read = await cluster.sizedVm(vm.uuid);
+  const [osdisk = read.def.osdisk, ...disks] = allDisks(read.def).map((disk) => ({
+    ...disk,
+    size: Math.max(disk.size, kept.find(({ path }) => path === disk.path)?.wantedMiB ?? 0),
+  }));
+  await carryOut(updating(vm, read, { ...read.def, osdisk, disks }, input, false), options);
+}
+
+/** Only those who may change a VM can compare its user-data. Others can still look for the rest of its drift. */
+async function withComparedUserData(site: Site, read: VmDetails, def: Vmdef): Promise<Vmdef> {
+  const compared = await withKnownUserData(site.cluster, read, def).catch(ignoring("denied"));
+  if (compared) return compared;
+  site.warn("user-data is not compared for VMs that you may not change");
+  return { ...def, user_data: read.def.user_data };
 }
 
 /**
@@ -155,7 +195,8 @@ export async function planUpdate(
     const cpu = def.cpudef.model === CLUSTER_CPU ? await site.cpu() : undefined;
     return cpu?.model === old.cpudef.model ? withClusterCpu(def, cpu) : def;
   };
-  const resolve = (): Promise<Vmdef> => withFreePaths({ ...site, vm, read }, define);
+  const resolve = async (): Promise<Vmdef> =>
+    await withComparedUserData(site, read, await withFreePaths({ ...site, vm, read }, define));
   const def = read.reason === "host_away" ? withSizesOf(old, await resolve()) : await resolve();
   warnOfLeftDisks(site, avoided, [def, old]);
   for (const note of existing.notes) site.warn(`vm/${name}: ${note}`);

@@ -8,6 +8,7 @@ import { definitionFromFlags } from "../definition/flags.ts";
 import { readDefinition, type ReadOptions } from "../definition/read.ts";
 import { type Fields, isAwaited, type Site } from "./kind.ts";
 import { newPools } from "./storage.ts";
+import type { KeptDisk } from "../../model/api.gen.ts";
 
 /** Stands for the size of an image until it is added. */
 export const UNKNOWN_MIB = 1;
@@ -15,6 +16,8 @@ export const UNKNOWN_MIB = 1;
 /** A VM's definition as a file has it, with its preset or template written out. */
 export interface VmFile {
   readonly fields: Fields;
+  /** For a new VM: the disks that earlier ones of its name have left. */
+  readonly kept: readonly KeptDisk[];
   /** @throws VirtxError invalid */
   readonly read: (options: ReadOptions) => Vmdef;
   /** Learns the sizes of the images that this run has added. */
@@ -26,6 +29,7 @@ export class VmFiles {
   readonly #site: Site;
   readonly #library: Library;
   readonly #later: Pick<Library, "images">;
+  readonly #kept = once(async () => (await this.#site.cluster.call("GET /kept-disks")).items);
 
   constructor(site: Site) {
     this.#site = site;
@@ -49,8 +53,10 @@ export class VmFiles {
       const { image } = Object(disk);
       if (isAwaited(this.#site, `image/${image}`)) imageSizes?.set(image, UNKNOWN_MIB);
     }
+    const mayInherit = isNew && [fields.osdisk, fields.disks].flat().some((disk) => Object(disk).keep);
     return {
       fields,
+      kept: mayInherit ? (await this.#kept()).filter((disk) => disk.name === name) : [],
       read: (options) =>
         definitionFromFlags({}, readDefinition(fields, name, { ...options, imageSizes }), options.old),
       refresh: async () => void (imageSizes = await imageSizesFor(fields, this.#later)),

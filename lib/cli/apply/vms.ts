@@ -11,7 +11,7 @@ import { isAway, VirtxError } from "../../model/error.ts";
 import { IMAGES_ROOT, isBelow } from "../../model/paths.ts";
 import { Issues } from "../../model/rules.ts";
 import { STACK_FIELD, stackOf } from "../../model/stack.ts";
-import { allDisks, ownsStorage } from "../../model/vm.ts";
+import { allDisks, outlivesVm, ownsStorage } from "../../model/vm.ts";
 import { isSameData } from "../../std/json.ts";
 import { once } from "../../std/once.ts";
 import { allWarnings, carryOut, type Change, type ChangeOptions } from "../changes/change.ts";
@@ -198,7 +198,9 @@ export function openVms(site: Site): OpenKind {
     if (now.reason === "host_away") {
       return { ...common, changes: [], skipped: site.outages.textFor(host), phases: {} };
     }
-    const disks = allDisks(def).filter(ownsStorage).map(({ path }) => path);
+    const disks = allDisks(def).filter((disk) => ownsStorage(disk) && !outlivesVm(disk)).map(({ path }) =>
+      path
+    );
     const { hours } = await cluster.call("GET /trash", { query: { host } });
     const lost = hours > 0
       ? disks.find((path) => !isBelow(path, IMAGES_ROOT) && !inNetworkPool(path))

@@ -1,8 +1,11 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import type { CloudInitName, VmBootOptions } from "../../model/vm.ts";
+import type { CloudInitName, VmBootOptions, Vmdef } from "../../model/vm.ts";
 import { isCompat } from "../core/compat.ts";
 import type { Input } from "../core/input.ts";
 import { readText } from "./text_input.ts";
+import { newUserData } from "../../model/definition/user_data.ts";
+import { VirtxError } from "../../model/error.ts";
+import type { Cluster } from "../../client/cluster.ts";
 
 const DOCUMENTS: readonly (readonly [flag: string, name: CloudInitName])[] = [
   ["user-data", "ci-userdata"],
@@ -28,13 +31,41 @@ export async function cloudInitFiles(
     const path = input.string(flag);
     if (path === undefined) continue;
     const value = await readText(path, { flag: `--${flag}`, isLossy: isCompat(input, "0.1", "0.2") });
-    const isYaml = name !== "ci-userdata" || /^\s*#cloud-config\s/i.test(value);
-    const { parseCloudYaml } = await import("../../model/definition/cloud_init_yaml.ts");
-    const problem = isYaml ? parseCloudYaml(value).problem : formatProblem(value);
+    const problem = await documentProblem(name, value);
     if (problem !== undefined) warn(`--${flag}: cloud-init cannot use ${JSON.stringify(path)}: ${problem}`);
     documents.push({ name, value });
   }
   return documents;
+}
+
+/** Reads the user-data for a definition, and warns as {@link cloudInitFiles}. @throws VirtxError invalid */
+export async function userDataFile(path: string, warn: (text: string) => void): Promise<string> {
+  const text = await readText(path);
+  // A generator that has failed must not remove the user-data of a VM.
+  if (text.trim() === "") {
+    throw new VirtxError("invalid", `The user-data in ${JSON.stringify(path)} is empty`);
+  }
+  const problem = await documentProblem("ci-userdata", text);
+  if (problem !== undefined) warn(`cloud-init cannot use ${JSON.stringify(path)}: ${problem}`);
+  return text;
+}
+
+/** Puts the VM's placeholder in the place of a document that the VM has already. */
+export async function withKnownUserData(
+  cluster: Cluster,
+  { uuid, def: old }: { readonly uuid: string; readonly def: Vmdef },
+  def: Vmdef,
+): Promise<Vmdef> {
+  const text = newUserData(def);
+  if (text === undefined || !old.user_data) return def;
+  const { id, sha256 } = await cluster.call("GET /vms/{uuid}/user-data", { uuid });
+  const own = new Uint8Array(await crypto.subtle.digest("SHA-256", new TextEncoder().encode(text))).toHex();
+  return sha256 === own ? { ...def, user_data: id } : def;
+}
+
+async function documentProblem(name: CloudInitName, text: string): Promise<string | undefined> {
+  if (name === "ci-userdata" && !/^\s*#cloud-config\s/i.test(text)) return formatProblem(text);
+  return (await import("../../model/definition/cloud_init_yaml.ts")).parseCloudYaml(text).problem;
 }
 
 function formatProblem(text: string): string | undefined {

@@ -19,6 +19,8 @@ import { starting } from "./power.ts";
 import { Tracker } from "./tracker.ts";
 import { definitionQuery, dryRun } from "./update.ts";
 import { tryWorkflow } from "./workflow.ts";
+import { type Handover, withKeptDisks } from "../../model/definition/kept_disks.ts";
+import { sanitize } from "../output/sanitize.ts";
 
 /** @throws VirtxError invalid: a new VM cannot have this name */
 export function requireNewName(name: string): void {
@@ -26,14 +28,28 @@ export function requireNewName(name: string): void {
   if (problem !== undefined) throw new VirtxError("invalid", `The name ${JSON.stringify(name)} ${problem}`);
 }
 
+/** See {@link withKeptDisks}. Tells the user which disks the VM takes over. */
+export async function asSuccessor(
+  vmdef: Vmdef,
+  context: Context,
+  typed: readonly string[],
+): Promise<Pick<Handover, "def" | "host">> {
+  const cluster = await context.cluster();
+  const { notes, ...successor } = await withKeptDisks(vmdef, () => cluster.call("GET /kept-disks"), typed);
+  for (const note of notes) context.err.line(sanitize(`${vmdef.name}: ${note}`));
+  return successor;
+}
+
 /** The UUID of the host for a new VM: that of --host, or the best one, which is then named as `chosen`. */
 export async function placed(
   vmdef: Vmdef,
   cluster: Cluster,
   input: Input,
+  withDisks: string = "",
 ): Promise<{ readonly host: string; readonly chosen?: string | undefined }> {
   const wanted = input.string("host");
   if (wanted !== undefined) return { host: (await cluster.findHost(wanted)).uuid };
+  if (withDisks) return { host: withDisks };
   const best = isCompat(input, "0.1") ? undefined : await hostForNewVm(cluster, vmdef);
   return { host: best?.host ?? "", chosen: best?.name };
 }

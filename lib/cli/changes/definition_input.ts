@@ -17,6 +17,7 @@ import { sanitize } from "../output/sanitize.ts";
 import { pathOfPool, withPoolPaths } from "./disk_pools.ts";
 import { readPublicKeys, readText } from "./text_input.ts";
 import { listFlag, plainCloudInit, plainFlags } from "./plain_flags.ts";
+import { userDataFile } from "./cloud_init_input.ts";
 
 /**
  * The flags that describe a definition. The cluster is only asked if they name a pool or an image.
@@ -29,12 +30,24 @@ export async function definitionFlags(
   old?: Vmdef,
 ): Promise<DefinitionFlags> {
   const flags = await withPoolPaths(
-    { ...plainFlags(input), cloudInit: await cloudInitFlags(input, context, old) },
+    {
+      ...await withUserDataRead(plainFlags(input), context),
+      cloudInit: await cloudInitFlags(input, context, old),
+    },
     context.cluster,
   );
   if (flags.image === undefined && !flags.disk?.some((text) => /\bimage\s*=/.test(text))) return flags;
   const { items: images } = await (await context.cluster()).call("GET /images");
   return { ...flags, imageSizes: new Map(images.map(({ name, size }) => [name, size])) };
+}
+
+async function withUserDataRead(
+  flags: DefinitionFlags,
+  context: Pick<Context, "cluster" | "err">,
+): Promise<DefinitionFlags> {
+  const path = flags.hardware?.user_data?.at(-1);
+  if (path === undefined || path === "none") return flags;
+  return { ...flags, hardware: { ...flags.hardware, user_data: [await libraryOf(context).userData(path)] } };
 }
 
 async function cloudInitFlags(
@@ -116,6 +129,8 @@ export function libraryOf({ cluster, err }: Pick<Context, "cluster" | "err">, co
 }): Library {
   const presets = new Map<string, Promise<DefinitionFlags>>();
   const pools = new Map<string, Promise<string>>();
+  const documents = new Map<string, Promise<string>>();
+  const warn = (text: string): void => err.line(sanitize(`warning: ${text}`));
   const readPreset = async (name: string): Promise<DefinitionFlags> => {
     const flags = await presetFlags(await cluster(), name, coming?.preset(name));
     const input = new Input(`preset ${name}`, new Map(), flags);
@@ -126,6 +141,7 @@ export function libraryOf({ cluster, err }: Pick<Context, "cluster" | "err">, co
   return {
     preset: (name) => presets.getOrInsertComputed(name, readPreset),
     poolPath: (name) => pools.getOrInsertComputed(name, findPool),
+    userData: (path) => documents.getOrInsertComputed(path, () => userDataFile(path, warn)),
     images: once(async () => (await (await cluster()).call("GET /images")).items),
   };
 }

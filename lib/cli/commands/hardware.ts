@@ -56,6 +56,12 @@ export const MACHINE_FLAGS: readonly Flag[] = [
   },
   { name: "cloud-init-secret", value: "<name>", summary: "cloud-init: a secret (secret set), or none" },
   {
+    name: "user-data",
+    value: "<file>",
+    kind: "file",
+    summary: "cloud-init: your own document, kept secret; or none",
+  },
+  {
     name: "deletion-protection",
     value: "<yes|no>",
     choices: ["yes", "no"],

@@ -68,6 +68,15 @@ export const STORAGE_COMMANDS: readonly Command[] = [
     load: () => import("../run/storage/storage_files.ts"),
   },
   {
+    path: ["storage", "kept"],
+    safety: "harmless",
+    summary: "List the disks that have outlived their VMs",
+    description:
+      "The next VM of the same name gets each one that it declares with the same name= and keep=yes.",
+    examples: [{ command: "virtx storage kept", summary: "Those that wait for a VM" }],
+    load: () => import("../run/storage/storage_kept.ts"),
+  },
+  {
     path: ["storage", "trash"],
     summary: "Move orphaned disks to the trash",
     description:

@@ -21,6 +21,8 @@ type Tree = Readonly<Record<string, unknown>>;
 export interface Library {
   /** @throws VirtxError not_found */
   readonly preset: (name: string) => Promise<DefinitionFlags>;
+  /** Reads a local file. @throws VirtxError invalid */
+  readonly userData: (path: string) => Promise<string>;
   readonly images: () => Promise<readonly Image[]>;
   /** @throws VirtxError no_such_pool */
   readonly poolPath: (name: string) => Promise<string>;
@@ -38,7 +40,7 @@ export async function withBase(
   isNew: boolean,
 ): Promise<unknown> {
   if (!isTable(value)) return value;
-  const { preset, template, ...own } = value;
+  const { preset, template, ...own } = await withUserDataFile(value, where, library);
   const name = preset ?? template;
   if (name === undefined || name === null) return own;
   const field = name === preset ? "preset" : "template";
@@ -54,6 +56,19 @@ export async function withBase(
     const details = error.issues.map(({ field, message }) => `${field} ${message}`).join("; ");
     throw refuse(`cannot be used: ${details || error.message.replace(/^There/, "there")}`);
   }
+}
+
+async function withUserDataFile(
+  { user_data_file: path, ...tree }: Tree,
+  where: string,
+  library: Library,
+): Promise<Tree> {
+  if (path === undefined || path === null) return tree;
+  const refusal = (message: string): VirtxError =>
+    invalidDefinition(where, [{ field: "user_data_file", message }]);
+  if (typeof path !== "string") throw refusal("must be a path");
+  if (tree.user_data) throw refusal("cannot be combined with user_data");
+  return { ...tree, user_data: await library.userData(path) };
 }
 
 /** The sizes in MiB of all images and of templates' disks, if a disk of the file needs one. */

@@ -181,11 +181,12 @@ const NETS: Kind<Net> = {
   }),
 };
 
-/** How the host reads and writes a disk, in words. */
+/** How the host reads, writes and keeps a disk, in words. */
 export function cachingWords(
-  { cache = "none", aio = "auto", detect_zeroes, iothread, readonly }: Partial<Disk>,
+  { cache = "none", aio = "auto", detect_zeroes, iothread, readonly, keep }: Partial<Disk>,
 ): Words {
   return {
+    ...(keep && { "keep": "outlives the VM" }),
     ...(readonly && { "access": "read-only" }),
     ...(iothread === false && { "iothread": "no I/O thread" }),
     ...(cache !== "none" && { "cache": `cache ${cache}` }),

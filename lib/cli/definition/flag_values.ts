@@ -50,7 +50,9 @@ export const SWITCHES: ReadonlyMap<string, boolean> = new Map(
 /** Gives the values of a disk or an interface the types that they have in a file. */
 function typed(table: Readonly<Record<string, string>>): Readonly<Record<string, unknown>> {
   const valueOf = (key: string, text: string) => {
-    if (/^(discard|read-?only|linked|iothread|detect.zeroes)$/.test(key)) return SWITCHES.get(text) ?? text;
+    if (/^(keep|discard|read-?only|linked|iothread|detect.zeroes)$/.test(key)) {
+      return SWITCHES.get(text) ?? text;
+    }
     if (/^(firewall|extra.ips)$/.test(key)) return text === "none" ? [] : text.split("+");
     if (key === "trunk") return text === "none" ? [] : text.split("+").map(numeric);
     return ["iops", "vlan", "mtu", "queues"].includes(key) ? numeric(text) : text;

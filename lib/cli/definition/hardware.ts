@@ -15,6 +15,7 @@ import { formatSize } from "../output/units.ts";
 import { readChoice } from "./choices.ts";
 import { Field } from "./field.ts";
 import { numeric, SWITCHES } from "./flag_values.ts";
+import { shownUserData } from "../../model/definition/user_data.ts";
 
 /** The flag for each setting. */
 export const HARDWARE_FLAGS: Readonly<Record<keyof Hardware, string>> = {
@@ -32,6 +33,7 @@ export const HARDWARE_FLAGS: Readonly<Record<keyof Hardware, string>> = {
   smbios: "smbios",
   mappings: "map",
   cloud_init_secret: "cloud-init-secret",
+  user_data: "user-data",
   deletion_protection: "deletion-protection",
 };
 
@@ -69,6 +71,7 @@ export function readHardware(get: (key: keyof Hardware) => Field | undefined): H
     },
     mappings: texts(get("mappings")),
     cloud_init_secret: get("cloud_init_secret")?.text(),
+    user_data: get("user_data")?.text(),
     deletion_protection: get("deletion_protection")?.flag(),
   }));
 }
@@ -125,6 +128,7 @@ export function hardwareWords(def: Hardware): Readonly<Record<string, string>> {
     "SMBIOS": smbios && smbiosText(smbios),
     "Mappings": others.mappings?.join(", "),
     "cloud-init secret": others.cloud_init_secret,
+    "User-data": shownUserData(def),
     "Deletion protection": others.deletion_protection && "on",
   };
   return Object.fromEntries(

@@ -17,6 +17,7 @@ import { completeDisk } from "./disks.ts";
 import type { Format } from "./format.ts";
 import { hardwareOf } from "./hardware.ts";
 import { profileOf } from "../../model/definition/os_profile.ts";
+import { shownUserData } from "../../model/definition/user_data.ts";
 
 /**
  * A definition as text, with words and units. Reading it returns the same definition.
@@ -66,7 +67,7 @@ export function definitionTree(def: Vmdef): Record<string, unknown> {
     ...(def.on_io_error && { on_io_error: def.on_io_error }),
     ...(def.watchdog && { watchdog: def.watchdog }),
     ...(def.cloud_init && { cloud_init: def.cloud_init }),
-    ...hardwareOf(def),
+    ...hardwareOf({ ...def, user_data: shownUserData(def) }),
     ...(def.hugepage_size && { hugepage_size: sizeText(def.hugepage_size) }),
     ...(custom.length > 0 && { custom: customTree(custom) }),
   };
@@ -112,6 +113,7 @@ function diskTree(disk: Disk): unknown {
     ...given({
       cache: disk.cache,
       aio: disk.aio,
+      keep: disk.keep,
       detect_zeroes: disk.detect_zeroes,
       iothread: disk.iothread,
     }),

@@ -46,6 +46,7 @@ export function unnamedRemovals(
     ...old.tpm && !def.tpm && flags.tpm !== false ? [{ what: "the TPM", losesData: true }] : [],
     ...mappings.filter((name) => !def.mappings?.includes(name)).map((name) => ({ what: `mapping ${name}` })),
     ...cloudInit.map((key) => ({ what: `cloud_init.${key}` })),
+    ...old.user_data && !def.user_data && !flags.hardware?.user_data ? [{ what: "the user-data" }] : [],
     ...custom.map(({ name }) => ({ what: `custom field ${name}` })),
   ];
 }

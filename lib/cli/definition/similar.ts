@@ -37,6 +37,7 @@ export function similarDefinition(original: Vmdef, form: Vmdef): Vmdef {
       max: copy.memory.max && Math.max(copy.memory.max, form.memory.total),
     },
     firmware: form.firmware,
+    user_data: form.user_data,
     secure_boot: copy.secure_boot && form.firmware === copy.firmware,
     osdisk: { ...copy.osdisk, size, ...image !== undefined && { image } },
     nets: [

@@ -24,7 +24,7 @@ export function withLinkedDisks(def: Vmdef): Vmdef {
     throw new VirtxError("invalid", "--linked needs --template or --image");
   }
   const [osdisk = def.osdisk, ...disks] = allDisks(def).map((disk) =>
-    disk.image ? { ...disk, linked: true } : disk
+    disk.image && !disk.keep ? { ...disk, linked: true } : disk
   );
   return { ...def, osdisk, disks };
 }

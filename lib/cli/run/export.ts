@@ -58,7 +58,8 @@ export async function run(
 
 async function exported(site: Site, allKinds: readonly Kind[]): Promise<Exported[]> {
   const { cluster, input, warn } = site, known = allKinds.map(({ name }) => name);
-  const kinds = input.flag("kind") ? input.strings("kind") : input.flag("selector") ? ["vm"] : known;
+  const usual = allKinds.filter((kind) => !kind.isExportedOnRequest).map(({ name }) => name);
+  const kinds = input.flag("kind") ? input.strings("kind") : input.flag("selector") ? ["vm"] : usual;
   if (kinds.some((kind) => !known.includes(kind))) {
     throw new VirtxError("invalid", `--kind must be one of ${known.join(", ")}`);
   }

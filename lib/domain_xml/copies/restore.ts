@@ -20,6 +20,7 @@ import { type Reach, reachesOut, withinReach } from "../checks/trust.ts";
 import { variablesFile, withVariablesFile } from "./variables.ts";
 import { sourceElement } from "../build_disks.ts";
 import { DiskDevice } from "../../model/enums.ts";
+import { userDataIn, withUserData } from "../user_data.ts";
 
 /** The VM that a backup's XML is to become. */
 export interface RestoreTarget {
@@ -53,7 +54,11 @@ export function restoredXml(
   } catch (error) {
     if (!(error instanceof VirtxError)) throw error;
     const warning = `its machine type and settings made with virsh are not restored: ${error.message}`;
-    return { xml: buildDomainXml(uuid, def, context), warnings: [...plain, warning] };
+    const xml = withUserData(
+      buildDomainXml(uuid, def, context),
+      def.user_data ? userDataIn(saved) : undefined,
+    );
+    return { xml, warnings: [...plain, warning] };
   }
 }
 

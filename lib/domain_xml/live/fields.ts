@@ -26,6 +26,7 @@ const FIXED: readonly (readonly [string, string, (def: Vmdef) => unknown])[] = [
   ["boot_order", "the boot order", ({ boot_order }) => boot_order],
   ["cloud_init", "its cloud-init settings", ({ cloud_init }) => cloud_init],
   ["cloud_init_secret", "the secret for cloud-init", ({ cloud_init_secret }) => cloud_init_secret],
+  ["user_data", "its user-data", ({ user_data }) => user_data],
   ["cpu_pin", "its CPU pinning", ({ cpu_pin }) => cpu_pin],
   ["cpu_shares", "its share of the host's CPUs", ({ cpu_shares }) => cpu_shares],
   ["cpu_quota", "its CPU time limit", ({ cpu_quota }) => cpu_quota],

@@ -34,6 +34,12 @@ export function planEdit(live: string, before: string, after: string): readonly 
     const what = `turn deletion protection ${wanted.def.deletion_protection ? "on" : "off"}`;
     steps.push({ key: "deletion_protection", field: "deletion_protection", what, remedy: [] });
   }
+  const isKeepChanged = allDisks(old.def).some(({ id, keep }) =>
+    allDisks(wanted.def).some((disk) => disk.id === id && disk.keep !== keep)
+  );
+  if (isKeepChanged) {
+    steps.push({ key: "keep", field: "disks", what: "change which disks outlive it", remedy: [] });
+  }
   const devices = ({ def }: Machine) => ({ disks: allDisks(def), nets: def.nets });
   for (const [field, kind] of [["disks", "disks"], ["nets", "NICs"]] as const) {
     const isRenamed = devices(old)[field].some(({ id, label }) =>

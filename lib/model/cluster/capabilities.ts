@@ -13,6 +13,8 @@ export const CORE_CAPABILITIES: readonly { readonly name: string; readonly secur
   { name: "guest_firmware" },
   // It watches other hosts, and reports their faults.
   { name: "host_watch" },
+  // It spares the disks with `keep` when it deletes their VM.
+  { name: "kept_disks" },
   // It reads cluster objects of more than 64 KiB.
   { name: "large_objects" },
   // Its batches follow the start order, place VMs, report on each, and can be paused.
@@ -25,6 +27,8 @@ export const CORE_CAPABILITIES: readonly { readonly name: string; readonly secur
   { name: "shared_ca", securedOnly: true },
   // It signs the definitions that it records on the shared storage.
   { name: "signed_definitions", securedOnly: true },
+  // It gives guests the user-data of their definitions.
+  { name: "user_data" },
 ];
 
 /** The capabilities of this host: the core's, and those that its features declare. */

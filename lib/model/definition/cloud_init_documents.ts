@@ -5,6 +5,11 @@ import { type CloudInstance, family, gatewaysOf, isOutsideSubnets, staticAddress
 import { type Assignment, networkOf } from "../network.ts";
 import type { CloudInit, CloudInitName, Net, Vmdef } from "../vm.ts";
 
+/** A VM with only user-data gets its hostname and network too. */
+export function cloudInitOf({ cloud_init, user_data }: Vmdef): CloudInit | undefined {
+  return cloud_init ?? (user_data ? {} : undefined);
+}
+
 /** The NoCloud documents for the `cloud_init` of a definition, if it has one. JSON is YAML, too. */
 export function cloudInitDocuments(
   uuid: string,
@@ -26,7 +31,9 @@ export function cloudInitDocuments(
  * cloud-init provisions a guest once for each instance ID, so the ID changes with the VM and its settings.
  * The hashed text is a stored format: changing it would provision every existing guest again.
  */
-export function instanceId(uuid: string, { cloud_init, nets }: Vmdef): string {
+export function instanceId(uuid: string, def: Vmdef): string {
+  const { nets, user_data } = def;
+  const cloud_init = cloudInitOf(def);
   if (cloud_init === undefined) return uuid;
   const [nic] = nets;
   const managed = nets.some(networkOf)
@@ -35,9 +42,10 @@ export function instanceId(uuid: string, { cloud_init, nets }: Vmdef): string {
   const network = nic && !isPlainDhcp(cloud_init)
     ? { version: 2, ethernets: { first: ethernet(cloud_init, nic.mac) } }
     : undefined;
-  const digest = createHash("sha256").update(cloudConfig(cloud_init) + json({ network, managed })).digest(
-    "hex",
-  );
+  const digest = createHash("sha256").update(cloudConfig(cloud_init) + json({ network, managed, user_data }))
+    .digest(
+      "hex",
+    );
   return `${uuid}-${digest.slice(0, 8)}`;
 }
 
@@ -57,7 +65,7 @@ export function inheritedInstance(vm: string, def: Vmdef, old: Vmdef, last: Clou
   const isRestored = parseBackupId(def.osdisk.backup ?? "")?.vm === last.vm &&
     identity(def) === identity(old);
   // Changed settings need a new instance ID.
-  const isUnchanged = def.cloud_init === undefined || last.derived === instanceId(last.vm, def);
+  const isUnchanged = cloudInitOf(def) === undefined || last.derived === instanceId(last.vm, def);
   return isRestored && isUnchanged ? { ...last, vm, derived: instanceId(vm, def) } : last;
 }
 

@@ -75,6 +75,7 @@ function normaliseDisk(loose: Loose<Disk>): Disk {
       cache: loose?.cache,
       aio: loose?.aio,
       iothread: loose?.iothread,
+      keep: loose?.keep,
       detect_zeroes: loose?.detect_zeroes,
       serial: loose?.serial,
     }),
@@ -134,6 +135,7 @@ export function normaliseHardware(loose: Loose<Hardware>): Hardware {
     hyperv: loose?.hyperv,
     mappings: list(loose?.mappings),
     cloud_init_secret: loose?.cloud_init_secret,
+    user_data: loose?.user_data,
     deletion_protection: loose?.deletion_protection,
   });
 }

@@ -14,6 +14,7 @@ import { IMAGE_FIELD } from "../storage/image.ts";
 import { START_FIELDS, startRuleOf } from "./start_order.ts";
 import { TEST_FIELD } from "../test_vm.ts";
 import { isVolume } from "../storage/volume.ts";
+import { withoutHiddenUserData } from "./user_data.ts";
 
 /**
  * - `copy`: a clone, or a VM that is restored from a backup or the trash under another name.
@@ -55,6 +56,14 @@ export const INHERITANCE: readonly Setting[] = [
     heirs: ["blank"],
     note: (original, copy) =>
       original.deletion_protection && !copy.deletion_protection && "the copy is not protected from deletion",
+  },
+  {
+    // Everybody can use a template. A copy has the document on its disk anyway.
+    without: withoutHiddenUserData,
+    heirs: ["copy"],
+    note: ({ user_data }, copy) =>
+      user_data && user_data === copy.user_data &&
+      "the copy runs the original's user-data at its first start",
   },
   {
     isField: among(...Object.values(BACKUP_FIELDS), BACKUP_PLAIN_FIELD),

@@ -26,6 +26,7 @@ const OF_VM: Neutral<Vmdef> = {
 };
 const OF_DISK: Neutral<Disk> = {
   label: "",
+  keep: false,
   iops: 0,
   bandwidth: 0,
   discard: false,

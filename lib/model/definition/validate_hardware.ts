@@ -6,6 +6,7 @@ import { MAPPING_NAME, MAPPING_NAME_RULE } from "../cluster/mapping.ts";
 import { LABEL, LABEL_RULE } from "../placement_rules.ts";
 import { duplicates, type Issues, nameProblem } from "../rules.ts";
 import type { Vmdef } from "../vm.ts";
+import { userDataProblem } from "./user_data.ts";
 
 /** The weights that both versions of Linux's control groups accept. */
 const SHARES_MIN = 2, SHARES_MAX = 10_000;
@@ -40,6 +41,7 @@ export function validateHardware(issues: Issues, def: Vmdef): void {
     "mappings",
     `must be at most ${HARDWARE_ITEMS_MAX} different names; each ${MAPPING_NAME_RULE}`,
   );
+  if (def.user_data) issues.report("user_data", userDataProblem(def.user_data));
   issues.check(!def.cloud_init_secret || LABEL.test(def.cloud_init_secret), "cloud_init_secret", LABEL_RULE);
 }
 

@@ -16,6 +16,7 @@ import { useObserved } from "../live/observable.ts";
 import { cluster } from "../live/store.ts";
 import { lacksFields } from "./requests.ts";
 import { secureBootConsent } from "../../model/definition/firmware.ts";
+import { withKeptDisks } from "../../model/definition/kept_disks.ts";
 
 const HA_MS = 30_000;
 
@@ -76,18 +77,26 @@ interface Advice {
 
 /** Ranks the hosts, and asks the chosen or the best one whether it could create the VM. */
 export async function advise(
-  { vmdef, ova, ...rest }: VmCreateOptions,
+  { vmdef: wanted, ova, ...rest }: VmCreateOptions,
   signal: AbortSignal = new AbortController().signal,
 ): Promise<Advice> {
+  const { def: vmdef, host: withDisks, notes } = await withKeptDisks(
+    wanted,
+    () => ask("GET /kept-disks", { signal }),
+  );
+  const noted = (verdict: DefinitionVerdict): DefinitionVerdict => ({
+    ...verdict,
+    warnings: [...notes.map((message) => ({ field: "vmdef.disks", message })), ...verdict.warnings],
+  });
   const problem = newNameProblem(vmdef.name);
   if (problem) throw new ApiError(`The name ${problem}`);
   // Users whose token is for certain hosts get no ranking.
   const ranking = rest.clone_of ? [] : await ask("POST /placement/ranking", { body: { vmdef }, signal })
     .then(({ items }) => items, () => []);
-  const host = rest.host || (ranking[0]?.host ?? anyHost());
+  const host = rest.host || withDisks || (ranking[0]?.host ?? anyHost());
   const check = (vmdef: Vmdef): Promise<DefinitionVerdict> =>
     ova === undefined
-      ? ask("POST /vms?dry_run=true", { body: { ...rest, vmdef, host }, signal })
+      ? ask("POST /vms?dry_run=true", { body: { ...rest, vmdef, host }, signal }).then(noted)
       : ask("POST /ova/import?dry_run=true", { body: { ...rest, vmdef, host, ova }, signal });
   const verdict = await check(vmdef);
   if (verdict.fits) return { ranking, verdict, vmdef };

@@ -2,7 +2,7 @@
 import type { JSX } from "preact";
 import { useEffect, useState } from "preact/hooks";
 import { nameList } from "../../cli/output/human.ts";
-import { allDisks, ownsStorage } from "../../model/vm.ts";
+import { allDisks, outlivesVm, ownsStorage } from "../../model/vm.ts";
 import { useAnswer, useJson } from "../live/answers.ts";
 import { ask } from "../live/api.ts";
 import { call } from "../live/calls.ts";
@@ -34,7 +34,9 @@ export function DeleteDialog({ vms }: { readonly vms: readonly VmRow[] }): JSX.E
   const [isSubmitted, setSubmitted] = useState(false);
   const only = vms.length === 1 ? vms[0]?.uuid : undefined;
   const { value } = useJson("GET /vms/{uuid}", only ? { uuid: only } : undefined);
-  const disks = value && allDisks(value.def).filter((disk) => ownsStorage(disk) && !disk.readonly);
+  const disks = value &&
+    allDisks(value.def).filter((disk) => ownsStorage(disk) && !disk.readonly && !outlivesVm(disk));
+  const kept = value ? allDisks(value.def).filter(outlivesVm) : [];
   const withDisks = wantsDisks && disks?.length !== 0;
   const body = { deletestorage: withDisks };
   const dryRun = useAnswer(
@@ -81,6 +83,7 @@ export function DeleteDialog({ vms }: { readonly vms: readonly VmRow[] }): JSX.E
               `You can restore ${only ? "the VM" : "the VMs"} from the trash for ${safety.hours} hours, ` +
                 "unless a new disk needs the space."}
         </p>
+        {kept.map(({ path, label }) => <p key={path}>Disk “{label}” is kept for the next VM: {path}</p>)}
         {dryRun.error && !dryRun.isOutdated && <Note tone="bad">{dryRun.error}</Note>}
         {dryRun.value?.map((text) => <Note key={text} tone="warn">{capitalised(text)}</Note>)}
         {losses.value?.map((text) => <Note key={text} tone="warn">{text}</Note>)}

@@ -294,6 +294,14 @@ function NewVmForm(
                 />
               </div>
             )}
+            <div class="across">
+              <Field
+                label="User-data"
+                rows={2}
+                placeholder="#cloud-config"
+                {...field("userData", "--user-data")}
+              />
+            </div>
             {takesStaticAddress(values) && (
               <>
                 <Field
@@ -333,7 +341,8 @@ function NewVmForm(
       </div>
       <Card title="What will happen">
         <div class="stack">
-          {isImage && vmdef && !vmdef.cloud_init?.ssh_keys?.length && !vmdef.cloud_init_secret && !template &&
+          {isImage && vmdef && !vmdef.cloud_init?.ssh_keys?.length && !vmdef.cloud_init_secret &&
+            !vmdef.user_data && !template &&
             <p class="hint">A stock cloud image has no login without an SSH key or a password.</p>}
           <p role="status">
             {sent?.isBusy

@@ -61,6 +61,7 @@ export type Values =
       | "user"
       | "key"
       | "secret"
+      | "userData"
       | "address"
       | "gateway"
       | "dns",
@@ -89,7 +90,7 @@ export function defaultsOf({ images, networks, like, preset }: Origin, typed: Pa
   const usual = {
     ...nicOf(),
     ...{ name: "", preset: "", pool: SHARED_ROOT, bus: "", linked: "", os: "", tpm: "", host: "" },
-    ...{ cdrom: "", drivers: "", address: "", gateway: "" },
+    ...{ cdrom: "", drivers: "", address: "", gateway: "", userData: "" },
     system: image?.name ?? (isForWindows && !preset.cdrom ? FROM_CD : EMPTY),
     cpus: String(base ? base.cpudef.online ?? vcpus(base.cpudef) : 1),
     memory: formatSize(base?.memory.total ?? 1024, ""),
@@ -150,6 +151,7 @@ export function flagsOf(values: Values, isImage: boolean, preset: Preset["flags"
       "user": values.user || off("user", "none"),
       "ssh-key": linesOf(values.key),
       "cloud-init-secret": values.secret || off("cloud-init-secret", "none"),
+      "user-data": values.userData,
       ...networkFlags(values, off("dns", "none")),
     },
   });
@@ -169,6 +171,7 @@ export function templateFlagsOf(typed: Partial<Values>): FlagValues {
     "user": cleared(typed.user?.trim()),
     "ssh-key": linesOf(cleared(typed.key?.trim()) ?? ""),
     "cloud-init-secret": cleared(typed.secret),
+    "user-data": typed.userData,
     ...networkFlags(typed, typed.dns === "" ? "none" : ""),
   });
 }
@@ -191,7 +194,9 @@ function flagValues(
   return new Map(
     Object.entries(all).flatMap(([flag, given]): [string, readonly string[]][] => {
       if (given === true) return [[flag, []]];
-      const words = [given || []].flat().map((word) => word.trim()).filter(Boolean);
+      const words = [given || []].flat().filter((word) => word.trim()).map((word) =>
+        flag === "user-data" ? word : word.trim()
+      );
       return words.length === 0 ? [] : [[flag, words]];
     }),
   );

@@ -5,7 +5,7 @@ import type { Vmdef } from "../../model/vm.ts";
 import { flagSetting, type Setting, type SettingGroup } from "./setting.ts";
 
 export function cloudInitGroups(
-  { cloud_init: settings = {}, cloud_init_secret }: Vmdef,
+  { cloud_init: settings = {}, cloud_init_secret, user_data = "" }: Vmdef,
 ): readonly SettingGroup[] {
   const list = (flag: string, label: string, values: readonly string[] = [], placeholder = ""): Setting =>
     flagSetting(flag, label, values.join(", "), { control: "list", placeholder });
@@ -37,6 +37,19 @@ export function cloudInitGroups(
         list("dns", "DNS servers", settings.dns),
       ],
     },
-    { title: "Software", settings: [list("package", "Packages", settings.packages, "qemu-guest-agent")] },
+    {
+      title: "Software",
+      settings: [list("package", "Packages", settings.packages, "qemu-guest-agent"), {
+        key: "user-data",
+        label: "User-data",
+        control: "lines",
+        placeholder: "#cloud-config",
+        hint: user_data
+          ? "It is kept secret. Replace this placeholder with a whole document, or clear it."
+          : "Your own document. Nobody can read it back, so keep a copy.",
+        value: user_data,
+        flags: (text) => [["user-data", text.trim() ? text : "none"]],
+      }],
+    },
   ];
 }

@@ -67,6 +67,7 @@ function diskSettings({ device: disk, setting }: Titled<Disk>): readonly Setting
     onOff("discard", "Free the blocks that the guest discards", disk.discard),
     onOff("detect_zeroes", "Detect zeros", disk.detect_zeroes),
     onOff("iothread", "I/O thread", disk.iothread ?? true),
+    onOff("keep", "Keep it when the VM is deleted (needs a name)", disk.keep),
     onOff("readonly", "Read-only", disk.readonly),
   ];
 }

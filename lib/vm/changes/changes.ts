@@ -445,6 +445,9 @@ export class Changes {
     await lastOwners?.supersede(gained(change), newXml);
     await lastOwners?.supersede(deleted);
     await lastOwners?.record(left.filter((path) => !deleted.includes(path)), oldXml, isLate);
+    if (newXml === undefined) {
+      await lastOwners?.keep(left.filter((path) => !deleted.includes(path)), oldXml, isLate);
+    }
   }
 
   /** Removes the record of a change that is finished, undone or called off. */

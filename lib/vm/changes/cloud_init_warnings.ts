@@ -50,6 +50,9 @@ function* effectsOfChange(def: Vmdef, old: Vmdef): Generator<string> {
   if (loses("ssh_keys") && def.cloud_init) {
     yield "the old SSH keys work until the guest's next start (revoke them now: virtx vm guest ssh-key --remove)";
   }
+  if (def.user_data && def.user_data !== old.user_data) {
+    yield "cloud-init runs all of the new user-data at the guest's next start";
+  }
   const staying = [
     loses("ssh_keys") && !def.cloud_init && "the old SSH keys (revoke them: virtx vm guest ssh-key --remove)",
     before.user && before.user !== after.user && `the account ${before.user}`,

@@ -9,7 +9,7 @@ import type { Hypervisor } from "../../libvirt/hypervisor.ts";
 import { ignoreNotFound } from "../../libvirt/ignore_not_found.ts";
 import { restoredFrom } from "../../model/storage/backup.ts";
 import { inheritedInstance } from "../../model/definition/cloud_init_documents.ts";
-import type { Mode } from "../../model/dry_run.ts";
+import { DRY_RUN, type Mode } from "../../model/dry_run.ts";
 import { Firmware } from "../../model/enums.ts";
 import { type FieldIssue, VirtxError } from "../../model/error.ts";
 import type { OvaChoice, OvaExport, OvaProposal } from "../../model/storage/ova.ts";
@@ -55,6 +55,8 @@ import { subjectOf, type VmAssociations } from "../associations/associations.ts"
 import { type Succession, succession } from "../associations/succession.ts";
 import type { GuestImport, VmHooks, VmSubject } from "../interfaces/hooks.ts";
 import { secureBoot } from "./firmware_change.ts";
+import { planUserData } from "../guest/user_data.ts";
+import { userDataIn } from "../../domain_xml/user_data.ts";
 
 /** Dependencies of {@link Creations}. */
 export interface CreationsOptions {
@@ -107,7 +109,8 @@ export class Creations {
       const started = clock();
       await this.#requireUnused(kept, verb, ova);
       const original = await this.#original({ vmdef, clone_of, ova }, verb);
-      vmdef = await platform.resolve(vmdef, undefined, control);
+      const userData = await planUserData(storage.tpm, vmdef, userDataIn(original?.xml), { control });
+      vmdef = await platform.resolve(userData.def, undefined, control);
       using claim = claims.take(uuid, vmdef);
       const checked = await this.#check(uuid, vmdef, claim, { duplicateName, isConfirmed: true });
       requireNone(checked.obstacles, verb);
@@ -130,7 +133,7 @@ export class Creations {
       for (const warning of (restore ?? own)?.warnings ?? []) control?.warn(warning);
       if (this.#o.wipesLuns) await this.#o.wipes.wipe(provisioningWipes(uuid, vmdef), control);
       if (plan.def.firmware === Firmware.uefi) await storage.variables.prepare();
-      const newXml = withNewDevices(storage, guest?.edit(made.newXml) ?? made.newXml);
+      const newXml = withNewDevices(storage, userData.edit(guest?.edit(made.newXml) ?? made.newXml));
       const change: ChangePlan = {
         op: "create",
         vm: uuid,
@@ -194,7 +197,8 @@ export class Creations {
     return await this.#o.work.onStorage(uuid, verb, async () => {
       await this.#requireUnused(kept, verb, ova);
       const original = await this.#original({ vmdef, clone_of, ova }, verb, true);
-      vmdef = await this.#o.platform.resolve(vmdef);
+      const userData = await planUserData(this.#o.storage.tpm, vmdef, userDataIn(original?.xml), DRY_RUN);
+      vmdef = await this.#o.platform.resolve(userData.def);
       const claim = { issues: this.#o.claims.issues(uuid, vmdef) };
       const checked = await this.#check(uuid, vmdef, claim, {
         vm: kept ?? uuid,

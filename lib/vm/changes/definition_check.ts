@@ -36,6 +36,7 @@ import type { RemoteVms } from "../ownership/remote_vms.ts";
 import { headroomOf } from "../../model/cluster/memory_budget.ts";
 import { isWindows } from "../../model/definition/os_profile.ts";
 import { guestWarnings, type HostsWithout, upgradeObstacles } from "./firmware_change.ts";
+import { keepObstacles } from "./kept_disks.ts";
 
 /** Dependencies of {@link DefinitionChecker}. */
 export interface DefinitionCheckerOptions {
@@ -152,6 +153,7 @@ export class DefinitionChecker {
         ...isRestored ? [] : doubledLuns(this.#o.storage, def, gainedDisks(def, old, plan)),
         ...rooms.flatMap(({ obstacles }) => obstacles),
         ...this.#platform(def, old),
+        ...isRestored || obstacles.length > 0 ? [] : await keepObstacles(this.#o.storage.paths, def, old),
         ...isRestored || arrivesFrom ? [] : upgradeObstacles(this.#o.hostsWithout, def, old),
         ...!isRestored && await this.#o.hooks.networks?.obstacles(vm, def, old) || [],
         ...isRestored ? [] : this.#machine(vm, def, old),

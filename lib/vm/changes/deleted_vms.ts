@@ -40,6 +40,7 @@ import { showDomain } from "../../domain_xml/show.ts";
 import { subjectOf } from "../associations/associations.ts";
 import type { Succession } from "../associations/succession.ts";
 import { undeletion, type UndeletionOptions } from "../associations/undeletion.ts";
+import { outlivesVm } from "../../model/vm.ts";
 
 const HOUR_MS = 3_600_000;
 
@@ -80,6 +81,8 @@ interface UndeletePlan {
   readonly target: RestoreTarget | undefined;
   /** Gives the VM's definition its new name, UUID and paths. */
   readonly edited: (xml: string) => string;
+  /** See {@link Renaming.passedOn}. */
+  readonly passedOn?: readonly string[];
 }
 
 /**
@@ -134,7 +137,7 @@ export class DeletedVms implements TrashUseCases {
         host: this.#o.hostUuid,
         isRenewed: uuid !== entry.info.vm,
       });
-    const warnings: string[] = [];
+    const warnings = plan?.passedOn?.map((path) => `disk "${path}" is left out: another VM has it now`) ?? [];
     let vm = "";
     let steps: Succession | undefined;
     const attempt = crypto.randomUUID();
@@ -258,7 +261,11 @@ export class DeletedVms implements TrashUseCases {
     if (namesake) {
       throw new VirtxError("duplicate", `VM ${namesake.uuid} has the name "${name}"; choose another`);
     }
-    const renamed = (newUuid?: string) => (xml: string) => renamedXml(xml, { name, paths, newUuid, context });
+    const kept = showDomain(info.vm, saved).def.disks.filter(outlivesVm).map(({ path }) => path)
+      .filter((path) => !(path in paths));
+    const passedOn = kept.length === 0 ? [] : [...(await this.#o.users(kept)).keys()];
+    const renamed = (newUuid?: string) => (xml: string) =>
+      renamedXml(xml, { name, paths, newUuid, context, passedOn });
     const isCopy = exists || (await reserved(info.vm, renamed())).length > 0;
     const newUuid = isCopy ? crypto.randomUUID() : undefined;
     if (newUuid) requireNone(await reserved(newUuid, renamed(newUuid)), verb);
@@ -267,6 +274,7 @@ export class DeletedVms implements TrashUseCases {
       uuid: newUuid ?? info.vm,
       target: { vm: newUuid, paths: { ...paths, ...(isTaken || isCopy) && variables } },
       edited: renamed(newUuid),
+      passedOn,
     };
   }
 

@@ -8,7 +8,7 @@ import { Firmware } from "../../model/enums.ts";
 import type { FieldIssue } from "../../model/error.ts";
 import { variablesPath } from "../../model/paths.ts";
 import { restoredFrom } from "../../model/storage/backup.ts";
-import { allDisks, isWritten, type Vmdef } from "../../model/vm.ts";
+import { allDisks, isWritten, outlivesVm, type Vmdef } from "../../model/vm.ts";
 import type { Storage } from "../../storage/host/storage.ts";
 import type { DefinitionObstacle } from "./obstacles.ts";
 import type { ChangePlan } from "./change_plan.ts";
@@ -28,8 +28,12 @@ export function secureBoot(): Promise<typeof import("./secure_boot.ts")> {
 }
 
 /** Older hosts could neither recover such a change nor restore such a VM. */
-export function awaitedUpgrade(hostsWithout: HostsWithout | undefined, what: string): string | undefined {
-  const [host] = hostsWithout?.("guest_firmware") ?? [];
+export function awaitedUpgrade(
+  hostsWithout: HostsWithout | undefined,
+  what: string,
+  capability: string = "guest_firmware",
+): string | undefined {
+  const [host] = hostsWithout?.(capability) ?? [];
   return host && `${what} needs all hosts upgraded, and "${host}" is not`;
 }
 
@@ -42,6 +46,10 @@ export function upgradeObstacles(
   return obstacles({
     os: profileOf(def.os) && def.os !== old?.os && awaitedUpgrade(hostsWithout, `the OS ${def.os}`),
     firmware: old && changesFirmware(def, old) && awaitedUpgrade(hostsWithout, "a change of firmware"),
+    user_data: Boolean(def.user_data) && !old?.user_data &&
+      awaitedUpgrade(hostsWithout, "user-data", "user_data"),
+    disks: allDisks(def).some(outlivesVm) && !(old && allDisks(old).some(outlivesVm)) &&
+      awaitedUpgrade(hostsWithout, "a disk with keep", "kept_disks"),
   });
 }
 

@@ -19,6 +19,8 @@ import type { OperationControl } from "../operations/operation_handle.ts";
 import type { Storage } from "../../storage/host/storage.ts";
 import { Original } from "./clones.ts";
 import { checkDisks, type DiskReadOptions, withDisks } from "./disk_reads.ts";
+import { withoutHiddenUserData } from "../../model/definition/user_data.ts";
+import { userDataIn, withUserData } from "../../domain_xml/user_data.ts";
 
 /** See VmUseCases.exportOva. */
 export async function exportOva(
@@ -29,7 +31,7 @@ export async function exportOva(
   { isDryRun }: Mode = {},
 ): Promise<void> {
   const original = await Original.read(o, uuid, "export", isDryRun, true);
-  const def = { ...storableDefinition(original.xml), uuid };
+  const def = { ...withoutHiddenUserData(storableDefinition(original.xml)), uuid };
   await onStorage(`Cannot export VM "${def.name}" to "${path}"`, async () => {
     const written = allDisks(def).filter(({ device }) => device !== DiskDevice.cdrom);
     const request = { uuid, verb: "export", control, sources: written.map(({ path }) => path) };
@@ -50,7 +52,9 @@ export async function exportOva(
     }
     const snapshots = readTree(original.xml).snapshots.map(({ name }) => name);
     if (snapshots.length > 0) control?.warn(`its snapshots are left out: ${snapshots.join(", ")}`);
-    const extras: Extras = { xml: withoutPast(original.xml, uuid), tpm: state?.toBase64(), snapshots, ha };
+    if (userDataIn(original.xml)) control?.warn("its user-data is left out, but its disk may have a copy");
+    const xml = withUserData(withoutPast(original.xml, uuid), undefined);
+    const extras: Extras = { xml, tpm: state?.toBase64(), snapshots, ha };
     const nvram = variablesFile(original.xml), { variables } = o.storage;
     const describe = (files: Parameters<typeof printOvf>[1]) =>
       printOvf(Object.assign(def, { extras }), files);

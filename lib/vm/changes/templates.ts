@@ -14,6 +14,8 @@ import type { Storage } from "../../storage/host/storage.ts";
 import { Original } from "./clones.ts";
 import { checkDisks, type DiskReadOptions, withDisks } from "./disk_reads.ts";
 import { claimedDisks } from "../../domain_xml/copies/claimed_disks.ts";
+import { withoutHiddenUserData } from "../../model/definition/user_data.ts";
+import { userDataIn } from "../../domain_xml/user_data.ts";
 
 /** A template is an image that has all disks of a VM, its definition and its UEFI variables. */
 export class Templates implements TemplateUseCases {
@@ -29,7 +31,10 @@ export class Templates implements TemplateUseCases {
     const verb = `make template "${name}" of`;
     const original = await Original.read(this.o, uuid, verb, false, true);
     const request = { uuid, verb, control, sources: writtenDisks(original.xml) };
-    const def = storableDefinition(original.xml);
+    const def = withoutHiddenUserData(storableDefinition(original.xml));
+    if (userDataIn(original.xml)) {
+      control?.warn("its user-data is left out, but its disk has a copy unless you ran cloud-init clean");
+    }
     warnOfLocalVariables(original.xml, control);
     return await onStorage(
       `Cannot ${vms.what(uuid, verb)}`,

@@ -63,20 +63,25 @@ function pathsIn(name: string, files: readonly TrashedFile[]): Paths {
 export interface Renaming {
   readonly name: string;
   readonly paths: Paths;
+  /** The paths of its kept disks that other VMs have by now. */
+  readonly passedOn?: readonly string[];
   /** Set if another VM has its UUID. It then gets its own addresses too, like a clone. */
   readonly newUuid: string | undefined;
   readonly context: (firmware: Firmware) => DomainContext;
 }
 
 /** The definition of a deleted VM with another name and other paths. Its snapshots stay. */
-export function renamedXml(xml: string, { name, paths, newUuid, context }: Renaming): string {
+export function renamedXml(xml: string, { name, paths, newUuid, context, passedOn = [] }: Renaming): string {
   const own = newUuid === undefined ? xml : cloneXml(xml, newUuid);
   const { def } = parseDomainXml(xml);
   const kept = newUuid === undefined && name === def.name ? def : inherited(def, "copy");
   const wanted = newUuid === undefined ? { ...kept, name } : withOwnIdentity(kept, name);
   const edited = editDomainXml(
     own,
-    withRemovedSettings(wanted, parseDomainXml(own).def),
+    withRemovedSettings(
+      { ...wanted, disks: wanted.disks.filter(({ path }) => !passedOn.includes(path)) },
+      parseDomainXml(own).def,
+    ),
     context(def.firmware),
   );
   return withMovedDisks(edited, readTree(xml), paths);

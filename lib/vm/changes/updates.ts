@@ -14,7 +14,7 @@ import type { Modernization, SecureBootStatus } from "../../model/api.gen.ts";
 import { restoredFrom } from "../../model/storage/backup.ts";
 import { OFF } from "../../model/cluster/desired_state.ts";
 import { DRY_RUN, type Mode } from "../../model/dry_run.ts";
-import { DiskManagement, Runstate } from "../../model/enums.ts";
+import { Runstate } from "../../model/enums.ts";
 import { errorMessage, isInvalid, VirtxError } from "../../model/error.ts";
 import type { ApplyMode } from "../../model/live_edit.ts";
 import { variablesPath } from "../../model/paths.ts";
@@ -23,6 +23,7 @@ import {
   type DefinitionVerdict,
   type Disk,
   isWritten,
+  outlivesVm,
   ownsStorage,
   type Vmdef,
   type VmDeleteOptions,
@@ -82,6 +83,10 @@ import type { SnapshotUseCases } from "../interfaces/disk_use_cases.ts";
 import { withSnapshotFirmware } from "../../domain_xml/copies/snapshot_firmware.ts";
 import { heldDisks } from "../../domain_xml/writable_disks.ts";
 import { isHostFile, supports } from "../../model/storage/disk_ref.ts";
+import { planUserData } from "../guest/user_data.ts";
+import { userDataIn } from "../../domain_xml/user_data.ts";
+import { asDeleted, keptDisksInSnapshots } from "./kept_disks.ts";
+import { requireNoStream } from "../../domain_xml/copies/streams.ts";
 
 /** Dependencies of {@link Updates}. */
 export interface UpdatesOptions extends GuestEditOptions {
@@ -98,7 +103,7 @@ export interface UpdatesOptions extends GuestEditOptions {
   readonly work: VmWork;
   readonly associations: Pick<VmAssociations, "deleting" | "checkDelete">;
   readonly changes: Changes;
-  readonly snapshots: () => Promise<Pick<SnapshotUseCases, "finishUpdate">>;
+  readonly snapshots: () => Promise<Pick<SnapshotUseCases, "finishUpdate" | "releaseDisks">>;
   readonly checker: DefinitionChecker;
   readonly claims: DiskClaims;
   readonly owners: DiskOwners;
@@ -144,7 +149,9 @@ export class Updates {
       const { def: old } = readable(domain, "update");
       requireValidChange(vmdef, old);
       if (!revert) requireNone(firmwareObstacles(vmdef, old, dropsecureboot), `change VM "${old.name}"`);
-      vmdef = await platform.resolve(vmdef, old);
+      const present = revert?.userData ?? userDataIn(domain.xml);
+      const userData = await planUserData(this.#o.storage.tpm, vmdef, present, DRY_RUN);
+      vmdef = await platform.resolve(userData.def, old);
       const asThen = isAhead ? { ...domain, runstate: Runstate.poweroff } : domain;
       const guest = await this.#beginEdit(asThen, old, vmdef, apply, true);
       const taken = claims.issues(uuid, vmdef, old);
@@ -177,7 +184,7 @@ export class Updates {
       ];
       const editXml = revert ? editWithEarlierDisks : editDomainXml;
       const edited = editXml(domain.xml, checked.plan.def, await platform.context(def.firmware));
-      const newXml = layered?.edit(edited) ?? edited;
+      const newXml = userData.edit(layered?.edit(edited) ?? edited);
       revert?.edit(newXml);
       if (guest instanceof OfflineEdit) return checker.verdict({ ...checked, warnings });
       const barred = onlyWhileOff(old, vmdef);
@@ -240,7 +247,9 @@ export class Updates {
       if (!earlierState && !revert) {
         requireNone(firmwareObstacles(vmdef, old, dropsecureboot), `change VM "${old.name}"`);
       }
-      vmdef = await platform.resolve(vmdef, old, control);
+      const present = revert?.userData ?? userDataIn(xml);
+      const userData = await planUserData(this.#o.storage.tpm, vmdef, present, { control });
+      vmdef = await platform.resolve(userData.def, old, control);
       using claim = claims.take(uuid, vmdef, old);
       const tag = `${uuid}.${started}`;
       const taken = claim.issues;
@@ -286,7 +295,7 @@ export class Updates {
       const loss = { vm: uuid, old, def: plan.def, removed: [...remove.keys()], hasGuest };
       const context = await platform.context(plan.def.firmware);
       const completed = (after: string): string =>
-        revert ? revert.edit(layered.edit(after)) : layered.edit(after);
+        userData.edit(revert ? revert.edit(layered.edit(after)) : layered.edit(after));
       const editXml = goesBack ? editWithEarlierDisks : editDomainXml;
       const noted = (before: string): string =>
         changesFirmware(vmdef, old) ? withSnapshotFirmware(before, old) : before;
@@ -508,11 +517,10 @@ export class Updates {
     const { vms, work, changes, log, clock } = this.#o;
     return await work.onStorage(uuid, "delete", async () => {
       const started = clock();
-      const { domain, def } = await this.#requireDeletable(uuid, deletestorage, precondition, {
-        hasMoved,
-        alsoDisks,
-      });
-      await vms.endCrashed(domain);
+      const found = await this.#requireDeletable(uuid, deletestorage, precondition, { hasMoved, alsoDisks });
+      const { def } = found;
+      await vms.endCrashed(found.domain);
+      const domain = await this.#releaseKeptDisks(found.domain, def, { deletestorage, now }, control);
       const own = deletestorage
         ? allDisks(def).filter((disk) => ownsStorage(disk) && !(wipe && isWipedWithVm(disk)))
         : [];
@@ -572,6 +580,27 @@ export class Updates {
     });
   }
 
+  /** Merges the snapshots of the disks that outlive a VM, unless its deletion would be refused anyway. */
+  async #releaseKeptDisks(
+    domain: DefinedDomain,
+    def: Vmdef,
+    { deletestorage, now }: VmDeleteOptions,
+    control?: OperationControl,
+  ): Promise<DefinedDomain> {
+    const { uuid, xml } = domain;
+    const { paths, warning } = keptDisksInSnapshots(xml, def);
+    if (paths.length === 0) return domain;
+    const own = deletestorage ? removable(allDisks(def)) : [];
+    const others = await this.#o.owners.users(own, uuid, "any");
+    const retained = deletestorage ? await this.#deletableRetained(uuid, xml, undefined) : [];
+    snapshotFiles(xml, def, [...paths, ...retained, ...own.filter((path) => !others.has(path))]);
+    if (!now) await this.#requireTrash(uuid, "delete", own);
+    await (await this.#o.snapshots()).releaseDisks(uuid, paths, control);
+    if (warning) control?.warn(warning);
+    await this.#o.vms.refresh(uuid);
+    return await this.#o.vms.require(uuid, "delete", OFF);
+  }
+
   /** See TpmStates.retire. A TPM that an update has removed has left its state too. */
   async #retireTpm({ uuid, xml }: DefinedDomain, until: "forever" | "trash" | "now"): Promise<void> {
     const { storage } = this.#o;
@@ -604,12 +633,15 @@ export class Updates {
       const own = deletestorage ? allDisks(def).filter(ownsStorage).map(({ path }) => path) : [];
       const kept = [...await owners.users(own, uuid, "any")];
       const retained = deletestorage ? await this.#deletableRetained(uuid, xml, alsoDisks) : [];
+      const released = keptDisksInSnapshots(xml, def);
       snapshotFiles(xml, def, [
         ...retained,
+        ...released.paths,
         ...own.filter((path) => kept.every(([other]) => other !== path)),
       ]);
       return [
         ...kept.map(([path, user]) => `disk "${path}" is kept: it belongs to ${user}`),
+        ...released.warning ? [released.warning] : [],
         ...await this.#o.associations.checkDelete({ uuid, def, pruned }),
       ].join("; ") ||
         undefined;
@@ -646,7 +678,8 @@ export class Updates {
     await holders.requireIdle(uuid, "delete", mode);
     if (withStorage) await holders.requireSole(uuid);
     await this.#requireTag(uuid, precondition, "delete");
-    const def = withManaged(readable(domain, "delete").def, mode.alsoDisks);
+    const def = asDeleted(readable(domain, "delete").def, mode.alsoDisks);
+    if (allDisks(def).some(outlivesVm)) requireNoStream(domain.xml, vms.what(uuid, "delete"));
     // Saved memory contains data that the guest has not written to its disks yet. So it may only be deleted
     // together with all of these disks.
     const isAllDeleted = withStorage && !allDisks(def).some(staysWritten);
@@ -763,12 +796,6 @@ export class Updates {
 /** The memory that the VM has on this host already. */
 function guestMiB({ runstate, stats }: DefinedDomain): number {
   return OFF.includes(runstate) ? 0 : stats.memory_capacity;
-}
-
-function withManaged(def: Vmdef, paths: readonly string[] = []): Vmdef {
-  const managed = (disk: Disk): Disk =>
-    paths.includes(disk.path) ? { ...disk, man: DiskManagement.managed } : disk;
-  return { ...def, osdisk: managed(def.osdisk), disks: def.disks.map(managed) };
 }
 
 /** The paths of those disks that virtxd would delete. */

@@ -41,13 +41,14 @@ import type { DefinitionChecker } from "../changes/definition_check.ts";
 import { setResumedClock } from "./resumed_clock.ts";
 import type { EndLog } from "./end_log.ts";
 import { prepareFirstStart } from "../changes/firmware_change.ts";
+import { userDataToBoot } from "./user_data.ts";
 
 /** Dependencies of {@link Guests}. */
 export interface GuestsOptions {
   readonly hypervisor: Hypervisor;
   readonly monitor: Pick<HostMonitor, "ioPauses">;
   readonly equipment: Equipment;
-  readonly storage: Pick<Storage, "pools" | "seeds" | "variables">;
+  readonly storage: Pick<Storage, "pools" | "seeds" | "tpm" | "variables">;
   readonly vms: LocalVms;
   readonly work: VmWork;
   readonly settlement: Settlement;
@@ -110,11 +111,12 @@ export class Guests {
     const once = await this.#bootingOnce(domain, options);
     if (!isDryRun) await vms.endCrashed(domain);
     const { adapt: map, vendorData } = await equip(this.#o, domain, vms.what(uuid, "start"));
+    const userData = await userDataToBoot(this.#o.storage.tpm, domain, options, control);
     const adapt = isDryRun ? undefined : adaptingAll(once, map, await equipConsoles(hypervisor, uuid));
     const hold = async (rest: Launch) => {
       if (!isDryRun) await prepareFirstStart(this.#o, domain);
       const assigned = await this.#o.hooks.networks?.assignments(uuid);
-      await this.#seed.around(domain, { ...options, vendorData, control, assigned }, rest);
+      await this.#seed.around(domain, { ...options, userData, vendorData, control, assigned }, rest);
     };
     await attachments.start(
       domain,
@@ -312,7 +314,7 @@ export class Guests {
     const images = (def ? allDisks(def) : []).map(({ path }) => path).filter((path) =>
       diskRef(path).inFilePool
     );
-    const hasSeed = def?.cloud_init || def?.cloud_init_secret || cloud_init.length > 0 ||
+    const hasSeed = def?.cloud_init || def?.cloud_init_secret || def?.user_data || cloud_init.length > 0 ||
       readCloudInstance(xml);
     if (def !== undefined && !hasSeed && images.length === 0) return;
     const verb = `start VM "${summary.name}"`;

@@ -37,8 +37,9 @@ export class Seed {
    */
   async around(
     domain: DefinedDomain,
-    { cloud_init, vendorData, control, assigned }: VmBootOptions & {
+    { cloud_init, userData, vendorData, control, assigned }: VmBootOptions & {
       readonly assigned?: readonly Assignment[] | undefined;
+      readonly userData?: string | undefined;
       readonly vendorData?: string | undefined;
       readonly control?: OperationControl | undefined;
     },
@@ -47,8 +48,18 @@ export class Seed {
     const { uuid } = domain;
     await this.detach(uuid, domain.xml);
     const { def } = showDomain(uuid, domain.xml), last = readCloudInstance(domain.xml);
-    if ((def.cloud_init ?? last ?? cloud_init[0] ?? vendorData) === undefined) return await start();
-    const { files, instance, warnings } = await planSeed(uuid, def, last, cloud_init, vendorData, assigned);
+    if ((def.cloud_init ?? userData ?? last ?? cloud_init[0] ?? vendorData) === undefined) {
+      return await start();
+    }
+    const { files, instance, warnings } = await planSeed(
+      uuid,
+      def,
+      last,
+      cloud_init,
+      vendorData,
+      assigned,
+      userData,
+    );
     await this.#storage.seeds.write(uuid, files);
     const device = seedDeviceXml(uuid, domain.xml);
     await this.#hypervisor.attachDevice(uuid, device);

@@ -1,6 +1,9 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 const BOUNDARY = "virtxd-vendor-data-7c1e5a90";
 
+/** Appends to the lists of an earlier cloud-config, and leaves its other keys alone. */
+const AMENDING = "Merge-Type: list(append)+dict(no_replace,recurse_list)+str()\n";
+
 /**
  * cloud-init takes each new instance ID for a new machine, but neither renews the machine ID nor revokes
  * keys. This boothook corrects that. Only the guest knows which VM its disk was provisioned for, whatever
@@ -53,9 +56,17 @@ echo "$keys" >data/virtxd-keys
 export function vendorDataFor(vm: string, keys: readonly string[] | undefined, secret?: string): string {
   const bodies = keys?.flatMap((key) => /^\S+ ([A-Za-z0-9+/=]+)/.exec(key)?.[1] ?? []).join(" ");
   const hook = `#cloud-boothook\n#!/bin/sh\nvm=${vm} keys='${bodies ?? "unmanaged"}'${BOOTHOOK}`;
-  if (secret === undefined) return hook;
+  return secret === undefined ? hook : multipart([mimePart(secret), mimePart(hook)]);
+}
+
+/** A user's own document together with the cloud-config for the VM's settings. */
+export function mergedUserData(own: string, settings: string): string {
+  return multipart([mimePart(own), AMENDING + mimePart(settings)]);
+}
+
+function multipart(parts: readonly string[]): string {
   const header = `Content-Type: multipart/mixed; boundary="${BOUNDARY}"\nMIME-Version: 1.0\n`;
-  return `${[header, mimePart(secret), mimePart(hook)].join(`\n--${BOUNDARY}\n`)}\n--${BOUNDARY}--\n`;
+  return `${[header, ...parts].join(`\n--${BOUNDARY}\n`)}\n--${BOUNDARY}--\n`;
 }
 
 /** cloud-init finds the type of a plain part by its first line. It garbles what is not ASCII or base64. */

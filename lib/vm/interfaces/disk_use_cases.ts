@@ -43,6 +43,8 @@ export interface SnapshotUseCases {
   ): Promise<{ readonly id: string; readonly vmdef: Vmdef }>;
   /** Does what an update has left in the tree. Needs the VM's lock. What fails is tried again later. */
   finishUpdate(uuid: string, merges: boolean, control?: OperationControl): Promise<ChangeOutcome>;
+  /** Deletes and merges the snapshots that hold these disks, before their VM is deleted. Needs its lock. */
+  releaseDisks(uuid: string, paths: readonly string[], control?: OperationControl): Promise<void>;
   /** Renames a snapshot or changes its description. No file is touched. */
   update(uuid: string, name: string, labels: SnapshotLabels, mode?: Mode): Promise<void>;
   /**

@@ -1,13 +1,14 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import type {
-  EmptiedTrash,
-  GuestInfo,
-  Modernization,
-  RescanItem,
-  RestoredVm,
-  SecureBootStatus,
-  TrashedVm,
-  TrashUndo,
+import {
+  type EmptiedTrash,
+  type GuestInfo,
+  type Modernization,
+  type RescanItem,
+  type RestoredVm,
+  type SecureBootStatus,
+  type TrashedVm,
+  type TrashUndo,
+  type UserDataDigest,
 } from "../../model/api.gen.ts";
 import type { Mode } from "../../model/dry_run.ts";
 import type {
@@ -38,6 +39,7 @@ import type { Precondition } from "../local/definition_tag.ts";
 import type { CopyStep, DomainStatus, TargetCheck } from "../../wire/migrations.ts";
 import type { WorkflowUseCases } from "./workflow.ts";
 import type { OperationControl } from "../operations/operation_handle.ts";
+import type { StoredUserData } from "../../domain_xml/user_data.ts";
 
 /** What is known of hosts that are away and of their VMs, and the removal of such a host. */
 export interface HostUseCases {
@@ -74,6 +76,7 @@ export interface UpdateRequest extends VmUpdateOptions, DefinitionPermissions {
   readonly isAhead?: boolean;
   /** A revert to a snapshot that takes effect with the update. Its dry run allows a guest. */
   readonly revert?: {
+    readonly userData?: StoredUserData | undefined;
     /** Called under the VM's lock, before the definition is read. Not in a dry run. */
     prepare?(): Promise<void>;
     /** Completes the new definition. */
@@ -166,6 +169,8 @@ export interface VmUseCases {
   ): Promise<Modernization>;
   /** Which of those CAs it lacks. */
   secureBoot(uuid: string): Promise<SecureBootStatus>;
+  /** Lets a client compare its document with the VM's. It also answers for a VM whose host is away. */
+  userData(uuid: string): Promise<UserDataDigest>;
   /** Needs POWEROFF or CRASHED, and the precondition. After a failed wipe it throws, but the VM is gone. */
   delete(
     uuid: string,

@@ -9,6 +9,9 @@ import { forEachConcurrently } from "../../std/concurrently.ts";
 import { settlesWithin } from "../../std/timeout.ts";
 import type { DiskIdentity } from "../../storage/drivers/driver.ts";
 import type { Storage } from "../../storage/host/storage.ts";
+import { allDisks, outlivesVm } from "../../model/vm.ts";
+import { showDomain } from "../../domain_xml/show.ts";
+import { ignoring } from "../../model/error.ts";
 
 /** A pool that hangs must not keep a VM from losing a disk there. */
 const IDENTIFY_MS = 10_000;
@@ -42,11 +45,57 @@ export class LastOwners {
   async record(paths: readonly string[], xml: string, isLate = false): Promise<void> {
     await this.#each(paths, async (path, key) => {
       const value = await this.#describe(path, xml);
-      if (value === undefined) return;
-      await this.#o.records.update(key, (now) => {
-        const isOvertaken = isLate && now?.value !== undefined && now.value.vm !== value.vm;
-        return Promise.resolve(isOvertaken ? undefined : { value });
-      });
+      if (value !== undefined) await this.#write(key, value, isLate);
+    });
+  }
+
+  /**
+   * Marks those of the disks that a deleted VM leaves for its successor. This write must not be lost, or that
+   * would get empty ones. So it throws, and the journal repeats it.
+   */
+  async keep(paths: readonly string[], xml: string, isLate: boolean): Promise<void> {
+    if (paths.length === 0) return;
+    const { storage, hostUuid: host } = this.#o;
+    const { uuid: vm, name, custom } = parseSummary(xml);
+    for (const { path, label = "" } of allDisks(showDomain(vm, xml).def).filter(outlivesVm)) {
+      if (!paths.includes(path)) continue;
+      const disk = await this.#identify(path) ?? { identity: "", sizeMiB: 0 };
+      const kept = { label, isLocal: storage.pools.isLocal(path) };
+      await this.#write(this.#key(path), { ...disk, path, vm, name, custom, host, kept }, isLate);
+    }
+  }
+
+  /** The records of the disks that wait for a successor, unless those are known to be gone. */
+  async kept(): Promise<readonly LastOwner[]> {
+    const { records } = this.#o;
+    const found: LastOwner[] = [];
+    await forEachConcurrently(READS_AT_ONCE, await records.keys(), async (key) => {
+      // Not at a glance: another host may just have deleted the VM.
+      const owner = (await records.read(key).catch(ignoring("conflict")))?.value;
+      if (owner?.kept && !await this.#isGone(owner)) found.push(owner);
+    });
+    return found.sort((a, b) => a.path < b.path ? -1 : 1);
+  }
+
+  /** A pool that is away or hangs proves nothing. */
+  async #isGone(owner: LastOwner): Promise<boolean> {
+    const { storage, hostUuid, log } = this.#o;
+    const { path } = owner;
+    if (owner.kept?.isLocal && owner.host !== hostUuid) return false;
+    const look = async (): Promise<boolean> => {
+      if (diskRef(path).inFilePool) await storage.pools.requireMounted(path);
+      if (await storage.disks.mark(path) === undefined) return true;
+      const now = await this.#identify(path);
+      return now !== undefined && owner.identity !== "" && !isSameDisk(now, owner);
+    };
+    const looking = look().catch(unlessDefect(log, "cannot look at a kept disk", { path }));
+    return await settlesWithin(IDENTIFY_MS, looking) && await looking === true;
+  }
+
+  async #write(key: string, value: LastOwner, isLate: boolean): Promise<void> {
+    await this.#o.records.update(key, (now) => {
+      const isOvertaken = isLate && now?.value !== undefined && now.value.vm !== value.vm;
+      return Promise.resolve(isOvertaken ? undefined : { value });
     });
   }
 
@@ -71,7 +120,7 @@ export class LastOwners {
     const owner = await this.recorded(path);
     if (owner === undefined) return undefined;
     const now = await this.#identify(path);
-    const isSame = now?.identity === owner.identity && (!now.born || !owner.born || now.born === owner.born);
+    const isSame = now !== undefined && isSameDisk(now, owner);
     if (now && diskRef(path).isCommon && !storage.pools.isLocal(path)) return isSame ? owner : undefined;
     // Each host may have another disk at this path, and only that host can look at it.
     const isThere = host === hostUuid ? isSame : owner.path === path && diskRef(path).isCommon;
@@ -128,4 +177,8 @@ export class LastOwners {
       .catch(unlessDefect(log, "cannot identify a disk", { path }));
     return await settlesWithin(IDENTIFY_MS, found) && await found || undefined;
   }
+}
+
+function isSameDisk(now: DiskIdentity, owner: LastOwner): boolean {
+  return now.identity === owner.identity && (!now.born || !owner.born || now.born === owner.born);
 }

@@ -60,6 +60,11 @@ export class StoredData {
     return this.#o.lastOwners.owned(matches);
   }
 
+  /** See {@link LastOwners.kept}. */
+  keptDisks(): Promise<readonly LastOwner[]> {
+    return this.#o.lastOwners.kept();
+  }
+
   /** The virtual size of a disk in MiB, or 0 if this host has no such disk. */
   async sizeMiB(path: string): Promise<number> {
     try {

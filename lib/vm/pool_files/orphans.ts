@@ -12,10 +12,12 @@ import type { OrphanRequest } from "../interfaces/pool_files.ts";
 import type { DiskOwners } from "../ownership/disk_owners.ts";
 import type { Item } from "./items.ts";
 import { type SurveyedPool, type SurveyOptions, surveyPool } from "./survey.ts";
+import type { LastOwners } from "../ownership/last_owners.ts";
 
 export interface OrphanOptions extends SurveyOptions {
   readonly storage: SurveyOptions["storage"] & Pick<Storage, "files">;
   readonly owners: Pick<DiskOwners, "find" | "secure" | "release">;
+  readonly lastOwners: Pick<LastOwners, "find" | "recorded" | "supersede">;
   readonly log: Logger;
 }
 
@@ -66,7 +68,7 @@ function requireOrphan(items: readonly Item[], path: string, id: string | undefi
 
 /** The ownership record keeps every host from giving the disk to a VM between the last check and the move. */
 async function discard(
-  { storage, owners, monitor, log }: OrphanOptions,
+  { storage, owners, lastOwners, monitor, log }: OrphanOptions,
   item: Item,
   now: boolean,
 ): Promise<Pick<TrashedOrphan, "entry" | "until">> {
@@ -88,6 +90,8 @@ async function discard(
   const { failures, until } = await storage.files.discard(removal);
   if (failures.length > 0) throw new VirtxError("conflict", failures.join("; "));
   if (!now && until === undefined) throw changed(path);
+  // Other hosts cannot see that it is gone.
+  if ((await lastOwners.recorded(path))?.kept?.isLocal) await lastOwners.supersede([path]);
   log.info("orphaned disk deleted", { path, entry: now ? undefined : id });
   return until === undefined ? {} : { entry: id, until };
 }

@@ -67,7 +67,7 @@ export async function surveyPool(
   await forEachConcurrently(PARALLEL_READS, orphansIn(items), async (item) => {
     signal.throwIfAborted();
     if (unknown !== undefined) doubt(item, unknown);
-    else await inspect(o, item).catch((error) => doubt(item, reasonUnlessAway(error)));
+    else await inspect(o, item, only !== undefined).catch((error) => doubt(item, reasonUnlessAway(error)));
   });
   return items.sort((a, b) => b.bytes - a.bytes || (a.path < b.path ? -1 : 1));
 }
@@ -166,15 +166,20 @@ function whyUnknown({ inventory, monitor, unsure }: SurveyOptions): string | und
   } cannot be checked`;
 }
 
-/** The last checks of a disk that no VM has. */
-async function inspect({ storage, lastOwners, monitor, clock }: SurveyOptions, item: Item): Promise<void> {
+/** The last checks of a disk that no VM has. A kept one is only an orphan to whoever names it. */
+async function inspect(
+  { storage, lastOwners, monitor, clock }: SurveyOptions,
+  item: Item,
+  isNamed: boolean,
+): Promise<void> {
   const { path } = item;
   for (const part of diskRef(path).inFilePool ? item.parts : []) {
     if (await storage.paths.isLocked(part)) return doubt(item, "a program has locked it");
   }
   if (inNetworkPool(path)) item.id = (await storage.disks.mark(path))?.inode;
   const last = await lastOwners.find(path, monitor.uuid);
-  if (last !== undefined) item.note = `last used by ${last.name}`;
+  if (last?.kept && !isNamed) keep(item, `kept as "${last.kept.label}" for the next VM named ${last.name}`);
+  else if (last !== undefined) item.note = `last used by ${last.name}`;
   else if (Math.abs(clock() - item.modifiedAt) < QUIET_MS) {
     doubt(item, "it was written less than a minute ago");
   }

@@ -61,6 +61,8 @@ export function createDefinitionParts(
     remoteVms,
   });
   const details = new VmDetails({
+    inventory,
+    registry,
     hypervisor,
     monitor,
     storage,

@@ -268,7 +268,7 @@ export function createVmService(options: VmServiceOptions): VmService {
 
     ...methodsOf(creations, "checkCreate", "readOva", "exportOva", "import", "checkImport"),
     ...methodsOf(updates, "update", "checkUpdate", "modernize", "secureBoot"),
-    ...methodsOf(details, "get"),
+    ...methodsOf(details, "get", "userData"),
     ...methodsOf(registration, "register"),
     ...methodsOf(guests, "pause", "resume", "signal"),
     ...methodsOf(rescans, "rescan"),

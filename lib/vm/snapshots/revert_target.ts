@@ -13,12 +13,15 @@ import { differingFields, savedDefinition, withDisks, withSnapshotDisks } from "
 import { readState, tpmStateIn } from "./saved_state.ts";
 import { ignoring } from "../../model/error.ts";
 import { otherFirmwareOf } from "../../domain_xml/copies/snapshot_firmware.ts";
+import type { StoredUserData } from "../../domain_xml/user_data.ts";
 
 type Options = Pick<LayeredVmOptions, "storage">;
 
 export interface RevertTarget {
   readonly now: Vmdef;
   readonly def: Vmdef;
+  /** That of the snapshot, if its definition is asked for. */
+  readonly userData?: StoredUserData | undefined;
   /** Whether the snapshot's definition is asked for. */
   readonly isWhole: boolean;
   /** Whether the definition has to go through an update. */
@@ -78,7 +81,7 @@ export async function revertTarget(
     warnings.push(`the CD "${disk.path}" no longer exists, so its drive is empty`);
     return { ...disk, path: "" };
   });
-  return { ...known, def: withDisks(def, disks), warnings };
+  return { ...known, def: withDisks(def, disks), warnings, userData: saved.userData };
 }
 
 /** The definition as a scoped token would have to request it. A retained disk counts as a new one. */

@@ -50,6 +50,7 @@ export function savedDefinition(
         id: found.id,
         man: found.man,
         prov: found.prov,
+        ...attached?.keep && { keep: true, label: attached.label },
       }];
     }
     missing.push(disk.path);

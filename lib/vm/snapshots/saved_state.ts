@@ -14,6 +14,7 @@ import type { Storage } from "../../storage/host/storage.ts";
 import type { MachineState } from "../../storage/state_copies.ts";
 import { type StatePart, TPM_PARTS } from "../../storage/state_files.ts";
 import type { OperationControl } from "../operations/operation_handle.ts";
+import { type StoredUserData, userDataIn } from "../../domain_xml/user_data.ts";
 
 type Parts = Pick<Storage, "states" | "tpm">;
 
@@ -21,6 +22,7 @@ export interface SavedState {
   /** The VM's UUID at that time. A restore from the trash can give it another. */
   readonly vm: string;
   readonly vmdef: Vmdef;
+  readonly userData?: StoredUserData | undefined;
   /** In base64, encrypted like its mirror. Empty if the VM had never run. */
   readonly tpm?: { readonly part: StatePart; readonly sealed: string } | undefined;
 }
@@ -39,7 +41,7 @@ export async function saveState(
     if (isDefect(error)) throw error;
     return void control?.warn(`the state of its TPM is not in the snapshot: ${errorMessage(error)}`);
   });
-  const state: SavedState = { vm, vmdef: showDomain(vm, xml).def, tpm };
+  const state: SavedState = { vm, vmdef: showDomain(vm, xml).def, userData: userDataIn(xml), tpm };
   const content = new TextEncoder().encode(JSON.stringify(state));
   await storage.states.write(file, content);
   return { ...snapshot, state: { ...snapshot.state, sha256: sha256(content) } };

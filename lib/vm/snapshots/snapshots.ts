@@ -43,6 +43,7 @@ import { definitionTag } from "../local/definition_tag.ts";
 import type { ChangeOutcome } from "../interfaces/use_cases.ts";
 import { requireNone } from "../changes/obstacles.ts";
 import { retainedIn } from "../../domain_xml/copies/claimed_disks.ts";
+import { snapshotsWith } from "../../model/storage/retained_disks.ts";
 
 /** Dependencies of {@link Snapshots}. */
 export interface SnapshotsOptions extends LayeredVmOptions {
@@ -185,7 +186,11 @@ export class Snapshots implements SnapshotUseCases {
     let xml = "";
     const edit = (updated: string): string =>
       xml = withTree(updated, trees.withTops(readTree(updated), layersOf(snapshot, target)));
-    const request = { vmdef: asUpdate(target.def, target.now), deletestorage: false, revert: { edit } };
+    const request = {
+      vmdef: asUpdate(target.def, target.now),
+      deletestorage: false,
+      revert: { edit, userData: target.userData },
+    };
     const { obstacles, warnings } = await updates.checkUpdate(uuid, request);
     requireNone(obstacles.map((issue) => ({ ...issue, code: "conflict" })), this.#o.vms.what(uuid, "revert"));
     return { ...checked, xml, warnings: [...target.warnings, ...warnings.map(({ message }) => message)] };
@@ -223,7 +228,7 @@ export class Snapshots implements SnapshotUseCases {
     const request = {
       vmdef: asUpdate(target.def, target.now),
       deletestorage: false,
-      revert: { prepare, edit },
+      revert: { prepare, edit, userData: target.userData },
     };
     const { warning } = await updates.update(
       uuid,
@@ -246,6 +251,20 @@ export class Snapshots implements SnapshotUseCases {
       if (isDefect(error)) throw error;
       return { warning: errorMessage(error) };
     }
+  }
+
+  async releaseDisks(uuid: string, paths: readonly string[], control?: OperationControl): Promise<void> {
+    const what = this.#o.vms.what(uuid, "delete");
+    this.#o.requireNoBackup(uuid, what);
+    await using vm = await LayeredVm.open(this.#o, uuid, "delete", OFF);
+    await onStorage(`Cannot ${what}`, async () => {
+      let { tree } = await new Tidying(this.#o, vm).prepare(URGENT);
+      const names = new Set(paths.flatMap((path) => snapshotsWith(tree, path)).map(({ name }) => name));
+      for (const name of names) tree = trees.deleted(tree, find(tree, name));
+      await vm.save(tree, "deleted");
+      // It gives way to no other operation: the next scheduled snapshot would make it start over.
+      await new Tidying(this.#o, vm, alsoAbortedBy(control?.signal, this.#o.work.closing), control).run(ALL);
+    });
   }
 
   /** @param id of the snapshot that had the name when the revert was checked */

@@ -115,6 +115,7 @@ Deno.test("a change that has no dry run refuses the parameter, before anything i
       "SessionEnd",
       "SessionLink",
       "SessionRedeem",
+      "SecretCompare",
       "SessionAuthorize",
       "SessionCallback",
       "OidcDevice",

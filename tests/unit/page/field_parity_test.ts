@@ -82,6 +82,7 @@ const SAMPLES: Readonly<Record<string, string>> = {
   "user": "me",
   "ssh-key": `${publicKey()} me@desk`,
   "cloud-init-secret": "login",
+  "user-data": "#cloud-config\nruncmd: [date]\n",
   "address": "192.0.2.9/24, 2001:db8::9/64",
   "gateway": "192.0.2.1, fe80::1",
   "dns": "192.0.2.53",

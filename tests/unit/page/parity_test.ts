@@ -19,6 +19,7 @@ const NOT_IN_WEB_UI: Exceptions = {
   "only the client reads these": "StackMemberSet CatalogueSet",
   "it serves the question after Ctrl-C; Cancel ends a batch": "BatchControl",
   "a rolling reboot of the web UI does not wait for its tab": "RollingRebootContinue",
+  "it changes nothing, and serves virtx apply": "SecretCompare",
   "only virtx apply locks": "StackLock StackLockRenew StackUnlock",
 };
 

@@ -21,7 +21,7 @@ import { addObjectChange, ETAG, tagged } from "../../pipeline/object_change.ts";
 /** The part of {@link SecretService} that the API uses. */
 export type SecretUseCases = Pick<
   SecretService,
-  "list" | "get" | "set" | "delete" | "addReader" | "addTpmKey"
+  "list" | "get" | "matches" | "set" | "delete" | "addReader" | "addTpmKey"
 >;
 
 const NAME = /^[A-Za-z0-9][A-Za-z0-9._-]{0,63}$/;
@@ -80,6 +80,33 @@ export function addSecretOperations(
     const { chap, cloud_init, changed, by } = secret;
     return tagged(secret, { name, chap, cloud_init, changed, by });
   });
+
+  endpoints.add(
+    {
+      id: "SecretCompare",
+      access: "admin",
+      method: "post",
+      path: `${path}/compare`,
+      tag: "Storage",
+      summary: "Check whether a secret has a value",
+      body: {
+        schema: z.strictObject({
+          value: CloudInitSecretSchema.shape.value.openapi({ description: "As it would be set" }),
+        }),
+        example: { value: "correct-horse-16" },
+      },
+      readsOnly: true,
+      answers: {
+        200: {
+          description: "The result",
+          schema: z.object({ matches: z.boolean() }).openapi("SecretComparison"),
+        },
+      },
+      failures: ["not_found", ...failures],
+    },
+    async ({ name, body }) =>
+      respondJson(200, { matches: await required("compare a secret").matches(checked(name), body.value) }),
+  );
 
   addObjectChange(
     endpoints,

@@ -27,6 +27,7 @@ import {
   DefinitionVerdictSchema,
   ImportVerdictSchema,
   LibvirtDomainsSchema,
+  UserDataDigestSchema,
   UUID_OR_NOTHING,
   VmCreateOptionsSchema,
   VmDeleteOptionsSchema,
@@ -176,6 +177,22 @@ export function addVmOperations(
     response.headers.set("etag", entityTag(definitionTag(vm.def)));
     return response;
   });
+
+  endpoints.add({
+    id: "VmUserDataGet",
+    access: "operator",
+    method: "get",
+    path: "/vms/{uuid}/user-data",
+    tag: "VMs",
+    summary: "Get the user-data checksum of a VM",
+    description:
+      "No answer has the document. A checksum would let a viewer test guesses of a password in it.",
+    answers: {
+      200: { description: "What a client can compare its document with", schema: UserDataDigestSchema },
+    },
+    at: ({ uuid, exchange }) => hosts?.hasAway(uuid) ? undefined : vmHosts.find(uuid, exchange),
+    failures: ["unavailable", "timeout", "storage"],
+  }, async ({ uuid }) => respondJson(200, await vms.userData(uuid)));
 
   endpoints.add({
     id: "VmImport",

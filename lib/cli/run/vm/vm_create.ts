@@ -2,7 +2,7 @@
 import { presetFlags } from "../../../client/defaults.ts";
 import { VirtxError } from "../../../model/error.ts";
 import { allDisks, type Vmdef } from "../../../model/vm.ts";
-import { createVm, placed, requireNewName } from "../../changes/creation.ts";
+import { asSuccessor, createVm, placed, requireNewName } from "../../changes/creation.ts";
 import { definitionFlags, definitionReader, hasAny } from "../../changes/definition_input.ts";
 import { pathOfPool } from "../../changes/disk_pools.ts";
 import type { Context } from "../../core/command.ts";
@@ -70,9 +70,10 @@ export async function run(context: Context, commandLine: Input): Promise<ExitCod
   const vmdef = input.flag("linked") ? withLinkedDisks(described) : described;
   requireNewName(vmdef.name);
   const cluster = await context.cluster();
-  const { host, chosen } = await placed(vmdef, cluster, input);
   // Only the paths that the file spells out survive being taken.
   const written = await read?.({ name, taken: allDisks(vmdef).map(({ path }) => path) });
   const typed = [...flags.disk ?? [], ...(written ? allDisks(written) : []).map(({ path }) => path)];
-  return await createVm({ vmdef, host }, { context, cluster, input, chosen, typed });
+  const { def, host: withDisks } = await asSuccessor(vmdef, context, typed);
+  const { host, chosen } = await placed(def, cluster, input, withDisks);
+  return await createVm({ vmdef: def, host }, { context, cluster, input, chosen, typed });
 }

@@ -7,7 +7,14 @@ import type { VmItem } from "../../../client/vms.ts";
 import { warningIn } from "../../../http/warning.ts";
 import { OFF } from "../../../model/cluster/desired_state.ts";
 import { VirtxError } from "../../../model/error.ts";
-import { allDisks, type Disk, isWritten, ownsStorage, type StopOptions } from "../../../model/vm.ts";
+import {
+  allDisks,
+  type Disk,
+  isWritten,
+  outlivesVm,
+  ownsStorage,
+  type StopOptions,
+} from "../../../model/vm.ts";
 import { isVolume } from "../../../model/storage/volume.ts";
 import { isWipedWithVm } from "../../../model/wipe.ts";
 import { forEachConcurrently } from "../../../std/concurrently.ts";
@@ -126,7 +133,7 @@ async function fatesOf(
 ): Promise<ReadonlyMap<string, Fate>> {
   const fates = new Map<string, Fate>();
   const goes = (disk: Disk) =>
-    input.flag("storage") &&
+    input.flag("storage") && !outlivesVm(disk) &&
     ((ownsStorage(disk) && !disk.readonly) || (input.flag("wipe") && isWipedWithVm(disk)));
   await forEachConcurrently(READS_AT_ONCE, vms, async ({ uuid }) => {
     const vm = await ifAnswered(cluster.vm(uuid));

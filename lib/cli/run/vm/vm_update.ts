@@ -20,6 +20,7 @@ import type { Context } from "../../core/command.ts";
 import { ExitCode } from "../../core/exit_code.ts";
 import type { Input } from "../../core/input.ts";
 import { sanitize } from "../../output/sanitize.ts";
+import { withKnownUserData } from "../../changes/cloud_init_input.ts";
 
 /** `vm update`. */
 export async function run(context: Context, input: Input): Promise<ExitCode> {
@@ -30,7 +31,8 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
   const vm = await findVm(cluster, input.required("vm"));
   const read = await cluster.vm(vm.uuid);
   const { def } = read;
-  const { after, confirmRemovals } = await requestedUpdate(context, input, vm, read);
+  const { after: wanted, confirmRemovals } = await requestedUpdate(context, input, vm, read);
+  const after = await withKnownUserData(cluster, read, wanted);
   if (!showDifferences(context, def, after)) {
     if (!context.options.quiet) context.err.line("Nothing changes.");
     reportUnchanged(context, vm, input);

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { carryOut, isNoWait } from "../../../cli/changes/change.ts";
-import { placed, printDryDefinition, requireNewName } from "../../../cli/changes/creation.ts";
+import { asSuccessor, placed, printDryDefinition, requireNewName } from "../../../cli/changes/creation.ts";
 import { definitionFlags } from "../../../cli/changes/definition_input.ts";
 import { readPublicKeys } from "../../../cli/changes/text_input.ts";
 import { Tracker } from "../../../cli/changes/tracker.ts";
@@ -42,12 +42,13 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
       : error;
   });
   const image = findImage(choices.images, input.required("image"));
-  const described = await describe(context, input, choices, image);
+  const wanted = await describe(context, input, choices, image);
+  const { def: described, host: withDisks } = await asSuccessor(wanted, context, input.strings("disk"));
   const missing = {
     image: !image.present,
     network: choices.creates_network && described.nets.some((net) => networkOf(net) === choices.network),
   };
-  const { host } = await placed(withoutMissing(described, missing), cluster, input);
+  const { host } = await placed(withoutMissing(described, missing), cluster, input, withDisks);
   const requestOf = (vmdef: Vmdef): ApiRequest =>
     requestFor("POST /launch", { query: definitionQuery(input), body: { vmdef, host, ssh_timeout } });
   let hostWarnings: readonly string[] = [];

@@ -7,6 +7,7 @@ import { VirtxError } from "../../../../model/error.ts";
 import { parseIfJson } from "../../../../std/json.ts";
 import * as z from "../../../../wire/zod.ts";
 import type { Site } from "./site.ts";
+import { withUnsealedUserData } from "../../../../vm/guest/user_data.ts";
 
 const SourceFactsSchema = z.object({
   /** See ManagedNetworks.protectionOf. */
@@ -20,11 +21,11 @@ const SourceFactsSchema = z.object({
  * version drops the mark when it promotes the point.
  */
 export async function sentDefinition(
-  { hooks, replications }: Site,
+  { hooks, replications, storage }: Site,
   vm: string,
   ownXml: string,
 ): Promise<string> {
-  const xml = withoutPast(ownXml, vm);
+  const xml = await withUnsealedUserData(storage.tpm, withoutPast(ownXml, vm));
   const protection = await hooks.networks?.protectionOf(parseDomainXml(xml).def);
   const omitted = (await replications.of(vm))?.omitted;
   return protection || omitted ? withMark(xml, "replicated", JSON.stringify({ protection, omitted })) : xml;

@@ -36,6 +36,7 @@ import { alsoAbortedBy } from "../../../../std/notices.ts";
 import { ranAtSource, sourceFacts } from "../../model/source_state.ts";
 import { SourceRequests } from "./source_requests.ts";
 import { arrivalOf, certainLosses, foreseenLosses } from "./losses.ts";
+import { withSealedUserData } from "../../../../vm/guest/user_data.ts";
 
 type Promotion = NonNullable<Replication["promotion"]>;
 type Request = z.DataOf<typeof PromoteOptions>;
@@ -316,7 +317,8 @@ export class Promotions {
     const { vm, remote } = record;
     const store = this.#replicas.store(vm);
     const departure = await departureOf(this.#site, { vm, remote });
-    const { def, xml } = await localDefinition(this.#site, vm, saved, point, promotion, departure);
+    const sealed = await withSealedUserData(storage.tpm, saved);
+    const { def, xml } = await localDefinition(this.#site, vm, sealed, point, promotion, departure);
     for (const { key, base, path } of this.#moves(vm, point, promotion)) {
       if (!await tree.files.lstat(base)) continue;
       if (promotion.isSwitchover) {

@@ -18,6 +18,7 @@ import { FilePool } from "../../schema/objects.ts";
 import { DiskSchema, StateDigestsSchema } from "../../schema/protocol.ts";
 import { directoryIn, filePools, type Site } from "../common/site.ts";
 import { sha256 } from "../../../../std/sha256.ts";
+import { userDataIn } from "../../../../domain_xml/user_data.ts";
 
 const MANIFEST = "replica.json";
 const MANIFEST_MAX_BYTES = 16 << 20;
@@ -145,7 +146,12 @@ export class ReplicaStore {
   /** Stores a definition, UEFI variables or TPM state. Returns its digest. */
   async putState(part: "xml" | StatePart, content: Uint8Array<ArrayBuffer>): Promise<string> {
     const digest = sha256(content);
-    const stored = part.startsWith("tpm") ? await this.#site.storage.tpm.seal(this.#vm, content) : content;
+    // An older host would take a sealed definition for a damaged one.
+    const isSecret = part === "xml"
+      ? userDataIn(new TextDecoder().decode(content)) &&
+        this.#site.platform.hostsWithout("user_data").length === 0
+      : part.startsWith("tpm");
+    const stored = isSecret ? await this.#site.storage.tpm.seal(this.#vm, content) : content;
     await this.#home.write(digest, () => stored, PRIVATE_FILE);
     return digest;
   }
@@ -182,7 +188,12 @@ export class ReplicaStore {
   async #readState(part: "xml" | StatePart, digest: string): Promise<Uint8Array<ArrayBuffer>> {
     const stored = await this.#home.read(digest, VARIABLES_MAX_BYTES);
     const isSealed = stored !== undefined && part.startsWith("tpm");
-    const content = isSealed ? await this.#site.storage.tpm.unseal(this.#vm, stored) : stored;
+    const { tpm } = this.#site.storage;
+    const content = stored && part === "xml" && sha256(stored) !== digest
+      ? await tpm.unseal(this.#vm, stored).catch(ignoring("conflict"))
+      : isSealed
+      ? await tpm.unseal(this.#vm, stored)
+      : stored;
     if (content && sha256(content) === digest) return content;
     await this.#home.remove(digest); // so that the source sends it again
     throw new VirtxError("conflict", `the replica's copy of its ${part} is missing or damaged`);
