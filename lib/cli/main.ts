@@ -49,6 +49,9 @@ export async function runClient(call: Call): Promise<ExitCode> {
     case "mistake":
       return reportMistake(request, program, terminalOf(Deno.stderr, wantsColour(args)));
     case "run":
+      for (const warning of request.input.flag("quiet") ? [] : request.warnings) {
+        terminalOf(Deno.stderr, false).line(`${program}: warning: ${warning}`);
+      }
       return await run(request.command, request.input, call, catalogue);
   }
 }

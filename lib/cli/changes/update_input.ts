@@ -4,10 +4,11 @@ import type { Named } from "../../client/resolve.ts";
 import type { VmDetails } from "../../client/vms.ts";
 import { CLUSTER_CPU, withClusterCpu } from "../../model/cluster/cluster_cpu.ts";
 import { VirtxError } from "../../model/error.ts";
-import type { Vmdef } from "../../model/vm.ts";
+import { allDisks, type Vmdef } from "../../model/vm.ts";
 import type { Context } from "../core/command.ts";
 import { isCompat } from "../core/compat.ts";
 import type { Input } from "../core/input.ts";
+import { pathOfDisk } from "../definition/disk_references.ts";
 import { ExistingVm } from "../definition/existing_vm.ts";
 import { definitionFromFlags } from "../definition/flags.ts";
 import { unnamedRemovals, withoutDoneRemovals } from "../definition/removals.ts";
@@ -32,7 +33,8 @@ export async function requestedUpdate(
 ): Promise<RequestedUpdate> {
   const { def: old } = read;
   const readFile = await definitionReader(input, context);
-  const flags = await definitionFlags(input, context, old);
+  const given = await definitionFlags(input, context, old);
+  const flags = { ...given, removeDisk: given.removeDisk?.map((name) => pathOfDisk(name, allDisks(old))) };
   if (readFile === undefined && !hasAny(flags)) {
     throw new VirtxError("invalid", `Nothing to change in ${vm.name}: use --file, or flags such as --memory`);
   }

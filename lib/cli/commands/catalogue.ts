@@ -23,6 +23,7 @@ import { STORAGE_COMMANDS } from "./storage.ts";
 import { TOKEN_COMMANDS } from "./token.ts";
 import { TRASH_COMMANDS } from "./trash.ts";
 import { VM_COMMANDS } from "./vm.ts";
+import { withYesFlag } from "./yes_flag.ts";
 import type { CliFeature } from "../extension/feature.ts";
 import { inserted } from "../../std/inserted.ts";
 
@@ -94,7 +95,7 @@ export function catalogueOf(features: readonly CliFeature[]): Catalogue {
     ({ path }) => path.length > 1 ? path[0] : "",
   );
   const extended = (noun: string, commands: readonly Command[]): readonly Command[] =>
-    inserted(commands, additions.get(noun) ?? [], ({ path }) => path.join(" "));
+    inserted(commands, additions.get(noun) ?? [], ({ path }) => path.join(" ")).map(withYesFlag);
   const nouns = inserted(NOUNS, features.flatMap(({ nouns = [] }) => nouns), ({ name }) => name)
     .map((noun) => ({ ...noun, commands: extended(noun.name, noun.commands) }));
   const unknown = additions.keys().find((noun) => noun !== "" && !nouns.some(({ name }) => name === noun));

@@ -30,8 +30,9 @@ import {
   readDisk,
 } from "./disks.ts";
 import { namesOfDisk, namesOfNet } from "./device_names.ts";
+import { existingDiskPairs, pathOfDisk } from "./disk_references.ts";
 import { Field } from "./field.ts";
-import { diskPairs, netPairs, numeric, pairs } from "./flag_values.ts";
+import { type diskPairs, netPairs, numeric, pairs } from "./flag_values.ts";
 import { HARDWARE_FLAGS, type HardwareFlags, hardwareFromFlags } from "./hardware.ts";
 import { withImage } from "./image_size.ts";
 import { Names } from "./names.ts";
@@ -322,10 +323,10 @@ class FlagReader {
     const staying = this.#without(
       "--remove-disk",
       base,
-      removeDisk,
+      removeDisk?.map((name) => pathOfDisk(name, base)),
       (disk) => [...namesOfDisk(disk), ...driveNames(disk, base)],
     );
-    const drafts = this.#drafts().map((draft) => withPathOfNamed(draft, staying));
+    const drafts = this.#drafts(staying).map((draft) => withPathOfNamed(draft, staying));
     const changes = new Map<string, DiskDraft>();
     for (const draft of drafts) {
       const { path } = draft.given;
@@ -360,10 +361,11 @@ class FlagReader {
   }
 
   /** The disks of the flags. One with an image is as large as that, unless it has a size. */
-  #drafts(): readonly DiskDraft[] {
+  #drafts(existing: readonly Disk[]): readonly DiskDraft[] {
     const { disk, image, imageSizes = new Map<string, number>() } = this.#flags;
     const profile = this.#base || image || disk?.length ? undefined : profileOf(this.#flags.os);
-    const fields = this.#fields("--disk", profile ? [`${profile.diskMiB}MiB`] : disk, diskPairs);
+    const texts = profile ? [`${profile.diskMiB}MiB`] : disk;
+    const fields = this.#fields("--disk", texts, existingDiskPairs(existing));
     const drafts = (fields.length === 0 && image !== undefined ? [this.#imageDisk()] : fields).map(readDisk);
     return drafts.map((draft, at) => {
       const name = draft.given.image ?? (at === 0 ? image : undefined);
@@ -410,7 +412,8 @@ class FlagReader {
     if (this.#flags.image !== undefined) values.set(IMAGE_FIELD, this.#flags.image);
     for (const text of custom) {
       const equals = text.indexOf("=");
-      if (equals < 1) this.#issues.add("--custom", `must be name=value, not ${JSON.stringify(text)}`);
+      if (equals === -1 && text !== "") values.set(text, values.get(text) ?? "");
+      else if (equals < 1) this.#issues.add("--custom", `must be name=value, not ${JSON.stringify(text)}`);
       else values.set(text.slice(0, equals), text.slice(equals + 1));
     }
     return [...values].map(([name, value], index) => {

@@ -6,7 +6,12 @@ import { flagElsewhere } from "./foreign.ts";
 
 /** What the arguments of a command ask for. */
 export type CommandRequest =
-  | { readonly kind: "run"; readonly command: Command; readonly input: Input }
+  | {
+    readonly kind: "run";
+    readonly command: Command;
+    readonly input: Input;
+    readonly warnings: readonly string[];
+  }
   | { readonly kind: "help"; readonly about: Command }
   | Mistake;
 
@@ -25,6 +30,7 @@ export class CommandLine {
   readonly #words: string[] = [];
   readonly #values = new Map<string, string[]>();
   readonly #messages: string[] = [];
+  readonly #warnings = new Set<string>();
 
   constructor(command: Command, commonFlags: readonly Flag[]) {
     this.#command = command;
@@ -43,7 +49,8 @@ export class CommandLine {
     if (this.#values.has("help")) return { kind: "help", about: command };
     const given = this.#arguments();
     if (this.#messages.length > 0) return { kind: "mistake", messages: this.#messages, about: command.path };
-    return { kind: "run", command, input: new Input(command.path.join(" "), given, this.#values) };
+    const input = new Input(command.path.join(" "), given, this.#values);
+    return { kind: "run", command, input, warnings: [...this.#warnings] };
   }
 
   #long(arg: string, rest: string[]): void {
@@ -84,10 +91,14 @@ export class CommandLine {
     }
   }
 
-  #add({ name, value, repeat }: Flag, given: string): void {
+  #add({ name, alias, value, repeat }: Flag, given: string): void {
     const before = this.#values.get(name) ?? [];
-    // If a value can be given only once, the last one counts.
-    this.#values.set(name, value !== undefined && !repeat ? [given] : [...before, given]);
+    const isSingle = value !== undefined && !repeat;
+    // No mistake, because scripts override their defaults this way. The values may be secret.
+    if (isSingle && before.some((earlier) => earlier !== given)) {
+      this.#warnings.add(`--${alias ?? name} takes one value, so only the last one is used`);
+    }
+    this.#values.set(name, isSingle ? [given] : [...before, given]);
   }
 
   #unknown(spelling: string): void {
@@ -97,7 +108,10 @@ export class CommandLine {
     const meant = spelling.startsWith("--")
       ? flagElsewhere(spelling, spellings) ?? suggest(spelling, spellings)
       : undefined;
-    const hint = meant === undefined ? "" : ` (did you mean ${meant}?)`;
+    const last = this.#command.arguments?.at(-1);
+    const isForGuest = this.#command.path[0] === "vm" && last?.many && last.name === "command";
+    const passing = isForGuest ? " (put -- before the guest's command)" : "";
+    const hint = meant === undefined ? passing : ` (did you mean ${meant}?)`;
     this.#messages.push(`${this.#command.path.join(" ")} has no flag ${spelling}${hint}`);
   }
 

@@ -35,6 +35,7 @@ const VM_WORDS: readonly (readonly [words: string, ours: string])[] = [
   ["unpause continue thaw unfreeze", "vm resume"],
   ["move mv evacuate", "vm migrate"],
   ["attach terminal tty serial ttyconsole", "vm console"],
+  ["shell sh enter", "vm ssh"],
   ["logs history journal", "vm log"],
   ["follow", "vm watch"],
   ["stats domstats", "vm top"],

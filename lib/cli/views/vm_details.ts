@@ -18,6 +18,7 @@ import { IO_ERROR_POLICY_TEXTS } from "../../model/io_error_policy.ts";
 import { allDisks, type Cpudef, type Disk, type Net, vcpus, type Vmdef } from "../../model/vm.ts";
 import { hyphenated } from "../../model/words.ts";
 import { cloudInitText } from "../definition/cloud_init.ts";
+import { networkOf } from "../../model/network.ts";
 import { cachingWords, netSettingWords } from "../definition/diff.ts";
 import { hardwareWords } from "../definition/hardware.ts";
 import { definitionTree } from "../definition/print.ts";
@@ -154,7 +155,7 @@ export async function vmText(
       table: await printer.table(
         {
           columns: withSettings(
-            [...NET_COLUMNS, ...identityColumns(def.nets, "NIC NAME")],
+            [...netColumns(printer.terminal.isTerminal), ...identityColumns(def.nets, "NIC NAME")],
             def.nets,
             netSettings,
           ),
@@ -281,12 +282,20 @@ function netSettings(net: Net): string {
   return Object.values(netSettingWords(net)).join(", ");
 }
 
-const NET_COLUMNS = [
-  { heading: "NAME", text: (net: Net) => isKeptNet(net) ? `${net.name} (${KEPT})` : net.name },
-  { heading: "TYPE", text: (net: Net) => isKeptNet(net) ? kindOfNet(net) : enumName(NetType, net.nettype) },
-  { heading: "MODEL", text: ({ model }: Net) => enumName(NetModel, model), spare: 1 },
-  { heading: "MAC", text: ({ mac, link }: Net) => link === "down" ? `${mac} (link down)` : mac },
-];
+/** Programs that read the table know a managed network as its bridge. */
+function netColumns(isTerminal: boolean) {
+  const managed = (net: Net): string | undefined => isTerminal ? networkOf(net) : undefined;
+  const typeOf = (net: Net): string => managed(net) ? "managed" : enumName(NetType, net.nettype);
+  return [
+    {
+      heading: "NAME",
+      text: (net: Net) => isKeptNet(net) ? `${net.name} (${KEPT})` : managed(net) ?? net.name,
+    },
+    { heading: "TYPE", text: (net: Net) => isKeptNet(net) ? kindOfNet(net) : typeOf(net) },
+    { heading: "MODEL", text: ({ model }: Net) => enumName(NetModel, model), spare: 1 },
+    { heading: "MAC", text: ({ mac, link }: Net) => link === "down" ? `${mac} (link down)` : mac },
+  ];
+}
 
 function operationColumns(now: number) {
   return [

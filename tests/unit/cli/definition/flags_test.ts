@@ -245,7 +245,6 @@ Deno.test("mistakes in flags are reported with the names of the flags", () => {
       '--remove-net: names "br0", which the VM does not have',
       "--vlan: must be a whole number, not text",
       '--firmware: must be bios or uefi (did you mean "uefi"?)',
-      '--custom: must be name=value, not "novalue"',
       '--custom: must be name=value, not "=x"',
     ].toSorted((a, b) => problemOrder(a) - problemOrder(b)),
   );

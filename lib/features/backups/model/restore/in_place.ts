@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 /** Plans a restore into the VM that the backup is of. */
+import { disksCalled, namedDisk } from "../../../../model/definition/disk_names.ts";
 import type { BackupDisk } from "../../../../model/api.gen.ts";
 import { stemOf } from "../../../../model/definition/identity.ts";
 import { directoryIn, fileName, provisioningAt } from "../../../../model/definition/new_paths.ts";
@@ -13,11 +14,9 @@ import { isVolume, volumeName } from "../../../../model/storage/volume.ts";
 import { allDisks, type Disk, isWritten, type Vmdef } from "../../../../model/vm.ts";
 import {
   type DiskChoice,
-  disksCalled,
   disksOfThen,
   doubtNotes,
   excludedPaths,
-  namedDisk,
   partialNotes,
   restoredDisk,
   type RestorePlan,

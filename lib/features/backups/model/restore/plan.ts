@@ -4,7 +4,7 @@
  * whose host is too old for that.
  */
 import type { BackupDisk } from "../../../../model/api.gen.ts";
-import { fileName } from "../../../../model/definition/new_paths.ts";
+import { namedDisk } from "../../../../model/definition/disk_names.ts";
 import { savedDiskId } from "../../../../model/definition/saved_disks.ts";
 import { asNewFile } from "../../../../model/definition/second_vm.ts";
 import { DiskBus, DiskDevice, DiskManagement, DiskProvisioning } from "../../../../model/enums.ts";
@@ -90,29 +90,6 @@ export function disksOfThen({ vmdef, disks }: Backup): readonly Disk[] {
     ...defined,
     ...others.map(({ path }) => ({ path, device: DiskDevice.disk, bus: DiskBus.virtioBlk, ...unmanaged })),
   ];
-}
-
-/** The disks with this path, name, ID or file name: by the first of these that any disk has. */
-export function disksCalled(ref: string, disks: readonly Disk[]): readonly Disk[] {
-  const keys = [
-    (disk: Disk) => [disk.path],
-    (disk: Disk) => [disk.label, disk.id],
-    (disk: Disk) => [fileName(disk.path)],
-  ];
-  return keys.map((keysOf) => disks.filter((disk) => ref !== "" && keysOf(disk).includes(ref)))
-    .find((found) => found.length > 0) ?? [];
-}
-
-/** @param owner for the message: `backup 20261226-153000` @throws VirtxError invalid */
-export function namedDisk(ref: string, disks: readonly Disk[], owner: string): Disk {
-  const [disk, other] = disksCalled(ref, disks);
-  if (disk !== undefined && other === undefined) return disk;
-  const paths = disks.map(({ path }) => path).filter((path) => path !== "").join(", ");
-  const why = disk === undefined ? "is none" : "fits several";
-  throw new VirtxError(
-    "invalid",
-    `${JSON.stringify(ref)} ${why} of the disks of ${owner}; use a path: ${paths}`,
-  );
 }
 
 /** The path of a disk in a backup that has its data. @throws VirtxError invalid */
