@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { COMPAT_VERSIONS } from "../../model/compat.ts";
-import type { Argument, Flag } from "../core/command.ts";
+import type { Argument, Flag, Runner } from "../core/command.ts";
 
 /** Flags that every command has. */
 export const COMMON_FLAGS: readonly Flag[] = [
@@ -42,6 +42,23 @@ export const SELECTOR_FLAG: Flag = {
   repeat: true,
   summary: "Every VM that matches all of: <tag>=<value>,state=running,host=virt1,name=<part of the name>",
 };
+
+/** For commands that print one list. */
+export const ALL_PROFILES_FLAG: Flag = {
+  name: "all-profiles",
+  summary: "List the clusters of all profiles; fails if one of them does not answer",
+};
+
+/** Makes a list command obey {@link ALL_PROFILES_FLAG}. */
+export function withAllProfiles(list: Runner): Runner {
+  return {
+    async run(context, input) {
+      if (!input.flag(ALL_PROFILES_FLAG.name)) return await list.run(context, input);
+      const { listAllProfiles } = await import("../run/all_profiles.ts");
+      return await listAllProfiles(list, context, input);
+    },
+  };
+}
 
 export const EXCLUDE_FLAG: Flag = {
   name: "exclude",

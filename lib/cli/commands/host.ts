@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { Command } from "../core/command.ts";
-import { HOST, YES_FLAG } from "./common.ts";
+import { ALL_PROFILES_FLAG, HOST, withAllProfiles, YES_FLAG } from "./common.ts";
 import { MAPPING_COMMANDS } from "./hardware.ts";
 
 export const HOST_COMMANDS: readonly Command[] = [
@@ -27,6 +27,7 @@ export const HOST_COMMANDS: readonly Command[] = [
         summary: "Only hosts with this much free memory for VMs",
       },
       { name: "hp", value: "<size>", summary: "Only hosts with this much free memory in hugepages" },
+      ALL_PROFILES_FLAG,
     ],
     examples: [
       { command: "virtx host list", summary: "All hosts, by name" },
@@ -35,7 +36,7 @@ export const HOST_COMMANDS: readonly Command[] = [
         summary: "Hosts with capacity for a VM of 1 GiB",
       },
     ],
-    load: () => import("../run/host/host_list.ts"),
+    load: () => import("../run/host/host_list.ts").then(withAllProfiles),
   },
   {
     path: ["host", "get"],

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { Command } from "../core/command.ts";
 import { RUNSTATE_SYNONYMS, RUNSTATES } from "../core/runstates.ts";
-import { SELECTOR_FLAG, VM } from "./common.ts";
+import { ALL_PROFILES_FLAG, SELECTOR_FLAG, VM, withAllProfiles } from "./common.ts";
 import { VM_DEFINITION_COMMANDS } from "./vm_definition.ts";
 import { VM_GUEST_COMMANDS } from "./vm_guest.ts";
 import { VM_RUN_COMMANDS } from "./vm_run.ts";
@@ -19,6 +19,7 @@ const VM_VIEW_COMMANDS: readonly Command[] = [
       'the state of the VM is "unknown", and its last known state is shown beside it.',
     flags: [
       { ...SELECTOR_FLAG }, // a copy, since a list needs no --dry-run
+      ALL_PROFILES_FLAG,
       { name: "name", short: "n", value: "<text>", summary: "Only VMs with this in their name" },
       { name: "host", value: "<host>", kind: "host", summary: "Only VMs on this host" },
       {
@@ -59,7 +60,7 @@ const VM_VIEW_COMMANDS: readonly Command[] = [
       { command: "virtx vm list -o json", summary: "For scripts" },
       { command: "virtx vm list -o 'template={name} is {state} on {host}'", summary: "In your own format" },
     ],
-    load: () => import("../run/vm/vm_list.ts"),
+    load: () => import("../run/vm/vm_list.ts").then(withAllProfiles),
   },
   {
     path: ["vm", "inventory"],
