@@ -12,18 +12,20 @@ export interface DeviceRequest {
   readonly body: string | undefined;
   /** Closes the connection, so it has to abort in the end. */
   readonly signal: AbortSignal;
+  /** Instead of connectToDevice. */
+  readonly connect?: typeof connectToDevice;
 }
 
 /** Like fetch, for a server with a pinned certificate or its own CA. @throws as {@link connectToDevice} */
 export async function requestDevice(
   url: string,
   trust: Pick<FenceDevice, "fingerprint" | "authority">,
-  { method, headers, body, signal }: DeviceRequest,
+  { method, headers, body, signal, connect = connectToDevice }: DeviceRequest,
 ): Promise<Response> {
   signal.throwIfAborted();
   const { hostname, port } = new URL(url);
   const at = { hostname: unbracketed(hostname), port: Number(port || 443) };
-  const socket = await connectToDevice(at, trust, signal).catch((error) => {
+  const socket = await connect(at, trust, signal).catch((error) => {
     throw error instanceof VirtxError ? new ConnectFailure(error.code, error.message) : error;
   });
   signal.addEventListener("abort", () => socket.destroy(), { once: true });

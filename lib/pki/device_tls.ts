@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
+import type { Duplex } from "node:stream";
 import type { TLSSocket } from "node:tls";
 import { VirtxError } from "../model/error.ts";
 import type { FenceDevice } from "../model/cluster/fence.ts";
@@ -12,18 +13,21 @@ type Trust = Pick<FenceDevice, "fingerprint" | "authority">;
 /**
  * Connects to a device, and resolves when it has shown a certificate that is trusted. Nothing is sent before.
  * A pinned certificate counts whatever its names and dates are: devices make their own, and keep it.
+ * @param transport an open connection to use
  * @throws VirtxError unreachable; conflict: it is not trusted; the signal's reason
  */
 export async function connectToDevice(
   { hostname, port }: SocketAddress,
   trust: Trust,
   signal: AbortSignal,
+  transport?: Duplex,
 ): Promise<TLSSocket> {
   const { promise, resolve, reject } = Promise.withResolvers<void>();
   let isChainChecked = false;
   const socket = connectTls({
     host: hostname,
     port,
+    ...transport && { socket: transport },
     ...(isIP(hostname) === 0 && { servername: hostname }),
     ca: trust.authority ?? [],
     rejectUnauthorized: trust.authority !== undefined,

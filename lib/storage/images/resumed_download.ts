@@ -6,12 +6,15 @@ import { delay } from "../../std/delay.ts";
 
 export const DOWNLOAD_RETRIES: RetryOptions = { silenceMs: 60_000, isIdempotent: true };
 
+/** Sends the request for a file with these headers. */
+type RequestFile = (headers: Readonly<Record<string, string>>, signal: AbortSignal) => Promise<Response>;
+
 /**
  * A file that is fetched over as many connections as it takes. The caller must verify a checksum: there is no
  * If-Range, because a redirect may lead to another mirror each time, with other validators for the same file.
  */
 export class ResumedDownload {
-  /** How many bytes were yielded. */
+  /** How many bytes were yielded. Set it beforehand to continue an earlier download. */
   done = 0;
   /** The file's size, or 0 if the server does not tell it. */
   total = 0;
@@ -22,8 +25,13 @@ export class ResumedDownload {
   /** @throws VirtxError unreachable */
   async *pieces(): AsyncGenerator<Uint8Array> {
     using client = await outsideClient(this.url);
+    yield* this.piecesFrom((headers, signal) => fetch(this.url, { client, headers, signal }));
+  }
+
+  /** The same for a server that needs a login or a pinned certificate. */
+  async *piecesFrom(request: RequestFile): AsyncGenerator<Uint8Array> {
     while (true) {
-      const setback = yield* this.#attempt(client);
+      const setback = yield* this.#attempt(request);
       if (setback === undefined) return;
       const pauseMs = setback instanceof VirtxError
         ? this.#retries.afterFailure(setback)
@@ -37,13 +45,13 @@ export class ResumedDownload {
   }
 
   /** Yields what one connection adds. Returns why the file is not complete. */
-  async *#attempt(client: Deno.HttpClient): AsyncGenerator<Uint8Array, Response | VirtxError | undefined> {
+  async *#attempt(request: RequestFile): AsyncGenerator<Uint8Array, Response | VirtxError | undefined> {
     using attempt = new Attempt(DOWNLOAD_RETRIES.silenceMs, this.signal);
     const from = this.done;
     // The checksum is that of the bytes as they are sent.
     const headers = { "accept-encoding": "identity", ...from > 0 && { range: `bytes=${from}-` } };
     try {
-      const response = await attempt.waitFor(fetch(this.url, { client, headers, signal: attempt.signal }));
+      const response = await attempt.waitFor(request(headers, attempt.signal));
       if (response.status === 416 && from > 0) return undefined; // only the last, empty chunk was lost
       if (!response.ok) return response;
       let offset = this.#offsetOf(response);
