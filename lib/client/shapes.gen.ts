@@ -153,6 +153,14 @@ export const SHAPES: Readonly<Record<string, string | Readonly<Record<string, st
   ImageDependents: { items: "ImageDependentsItem[]" },
   ImageDependentsItem: { uuid: "string", name: "string" },
   ImageList: { items: "Image[]" },
+  ImportCandidate: { id: "string", uuid: "string?", name: "string", running: "boolean", cpus: "number", memory: "number", size: "number", used: "number?", networks: "string[]", datastores: "string[]", obstacles: "string[]", warnings: "string[]" },
+  ImportCheck: { id: "string", name: "string", method: "string", obstacles: "string[]", warnings: "string[]" },
+  ImportLoginUrls: { items: "string[]" },
+  ImportMount: { name: "string", mount: "string" },
+  ImportPlanVerdict: { items: "ImportCheck[]" },
+  ImportRecord: { uuid: "string", source: "string", id: "string", name: "string", step: "string", host: "string", vm: "string", detail: "string", changed: "number" },
+  ImportRecordList: { items: "ImportRecord[]" },
+  ImportSurvey: { source: "string", datastores: "ImportMount[]", vms: "ImportCandidate[]" },
   ImportVerdict: { host: "string", name: "string", fits: "boolean", obstacles: "DefinitionIssue[]", warnings: "DefinitionIssue[]", steps: "EditStep[]?", vm: "string", vmname: "string", keeps: "string[]", changes: "string[]" },
   ImportedCd: { id: "string?", label: "string?", origin: "string?", path: "string", device: "DiskDevice", bus: "DiskBus", man: "DiskManagement", prov: "DiskProvisioning", size: "number", iops: "number?", bandwidth: "number?", discard: "boolean?", cache: "string?", aio: "string?", iothread: "boolean?", readonly: "boolean?", keep: "boolean?", detect_zeroes: "boolean?", serial: "string?", image: "string?", source: "string?", linked: "boolean?", backup: "string?" },
   ImportedNic: { id: "string?", label: "string?", model: "NetModel", mac: "string", link: "string?", vlan: "number?", trunk: "number[]?", mtu: "number?", bandwidth: "number?", queues: "number?", ip: "string?", extra_ips: "string[]?", firewall: "string[]?", network: "string" },
@@ -549,6 +557,10 @@ export const ANSWERS: { readonly [Route in keyof api.Routes]?: string } = {
   "POST /hosts/{uuid}/directories?dry_run=true": "HostDirectory",
   "DELETE /hosts/{uuid}/directories": "HostDirectory",
   "DELETE /hosts/{uuid}/directories?dry_run=true": "HostDirectory",
+  "POST /import-surveys": "ImportSurvey",
+  "POST /imports?dry_run=true": "ImportPlanVerdict",
+  "GET /imports": "ImportRecordList",
+  "GET /import-logins": "ImportLoginUrls",
   "GET /cluster/tests/{uuid}": "ClusterTestStatus",
   "GET /hosts/{uuid}/support": "HostSupport",
 };
@@ -562,7 +574,7 @@ export interface Shapes {
   FenceDeviceList: api.FenceDeviceList; FenceDeviceListItem: api.FenceDeviceListItem; FenceTest: api.FenceTest; FirewallExplanation: api.FirewallExplanation; FirewallExplanationPath: api.FirewallExplanationPath; FirewallExplanationPathStep: api.FirewallExplanationPathStep; FirewallGroup: api.FirewallGroup; FirewallGroupDenyItem: api.FirewallGroupDenyItem; FirewallGroupRule: api.FirewallGroupRule; FirewallListAnswer: api.FirewallListAnswer; FirewallObjectListAnswer: api.FirewallObjectListAnswer; FirewallObjectListAnswerItem: api.FirewallObjectListAnswerItem; FirewallStatus: api.FirewallStatus; FirewallStatusNic: api.FirewallStatusNic; FirewallStatusNicGroup: api.FirewallStatusNicGroup; FirewallStatusRule: api.FirewallStatusRule;
   GuestAddresses: api.GuestAddresses; GuestAddressesItem: api.GuestAddressesItem; GuestEnd: api.GuestEnd; GuestFile: api.GuestFile; GuestFileSystem: api.GuestFileSystem; GuestInfo: api.GuestInfo; GuestInterface: api.GuestInterface;
   HaEviction: api.HaEviction; HaEvictionItem: api.HaEvictionItem; HaFailover: api.HaFailover; HaFreeze: api.HaFreeze; HaHost: api.HaHost; HaPolicy: api.HaPolicy; HaStatus: api.HaStatus; HaVm: api.HaVm; HaVmRestarted: api.HaVmRestarted; Health: api.Health; Host: api.Host; HostCertificates: api.HostCertificates; HostCertificatesQemu: api.HostCertificatesQemu; HostCondition: api.HostCondition; HostCpudef: api.HostCpudef; HostDirectory: api.HostDirectory; HostDirectoryList: api.HostDirectoryList; HostDrainAnswer: api.HostDrainAnswer; HostDrainAnswerVm: api.HostDrainAnswerVm; HostFenceDevice: api.HostFenceDevice; HostFigures: api.HostFigures; HostList: api.HostList; HostListFields: api.HostListFields; HostListItem: api.HostListItem; HostResources: api.HostResources; HostSettingsList: api.HostSettingsList; HostSettingsListItem: api.HostSettingsListItem; HostSettingsListItemMaintenance: api.HostSettingsListItemMaintenance; HostSettingsObjectListAnswer: api.HostSettingsObjectListAnswer; HostSettingsObjectListAnswerItem: api.HostSettingsObjectListAnswerItem; HostState: api.HostState; HostSupport: api.HostSupport; HostSupportFile: api.HostSupportFile; HostSupportMissingItem: api.HostSupportMissingItem; Hostdef: api.Hostdef; HostdefSysinfo: api.HostdefSysinfo; Hostresource: api.Hostresource;
-  Image: api.Image; ImageDependents: api.ImageDependents; ImageDependentsItem: api.ImageDependentsItem; ImageList: api.ImageList; ImportVerdict: api.ImportVerdict; ImportedCd: api.ImportedCd; ImportedNic: api.ImportedNic; Invitation: api.Invitation; IscsiDiscovery: api.IscsiDiscovery; IscsiDiscoveryClosedItem: api.IscsiDiscoveryClosedItem; IscsiDiscoveryItem: api.IscsiDiscoveryItem; IscsiDiscoveryMissingItem: api.IscsiDiscoveryMissingItem; IssuedToken: api.IssuedToken;
+  Image: api.Image; ImageDependents: api.ImageDependents; ImageDependentsItem: api.ImageDependentsItem; ImageList: api.ImageList; ImportCandidate: api.ImportCandidate; ImportCheck: api.ImportCheck; ImportLoginUrls: api.ImportLoginUrls; ImportMount: api.ImportMount; ImportPlanVerdict: api.ImportPlanVerdict; ImportRecord: api.ImportRecord; ImportRecordList: api.ImportRecordList; ImportSurvey: api.ImportSurvey; ImportVerdict: api.ImportVerdict; ImportedCd: api.ImportedCd; ImportedNic: api.ImportedNic; Invitation: api.Invitation; IscsiDiscovery: api.IscsiDiscovery; IscsiDiscoveryClosedItem: api.IscsiDiscoveryClosedItem; IscsiDiscoveryItem: api.IscsiDiscoveryItem; IscsiDiscoveryMissingItem: api.IscsiDiscoveryMissingItem; IssuedToken: api.IssuedToken;
   JoinAnswer: api.JoinAnswer; JoinAnswerQemu: api.JoinAnswerQemu;
   KeptDisk: api.KeptDisk; KeptDiskList: api.KeptDiskList;
   LatestBackup: api.LatestBackup; LatestBackups: api.LatestBackups; LaunchChoices: api.LaunchChoices; LaunchImage: api.LaunchImage; Lease: api.Lease; LeaseHost: api.LeaseHost; LeaseKeys: api.LeaseKeys; LeaseList: api.LeaseList; LeaseListTiming: api.LeaseListTiming; LibvirtDomains: api.LibvirtDomains; LibvirtDomainsItem: api.LibvirtDomainsItem; LogLevelOption: api.LogLevelOption; LoginAttempt: api.LoginAttempt; LoginLink: api.LoginLink;

@@ -75,5 +75,8 @@ export const TIMEOUTS_MS: { readonly [R in Route]?: number } = {
   "POST /trash/{uuid}/undo": CHANGE_MS,
   "DELETE /trash/{uuid}": CHANGE_MS,
   "DELETE /images/{name}": CHANGE_MS,
+  "POST /import-surveys": SCAN_MS,
+  "POST /imports?dry_run=true": 7_200_000, // seconds for each of thousands of VMs
+  "POST /imports/{uuid}/undo": SCAN_MS,
   "DELETE /uploads": CHANGE_MS,
 };

@@ -11,6 +11,7 @@ import { REPLICATION_CLI } from "./replication/cli.ts";
 import { SNAPSHOT_JOBS_CLI } from "./snapshot_jobs/cli.ts";
 import { TUNNELS_CLI } from "./tunnels/cli.ts";
 import { ADOPTION_CLI } from "./adoption/cli.ts";
+import { IMPORTS_CLI } from "./imports/cli.ts";
 import { CLUSTER_TEST_CLI } from "./cluster_test/cli.ts";
 import { SUPPORT_BUNDLE_CLI } from "./support_bundle/cli.ts";
 
@@ -27,6 +28,7 @@ export const CLI_FEATURES: readonly CliFeature[] = [
   openTofuCli(() => CLI_FEATURES),
   REPLICATION_CLI,
   ADOPTION_CLI,
+  IMPORTS_CLI,
   CLUSTER_TEST_CLI,
   SUPPORT_BUNDLE_CLI,
 ];

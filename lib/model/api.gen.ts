@@ -193,6 +193,20 @@ export interface ImageAddOptions { readonly name: string; readonly from: string;
 export interface ImageDependents { readonly items: readonly ImageDependentsItem[] }
 export interface ImageDependentsItem { readonly uuid: string; readonly name: string }
 export interface ImageList { readonly items: readonly Image[] }
+export interface ImportCandidate { readonly id: string; readonly uuid?: string | undefined; readonly name: string; readonly running: boolean; readonly cpus: number; readonly memory: number; readonly size: number; readonly used?: number | undefined; readonly networks: readonly string[]; readonly datastores: readonly string[]; readonly obstacles: readonly string[]; readonly warnings: readonly string[] }
+export interface ImportCheck { readonly id: string; readonly name: string; readonly method: "live" | "copy" | "download" | "continue" | "none"; readonly obstacles: readonly string[]; readonly warnings: readonly string[] }
+export interface ImportDatastore { readonly mount?: string | undefined; readonly pool?: string | undefined }
+export interface ImportDefaults { readonly host?: string | undefined; readonly pool?: string | undefined; readonly cpu_model?: string | undefined; readonly start?: boolean | undefined; readonly live?: boolean | undefined; readonly bandwidth?: number | undefined; readonly keep_nic_names?: boolean | undefined; readonly shutdown_timeout?: number | undefined; readonly power_off?: boolean | undefined; readonly ignore_locks?: boolean | undefined; readonly ignore_space?: boolean | undefined }
+export interface ImportEntry { readonly id: string; readonly uuid?: string | undefined; readonly name: string; readonly skip?: boolean | undefined; readonly host?: string | undefined; readonly pool?: string | undefined; readonly cpu_model?: string | undefined; readonly start?: boolean | undefined; readonly live?: boolean | undefined; readonly bandwidth?: number | undefined; readonly keep_nic_names?: boolean | undefined; readonly shutdown_timeout?: number | undefined; readonly power_off?: boolean | undefined; readonly ignore_locks?: boolean | undefined; readonly ignore_space?: boolean | undefined }
+export interface ImportLogin { readonly url: string; readonly user: string; readonly password: string; readonly fingerprint?: string | undefined }
+export interface ImportLoginUrls { readonly items: readonly string[] }
+export interface ImportMount { readonly name: string; readonly mount: string }
+export interface ImportPlan { readonly source: string; readonly networks?: Readonly<Record<string, string>> | undefined; readonly datastores?: Readonly<Record<string, ImportDatastore>> | undefined; readonly defaults?: ImportDefaults | undefined; readonly vms: readonly ImportEntry[] }
+export interface ImportPlanVerdict { readonly items: readonly ImportCheck[] }
+export interface ImportRecord { readonly uuid: string; readonly source: string; readonly id: string; readonly name: string; readonly step: "stopping" | "copying" | "starting" | "imported" | "reverting" | "reverted"; readonly host: string; readonly vm: string; readonly detail: string; readonly changed: number }
+export interface ImportRecordList { readonly items: readonly ImportRecord[] }
+export interface ImportSurvey { readonly source: string; readonly datastores: readonly ImportMount[]; readonly vms: readonly ImportCandidate[] }
+export interface ImportSurveyOptions { readonly source: string; readonly datastores?: Readonly<Record<string, ImportDatastore>> | undefined }
 export interface ImportVerdict { readonly host: string; readonly name: string; readonly fits: boolean; readonly obstacles: readonly DefinitionIssue[]; readonly warnings: readonly DefinitionIssue[]; readonly steps?: readonly EditStep[] | undefined; readonly vm: string; readonly vmname: string; readonly keeps: readonly string[]; readonly changes: readonly string[] }
 export interface ImportedCd { readonly id?: string | undefined; readonly label?: string | undefined; readonly origin?: string | undefined; readonly path: string; readonly device: DiskDevice; readonly bus: DiskBus; readonly man: DiskManagement; readonly prov: DiskProvisioning; readonly size: number; readonly iops?: number | undefined; readonly bandwidth?: number | undefined; readonly discard?: boolean | undefined; readonly cache?: "none" | "directsync" | "writethrough" | "writeback" | undefined; readonly aio?: "auto" | "io_uring" | "native" | "threads" | undefined; readonly iothread?: boolean | undefined; readonly readonly?: boolean | undefined; readonly keep?: boolean | undefined; readonly detect_zeroes?: boolean | undefined; readonly serial?: string | undefined; readonly image?: string | undefined; readonly source?: string | undefined; readonly linked?: boolean | undefined; readonly backup?: string | undefined }
 export interface ImportedNic { readonly id?: string | undefined; readonly label?: string | undefined; readonly model: NetModel; readonly mac: string; readonly link?: "up" | "down" | undefined; readonly vlan?: number | undefined; readonly trunk?: readonly number[] | undefined; readonly mtu?: number | undefined; readonly bandwidth?: number | undefined; readonly queues?: number | undefined; readonly ip?: string | undefined; readonly extra_ips?: readonly string[] | undefined; readonly firewall?: readonly string[] | undefined; readonly network: string }
@@ -820,6 +834,14 @@ export interface Routes {
   "POST /hosts/{uuid}/directories?dry_run=true": { uuid: string; body: DirectoryAdoption; answer: HostDirectory };
   "DELETE /hosts/{uuid}/directories": { uuid: string; query: { directory: string }; answer: HostDirectory };
   "DELETE /hosts/{uuid}/directories?dry_run=true": { uuid: string; query: { directory: string }; answer: HostDirectory };
+  "POST /import-surveys": { body: ImportSurveyOptions; answer: ImportSurvey };
+  "POST /imports": { body: ImportPlan; answer: unknown };
+  "POST /imports?dry_run=true": { body: ImportPlan; answer: ImportPlanVerdict };
+  "GET /imports": { answer: ImportRecordList };
+  "POST /imports/{uuid}/undo": { uuid: string; answer: unknown };
+  "GET /import-logins": { answer: ImportLoginUrls };
+  "POST /import-logins": { body: ImportLogin; answer: unknown };
+  "DELETE /import-logins": { query: { url: string }; answer: unknown };
   "POST /cluster/tests": { body?: ClusterTestOptions; answer: unknown };
   "GET /cluster/tests/{uuid}": { uuid: string; query?: { offset?: string }; answer: ClusterTestStatus };
   "GET /hosts/{uuid}/support": { uuid: string; answer: HostSupport };

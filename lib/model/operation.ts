@@ -44,6 +44,7 @@ export const CANCELLABLE: readonly string[] = [
   "VmSparsify",
   "SnapshotDelete",
   "VmBatch",
+  "ImportRun",
   "ClusterTest",
   "VmSwitchover",
   "ReplicaSync",

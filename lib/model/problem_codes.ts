@@ -60,6 +60,7 @@ export const PROBLEM_CODES = {
   host_overcommitted: ["info", "Stop, shrink or move VMs, or see virtx host set --memory-overcommit"],
   host_port_blocked: ["warning", "Check the host's firewall and its listen setting"],
   host_unreachable: ["critical", "Check its power, network and virtxd; if it is gone, run virtx host remove"],
+  import_unfinished: ["critical", "The guest may run nowhere. Remove the cause; the host keeps trying"],
   internal_error: ["warning", "Restart virtxd, and report the error with its log"],
   kvm_unavailable: ["info", "Enable VT-x or AMD-V in the firmware, or set domain-type to qemu"],
   lease_expiring: ["critical", "Restore the host's access to /vms now, or shut the guests down"],

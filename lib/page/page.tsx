@@ -11,6 +11,7 @@ import { NOTIFICATIONS_WEB } from "../features/notifications/web/index.ts";
 import { REPLICATION_WEB } from "../features/replication/web/index.ts";
 import { SNAPSHOT_JOBS_WEB } from "../features/snapshot_jobs/web/index.ts";
 import type { WebFeature } from "./parts/feature.ts";
+import { IMPORTS_WEB } from "../features/imports/web/index.ts";
 import { ADOPTION_WEB } from "../features/adoption/web/index.ts";
 import { CLUSTER_TEST_WEB } from "../features/cluster_test/web/index.ts";
 import { SUPPORT_BUNDLE_WEB } from "../features/support_bundle/web/index.ts";
@@ -25,6 +26,7 @@ const FEATURES: readonly WebFeature[] = [
   NOTIFICATIONS_WEB,
   LAUNCH_WEB,
   ADOPTION_WEB,
+  IMPORTS_WEB,
   CLUSTER_TEST_WEB,
   SUPPORT_BUNDLE_WEB,
 ];

@@ -79,6 +79,7 @@ const ENDINGS: Readonly<Record<string, string>> = {
  */
 const ELSEWHERE: ReadonlySet<string> = new Set([
   "vm console",
+  ...["import login", "import logout", "import plan", "import run", "import undo"], // features/imports/
   "vm screen", // this and the next one: tests/lab/screen_test.ts
   "vm screenshot",
   "backup test", // this and the next one: backup_drill_test.ts

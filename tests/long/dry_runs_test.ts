@@ -342,6 +342,15 @@ Deno.test("a dry run changes nothing, and is refused like its change", async (t)
     await fails(`DELETE /replicas/${nobody}`, null, /not_found/);
   });
 
+  // features/imports/vsphere_test.ts has those that need a vSphere.
+  await step("imports", async () => {
+    const url = "https://127.0.0.1:9";
+    await fails("POST /import-logins", { url, user: "me", password: "secret" }, /Cannot log in/);
+    await fails(`DELETE /import-logins?url=${url}`, null, /no login/);
+    await fails("POST /imports", { source: url, vms: [] }, /no login/);
+    await fails(`POST /imports/${nobody}/undo`, null, /no import/);
+  });
+
   await step("no operation is left out", async () => {
     type Paths = Record<string, Record<string, { parameters?: { description?: string }[] }>>;
     const { paths } = await cluster.daemon(1).json<{ paths: Paths }>("GET", "/openapi.json");

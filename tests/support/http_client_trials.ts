@@ -16,6 +16,7 @@ const PORTS = {
   webhook: [80, 443],
   pinnedWebhook: [443],
   redfish: [443],
+  vsphere: [443],
   clusterCa: [443],
   join: [443],
   api: [80, 443],
@@ -32,6 +33,7 @@ export const READERS: readonly ClientName[] = [
   "catalogue",
   "oidcKeys",
   "redfish",
+  "vsphere",
   "clusterCa",
 ];
 export const WRITERS: readonly ClientName[] = ["oidcToken", "webhook"];

@@ -5,6 +5,7 @@ import { askIssuer } from "../../lib/access/oidc/ask_issuer.ts";
 import { readAuthorities } from "../../lib/client/authority.ts";
 import { offeredImages } from "../../lib/client/simplestreams.ts";
 import { Redfish } from "../../lib/features/ha/server/fence/redfish.ts";
+import { Session } from "../../lib/features/imports/server/vsphere/session.ts";
 import { sendWebhook } from "../../lib/features/notifications/server/webhook.ts";
 import { Done } from "../../lib/features/replication/schema/protocol.ts";
 import { Link } from "../../lib/features/replication/server/remotes/link.ts";
@@ -33,6 +34,8 @@ const body = JSON.stringify({
   PowerState: "On",
 });
 
+const SOAP_BODY = `<Envelope><Body><Response>${body}</Response></Body></Envelope>`;
+
 function notify(url: string, ca: string): Promise<unknown> {
   const target = { name: "", id: "", created: 0, url, ca, to: [], only: [], except: [] };
   const secret = JSON.stringify({ url, key: "a2V5" });
@@ -58,6 +61,10 @@ const CLIENTS: Readonly<Record<ClientName, (url: string, at: Trial) => Promise<u
     const fingerprint = new X509Certificate(certificate).fingerprint256;
     return new Redfish(at, { host: uuid, system: uuid, address, user: "", poweron: false, fingerprint }, "")
       .state();
+  },
+  vsphere(url) {
+    const fingerprint = new X509Certificate(certificate).fingerprint256;
+    return Session.open({ url, user: "", password: "", fingerprint }, signal);
   },
   clusterCa: (_, at) => readAuthorities(at),
   join: (url) => postPublic(url, trusted, {}, what),
@@ -99,7 +106,13 @@ const outcomes = await Promise.all(trials.map(async (trial) => {
   const { client, fault, hostname, port } = trial;
   // A slow body takes longer than the client tolerates silence.
   const slowMs = client.startsWith("oidc") ? 7_000 : client === "redfish" ? 14_000 : 125_000;
-  const scene = { fault, body, slowMs, requests: [], connections: 0 };
+  const scene = {
+    fault,
+    body: client === "vsphere" ? SOAP_BODY : body,
+    slowMs,
+    requests: [],
+    connections: 0,
+  };
   scenes.set(hostname, scene);
   const result = await CLIENTS[client](`${port === 80 ? "http" : "https"}://${hostname}/file`, trial).then(
     () => "ok",

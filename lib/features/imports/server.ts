@@ -1,13 +1,45 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-/** Imports: VMs move here from VMware or Proxmox, with one reboot each. */
+/**
+ * Imports: VMs move here from VMware or Proxmox, with one reboot each.
+ *
+ * server/guest/ extends the core's import of one VM. A plan (server/import_plans.ts) sends such imports in
+ * the user's name, from a directory or from vSphere (server/vsphere/). server/plans/cutover.ts has the steps
+ * of each VM, and their way back.
+ */
 import type { ServerFeature } from "../../daemon/feature.ts";
+import { VirtxError } from "../../model/error.ts";
+import { once } from "../../std/once.ts";
 import { IMPORTS_CAPABILITY } from "./model/capability.ts";
+import { addLoginOperations, addPlanOperations } from "./routes/plans.ts";
 import { addGuestImports } from "./server/guest/hooks.ts";
+import type { ImportPlans } from "./server/import_plans.ts";
+import { UnfinishedImports } from "./server/plans/unfinished.ts";
 
-export const importsFeature: ServerFeature<void> = {
+const RETRY_MS = 15_000;
+
+export const importsFeature: ServerFeature<() => Promise<ImportPlans>> = {
   capabilities: [IMPORTS_CAPABILITY],
-  open({ core }) {
+
+  open({ core, context, api, every, on }) {
     addGuestImports(core);
+    const stopping = new AbortController();
+    const unfinished = new UnfinishedImports(context.directories.stateFile(core.hostUuid, "imports.json"));
+    const load = once(async () => {
+      const { ImportPlans } = await import("./server/import_plans.ts");
+      return new ImportPlans({ core, context, routes: await api, unfinished, stopping: stopping.signal });
+    });
+    on(
+      "stopping",
+      () => stopping.abort(new VirtxError("interrupted", "virtxd is stopping; run the plan again")),
+    );
+    every(RETRY_MS, "finish an import", async () => {
+      if ((await unfinished.all()).size > 0) await (await load()).finishInterrupted();
+    });
+    return load;
   },
-  addRoutes() {},
+
+  addRoutes(api, load) {
+    addPlanOperations(api, load);
+    addLoginOperations(api, load);
+  },
 };

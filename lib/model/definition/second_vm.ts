@@ -11,6 +11,7 @@ import { DRAIN_FIELD, RULE_FIELDS, rulesOf } from "../placement_rules.ts";
 import { STACK_FIELD } from "../stack.ts";
 import { BACKUP_FIELDS, BACKUP_PLAIN_FIELD, backupRuleOf } from "../storage/backup.ts";
 import { IMAGE_FIELD } from "../storage/image.ts";
+import { IMPORT_FIELD } from "../storage/ova.ts";
 import { START_FIELDS, startRuleOf } from "./start_order.ts";
 import { TEST_FIELD } from "../test_vm.ts";
 import { isVolume } from "../storage/volume.ts";
@@ -96,7 +97,7 @@ export const INHERITANCE: readonly Setting[] = [
   },
   // It has the original's name in it, so it only counts once the copy is renamed to replace that.
   { isField: among(STACK_FIELD), heirs: ALL },
-  { isField: among(TEST_FIELD), heirs: [] },
+  { isField: among(TEST_FIELD, IMPORT_FIELD), heirs: [] },
 ];
 
 /** A disk as another VM gets it. A read-only one exists, and is not that VM's to delete. */

@@ -55,6 +55,9 @@ export interface OvfProperty {
   readonly password: boolean;
 }
 
+/** Records which attempt of an import plan has created a VM. */
+export const IMPORT_FIELD = "virtx.import";
+
 /** Stands for the CD with the OVF environment in a disk's `source`. No archive has it. */
 export const ENVIRONMENT_CD = ".ovf-env";
 /** The UEFI variables in our exports. */

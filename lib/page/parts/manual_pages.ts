@@ -17,6 +17,7 @@ export const MANUAL_PAGES: Readonly<Record<string, string>> = {
   "operations": "troubleshooting",
   "storage": "storage/overview",
   "storage/images": "vms/images-cloud-init",
+  "storage/imports": "vms/move-in",
   "storage/directories": "storage/adoption",
   "storage/trash": "storage/trash",
   "storage/offers": "security/teams#disks-backups-and-the-trash",

@@ -67,6 +67,7 @@ const TITLES: Readonly<Record<string, string>> = {
   VmUpdate: "Edit",
   DiskStream: "Copy disks",
   VmShutdown: "Shut down",
+  ImportRun: "Import VMs",
   VmBatch: "Change several VMs",
   VmMigrateAbort: "Abort migration",
   VmImportOva: "Import OVA",

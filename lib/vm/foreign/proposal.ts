@@ -47,7 +47,7 @@ export async function propose(
     const machines = [...host.clusterMachines ?? host.machines ?? []];
     const isLacking = def.machine && !vm.isOwn && machines.length > 0 && !machines.includes(def.machine);
     const machine = isLacking ? chipsetOf(def.machine) : def.machine;
-    const name = nameOf(vm);
+    const name = importedName(vm.def.name ?? "", vm.isOwn);
     if (vm.disks.length > DISKS_MAX) refuse("its VM has too many devices");
     const located = await Array.fromAsync(vm.disks, (disk) => locate(source, disk, choice));
     const [osdisk = refuse("its VM has no disk"), ...disks] = await disksOf(source, located, name);
@@ -93,8 +93,8 @@ export async function propose(
 }
 
 /** It is also the name of its disks' directory. */
-function nameOf({ def: { name }, isOwn }: ForeignVm): string {
-  const plain = name?.replace(isOwn ? /[/\p{Cc}]+/gu : /[^\p{L}\p{M}\p{N}_.]+/gu, "-").replace(/^[-.]+/, "");
+export function importedName(name: string, isOwn: boolean = false): string {
+  const plain = name.replace(isOwn ? /[/\p{Cc}]+/gu : /[^\p{L}\p{M}\p{N}_.]+/gu, "-").replace(/^[-.]+/, "");
   return [...plain || "appliance"].slice(0, NAME_MAX).join("");
 }
 

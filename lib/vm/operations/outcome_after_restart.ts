@@ -26,6 +26,8 @@ export function outcomeAfterRestart(
     case "BackupRestore":
       if (domain) return vm;
       throw interrupted("it was undone");
+    case "ImportRun":
+      throw interrupted("it finishes the VM that was moving; run the plan again for the others");
     case "ClusterTest":
       throw interrupted("its VMs are removed; run the test again");
     case "VmDelete":

@@ -106,6 +106,7 @@ Deno.test("a change that has no dry run refuses the parameter, before anything i
   assert.deepEqual(
     changes.filter(({ tags }) => !String(tags).startsWith("Between ")).map((one) => one.operationId).sort(),
     [
+      "ImportSurvey",
       "IscsiDiscover",
       "StorageCheck",
       "PlacementRank",

@@ -32,6 +32,8 @@ const UNCOUNTED = Object.values({
     ReplicaRecord ReplicaCommit ReplicaCheckTakeover ReplicaTakeover ReplicaRelease ReplicaReleaseHere
     ReplicaDiscard RemoteRequestAsk`,
   "needs guests that run, and only calls other routes": "ClusterTest",
+  "need a vSphere": "ImportLoginSet ImportLoginDelete",
+  "need another product's VMs, and call other routes": "ImportSurvey ImportRun ImportUndo",
   "needs Ceph": "StorageAddNetwork",
   "exists only on hosts that run with --insecure": "HostSecure",
 }).flatMap((routes) => routes.split(/\s+/));

@@ -16,7 +16,7 @@ import { TempDir } from "../../support/temp_dir.ts";
 const NO_COLLECTIONS = [
   ...["", "cluster", "ha", "placement", "provider", "storage iscsi", "vm guest", "vm secure-boot"],
   ...["ca", "image catalogue", "oidc"],
-  ...["event", "lease", "operation", "problem", "trash"],
+  ...["event", "import", "lease", "operation", "problem", "trash"],
   "replica", // made and changed by vm replicate, at the source
 ];
 

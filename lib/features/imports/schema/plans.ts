@@ -1,0 +1,118 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import { isTransferPath } from "../../../model/storage/ova.ts";
+import { flag, int32, int64, text, timestamp, Uuid } from "../../../wire/fields.ts";
+import * as z from "../../../wire/zod.ts";
+import { canonicalSource, isVsphere, SHUTDOWN_TIMEOUT_S } from "../model/plan.ts";
+
+const VMS_MAX = 10_000;
+
+const Source = text("https://HOST of a vCenter or ESXi, or a directory below /vms/ds")
+  .overwrite((source) => canonicalSource(source) ?? source)
+  .refine(canonicalSource, "must be https://HOST without a login, or a directory below /vms/ds");
+
+export const ServerUrl = Source.refine(isVsphere, "must be https://HOST");
+
+export const LoginSchema = z.strictObject({
+  url: ServerUrl,
+  user: text("Such as mover@vsphere.local").min(1).max(256).regex(/^\P{Cc}*$/u, "must be one line"),
+  password: text("It is never returned").min(1).max(1_024).regex(/^\P{Cc}*$/u, "must be one line"),
+  fingerprint: text("The SHA-256 of its certificate. Without it, the refusal names the one that it shows")
+    .regex(/^(?:[0-9A-Fa-f]{2}:?){32}$/, "must be a SHA-256 in hexadecimal digits").optional(),
+}).openapi("ImportLogin");
+export type Login = z.DataOf<typeof LoginSchema>;
+
+const Pool = text("The pool for the disks").min(1).optional();
+
+const Datastores = z.record(
+  z.string(),
+  z.strictObject({
+    mount: text("Where the hosts have mounted it").overwrite((path) => path.replace(/\/+$/, ""))
+      .refine(isTransferPath, "must be below /vms/ds").optional(),
+    pool: Pool,
+  }).openapi("ImportDatastore"),
+);
+export type Datastores = z.DataOf<typeof Datastores>;
+
+const SETTINGS = {
+  host: text("The name or UUID of its host; default: the best one").optional(),
+  pool: Pool,
+  cpu_model: text("Default: host-model").optional(),
+  start: flag("Default: true, unless it is off in vSphere").optional(),
+  live: flag("Start on the mounted files, and copy underneath; default: where possible").optional(),
+  bandwidth: int32("The limit of that copy, in MiB/s", 1_000_000, 1).optional(),
+  keep_nic_names: flag("As in VmImportOva").optional(),
+  shutdown_timeout: int32(`Seconds; default: ${SHUTDOWN_TIMEOUT_S}`, 86_400, 1).optional(),
+  power_off: flag("Power the original off if it does not shut down").optional(),
+  ignore_locks: flag("As in VmImportOva").optional(),
+  ignore_space: flag("Import it although its pool may run full").optional(),
+};
+
+const IDENTITY = {
+  id: text("The original's instance UUID in vSphere, or its file in the directory").min(1).max(1_024),
+  uuid: text("The SMBIOS UUID in that file, since another VM can get its name").max(36).optional(),
+  name: text("Its name here").min(1).max(256),
+};
+
+const EntrySchema = z.strictObject({ ...IDENTITY, skip: flag("Leave it out").optional(), ...SETTINGS })
+  .openapi("ImportEntry");
+export type Entry = z.DataOf<typeof EntrySchema>;
+
+export const PlanSchema = z.strictObject({
+  source: Source,
+  networks: z.record(z.string(), text("As the flag --net, or none")).default({}),
+  datastores: Datastores.default({}),
+  defaults: z.strictObject(SETTINGS).openapi("ImportDefaults").optional(),
+  vms: z.array(EntrySchema).max(VMS_MAX).openapi({ description: "In the order in which they move" }),
+}).openapi("ImportPlan");
+export type Plan = z.DataOf<typeof PlanSchema>;
+
+export const SurveyOptionsSchema = z.strictObject({ source: Source, datastores: Datastores.default({}) })
+  .openapi("ImportSurveyOptions");
+
+const FINDINGS = {
+  obstacles: z.array(text("What prevents its import")),
+  warnings: z.array(text("What may surprise")),
+};
+
+export const SurveySchema = z.object({
+  source: text("As a plan names it"),
+  datastores: z.array(
+    z.object({ name: z.string(), mount: text("Where it is mounted here, or empty") }).openapi("ImportMount"),
+  ),
+  vms: z.array(
+    z.object({
+      ...IDENTITY,
+      running: flag("For a directory: whether it seems to run"),
+      cpus: int32("Virtual CPUs"),
+      memory: int32("MiB"),
+      size: int64("The capacity of its disks, in MiB"),
+      used: int64("What they occupy, if that is known").optional(),
+      networks: z.array(z.string()),
+      datastores: z.array(z.string()),
+      ...FINDINGS,
+    }).openapi("ImportCandidate"),
+  ),
+}).openapi("ImportSurvey");
+
+export const VerdictSchema = z.object({
+  items: z.array(
+    z.object({
+      id: IDENTITY.id,
+      name: IDENTITY.name,
+      method: z.enum(["live", "copy", "download", "continue", "none"]),
+      ...FINDINGS,
+    }).openapi("ImportCheck"),
+  ),
+}).openapi("ImportPlanVerdict");
+
+export const RecordSchema = z.object({
+  uuid: Uuid,
+  source: text("As in its plan"),
+  id: IDENTITY.id,
+  name: IDENTITY.name,
+  step: z.enum(["stopping", "copying", "starting", "imported", "reverting", "reverted"]),
+  host: text("The UUID of the host that runs the import"),
+  vm: text("The UUID of the new VM, or empty"),
+  detail: text("Why it has failed, or a warning"),
+  changed: timestamp("When it last changed"),
+}).openapi("ImportRecord");

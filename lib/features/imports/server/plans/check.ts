@@ -1,0 +1,115 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+/** The checks before the first shutdown: of each VM, and of all together. */
+import type { ImportCheck } from "../../../../model/api.gen.ts";
+import { HostState } from "../../../../model/enums.ts";
+import { orRefusal, VirtxError } from "../../../../model/error.ts";
+import { SHARED_ROOT } from "../../../../model/paths.ts";
+import { allDisks } from "../../../../model/vm.ts";
+import { isVsphere } from "../../model/plan.ts";
+import type { Entry, Plan } from "../../schema/plans.ts";
+import { type Creation, type Destination, planCreation } from "./creation.ts";
+import type { FoundVm, Original } from "./source.ts";
+
+export type Findings = Pick<ImportCheck, "obstacles" | "warnings">;
+
+export interface CheckedVm extends Findings {
+  readonly found: FoundVm;
+  readonly method: ImportCheck["method"];
+  readonly creation?: Creation;
+}
+
+export function startsHere({ source }: Plan, { start }: Entry, wasRunning: boolean): boolean {
+  return start ?? (wasRunning || !isVsphere(source));
+}
+
+export function explained({ message, issues }: VirtxError): string {
+  const untold = issues.filter((issue) => !message.includes(issue.message));
+  return [message, ...untold.map((issue) => `${issue.field} ${issue.message}`)].join("; ");
+}
+
+/** @throws VirtxError if the original is missing, or something does not answer */
+export async function checkVm(
+  destination: Destination,
+  plan: Plan,
+  entry: Entry,
+  original: Original,
+): Promise<CheckedVm> {
+  const found = await original.inspect();
+  const { obstacles, warnings, running } = found.candidate;
+  if (obstacles.length > 0) return { found, method: "none", obstacles, warnings };
+  const override = original.controls ? "power_off" : "ignore_locks";
+  const stillRuns = running && !found.canShutDown && !entry[override]
+    ? [`it cannot be shut down from here; do that yourself, or set ${override}: true`]
+    : [];
+  const checked = await orRefusal(original.preview(async (files): Promise<CheckedVm> => {
+    const starts = startsHere(plan, entry, running);
+    const creation = await planCreation(destination, { plan, entry, files, nics: found.nics, starts });
+    return {
+      found,
+      creation,
+      method: files.isDownload ? "download" : creation.body.live ? "live" : "copy",
+      obstacles: [...stillRuns, ...creation.obstacles],
+      warnings: [...warnings, ...creation.warnings],
+    };
+  }));
+  return checked instanceof VirtxError
+    ? { found, method: "none", obstacles: [...stillRuns, explained(checked)], warnings }
+    : checked;
+}
+
+/** What the VMs of a plan take together. Each alone may fit. */
+export class Totals {
+  readonly #owners = new Map<string, string>();
+
+  /** @param freeMiB by pool */
+  private constructor(
+    private readonly plan: Plan,
+    private readonly freeMiB: Map<string, number>,
+    private memoryMiB: number,
+  ) {}
+
+  static async of({ api, pools }: Destination, plan: Plan): Promise<Totals> {
+    const hosts = (await api.call("GET /hosts")).items.filter(({ fields }) =>
+      fields.cstate === HostState.active
+    );
+    return new Totals(
+      plan,
+      new Map((await pools()).map(({ name, free = Infinity }) => [name, free])),
+      hosts.reduce((sum, { fields }) => sum + Math.max(0, fields.memoryheadroom ?? Infinity), 0),
+    );
+  }
+
+  add(entry: Entry, { found: { candidate }, creation, method }: CheckedVm): Findings {
+    if (!creation) return { obstacles: [], warnings: [] };
+    const { vmdef } = creation.body;
+    const macs = vmdef.nets.flatMap(({ mac }) => mac ? [`MAC address ${mac}`] : []);
+    const obstacles = ["name " + entry.name, ...macs].flatMap((what) => {
+      const owner = this.#owners.getOrInsert(what, entry.id);
+      return owner === entry.id ? [] : [`${owner} in this plan has the same ${what}`];
+    });
+    if (startsHere(this.plan, entry, candidate.running) && (this.memoryMiB -= vmdef.memory.total) < 0) {
+      obstacles.push(`with the VMs before it, the hosts lack ${-this.memoryMiB} MiB of memory`);
+    }
+    const { size, used = size } = candidate;
+    const disks = allDisks(vmdef);
+    const capacity = disks.reduce((sum, disk) => sum + disk.size, 0);
+    const left = new Map<string, number>();
+    for (const [at, { name }] of creation.pools.entries()) {
+      this.freeMiB.set(name, this.#free(name) - used * (disks[at]?.size ?? 0) / capacity);
+      left.set(name, this.#free(name));
+    }
+    if (method === "download") left.set(SHARED_ROOT, this.#free(SHARED_ROOT) - used);
+    const shortages = [...left].filter(([, free]) => free < 0).map(([pool, free]) =>
+      `with the VMs before it, pool ${pool} may lack ${Math.ceil(-free)} MiB`
+    );
+    // Capacities alone say little about thin disks.
+    return entry.ignore_space || candidate.used === undefined ? { obstacles, warnings: shortages } : {
+      obstacles: [...obstacles, ...shortages.map((text) => `${text}; ignore_space: true risks that`)],
+      warnings: [],
+    };
+  }
+
+  #free(pool: string): number {
+    return this.freeMiB.get(pool) ?? Infinity;
+  }
+}

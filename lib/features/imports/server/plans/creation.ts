@@ -1,0 +1,168 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+/** Turns an entry of a plan into the request that imports one VM. */
+import { basename } from "node:path/posix";
+import { importedDefinition } from "../../../../cli/definition/imported.ts";
+import { isOfFiles, namedPool } from "../../../../client/pools.ts";
+import type { PoolItem } from "../../../../client/storage.ts";
+import type { DefinitionVerdict, OvaImportOptions } from "../../../../model/api.gen.ts";
+import { withFreeNumbers } from "../../../../model/definition/free_paths.ts";
+import { directoryIn, newPath } from "../../../../model/definition/new_paths.ts";
+import { newNameProblem } from "../../../../model/definition/validate.ts";
+import { DiskDevice } from "../../../../model/enums.ts";
+import { VirtxError } from "../../../../model/error.ts";
+import { SHARED_ROOT } from "../../../../model/paths.ts";
+import { nicWarning, type OvaProposal } from "../../../../model/storage/ova.ts";
+import { allDisks, type Vmdef } from "../../../../model/vm.ts";
+import { chosenHost } from "../../../../placement/host_choice.ts";
+import { refusalsOf } from "../../../../placement/ranking.ts";
+import type { VmUseCases } from "../../../../vm/interfaces/use_cases.ts";
+import { IMPORTS_CAPABILITY } from "../../model/capability.ts";
+import { lookUp, NO_NETWORK } from "../../model/plan.ts";
+import type { Entry, Plan } from "../../schema/plans.ts";
+import { networkName } from "./directory.ts";
+import type { Requests } from "./requests.ts";
+import type { FoundNic, OriginalFiles } from "./source.ts";
+
+/** This cluster, as the target of a plan. */
+export interface Destination {
+  readonly api: Requests;
+  readonly vms: Pick<VmUseCases, "readOva">;
+  readonly pools: () => Promise<readonly PoolItem[]>;
+  readonly hasCapability: (host: string, capability: string) => boolean;
+}
+
+export interface Creation {
+  readonly body: OvaImportOptions & { readonly vmdef: Vmdef };
+  /** Those of its disks, in order. */
+  readonly pools: readonly PoolItem[];
+  readonly obstacles: readonly string[];
+  readonly warnings: readonly string[];
+}
+
+interface CreationInput {
+  readonly plan: Plan;
+  readonly entry: Entry;
+  readonly files: OriginalFiles;
+  readonly nics: readonly FoundNic[];
+  readonly starts: boolean;
+}
+
+/** An entry with the plan's defaults. The default pool ranks below those of the datastores. */
+export function settingsOf({ defaults }: Plan, entry: Entry): Entry {
+  return { ...defaults, ...entry, pool: entry.pool };
+}
+
+/** @throws VirtxError */
+export async function planCreation(destination: Destination, input: CreationInput): Promise<Creation> {
+  const { plan, entry, files } = input;
+  const nameProblem = newNameProblem(entry.name);
+  if (nameProblem) throw new VirtxError("invalid", `its name ${nameProblem}`);
+  const proposal = await destination.vms.readOva(files.path, { isAdmin: true, datastores: files.datastores });
+  const defined = definitionOf(proposal, input);
+  const known = await destination.pools();
+  const pools = files.diskDatastores.map((datastore) => {
+    const name = entry.pool ?? lookUp(plan.datastores, datastore)?.pool ?? plan.defaults?.pool ?? SHARED_ROOT;
+    const pool = namedPool(name, known);
+    if (pool) return pool;
+    throw new VirtxError("no_such_pool", `there is no pool ${name}; see virtx storage list`);
+  });
+  const wanted = inPools(defined.vmdef, pools);
+  if (entry.live && files.isDownload) {
+    throw new VirtxError("invalid", "live needs a mount for each of its datastores");
+  }
+  const live = entry.live ?? (proposal.live === true && pools.every(isOfFiles));
+  const options = {
+    ova: files.path,
+    uuid: proposal.uuid,
+    host: await hostFor(destination, wanted, input),
+    live,
+    bandwidth: live ? entry.bandwidth : undefined,
+    keep_nic_names: entry.keep_nic_names,
+    ignore_locks: entry.ignore_locks,
+  };
+  const verdicts = new Map<string, Promise<DefinitionVerdict>>();
+  const verdictOn = (vmdef: Vmdef): Promise<DefinitionVerdict> =>
+    verdicts.getOrInsertComputed(
+      JSON.stringify(vmdef),
+      () =>
+        destination.api.call("POST /ova/import?dry_run=true", {
+          body: { ...options, vmdef, ignore_locks: true },
+        }),
+    );
+  const vmdef = await withFreeNumbers(wanted, [], async (vmdef) => (await verdictOn(vmdef)).obstacles);
+  const { obstacles, warnings } = await verdictOn(vmdef);
+  return {
+    body: { ...options, vmdef },
+    pools,
+    obstacles: obstacles.map(({ message }) => inPlanTerms(message)),
+    warnings: [...defined.warnings, ...warnings.map(({ message }) => inPlanTerms(message))],
+  };
+}
+
+/** The messages of a single import name its flags. */
+export function inPlanTerms(message: string): string {
+  return message.replace(
+    /--(keep-nic-names|ignore-locks)/g,
+    (_, flag) => `${flag.replaceAll("-", "_")}: true`,
+  );
+}
+
+function definitionOf(
+  proposal: OvaProposal,
+  { plan, entry, nics: found }: CreationInput,
+): ReturnType<typeof importedDefinition> {
+  const { nics: read = [] } = proposal;
+  const mapped = read.map((nic) => {
+    // A .vmx file has no names of distributed port groups, and shows the NICs that we have disconnected.
+    const known = found.find(({ mac }) => mac === nic.mac);
+    if (found.length > 0 && !known) {
+      throw new VirtxError("conflict", `vSphere does not show its NIC ${nic.mac}`);
+    }
+    const network = known?.network ?? networkName(nic);
+    const target = lookUp(plan.networks, network);
+    if (!target) throw new VirtxError("invalid", `the plan does not map its network "${network}"`);
+    return { target, nic: { ...nic, ...known && { link: known.isUp ? undefined : "down" as const } } };
+  }).filter(({ target }) => target !== NO_NETWORK);
+  return importedDefinition(
+    {
+      ...proposal,
+      nics: mapped.map(({ nic }) => nic),
+      warnings: proposal.warnings.filter((line) => !read.map(nicWarning).includes(line)),
+    },
+    { name: entry.name, cpuModel: entry.cpu_model, net: mapped.map(({ target }) => target) },
+    true,
+  );
+}
+
+function inPools(vmdef: Vmdef, pools: readonly PoolItem[]): Vmdef {
+  const taken = new Set<string>();
+  const [osdisk = vmdef.osdisk, ...disks] = allDisks(vmdef).map((disk, at) => {
+    const pool = pools[at];
+    if (!pool || disk.device === DiskDevice.cdrom) return disk;
+    const path = isOfFiles(pool)
+      ? `${directoryIn(pool.name, vmdef.name)}/${basename(disk.path)}`
+      : newPath(disk, vmdef.name, taken, pool.name) ?? disk.path;
+    taken.add(path);
+    return { ...disk, path };
+  });
+  return { ...vmdef, osdisk, disks };
+}
+
+async function hostFor(
+  { api, hasCapability }: Destination,
+  vmdef: Vmdef,
+  { entry, starts }: CreationInput,
+): Promise<string> {
+  const { items } = await api.call("POST /placement/ranking", { body: { vmdef } });
+  const named = items.filter(({ host, name }) => !entry.host || [host, name].includes(entry.host));
+  if (named.length === 0) throw new VirtxError("not_found", `there is no host "${entry.host}"`);
+  const capable = named.filter(({ host }) => hasCapability(host, IMPORTS_CAPABILITY));
+  const chosen = starts ? capable.find(({ fits }) => fits) : chosenHost(capable, vmdef.name) ?? capable[0];
+  if (chosen) return chosen.host;
+  throw new VirtxError(
+    "no_suitable_host",
+    capable.length > 0
+      ? `no host can start it: ${refusalsOf(capable)}`
+      : `first upgrade host "${entry.host}"`,
+  );
+}

@@ -1,0 +1,70 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+/** What an import needs of the place that its VMs come from. All methods throw VirtxErrors. */
+import type { ImportCandidate, ImportSurvey } from "../../../../model/api.gen.ts";
+import type { Datastores, Entry } from "../../schema/plans.ts";
+
+export interface Source extends AsyncDisposable {
+  survey(): Promise<Omit<ImportSurvey, "source">>;
+  /** @param key see recordKey */
+  original(entry: Entry, key: string): Original;
+}
+
+export interface FoundVm {
+  readonly candidate: ImportCandidate;
+  /** Empty if its files tell all about them. */
+  readonly nics: readonly FoundNic[];
+  readonly canShutDown: boolean;
+}
+
+export interface FoundNic {
+  readonly mac: string;
+  readonly network: string;
+  readonly connectsAtStart: boolean;
+  readonly isUp: boolean;
+}
+
+/** A VM at its source. Nothing here can delete it, or write to its disks. */
+export interface Original {
+  /** Undefined if there are only its files. */
+  readonly controls?: Controls;
+  inspect(): Promise<FoundVm>;
+  /** Changes when its guest writes. */
+  stamp(): Promise<string>;
+  /** Calls `check` with files that have all but the data. The guest may still run. */
+  preview<T>(check: (files: OriginalFiles) => Promise<T>): Promise<T>;
+  /** Downloads what is not mounted. */
+  fetch(transfer: Transfer): Promise<OriginalFiles>;
+  discardDownload?(): Promise<void>;
+}
+
+export interface Controls {
+  /** @throws VirtxError not_found if it was deleted, and another kind if its state is unknown */
+  isOff(): Promise<boolean>;
+  /** Only asks the guest. */
+  shutDown(): Promise<void>;
+  setPower(isOn: boolean): Promise<void>;
+  /** Keeps it off the network if somebody starts it. */
+  disconnect(): Promise<void>;
+  /** Links can only be set while it runs. */
+  restoreNics(nics: readonly FoundNic[]): Promise<void>;
+}
+
+export interface Transfer {
+  readonly signal: AbortSignal;
+  readonly progress: (doneBytes: number, totalBytes: number) => void;
+}
+
+export interface OriginalFiles {
+  /** These two are for readOva. */
+  readonly path: string;
+  readonly datastores: Readonly<Record<string, string>>;
+  /** The datastore of each disk, in the order of the proposal. */
+  readonly diskDatastores: readonly string[];
+  readonly isDownload: boolean;
+}
+
+export function mountsOf(datastores: Datastores): Readonly<Record<string, string>> {
+  return Object.fromEntries(
+    Object.entries(datastores).flatMap(([name, { mount }]) => mount ? [[name, mount]] : []),
+  );
+}

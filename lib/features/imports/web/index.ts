@@ -1,0 +1,6 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import type { WebFeature } from "../../../page/parts/feature.ts";
+
+export const IMPORTS_WEB: WebFeature = {
+  load: async () => ({ tabs: [(await import("./screen.tsx")).IMPORTS_TAB] }),
+};
