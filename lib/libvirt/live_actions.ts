@@ -6,6 +6,9 @@ import type { Domain } from "./bindings/domain.ts";
 import { cString } from "./bindings/memory.ts";
 import { encodeTypedParameters } from "./bindings/typed_params_encode.ts";
 
+/** VIR_DOMAIN_DEVICE_MODIFY_FORCE. */
+const DEVICE_MODIFY_FORCE = 4;
+
 /**
  * Changes a running guest, and leaves its definition as it is. libvirt waits up to 5 s for a guest to give a
  * device up, and then returns although the guest may still have it.
@@ -17,8 +20,10 @@ export function carryOut(domain: Domain, action: LiveAction): Promise<unknown> {
       return domain.call((libvirt, d) => libvirt.virDomainAttachDeviceFlags(d, cString(action.xml), live));
     case "detach":
       return domain.call((libvirt, d) => libvirt.virDomainDetachDeviceFlags(d, cString(action.xml), live));
-    case "update":
-      return domain.call((libvirt, d) => libvirt.virDomainUpdateDeviceFlags(d, cString(action.xml), live));
+    case "update": {
+      const flags = action.isForced ? live | DEVICE_MODIFY_FORCE : live;
+      return domain.call((libvirt, d) => libvirt.virDomainUpdateDeviceFlags(d, cString(action.xml), flags));
+    }
     case "iothread":
       return domain.call((libvirt, d) => libvirt.virDomainAddIOThread(d, action.id, live));
     case "vcpus":

@@ -310,6 +310,8 @@ export interface VmUpdateOptions {
   readonly deletestorage: boolean;
   /** Delete the snapshots that cannot move with a disk. */
   readonly dropsnapshots?: boolean | undefined;
+  /** Change a CD although the guest has locked its drive. */
+  readonly forceeject?: boolean | undefined;
   /** Allow the update to turn Secure Boot off. */
   readonly dropsecureboot?: boolean | undefined;
   /** Without it, the VM must be off. */
@@ -320,6 +322,8 @@ export interface VmUpdateOptions {
 export interface DefinitionPermissions {
   /** The VM may have the same name as another one. */
   readonly duplicateName?: boolean;
+  /** Only for the check of a new VM: the UUID of one that will be deleted first, with its storage. */
+  readonly replaces?: string | undefined;
   /** The ID of the remote that hands the VM over. Its VMs' reservations are no obstacle then. */
   readonly arrivesFrom?: string | undefined;
   /** The new disks that are copied in the background. Never from a request. */

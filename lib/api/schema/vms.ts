@@ -403,6 +403,7 @@ export const VmUpdateOptionsSchema = z.strictObject({
   deletestorage: flag("Also delete the storage of managed disks that the new definition no longer has")
     .default(false),
   dropsnapshots: flag("Delete the snapshots that cannot move with a disk, as to or from Ceph").optional(),
+  forceeject: flag("Eject or change a CD although the guest has locked its drive").optional(),
   dropsecureboot: flag("Allow the update to turn Secure Boot off").optional(),
   apply: z.enum(APPLY_MODES).optional().openapi({
     description:

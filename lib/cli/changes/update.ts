@@ -54,6 +54,7 @@ export function updating(
         deletestorage,
         ...(apply && { apply }),
         ...input.flag("drop-snapshots") && { dropsnapshots: true },
+        ...input.flag("force-eject") && { forceeject: true },
         ...secureBootConsent(def, read.def),
       },
     }),

@@ -32,6 +32,11 @@ const DELETE_STORAGE: Flag = {
   summary: "Also delete its managed disks",
 };
 
+const FORCE_EJECT: Flag = {
+  name: "force-eject",
+  summary: "Eject or change a CD although the guest has locked its drive",
+};
+
 const DROP_SNAPSHOTS: Flag = {
   name: "drop-snapshots",
   summary: "Delete the snapshots that cannot move with a disk, as to or from Ceph",
@@ -496,6 +501,7 @@ export const VM_DEFINITION_COMMANDS: readonly Command[] = [
       ...REMOVAL_FLAGS,
       { ...DELETE_STORAGE, summary: "Also delete the managed disks that are removed" },
       DROP_SNAPSHOTS,
+      FORCE_EJECT,
       APPLY,
       { name: "restart", summary: "Restart the guest if it cannot take all changes while it runs" },
       { ...FORCE_AFTER_FLAG, summary: "With --restart: stop it by force if it is not off after this long" },
@@ -530,6 +536,7 @@ export const VM_DEFINITION_COMMANDS: readonly Command[] = [
       },
       { ...DELETE_STORAGE, summary: "Also delete the managed disks that are removed" },
       DROP_SNAPSHOTS,
+      FORCE_EJECT,
       APPLY,
       DUPLICATE_NAME,
       DRY_RUN,

@@ -7,7 +7,9 @@ import { readXml } from "../xml/read.ts";
 
 /** One call of libvirt that changes a guest, and not its definition. */
 export type LiveAction =
-  | { readonly kind: "attach" | "update"; readonly xml: string }
+  | { readonly kind: "attach"; readonly xml: string }
+  /** `isForced` opens a CD drive that the guest has locked. */
+  | { readonly kind: "update"; readonly xml: string; readonly isForced?: boolean }
   /** It has ended when the guest no longer has the device with this {@link Difference.key}. */
   | { readonly kind: "detach"; readonly xml: string; readonly key: string }
   | { readonly kind: "iothread"; readonly id: number }

@@ -7,6 +7,7 @@ import type { EditStep } from "../../model/api.gen.ts";
 import { OFF } from "../../model/cluster/desired_state.ts";
 import { takenPaths } from "../../model/definition/free_paths.ts";
 import { withRemovedSettings } from "../../model/definition/settings.ts";
+import { DiskDevice } from "../../model/enums.ts";
 import type { FieldIssue } from "../../model/error.ts";
 import { allDisks, type Vmdef } from "../../model/vm.ts";
 import { inBackground } from "../../std/background.ts";
@@ -62,6 +63,11 @@ const TIMINGS = {
     body: { apply: "now", restart: {} },
     words: ["--restart"],
   },
+  eject: {
+    title: "Now, even if the guest has locked the CD drive",
+    body: { apply: "now", forceeject: true },
+    words: ["--force-eject"],
+  },
 } as const;
 
 /**
@@ -92,6 +98,7 @@ function LoadedForm<Changes extends object>(
   });
   const { uuid } = vm;
   const hasGuest = !OFF.includes(vm.runstate);
+  const hasCd = allDisks(seen.def).some(({ device, path }) => device === DiskDevice.cdrom && path !== "");
   const bodyOf = (def: Vmdef) => ({
     vmdef: withRemovedSettings(def, seen.def),
     ...secureBootConsent(def, seen.def),
@@ -197,7 +204,9 @@ function LoadedForm<Changes extends object>(
           {hasGuest && body && (
             <Field
               label="Apply"
-              options={Object.entries(TIMINGS).map(([key, { title }]) => [key, title])}
+              options={Object.entries(TIMINGS).filter(([key]) => key !== "eject" || hasCd).map((
+                [key, { title }],
+              ) => [key, title])}
               value={timing}
               set={(key) => setTiming(key as keyof typeof TIMINGS)}
             />

@@ -16,6 +16,8 @@ import type { Storage } from "../../storage/host/storage.ts";
 /** How long a guest has to give a device up, and to reach another amount of memory. */
 const REMOVAL_MS = 30_000, MEMORY_MS = 10_000;
 const LOOK_MS = 250;
+/** libvirt has no error code for it. */
+const LOCKED_TRAY = /waiting to open tray|is locked and force was not specified/;
 
 /** Dependencies of {@link GuestSteps}. Fault point: `update.guest_changed`, after each step. */
 export interface GuestStepsOptions {
@@ -23,6 +25,8 @@ export interface GuestStepsOptions {
   readonly monitor: Pick<HostMonitor, "uuid">;
   readonly inventory: Pick<Inventory, "host">;
   readonly storage: Pick<Storage, "disks">;
+  /** See VmUpdateOptions.forceeject. */
+  readonly forcesEject?: boolean | undefined;
   readonly fault?: FaultHook | undefined;
 }
 
@@ -81,7 +85,14 @@ export class GuestSteps {
   }
 
   async #act(action: LiveAction): Promise<void> {
-    await this.#o.hypervisor.changeGuest(this.#uuid, action);
+    const sent = action.kind === "update" && this.#o.forcesEject ? { ...action, isForced: true } : action;
+    await this.#o.hypervisor.changeGuest(this.#uuid, sent).catch((error) => {
+      if (!(error instanceof VirtxError) || !LOCKED_TRAY.test(error.message)) throw error;
+      throw new VirtxError(
+        error.code,
+        "the guest has locked the drive; unmount the CD there, or use virtx vm update --force-eject",
+      );
+    });
     if (await this.#until(REMOVAL_MS, (live) => hasEnded(action, live))) return;
     throw new VirtxError(
       "needs_restart",

@@ -227,8 +227,17 @@ export class Updates {
   /** @param earlierState set for an undo: the state that belongs to the disks of `vmdef` */
   async update(
     uuid: string,
-    { vmdef, deletestorage, apply, duplicateName, dropsnapshots = false, dropsecureboot, revert, streams }:
-      UpdateRequest,
+    {
+      vmdef,
+      deletestorage,
+      apply,
+      duplicateName,
+      dropsnapshots = false,
+      dropsecureboot,
+      forceeject,
+      revert,
+      streams,
+    }: UpdateRequest,
     control?: OperationControl,
     precondition?: Precondition,
     earlierState?: MachineState,
@@ -253,7 +262,7 @@ export class Updates {
       using claim = claims.take(uuid, vmdef, old);
       const tag = `${uuid}.${started}`;
       const taken = claim.issues;
-      const edit = await this.#beginEdit({ ...domain, xml }, old, vmdef, apply);
+      const edit = await this.#beginEdit({ ...domain, xml }, old, vmdef, apply, false, forceeject);
       const hasGuest = !(edit instanceof OfflineEdit);
       const def = await withHostFiles(this.#o, xml, edit.def);
       const checked = await checker.check({
@@ -375,6 +384,7 @@ export class Updates {
     def: Vmdef,
     mode: ApplyMode | undefined,
     isDryRun = false,
+    forcesEject = false,
   ): Promise<VmEdit> {
     const { hypervisor } = this.#o;
     requireProtectedDisksKept(old, def);
@@ -407,7 +417,7 @@ export class Updates {
       throw new VirtxError("conflict", `Cannot ${verb}: it is a transient domain`);
     }
     if (hasCopies) return await LiveMove.begin(this.#o, domain, { old, def, mode });
-    return unlessBusy(await GuestEdit.begin(this.#o, domain, def, mode));
+    return unlessBusy(await GuestEdit.begin({ ...this.#o, forcesEject }, domain, def, mode));
   }
 
   async #carryOut(edit: VmEdit, control: OperationControl | undefined, change: DefinitionChange) {
