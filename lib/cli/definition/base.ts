@@ -4,7 +4,7 @@ import { VirtxError } from "../../model/error.ts";
 import { Issues } from "../../model/rules.ts";
 import { type Image, IMAGE_FIELD } from "../../model/storage/image.ts";
 import { didYouMean } from "../../model/suggest.ts";
-import { allDisks } from "../../model/vm.ts";
+import { allDisks, type Vmdef } from "../../model/vm.ts";
 import { defaultTopology } from "./cpus.ts";
 import { Field } from "./field.ts";
 import { diskPairs } from "./flag_values.ts";
@@ -12,7 +12,7 @@ import type { DefinitionFlags } from "./flags.ts";
 import { checkPreset } from "./preset.ts";
 import { definitionTree } from "./print.ts";
 import { invalidDefinition } from "./read.ts";
-import { templateDefinition } from "./template.ts";
+import { inPlaceOfTemplate, templateDefinition } from "./template.ts";
 import { profileOf } from "../../model/definition/os_profile.ts";
 
 type Tree = Readonly<Record<string, unknown>>;
@@ -31,6 +31,7 @@ export interface Library {
 /**
  * Writes the preset or template out. The library is only asked if the file names one.
  * @param isNew an existing VM keeps its record of the image that it was made from
+ * @param old its definition, which stands in for a template that has been deleted
  * @throws VirtxError invalid
  */
 export async function withBase(
@@ -38,6 +39,7 @@ export async function withBase(
   where: string,
   library: Library,
   isNew: boolean,
+  old?: Vmdef,
 ): Promise<unknown> {
   if (!isTable(value)) return value;
   const { preset, template, ...own } = await withUserDataFile(value, where, library);
@@ -48,7 +50,8 @@ export async function withBase(
   if (preset && template) throw refuse("cannot be combined with a template");
   if (typeof name !== "string") throw refuse("must be a name");
   try {
-    const base = await (field === "preset" ? presetTree(name, library, own.os) : templateTree(name, library));
+    const base =
+      await (field === "preset" ? presetTree(name, library, own.os) : templateTree(name, library, own, old));
     const custom = Object.entries(customTable(base.custom)).filter(([key]) => isNew || key !== IMAGE_FIELD);
     return merged({ ...base, custom: Object.fromEntries(custom) }, own);
   } catch (error) {
@@ -110,15 +113,22 @@ async function presetTree(name: string, library: Library, os: unknown): Promise<
   };
 }
 
-async function templateTree(name: string, library: Library): Promise<Tree> {
+async function templateTree(name: string, library: Library, own: Tree, old?: Vmdef): Promise<Tree> {
   const images = await library.images();
   const image = images.find((one) => one.name === name);
   if (image === undefined) {
+    const paths = [own.disks].flat().map((disk) => isTable(disk) ? disk.path : disk);
+    const remains = old && inPlaceOfTemplate(name, old, paths);
+    if (remains) return baseTree(remains);
     const hint = didYouMean(name, images.filter(({ vmdef }) => vmdef).map(({ name }) => name));
     throw new VirtxError("no_such_image", `there is no template "${name}"${hint}`);
   }
   if (!image.vmdef) throw new VirtxError("invalid", `"${name}" is an image; write disks: [{image: ${name}}]`);
-  const { name: _, disks = [], ...tree } = definitionTree(templateDefinition(image, "template"));
+  return baseTree(templateDefinition(image, "template"));
+}
+
+function baseTree(template: Vmdef): Tree {
+  const { name: _, disks = [], ...tree } = definitionTree(template);
   // Without these, a VM's own disk may lie elsewhere, or have grown.
   const open = ({ path: _path, size: _size, ...disk }: Tree): Tree => disk;
   return { ...tree, disks: [disks].flat().map((disk) => isTable(disk) && disk.image ? open(disk) : disk) };

@@ -3,6 +3,7 @@ import { VirtxError } from "../../model/error.ts";
 import type { Vmdef } from "../../model/vm.ts";
 import { imageSizesFor, type Library, withBase } from "./base.ts";
 import type { Format } from "./format.ts";
+import { requirePools } from "./pools.ts";
 import { invalidDefinition, readDefinition, type ReadOptions } from "./read.ts";
 import {
   MAX_LENGTH,
@@ -35,7 +36,8 @@ export async function parseDefinition(
     }
     const written = withoutExtensions(parse(source));
     if (library === undefined) return readDefinition(written, where, options);
-    const value = await withBase(written, where, library, options.old === undefined);
+    await requirePools(written, where, library, options.old);
+    const value = await withBase(written, where, library, options.old === undefined, options.old);
     return readDefinition(value, where, { ...options, imageSizes: await imageSizesFor(value, library) });
   } catch (error) {
     const issues = error instanceof SyntaxMistake

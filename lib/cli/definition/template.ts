@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { asNewFile, inherited, withNewFiles, withOwnIdentity } from "../../model/definition/second_vm.ts";
 import { VirtxError } from "../../model/error.ts";
-import { type Image, IMAGE_FIELD } from "../../model/storage/image.ts";
-import { allDisks, type Vmdef } from "../../model/vm.ts";
+import { type Image, IMAGE_FIELD, imagePart } from "../../model/storage/image.ts";
+import { allDisks, type Disk, isWritten, type Vmdef } from "../../model/vm.ts";
 
 /** A new VM from a template. @throws VirtxError invalid: the image is none */
 export function templateDefinition({ name: template, vmdef }: Image, name: string, pool?: string): Vmdef {
@@ -16,6 +16,23 @@ export function templateDefinition({ name: template, vmdef }: Image, name: strin
     value: template,
   }];
   return withNewFiles({ ...own, custom }, disks, pool);
+}
+
+/**
+ * What a VM may have got from a template that no longer exists. Undefined if it was not made from that.
+ * @param ownPaths of the disks that its file adds
+ */
+export function inPlaceOfTemplate(
+  template: string,
+  vm: Vmdef,
+  ownPaths: readonly unknown[],
+): Vmdef | undefined {
+  const isCopied = ({ origin = "" }: Disk): boolean => imagePart(origin).name === template;
+  if (!isCopied(vm.osdisk)) return undefined;
+  const [osdisk = vm.osdisk, ...disks] = allDisks(vm)
+    .filter((disk) => isCopied(disk) || !isWritten(disk) && !ownPaths.includes(disk.path))
+    .map((disk) => isCopied(disk) ? { ...disk, image: disk.origin } : disk);
+  return { ...vm, osdisk, disks };
 }
 
 /** Links the disks that are made from images to them. @throws VirtxError invalid: there is none */
