@@ -309,7 +309,7 @@ export interface OvfProperties { readonly id: string; readonly iso: boolean; rea
 export interface OvfProperty { readonly key: string; readonly value: string; readonly label: string; readonly type: string; readonly qualifiers: string; readonly configurable: boolean; readonly password: boolean }
 export interface OvfValue { readonly key: string; readonly value: string }
 export interface PendingChange { readonly field: string; readonly what: string }
-export interface PlacementRankOptions { readonly vmdef: Vmdef }
+export interface PlacementRankOptions { readonly vmdef: Vmdef; readonly replaces?: string | undefined }
 export interface Pool { readonly uuid: string; readonly path: string; readonly kind: "nfs" | "shared" | "local" | "lun" | "lvm" | "rbd"; readonly type: string; readonly source: string; readonly capacity?: number | undefined; readonly free?: number | undefined; readonly health: "ok" | "not_allowed" | "read_only" | "unusable" | "other_storage" | "not_mounted" | "silent"; readonly latency: number; readonly ts: number; readonly lease?: number | undefined; readonly guard?: "lease" | "host" | undefined; readonly fence?: boolean | undefined; readonly assigned?: string | undefined; readonly wipe?: PoolWipe | undefined; readonly volumes?: readonly PoolVolume[] | undefined; readonly hosts: readonly PoolOnHost[]; readonly vms: readonly string[] }
 export interface PoolAddition { readonly path: string }
 export interface PoolAnswer { readonly uuid: string; readonly path: string; readonly kind: "nfs" | "shared" | "local" | "lun" | "lvm" | "rbd"; readonly type: string; readonly source: string; readonly capacity?: number | undefined; readonly free?: number | undefined; readonly health: "ok" | "not_allowed" | "read_only" | "unusable" | "other_storage" | "not_mounted" | "silent"; readonly latency: number; readonly ts: number; readonly lease?: number | undefined; readonly guard?: "lease" | "host" | undefined; readonly fence?: boolean | undefined; readonly assigned?: string | undefined; readonly wipe?: PoolAnswerWipe | undefined; readonly volumes?: readonly PoolAnswerVolume[] | undefined; readonly hosts: readonly PoolOnHost[]; readonly vms: readonly string[]; readonly missing: readonly PoolAnswerMissingItem[] }
@@ -483,7 +483,7 @@ export interface VmRegisterOptions { readonly host?: string | undefined }
 export interface VmRestoreOptions { readonly backup: string; readonly disks?: readonly string[] | undefined; readonly exclude?: readonly string[] | undefined; readonly pool?: string | undefined; readonly live?: boolean | undefined; readonly bandwidth?: number | undefined; readonly plan?: string | undefined; readonly restart?: boolean | undefined; readonly pairs?: readonly DiskPair[] | undefined }
 export interface VmRunstate { readonly runstate: Runstate; readonly host: string; readonly reason?: "io_error" | "host_away" | "not_defined" | undefined; readonly why?: string | undefined; readonly since?: number | undefined; readonly next?: "resume" | "leave" | "kill" | undefined; readonly lastrunstate: Runstate; readonly cstate: HostState; readonly seen: number }
 export interface VmShutdownOptions { readonly force?: 0 | 1 | 2 | undefined; readonly force_after?: number | undefined }
-export interface VmUpdateOptions { readonly vmdef: Vmdef; readonly deletestorage?: boolean | undefined; readonly dropsnapshots?: boolean | undefined; readonly dropsecureboot?: boolean | undefined; readonly apply?: "now" | "next" | "now-or-refuse" | undefined; readonly restart?: StopOptions | undefined }
+export interface VmUpdateOptions { readonly vmdef: Vmdef; readonly deletestorage?: boolean | undefined; readonly dropsnapshots?: boolean | undefined; readonly forceeject?: boolean | undefined; readonly dropsecureboot?: boolean | undefined; readonly apply?: "now" | "next" | "now-or-refuse" | undefined; readonly restart?: StopOptions | undefined }
 export interface VmUsage { readonly uuid: string; readonly cpu: number; readonly memory: number; readonly read: number; readonly written: number; readonly received: number; readonly sent: number; readonly cpuhistory?: readonly number[] | undefined }
 export interface Vmruninfo { readonly runstate: Runstate; readonly host: string; readonly reason?: "io_error" | "host_away" | "not_defined" | undefined; readonly why?: string | undefined; readonly since?: number | undefined; readonly next?: "resume" | "leave" | "kill" | undefined }
 export interface Vmstats { readonly cpu_utilization: number; readonly mhz_used: number; readonly memory_capacity: number; readonly memory_used: number; readonly disk_capacity: number; readonly disk_allocation: number; readonly disk_physical: number; readonly net_rx_bw: number; readonly net_tx_bw: number; readonly oplog: VmstatsOplog }
@@ -498,8 +498,8 @@ export interface WorkflowPlan { readonly steps: readonly WorkflowStep[]; readonl
 export interface WorkflowStep { readonly action: string; readonly disk?: string | undefined; readonly what: string }
 
 export interface Routes {
-  "POST /vms": { query?: { duplicate_name?: string }; body: VmCreateOptions; answer: unknown };
-  "POST /vms?dry_run=true": { query?: { duplicate_name?: string }; body: VmCreateOptions; answer: DefinitionVerdict };
+  "POST /vms": { query?: { duplicate_name?: string; replaces?: string }; body: VmCreateOptions; answer: unknown };
+  "POST /vms?dry_run=true": { query?: { duplicate_name?: string; replaces?: string }; body: VmCreateOptions; answer: DefinitionVerdict };
   "GET /vms": { query?: { fields?: string; addresses?: boolean; name?: string; host?: string; runstate?: string; lastrunstate?: string; cstate?: string; vlanid?: number | string; "custom.name"?: string; "custom.value"?: string; ts?: number | string; view?: string; sort?: string; limit?: number | string; cursor?: string }; answer: VmList };
   "GET /vms/{uuid}": { uuid: string; answer: Vm };
   "PUT /vms/{uuid}": { uuid: string; query?: { duplicate_name?: string }; body: VmUpdateOptions; answer: unknown };
@@ -758,8 +758,8 @@ export interface Routes {
   "GET /objects/port-forwards/{name}": { name: string; answer: ClusterObject };
   "GET /networks": { answer: NetworkListAnswer };
   "GET /networks/{name}": { name: string; answer: ManagedNetwork };
-  "POST /networks/{name}": { name: string; query?: { defer_references?: boolean }; body: NetworkOptions; answer: unknown };
-  "PUT /networks/{name}": { name: string; query?: { defer_references?: boolean }; body: NetworkOptions; answer: unknown };
+  "POST /networks/{name}": { name: string; query?: { defer_references?: boolean; replaces?: string }; body: NetworkOptions; answer: unknown };
+  "PUT /networks/{name}": { name: string; query?: { defer_references?: boolean; replaces?: string }; body: NetworkOptions; answer: unknown };
   "DELETE /networks/{name}": { name: string; answer: unknown };
   "GET /networks/{name}/addresses": { name: string; answer: NetworkAddresses };
   "POST /networks/{name}/check": { name: string; answer: NetworkCheck };
@@ -782,8 +782,8 @@ export interface Routes {
   "DELETE /address-sets/{name}": { name: string; answer: unknown };
   "GET /port-forwards": { answer: PortForwardListAnswer };
   "GET /port-forwards/{name}": { name: string; answer: PortForward };
-  "POST /port-forwards/{name}": { name: string; query?: { defer_references?: boolean }; body: PortForwardOptions; answer: unknown };
-  "PUT /port-forwards/{name}": { name: string; query?: { defer_references?: boolean }; body: PortForwardOptions; answer: unknown };
+  "POST /port-forwards/{name}": { name: string; query?: { defer_references?: boolean; replaces?: string }; body: PortForwardOptions; answer: unknown };
+  "PUT /port-forwards/{name}": { name: string; query?: { defer_references?: boolean; replaces?: string }; body: PortForwardOptions; answer: unknown };
   "DELETE /port-forwards/{name}": { name: string; answer: unknown };
   "POST /vms/{uuid}/adopt-nics": { uuid: string; body?: NicAdoptionOptions; answer: unknown };
   "GET /ha": { answer: HaStatus };

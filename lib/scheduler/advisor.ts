@@ -37,11 +37,12 @@ export class Advisor {
   async rank(
     def: Vmdef,
     known?: { readonly uuid: string; readonly host: string },
+    replaces?: string,
   ): Promise<MigrationVerdict[]> {
     const { uuid = "", host = "" } = known ?? {};
     const arch = this.#inventory.host(host)?.def.cpuarch.arch;
     const hosts = await this.#facts.hosts();
-    const residents = residentsOf(this.#inventory.vms());
+    const residents = residentsOf([...this.#inventory.vms()].filter((vm) => vm.uuid !== replaces));
     const open = new Set(hosts.filter(({ closed }) => !closed).map(({ uuid }) => uuid));
     const best = new Placement(hosts, residents).rank({
       ...placementVm(uuid, host, def),

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
+import { invalidRequest } from "../../http/body.ts";
 import { respondEmpty } from "../../http/respond.ts";
 import { addWarning } from "../../http/warning.ts";
 import { onStorage } from "./on_storage.ts";
@@ -17,6 +18,13 @@ const PASSED = "With dry_run: nothing speaks against it";
 
 /** The dry run of a change of which nothing can be checked but the request and its sender. */
 export const ONLY_THE_REQUEST = (): void => {};
+
+/** The object that a dry run takes for deleted. @throws VirtxError invalid: it is no dry run */
+export function replacedIn(query: Readonly<Record<string, unknown>> | undefined): string | undefined {
+  if (typeof query?.replaces !== "string") return undefined;
+  if (query.dry_run !== "true") throw invalidRequest([{ field: "replaces", message: "needs dry_run=true" }]);
+  return query.replaces;
+}
 
 /**
  * Gives an operation the parameter `dry_run`, if it has {@link Operation.dryRun}. A dry run never reaches the

@@ -27,6 +27,7 @@ import { managedNic } from "../../host/nics.ts";
 import { ALWAYS_RESPONSIVE, type Responsive } from "../../posix/files.ts";
 import { planUndo } from "../../vm/changes/undo_plan.ts";
 import type { StoredData } from "../../vm/ownership/stored_data.ts";
+import { replacedIn } from "./dry_run.ts";
 import type { NetworkPermissions } from "./feature_ports.ts";
 import { onStorage } from "./on_storage.ts";
 import type { Input, Operation, OperationHandler, Transfer, TrashRequest } from "./operation.ts";
@@ -227,14 +228,18 @@ export class TokenGuard {
     }
     await this.#checkImages(user, allDisks(def), had);
     const readable = [...had, ...await this.#checkCopies(scope, def, had, ova)];
+    const replaces = replacedIn(input.query);
+    const replaced = replaces && await definitionOf(this.#own(scope, inventory.vm(replaces)));
+    const own = replaced ? allDisks(replaced).filter(isWritten) : vm ? had : [];
     const attached = allDisks(def).filter((disk) => {
-      const kept = vm && had.find(({ path }) => path === disk.path);
+      const kept = own.find(({ path }) => path === disk.path);
       if (kept) return isWritten(disk) && !isWritten(kept);
       // Storage refuses to create a disk where one exists.
       if (ova !== undefined && isImportedCd(disk)) return false;
       return !isProvisioned(disk) && (isWritten(disk) || !readable.some(({ path }) => path === disk.path));
     });
-    return { uuid, def, sizes: await this.#checkDisks(scope, attached, host || from?.host || hostUuid) };
+    const sizes = await this.#checkDisks(scope, attached, host || from?.host || hostUuid);
+    return { uuid: replaces ?? uuid, def, sizes, isSuccessor: replaces !== undefined };
   }
 
   /** A VM may keep the NICs that an administrator has given it, with their addresses. */

@@ -71,6 +71,8 @@ export interface DefinedVm {
   readonly def: Vmdef;
   /** The recorded sizes of the existing disks that it gets, in MiB by path. */
   readonly sizes: ReadonlyMap<string, number>;
+  /** Whether it replaces the VM with that UUID, whose storage is deleted. */
+  readonly isSuccessor?: boolean;
   /** Whether it comes back from the trash. */
   readonly isRestored?: boolean;
   /** What the snapshots hold that come back with it. */
@@ -191,7 +193,7 @@ export class TokenLimits {
         isLive,
         isRestored,
         snapshotsMiB: scope.ignoresSnapshots ? 0 : snapshotsMiB,
-        deletestorage,
+        deletestorage: deletestorage || defined.isSuccessor === true,
         moved,
       });
       const change = { user: name, uuid, name: definition.name, after };

@@ -9,6 +9,7 @@ import type { HostSettingsRecords } from "../../registry/host_settings.ts";
 import type { Scheduler } from "../../scheduler/scheduler.ts";
 import { unknownVm } from "../../model/error_texts.ts";
 import { SURVEY_PATH, SurveyQuestionSchema, SurveySchema } from "../../wire/surveys.ts";
+import { Uuid } from "../../wire/fields.ts";
 import * as z from "../../wire/zod.ts";
 import type { Endpoints } from "../pipeline/endpoints.ts";
 import { addObjectEdit } from "../pipeline/object_change.ts";
@@ -57,20 +58,35 @@ export function addPlacementOperations(
   const advised = async (what: string, ask: (advisor: Scheduler["advisor"]) => Promise<unknown>) =>
     respondJson(200, await endpoints.onStorage(what, async () => await ask((await scheduler()).advisor)));
 
-  endpoints.add({
-    id: "PlacementRank",
-    access: "viewer",
-    method: "post",
-    path: "/placement/ranking",
-    tag: "VMs",
-    summary: "Rank the hosts for a new VM",
-    description: "Give the first host to VmCreate. The VM's rules are its custom fields virtx.affinity, " +
-      "virtx.anti-affinity, virtx.soft-affinity, virtx.soft-anti-affinity, virtx.spread and virtx.host-tags.",
-    body: { schema: z.strictObject({ vmdef: VmdefSchema }), example: { vmdef: VM_CREATE_EXAMPLE.vmdef } },
-    readsOnly: true,
-    answers: { 200: { description: "The hosts, each with its reasons", schema: RankingSchema } },
-    failures,
-  }, ({ body }) => advised("rank the hosts", async (advisor) => ({ items: await advisor.rank(body.vmdef) })));
+  endpoints.add(
+    {
+      id: "PlacementRank",
+      access: "viewer",
+      method: "post",
+      path: "/placement/ranking",
+      tag: "VMs",
+      summary: "Rank the hosts for a new VM",
+      description: "Give the first host to VmCreate. The VM's rules are its custom fields virtx.affinity, " +
+        "virtx.anti-affinity, virtx.soft-affinity, virtx.soft-anti-affinity, virtx.spread and virtx.host-tags.",
+      body: {
+        schema: z.strictObject({
+          vmdef: VmdefSchema,
+          replaces: Uuid.optional().openapi({
+            description: "A VM that will be deleted first. Rules disregard it",
+          }),
+        }),
+        example: { vmdef: VM_CREATE_EXAMPLE.vmdef },
+      },
+      readsOnly: true,
+      answers: { 200: { description: "The hosts, each with its reasons", schema: RankingSchema } },
+      failures,
+    },
+    ({ body: { vmdef, replaces } }) =>
+      advised(
+        "rank the hosts",
+        async (advisor) => ({ items: await advisor.rank(vmdef, undefined, replaces) }),
+      ),
+  );
 
   endpoints.add({
     id: "VmPlacement",

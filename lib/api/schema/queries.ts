@@ -176,6 +176,12 @@ export const DefinitionQuerySchema = dryRun("only list what would prevent it, an
   }),
 });
 
+export const CreationQuerySchema = DefinitionQuerySchema.extend({
+  replaces: Uuid.optional().openapi({
+    description: "With dry_run: check it as if this VM had been deleted with its storage",
+  }),
+});
+
 /** What the client permits by these parameters. */
 export function permissionsOf(
   { duplicate_name }: z.output<typeof DefinitionQuerySchema>,

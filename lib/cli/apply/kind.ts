@@ -32,6 +32,8 @@ export interface Site {
   readonly newVms: Map<string, string>;
   /** The steps of the kinds that have been planned so far, by {@link idOf}. */
   readonly planned: Map<string, Step>;
+  /** For a step that is only checked: the object of its kind that will have been deleted before it. */
+  readonly replaced?: { readonly name: string; readonly vm: VmDetails | undefined };
   readonly outages: Outages;
   readonly err: Context["err"];
   readonly warn: (text: string) => void;
@@ -141,6 +143,8 @@ export interface Kind {
   /** Set if its exports are incomplete, so that only `export --kind` writes them. */
   readonly isExportedOnRequest?: true;
   readonly open: (site: Site) => OpenKind;
+  /** Gives an export the outline of a file, if the kind can be written in several. */
+  readonly reshape?: (exported: Fields, written: Fields) => Fields;
   /**
    * Checks the state after the steps of all kinds, even if the files have no object of this one.
    * @param flawed the declared objects that have a mistake, and so no step

@@ -116,7 +116,7 @@ export function namedObject<Item extends Listed>(kind: string, api: ObjectApi<It
         Object.keys(fields).filter((key) => !keys.includes(key))
           .map((field) => ({ field, message: `is not known${didYouMean(field, keys)}` })),
       );
-      const item = (await all()).get(name);
+      const item = name === site.replaced?.name ? undefined : (await all()).get(name);
       const now = item && fieldsOf(item);
       const owner = (await owners()).get(name);
       const wanted = {

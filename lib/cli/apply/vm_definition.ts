@@ -54,6 +54,7 @@ export function planCreation(
   avoided: readonly string[],
 ): VmStep {
   const { cluster, directory, stack, newVms } = site;
+  const replaces = site.replaced?.vm?.uuid;
   newVms.set(name, crypto.randomUUID());
   const reserved = [...avoided, ...file.kept.map(({ path }) => path)];
   const handover = (taken: Iterable<string>): Handover =>
@@ -67,8 +68,11 @@ export function planCreation(
   /** Chooses the host, and paths that are free. */
   const prepare = async (isEarly: boolean): Promise<[ApiRequest, () => Promise<DefinitionVerdict>]> => {
     const isChosen = pinned !== "" || directory.hosts.length === 1;
-    const host = isChosen ? pinned : (await hostForNewVm(cluster, asOfToday(site, def)))?.host ?? "";
-    const creating = (vmdef: Vmdef): ApiRequest => requestFor("POST /vms", { body: { vmdef, host } });
+    const host = isChosen
+      ? pinned
+      : (await hostForNewVm(cluster, asOfToday(site, def), replaces))?.host ?? "";
+    const creating = (vmdef: Vmdef): ApiRequest =>
+      requestFor("POST /vms", { body: { vmdef, host }, query: { replaces } });
     const verdicts = new Map<string, Promise<DefinitionVerdict>>();
     const judge = (def: Vmdef): Promise<DefinitionVerdict> =>
       verdicts.getOrInsertComputed(

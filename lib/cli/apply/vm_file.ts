@@ -1,10 +1,12 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { imagePart } from "../../model/storage/image.ts";
-import { allDisks, type Vmdef } from "../../model/vm.ts";
+import { stackOf } from "../../model/stack.ts";
+import { allDisks, outlivesVm, type Vmdef } from "../../model/vm.ts";
 import { once } from "../../std/once.ts";
 import { libraryOf } from "../changes/definition_input.ts";
 import { imageSizesFor, type Library, withBase } from "../definition/base.ts";
 import { definitionFromFlags } from "../definition/flags.ts";
+import { requirePools } from "../definition/pools.ts";
 import { readDefinition, type ReadOptions } from "../definition/read.ts";
 import { type Fields, isAwaited, type Site } from "./kind.ts";
 import { newPools } from "./storage.ts";
@@ -45,9 +47,11 @@ export class VmFiles {
     });
   }
 
-  /** @throws VirtxError invalid */
-  async open(name: string, written: Fields, isNew: boolean): Promise<VmFile> {
-    const fields: Fields = Object(await withBase(written, name, this.#library, isNew));
+  /** @param old undefined for a new VM @throws VirtxError invalid */
+  async open(name: string, written: Fields, old?: Vmdef): Promise<VmFile> {
+    const isNew = old === undefined;
+    await requirePools(written, name, this.#library, old);
+    const fields: Fields = Object(await withBase(written, name, this.#library, isNew, old));
     let imageSizes = await imageSizesFor(fields, this.#library);
     for (const disk of [fields.osdisk, fields.disks].flat()) {
       const { image } = Object(disk);
@@ -56,12 +60,30 @@ export class VmFiles {
     const mayInherit = isNew && [fields.osdisk, fields.disks].flat().some((disk) => Object(disk).keep);
     return {
       fields,
-      kept: mayInherit ? (await this.#kept()).filter((disk) => disk.name === name) : [],
+      kept: mayInherit
+        ? [...await this.#kept(), ...leftByPredecessor(this.#site)].filter((disk) => disk.name === name)
+        : [],
       read: (options) =>
         definitionFromFlags({}, readDefinition(fields, name, { ...options, imageSizes }), options.old),
       refresh: async () => void (imageSizes = await imageSizesFor(fields, this.#later)),
     };
   }
+}
+
+/** The disks that a replaced VM will leave. Its host is sure to reach them. */
+function leftByPredecessor({ replaced }: Site): readonly KeptDisk[] {
+  if (replaced?.vm === undefined) return [];
+  const { uuid: vm, host, def, def: { name } } = replaced.vm;
+  const stack = stackOf(name, def.custom) ?? "";
+  return allDisks(def).filter(outlivesVm).map(({ path, label = "", size }) => ({
+    path,
+    label,
+    size,
+    vm,
+    name,
+    stack,
+    host,
+  }));
 }
 
 /** Whether a disk is made from an image that this run adds. */

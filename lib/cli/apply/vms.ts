@@ -97,14 +97,14 @@ export function openVms(site: Site): OpenKind {
       site.warn(`vm/${name}: it stays on ${directory.hostName(now.host)}, since host only places a new VM`);
     }
     const planExisting = async (now: VmDetails, inherited?: Set<string>): Promise<VmStep> => {
-      const file = await files.open(name, written, false);
+      const file = await files.open(name, written, now.def);
       return await withState(name, await planUpdate({ ...site, user, cpu }, now, file, inherited), wanted);
     };
     const planMissing = async (): Promise<Step> => {
       const namesakes = (await trash()).get(name) ?? [];
       // So that those can still be restored.
       const avoided = namesakes.flatMap(({ files }) => files.map(({ path }) => path));
-      const creation = planCreation(site, name, await files.open(name, written, true), pinned ?? "", avoided);
+      const creation = planCreation(site, name, await files.open(name, written), pinned ?? "", avoided);
       const entry = entryToRestore(site, name, namesakes);
       if (entry === undefined) return await withState(name, creation, wanted);
       return planRestore(site, entry, creation, (restored) => planExisting(restored, creation.vm.inherited));
@@ -114,7 +114,7 @@ export function openVms(site: Site): OpenKind {
       const step = await planExisting(now).catch(async (error): Promise<Step> => {
         if (!(error instanceof VirtxError) || error.kind !== "invalid") throw error;
         // If the file is valid by itself, the unknown sizes of the disks may be the cause.
-        (await files.open(name, written, false)).read({ name, old: now.def });
+        (await files.open(name, written, now.def)).read({ name, old: now.def });
         return { action: "update", uuid: now.uuid, host: now.host, changes: [], phases: {} };
       });
       if (step.action !== "none") return { ...step, skipped: why };

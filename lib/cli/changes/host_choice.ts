@@ -15,8 +15,12 @@ import { mayLackMemory, startPlaced } from "../../placement/placed_start.ts";
 import type { BatchedChange } from "./batch_task.ts";
 
 /** See {@link chosenHost}. Undefined also if the server cannot rank hosts. */
-export async function hostForNewVm(cluster: Cluster, vmdef: Vmdef): Promise<MigrationVerdict | undefined> {
-  const ranking = cluster.call("POST /placement/ranking", { body: { vmdef } });
+export async function hostForNewVm(
+  cluster: Cluster,
+  vmdef: Vmdef,
+  replaces?: string,
+): Promise<MigrationVerdict | undefined> {
+  const ranking = cluster.call("POST /placement/ranking", { body: { vmdef, ...replaces && { replaces } } });
   return chosenHost((await ifAnswered(ranking))?.items ?? [], vmdef.name);
 }
 

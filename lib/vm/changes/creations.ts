@@ -65,7 +65,16 @@ export interface CreationsOptions {
   readonly platform: ClusterPlatform;
   readonly storage: Pick<
     Storage,
-    "appliances" | "backups" | "contents" | "layers" | "paths" | "states" | "tpm" | "trash" | "variables"
+    | "appliances"
+    | "backups"
+    | "contents"
+    | "disks"
+    | "layers"
+    | "paths"
+    | "states"
+    | "tpm"
+    | "trash"
+    | "variables"
   >;
   readonly hooks: Pick<VmHooks, "planImport">;
   readonly registry: Registry;
@@ -199,9 +208,15 @@ export class Creations {
       const original = await this.#original({ vmdef, clone_of, ova }, verb, true);
       const userData = await planUserData(this.#o.storage.tpm, vmdef, userDataIn(original?.xml), DRY_RUN);
       vmdef = await this.#o.platform.resolve(userData.def);
-      const claim = { issues: this.#o.claims.issues(uuid, vmdef) };
-      const checked = await this.#check(uuid, vmdef, claim, {
-        vm: kept ?? uuid,
+      const { replaces } = more;
+      const successor = replaces === undefined
+        ? undefined
+        : await (await import("./replacement.ts")).asSuccessor(this.#o, replaces, vmdef, verb);
+      // What the predecessor has is free for it, so it is checked under that UUID.
+      const claim = { issues: this.#o.claims.issues(replaces ?? uuid, vmdef) };
+      const checked = await this.#check(uuid, successor?.def ?? vmdef, claim, {
+        vm: replaces ?? kept ?? uuid,
+        trashedMiB: successor?.trashedMiB,
         duplicateName,
         arrivesFrom: more.arrivesFrom,
       });

@@ -84,6 +84,7 @@ export class DefinitionChecker {
    * @param duplicateName whether the VM may have the name of another one
    * @param mayBeBases disks that may be backing files of other VMs' images, because the VM only reads them or
    * had them before
+   * @param trashedMiB what the trash will have gained by then, by the paths of pools
    * @param guestMiB the memory that this host has given to the VM's guest
    * @param isConfirmed whether {@link taken} follows with `mayBeBases`, before anything is changed. Then only
    * that call stats the files of all VMs
@@ -102,7 +103,9 @@ export class DefinitionChecker {
       guestMiB = 0,
       arrivesFrom,
       isConfirmed,
+      trashedMiB,
     }: {
+      readonly trashedMiB?: ReadonlyMap<string, number> | undefined;
       readonly arrivesFrom?: string | undefined;
       readonly isConfirmed?: boolean | undefined;
       readonly guestMiB?: number | undefined;
@@ -121,7 +124,7 @@ export class DefinitionChecker {
       this.#networks(def),
       this.#idsElsewhere(vm, def, old),
     ]);
-    const rooms = await this.#rooms(plan, def);
+    const rooms = await this.#rooms(plan, def, trashedMiB);
     const flawed = new Set(obstacles.map(({ field }) => field));
     const aliased = await this.#aliased(
       [...gainedDisks(def, old, plan).filter(({ isMade }) => !isMade), ...newlyRead(def, old, plan)]
@@ -199,7 +202,11 @@ export class DefinitionChecker {
    * Compares the new disks with the free space of their file systems. If there is not enough room, deleted
    * files in the trash may still make some.
    */
-  async #rooms({ provision }: DiskPlan, def: Vmdef): Promise<readonly Room[]> {
+  async #rooms(
+    { provision }: DiskPlan,
+    def: Vmdef,
+    trashedMiB?: ReadonlyMap<string, number>,
+  ): Promise<readonly Room[]> {
     const pools: DiskPool[] = [];
     for (const { disk } of provision) pools.push(await this.#o.storage.disks.poolOf(disk.path));
     const rooms: Room[] = [];
@@ -207,7 +214,10 @@ export class DefinitionChecker {
       const free = await pool.freeMiB(), disks = provision.filter((_, index) => pools[index]?.path === at);
       if (free === undefined) continue;
       const isShort = storageRoom(disks, def, at, free).obstacles.length > 0;
-      rooms.push(storageRoom(disks, def, at, free + (isShort && await pool.reclaimableMiB?.() || 0)));
+      const reclaimable = isShort && pool.reclaimableMiB
+        ? await pool.reclaimableMiB() + (trashedMiB?.get(at) ?? 0)
+        : 0;
+      rooms.push(storageRoom(disks, def, at, free + reclaimable));
     }
     return rooms;
   }

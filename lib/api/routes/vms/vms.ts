@@ -9,6 +9,7 @@ import { createRenumbering } from "../../../vm/changes/renumbering.ts";
 import type { ChangeOutcome, HostUseCases, VmUseCases } from "../../../vm/interfaces/use_cases.ts";
 import { definitionTag, type Precondition } from "../../../vm/local/definition_tag.ts";
 import type { Endpoints } from "../../pipeline/endpoints.ts";
+import { replacedIn } from "../../pipeline/dry_run.ts";
 import { hostHeader } from "../../pipeline/exchange.ts";
 import { entityTag, readIfMatch } from "../../pipeline/if_match.ts";
 import type { Answer } from "../../pipeline/operation.ts";
@@ -18,6 +19,7 @@ import { addWarning } from "../../../http/warning.ts";
 import { Uuid } from "../../../wire/fields.ts";
 import { ModernizationSchema } from "../../schema/modernization.ts";
 import {
+  CreationQuerySchema,
   DefinitionQuerySchema,
   DomainNameQuery,
   ModernizeQuerySchema,
@@ -115,7 +117,7 @@ export function addVmOperations(
       "Creates the disks, defines the VM and registers it on the shared storage. The answer comes when all " +
       "of this is done. Unlike with openSUSE/virtx, the name of another VM is refused unless " +
       "duplicate_name allows it. A disk with an image or a source gets that content.",
-    query: DefinitionQuerySchema,
+    query: CreationQuerySchema,
     body: {
       schema: VmCreateOptionsSchema,
       rules: (body) => [
@@ -459,7 +461,10 @@ export async function answerCreation(
   },
 ): Promise<Response> {
   const { start, ...options } = { ...input.body, ...permissionsOf(input.query) };
-  if (input.query.dry_run === "true") return respondJson(200, await vms.checkCreate(options));
+  const replaces = replacedIn(input.query);
+  if (input.query.dry_run === "true") {
+    return respondJson(200, await vms.checkCreate({ ...options, ...replaces && { replaces } }));
+  }
   return await tracking.answer(input, {
     run: (uuid, control) =>
       vms.workflows.run(uuid, {

@@ -4,7 +4,7 @@ import { ignoring, VirtxError } from "../../../model/error.ts";
 import { given } from "../../../std/given.ts";
 import { type Fields, isAwaited, type Kind, requireNone, type Site } from "../../../cli/apply/kind.ts";
 import { clusterObject, type ObjectApi } from "../../../cli/apply/objects.ts";
-import { readRules } from "./apply_rules.ts";
+import { inListsOf, readRules } from "./apply_rules.ts";
 import type { Positioned } from "../../../std/inserted.ts";
 import { checkState, tagsKept } from "./apply_checks.ts";
 import { ifAnswered } from "../../../client/optional.ts";
@@ -23,7 +23,11 @@ async function itemsIfKnown<T>(listing: Promise<{ readonly items: readonly T[] }
 
 const NETWORK: Partial<ObjectApi> = {
   write: async (name, body, site) =>
-    requestFor("PUT /networks/{name}", { name, body, query: await deferring(site) }),
+    requestFor("PUT /networks/{name}", {
+      name,
+      body,
+      query: { ...await deferring(site), replaces: site.replaced?.name },
+    }),
   complete: ({ driver = "overlay", ...fields }, _, { mtu, subnet, subnet6 } = {}) => ({
     driver,
     nat: driver === "overlay",
@@ -114,7 +118,11 @@ const FORWARD: Partial<ObjectApi> = {
     const isEarly = [`network/${fields.network}`, `vm/${fields.vm}`].some((id) => isAwaited(site, id)) ||
       fields.mac !== undefined && site.planned.get(`vm/${fields.vm}`)?.action === "update";
     const body = { ...Object(fields), vm: await vmUuid(String(fields.vm), site) };
-    return requestFor("PUT /port-forwards/{name}", { name, body, query: { defer_references: isEarly } });
+    return requestFor("PUT /port-forwards/{name}", {
+      name,
+      body,
+      query: { defer_references: isEarly, replaces: site.replaced?.name },
+    });
   },
 };
 
@@ -156,6 +164,6 @@ async function storesDescriptions({ cluster }: Site): Promise<boolean> {
 export const KINDS: readonly Positioned<Kind>[] = [
   { ...clusterObject("network", "/networks", NETWORK), checkState, before: "preset" },
   { ...clusterObject("address-set", "/address-sets", ADDRESS_SET), before: "preset" },
-  { ...clusterObject("firewall", "/firewalls", FIREWALL), before: "preset" },
+  { ...clusterObject("firewall", "/firewalls", FIREWALL), reshape: inListsOf, before: "preset" },
   clusterObject("port-forward", "/port-forwards", FORWARD),
 ];

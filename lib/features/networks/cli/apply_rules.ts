@@ -4,7 +4,7 @@ import { Issues } from "../../../model/rules.ts";
 import { fullRemote, parseRule } from "./firewall_rules.ts";
 import type { Rule } from "../model/rules.ts";
 import { Field } from "../../../cli/definition/field.ts";
-import { type Fields, requireNone } from "../../../cli/apply/kind.ts";
+import { diffFields, type Fields, requireNone } from "../../../cli/apply/kind.ts";
 import { Subnet } from "../../../model/definition/subnet.ts";
 
 /** A rule for the API, which checks its values, and its place in the file. */
@@ -37,6 +37,32 @@ export function readRules(fields: Fields): readonly WrittenRule[] {
   });
   requireNone(issues.found);
   return rules;
+}
+
+/** A group's export with the entries of a file that still hold. Other rules join the lists that it uses. */
+export function inListsOf({ rules = [], deny = [], ...rest }: Fields, written: Fields): Fields {
+  const left = new Set([rules, deny].flat().map((rule): Fields => Object(rule)));
+  const stillHolds = (key: string, entry: unknown): boolean => {
+    const meant = readRules({ [key]: [entry] });
+    const found = meant.flatMap<Fields>(({ rule }) =>
+      left.values().find((one) => diffFields(one, rule).length === 0) ?? []
+    );
+    if (found.length < meant.length) return false;
+    for (const rule of found) left.delete(rule);
+    return true;
+  };
+  const lists: Record<string, unknown[]> = {};
+  for (const key of Object.keys(LISTS)) {
+    lists[key] = [written[key] ?? []].flat().filter((entry) => stillHolds(key, entry));
+  }
+  for (const rule of left) {
+    const { action = "allow", direction, protocol, ports, ...details } = rule;
+    const key = action === "allow" ? "rules" : "deny";
+    const service = [protocol, ports].filter(Boolean).join(":");
+    if (written[key] && !written[String(direction)]) lists[key]?.push(rule);
+    else lists[String(direction)]?.push({ [String(action)]: service, ...details });
+  }
+  return { ...rest, ...lists };
 }
 
 function readRule(item: Field, direction: Rule["direction"]): readonly Fields[] {

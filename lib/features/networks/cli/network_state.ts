@@ -80,7 +80,7 @@ function desiredNetworks(
   const added: Network[] = [];
   for (const step of steps.filter(({ kind, wanted }) => kind === "network" && wanted)) {
     const { data } = NetworkSettingsSchema.partial().safeParse(step.wanted);
-    const now = networks.get(step.name);
+    const now = step.action === "create" ? undefined : networks.get(step.name);
     if (data === undefined) continue; // its dry run says why
     const network = withDefaults(step.name, { ...now, ...data });
     if (contradiction(network, now)) continue;

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { askHosts } from "../../../api/pipeline/ask_hosts.ts";
+import { replacedIn } from "../../../api/pipeline/dry_run.ts";
 import type { Endpoints } from "../../../api/pipeline/endpoints.ts";
 import type { Forwarder } from "../../../api/pipeline/forwarder.ts";
 import { addObjectChange, type ObjectChange } from "../../../api/pipeline/object_change.ts";
@@ -27,6 +28,12 @@ export const Deferring = z.object({
   defer_references: z.enum(["true", "false"]).optional().describe(
     "For clients that change several objects: skips the check of references to and from others. " +
       "A missing group closes its NICs, and a missing peer allows nothing and denies everything",
+  ),
+});
+
+export const Replacing = Deferring.extend({
+  replaces: z.string().optional().describe(
+    "With dry_run: check it as if the one of this name had been deleted",
   ),
 });
 
@@ -64,6 +71,7 @@ export class NetworkRoutes {
         ...mode,
         mustBeNew: operation.method === "post",
         defersReferences: input.query?.defer_references === "true",
+        replaces: replacedIn(input.query),
       };
       return this.administer((all) => work(all, input, how));
     });

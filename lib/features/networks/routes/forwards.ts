@@ -8,7 +8,7 @@ import { text } from "../../../wire/fields.ts";
 import * as z from "../../../wire/zod.ts";
 import { ForwardName, ForwardSchema } from "../schema/networks.ts";
 import { FORWARDS } from "../server/objects.ts";
-import { Deferring, type NetworkRoutes, READING, valid } from "./common.ts";
+import { type NetworkRoutes, READING, Replacing, valid } from "./common.ts";
 
 const Shown = ForwardSchema.extend({
   vm_name: text("Empty if the VM does not exist"),
@@ -65,7 +65,7 @@ export function addForwardOperations(routes: NetworkRoutes): void {
         path,
         summary: `${verb} a port forward`,
         description,
-        query: Deferring,
+        query: Replacing,
         body: {
           schema: Options,
           example: {

@@ -19,7 +19,7 @@ import {
 import * as z from "../../../wire/zod.ts";
 import type { Rule } from "../model/rules.ts";
 import { FIREWALLS, NETWORKS } from "../server/objects.ts";
-import { Deferring, type NetworkRoutes, READING, STEP_PATH, valid } from "./common.ts";
+import { Deferring, type NetworkRoutes, READING, Replacing, STEP_PATH, valid } from "./common.ts";
 
 const Shown = NetworkSchema.extend({ bridge: text("A NIC joins the network as a NIC on this bridge") })
   .openapi("ManagedNetwork");
@@ -178,7 +178,7 @@ export function addNetworkOperations(routes: NetworkRoutes): void {
       method,
       path: "/networks/{name}",
       summary: `Create a managed network${rest}`,
-      query: Deferring,
+      query: Replacing,
       body: { schema: NetworkOptions, example: { subnet: "10.77.0.0/24" } },
     }, (all, { name, body }, how) => all.setNetwork(valid(NetworkName, name), body, how));
     routes.addChange({

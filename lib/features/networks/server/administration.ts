@@ -53,7 +53,9 @@ export class Administration {
   }
 
   async setNetwork(name: string, request: NetworkRequest, how: Change): Promise<string | undefined> {
-    const { networks, inventory } = this.o, all = await networks.all(), old = all.get(name);
+    const { networks, inventory } = this.o;
+    const all = new Map((await networks.all()).entries().filter(([other]) => other !== how.replaces));
+    const old = all.get(name);
     const refuse = (code: "invalid" | "conflict" | "duplicate", why: string | false | undefined): void => {
       if (why) {
         throw new VirtxError(
@@ -92,7 +94,8 @@ export class Administration {
       await this.#requireUnused(`change the MTU of network "${name}"`, `network ${name}`);
     }
     const fresh = old ?? newNetwork(name, request, sites, [...all.values()]);
-    const edit = (now: Network | undefined): Network => {
+    const edit = (stored: Network | undefined): Network => {
+      const now = name === how.replaces ? undefined : stored;
       refuse("duplicate", how.mustBeNew && now && (old !== undefined || now.id !== fresh.id) && "it exists");
       refuse("conflict", old && !now && "it has just been deleted");
       const next = { ...now ?? fresh, ...given(request) };

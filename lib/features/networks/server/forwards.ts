@@ -90,7 +90,7 @@ export class Forwards {
     }
     const rival = async (): Promise<string | undefined> => {
       const other = (await forwards.all()).values().find((one) =>
-        one.name !== name && listenersOverlap(one, forward)
+        one.name !== name && one.name !== how.replaces && listenersOverlap(one, forward)
       );
       return other && `port forward "${other.name}" already has ${listenerText(other)}`;
     };

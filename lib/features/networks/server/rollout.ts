@@ -16,6 +16,8 @@ export interface Change extends Mode {
   readonly mustBeNew?: boolean;
   /** Allows references to objects that do not exist, for a client that changes several. */
   readonly defersReferences?: boolean;
+  /** Only in a dry run: the name of an object that will have been deleted. */
+  readonly replaces?: string | undefined;
 }
 
 const SyncedSchema = z.object({
