@@ -38,21 +38,26 @@ export async function startProvider(home: string, server: string, own: Identity)
   const pem = `-----BEGIN CERTIFICATE-----\n${
     Buffer.from(der, "base64").toString("base64")
   }\n-----END CERTIFICATE-----\n`;
+  const connect = (as: Identity): grpc.Client => {
+    const credentials = grpc.credentials.createSsl(
+      Buffer.from(pem),
+      Buffer.from(as.key),
+      Buffer.from(as.certificate),
+    );
+    return new grpc.Client(address, credentials, {
+      "grpc.ssl_target_name_override": "localhost",
+      "grpc.enable_http_proxy": 0,
+    });
+  };
+  // One connection, as with go-plugin. Deno's HTTP/2 server can abort when clients come and go.
+  const connection = connect(own);
   const send = async (
     path: string,
     [request, response]: readonly [string, string],
     message: object,
     as = own,
   ) => {
-    const credentials = grpc.credentials.createSsl(
-      Buffer.from(pem),
-      Buffer.from(as.key),
-      Buffer.from(as.certificate),
-    );
-    const client = new grpc.Client(address, credentials, {
-      "grpc.ssl_target_name_override": "localhost",
-      "grpc.enable_http_proxy": 0,
-    });
+    const client = as === own ? connection : connect(as);
     const answer = Promise.withResolvers<unknown>();
     const encode = (sent: object) => Buffer.from(codecOf(request).encode(sent));
     client.makeUnaryRequest(
@@ -62,7 +67,7 @@ export async function startProvider(home: string, server: string, own: Identity)
       message,
       (error, got) => error ? answer.reject(error) : answer.resolve(got),
     );
-    return Object(await answer.promise.finally(() => client.close()));
+    return Object(await answer.promise.finally(() => client === connection || client.close()));
   };
   return {
     child,
@@ -72,6 +77,7 @@ export async function startProvider(home: string, server: string, own: Identity)
     async [Symbol.asyncDispose]() {
       await Promise.try(() => child.kill("SIGKILL")).catch(() => {});
       await child.status;
+      connection.close();
     },
   };
 }
@@ -80,17 +86,42 @@ export async function startProvider(home: string, server: string, own: Identity)
 export function vmResource(provider: Awaited<ReturnType<typeof startProvider>>) {
   const config = (fields: object) =>
     fromFields(VM.block, { name: "web", memory: "64MiB", disks: [{ size: "2MiB" }], ...fields });
-  const plan = (prior: Values | null, wanted: Values | null) =>
-    provider.call("PlanResourceChange", { type, prior: values.encode(prior), config: values.encode(wanted) });
-  const stateIn = (answer: { state: { msgpack: Uint8Array }; diagnostics: unknown[] }) => {
+  /** What the provider has sent with each state. */
+  const privates = new Map<Values | null, Uint8Array>();
+  const plan = (prior: Values | null, wanted: Values | null, stored = privates.get(prior)) =>
+    provider.call("PlanResourceChange", {
+      type,
+      prior: values.encode(prior),
+      config: values.encode(wanted),
+      private: stored,
+    });
+  const stateIn = (
+    answer: { state: { msgpack: Uint8Array }; private: Uint8Array; diagnostics: unknown[] },
+  ) => {
     assert.deepEqual(answer.diagnostics, []);
-    return values.decode(answer.state);
+    const state = values.decode(answer.state);
+    if (state) privates.set(state, answer.private);
+    return state;
   };
+  const read = async (state: Values | null) =>
+    stateIn(
+      await provider.call("ReadResource", {
+        type,
+        state: values.encode(state),
+        private: privates.get(state),
+      }),
+    );
   const apply = async (prior: Values | null, wanted: Values | null) => {
-    const planned = values.encode(stateIn(await plan(prior, wanted)));
+    const answer = await plan(prior, wanted);
+    const planned = values.encode(stateIn(answer));
     return stateIn(
-      await provider.call("ApplyResourceChange", { type, prior: values.encode(prior), planned }),
+      await provider.call("ApplyResourceChange", {
+        type,
+        prior: values.encode(prior),
+        planned,
+        private: answer.private,
+      }),
     );
   };
-  return { config, plan, stateIn, apply };
+  return { config, plan, stateIn, read, apply };
 }

@@ -4,8 +4,8 @@
  *
  * - cli/protocol/ is the plugin protocol, and cli/provider.ts answers its calls.
  * - cli/schema/ derives the resources from the JSON Schema of `virtx apply`.
- * - cli/resources/ has apply's planner compare and change one object at a time. The state keeps the user's
- *   spelling; what differs in the cluster is listed in the attribute `drift`, which a plan clears.
+ * - cli/resources/ has apply's planner compare and change one object at a time. The state has what the
+ *   cluster has, in the spelling of the configuration that was last applied.
  */
 import type { CliFeature } from "../../cli/extension/feature.ts";
 

@@ -6,14 +6,25 @@ import { VirtxError } from "../../../model/error.ts";
 import { parseIfJson } from "../../../std/json.ts";
 import { connect, PROVIDER_BLOCK } from "./connection.ts";
 import { type DataSource, dataSourcesFor } from "./data_sources.ts";
-import type { Calls, ChangeRequest, Encoded, Response } from "./protocol/messages.ts";
+import type { Calls, ChangeRequest, Encoded, ReadRequest, Response } from "./protocol/messages.ts";
 import { ValueCodec, type Values } from "./protocol/values.ts";
 import { Report } from "./resources/report.ts";
 import { create, remove, update } from "./resources/apply.ts";
-import { planCreate, planDelete, planUpdate } from "./resources/plan.ts";
+import { checkDeletion, type Proposal } from "./resources/plan.ts";
+import { planCreate } from "./resources/plan_create.ts";
+import { UpdatePlanner } from "./resources/plan_update.ts";
+import {
+  decodePrivate,
+  encodePrivate,
+  type Instance,
+  instanceOf,
+  type PrivateState,
+} from "./resources/private_state.ts";
+import { keyOf, Run } from "./resources/run.ts";
+import { withKnown } from "./schema/paths.ts";
 import { importObject, refresh } from "./resources/read.ts";
 import { ResourceType } from "./resources/resource_type.ts";
-import { type Block, blockMessage } from "./schema/block.ts";
+import { type Block, blockMessage, pathMessage } from "./schema/block.ts";
 import { fromStoredState } from "./schema/fields.ts";
 import { mistakesIn } from "./schema/inspect.ts";
 import { Session } from "./resources/session.ts";
@@ -25,6 +36,7 @@ export class Provider implements AsyncDisposable {
   readonly #types: ReadonlyMap<string, ResourceType>;
   readonly #dataSources: ReadonlyMap<string, DataSource>;
   readonly #codec = new ValueCodec();
+  readonly #run = new Run();
   readonly #stopped = new AbortController();
   #configured: Session | undefined;
 
@@ -37,15 +49,12 @@ export class Provider implements AsyncDisposable {
     }),
     ValidateProviderConfig: () => ({}),
     ValidateDataResourceConfig: () => ({}),
-    ValidateResourceConfig: ({ type, config }) =>
-      validate(this.#type(type), this.#codec.decode(config) ?? {}),
+    ValidateResourceConfig: ({ type, config }) => this.#validate(this.#type(type), config),
     ConfigureProvider: ({ config }) => this.#configure(this.#codec.decode(config) ?? {}),
-    UpgradeResourceState: ({ type, raw }) => ({
-      state: this.#codec.encode(fromStoredState(this.#type(type).block, Object(parseIfJson(raw.json)))),
-    }),
-    ReadResource: ({ type, state }) => this.#read(this.#type(type), state),
-    PlanResourceChange: (request) => this.#plan(request),
-    ApplyResourceChange: (request) => this.#apply(request),
+    UpgradeResourceState: ({ type, raw }) => this.#upgrade(this.#type(type), raw.json),
+    ReadResource: (request) => this.#run.track(() => this.#read(request)),
+    PlanResourceChange: (request) => this.#run.track(() => this.#plan(request)),
+    ApplyResourceChange: (request) => this.#run.track(() => this.#apply(request)),
     ImportResourceState: ({ type, id }) => this.#import(this.#type(type), id),
     ReadDataSource: ({ type, config }) => this.#readData(named(this.#dataSources, type), config),
     StopProvider: () => {
@@ -84,51 +93,95 @@ export class Provider implements AsyncDisposable {
     const report = new Report(PROVIDER_BLOCK, [settings]);
     await report.attempt(async () => {
       const cluster = await connect(settings, this.#context);
-      this.#configured = await Session.start(this.#context, cluster, this.#kinds);
+      this.#configured = await Session.start(this.#context, cluster, this.#kinds, this.#run);
     });
     return { diagnostics: report.diagnostics };
   }
 
-  async #read(type: ResourceType, encoded: Encoded): Promise<Response> {
-    const state = this.#codec.decode(encoded);
-    if (state === null) return { state: encoded };
-    const report = new Report(type.block, [state]);
+  #validate(type: ResourceType, encoded: Encoded): Response {
+    const config = this.#codec.decode(encoded) ?? {};
+    this.#run.configurations.set(keyOf(type, config.name), config);
+    return validate(type, config);
+  }
+
+  /** The client begins with this for each object in its state. */
+  #upgrade(type: ResourceType, json: Uint8Array): Response {
+    const state = fromStoredState(type.block, Object(parseIfJson(json)));
+    this.#run.states.set(keyOf(type, state.id), instanceOf(state, {}));
+    return { state: this.#codec.encode(state) };
+  }
+
+  async #read(request: ReadRequest): Promise<Response> {
+    const type = this.#type(request.type);
+    const state = this.#codec.decode(request.state);
+    if (state === null) return { state: request.state };
+    const prior = instanceOf(state, decodePrivate(this.#codec, type.block, request.private));
+    const report = new Report(type.block, [state, prior.applied]);
     report.summary = `Cannot read ${type.titleOf(state)}`;
-    const now = await report.attempt(() => refresh(type, state, this.#session, report));
-    return this.#result(now === undefined ? state : now, report);
+    const now = await report.attempt(() => refresh(type, prior, this.#session, report));
+    if (now) this.#run.states.set(keyOf(type, now.state.id), now);
+    return this.#instanceResult(type, now === undefined ? prior : now, report);
   }
 
   async #plan(request: ChangeRequest): Promise<Response> {
-    const { type, prior, wanted, report } = this.#change(request, request.config);
-    const planned = await report.attempt(async () => {
-      if (wanted === null) return prior && await planDelete(type, prior, this.#session);
-      if (prior === null) return await planCreate(type, wanted, this.#session, report);
-      return await planUpdate(type, prior, wanted, this.#session, report);
-    });
-    return this.#result(planned === undefined ? wanted : planned, report);
+    const { type, prior, next: config, stored, report } = this.#change(request, request.config);
+    const priorId = prior ? String(prior.state.id) : undefined;
+    if (prior) this.#run.states.set(keyOf(type, priorId), prior);
+    const proposal = await report.attempt(async (): Promise<Proposal> => {
+      if (config && prior) return await new UpdatePlanner(type, prior, config, this.#session, report).plan();
+      if (config) return await planCreate(type, config, stored.priorId, this.#session, report);
+      if (prior) await checkDeletion(type, prior.state, this.#session);
+      return { state: null };
+    }) ?? { state: config };
+    return {
+      state: proposal.state === prior?.state ? request.prior : this.#codec.encode(proposal.state),
+      private: encodePrivate(this.#codec, type.block, {
+        ...prior ?? proposal.predecessor,
+        priorId,
+        wanted: proposal.wanted,
+      }),
+      requiresReplace: proposal.requiresReplace?.map(pathMessage),
+      diagnostics: report.diagnostics,
+    };
   }
 
   async #apply(request: ChangeRequest): Promise<Response> {
-    const { type, prior, wanted, report } = this.#change(request, request.planned);
-    const state = await report.attempt(async () => {
-      if (wanted === null) return prior && await remove(type, prior, this.#session, report);
-      if (prior === null) return await create(type, wanted, this.#session, report);
-      return await update(type, prior, wanted, this.#session, report);
+    const { type, prior, next: planned, stored, report } = this.#change(request, request.planned);
+    const now = await report.attempt(async () => {
+      if (planned === null) return prior && await remove(type, prior, stored.wanted, this.#session, report);
+      // The client also applies a plan without changes if a value has become sensitive.
+      const wanted = stored.wanted ?? stored.actual ?? stored.applied ?? withKnown(type.block, planned, null);
+      if (prior === null) return await create(type, { planned, wanted }, this.#session, report);
+      return await update(type, prior, { planned, wanted }, this.#session, report);
     });
-    return this.#result(state === undefined ? prior : state, report);
+    return this.#instanceResult(type, now === undefined ? prior : now, report);
   }
 
   #change(
     request: ChangeRequest,
     encoded: Encoded,
-  ): { type: ResourceType; prior: Values | null; wanted: Values | null; report: Report } {
+  ): {
+    type: ResourceType;
+    prior: Instance | null;
+    next: Values | null;
+    stored: PrivateState;
+    report: Report;
+  } {
     const type = this.#type(request.type);
-    const prior = this.#codec.decode(request.prior);
-    const wanted = this.#codec.decode(encoded);
-    const report = new Report(type.block, [prior, wanted]);
-    const verb = wanted === null ? "delete" : prior === null ? "create" : "update";
-    report.summary = `Cannot ${verb} ${type.titleOf(prior ?? wanted ?? {})}`;
-    return { type, prior, wanted, report };
+    const state = this.#codec.decode(request.prior);
+    const next = this.#codec.decode(encoded);
+    const stored = decodePrivate(this.#codec, type.block, request.private);
+    const report = new Report(type.block, [state, next]);
+    const verb = next === null ? "delete" : state === null ? "create" : "update";
+    report.summary = `Cannot ${verb} ${type.titleOf(state ? stored.applied ?? state : next ?? {})}`;
+    return { type, prior: state && instanceOf(state, stored), next, stored, report };
+  }
+
+  #instanceResult(type: ResourceType, instance: Instance | null, report: Report): Response {
+    return {
+      ...this.#result(instance?.state ?? null, report),
+      ...instance && { private: encodePrivate(this.#codec, type.block, instance) },
+    };
   }
 
   async #import(type: ResourceType, id: string): Promise<Response> {

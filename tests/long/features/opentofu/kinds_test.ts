@@ -8,16 +8,7 @@ import { untilJoined } from "../../../lab/support/leased_lab.ts";
 import { TestLab } from "../../../lab/support/test_lab.ts";
 import { TwoSites } from "../../../lab/support/two_sites.ts";
 import { dependentSteps } from "../../../support/dependent_steps.ts";
-import { REQUIRED_PROVIDERS, TOFU_ENV, tofuProgram, Workspace } from "../../../support/opentofu.ts";
-
-async function workspaceOn(desk: CliHost): Promise<Workspace> {
-  await desk.host.install(await tofuProgram(), "/usr/local/bin/tofu");
-  await desk.must("chmod +x /usr/local/bin/tofu");
-  const environment = Object.entries(TOFU_ENV).map(([name, value]) => `${name}=${value}`).join(" ");
-  const tofu = new Workspace((line) => desk.sh(`export ${environment}\n${line}`, 600_000));
-  await tofu.init(REQUIRED_PROVIDERS);
-  return tofu;
-}
+import { workspaceOn } from "../../support/tofu_on_host.ts";
 
 Deno.test("OpenTofu manages a replication", async (t) => {
   const step = dependentSteps(t);
@@ -86,6 +77,14 @@ Deno.test("OpenTofu manages a replication", async (t) => {
     await tofu.assertNoChanges();
     await desk.must("virtx remote update b --remove-selector tier=gold");
     assert.deepEqual(await tofu.apply(), ["create virtx_replication_selector.gold"]);
+  });
+
+  await step("it is replaced with its VM, if it allows that", async () => {
+    assert.match(await tofu.must("tofu plan -replace virtx_vm.web"), /stays with the old VM/);
+    await tofu.write(site("www", "virtx_vm.web.name\n allow_replacement = true"), "site.tf");
+    await tofu.apply("-replace virtx_vm.web");
+    const state = await tofu.state();
+    assert.equal(state["virtx_replication.web"].vm_uuid, state["virtx_vm.web"].id);
   });
 
   await step("a viewer, who cannot list replications, does not take it for deleted", async () => {

@@ -2,6 +2,7 @@
 /** Real OpenTofu against the daemon on libvirt's test driver. example_test.ts has real guests. */
 import assert from "node:assert/strict";
 import { createHash } from "node:crypto";
+import { readDefinition } from "../../../../lib/cli/definition/read.ts";
 import { until } from "../../../../scripts/lab/until.ts";
 import { dependentSteps } from "../../../support/dependent_steps.ts";
 import { REQUIRED_PROVIDERS, Workspace } from "../../../support/opentofu.ts";
@@ -282,7 +283,7 @@ Deno.test("what someone else makes under the same name is never taken", async ()
 
 Deno.test("a token's scope holds for OpenTofu", async () => {
   await using daemon = await SecuredDaemon.start();
-  const { names, signIn } = applying(daemon);
+  const { virtx, names, signIn } = applying(daemon);
   const token = await signIn("blue", "operator --custom team=blue --max-vms 1");
   const tofu = await Workspace.local(daemon.root.at("site"), daemon.url);
   await tofu.write(daemon.authority.certificate, "ca.pem");
@@ -300,6 +301,27 @@ Deno.test("a token's scope holds for OpenTofu", async () => {
 
   await tofu.write(vm("one") + vm("two"), "vms.tf");
   assert.match(await tofu.fails("tofu plan"), /Cannot create vm "two".*token/);
+
+  // A successor does not count beside its predecessor, and only a dry run may name one.
+  await tofu.write(vm("one"), "vms.tf");
+  assert.deepEqual(await tofu.apply("-replace virtx_vm.one"), ["create virtx_vm.one", "delete virtx_vm.one"]);
+  using client = Deno.createHttpClient({ caCerts: [daemon.authority.certificate] });
+  const statusOf = async (replaced: string, isDryRun: boolean): Promise<number> => {
+    const uuid = (await virtx(`vm list --name ${replaced} -o template={uuid}`)).stdout.trim();
+    const vmdef = readDefinition({ name: "two", memory: "64MiB", disks: [{ size: "1MiB" }] }, "");
+    const answer = await fetch(`${daemon.url}/vms?replaces=${uuid}&dry_run=${isDryRun}`, {
+      client,
+      method: "POST",
+      headers: { authorization: `Bearer ${token}`, "content-type": "application/json" },
+      body: JSON.stringify({ vmdef, host: "" }),
+    });
+    await answer.body?.cancel();
+    return answer.status;
+  };
+  assert.deepEqual(
+    [await statusOf("one", true), await statusOf("one", false), await statusOf("test", true)],
+    [200, 400, 403],
+  );
 
   // The same token, from the CLI's profile.
   await tofu.write(REQUIRED_PROVIDERS);

@@ -7,7 +7,7 @@ import { UNKNOWN, type Values } from "../../../../lib/features/opentofu/cli/prot
 import { fromFields } from "../../../../lib/features/opentofu/cli/schema/fields.ts";
 import { runInProcess } from "../../../support/cli_in_process.ts";
 import { dependentSteps } from "../../../support/dependent_steps.ts";
-import { startProvider, type, values, vmResource } from "../../../support/provider_client.ts";
+import { startProvider, values, vmResource } from "../../../support/provider_client.ts";
 import { SecuredDaemon } from "../../../support/secured_daemon.ts";
 import { applying } from "../../cli/apply/support/applying.ts";
 
@@ -20,7 +20,7 @@ Deno.test("the provider takes a VM through its life by the plugin protocol", asy
     `unix:${daemon.socket}`,
     await localIdentity(Date.now()),
   );
-  const { config, plan, stateIn, apply } = vmResource(provider);
+  const { config, plan, stateIn, read, apply } = vmResource(provider);
   let state: Values | null = null;
 
   await step("only its own client may call it", async () => {
@@ -49,10 +49,41 @@ Deno.test("the provider takes a VM through its life by the plugin protocol", asy
   await step("a refresh finds drift, and an update undoes it", async () => {
     await virtx("vm update web --memory 96MiB");
     await apply(null, config({ name: "other" })); // the provider reads the cluster anew after a change
-    state = stateIn(await provider.call("ReadResource", { type, state: values.encode(state) }));
+    state = await read(state);
     assert.deepEqual(state?.drift, ["memory is 96 MiB, but should be 64 MiB"]);
     state = await apply(state, config({}));
     assert.match((await virtx("vm export web")).stdout, /^memory: 64MiB/m);
+  });
+
+  await step("a refresh shows what others have added, and ignore_changes keeps it", async () => {
+    await virtx("vm update web --disk name=pvc,size=2MiB --tag backup=nightly");
+    state = await read(state);
+    const { disk, custom } = Object(state);
+    assert.deepEqual([disk[0].path, disk[0].bus, disk[1].name], ["/vms/ds/web/disk0.qcow2", null, "pvc"]);
+    assert.deepEqual(custom, { backup: "nightly" });
+    assert.deepEqual(stateIn(await plan(state, { ...config({}), disk, custom })), state);
+    state = await apply(state, { ...config({ description: "new" }), disk, custom });
+    assert.match((await virtx("vm export web")).stdout, /description: new[^]*pvc[^]*nightly/);
+  });
+
+  await step("a replacement has to be allowed, and is checked while the VM exists", async () => {
+    const smaller = { disks: [{ size: "1MiB" }, { name: "pvc", size: "2MiB" }] };
+    assert.match(
+      (await plan(state, config(smaller))).diagnostics[0].detail,
+      /cannot shrink.*allow_replacement/,
+    );
+    const first = await plan(state, config({ ...smaller, allow_replacement: true }));
+    assert.equal(first.requiresReplace.length, 1);
+    const refusalOf = async (...disks: object[]) =>
+      (await plan(null, config({ disks }), first.private)).diagnostics[0]?.detail;
+    const path = "/vms/ds/web/disk0.qcow2";
+    assert.equal(await refusalOf({ path, size: "1MiB" }), undefined);
+    assert.match(await refusalOf({ path }), /is deleted with the VM/);
+    assert.match(await refusalOf({ image: "typo", size: "1MiB" }), /typo/);
+    assert.match(await refusalOf({ pool: "/vms/ds/fsat", size: "1MiB" }), /^disk\[0\].pool .*no pool/);
+    await virtx("vm update web --deletion-protection yes");
+    assert.match(await refusalOf({ size: "1MiB" }), /protect/);
+    await virtx("vm update web --deletion-protection no");
   });
 
   await step("a delete uses the trash", async () => {

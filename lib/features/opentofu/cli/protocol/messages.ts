@@ -27,13 +27,18 @@ message Schemas {
 message Configuration { Encoded config = 2; }
 message TypedConfig { string type = 1; Encoded config = 2; }
 message Upgrade { string type = 1; RawState raw = 3; }
-message Refresh { string type = 1; Encoded state = 2; }
-message Change { string type = 1; Encoded prior = 2; Encoded planned = 3; Encoded config = 4; }
+message Refresh { string type = 1; Encoded state = 2; bytes private = 3; }
+message Change {
+  string type = 1; Encoded prior = 2; Encoded planned = 3; Encoded config = 4; bytes private = 5;
+}
 message Import { string type = 1; string id = 2; }
 message Verdict { repeated Diagnostic diagnostics = 1; }
 message Result { Encoded state = 1; repeated Diagnostic diagnostics = 2; }
-message PlanResult { Encoded state = 1; repeated Diagnostic diagnostics = 4; }
-message ApplyResult { Encoded state = 1; repeated Diagnostic diagnostics = 3; }
+message ReadResult { Encoded state = 1; repeated Diagnostic diagnostics = 2; bytes private = 3; }
+message PlanResult {
+  Encoded state = 1; repeated Path requiresReplace = 2; bytes private = 3; repeated Diagnostic diagnostics = 4;
+}
+message ApplyResult { Encoded state = 1; bytes private = 2; repeated Diagnostic diagnostics = 3; }
 message ImportResult { repeated Imported resources = 1; repeated Diagnostic diagnostics = 2; }`;
 
 /** The messages of each call: its request and its response. */
@@ -44,7 +49,7 @@ export const CALL_MESSAGES: Readonly<Record<keyof Calls, readonly [string, strin
   ValidateDataResourceConfig: ["TypedConfig", "Verdict"],
   ConfigureProvider: ["Configuration", "Verdict"],
   UpgradeResourceState: ["Upgrade", "Result"],
-  ReadResource: ["Refresh", "Result"],
+  ReadResource: ["Refresh", "ReadResult"],
   PlanResourceChange: ["Change", "PlanResult"],
   ApplyResourceChange: ["Change", "ApplyResult"],
   ImportResourceState: ["Import", "ImportResult"],
@@ -59,11 +64,15 @@ export interface Encoded {
 
 export const Severity = { error: 1, warning: 2 } as const;
 
+export interface PathMessage {
+  readonly steps: readonly ({ attribute: string } | { index: number })[];
+}
+
 export interface Diagnostic {
   readonly severity: (typeof Severity)[keyof typeof Severity];
   readonly summary: string;
   readonly detail: string;
-  readonly path?: { readonly steps: readonly ({ attribute: string } | { index: number })[] };
+  readonly path?: PathMessage;
 }
 
 /** A response. Its other fields are those of its message. */
@@ -77,7 +86,14 @@ interface Typed {
   readonly type: string;
 }
 
+export interface ReadRequest extends Typed {
+  readonly state: Encoded;
+  readonly private: Uint8Array;
+}
+
 export interface ChangeRequest extends Typed {
+  /** For a plan, that of the state. For an apply and for the plan of a successor, that of the plan. */
+  readonly private: Uint8Array;
   readonly prior: Encoded;
   readonly planned: Encoded;
   readonly config: Encoded;
@@ -93,7 +109,7 @@ export interface Calls {
   readonly ValidateDataResourceConfig: Call<Typed & { readonly config: Encoded }>;
   readonly ConfigureProvider: Call<{ readonly config: Encoded }>;
   readonly UpgradeResourceState: Call<Typed & { readonly raw: { readonly json: Uint8Array } }>;
-  readonly ReadResource: Call<Typed & { readonly state: Encoded }>;
+  readonly ReadResource: Call<ReadRequest>;
   readonly PlanResourceChange: Call<ChangeRequest>;
   readonly ApplyResourceChange: Call<ChangeRequest>;
   readonly ImportResourceState: Call<Typed & { readonly id: string }>;

@@ -2,31 +2,49 @@
 /** Carries out a resource's change. Each plans again, since the cluster may have changed after the plan. */
 import { idOf } from "../../../../cli/apply/kind.ts";
 import { settle } from "../../../../cli/apply/settle.ts";
+import { definitionTree } from "../../../../cli/definition/print.ts";
 import { durationOf } from "../../../../cli/output/units.ts";
+import { OFF } from "../../../../model/cluster/desired_state.ts";
 import { isAway, VirtxError } from "../../../../model/error.ts";
 import { UNKNOWN, type Values } from "../protocol/values.ts";
 import type { Report } from "./report.ts";
 import type { Session } from "./session.ts";
 import type { NewObject, Target } from "./driver.ts";
 import { requireTarget } from "./plan.ts";
-import { observe } from "./read.ts";
+import { withKnown } from "../schema/paths.ts";
+import type { Instance } from "./private_state.ts";
+import { compare, generatedValues, outputsOf } from "./read.ts";
+import { keyOf } from "./run.ts";
+import { hasItsAddresses } from "./vm_generated.ts";
+import { leaveNics, nicRecordOf, withLeftNics } from "./vm_successor.ts";
 import { nameTaken, type Plan, type ResourceType } from "./resource_type.ts";
 import { checkReferences, runStep, sendingBy } from "./steps.ts";
 import { waitForAddresses } from "./vms.ts";
 
-/** @returns the state. After a failure it is null, unless the object exists: then the client taints it */
+/** What a plan has settled. */
+export interface Change {
+  /** The state that the client expects. */
+  readonly planned: Values;
+  /** The configuration to apply. */
+  readonly wanted: Values;
+}
+
+/** @returns null after a failure, unless the object exists: then the client taints it */
 export async function create(
   type: ResourceType,
-  planned: Values,
+  change: Change,
   session: Session,
   report: Report,
-): Promise<Values | null> {
+): Promise<Instance | null> {
+  const { planned, wanted } = change;
   const { creations } = session;
+  const fields = type.fieldsOf(wanted, null);
+  const isVm = type.kind.name === "vm";
   const name = String(planned.name);
   const id = idOf({ kind: type.kind.name, name });
   const object: NewObject = {
     name,
-    fields: type.fieldsOf(planned, null),
+    fields: isVm && wanted.allow_replacement ? withLeftNics(fields, creations) : fields,
     earlier: creations.interrupted(id),
     record: (creation) => creation ? creations.record(id, creation) : creations.forget(id),
   };
@@ -46,7 +64,8 @@ export async function create(
   session.removePlanned(type.kind.name, name);
   if (created.target === undefined) return null;
   creations.complete(id);
-  return await readBack(type, created.target, planned, session, report);
+  if (isVm) creations.complete(nicRecordOf(name));
+  return await readBack(type, created.target, change, session, report);
 }
 
 /** @param exists is called as soon as the object does */
@@ -58,16 +77,34 @@ async function createOrFinish(
   exists: (target: Target) => void,
 ): Promise<void> {
   const { name, fields } = object;
-  const view = await session.freshView();
-  const existing = await type.driver.find(name, view);
+  const { run, signal } = session;
+  const deletion = (): Promise<unknown> | undefined => run.deletions.get(keyOf(type, name));
+  let view = await session.freshView();
+  let existing = await type.driver.find(name, view);
+  const isManaged = existing !== undefined && run.states.has(keyOf(type, existing.uuid ?? name));
+  // The client deletes a renamed resource and creates the new one at the same time.
+  if (isManaged || deletion()) {
+    await run.waitFor(deletion, signal);
+    view = await session.freshView();
+    existing = await type.driver.find(name, view);
+  }
   if (existing !== undefined) {
-    if (!await type.driver.wasCreatedEarlier(object, existing, session)) throw nameTaken(existing);
+    if (isManaged || !await type.driver.wasCreatedEarlier(object, existing, session)) {
+      throw nameTaken(existing, isManaged);
+    }
     exists(existing);
     return await checkAndRun(await type.plan(existing, fields, planned, view), session);
   }
 
   const { step, site } = await type.plan({ name }, fields, planned, view);
   await checkReferences(step, [], site, session);
+  // Its host may not have heard yet that the predecessor has given these up.
+  if (deletion() && step.vm?.def) {
+    step.vm.inherited.add("name");
+    for (const index of step.vm.def.nets.keys()) {
+      step.vm.inherited.add(`nets[${index}]`).add(`nets[${index}].mac`);
+    }
+  }
   const send = type.driver.recording(object, (...request) => session.cluster.change(...request), session);
   let uuid = site.newVms.get(name); // a placeholder until the VM exists
   const afterPhase = (): void => {
@@ -81,32 +118,38 @@ async function createOrFinish(
   await runStep(step, site, session, { cluster: sendingBy(session.cluster, send), afterPhase });
 }
 
-/** @returns the state. After a failure it is the prior one, so the next plan has the rest */
+/** @returns the prior instance after a failure, so the next plan has the rest */
 export async function update(
   type: ResourceType,
-  prior: Values,
-  planned: Values,
+  prior: Instance,
+  change: Change,
   session: Session,
   report: Report,
-): Promise<Values> {
+): Promise<Instance> {
+  const { planned, wanted } = change;
   const target = await report.attempt(async () => {
     const view = await session.freshView();
-    const target = await requireTarget(type, prior, view);
+    const target = await requireTarget(type, prior.state, view);
     session.removePlanned(type.kind.name, target.name);
-    await checkAndRun(await type.plan(target, type.fieldsOf(planned, prior), planned, view), session);
+    await checkAndRun(await type.plan(target, type.fieldsOf(wanted, prior.actual), planned, view), session);
     return { ...target, name: String(planned.name) };
   });
-  return target === undefined ? prior : await readBack(type, target, planned, session, report);
+  return target === undefined ? prior : await readBack(type, target, change, session, report);
 }
 
-/** @returns the state: null, or the prior one after a failure */
+/**
+ * @param successor the configuration of the object that replaces it
+ * @returns null, or the prior instance after a failure
+ */
 export async function remove(
   type: ResourceType,
-  prior: Values,
+  instance: Instance,
+  successor: Values | undefined,
   session: Session,
   report: Report,
-): Promise<Values | null> {
-  await report.attempt(async () => {
+): Promise<Instance | null> {
+  const prior = instance.state;
+  const deletion = report.attempt(async () => {
     const view = await session.freshView();
     const target = await type.driver.locate(prior, view);
     if (target === undefined) return;
@@ -114,12 +157,18 @@ export async function remove(
     else {
       const plan = await type.plan(target, undefined, prior, view);
       await plan.step.check?.();
+      const old = plan.step.vm?.now?.def;
+      if (old && successor?.allow_replacement && successor.name === old.name) {
+        leaveNics(old.name, definitionTree(old), session.creations);
+      }
       await checkAndRun(plan, session);
     }
     // Its name and its networks are only free once this host has heard of it.
     await settle(async () => (await session.freshView()).vm(target.uuid ?? "") === undefined, session.signal);
   });
-  return report.hasErrors ? prior : null;
+  session.run.deletions.set(keyOf(type, prior.name), deletion);
+  await deletion;
+  return report.hasErrors ? instance : null;
 }
 
 async function checkAndRun({ step, site }: Plan, session: Session): Promise<void> {
@@ -132,10 +181,10 @@ async function checkAndRun({ step, site }: Plan, session: Session): Promise<void
 async function readBack(
   type: ResourceType,
   target: Target,
-  planned: Values,
+  { planned, wanted }: Change,
   session: Session,
   report: Report,
-): Promise<Values> {
+): Promise<Instance> {
   const found: Record<string, Values[string]> = { id: target.uuid ?? target.name, uuid: target.uuid ?? null };
   const { uuid } = target;
   const hasFailed = report.hasErrors;
@@ -144,8 +193,17 @@ async function readBack(
     const isListed = async (): Promise<boolean> =>
       (await session.freshView()).vm(uuid ?? "")?.name === target.name;
     if (uuid !== undefined) await settle(isListed, session.signal);
-    const view = await (uuid === undefined ? session.freshView() : session.view());
-    Object.assign(found, await observe(type, target, planned, view, report));
+    let view = await (uuid === undefined ? session.freshView() : session.view());
+    const comparison = await compare(type, target, wanted, view);
+    const vm = comparison.step?.vm?.now;
+    if (vm && OFF.includes(vm.runstate) && !await hasItsAddresses(vm.uuid, vm.def, view)) {
+      await settle(
+        async () => await hasItsAddresses(vm.uuid, vm.def, view = await session.freshView()),
+        session.signal,
+      );
+    }
+    const generated = await generatedValues(type, wanted, comparison.step, view);
+    Object.assign(found, generated, await outputsOf(type, target, planned, comparison, view, report));
     const limit = planned.wait_for_address;
     if (
       uuid !== undefined && typeof limit === "string" && planned.state === "running" &&
@@ -160,7 +218,6 @@ async function readBack(
       found.drift.join("\n"),
     );
   }
-  return Object.fromEntries(
-    Object.entries(planned).map(([name, value]) => [name, value === UNKNOWN ? found[name] ?? null : value]),
-  );
+  const state = withKnown(type.block, planned, withKnown(type.block, found, null));
+  return { state, applied: wanted, actual: wanted };
 }

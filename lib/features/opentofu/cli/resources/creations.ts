@@ -6,6 +6,7 @@
  */
 import { createHash } from "node:crypto";
 import { dirname, resolve } from "node:path";
+import type { Fields } from "../../../../cli/apply/kind.ts";
 import type { ApiRequest } from "../../../../client/routes.ts";
 import { UserFiles } from "../../../../posix/user_files.ts";
 import { parseIfJson } from "../../../../std/json.ts";
@@ -18,6 +19,8 @@ export interface Creation {
   readonly unanswered?: readonly { readonly key: string; readonly request: ApiRequest }[];
   /** Other objects have no UUID: the digest of the cluster's address and of the fields that were sent. */
   readonly digest?: string;
+  /** Instead, between the two halves of a replacement: the NICs that the new VM takes over. */
+  readonly nics?: readonly Fields[];
 }
 
 export function digestOf(data: unknown): string {
@@ -31,11 +34,14 @@ export class Creations {
   /** What this run has begun to create. A second resource of that name must not take it. */
   readonly #begun = new Set<string>();
   readonly #completed = new Set<string>();
+  /** Usually there are none, and a refresh need not look for each object's. */
+  #hasRecords: boolean;
 
   constructor(env: (name: string) => string | undefined) {
     const dataDirectory = resolve(env("TF_DATA_DIR") || ".terraform");
     this.#directory = `${dataDirectory}/virtx`;
     this.#workspace = env("TF_WORKSPACE") || readIfAny(`${dataDirectory}/environment`)?.trim() || "default";
+    this.#hasRecords = ifFound(() => [...Deno.readDirSync(this.#directory)].length > 0) ?? false;
   }
 
   /** What an earlier run has left. */
@@ -53,6 +59,7 @@ export class Creations {
   }
 
   record(id: string, creation: Creation): void {
+    this.#hasRecords = true;
     using files = UserFiles.open();
     const path = this.#pathOf(id);
     files.makeDirectory(dirname(path));
@@ -65,6 +72,7 @@ export class Creations {
   }
 
   forget(id: string): void {
+    if (!this.#hasRecords) return;
     const path = this.#pathOf(id);
     if (readIfAny(path) === undefined) return;
     using files = UserFiles.open();
@@ -82,8 +90,12 @@ export class Creations {
 }
 
 function readIfAny(path: string): string | undefined {
+  return ifFound(() => Deno.readTextFileSync(path));
+}
+
+function ifFound<T>(read: () => T): T | undefined {
   try {
-    return Deno.readTextFileSync(path);
+    return read();
   } catch (error) {
     if (error instanceof Deno.errors.NotFound) return undefined;
     throw error;

@@ -3,7 +3,7 @@ import type { Fields, Step } from "../../../../cli/apply/kind.ts";
 import type { Reply, RequestOptions } from "../../../../http/client.ts";
 import type { ApiRequest } from "../../../../client/routes.ts";
 import type { Values } from "../protocol/values.ts";
-import type { Attribute } from "../schema/block.ts";
+import type { Attribute, Path } from "../schema/block.ts";
 import type { Edit } from "../schema/inspect.ts";
 import type { Session, View } from "./session.ts";
 import type { Creation } from "./creations.ts";
@@ -29,6 +29,21 @@ export interface NewObject {
   readonly record: (creation: Creation | undefined) => void;
 }
 
+/** A change that only a new object can have. */
+export interface FixedEdit {
+  readonly path: Path;
+  /** Continues the attribute's name: "cannot be changed". */
+  readonly reason: string;
+}
+
+/** What the planner has made of the edits of a configuration. */
+export interface Attempt {
+  readonly edits: readonly Edit[];
+  readonly step: Step;
+  /** Its warnings that it did not have before the edits. */
+  readonly newWarnings: () => Promise<readonly string[]>;
+}
+
 /** What a kind of object needs as a resource, beyond the planner of apply. */
 export interface Driver {
   /** Settings of the provider for this kind, which files do not have. */
@@ -38,6 +53,10 @@ export interface Driver {
   readonly sensitive: readonly string[];
   /** Attributes that cannot be changed. The planner does not see their values. */
   readonly createOnly: readonly string[];
+  /** Those that cannot be changed either, unless the planner finds that the object has the new value. */
+  readonly fixed: readonly string[];
+  /** The attributes that the cluster chooses if they are not set, such as `net.mac`. */
+  readonly generated: readonly string[];
 
   /** The object that a state means. Undefined if it is certain to be gone. */
   locate(state: Values, view: View): Promise<Target | undefined>;
@@ -45,12 +64,26 @@ export interface Driver {
   find(reference: string, view: View): Promise<Target | undefined>;
   /** The fields for the planner. @param prior undefined for a new object */
   fieldsFor(written: Fields, name: string, prior: Fields | undefined): Fields;
-  /** @param step the planner's latest result for it, if there is one */
-  readOutputs(target: Target, view: View, step?: Step): Promise<Values>;
+  /**
+   * @param step the planner's latest result for it, if there is one
+   * @param state the last one
+   */
+  readOutputs(target: Target, view: View, step?: Step, state?: Values): Promise<Values>;
+  /** The generated attributes after a step, each at its path. Some may be unknown. */
+  generatedValues(fields: Fields, step: Step, view: View): Promise<Values>;
+  /** Whether an edit may change what is generated in a top-level attribute or block. */
+  regenerates(name: string, edit: Edit): boolean;
   /** The outputs that an update may change. */
-  changingOutputs(edits: readonly Edit[], hasDrift: boolean): readonly string[];
-  /** For an object that is named after another. @throws VirtxError invalid: it will not have that name */
-  readonly requireName?: (target: Target, name: string, session: Session) => void;
+  changingOutputs(edits: readonly Edit[], prior: Values, planned: Values): readonly string[];
+  fixedEdits(attempt: Attempt): Promise<readonly FixedEdit[]>;
+  /** Gives an export the outline of a configuration. */
+  readonly reshape?: (exported: Fields, written: Fields, target: Target, view: View) => Fields;
+  /** For an object that is named after another: why it will not have that name. */
+  readonly whyNotNamed?: (target: Target, name: string, session: Session) => string | undefined;
+  /** For an object that belongs to a VM: whether the configuration now means that VM's successor. */
+  readonly hasLostItsVm?: (state: Values, name: string, session: Session) => Promise<boolean>;
+  /** Whether the cluster can only check a successor under a name that is free. */
+  readonly needsFreeName?: (wanted: Values, prior: Values) => boolean;
 
   /** Wraps the requests of a create, so that a later run can recognise the object. */
   recording(object: NewObject, send: Send, session: Session): Send;

@@ -8,7 +8,7 @@ import { VirtxError } from "../../../../model/error.ts";
 import { output } from "../schema/block.ts";
 import type { Session, View } from "./session.ts";
 import { digestOf } from "./creations.ts";
-import type { Driver, NewObject, Target } from "./driver.ts";
+import type { Driver, FixedEdit, NewObject, Target } from "./driver.ts";
 import { replicationDriver } from "./replications.ts";
 
 export function namedObjectDriver(kind: Kind): Driver {
@@ -21,11 +21,20 @@ export function namedObjectDriver(kind: Kind): Driver {
     outputs: [],
     sensitive: [],
     createOnly: ["name"],
+    fixed: [],
+    generated: [],
     locate: ({ id }, view) => find(String(id), view),
     find,
     fieldsFor: (written) => written,
     readOutputs: () => Promise.resolve({}),
+    generatedValues: () => Promise.resolve({}),
+    regenerates: () => false,
     changingOutputs: () => [],
+    fixedEdits({ step }): Promise<readonly FixedEdit[]> {
+      const changes = step.changes.filter(({ field }) => this.fixed.includes(field));
+      return Promise.resolve(changes.map(({ field }) => ({ path: [field], reason: "cannot be changed" })));
+    },
+    ...kind.reshape && { reshape: kind.reshape },
     recording: (object, send, session) => async (request, options) => {
       object.record({ digest: digest(object, session) });
       // The server refuses the name if someone else has just taken it.
@@ -46,13 +55,19 @@ const SPECIAL_DRIVERS: ReadonlyMap<string, (common: Driver, kind: Kind) => Drive
   ["network", networkDriver],
   ["pool", poolDriver],
   ["replication", replicationDriver],
+  ["secret", (common) => ({ ...common, sensitive: ["value"] })],
 ]);
 
 function networkDriver(common: Driver): Driver {
   const idOf = async (name: string, view: View): Promise<number | undefined> =>
     (await view.list("GET /networks")).items.find((network) => network.name === name)?.id;
+  const generated = ["subnet", "subnet6", "mtu"];
   return {
     ...common,
+    fixed: ["driver", "vlan", "subnet", "subnet6"],
+    generated,
+    generatedValues: (_fields, { wanted }) =>
+      Promise.resolve(Object.fromEntries(generated.map((name) => [name, Object(wanted)[name] || null]))),
     outputs: [output("network_id", "number", "Its ID. A later network of the same name is another one")],
     async locate({ id, network_id: recorded }, view): Promise<Target | undefined> {
       const name = String(id);
@@ -75,6 +90,8 @@ function imageDriver(common: Driver): Driver {
     ],
     sensitive: ["from"], // a URL can have a password or a signature
     createOnly: ["name", "checksum"],
+    fixed: ["from"],
+    needsFreeName: () => true,
     async locate({ id, added }, view): Promise<Target | undefined> {
       const image = await imageOf(String(id), view);
       return image && (added === null || added === addedText(image)) ? { name: image.name } : undefined;
@@ -103,6 +120,8 @@ function poolDriver(common: Driver): Driver {
   };
   return {
     ...common,
+    fixed: ["lun", "monitors", "user"],
+    needsFreeName: (wanted, prior) => wanted.lun !== null && wanted.lun !== prior.lun,
     outputs: [
       output("path", "string", "What a disk's pool is set to"),
       output("capacity_mib", "number", "Its size, if that is known"),

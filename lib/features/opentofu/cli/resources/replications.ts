@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 /** A replication has the name of its VM, so the state knows it by that VM's UUID. */
-import { idOf, type Kind, requireNone } from "../../../../cli/apply/kind.ts";
+import { idOf, type Kind } from "../../../../cli/apply/kind.ts";
 import { output } from "../schema/block.ts";
 import type { Driver, Target } from "./driver.ts";
 import type { View } from "./session.ts";
@@ -27,14 +27,16 @@ export function replicationDriver(common: Driver, kind: Kind): Driver {
       return { vm_uuid: (await vmsIn(view)).get(name) ?? null };
     },
     changingOutputs: (edits) => edits.some(({ path }) => path[0] === "name") ? ["id"] : [],
-    requireName({ name }, wanted, { planned }): void {
+    whyNotNamed({ name }, wanted, { planned }): string | undefined {
       const vm = planned.get(idOf({ kind: "vm", name }));
       // A step with unknown values has no fields. The client plans again when it knows them.
-      if (wanted === name || (vm && (vm.fields.name ?? wanted) === wanted)) return;
-      requireNone([{
-        field: "name",
-        message: `must follow its VM, "${name}". Add a resource for another VM`,
-      }]);
+      if (wanted === name || (vm && (vm.fields.name ?? wanted) === wanted)) return undefined;
+      return `must follow its VM, "${name}"`;
+    },
+    async hasLostItsVm({ vm_uuid: recorded }, name, session): Promise<boolean> {
+      if (session.run.createdVms.has(name)) return true;
+      const view = await session.view();
+      return typeof recorded === "string" && !view.vm(recorded) && view.vmsNamed(name).length > 0;
     },
     // A planner of its own would list them again, and the name could be another's by then.
     async remove({ name }, view): Promise<void> {

@@ -3,7 +3,7 @@ import { shortFailure } from "../../../../cli/core/failure.ts";
 import { type FieldIssue, VirtxError } from "../../../../model/error.ts";
 import { type Diagnostic, Severity } from "../protocol/messages.ts";
 import type { Values } from "../protocol/values.ts";
-import { type Block, type Path, pathOfField, pathText } from "../schema/block.ts";
+import { type Block, type Path, pathMessage, pathOfField, pathText } from "../schema/block.ts";
 import { secretsIn } from "../schema/inspect.ts";
 
 /** The errors and warnings of one call. The client prints and logs them, so they never have a secret. */
@@ -59,12 +59,16 @@ export class Report {
   }
 
   #add(severity: Diagnostic["severity"], summary: string, detail: string, path: Path): void {
-    const steps = path.map((step) => typeof step === "number" ? { index: step } : { attribute: step });
     this.diagnostics.push({
       severity,
       summary,
       detail: this.masked(detail),
-      ...steps.length > 0 && { path: { steps } },
+      ...path.length > 0 && { path: pathMessage(path) },
     });
   }
+}
+
+/** Apply begins a warning with `vm/web1: `. */
+export function withoutSubject(warning: string): string {
+  return warning.replace(/^[\w-]+\/\S+: /, "");
 }

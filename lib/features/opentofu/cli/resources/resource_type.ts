@@ -2,7 +2,7 @@
 import type { Fields, Kind, Planned, Site, Step } from "../../../../cli/apply/kind.ts";
 import { VirtxError } from "../../../../model/error.ts";
 import type { Values } from "../protocol/values.ts";
-import { type Attribute, type Block, output } from "../schema/block.ts";
+import { type Attribute, type Block, marking, output } from "../schema/block.ts";
 import { blockOfKind } from "../schema/derive.ts";
 import { toFields } from "../schema/fields.ts";
 import { applyFlags, type View } from "./session.ts";
@@ -15,6 +15,11 @@ const NAME: Attribute = {
   type: "string",
   role: "required",
   description: "Its name in the cluster",
+};
+const ALLOW_REPLACEMENT: Attribute = {
+  name: "allow_replacement",
+  type: "bool",
+  description: "Replace the object if a change cannot be made in place. Otherwise the plan refuses it",
 };
 const OUTPUTS: readonly Attribute[] = [
   output("id", "string", "The UUID of a VM, or the name of another object"),
@@ -35,20 +40,23 @@ export class ResourceType {
   readonly driver: Driver;
   /** The attributes and blocks that files have too. */
   readonly fieldsBlock: Block;
+  /** The same with the name. */
+  readonly objectBlock: Block;
   readonly block: Block;
 
   constructor(readonly kind: Kind) {
     this.name = `virtx_${kind.name.replaceAll("-", "_")}`;
     this.driver = kind.name === "vm" ? VM_DRIVER : namedObjectDriver(kind);
-    const { options, outputs, sensitive } = this.driver;
-    const derived = blockOfKind(kind.name);
-    const attributes = derived.attributes.map((one) =>
-      sensitive.includes(one.name) ? { ...one, isSensitive: true } : one
-    );
-    this.fieldsBlock = { ...derived, attributes };
+    const { options, outputs, sensitive, generated } = this.driver;
+    const derived = marking(marking(blockOfKind(kind.name), sensitive, { isSensitive: true }), generated, {
+      role: "generated",
+    });
+    const attributes = derived.attributes;
+    this.fieldsBlock = derived;
+    this.objectBlock = { ...derived, attributes: [NAME, ...attributes] };
     this.block = {
       description: `An object of the kind ${kind.name}, as in virtx apply`,
-      attributes: [NAME, ...attributes, ...options, ...OUTPUTS, ...outputs],
+      attributes: [NAME, ...attributes, ...options, ALLOW_REPLACEMENT, ...OUTPUTS, ...outputs],
       blocks: derived.blocks,
     };
   }
@@ -58,15 +66,23 @@ export class ResourceType {
     return typeof name === "string" ? `${this.kind.name} "${name}"` : `a ${this.kind.name}`;
   }
 
+  outputsIn(state: Values): Values {
+    return Object.fromEntries(
+      [...OUTPUTS, ...this.driver.outputs].map(({ name }) => [name, state[name] ?? null]),
+    );
+  }
+
   /** @param prior null for a new object */
   fieldsOf(values: Values, prior: Values | null): Fields {
     const before = prior ? toFields(this.fieldsBlock, prior) : undefined;
     return this.driver.fieldsFor(toFields(this.fieldsBlock, values), String(values.name), before);
   }
 
-  /** Compares an object with a state. The planner is shared, and its warnings are dropped. */
-  async compare(target: Target, state: Values, view: View): Promise<Step> {
-    return await view.open(this.kind, target.uuid).plan(target.name, this.fieldsOf(state, state));
+  /** Compares an object with a configuration. The planner is shared, and its warnings are dropped. */
+  async compare(target: Target, config: Values, view: View): Promise<Step> {
+    const written = toFields(this.fieldsBlock, config);
+    const fields = this.driver.fieldsFor(written, String(config.name), written);
+    return await view.open(this.kind, target.uuid).plan(target.name, fields);
   }
 
   /**
@@ -81,14 +97,14 @@ export class ResourceType {
     fields: Fields | undefined,
     values: Values,
     view: View,
-    pending: Pick<Site, "planned" | "newVms"> = { planned: new Map(), newVms: new Map() },
+    pending: Partial<Site> = { planned: new Map(), newVms: new Map() },
   ): Promise<Plan> {
     const warnings: string[] = [];
     const input = applyFlags(typeof values.force_after === "string" ? values.force_after : undefined);
     const own = { ...pending, input, warn: (text: string): void => void warnings.push(text) };
     const planner = view.open(this.kind, uuid, own);
     const step = await (fields ? planner.plan(name, fields) : planner.planDeletion(name));
-    if (step.skipped !== undefined) throw new VirtxError("unavailable", step.skipped);
+    if (step.skipped !== undefined) throw new VirtxError("host_unavailable", step.skipped);
     return {
       step: { kind: this.kind.name, name, fields: fields ?? {}, ...step, after: [] },
       site: { ...view.site, ...own },
@@ -97,8 +113,11 @@ export class ResourceType {
   }
 }
 
-/** The error for a create whose name is in use. */
-export function nameTaken({ name, uuid }: Target): VirtxError {
-  const message = `is taken. Import the existing object by the ID "${uuid ?? name}", or use its data source`;
+/** The error for a create whose name is in use. @param isManaged the object is in the state */
+export function nameTaken({ name, uuid }: Target, isManaged: boolean = false): VirtxError {
+  const message = isManaged
+    ? "is taken by another object in this state. With create_before_destroy, a successor needs a new name"
+    : `is taken. Import the existing object by the ID "${uuid ?? name}", or use its data source. ` +
+      "If you have renamed its resource, add a moved block";
   return new VirtxError("conflict", message, { issues: [{ field: "name", message }] });
 }

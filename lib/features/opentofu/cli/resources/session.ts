@@ -11,13 +11,16 @@ import type { ChangeOptions } from "../../../../cli/changes/change.ts";
 import { Tracker } from "../../../../cli/changes/tracker.ts";
 import type { Context } from "../../../../cli/core/command.ts";
 import { Input } from "../../../../cli/core/input.ts";
-import type { Cluster } from "../../../../client/cluster.ts";
+import { Cluster } from "../../../../client/cluster.ts";
 import { addressesOf } from "../../../../client/guest.ts";
 import type { AnswerOf } from "../../../../client/routes.ts";
-import type { VmItem } from "../../../../client/vms.ts";
+import { ifAnswered } from "../../../../client/optional.ts";
+import type { VmDetails, VmItem } from "../../../../client/vms.ts";
 import { Mutex } from "../../../../std/mutex.ts";
 import { once } from "../../../../std/once.ts";
 import { Creations } from "./creations.ts";
+import type { Run } from "./run.ts";
+import { VmFiles } from "../../../../cli/apply/vm_file.ts";
 import { vmAtRemote } from "../../../../cli/apply/vm_names.ts";
 import { VirtxError } from "../../../../model/error.ts";
 import { atRemoteText, RELEASE_HINT } from "../../../../model/definition/remote_vm.ts";
@@ -29,17 +32,29 @@ export function applyFlags(forceAfter?: string): Input {
   return new Input("provider", new Map(), flags);
 }
 
+type Holder = AnswerOf<"GET /networks/{name}/addresses">["items"][number];
 type ListRoute = "GET /images" | "GET /networks";
 
 /** The cluster between two changes. Each list is read once, however many resources ask. */
 export class View {
+  readonly files: VmFiles;
   readonly #vms: ReadonlyMap<string, VmItem>;
   readonly #vmsByName: ReadonlyMap<string, readonly VmItem[]>;
   readonly #kinds = new Map<Kind, OpenKind>();
   readonly #lists = new Map<ListRoute, Promise<unknown>>();
   readonly #addresses = new Map<string, Promise<ReadonlyMap<string, readonly string[]> | undefined>>();
+  readonly #holders = new Map<string, Promise<ReadonlyMap<string, readonly Holder[]> | undefined>>();
+  readonly #heldVms = new Map<string, () => Promise<VmDetails>>();
+  /** For planners that only compare, and so need no free paths for new disks. */
+  readonly #comparing: Site;
 
   constructor(readonly site: Site) {
+    const cluster = Object.assign(new Cluster(site.cluster.server), {
+      sizedVm: (uuid: string) => this.#heldVms.get(uuid)?.() ?? site.cluster.sizedVm(uuid),
+      verdictOn: () => Promise.resolve({ host: "", name: "", fits: true, obstacles: [], warnings: [] }),
+    });
+    this.#comparing = { ...site, cluster };
+    this.files = new VmFiles(site);
     this.#vms = new Map(site.directory.vms.map((vm) => [vm.uuid, vm]));
     this.#vmsByName = Map.groupBy(site.directory.vms, ({ name }) => name);
   }
@@ -77,7 +92,22 @@ export class View {
       return kind.open({ ...this.site, ...own, directory: { ...this.site.directory, vms } });
     }
     if (own !== undefined) return kind.open({ ...this.site, ...own });
-    return this.#kinds.getOrInsertComputed(kind, () => kind.open(this.site));
+    return this.#kinds.getOrInsertComputed(kind, () => kind.open(this.#comparing));
+  }
+
+  /** Until it is disposed, all comparisons use one reading of the VM. */
+  hold(uuid: string): Disposable {
+    this.#heldVms.set(uuid, once(() => this.site.cluster.sizedVm(uuid)));
+    return { [Symbol.dispose]: () => void this.#heldVms.delete(uuid) };
+  }
+
+  /** What a managed network has assigned to a VM. Any host knows that. Undefined if it does not tell. */
+  async assignedTo(uuid: string, network: string): Promise<readonly Holder[] | undefined> {
+    const byVm = await this.#holders.getOrInsertComputed(network, async (name) => {
+      const answer = await ifAnswered(this.site.cluster.call("GET /networks/{name}/addresses", { name }));
+      return answer && Map.groupBy(answer.items, ({ vm }) => vm);
+    });
+    return byVm && (byVm.get(uuid) ?? []);
   }
 
   /** The addresses of a VM's guest. Undefined if its host does not answer. */
@@ -97,9 +127,9 @@ export class Session implements AsyncDisposable {
   readonly creations: Creations;
   /** Each new VM is placed with those before it in view. */
   readonly placement = new Mutex();
-  /** The UUIDs and IDs of the objects that were refreshed, and so are in the state. */
+  /** The UUIDs and IDs of the objects that were refreshed. */
   readonly refreshed = new Set<string>();
-  /** By their future names: the UUIDs of VMs that will be renamed, and placeholders for new ones. */
+  /** By their future names: the UUIDs of VMs that are renamed or replaced, and placeholders for new ones. */
   readonly plannedVms = new Map<string, string>();
   /** A viewer can look for drift, but may not send dry runs. */
   readonly isViewer = once(async () => (await this.cluster.call("GET /whoami")).role === "viewer");
@@ -107,7 +137,7 @@ export class Session implements AsyncDisposable {
   readonly #held = new AsyncDisposableStack();
   #view: Promise<View> | undefined;
 
-  private constructor(readonly options: ChangeOptions, readonly kinds: readonly Kind[]) {
+  private constructor(readonly options: ChangeOptions, readonly kinds: readonly Kind[], readonly run: Run) {
     const { context, cluster, tracker } = options;
     this.#held.use(cluster.server);
     this.#held.use(tracker);
@@ -117,11 +147,11 @@ export class Session implements AsyncDisposable {
   }
 
   /** Takes the ownership of the cluster's server. */
-  static async start(outer: Context, cluster: Cluster, kinds: readonly Kind[]): Promise<Session> {
+  static async start(outer: Context, cluster: Cluster, kinds: readonly Kind[], run: Run): Promise<Session> {
     const options = { ...outer.options, quiet: true };
     const context: Context = { ...outer, options, cluster: () => Promise.resolve(cluster) };
     const tracker = await Tracker.start(context, cluster, []);
-    return new Session({ context, cluster, tracker, noWait: false }, kinds);
+    return new Session({ context, cluster, tracker, noWait: false }, kinds, run);
   }
 
   get cluster(): Cluster {

@@ -11,6 +11,10 @@ import type { Send } from "./driver.ts";
 /** How long a guest may take to shut down, unless `force_after` is set. */
 const SHUTDOWN_MINUTES = 10;
 
+/** The client deletes an object before it updates the VMs that have used it, unless its state says not to. */
+const ORDER_ADVICE = ". If this run ends that use, put the resource back and apply, and then remove it. " +
+  "With lifecycle { create_before_destroy = true } on it, one run can do both";
+
 /** The same cluster, whose changes go through `send`. */
 export function sendingBy(cluster: Cluster, send: Send): Cluster {
   return Object.assign(new Cluster(cluster.server), { change: send });
@@ -19,6 +23,7 @@ export function sendingBy(cluster: Cluster, send: Send): Cluster {
 /**
  * Runs the checks that span objects, such as whether a rule's group exists.
  * @param others the steps of other resources that will have run by then
+ * @param deletion of the VM that it replaces
  * @throws VirtxError invalid
  */
 export async function checkReferences(
@@ -26,14 +31,17 @@ export async function checkReferences(
   others: readonly Planned[],
   site: Site,
   { kinds }: Session,
+  deletion?: Planned,
 ): Promise<void> {
   // Those with unknown values count as declared, but have no fields to check.
   const declared = others.filter((other) => other.kind !== "vm" && idOf(other) !== idOf(step));
-  const steps = [...declared.filter(({ wanted }) => wanted), step];
+  const steps = [...declared.filter(({ wanted }) => wanted), ...deletion ? [deletion] : [], step];
   const issues: FieldIssue[] = [];
   const declaration = { kinds, objects: declared, stack: undefined, isWholeStack: false };
   await checkWhole(steps, declaration, site, (refused, field, message) => {
-    if (refused === step) issues.push({ field, message });
+    if (refused === step) {
+      issues.push({ field, message: message.replace(", outside these files", ORDER_ADVICE) });
+    }
   });
   requireNone(issues);
 }

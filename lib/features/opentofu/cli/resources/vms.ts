@@ -3,6 +3,7 @@
 import { carryOut } from "../../../../cli/changes/change.ts";
 import { guestIfKnown } from "../../../../client/guest.ts";
 import type { ApiRequest } from "../../../../client/routes.ts";
+import { runstateWord } from "../../../../client/words.ts";
 import { ignoring, isAway, VirtxError } from "../../../../model/error.ts";
 import { reachableAddresses } from "../../../../model/guest.ts";
 import { isUuid } from "../../../../model/uuid.ts";
@@ -11,6 +12,8 @@ import { output } from "../schema/block.ts";
 import type { Session, View } from "./session.ts";
 import type { Driver, Target } from "./driver.ts";
 import { sendingBy } from "./steps.ts";
+import { changingOutputs, fixedEdits, regenerates } from "./vm_edits.ts";
+import { addressesOfVm, generatedValues } from "./vm_generated.ts";
 
 const ADDRESS_POLL_MS = 1_000;
 
@@ -30,11 +33,17 @@ export const VM_DRIVER: Driver = {
   outputs: [
     output("uuid", "string", "The VM's UUID"),
     output("current_host", "string", "The name of the host that has it"),
-    output("addresses", ["list", "string"], "The IP addresses of the running guest, IPv4 first"),
+    output("addresses", ["list", "string"], "Its IP addresses, IPv4 first, even while it is off"),
     output("needs_restart", "bool", "Whether some changes wait for its next start"),
   ],
-  sensitive: [],
+  sensitive: ["user_data"],
   createOnly: [],
+  fixed: ["image", "template", "host", "pool", "path"],
+  generated: ["osdisk.path", "osdisk.size", "disk.path", "disk.size", "net.mac", "net.ip"],
+  generatedValues,
+  regenerates,
+  changingOutputs,
+  fixedEdits,
 
   locate: ({ id }, view) => byUuid(String(id), view),
 
@@ -47,10 +56,12 @@ export const VM_DRIVER: Driver = {
     view.site.directory.requireComplete(reference);
   },
 
-  fieldsFor({ host, ...written }, name, prior) {
+  fieldsFor({ host, state, ...written }, name, prior) {
     return {
       ...written,
       name,
+      // ignore_changes passes on whatever the refresh has found, such as "paused".
+      ...(state === "running" || state === "stopped") && { state },
       // It only places a new VM, so a migration is no drift.
       ...host !== undefined && host !== prior?.host && { host },
       // A file without it leaves HA as it is, but a block that is removed disables it.
@@ -58,27 +69,27 @@ export const VM_DRIVER: Driver = {
     };
   },
 
-  async readOutputs({ uuid = "" }, view, step) {
+  reshape(exported, written, { uuid = "" }, view) {
+    const listed = view.vm(uuid);
+    const [osdisk, ...disks] = [exported.disks ?? []].flat();
+    return {
+      state: listed && runstateWord(listed.runstate),
+      ...exported,
+      ...written.osdisk !== undefined && exported.osdisk === undefined && { osdisk, disks },
+    };
+  },
+
+  async readOutputs({ uuid = "" }, view, step, state) {
     const { cluster, directory } = view.site;
     const listed = view.vm(uuid);
     const vm = step?.vm?.now ?? await cluster.vm(uuid).catch(ignoring("unavailable", "timeout"));
-    const addresses = listed && await view.addressesOf(listed);
+    const addresses = listed && await addressesOfVm(listed, vm?.def, view, state?.addresses);
     return {
       uuid,
       current_host: directory.hostName(vm?.host ?? listed?.host ?? ""),
       ...addresses && { addresses },
-      ...vm && { needs_restart: Boolean(vm.pending?.length) },
+      ...vm && vm.reason !== "host_away" && { needs_restart: Boolean(vm.pending?.length) },
     };
-  },
-
-  changingOutputs(edits, hasDrift) {
-    const isEdited = (...names: string[]): boolean =>
-      edits.some(({ path }) => names.includes(String(path[0])));
-    return [
-      "needs_restart",
-      ...hasDrift || isEdited("state") ? ["current_host"] : [], // a start can choose another host
-      ...hasDrift || isEdited("state", "net", "preset", "wait_for_address") ? ["addresses"] : [],
-    ];
   },
 
   recording: ({ earlier, record }, send) => (request, options) => {

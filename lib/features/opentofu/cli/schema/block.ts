@@ -1,13 +1,14 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 /** The schema of a resource, a data source or the provider's own settings. */
+import type { PathMessage } from "../protocol/messages.ts";
 import type { ValueType } from "../protocol/values.ts";
 
 export interface Attribute {
   readonly name: string;
   readonly type: ValueType;
   readonly description: string;
-  /** Optional by default. */
-  readonly role?: "required" | "output";
+  /** Optional by default. The cluster chooses a generated one that is not set. */
+  readonly role?: "required" | "output" | "generated";
   readonly isSensitive?: boolean;
   readonly choices?: readonly unknown[] | undefined;
   /** The bounds of a whole number. */
@@ -51,8 +52,8 @@ export function blockMessage({ description, attributes, blocks }: Block): object
       type: new TextEncoder().encode(JSON.stringify(type)),
       description,
       required: role === "required",
-      optional: role === undefined,
-      computed: role === "output",
+      optional: role === undefined || role === "generated",
+      computed: role === "output" || role === "generated",
       sensitive: isSensitive,
     })),
     blocks: blocks.map((block) => ({
@@ -71,6 +72,21 @@ export function typeOfBlock({ attributes, blocks, isList }: NestedBlock): ValueT
   ];
   const object: ValueType = ["object", Object.fromEntries(members)];
   return isList ? ["list", object] : object;
+}
+
+export function pathMessage(path: Path): PathMessage {
+  return { steps: path.map((step) => typeof step === "number" ? { index: step } : { attribute: step }) };
+}
+
+/** Changes the attributes with these names, such as `disk.path`. */
+export function marking<B extends Block>(block: B, names: readonly string[], mark: Partial<Attribute>): B {
+  const namesIn = ({ name }: NestedBlock): readonly string[] =>
+    names.flatMap((one) => one.startsWith(`${name}.`) ? one.slice(name.length + 1) : []);
+  return {
+    ...block,
+    attributes: block.attributes.map((one) => names.includes(one.name) ? { ...one, ...mark } : one),
+    blocks: block.blocks.map((nested) => marking(nested, namesIn(nested), mark)),
+  };
 }
 
 /** `disk[1].size`. */

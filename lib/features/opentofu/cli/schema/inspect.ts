@@ -51,7 +51,7 @@ export function editsBetween(block: Block, prior: Values, config: Values, path: 
   const own = block.attributes.flatMap((attribute): Edit[] => {
     const before = prior[attribute.name] ?? null;
     const after = config[attribute.name] ?? null;
-    if (attribute.role === "output" || isSameData(before, after)) return [];
+    if (before === after || attribute.role === "output" || isSameData(before, after)) return [];
     return [{ path: [...path, attribute.name], attribute, before, after }];
   });
   const below = block.blocks.flatMap((nested): readonly Edit[] => {
