@@ -105,10 +105,13 @@ export class LiveMove {
       await new GuestSteps(this.#o, uuid).take(steps.filter(({ key }) => key === `lease ${lease}`));
     };
     await using held = new AsyncDisposableStack();
-    const isMirror = layersOver(plan.newXml, this.#disk.path).length === 0;
+    const [top = this.#disk.path] = layersOver(plan.newXml, this.#disk.path);
     return await apply({
       ...plan,
-      provision: plan.provision.map((planned) => ({ ...planned, disk: { ...planned.disk, isMirror } })),
+      provision: plan.provision.map((planned) => ({
+        ...planned,
+        disk: { ...planned.disk, isMirror: planned.disk.path === top },
+      })),
       copies: "mirror",
       complete: async () => {
         for (const key of keys) {

@@ -130,7 +130,9 @@ export class FileDriver implements StorageDriver, DiskCreator {
     const { fileCopy } = disk;
     if (fileCopy) {
       await pools.requireMounted(disk.path);
-      return await this.#creation.create(created, (path) => this.#o.layers.copy(fileCopy, path, signal));
+      return await this.#creation.create(created, async (path) => {
+        if (!disk.isMirror) await this.#o.layers.copy(fileCopy, path, signal); // see Mirrors.begin
+      });
     }
     const isImported = inOva(disk.source ?? "") !== undefined && disk.backup === undefined;
     if (isImported && !disk.staged) throw new VirtxError("internal", "its source has not been verified");
