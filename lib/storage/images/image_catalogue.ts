@@ -80,8 +80,8 @@ export interface TemplateParts {
   readonly def: Vmdef;
   /** One for each disk of the definition that is no CD. */
   readonly disks: readonly MeasuredContent[];
-  /** Writes the UEFI variables to this real path, if there are any. */
-  readonly variables: (file: string) => Promise<void>;
+  /** The UEFI variables, if there are any. */
+  readonly variables: Uint8Array<ArrayBuffer> | undefined;
   /** Throws if the disks have changed while they were copied. */
   readonly check: () => Promise<unknown>;
   readonly signal?: AbortSignal | undefined;
@@ -181,7 +181,7 @@ export class ImageCatalogue {
       await qemuImg.convert(content, { path, format: "qcow2", maxMiB: await room.spareMiB() }, signal);
       await files.sync(path);
     }
-    await variables(`${made.directory}/${STORED_VARIABLES}`);
+    if (variables) await files.write(`${made.directory}/${STORED_VARIABLES}`, variables, PRIVATE_FILE);
     await check();
     let next = 0;
     const [osdisk, ...others] = allDisks(def).map((disk) =>

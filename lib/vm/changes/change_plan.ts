@@ -37,6 +37,8 @@ export interface ChangePlan {
   readonly remove: ReadonlyMap<string, FileMark | undefined>;
   /** Whether a guest has them open until it takes part in the change. */
   readonly hasGuest?: boolean;
+  /** For the clone of a running VM: see LiveRead. */
+  readonly onSnapshot?: () => Promise<void>;
   /** Whether to delete them at once instead of moving them to the trash. */
   readonly removeNow?: boolean;
   /** See {@link Change.untilEmptied}. */

@@ -48,7 +48,11 @@ export interface LiveRead {
   readonly uuid: string;
   readonly sources: readonly string[];
   readonly verb: string;
+  /** Default: clone. */
+  readonly purpose?: "clone" | "export" | "template";
   readonly control?: OperationControl | undefined;
+  /** Reads the state that belongs to the disks, such as UEFI variables, before the guest changes it. */
+  readonly onSnapshot?: (() => Promise<void>) | undefined;
 }
 
 export interface TemporarySnapshot {
@@ -124,17 +128,23 @@ export class Original {
     }, { isDryRun });
   }
 
-  /** What the guest would see of these disks. @throws VirtxError conflict: one is no plain image file */
+  /** What the guest would see of these disks. Throws as {@link requirePlain}. */
   async contents(paths: readonly string[]): Promise<readonly MeasuredContent[]> {
-    const contents: MeasuredContent[] = [];
+    this.requirePlain(paths);
+    return await Array.fromAsync(
+      paths,
+      (path) => this.o.storage.contents.ofDisk(path, layersOver(this.xml, path)),
+    );
+  }
+
+  /** @throws VirtxError conflict: one of these disks is no plain image file */
+  requirePlain(paths: readonly string[]): void {
     for (const path of paths) {
       const problem = supports(path, "copy")
         ? plainImageProblem(this.xml, path)
         : hostFileProblem(path) ?? "is not an image file";
       if (problem !== undefined) throw new VirtxError("conflict", `disk "${path}" ${problem}`);
-      contents.push(await this.o.storage.contents.ofDisk(path, layersOver(this.xml, path)));
     }
-    return contents;
   }
 
   /** What a clone lacks, or inherits unexpectedly. */
@@ -157,7 +167,7 @@ export class Original {
     uuid: string,
     def: Vmdef,
     context = this.o.monitor.context(def.firmware),
-  ): { readonly newXml: string } & Pick<ChangePlan, "copies" | "complete"> {
+  ): { readonly newXml: string } & Pick<ChangePlan, "copies" | "complete" | "onSnapshot"> {
     const variables = changesFirmware(def, showDomain(uuid, this.xml).def)
       ? undefined
       : variablesFile(this.xml);
@@ -170,12 +180,18 @@ export class Original {
           `${reaching}`,
       );
     }
+    const store = this.o.storage.variables;
+    let atSnapshot: Uint8Array<ArrayBuffer> | undefined;
     return {
       newXml,
       copies: "files",
+      onSnapshot: async () => {
+        if (variables !== undefined) atSnapshot = await store.read(variables);
+      },
       complete: async () => {
         // Many systems only boot by an entry in them.
-        if (variables !== undefined) await this.o.storage.variables.copy(uuid, variables);
+        if (atSnapshot) await store.installFirst(uuid, atSnapshot);
+        else if (variables !== undefined) await store.copy(uuid, variables);
         return await this.requireUnchanged();
       },
     };

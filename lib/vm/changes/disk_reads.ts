@@ -28,10 +28,12 @@ export async function withDisks<T>(
   task: (readable: ReadableDisks) => Promise<T>,
 ): Promise<T> {
   const { sources, control } = request;
-  const present = await original.contents(sources);
   if (!original.running) {
-    return await task({ disks: present, check: original.requireUnchanged, signal: control?.signal });
+    const disks = await original.contents(sources);
+    await request.onSnapshot?.();
+    return await task({ disks, check: original.requireUnchanged, signal: control?.signal });
   }
+  original.requirePlain(sources);
   return await (await o.liveClones()).read(request, async ({ sourceOf, check, signal }) => {
     const disks = await Array.fromAsync(sources, async (path) => {
       const { staged, layers = [] } = await sourceOf(path);

@@ -45,27 +45,27 @@ export async function exportOva(
       if (content) cds.set(`cd${at}.iso`, content.file);
       else if (path) control?.warn(`CD "${path}" is left out: it is not a file of a pool`);
     }
-    const state = await o.storage.tpm.read(tpm_state ? tpmOf(uuid, original.xml) : undefined);
-    if (def.tpm && !state) {
-      const why = tpm_state ? "there is none to copy" : "an OVA is not encrypted; --tpm-state includes it";
-      control?.warn(`its TPM state is left out, because ${why}`);
-    }
-    const snapshots = readTree(original.xml).snapshots.map(({ name }) => name);
-    if (snapshots.length > 0) control?.warn(`its snapshots are left out: ${snapshots.join(", ")}`);
-    if (userDataIn(original.xml)) control?.warn("its user-data is left out, but its disk may have a copy");
-    const xml = withUserData(withoutPast(original.xml, uuid), undefined);
-    const extras: Extras = { xml, tpm: state?.toBase64(), snapshots, ha };
-    const nvram = variablesFile(original.xml), { variables } = o.storage;
-    const describe = (files: Parameters<typeof printOvf>[1]) =>
-      printOvf(Object.assign(def, { extras }), files);
-    const stored = nvram
-      ? await variables.read(nvram) ?? await variables.read(variablesPath(uuid))
-      : undefined;
-    await withDisks(
-      o,
-      original,
-      request,
-      (readable) => o.storage.appliances.write(path, { ...readable, cds, variables: stored, describe }),
-    );
+    let tpm: string | undefined;
+    let variables: Uint8Array<ArrayBuffer> | undefined;
+    const onSnapshot = async (): Promise<void> => {
+      const nvram = variablesFile(original.xml);
+      const store = o.storage.variables;
+      if (nvram) variables = await store.read(nvram) ?? await store.read(variablesPath(uuid));
+      tpm = (await o.storage.tpm.read(tpm_state ? tpmOf(uuid, original.xml) : undefined))?.toBase64();
+    };
+    await withDisks(o, original, { ...request, purpose: "export", onSnapshot }, (readable) => {
+      if (def.tpm && tpm === undefined) {
+        const why = tpm_state ? "there is none to copy" : "an OVA is not encrypted; --tpm-state includes it";
+        control?.warn(`its TPM state is left out, because ${why}`);
+      }
+      const snapshots = readTree(original.xml).snapshots.map(({ name }) => name);
+      if (snapshots.length > 0) control?.warn(`its snapshots are left out: ${snapshots.join(", ")}`);
+      if (userDataIn(original.xml)) control?.warn("its user-data is left out, but its disk may have a copy");
+      const xml = withUserData(withoutPast(original.xml, uuid), undefined);
+      const extras: Extras = { xml, tpm, snapshots, ha };
+      const describe = (files: Parameters<typeof printOvf>[1]) =>
+        printOvf(Object.assign(def, { extras }), files);
+      return o.storage.appliances.write(path, { ...readable, cds, variables, describe });
+    });
   });
 }

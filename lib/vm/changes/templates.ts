@@ -11,7 +11,7 @@ import type { OperationControl } from "../operations/operation_handle.ts";
 import { warnOfLocalVariables } from "../../domain_xml/copies/variables.ts";
 import { writtenDisks } from "../../domain_xml/checks/disk_files.ts";
 import type { Storage } from "../../storage/host/storage.ts";
-import { Original } from "./clones.ts";
+import { type LiveRead, Original } from "./clones.ts";
 import { checkDisks, type DiskReadOptions, withDisks } from "./disk_reads.ts";
 import { claimedDisks } from "../../domain_xml/copies/claimed_disks.ts";
 import { withoutHiddenUserData } from "../../model/definition/user_data.ts";
@@ -30,7 +30,18 @@ export class Templates implements TemplateUseCases {
     const { storage, vms } = this.o;
     const verb = `make template "${name}" of`;
     const original = await Original.read(this.o, uuid, verb, false, true);
-    const request = { uuid, verb, control, sources: writtenDisks(original.xml) };
+    let variables: Uint8Array<ArrayBuffer> | undefined;
+    const onSnapshot = async (): Promise<void> => {
+      variables = await storage.variables.readOwn(uuid);
+    };
+    const request: LiveRead = {
+      uuid,
+      verb,
+      purpose: "template",
+      control,
+      sources: writtenDisks(original.xml),
+      onSnapshot,
+    };
     const def = withoutHiddenUserData(storableDefinition(original.xml));
     if (userDataIn(original.xml)) {
       control?.warn("its user-data is left out, but its disk has a copy unless you ran cloud-init clean");
@@ -39,12 +50,12 @@ export class Templates implements TemplateUseCases {
     return await onStorage(
       `Cannot ${vms.what(uuid, verb)}`,
       () =>
-        withDisks(this.o, original, request, (readable) =>
-          storage.images.addTemplate(name, {
-            ...readable,
-            def,
-            variables: (file) => storage.variables.keep(uuid, file),
-          })),
+        withDisks(
+          this.o,
+          original,
+          request,
+          (readable) => storage.images.addTemplate(name, { ...readable, def, variables }),
+        ),
     );
   }
 

@@ -5,7 +5,13 @@ import { currentOperation } from "../operations/operation_handle.ts";
 import { type Blocker, currentRequest, VmBlocked } from "./patience.ts";
 import { STILL_STREAMING } from "../../model/disk_stream.ts";
 
-const NAMES = { "backed up": "a backup", cloned: "a clone", replicated: "a replication cycle" } as const;
+const NAMES = {
+  "backed up": "a backup",
+  cloned: "a clone",
+  exported: "an export",
+  "copied to a template": "a template",
+  replicated: "a replication cycle",
+} as const;
 
 interface Run extends Blocker {
   readonly stop: AbortController;

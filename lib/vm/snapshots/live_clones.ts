@@ -26,6 +26,8 @@ import { supports } from "../../model/storage/disk_ref.ts";
 
 const NOT_FROZEN = "the original's file systems were not frozen, so the disks are only crash-consistent";
 
+const ACTIVITIES = { clone: "cloned", export: "exported", template: "copied to a template" } as const;
+
 type Options = SnapshotsOptions & ScratchCopyOptions & {
   readonly monitor: Pick<HostMonitor, "domain">;
   readonly storage: Pick<Storage, "contents">;
@@ -57,7 +59,8 @@ export class LiveClones implements LiveCloning {
 
   async apply(uuid: string, plan: ChangePlan, control?: OperationControl): Promise<void> {
     const sources = plan.provision.flatMap(({ disk }) => disk.source ?? []);
-    await this.read({ uuid, sources, verb: "clone", control }, async ({ sourceOf, check, signal }) => {
+    const request = { uuid, sources, verb: "clone", control, onSnapshot: plan.onSnapshot };
+    await this.read(request, async ({ sourceOf, check, signal }) => {
       const provision = await Promise.all(plan.provision.map(async (one) => ({
         ...one,
         disk: { ...one.disk, ...await sourceOf(one.disk.source ?? "") },
@@ -83,7 +86,7 @@ export class LiveClones implements LiveCloning {
       return await task({ ...snapshot, signal });
     };
     try {
-      return await runs.run(uuid, 1_000 * BACKUP_DEADLINE_S, copy, "cloned");
+      return await runs.run(uuid, 1_000 * BACKUP_DEADLINE_S, copy, ACTIVITIES[request.purpose ?? "clone"]);
     } finally {
       if (mayBeUnfinished(monitor.domain(uuid)?.xml)) {
         await snapshots.tidy(uuid).catch((error) => {
@@ -102,6 +105,7 @@ export class LiveClones implements LiveCloning {
     const { hypervisor, vms, work } = this.o;
     const { uuid, verb, control } = request;
     await using copy = await this.#locked(uuid, verb, {}, () => beginScratchCopy(this.o, request));
+    await onStorage(`Cannot ${vms.what(uuid, verb)}`, async () => await request.onSnapshot?.());
     if (copy.consistency === "crash") control?.warn(NOT_FROZEN);
     const copies = await onStorage(
       `Cannot ${vms.what(uuid, verb)}`,
@@ -116,11 +120,13 @@ export class LiveClones implements LiveCloning {
 
   async #take(
     vm: LayeredVm,
-    { sources, verb, control }: LiveRead,
+    { sources, verb, purpose, control, onSnapshot }: LiveRead,
   ): Promise<Omit<TemporarySnapshot, "signal">> {
     const { contents, disks } = this.o.storage;
-    const state = await new Tidying(this.o, vm).prepare(QUICK), options = snapshotFor(state, sources);
+    const state = await new Tidying(this.o, vm).prepare(QUICK),
+      options = snapshotFor(state, sources, purpose);
     await takeSnapshot(this.o, vm, state, { ...options, isTemporary: true });
+    await onSnapshot?.();
     const { tree } = await vm.read(), snapshot = tree.snapshots.find(({ name }) => name === options.name);
     if (snapshot === undefined) throw new VirtxError("conflict", "other tools have changed it meanwhile");
     if (snapshot.consistency === "crash") control?.warn(NOT_FROZEN);
@@ -163,10 +169,14 @@ function lacksSnapshots(path: string): boolean {
 }
 
 /** A snapshot of only the disks that are copied. */
-function snapshotFor({ xml, live = xml }: LayerState, sources: readonly string[]): SnapshotOptions {
+function snapshotFor(
+  { xml, live = xml }: LayerState,
+  sources: readonly string[],
+  purpose: LiveRead["purpose"] = "clone",
+): SnapshotOptions {
   return {
-    name: `clone-${crypto.randomUUID().slice(0, 8)}`,
-    description: "Temporary, for a clone",
+    name: `${purpose}-${crypto.randomUUID().slice(0, 8)}`,
+    description: `Temporary, while it is being ${ACTIVITIES[purpose]}`,
     memory: false,
     exclude: [...writtenDisks(xml), ...writtenDisks(live)].filter((path) => !sources.includes(path)),
   };
