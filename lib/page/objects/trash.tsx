@@ -16,6 +16,7 @@ import { List } from "../parts/list.tsx";
 import { showDialog, tell } from "../parts/overlays.tsx";
 import { capitalised } from "../parts/states.tsx";
 import { confirmed, dateText, twoLines } from "./common.tsx";
+import { repeatedWhileBusy } from "./busy_vm.ts";
 
 export function Trash(): JSX.Element {
   const { value, error } = useListed("GET /trash", {});
@@ -125,7 +126,7 @@ function UndoForm({ entry: { id, name, deleted } }: { readonly entry: TrashedVm 
       plan={() => {
         if (error !== undefined) throw error;
         return {
-          call: call("POST /trash/{uuid}/undo", { uuid: id }),
+          call: repeatedWhileBusy(call("POST /trash/{uuid}/undo", { uuid: id })),
           words: ["trash", "restore", id],
           effects: [
             `${name} is rolled back to how it was before ` +

@@ -16,6 +16,7 @@ import type { Input } from "../../core/input.ts";
 import { counted, instant } from "../../output/human.ts";
 import { sanitize } from "../../output/sanitize.ts";
 import { warningIn } from "../../../http/warning.ts";
+import { repeatWhileBusy } from "../../changes/busy_vm.ts";
 
 type Entry = TrashedVm & Named;
 type Result = Pick<Outcome, "said" | "details">;
@@ -44,7 +45,7 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
       `Restoring ${vm.name}`,
       (signal) =>
         undone.includes(vm)
-          ? undo(cluster, vm, isDryRun, signal)
+          ? repeatWhileBusy(context, () => undo(cluster, vm, isDryRun, signal))
           : restore(cluster, vm, { host, name }, isDryRun, signal),
     );
     return { vm, ...result, operation: undefined, state: "completed" };

@@ -11,6 +11,7 @@ import { readAs } from "../../../client/read.ts";
 import { requestFor } from "../../../client/routes.ts";
 import { warningIn } from "../../../http/warning.ts";
 import { VirtxError } from "../../../model/error.ts";
+import { repeatWhileBusy } from "../../../cli/changes/busy_vm.ts";
 
 /** `storage adopt`. */
 export async function run(context: Context, input: Input): Promise<ExitCode> {
@@ -30,7 +31,8 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
   const question = `${isUndo ? "Undo the adoption of" : "Adopt"} ${directory} on host ${host.name}?`;
   if (!isDryRun && !await confirm(context, sanitize(question), input.flag("yes"))) return ExitCode.refused;
 
-  const { pool, vms } = readAs("HostDirectory", (isDryRun ? preview : await cluster.change(request)).body);
+  const reply = isDryRun ? preview : await repeatWhileBusy(context, () => cluster.change(request));
+  const { pool, vms } = readAs("HostDirectory", reply.body);
   const would = isDryRun ? "would be " : "";
   const result = isUndo
     ? `${would}given back with the disks of ${counted(vms.length, "VM")}`

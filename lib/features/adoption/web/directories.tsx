@@ -13,6 +13,7 @@ import { hostChoices } from "../../../page/parts/host_choices.ts";
 import { List, type Offer } from "../../../page/parts/list.tsx";
 import { listed } from "../../../std/listed.ts";
 import { LIBVIRT_IMAGES } from "../model/directory.ts";
+import { repeatedWhileBusy } from "../../../page/objects/busy_vm.ts";
 
 export const DIRECTORIES_TAB: Tab = {
   path: "storage/directories",
@@ -126,7 +127,7 @@ function importing(host: string, { directory, vms }: HostDirectory): Offer {
 function undoing(uuid: string, { directory, pool }: HostDirectory): Offer {
   return confirmed("Undo adoption", `of ${directory}`, {
     isDangerous: true,
-    call: call("DELETE /hosts/{uuid}/directories", { uuid, query: { directory } }),
+    call: repeatedWhileBusy(call("DELETE /hosts/{uuid}/directories", { uuid, query: { directory } })),
     words: ["storage", "adopt", directory, "--undo", "--host", cluster.hostName(uuid)],
     effects: [`Its VMs get their former disk paths back, and ${pool} is unmounted. No data is deleted.`],
     done: `${directory} is no longer a pool.`,
