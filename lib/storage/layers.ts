@@ -178,6 +178,13 @@ export class Layers {
     return (await readBitmaps(this.#files, await this.#at(path))).filter(({ name }) => OWN_BITMAP.test(name));
   }
 
+  /** Has a new, empty layer continue the unbroken bitmaps of its parent, as libvirt does in a guest. */
+  async continueBitmaps([layer = "", parent = ""]: readonly string[]): Promise<void> {
+    for (const { name, isEnabled, isInUse } of await this.bitmaps(parent)) {
+      if (isEnabled && !isInUse) await this.#o.qemuImg.bitmap(await this.#own(layer), "add", name);
+    }
+  }
+
   /** Removes those of these bitmaps that a file has. No guest may have it open. */
   async removeBitmaps(path: string, names: readonly string[]): Promise<void> {
     for (const { name } of await this.bitmaps(path)) {

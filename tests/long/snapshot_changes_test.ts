@@ -118,6 +118,10 @@ Deno.test("snapshots survive the changes of a running guest's disks", async (t) 
       await remove("c");
       await backUp(`after a merge of the top, ${how}`);
     }
+    await scene.whileOff("snapshot create d", "snapshot create e");
+    await backUp("over snapshots of the stopped VM");
+    await scene.whileOff("snapshot create f", "snapshot delete f --yes");
+    await backUp("after such a snapshot has come and gone");
     await scene.end();
   });
 });
@@ -145,6 +149,11 @@ Deno.test("a live move of a disk with snapshots loses no data", async (t) => {
     await vm.desk.must(`${vm.line(`vm move-disk a.qcow2 ${directory}/d.qcow2`)} > /dev/null 2>&1 &`);
     await cluster.daemon(1).says("halted at a fault point");
     await vm.desk.shows(`virsh dumpxml ${vm.uuid}`, /ready='yes'/);
+    // QEMU 7.2 can abort if the copy only gets its backing file at the switch.
+    assert.match(
+      await vm.desk.must(`virsh qemu-monitor-command ${vm.uuid} query-named-block-nodes`),
+      new RegExp(`"file":"${directory}/d.qcow2"`),
+    );
     const [, alias] =
       /<disk [^]*?<alias name='([^']+)'/.exec(await vm.desk.must(`virsh dumpxml ${vm.uuid}`)) ?? [];
     const writes = (vm.content[0] ?? []).map((byte, block) =>

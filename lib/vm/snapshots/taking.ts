@@ -29,6 +29,7 @@ import { readyToOpen } from "../ownership/kept_owners.ts";
 import type { LayeredVm, LayeredVmOptions, LayerState } from "./layered_vm.ts";
 import { takeNative } from "./native.ts";
 import { saveState } from "./saved_state.ts";
+import { unlessDefect } from "../../diagnostics/defect.ts";
 
 type Options = LayeredVmOptions & {
   readonly clock: Clock;
@@ -68,6 +69,11 @@ export async function takeSnapshot(
   if (memory) await layers.requireRoom(memory, parseDomainXml(state.live ?? "").def.memory.total);
   const listed = { ...state.tree, snapshots: [...state.tree.snapshots, snapshot] };
   const tree = await withNewTops(o, vm, listed, below);
+  for (const disk of state.live === undefined ? disks : []) {
+    // A failure only costs a full backup.
+    await layers.continueBitmaps(trees.chainOf(tree, trees.topOf(tree, disk)))
+      .catch(unlessDefect(o.log, "cannot continue the bitmaps of a disk", { disk }));
+  }
   if (disks.length > 0) await vm.save(tree, "topped");
   // Otherwise a sample would show that the guest has files beyond its definition.
   if (state.live !== undefined) inBackground(o.vms.refresh(uuid));

@@ -48,7 +48,7 @@ Deno.test("each backup has the data of its instant", async (t) => {
   });
 
   await step(
-    "after a crash, a merge, a revert or a lost file the next one is complete, and says why",
+    "after a crash, a revert or a lost file the next one is complete, and says why",
     async () => {
       await vm.write();
       await vm.must("snapshot revert a --yes");
@@ -56,7 +56,7 @@ Deno.test("each backup has the data of its instant", async (t) => {
       assert.match(await backUp(), /reverted|is lost/);
       await vm.write();
       await vm.must("snapshot delete a --yes");
-      assert.match(await backUp(), /snapshot was deleted/);
+      assert.equal(await backUp(), "", "a merge keeps the bitmap");
       await vm.write();
       await vm.desk.must(`kill -9 $(cat /run/libvirt/qemu/${vm.uuid}.pid)`);
       await vm.desk.shows(`${vm.line("vm start")} && echo started`, /started/);
