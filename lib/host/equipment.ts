@@ -13,6 +13,7 @@ import {
   parseNeed,
   PROTECTION_NEED,
   REPLICATION_NEED,
+  SNAPSHOT_COPIES_NEED,
   SNAPSHOTS_NEED,
   TPM_NEED,
 } from "../model/definition/needs.ts";
@@ -148,7 +149,15 @@ export class Equipment {
       case "format":
       case undefined:
         if (
-          [SNAPSHOTS_NEED, COPIES_NEED, TPM_NEED, PROTECTION_NEED, REPLICATION_NEED, EXTRA_IPS_NEED].includes(
+          [
+            SNAPSHOTS_NEED,
+            SNAPSHOT_COPIES_NEED,
+            COPIES_NEED,
+            TPM_NEED,
+            PROTECTION_NEED,
+            REPLICATION_NEED,
+            EXTRA_IPS_NEED,
+          ].includes(
             need,
           )
         ) {

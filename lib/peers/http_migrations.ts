@@ -13,11 +13,14 @@ import {
 import type { MigrationPeers } from "../vm/interfaces/migration_peers.ts";
 import { cannotAsk, type PeerClient } from "./peer_client.ts";
 import { LONG_WORK_MS } from "../model/limits.ts";
+import type { FileChunk } from "../model/storage/local_file.ts";
 
 /** The paths for migrations; see api/routes/vms/migrations.ts. */
 export const CHECK_PATH = "/cluster/migration-check";
 export const ARRIVAL_PATH = "/cluster/migrations/{uuid}";
 export const COPIES_PATH = `${ARRIVAL_PATH}/disks`;
+
+const CHUNK_TIMEOUT_MS = 300_000;
 
 /** Asks other hosts about migrations over HTTP. */
 export class HttpMigrationPeers implements MigrationPeers {
@@ -81,6 +84,18 @@ export class HttpMigrationPeers implements MigrationPeers {
     });
   }
 
+  async sendChunk(
+    host: string,
+    vm: string,
+    { data, offset, ...file }: FileChunk,
+    signal: AbortSignal,
+  ): Promise<void> {
+    const query = new URLSearchParams({ ...file, offset: String(offset) });
+    await this.#ask(host, "PUT", `${COPIES_PATH.replace("{uuid}", vm)}?${query}`, signal, data, {
+      timeoutMs: CHUNK_TIMEOUT_MS,
+    });
+  }
+
   /** The JSON of the answer, or undefined if it has no body. */
   async #ask(
     host: string,
@@ -99,7 +114,9 @@ export class HttpMigrationPeers implements MigrationPeers {
       path,
       signal,
       ...limits,
-      body: body === undefined ? undefined : JSON.stringify(body),
+      ...body instanceof Uint8Array
+        ? { body: body as FileChunk["data"], isBinary: true }
+        : { body: body === undefined ? undefined : JSON.stringify(body) },
     });
   }
 }

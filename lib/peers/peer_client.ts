@@ -3,7 +3,7 @@ import type { Peer } from "../cluster/members/ports.ts";
 import { readError } from "../http/answer_error.ts";
 import { HEADERS } from "../http/headers.ts";
 import { readBytes } from "../http/read_bytes.ts";
-import { JSON_TYPE } from "../http/respond.ts";
+import { BYTES_TYPE, JSON_TYPE } from "../http/respond.ts";
 import { SocketStream } from "../http/socket_stream.ts";
 import { Transport } from "../http/transport.ts";
 import { WebSocketClient, type WebSocketOptions } from "../http/websocket_client.ts";
@@ -31,8 +31,9 @@ export interface PeerRequest {
   readonly path: string;
   /** Headers in addition to those that all requests between hosts have. */
   readonly headers?: Headers | Readonly<Record<string, string>>;
-  /** JSON. */
+  /** JSON, unless it `isBinary`. */
   readonly body?: string | Uint8Array<ArrayBuffer> | undefined;
+  readonly isBinary?: boolean;
   /** The time for the whole answer, in milliseconds; 30 s by default. */
   readonly timeoutMs?: number;
   readonly signal?: AbortSignal | undefined;
@@ -94,7 +95,7 @@ export class PeerClient implements Disposable {
     if (method !== "GET" && !this.#clocks.knows(url)) await this.#learnClock(peer, signal);
     const headers = headersOf(request);
     headers.set(HEADERS.arriveBy, this.#clocks.arriveBy(url));
-    if (body !== undefined) headers.set("content-type", JSON_TYPE);
+    if (body !== undefined) headers.set("content-type", request.isBinary ? BYTES_TYPE : JSON_TYPE);
     return await exchange(
       { method, url: url + path, headers, body, timeoutMs, signal, what },
       async (response) => {

@@ -6,11 +6,12 @@ import { type FaultHook, withPrefix } from "../std/fault.ts";
 import type { Health } from "../diagnostics/health.ts";
 import type { Logger } from "../diagnostics/log.ts";
 import { isUuid } from "../model/uuid.ts";
-import { CONVERGENCE_MEASURES, type LocalDisk, type VmMigrateOptions } from "../model/vm.ts";
+import { CONVERGENCE_MEASURES, type VmMigrateOptions } from "../model/vm.ts";
 import { onStorage } from "../posix/storage_error.ts";
 import type { Tree } from "../posix/tree.ts";
 import { RecordDirectory } from "./record_directory.ts";
 import type { RecordSeal } from "./record_seal.ts";
+import type { LocalFile } from "../model/storage/local_file.ts";
 
 /**
  * An unfinished migration away from this host, with everything that is needed to complete it after a crash.
@@ -44,7 +45,7 @@ export interface DiskCopies {
   /** The id of their entry in the source's trash, a UUID. */
   readonly id: string;
   /** Each with the identity of its file at the source. */
-  readonly disks: readonly (LocalDisk & { readonly inode: string; readonly born?: string | undefined })[];
+  readonly disks: readonly (LocalFile & { readonly inode: string; readonly born?: string | undefined })[];
 }
 
 const Uuid = z.string().refine(isUuid);
@@ -74,6 +75,7 @@ const StoredMigration: z.ZodType<MigrationRecord> = z.object({
       bytes: z.int().positive(),
       thick: z.boolean(),
       neededMiB: z.int(),
+      base: z.string().optional(),
       inode: z.string(),
       born: z.string().optional(),
     })),

@@ -130,6 +130,17 @@ export class Layers {
     return toMiB(512 * ((await this.#files.lstat(await this.#at(path)))?.blocks ?? 0));
   }
 
+  /** The length of a file in bytes. 0 unless it is a regular file. */
+  async length(path: string): Promise<number> {
+    const facts = await this.#files.lstat(await this.#at(path));
+    return facts?.isFile ? facts.size : 0;
+  }
+
+  /** Bytes of a file as they are stored. */
+  async read(path: string, offset: number, bytes: number): Promise<Uint8Array<ArrayBuffer>> {
+    return await this.#files.readStart(await this.#at(path), bytes, offset);
+  }
+
   /** Guests are paused if their pool runs full, so a part of its free space is kept. @throws no_space */
   async requireRoom(beside: string, neededMiB: number): Promise<void> {
     const { room } = this.#o;

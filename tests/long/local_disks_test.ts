@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { ageRecords } from "../lab/support/age_records.ts";
 import { CliHost } from "../lab/support/cli_host.ts";
-import { KnownVm } from "../lab/support/known_vm.ts";
+import { BLOCK_BYTES, type Content, KnownVm } from "../lab/support/known_vm.ts";
 import { LabCluster } from "../lab/support/lab_cluster.ts";
 import { secureLab } from "../lab/support/secured_hosts.ts";
 import { ServingGuest } from "../lab/support/serving_guest.ts";
@@ -65,6 +65,64 @@ Deno.test("a guest that writes takes its local disk along, encrypted", async () 
   assert.ok(Number.parseInt(await two.must(`du -m ${POOL}/web1/data.qcow2`)) < 64, "the copy is thin");
 });
 
+Deno.test("local disks migrate with their snapshots: memory, branches and a retained disk", async () => {
+  await using drives = new Drives();
+  await using lab = await TestLab.up({ hosts: 2 });
+  for (const n of [1, 2]) await drives.mount(lab, n);
+  await using cluster = await LabCluster.start(lab);
+  const vm = await KnownVm.start(cluster, seededRandom(1), `${POOL}/known`);
+  const moments = new Map<string, Content>();
+  const take = async (name: string, flags: string = ""): Promise<void> => {
+    await vm.write(20);
+    await vm.must(`snapshot create ${name} ${flags}`);
+    moments.set(name, vm.content);
+  };
+  const revert = async (name: string): Promise<string> => {
+    const said = await vm.must(`snapshot revert ${name} --yes`);
+    vm.content = moments.get(name) ?? [];
+    await vm.check(name);
+    return said;
+  };
+  const migrate = async (): Promise<void> => {
+    const source = vm.desk;
+    const files = await source.must(FILES);
+    await vm.write();
+    await vm.must("vm migrate --copy-disks");
+    vm.at = 3 - vm.at;
+    await vm.check("after the migration");
+    await source.shows(FILES, NONE);
+    assert.equal(await vm.desk.must(FILES), files);
+  };
+  await vm.write(20);
+  // Several chunks, one of them a hole.
+  await vm.must(`vm update --disk path=${POOL}/known/b.raw,size=20MiB`);
+  vm.content = vm.content.with(1, [...vm.content[1] ?? [], ...Array((18 << 20) / BLOCK_BYTES).fill(0)]);
+  await vm.must("snapshot create first");
+  moments.set("first", vm.content);
+  await take("a", "--memory");
+  await take("branch");
+  await revert("a");
+  await vm.grow(0);
+
+  await cluster.startDaemon(1, { env: { VIRTX_TEST_STOP_AT: "migrate.prepared" } });
+  await vm.desk.shows(`${vm.line("vm migrate --copy-disks")} --dry-run && echo fits`, /^fits$/m);
+  await vm.must("vm migrate --copy-disks --no-wait");
+  await cluster.daemon(1).says("halted at a fault point");
+  await cluster.killDaemon(1);
+  await cluster.startDaemon(1);
+  await vm.desk.shows("ls /vms/xml/*/.migrations/*.json", NONE);
+  assert.equal(await lab.host(2).exec(["sh", "-c", FILES]), "");
+
+  await migrate();
+  await vm.must("vm backup --pool /vms");
+  await vm.must("backup restore --restart --yes");
+  await vm.snapshots();
+  await migrate();
+  assert.match(await revert("a"), /resumed from its memory/);
+  for (const name of ["first", "branch"]) await revert(name);
+  await vm.flatten();
+});
+
 Deno.test("no fault in a migration with local disks loses data, or leaves a copy that could be used", async (t) => {
   const step = dependentSteps(t);
   await using drives = new Drives();
@@ -97,15 +155,12 @@ Deno.test("no fault in a migration with local disks loses data, or leaves a copy
     await vm.write();
   };
 
-  await step("it is refused without the pool, with a file in the way, and with snapshots", async () => {
+  await step("it is refused without the pool, and with a file in the way", async () => {
     assert.match(await refusal(), /no local pool is mounted here/);
     await drives.mount(lab, 2);
     await other().must(`mkdir ${POOL}/known && echo precious > ${POOL}/known/b.raw`);
     assert.match(await refusal(), /b.raw" already exists here/);
     assert.equal(await other().must(`cat ${POOL}/known/b.raw && rm ${POOL}/known/b.raw`), "precious\n");
-    await vm.must("snapshot create a");
-    assert.match(await refusal(), /it has snapshots; delete them first/);
-    await vm.flatten();
     await vm.write();
   });
 

@@ -71,6 +71,11 @@ export class ScriptedPeers implements MigrationPeers {
     return Promise.resolve();
   }
 
+  sendChunk(): Promise<void> {
+    this.done.push("chunk");
+    return Promise.resolve();
+  }
+
   discard(): Promise<void> {
     this.done.push("discard");
     this.there = "absent";

@@ -154,6 +154,7 @@ export const MigrateFlag = {
   undefineSource: 1 << 4,
   paused: 1 << 5,
   nonSharedDisk: 1 << 6,
+  nonSharedIncremental: 1 << 7,
   offline: 1 << 10,
   abortOnError: 1 << 12,
   autoConverge: 1 << 13,

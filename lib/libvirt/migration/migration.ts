@@ -54,6 +54,8 @@ export interface LiveMigrationOptions {
    * waits for both files meanwhile, so the copy always ends.
    */
   readonly copiedDisks?: readonly string[];
+  /** Whether the target already has their backing files. */
+  readonly copiesTopsOnly?: boolean;
 }
 
 /**
@@ -130,7 +132,10 @@ export function migrationFlags({ live, isTransient }: MigrationOptions, secured:
     (live.paused ? MigrateFlag.paused : 0) |
     (live.parallelConnections === undefined ? 0 : MigrateFlag.parallel) |
     (live.autoConverge === undefined ? 0 : MigrateFlag.autoConverge) |
-    (live.copiedDisks ? MigrateFlag.nonSharedDisk | MigrateFlag.nonSharedSynchronousWrites : 0) |
+    (live.copiedDisks
+      ? (live.copiesTopsOnly ? MigrateFlag.nonSharedIncremental : MigrateFlag.nonSharedDisk) |
+        MigrateFlag.nonSharedSynchronousWrites
+      : 0) |
     (live.postCopy ? MigrateFlag.postCopy : 0) |
     (live.resumePostCopy ? MigrateFlag.postCopyResume : 0);
 }

@@ -38,6 +38,9 @@ export const SNAPSHOTS_NEED = "format:snapshots";
 /** An earlier version would not create the files for a migration with local disks. */
 export const COPIES_NEED = "format:local disks";
 
+/** An earlier version would not take the files of their snapshots. */
+export const SNAPSHOT_COPIES_NEED = "format:local snapshots";
+
 /** An earlier version would give a VM an empty TPM after a cold migration. */
 export const TPM_NEED = "format:TPM state";
 

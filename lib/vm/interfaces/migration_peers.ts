@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { MigrationVerdict } from "../../model/vm.ts";
 import type { CopyStep, DomainStatus, TargetCheck } from "../../wire/migrations.ts";
+import type { FileChunk } from "../../model/storage/local_file.ts";
 
 /**
  * The requests of migrations to other hosts. All throw a VirtxError if they fail. After `unreachable`,
@@ -33,4 +34,6 @@ export interface MigrationPeers {
   discard(host: string, vm: string, signal: AbortSignal): Promise<void>;
   /** Makes the host create, keep or remove the files for the local disks in the migration's record. */
   copies(host: string, vm: string, step: CopyStep, signal: AbortSignal): Promise<void>;
+  /** Writes to one of those files, on stable storage. */
+  sendChunk(host: string, vm: string, chunk: FileChunk, signal: AbortSignal): Promise<void>;
 }

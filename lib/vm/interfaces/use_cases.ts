@@ -40,6 +40,7 @@ import type { CopyStep, DomainStatus, TargetCheck } from "../../wire/migrations.
 import type { WorkflowUseCases } from "./workflow.ts";
 import type { OperationControl } from "../operations/operation_handle.ts";
 import type { StoredUserData } from "../../domain_xml/user_data.ts";
+import type { FileChunk } from "../../model/storage/local_file.ts";
 
 /** What is known of hosts that are away and of their VMs, and the removal of such a host. */
 export interface HostUseCases {
@@ -253,6 +254,7 @@ export interface MigrationTargetUseCases {
    * @throws VirtxError conflict: the migration is not at that step
    */
   arrivingDisks(uuid: string, step: CopyStep): Promise<void>;
+  receiveChunk(uuid: string, chunk: FileChunk): Promise<void>;
 }
 
 /** A pool of files, with the VMs of this host that use it. */

@@ -98,7 +98,7 @@ export class Convergence {
 }
 
 /** How long the guest would be paused if it stopped now, in milliseconds. */
-export function expectedDowntimeMs({ memoryRemaining = 0, memoryRate = 0 }: DomainJob): number {
+export function expectedDowntimeMs({ memoryRemaining = 0, memoryRate = 0 }: Partial<DomainJob>): number {
   return memoryRate > 0 ? Math.round(1_000 * memoryRemaining / memoryRate) : Infinity;
 }
 

@@ -5,11 +5,15 @@ import { guestTarget } from "../../domain_xml/live/plan.ts";
 import { writableDisks } from "../../domain_xml/writable_disks.ts";
 import { DiskProvisioning } from "../../model/enums.ts";
 import { VirtxError } from "../../model/error.ts";
-import { allDisks, type LocalDisk, type Vmdef } from "../../model/vm.ts";
+import { allDisks, type Vmdef } from "../../model/vm.ts";
 import { onStorage } from "../../posix/storage_error.ts";
 import type { DiskCopies, MigrationRecord } from "../../registry/migration_record.ts";
 import { toMiB } from "../../storage/image.ts";
 import type { Storage } from "../../storage/host/storage.ts";
+import type { LocalFile } from "../../model/storage/local_file.ts";
+import { readTree } from "../../domain_xml/copies/snapshots.ts";
+import { chainOf, topOf } from "../../model/storage/snapshot_tree.ts";
+import { measureSnapshotFiles } from "./snapshot_files.ts";
 
 /** The files in local pools that a VM writes to. */
 export function localDisksIn(storage: Pick<Storage, "pools">, xml: string): readonly string[] {
@@ -17,39 +21,52 @@ export function localDisksIn(storage: Pick<Storage, "pools">, xml: string): read
 }
 
 /**
- * Measures the local disks of a guest.
+ * Measures the local disks of a guest, and the files of their snapshots.
  * @throws VirtxError conflict: one cannot be copied
  */
 export async function measureLocalDisks(
   storage: Pick<Storage, "pools" | "layers">,
   live: string,
+  definition: string,
   def: Vmdef,
-): Promise<readonly LocalDisk[]> {
-  const disks: LocalDisk[] = [];
+): Promise<readonly LocalFile[]> {
+  const disks: LocalFile[] = [];
+  const tree = readTree(definition);
+  const isThick = (path: string): boolean =>
+    allDisks(def).some((one) => one.path === path && one.prov === DiskProvisioning.thick);
   for (const path of localDisksIn(storage, live)) {
     await onStorage(`Cannot migrate VM "${def.name}" with disk "${path}"`, async () => {
-      const problem = layersOver(live, path).length > 0
-        ? "has snapshots; delete them first"
+      const chain = [...layersOver(live, path), path];
+      const [top = path, base] = chain;
+      const problem = chain.join() !== chainOf(tree, topOf(tree, path)).join()
+        ? "has other overlays than its snapshots"
         : plainImageProblem(live, path);
       if (problem !== undefined) throw new VirtxError("conflict", `it ${problem}`);
-      const { bytes, physicalMiB, format, bases } = await storage.layers.content([path]);
-      if (bases) {
+      const { bytes, physicalMiB, format, bases = [] } = await storage.layers.content(chain);
+      if (bases.length >= chain.length) {
         throw new VirtxError("conflict", "it is linked to an image; virtx vm move-disk makes it complete");
       }
-      const thick = allDisks(def).some((one) => one.path === path && one.prov === DiskProvisioning.thick);
+      const target = guestTarget(live, path) ?? "";
+      if (target === "") throw new VirtxError("conflict", "libvirt has no name for it");
+      const thick = isThick(top);
+      const ownMiB = base ? await storage.layers.physicalMiB(top) : physicalMiB;
       // QEMU writes the holes of a raw disk as zeros, unless the disk discards.
-      const neededMiB = thick || format === "raw" ? toMiB(bytes) : physicalMiB;
-      disks.push({ path, target: guestTarget(live, path) ?? "", bytes, thick, neededMiB });
+      const neededMiB = thick || format === "raw" ? toMiB(bytes) : ownMiB;
+      disks.push({ path: top, target, bytes, thick, neededMiB, ...base && { base } });
     });
   }
-  return disks;
+  const ofSnapshots = await onStorage(
+    `Cannot migrate VM "${def.name}" with its snapshots`,
+    () => measureSnapshotFiles(storage, definition, isThick),
+  );
+  return [...ofSnapshots.filter(({ path }) => disks.every((disk) => disk.path !== path)), ...disks];
 }
 
 /** What the record of a migration says about these disks. Undefined if there are none. */
 export async function beginCopies(
   storage: Pick<Storage, "arriving" | "disks" | "trash">,
   vm: string,
-  disks: readonly LocalDisk[],
+  disks: readonly LocalFile[],
 ): Promise<DiskCopies | undefined> {
   if (disks.length === 0) return undefined;
   const paths = disks.map(({ path }) => path);

@@ -7,7 +7,7 @@ import { diskRef } from "../../model/storage/disk_ref.ts";
 import { enumName, HostState, MigrationType } from "../../model/enums.ts";
 import { errorMessage, VirtxError } from "../../model/error.ts";
 import { virtxdAway } from "../../model/cluster/host_condition.ts";
-import type { LocalDisk, MigrationObstacle, MigrationVerdict, VmMigrateOptions } from "../../model/vm.ts";
+import type { MigrationObstacle, MigrationVerdict, VmMigrateOptions } from "../../model/vm.ts";
 import { needText } from "../../model/definition/needs.ts";
 import { compareVerdicts, overload, refusalsOf } from "../../placement/ranking.ts";
 import type { Storage } from "../../storage/host/storage.ts";
@@ -19,6 +19,7 @@ import type { LunHosts } from "../luns/lun_hosts.ts";
 import { describeForTarget, type MigrationRequest } from "./migration_request.ts";
 import type { Rekeying, Transport } from "./rekeying.ts";
 import type { RankedTarget, TargetRanking } from "./target_ranking.ts";
+import type { LocalFile } from "../../model/storage/local_file.ts";
 
 /** Dependencies of {@link MigrationPlanner}. */
 export interface MigrationPlannerOptions {
@@ -45,7 +46,7 @@ export interface MigrationPlan {
   /** The name with which the target logs in to the VM's iSCSI disks, if it has any. */
   readonly initiator: string | undefined;
   /** The disks that are copied along. */
-  readonly copied: readonly LocalDisk[];
+  readonly copied: readonly LocalFile[];
   readonly transport: Transport;
   /** The settings that the target's libvirt drops, in words. */
   readonly loss: string | undefined;

@@ -32,7 +32,7 @@ export const NO_MIGRATION: MigrationInfo = {
 };
 
 /** Converts libvirt's figures of a running or finished job to the units of the API. */
-export function progressOf(job: DomainJob, downtimelimit: number): MigrationInfo["progress"] {
+export function progressOf(job: Partial<DomainJob>, downtimelimit: number): MigrationInfo["progress"] {
   const { dataTotal = 0, dataProcessed = 0, dataRemaining = 0, timeElapsedMs, memoryDirtyRate = 0 } = job;
   // Local disks are sent before the memory, and libvirt tells no rate for them.
   const rate = job.memoryRate || (timeElapsedMs ? 1_000 * dataProcessed / timeElapsedMs : 0);

@@ -22,9 +22,15 @@ import { countedMiB } from "../../model/hardware.ts";
 import { isKeptNet } from "../../model/definition/kept.ts";
 import { installedGnutls, rekeysSafely } from "../../libvirt/migration/gnutls.ts";
 import { seedPath } from "../../model/paths.ts";
-import { COPIES_NEED, isAboutQemu, PROTECTION_NEED, TPM_NEED } from "../../model/definition/needs.ts";
+import {
+  COPIES_NEED,
+  isAboutQemu,
+  PROTECTION_NEED,
+  SNAPSHOT_COPIES_NEED,
+  TPM_NEED,
+} from "../../model/definition/needs.ts";
 import { managedNicsIn } from "../../host/nics.ts";
-import { allDisks, isWritten, type LocalDisk, vcpus } from "../../model/vm.ts";
+import { allDisks, isWritten, vcpus } from "../../model/vm.ts";
 import { readIfAny } from "../../posix/read_if_any.ts";
 import type { Storage } from "../../storage/host/storage.ts";
 import { Seed } from "../guest/seed.ts";
@@ -34,6 +40,7 @@ import { localDisksIn, measureLocalDisks } from "./disk_copies.ts";
 import { diskPlaces } from "./disk_places.ts";
 import { readStreams } from "../../domain_xml/copies/streams.ts";
 import { retainedIn } from "../../domain_xml/copies/claimed_disks.ts";
+import { isMirrored, type LocalFile } from "../../model/storage/local_file.ts";
 
 /** The description of a VM with which other hosts are asked to take it. */
 export interface MigrationRequest {
@@ -46,7 +53,7 @@ export interface MigrationRequest {
   /** Its disks that cannot be compared between the hosts; see {@link diskPlaces}. */
   readonly unseen: readonly string[];
   /** Its disks in local pools that are copied along, and the paths of those that are not. */
-  readonly copied: readonly LocalDisk[];
+  readonly copied: readonly LocalFile[];
   readonly uncopied: readonly string[];
   /** Why it cannot leave this host, one text for each reason. */
   readonly bound: readonly string[];
@@ -82,7 +89,7 @@ export async function describeForTarget(
   );
   const nets = [...def.nets, ...next.nets.filter(({ name }) => def.nets.every((net) => net.name !== name))];
   const named = new Set([...disks, ...files].map(({ path }) => path));
-  const copied = copiesDisks ? await measureLocalDisks(storage, xml, def) : [];
+  const copied = copiesDisks ? await measureLocalDisks(storage, xml, definition, def) : [];
   for (const { path } of copied) named.delete(path);
   const { comparable, unseen } = await diskPlaces(o, [...named], platform);
   const paths = [...comparable, ...(Seed.isAttached(uuid, xml) ? [seedPath(uuid)] : [])];
@@ -97,6 +104,7 @@ export async function describeForTarget(
   const ofGuest = live ? needsInXml(xml).filter((need) => !need.startsWith("feature:")) : [];
   const tpm = live ? undefined : tpmVersion(xml);
   const needs = [
+    ...copied.every(isMirrored) ? [] : [SNAPSHOT_COPIES_NEED],
     ...tpm ? [TPM_NEED] : [],
     ...hasDeletionProtection(definition) ? [PROTECTION_NEED] : [],
     ...new Set([...copied.length > 0 ? [COPIES_NEED] : [], ...ofGuest, ...needsInXml(definition)]),
@@ -152,9 +160,10 @@ export async function describeForTarget(
       ...readStreams(definition).streams.filter(({ base }) => storage.pools.isLocal(base)).map(({ path }) =>
         `data of disk "${path}" that is still being copied from a local pool; let that finish first`
       ),
-      ...Object.keys(retainedIn(definition)).filter((path) => storage.pools.isLocal(path)).map((path) =>
-        `snapshots of disk "${path}" in a local pool; delete them first`
-      ),
+      ...Object.keys(retainedIn(definition)).filter((path) => !copiesDisks && storage.pools.isLocal(path))
+        .map((path) =>
+          `snapshots of disk "${path}" in a local pool; delete them first, or migrate it live with --copy-disks`
+        ),
       ...live
         ? await unsharedForLibvirt(
           storage,

@@ -7,6 +7,7 @@ import type { MigrationRecord } from "../../registry/migration_record.ts";
 import { Convergence } from "./convergence.ts";
 import { NO_MIGRATION } from "./migration_progress.ts";
 import { isLive } from "./migration_settlement.ts";
+import { isMirrored } from "../../model/storage/local_file.ts";
 
 /** A migration away from this host, until it is settled. */
 export class MigrationRun {
@@ -55,7 +56,7 @@ export class MigrationRun {
   }
 
   /** Updates state and progress from libvirt's job. */
-  progress(job: DomainJob, progress: MigrationInfo["progress"]): void {
+  progress(job: Partial<DomainJob>, progress: MigrationInfo["progress"]): void {
     const hasBegun = (job.dataTotal ?? 0) > 0 || (job.memoryTotal ?? 0) > 0;
     const state = this.cancelled ? this.info.state : hasBegun ? MigrationState.active : MigrationState.setup;
     this.info = { ...this.info, progress, state };
@@ -123,6 +124,7 @@ export class MigrationRuns {
 export function migrationOf(record: MigrationRecord, address: string): MigrationOptions {
   const { bandwidth, connections, convergence } = record.options;
   if (!isLive(record)) return { address };
+  const mirrored = record.copies?.disks.filter(isMirrored) ?? [];
   return {
     address,
     live: {
@@ -131,7 +133,8 @@ export function migrationOf(record: MigrationRecord, address: string): Migration
       ...(convergence.includes("postcopy") && { postCopy: true }),
       ...(connections > 0 && { parallelConnections: connections }),
       ...(bandwidth > 0 && { bandwidthMiBps: bandwidth }),
-      ...(record.copies && { copiedDisks: record.copies.disks.map(({ target }) => target) }),
+      ...(mirrored.length > 0 && { copiedDisks: mirrored.map(({ target }) => target) }),
+      ...(mirrored.some(({ base }) => base) && { copiesTopsOnly: true }),
     },
   };
 }

@@ -17,6 +17,7 @@ import type { MigrationPeers } from "../interfaces/migration_peers.ts";
 import { ignoreNotFound } from "../../libvirt/ignore_not_found.ts";
 import { localVariables } from "../../domain_xml/copies/variables.ts";
 import { disksOf } from "../ownership/registered_disks.ts";
+import { type FileChunk, isMirrored } from "../../model/storage/local_file.ts";
 
 /** Dependencies of {@link MigrationTarget}. */
 export interface MigrationTargetOptions extends TargetCheckerOptions {
@@ -28,7 +29,7 @@ export interface MigrationTargetOptions extends TargetCheckerOptions {
   readonly registry: Registry;
   readonly rekeying: Rekeying;
   readonly attachments: Pick<Attachments, "arrive">;
-  readonly migrations: Pick<MigrationRecords, "leadingTo">;
+  readonly migrations: Pick<MigrationRecords, "leadingTo" | "leaving">;
   readonly peers: Pick<MigrationPeers, "look">;
   /** Whether the VM is migrating away from here. */
   readonly isLeaving: (vm: string) => boolean;
@@ -132,6 +133,20 @@ export class MigrationTarget {
     for (const disk of copies?.disks ?? []) {
       await (step === "create" ? arriving.create(vm, disk) : arriving[step](vm, disk.path));
     }
+  }
+
+  /** Writes to the unfinished copy of a snapshot's file. */
+  async receive(vm: string, { source, id, path, offset, data }: FileChunk): Promise<void> {
+    const { migrations, monitor, storage } = this.#o;
+    const { target, copies } = await migrations.leaving(source, vm) ?? {};
+    const file = copies?.disks.find((one) => one.path === path && !isMirrored(one));
+    if (target !== monitor.uuid || copies?.id !== id || !file || offset + data.length > file.bytes) {
+      throw new VirtxError(
+        "conflict",
+        `Cannot write to "${path}": no migration of VM ${vm} brings that data`,
+      );
+    }
+    await storage.arriving.write(vm, path, offset, data);
   }
 
   /**

@@ -23,11 +23,14 @@ import { migrationOf, type MigrationRun, MigrationRuns } from "./migration_run.t
 import { isLive } from "./migration_settlement.ts";
 import { MigrationSettler, type MigrationSettlerOptions } from "./migration_settler.ts";
 import { isLimitedByRekeying, type Rekeying } from "./rekeying.ts";
+import type { Storage } from "../../storage/host/storage.ts";
+import { sendSnapshotFiles } from "./snapshot_files.ts";
 
 /** Dependencies of {@link Migrations}. */
 export interface MigrationsOptions extends MigrationSettlerOptions {
   readonly inventory: Pick<Inventory, "host">;
   readonly vms: Pick<LocalVms, "nameOf" | "what">;
+  readonly storage: Pick<Storage, "contents" | "disks" | "files" | "layers">;
   readonly records: MigrationRecords;
   readonly rekeying: Rekeying;
   readonly holders: Pick<VmHolders, "migrated" | "insist">;
@@ -283,12 +286,22 @@ export class Migrations implements AsyncDisposable {
   }
 
   /** libvirt only copies into files that exist. */
-  async #createCopies({ record: { vm, target, copies }, abort }: MigrationRun): Promise<void> {
+  async #createCopies(run: MigrationRun): Promise<void> {
+    const { record: { vm, target, copies }, abort } = run;
     if (copies === undefined) return;
     const thickMiB = copies.disks.reduce((sum, { thick, neededMiB }) => sum + (thick ? neededMiB : 0), 0);
     const timeoutMs = Math.min(LONG_WORK_MS, CREATION_TIMEOUT_MS + THICK_MS_PER_MIB * thickMiB);
     const signal = AbortSignal.any([abort.signal, AbortSignal.timeout(timeoutMs)]);
     await this.#o.peers.copies(target, vm, "create", signal);
+    const stopped = AbortSignal.any([abort.signal, this.#stopped.signal]);
+    await sendSnapshotFiles(this.#o.storage, run.record, {
+      signal: stopped,
+      send: (chunk) => this.#o.peers.sendChunk(target, vm, chunk, stopped),
+      onProgress: (dataProcessed, dataTotal, timeElapsedMs) => {
+        const job = { dataProcessed, dataTotal, dataRemaining: dataTotal - dataProcessed, timeElapsedMs };
+        run.progress(job, progressOf(job, 0));
+      },
+    });
     await this.#faultPoint("prepared");
   }
 

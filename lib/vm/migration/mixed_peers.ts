@@ -15,6 +15,7 @@ import type { MigrationPeers } from "../interfaces/migration_peers.ts";
 import { DISCARDABLE } from "./migration_target.ts";
 import { ignoreNotFound } from "../../libvirt/ignore_not_found.ts";
 import { localVariables } from "../../domain_xml/copies/variables.ts";
+import type { FileChunk } from "../../model/storage/local_file.ts";
 
 /** Dependencies of {@link MixedPeers}. */
 export interface MixedPeersOptions {
@@ -140,6 +141,10 @@ export class MixedPeers implements MigrationPeers {
   /** A host of the prototype is never the target of copies. */
   copies(host: string, vm: string, step: CopyStep, signal: AbortSignal): Promise<void> {
     return this.#o.peers.copies(host, vm, step, signal);
+  }
+
+  sendChunk(host: string, vm: string, chunk: FileChunk, signal: AbortSignal): Promise<void> {
+    return this.#o.peers.sendChunk(host, vm, chunk, signal);
   }
 
   #asking<T>(host: string, task: (libvirt: AskedHost) => Promise<T>): Promise<T> {

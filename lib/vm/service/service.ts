@@ -319,6 +319,8 @@ export function createVmService(options: VmServiceOptions): VmService {
     lookAt: target.look.bind(target),
     resumeArrived: (uuid) => work.exclusively(uuid, "resume", () => target.resume(uuid)),
     discardLeftover: (uuid) => work.exclusively(uuid, "discard", () => target.discard(uuid)),
+    receiveChunk: (uuid, chunk) =>
+      work.exclusively(uuid, "receive the snapshots of", () => target.receive(uuid, chunk)),
     arrivingDisks: (uuid, step) =>
       work.exclusively(uuid, `${step} the disks of`, () => target.copies(uuid, step)),
   };

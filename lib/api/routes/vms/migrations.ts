@@ -10,7 +10,10 @@ import type { MigrationTargetUseCases } from "../../../vm/interfaces/use_cases.t
 import type { Endpoints } from "../../pipeline/endpoints.ts";
 import { ARRIVAL_PATH, CHECK_PATH, COPIES_PATH } from "../../../peers/http_migrations.ts";
 import { respondEmpty, respondJson } from "../../../http/respond.ts";
-import { Uuid } from "../../../wire/fields.ts";
+import { text, Uuid } from "../../../wire/fields.ts";
+import { CHUNK_BYTES } from "../../../model/storage/local_file.ts";
+import { binaryBody } from "../../../http/body.ts";
+import { VirtxError } from "../../../model/error.ts";
 
 /** The fields are those of TargetCheck. parseTargetCheck checks them, and ignores unknown ones. */
 const TargetCheckSchema = z.looseObject({ vm: Uuid }).openapi("TargetCheck", {
@@ -92,6 +95,42 @@ export function addMigrationOperations(endpoints: Endpoints, vms: MigrationTarge
     failures: ["conflict", "storage", "unavailable", "timeout", "refused"],
   }, async ({ uuid, body }) => {
     await vms.arrivingDisks(uuid, body.step);
+    return respondEmpty(204);
+  });
+
+  endpoints.add({
+    id: "MigrationChunk",
+    access: "peer",
+    method: "put",
+    path: COPIES_PATH,
+    tag: "Between hosts",
+    summary: "Write a part of a snapshot's file that a migration takes along",
+    description: "The source's record of the migration must name the file, and its copy must be unfinished.",
+    query: z.strictObject({
+      source: Uuid.openapi({ description: "The host that the VM leaves" }),
+      id: Uuid.openapi({ description: "The ID of the copies in its record" }),
+      path: text("The file"),
+      offset: text("In bytes").regex(/^\d{1,15}$/),
+    }),
+    hasBinaryBody: true,
+    answers: { 204: { description: "It is on stable storage" } },
+    timeoutClass: "storage",
+    failures: ["conflict", "storage", "unavailable", "timeout"],
+  }, async ({ uuid, query, request, exchange }) => {
+    const buffer = new Uint8Array(CHUNK_BYTES);
+    let length = 0;
+    for await (const piece of binaryBody(request, (bytes) => exchange.connection.held?.streamed?.(bytes))) {
+      if (length + piece.length > CHUNK_BYTES) {
+        throw new VirtxError("invalid", `The body has more than ${CHUNK_BYTES} bytes`);
+      }
+      buffer.set(piece, length);
+      length += piece.length;
+    }
+    await vms.receiveChunk(uuid, {
+      ...query,
+      offset: Number(query.offset),
+      data: buffer.subarray(0, length),
+    });
     return respondEmpty(204);
   });
 }

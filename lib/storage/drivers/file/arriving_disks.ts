@@ -1,12 +1,12 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { VirtxError } from "../../../model/error.ts";
-import type { LocalDisk } from "../../../model/vm.ts";
+import { isMirrored, type LocalFile } from "../../../model/storage/local_file.ts";
 import { onStorage } from "../../../posix/storage_error.ts";
 import type { Tree } from "../../../posix/tree.ts";
 import type { FaultHook } from "../../../std/fault.ts";
 import { Creation, tempPathOf } from "./creation.ts";
 import type { CreatedDisk } from "../driver.ts";
-import { ImageFiles } from "../../image_files.ts";
+import { imageAt, ImageFiles } from "../../image_files.ts";
 import { locateImage, nameBelowRoot, splitName } from "../../location.ts";
 import type { PoolRoom } from "../../pool_room.ts";
 import type { Pools } from "../../pools.ts";
@@ -66,14 +66,14 @@ export class ArrivingDisks {
   /** Why these disks of a VM cannot be copied to this host. Changes nothing. */
   async objections(
     vm: string,
-    disks: readonly Pick<LocalDisk, "path" | "neededMiB">[],
+    disks: readonly Pick<LocalFile, "path" | "neededMiB">[],
   ): Promise<readonly string[]> {
     const { tree, room } = this.#o;
     const found: string[] = [];
     const needed = new Map<string, number>();
     for (const { path, neededMiB } of disks) {
       await onStorage(`Cannot copy disk "${path}"`, async () => {
-        const { name, directory } = locateImage(path);
+        const { name, directory } = imageAt(path);
         if (!this.#o.pools.isLocal(path)) {
           return void found.push(`no local pool is mounted here for disk "${path}"`);
         }
@@ -93,12 +93,33 @@ export class ArrivingDisks {
   }
 
   /** Creates the empty file, instead of an earlier unfinished one. It replaces no other file. */
-  async create(vm: string, { path, bytes, thick }: LocalDisk): Promise<void> {
+  async create(vm: string, file: LocalFile): Promise<void> {
+    const { qemuImg } = this.#o;
+    const { path, bytes, thick, base } = file;
     await this.remove(vm, path);
-    const image = { format: locateImage(path).format, sizeMiB: bytes / 2 ** 20, thick };
+    const format = async (temp: string): Promise<void> => {
+      if (base) await qemuImg.createOverlay(temp, base, bytes);
+      else if (isMirrored(file)) {
+        await qemuImg.create({
+          path: temp,
+          format: locateImage(path).format,
+          sizeMiB: bytes / 2 ** 20,
+          thick,
+        });
+      }
+    };
     await onStorage(
       `Cannot create disk "${path}"`,
-      () => this.#creation.create(namesOf(vm, path), (path) => this.#o.qemuImg.create({ ...image, path })),
+      () => this.#creation.create(namesOf(vm, path), format),
+    );
+  }
+
+  /** Writes by the second name, so never to a file that is finished. */
+  async write(vm: string, path: string, offset: number, data: Uint8Array<ArrayBuffer>): Promise<void> {
+    const { tree } = this.#o;
+    await onStorage(
+      `Cannot write to "${path}"`,
+      () => tree.files.writeAt(tree.at(nameBelowRoot(this.#local(vm, path).temp)), offset, data),
     );
   }
 
@@ -111,7 +132,7 @@ export class ArrivingDisks {
   async remove(vm: string, path: string): Promise<void> {
     await onStorage(`Cannot remove the copy of disk "${path}"`, async () => {
       await this.#creation.undo(this.#local(vm, path));
-      await new ImageFiles(this.#o.tree).prune(locateImage(path).directory);
+      await new ImageFiles(this.#o.tree).prune(imageAt(path).directory);
     });
   }
 

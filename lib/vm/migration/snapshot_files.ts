@@ -1,0 +1,83 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+/** The files of snapshots in local pools. libvirt only copies the layer that the guest writes to. */
+import { Buffer } from "node:buffer";
+import { mayBeUnfinished, readTree } from "../../domain_xml/copies/snapshots.ts";
+import { VirtxError } from "../../model/error.ts";
+import { CHUNK_BYTES, type FileChunk, isMirrored, type LocalFile } from "../../model/storage/local_file.ts";
+import * as trees from "../../model/storage/snapshot_tree.ts";
+import { onStorage } from "../../posix/storage_error.ts";
+import type { MigrationRecord } from "../../registry/migration_record.ts";
+import { delay } from "../../std/delay.ts";
+import type { Storage } from "../../storage/host/storage.ts";
+import { toMiB } from "../../storage/image.ts";
+
+/**
+ * Those of a definition, also of other branches and of retained disks.
+ * @throws VirtxError conflict. It only gives the reason
+ */
+export async function measureSnapshotFiles(
+  { pools, layers }: Pick<Storage, "pools" | "layers">,
+  definition: string,
+  isThick: (path: string) => boolean,
+): Promise<readonly LocalFile[]> {
+  const tree = readTree(definition);
+  const paths = [...Object.keys({ ...tree.disks, ...tree.retained }), ...trees.filesOf(tree)]
+    .filter((path) => pools.isLocal(path));
+  if (paths.length > 0 && mayBeUnfinished(definition)) {
+    throw new VirtxError("conflict", "the files of a deleted snapshot are not merged yet; try again later");
+  }
+  const files = await Array.fromAsync(paths, async (path) => {
+    const bytes = await layers.length(path);
+    return { path, target: "", bytes, thick: isThick(path), neededMiB: toMiB(bytes) };
+  });
+  return files.filter(({ bytes }) => bytes > 0); // not every snapshot has memory or UEFI variables
+}
+
+export interface Transfer {
+  readonly send: (chunk: FileChunk) => Promise<void>;
+  readonly onProgress: (doneBytes: number, totalBytes: number, elapsedMs: number) => void;
+  readonly signal: AbortSignal;
+}
+
+/** Fills the empty files that the target has created. @throws VirtxError conflict: one has changed */
+export async function sendSnapshotFiles(
+  { layers, contents }: Pick<Storage, "layers" | "contents">,
+  { source, copies, options: { bandwidth } }: MigrationRecord,
+  { send, onProgress, signal }: Transfer,
+): Promise<void> {
+  const files = copies?.disks.filter((file) => !isMirrored(file)) ?? [];
+  if (copies === undefined || files.length === 0) return;
+  const totalBytes = files.reduce((sum, { bytes }) => sum + bytes, 0);
+  const zeros = new Uint8Array(CHUNK_BYTES);
+  const begun = performance.now();
+  let doneBytes = 0;
+  await onStorage("Cannot copy its snapshots", async () => {
+    const stamps = await Array.fromAsync(files, ({ path }) => contents.stamp(path));
+    for (const { path, bytes, thick } of files) {
+      for (let offset = 0; offset < bytes; offset += CHUNK_BYTES) {
+        signal.throwIfAborted();
+        const readAt = performance.now();
+        const length = Math.min(CHUNK_BYTES, bytes - offset);
+        const data = await layers.read(path, offset, length);
+        if (data.length !== length) throw changed(path);
+        // The last chunk gives the copy its length.
+        if (thick || offset + length === bytes || Buffer.compare(data, zeros) !== 0) {
+          await send({ source, id: copies.id, path, offset, data });
+          const dueAt = readAt + (bandwidth > 0 ? 1_000 * length / (bandwidth * 2 ** 20) : 0);
+          await delay(Math.max(0, dueAt - performance.now()), signal);
+        }
+        doneBytes += length;
+        onProgress(doneBytes, totalBytes, performance.now() - begun);
+      }
+    }
+    for (const [at, { path, bytes }] of files.entries()) {
+      if (await contents.stamp(path) !== stamps[at] || await layers.length(path) !== bytes) {
+        throw changed(path);
+      }
+    }
+  });
+}
+
+function changed(path: string): VirtxError {
+  return new VirtxError("conflict", `other tools have changed "${path}" meanwhile`);
+}
