@@ -2,7 +2,7 @@
 /** The rows of the matrix. A job updates what its VM must hold, which is compared afterwards. */
 import assert from "node:assert/strict";
 import { whileEjecting } from "./ejection.ts";
-import { DISK_MIB, emptyDisk, newName, type Subject } from "./subject.ts";
+import { DISK_MIB, emptyDisk, newName, Refused, type Subject } from "./subject.ts";
 
 export const DATA_DISK = `size=${DISK_MIB}MiB,bus=virtio-scsi`;
 
@@ -63,7 +63,8 @@ export const JOBS = {
   },
 
   async "Sparsify"(vm) {
-    await vm.virtx("vm sparsify VM");
+    const { code, stdout, stderr } = await vm.site.virtx(vm.host, `vm sparsify ${vm.uuid}`);
+    if (code !== 0 || /skipped/.test(stdout + stderr)) throw new Refused(stdout + stderr);
   },
 
   async "Rename"(vm) {
