@@ -255,3 +255,20 @@ Deno.test("snapshots on Ceph survive a restore, and a move needs the flag that d
   }
   await desk.has("back", 4);
 });
+
+Deno.test("the undo of a restore waits for a backup", async () => {
+  await using lab = await TestLab.up({ hosts: 1 });
+  await using cluster = await LabCluster.start(lab);
+  const { vm } = await Scene.start(cluster, "patient");
+  await vm.must("vm backup");
+  await vm.write();
+  for (const line of ["vm stop --force", "backup restore --yes"]) await vm.must(line);
+  await cluster.startDaemon(1, { env: { VIRTX_TEST_STOP_AT: "backup.copied" } });
+  await vm.must("vm backup --no-wait");
+  await cluster.daemon(1).says("halted at a fault point");
+  await vm.desk.must(`${vm.line("trash restore --yes")} > said 2>&1 &`);
+  await vm.desk.shows("cat said", /it is being backed up; waiting/);
+  cluster.daemon(1).process.kill("SIGCONT");
+  await vm.desk.shows("cat said", /undone/);
+  await vm.check("after the undo");
+});
