@@ -110,6 +110,7 @@ const LINES = [
   "DELETE /vms/$lost/runstate/migrate => not_migrating",
   "DELETE /operations/$operation => operation_ended",
   `POST /cluster/migrations/${numberedUuid(1)}/disks {"step":"remove"} => conflict`,
+  "PUT /cluster/migrations/$lost/disks?source=$host&id=$lost&path=/vms/ds/a.raw&offset=0 => conflict",
   "vm kill $lost --yes",
   // sanlock.
   "POST /leases/$lost/break => leases_unavailable",
