@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { VirtxError } from "../../../model/error.ts";
 import { IMAGES_ROOT, isBelow } from "../../../model/paths.ts";
-import type { OvaProposal } from "../../../model/storage/ova.ts";
+import { type OvaProposal, UPLOADS_ROOT } from "../../../model/storage/ova.ts";
 import { showBackgroundCopy } from "../../changes/background_copy.ts";
 import { createVm, placed } from "../../changes/creation.ts";
 import { definitionFlags } from "../../changes/definition_input.ts";
@@ -74,7 +74,8 @@ async function create(
     live: input.flag("live") || undefined,
     bandwidth: sizeOf(input.string("bandwidth")?.replace(/\/s$/, ""), "--bandwidth"),
     keep_nic_names: input.flag("keep-nic-names") || undefined,
-    ignore_locks: input.flag("ignore-locks") || undefined,
+    // An upload has no locks, and its host may not know the field yet.
+    ignore_locks: input.flag("ignore-locks") && !isBelow(ova, UPLOADS_ROOT) || undefined,
     ...keepsIds && { uuid },
   }, { context, cluster, input, chosen });
   if (input.flag("live") && !input.flag("dry-run")) await showBackgroundCopy(context, cluster, vmdef.name);

@@ -71,6 +71,8 @@ Deno.test("VMs are imported from the files that ESXi and Proxmox run them from",
 
   await t.step("live imports are completed, and one whose original changes is reported", async () => {
     await write("pve/100.conf", proxmoxConf("mail", ["lvm:vm-100-disk-0"]));
+    await virtx(`vm import-ova ${root.at("ds/pve")} --name sent`);
+    await sh("qemu-img compare -f raw pve/vm-100-disk-0.raw sent/disk0.qcow2");
     await refuses("vm import-ova /vms/ds/pve --bandwidth 1MiB", /needs --live/);
     await write("pve/100.conf", proxmoxConf("mail", ["nfs:100/vm-100-disk-1.vmdk"]));
     const live = "vm import-ova /vms/ds/pve --datastore nfs=/vms/ds/pve --live";

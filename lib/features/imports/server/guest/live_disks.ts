@@ -21,6 +21,7 @@ export interface SourceDisk {
 type StreamPlan = Pick<GuestImport, "streams" | "obstacles" | "warnings">;
 
 const READABLE_BY_GROUP_OR_ALL = 0o044;
+const BLOCKS_PER_MIB = 2_048;
 const NO_BASE = "its source is not a flat VMDK, raw or plain qcow2 file of a mounted .vmx or .conf";
 
 /** Disks that cannot be streamed are copied before the start. */
@@ -41,6 +42,7 @@ export async function planStreams(
   const qemu = guestUser(await hypervisor.capabilities())?.uid ?? 0;
   const streams: DiskStream[] = [];
   const warnings: FieldIssue[] = [];
+  const neededMiB = new Map<string, number>();
   for (const { field, name, disk: { path, prov } } of disks) {
     const base = await source.backingFile(name);
     if (!base || !canStream(path) || prov === DiskProvisioning.thick) {
@@ -56,6 +58,15 @@ export async function planStreams(
       }
       // Only the server knows how it maps users.
       const message = `${problem}; the start fails unless the export has all_squash,anonuid=${facts.uid}`;
+      warnings.push({ field, message });
+    }
+    // Only a warning, since allocated zeros are not copied.
+    const pool = await storage.files.poolOf(path);
+    const needed = (neededMiB.get(pool.path) ?? 0) + Math.ceil(facts.blocks / BLOCKS_PER_MIB);
+    neededMiB.set(pool.path, needed);
+    if (needed > (await pool.freeMiB() ?? Infinity)) {
+      const message =
+        `the copy may need ${needed} MiB, which ${pool.path} lacks; a full pool pauses its guests`;
       warnings.push({ field, message });
     }
     const origin = stampOf(facts);

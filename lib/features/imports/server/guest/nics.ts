@@ -81,8 +81,8 @@ function lossOf(moved: readonly FormerNic[], isWindows: boolean): string {
     return "Windows will find new NICs and use DHCP; set any static addresses again on its console";
   }
   const names = moved.flatMap(({ names }) => names.slice(0, 1)).join(", ");
-  return `Linux will rename its NICs${names && ` (${names})`}, and lose the addresses that are configured ` +
-    "by name; --keep-nic-names prevents that";
+  return `a Linux guest will rename its NICs${names && ` (${names})`}, and lose the addresses that are ` +
+    "configured by name; --keep-nic-names prevents that";
 }
 
 /** Sets the PCI slots, and the MAC addresses that libvirt would only choose after the rules are written. */
