@@ -41,6 +41,7 @@ const UNCHECKED: Readonly<Record<string, RegExp>> = {
     /^(Vm|Backup)Restore (backup|disks|exclude|plan|name|(pairs|nets|custom)\.\w+)$/,
   "an upload or an image, see uploads_test.ts":
     /^(Vm\w+ vmdef\.(osdisk|disks)\.image|UploadPut (file|size|offset)|ImageAdd (name|from|checksum)|OvaGet (path|vm|size)|VmImportOva (ova|uuid))$/,
+  "stays within the upload; see features/imports/originals_test.ts": /^OvaGet datastores$/,
 };
 
 interface Schema {
