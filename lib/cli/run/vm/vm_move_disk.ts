@@ -14,6 +14,7 @@ import type { ExitCode } from "../../core/exit_code.ts";
 import type { Input } from "../../core/input.ts";
 import { fileName } from "../../../model/definition/new_paths.ts";
 import { pathInPool, withMovedDisk } from "../../definition/moved_disk.ts";
+import { isValidVolume } from "../../../model/storage/volume.ts";
 
 /** `vm move-disk`. */
 export async function run(context: Context, input: Input): Promise<ExitCode> {
@@ -22,7 +23,7 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
   const read = await cluster.sizedVm(vm.uuid);
   const disk = namedDisk(input.required("disk"), allDisks(read.def), read.def.name);
   const to = input.required("to");
-  const isPath = /\.(qcow2|raw)$/.test(to) || networkAddress(to).name !== "";
+  const isPath = /\.(qcow2|raw)$/.test(to) || networkAddress(to).name !== "" || isValidVolume(to);
   const pool = isPath ? undefined : await pathOfPool(to, cluster, "Cannot move the disk");
   const path = pool === undefined ? to : pathInPool(read.def, disk, pool);
   const isDeleted = !input.flag("keep") && ownsStorage(disk) && !disk.readonly;
