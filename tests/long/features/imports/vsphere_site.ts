@@ -31,6 +31,7 @@ export class VsphereSite implements AsyncDisposable {
         }.vmx`,
       );
     }
+    await desk.must("chmod -R a+rX /vms/vcsim");
     for (const n of cluster.numbers) {
       await cluster.host(n).exec([
         "mount",

@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { element, type XmlElement } from "../../../../domain_xml/xml/element.ts";
+import type { XmlElement } from "../../../../domain_xml/xml/element.ts";
 import { orFailure, VirtxError } from "../../../../model/error.ts";
 import type { Controls, FoundNic } from "../plans/source.ts";
 import { connectsAtStart, DEVICES, devicesOf, isConnected, macOf } from "./inventory.ts";
 import type { Session } from "./session.ts";
-import { field, type ManagedObject, property } from "./soap.ts";
+import { field, type ManagedObject, property, resent } from "./soap.ts";
 
 export type ReadVm = (paths: readonly string[]) => Promise<ManagedObject>;
 
@@ -81,7 +81,7 @@ function edited(device: XmlElement, startConnected: boolean, connected: boolean)
       ),
     }
   );
-  return element("device", Object.fromEntries(device.attributes), parts);
+  return resent({ ...device, name: "device", children: parts });
 }
 
 function notDone(what: string, failure: VirtxError | void): VirtxError {

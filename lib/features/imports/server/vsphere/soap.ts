@@ -56,6 +56,13 @@ export function typeOf(value: XmlElement | undefined): string {
   return value?.attributes.entries().find(([name]) => name.endsWith(":type"))?.[1] ?? "";
 }
 
+/** A part of an answer for use in a call, where the answer's prefixes are not declared. */
+export function resent(value: XmlElement): XmlElement {
+  const attributes = new Map(value.attributes.entries().filter(([name]) => !name.includes(":")));
+  if (typeOf(value)) attributes.set("xsi:type", typeOf(value));
+  return { ...value, attributes, children: value.children.map(resent) };
+}
+
 export function printCall(method: string, target: Reference, parameters: readonly Content[]): string {
   const namespaces = {
     "xmlns:soapenv": "http://schemas.xmlsoap.org/soap/envelope/",
