@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { VirtxError } from "../../model/error.ts";
+import { IS_WINDOWS } from "../../posix/platform.ts";
 import { RawMode } from "../console/raw_mode.ts";
 import type { Context } from "../core/command.ts";
 
@@ -7,7 +8,7 @@ import type { Context } from "../core/command.ts";
 let pending: Promise<string | undefined> | undefined;
 
 /** What keys send when the terminal does not edit the line itself. */
-const KEYS = { end: "\x04", backspace: "\x7f", erase: "\x15" };
+const KEYS = { interrupt: "\x03", end: "\x04", backspace: IS_WINDOWS ? "\x7f\b" : "\x7f", erase: "\x15" };
 
 /** Reads a line that the user types. Returns undefined if the input ends or the signal is aborted. */
 export async function readLine(signal?: AbortSignal): Promise<string | undefined> {
@@ -49,8 +50,8 @@ export async function readSecret(
 ): Promise<string> {
   using held = new DisposableStack();
   if (Deno.stdin.isTerminal()) {
-    // With cbreak, Ctrl-C is still a signal.
-    const keyboard = { setRaw: (mode: boolean) => Deno.stdin.setRaw(mode, { cbreak: mode }) };
+    // With cbreak, Ctrl-C is still a signal. Windows lacks that mode, and sends it as a key.
+    const keyboard = { setRaw: (mode: boolean) => Deno.stdin.setRaw(mode, { cbreak: mode && !IS_WINDOWS }) };
     held.use(new RawMode(keyboard, interrupts, () => {}));
     held.defer(() => err.line());
     err.write(question); // only now, since some type at once
@@ -58,11 +59,12 @@ export async function readSecret(
   let text = "";
   for (;;) {
     const typed = await readTyped(signal);
+    if (IS_WINDOWS && typed?.includes(KEYS.interrupt)) interrupts.abort();
     signal.throwIfAborted();
     if (typed === undefined) return text;
     for (const key of typed) {
       if (key === "\r" || key === "\n" || key === KEYS.end) return text;
-      if (key === KEYS.backspace) text = text.slice(0, -1);
+      if (KEYS.backspace.includes(key)) text = text.slice(0, -1);
       else text = key === KEYS.erase ? "" : text + key;
     }
   }

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { createHash } from "node:crypto";
-import { basename, dirname, join } from "node:path/posix";
+import { basename, dirname } from "node:path/posix";
 import type { Cluster } from "../../client/cluster.ts";
 import type { AnswerOf } from "../../client/routes.ts";
 import { sendFile } from "../../client/upload.ts";
@@ -13,6 +13,7 @@ import {
 import { importFormat, UPLOAD_DAYS } from "../../model/storage/ova.ts";
 import { IMAGES_ROOT, isBelow } from "../../model/paths.ts";
 import { systemReason } from "../../posix/errno.ts";
+import { isAbsolute } from "../../posix/local_path.ts";
 import type { Context } from "../core/command.ts";
 import { ExitCode } from "../core/exit_code.ts";
 import type { Input } from "../core/input.ts";
@@ -44,7 +45,7 @@ export async function withUpload(
   use: (source: string) => Promise<ExitCode>,
   kind: "image" | "vm" = "image",
 ): Promise<ExitCode> {
-  if (!source.startsWith("/") || isBelow(source, IMAGES_ROOT)) return await use(source);
+  if (!isAbsolute(source) || isBelow(source, IMAGES_ROOT)) return await use(source);
   const files = await filesAt(source), cluster = await context.cluster();
   // The server would only say so after the upload.
   const isFile = files.some(({ path }) => path === source);
@@ -143,7 +144,9 @@ async function filesAt(source: string): Promise<LocalFile[]> {
   if (isFile && /\.vmdk$/i.test(source)) {
     const stem = basename(source).slice(0, -".vmdk".length);
     for (const { name, isFile } of await Array.fromAsync(Deno.readDir(dirname(source))).catch(() => [])) {
-      if (isFile && EXTENT.exec(name)?.[1] === stem) paths.push(join(dirname(source), name));
+      if (isFile && EXTENT.exec(name)?.[1] === stem) {
+        paths.push(source.slice(0, -basename(source).length) + name);
+      }
     }
   }
   const descriptors = descriptorsAmong(paths.map((path) => basename(path)));
