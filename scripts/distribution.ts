@@ -1,11 +1,13 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 /**
- * Builds the executable, and from it a .deb and an .rpm package in dist/. The second needs rpmbuild, which is
- * installed if it is missing, and includes Serf if this machine has Go. Takes the flags of build.ts.
+ * Builds the executable, and from it a .deb, an .rpm and the client's npm package in dist/. The .rpm needs
+ * rpmbuild, which is installed if it is missing, and includes Serf if this machine has Go. Takes the flags of
+ * build.ts.
  */
 import { must, run } from "./command.ts";
 import { layOut } from "./distribution/contents.ts";
 import { buildDeb } from "./distribution/deb.ts";
+import { buildNpm } from "./distribution/npm.ts";
 import { buildRpm } from "./distribution/rpm.ts";
 import { layOutSerf } from "./distribution/serf.ts";
 import { ensureOnly } from "./packages.ts";
@@ -37,6 +39,7 @@ if (!await progress.step("build Serf", () => layOutSerf(rpmRoot))) {
 }
 const rpm = await progress.step("rpmbuild", () => buildRpm(rpmRoot, work, dist));
 const deb = await progress.step("dpkg-deb", () => buildDeb(root, dist));
-for (const path of [deb, rpm]) {
+const npm = await progress.step("pack the client for npm", () => buildNpm(`${work}/npm`, dist));
+for (const path of [deb, rpm, npm]) {
   progress.note(`built ${path}: ${((await Deno.stat(path)).size / 1e6).toFixed(1)} MB`);
 }

@@ -6,7 +6,7 @@ import { replaceFile } from "./replace_file.ts";
 import { writeAll } from "../../lib/std/bytes.ts";
 
 /** The flags that prevent `deno run` from reading, downloading or writing anything but the program. */
-const ISOLATION_FLAGS = ["--quiet", "--no-config", "--no-lock", "--no-remote", "--no-npm"];
+export const ISOLATION_FLAGS = ["--quiet", "--no-config", "--no-lock", "--no-remote", "--no-npm"];
 
 /** Scripts that run once on the host, after unpacking. */
 const WARM_UP = "warm.js", COMPACT = "compact.js";
