@@ -34,13 +34,13 @@ export class Mirrors {
   }
 
   /**
-   * virDomainBlockCopy into an existing file. The guest's writes wait for both files, so the copy catches up
-   * however fast it writes. The job ends with the guest.
+   * virDomainBlockCopy into an existing file. The job ends with the guest. It is asynchronous, because
+   * QEMU 7.2 crashes if the guest writes while a synchronous mirror starts or is cancelled.
    * @param isShallow copies only the top layer, into a file of length 0 that libvirt formats. An existing image
    * would only get its backing files at the switch, and QEMU 7.2 can abort then if the disk has an I/O thread
    */
   async begin(uuid: string, disk: string, destination: string, isShallow: boolean = false): Promise<void> {
-    const flags = BlockCopyFlag.synchronousWrites | BlockCopyFlag.transientJob |
+    const flags = BlockCopyFlag.transientJob |
       (isShallow ? BlockCopyFlag.shallow : BlockCopyFlag.reuse);
     const [name, xml] = [cString(disk), cString(destination)];
     await this.#call("copy", uuid, (libvirt, d) => libvirt.virDomainBlockCopy(d, name, xml, null, 0, flags));

@@ -199,7 +199,7 @@ export const VM_RUN_COMMANDS: readonly Command[] = [
       "definition moves. Without --host, the best suitable host is chosen. --dry-run shows the answer " +
       "of each host, and exits with 1 if none can take the VM. Ctrl-C asks whether to cancel.\n\nWith " +
       "--copy-disks, a running VM migrates with its local disks. That takes as long as sending their " +
-      "data, and slows the guest's writes down. --bandwidth then limits each disk, too. The VM cannot " +
+      "data, and what the guest writes meanwhile. --bandwidth then limits each disk, too. The VM cannot " +
       "be changed meanwhile, and the old files go into the trash.\n\nAn openSUSE/virtx host cannot be " +
       "checked completely; the dry run shows the rest as warnings. Such a host is only chosen if you " +
       "name it, or if no other host can take the VM.\n\nThe libvirt daemons of the hosts must be able to " +

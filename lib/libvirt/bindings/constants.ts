@@ -134,7 +134,6 @@ export const BlockCopyFlag = {
   shallow: 1 << 0,
   reuse: 1 << 1,
   transientJob: 1 << 2,
-  synchronousWrites: 1 << 3,
 } as const;
 
 /** VIR_DOMAIN_BLOCK_JOB_ABORT_PIVOT */
@@ -161,7 +160,6 @@ export const MigrateFlag = {
   postCopy: 1 << 15,
   tls: 1 << 16,
   parallel: 1 << 17,
-  nonSharedSynchronousWrites: 1 << 18,
   /** Since libvirt 8.5. */
   postCopyResume: 1 << 19,
 } as const;

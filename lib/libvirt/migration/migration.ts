@@ -50,8 +50,8 @@ export interface LiveMigrationOptions {
   /** The maximum bandwidth in MiB/s. */
   readonly bandwidthMiBps?: number;
   /**
-   * The disks that are copied into existing files on the target, by their names: vda. Each write of the guest
-   * waits for both files meanwhile, so the copy always ends.
+   * The disks that are copied into existing files on the target, by their names: vda.
+   * The mirrors are asynchronous: see Mirrors.begin.
    */
   readonly copiedDisks?: readonly string[];
   /** Whether the target already has their backing files. */
@@ -133,8 +133,7 @@ export function migrationFlags({ live, isTransient }: MigrationOptions, secured:
     (live.parallelConnections === undefined ? 0 : MigrateFlag.parallel) |
     (live.autoConverge === undefined ? 0 : MigrateFlag.autoConverge) |
     (live.copiedDisks
-      ? (live.copiesTopsOnly ? MigrateFlag.nonSharedIncremental : MigrateFlag.nonSharedDisk) |
-        MigrateFlag.nonSharedSynchronousWrites
+      ? (live.copiesTopsOnly ? MigrateFlag.nonSharedIncremental : MigrateFlag.nonSharedDisk)
       : 0) |
     (live.postCopy ? MigrateFlag.postCopy : 0) |
     (live.resumePostCopy ? MigrateFlag.postCopyResume : 0);

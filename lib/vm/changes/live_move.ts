@@ -20,13 +20,17 @@ import { type DefinitionObstacle, requireNone } from "./obstacles.ts";
 import { needsActivation } from "../../model/storage/disk_ref.ts";
 import { withMoreLeases } from "./change_plan.ts";
 import { whyUnleasable } from "../leases/volume_leases.ts";
+import { DomainState } from "../../libvirt/bindings/constants.ts";
 
 /** How often libvirt is asked whether the copy is ready. */
 const LOOK_MS = 250;
+/** How many looks pass between two attempts to let the copy catch up, and how little must be left for one. */
+const CATCH_UP_LOOKS = 20;
+const CATCH_UP_BYTES = 64 << 20;
 
 /**
  * An update that moves one disk of a running guest to another file. QEMU copies the disk while the guest
- * writes to both files. Then the guest is paused, and goes on when libvirt, the registry and the journal name
+ * keeps writing. Then the guest is paused, and goes on when libvirt, the registry and the journal name
  * the new file. So whichever file a restart uses after a crash, it has all that the guest has written.
  *
  * Of a disk that takes its snapshots along, QEMU only copies the top layer. The others are copied before.
@@ -87,7 +91,7 @@ export class LiveMove {
     { readonly steps: readonly EditStep[]; readonly obstacles: readonly DefinitionObstacle[] }
   > {
     const { source, path } = this.#disk;
-    const what = `move disk "${source}" to "${path}", with two short pauses`;
+    const what = `move disk "${source}" to "${path}", with a short pause`;
     return Promise.resolve({ steps: [{ field: "disks", what, when: "now" }], obstacles: [] });
   }
 
@@ -141,17 +145,14 @@ export class LiveMove {
     const [top = path] = layersOver(newXml, path);
     const labelled = await readyToOpen(this.#o, { uuid, xml: newXml }, this.#what);
     await using _active = needsActivation(path) ? await this.#o.storage.disks.activate(path) : undefined;
-    // QEMU 7.2 crashes if the guest writes before a synchronous mirror is set up. Undoing resumes it, too.
-    await hypervisor.suspend(uuid);
     await hypervisor.mirrors.begin(uuid, this.#target, mirrorXml(labelled, path), top !== path);
-    await hypervisor.resume(uuid);
     await fault?.("update.mirroring");
     control?.follow(async () => {
       const { done, total } = await hypervisor.mirrors.progress(uuid, this.#target);
       return { done: Math.floor(done / 2 ** 20), total: Math.ceil(total / 2 ** 20), rate: 0, timeleft: 0 };
     });
     const poll = patientPoll(hypervisor, () => hypervisor.liveXml(uuid));
-    for (;; await delay(LOOK_MS)) {
+    for (let looks = 1;; await delay(LOOK_MS)) {
       unlessCancelled(control, this.#what);
       this.#o.work.requireOpen(`move disk "${this.#disk.source}"`);
       const live = await poll();
@@ -161,7 +162,21 @@ export class LiveMove {
       if (mirror === undefined) {
         throw this.#failure("QEMU has stopped copying: the guest has ended, or a pool is full or fails");
       }
+      if (looks++ % CATCH_UP_LOOKS === 0) await this.#catchUp();
     }
+  }
+
+  /** A mirror only gets ready when nothing is left to copy, which a busy guest may never allow. */
+  async #catchUp(): Promise<void> {
+    const { hypervisor } = this.#o;
+    const { uuid } = this.#domain;
+    const progress = patientPoll(hypervisor, () => hypervisor.mirrors.progress(uuid, this.#target));
+    const { done = 0, total = 0 } = await progress() ?? {};
+    if (done === 0 || total - done > CATCH_UP_BYTES) return;
+    if ((await hypervisor.state(uuid)).state !== DomainState.running) return;
+    await hypervisor.suspend(uuid); // undoing resumes it, too
+    await delay(LOOK_MS);
+    await hypervisor.resume(uuid);
   }
 
   get #what(): string {
