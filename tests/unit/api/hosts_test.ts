@@ -120,11 +120,13 @@ Deno.test("hosts are listed with their capabilities", async () => {
     "attended_reboot",
     "guest_firmware",
     "host_watch",
+    "kept_disks",
     "large_objects",
     "ordered_batches",
     "ownership_records",
     "retained_disks",
     "sample",
+    "user_data",
   ]);
   assert.deepEqual(listed(cluster.host(1).uuid), ["ownership_records"]);
   assert.deepEqual((await (await send("GET", `/hosts/${uuid}`)).json()).capabilities, listed(uuid));

@@ -146,11 +146,13 @@ Deno.test("host get shows the host's capabilities", async () => {
     "guest_firmware",
     "ha",
     "host_watch",
+    "kept_disks",
     "large_objects",
     "ordered_batches",
     "ownership_records",
     "retained_disks",
     "sample",
+    "user_data",
   ]);
 });
 
