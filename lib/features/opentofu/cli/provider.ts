@@ -93,6 +93,7 @@ export class Provider implements AsyncDisposable {
     const report = new Report(PROVIDER_BLOCK, [settings]);
     await report.attempt(async () => {
       const cluster = await connect(settings, this.#context);
+      this.#run.destination = JSON.stringify([settings.profile, settings.server]);
       this.#configured = await Session.start(this.#context, cluster, this.#kinds, this.#run);
     });
     return { diagnostics: report.diagnostics };

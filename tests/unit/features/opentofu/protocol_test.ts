@@ -7,7 +7,7 @@ import { UNKNOWN, type Values } from "../../../../lib/features/opentofu/cli/prot
 import { fromFields } from "../../../../lib/features/opentofu/cli/schema/fields.ts";
 import { runInProcess } from "../../../support/cli_in_process.ts";
 import { dependentSteps } from "../../../support/dependent_steps.ts";
-import { startProvider, values, vmResource } from "../../../support/provider_client.ts";
+import { startProvider, type, values, vmResource } from "../../../support/provider_client.ts";
 import { SecuredDaemon } from "../../../support/secured_daemon.ts";
 import { applying } from "../../cli/apply/support/applying.ts";
 
@@ -64,6 +64,14 @@ Deno.test("the provider takes a VM through its life by the plugin protocol", asy
     assert.deepEqual(stateIn(await plan(state, { ...config({}), disk, custom })), state);
     state = await apply(state, { ...config({ description: "new" }), disk, custom });
     assert.match((await virtx("vm export web")).stdout, /description: new[^]*pvc[^]*nightly/);
+  });
+
+  await step("an update leaves alone what was changed after the refresh", async () => {
+    await virtx("vm update web --tag late=yes");
+    const answer = await plan(state, { ...state, description: "newer" });
+    const request = { type, prior: values.encode(state), planned: answer.state, private: answer.private };
+    assert.match((await provider.call("ApplyResourceChange", request)).diagnostics[0].detail, /custom late/);
+    assert.match((await virtx("vm export web")).stdout, /description: newer[^]*late:/);
   });
 
   await step("a replacement has to be allowed, and is checked while the VM exists", async () => {

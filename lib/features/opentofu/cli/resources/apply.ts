@@ -13,7 +13,7 @@ import type { NewObject, Target } from "./driver.ts";
 import { requireTarget } from "./plan.ts";
 import { withKnown } from "../schema/paths.ts";
 import type { Instance } from "./private_state.ts";
-import { compare, generatedValues, outputsOf } from "./read.ts";
+import { compare, generatedValues, outputsOf, withLaterChanges } from "./read.ts";
 import { keyOf } from "./run.ts";
 import { hasItsAddresses } from "./vm_generated.ts";
 import { leaveNics, nicRecordOf, withLeftNics } from "./vm_successor.ts";
@@ -44,7 +44,7 @@ export async function create(
   const id = idOf({ kind: type.kind.name, name });
   const object: NewObject = {
     name,
-    fields: isVm && wanted.allow_replacement ? withLeftNics(fields, creations) : fields,
+    fields: isVm && wanted.allow_replacement ? withLeftNics(fields, session) : fields,
     earlier: creations.interrupted(id),
     record: (creation) => creation ? creations.record(id, creation) : creations.forget(id),
   };
@@ -64,7 +64,7 @@ export async function create(
   session.removePlanned(type.kind.name, name);
   if (created.target === undefined) return null;
   creations.complete(id);
-  if (isVm) creations.complete(nicRecordOf(name));
+  if (isVm) creations.complete(nicRecordOf(name, session));
   return await readBack(type, created.target, change, session, report);
 }
 
@@ -131,7 +131,9 @@ export async function update(
     const view = await session.freshView();
     const target = await requireTarget(type, prior.state, view);
     session.removePlanned(type.kind.name, target.name);
-    await checkAndRun(await type.plan(target, type.fieldsOf(wanted, prior.actual), planned, view), session);
+    // Other objects name VMs, which this very run may have renamed or replaced.
+    const config = target.uuid ? await withLaterChanges(type, target, prior, wanted, view, report) : wanted;
+    await checkAndRun(await type.plan(target, type.fieldsOf(config, prior.actual), planned, view), session);
     return { ...target, name: String(planned.name) };
   });
   return target === undefined ? prior : await readBack(type, target, change, session, report);
@@ -159,7 +161,7 @@ export async function remove(
       await plan.step.check?.();
       const old = plan.step.vm?.now?.def;
       if (old && successor?.allow_replacement && successor.name === old.name) {
-        leaveNics(old.name, definitionTree(old), session.creations);
+        leaveNics(old.name, definitionTree(old), session);
       }
       await checkAndRun(plan, session);
     }

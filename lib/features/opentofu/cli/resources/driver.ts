@@ -82,6 +82,8 @@ export interface Driver {
   readonly whyNotNamed?: (target: Target, name: string, session: Session) => string | undefined;
   /** For an object that belongs to a VM: whether the configuration now means that VM's successor. */
   readonly hasLostItsVm?: (state: Values, name: string, session: Session) => Promise<boolean>;
+  /** Part of the refusal that only says that the predecessor still exists. The cluster checks that last. */
+  readonly stillExists?: (predecessor: string) => string;
   /** Whether the cluster can only check a successor under a name that is free. */
   readonly needsFreeName?: (wanted: Values, prior: Values) => boolean;
 

@@ -55,7 +55,14 @@ const SPECIAL_DRIVERS: ReadonlyMap<string, (common: Driver, kind: Kind) => Drive
   ["network", networkDriver],
   ["pool", poolDriver],
   ["replication", replicationDriver],
-  ["secret", (common) => ({ ...common, sensitive: ["value"] })],
+  [
+    "secret",
+    (common) => ({
+      ...common,
+      sensitive: ["value"],
+      stillExists: (name) => `the secret "${name}" is already for`,
+    }),
+  ],
 ]);
 
 function networkDriver(common: Driver): Driver {
@@ -121,6 +128,7 @@ function poolDriver(common: Driver): Driver {
   return {
     ...common,
     fixed: ["lun", "monitors", "user"],
+    stillExists: (name) => `${name}: a pool of another storage has that name`,
     needsFreeName: (wanted, prior) => wanted.lun !== null && wanted.lun !== prior.lun,
     outputs: [
       output("path", "string", "What a disk's pool is set to"),

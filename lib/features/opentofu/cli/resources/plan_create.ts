@@ -13,7 +13,7 @@ import type { Report } from "./report.ts";
 import { nameTaken, type ResourceType } from "./resource_type.ts";
 import { keyOf } from "./run.ts";
 import type { Session } from "./session.ts";
-import { requireDataKept } from "./vm_successor.ts";
+import { checkHandover } from "./vm_successor.ts";
 
 /** The object that a new one replaces. */
 type Predecessor = Target & Instance;
@@ -98,7 +98,7 @@ async function checkReplacement(
   const assumed = withKnown(type.block, config, predecessor.state);
   const name = String(assumed.name);
   const refusal = await orFailure(checkSuccessor(type, assumed, predecessor, deletion, session, report));
-  if (refusal instanceof VirtxError) requireExcused(type, config, refusal);
+  if (refusal instanceof VirtxError) requireExcused(type, config, predecessor.name, refusal);
   if (!isKnown(config)) addUnchecked(type, name, "create", session);
   // Jobs and forwards that name it are checked with a VM that exists.
   if (predecessor.uuid) session.plannedVms.set(name, predecessor.uuid);
@@ -122,13 +122,15 @@ async function checkSuccessor(
     directory: { ...directory, vms: directory.vms.filter((vm) => vm.uuid !== uuid) },
     replaced: { name: oldName, vm: deletion?.vm?.now },
   });
-  requireDataKept(deletion?.vm?.now?.def, plan.step.vm?.def);
+  if (deletion?.vm?.now) await checkHandover(deletion.vm.now.def, plan);
   const step = { ...plan.step, name };
   await check({ ...plan, step }, session, type.titleOf(config), report, deletion?.vm && deletion);
 }
 
-/** Throws a refusal, unless it is only about assumed values, or comes from a host that lacks the check. */
-function requireExcused(type: ResourceType, config: Values, refusal: VirtxError): void {
+/** Throws a refusal, unless it is about the predecessor or assumed values, or its host lacks the check. */
+function requireExcused(type: ResourceType, config: Values, predecessor: string, refusal: VirtxError): void {
+  const expected = type.driver.stillExists?.(predecessor);
+  if (expected && refusal.message.includes(expected)) return;
   if (refusal.issues.some(({ field, message }) => field === "replaces" && message === "is not known")) {
     // -replace and taint have always worked with such hosts.
     if (config.allow_replacement !== true) return;

@@ -2,6 +2,7 @@
 /** Refreshes and imports. */
 import { type Fields, idOf, type Step } from "../../../../cli/apply/kind.ts";
 import { isAway, VirtxError } from "../../../../model/error.ts";
+import { isSameData } from "../../../../std/json.ts";
 import { UNKNOWN, type Values } from "../protocol/values.ts";
 import type { Report } from "./report.ts";
 import { fromFields, toFields } from "../schema/fields.ts";
@@ -102,6 +103,27 @@ export async function generatedValues(
 ): Promise<Values | null> {
   if (!step?.vm && !step?.wanted) return null;
   return await type.driver.generatedValues(toFields(type.fieldsBlock, config), step, view);
+}
+
+/**
+ * A configuration that changes only what the plan has shown. Others may have changed the rest since then, as
+ * when a storage driver attaches a disk.
+ */
+export async function withLaterChanges(
+  type: ResourceType,
+  target: Target,
+  { actual }: Instance,
+  wanted: Values,
+  view: View,
+  report: Report,
+): Promise<Values> {
+  using _held = target.uuid === undefined ? undefined : view.hold(target.uuid);
+  const { drift } = await compare(type, target, actual, view);
+  const now = drift?.length ? await describe(type, target, actual, view, report) : null;
+  if (now === null) return wanted;
+  const { attributes, blocks } = type.fieldsBlock;
+  const unedited = [...attributes, ...blocks].filter(({ name }) => isSameData(wanted[name], actual[name]));
+  return { ...wanted, ...Object.fromEntries(unedited.map(({ name }) => [name, now[name] ?? null])) };
 }
 
 /** A configuration for the object as it is, as close as possible to another one. Null if it is unreadable. */

@@ -22,6 +22,8 @@ export class Run {
   readonly deletions = new Map<string, Promise<unknown>>();
   /** The names of the VMs that are created, whether that is planned or done. */
   readonly createdVms = new Set<string>();
+  /** Tells the provider from its aliases for other clusters, which share the working directory. */
+  destination = "";
   #activeCalls = 0;
   #lastActive = 0;
 
