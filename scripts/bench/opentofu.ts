@@ -10,22 +10,29 @@ const VMS = 200;
 const ROUNDS = 3;
 const PLAN = "tofu plan -detailed-exitcode";
 
-/** A plan without changes against a dry run of apply for the same VMs, on libvirt's test driver. */
-const bench: Bench = async () => {
-  await using root = await daemonStorage();
+/** Imports the VMs of a new daemon. `generated` and `written` are two configurations for them. */
+export async function importedVms(held: AsyncDisposableStack): Promise<Workspace> {
+  const root = held.use(await daemonStorage());
   const vms = Array.from({ length: VMS }, (_, n) => ({ uuid: numberedUuid(n + 1), name: `vm${n}` }));
   await Deno.writeTextFile(
     root.at("node.xml"),
     `<node>${vms.map((vm) => testDomainXml(vm)).join("")}</node>`,
   );
-  await using daemon = DaemonProcess.spawn(root, ["--libvirt-uri", `test://${root.at("node.xml")}`]);
+  const daemon = held.use(DaemonProcess.spawn(root, ["--libvirt-uri", `test://${root.at("node.xml")}`]));
   const tofu = await Workspace.local(root.at("site"), await daemon.ready(), [EXECUTABLE]);
   const imports = vms.map(({ name }) => `import {\n  to = virtx_vm.${name}\n  id = "${name}"\n}`);
   await tofu.write(imports.join("\n"), "imports.tf");
   await tofu.must("tofu plan -generate-config-out=vms.tf -out=plan && tofu apply plan && rm imports.tf");
   // Like the exported files, a configuration that people write leaves out what is not set.
-  await tofu.must("virtx export files && cp vms.tf generated && grep -v ' = null$' generated > written");
+  await tofu.must("cp vms.tf generated && grep -v ' = null$' generated > written");
+  return tofu;
+}
 
+/** A plan without changes against a dry run of apply for the same VMs, on libvirt's test driver. */
+const bench: Bench = async () => {
+  await using held = new AsyncDisposableStack();
+  const tofu = await importedVms(held);
+  await tofu.must("virtx export files");
   const millisecondsOf = async (line: string): Promise<number> => {
     const began = performance.now();
     await tofu.must(line);
