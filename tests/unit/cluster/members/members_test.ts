@@ -241,7 +241,7 @@ function capabilitiesIn(tags: Readonly<Record<string, string>>, known: readonly 
 }
 
 Deno.test("a host has the capabilities that it announces, as far as the reader knows them", () => {
-  assert.equal(announcing(["ha"]).caps, "yyPYDC618_RXhpOH2CEp7hkCNebGinpOXRRd");
+  assert.equal(announcing(["ha"]).caps, "yyPYDC618_RXhpOH2CEpajpE7hkCNebGinpOXRRdMnna");
   assert.equal(
     capabilitiesIn(announcing(["sample", "future"]), ["sample", "ha"]),
     "attended_reboot guest_firmware host_watch kept_disks large_objects ordered_batches ownership_records retained_disks sample user_data",
