@@ -85,6 +85,8 @@ Deno.test("plans move VMs from govmomi's simulator", { ignore: !await hasGo() },
     );
     await site.plan([0], {}, { datastores: { LocalDS_0: { mount: "/vms/ds/old" } } });
     await refuses(RUN, /differs from vSphere's file/);
+    await simulator.tell("fault HasPrivilegeOnEntities deny");
+    await refuses(RUN, /lacks the privilege VirtualMachine.Interact.PowerOn/);
     assert.deepEqual((await simulator.requests()).filter((name) => /Shutdown|_Task|disk/.test(name)), []);
   });
 

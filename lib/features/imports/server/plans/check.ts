@@ -35,7 +35,8 @@ export async function checkVm(
   original: Original,
 ): Promise<CheckedVm> {
   const found = await original.inspect();
-  const { obstacles, warnings, running } = found.candidate;
+  const { warnings, running } = found.candidate;
+  const obstacles = [...found.candidate.obstacles, ...await original.controls?.obstacles() ?? []];
   if (obstacles.length > 0) return { found, method: "none", obstacles, warnings };
   const override = original.controls ? "power_off" : "ignore_locks";
   const stillRuns = running && !found.canShutDown && !entry[override]

@@ -38,6 +38,8 @@ export interface Original {
 }
 
 export interface Controls {
+  /** What would keep it from being shut down, or from being given back. */
+  obstacles(): Promise<readonly string[]>;
   /** @throws VirtxError not_found if it was deleted, and another kind if its state is unknown */
   isOff(): Promise<boolean>;
   /** Only asks the guest. */

@@ -6,11 +6,23 @@ import { connectsAtStart, DEVICES, devicesOf, isConnected, macOf } from "./inven
 import type { Session } from "./session.ts";
 import { field, type ManagedObject, property, resent } from "./soap.ts";
 
+const PRIVILEGES: readonly string[] = [
+  "VirtualMachine.Interact.PowerOff",
+  "VirtualMachine.Interact.PowerOn",
+  "VirtualMachine.Interact.DeviceConnection",
+  "VirtualMachine.Config.EditDevice",
+];
+
 export type ReadVm = (paths: readonly string[]) => Promise<ManagedObject>;
 
 /** All that is ever changed in vSphere. An answer can get lost, so the state afterwards decides. */
 export class VsphereControls implements Controls {
   constructor(private readonly session: Session, private readonly read: ReadVm) {}
+
+  async obstacles(): Promise<readonly string[]> {
+    const lacking = await this.session.lacking(await this.read([]), PRIVILEGES);
+    return lacking.map((privilege) => `the user in vSphere lacks the privilege ${privilege}`);
+  }
 
   async isOff(): Promise<boolean> {
     const vm = await this.read(["runtime.powerState", "runtime.connectionState"]);

@@ -33,7 +33,7 @@ export class DatastoreClient {
       );
     } catch (error) {
       cancelled.throwIfAborted();
-      throw VirtxError.wrap(error, `cannot download ${shown(file)}`);
+      throw VirtxError.wrap(error, shown(file));
     }
   }
 

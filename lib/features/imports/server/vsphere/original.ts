@@ -68,7 +68,7 @@ export class VsphereOriginal implements Original {
   async fetch({ signal, progress }: Transfer): Promise<OriginalFiles> {
     const description = await this.#describe();
     const { client, extents, flattened } = description;
-    return await this.#mounted(description) ?? await onStorage("the download has failed", async () => {
+    return await this.#mounted(description) ?? await onStorage("cannot download its files", async () => {
       await this.#download.open(await stampOf(description), flattened);
       const total = extents.reduce((sum, { bytes }) => sum + bytes, 0);
       let before = 0;

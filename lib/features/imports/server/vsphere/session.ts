@@ -1,5 +1,11 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { child, type Content, element, type XmlElement } from "../../../../domain_xml/xml/element.ts";
+import {
+  child,
+  children,
+  type Content,
+  element,
+  type XmlElement,
+} from "../../../../domain_xml/xml/element.ts";
 import { type DeviceRequest, requestDevice } from "../../../../http/device_request.ts";
 import { orFailure, VirtxError } from "../../../../model/error.ts";
 import { callOutside } from "../../../../posix/outside_call.ts";
@@ -35,6 +41,7 @@ type Wanted = Readonly<Record<string, readonly string[]>>;
 /** A login to a vCenter or ESXi, which renews itself. Its methods throw VirtxErrors. */
 export class Session implements AsyncDisposable {
   #cookie = "";
+  #key = "";
   #services: XmlElement | undefined;
 
   private constructor(private readonly login: Login, readonly signal: AbortSignal) {}
@@ -117,6 +124,19 @@ export class Session implements AsyncDisposable {
     ]);
   }
 
+  /** Those of these privileges that the user lacks. None if the server does not tell. */
+  async lacking(entity: Reference, privileges: readonly string[]): Promise<readonly string[]> {
+    const answer = await this.call(
+      "HasPrivilegeOnEntities",
+      this.#service("authorizationManager"),
+      reference("entity", entity),
+      field("sessionId", this.#key),
+      privileges.map((privilege) => field("privId", privilege)),
+    ).catch((error) => error instanceof SoapFault ? undefined : Promise.reject(error));
+    return children(answer, "privAvailability").filter((one) => textAt(one, "isGranted") === "false")
+      .map((one) => textAt(one, "privId"));
+  }
+
   /** Requests a file below /folder. */
   async requestFile(path: string, request: Omit<DeviceRequest, "body">): Promise<Response> {
     const response = await this.#request(path, { ...request, body: undefined });
@@ -147,10 +167,11 @@ export class Session implements AsyncDisposable {
   async #logIn(): Promise<void> {
     const { user, password } = this.login;
     this.#cookie = "";
-    await this.#send("Login", this.#service("sessionManager"), [
+    const session = await this.#send("Login", this.#service("sessionManager"), [
       field("userName", user),
       field("password", password),
     ]);
+    this.#key = textAt(session, "key");
   }
 
   #service(name: string): Reference {
