@@ -57,6 +57,7 @@ import type { GuestImport, VmHooks, VmSubject } from "../interfaces/hooks.ts";
 import { secureBoot } from "./firmware_change.ts";
 import { planUserData } from "../guest/user_data.ts";
 import { userDataIn } from "../../domain_xml/user_data.ts";
+import { withoutHiddenUserData } from "../../model/definition/user_data.ts";
 
 /** Dependencies of {@link Creations}. */
 export interface CreationsOptions {
@@ -206,6 +207,8 @@ export class Creations {
     return await this.#o.work.onStorage(uuid, verb, async () => {
       await this.#requireUnused(kept, verb, ova);
       const original = await this.#original({ vmdef, clone_of, ova }, verb, true);
+      // A replica brings the document in its XML.
+      if (more.arrivesFrom) vmdef = withoutHiddenUserData(vmdef);
       const userData = await planUserData(this.#o.storage.tpm, vmdef, userDataIn(original?.xml), DRY_RUN);
       vmdef = await this.#o.platform.resolve(userData.def);
       const { replaces } = more;
