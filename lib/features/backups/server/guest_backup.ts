@@ -134,6 +134,8 @@ export async function beginGuestBackup(
   const consistency = await (plan.atInstant?.(begin) ?? whileFrozen(o, place.vm, begin, control));
   const ended = async (signal: AbortSignal) => {
     await copyEnded(signal);
+    // Compressing takes longer than QEMU's copy, whose last figure would say that all is done.
+    if (plan.compress) control?.follow(() => undefined);
     for (const disk of copied) await disk.unstage(signal, plan.bandwidthMiB);
   };
   return { disks, consistency, ended };
