@@ -120,7 +120,7 @@ export class StreamRun {
     await this.#complete(stream);
   }
 
-  /** Notices early that a source has changed. One that cannot be read now is checked at the end of its copy. */
+  /** Notices early that a source has changed. One that cannot be read now is checked after its copy. */
   async #watch(): Promise<void> {
     if (performance.now() - this.#watchedAt < WATCH_MS) return;
     this.#watchedAt = performance.now();

@@ -12,7 +12,7 @@ import { TempDir } from "../../support/temp_dir.ts";
 
 const TIMEOUT_MS = 15 * 60_000;
 
-/** The cloud kernel lacks SATA and e1000e, so the image gets the ordinary one, with those in its initramfs. */
+/** The cloud kernel lacks SATA and e1000e, so the image gets the ordinary one. */
 const MAKE_DISK = `
   qemu-img convert -O raw "$IMAGE" "$DISK"
   fs="$DISK?offset=1048576"

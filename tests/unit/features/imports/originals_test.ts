@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-/** Imports from a hypervisor's own files. libvirt's test driver has no block jobs, so they are copied while off. */
+/** libvirt's test driver has no block jobs, so live imports are copied while their VM is off. */
 import assert from "node:assert/strict";
 import { until } from "../../../../scripts/lab/until.ts";
 import { runInProcess } from "../../../support/cli_in_process.ts";

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-/** Tells a Linux guest the former names of its NICs. Unlike a .link file, a udev rule works with any systemd. */
+/** Tells a Linux guest the former names of its NICs, by udev rules, which need no recent systemd. */
 import { VirtxError } from "../../../../model/error.ts";
 import { inBackground } from "../../../../std/background.ts";
 import { Guestfish, toBytes } from "../../../../storage/guestfish.ts";
