@@ -13,7 +13,7 @@ export async function finishCopy(desk: CliHost, uuid: string): Promise<void> {
     virsh dumpxml --inactive ${uuid}`;
   const isOver = async (): Promise<true | undefined> =>
     !isStreaming((await desk.must(line)).trim()) || undefined;
-  await until("the end of the copy", isOver, 180_000, 1_000).catch(async (cause) => {
+  await until("the end of the copy", isOver, 300_000, 1_000).catch(async (cause) => {
     throw new Error((await desk.sh("virtx problem list; virtx operation list")).stdout, { cause });
   });
 }

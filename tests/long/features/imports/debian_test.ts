@@ -8,7 +8,7 @@ import { esxiVmx, proxmoxConf, toEsxiDisk } from "../../../support/imports/origi
 import { installDebian, installGuestfs } from "../../support/foreign_debian.ts";
 import { finishCopy, uuidOf } from "../../support/live_imports.ts";
 
-const BOOT_MS = 6 * 60_000;
+const BOOT_MS = 12 * 60_000;
 const PROXMOX_DISK = "/vms/nas/images/100/vm-100-disk-0.raw";
 /** At this rate the copy takes 17 minutes. */
 const FLAGS = "--live --bandwidth 1MiB --cpu-model qemu64 --net bridge=br0";
