@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-/** Where this program runs. The daemon is always on Linux with FFI; the npm package's client never has FFI. */
+/** Where this program runs. The daemon is always on Linux with FFI; the npm package never has FFI. */
 
 export const IS_WINDOWS: boolean = Deno.build.os === "windows";
 

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-/** The client as an npm package: the executable's bundle, a starter, and Deno's own packages as dependencies. */
+/** The client as an npm package: the executable's bundle, a starter, and Deno as a dependency. */
 import project from "../../deno.json" with { type: "json" };
 import { BUNDLE } from "../build/pack.ts";
 import { ISOLATION_FLAGS } from "../build/self_extracting.ts";

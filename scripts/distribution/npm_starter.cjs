@@ -56,7 +56,7 @@ function descriptors() {
 }
 
 function forwardSignals(client) {
-  // Ctrl-C reaches the client by itself, and a second SIGINT would skip its question about a running operation.
+  // Ctrl-C reaches the client anyway. A second SIGINT would skip its question about a running operation.
   const isInteractive = isatty(0) && isatty(2);
   for (const signal of ["SIGINT", "SIGTERM", "SIGHUP", "SIGQUIT"]) {
     const arrivesAnyway = isWindows || (signal === "SIGINT" && isInteractive);
