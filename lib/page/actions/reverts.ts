@@ -18,12 +18,11 @@ export function reverting(uuid: string, body: SnapshotName): Call {
           body,
           signal,
         });
-        return [
-          ...steps.filter(({ action }) => action === "keep" || action === "detach").map(({ what }) =>
-            `this will ${what}`
-          ),
-          ...warnings,
-        ];
+        // The form itself says that the disks are reverted.
+        const notable = steps.filter(({ action, disk }) =>
+          action === "keep" || action === "detach" || body.definition && action === "revert" && !disk
+        );
+        return [...notable.map(({ what }) => `this will ${what}`), ...warnings];
       } catch (error) {
         if (!lacksFields(error, "start")) throw error;
         const warnings = stop ? [] : await plain.check?.(signal) ?? [];

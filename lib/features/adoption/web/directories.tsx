@@ -96,7 +96,7 @@ function importing(host: string, { directory, vms }: HostDirectory): Offer {
           const verdict = await ask("POST /vms/import?dry_run=true", { body: { host, vm }, signal });
           warnings.push(
             ...[...verdict.obstacles, ...verdict.warnings].map(({ message }) =>
-              `${verdict.vmname}: ${message}`
+              `VM ${verdict.vmname}: ${message}`
             ),
           );
           if (!verdict.fits) continue;
