@@ -3,6 +3,7 @@ import assert from "node:assert/strict";
 import { Buffer } from "node:buffer";
 import grpc from "@grpc/grpc-js";
 import { kindsOf } from "../../lib/cli/apply/kinds.ts";
+import { CLI_FEATURES } from "../../lib/features/cli.ts";
 import type { Identity } from "../../lib/features/opentofu/cli/protocol/certificate.ts";
 import { CALL_MESSAGES, type Calls, loadCodecs } from "../../lib/features/opentofu/cli/protocol/messages.ts";
 import { ValueCodec, type Values } from "../../lib/features/opentofu/cli/protocol/values.ts";
@@ -12,8 +13,8 @@ import { VIRTXD } from "./program.ts";
 
 const codecOf = loadCodecs();
 export const values = new ValueCodec();
-const VM = new ResourceType((await kindsOf([])).find(({ name }) => name === "vm") ?? assert.fail());
-export const type = VM.name;
+const KINDS = await kindsOf(CLI_FEATURES);
+export const type = "virtx_vm";
 
 /** Starts the provider as go-plugin does. */
 export async function startProvider(home: string, server: string, own: Identity) {
@@ -82,10 +83,20 @@ export async function startProvider(home: string, server: string, own: Identity)
   };
 }
 
-/** Plans and applies changes of a VM, as OpenTofu does. */
-export function vmResource(provider: Awaited<ReturnType<typeof startProvider>>) {
-  const config = (fields: object) =>
-    fromFields(VM.block, { name: "web", memory: "64MiB", disks: [{ size: "2MiB" }], ...fields });
+type Provider = Awaited<ReturnType<typeof startProvider>>;
+
+export function vmResource(provider: Provider) {
+  return resource(provider, "vm", { name: "web", memory: "64MiB", disks: [{ size: "2MiB" }] });
+}
+
+/** Plans and applies changes of an object, as OpenTofu does. @param warns whether plans may */
+export function resource(provider: Provider, kind: string, usual: object, warns = false) {
+  const isExpected = (diagnostic: unknown): boolean =>
+    warns && Object(diagnostic).summary.startsWith("About ");
+  const { name: type, block } = new ResourceType(
+    KINDS.find(({ name }) => name === kind) ?? assert.fail(kind),
+  );
+  const config = (fields: object) => fromFields(block, { ...usual, ...fields });
   /** What the provider has sent with each state. */
   const privates = new Map<Values | null, Uint8Array>();
   const plan = (prior: Values | null, wanted: Values | null, stored = privates.get(prior)) =>
@@ -98,7 +109,7 @@ export function vmResource(provider: Awaited<ReturnType<typeof startProvider>>) 
   const stateIn = (
     answer: { state: { msgpack: Uint8Array }; private: Uint8Array; diagnostics: unknown[] },
   ) => {
-    assert.deepEqual(answer.diagnostics, []);
+    assert.deepEqual(answer.diagnostics.filter((one) => !isExpected(one)), []);
     const state = values.decode(answer.state);
     if (state) privates.set(state, answer.private);
     return state;
@@ -123,5 +134,17 @@ export function vmResource(provider: Awaited<ReturnType<typeof startProvider>>) 
       }),
     );
   };
-  return { config, plan, stateIn, read, apply };
+  const replace = async (prior: Values | null, wanted: Values) => {
+    const successor = await plan(null, wanted, (await plan(prior, wanted)).private);
+    stateIn(successor);
+    const deletion = {
+      type,
+      prior: values.encode(prior),
+      planned: values.encode(null),
+      private: successor.private,
+    };
+    stateIn(await provider.call("ApplyResourceChange", deletion));
+    return await apply(null, wanted);
+  };
+  return { config, plan, stateIn, read, apply, replace };
 }
