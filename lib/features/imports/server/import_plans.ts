@@ -222,6 +222,12 @@ export class ImportPlans {
     const mounts = mountsOf(datastores);
     if (!isVsphere(source)) return new DirectorySource({ directory: source, mounts, tree, appliances, vms });
     const storage = { tree, uploads: images.uploads, room, fault: context.fault ?? noFault };
-    return await VsphereSource.open({ url: source, logins: this.logins, mounts, storage });
+    return await VsphereSource.open({
+      url: source,
+      libc: this.o.core.libc,
+      logins: this.logins,
+      mounts,
+      storage,
+    });
   }
 }

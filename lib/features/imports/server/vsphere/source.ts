@@ -2,6 +2,7 @@
 import type { ImportSurvey } from "../../../../model/api.gen.ts";
 import { VirtxError } from "../../../../model/error.ts";
 import { isTransferPath } from "../../../../model/storage/ova.ts";
+import type { Libc } from "../../../../posix/libc.ts";
 import { isNfs, MOUNTS_FILE, mountsIn } from "../../../../posix/mounts.ts";
 import { lookUp } from "../../model/plan.ts";
 import type { Entry } from "../../schema/plans.ts";
@@ -17,6 +18,7 @@ import type { ManagedObject } from "./soap.ts";
 
 interface VsphereOptions {
   readonly url: string;
+  readonly libc: Pick<Libc, "readKernelFile">;
   readonly logins: Pick<Logins, "open">;
   readonly mounts: Readonly<Record<string, string>>;
   readonly storage: DownloadStorage;
@@ -52,7 +54,7 @@ export class VsphereSource implements Source {
     const used = new Map(
       vms.flatMap(({ vmx, disks }) => [vmx, ...disks]).map(({ datastore }) => [datastore.name, datastore]),
     );
-    const nfsMounts = mountsIn(await Deno.readTextFile(MOUNTS_FILE))
+    const nfsMounts = mountsIn(this.o.libc.readKernelFile(MOUNTS_FILE))
       .filter((mount) => isNfs(mount) && mount.root === "/" && isTransferPath(mount.path));
     return {
       vms: vms.map(({ candidate }) => candidate),
