@@ -6,10 +6,12 @@ import { copyOfDisk } from "./copy.ts";
 import { directoryIn, fileName, newPath } from "../../model/definition/new_paths.ts";
 import { isVolume } from "../../model/storage/volume.ts";
 
-/** The path that a disk of a VM gets in another pool. */
-export function pathInPool(def: Vmdef, disk: Disk, pool: string): string {
+/** The path that a disk of a VM gets in another pool. @param taken volumes to avoid */
+export function pathInPool(def: Vmdef, disk: Disk, pool: string, taken: Iterable<string> = []): string {
   const name = fileName(disk.path).replace(/(?<!\.qcow2|\.raw)(\.img)?$/, ".qcow2");
-  const others = new Set(allDisks(def).map(({ path }) => path).filter((path) => path !== disk.path));
+  const others = new Set(
+    [...allDisks(def).map(({ path }) => path), ...taken].filter((path) => path !== disk.path),
+  );
   return (inNetworkPool(pool) || isVolume(pool)) && newPath({ size: 1 }, def.name, others, pool) ||
     `${directoryIn(pool, def.name)}/${name}`;
 }

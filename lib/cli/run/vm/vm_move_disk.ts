@@ -2,19 +2,19 @@
 import { findVm } from "../../../client/directory.ts";
 import { notesIn } from "../../../client/operations.ts";
 import { networkAddress } from "../../../model/network_pool.ts";
-import { ownsStorage } from "../../../model/vm.ts";
+import { ownsStorage, type Vmdef } from "../../../model/vm.ts";
 import { changeEach } from "../../changes/bulk.ts";
 import { warningOf } from "../../changes/change.ts";
 import { namedDisk } from "../../../model/definition/disk_names.ts";
 import { allDisks } from "../../../model/vm.ts";
 import { pathOfPool } from "../../changes/disk_pools.ts";
-import { dryRun, updating } from "../../changes/update.ts";
+import { dryRun, updating, withFreePaths } from "../../changes/update.ts";
 import type { Context } from "../../core/command.ts";
 import type { ExitCode } from "../../core/exit_code.ts";
 import type { Input } from "../../core/input.ts";
 import { fileName } from "../../../model/definition/new_paths.ts";
 import { pathInPool, withMovedDisk } from "../../definition/moved_disk.ts";
-import { isValidVolume } from "../../../model/storage/volume.ts";
+import { isValidVolume, isVolume } from "../../../model/storage/volume.ts";
 
 /** `vm move-disk`. */
 export async function run(context: Context, input: Input): Promise<ExitCode> {
@@ -25,10 +25,16 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
   const to = input.required("to");
   const isPath = /\.(qcow2|raw)$/.test(to) || networkAddress(to).name !== "" || isValidVolume(to);
   const pool = isPath ? undefined : await pathOfPool(to, cluster, "Cannot move the disk");
-  const path = pool === undefined ? to : pathInPool(read.def, disk, pool);
+  const moved = (taken?: ReadonlySet<string>): Vmdef =>
+    withMovedDisk(read.def, disk, pool === undefined ? to : pathInPool(read.def, disk, pool, taken));
+  // Volumes that were detached, or that a restore has left, keep their names.
+  const def = pool !== undefined && isVolume(pool)
+    ? await withFreePaths({ cluster, input, vm, read }, (taken) => Promise.resolve(moved(taken)))
+    : moved();
+  const path = allDisks(def).find(({ source }) => source === disk.path)?.path;
   const isDeleted = !input.flag("keep") && ownsStorage(disk) && !disk.readonly;
   const change = {
-    ...updating(vm, read, withMovedDisk(read.def, disk, path), input, isDeleted),
+    ...updating(vm, read, def, input, isDeleted),
     title: `Moving ${fileName(disk.path)} of ${vm.name}`,
     done: (result: unknown) =>
       `the disk is at ${path}; the old file is ${isDeleted ? fateOf(result) : "kept"}${warningOf(result)}`,

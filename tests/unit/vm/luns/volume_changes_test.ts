@@ -55,6 +55,11 @@ Deno.test("a restore makes valid volumes, also for a VM with a long name", () =>
   assertMakes(planNewVm(source, { name: "web" }).vmdef, FILE, thin);
 });
 
+Deno.test("a move avoids the volumes that the VM has left behind", () => {
+  const def = vmOn(FILE, thin);
+  assert.equal(pathInPool(def, def.osdisk, POOL, [VOLUME]), `${POOL}/web.disk1`);
+});
+
 Deno.test("a volume is raw whatever it is called", () => {
   assert.deepEqual([FILE, `${POOL}/a.qcow2`].map(formatAt), ["qcow2", "raw"]);
 });
