@@ -9,7 +9,7 @@ Deno.test("each job on each kind of VM with disk files", async (t) => {
   await using sites = await TwoSites.up(3, { sanlock: true });
   const site = await labSite(sites);
   for (const kind of Object.keys(KINDS) as Kind[]) {
-    if (kind !== "RBD") await runColumn(t, site, kind);
+    if (kind !== "RBD" && kind !== "LVM") await runColumn(t, site, kind);
   }
 });
 

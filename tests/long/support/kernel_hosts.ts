@@ -41,7 +41,7 @@ export const FENCED_LUN: TargetLun = { number: 2, mib: 8, name: LINUX_NAA + "2".
 /** Flags of `vm create` for a guest that fits into an emulated host. */
 export const SMALL_VM = "--cpus 1 --memory 64MiB --cpu-model maximum";
 
-const VIRTXD = "/san/bin/virtxd --insecure --listen 0.0.0.0:8080 --domain-type qemu " +
+export const VIRTXD = "/san/bin/virtxd --insecure --listen 0.0.0.0:8080 --domain-type qemu " +
   "--block-devices /dev/disk/by-id/*";
 
 /** Starts what a host runs beside virtxd. The shared directory of the machine is /san, and has /vms. */
@@ -104,6 +104,8 @@ export class KernelHost {
     /** Where the machine reaches its API. */
     readonly url: string,
     readonly client: string,
+    /** Where the machine reaches its libvirt. */
+    readonly libvirtUri: string,
   ) {}
 
   /** What virtxd has logged since its last start. */
@@ -115,6 +117,10 @@ export class KernelHost {
   async startDaemon(): Promise<void> {
     await (this.#service ??= installService(this.guest, VIRTXD));
     await this.guest.must(`rm -f /share/virtxd.log /share/stop_at; ${SYSTEMCTL} start virtxd`);
+    await this.untilReady();
+  }
+
+  async untilReady(): Promise<void> {
     await until(
       `virtxd on ${this.name} to be ready`,
       async () => {
@@ -242,6 +248,8 @@ export class KernelHosts implements AsyncDisposable {
     const client = `${directory}/virtx`;
     const boot = async (n: number) => {
       const [name, port] = [`virt${n}`, freePort()];
+      const libvirtPort = freePort();
+      const forwards = `hostfwd=tcp:127.0.0.1:${port}-:8080,hostfwd=tcp:127.0.0.1:${libvirtPort}-:16509`;
       const end = (side: string, of: number) => `${side}.type=unix,${side}.path=${directory}/cable${of}`;
       const guest = await KernelGuest.boot({
         name,
@@ -252,21 +260,28 @@ export class KernelHosts implements AsyncDisposable {
           ...["-virtfs", `local,mount_tag=san,path=${directory},security_model=none,multidevs=remap`],
           ...["-netdev", `dgram,id=cable,${end("local", n)},${end("remote", 3 - n)}`],
           ...["-device", `virtio-net-pci,netdev=cable,romfile=,mac=52:54:00:00:01:0${n}`],
-          ...["-netdev", `user,id=api,net=10.0.3.0/24,restrict=on,hostfwd=tcp:127.0.0.1:${port}-:8080`],
+          ...["-netdev", `user,id=api,net=10.0.3.0/24,restrict=on,${forwards}`],
           ...["-device", `virtio-net-pci,netdev=api,romfile=,mac=52:54:00:00:02:0${n}`],
         ],
       });
-      return new KernelHost(name, held.use(guest), `http://127.0.0.1:${port}`, client);
+      return new KernelHost(
+        name,
+        held.use(guest),
+        `http://127.0.0.1:${port}`,
+        client,
+        `qemu+tcp://127.0.0.1:${libvirtPort}/system`,
+      );
     };
     const [one, two] = [await boot(1), await boot(2)];
     return new KernelHosts(one, two, directory, held.move());
   }
 
-  /** Starts the services of both hosts, the iSCSI target, and virtxd. */
-  async start(): Promise<void> {
+  /** Starts the services of both hosts, the iSCSI target, and virtxd. @param script runs before virtxd */
+  async start(script: string = ""): Promise<void> {
     const { one, two } = this;
     await this.startServices();
     await one.guest.must(ISCSI_TARGET);
+    for (const { guest } of [one, two]) await guest.must(script);
     await this.install();
     await one.startDaemon();
     await two.startDaemon();

@@ -116,6 +116,7 @@ export const KINDS = {
   "HA": async (site, isRunning) => await withHa(await create(site, isRunning)),
   "replicated": async (site, isRunning) => await withReplica(await create(site, isRunning)),
   "RBD": (site, isRunning) => inPool(site, isRunning, "vms"),
+  "LVM": (site, isRunning) => inPool(site, isRunning, "san"),
 } satisfies Record<string, (site: Site, isRunning: boolean) => Promise<Subject>>;
 
 export type Kind = keyof typeof KINDS;

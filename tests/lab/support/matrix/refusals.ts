@@ -39,7 +39,7 @@ const REFUSALS: readonly Refusal[] = [
   },
   {
     job: "Switch over and back",
-    kinds: ["raw", "RBD"],
+    kinds: ["raw", "RBD", "LVM"],
     reason: "QEMU stores dirty bitmaps only in qcow2",
     instead: "Move the disk to a .qcow2 file",
     message: /qcow2/,
@@ -51,6 +51,29 @@ const REFUSALS: readonly Refusal[] = [
     reason: "libvirt copies local disks only in a live migration",
     instead: "Start it, or move the disk",
     message: /local/,
+  },
+  {
+    job: "Snapshot and revert",
+    kinds: ["LVM"],
+    reason: "LVM snapshots tie a volume to one host",
+    instead: "Back it up, or move the disk",
+    message: /no snapshots/,
+  },
+  {
+    job: "Sparsify",
+    kinds: ["LVM"],
+    state: "stopped",
+    reason: "LVM cannot share a thin pool between hosts",
+    instead: "Move the disk",
+    message: /skipped/,
+  },
+  {
+    job: "Delete and undelete",
+    kinds: ["LVM"],
+    state: "stopped",
+    reason: "LVM has no trash: deleting works, and is final",
+    instead: "Delete the VM without `--storage`",
+    message: /trash/,
   },
 ];
 
@@ -76,7 +99,7 @@ A test runs each job on each kind of VM, running and stopped, and compares every
 - **Jobs:** ${jobs.join(", ")}.
 - **Kinds:** ${Object.keys(KINDS).join(", ")}.
 
-LVM volumes and LUNs have [fewer features](../storage/overview.md). Otherwise, only these are refused:
+LUNs have [fewer features](../storage/overview.md). Otherwise, only these are refused:
 
 | Job | VM | Reason | Instead |
 | --- | --- | --- | --- |
