@@ -2,7 +2,7 @@
 /** What a rebuild needs: user-data, secrets, and disks that outlive their VM. */
 import assert from "node:assert/strict";
 import { ApiClient } from "../../../../lib/http/client.ts";
-import { run } from "../../../support/run.ts";
+import { run } from "../../../../scripts/command.ts";
 import { SecuredDaemon } from "../../../support/secured_daemon.ts";
 import { applying, stack, vm } from "./support/applying.ts";
 
@@ -99,8 +99,12 @@ Deno.test("rebuilding VMs", async (t) => {
   });
 
   await t.step("no file or answer has them, not even compressed", async () => {
-    const found = await run("grep", "-rlE", "--exclude=a.yaml", `${CANARY}|>H4sI`, root.path);
-    assert.equal(found.trim(), file);
+    const found = await run(["grep", "-rlE", "--exclude=a.yaml", `${CANARY}|>H4sI`, root.path], {
+      env: { LC_ALL: "C" },
+    });
+    assert.equal(found.stdout.trim(), file);
+    // The daemon may rename or remove a file that grep has listed.
+    assert.equal(found.stderr.replace(/^.*: No such file or directory\n/gm, ""), "");
     for (
       const line of [
         "audit",
