@@ -530,7 +530,7 @@ export class Updates {
       const found = await this.#requireDeletable(uuid, deletestorage, precondition, { hasMoved, alsoDisks });
       const { def } = found;
       await vms.endCrashed(found.domain);
-      const domain = await this.#releaseKeptDisks(found.domain, def, { deletestorage, now }, control);
+      const domain = await this.#releaseKeptDisks(found.domain, def, { deletestorage, now, wipe }, control);
       const own = deletestorage
         ? allDisks(def).filter((disk) => ownsStorage(disk) && !(wipe && isWipedWithVm(disk)))
         : [];
@@ -594,7 +594,7 @@ export class Updates {
   async #releaseKeptDisks(
     domain: DefinedDomain,
     def: Vmdef,
-    { deletestorage, now }: VmDeleteOptions,
+    { deletestorage, now, wipe }: VmDeleteOptions,
     control?: OperationControl,
   ): Promise<DefinedDomain> {
     const { uuid, xml } = domain;
@@ -605,6 +605,7 @@ export class Updates {
     const retained = deletestorage ? await this.#deletableRetained(uuid, xml, undefined) : [];
     snapshotFiles(xml, def, [...paths, ...retained, ...own.filter((path) => !others.has(path))]);
     if (!now) await this.#requireTrash(uuid, "delete", own);
+    if (wipe) await this.#o.wipes.check(deletionWipes(uuid, { def, xml }, wipe));
     await (await this.#o.snapshots()).releaseDisks(uuid, paths, control);
     if (warning) control?.warn(warning);
     await this.#o.vms.refresh(uuid);
