@@ -214,8 +214,10 @@ export class GuestEdit {
   /** The leases of the volumes and managed disks that the guest gets, if it has leases and room for more. */
   #newLeases(steps: readonly Difference[], newXml: string): readonly string[] {
     const present = leasesIn(this.#live);
-    if (!present.isGuarded || !leasesIn(newXml).isGuarded) return [];
+    if (!present.isGuarded) return [];
     const paths = gainedFiles(steps);
+    // Other tools may have defined it without its leases, and nothing else locks a volume.
+    if (!leasesIn(newXml).isGuarded) return volumeLeaseKeys(paths);
     const managed = allDisks(this.def).filter((disk) => ownsStorage(disk) && paths.includes(disk.path))
       .flatMap(({ path }) => leaseKey(path) ?? []);
     const keys = [...volumeLeaseKeys(paths), ...managed].filter((key) =>
