@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
-import { formerNics } from "../../../../lib/features/imports/server/guest/nics.ts";
+import { formerNics, whyUneditable } from "../../../../lib/features/imports/server/guest/nics.ts";
 import { nameRules } from "../../../../lib/features/imports/server/guest/udev_rules.ts";
 import { vmwareNaming } from "../../../../lib/vm/foreign/nic_names.ts";
 import { readOvf } from "../../../../lib/vm/foreign/ovf.ts";
@@ -66,4 +66,9 @@ Deno.test("any configuration gives distinct and valid interface names", () => {
       for (const name of names) assert.match(name, /^[a-z\d]{4,15}\??$/, text);
     }
   }
+});
+
+Deno.test("NIC names on an LVM volume are refused before the copy", async () => {
+  const disks = ["/vms/ds/db/disk0.qcow2", "/dev/virtxd.san/db.disk1"];
+  assert.match(await whyUneditable(disks) ?? "", /cannot edit LVM volumes/);
 });

@@ -9,6 +9,7 @@ import { XmlDocument, type XmlNode } from "../../../../domain_xml/xml/document.t
 import { element } from "../../../../domain_xml/xml/element.ts";
 import { isWindows } from "../../../../model/definition/os_profile.ts";
 import { ignoring } from "../../../../model/error.ts";
+import { needsActivation } from "../../../../model/storage/disk_ref.ts";
 import type { Net } from "../../../../model/vm.ts";
 import { installCommand } from "../../../../posix/distribution.ts";
 import { onStorage } from "../../../../posix/storage_error.ts";
@@ -38,10 +39,9 @@ export async function planNics(
   const pinned = nics.filter(({ slot }) => slot !== undefined && isI440fx);
   const moved = nics.filter((nic) => !pinned.includes(nic));
   const renamed = options.keep_nic_names && !isWindows(def.os) ? moved : [];
-  const lacksTool = renamed.length > 0 && !await Deno.stat(GUESTFISH).then(() => true, () => false);
-  const message = `--keep-nic-names needs guestfish on this host; ${installCommand(["guestfish"])}`;
+  const message = renamed.length > 0 && await whyUneditable(disks);
   return {
-    obstacles: lacksTool ? [{ code: "conflict", field: "keep_nic_names", message }] : [],
+    obstacles: message ? [{ code: "conflict", field: "keep_nic_names", message }] : [],
     warnings: moved.length > renamed.length
       ? [{ field: "vmdef.nets", message: lossOf(moved, isWindows(def.os)) }]
       : [],
@@ -56,6 +56,15 @@ export async function planNics(
       );
     },
   };
+}
+
+/** Why guestfish cannot open these new disks. A volume is no device until its guest starts. */
+export async function whyUneditable(disks: readonly string[]): Promise<string | undefined> {
+  if (disks.some(needsActivation)) {
+    return "--keep-nic-names cannot edit LVM volumes; import to a file pool, then use virtx vm move-disk";
+  }
+  if (await Deno.stat(GUESTFISH).then(() => true, () => false)) return undefined;
+  return `--keep-nic-names needs guestfish on this host; ${installCommand(["guestfish"])}`;
 }
 
 /**

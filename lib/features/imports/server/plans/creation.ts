@@ -6,7 +6,7 @@ import { isOfFiles, namedPool } from "../../../../client/pools.ts";
 import type { PoolItem } from "../../../../client/storage.ts";
 import type { DefinitionVerdict, OvaImportOptions } from "../../../../model/api.gen.ts";
 import { withFreeNumbers } from "../../../../model/definition/free_paths.ts";
-import { directoryIn, newPath } from "../../../../model/definition/new_paths.ts";
+import { directoryIn, newPath, provisioningAt } from "../../../../model/definition/new_paths.ts";
 import { newNameProblem } from "../../../../model/definition/validate.ts";
 import { DiskDevice } from "../../../../model/enums.ts";
 import { VirtxError } from "../../../../model/error.ts";
@@ -143,7 +143,7 @@ function inPools(vmdef: Vmdef, pools: readonly PoolItem[]): Vmdef {
       ? `${directoryIn(pool.name, vmdef.name)}/${basename(disk.path)}`
       : newPath(disk, vmdef.name, taken, pool.name) ?? disk.path;
     taken.add(path);
-    return { ...disk, path };
+    return { ...disk, path, prov: provisioningAt(path, disk.prov) };
   });
   return { ...vmdef, osdisk, disks };
 }
