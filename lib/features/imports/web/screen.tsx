@@ -62,10 +62,13 @@ function Imports(): JSX.Element {
           ["VM", ({ name, source }) => twoLines(name, source)],
           [
             "Step",
-            ({ step }) => <Badge tone={step === "imported" ? "good" : "warn"} text={capitalised(step)} />,
+            ({ step, detail }) =>
+              twoLines(
+                <Badge tone={step === "imported" ? "good" : "warn"} text={capitalised(step)} />,
+                capitalised(detail),
+              ),
           ],
           ["Changed", ({ changed }) => dateText(changed)],
-          ["Detail", ({ detail }) => capitalised(detail)],
         ]}
         actions={running ? [begin, stopping(running.id)] : [begin]}
         rowActions={(record) => record.step === "reverted" ? [] : [undoing(record)]}
