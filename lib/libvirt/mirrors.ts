@@ -36,7 +36,7 @@ export class Mirrors {
   /**
    * virDomainBlockCopy into an existing file. The job ends with the guest. It is asynchronous, because
    * QEMU 7.2 crashes if the guest writes while a synchronous mirror starts or is cancelled.
-   * @param isShallow copies only the top layer, into a file of length 0 that libvirt formats. An existing image
+   * @param isShallow copies only the top layer, into an empty file that libvirt formats. An existing image
    * would only get its backing files at the switch, and QEMU 7.2 can abort then if the disk has an I/O thread
    */
   async begin(uuid: string, disk: string, destination: string, isShallow: boolean = false): Promise<void> {

@@ -50,6 +50,7 @@ const NO_PEERS: MigrationPeers = {
   resume: alone,
   discard: alone,
   copies: alone,
+  sendChunk: alone,
 };
 
 function alone(host: string): Promise<never> {

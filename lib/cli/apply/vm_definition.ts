@@ -141,7 +141,7 @@ async function growKeptDisks(
   await carryOut(updating(vm, read, { ...read.def, osdisk, disks }, input, false), options);
 }
 
-/** Only those who may change a VM can compare its user-data. Others can still look for the rest of its drift. */
+/** Only those who may change a VM can compare its user-data. Others still see the rest of its drift. */
 async function withComparedUserData(site: Site, read: VmDetails, def: Vmdef): Promise<Vmdef> {
   const compared = await withKnownUserData(site.cluster, read, def).catch(ignoring("denied"));
   if (compared) return compared;

@@ -19,7 +19,7 @@ export interface Handover {
 }
 
 /** Whether a new disk gives way to a kept one. A clone or a restore asks for other data. */
-export function awaitsKeptDisk(disk: Disk): boolean {
+function awaitsKeptDisk(disk: Disk): boolean {
   return outlivesVm(disk) && isProvisioned(disk) && (disk.source ?? disk.backup) === undefined;
 }
 

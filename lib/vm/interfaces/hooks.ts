@@ -47,7 +47,7 @@ interface DiskCleanup {
 interface StreamSource {
   /** Runs beside the copy. Returns why the data cannot be trusted, and throws if it cannot tell yet. */
   verify(stream: DiskStream, signal: AbortSignal): Promise<string | undefined>;
-  /** Others can write to it. It is then verified every few seconds and after the copy, which must be quick. */
+  /** Others can write to it. `verify` then runs every few seconds and after the copy, so keep it quick. */
   readonly mayChange?: boolean;
 }
 

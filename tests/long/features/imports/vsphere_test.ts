@@ -44,7 +44,13 @@ Deno.test("plans move VMs from govmomi's simulator", { ignore: !await hasGo() },
     await cluster.startDaemon(1, HALTABLE);
   };
   const step = (name: string, work: () => Promise<void>): Promise<boolean> =>
-    t.step(name, () => work().finally(() => simulator.tell("heal")));
+    t.step(name, async () => {
+      try {
+        await work();
+      } finally {
+        await simulator.tell("heal");
+      }
+    });
 
   await step("the password goes only to the pinned server, and is stored encrypted", async () => {
     await refuses(`virtx import plan ${simulator.url}`, /no login/);

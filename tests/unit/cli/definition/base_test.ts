@@ -8,6 +8,7 @@ Deno.test("a file's disks amend those of its preset by name or in order, and the
       preset: () => Promise.resolve({ disk, image: "os" }),
       images: () => assert.fail(),
       poolPath: (name: string) => Promise.resolve(`/vms/ds/${name}`),
+      userData: () => assert.fail(),
     };
     return Object(await withBase({ preset: "p", disks }, "a", library, true)).disks;
   };

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import fc from "fast-check";
 import assert from "node:assert/strict";
-import { namedDisk } from "../../../../lib/cli/changes/disk_names.ts";
+import { namedDisk } from "../../../../lib/model/definition/disk_names.ts";
 import { diffDefinitions } from "../../../../lib/cli/definition/diff.ts";
 import { ExistingVm } from "../../../../lib/cli/definition/existing_vm.ts";
 import { definitionFromFlags } from "../../../../lib/cli/definition/flags.ts";
@@ -203,7 +203,9 @@ Deno.test("flags and arguments select a device by its name or ID", () => {
   assert.deepEqual(changes({ net: ["name=lan,link=down"] }), ["01 link=down"]);
   assert.deepEqual(changes({ net: ["id=nn0,name=wan"] }), ["00 name=wan"]);
   assert.deepEqual(changes({ removeDisk: ["data"], removeNet: ["lan"] }), ["disk1.qcow2=", "01="]);
-  for (const name of ["data", "n1", "disk1.qcow2"]) assert.equal(namedDisk(old, name), old.disks[0]);
+  for (const name of ["data", "n1", "disk1.qcow2"]) {
+    assert.equal(namedDisk(name, allDisks(old), old.name), old.disks[0]);
+  }
   const refused = {
     'names "dta", which the VM does not have': { disk: ["name=dta,iops=5"] },
     "is already used by another disk": { disk: [`path=${old.osdisk.path},name=data`] },

@@ -55,7 +55,12 @@ Deno.test("windows11 is the same VM by flags, a file, a preset and the API", asy
   );
   for (const [preset, own] of [[{ os: "windows11" }, {}], [{}, { os: "windows11" }]]) {
     const flags = { ...preset, net: FLAGS.net, disk: ["64GiB"] };
-    const library = { preset: () => Promise.resolve(flags), images: assert.fail, poolPath: assert.fail };
+    const library = {
+      preset: () => Promise.resolve(flags),
+      images: assert.fail,
+      poolPath: assert.fail,
+      userData: () => assert.fail(),
+    };
     assert.deepEqual(
       readDefinition(await withBase({ name: "w", preset: "p", ...own }, "", library, true), ""),
       WIN,

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-/** Plans a new object. The client asks for a successor in the same way, and never for its predecessor's end. */
+/** Plans a new object. The client asks for a successor likewise, and never for its predecessor's end. */
 import type { Planned } from "../../../../cli/apply/kind.ts";
 import { settle } from "../../../../cli/apply/settle.ts";
 import { type FieldIssue, orFailure, VirtxError } from "../../../../model/error.ts";
