@@ -39,7 +39,17 @@ const SAME: readonly true[] = [
   true satisfies Same<z.input<typeof VmruninfoSchema>, model.Vmruninfo>,
   true satisfies Same<
     WithoutStep<typeof VmCreateOptionsSchema, "start">,
-    Omit<model.VmCreateOptions, "ova" | "environment" | "reset_nvram" | "restore_domain">
+    Omit<
+      model.VmCreateOptions,
+      | "ova"
+      | "environment"
+      | "reset_nvram"
+      | "restore_domain"
+      | "live"
+      | "bandwidth"
+      | "keep_nic_names"
+      | "ignore_locks"
+    >
   >,
   true satisfies Same<WithoutStep<typeof VmUpdateOptionsSchema, "restart">, model.VmUpdateOptions>,
   true satisfies Same<
