@@ -33,7 +33,8 @@ Deno.test("ignore_changes protects what others have changed", async () => {
   await using own = await site();
   const { virtx, tofu, write, get } = own;
   const ignoring = (what: string): string => `lifecycle { ignore_changes = ${what} }\n`;
-  const body = `state = "running"\n custom = { a = "1" }\n disk { image = "v1" }\n${LAN}`;
+  const body =
+    `state = "running"\n custom = { a = "1" }\n disk { image = "v1" }\n net { network = "default" }\n`;
   const configure = (more: string): Promise<void> =>
     write(
       vm("some", body + more + ignoring("[disk, net, custom, state]")),
@@ -335,16 +336,18 @@ Deno.test("a state and a configuration of 0.4.0 give an empty plan", async () =>
     named("backup_job", 'selector = "all"', 'schedule = "0 0 29 2 *"'),
     vm(
       "web",
-      `state = "running"\n disk { image = virtx_image.x.name }\n${DISK}${LAN}cloud_init { user = "me" }`,
+      `state = "stopped"\n disk { image = virtx_image.x.name }\n${DISK}${LAN}cloud_init { user = "me" }`,
     ),
-    vm("db", "preset = virtx_preset.x.name"),
+    vm("db", 'preset = virtx_preset.x.name\n state = "running"'),
     vm("typo", block("osdisk", 'size = "1MiB"', 'pool = "/vms/ds/fsat"')),
   );
   await tofu.must(`mkdir old && ln -s ${await versionBefore("425db95c")} old/virtx`);
+  await tofu.must("old/virtx --help"); // OpenTofu would not wait until it has unpacked itself
   await tofu.must("VIRTX_PROGRAM=$PWD/old/virtx tofu apply -auto-approve");
   assert.equal((await tofu.state())["virtx_vm.web"].net[0].mac, null);
   await tofu.assertNoChanges();
   await tofu.must("tofu plan -refresh=false -detailed-exitcode");
+  await virtx("vm kill db --yes");
   await virtx("vm update db --cpus 1");
   assert.deepEqual(await tofu.apply(), ["update virtx_vm.db"]);
   assert.match((await tofu.state())["virtx_vm.web"].net[0].mac, /^52:54:/);

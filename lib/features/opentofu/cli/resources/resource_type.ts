@@ -116,8 +116,8 @@ export class ResourceType {
 /** The error for a create whose name is in use. @param isManaged the object is in the state */
 export function nameTaken({ name, uuid }: Target, isManaged: boolean = false): VirtxError {
   const message = isManaged
-    ? "is taken by another object in this state. With create_before_destroy, a successor needs a new name"
+    ? "is taken by another object in this state"
     : `is taken. Import the existing object by the ID "${uuid ?? name}", or use its data source. ` +
-      "If you have renamed its resource, add a moved block";
+      "A renamed resource needs a moved block, and create_before_destroy needs a new name";
   return new VirtxError("conflict", message, { issues: [{ field: "name", message }] });
 }
