@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 /** Live migration that takes disks along from a pool that each host has for itself. */
 import assert from "node:assert/strict";
+import { createHash } from "node:crypto";
 import { ageRecords } from "../lab/support/age_records.ts";
 import { CliHost } from "../lab/support/cli_host.ts";
 import { BLOCK_BYTES, type Content, KnownVm } from "../lab/support/known_vm.ts";
@@ -56,7 +57,10 @@ Deno.test("a guest that writes takes its local disk along, encrypted", async () 
   await one.must("virtx vm migrate web1 --copy-disks");
   await guest.follow(two.host);
   await writer.stopAndCheck();
-  assert.equal(await guest.run("dd if=/dev/vdb bs=1M count=24 skip=100 2>/dev/null | grep -c y"), "12582912");
+  assert.equal(
+    await guest.run("dd if=/dev/vdb bs=1M count=24 skip=100 2>/dev/null | md5sum | cut -c1-32"),
+    createHash("md5").update("y\n".repeat(12 << 20)).digest("hex"),
+  );
   assert.deepEqual([await one.must(FILES), await two.must(FILES)], ["", "data.qcow2\n"]);
   assert.match(await one.must("virtx trash list"), /web1/);
   assert.match((await two.sh("virtx trash empty --all --yes")).stderr, /is in a local pool of host/);
