@@ -1,9 +1,10 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
-import { existsSync } from "node:fs";
+import { existsSync, readdirSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { parse } from "../../lib/cli/parse/parse.ts";
 import { parseDoctorArguments } from "../../lib/doctor/doctor.ts";
+import { CANCELLABLE } from "../../lib/model/operation.ts";
 import { parseServeArguments } from "../../lib/serve/serve_arguments.ts";
 import { parseSetupArguments, type SetupCommand } from "../../lib/setup/setup_arguments.ts";
 import { ROOT } from "../../scripts/paths.ts";
@@ -16,6 +17,12 @@ const GENERATED = /\/reference\/(cli|configuration|vm-definition|errors|metrics)
 const HANDWRITTEN = [...PAGES].filter(([path]) => !GENERATED.test(path));
 const README_MAX_BYTES = 8_000, PAGE_MAX_BYTES = 15_000;
 const SETUP: readonly SetupCommand[] = ["init", "join", "leave", "install", "recover"];
+const SOURCES = ["lib", "scripts", "tests"].flatMap((top) =>
+  readdirSync(`${ROOT}/${top}`, { recursive: true, encoding: "utf8" }).map((path) => `/${top}/${path}`)
+);
+const SOURCE_PATH = /(?<![\w/.*-])(?:(?:lib|scripts|tests)\/[\w./-]*\w|\w[\w./-]*\.tsx?\b)/g;
+/** These only look like source paths: a placeholder, a group of tests, and an example's output. */
+const NOT_SOURCES = ["lib/features/NAME", "tests/unit/others", "virtx.ts"];
 
 /** The local links on a page, with targets relative to the project. */
 function links(path: string, text: string): { target: string; anchor: string | undefined }[] {
@@ -78,6 +85,14 @@ function commandErrors(text: string): string[] {
   ];
 }
 
+/** The source paths in a text that do not exist. A TypeScript file may lack its leading directories. */
+function missingSources(text: string): string[] {
+  return (text.match(SOURCE_PATH) ?? []).filter((path) =>
+    !NOT_SOURCES.includes(path) && !existsSync(`${ROOT}/${path}`) &&
+    !SOURCES.some((source) => source.endsWith(`/${path}`))
+  );
+}
+
 Deno.test("every link in the manual leads to an existing page and heading", () => {
   assert.deepEqual([...PAGES].flatMap(([path, text]) => linkErrors(path, text)), []);
 });
@@ -118,4 +133,21 @@ Deno.test("broken links and commands are detected", () => {
   ) {
     assert.equal(commandErrors(text).length, 1, text);
   }
+});
+
+Deno.test("the source paths in the manual exist", () => {
+  const errors = [...PAGES].flatMap(([page, text]) => missingSources(text).map((path) => `${page}: ${path}`));
+  assert.deepEqual(errors, []);
+});
+
+Deno.test("missing and moved source paths are detected", () => {
+  const wrong = ["none.tsx", "lab/manual_test.ts", "nual_test.ts", "scripts/none.sh", "lib/none"];
+  const right = ["main.ts", "unit/manual_test.ts", "lib/docs/", "/var/lib/none"];
+  assert.deepEqual(missingSources([...wrong, ...right].map((path) => `\`${path}\``).join(" ")), wrong);
+});
+
+Deno.test("the manual lists the operations that can always be cancelled", () => {
+  const page = PAGES.get(`${MANUAL}/reference/api.md`) ?? "";
+  const list = /cancels\sthese\soperations:([^.]+)/.exec(page)?.[1];
+  assert.deepEqual(list?.match(/\w+/g), CANCELLABLE.toSorted());
 });
