@@ -11,7 +11,7 @@ const IMPORT_DB = "vm import-ova /vms/ds/one/db --datastore 5f-01=/vms/ds/two/";
 
 Deno.test("VMs are imported from the files that ESXi and Proxmox run them from", async (t) => {
   await using root = await daemonStorage();
-  await using daemon = DaemonProcess.spawn(root);
+  await using daemon = DaemonProcess.spawn(root, [], ["env", "VIRTX_TEST_STOP_AT=stream.copied"]);
   const server = await daemon.ready();
   const sh = (line: string): Promise<string> => run("sh", "-ec", `cd ${root.at("ds")}; ${line}`);
   const write = (name: string, text: string): Promise<void> =>
@@ -79,12 +79,16 @@ Deno.test("VMs are imported from the files that ESXi and Proxmox run them from",
     await refuses(live, /import it without --live/);
     const volumes = ["nfs:100/vm-100-disk-0.qcow2", "nfs:100/vm-100-disk-1.vmdk", "lvm:vm-100-disk-0"];
     await write("pve/100.conf", proxmoxConf("mail", volumes));
-    assert.match(await virtx(live), /disk1.qcow2" has to be copied before the start.*started/);
+    // The daemon's first copy halts before it is complete, so that of db cannot end before the change.
     await virtx(`${IMPORT_DB} --live --disk path=/vms/ds/db/disk0.qcow2,size=1GiB`);
     await sh("touch -d 2020-01-01 two/db/db-flat.vmdk");
+    assert.match(await virtx(live), /disk1.qcow2" has to be copied before the start.*started/);
     await virtx("vm kill db mail --yes");
-    const isIdle = async (): Promise<true | undefined> =>
-      (await (await fetch(`${server}/operations?state=running`)).json()).items.length === 0 || undefined;
+    const isIdle = async (): Promise<true | undefined> => {
+      daemon.kill("SIGCONT");
+      return (await (await fetch(`${server}/operations?state=running`)).json()).items.length === 0 ||
+        undefined;
+    };
     await until("the copies", isIdle, 120_000, 250);
     await sh(`qemu-img compare a.raw db/disk0.qcow2; qemu-img compare b.raw mail/disk0.qcow2
       qemu-img compare b.raw mail/disk1.qcow2; qemu-img compare -f raw pve/vm-100-disk-0.raw mail/disk2.qcow2`);
