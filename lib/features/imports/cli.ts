@@ -80,7 +80,8 @@ const COMMANDS: readonly Command[] = [{
   path: ["import", "undo"],
   safety: "confirming",
   summary: "Give an original its NICs and its power state back",
-  description: "If the import is complete, delete its VM first. A plan can then import it again.",
+  description:
+    "If the import is complete, first delete its VM, also from the trash. A plan can then import it again.",
   arguments: [{ name: "name", summary: "Its name or UUID in virtx import list", kind: "word" }],
   flags: [DRY_RUN, YES_FLAG],
   examples: [{ command: "virtx import undo mail", summary: "Back to VMware" }],

@@ -114,7 +114,9 @@ Deno.test("plans move VMs from govmomi's simulator", { ignore: !await hasGo() },
 
   await step("the way back needs the new VM to be gone", async () => {
     await refuses("virtx import undo vm0 --yes", /delete VM "vm0" first/);
-    await desk.must("virtx vm kill vm0 -y && virtx vm delete vm0 -s -y && virtx import undo vm0 --yes");
+    await desk.must("virtx vm kill vm0 -y && virtx vm delete vm0 -s -y");
+    await refuses("virtx import undo vm0 --yes", /restored from the trash/);
+    await desk.must("virtx trash empty vm0 -y && virtx import undo vm0 --yes");
     await site.assertGivenBack(0);
   });
 

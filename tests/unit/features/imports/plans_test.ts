@@ -65,11 +65,23 @@ Deno.test("a plan imports a directory of VMX and Proxmox files", async (t) => {
     assert.equal(await virtx("vm list -o name"), "post\ntest\n");
   });
 
+  await t.step("an undo is refused while the trash can bring the VM back", async () => {
+    for (const flag of ["--dry-run", "--yes"]) {
+      assert.match(await virtx(`import undo db ${flag}`, false), /virtx\s+trash\s+empty/);
+    }
+    await virtx("trash empty db --yes");
+  });
+
   await t.step("after an undo it is imported again", async () => {
     checkScene("import undo --dry-run", await virtx("import undo db --dry-run -o json"));
     checkScene("import undo", await virtx("import undo db --yes -o json"));
     checkScene("import list", await virtx("import list -o json"));
     await virtx(run);
     assert.equal(await virtx("vm list -o name"), "db\npost\ntest\n");
+  });
+
+  await t.step("disks that were kept do not hold up an undo", async () => {
+    await virtx("vm delete post --yes");
+    await virtx("import undo mail --yes");
   });
 });

@@ -89,8 +89,15 @@ export class Cutovers {
 
   async checkUndo(record: StoredRecord): Promise<void> {
     this.requireFree(record);
-    const vm = record.step === "imported" && await this.findVm(record.vm);
-    if (vm) throw new VirtxError("conflict", `delete VM "${vm.def.name}" first, or both could run`);
+    if (record.step !== "imported") return;
+    await this.#requireDeleted(record.vm);
+    const entries = await this.o.core.storage.trash.list(({ vm }) => vm === record.vm);
+    const ids = entries.filter(({ info }) => info?.xml !== undefined).map(({ id }) => id);
+    if (ids.length > 0) {
+      const remedy = `run virtx trash empty ${ids.join(" ")} first, or both could run`;
+      throw new VirtxError("conflict", `its VM can still be restored from the trash; ${remedy}`);
+    }
+    await this.#requireDeleted(record.vm); // it may have just been restored
   }
 
   /** The other host that is at work on it, if that is up. */
@@ -122,6 +129,11 @@ export class Cutovers {
     const away = !vm && await core.vms.primitives.remoteVms.of(uuid);
     if (away) throw new VirtxError("vm_at_remote", `VM "${away.name}" is at remote "${away.remote}"`);
     return vm;
+  }
+
+  async #requireDeleted(uuid: string): Promise<void> {
+    const vm = await this.findVm(uuid);
+    if (vm) throw new VirtxError("conflict", `delete VM "${vm.def.name}" first, or both could run`);
   }
 
   /** Reports a cutover that is stuck, and forgets one that has ended. */
