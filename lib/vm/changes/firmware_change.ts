@@ -19,6 +19,23 @@ import type { SecureBootParts } from "./secure_boot.ts";
 /** The names of the hosts that lack a capability. */
 export type HostsWithout = (capability: string) => readonly string[];
 
+interface GatedSetting {
+  readonly field: string;
+  readonly what: string;
+  readonly capability: string;
+  readonly isIn: (def: Vmdef) => boolean;
+}
+
+const GATED_SETTINGS: readonly GatedSetting[] = [
+  { field: "user_data", what: "user-data", capability: "user_data", isIn: (def) => Boolean(def.user_data) },
+  {
+    field: "disks",
+    what: "a disk with keep",
+    capability: "kept_disks",
+    isIn: (def) => allDisks(def).some(outlivesVm),
+  },
+];
+
 /** The fields of {@link guestWarnings}. */
 export const GUEST_FIELDS: readonly string[] = ["vmdef.os", "vmdef.firmware"];
 
@@ -37,19 +54,24 @@ export function awaitedUpgrade(
   return host && `${what} needs all hosts upgraded, and "${host}" is not`;
 }
 
+/** The settings of a definition that older hosts would ignore. */
+export function neededCapabilities(def: Vmdef): readonly GatedSetting[] {
+  return GATED_SETTINGS.filter(({ isIn }) => isIn(def));
+}
+
 export function upgradeObstacles(
   hostsWithout: HostsWithout | undefined,
   def: Vmdef,
   old: Vmdef | undefined,
 ): readonly DefinitionObstacle[] {
   if (restoredFrom(def)) return [];
+  const added = neededCapabilities(def).filter(({ isIn }) => !old || !isIn(old));
   return obstacles({
     os: profileOf(def.os) && def.os !== old?.os && awaitedUpgrade(hostsWithout, `the OS ${def.os}`),
     firmware: old && changesFirmware(def, old) && awaitedUpgrade(hostsWithout, "a change of firmware"),
-    user_data: Boolean(def.user_data) && !old?.user_data &&
-      awaitedUpgrade(hostsWithout, "user-data", "user_data"),
-    disks: allDisks(def).some(outlivesVm) && !(old && allDisks(old).some(outlivesVm)) &&
-      awaitedUpgrade(hostsWithout, "a disk with keep", "kept_disks"),
+    ...Object.fromEntries(
+      added.map(({ field, what, capability }) => [field, awaitedUpgrade(hostsWithout, what, capability)]),
+    ),
   });
 }
 

@@ -7,6 +7,7 @@ import type { Replication } from "../../schema/objects.ts";
 import { Begun, Committed, Done } from "../../schema/protocol.ts";
 import type { Remotes } from "../remotes/remotes.ts";
 import { poolOf, replaceRecord, type Site } from "../common/site.ts";
+import { requireUpgradedRemote } from "../common/upgrades.ts";
 import { capture } from "./capture.ts";
 import { requireNoAutostart, sourceDisks, stampOf } from "./disks.ts";
 import { Transfer, type TransferOptions } from "./transfer.ts";
@@ -76,6 +77,8 @@ export async function runCycle(
     if (!isAway(error) && !signal.aborted) await remotes.consult(record);
     throw error;
   });
+  // Only now, so that a VM that waits for an upgrade still learns of a promotion.
+  await requireUpgradedRemote(remotes, record.remote, await hypervisor.definition(vm));
   const transfer = new Transfer({
     link,
     session: begun.session,
@@ -122,6 +125,8 @@ export async function runCycle(
       continue;
     }
     bases = next;
+    // The definition may have changed during the cycle.
+    await requireUpgradedRemote(remotes, record.remote, new TextDecoder().decode(instant.state.get("xml")));
     const state = await transfer.sendState(instant.state, begun.state);
     await fault?.("replication.sent");
     if (!record.isArmed) await arm(site, record);

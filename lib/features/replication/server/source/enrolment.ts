@@ -16,6 +16,7 @@ import { Done } from "../../schema/protocol.ts";
 import type { Remotes } from "../remotes/remotes.ts";
 import { excludeFromSelections } from "../remotes/selections.ts";
 import { filePools, replaceRecord, type Site } from "../common/site.ts";
+import { requireUpgradedRemote } from "../common/upgrades.ts";
 import { dropCheckpoints, requireNoAutostart, sourceDisks } from "./disks.ts";
 import type { Senders } from "./senders.ts";
 import { readTracking, writeTracking } from "../common/tracking.ts";
@@ -112,6 +113,7 @@ async function firstRecord(
   }
   await sourceDisks(site, vm);
   await requireNoAutostart(site, vm);
+  await requireUpgradedRemote(remotes, remote, await site.hypervisor.definition(vm));
   const record = {
     vm,
     name: site.vms.nameOf(vm),

@@ -12,6 +12,7 @@ import type { Replication } from "../../schema/objects.ts";
 import { Outcome, type Takeover } from "../../schema/protocol.ts";
 import type { Remotes } from "../remotes/remotes.ts";
 import { replaceRecord, type Site } from "../common/site.ts";
+import { requireUpgradedRemote } from "../common/upgrades.ts";
 import { sentDefinition } from "../common/source_facts.ts";
 import { demote } from "./demotion.ts";
 import { sourceDisks, stampOf } from "./disks.ts";
@@ -198,6 +199,7 @@ export class Handovers {
     const { remote, generation, settings } = await this.#senders.source(vm);
     const link = await this.#remotes.link(remote);
     const xml = await sentDefinition(site, vm, await site.hypervisor.definition(vm));
+    await requireUpgradedRemote(this.#remotes, remote, xml);
     const keepsFirewall = !options.allow_weaker_firewall;
     const reported = await reportOf(site, vm, "fresh");
     const outcome = await link.call(

@@ -17,6 +17,7 @@ import { disksOf, nextMerge, type Point, type ReplicaDisk, withoutLayer } from "
 import { FilePool } from "../../schema/objects.ts";
 import { DiskSchema, StateDigestsSchema } from "../../schema/protocol.ts";
 import { directoryIn, filePools, type Site } from "../common/site.ts";
+import { requireUpgradedHosts } from "../common/upgrades.ts";
 import { sha256 } from "../../../../std/sha256.ts";
 import { userDataIn } from "../../../../domain_xml/user_data.ts";
 
@@ -146,11 +147,11 @@ export class ReplicaStore {
   /** Stores a definition, UEFI variables or TPM state. Returns its digest. */
   async putState(part: "xml" | StatePart, content: Uint8Array<ArrayBuffer>): Promise<string> {
     const digest = sha256(content);
+    const xml = part === "xml" ? new TextDecoder().decode(content) : "";
+    const hasUserData = userDataIn(xml) !== undefined;
     // An older host would take a sealed definition for a damaged one.
-    const isSecret = part === "xml"
-      ? userDataIn(new TextDecoder().decode(content)) &&
-        this.#site.platform.hostsWithout("user_data").length === 0
-      : part.startsWith("tpm");
+    if (hasUserData) requireUpgradedHosts(this.#site.platform, xml);
+    const isSecret = hasUserData || part.startsWith("tpm");
     const stored = isSecret ? await this.#site.storage.tpm.seal(this.#vm, content) : content;
     await this.#home.write(digest, () => stored, PRIVATE_FILE);
     return digest;
