@@ -24,7 +24,7 @@ export async function importedVms(held: AsyncDisposableStack): Promise<Workspace
   await tofu.write(imports.join("\n"), "imports.tf");
   await tofu.must("tofu plan -generate-config-out=vms.tf -out=plan && tofu apply plan && rm imports.tf");
   // Like the exported files, a configuration that people write leaves out what is not set.
-  await tofu.must("cp vms.tf generated && grep -v ' = null$' generated > written");
+  await tofu.must("cp vms.tf generated && grep -v ' = null' generated > written");
   return tofu;
 }
 

@@ -68,7 +68,7 @@ Deno.test("ignore_changes protects what others have changed", async () => {
   await virtx("vm start fine");
   await virtx("vm pause fine");
   await virtx("firewall update sg --in tcp:80,443@10.0.0.0/8 --in drop:tcp:23");
-  const all = () => Promise.all(["some", "all", "fine", "based"].map(get));
+  const all = () => Array.fromAsync(["some", "all", "fine", "based"], get);
   const before = await all();
 
   assert.deepEqual(await tofu.apply(), []);
@@ -343,7 +343,12 @@ Deno.test("a state and a configuration of 0.4.0 give an empty plan", async () =>
   );
   await tofu.must(`mkdir old && ln -s ${await versionBefore("425db95c")} old/virtx`);
   await tofu.must("old/virtx --help"); // OpenTofu would not wait until it has unpacked itself
-  await tofu.must("VIRTX_PROGRAM=$PWD/old/virtx tofu apply -auto-approve");
+  // An executable only uses sockets below /run/virtxd.
+  await own.signIn("old", "admin");
+  const profile = `VIRTX_CONFIG=${own.daemon.root.at(".config/virtx/config.toml")} VIRTX_PROFILE=old`;
+  await tofu.must(
+    `${profile} VIRTX_API_SERVER=${own.daemon.url} VIRTX_PROGRAM=$PWD/old/virtx tofu apply -auto-approve`,
+  );
   assert.equal((await tofu.state())["virtx_vm.web"].net[0].mac, null);
   await tofu.assertNoChanges();
   await tofu.must("tofu plan -refresh=false -detailed-exitcode");
