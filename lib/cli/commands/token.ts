@@ -48,8 +48,8 @@ export const TOKEN_COMMANDS: readonly Command[] = [
       "machine.\n\n" +
       "VMs count towards the quotas whether they run or not, and whoever made them. What would exceed a " +
       "quota is refused. Only changes that are made at the same time at several hosts, or that take " +
-      "long, can exceed it together. No VM of the token can be started then until there are fewer. Disks " +
-      "that were kept or are in the trash do not count.",
+      "long, can exceed it together. No VM of the token can be started then until there are fewer. " +
+      "Detached and kept disks count; those in the trash do not.",
     arguments: [{ name: "name", summary: "Who will use it, for the log and the operations", kind: "word" }],
     flags: [
       { name: "role", value: "<role>", choices: ROLES, summary: "viewer (the default), operator or admin" },

@@ -9,8 +9,8 @@ export const HA_COMMANDS: readonly Command[] = [
     summary: "Show which VMs are protected, which hosts are alive, and what happens next",
     description:
       "A host is isolated if only its network is gone: its guests keep running. It is suspect once it " +
-      "stops renewing its leases, and dead when they have expired. Only then are its VMs restarted " +
-      "elsewhere.",
+      "stops renewing its leases, and dead when they have expired. Its VMs restart elsewhere once it " +
+      "is dead or fenced.",
     examples: [{ command: "virtx ha status", summary: "As the server sees it" }],
     load: () => import("./ha_status.ts"),
   },
