@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 /** -o json and -o yaml over the whole command table. tests/long/cli_documents_test.ts has the lab part. */
 import assert from "node:assert/strict";
+import { PRESET_COMMANDS } from "../../../lib/cli/commands/preset.ts";
 import type { Runner } from "../../../lib/cli/core/command.ts";
 import { ApiClient } from "../../../lib/http/client.ts";
 import { until } from "../../../scripts/lab/until.ts";
@@ -112,7 +113,8 @@ for (const format of DOCUMENT_FORMATS) {
       out.line("small: deleted");
       return Promise.resolve(0);
     };
-    using _ = replaced(commandNamed("preset delete"), "load", () => Promise.resolve({ run }));
+    const declared = PRESET_COMMANDS.find(({ path }) => path[1] === "delete") ?? assert.fail();
+    using _ = replaced(declared, "load", () => Promise.resolve({ run }));
     const output = await runInProcess(`preset delete small -o ${format}`);
     assert.deepEqual(output, { code: 0, stdout: "[]\n", stderr: "small: deleted\n" });
     assert.throws(() => checkDocument(output, format, "0.name=small"), /no 0.name=small/);

@@ -41,6 +41,7 @@ const UNCHECKED: Readonly<Record<string, RegExp>> = {
     /^(Vm|Backup)Restore (backup|disks|exclude|plan|name|(pairs|nets|custom)\.\w+)$/,
   "an upload or an image, see uploads_test.ts":
     /^(Vm\w+ vmdef\.(osdisk|disks)\.image|UploadPut (file|size|offset)|ImageAdd (name|from|checksum)|OvaGet (path|vm|size)|VmImportOva (ova|uuid))$/,
+  "a document, or the VM's own placeholder; see vm/guest/user_data_test.ts": /^Vm\w+ vmdef\.user_data$/,
   "stays within the upload; see features/imports/originals_test.ts": /^OvaGet datastores$/,
 };
 
@@ -250,6 +251,12 @@ Deno.test("a scoped token reaches only data that it made, that its VMs had, or t
       for (const field of textFields({ properties, allOf: json ? [json.schema] : [] }, schemas)) {
         const named = `${operationId} ${field}`, bodies = probes.get(field);
         if (PLAIN_SETTING.test(field) || Object.values(UNCHECKED).some((rule) => rule.test(named))) continue;
+        if (named === "VmCreate replaces") {
+          for (const vm of [live, gone]) {
+            await blue.isRefused(`${line}?dry_run=true&replaces=${vm}`, changed({}));
+          }
+          continue;
+        }
         assert.ok(bodies, `${named}: if it can name data, check it in TokenGuard and probe it; else list it`);
         const more = operationId === "VmImportOva" && { ova };
         for (const body of bodies) {
