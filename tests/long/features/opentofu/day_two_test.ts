@@ -351,7 +351,12 @@ Deno.test("a state and a configuration of 0.4.0 give an empty plan", async () =>
   );
   assert.equal((await tofu.state())["virtx_vm.web"].net[0].mac, null);
   await tofu.assertNoChanges();
-  await tofu.must("tofu plan -refresh=false -detailed-exitcode");
+  // Without a refresh, OpenTofu plans an update in order to record that the new attribute is sensitive.
+  const unrefreshed = await tofu.must("tofu plan -refresh=false -out=plan >&2 && tofu show -json plan");
+  for (const { address, change } of JSON.parse(unrefreshed).resource_changes) {
+    assert.deepEqual(change.after, change.before, address);
+    assert.ok(change.actions[0] === "no-op" || change.after_sensitive.user_data, address);
+  }
   await virtx("vm kill db --yes");
   await virtx("vm update db --cpus 1");
   assert.deepEqual(await tofu.apply(), ["update virtx_vm.db"]);
