@@ -6,8 +6,8 @@ import { amount } from "../../../cli/output/human.ts";
 import type { View } from "../../../cli/output/printer.ts";
 import { sanitize } from "../../../cli/output/sanitize.ts";
 import type { ImportCandidate } from "../../../model/api.gen.ts";
-import { VirtxError } from "../../../model/error.ts";
-import { reasonOf } from "../../../posix/reason.ts";
+import { errorMessage, VirtxError } from "../../../model/error.ts";
+import { UserFiles } from "../../../posix/user_files.ts";
 import { mountedDatastores } from "../client/plans.ts";
 import { printPlan } from "./plan_file.ts";
 
@@ -49,11 +49,12 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
   }
   await context.printer.list(CANDIDATE_VIEW, survey.vms);
   if (input.flag("dry-run")) return ExitCode.ok;
-  await Deno.writeTextFile(file, printPlan(survey), { createNew: true }).catch((cause) => {
-    throw new VirtxError("invalid", `Cannot write ${file}: ${reasonOf(cause)}; name another with --file`, {
-      cause,
-    });
-  });
+  using files = UserFiles.open();
+  try {
+    files.create(file, printPlan(survey));
+  } catch (cause) {
+    throw new VirtxError("invalid", `${errorMessage(cause)}; name another file with --file`, { cause });
+  }
   if (!context.options.quiet) {
     context.err.line(sanitize(`Edit ${file}, then check it: virtx import run ${file} --dry-run`));
   }
