@@ -360,5 +360,6 @@ Deno.test("a state and a configuration of 0.4.0 give an empty plan", async () =>
   await virtx("vm kill db --yes");
   await virtx("vm update db --cpus 1");
   assert.deepEqual(await tofu.apply(), ["update virtx_vm.db"]);
-  assert.match((await tofu.state())["virtx_vm.web"].net[0].mac, /^52:54:/);
+  const { mac } = (await tofu.state())["virtx_vm.web"].net[0];
+  assert.ok((await virtx("vm export web")).stdout.includes(`mac: ${mac}\n`), mac);
 });

@@ -13,7 +13,8 @@ Deno.test("the hardware is the same in each format of a file, and in the API", a
     assert.deepEqual(await parseDefinition(await printDefinition(FULL, format), format, "a file"), FULL);
   }
   assert.deepEqual(VmdefSchema.parse(JSON.parse(JSON.stringify(FULL))), FULL);
-  assert.equal(diffDefinitions(PLAIN, FULL).length, HARDWARE_FIELDS.length + 3);
+  const withUserData = { ...FULL, user_data: "#cloud-config\n" };
+  assert.equal(diffDefinitions(PLAIN, withUserData).length, HARDWARE_FIELDS.length + 3);
 });
 
 Deno.test("flags set the hardware, leave the rest alone, and remove it", () => {
