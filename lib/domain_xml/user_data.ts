@@ -13,7 +13,7 @@ const NAMESPACE = "virtxd-user-data";
 export interface StoredUserData {
   /** The placeholder in the definition. */
   readonly id: string;
-  /** In base64; see vm/guest/user_data.ts. */
+  /** In base64; see vm/changes/user_data.ts. */
   readonly content: string;
 }
 

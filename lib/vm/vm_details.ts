@@ -20,7 +20,7 @@ import type { EndLog } from "./guest/end_log.ts";
 import { isEmulated } from "../domain_xml/acceleration.ts";
 import { layersOver } from "../domain_xml/checks/disk_files.ts";
 import type { UserDataDigest } from "../model/api.gen.ts";
-import { userDataDigest } from "./guest/user_data.ts";
+import { userDataDigest } from "./changes/user_data.ts";
 import { unknownVm } from "../model/error_texts.ts";
 import type { Registry } from "../registry/registry.ts";
 import type { Inventory } from "../cluster/inventory/inventory.ts";

@@ -55,7 +55,7 @@ import { subjectOf, type VmAssociations } from "../associations/associations.ts"
 import { type Succession, succession } from "../associations/succession.ts";
 import type { GuestImport, VmHooks, VmSubject } from "../interfaces/hooks.ts";
 import { secureBoot } from "./firmware_change.ts";
-import { planUserData } from "../guest/user_data.ts";
+import { planUserData } from "./user_data.ts";
 import { userDataIn } from "../../domain_xml/user_data.ts";
 import { withoutHiddenUserData } from "../../model/definition/user_data.ts";
 

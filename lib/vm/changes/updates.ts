@@ -83,7 +83,7 @@ import type { SnapshotUseCases } from "../interfaces/disk_use_cases.ts";
 import { withSnapshotFirmware } from "../../domain_xml/copies/snapshot_firmware.ts";
 import { heldDisks } from "../../domain_xml/writable_disks.ts";
 import { isHostFile, supports } from "../../model/storage/disk_ref.ts";
-import { planUserData } from "../guest/user_data.ts";
+import { planUserData } from "./user_data.ts";
 import { userDataIn } from "../../domain_xml/user_data.ts";
 import { asDeleted, keptDisksInSnapshots } from "./kept_disks.ts";
 import { requireNoStream } from "../../domain_xml/copies/streams.ts";

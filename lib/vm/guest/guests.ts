@@ -41,7 +41,7 @@ import type { DefinitionChecker } from "../changes/definition_check.ts";
 import { setResumedClock } from "./resumed_clock.ts";
 import type { EndLog } from "./end_log.ts";
 import { prepareFirstStart } from "../changes/firmware_change.ts";
-import { userDataToBoot } from "./user_data.ts";
+import { userDataToBoot } from "../changes/user_data.ts";
 
 /** Dependencies of {@link Guests}. */
 export interface GuestsOptions {

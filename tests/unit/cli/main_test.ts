@@ -138,7 +138,7 @@ Deno.test("host get shows the host's capabilities", async () => {
   const { stdout } = await virtx("host get virt1");
   assert.match(
     stdout,
-    /^Capabilities +attended_reboot guest_firmware ha\s+host_watch\s+large_objects\s+ordered_batches\s+ownership_records\s+retained_disks\s+sample$/m,
+    /^Capabilities +attended_reboot guest_firmware ha\s+host_watch\s+kept_disks\s+large_objects\s+ordered_batches\s+ownership_records\s+retained_disks\s+sample\s+user_data$/m,
   );
   const { capabilities } = JSON.parse((await virtx("host get virt1 -o json")).stdout);
   assert.deepEqual(capabilities, [

@@ -26,7 +26,7 @@ const IN_OTHER_FORMS: Readonly<Record<string, string>> = {
     "--name --description --memory --cdrom --remove-disk --remove-net",
   "screens/nic_fields.tsx": "net.name net.nettype net.model net.vlan net.ip net.extra_ips net.firewall",
   "screens/new_vm_values.ts": "disk.image disk.linked",
-  "screens/definition_form.tsx": "--apply --restart",
+  "screens/definition_form.tsx": "--force-eject --apply --restart",
   "screens/vm_disks.tsx": "--drop-snapshots",
   "actions/setting_forms.ts": "mappings --map",
 };

@@ -190,6 +190,19 @@ Deno.test("vm update with a file", async (t) => {
     assert.deepEqual([now?.path, now?.label, now?.id === data?.id], [data?.path, "data", false]);
   });
 
+  await t.step("a file with user-data and a kept disk changes nothing the second time", async () => {
+    const path = write(
+      'name: seeded\nmemory: 64MiB\nuser_data: "#cloud-config\\n"\n' +
+        "disks: [size: 1MiB, {name: data, size: 1MiB, keep: true}]",
+    );
+    await must(`vm create ${path}`);
+    await unchanged(`seeded ${path}`);
+    await unchanged(`seeded ${write(await must("vm export seeded"))}`);
+    const { uuid } = JSON.parse(await must("vm get seeded -o json"));
+    const { def } = await (await fetch(`${server}/vms/${uuid}`)).json();
+    for (const field of setFields(def)) covered.add(field);
+  });
+
   await t.step("those files had every field of the API's definition", () => {
     const merged = (fields: Iterable<string>) =>
       new Set([...fields].map((one) => one.replace("osdisk", "disks")));

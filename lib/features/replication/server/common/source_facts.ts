@@ -7,7 +7,7 @@ import { VirtxError } from "../../../../model/error.ts";
 import { parseIfJson } from "../../../../std/json.ts";
 import * as z from "../../../../wire/zod.ts";
 import type { Site } from "./site.ts";
-import { withUnsealedUserData } from "../../../../vm/guest/user_data.ts";
+import { withUnsealedUserData } from "../../../../vm/changes/user_data.ts";
 
 const SourceFactsSchema = z.object({
   /** See ManagedNetworks.protectionOf. */

@@ -36,7 +36,7 @@ import { alsoAbortedBy } from "../../../../std/notices.ts";
 import { ranAtSource, sourceFacts } from "../../model/source_state.ts";
 import { SourceRequests } from "./source_requests.ts";
 import { arrivalOf, certainLosses, foreseenLosses } from "./losses.ts";
-import { withSealedUserData } from "../../../../vm/guest/user_data.ts";
+import { withSealedUserData } from "../../../../vm/changes/user_data.ts";
 
 type Promotion = NonNullable<Replication["promotion"]>;
 type Request = z.DataOf<typeof PromoteOptions>;

@@ -6,7 +6,7 @@ import { withUserData } from "../../../../lib/domain_xml/user_data.ts";
 import { VirtxError } from "../../../../lib/model/error.ts";
 import { upgradeObstacles } from "../../../../lib/vm/changes/firmware_change.ts";
 import { planSeed } from "../../../../lib/vm/guest/seed_plan.ts";
-import { userDataToBoot } from "../../../../lib/vm/guest/user_data.ts";
+import { userDataToBoot } from "../../../../lib/vm/changes/user_data.ts";
 import { SMALL_VMDEF } from "../../../support/vmdef_examples.ts";
 
 const DEF = { ...SMALL_VMDEF, user_data: "hidden:1" };
