@@ -99,7 +99,8 @@ Deno.test("VMs move in from libvirt, VMware and Proxmox", async (t) => {
       await desk.must("virtx vm export-ova app /vms/ds/app.ova"),
       /snapshots are left out: before/,
     );
-    const variables = await sh("cat nvram/*.fd | md5sum");
+    const uuid = (await desk.must("virtx vm get app -o 'template={uuid}'")).trim();
+    const variables = await sh(`md5sum < nvram/${uuid}.fd`);
     await desk.must("virtx vm delete app --storage --yes && virtx vm import-ova /vms/ds/app.ova --trust");
     assert.equal(await sh("cat nvram/*.fd | md5sum"), variables);
     await desk.must("virtx vm start app");
