@@ -99,10 +99,13 @@ Deno.test("VMs move in from libvirt, VMware and Proxmox", async (t) => {
       await desk.must("virtx vm export-ova app /vms/ds/app.ova"),
       /snapshots are left out: before/,
     );
-    const uuid = (await desk.must("virtx vm get app -o 'template={uuid}'")).trim();
-    const variables = await sh(`md5sum < nvram/${uuid}.fd`);
+    const ownVariables = async () => {
+      const uuid = (await desk.must("virtx vm get app -o 'template={uuid}'")).trim();
+      return await sh(`md5sum < nvram/${uuid}.fd`);
+    };
+    const variables = await ownVariables();
     await desk.must("virtx vm delete app --storage --yes && virtx vm import-ova /vms/ds/app.ova --trust");
-    assert.equal(await sh("cat nvram/*.fd | md5sum"), variables);
+    assert.equal(await ownVariables(), variables);
     await desk.must("virtx vm start app");
     assert.match(await inGuest("app", "mount -r /dev/sr0 /seed; grep password /seed/ovf-env.xml"), /sesame/);
     await desk.must("virtx vm kill app --yes");
