@@ -4,7 +4,7 @@ import { disksCalled } from "../../model/definition/disk_names.ts";
 import type { Issues } from "../../model/rules.ts";
 import type { Disk } from "../../model/vm.ts";
 import { parseSize } from "../output/units.ts";
-import { diskPairs } from "./flag_values.ts";
+import { diskPairs, PAIR_SEPARATOR } from "./flag_values.ts";
 
 /** The path of the one disk that has this name. Any other name is returned, for the caller to refuse. */
 export function pathOfDisk(name: string, disks: readonly Disk[]): string {
@@ -17,7 +17,7 @@ export function pathOfDisk(name: string, disks: readonly Disk[]): string {
 /** Reads a --disk that can begin with any name of one of the disks, and can add to its size. */
 export function existingDiskPairs(disks: readonly Disk[]): typeof diskPairs {
   return (issues, flag, text) => {
-    const [first = ""] = text.split(/(?<!,),(?!,)/);
+    const [first = ""] = text.split(PAIR_SEPARATOR);
     const isName = !first.includes("=") && "problem" in parseSize(first);
     const path = isName ? pathOfDisk(first, disks) : first;
     const start = path === first ? first : `path=${path.replaceAll(",", ",,")}`;

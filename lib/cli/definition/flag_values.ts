@@ -4,13 +4,15 @@ import { isIscsi } from "../../model/storage/iscsi.ts";
 import { NETWORK_NAME } from "../../model/network.ts";
 import type { Issues } from "../../model/rules.ts";
 
+export const PAIR_SEPARATOR = /(?<!,),(?!,)/;
+
 /**
  * Reads `bridge=br0,model=e1000` as a table of texts. Commas in values are written twice, as for QEMU.
  * Mistakes become issues with the name of the flag.
  */
 export function pairs(issues: Issues, flag: string, text: string): Readonly<Record<string, string>> {
   const table = new Map<string, string>();
-  for (const part of text.split(/(?<!,),(?!,)/)) {
+  for (const part of text.split(PAIR_SEPARATOR)) {
     const equals = part.indexOf("=");
     const key = part.slice(0, Math.max(0, equals)).trim();
     if (key === "") {
