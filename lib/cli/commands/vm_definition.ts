@@ -185,7 +185,7 @@ const REMOVAL_FLAGS: readonly Flag[] = [
     name: "remove-disk",
     value: "<disk>",
     repeat: true,
-    summary: "Detach the disk with this name, path or ID, or a CD drive such as cdrom1",
+    summary: "Detach the disk with this name, path, file name or ID, or a CD drive such as cdrom1",
   },
   {
     name: "remove-net",
