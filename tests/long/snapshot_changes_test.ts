@@ -169,6 +169,29 @@ Deno.test("a live move of a disk with snapshots loses no data", async (t) => {
   });
 });
 
+Deno.test("a move whose copy lags pauses the guest for a moment, and then ends", async () => {
+  await using lab = await TestLab.up({ hosts: 1 });
+  await using cluster = await LabCluster.start(lab);
+  const scene = await Scene.start(cluster, "lagging");
+  const { vm, directory } = scene;
+  await cluster.startDaemon(1, { env: { VIRTX_TEST_STOP_AT: "update.mirroring" } });
+  await vm.desk.must(`(${vm.line(`vm move-disk b.raw ${directory}/c.raw`)}; echo exit $?) > said 2>&1 &`);
+  await cluster.daemon(1).says("halted at a fault point");
+  // The same mirror again, but too slow to get ready.
+  await vm.desk.must(`virsh blockjob ${vm.uuid} vdb --abort &&
+    virsh blockcopy ${vm.uuid} vdb ${directory}/c.raw --format raw --reuse-external --transient-job \
+      --granularity 4096 --buf-size 4096 --bandwidth 512 --bytes`);
+  await vm.desk.must(`stdbuf -oL virsh event ${vm.uuid} lifecycle --loop --timeout 300 > events 2>&1 &`);
+  cluster.daemon(1).process.kill("SIGCONT");
+  await vm.desk.shows("cat events", /Suspended.*Resumed/s);
+  assert.doesNotMatch(await vm.desk.must("cat said"), /exit/);
+  await vm.write();
+  await vm.desk.must(`virsh blockjob ${vm.uuid} vdb --bandwidth 0`);
+  await vm.desk.shows("cat said", /exit 0/);
+  assert.match(await vm.desk.must(`virsh domstate ${vm.uuid}`), /running/);
+  await scene.end();
+});
+
 /** Each command, whether the VM runs, and the fault points before and after which it holds. */
 const KILLS: readonly (readonly [command: string, runs: boolean, undone: string, finished: string])[] = [
   ["vm move-disk b.raw DIR/new/b.qcow2", true, "update.mirroring", "update.switched"],
