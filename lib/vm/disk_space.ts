@@ -4,7 +4,7 @@ import { parseAllDisks, parseDomainXml } from "../domain_xml/parse.ts";
 import { readTree } from "../domain_xml/copies/snapshots.ts";
 import type { DiskUsage } from "../model/api.gen.ts";
 import { OFF } from "../model/cluster/desired_state.ts";
-import { hostFileProblem, isHostFile, supports } from "../model/storage/disk_ref.ts";
+import { hostFileProblem, inNetworkPool, isHostFile, supports } from "../model/storage/disk_ref.ts";
 import type { Mode } from "../model/dry_run.ts";
 import { DiskDevice, DiskProvisioning } from "../model/enums.ts";
 import { VirtxError } from "../model/error.ts";
@@ -65,13 +65,15 @@ export class DiskSpace implements DiskSpaceUseCases {
         const files = thinFiles(vm.domain.xml, control);
         const progress = { total: await this.#physicalMiB(files), done: 0, rate: 0, timeleft: 0 };
         control?.follow(() => ({ ...progress, done: Math.min(Math.floor(progress.done), progress.total) }));
+        const advance = (mib: number): void => {
+          progress.done += mib;
+          unlessCancelled(control, "not all is done");
+          if (!work.isClosing && !turns.isAwaited(uuid)) return;
+          throw new VirtxError("cancelled", "another operation has priority; try again");
+        };
         for (const file of files) {
-          for await (const mib of layers.sparsify(file)) {
-            progress.done += mib;
-            unlessCancelled(control, "not all is done");
-            if (!work.isClosing && !turns.isAwaited(uuid)) continue;
-            throw new VirtxError("cancelled", "another operation has priority; try again");
-          }
+          if (inNetworkPool(file)) await this.#sparsifyVolume(file, advance, control);
+          else for await (const mib of layers.sparsify(file)) advance(mib);
         }
         const freed = Math.max(0, progress.total - await this.#physicalMiB(files));
         log.info("disks sparsified", { vm: uuid, mib: freed });
@@ -80,13 +82,34 @@ export class DiskSpace implements DiskSpaceUseCases {
     }, { signal: control?.signal, isDryRun });
   }
 
+  async #sparsifyVolume(
+    path: string,
+    advance: (mib: number) => void,
+    control: OperationControl | undefined,
+  ): Promise<void> {
+    const pool = await this.o.storage.disks.native(path);
+    const usedMiB = await this.#physicalMiB([path]);
+    let lastShare = 0;
+    await pool.sparsify(path, (share) => {
+      advance(usedMiB * (share - lastShare));
+      lastShare = share;
+    });
+    if ((await pool.snapshots.list(path)).length === 0) return;
+    control?.warn(`the RBD snapshots of "${path}" keep the blocks that they use`);
+  }
+
   async #physicalMiB(files: readonly string[]): Promise<number> {
-    const sizes = await Promise.all(files.map((file) => this.o.storage.layers.physicalMiB(file)));
+    const { disks, layers } = this.o.storage;
+    const sizes = await Promise.all(files.map(async (file) => {
+      if (!inNetworkPool(file)) return await layers.physicalMiB(file);
+      const pool = await disks.native(file);
+      return (await pool.content(file)).physicalMiB;
+    }));
     return sizes.reduce((sum, mib) => sum + mib, 0);
   }
 }
 
-/** The files of the thin disks that a VM writes to, with their layers. It warns about the other disks. */
+/** The thin disks that a VM writes to, with their layers. It warns about the other disks. */
 function thinFiles(xml: string, control: OperationControl | undefined): readonly string[] {
   const { thin = [], other = [], outside = [] } = Object.groupBy(
     parseAllDisks(xml).filter(isWritten),

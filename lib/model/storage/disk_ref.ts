@@ -69,7 +69,7 @@ const TRAITS: Readonly<Record<DiskRef["kind"], DiskTraits>> = {
     isCommon: true,
     identity: "path",
     access: "direct",
-    can: ["create", "trash", "resize", "hotplug", "snapshot", "copy"],
+    can: ["create", "trash", "resize", "hotplug", "snapshot", "copy", "sparsify"],
   },
   hostFile: { ...FILE, ...UNMANAGED },
   foreign: { ...UNMANAGED, medium: "network", identity: "unknown", lock: "unknown", access: "direct" },

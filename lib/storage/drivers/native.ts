@@ -16,6 +16,8 @@ export interface NativeDisks {
   content(path: string): Promise<MeasuredContent>;
   /** Changes whenever a guest gets the volume, and when it is resized, rolled back or replaced. */
   stamp(path: string): Promise<string>;
+  /** Frees the zeros of an unused volume. `onProgress` gets 0 to 1, and aborts the work by throwing. */
+  sparsify(path: string, onProgress: (share: number) => void): Promise<void>;
   readonly trash: NativeTrash;
   readonly snapshots: NativeSnapshots;
   readonly fence: NativeFence;

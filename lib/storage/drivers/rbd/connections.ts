@@ -51,6 +51,12 @@ export class Connections implements AsyncDisposable {
     return Connection.open(this.#call(), pool, key);
   }
 
+  /** The same for the pool of a path, with its stored key. */
+  async openFor(path: string): Promise<Connection> {
+    const pool = await this.pools.of(path);
+    return await this.open(pool, await this.pools.keys.reveal(pool));
+  }
+
   /**
    * Runs a task on the pool of a path. Tasks must not be nested.
    * @param task also gets the name of the image

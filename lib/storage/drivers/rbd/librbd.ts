@@ -43,6 +43,7 @@ const CALLS = {
   rbd_get_flags: [P, B],
   rbd_get_modify_timestamp: [P, B],
   rbd_resize: [P, "u64"],
+  rbd_sparsify_with_progress: [P, "usize", "function", P],
   rbd_watchers_list: [P, B, B],
   rbd_list_children3: [P, B, B],
   rbd_snap_list: [P, B, B],
@@ -98,6 +99,7 @@ export const Errno = {
   blocklisted: 108,
   timedOut: 110,
   quota: 122,
+  cancelled: 125,
 } as const;
 
 /** These concern the whole session, not one image. */

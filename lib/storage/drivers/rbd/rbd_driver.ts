@@ -28,6 +28,7 @@ import { RbdImage } from "./image.ts";
 import { CephError, SESSION_ERRNOS, textsIn, withRoom, word } from "./librbd.ts";
 import { poolReport } from "./report.ts";
 import { RbdSnapshots } from "./snapshots.ts";
+import { RbdSparsifier } from "./sparsifier.ts";
 import { RbdTrash } from "./trash.ts";
 
 /** How long periodic work waits for Ceph. */
@@ -49,11 +50,13 @@ export class RbdDriver implements StorageDriver, NativeDisks, AsyncDisposable {
   readonly fence: RbdFence;
   readonly hosts: RbdHosts;
   readonly #connections: Connections;
+  readonly #sparsifier: RbdSparsifier;
   readonly #log: Logger;
 
   constructor(o: RbdDriverOptions) {
     const connections = this.#connections = new Connections(o.network, o.scratch ?? "/run/virtxd/pools");
     this.#log = o.log;
+    this.#sparsifier = new RbdSparsifier(connections);
     this.creator = new RbdCreator(connections, o);
     this.trash = new RbdTrash(connections, o.fault);
     this.snapshots = new RbdSnapshots(connections);
@@ -145,6 +148,10 @@ export class RbdDriver implements StorageDriver, NativeDisks, AsyncDisposable {
 
   stamp(path: string): Promise<string> {
     return this.#read(path, (image) => image.stamp());
+  }
+
+  sparsify(path: string, onProgress: (share: number) => void): Promise<void> {
+    return this.#sparsifier.sparsify(path, onProgress);
   }
 
   #read<T>(path: string, task: (image: RbdImage) => T | Promise<T>, duration?: "long"): Promise<T> {

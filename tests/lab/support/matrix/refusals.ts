@@ -23,14 +23,6 @@ const REFUSALS: readonly Refusal[] = [
     message: /running/,
   },
   {
-    job: "Sparsify",
-    kinds: ["RBD"],
-    state: "stopped",
-    reason: "Holes can only be punched in files",
-    instead: "`vm guest trim`, or `rbd sparsify`",
-    message: /skipped/,
-  },
-  {
     job: "Delete and undelete",
     state: "running",
     reason: "QEMU has the disks open",
