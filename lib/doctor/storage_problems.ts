@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { PoolItem } from "../client/storage.ts";
 import { IMAGES_ROOT, isBelow, SHARED_ROOT, STATE_DIRECTORY } from "../model/paths.ts";
+import { floorSize } from "../model/sizes.ts";
 import type { Libc } from "../posix/libc.ts";
 import {
   isForSeveralHosts,
@@ -54,7 +55,7 @@ export async function storageProblems(
   for (const { path, mib, todo } of LEAST) {
     const free = (await libc.fileSystem(path))?.available;
     if (free === undefined || free >= mib * MIB) continue;
-    problems.push({ what: `Only ${Math.floor(free / MIB)} MiB are free in ${path}`, todo });
+    problems.push({ what: `Only ${floorSize(free / MIB)} are free in ${path}`, todo });
   }
   return problems;
 }

@@ -3,6 +3,7 @@
 import type { Health } from "../diagnostics/health.ts";
 import type { Host } from "../model/cluster/host.ts";
 import { isFull } from "../model/storage/pool.ts";
+import { floorSize } from "../model/sizes.ts";
 import type { Libc } from "../posix/libc.ts";
 import { lacksInodes } from "../posix/structs.ts";
 
@@ -37,7 +38,7 @@ export async function reportExhaustion(
 function memoryLack({ resources: { memory, memorybudget } }: Host): string {
   const availableMiB = memorybudget?.available ?? Infinity;
   return availableMiB < Math.max(MEMORY_LOW_MIB, MEMORY_LOW_SHARE * memory.total)
-    ? `has only ${availableMiB} MiB of memory available, so guests may be swapped out or killed`
+    ? `has only ${floorSize(availableMiB)} of memory available, so guests may be swapped out or killed`
     : "";
 }
 
@@ -55,7 +56,7 @@ async function spaceLack(libc: ExhaustionOptions["libc"], directories: readonly 
     const facts = await libc.fileSystem(directory);
     if (facts === undefined) continue;
     const free = Math.floor(facts.available / MIB);
-    if (isFull({ capacity: facts.capacity / MIB, free })) lacks.push(`${free} MiB in ${directory}`);
+    if (isFull({ capacity: facts.capacity / MIB, free })) lacks.push(`${floorSize(free)} in ${directory}`);
     else if (lacksInodes(facts)) lacks.push(`${facts.inodes?.free} inodes in ${directory}`);
   }
   return lacks.length === 0 ? "" : `is running out of disk space: it has ${lacks.join(", ")}`;

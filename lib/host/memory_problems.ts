@@ -3,6 +3,7 @@ import type { Health } from "../diagnostics/health.ts";
 import type { Host } from "../model/cluster/host.ts";
 import { isOversized, type VmDemand } from "./figures.ts";
 import { headroomOf } from "../model/cluster/memory_budget.ts";
+import { ceilSize, floorSize } from "../model/sizes.ts";
 
 /** How many VMs a problem names. */
 const NAMED_MAX = 5;
@@ -26,12 +27,13 @@ export function reportMemoryProblems<Vm extends NamedDemand>(
     const oversized = users.filter((vm) => isOversized(vm, total));
     const counted = users.filter((vm) => !isOversized(vm, total) && !isDormant(vm));
     if (oversized.length > 0) {
-      const reason = `host ${def.name} has ${total} MiB of ${what} in all, and can never start ` +
+      const reason = `host ${def.name} has ${floorSize(total)} of ${what} in all, and can never start ` +
         listed(oversized);
       health.report(`VMs larger than the ${what}`, { code: "vm_too_large", reason });
     } else health.clear(`VMs larger than the ${what}`);
     if (headroom < 0 && counted.length > 0) {
-      const reason = `host ${def.name} lacks ${-headroom} MiB of ${what} for its VMs, so it takes none ` +
+      const reason =
+        `host ${def.name} lacks ${ceilSize(-headroom)} of ${what} for its VMs, so it takes none ` +
         `by migration or failover; it has ${listed(counted)}`;
       health.report(`overcommitted ${what}`, { code: "host_overcommitted", reason });
     } else health.clear(`overcommitted ${what}`);
@@ -41,6 +43,6 @@ export function reportMemoryProblems<Vm extends NamedDemand>(
 function listed(vms: readonly NamedDemand[]): string {
   const named = vms.toSorted((a, b) => b.memoryMiB - a.memoryMiB).slice(0, NAMED_MAX).map((
     { name, memoryMiB },
-  ) => `VM "${name}" (${memoryMiB} MiB)`);
+  ) => `VM "${name}" (${ceilSize(memoryMiB)})`);
   return named.join(", ") + (vms.length > NAMED_MAX ? ` and ${vms.length - NAMED_MAX} more` : "");
 }

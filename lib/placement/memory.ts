@@ -3,6 +3,7 @@
 import type { Hostresources } from "../model/cluster/host.ts";
 import { headroomOf } from "../model/cluster/memory_budget.ts";
 import type { MigrationObstacle } from "../model/vm.ts";
+import { ceilSize, floorSize } from "../model/sizes.ts";
 import type { Demand } from "./facts.ts";
 
 type MemoryDemand = Pick<Demand, "memoryMiB" | "hugepages" | "isDormant" | "ignoresMemory">;
@@ -35,12 +36,12 @@ export function memoryObstacle(
   headroomMiB: number = headroomOf(resources, vm.hugepages),
 ): MigrationObstacle | undefined {
   if (hasMemoryFor(vm, resources, headroomMiB)) return undefined;
-  const needed = `not enough memory: ${vm.memoryMiB} MiB needed`;
+  const needed = `not enough memory: ${ceilSize(vm.memoryMiB)} needed`;
   const message = canBeDormant(vm, resources) && isTooLarge(vm, resources)
-    ? `${needed}, and it has ${resources.memory.total} MiB in all`
+    ? `${needed}, and it has ${floorSize(resources.memory.total)} in all`
     : headroomMiB < 0
-    ? `its memory is overcommitted by ${sizeText(-headroomMiB)}`
-    : `${needed}, ${headroomMiB} MiB available`;
+    ? `its memory is overcommitted by ${ceilSize(-headroomMiB)}`
+    : `${needed}, ${floorSize(headroomMiB)} available`;
   return { code: vm.hugepages ? "hugepages" : "memory", message, ...isOverridden(vm) && { soft: true } };
 }
 
@@ -53,10 +54,8 @@ export function residentObstacle(
   const usedMiB = Math.min(guest.residentMiB ?? 0, guest.memoryMiB);
   const availableMiB = Math.max(0, memorybudget.available - memorybudget.reserve);
   if (usedMiB <= availableMiB) return undefined;
-  const message = `not enough memory: the guest uses ${usedMiB} MiB, ${availableMiB} MiB available`;
+  const message = `not enough memory: the guest uses ${ceilSize(usedMiB)}, ${
+    floorSize(availableMiB)
+  } available`;
   return { code: "memory", message, ...isOverridden(guest) && { soft: true } };
-}
-
-function sizeText(mib: number): string {
-  return mib < 10_240 ? `${mib} MiB` : `${Math.round(mib / 1024)} GiB`;
 }

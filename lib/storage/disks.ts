@@ -25,6 +25,7 @@ import type { NativeDisks } from "./drivers/native.ts";
 import { locateDisk } from "./location.ts";
 import type { PoolRoom } from "./pool_room.ts";
 import { isSnapshotFile } from "../model/storage/snapshot.ts";
+import { formatSize } from "../model/sizes.ts";
 
 /** Dependencies of {@link Disks}. */
 export interface DisksOptions {
@@ -82,7 +83,7 @@ export class Disks {
   /** Creates a disk as planned. If it throws, it has undone what it could; call {@link undo} to make sure. */
   async provision(created: CreatedDisk, disk: NewDisk, signal?: AbortSignal): Promise<void> {
     const { path, size, prov } = disk, began = performance.now();
-    const what = `Cannot create disk "${path}" (${size} MiB, ${enumName(DiskProvisioning, prov)})`;
+    const what = `Cannot create disk "${path}" (${formatSize(size)}, ${enumName(DiskProvisioning, prov)})`;
     try {
       await onStorage(what, async () => creatorOf(await this.driver(path)).create(created, disk, signal));
     } catch (error) {

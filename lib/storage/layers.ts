@@ -2,6 +2,7 @@
 import { VirtxError } from "../model/error.ts";
 import { isImageFile } from "../model/storage/image.ts";
 import { isSnapshotFile } from "../model/storage/snapshot.ts";
+import { ceilSize, floorSize } from "../model/sizes.ts";
 import { systemReason } from "../posix/errno.ts";
 import { type Files, parentOf } from "../posix/files.ts";
 import { PUNCH_STEP_BYTES } from "../posix/holes.ts";
@@ -148,8 +149,8 @@ export class Layers {
     const spare = await room.spareMiB(pool);
     if (neededMiB <= spare) return;
     const free = await room.freeMiB(pool) ?? spare;
-    const why = `that needs up to ${neededMiB} MiB, and only ${free} MiB are free, ` +
-      `of which ${Math.max(0, free - spare)} MiB are reserved for running guests`;
+    const why = `that needs up to ${ceilSize(neededMiB)}, and only ${floorSize(free)} are free, ` +
+      `of which ${floorSize(free - spare)} are reserved for running guests`;
     throw new VirtxError("no_space", why);
   }
 

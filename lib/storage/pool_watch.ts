@@ -13,6 +13,7 @@ import {
   type PoolView,
   type PoolWarning,
 } from "../model/storage/pool.ts";
+import { floorSize } from "../model/sizes.ts";
 import type { Libc } from "../posix/libc.ts";
 import {
   isForSeveralHosts,
@@ -267,7 +268,8 @@ export class PoolWatch implements Disposable {
   #strainOf(path: string, pool: Pool): readonly PoolWarning[] {
     if (pool.figures === undefined) return [];
     const { free, latency } = pool.figures;
-    const full = `${path} is full: ${free} MiB are free, and guests that need more are paused; free some ` +
+    const full =
+      `${path} is full: ${floorSize(free)} are free, and guests that need more are paused; free some ` +
       "space, for example with virtx trash empty --all";
     const noInodes =
       `${path} is out of inodes: ${pool.lastInodes} are free, and each new disk, snapshot and ` +

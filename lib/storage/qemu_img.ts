@@ -14,6 +14,7 @@ import type { ProgramLimits } from "../posix/confinement.ts";
 import type { Content, MeasuredContent } from "./content.ts";
 import type { ImageFormat } from "./location.ts";
 import { DEVICES_ROOT, isBelow } from "../model/paths.ts";
+import { floorSize } from "../model/sizes.ts";
 
 type Runner = Pick<Files, "run" | "stop" | "activity">;
 
@@ -513,9 +514,9 @@ function failureOf({ code, signal, stderr }: ProgramEnd, path: string, limits: P
   const limit = signal === "SIGXCPU"
     ? `${limits.cpuSeconds} s of CPU time`
     : signal === "SIGXFSZ"
-    ? `${limits.fileBytes / (1 << 20)} MiB in a file`
+    ? `${floorSize(limits.fileBytes / (1 << 20))} in a file`
     : NO_MEMORY.test(words)
-    ? `${limits.memoryBytes / 2 ** 20} MiB of memory`
+    ? `${floorSize(limits.memoryBytes / 2 ** 20)} of memory`
     : undefined;
   if (limit !== undefined) return new VirtxError("storage", `qemu-img took more than ${limit}`);
   return new VirtxError(

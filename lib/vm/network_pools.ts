@@ -17,6 +17,7 @@ import {
   poolId,
   type PoolWarning,
 } from "../model/storage/pool.ts";
+import { floorSize } from "../model/sizes.ts";
 import { onStorage } from "../posix/storage_error.ts";
 import type { DiskRecords } from "../registry/ownership.ts";
 import { inBackground } from "../std/background.ts";
@@ -187,7 +188,7 @@ export class NetworkPoolService implements Disposable {
       if (space && isFull(space)) {
         warnings.push({
           code: "full",
-          message: `pool ${path} is full: ${space.free} MiB are free, and guests wait when they write`,
+          message: `pool ${path} is full: ${floorSize(space.free)} are free, and guests wait when they write`,
         });
       }
       if (trouble) warnings.push({ code: "degraded", message: `pool ${path}: ${trouble}` });

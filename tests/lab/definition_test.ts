@@ -104,9 +104,9 @@ Deno.test("a dry run says what the host, its libvirt and its storage would say, 
   for (
     const line of [
       /^refused: disk 1 path: .*missing\.qcow2.*$/m,
-      /^refused: disk 2 size: thick disks need 67108864 MiB at once, but \d+ MiB are free/m,
+      /^refused: disk 2 size: thick disks need 64 TiB at once, but [\d.]+ [MGT]iB are free/m,
       /^refused: CPU model: libvirt on this host has no CPU model "Westmeer" \(did you mean "Westmere"\?\)$/m,
-      /^warning: memory size: it can never start here: this host has \d+ MiB/m,
+      /^warning: memory size: it can never start here: this host has [\d.]+ [MGT]iB/m,
       /^warning: NIC 1 name: .*no bridge "br77"/m,
       /^warning: NIC 2 name: .*no active network "nonet"/m,
       /^Host .* would refuse this\.$/m,

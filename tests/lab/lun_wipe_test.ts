@@ -134,7 +134,7 @@ Deno.test("a LUN is wiped only on request, and only while nobody has it", async 
     await hosts.daemon(1).says("cancelling an operation");
     hosts.daemon(1).process.kill("SIGCONT");
     await cancelled;
-    assert.match((await ended(id)).error?.detail ?? "", /Only 2 of 8 MiB/);
+    assert.match((await ended(id)).error?.detail ?? "", /Only 2 MiB of 8 MiB/);
     assert.equal(await lun.filledMiB(), MIB - 2);
     assert.equal((await listed(2)).wipe?.state, "unfinished");
     await wipe();

@@ -85,10 +85,10 @@ Deno.test("caches and stopped VMs do not fill a host, and one that is really ful
   });
 
   await step("a reserve refuses starts, and an overcommit ratio admits them", async () => {
-    await says("virtx host set virt2 --memory-reserve 5GiB", false, /less than the host's 4096 MiB/);
+    await says("virtx host set virt2 --memory-reserve 5GiB", false, /less than the host's 4 GiB/);
     await says("virtx host set virt2 --memory-overcommit 150", false, /from 1 to 10/);
     await cli.must("virtx host set virt2 --memory-reserve 1GiB");
-    await says("virtx vm start big1 --host virt2", false, /3072 MiB needed, 2476 MiB available/);
+    await says("virtx vm start big1 --host virt2", false, /3 GiB needed, 2\.41 GiB available/);
     await says(`${CREATE} --memory 3GiB --name big3 --start`, false, /not enough memory/);
     await cli.must("virtx host set virt2 --memory-overcommit 1.5 && virtx vm start big1 --host virt2");
     await says("virtx vm start big2 --host virt2", false, /not enough memory/);

@@ -8,6 +8,7 @@ import type { Vmdef } from "../../model/vm.ts";
 import type { HostSettingsRecords } from "../../registry/host_settings.ts";
 import type { Scheduler } from "../../scheduler/scheduler.ts";
 import { unknownVm } from "../../model/error_texts.ts";
+import { floorSize } from "../../model/sizes.ts";
 import { SURVEY_PATH, SurveyQuestionSchema, SurveySchema } from "../../wire/surveys.ts";
 import { Uuid } from "../../wire/fields.ts";
 import * as z from "../../wire/zod.ts";
@@ -50,7 +51,7 @@ export function addPlacementOperations(
   const checkedReserve = (host: string, reserveMiB: number | null): number | undefined => {
     const totalMiB = inventory.host(host)?.resources.memory.total || Infinity;
     if (reserveMiB === null || reserveMiB < totalMiB) return reserveMiB ?? undefined;
-    const message = `must be less than the host's ${totalMiB} MiB`;
+    const message = `must be less than the host's ${floorSize(totalMiB)}`;
     throw new VirtxError("invalid", `The memory reserve ${message}`, {
       issues: [{ field: "memoryreserve", message }],
     });

@@ -1,14 +1,8 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { VirtxError } from "../../model/error.ts";
+import { SIZE_UNITS } from "../../model/sizes.ts";
 
-/** The binary units of sizes (IEC 80000-13) in MiB, smallest first, and the letters that stand for them. */
-const SIZE_UNITS = [
-  { name: "KiB", letter: "k", mib: 1 / 1024 },
-  { name: "MiB", letter: "m", mib: 1 },
-  { name: "GiB", letter: "g", mib: 1024 },
-  { name: "TiB", letter: "t", mib: 1024 * 1024 },
-  { name: "PiB", letter: "p", mib: 1024 * 1024 * 1024 },
-] as const;
+export { formatSize } from "../../model/sizes.ts";
 
 /** A size in MiB, or why a text is none. The problem follows the name of the field in a message. */
 export type SizeReading = { readonly mib: number } | { readonly problem: string };
@@ -57,19 +51,6 @@ export function sizeOf(
   const size = parseSize(text, options);
   if ("problem" in size) throw new VirtxError("invalid", `${what} ${size.problem}`);
   return size.mib;
-}
-
-/**
- * A size exactly, in the largest unit in which it has at most two decimals: "2 GiB", "1.5 GiB", "1537 MiB".
- * {@link parseSize} reads the same size back.
- *
- * @param space between number and unit
- */
-export function formatSize(mib: number, space = " "): string {
-  const unit = SIZE_UNITS.findLast((unit) =>
-    unit.mib >= 1 && mib >= unit.mib && Number.isInteger(mib / unit.mib * 100)
-  );
-  return `${mib / (unit?.mib ?? 1)}${space}${unit?.name ?? "MiB"}`;
 }
 
 const TIME_UNITS: Readonly<Record<string, number>> = {

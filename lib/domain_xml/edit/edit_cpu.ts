@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { vcpus } from "../../model/vm.ts";
+import { formatSize } from "../../model/sizes.ts";
 import { addressBitsOf, cellCpus, cpuElement, DEFAULT_ADDRESS_BITS } from "../build_cpu.ts";
 import { memoryBackingElement, numatuneElement } from "../build.ts";
 import type { XmlNode } from "../xml/document.ts";
@@ -108,7 +109,7 @@ export function editMemory({ domain, devices, from, to }: Edit): void {
       throw refusal(to, "memory.total", "cannot be changed: the VM has memory modules");
     }
     if (to.memory.total > (to.memory.max ?? Infinity)) {
-      throw refusal(to, "memory.total", `must be at most ${to.memory.max} MiB, the VM's <maxMemory>`);
+      throw refusal(to, "memory.total", `must be at most ${formatSize(to.memory.max)}, the VM's <maxMemory>`);
     }
     const current = domain.child("currentMemory");
     const given = current && memoryMiB(current);

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 /** The balloon takes memory from a guest, and virtio-mem adds it (libvirt's kbase "Memory devices"). */
 import { MEMORY_BLOCK_MIB } from "../../model/limits.ts";
+import { formatSize } from "../../model/sizes.ts";
 import { attribute, child, children, descend, element, printXml, type XmlElement } from "../xml/element.ts";
 import { MEMORY_SLOTS } from "../max_memory.ts";
 import { memoryMiB } from "../memory_size.ts";
@@ -33,7 +34,7 @@ export function otherMemory(
   { def: { memory: { total } } }: Machine,
   slots: Slots,
 ): Difference {
-  const what = `change the memory from ${currentMiB(live)} to ${total} MiB`;
+  const what = `change the memory from ${formatSize(currentMiB(live))} to ${formatSize(total)}`;
   return { key: MEMORY, field: MEMORY, what, remedy: remedy(live, total, slots) };
 }
 
@@ -51,12 +52,12 @@ function remedy(live: Machine, total: number, slots: Slots): Difference["remedy"
   if (total > Math.max(memory.total, memory.max ?? 0)) {
     const most = memory.max === undefined
       ? "without a maximum (--max-memory)"
-      : `with a maximum of ${memory.max} MiB`;
-    return `the guest has started with ${base} MiB, and ${most}`;
+      : `with a maximum of ${formatSize(memory.max)}`;
+    return `the guest has started with ${formatSize(base)}, and ${most}`;
   }
   let rest = Math.max(0, total - base);
   if (rest % MEMORY_BLOCK_MIB !== 0) {
-    return `memory beyond the ${base} MiB of its start comes in blocks of ${MEMORY_BLOCK_MIB} MiB`;
+    return `memory beyond the ${formatSize(base)} of its start comes in blocks of ${MEMORY_BLOCK_MIB} MiB`;
   }
   const actions: LiveAction[] = hasBalloon ? [{ kind: "balloon", mib: Math.min(total, base) }] : [];
   for (const device of plugged) {

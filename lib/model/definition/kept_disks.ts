@@ -8,6 +8,7 @@ import { DiskProvisioning } from "../enums.ts";
 import { VirtxError } from "../error.ts";
 import { stackOf } from "../stack.ts";
 import { allDisks, type Disk, isProvisioned, outlivesVm, type Vmdef } from "../vm.ts";
+import { formatSize } from "../sizes.ts";
 import { withFreeNumbers } from "./free_paths.ts";
 
 export interface Handover {
@@ -49,7 +50,7 @@ export async function withKeptDisks(
   const { def, host, disks } = handOver(wanted, (await list()).items);
   const notes = disks.map(({ label, path, size, wantedMiB }) =>
     `disk "${label}" is ${path}, which the earlier ${def.name} has left` +
-    (size > 0 && size < wantedMiB ? `; it has ${size} MiB until you resize it` : "")
+    (size > 0 && size < wantedMiB ? `; it has ${formatSize(size)} until you resize it` : "")
   );
   return { def: await withFreeNumbers(def, typed, () => Promise.resolve([])), host, notes };
 }
@@ -67,5 +68,5 @@ function keptFor({ name, custom }: Vmdef, disk: Disk, kept: readonly KeptDisk[])
   }
   // The size of a disk from an image may only be that of the image.
   if (disk.size >= found.size || disk.image) return found;
-  throw new VirtxError("conflict", `${cannot}: it has ${found.size} MiB, and cannot shrink`);
+  throw new VirtxError("conflict", `${cannot}: it has ${formatSize(found.size)}, and cannot shrink`);
 }

@@ -6,6 +6,7 @@ import { MAPPING_NAME, MAPPING_NAME_RULE } from "../cluster/mapping.ts";
 import { LABEL, LABEL_RULE } from "../placement_rules.ts";
 import { duplicates, type Issues, nameProblem } from "../rules.ts";
 import type { Vmdef } from "../vm.ts";
+import { formatSize } from "../sizes.ts";
 import { userDataProblem } from "./user_data.ts";
 
 /** The weights that both versions of Linux's control groups accept. */
@@ -65,7 +66,7 @@ function validateBootOrder(issues: Issues, { boot_order: order = [], network_boo
 function validatePages(issues: Issues, { hugepage_size: size, memory, cpudef }: Vmdef): void {
   if (!size) return;
   const check = (holds: boolean, rule: string) => issues.check(holds, "hugepage_size", rule);
-  check(size === GIANT_PAGE_MIB, `must be ${GIANT_PAGE_MIB} MiB, or 0 for the host's default`) &&
+  check(size === GIANT_PAGE_MIB, `must be ${formatSize(GIANT_PAGE_MIB)}, or 0 for the host's default`) &&
     check(memory.hp, "needs memory on hugepages") &&
     check(memory.total % (size * cpudef.nodes) === 0, "needs memory of whole GiB for each node");
 }

@@ -4,6 +4,7 @@ import { createHash } from "node:crypto";
 import { basename } from "node:path/posix";
 import { VirtxError } from "../../model/error.ts";
 import { DISK_MAX_MIB } from "../../model/limits.ts";
+import { floorSize } from "../../model/sizes.ts";
 import type { Files } from "../../posix/files.ts";
 import type { Tree } from "../../posix/tree.ts";
 import { toMiB } from "../drivers/driver.ts";
@@ -138,12 +139,12 @@ export class Staging implements AsyncDisposable {
     if (written > quotaMiB) {
       throw new VirtxError(
         "limit_exceeded",
-        `it unpacks to more than the ${quotaMiB} MiB that your quota has left`,
+        `it unpacks to more than the ${floorSize(quotaMiB)} that your quota has left`,
       );
     }
     // Other imports may be unpacking too.
     if (written > spare || await this.#o.room.spareMiB() < spare / 10) {
-      throw new VirtxError("no_space", `it unpacks to more than the ${spare} MiB that /vms can spare`);
+      throw new VirtxError("no_space", `it unpacks to more than the ${floorSize(spare)} that /vms can spare`);
     }
     await this.files.writeAt(file, at, bytes);
   }

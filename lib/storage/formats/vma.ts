@@ -3,6 +3,7 @@
 import { Buffer } from "node:buffer";
 import { createHash } from "node:crypto";
 import { DISK_MAX_MIB } from "../../model/limits.ts";
+import { ceilSize } from "../../model/sizes.ts";
 import { toMiB } from "../drivers/driver.ts";
 import { refuse, type Slice } from "./slice.ts";
 import type { Scratch } from "./staging.ts";
@@ -87,7 +88,9 @@ export async function extractVma(
   }
   // There is no end marker, but even empty clusters are listed.
   for (const { name, missing } of wanted.values()) {
-    if (missing > 0) refuse(`it is truncated: ${toMiB(missing * CLUSTER)} MiB of "${name}" are missing`);
+    if (missing > 0) {
+      refuse(`it is truncated: ${ceilSize(toMiB(missing * CLUSTER))} of "${name}" are missing`);
+    }
   }
 }
 

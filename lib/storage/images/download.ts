@@ -2,6 +2,7 @@
 import { createHash } from "node:crypto";
 import { errorMessage, VirtxError } from "../../model/error.ts";
 import { parseChecksum, requireChecksum } from "../../model/storage/image.ts";
+import { floorSize } from "../../model/sizes.ts";
 import { outsideClient } from "../../posix/outside_client.ts";
 import { callOutside } from "../../posix/outside_call.ts";
 import { DOWNLOAD_RETRIES, ResumedDownload } from "./resumed_download.ts";
@@ -31,7 +32,10 @@ export async function* download(
   for await (const piece of file.pieces()) {
     const { done, total } = file;
     if (Math.max(total, done) > maxBytes) {
-      throw new VirtxError("no_space", `it is larger than the ${maxBytes / 2 ** 20} MiB that can be spared`);
+      throw new VirtxError(
+        "no_space",
+        `it is larger than the ${floorSize(maxBytes / 2 ** 20)} that can be spared`,
+      );
     }
     hash.update(piece);
     yield piece;

@@ -16,6 +16,7 @@ import { BODY_MAX_BYTES } from "../../model/limits.ts";
 import { sourceName } from "../../model/storage/ova.ts";
 import { IMAGES_ROOT, isBelow } from "../../model/paths.ts";
 import { allDisks, isWritten, type Vmdef } from "../../model/vm.ts";
+import { floorSize } from "../../model/sizes.ts";
 import { parseIfJson } from "../../std/json.ts";
 import { STORED_VARIABLES, type StoredVm, storedVm } from "../stored_vmdef.ts";
 import { errnoCode } from "../../posix/errno.ts";
@@ -220,7 +221,7 @@ export class ImageCatalogue {
         if (toMiB(512 * ((await files.lstat(path))?.blocks ?? 0)) <= quotaMiB) return;
         throw new VirtxError(
           "limit_exceeded",
-          `it takes more than the ${quotaMiB} MiB that your quota has left`,
+          `it takes more than the ${floorSize(quotaMiB)} that your quota has left`,
         );
       };
       try {

@@ -2,6 +2,7 @@
 import { createHash } from "node:crypto";
 import { VirtxError } from "../../model/error.ts";
 import { PARTIAL, UPLOAD_DAYS, UPLOADS_ROOT } from "../../model/storage/ova.ts";
+import { ceilSize, floorSize } from "../../model/sizes.ts";
 import type { FileFacts } from "../../posix/files.ts";
 import { onStorage } from "../../posix/storage_error.ts";
 import type { Tree } from "../../posix/tree.ts";
@@ -74,7 +75,10 @@ export class Uploads {
       if (!found && chunks) await this.sweep();
       const [needed, spare] = [toMiB(size - has), await this.room.spareMiB()];
       if (needed > spare) {
-        throw new VirtxError("no_space", `it needs ${needed} MiB, and /vms can spare ${spare}`);
+        throw new VirtxError(
+          "no_space",
+          `it needs ${ceilSize(needed)}, and /vms can spare ${floorSize(spare)}`,
+        );
       }
       if (!chunks) return;
       if (!found) {

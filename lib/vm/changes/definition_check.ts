@@ -35,6 +35,7 @@ import { vlanProblem } from "./vlan_support.ts";
 import type { RemoteVms } from "../ownership/remote_vms.ts";
 import { headroomOf } from "../../model/cluster/memory_budget.ts";
 import { isWindows } from "../../model/definition/os_profile.ts";
+import { ceilSize, floorSize } from "../../model/sizes.ts";
 import { guestWarnings, type HostsWithout, upgradeObstacles } from "./firmware_change.ts";
 import { keepObstacles } from "./kept_disks.ts";
 
@@ -414,10 +415,10 @@ export class DefinitionChecker {
     const headroom = Math.max(0, headroomOf(host.resources, def.memory.hp));
     const what = def.memory.hp ? "hugepages" : "memory";
     if (def.memory.total > total) {
-      const message = `it can never start here: this host has ${total} MiB of ${what} in all`;
+      const message = `it can never start here: this host has ${floorSize(total)} of ${what} in all`;
       yield { field: "vmdef.memory.total", message };
     } else if (def.memory.total - guestMiB > headroom) {
-      const message = `this host has only ${headroom} MiB of ${what} left for VMs now`;
+      const message = `this host has only ${floorSize(headroom)} of ${what} left for VMs now`;
       yield { field: "vmdef.memory.total", message };
     }
   }
@@ -522,12 +523,12 @@ function storageRoom(made: readonly PlannedDisk[], def: Vmdef, at: string, free:
   const field = `${namedDisks(def).find(([, { path }]) => path === first?.disk.path)?.[0]}.size`;
   if (atOnce > free) {
     const disks = made.some(({ copiedMiB }) => copiedMiB) ? "the new disks" : "thick disks";
-    const message = `${disks} need ${atOnce} MiB at once, but ${free} MiB are free below ${at}`;
+    const message = `${disks} need ${ceilSize(atOnce)} at once, but ${floorSize(free)} are free below ${at}`;
     return { obstacles: [{ code: "no_space", field, message }], warnings: [] };
   }
   const most = made.reduce((sum, { disk }) => sum + disk.size, 0);
   if (most <= free) return none;
-  const message = `the new disks can grow to ${most} MiB, but ${free} MiB are free below ${at}`;
+  const message = `the new disks can grow to ${ceilSize(most)}, but ${floorSize(free)} are free below ${at}`;
   return { obstacles: [], warnings: [{ field, message }] };
 }
 

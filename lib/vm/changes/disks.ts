@@ -15,6 +15,7 @@ import {
   ownsStorage,
   type Vmdef,
 } from "../../model/vm.ts";
+import { formatSize } from "../../model/sizes.ts";
 import type { CreatedDisk, NewDisk } from "../../storage/drivers/driver.ts";
 import { toMiB } from "../../storage/image.ts";
 import type { Storage } from "../../storage/host/storage.ts";
@@ -86,7 +87,7 @@ export async function planDisks(
       if (kept === undefined && (isProvisioned(disk) || isImportedCd(disk))) {
         const content = await storage.contents.contentFor(disk);
         if (content !== undefined && isProvisioned(disk) && disk.size < toMiB(content.bytes)) {
-          const message = `must be at least the ${toMiB(content.bytes)} MiB of the source`;
+          const message = `must be at least the ${formatSize(toMiB(content.bytes))} of the source`;
           obstacles.push({ code: "invalid", field: `${field}.size`, message });
         }
         const created = await storage.disks.plan(disk, `${tag}.${provision.length}`);
@@ -104,7 +105,7 @@ export async function planDisks(
       const prov = isLun ? disk.prov : ownsStorage(disk) ? kept?.prov || facts.prov : DiskProvisioning.none;
       if (disk.size !== 0 && disk.size !== facts.sizeMiB) {
         const why = disk.size < facts.sizeMiB ? "cannot shrink" : whyNotLarger(disk, kept !== undefined);
-        const message = `is ${facts.sizeMiB} MiB and ${why}`;
+        const message = `is ${formatSize(facts.sizeMiB)} and ${why}`;
         obstacles.push({ code: "invalid", field: `${field}.size`, message });
       }
       if (kept !== undefined && disk.prov !== DiskProvisioning.none && disk.prov !== prov) {

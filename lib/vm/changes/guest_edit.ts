@@ -15,6 +15,7 @@ import { GUEST_LEASES_MAX } from "../../model/lease.ts";
 import { leaseKey, volumeLeaseKeys } from "../../model/storage/lease_key.ts";
 import type { ApplyMode, EditStep } from "../../model/live_edit.ts";
 import { allDisks, ownsStorage, type Vmdef } from "../../model/vm.ts";
+import { formatSize } from "../../model/sizes.ts";
 import type { Storage } from "../../storage/host/storage.ts";
 import type { VmHooks } from "../interfaces/hooks.ts";
 import { readyToOpen } from "../ownership/kept_owners.ts";
@@ -115,7 +116,11 @@ export class GuestEdit {
   ): Promise<{ readonly steps: readonly EditStep[]; readonly obstacles: readonly DefinitionObstacle[] }> {
     const steps = await this.#steps.plan(oldXml, newXml);
     const growths = this.#growing.map(({ path, size }): EditStep => {
-      return { field: "disks", what: `resize disk "${path}" to ${size} MiB, permanently`, when: "now" };
+      return {
+        field: "disks",
+        what: `resize disk "${path}" to ${formatSize(size)}, permanently`,
+        when: "now",
+      };
     });
     const all = [...told(steps), ...growths];
     const inOrder = ["now", "next"].flatMap((time) => all.filter(({ when }) => when === time));

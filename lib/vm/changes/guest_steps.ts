@@ -11,6 +11,7 @@ import { delay } from "../../std/delay.ts";
 import type { FaultHook } from "../../std/fault.ts";
 import { headroomOf } from "../../model/cluster/memory_budget.ts";
 import { needsActivation } from "../../model/storage/disk_ref.ts";
+import { floorSize, formatSize } from "../../model/sizes.ts";
 import type { Storage } from "../../storage/host/storage.ts";
 
 /** How long a guest has to give a device up, and to reach another amount of memory. */
@@ -81,7 +82,8 @@ export class GuestSteps {
    */
   async awaitMemory(mib: number): Promise<string | undefined> {
     if (await this.#until(MEMORY_MS, (live) => guestMemory(live) === mib)) return undefined;
-    return `the guest was asked to go to ${mib} MiB, and has not yet; it needs the drivers of the balloon and of virtio-mem`;
+    return `the guest was asked to go to ${formatSize(mib)}, and has not yet; ` +
+      "it needs the drivers of the balloon and of virtio-mem";
   }
 
   async #act(action: LiveAction): Promise<void> {
@@ -115,6 +117,6 @@ export class GuestSteps {
     const more = readHardware(definition).memoryMiB - readHardware(live).memoryMiB;
     const host = inventory.host(monitor.uuid);
     const left = host ? headroomOf(host.resources) : Infinity;
-    return more > Math.max(0, left) ? `this host has only ${Math.max(0, left)} MiB left for VMs` : undefined;
+    return more > Math.max(0, left) ? `this host has only ${floorSize(left)} left for VMs` : undefined;
   }
 }

@@ -4,6 +4,7 @@ import { VirtxError } from "../../model/error.ts";
 import { DiskProvisioning } from "../../model/enums.ts";
 import type { FileCopy } from "../../model/storage/retained_disks.ts";
 import type { Disk } from "../../model/vm.ts";
+import { formatSize } from "../../model/sizes.ts";
 import { type NewDisk, toMiB } from "../../storage/drivers/driver.ts";
 import type { Storage } from "../../storage/host/storage.ts";
 import { initialMiB, type PlannedDisk } from "./disks.ts";
@@ -35,7 +36,9 @@ export async function withSnapshotCopies(
     const add = async (file: FileCopy): Promise<void> => {
       const size = file.base ? toMiB((await disks.measure(file.from)).capacity) : 1;
       const wanted = file.isTop && moved ? moved.disk.size : size;
-      if (wanted < size) throw new VirtxError("invalid", `disk "${from}" has ${size} MiB, and cannot shrink`);
+      if (wanted < size) {
+        throw new VirtxError("invalid", `disk "${from}" has ${formatSize(size)}, and cannot shrink`);
+      }
       const isEmpty = file.isTop === true && (request.hasGuest || !moved);
       const fileCopy = {
         from: file.from,

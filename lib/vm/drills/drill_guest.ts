@@ -10,6 +10,7 @@ import type { Vmdef } from "../../model/vm.ts";
 import { delay } from "../../std/delay.ts";
 import type { Storage } from "../../storage/host/storage.ts";
 import { headroomOf } from "../../model/cluster/memory_budget.ts";
+import { ceilSize, floorSize } from "../../model/sizes.ts";
 
 const POLL_MS = 1_000;
 
@@ -27,7 +28,7 @@ export function requireDrillMemory(
   if (memory.total <= free) return;
   throw new VirtxError(
     "conflict",
-    `it needs ${memory.total} MiB, and this host has ${free} MiB left; ${advice}`,
+    `it needs ${ceilSize(memory.total)}, and this host has ${floorSize(free)} left; ${advice}`,
   );
 }
 

@@ -17,6 +17,7 @@ import {
 } from "../../model/storage/ova.ts";
 import { IMAGES_ROOT } from "../../model/paths.ts";
 import type { Disk } from "../../model/vm.ts";
+import { ceilSize } from "../../model/sizes.ts";
 import { onStorage } from "../../posix/storage_error.ts";
 import type { Appliances } from "../../storage/images/appliances.ts";
 import { toMiB } from "../../storage/image.ts";
@@ -173,7 +174,7 @@ async function disksOf(
         linked: undefined,
       },
     };
-    if (!(common.size <= DISK_MAX_MIB)) refuse(`its disk of ${common.size} MiB is too large`);
+    if (!(common.size <= DISK_MAX_MIB)) refuse(`its disk of ${ceilSize(common.size)} is too large`);
     if (disk.device === DiskDevice.cdrom) {
       const stem = isEnvironmentFile(disk.path ?? "") ? "ovf-env" : "cd";
       cds.push({ ...common, path: file ? `${IMAGES_ROOT}/${name}/${stem}${cds.length}.iso` : "", size: 0 });

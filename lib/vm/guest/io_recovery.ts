@@ -7,6 +7,7 @@ import type { HostMonitor } from "../../host/monitor.ts";
 import { errorMessage, isInvalid } from "../../model/error.ts";
 import { isBelow } from "../../model/paths.ts";
 import type { PoolView } from "../../model/storage/pool.ts";
+import { floorSize } from "../../model/sizes.ts";
 import { Job } from "../../std/regularly.ts";
 import type { Timers } from "../../std/timers.ts";
 import type { Disks } from "../../storage/disks.ts";
@@ -129,7 +130,7 @@ export class IoRecovery implements Disposable {
           if (ts < since && since - ts < FIGURES_MS) {
             return `${pool.path} has not reported its free space since`;
           }
-          if (free < ROOM_MIB) return `${pool.path} has ${free} MiB free, less than ${ROOM_MIB} MiB`;
+          if (free < ROOM_MIB) return `${pool.path} has ${floorSize(free)} free, less than ${ROOM_MIB} MiB`;
         }
         await storage.disks.measure(disk).catch((error) => {
           // virtxd does not look at every disk that other tools have given to a VM.

@@ -13,6 +13,7 @@ import type { KnownDevices } from "../ownership/known_devices.ts";
 import type { RegistrySync } from "../ownership/registry_sync.ts";
 import type { IscsiLogins } from "../attach/iscsi_logins.ts";
 import { needsActivation } from "../../model/storage/disk_ref.ts";
+import { formatSize } from "../../model/sizes.ts";
 
 /** Dependencies of {@link Rescans}. */
 export interface RescansOptions {
@@ -56,9 +57,9 @@ export class Rescans {
     const before = await hypervisor.diskCapacity(uuid, name);
     const { capacity } = await storage.disks.measure(path);
     if (capacity < before) {
-      const why = `disk "${path}" has shrunk from ${toMiB(before)} to ${
-        toMiB(capacity)
-      } MiB; give it its size back`;
+      const why = `disk "${path}" has shrunk from ${formatSize(toMiB(before))} to ${
+        formatSize(toMiB(capacity))
+      }; give it its size back`;
       throw new VirtxError("conflict", `Cannot ${vms.what(uuid, verb)}: ${why}`);
     }
     // virtxd may have been killed while it enlarged the volume.

@@ -11,6 +11,7 @@ import type { WipeMode, WipeOptions } from "../../model/wipe.ts";
 import type { OpenDevice } from "../../posix/open_device.ts";
 import { onStorage } from "../../posix/storage_error.ts";
 import { diskRef } from "../../model/storage/disk_ref.ts";
+import { ceilSize, floorSize } from "../../model/sizes.ts";
 import type { RecordedWipe } from "../../registry/lun_record.ts";
 import type { DefinitionIndex } from "../ownership/definition_index.ts";
 import type { FaultHook } from "../../std/fault.ts";
@@ -250,7 +251,10 @@ export class LunWipes implements Disposable {
       } catch (error) {
         const others = luns.slice(at + 1).map((next) => `, and LUN "${next.path}" is not wiped`).join("");
         const [done, all] = [here, bytes].map((count) => Math.floor(count / MIB));
-        throw VirtxError.wrap(error, `Only ${done} of ${all} MiB of LUN "${path}" are wiped${others}`);
+        throw VirtxError.wrap(
+          error,
+          `Only ${floorSize(done)} of ${ceilSize(all)} of LUN "${path}" are wiped${others}`,
+        );
       }
       await fault?.("wipe.wiped");
       lun.outcome = "completed";

@@ -5,6 +5,7 @@ import type { Logger } from "../../diagnostics/log.ts";
 import { Reconciler } from "../../diagnostics/reconciler.ts";
 import { errorMessage, isAway } from "../../model/error.ts";
 import { isFull, POOL_LOOK_MS, POOL_SILENT_MS, type PoolWarning } from "../../model/storage/pool.ts";
+import { floorSize } from "../../model/sizes.ts";
 import { toMiB } from "../../storage/image.ts";
 import type { GroupReport } from "../../storage/drivers/lvm/lvm.ts";
 import type { Storage } from "../../storage/host/storage.ts";
@@ -74,6 +75,8 @@ async function measure({ storage }: VolumePoolWatchOptions, record: VolumePoolRe
 
 function warningsOf(name: string, { bytes, freeBytes }: GroupReport): readonly PoolWarning[] {
   const free = toMiB(freeBytes);
-  const message = `pool ${name} is full: ${free} MiB are free for new volumes; its guests are not affected`;
+  const message = `pool ${name} is full: ${
+    floorSize(free)
+  } are free for new volumes; its guests are not affected`;
   return isFull({ capacity: toMiB(bytes), free }) ? [{ code: "full", message }] : [];
 }

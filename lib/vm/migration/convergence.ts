@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { DomainJob } from "../../libvirt/bindings/job.ts";
 import type { VmMigrateOptions } from "../../model/vm.ts";
+import { ceilSize } from "../../model/sizes.ts";
 import { type Headroom, REKEYING_AHEAD } from "./rekeying.ts";
 
 /** What to do now so that a migration ends. */
@@ -104,7 +105,7 @@ export function expectedDowntimeMs({ memoryRemaining = 0, memoryRate = 0 }: Part
 
 function progressOf(job: DomainJob): string {
   const mib = (bytes = 0) => Math.round(bytes / 2 ** 20);
-  return `pass ${job.iteration ?? 0} over its memory, ${mib(job.memoryRemaining)} MiB left, ${
+  return `pass ${job.iteration ?? 0} over its memory, ${ceilSize(mib(job.memoryRemaining))} left, ${
     mib(job.memoryDirtyRate)
   } MiB/s written, ${mib(job.memoryRate)} MiB/s sent`;
 }

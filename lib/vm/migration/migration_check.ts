@@ -9,6 +9,7 @@ import { errorMessage, orRefusal, VirtxError } from "../../model/error.ts";
 import { maintenanceReason } from "../../model/cluster/host_settings.ts";
 import { parseNeed } from "../../model/definition/needs.ts";
 import type { MigrationVerdict } from "../../model/vm.ts";
+import { formatSize } from "../../model/sizes.ts";
 import type { HostSettingsRecords } from "../../registry/host_settings.ts";
 import { isUnicastAddress } from "../../std/address.ts";
 import { isSameDevice, worldWideName } from "../../storage/drivers/lun/block_devices.ts";
@@ -195,7 +196,7 @@ export class TargetChecker {
       obstacles.require(
         here.sizeMiB === disk.sizeMiB,
         "disk_size",
-        `disk "${path}" has ${here.sizeMiB} MiB here, not ${disk.sizeMiB}`,
+        `disk "${path}" has ${formatSize(here.sizeMiB)} here, not ${formatSize(disk.sizeMiB)}`,
       );
     }
   }

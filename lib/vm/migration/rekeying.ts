@@ -13,6 +13,7 @@
  */
 import type { DomainJob } from "../../libvirt/bindings/job.ts";
 import type { MigrationObstacle, MigrationVerdict, VmMigrateOptions } from "../../model/vm.ts";
+import { formatSize } from "../../model/sizes.ts";
 import type { MigrationRecord } from "../../registry/migration_record.ts";
 import type { TargetCheck } from "../../wire/migrations.ts";
 
@@ -102,5 +103,5 @@ export function isLimitedByRekeying({ options, rekeysSafely }: Transport): boole
 }
 
 function sized(bytes: number): string {
-  return bytes >= 1_024 * MIB ? `${bytes / 1_024 / MIB} GiB` : `${bytes / MIB} MiB`;
+  return formatSize(bytes / MIB);
 }

@@ -8,6 +8,7 @@ import type { Hypervisor } from "../../libvirt/hypervisor.ts";
 import { diskRef } from "../../model/storage/disk_ref.ts";
 import type { Mode } from "../../model/dry_run.ts";
 import { VirtxError } from "../../model/error.ts";
+import { formatSize } from "../../model/sizes.ts";
 import { isSameDevice, worldWideName } from "../../storage/drivers/lun/block_devices.ts";
 import type { Storage } from "../../storage/host/storage.ts";
 import { writtenDevices } from "./registered_disks.ts";
@@ -122,5 +123,5 @@ function identified(storage: Pick<Storage, "paths">, paths: readonly string[]): 
 }
 
 function described({ identity, sizeMiB }: Omit<KnownDevice, "path">): string {
-  return `${worldWideName(identity) ?? (identity || "a device without a name")} (${sizeMiB} MiB)`;
+  return `${worldWideName(identity) ?? (identity || "a device without a name")} (${formatSize(sizeMiB)})`;
 }

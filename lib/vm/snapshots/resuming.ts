@@ -13,6 +13,7 @@ import type { SharedDefinitions } from "../changes/shared_definitions.ts";
 import type { Resumption } from "../guest/guests.ts";
 import type { LayeredVmOptions } from "./layered_vm.ts";
 import { presentPath } from "../../model/storage/retained_disks.ts";
+import { formatSize } from "../../model/sizes.ts";
 
 type Options = Pick<LayeredVmOptions, "hypervisor" | "storage"> & {
   readonly shared: Pick<SharedDefinitions, "require">;
@@ -85,7 +86,7 @@ async function readMemory(
   const then = showDomain(uuid, resumed).def;
   const now = showDomain(uuid, xml).def;
   if (hasQuota && (then.memory.total > now.memory.total || vcpus(then.cpudef) > vcpus(now.cpudef))) {
-    const had = `${vcpus(then.cpudef)} vCPUs and ${then.memory.total} MiB`;
+    const had = `${vcpus(then.cpudef)} vCPUs and ${formatSize(then.memory.total)}`;
     throw new VirtxError(
       "conflict",
       `it had ${had} then, and your token's limits count less; raise them in the VM first`,

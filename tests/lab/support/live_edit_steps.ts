@@ -132,7 +132,7 @@ export async function editGuest(step: ReturnType<typeof dependentSteps>, guest: 
     const flags = "--memory 640MiB --net bridge=missing0,mac=52:54:00:00:13:03";
     assert.match((await cli.sh(`virtx vm update web1 ${flags}`)).stderr, /missing0/);
     await delay(2_000); // a balloon would have begun by now
-    assert.deepEqual(await guest.pending(), ["change the memory from 640 to 256 MiB"]);
+    assert.deepEqual(await guest.pending(), ["change the memory from 640 MiB to 256 MiB"]);
     await update("--memory 640MiB");
   });
 

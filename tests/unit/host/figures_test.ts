@@ -105,14 +105,14 @@ Deno.test("a VM that can never start reserves nothing, and is reported like an o
   assert.deepEqual(look([typo, paged]), [
     10000,
     0,
-    'info vm_too_large: host virt1 has 16000 MiB of memory in all, and can never start VM "typo" (921600 MiB)',
-    'info vm_too_large: host virt1 has 4096 MiB of hugepages in all, and can never start VM "paged" (8192 MiB)',
+    'info vm_too_large: host virt1 has 15.6 GiB of memory in all, and can never start VM "typo" (900 GiB)',
+    'info vm_too_large: host virt1 has 4 GiB of hugepages in all, and can never start VM "paged" (8 GiB)',
   ]);
   assert.deepEqual(look([{ ...off, name: "web" }, { ...typo, memoryMiB: 9000 }]), [
     -1048,
     0,
-    "info host_overcommitted: host virt1 lacks 1048 MiB of memory for its VMs, so it takes none by migration " +
-    'or failover; it has VM "typo" (9000 MiB), VM "web" (2048 MiB)',
+    "info host_overcommitted: host virt1 lacks 1.03 GiB of memory for its VMs, so it takes none by migration " +
+    'or failover; it has VM "typo" (8.79 GiB), VM "web" (2 GiB)',
   ]);
   assert.equal(look([{ ...typo, active: true }])[0], 10000 - 921600); // with enough swap
   assert.deepEqual(look([]), [10000, 0]);

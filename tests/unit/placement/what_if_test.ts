@@ -26,7 +26,7 @@ Deno.test("free memory in all does not make a cluster N+1 if no single host has 
   const { fits, lost, homeless, cases, failing } = plan(HOSTS, VMS, { loseany: 1 });
   assert.deepEqual([fits, lost, cases, failing], [false, ["a"], 3, 1]);
   assert.deepEqual(homeless.map(({ name, reason }) => [name, reason]), [
-    ["big", "b, c: not enough memory: 6000 MiB needed, 5000 MiB available"],
+    ["big", "b, c: not enough memory: 5.86 GiB needed, 4.88 GiB available"],
   ]);
   assert.ok(plan(HOSTS, VMS, { lose: ["b"] }).fits);
   assert.ok(plan(HOSTS, VMS.map((one) => ({ ...one, isOff: one.name === "big" })), { loseany: 1 }).fits);

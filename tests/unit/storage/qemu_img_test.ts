@@ -137,7 +137,7 @@ Deno.test("qemu-img inherits no files, which would keep their file systems busy 
 Deno.test("a qemu-img that takes too much memory, space or time is ended, and the error says why", async () => {
   for (
     const [what, message] of [
-      ["tail /dev/zero", /took more than 1024 MiB of memory$/],
+      ["tail /dev/zero", /took more than 1 GiB of memory$/],
       ["dd bs=1M if=/dev/zero of=$(dirname $0)/image", /took more than 66 MiB in a file$/],
       ["sh -c 'kill -XCPU $$'", /took more than 60 s of CPU time$/],
     ] as const

@@ -228,7 +228,7 @@ Deno.test("disks that cannot be created are refused before anything happens", as
       [diskAt("/vms/ds/a.raw", { prov: none }), /must be thin or thick/],
       [diskAt("/vms/ds/a.raw", { size: 0 }), /size of 0 MiB/],
       [diskAt("/vms/ds/a.raw", { size: 1.5 }), /size of 1.5 MiB/],
-      [diskAt("/vms/ds/a.raw", { size: 2 ** 31 }), /size of 2147483648 MiB/],
+      [diskAt("/vms/ds/a.raw", { size: 2 ** 31 }), /size of 2 PiB/],
       [diskAt(`/vms/ds/${"a".repeat(240)}.raw`), /is not below/],
     ] as const
   ) {

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { VirtxError } from "../../../model/error.ts";
+import { ceilSize } from "../../../model/sizes.ts";
 import { awaitedLater } from "../../../std/background.ts";
 import { KeyedMutex } from "../../../std/mutex.ts";
 import { alsoAbortedBy } from "../../../std/notices.ts";
@@ -41,7 +42,7 @@ export class SpaceReservations {
     }
     await this.#o.requireFree(mib + pending, pool).catch((error) => {
       if (pending === 0 || !isNoSpace(error)) throw error;
-      throw VirtxError.wrap(error, `other backups are about to write ${pending} MiB to ${pool}`);
+      throw VirtxError.wrap(error, `other backups are about to write ${ceilSize(pending)} to ${pool}`);
     });
   }
 

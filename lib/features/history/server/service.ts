@@ -4,6 +4,7 @@ import { logPeriodicFailure } from "../../../diagnostics/defect.ts";
 import type { PoolForecast } from "../../../model/api.gen.ts";
 import { HostState } from "../../../model/enums.ts";
 import { DAY_MS, type HistoryRange, MINUTE_MS } from "../../../model/history.ts";
+import { ceilSize } from "../../../model/sizes.ts";
 import { settlesWithin } from "../../../std/timeout.ts";
 import { forecastOf } from "../model/forecast.ts";
 import type { Series } from "../model/history_file.ts";
@@ -135,7 +136,7 @@ export class HistoryService {
       if (leftMs > (this.#filling.has(pool.key) ? STILL_SOON_MS : SOON_MS)) continue;
       filling.add(pool.key);
       const days = Math.ceil(leftMs / DAY_MS);
-      const pace = growth < 1_024 ? `${growth} MiB` : `${(growth / 1_024).toFixed(1)} GiB`;
+      const pace = ceilSize(growth);
       health.report(causeOf(pool.key), {
         code: "pool_filling",
         subject: `pool:${pool.path}`,

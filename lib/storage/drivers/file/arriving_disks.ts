@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { VirtxError } from "../../../model/error.ts";
 import { isMirrored, type LocalFile } from "../../../model/storage/local_file.ts";
+import { ceilSize, floorSize } from "../../../model/sizes.ts";
 import { onStorage } from "../../../posix/storage_error.ts";
 import type { Tree } from "../../../posix/tree.ts";
 import type { FaultHook } from "../../../std/fault.ts";
@@ -86,7 +87,9 @@ export class ArrivingDisks {
     for (const [pool, mib] of needed) {
       if (mib <= await room.spareMiB(pool)) continue;
       found.push(
-        `its disks in pool ${pool} need ${mib} MiB, and only ${await room.freeMiB(pool)} MiB are free`,
+        `its disks in pool ${pool} need ${ceilSize(mib)}, and only ${
+          floorSize(await room.freeMiB(pool))
+        } are free`,
       );
     }
     return found;

@@ -37,6 +37,7 @@ import type { NewImage, QemuImg } from "../../qemu_img.ts";
 import type { Trash } from "../../trash.ts";
 import type { Removal, RemovalOutcome } from "../../trash_removal.ts";
 import { isSnapshotFile } from "../../../model/storage/snapshot.ts";
+import { ceilSize, floorSize, formatSize } from "../../../model/sizes.ts";
 import type { StreamPins } from "../../streams/stream_pins.ts";
 
 /** The largest size whose MiB fit into an int32. */
@@ -210,7 +211,9 @@ export class FileDriver implements StorageDriver, DiskCreator {
     const { file, bytes, physicalMiB } = await layers.content([path]);
     const needed = size - toMiB(bytes);
     const free = thick ? await room.freeMiB(await room.poolOf(path)) ?? Infinity : Infinity;
-    if (needed > free) throw new VirtxError("no_space", `it needs ${needed} MiB, but ${free} MiB are free`);
+    if (needed > free) {
+      throw new VirtxError("no_space", `it needs ${ceilSize(needed)}, but ${floorSize(free)} are free`);
+    }
     if (isDryRun) return;
     const image = { path: file, format: locateImage(path).format, sizeMiB: size, thick };
     // QEMU does not expect the reserve of Layers.allocate: it refuses, or uses that up for the new blocks.
@@ -314,7 +317,7 @@ function newImage(disk: Disk): NewImage {
     throw new VirtxError("invalid", "its provisioning must be thin or thick");
   }
   if (!Number.isInteger(disk.size) || disk.size < 1 || disk.size > MAX_SIZE_MIB) {
-    throw new VirtxError("invalid", `its size of ${disk.size} MiB is out of bounds`);
+    throw new VirtxError("invalid", `its size of ${formatSize(disk.size)} is out of bounds`);
   }
   return { path: disk.path, format, sizeMiB: disk.size, thick: disk.prov === DiskProvisioning.thick };
 }

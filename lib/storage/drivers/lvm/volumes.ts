@@ -11,6 +11,7 @@ import {
   volumePath,
   volumePoolPath,
 } from "../../../model/storage/volume.ts";
+import { floorSize } from "../../../model/sizes.ts";
 import type { BlockDevices } from "../lun/block_devices.ts";
 import {
   type CheckDepth,
@@ -378,7 +379,7 @@ function extensionOf(path: string, identity: string): string {
 
 function requireRoom({ name }: VolumePoolRecord, freeBytes: number, neededMiB: number): void {
   const free = toMiB(freeBytes);
-  if (free < neededMiB) throw new VirtxError("no_space", `pool ${name} has only ${free} MiB free`);
+  if (free < neededMiB) throw new VirtxError("no_space", `pool ${name} has only ${floorSize(free)} free`);
 }
 
 function changedMeanwhile(path: string): VirtxError {

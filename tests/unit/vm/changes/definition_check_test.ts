@@ -59,7 +59,7 @@ Deno.test("a dry run tells all that is in the way of a creation, changes nothing
     ["vmdef.disks[3].path", /--block-devices/],
     [
       "vmdef.disks[2].size",
-      /^thick disks need 1048576 MiB at once, but \d+ MiB are free below \/vms\/ds$/,
+      /^thick disks need 1 TiB at once, but [\d.]+ [MGT]iB are free below \/vms\/ds$/,
     ],
   ];
   const found = told(verdict.obstacles);
@@ -73,7 +73,8 @@ Deno.test("a dry run tells all that is in the way of a creation, changes nothing
 
   const refused = await failure(vms.create({ vmdef: wrong, host: "" }));
   // How much is free may have changed meanwhile.
-  const withoutFree = (lines: readonly string[]) => lines.map((line) => line.replace(/\d+ MiB are free/, ""));
+  const withoutFree = (lines: readonly string[]) =>
+    lines.map((line) => line.replace(/[\d.]+ [MGT]iB are free/, ""));
   assert.deepEqual(withoutFree(told(refused.issues)), withoutFree(found));
   assert.equal(refused.kind, "conflict");
   assert.match(refused.message, /^Cannot create VM "db2" for 7 reasons$/);
@@ -92,10 +93,10 @@ Deno.test("a change that is possible but may surprise is carried out, with a war
   const verdict = await vms.checkCreate({ vmdef, host: "" });
   assert.deepEqual([verdict.fits, verdict.obstacles], [true, []]);
   const expected = [
-    /^vmdef\.memory\.total: it can never start here: this host has \d+ MiB of memory in all$/,
+    /^vmdef\.memory\.total: it can never start here: this host has [\d.]+ [MGT]iB of memory in all$/,
     /^vmdef\.nets\[0\]\.name: it cannot start here: there is no bridge "nobridge0" on this host$/,
     /^vmdef\.nets\[1\]\.name: it cannot start here: libvirt has no active network "nonet" on this host$/,
-    /^vmdef\.osdisk\.size: the new disks can grow to 67108864 MiB, but \d+ MiB are free below \/vms\/ds$/,
+    /^vmdef\.osdisk\.size: the new disks can grow to 64 TiB, but [\d.]+ [MGT]iB are free below \/vms\/ds$/,
   ];
   assert.equal(verdict.warnings.length, expected.length, told(verdict.warnings).join("\n"));
   for (const [at, line] of told(verdict.warnings).entries()) assert.match(line, expected[at] ?? /^$/);

@@ -333,7 +333,7 @@ const SEEDED: readonly {
   {
     what: "too little memory",
     code: "memory",
-    says: /4001 MiB needed, 4000 MiB available/,
+    says: /3\.91 GiB needed, 3\.9 GiB available/,
     guest: { memoryMiB: 4_001 },
   },
   {

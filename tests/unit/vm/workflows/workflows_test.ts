@@ -124,7 +124,7 @@ Deno.test("what would fail later is refused while the guest still runs", async (
     const xml = await s.hypervisor.definition(s.uuid);
     await s.hypervisor.define(xml.replace(/(<(?:memory|currentMemory) [^>]*>)\d+/g, `$1${2 ** 30}`), xml);
     await s.host.host.monitor.refresh(s.uuid);
-    await refused(/this host has \d+ MiB of memory in all/, "POST", "@/runstate/restart");
+    await refused(/this host has [\d.]+ [MGT]iB of memory in all/, "POST", "@/runstate/restart");
     await s.host.vms.update(s.uuid, { vmdef: def, deletestorage: false, apply: "next" });
   });
   await t.step("a lost file of the snapshot", async () => {

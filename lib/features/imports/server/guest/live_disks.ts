@@ -6,6 +6,7 @@ import { type DiskStream, STREAMS_CAPABILITY } from "../../../../model/disk_stre
 import { DiskProvisioning } from "../../../../model/enums.ts";
 import type { ErrorCode, FieldIssue } from "../../../../model/error.ts";
 import type { Disk } from "../../../../model/vm.ts";
+import { ceilSize } from "../../../../model/sizes.ts";
 import type { ImportSource } from "../../../../storage/images/import_source.ts";
 import { canStream } from "../../../../vm/changes/streamed_disks.ts";
 import type { GuestImport, ImportRequest } from "../../../../vm/interfaces/hooks.ts";
@@ -65,8 +66,9 @@ export async function planStreams(
     const needed = (neededMiB.get(pool.path) ?? 0) + Math.ceil(facts.blocks / BLOCKS_PER_MIB);
     neededMiB.set(pool.path, needed);
     if (needed > (await pool.freeMiB() ?? Infinity)) {
-      const message =
-        `the copy may need ${needed} MiB, which ${pool.path} lacks; a full pool pauses its guests`;
+      const message = `the copy may need ${
+        ceilSize(needed)
+      }, which ${pool.path} lacks; a full pool pauses its guests`;
       warnings.push({ field, message });
     }
     const origin = stampOf(facts);

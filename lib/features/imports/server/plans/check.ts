@@ -5,6 +5,7 @@ import { HostState } from "../../../../model/enums.ts";
 import { orRefusal, VirtxError } from "../../../../model/error.ts";
 import { SHARED_ROOT } from "../../../../model/paths.ts";
 import { allDisks } from "../../../../model/vm.ts";
+import { ceilSize } from "../../../../model/sizes.ts";
 import { isVsphere } from "../../model/plan.ts";
 import type { Entry, Plan } from "../../schema/plans.ts";
 import { type Creation, type Destination, planCreation } from "./creation.ts";
@@ -89,7 +90,7 @@ export class Totals {
       return owner === entry.id ? [] : [`${owner} in this plan has the same ${what}`];
     });
     if (startsHere(this.plan, entry, candidate.running) && (this.memoryMiB -= vmdef.memory.total) < 0) {
-      obstacles.push(`with the VMs before it, the hosts lack ${-this.memoryMiB} MiB of memory`);
+      obstacles.push(`with the VMs before it, the hosts lack ${ceilSize(-this.memoryMiB)} of memory`);
     }
     const { size, used = size } = candidate;
     const disks = allDisks(vmdef);
@@ -101,7 +102,7 @@ export class Totals {
     }
     if (method === "download") left.set(SHARED_ROOT, this.#free(SHARED_ROOT) - used);
     const shortages = [...left].filter(([, free]) => free < 0).map(([pool, free]) =>
-      `with the VMs before it, pool ${pool} may lack ${Math.ceil(-free)} MiB`
+      `with the VMs before it, pool ${pool} may lack ${ceilSize(-free)}`
     );
     // Capacities alone say little about thin disks.
     return entry.ignore_space || candidate.used === undefined ? { obstacles, warnings: shortages } : {

@@ -4,6 +4,7 @@ import { Field } from "../../../../cli/definition/field.ts";
 import { DISK_MAX_MIB } from "../../../../model/limits.ts";
 import { Issues } from "../../../../model/rules.ts";
 import { allDisks, ownsStorage } from "../../../../model/vm.ts";
+import { formatSize } from "../../../../model/sizes.ts";
 import { isValues, type Value, type Values } from "../protocol/values.ts";
 import type { Edit } from "../schema/inspect.ts";
 import type { Attempt, FixedEdit } from "./driver.ts";
@@ -46,7 +47,7 @@ export async function fixedEdits({ edits, step, newWarnings }: Attempt): Promise
       const own = reductions.filter(({ before, after }) =>
         mibOf(before) === old.size && mibOf(after) === disk.size
       );
-      blame(["size"], `the disk has ${old.size} MiB and cannot shrink`, own);
+      blame(["size"], `the disk has ${formatSize(old.size)} and cannot shrink`, own);
     }
     if (old.prov && disk.prov && disk.prov !== old.prov) blame(["provisioning"], "the disk exists");
   }

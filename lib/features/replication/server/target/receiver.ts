@@ -4,6 +4,7 @@ import { domainIds } from "../../../../domain_xml/copies/fresh_ids.ts";
 import { parseDomainXml } from "../../../../domain_xml/parse.ts";
 import { errorMessage, orRefusal, VirtxError } from "../../../../model/error.ts";
 import { BODY_MAX_BYTES } from "../../../../model/limits.ts";
+import { formatSize } from "../../../../model/sizes.ts";
 import { inBackground } from "../../../../std/background.ts";
 import { isSameData } from "../../../../std/json.ts";
 import { sha256 } from "../../../../std/sha256.ts";
@@ -255,7 +256,7 @@ export class Receiver {
     if (quota > 0 && used + bytes > quota * 2 ** 20) {
       throw new VirtxError(
         "no_space",
-        `the quota of ${quota} MiB is used up; see virtx remote update --quota there`,
+        `the quota of ${formatSize(quota)} is used up; see virtx remote update --quota there`,
       );
     }
     const summary = summaries.get(vm);
