@@ -8,6 +8,7 @@
  */
 import type { ServerFeature } from "../../daemon/feature.ts";
 import { VirtxError } from "../../model/error.ts";
+import { IMPORT_FIELD } from "../../model/storage/ova.ts";
 import { once } from "../../std/once.ts";
 import { IMPORTS_CAPABILITY } from "./model/capability.ts";
 import { addLoginOperations, addPlanOperations } from "./routes/plans.ts";
@@ -22,6 +23,12 @@ export const importsFeature: ServerFeature<() => Promise<ImportPlans>> = {
 
   open({ core, context, api, every, on }) {
     addGuestImports(core);
+    const records = once(async () => (await import("./server/plans/records.ts")).openRecords(core.tree));
+    core.hooks.attachSteps.push(async (vm, xml, cannot) => {
+      if (!xml.includes(IMPORT_FIELD)) return;
+      const { requireUnreverted } = await import("./server/plans/start_check.ts");
+      await requireUnreverted(await records(), vm, xml, cannot);
+    });
     const stopping = new AbortController();
     const unfinished = new UnfinishedImports(context.directories.stateFile(core.hostUuid, "imports.json"));
     const load = once(async () => {

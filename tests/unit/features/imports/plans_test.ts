@@ -84,4 +84,33 @@ Deno.test("a plan imports a directory of VMX and Proxmox files", async (t) => {
     await virtx("vm delete post --yes");
     await virtx("import undo mail --yes");
   });
+
+  await t.step(
+    "the VM of an import that was reverted after a crash stays off when it is restored",
+    async () => {
+      await sh("sed -i 's/name: mail/name: twin/; s/^defaults:/&\\n  start: false/' plan.yaml");
+      await virtx(run);
+      // The record as a crash on the way back leaves it.
+      await sh(`grep -rl twin .virtxd/imports | xargs sed -i 's/"imported"/"reverting"/'`);
+      assert.match(await virtx("vm start twin", false), /is being reverted/);
+      await virtx("import undo twin --yes");
+      await virtx("trash restore twin");
+      for (const line of ["vm start twin --dry-run", "vm start twin"]) {
+        assert.match(await virtx(line, false), /its import was reverted/);
+      }
+    },
+  );
+
+  await t.step("also after another attempt, until its mark is removed", async () => {
+    await virtx("vm delete twin --storage --yes");
+    await sh("sed -i 's/name: twin/name: again/' plan.yaml");
+    await virtx(run);
+    await virtx("vm start again");
+    await virtx("vm kill again --yes");
+    await virtx("vm delete again --storage --now --yes");
+    await virtx("trash restore twin");
+    const [, remedy = ""] = /run virtx (.*)/.exec(await virtx("vm start twin", false)) ?? [];
+    await virtx(remedy);
+    await virtx("vm start twin");
+  });
 });

@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 /**
  * The steps of one VM. Two rules keep it from running twice: ours starts only right after the original was
- * read as off, and the original gets its NICs and power back only after ours is gone.
+ * read as off, and the original gets its NICs and power back only after ours is gone. If ours is restored
+ * later, start_check.ts keeps it off.
  */
 import { type ApiRequest, requestFor } from "../../../../client/routes.ts";
 import type { Vm } from "../../../../model/api.gen.ts";

@@ -9,7 +9,7 @@ import { KeyedMutex } from "../../../../std/mutex.ts";
 import { isFinished } from "../../model/plan.ts";
 import { checkVm } from "./check.ts";
 import { Cutover, type CutoverOptions } from "./cutover.ts";
-import { openRecords, type Records, type StoredRecord } from "./records.ts";
+import { newMark, openRecords, type Records, type StoredRecord } from "./records.ts";
 import type { Requests } from "./requests.ts";
 import type { UnfinishedImports } from "./unfinished.ts";
 
@@ -59,7 +59,8 @@ export class Cutovers {
         vm: "",
         detail: "",
         changed: this.o.context.clock(),
-        mark: crypto.randomUUID(),
+        mark: newMark(key),
+        revertedMarks: [...seen?.revertedMarks ?? [], ...seen?.stamp === undefined ? [] : [seen.mark]],
         wasRunning: found.candidate.running,
         nics: found.nics,
       });

@@ -12,6 +12,8 @@ const StoredSchema = z.object({
   ...RecordSchema.shape,
   /** The value of the new VM's IMPORT_FIELD. No VM without it is ever started or deleted. */
   mark: z.string(),
+  /** Those of earlier attempts that got as far as creating a VM. */
+  revertedMarks: z.array(z.string()).optional(),
   /** The original as it was before the first step. */
   wasRunning: z.boolean(),
   nics: z.array(
@@ -40,6 +42,15 @@ export function openRecords(tree: Tree): Records {
 export function recordKey(source: string, { id, uuid = "" }: Entry): string {
   return createHash("md5").update(isVsphere(source) ? id : `${source}/${id}\n${uuid}`).digest("hex")
     .replace(/^(.{8})(.{4})(.{4})(.{4})/, "$1-$2-$3-$4-");
+}
+
+/** A mark names its record, so that a start need not read all of them. */
+export function newMark(key: string): string {
+  return `${key}/${crypto.randomUUID()}`;
+}
+
+export function keyInMark(mark: string): string | undefined {
+  return /^([\da-f-]{36})\//.exec(mark)?.[1];
 }
 
 export function shownRecord(record: StoredRecord): ImportRecord {
