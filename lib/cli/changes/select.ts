@@ -6,7 +6,7 @@ import { withLatestNames } from "../../client/stored_names.ts";
 import { type VmItem, vmNames } from "../../client/vms.ts";
 import { operationWord } from "../../client/words.ts";
 import type { TrashedVm } from "../../model/api.gen.ts";
-import { VirtxError } from "../../model/error.ts";
+import { isNotFound, VirtxError } from "../../model/error.ts";
 import { trashKindWords } from "../../model/storage/trash.ts";
 import { isUuid } from "../../model/uuid.ts";
 import type { Context } from "../core/command.ts";
@@ -40,7 +40,10 @@ export async function selectVms(context: Context, input: Input): Promise<Selecti
   if (selector === undefined) {
     const vms = new Map<string, VmItem>();
     for (const name of names) {
-      const vm = await directory.vm(name);
+      const vm = await directory.vm(name).catch((error) => {
+        const flag = isNotFound(error) && flagMeantBy(name, context, input, directory);
+        throw flag ? new VirtxError(error.code, `${error.message}; did you mean --${flag} ${name}?`) : error;
+      });
       vms.set(vm.uuid, vm);
     }
     return { cluster, directory, vms: [...vms.values()] };
@@ -48,6 +51,21 @@ export async function selectVms(context: Context, input: Input): Promise<Selecti
   const vms = await cluster.vms(await selectorQuery(cluster, input, directory.hosts));
   if (vms.length === 0 && !context.options.quiet) context.err.line(`No VM matches --selector ${selector}.`);
   return { cluster, directory, vms };
+}
+
+/** The flag that was probably left out before a word that names no VM. */
+function flagMeantBy(
+  word: string,
+  { catalogue }: Context,
+  input: Input,
+  { hosts }: Finder,
+): string | undefined {
+  const flag = catalogue.all.find(({ path }) => path.join(" ") === input.command)?.destinationFlag;
+  if (flag === undefined || input.flag(flag)) return undefined;
+  const isLikely = flag === "host"
+    ? hosts.some(({ name }) => name === word)
+    : word === input.words("vm").slice(1).at(-1);
+  return isLikely ? flag : undefined;
 }
 
 /** The filters of VmList that --selector stands for. None without that flag. */

@@ -285,6 +285,7 @@ export const VM_DEFINITION_COMMANDS: readonly Command[] = [
   },
   {
     path: ["vm", "clone"],
+    destinationFlag: "pool",
     safety: "harmless",
     summary: "Clone a running or stopped VM, with its disks",
     description:
@@ -627,6 +628,7 @@ export const VM_DEFINITION_COMMANDS: readonly Command[] = [
   },
   {
     path: ["vm", "register"],
+    destinationFlag: "host",
     summary: "Repair the registration of a VM, or take it over from an unreachable host",
     description:
       "Each VM has a definition in libvirt and a copy of it in the registry on the shared storage. This " +

@@ -17,6 +17,7 @@ const { short: _short, ...MIGRATE_SELECTOR } = SELECTOR_FLAG;
 export const VM_RUN_COMMANDS: readonly Command[] = [
   {
     path: ["vm", "start"],
+    destinationFlag: "host",
     everyday: true,
     safety: "harmless",
     summary: "Start VMs",
@@ -192,6 +193,7 @@ export const VM_RUN_COMMANDS: readonly Command[] = [
   },
   {
     path: ["vm", "migrate"],
+    destinationFlag: "host",
     everyday: true,
     safety: "harmless",
     summary: "Migrate VMs to another host",

@@ -35,6 +35,8 @@ export interface Argument {
   readonly many?: boolean;
   /** Whether it can be left out. Only the last argument can. */
   readonly optional?: boolean;
+  /** What to say of an unknown flag, which may be meant as a word of this argument. */
+  readonly unknownFlagHint?: string;
 }
 
 export interface Flag {
@@ -106,6 +108,8 @@ export interface Command {
   readonly description?: string;
   readonly arguments?: readonly Argument[];
   readonly flags?: readonly Flag[];
+  /** The flag whose value other tools take as a last argument: "host", for `vm migrate web1 virt2`. */
+  readonly destinationFlag?: string;
   readonly examples: readonly Example[];
   /** Loads the code that runs it. */
   readonly load: () => Promise<Runner>;

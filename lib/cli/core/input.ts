@@ -4,7 +4,7 @@
  * defect.
  */
 export class Input {
-  readonly #command: string;
+  readonly command: string;
   readonly #arguments: ReadonlyMap<string, readonly string[]>;
   readonly #flags: ReadonlyMap<string, readonly string[]>;
 
@@ -14,7 +14,7 @@ export class Input {
     given: ReadonlyMap<string, readonly string[]>,
     flags: ReadonlyMap<string, readonly string[]>,
   ) {
-    this.#command = command;
+    this.command = command;
     this.#arguments = given;
     this.#flags = flags;
   }
@@ -27,7 +27,7 @@ export class Input {
   /** The value of an argument that cannot be left out. */
   required(name: string): string {
     const word = this.argument(name);
-    if (word === undefined) throw new TypeError(`${this.#command} has no argument ${name}`);
+    if (word === undefined) throw new TypeError(`${this.command} has no argument ${name}`);
     return word;
   }
 
@@ -53,7 +53,7 @@ export class Input {
 
   /** The same input, with these values for the flags that were not given. */
   withDefaults(flags: ReadonlyMap<string, readonly string[]>): Input {
-    return new Input(this.#command, this.#arguments, new Map([...flags, ...this.#flags]));
+    return new Input(this.command, this.#arguments, new Map([...flags, ...this.#flags]));
   }
 
   /** How many times a flag was given. */

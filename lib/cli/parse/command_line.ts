@@ -108,10 +108,10 @@ export class CommandLine {
     const meant = spelling.startsWith("--")
       ? flagElsewhere(spelling, spellings) ?? suggest(spelling, spellings)
       : undefined;
-    const last = this.#command.arguments?.at(-1);
-    const isForGuest = this.#command.path[0] === "vm" && last?.many && last.name === "command";
-    const passing = isForGuest ? " (put -- before the guest's command)" : "";
-    const hint = meant === undefined ? passing : ` (did you mean ${meant}?)`;
+    const advice = meant === undefined
+      ? this.#command.arguments?.at(-1)?.unknownFlagHint
+      : `did you mean ${meant}?`;
+    const hint = advice === undefined ? "" : ` (${advice})`;
     this.#messages.push(`${this.#command.path.join(" ")} has no flag ${spelling}${hint}`);
   }
 
@@ -133,8 +133,10 @@ export class CommandLine {
       given.set(argument.name, taken);
     }
     if (words.length > 0) {
+      const flag = this.#command.destinationFlag;
+      const hint = flag && !this.#values.has(flag) ? ` (did you mean --${flag} ${words[0]}?)` : "";
       this.#messages.push(
-        `${this.#command.path.join(" ")}: unexpected argument ${JSON.stringify(words[0])}`,
+        `${this.#command.path.join(" ")}: unexpected argument ${JSON.stringify(words[0])}${hint}`,
       );
     }
     return given;

@@ -24,6 +24,7 @@ const COMMAND: Argument = {
   summary: "The program and its arguments",
   kind: "word",
   many: true,
+  unknownFlagHint: "put -- before the guest's command",
 };
 
 const COMMANDS: readonly Command[] = [

@@ -175,6 +175,7 @@ export const BACKUP_COMMANDS: readonly Command[] = [
 
 export const VM_BACKUP_COMMAND: Command = {
   path: ["vm", "backup"],
+  destinationFlag: "pool",
   everyday: true,
   synonyms: ["backup create"],
   safety: "harmless",

@@ -230,6 +230,7 @@ export const REPLICA_COMMANDS: readonly Command[] = [
 export const VM_COMMANDS: readonly Command[] = [
   {
     path: ["vm", "replicate"],
+    destinationFlag: "to",
     summary: "Keep copies of VMs in another cluster",
     description:
       "This is not HA: a person promotes a replica, and the writes since its last cycle are lost. " +
