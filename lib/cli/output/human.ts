@@ -36,6 +36,11 @@ export function amount(mib: number): string {
   return `${round(mib / 1024 / 1024)} TiB`;
 }
 
+/** What is left of a resource that can be overcommitted: "2 GiB", or "2 GiB short". */
+export function remainder(left: number, text: (value: number) => string = amount): string {
+  return left < 0 ? `${text(-left)} short` : text(left);
+}
+
 /** A rate in KiB per second: "12 KiB/s", "1.5 MiB/s". */
 export function rate(kibPerS: number): string {
   return kibPerS < 1024 ? `${round(kibPerS)} KiB/s` : `${amount(kibPerS / 1024)}/s`;

@@ -121,7 +121,10 @@ export class Printer {
   }
 
   #render<T>(shown: readonly Column<T>[], items: readonly T[], measure: Measure, indent: number): string {
-    return renderTable(shown, items, {
+    const columns = this.terminal.isTerminal
+      ? shown.map((column) => ({ ...column, text: column.terminalText ?? column.text }))
+      : shown;
+    return renderTable(columns, items, {
       headers: this.headers,
       width: this.format.kind === "wide" ? undefined : this.#width(indent),
       colours: this.terminal.colours,

@@ -9,6 +9,8 @@ export interface Column<T> {
   readonly heading: string;
   /** The text of a cell. The table sanitizes it. */
   readonly text: (row: T) => string;
+  /** Replaces it at a terminal, where no program depends on the wording. */
+  readonly terminalText?: (row: T) => string;
   readonly style?: (row: T) => Style | undefined;
   /** Whether to align it right, for numbers. */
   readonly right?: boolean;

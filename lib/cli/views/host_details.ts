@@ -8,7 +8,7 @@ import type { HaState } from "../../model/cluster/ha.ts";
 import type { HostSettings } from "../../model/cluster/host_settings.ts";
 import { vcpus } from "../../model/vm.ts";
 import { type DetailSection, INDENT, renderDetails } from "../output/details.ts";
-import { age, amount, frequency, instantOrNull, percent } from "../output/human.ts";
+import { age, amount, frequency, instantOrNull, percent, remainder } from "../output/human.ts";
 import type { Printer } from "../output/printer.ts";
 import { haLines } from "./ha_status.ts";
 import { settingsLines } from "./capacity.ts";
@@ -143,7 +143,12 @@ const USE_COLUMNS = [
     right: true,
     spare: 1,
   },
-  { heading: "LEFT", text: ({ resource, text }: Use) => text(resource.availablevms), right: true },
+  {
+    heading: "LEFT",
+    text: ({ resource, text }: Use) => text(resource.availablevms),
+    terminalText: ({ resource, text }: Use) => remainder(resource.availablevms, text),
+    right: true,
+  },
 ];
 
 const POOL_COLUMNS = ["PATH", "HEALTH", "KIND", "CAPACITY", "FREE", "VMS", "LATENCY"];

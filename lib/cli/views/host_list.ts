@@ -3,7 +3,7 @@ import type { HostItem } from "../../client/hosts.ts";
 import { hostStateText, hostStateWord, hostVersionText } from "../../client/words.ts";
 import type { HostSettings } from "../../model/cluster/host_settings.ts";
 import { vcpus } from "../../model/vm.ts";
-import { age, amount, instantOrNull } from "../output/human.ts";
+import { age, amount, instantOrNull, remainder } from "../output/human.ts";
 import type { View } from "../output/printer.ts";
 import { settingsRecord } from "./capacity.ts";
 import { conditionRecords, conditionsText, hostStateStyle } from "./states.ts";
@@ -28,11 +28,14 @@ export function hostListView(
       {
         heading: "MEMORY LEFT",
         text: (host) => host.gone ? "-" : amount(listedMemory(host).headroom),
+        terminalText: (host) => host.gone ? "-" : remainder(listedMemory(host).headroom),
         right: true,
       },
       {
         heading: "HUGEPAGES LEFT",
         text: ({ hpavailable, hptotal }) => hpavailable === 0 && !hptotal ? "-" : amount(hpavailable),
+        terminalText: ({ hpavailable, hptotal }) =>
+          hpavailable === 0 && !hptotal ? "-" : remainder(hpavailable),
         right: true,
         spare: 3,
       },

@@ -7,7 +7,7 @@ import { hostStateText, hostStateWord, runstateWord } from "../../client/words.t
 import { Runstate } from "../../model/enums.ts";
 import { vcpus } from "../../model/vm.ts";
 import type { Style } from "../output/colours.ts";
-import { amount, frequency, percent, rate } from "../output/human.ts";
+import { amount, frequency, percent, rate, remainder } from "../output/human.ts";
 import type { View } from "../output/printer.ts";
 import { conditionRecords, hostStateStyle, runstateStyle } from "./states.ts";
 import { forEachConcurrently } from "../../std/concurrently.ts";
@@ -84,6 +84,7 @@ export const HOST_USAGE_VIEW: View<HostUsage> = {
     {
       heading: "LEFT",
       text: ({ host }) => amount(headroomOf(host.resources)),
+      terminalText: ({ host }) => remainder(headroomOf(host.resources)),
       right: true,
       spare: 1,
     },

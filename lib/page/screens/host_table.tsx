@@ -18,7 +18,7 @@ export function cpusOf({ cpudef: { nodes, sockets, cores, threads } }: HostRow):
 /** How much of a host's memory is not available to further VMs. */
 export function MemoryMeter({ host }: { readonly host: HostRow }) {
   const { capacity, headroom } = listedMemory(host);
-  if (capacity === 0) return <>{amount(headroom)} left</>;
+  if (capacity === 0) return <>{amount(Math.max(0, headroom))} left</>;
   const taken = capacity - headroom;
   return (
     <Meter share={taken / capacity}>

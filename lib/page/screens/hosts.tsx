@@ -92,7 +92,8 @@ export function HostScreen({ uuid }: { readonly uuid: string }) {
               "Memory reserved": answers && <MemoryMeter host={host} />,
               "Memory kept free": settings?.memoryreserve !== undefined && amount(settings.memoryreserve),
               "Memory overcommit": settings?.memoryovercommit?.toString(),
-              "Hugepages": answers && hptotal > 0 && `${amount(host.hpavailable)} of ${amount(hptotal)} left`,
+              "Hugepages": answers && hptotal > 0 &&
+                `${amount(Math.max(0, host.hpavailable))} of ${amount(hptotal)} left`,
               "Networks": networks?.map(networkTitle).join(", "),
               "Tags": settings?.tags?.join(", "),
               "Failure domain": settings?.failuredomain,
