@@ -127,7 +127,7 @@ export async function showOtherChanges(
 
 /** Prints the differences between two definitions. Returns whether there are any. */
 export function showDifferences({ out, options }: Context, before: Vmdef, after: Vmdef): boolean {
-  const differences = diffDefinitions(before, after);
+  const differences = diffDefinitions(before, after, out.isTerminal ? "people" : "programs");
   if (options.quiet) return differences.length > 0;
   printDifferences(out, differences);
   return differences.length > 0;
@@ -135,10 +135,11 @@ export function showDifferences({ out, options }: Context, before: Vmdef, after:
 
 export function printDifferences(out: Context["out"], differences: readonly Difference[], indent = ""): void {
   const { colours } = out;
-  for (const { field, before, after } of differences) {
+  for (const { field, before, after, action } of differences) {
     const from = colours.paint(sanitize(before), "red");
     const to = colours.paint(sanitize(after), "green");
-    if (before === "") out.line(`${indent}${sanitize(field)}: added (${to})`);
+    if (action) out.line(indent + sanitize(action));
+    else if (before === "") out.line(`${indent}${sanitize(field)}: added (${to})`);
     else if (after === "") out.line(`${indent}${sanitize(field)}: removed (${from})`);
     else out.line(`${indent}${sanitize(field)}: ${from} → ${to}`);
   }

@@ -10,9 +10,11 @@ import {
 } from "../../model/enums.ts";
 import { allDisks, type Cpudef, type Disk, type Net, vcpus, type Vmdef } from "../../model/vm.ts";
 import { wordOf } from "../../model/words.ts";
+import { networkOf } from "../../model/network.ts";
 import { formatSize } from "../output/units.ts";
 import { cloudInitText } from "./cloud_init.ts";
 import { hardwareWords } from "./hardware.ts";
+import { driveAction, isSameDrive } from "./drive_changes.ts";
 
 /** A difference between two definitions. If an item is only in one of them, the other text is empty. */
 export interface Difference {
@@ -20,10 +22,20 @@ export interface Difference {
   readonly field: string;
   readonly before: string;
   readonly after: string;
+  /** Says it better than the values do: "eject the CD debian.iso". Only for people. */
+  readonly action?: string;
 }
 
+/** Programs read the texts of pipes and JSON, so only people get better ones. */
+export type Audience = "programs" | "people";
+
 /** All differences between two definitions. There are none if and only if the definitions are equal. */
-export function diffDefinitions(before: Vmdef, after: Vmdef): readonly Difference[] {
+export function diffDefinitions(
+  before: Vmdef,
+  after: Vmdef,
+  audience: Audience = "programs",
+): readonly Difference[] {
+  const { disks, nets } = DEVICES[audience];
   return [
     ...changed("", overall(before), overall(after)),
     ...diffKeys(before, after),
@@ -32,14 +44,17 @@ export function diffDefinitions(before: Vmdef, after: Vmdef): readonly Differenc
     ...changed("", { watchdog: before.watchdog ?? "none" }, {
       watchdog: after.watchdog ?? before.watchdog ?? "none", // an update that names none keeps it
     }),
-    ...diffLists("disk", allDisks(before), allDisks(after), DISKS),
-    ...diffLists("interface", before.nets, after.nets, NETS),
+    ...diffLists("disk", allDisks(before), allDisks(after), disks),
+    ...diffLists("interface", before.nets, after.nets, nets),
     ...diffLists("custom", before.custom, after.custom, CUSTOM),
   ];
 }
 
 /** A whole definition in the words of {@link diffDefinitions}, without what it does not have. */
-export function describeDefinition(def: Vmdef): readonly (readonly [field: string, text: string])[] {
+export function describeDefinition(
+  def: Vmdef,
+  audience: Audience = "programs",
+): readonly (readonly [field: string, text: string])[] {
   const { watchdog = "none", on_io_error = "none" } = def;
   const settings = { ...overall(def), watchdog, "on I/O error": on_io_error };
   return [
@@ -50,7 +65,9 @@ export function describeDefinition(def: Vmdef): readonly (readonly [field: strin
     ...allDisks(def).map((disk, at) =>
       [`disk ${at}`, [DISKS.label(disk), ...Object.values(DISKS.words(disk))].join(", ")] as const
     ),
-    ...def.nets.map((net, at) => [`interface ${at}`, Object.values(NETS.words(net)).join(", ")] as const),
+    ...def.nets.map((net, at) =>
+      [`interface ${at}`, Object.values(DEVICES[audience].nets.words(net)).join(", ")] as const
+    ),
     ...def.custom.map(({ name, value }) => [`custom ${name}`, JSON.stringify(value)] as const),
   ];
 }
@@ -142,6 +159,8 @@ interface Kind<T> {
   readonly same: readonly ((a: T, b: T) => boolean)[];
   readonly label: (item: T) => string;
   readonly words: (item: T) => Words;
+  /** See {@link Difference.action}. Undefined is an item that one of the lists lacks. */
+  readonly action?: (before: T | undefined, after: T | undefined) => string | undefined;
 }
 
 const DISKS: Kind<Disk> = {
@@ -179,6 +198,25 @@ const NETS: Kind<Net> = {
     ...(link === "down" && { "link": "down" }),
     ...netSettingWords(settings),
   }),
+};
+
+const DEVICES: Readonly<Record<Audience, { readonly disks: Kind<Disk>; readonly nets: Kind<Net> }>> = {
+  programs: { disks: DISKS, nets: NETS },
+  people: {
+    disks: {
+      ...DISKS,
+      same: [(a, b) => a.id !== undefined && isSameDrive(a, b), ...DISKS.same, isSameDrive],
+      action: driveAction,
+    },
+    nets: {
+      ...NETS,
+      label: (net) => net.mac || (networkOf(net) ?? net.name),
+      words: (net) => ({
+        ...NETS.words(net),
+        ...networkOf(net) && { connection: `managed network ${networkOf(net)}` },
+      }),
+    },
+  },
 };
 
 /** How the host reads, writes and keeps a disk, in words. */
@@ -225,16 +263,16 @@ function diffLists<T>(
 ): readonly Difference[] {
   const partners = pair(before, after, kind.same);
   const kept = new Set(partners.values());
-  const describe = (item: T) => Object.values(kind.words(item)).join(", ");
+  const describe = (item?: T): string => item ? Object.values(kind.words(item)).join(", ") : "";
+  const compare = (label: string, old: T | undefined, now: T | undefined): readonly Difference[] => {
+    const field = `${what} ${label}`;
+    const action = kind.action?.(old, now);
+    if (old && now && !action) return changed(`${field} `, kind.words(old), kind.words(now));
+    return [{ field, before: describe(old), after: describe(now), ...action && { action } }];
+  };
   return [
-    ...before.flatMap((item) => {
-      const partner = partners.get(item);
-      const field = `${what} ${kind.label(item)}`;
-      if (partner === undefined) return [{ field, before: describe(item), after: "" }];
-      return changed(`${field} `, kind.words(item), kind.words(partner));
-    }),
-    ...after.filter((item) => !kept.has(item))
-      .map((item) => ({ field: `${what} ${kind.label(item)}`, before: "", after: describe(item) })),
+    ...before.flatMap((item) => compare(kind.label(item), item, partners.get(item))),
+    ...after.filter((item) => !kept.has(item)).flatMap((item) => compare(kind.label(item), undefined, item)),
     ...diffOrder(
       what,
       before.filter((item) => partners.has(item)),

@@ -2,27 +2,28 @@
 /** The values of an audit entry in words, for the CLI and the web UI. */
 import type { AuditEntry } from "../../model/api.gen.ts";
 import type { Vmdef } from "../../model/vm.ts";
-import { describeDefinition, diffDefinitions, type Difference } from "../definition/diff.ts";
+import { type Audience, describeDefinition, diffDefinitions, type Difference } from "../definition/diff.ts";
 import { diffFields } from "../definition/diff_fields.ts";
 
 type FieldText = readonly [field: string, text: string];
 
 /** What an entry has changed. Empty if it has created or deleted its object. */
-export function auditChanges({ before, after }: AuditEntry): readonly Difference[] {
+export function auditChanges({ before, after }: AuditEntry, audience?: Audience): readonly Difference[] {
   if (before === undefined || after === undefined) return [];
   return isDefinition(before) && isDefinition(after)
-    ? diffDefinitions(before, after)
+    ? diffDefinitions(before, after, audience)
     : diffFields(byItemName(before), byItemName(after));
 }
 
 /** The options of the request, and the object if it was created or deleted. Empty sections are left out. */
 export function auditSections(
   { parameters, before, after }: AuditEntry,
+  audience?: Audience,
 ): readonly (readonly [title: string, fields: readonly FieldText[]])[] {
   const sections = { Options: parameters, Before: !after && before, After: !before && after };
   return Object.entries(sections)
     .map(([title, values]) =>
-      [title, isDefinition(values) ? describeDefinition(values) : fieldTexts(values || {})] as const
+      [title, isDefinition(values) ? describeDefinition(values, audience) : fieldTexts(values || {})] as const
     )
     .filter(([, fields]) => fields.length > 0);
 }

@@ -27,10 +27,10 @@ export function lostInterface(key: string, node: XmlElement, slots: Slots): Diff
 
 /** An interface that only the definition has. */
 export function newInterface(key: string, node: XmlElement, slots: Slots): Difference {
-  const { name, model } = parseInterface(node);
+  const { name, nettype, model } = parseInterface(node);
   const isConventional = slots.isExpress && model === NetModel.e1000;
   const remedy = isConventional ? "this machine can only plug in virtio and e1000e" : slots.plug(node);
-  return { key, field, what: `add a NIC on ${name}`, remedy };
+  return { key, field, what: `add a NIC on ${networkOf({ name, nettype }) ?? name}`, remedy };
 }
 
 /**
@@ -50,7 +50,7 @@ export function* changedInterface(
     !isDeepStrictEqual(has[name], wants[name]) && !(isOfNetwork && mayBeGiven && !wants[name]);
   const isMoved = !isDeepStrictEqual([before.name, before.nettype], [after.name, after.nettype]);
   const changes = [
-    isMoved && !isKeptNet(after) && `connect it to ${after.name}`,
+    isMoved && !isKeptNet(after) && `connect it to ${networkOf(after) ?? after.name}`,
     differs("vlan") && (wants.vlan === 0 ? "take it out of its VLAN" : `put it into VLAN ${wants.vlan}`),
     differs("trunk") && "change its trunk",
     differs("bandwidth") && "change its limit",

@@ -114,10 +114,13 @@ function resultOf(entry: AuditEntry): JSX.Element {
 
 function showDetails(entry: AuditItem): void {
   const { who, from, time, hostName, vm, warning } = entry;
-  const changes = auditChanges(entry).map(({ field, before, after }) =>
-    [field, `${before || "none"} → ${after || "none"}`] as const
+  const changes = auditChanges(entry, "people").map(({ field, before, after, action }) =>
+    [field, action ?? `${before || "none"} → ${after || "none"}`] as const
   );
-  const sections = [...changes.length > 0 ? [["Changes", changes] as const] : [], ...auditSections(entry)];
+  const sections = [
+    ...changes.length > 0 ? [["Changes", changes] as const] : [],
+    ...auditSections(entry, "people"),
+  ];
   const facts = {
     User: who && (
       <>

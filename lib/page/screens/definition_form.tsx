@@ -124,7 +124,7 @@ function LoadedForm<Changes extends object>(
   );
   const draft = draftOf(taken.value);
   const faults = faultsOf(draft, changes, seen.def);
-  const differences = draft.vmdef ? diffDefinitions(seen.def, draft.vmdef) : [];
+  const differences = draft.vmdef ? diffDefinitions(seen.def, draft.vmdef, "people") : [];
   const body = draft.vmdef && differences.length > 0 ? bodyOf(draft.vmdef) : undefined;
   const trial = useJson(
     "PUT /vms/{uuid}?dry_run=true",
@@ -168,7 +168,7 @@ function LoadedForm<Changes extends object>(
             <Note tone="warn">
               <strong>Someone else has changed {seen.def.name} meanwhile:</strong>
               <ul>
-                {diffDefinitions(seen.def, latest.def).map((one) => (
+                {diffDefinitions(seen.def, latest.def, "people").map((one) => (
                   <li key={one.field}>{differenceText(one)}</li>
                 ))}
               </ul>
@@ -242,7 +242,8 @@ function spelledOut(step: EditStep, differences: readonly Difference[]): readonl
     : [step];
 }
 
-function differenceText({ field, before, after }: Difference): string {
+function differenceText({ field, before, after, action }: Difference): string {
+  if (action) return capitalised(action);
   const [, setting] = /^custom virtx\.(\S+)/.exec(field) ?? [];
   if (setting) {
     const word = (text: string): string => text.replaceAll('"', "") || "not set";

@@ -112,7 +112,7 @@ function NewVmForm(
   const shown = draft.vmdef;
   const whole = like && shown ? drafted(() => similarDefinition(like, shown)) : draft;
   const inherited = shown && whole.vmdef
-    ? diffDefinitions(shown, whole.vmdef).filter(({ after }) => after)
+    ? diffDefinitions(shown, whole.vmdef, "people").filter(({ after }) => after)
     : [];
   const leftOut = like ? unrepeatableDevices(like) : [];
   const vmdef = flags.has("name") ? whole.vmdef : undefined;
