@@ -14,6 +14,15 @@ export function pathOfDisk(name: string, disks: readonly Disk[]): string {
   return isUnique && disk?.path ? disk.path : name;
 }
 
+/** The disk that the keys of a --disk mean. The first one that is given decides. */
+export function diskWith(
+  keys: Partial<Record<"path" | "id" | "label", unknown>>,
+  disks: readonly Disk[],
+): Disk | undefined {
+  const key = (["path", "id", "label"] as const).find((key) => keys[key]);
+  return key && disks.find((disk) => disk[key] === keys[key]);
+}
+
 /** Reads a --disk that can begin with any name of one of the disks, and can add to its size. */
 export function existingDiskPairs(disks: readonly Disk[]): typeof diskPairs {
   return (issues, flag, text) => {
@@ -35,11 +44,7 @@ function withAbsoluteSize(
   if (typeof size !== "string" || !size.startsWith("+")) return table;
   const more = parseSize(size.slice(1));
   if ("problem" in more) return { ...table, size: size.slice(1) };
-  const disk = disks.find(({ path, id, label }) => {
-    if (table.path !== undefined) return path === table.path;
-    if (table.id !== undefined) return id === table.id;
-    return label !== undefined && label === table.name;
-  });
+  const disk = diskWith({ ...table, label: table.name ?? table.label }, disks);
   if (disk === undefined) issues.add(flag, `must name the disk that grows, as in disk0.qcow2,size=${size}`);
   else if (disk.size === 0) issues.add(flag, `needs the new size in full: that of ${disk.path} is unknown`);
   return { ...table, size: `${(disk?.size ?? 0) + more.mib}MiB` };

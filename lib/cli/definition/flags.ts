@@ -30,7 +30,7 @@ import {
   readDisk,
 } from "./disks.ts";
 import { namesOfDisk, namesOfNet } from "./device_names.ts";
-import { existingDiskPairs, pathOfDisk } from "./disk_references.ts";
+import { diskWith, existingDiskPairs, pathOfDisk } from "./disk_references.ts";
 import { Field } from "./field.ts";
 import { type diskPairs, netPairs, numeric, pairs } from "./flag_values.ts";
 import { HARDWARE_FLAGS, type HardwareFlags, hardwareFromFlags } from "./hardware.ts";
@@ -153,7 +153,7 @@ function withPathOfNamed(draft: DiskDraft, disks: readonly Disk[]): DiskDraft {
   const { given, pool, field } = draft;
   const { path, id, label, size, image } = given;
   if (path !== undefined || id === undefined && !label) return draft;
-  const disk = disks.find((one) => id === undefined ? one.label === label : one.id === id);
+  const disk = diskWith(given, disks);
   if (disk === undefined) {
     const hint = didYouMean(label ?? "", disks.flatMap((one) => one.label ?? []));
     if (id !== undefined) field.refuse(`has the id ${JSON.stringify(id)}, which no disk of the VM has`);
