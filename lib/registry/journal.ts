@@ -88,7 +88,7 @@ export class Journal {
 
   /** Returns the path to the record of any host's change, or undefined if the change is not open. */
   async openRecord(host: string, id: string): Promise<string | undefined> {
-    return await onStorage(`Cannot look into the journal of host ${host}`, async () => {
+    return await onStorage(`Cannot read the journal of host ${host}`, async () => {
       if ((await this.#tree.missing(directoryOf(host))).length > 0) return undefined;
       const path = this.#tree.at(`${directoryOf(host)}/${id}.json`);
       return await this.#tree.files.lstat(path) && path;

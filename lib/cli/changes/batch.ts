@@ -142,7 +142,7 @@ class BatchFollower<T> {
       this.#endWait = undefined;
     } else if (this.#endWait === undefined) {
       const wait = new Promise<void>((resolve) => this.#endWait = resolve);
-      inBackground(tracker.track("The next VM waits for the VMs before it", () => wait));
+      inBackground(tracker.track("Waiting for the earlier VMs", () => wait));
     }
   }
 

@@ -18,7 +18,14 @@ export function withMedia(
     const [, named, medium = value] = /^cdrom(\d+)=(.*)$/s.exec(value) ?? [];
     const number = named === undefined ? unnamed++ : Number(named);
     issues.check(!media.has(number), "--cdrom", `is given twice for cdrom${number}`);
-    media.set(number, pathOf(medium));
+    const path = pathOf(medium);
+    const choices = "an ISO image's name as virtx image list shows it, a full path, or none";
+    issues.check(
+      path === "" || /[/:]/.test(path),
+      "--cdrom",
+      `must be ${choices}; not ${JSON.stringify(medium)}`,
+    );
+    media.set(number, path);
   }
   const all = [...disks];
   for (const [number, path] of [...media].sort(([a], [b]) => a - b)) {

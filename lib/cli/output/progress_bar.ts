@@ -37,7 +37,7 @@ export function progressWords(progress: OperationProgress): string {
 
 function figuresOf({ total, done, rate, timeleft, waitsfor }: OperationProgress): readonly string[] {
   if (waitsfor !== undefined) {
-    return [`waits for ${sanitize(waitsfor)}`, ...timeleft > 0 ? [`at most ${span(timeleft)}`] : []];
+    return [`waiting for ${sanitize(waitsfor)}`, ...timeleft > 0 ? [`at most ${span(timeleft)}`] : []];
   }
   return [
     percent(Math.min(done, total), total).padStart(5),

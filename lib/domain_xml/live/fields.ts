@@ -95,9 +95,9 @@ function* onlineCpus(live: Machine, wanted: Machine): Generator<Difference> {
   // If all of another number are online, the difference of the topology says so.
   if (count === before || (count === all && all !== most)) return;
   const remedy = count > most
-    ? `the guest has started with a maximum of ${most} CPUs (--max-cpus)`
+    ? `the guest has started with a maximum of ${most} CPUs`
     : before - count > pluggableCpus(live.domain)
-    ? "the guest has started with CPUs that cannot be unplugged (--max-cpus)"
+    ? "the guest has started with CPUs that cannot be unplugged"
     // QEMU removes it, but sends no DEVICE_DELETED. libvirt would count it until the guest ends.
     : count < before && attribute(live.domain, "type") === "qemu"
     ? "without KVM, CPUs cannot be unplugged"

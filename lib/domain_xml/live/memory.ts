@@ -51,8 +51,8 @@ function remedy(live: Machine, total: number, slots: Slots): Difference["remedy"
   }
   if (total > Math.max(memory.total, memory.max ?? 0)) {
     const most = memory.max === undefined
-      ? "without a maximum (--max-memory)"
-      : `with a maximum of ${formatSize(memory.max)}`;
+      ? "can only grow while it runs if its maximum memory was set before"
+      : `its maximum memory is ${formatSize(memory.max)}`;
     return `the guest has started with ${formatSize(base)}, and ${most}`;
   }
   let rest = Math.max(0, total - base);

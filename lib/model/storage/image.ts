@@ -86,12 +86,23 @@ export function parseChecksum(text: string): { algorithm: "sha256" | "sha512"; d
   return digest.length === 128 ? { algorithm: "sha512", digest } : undefined;
 }
 
+/** Enough to tell two digests apart, and to find one in a list. */
+const DIGITS_SHOWN = 12;
+
 /** @throws VirtxError invalid: the file has another checksum */
 export async function requireChecksum(
+  what: "download" | "file",
   checksum: string,
   digestOf: (algorithm: string) => string | Promise<string>,
 ): Promise<void> {
-  const { algorithm = "sha256", digest } = parseChecksum(checksum) ?? {}, found = await digestOf(algorithm);
+  const { algorithm = "sha256", digest = "" } = parseChecksum(checksum) ?? {};
+  const found = await digestOf(algorithm);
   if (found === digest) return;
-  throw new VirtxError("invalid", `its checksum is ${algorithm}:${found}, which differs from the given one`);
+  const starts = [found, digest].map((hex) => hex.slice(0, DIGITS_SHOWN));
+  const detail = starts[0] === starts[1] ? `is ${found}` : `begins with ${starts.join(", not ")}`;
+  const advice = what === "download" ? "; try again" : "";
+  throw new VirtxError(
+    "invalid",
+    `the ${what} is corrupt, or the checksum is wrong (its ${algorithm} ${detail})${advice}`,
+  );
 }

@@ -41,7 +41,7 @@ export async function* download(
     yield piece;
     progress(done, total);
   }
-  await requireChecksum(checksum, () => hash.digest("hex"));
+  await requireChecksum("download", checksum, () => hash.digest("hex"));
 }
 
 /**

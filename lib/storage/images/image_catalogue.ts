@@ -211,7 +211,7 @@ export class ImageCatalogue {
       await using staging = await this.#staging(addition);
       const source = await staging.open(file, withoutSecrets(from).split("/").at(-1));
       if (checksum !== "" && isBelow(from, IMAGES_ROOT)) {
-        await requireChecksum(checksum, (algorithm) => staging.digest([source], algorithm));
+        await requireChecksum("file", checksum, (algorithm) => staging.digest([source], algorithm));
       }
       const content = await (await import("../formats/disks.ts")).onlyDiskIn(staging, source);
       await using made = await workDirectories.open();

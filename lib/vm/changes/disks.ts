@@ -4,6 +4,7 @@ import { diskRef, hostFileProblem, inNetworkPool } from "../../model/storage/dis
 import { DiskDevice, DiskManagement, DiskProvisioning } from "../../model/enums.ts";
 import { type ErrorKind, type FieldIssue, VirtxError } from "../../model/error.ts";
 import { isImportedCd } from "../../model/storage/ova.ts";
+import { isoNameIn } from "../../model/storage/image.ts";
 import { withoutSettings } from "../../model/definition/settings.ts";
 import {
   allDisks,
@@ -123,7 +124,8 @@ export async function planDisks(
       // Clients send back the last size that is known of an iSCSI disk, which nothing here can change.
       if (kept !== undefined && staysAsItIs(isRemote ? { ...disk, size: 0 } : disk, kept)) continue;
       const problem = kept && hostFileProblem(disk.path);
-      const message = problem ? `disk "${disk.path}" ${problem}` : error.message;
+      const hint = isoNameIn(disk.path) ? "; virtx image list shows the ISO images" : "";
+      const message = problem ? `disk "${disk.path}" ${problem}` : error.message + hint;
       obstacles.push({ code: error.code, field: `${field}.path`, message });
     }
   }

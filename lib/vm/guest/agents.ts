@@ -79,7 +79,7 @@ export class Agents {
 
   async #info(uuid: string): Promise<GuestInfo> {
     const { hypervisor: { agents }, vms, log } = this.#o;
-    await vms.require(uuid, "look into", [Runstate.running]);
+    await vms.require(uuid, "query the guest of", [Runstate.running]);
     const told = await agents.report(uuid).catch(
       async (error): Promise<AgentReport & { noagent?: string }> => {
         if (isSilence(error)) return { ...NO_REPORT, noagent: await this.#whySilent(uuid) };

@@ -112,7 +112,7 @@ Deno.test("the newest image of the catalogue is added if it has its checksum", a
   assert.match(await virtx("image add a latest --catalogue"), /may be damaged or good:amd64/);
   assert.match(
     await virtx("image add a damaged --catalogue"),
-    new RegExp(`its checksum is sha256:${sha256}`),
+    new RegExp(`download is corrupt.*sha256 begins with ${sha256.slice(0, 12)}, not`),
   );
   await virtx("image add a good --catalogue");
   assert.deepEqual((await images.list()).map(({ origin }) => origin), [`${root}/mirror/a.img`]);

@@ -129,7 +129,7 @@ Deno.test("a download counts only with its checksum, and the secrets in its URL 
   const fails = (why: RegExp) => ({ message }: Error) => why.test(message) && !message.includes("canary");
   await assert.rejects(
     add(`${url}/a.img`, "0".repeat(64)),
-    fails(new RegExp(`checksum is sha256:${checksum}`)),
+    fails(new RegExp(`download is corrupt.*${checksum.slice(0, 12)}, not 0{12}.; try again`)),
   );
   await assert.rejects(add(`${url}/b.img`, checksum), fails(/answers 404/));
   await assert.rejects(add("http://me:canary@127.0.0.1:1/a.img", checksum), fails(/^Cannot add image/));

@@ -109,7 +109,13 @@ async function plainRoute(
   { nets }: Vmdef,
   wantedJump?: string,
 ): Promise<Route> {
-  const { interfaces, noagent } = await cluster.call("GET /vms/{uuid}/guest", { uuid: vm.uuid });
+  const { interfaces, noagent } = await cluster.call("GET /vms/{uuid}/guest", { uuid: vm.uuid }).catch(
+    (error) => {
+      if (!(error instanceof VirtxError) || error.kind !== "conflict") throw error;
+      // The host does not know what its answer was wanted for.
+      throw new VirtxError(error.code, error.message.replace(/^Cannot [a-z ]+ VM /, "Cannot log in to VM "));
+    },
+  );
   const address = reachableAddresses(interfaces, nets.map(({ mac }) => mac)).find((text) =>
     ADDRESS.test(text)
   );

@@ -177,7 +177,7 @@ Deno.test("no copy is silently wrong", async (t) => {
     const rewrite = (byte: number): string =>
       `qemu-io -c 'write -P ${byte} 0 12M' /vms/ds/big.qcow2 && virtx replica sync big`;
     for (const byte of [1, 2]) await a.must(rewrite(byte));
-    await sites.refuses(1, rewrite(3), /[MG]iB are reserved for running guests.*--keep 0/);
+    await sites.refuses(1, rewrite(3), /MiB are reserved for running guests.*--keep 0/);
     await a.must("virtx vm replicate big --keep 0 && virtx replica sync big");
     assert.match(await a.must("virtx replica verify big"), /replica verified/);
   });
