@@ -156,7 +156,7 @@ function changed(prefix: string, before: Words, after: Words): readonly Differen
 /** How to compare and describe the items of a list. */
 interface Kind<T> {
   /** Ways to recognise the same item in both lists, the most reliable first. */
-  readonly same: readonly ((a: T, b: T) => boolean)[];
+  readonly same: readonly ((a: T, b: T, isSamePlace: boolean) => boolean)[];
   readonly label: (item: T) => string;
   readonly words: (item: T) => Words;
   /** See {@link Difference.action}. Undefined is an item that one of the lists lacks. */
@@ -205,7 +205,7 @@ const DEVICES: Readonly<Record<Audience, { readonly disks: Kind<Disk>; readonly 
   people: {
     disks: {
       ...DISKS,
-      same: [(a, b) => a.id !== undefined && isSameDrive(a, b), ...DISKS.same, isSameDrive],
+      same: [(a, b, isSamePlace) => isSamePlace && isSameDrive(a, b), ...DISKS.same, isSameDrive],
       action: driveAction,
     },
     nets: {
@@ -287,13 +287,17 @@ function diffLists<T>(
 function pair<T>(
   before: readonly T[],
   after: readonly T[],
-  signs: readonly ((a: T, b: T) => boolean)[],
+  signs: Kind<T>["same"],
 ): ReadonlyMap<T, T> {
   const partners = new Map<T, T>();
   const left = new Set(after);
   for (const same of signs) {
-    for (const item of before) {
-      const partner = partners.has(item) ? undefined : [...left].find((other) => same(item, other));
+    for (const [at, item] of before.entries()) {
+      // A removal shifts the items behind it.
+      const successor = after.length < before.length ? undefined : after[at];
+      const partner = partners.has(item)
+        ? undefined
+        : [...left].find((other) => same(item, other, other === successor));
       if (partner === undefined) continue;
       partners.set(item, partner);
       left.delete(partner);
