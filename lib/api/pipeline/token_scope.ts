@@ -4,7 +4,7 @@ import type { HostEntry, VmEntry } from "../../cluster/inventory/inventory.ts";
 import { invalidRequest } from "../../http/body.ts";
 import { VirtxError } from "../../model/error.ts";
 import type { User } from "../../model/access/principal.ts";
-import { matchesPattern, scopeText, type VmScope } from "../../model/access/vm_scope.ts";
+import { matchesPattern, readableScopeText, type VmScope } from "../../model/access/vm_scope.ts";
 import type { Vmdef } from "../../model/vm.ts";
 import type { Input, Operation } from "./operation.ts";
 
@@ -21,7 +21,7 @@ export interface KnownObjects {
 
 /** The refusal of an operation on something that a token is not for. */
 export function outOfScope(scope: VmScope, { inventory }: KnownObjects): VirtxError {
-  const limits = scopeText(scope, (host) => inventory.host(host)?.def.name);
+  const limits = readableScopeText(scope, (host) => inventory.host(host)?.def.name);
   return new VirtxError("denied", `This is not allowed here: your token is for the VMs with ${limits}`);
 }
 

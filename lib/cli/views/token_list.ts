@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { Token } from "../../model/api.gen.ts";
-import { scopeText } from "../../model/access/vm_scope.ts";
+import { readableScopeText, scopeText } from "../../model/access/vm_scope.ts";
 import { instant } from "../output/human.ts";
 import type { View } from "../output/printer.ts";
 
@@ -13,6 +13,7 @@ export const tokenView = (hostName: (uuid: string) => string): View<Token> => ({
     {
       heading: "FOR",
       text: ({ scope }) => scope ? scopeText(scope, hostName) : "all",
+      terminalText: ({ scope }) => scope ? readableScopeText(scope, hostName) : "all",
       minWidth: 3,
       spare: 4,
     },

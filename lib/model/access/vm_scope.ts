@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { CustomField } from "../vm.ts";
+import { formatSize } from "../sizes.ts";
 
 /** The VMs that somebody may change. A VM has to match each field that is set. */
 export interface VmScope {
@@ -56,6 +57,11 @@ export function scopeText(
     ...most.length === 0 ? [] : [`at most ${most.join(" and ")}`],
     ...isPrivate ? ["private"] : [],
   ].join(", ");
+}
+
+/** {@link scopeText} with quotas in readable units. Piped output keeps the MiB that programs read. */
+export function readableScopeText(...args: Parameters<typeof scopeText>): string {
+  return scopeText(...args).replace(/(\d+) MiB(?= of)/g, (_, mib) => formatSize(Number(mib)));
 }
 
 /** Whether a text matches a pattern in which `*` stands for anything. */

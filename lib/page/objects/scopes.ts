@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { formatSize } from "../../cli/output/units.ts";
-import { scopeText, type VmAmounts, type VmScope } from "../../model/access/vm_scope.ts";
+import { readableScopeText, type VmAmounts, type VmScope } from "../../model/access/vm_scope.ts";
 import { cluster } from "../live/store.ts";
 import { flags } from "../parts/flags.ts";
 import type { FieldSpec } from "../parts/form_field.tsx";
@@ -103,8 +102,5 @@ export function scopeOf(
 }
 
 export function scopeWords(scope: VmScope = {}): string {
-  return scopeText(scope, (uuid) => cluster.hostName(uuid)).replace(
-    /(\d+) MiB(?= of)/g,
-    (_, mib) => formatSize(Number(mib)),
-  ) || "the whole cluster";
+  return readableScopeText(scope, (uuid) => cluster.hostName(uuid)) || "the whole cluster";
 }

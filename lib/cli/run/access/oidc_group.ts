@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { VirtxError } from "../../../model/error.ts";
-import { scopeText } from "../../../model/access/vm_scope.ts";
+import { readableScopeText, scopeText } from "../../../model/access/vm_scope.ts";
 import { scopeIn } from "../../changes/scope_input.ts";
 import type { Context } from "../../core/command.ts";
 import { ExitCode } from "../../core/exit_code.ts";
@@ -17,7 +17,8 @@ export async function set(context: Context, input: Input): Promise<ExitCode> {
     );
   }
   await cluster.call("PUT /oidc/groups/{name}", { name, body: { role, scope } });
-  context.printer.done({ name, role, scope }, `${name}: ${role} for ${scopeText(scope)}`);
+  const describe = context.out.isTerminal ? readableScopeText : scopeText;
+  context.printer.done({ name, role, scope }, `${name}: ${role} for ${describe(scope)}`);
   return ExitCode.ok;
 }
 
@@ -37,7 +38,13 @@ export async function list({ cluster, printer }: Context): Promise<ExitCode> {
     columns: [
       { heading: "NAME", text: ({ name }) => name },
       { heading: "ROLE", text: ({ role }) => role },
-      { heading: "SCOPE", text: ({ scope }) => scopeText(scope), minWidth: 20, wraps: true },
+      {
+        heading: "SCOPE",
+        text: ({ scope }) => scopeText(scope),
+        terminalText: ({ scope }) => readableScopeText(scope),
+        minWidth: 20,
+        wraps: true,
+      },
     ],
     record: (group) => ({ ...group }),
   }, groups);

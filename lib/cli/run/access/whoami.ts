@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { hostNames } from "../../../client/hosts.ts";
-import { scopeText } from "../../../model/access/vm_scope.ts";
+import { readableScopeText, scopeText } from "../../../model/access/vm_scope.ts";
 import type { Context } from "../../core/command.ts";
 import { ExitCode } from "../../core/exit_code.ts";
 import { renderDetails } from "../../output/details.ts";
@@ -10,8 +10,9 @@ export async function run({ cluster: connect, printer, out }: Context): Promise<
   const cluster = await connect();
   const { name, role, scope } = await cluster.call("GET /whoami");
   const record = { name, role, scope: scope ?? null, server: cluster.server.endpoint };
+  const describe = out.isTerminal ? readableScopeText : scopeText;
   await printer.one({ name: () => name, record: () => record }, record, async () => {
-    const scoped = scope ? scopeText(scope, hostNames(scope.hosts ? await cluster.hosts() : [])) : "all";
+    const scoped = scope ? describe(scope, hostNames(scope.hosts ? await cluster.hosts() : [])) : "all";
     return renderDetails([{
       lines: [["Name", name], ["Role", role], ["Scope", scoped], ["Server", record.server]],
     }], out.colours);
