@@ -6,7 +6,7 @@ import { OFF } from "../../model/cluster/desired_state.ts";
 import { withRemovedSettings } from "../../model/definition/settings.ts";
 import { newNameProblem } from "../../model/definition/validate.ts";
 import { withSizes } from "../../model/storage/disk_sizes.ts";
-import type { VmCreateOptions, Vmdef } from "../../model/vm.ts";
+import type { VmCreateOptions, Vmdef, VmUpdateOptions } from "../../model/vm.ts";
 import { type Answer, useAnswer } from "../live/answers.ts";
 import { ApiError, ask, request } from "../live/api.ts";
 import { type Call, call, changesMade } from "../live/calls.ts";
@@ -52,20 +52,24 @@ export function isOff(uuid: string): boolean {
 }
 
 /** Replaces a definition, unless it has changed since it was read. */
-export function updating(
-  { uuid, def: old, tag }: TaggedVm,
+export function updating(read: TaggedVm, def: Vmdef, deletestorage = false, dropsnapshots = false): Call {
+  const body = updateBody(read, def, deletestorage, dropsnapshots);
+  return call("PUT /vms/{uuid}", { uuid: read.uuid, body }, read.tag ?? undefined);
+}
+
+export function updateBody(
+  { uuid, def: old }: TaggedVm,
   def: Vmdef,
-  deletestorage = false,
-  dropsnapshots = false,
-): Call {
-  const body = {
+  deletestorage: boolean,
+  dropsnapshots: boolean,
+): VmUpdateOptions {
+  return {
     vmdef: withRemovedSettings(def, old),
     deletestorage,
     ...dropsnapshots && { dropsnapshots },
     ...secureBootConsent(def, old),
     ...!isOff(uuid) && { apply: "now" },
   };
-  return call("PUT /vms/{uuid}", { uuid, body }, tag ?? undefined);
 }
 
 interface Advice {

@@ -2,12 +2,13 @@
 import type { JSX } from "preact";
 import { fileName } from "../../model/definition/new_paths.ts";
 import { definitionFromFlags } from "../../cli/definition/flags.ts";
-import { pathInPool, withMovedDisk } from "../../cli/definition/moved_disk.ts";
+import { pathInPool } from "../../cli/definition/moved_disk.ts";
 import { amount } from "../../cli/output/human.ts";
 import { DiskDevice, Runstate } from "../../model/enums.ts";
 import { diskRef, inNetworkPool, needsLease, supports } from "../../model/storage/disk_ref.ts";
 import { allDisks, type Disk, ownsStorage } from "../../model/vm.ts";
 import { isOff, readSizedVm, readVm, type TaggedVm, updating } from "../actions/definitions.ts";
+import { movingDisk } from "../actions/disk_move.ts";
 import { type Call, call, useListed } from "../live/calls.ts";
 import { go } from "../live/location.ts";
 import type { VmRow } from "../live/messages.ts";
@@ -149,7 +150,7 @@ function MoveForm({ vm, read, disk }: Props & { readonly disk: Disk }): JSX.Elem
         losesSnapshots(pool) && { key: "drop", label: "Delete snapshots that cannot move along" },
       ]}
       plan={({ pool, keep, drop }) => ({
-        call: updating(read, withMovedDisk(read.def, disk, pathIn(pool)), !keep, drop),
+        call: movingDisk(read, disk, { pool, keep, drop }),
         words: [
           "vm",
           "move-disk",
@@ -159,7 +160,7 @@ function MoveForm({ vm, read, disk }: Props & { readonly disk: Disk }): JSX.Elem
           ...flags({ keep, "drop-snapshots": drop }),
         ],
         effects: [
-          `The disk is copied to ${pathIn(pool)}${isOff(vm.uuid) ? "" : " while the guest runs"}.`,
+          `The disk is copied${isOff(vm.uuid) ? "" : " while the guest runs"}.`,
           keep
             ? "The old file stays."
             : supports(disk.path, "destroy")
