@@ -43,6 +43,8 @@ const Replacement = z.object({
   by: z.string(),
   oldXml: z.string(),
   newXml: z.string(),
+  /** The identities of the replaced LVM volumes, by path. They stay in their pool, which reuses names. */
+  volumes: z.record(z.string(), z.string()).readonly().optional(),
 }).readonly();
 export type Replacement = z.output<typeof Replacement>;
 

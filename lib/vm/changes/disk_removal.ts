@@ -54,7 +54,10 @@ export class DiskRemoval {
     for (const { path, mark } of volumes) await this.#o.storage.disks.destroy(path, mark);
     try {
       const state = await this.#o.state.forTrash(change, files.length > 0);
-      const replaced = by && oldXml && newXml ? { by, oldXml, newXml } : undefined;
+      const keptVolumes = by && await this.#keptVolumes(change);
+      const replaced = by && oldXml && newXml
+        ? { by, oldXml, newXml, ...keptVolumes && { volumes: keptVolumes } }
+        : undefined;
       const { failures: failed, until } = await this.#o.storage.files.discard({
         id,
         vm,
@@ -63,7 +66,8 @@ export class DiskRemoval {
         xml: newXml === undefined ? oldXml : undefined,
         pruned: newXml === undefined ? change.pruned === true : undefined,
         replaced,
-        hasRetained: replaced && lost(change).some((path) => path in retainedIn(replaced.newXml)),
+        hasRetained: replaced &&
+          lost(change).some((path) => path in retainedIn(replaced.newXml) || path in (keptVolumes ?? {})),
         files: [...files, ...state.files],
         untilEmptied: change.untilEmptied,
         now: now === true,
@@ -82,6 +86,21 @@ export class DiskRemoval {
       logFailure(this.#o.log, "warn", "cannot remove a VM's disks", error, { vm });
       return { warning: errorMessage(error) };
     }
+  }
+
+  /** See Replacement.volumes. Undefined if the VM loses none. */
+  async #keptVolumes(change: Change): Promise<Record<string, string> | undefined> {
+    const paths = lost(change).filter((path) => supports(path, "destroy"));
+    if (paths.length === 0) return undefined;
+    const identities: Record<string, string> = {};
+    for (const path of paths) {
+      // The loss of its pool may be the reason for the restore.
+      const mark = await this.#o.storage.disks.mark(path).catch((error) => {
+        logFailure(this.#o.log, "warn", "cannot identify a replaced volume", error, { path });
+      });
+      if (mark) identities[path] = mark.inode;
+    }
+    return identities;
   }
 
   /**

@@ -3,7 +3,7 @@ import type { Logger } from "../../diagnostics/log.ts";
 import type { TrashUndo } from "../../model/api.gen.ts";
 import type { Mode } from "../../model/dry_run.ts";
 import { VirtxError } from "../../model/error.ts";
-import { inNetworkPool } from "../../model/storage/disk_ref.ts";
+import { inNetworkPool, supports } from "../../model/storage/disk_ref.ts";
 import type { Storage } from "../../storage/host/storage.ts";
 import { type MachineState, partsOf } from "../../storage/state_copies.ts";
 import { isStateCopy, stateNames } from "../../storage/state_files.ts";
@@ -134,14 +134,20 @@ async function requireRetained(
 /** Makes sure that each earlier disk is in the entry, or has stayed in its place. */
 async function requireEarlier(
   { storage }: UndoOptions,
-  { files }: TrashEntry,
+  { files, info }: TrashEntry,
   disks: TrashUndo["disks"],
   paths: Readonly<Record<string, string>>,
 ): Promise<void> {
   for (const { earlier } of disks.filter(({ earlier }) => earlier !== "")) {
     const file = files.find(({ path }) => (paths[path] ?? path) === earlier);
     if (file?.state === "kept") continue;
-    if (file?.state === "foreign" || await storage.disks.mark(earlier) === undefined) throw lost(earlier);
+    if (file?.state === "foreign") throw lost(earlier);
+    const mark = await storage.disks.mark(earlier);
+    const volumes = supports(earlier, "destroy") ? info?.replaced?.volumes : undefined;
+    if (volumes && (mark === undefined || mark.inode !== volumes[earlier])) {
+      throw new VirtxError("conflict", `the volume that the VM had at "${earlier}" has been deleted`);
+    }
+    if (mark === undefined) throw lost(earlier);
   }
 }
 

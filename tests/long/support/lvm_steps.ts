@@ -2,6 +2,7 @@
 /** What the matrix does not show about LVM. */
 import assert from "node:assert/strict";
 import { lunLeaseKey } from "../../../lib/model/storage/lease_key.ts";
+import { volumeAt } from "../../../lib/model/storage/volume.ts";
 import { until } from "../../../scripts/lab/until.ts";
 import type { Subject } from "../../lab/support/matrix/subject.ts";
 import { type KernelHost, type KernelHosts, PATIENCE_MS } from "./kernel_hosts.ts";
@@ -55,6 +56,7 @@ export async function restoreAndUndo(vm: Subject): Promise<void> {
   await vm.write();
   const latest = vm.content;
   await vm.virtx("backup restore VM --yes");
+  const [restored = ""] = await vm.paths();
   vm.content = saved;
   await vm.verify();
   const { id } = JSON.parse(await vm.virtx("trash list -o json")).at(-1);
@@ -62,6 +64,14 @@ export async function restoreAndUndo(vm: Subject): Promise<void> {
   vm.content = latest;
   assert.deepEqual(await vm.paths(), paths);
   await vm.verify();
+
+  // The undo can be undone too, but not with another volume that has taken the name.
+  const { id: next } = JSON.parse(await vm.virtx("trash list -o json")).at(-1);
+  await vm.virtx(`trash restore ${next} --dry-run`);
+  await vm.virtx(`storage delete san/${volumeAt(restored).name} --yes`);
+  await vm.virtx(`vm update VM --disk ${restored},size=4MiB`);
+  await vm.virtx(`vm update VM --remove-disk ${restored}`);
+  await assert.rejects(vm.virtx(`trash restore ${next} --yes`), /has been deleted/);
 }
 
 export async function deleteForGood(vm: Subject, hosts: KernelHosts): Promise<void> {
