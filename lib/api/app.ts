@@ -67,6 +67,7 @@ import { addRemoteVmOperations } from "./routes/vms/remote_vms.ts";
 import { Batches } from "./batches/batches.ts";
 import { inBackground } from "../std/background.ts";
 import { addKeptDiskOperation } from "./routes/storage/kept_disks.ts";
+import { withRemedies } from "./pipeline/refusal_remedies.ts";
 
 /** How long another host may take to answer a read, and a change that writes no disk. */
 const READ_MS = 10_000;
@@ -279,7 +280,7 @@ export function createApp(o: ApiOptions): Api {
   if (o.mappings) addMappingOperations(endpoints, o.mappings);
   addOvaOperations(endpoints, { vms, tracking, storage, haPolicyOf: o.ports?.haPolicyOf });
   addServiceOperations(endpoints, { ...o, metrics });
-  if (o.problems) addProblemOperations(endpoints, o.problems);
+  if (o.problems) addProblemOperations(endpoints, o.problems, inventory);
   addDiscoveryOperation(endpoints, { inventory, hostUuid, memberOf });
   addScheduleOperation(endpoints, clock);
   metrics.gauge(
@@ -304,7 +305,7 @@ export function createApp(o: ApiOptions): Api {
     stale: o.stale,
     clusterStale: () => cluster?.staleSince,
     unsure,
-    inner: (exchange) => endpoints.fetch(exchange),
+    inner: (exchange) => withRemedies(exchange, endpoints.fetch(exchange)),
   });
   inBackground(batches.resumeAll());
   return {

@@ -15,17 +15,21 @@ export interface AnswerDetails extends ErrorDetails {
   readonly requestId?: string | undefined;
   /** Whether the answer has problem details. If not, it is not from virtxd. */
   readonly isProblem?: boolean;
+  /** The command lines of its remedies. */
+  readonly commands?: readonly string[];
 }
 
 /** The error that a server answered with. */
 export class AnswerError extends VirtxError {
   readonly requestId: string | undefined;
   readonly isProblem: boolean;
+  readonly commands: readonly string[];
 
   constructor(code: ErrorCode, message: string, details: AnswerDetails) {
     super(code, message, details);
     this.requestId = details.requestId;
     this.isProblem = details.isProblem ?? true;
+    this.commands = details.commands ?? [];
   }
 
   /** The server has logged its own defect. */
@@ -77,7 +81,7 @@ export function problemError(value: unknown): AnswerError | undefined {
   return new AnswerError(codeOf(problem.text("code"), kind), detail, detailsOf(problem));
 }
 
-function detailsOf(problem: Fields<undefined>): ErrorDetails {
+function detailsOf(problem: Fields<undefined>): AnswerDetails {
   const issues = problem.list("errors").flatMap((issue) => {
     const field = issue.text("field"), message = issue.text("message");
     return field === undefined || message === undefined ? [] : [{ field, message }];
@@ -86,6 +90,7 @@ function detailsOf(problem: Fields<undefined>): ErrorDetails {
   const message = libvirt.text("message");
   const number = (name: string) => libvirt.number(name) ?? NaN;
   return {
+    commands: problem.list("remedies").flatMap((remedy) => remedy.text("command") ?? []),
     ...(issues.length > 0 && { issues }),
     ...(message !== undefined &&
       { libvirt: { code: number("code"), domain: number("domain"), level: number("level"), message } }),

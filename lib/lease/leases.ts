@@ -438,8 +438,8 @@ export class Leases implements Disposable {
       ? "; stop what uses it there"
       : state === "failing"
       ? `, and has stopped renewing it; it becomes free ${deadAfterS(timing)} s after the last renewal, or ` +
-        `if that host is switched off, by virtx ${
-          uuid === undefined ? `lease break ${key} --host-is-off` : "host confirm-dead"
+        `if that host is switched off, by ${
+          uuid === undefined ? `virtx lease break ${key} --host-is-off` : "virtx host confirm-dead"
         } ${name}`
       : ", and may be alive; stop what uses it there, or if that host is switched off, try again: sanlock " +
         `needs up to ${failingAfterS(timing)} s to notice that`;
@@ -455,6 +455,11 @@ export class Leases implements Disposable {
     for (let left = JOIN_MS; left > 0 && !await settlesWithin(LOOK_MS, look); left -= LOOK_MS) waiting?.();
     if (lockspace.member === undefined) throw this.#unready(lockspace.fault ?? "sanlock does not answer");
     return lockspace.member;
+  }
+
+  /** Why this host is not set up for leases. Unlike {@link objection}, it waits for no storage. */
+  async whyNotSetUp(): Promise<string | undefined> {
+    return await this.#lockspace?.isUsed() ? undefined : this.#whyUnused;
   }
 
   get #whyUnused(): string {

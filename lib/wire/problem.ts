@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { allCodes } from "./failure_kinds.ts";
 import * as z from "./zod.ts";
+import { RemediesSchema } from "./remedies.ts";
 
 const ErrorCodeSchema = z.string().openapi("ErrorCode", {
   description:
@@ -31,6 +32,7 @@ export const ProblemSchema = z.object({
     field: z.string().openapi({ description: "The field or parameter, such as vmdef.disks[0].path" }),
     message: z.string().openapi({ description: "The rule that it breaks" }),
   })).optional().openapi({ description: "Every field at fault, with status 400" }),
+  remedies: RemediesSchema,
   libvirt: z.object({
     code: z.int().openapi({ description: "virErrorNumber" }),
     domain: z.int().openapi({ description: "virErrorDomain" }),

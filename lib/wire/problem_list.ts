@@ -2,6 +2,7 @@
 import { SEVERITIES } from "../model/problem_codes.ts";
 import { text, timestamp } from "./fields.ts";
 import * as z from "./zod.ts";
+import { RemediesSchema } from "./remedies.ts";
 
 export const HOST_PROBLEMS_PATH = "/cluster/problems";
 
@@ -33,5 +34,6 @@ export const ClusterProblemSchema = Reported.extend({
   }),
   hosts: z.array(z.object({ uuid: z.string(), name: z.string() }))
     .openapi({ description: "The hosts that have the problem" }),
+  remedies: RemediesSchema,
 }).openapi("ClusterProblem");
 export type ClusterProblem = z.DataOf<typeof ClusterProblemSchema>;

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { respondJson } from "../../http/respond.ts";
-import { visibleHosts } from "../../model/access/principal.ts";
+import { type Principal, type Role, visibleHosts } from "../../model/access/principal.ts";
 import {
   type ClusterProblem,
   ClusterProblemSchema,
@@ -10,6 +10,10 @@ import {
 } from "../../wire/problem_list.ts";
 import * as z from "../../wire/zod.ts";
 import type { Endpoints } from "../pipeline/endpoints.ts";
+import { isInScope } from "../../model/access/vm_scope.ts";
+import { remediesFor, suggestionsIn } from "../../model/remedies/suggestions.ts";
+import { roleOf } from "../pipeline/authorization.ts";
+import { type KnownVms, TeamView } from "../privacy/team_view.ts";
 
 export interface ProblemUseCases {
   list(): Promise<readonly ClusterProblem[]>;
@@ -18,7 +22,11 @@ export interface ProblemUseCases {
 
 const ListSchema = z.object({ items: z.array(ClusterProblemSchema) }).openapi("ClusterProblemList");
 
-export function addProblemOperations(endpoints: Endpoints, problems: ProblemUseCases): void {
+export function addProblemOperations(
+  endpoints: Endpoints,
+  problems: ProblemUseCases,
+  inventory: KnownVms,
+): void {
   endpoints.add({
     id: "ProblemList",
     access: "viewer",
@@ -32,7 +40,16 @@ export function addProblemOperations(endpoints: Endpoints, problems: ProblemUseC
     answers: { 200: { description: "The worst first", schema: ListSchema } },
   }, async ({ exchange: { principal } }) => {
     const items = await problems.list(), visible = visibleHosts(principal);
-    return respondJson(200, { items: visible ? items.flatMap((item) => confined(item, visible)) : items });
+    const shown = visible ? items.flatMap((item) => confined(item, visible)) : items;
+    const view = TeamView.of(principal, inventory);
+    return respondJson(200, {
+      items: shown.map((problem) => {
+        // Remedies must not reveal what the privacy filter hides in the texts.
+        const texts = [problem.reason, problem.remedy].map((text) => view?.message(text) ?? text);
+        const suggestions = texts.flatMap((text) => suggestionsIn(text, problem.subject));
+        return { ...problem, remedies: remediesFor(roleOver(problem, principal, inventory), suggestions) };
+      }),
+    });
   });
 
   endpoints.add({
@@ -44,6 +61,13 @@ export function addProblemOperations(endpoints: Endpoints, problems: ProblemUseC
     summary: "Report this host's faults and recent events",
     answers: { 200: { description: "The report", schema: HostProblemsSchema } },
   }, () => respondJson(200, problems.local()));
+}
+
+/** Outside of their scope, users only look on. */
+function roleOver({ subject }: ClusterProblem, principal: Principal | undefined, inventory: KnownVms): Role {
+  const scope = principal?.kind === "user" ? principal.scope : undefined;
+  const vm = inventory.vm(subject.uuid ?? "");
+  return principal === undefined || scope && vm && !isInScope(vm, scope) ? "viewer" : roleOf(principal);
 }
 
 /** Reasons and remedies can name any host or VM. */

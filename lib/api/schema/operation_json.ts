@@ -2,12 +2,26 @@
 import { problemOf } from "../../http/problem.ts";
 import { toError, type TrackedOperation } from "../../vm/operations/operation_record.ts";
 import type { TrackedOperationJson } from "../../wire/operations.ts";
+import { refusedVm, remediesFor, suggestionsIn } from "../../model/remedies/suggestions.ts";
+import type { Problem } from "../../wire/problem.ts";
 
 /** Converts an operation to JSON, with its error as problem details. */
 export function toOperationJson({ error, ...operation }: TrackedOperation): TrackedOperationJson {
   return {
     ...operation,
-    error: error && problemOf(toError(error), `urn:virtx:operation:${operation.id}`),
+    error: error && withRemedies(problemOf(toError(error), `urn:virtx:operation:${operation.id}`), operation),
     result: operation.result,
   };
+}
+
+/**
+ * Other hosts pass operations on, and may hide the message from a private team. So a remedy that repeats a
+ * name or path of the message is left out.
+ */
+function withRemedies(problem: Problem, { op, vm }: Pick<TrackedOperation, "op" | "vm">): Problem {
+  const subject = /^(Vm(?!Batch|Create)|Snapshot)/.test(op) ? refusedVm(problem.detail, vm) : undefined;
+  const harmless = suggestionsIn(problem.detail, subject)
+    .filter(({ words }) => words.every((word) => /^(--[a-z-]+|yes|no)$/.test(word)));
+  const remedies = remediesFor("admin", harmless);
+  return remedies.length > 0 ? { ...problem, remedies } : problem;
 }

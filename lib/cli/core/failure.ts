@@ -37,6 +37,9 @@ function failureText(error: unknown, program: string, err: Terminal, flags?: rea
   }
   const reason = error.libvirt?.message;
   if (reason !== undefined && !error.message.includes(reason)) lines.push(`  libvirt: ${sanitize(reason)}`);
+  for (const command of error instanceof AnswerError ? error.commands : []) {
+    if (!error.message.includes(command)) lines.push(colours.paint(`In full: ${sanitize(command)}`, "dim"));
+  }
   const hint = hintFor(error, program);
   if (hint !== undefined) lines.push(colours.paint(hint, "dim"));
   return lines.map((line) => `${line}\n`).join("");

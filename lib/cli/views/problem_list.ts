@@ -4,6 +4,7 @@ import type { DetailLine } from "../output/details.ts";
 import { age, instant, nameList } from "../output/human.ts";
 import type { View } from "../output/printer.ts";
 import { sanitize } from "../output/sanitize.ts";
+import { withCommands } from "../../model/remedies/suggestions.ts";
 
 const STYLES = { critical: "red", warning: "yellow", info: undefined } as const;
 const LINES_MAX = 20;
@@ -20,7 +21,7 @@ export function problemView(now: number): View<ClusterProblem> {
       { heading: "AGE", text: ({ since }) => age(since, now) },
       {
         heading: "DETAILS",
-        text: ({ reason, remedy }) => `${reason}. ${remedy}.`,
+        text: ({ reason, remedy, remedies = [] }) => withCommands(`${reason}. ${remedy}.`, remedies),
         minWidth: 25,
         wraps: true,
       },

@@ -16,8 +16,11 @@ import { HaService } from "./server/service.ts";
 import type { FencingUseCases } from "./server/use_cases.ts";
 import { haAssociations } from "./server/associations.ts";
 import { GapReports } from "../../scheduler/jobs/gap_reports.ts";
+import type { Leases } from "../../lease/leases.ts";
 
-export const haFeature: ServerFeature<{ readonly ha: HaService; readonly fencing: FencingUseCases }> = {
+export const haFeature: ServerFeature<
+  { readonly ha: HaService; readonly fencing: FencingUseCases; readonly leases: Leases }
+> = {
   capabilities: ["ha", "ha_tpm"],
 
   open(host) {
@@ -31,13 +34,13 @@ export const haFeature: ServerFeature<{ readonly ha: HaService; readonly fencing
     host.on("started", () => ha.start());
     // A VM that it claimed now would wait for the next virtxd.
     host.on("stopping", () => ha[Symbol.dispose]());
-    return { ha, fencing };
+    return { ha, fencing, leases: host.core.storage.leases };
   },
 
   associations: ({ haRecords }, { ha }) => [haAssociations(haRecords, ha)],
 
-  addRoutes({ endpoints, signer, catchUp }, { ha, fencing }) {
-    addHaOperations(endpoints, ha, fencing);
+  addRoutes({ endpoints, signer, catchUp }, { ha, fencing, leases }) {
+    addHaOperations(endpoints, ha, fencing, leases);
     addFencingOperations(endpoints, { fencing, signer, catchUp });
   },
 };

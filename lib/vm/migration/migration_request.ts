@@ -162,7 +162,7 @@ export async function describeForTarget(
       ),
       ...Object.keys(retainedIn(definition)).filter((path) => !copiesDisks && storage.pools.isLocal(path))
         .map((path) =>
-          `snapshots of disk "${path}" in a local pool; delete them first, or migrate it live with --copy-disks`
+          `snapshots of disk "${path}" in a local pool; delete them first, or migrate it live with virtx vm migrate --copy-disks`
         ),
       ...live
         ? await unsharedForLibvirt(

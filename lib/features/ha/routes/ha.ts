@@ -18,9 +18,15 @@ import {
   toHaStatusJson,
   toPolicyChange,
 } from "../schema/ha.ts";
+import type { Leases } from "../../../lease/leases.ts";
 
 /** Operations on high availability (high-availability.md). */
-export function addHaOperations(endpoints: Endpoints, ha: HaUseCases, fencing: FencingUseCases): void {
+export function addHaOperations(
+  endpoints: Endpoints,
+  ha: HaUseCases,
+  fencing: FencingUseCases,
+  leases: Pick<Leases, "whyNotSetUp">,
+): void {
   const tag = "High availability";
   const failures = ["conflict", "storage", "unavailable", "timeout"] as const;
 
@@ -37,7 +43,7 @@ export function addHaOperations(endpoints: Endpoints, ha: HaUseCases, fencing: F
     const status = await ha.status();
     const isWatching = status.hosts.length > 1 && status.objection === undefined;
     const failover = isWatching ? await fencing.failoverTimes(status.hosts) : undefined;
-    return respondJson(200, { ...toHaStatusJson(status), failover });
+    return respondJson(200, { ...toHaStatusJson(status), failover, noleases: await leases.whyNotSetUp() });
   });
 
   endpoints.add({

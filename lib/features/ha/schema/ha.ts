@@ -79,6 +79,7 @@ const HaFailoverSchema = z.object({
 
 export const HaStatusSchema = z.object({
   freeze: HaFreezeSchema.optional(),
+  noleases: text("Why the queried host has no leases, without which its VMs cannot be protected").optional(),
   objection: text("Why the queried host cannot judge the others, and restarts nothing").optional(),
   deadafter: int32("How many seconds after the last renewal of its leases a host is dead").optional(),
   failover: z.array(HaFailoverSchema).optional().openapi({

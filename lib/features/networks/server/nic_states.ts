@@ -54,7 +54,7 @@ export function nicStates(vm: LocalVm, { networks, groups, plan }: HostState): r
     const restart = "stop and start the VM to apply its pending change";
     if (!network) {
       const unapplied = [...new Set([...wanted.keys(), ...next?.firewall ?? []])];
-      const move = net.nettype === NetType.bridge
+      const move = net.nettype === NetType.bridge && !net.vlan && !net.trunk?.length
         ? `run virtx network adopt ${vm.name}`
         : "move it to a managed network";
       const why = `is on ${net.name}, where firewall group ${unapplied.join(", ")} cannot filter it`;
