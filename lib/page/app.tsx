@@ -16,6 +16,7 @@ import { ManualLink } from "./parts/manual_link.tsx";
 import { UserName } from "./parts/user_name.tsx";
 import { furtherSections, maySee } from "./parts/sections.ts";
 import type { SiteMap, WebFeature, WithFeatures, WithSiteMap } from "./parts/feature.ts";
+import { AdviceLoader } from "./parts/advice.tsx";
 
 /** The first screen is small. The others come after it, and together, since they share most of their code. */
 const others = async () =>
@@ -68,14 +69,17 @@ export function App({ features }: WithFeatures) {
   useLayoutEffect(() => void (state === "signed-out" && closeDialog()), [state]);
   if (state === "connecting") return null;
   const isConsole = section === "vms" && (tab === "screen" || tab === "serial");
+  const loadAdvice = async () => (await others()).adviceView(await loadSiteMap(features));
   return (
     <div class={state}>
-      {state === "signed-out"
-        ? <Login />
-        : isConsole
-        ? <Console uuid={uuid} kind={tab} notes={<LinkNotes />} />
-        : <Shell section={section} features={features}>{screenAt(section, uuid, tab, features)}</Shell>}
-      <Overlays />
+      <AdviceLoader.Provider value={loadAdvice}>
+        {state === "signed-out"
+          ? <Login />
+          : isConsole
+          ? <Console uuid={uuid} kind={tab} notes={<LinkNotes />} />
+          : <Shell section={section} features={features}>{screenAt(section, uuid, tab, features)}</Shell>}
+        <Overlays />
+      </AdviceLoader.Provider>
     </div>
   );
 }
@@ -203,7 +207,8 @@ function Shell({ section, features, children }: Parent & WithFeatures & { readon
         <LinkNotes />
         {isInsecure && section === "" && (
           <Note tone="warn">
-            Anyone who can reach this host controls the cluster. <code>virtx cluster secure</code> fixes that.
+            Anyone who can reach this host controls the cluster. To fix that, run{" "}
+            <code>virtx cluster secure</code> as root on a host.
           </Note>
         )}
         {children}

@@ -4,6 +4,7 @@ export { Palette, Shortcuts } from "./actions/palette.tsx";
 export { ConsoleScreen } from "./consoles/console.tsx";
 export { Login } from "./login.tsx";
 export { MoreScreen, SectionScreen, siteMapOf } from "./objects/tabs.tsx";
+export { adviceView } from "./remedies/advice_view.tsx";
 export { HostScreen, HostsScreen } from "./screens/hosts.tsx";
 export { NewVmScreen } from "./screens/new_vm.tsx";
 export { OperationsScreen } from "./screens/operations.tsx";

@@ -117,8 +117,7 @@ Deno.test("an administrator looks after the cluster in the web UI", async (t) =>
     await page.locator(".menu").getByRole("button", { name: "Delete" }).click();
     await sees(dialog, /deletion protection is on/);
     await ui.look("protected");
-    await dialog.getByRole("button", { name: /^Delete db/ }).click();
-    await sees(page.locator(".toasts"), /deletion protection is on/);
+    await dialog.getByRole("button", { name: /^Delete db/, disabled: true }).waitFor();
     await cli.must("virtx vm start db");
     await page.goto(`/ui/vms/${db}/options`);
     await protect(false);

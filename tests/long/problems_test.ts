@@ -145,7 +145,7 @@ Deno.test("faults are listed on every host, and mailed", async (t) => {
         const page = await (await browser.person(`https://${ha.host(2).address}:8080`)).newPage();
         await page.goto("/");
         await signIn(page, (await other.must("virtx token create ann --role viewer")).trim());
-        await sees(page, "Run virtx ha thaw.");
+        await sees(page, "Use “Thaw HA” (needs the admin role).");
         await browser.inspect(page, "problems");
         for (const [code = ""] of together.map(({ title }) => title.split(":"))) {
           assert.ok(status.stdout.includes(code) && list.includes(code), code);

@@ -13,6 +13,7 @@ import { stateWord } from "../parts/states.tsx";
 import { DeleteDialog } from "./delete_dialog.tsx";
 import { Confirmation, MigrateDialog } from "./dialogs.tsx";
 import { changeEach, modernizeEach, SHUTDOWN_S } from "./requests.ts";
+import { lacksLeases, NEEDS_LEASES } from "../live/leases.ts";
 
 /** Something that a user can do with VMs. Buttons, menus, keys and the palette all come from these. */
 export interface Action {
@@ -298,6 +299,7 @@ export function isAvailable({ tab, form, needsAdmin }: Action, count: number): b
 export function targetsOf(action: Action, vms: readonly VmRow[]): readonly VmRow[] {
   if (!cluster.isLive || !isAvailable(action, vms.length)) return [];
   if (action === ACTIONS.migrate && cluster.hosts.size < 2) return [];
+  if (action === ACTIONS.ha && lacksLeases()) return [];
   return vms.filter((vm) => cluster.mayOperate(vm) && action.states.includes(vm.runstate));
 }
 
@@ -307,6 +309,7 @@ export function whyNot(action: Action, vms: readonly VmRow[]): string {
   if (!cluster.isLive) return "the web UI is disconnected";
   if (!cluster.may("operator")) return "it needs the operator role";
   if (action === ACTIONS.migrate && cluster.hosts.size < 2) return "there is no other host";
+  if (action === ACTIONS.ha && lacksLeases()) return NEEDS_LEASES;
   if (vm === undefined) return "select a VM first";
   if (!vms.some((one) => cluster.mayOperate(one))) return "your token is for other VMs";
   if (vms.length > 1) {

@@ -4,11 +4,13 @@ import type { VmRow } from "../live/messages.ts";
 import { cluster } from "../live/store.ts";
 import { Icon } from "../parts/icon.tsx";
 import { type Action, ACTIONS, ALL_ACTIONS, isAvailable, perform, targetsOf, whyNot } from "./actions.tsx";
+import { useLeaseCheck } from "../live/leases.ts";
 
 const { start, resume, screen, stop, migrate } = ACTIONS;
 
 /** The usual actions as buttons, and the others in a menu. Only what is possible has a button. */
 export function ActionButtons({ vms }: { readonly vms: readonly VmRow[] }) {
+  useLeaseCheck();
   if (!vms.some((vm) => cluster.mayOperate(vm))) return null;
   const isPossible = (action: Action) => targetsOf(action, vms).length > 0;
   const usual = ([start, resume, screen, stop, migrate] as readonly Action[]).filter(isPossible);

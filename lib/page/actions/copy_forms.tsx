@@ -13,23 +13,46 @@ import { FormDialog, showForm } from "../parts/form_dialog.tsx";
 import { showDialog } from "../parts/overlays.tsx";
 import { usePoolChoices } from "../parts/pool_choices.ts";
 import { creating, isOff, readSizedVm } from "./definitions.ts";
+import { linesOf } from "../parts/tags.tsx";
 
 const KEEPS_RUNNING = "The guest keeps running. With an agent, its file systems are frozen for an instant.";
+
+const EXCLUDE = {
+  key: "exclude",
+  label: "Leave out",
+  hint: "Paths of disks, one per line",
+  rows: 2,
+  isAdvanced: true,
+} as const;
+
+function excluded(text: string): readonly string[] | undefined {
+  return text.trim() ? linesOf(text) : undefined;
+}
 
 export function snapshot(vm: VmRow): void {
   const { uuid } = vm;
   showForm({
     title: `Take a snapshot of ${vm.name}`,
     action: "Take snapshot",
-    initial: { name: "", description: "", memory: false as boolean },
+    initial: { name: "", description: "", memory: false as boolean, exclude: "" },
     fields: () => [
       { key: "name", label: "Name", placeholder: "before-upgrade", isRequired: true },
       { key: "description", label: "Description" },
       !isOff(uuid) && { key: "memory", label: "Include memory" },
+      EXCLUDE,
     ],
     plan: ({ name, ...rest }) => ({
-      call: call("POST /vms/{uuid}/snapshots", { uuid, body: { name, ...rest } }),
-      words: ["snapshot", "create", ...vmWords([vm]), name, ...flags(rest)],
+      call: call("POST /vms/{uuid}/snapshots", {
+        uuid,
+        body: { name, ...rest, exclude: excluded(rest.exclude) },
+      }),
+      words: [
+        "snapshot",
+        "create",
+        ...vmWords([vm]),
+        name,
+        ...flags({ ...rest, exclude: excluded(rest.exclude) }),
+      ],
       effects: [
         "The state of its disks is kept beside them, so this is not a backup.",
         rest.memory ? "The guest is paused while its memory is saved." : !isOff(uuid) && KEEPS_RUNNING,
@@ -50,18 +73,23 @@ function BackupForm({ vm }: { readonly vm: VmRow }): JSX.Element {
     <FormDialog
       title={`Back up ${name}`}
       action="Back up"
-      initial={{ pool: SHARED_ROOT as string, full: false as boolean, compress: false as boolean }}
+      initial={{
+        pool: SHARED_ROOT as string,
+        full: false as boolean,
+        compress: false as boolean,
+        exclude: "",
+      }}
       fields={() => [{ key: "pool", label: "Pool", options }, { key: "full", label: "Full backup" }, {
         key: "compress",
         label: "Compress",
-      }]}
+      }, EXCLUDE]}
       plan={(body) => ({
         // Older hosts refuse the field.
         call: call("POST /vms/{uuid}/backups", {
           uuid,
-          body: { ...body, compress: body.compress || undefined },
+          body: { ...body, compress: body.compress || undefined, exclude: excluded(body.exclude) },
         }),
-        words: ["vm", "backup", ...vmWords([vm]), ...flags(body)],
+        words: ["vm", "backup", ...vmWords([vm]), ...flags({ ...body, exclude: excluded(body.exclude) })],
         effects: [
           `Its disks and its definition are copied to ${body.pool}.`,
           !body.full && !isOff(uuid) && "Where possible, only the changes since the last backup are copied.",
@@ -131,11 +159,18 @@ export function exportOva(vm: VmRow): void {
   showForm({
     title: `Export ${vm.name}`,
     action: "Export",
-    initial: { path: `${IMAGES_ROOT}/${vm.name}.ova` },
-    fields: () => [{ key: "path", label: "File", isRequired: true }],
+    initial: { path: `${IMAGES_ROOT}/${vm.name}.ova`, tpm: false as boolean },
+    fields: () => [{ key: "path", label: "File", isRequired: true }, {
+      key: "tpm",
+      label: "Include the TPM state, unencrypted",
+      isAdvanced: true,
+    }],
     plan: (body) => ({
-      call: call("POST /vms/{uuid}/ova", { uuid: vm.uuid, body }),
-      words: ["vm", "export-ova", ...vmWords([vm]), body.path],
+      call: call("POST /vms/{uuid}/ova", {
+        uuid: vm.uuid,
+        body: { path: body.path, tpm_state: body.tpm || undefined },
+      }),
+      words: ["vm", "export-ova", ...vmWords([vm]), body.path, ...flags({ "tpm-state": body.tpm })],
       effects: ["The VM is written to the shared storage as an OVA. Do not start or stop it meanwhile."],
       done: `${vm.name} was exported to ${body.path}.`,
     }),

@@ -17,6 +17,8 @@ import { capitalised } from "../parts/states.tsx";
 import { changeEach, namesOf } from "./requests.ts";
 import { groupedWarnings } from "../../cli/output/grouped_warnings.ts";
 import { forEachConcurrently } from "../../std/concurrently.ts";
+import { Advice } from "../parts/advice.tsx";
+import { flags } from "../parts/flags.ts";
 
 /** For VMs on more hosts, the host that serves the page answers for all. */
 const HOSTS_ASKED_MAX = 16;
@@ -30,6 +32,7 @@ type Safety = { readonly hours: number; readonly loss?: undefined } | { readonly
 /** Deletes VMs, by default into the trash. If disks would be lost, the user has to type the name. */
 export function DeleteDialog({ vms }: { readonly vms: readonly VmRow[] }): JSX.Element {
   const [wantsDisks, setWantsDisks] = useState(true);
+  const [skipsTrash, setSkipsTrash] = useState(false);
   const [typed, setTyped] = useState("");
   const [isSubmitted, setSubmitted] = useState(false);
   const only = vms.length === 1 ? vms[0]?.uuid : undefined;
@@ -38,7 +41,8 @@ export function DeleteDialog({ vms }: { readonly vms: readonly VmRow[] }): JSX.E
     allDisks(value.def).filter((disk) => ownsStorage(disk) && !disk.readonly && !outlivesVm(disk));
   const kept = value ? allDisks(value.def).filter(outlivesVm) : [];
   const withDisks = wantsDisks && disks?.length !== 0;
-  const body = { deletestorage: withDisks };
+  const now = withDisks && skipsTrash;
+  const body = { deletestorage: withDisks, ...now && { now } };
   const dryRun = useAnswer(
     only && [only, body],
     async (signal) => await call("DELETE /vms/{uuid}", { uuid: only ?? "", body }).check?.(signal),
@@ -47,13 +51,14 @@ export function DeleteDialog({ vms }: { readonly vms: readonly VmRow[] }): JSX.E
     only ? undefined : [vms.map(({ uuid }) => uuid), body],
     (signal) => lossesOf(vms, body, signal),
   );
-  const safety = useAnswer(vms.map(({ uuid }) => uuid), (signal) => safetyOf(vms, signal)).value;
+  const trash = useAnswer(vms.map(({ uuid }) => uuid), (signal) => safetyOf(vms, signal)).value;
+  const safety: Safety | undefined = now ? { loss: "The disks are deleted permanently." } : trash;
   const names = namesOf(vms);
   const its = `${only ? "its" : "their"} ${
     disks?.length === 1 ? "disk" : `${disks?.length ?? ""} disks`.trim()
   }`;
   const needsName = withDisks && safety?.loss !== undefined;
-  const isReady = !needsName || typed.trim() === names;
+  const isReady = !value?.def.deletion_protection && (!needsName || typed.trim() === names);
   const isKnown = !withDisks || safety !== undefined;
   // A quick Enter waits until it is known whether the disks would be lost.
   useEffect(() => {
@@ -84,7 +89,14 @@ export function DeleteDialog({ vms }: { readonly vms: readonly VmRow[] }): JSX.E
                 "unless a new disk needs the space."}
         </p>
         {kept.map(({ path, label }) => <p key={path}>Disk “{label}” is kept for the next VM: {path}</p>)}
-        {dryRun.error && !dryRun.isOutdated && <Note tone="bad">{dryRun.error}</Note>}
+        {dryRun.error && !dryRun.isOutdated && (
+          <Note tone="bad">
+            <Advice text={dryRun.error} vm={only ?? ""} />
+          </Note>
+        )}
+        {(now || dryRun.error?.includes("--now")) && (
+          <Check value={skipsTrash} set={setSkipsTrash}>Skip the trash</Check>
+        )}
         {dryRun.value?.map((text) => <Note key={text} tone="warn">{capitalised(text)}</Note>)}
         {losses.value?.map((text) => <Note key={text} tone="warn">{text}</Note>)}
         {needsName && (
@@ -93,7 +105,7 @@ export function DeleteDialog({ vms }: { readonly vms: readonly VmRow[] }): JSX.E
             <Field label={`Type “${names}” to confirm`} value={typed} set={setTyped} />
           </>
         )}
-        <CommandLine words={["vm", "delete", ...vmWords(vms), ...withDisks ? ["--storage"] : []]} />
+        <CommandLine words={["vm", "delete", ...vmWords(vms), ...flags({ storage: withDisks, now })]} />
         <DialogButtons>
           <button type="submit" class="danger" disabled={!isReady} autofocus>
             Delete {names}

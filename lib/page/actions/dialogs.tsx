@@ -14,6 +14,7 @@ import { closeDialog } from "../parts/overlays.tsx";
 import { capitalised, stateWord } from "../parts/states.tsx";
 import { changeEach, migrationBody, namesOf } from "./requests.ts";
 import { useMemoryOverride } from "./memory_override.tsx";
+import { advised } from "../parts/advice.tsx";
 
 interface Chosen {
   readonly vms: readonly VmRow[];
@@ -137,7 +138,7 @@ function Verdict(
         <strong>{name}</strong>
         {obstacles.length === 0 && <span class="muted">Its load would be {Math.round(load * 100)} %</span>}
         {obstacles.filter(({ soft }) => fits || !soft).map(({ message }) => (
-          <span key={message} class="muted">{capitalised(message)}</span>
+          <span key={message} class="muted">{advised(capitalised(message))}</span>
         ))}
       </span>
       <span class={`badge ${!fits ? "bad" : obstacles.length > 0 ? "warn" : "good"}`}>

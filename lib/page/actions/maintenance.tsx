@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
+import { useState } from "preact/hooks";
 import type { DrainedVm, DrainState } from "../../model/cluster/drain.ts";
 import { useAnswer } from "../live/answers.ts";
 import { ask, messageOf, request } from "../live/api.ts";
@@ -7,10 +8,12 @@ import { cluster } from "../live/store.ts";
 import { Note } from "../parts/basics.tsx";
 import { CommandLine } from "../parts/command_line.tsx";
 import { Dialog } from "../parts/dialog.tsx";
-import { DialogButtons, Form } from "../parts/forms.tsx";
+import { Check, DialogButtons, Form } from "../parts/forms.tsx";
 import { closeDialog, showDialog, tell } from "../parts/overlays.tsx";
 import { capitalised } from "../parts/states.tsx";
 import { useMemoryOverride } from "./memory_override.tsx";
+import { Advice } from "../parts/advice.tsx";
+import { flags } from "../parts/flags.ts";
 
 /** The outcomes of which an administrator should know beforehand. */
 const WARNINGS: Readonly<Partial<Record<DrainState, string>>> = {
@@ -25,10 +28,16 @@ interface MaintenanceProps {
   readonly changed: () => void;
 }
 
+/** Opens the dialog that ends a host's maintenance if that is on, and otherwise begins it. */
+export function showMaintenance(host: HostRow, isOn: boolean, changed: () => void = () => {}): void {
+  const props = { host, changed };
+  showDialog(() => isOn ? <ResumeDialog {...props} /> : <DrainDialog {...props} />);
+}
+
 /** Begins or ends the maintenance of a host, if the user may. */
 export function MaintenanceButton({ isOn, ...props }: MaintenanceProps & { readonly isOn: boolean }) {
   if (!cluster.isLive || !cluster.may("admin") || !cluster.answers(props.host.uuid)) return null;
-  const show = () => showDialog(() => isOn ? <ResumeDialog {...props} /> : <DrainDialog {...props} />);
+  const show = () => showMaintenance(props.host, isOn, props.changed);
   return <button type="button" onClick={show}>{isOn ? "Exit maintenance" : "Drain for maintenance"}</button>;
 }
 
@@ -43,7 +52,12 @@ function send(sent: Promise<unknown>, { host, changed }: MaintenanceProps, done:
 /** Shows by a dry run what becomes of each VM. Those that do not simply move come first. */
 function DrainDialog(props: MaintenanceProps) {
   const { uuid, name } = props.host;
-  const { body, words, checkbox } = useMemoryOverride();
+  const { checkbox, ...memory } = useMemoryOverride();
+  const [shutdown, setShutdown] = useState(false);
+  const [force, setForce] = useState(false);
+  const stops = shutdown ? { shutdown, force } : {};
+  const body = { ...memory.body, ...stops };
+  const words = [...memory.words, ...flags(stops)];
   const { value, error } = useAnswer(
     [uuid, body],
     (signal) => ask("POST /hosts/{uuid}/drain?dry_run=true", { uuid, body, signal }),
@@ -61,6 +75,10 @@ function DrainDialog(props: MaintenanceProps) {
         {vms?.length === 0 && <p class="muted">It has no VMs.</p>}
         <ul class="steps">{vms?.map((vm) => <Outcome key={vm.vm} {...vm} />)}</ul>
         {checkbox(vms?.some(({ reason }) => reason.includes("memory")) ?? false)}
+        {(shutdown || vms?.some(({ reason }) => reason.includes("--shutdown"))) && (
+          <Check value={shutdown} set={setShutdown}>Shut down VMs that cannot move</Check>
+        )}
+        {shutdown && <Check value={force} set={setForce}>Power off guests that do not shut down</Check>}
         <CommandLine words={["host", "drain", name, ...words]} />
         <DialogButtons>
           <button type="submit" class="primary" disabled={!vms}>Drain {name}</button>
@@ -70,11 +88,18 @@ function DrainDialog(props: MaintenanceProps) {
   );
 }
 
-function Outcome({ name, state, host, reason }: DrainedVm) {
+function Outcome({ vm, name, state, host, reason }: DrainedVm) {
   const warning = WARNINGS[state];
   return (
     <li>
-      <p>{name}{reason && <span class="hint">{capitalised(reason)}</span>}</p>
+      <p>
+        {name}
+        {reason && (
+          <span class="hint">
+            <Advice text={capitalised(reason)} vm={vm} />
+          </span>
+        )}
+      </p>
       <span class={`badge ${warning ? "warn" : "good"}`}>
         {warning ?? (state === "moved" ? `Moves to ${cluster.hostName(host)}` : capitalised(state))}
       </span>

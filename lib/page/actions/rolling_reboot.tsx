@@ -19,6 +19,22 @@ const RUNNING_MS = 2_000;
 /** For how long one that has completed is still shown. */
 const SHOWN_MS = 3_600_000;
 
+/** Stops a rolling reboot in this state, or dismisses its failure. */
+export function cancelReboot(state: string): Offer {
+  const isRunning = state === "running";
+  return confirmed(isRunning ? "Stop" : "Dismiss", "the rolling reboot", {
+    may: state !== "completed" && "admin",
+    call: call("DELETE /cluster/reboot", {}),
+    words: ["cluster", "reboot", "--cancel"],
+    effects: [
+      isRunning
+        ? "No further host is rebooted. The current one finishes."
+        : "It is no longer a problem. A host in maintenance stays there.",
+    ],
+    done: "No further host is rebooted.",
+  });
+}
+
 export const ROLLING_REBOOT: Offer = {
   label: "Rolling reboot",
   may: "admin",
@@ -112,19 +128,8 @@ export function RollingRebootCard(): JSX.Element | null {
   if (!reboot || reboot.state === "cancelled") return null;
   const { state, problem, by, started, ended, hosts } = reboot;
   if (state === "completed" && cluster.now - ended > SHOWN_MS) return null;
-  const cancel = confirmed(isRunning ? "Stop" : "Dismiss", "the rolling reboot", {
-    may: state !== "completed" && "admin",
-    call: call("DELETE /cluster/reboot", {}),
-    words: ["cluster", "reboot", "--cancel"],
-    effects: [
-      isRunning
-        ? "No further host is rebooted. The current one finishes."
-        : "It is no longer a problem. A host in maintenance stays there.",
-    ],
-    done: "No further host is rebooted.",
-  });
   return (
-    <Card title="Rolling reboot" more={<Offers offers={[cancel]} />}>
+    <Card title="Rolling reboot" more={<Offers offers={[cancelReboot(state)]} />}>
       <div class="stack">
         <p class="muted">
           {capitalised(state)}. Started by {by} <Ago time={started} />.

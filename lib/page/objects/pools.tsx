@@ -24,32 +24,31 @@ import { invalid, NAME } from "./values.ts";
 
 export const ADD_POOL: Offer = { label: "Add pool", may: "admin", run: () => showDialog(() => <PoolForm />) };
 
-export const ALLOW_LUNS: Offer = {
-  label: "Allow LUNs",
-  may: "admin",
-  run: () =>
-    showForm({
-      title: "Allow LUNs",
-      action: "Allow",
-      initial: { name: "" },
-      fields: () => [{
-        key: "name",
-        label: "WWN or pattern",
-        isRequired: true,
-        hint: "Such as 600a0980* or iscsi://10.0.0.5/*/*",
-      }],
-      plan: ({ name }) => ({
-        call: call("PUT /devices/allowed/{name}", { name }),
-        words: ["storage", "allow", name],
-        effects: [
-          "VMs and LVM pools may use, and overwrite, every LUN that matches.",
-          isPathPattern(name) &&
-          "A path must lead to the same device on every host, or a migration destroys data.",
-        ],
-        done: `${name} is allowed.`,
-      }),
+export const ALLOW_LUNS: Offer = { label: "Allow LUNs", may: "admin", run: () => allowLuns("") };
+
+export function allowLuns(suggested: string): void {
+  showForm({
+    title: "Allow LUNs",
+    action: "Allow",
+    initial: { name: suggested },
+    fields: () => [{
+      key: "name",
+      label: "WWN or pattern",
+      isRequired: true,
+      hint: "Such as 600a0980* or iscsi://10.0.0.5/*/*",
+    }],
+    plan: ({ name }) => ({
+      call: call("PUT /devices/allowed/{name}", { name }),
+      words: ["storage", "allow", name],
+      effects: [
+        "VMs and LVM pools may use, and overwrite, every LUN that matches.",
+        isPathPattern(name) &&
+        "A path must lead to the same device on every host, or a migration destroys data.",
+      ],
+      done: `${name} is allowed.`,
     }),
-};
+  });
+}
 
 export function Pools(): JSX.Element {
   const { value, error } = useListed("GET /storage", {});

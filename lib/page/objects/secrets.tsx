@@ -45,6 +45,12 @@ export function Secrets(): JSX.Element {
             words: ["secret", "delete", secret.name],
             effects: ["Its value is deleted permanently."],
             done: `Secret ${secret.name} was deleted.`,
+            override: {
+              flag: "--force",
+              label: "Force deletion",
+              call: call("DELETE /secrets/{name}", { name: secret.name, query: { force: true } }),
+              effects: ["Its value is deleted permanently. VMs that need it can no longer start or migrate."],
+            },
           }),
         ]}
     />

@@ -90,6 +90,7 @@ export function siteMapOf(sections: readonly Section[], features: readonly Featu
     sections,
     tabs: inserted(TABS, features.flatMap(({ tabs = [] }) => tabs), ({ path }) => path),
     vmTabs: features.flatMap(({ vmTabs = [] }) => vmTabs),
+    remedies: Object.assign({}, ...features.map(({ remedies }) => remedies)),
   };
 }
 

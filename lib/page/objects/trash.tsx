@@ -62,6 +62,14 @@ export function Trash(): JSX.Element {
             words: ["trash", "empty", entry.id],
             effects: ["Its disks are deleted. This cannot be undone."],
             done: `${entry.name} was deleted permanently.`,
+            override: {
+              flag: "--force",
+              label: "Force deletion",
+              call: call("DELETE /trash/{uuid}", { uuid: entry.id, query: { force: true } }),
+              effects: [
+                "Everything in it is deleted, also files that are not its own. This cannot be undone.",
+              ],
+            },
           }),
         ]}
     />

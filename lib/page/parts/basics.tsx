@@ -4,6 +4,7 @@ import { useEffect, useState } from "preact/hooks";
 import { span } from "../../cli/output/human.ts";
 import { cluster } from "../live/store.ts";
 import { Icon, type IconName } from "./icon.tsx";
+import { advised } from "./advice.tsx";
 
 export interface Parent {
   readonly children?: ComponentChildren;
@@ -66,7 +67,7 @@ export function Note({ tone, children }: Parent & { readonly tone: "bad" | "warn
   return (
     <div class={`note ${tone}`} role={tone === "bad" ? "alert" : "status"}>
       <Icon name="alert" />
-      <div>{children}</div>
+      <div>{advised(children)}</div>
     </div>
   );
 }

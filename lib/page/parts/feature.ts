@@ -5,6 +5,7 @@ import type { Positioned } from "../../std/inserted.ts";
 import type { VmRow } from "../live/messages.ts";
 import type { Offer } from "./list.tsx";
 import type { Need, Section } from "./sections.ts";
+import type { RemedyControls } from "./remedy_control.ts";
 
 /** What a feature adds to the web UI. The first screen loads this, so it imports its screens on demand. */
 export interface WebFeature {
@@ -40,6 +41,8 @@ export interface FeatureTabs {
   readonly tabs?: readonly Positioned<Tab>[];
   /** They precede a VM's operations. */
   readonly vmTabs?: readonly VmTab[];
+  /** What stands for its commands in the messages of the server. */
+  readonly remedies?: RemedyControls;
 }
 
 /** A cluster-wide screen. Its section's tabs, "More" and the palette all come from these. */
@@ -69,6 +72,7 @@ export interface SiteMap {
   readonly sections: readonly Section[];
   readonly tabs: readonly Tab[];
   readonly vmTabs: readonly VmTab[];
+  readonly remedies: RemedyControls;
 }
 
 export interface WithSiteMap {

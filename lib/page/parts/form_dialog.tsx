@@ -12,9 +12,10 @@ import { Note, type Parent } from "./basics.tsx";
 import { CommandLine } from "./command_line.tsx";
 import { Dialog } from "./dialog.tsx";
 import { type FieldSpec, FormField, type Values } from "./form_field.tsx";
-import { Field, Form } from "./forms.tsx";
+import { Check, Field, Form } from "./forms.tsx";
 import { closeDialog, dialog, showDialog, tell } from "./overlays.tsx";
 import { capitalised, progressText } from "./states.tsx";
+import { advised } from "./advice.tsx";
 
 /** The pause in typing before a dry run. An administrator's dry runs are audited. */
 const PAUSE_MS = 700;
@@ -30,6 +31,10 @@ export interface Plan<Result = unknown> {
   readonly effects: readonly (string | false | undefined)[];
   /** The message after success. */
   readonly done: string;
+  /** A checkbox that appears once a refusal names its flag, and what it changes in the plan. */
+  readonly override?:
+    & { readonly flag: string; readonly label: string; readonly done?: string }
+    & Pick<Plan<Result>, "call" | "effects">;
 }
 
 export interface FormProps<V extends Values, Result> extends Parent {
@@ -75,6 +80,7 @@ export function FormDialog<V extends Values, Result>(props: FormProps<V, Result>
   const [entered, setEntered] = useState<Partial<V>>({});
   const [typed, setTyped] = useState("");
   const [wasSubmitted, setSubmitted] = useState(false);
+  const [isOverridden, setOverridden] = useState(false);
   const [failure, setFailure] = useState<unknown>();
   const [progress, setProgress] = useState<Operation | string>();
   const isBusy = progress !== undefined;
@@ -88,7 +94,11 @@ export function FormDialog<V extends Values, Result>(props: FormProps<V, Result>
     Object.assign(values, { [key]: typeof value === "string" && !isExact ? value.trim() : value });
   }
   const missing = fields.filter(({ key, isRequired }) => isRequired && !values[key]);
-  const { plan, mistake } = missing.length === 0 ? planned(props.plan, values) : {};
+  const { plan: usual, mistake } = missing.length === 0 ? planned(props.plan, values) : {};
+  const override = usual?.override;
+  const plan = override && isOverridden
+    ? { ...usual, ...override, words: [...usual.words, override.flag] }
+    : usual;
   const call = plan?.call;
   const check = checkOf(call, isBusy || props.skipsDryRun, failure !== undefined);
   const dryRun = useAnswer<Partial<Preview<Result>> & { refusal?: unknown } | undefined>(
@@ -162,14 +172,26 @@ export function FormDialog<V extends Values, Result>(props: FormProps<V, Result>
         {plan && (
           <div class="effects" aria-busy={!!check && !verdict}>
             {fields.length > 0 && <h3>What will happen</h3>}
-            <p>{plan.effects.filter(Boolean).join(" ")}</p>
+            <p>{advised(plan.effects.filter(Boolean).join(" "))}</p>
             {verdict?.steps && (
-              <ul>{verdict.steps.map((step) => <li key={step}>{capitalised(step)}</li>)}</ul>
+              <ul>{verdict.steps.map((step) => <li key={step}>{advised(capitalised(step))}</li>)}</ul>
             )}
           </div>
         )}
         {verdict?.warnings?.map((text) => <Note key={text} tone="warn">{capitalised(text)}</Note>)}
         {error !== undefined && !isAtFields && <Note tone="bad">{explained(error)}</Note>}
+        {override && (isOverridden || messageOf(error).includes(override.flag)) && (
+          <Check
+            value={isOverridden}
+            isDisabled={isBusy}
+            set={(isOn) => {
+              setOverridden(isOn);
+              setFailure(undefined);
+            }}
+          >
+            {override.label}
+          </Check>
+        )}
         {confirmWith !== undefined && (
           <Field label={`Type “${confirmWith}” to confirm`} value={typed} set={setTyped} />
         )}

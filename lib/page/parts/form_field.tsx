@@ -2,6 +2,7 @@
 import type { JSX } from "preact";
 import { useId } from "preact/hooks";
 import { Check, Field, type FieldProps } from "./forms.tsx";
+import { advised } from "./advice.tsx";
 
 type Value = string | boolean | File | undefined;
 
@@ -36,7 +37,7 @@ export function FormField<V>(
 ): JSX.Element {
   const id = useId();
   const { label, hint, type, options, rows, placeholder = "", suggestions } = spec;
-  const below = (problem ?? hint) && <p class={problem ? "problem" : "hint"}>{problem ?? hint}</p>;
+  const below = (problem ?? hint) && <p class={problem ? "problem" : "hint"}>{advised(problem) ?? hint}</p>;
   if (typeof value === "boolean") {
     return (
       <div>

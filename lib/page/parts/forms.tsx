@@ -3,6 +3,7 @@ import type { ComponentChildren, JSX } from "preact";
 import { useId } from "preact/hooks";
 import type { Parent } from "./basics.tsx";
 import { closeDialog } from "./overlays.tsx";
+import { advised } from "./advice.tsx";
 
 /** A form that the page handles by itself. */
 export function Form({ submit, kind = "", children }: Parent & { submit: () => void; kind?: string }) {
@@ -81,8 +82,9 @@ export function Field({ label, value, set, hint, problem, options, suggestions, 
 export function Below(
   { of, hint, problem }: Pick<FieldProps, "hint" | "problem"> & { readonly of: string },
 ): ComponentChildren {
-  return (problem ?? hint) && <p id={`${of}-below`} class={problem ? "problem" : "hint"}>{problem ?? hint}
-  </p>;
+  return (problem ?? hint) && (
+    <p id={`${of}-below`} class={problem ? "problem" : "hint"}>{advised(problem) ?? hint}</p>
+  );
 }
 
 /** There may be 10,000 candidates. */

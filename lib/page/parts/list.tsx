@@ -1,11 +1,13 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { ComponentChildren, JSX } from "preact";
-import { useState } from "preact/hooks";
+import { useEffect, useState } from "preact/hooks";
 import type { Role } from "../../model/access/principal.ts";
 import { messageOf } from "../live/api.ts";
 import { cluster } from "../live/store.ts";
 import { Card, Note, type Parent } from "./basics.tsx";
 import { tell } from "./overlays.tsx";
+import { advised } from "./advice.tsx";
+import { claimWantedOffer } from "./wanted_offer.ts";
 
 /** How many rows are drawn at first, and added by "Show more". */
 const PAGE = 50;
@@ -84,6 +86,14 @@ export function List<Row>(props: ListProps<Row>): JSX.Element {
   const found = (wanted ? rows?.filter((row) => name(row).toLowerCase().includes(wanted)) : rows) ?? [];
   const shown = found.slice(0, limit).map((row) => ({ row, offers: rowActions?.(row) ?? [] }));
   const hasActions = shown.some(({ offers }) => offers.some(isOffered));
+  useEffect(() => {
+    const offer = claimWantedOffer(({ label, row }) => {
+      const [only, other] = rows?.filter((one) => id(one) === row || name(one) === row) ?? [];
+      const offers = row === undefined ? actions : only && !other ? rowActions?.(only) : [];
+      return offers?.find((one) => one.label === label && isOffered(one));
+    });
+    if (offer) take(offer);
+  });
   const tools = (
     <div class="row tools">
       {props.filter ?? ((filter !== "" || (rows?.length ?? 0) > FILTER_FROM) && (
@@ -104,7 +114,7 @@ export function List<Row>(props: ListProps<Row>): JSX.Element {
       {shown.length === 0
         ? !error && (
           <p class="bar muted" aria-busy={!rows}>
-            {!rows ? "Loading…" : rows.length > 0 ? "Nothing matches." : props.empty}
+            {!rows ? "Loading…" : rows.length > 0 ? "Nothing matches." : advised(props.empty)}
           </p>
         )
         : (

@@ -2,6 +2,7 @@
 import type { ComponentChildren } from "preact";
 import { Observable, useObserved } from "../live/observable.ts";
 import { Icon } from "./icon.tsx";
+import { Advice } from "./advice.tsx";
 
 /** How long good news is shown. Failures stay until the user closes them. */
 const TOAST_MS = 7_000;
@@ -59,7 +60,9 @@ export function Overlays() {
         {useObserved(toasts).map(({ id, tone, text }) => (
           <div key={id} class={`toast ${tone}`}>
             <Icon name={tone === "good" ? "check" : "alert"} />
-            <p>{text}</p>
+            <p onClick={({ target, currentTarget }) => target !== currentTarget && dismiss(id)}>
+              <Advice text={text} vm="" />
+            </p>
             <button type="button" class="quiet" aria-label="Dismiss" onClick={() => dismiss(id)}>
               <Icon name="close" />
             </button>

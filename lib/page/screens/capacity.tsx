@@ -17,6 +17,7 @@ import { explained } from "../parts/form_dialog.tsx";
 import { Field } from "../parts/forms.tsx";
 import { Badge, capitalised } from "../parts/states.tsx";
 import { SizeField } from "../widgets/units.tsx";
+import { advised } from "../parts/advice.tsx";
 
 /** A plan asks every host, so it is renewed less often than lists are. */
 const PLAN_MS = 60_000;
@@ -74,7 +75,7 @@ export function CapacityCard(): JSX.Element {
               <li key={key}>
                 <p>
                   {vm?.name}
-                  <span class="hint">{vm?.reason}</span>
+                  <span class="hint">{advised(vm?.reason)}</span>
                 </p>
                 <span class="muted">{amount(vm?.memory ?? 0)}</span>
               </li>

@@ -9,6 +9,7 @@ import type { FirstStep } from "../parts/feature.ts";
 import { type Offer, Offers } from "../parts/list.tsx";
 import { Badge } from "../parts/states.tsx";
 import { FIRST_VM } from "./home_parts.tsx";
+import { advised } from "../parts/advice.tsx";
 
 /** The key in localStorage. The choice is per browser. */
 const HIDDEN = "checklist-hidden";
@@ -16,7 +17,8 @@ const REFRESH_MS = 30_000;
 
 const CLUSTER_BACKUP: FirstStep = {
   title: "Save the cluster's keys",
-  text: "Run virtx cluster backup FILE on a CA holder, and keep the file outside the cluster.",
+  text: "No browser gets them. Run virtx cluster backup FILE as root on a CA holder (see virtx ca status), " +
+    "and keep the file outside the cluster.",
   link: ["Read how", "/manual/cluster/disaster-recovery"],
   isDone: async (signal) => (await ask("GET /cluster/ca", { signal })).backup !== undefined,
 };
@@ -77,7 +79,7 @@ export function Checklist({ steps, hide }: FirstSteps): JSX.Element {
           <li key={title}>
             <p>
               <strong>{title}</strong>
-              {!isDone && <span class="hint">{text}</span>}
+              {!isDone && <span class="hint">{advised(text)}</span>}
             </p>
             {isDone ? <Badge tone="good" text="Done" /> : action}
           </li>

@@ -26,6 +26,7 @@ import { tell } from "../parts/overlays.tsx";
 import { capitalised } from "../parts/states.tsx";
 import { type Draft, drafted, Objections, TYPING_MS } from "./form_parts.tsx";
 import { secureBootConsent } from "../../model/definition/firmware.ts";
+import { advised } from "../parts/advice.tsx";
 
 export interface VmFormProps {
   readonly vm: VmRow;
@@ -180,7 +181,7 @@ function LoadedForm<Changes extends object>(
           <ul class="steps" aria-live="polite" aria-busy={trial.isOutdated}>
             {steps?.flatMap((step) => spelledOut(step, differences)).map(({ what, when, why }) => (
               <li key={what}>
-                <p>{capitalised(what)}{why && <span class="hint">{capitalised(why)}</span>}</p>
+                <p>{capitalised(what)}{why && <span class="hint">{advised(capitalised(why))}</span>}</p>
                 <span class={`badge ${when === "now" ? "good" : "warn"}`}>
                   {when === "now" ? "Now" : "At the next start"}
                 </span>

@@ -214,7 +214,7 @@ function NewVmForm(
             ]}
             hint={isLoaded && images.length === 0 && (
               <>
-                Images that <code>virtx image add</code> has fetched appear here.
+                Add one under <a class="remedy" href="/ui/storage/images">Images</a>.
               </>
             )}
             {...field("system")}

@@ -19,6 +19,7 @@ import {
   VmLink,
 } from "../parts/states.tsx";
 import { UserName } from "../parts/user_name.tsx";
+import { Advice, advised } from "../parts/advice.tsx";
 
 const STATES = ["", "running", "failed", "completed"];
 /** How many are shown at first, and how many more by each click. */
@@ -120,8 +121,14 @@ function Row({ operation }: { readonly operation: Operation }) {
       <th scope="row">
         {operationTitle(operation)} {/^(Vm(?!Batch)|Snapshot)/.test(op) && <VmLink uuid={vm} />}
         {targetText(operation)}
-        {remark && <p class={operation.state === "failed" ? "problem" : "hint"}>{remark}</p>}
-        {error?.errors?.map(({ field, message }) => <p key={field} class="problem">{field} {message}</p>)}
+        {remark && (
+          <p class={operation.state === "failed" ? "problem" : "hint"}>
+            <Advice text={remark} vm={cluster.vms.has(vm) ? vm : ""} />
+          </p>
+        )}
+        {error?.errors?.map(({ field, message }) => (
+          <p key={field} class="problem">{field} {advised(message)}</p>
+        ))}
       </th>
       <td>
         <OperationState operation={operation} />

@@ -30,6 +30,16 @@ export function orphanOffers(pool: PoolItem, file: PoolFile, host: string | unde
       words: ["storage", "trash", path, ...flags({ host: ownHost && cluster.hostName(ownHost) })],
       effects: ["No VM has this disk. You can restore it from the trash until its entry expires."],
       done: `${path} is in the trash.`,
+      override: {
+        flag: "--now",
+        label: "Skip the trash",
+        call: call("POST /storage/{uuid}/trash", {
+          uuid,
+          body: { files: [{ path, id: file.id }], host, now: true },
+        }),
+        effects: ["No VM has this disk. It is deleted permanently."],
+        done: `${path} was deleted.`,
+      },
     }));
   }
   if (pool.kind === "lvm" || pool.kind === "rbd") {

@@ -12,6 +12,7 @@ import { cluster } from "../live/store.ts";
 import { Ago, Card, Note } from "../parts/basics.tsx";
 import { Icon } from "../parts/icon.tsx";
 import { Badge, capitalised, HostLink, VmLink } from "../parts/states.tsx";
+import { Advice } from "../parts/advice.tsx";
 
 const TONES = { critical: "bad", warning: "warn", info: "off" } as const;
 const SEVERITIES = Object.keys(TONES);
@@ -19,7 +20,7 @@ const SHOWN = 8;
 const PROBLEMS_MS = 5_000;
 
 /** A line of the list: one of `virtx problem list`, or what the page sees in the state of hosts and VMs. */
-export interface Concern extends Partial<Pick<ClusterProblem, "code" | "since" | "remedy">> {
+export interface Concern extends Partial<Pick<ClusterProblem, "code" | "since" | "remedy" | "subject">> {
   readonly id: string;
   readonly severity: ClusterProblem["severity"];
   readonly text: ComponentChildren;
@@ -34,7 +35,8 @@ export function concernOf(problem: ClusterProblem): Concern {
   const text = (
     <>
       <Subject {...subject} />
-      {subject.kind !== "host" && ` on ${listed(hosts.map(({ name }) => name))}`}: {reason}
+      {subject.kind !== "host" && ` on ${listed(hosts.map(({ name }) => name))}`}:{" "}
+      <Advice text={reason} about={subject} />
     </>
   );
   return { ...problem, text };
@@ -88,7 +90,7 @@ export function Problems(
   );
 }
 
-function Line({ severity, text, remedy, code, since }: Concern): JSX.Element {
+function Line({ severity, text, remedy, code, since, subject }: Concern): JSX.Element {
   return (
     <li>
       <span>
@@ -96,7 +98,11 @@ function Line({ severity, text, remedy, code, since }: Concern): JSX.Element {
       </span>
       <div>
         <p>{text}</p>
-        {remedy && <p class="muted">{remedy}.</p>}
+        {remedy && (
+          <p class="muted">
+            <Advice text={`${remedy}.`} about={subject} />
+          </p>
+        )}
       </div>
       <span class="muted">
         {code && <code>{code}</code>}

@@ -17,13 +17,13 @@ export function SecureBootNote({ vm }: { readonly vm: VmRow }): JSX.Element | nu
     <Note tone="warn">
       Secure Boot lacks Microsoft's CAs of 2023, so it refuses newer boot loaders.{" "}
       {cluster.mayOperate(vm) && (isOff(vm.uuid)
-        ? <button type="button" onClick={() => enroll(vm, value.missing)}>Enroll the CAs</button>
+        ? <button type="button" onClick={() => enrollCas(vm, value.missing)}>Enroll the CAs</button>
         : "Stop the VM to enroll them.")}
     </Note>
   );
 }
 
-function enroll(vm: VmRow, missing: readonly string[]): void {
+export function enrollCas(vm: VmRow, missing: readonly string[]): void {
   showForm({
     title: `Enroll the CAs in ${vm.name}?`,
     action: "Enroll",

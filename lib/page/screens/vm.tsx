@@ -29,6 +29,9 @@ import { OperationTable } from "./operations.tsx";
 import type { WithSiteMap } from "../parts/feature.ts";
 import { isWindows } from "../../model/definition/os_profile.ts";
 import { SecureBootNote } from "./secure_boot_note.tsx";
+import { advised } from "../parts/advice.tsx";
+import { setProtection } from "../actions/protection.ts";
+import { lacksLeases, NEEDS_LEASES } from "../live/leases.ts";
 
 const THUMBNAIL_MS = 5_000;
 /** Changes by other tools, such as virsh, are no operations and may change nothing in the list. */
@@ -224,9 +227,23 @@ function Overview({ row, vm }: { readonly row: VmRow; readonly vm: Vm }) {
                 <div class="device">
                   <p>
                     {ha ? capitalised(ha.state) : "Disabled"}
-                    <span class="hint">{capitalised(ha?.why ?? "")}</span>
+                    <span class="hint">
+                      {advised(capitalised(ha?.why ?? (lacksLeases() ? NEEDS_LEASES : "")))}
+                    </span>
                   </p>
                   {changer(ACTIONS.ha)}
+                </div>
+              ),
+              "Deletion protection": (
+                <div class="device">
+                  <p>{def.deletion_protection ? "On" : "Off"}</p>
+                  {changer({
+                    icon: "lock",
+                    command: ["update"],
+                    states: ACTIONS.edit.states,
+                    label: "Deletion protection",
+                    form: () => Promise.resolve((one) => setProtection(one, !def.deletion_protection)),
+                  })}
                 </div>
               ),
               "Tags": (

@@ -99,7 +99,7 @@ function addDisk(source: File | string, name: string): FirstStep {
 function readAppliance(source: File | string, trust: boolean, lines: string): FirstStep {
   if (source instanceof File && /\.(ovf|vmx|conf)$/i.test(source.name)) {
     throw new Error(
-      "This file lacks the disks. Choose an OVA, or upload the folder with virtx vm import-ova.",
+      "This file lacks the disks. Choose an OVA, or a path on the shared storage.",
     );
   }
   const datastore = lines.split("\n").map((line) => line.trim()).filter(Boolean);

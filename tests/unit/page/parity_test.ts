@@ -7,15 +7,10 @@ import openapi from "../../fixtures/api/openapi.json" with { type: "json" };
 type Exceptions = Readonly<Record<string, string>>;
 
 const NOT_IN_WEB_UI: Exceptions = {
-  "they change the cluster's keys, which can cut the browser off":
-    "HostSecure GossipKeyReplace CaHoldersSet CaBackupRecord AuthorityReplace",
-  "steps of a runbook for a lost host, where a slip runs a VM twice":
-    "HostConfirmDead HaEvict LeaseBreak VmRegister",
-  "they take over what virsh or the prototype has made": "SnapshotForget",
-  "a one-time move; the VM's settings offer the managed networks": "VmAdoptNics",
+  "their commands need root on a host": "HostSecure CaBackupRecord",
+  "a step of a runbook for a host that has lost its storage": "HaEvict",
   "debugging, with the result on a host or in the guest": "VmDump VmInterrupt LogLevelSet",
-  "the VNC console sends keys, Cancel aborts a migration, and uploads expire":
-    "VmKeys VmMigrateAbort UploadPrune",
+  "the VNC console sends keys, and Cancel aborts a migration": "VmKeys VmMigrateAbort",
   "only the client reads these": "StackMemberSet CatalogueSet",
   "it serves the question after Ctrl-C; Cancel ends a batch": "BatchControl",
   "a rolling reboot of the web UI does not wait for its tab": "RollingRebootContinue",

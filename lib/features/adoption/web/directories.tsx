@@ -6,7 +6,7 @@ import { ApiError, ask } from "../../../page/live/api.ts";
 import { call, useListed } from "../../../page/live/calls.ts";
 import { cluster } from "../../../page/live/store.ts";
 import { confirmed } from "../../../page/objects/common.tsx";
-import type { Tab } from "../../../page/parts/feature.ts";
+import type { FeatureTabs, Tab } from "../../../page/parts/feature.ts";
 import { flags } from "../../../page/parts/flags.ts";
 import { showForm } from "../../../page/parts/form_dialog.tsx";
 import { hostChoices } from "../../../page/parts/host_choices.ts";
@@ -14,14 +14,23 @@ import { List, type Offer } from "../../../page/parts/list.tsx";
 import { listed } from "../../../std/listed.ts";
 import { LIBVIRT_IMAGES } from "../model/directory.ts";
 import { repeatedWhileBusy } from "../../../page/objects/busy_vm.ts";
+import { screen } from "../../../page/remedies/kinds.ts";
 
-export const DIRECTORIES_TAB: Tab = {
+const DIRECTORIES_TAB: Tab = {
   path: "storage/directories",
   title: "Host directories",
   Screen: Directories,
   command: "storage adopt",
   keywords: "libvirt virsh existing",
   needs: "admin",
+};
+
+export const TABS: FeatureTabs = {
+  tabs: [DIRECTORIES_TAB],
+  remedies: {
+    "storage adopt": screen("Host directories", DIRECTORIES_TAB.path),
+    "vm import": screen("Import VMs", DIRECTORIES_TAB.path),
+  },
 };
 
 function Directories(): JSX.Element {

@@ -2,5 +2,5 @@
 import type { WebFeature } from "../../../page/parts/feature.ts";
 
 export const ADOPTION_WEB: WebFeature = {
-  load: async () => ({ tabs: [(await import("./directories.tsx")).DIRECTORIES_TAB] }),
+  load: async () => (await import("./directories.tsx")).TABS,
 };

@@ -80,6 +80,8 @@ async function edit(old?: string): Promise<void> {
     pool: job.pool,
     target: job.target,
     parallel: `${job.parallel}`,
+    maxhosts: `${job.maxhosts}`,
+    allowstall: job.allowstall ?? false,
     compress: job.compress ?? false,
     fullevery: `${job.fullevery ?? 0}`,
   };
@@ -102,22 +104,45 @@ async function edit(old?: string): Promise<void> {
       },
       { key: "parallel", label: "Parallel backups per host", isHalf: true, isAdvanced: true },
       { key: "fullevery", label: "Full backup every N runs (0: never)", isHalf: true, isAdvanced: true },
+      { key: "maxhosts", label: "Hosts at a time (0: all)", isHalf: true, isAdvanced: true },
+      {
+        key: "allowstall",
+        label: "Allow stalls",
+        hint: "It also runs without staging space, so a hung pool stalls the guest.",
+        isAdvanced: true,
+      },
       { key: "compress", label: "Compress" },
       { key: "enabled", label: "Enabled", isAdvanced: !old },
     ],
     plan(v) {
       const edits = { ...!old && { selector: "" }, ...changed(before, v) }, shared = retentionChange(edits);
       const { name } = v;
-      const { pool, target, compress } = edits;
+      const { pool, target, compress, allowstall } = edits;
+      const maxhosts = countIn(edits, "maxhosts", 0);
       const fullevery = countIn(edits, "fullevery", 0);
       const parallel = countIn(edits, "parallel", 1);
       const coverage = coverageChange(edits, v);
-      const body = { ...shared.body, ...coverage.body, pool, target, parallel, compress, fullevery };
+      const body = {
+        ...shared.body,
+        ...coverage.body,
+        pool,
+        target,
+        parallel,
+        compress,
+        fullevery,
+        maxhosts,
+        allowstall,
+      };
       const change = call("PUT /backup-jobs/{name}", { name, body }, read?.etag);
       const own = [
         ...coverage.words,
         ...flags({ pool, target: orNone(target), parallel }),
         ...flags({ compress, "no-compress": compress === false, "full-every": fullevery }),
+        ...flags({
+          "max-hosts": maxhosts,
+          "allow-stall": allowstall,
+          "no-allow-stall": allowstall === false,
+        }),
       ];
       return {
         call: old ? change : unlessTaken(change, name, async () => (await ask("GET /backup-jobs")).items),

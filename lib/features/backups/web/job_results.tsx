@@ -6,6 +6,7 @@ import { Dialog } from "../../../page/parts/dialog.tsx";
 import { List } from "../../../page/parts/list.tsx";
 import { closeDialog } from "../../../page/parts/overlays.tsx";
 import { Badge, type Tone } from "../../../page/parts/states.tsx";
+import { advised } from "../../../page/parts/advice.tsx";
 
 const REFRESH_MS = 3_000;
 const BADGES: Readonly<Record<BackupJobVm["state"], { readonly tone: Tone; readonly text: string }>> = {
@@ -32,7 +33,7 @@ export function JobResults({ name }: { readonly name: string }): JSX.Element {
         columns={[
           ["VM", ({ name }) => name],
           ["Result", ({ state }) => <Badge {...BADGES[state]} />],
-          ["Details", ({ backup, reason }) => reason || backup],
+          ["Details", ({ backup, reason }) => advised(reason) || backup],
         ]}
       />
       <footer>

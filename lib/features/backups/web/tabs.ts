@@ -3,10 +3,12 @@ import type { FeatureTabs } from "../../../page/parts/feature.ts";
 import { lazy } from "../../../page/parts/lazy.tsx";
 import { ADD_JOB, BackupJobs } from "./backup_jobs.tsx";
 import { ADD_TARGET, BackupTargets } from "./backup_targets.tsx";
+import { REMEDIES } from "./remedies.ts";
 
 const Backups = lazy(async () => (await import("./backups.tsx")).Backups);
 
 export const TABS: FeatureTabs = {
+  remedies: REMEDIES,
   tabs: [
     {
       path: "backups/list",

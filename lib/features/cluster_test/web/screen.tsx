@@ -14,6 +14,7 @@ import { showForm } from "../../../page/parts/form_dialog.tsx";
 import { List, type Offer } from "../../../page/parts/list.tsx";
 import { Badge } from "../../../page/parts/states.tsx";
 import { followTest, inTableOrder, tally } from "../client/follow.ts";
+import { advised } from "../../../page/parts/advice.tsx";
 
 const TONES = { passed: "good", failed: "bad", skipped: "off" } as const;
 
@@ -66,7 +67,7 @@ function LatestTest(): JSX.Element {
         ["Host", ({ host }) => host || "All"],
         ["Result", ({ result }) => <Badge tone={TONES[result]} text={result} />],
         ["Time", ({ ms }) => ms > 0 && `${(ms / 1_000).toFixed(1)} s`],
-        ["Detail", ({ detail, remedy }) => twoLines(detail, remedy)],
+        ["Detail", ({ detail, remedy }) => twoLines(advised(detail), remedy)],
       ]}
       actions={[test?.state === "running" ? cancel : RUN_TEST]}
     >

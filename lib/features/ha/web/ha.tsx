@@ -18,6 +18,7 @@ import { onHosts } from "../../../page/objects/on_hosts.ts";
 import { parsed } from "../../../page/objects/values.ts";
 import { AddressField, type Scheme } from "../../../page/widgets/address.tsx";
 import { DurationField } from "../../../page/widgets/units.tsx";
+import { Advice } from "../../../page/parts/advice.tsx";
 
 /** All other states are faults. */
 const TONES: Readonly<Record<string, Tone>> = {
@@ -69,16 +70,17 @@ export const FREEZE: Offer = {
     }),
 };
 
+export const THAW: Offer = confirmed("Thaw HA", "now", {
+  call: call("DELETE /ha/freeze", {}),
+  words: ["ha", "thaw"],
+  effects: ["VMs that were lost during the freeze are restarted."],
+  done: "High availability has resumed.",
+});
+
 export function HighAvailability(): JSX.Element {
   const { value, error } = useListed("GET /ha", {}), { freeze, objection, hosts, vms } = value ?? {};
   const devices = useListed("GET /fence-devices", cluster.may("admin") ? {} : undefined);
   const deviceOf = ({ uuid }: HostRow) => devices.value?.items.find(({ host }) => host === uuid);
-  const thaw = confirmed("Thaw HA", "now", {
-    call: call("DELETE /ha/freeze", {}),
-    words: ["ha", "thaw"],
-    effects: ["VMs that were lost during the freeze are restarted."],
-    done: "High availability has resumed.",
-  });
   return (
     <>
       <List
@@ -87,22 +89,28 @@ export function HighAvailability(): JSX.Element {
         error={error}
         name={({ name, state }) => `${name} ${state}`}
         id={({ uuid }) => uuid}
-        empty="None. Enable high availability on a VM's overview."
+        empty={value?.noleases ? "None." : "None. Enable high availability on a VM's overview."}
         columns={[
           ["VM", ({ uuid }) => <VmLink uuid={uuid} />],
-          ["State", stateOf],
+          ["State", (vm) => stateOf(vm, "vm")],
           ["Host", ({ host }) => cluster.hostName(host)],
           ["Restarts on", ({ policy }) =>
             twoLines(policy.class === "home" ? "Its own host" : "Any host", `Priority ${policy.priority}`)],
           ["Last restart", ({ restarted: last }) =>
             last ? twoLines(<Ago time={last.at} />, last.why) : "Never"],
         ]}
-        actions={freeze ? [{ ...FREEZE, label: "Change freeze" }, thaw] : [FREEZE]}
+        actions={freeze ? [{ ...FREEZE, label: "Change freeze" }, THAW] : [FREEZE]}
       >
         {freeze && (
           <Note tone="warn">
             Frozen until {dateText(freeze.until)} by {displayName(freeze.by)}
             {freeze.reason && `: ${freeze.reason}`}
+          </Note>
+        )}
+        {value?.noleases && !objection && (
+          <Note tone="warn">
+            High availability needs leases, which this host lacks. To set them up, run{" "}
+            <code>virtxd init --leases</code> as root on each host.
           </Note>
         )}
         {objection && <Note tone="bad">This host cannot restart VMs: {objection}</Note>}
@@ -122,7 +130,7 @@ export function HighAvailability(): JSX.Element {
             const judged = hosts?.find(({ uuid }) =>
               uuid === host.uuid
             );
-            return judged ? stateOf(judged) : <HostBadge host={host} />;
+            return judged ? stateOf(judged, "host") : <HostBadge host={host} />;
           }],
           !!devices.value && ["Fence device", (host) => deviceOf(host)?.address ?? "None"],
         ]}
@@ -132,9 +140,13 @@ export function HighAvailability(): JSX.Element {
   );
 }
 
-function stateOf({ state, why, next, nextin }: HaHost): JSX.Element {
+function stateOf({ uuid, name, state, why, next, nextin }: HaHost, kind: "vm" | "host"): JSX.Element {
   const then = next && `Next${nextin === undefined ? "" : `, in ${span(1_000 * nextin)}`}: ${next}`;
-  return twoLines(twoLines(<Badge tone={TONES[state] ?? "bad"} text={state} />, capitalised(why)), then);
+  const advice = (text?: string) => text && <Advice text={text} about={{ kind, name, uuid }} />;
+  return twoLines(
+    twoLines(<Badge tone={TONES[state] ?? "bad"} text={state} />, advice(capitalised(why))),
+    advice(then),
+  );
 }
 
 function fenceOffers(host: HostRow, device: FenceDeviceListItem | undefined): readonly Offer[] {

@@ -1,8 +1,10 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { FeatureTabs } from "../../../page/parts/feature.ts";
 import { FREEZE, HighAvailability } from "./ha.tsx";
+import { REMEDIES } from "./remedies.ts";
 
 export const TABS: FeatureTabs = {
+  remedies: REMEDIES,
   tabs: [
     {
       path: "ha/status",

@@ -2,5 +2,5 @@
 import type { WebFeature } from "../../../page/parts/feature.ts";
 
 export const IMPORTS_WEB: WebFeature = {
-  load: async () => ({ tabs: [(await import("./screen.tsx")).IMPORTS_TAB] }),
+  load: async () => (await import("./screen.tsx")).TABS,
 };

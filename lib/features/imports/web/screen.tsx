@@ -7,16 +7,17 @@ import { useObserved } from "../../../page/live/observable.ts";
 import { cluster, clusterChange } from "../../../page/live/store.ts";
 import { confirmed, dateText, twoLines } from "../../../page/objects/common.tsx";
 import { Note } from "../../../page/parts/basics.tsx";
-import type { Tab } from "../../../page/parts/feature.ts";
+import type { FeatureTabs, Tab } from "../../../page/parts/feature.ts";
 import { List, type Offer } from "../../../page/parts/list.tsx";
 import { Badge, capitalised } from "../../../page/parts/states.tsx";
 import { waitingText } from "../client/plans.ts";
 import { LOG_IN, loggingOut } from "./logins.ts";
 import { showSourceForm, VmSelection } from "./wizard.tsx";
+import { form, screen } from "../../../page/remedies/kinds.ts";
 
 const RUNNING_REFRESH_MS = 3_000;
 
-export const IMPORTS_TAB: Tab = {
+const IMPORTS_TAB: Tab = {
   path: "storage/imports",
   title: "Imports",
   Screen: Imports,
@@ -24,6 +25,15 @@ export const IMPORTS_TAB: Tab = {
   keywords: "vmware vsphere vcenter esxi proxmox migrate wizard plan",
   needs: "admin",
   forms: [[LOG_IN, "import login"]],
+};
+
+export const TABS: FeatureTabs = {
+  tabs: [IMPORTS_TAB],
+  remedies: {
+    "import list": screen("Imports", IMPORTS_TAB.path),
+    "import login": form(LOG_IN),
+    "import undo": screen("Undo under Imports", IMPORTS_TAB.path),
+  },
 };
 
 function Imports(): JSX.Element {

@@ -11,6 +11,7 @@ import { VERDICT_WORDS } from "../model/rules.ts";
 import { VmField } from "../../../page/widgets/vms.tsx";
 import { hasPorts } from "./rule_row.ts";
 import { PROTOCOL_CHOICES } from "./rule_rows.tsx";
+import { advised } from "../../../page/parts/advice.tsx";
 
 const TONES = { allow: "good", drop: "bad", reject: "bad", unknown: "warn" } as const;
 
@@ -77,7 +78,7 @@ function showPaths(title: string, { paths }: FirewallExplanation): void {
         <ul class="steps">
           {steps.map(({ stage, verdict, reason }) => (
             <li key={stage}>
-              <p>{reason}</p>
+              <p>{advised(reason)}</p>
               <Badge tone={TONES[verdict]} text={capitalised(VERDICT_WORDS[verdict])} />
             </li>
           ))}

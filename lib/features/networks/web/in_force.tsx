@@ -9,6 +9,7 @@ import { Ago, Note } from "../../../page/parts/basics.tsx";
 import { List, type ListProps } from "../../../page/parts/list.tsx";
 import { Badge, capitalised, VmLink } from "../../../page/parts/states.tsx";
 import { VERDICT_WORDS } from "../model/rules.ts";
+import { Advice } from "../../../page/parts/advice.tsx";
 
 type Nic = FirewallStatus["nics"][number];
 
@@ -83,7 +84,7 @@ function Nics(
     readonly withVms?: boolean;
   },
 ): JSX.Element {
-  const problems = list.rows?.flatMap(({ problem }) => problem || []) ?? [];
+  const problems = list.rows?.filter(({ problem }) => problem) ?? [];
   return (
     <List
       {...list}
@@ -105,7 +106,11 @@ function Nics(
         ],
       ]}
     >
-      {problems.slice(0, PROBLEMS_SHOWN).map((problem) => <Note key={problem} tone="warn">{problem}</Note>)}
+      {problems.slice(0, PROBLEMS_SHOWN).map(({ problem, vm, name }) => (
+        <Note key={problem} tone="warn">
+          <Advice text={problem} about={{ kind: "vm", name, uuid: vm }} />
+        </Note>
+      ))}
     </List>
   );
 }

@@ -6,8 +6,10 @@ import { ADD_ADDRESS_SET, AddressSets } from "./address_sets.tsx";
 import { EXPLAIN } from "./explain.tsx";
 import { ADD_FORWARD, Forwards } from "./forwards.tsx";
 import { VmFirewall } from "./in_force.tsx";
+import { REMEDIES } from "./remedies.ts";
 
 export const TABS: FeatureTabs = {
+  remedies: REMEDIES,
   tabs: [
     {
       path: "networks/list",

@@ -1,8 +1,13 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { FeatureTabs } from "../../../page/parts/feature.ts";
 import { ADD_NOTIFICATION, Notifications } from "./notifications.tsx";
+import { rowButton } from "../../../page/remedies/kinds.ts";
 
 export const TABS: FeatureTabs = {
+  remedies: {
+    "notify test": rowButton("Send a test", "settings/notifications", "Test"),
+    "notify update": rowButton("Edit target", "settings/notifications", "Edit"),
+  },
   tabs: [
     {
       path: "settings/notifications",

@@ -4,8 +4,10 @@ import { ADD_REMOTE, INVITE_REMOTE, Remotes } from "./remotes.tsx";
 import { REPLICATE } from "./replica_forms.tsx";
 import { Replicas } from "./replicas.tsx";
 import { RemoteVms } from "./remote_vms.tsx";
+import { REMEDIES } from "./remedies.ts";
 
 export const TABS: FeatureTabs = {
+  remedies: REMEDIES,
   tabs: [
     {
       path: "replication/replicas",

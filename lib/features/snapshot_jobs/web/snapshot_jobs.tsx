@@ -25,10 +25,12 @@ import { showForm } from "../../../page/parts/form_dialog.tsx";
 import { List, type Offer } from "../../../page/parts/list.tsx";
 import { localTimeZone } from "../../../page/widgets/schedule.tsx";
 import { JOB_DEFAULTS } from "../model/job.ts";
+import { screen } from "../../../page/remedies/kinds.ts";
 
 const ADD_JOB: Offer = { label: "Add snapshot job", may: "admin", run: () => edit() };
 
 export const TABS: FeatureTabs = {
+  remedies: { "snapshot job list": screen("Snapshot jobs", "backups/snapshot-jobs") },
   tabs: [{
     path: "backups/snapshot-jobs",
     title: "Snapshot jobs",

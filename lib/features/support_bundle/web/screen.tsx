@@ -7,11 +7,13 @@ import { confirmed } from "../../../page/objects/common.tsx";
 import type { FeatureTabs } from "../../../page/parts/feature.ts";
 import { List } from "../../../page/parts/list.tsx";
 import { collectBundle, type Gap, PRIVACY_NOTE } from "../client/bundle.ts";
+import { screen } from "../../../page/remedies/kinds.ts";
 
 const FILE = "virtx-support.tar.gz";
 const DOWNLOAD_MS = 60_000;
 
 export const TABS: FeatureTabs = {
+  remedies: { "support-bundle": screen("Support bundle", "settings/support") },
   tabs: [{
     path: "settings/support",
     title: "Support bundle",

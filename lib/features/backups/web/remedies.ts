@@ -1,0 +1,13 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import type { RemedyControls } from "../../../page/parts/remedy_control.ts";
+import { form, rowButton, screen } from "../../../page/remedies/kinds.ts";
+import { ADD_TARGET } from "./backup_targets.tsx";
+
+export const REMEDIES: RemedyControls = {
+  "backup job set": rowButton("Backup jobs", "backups/jobs", "Edit"),
+  "backup list": screen("Backups", "backups/list"),
+  "backup target add": form(ADD_TARGET),
+  "backup target adopt": rowButton("Adopt backups", "backups/targets", "Browse"),
+  "backup target check": rowButton("Check target", "backups/targets", "Check"),
+  "backup target set": rowButton("Edit target", "backups/targets", "Edit"),
+};

@@ -1,0 +1,38 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import { type ComponentChildren, createContext, type FunctionComponent, type JSX } from "preact";
+import { useContext, useLayoutEffect, useState } from "preact/hooks";
+import type { RemedySubject } from "../../model/remedies/suggestions.ts";
+
+export interface AdviceProps {
+  /** A message of the server. */
+  readonly text: string;
+  /** The subject of a problem. */
+  readonly about?: RemedySubject | undefined;
+  /** The VM of the request, or empty for none. By default the VM whose page is shown. */
+  readonly vm?: string;
+}
+
+type View = FunctionComponent<AdviceProps>;
+
+/** The controls reach every screen, so the first one does not have them. */
+export const AdviceLoader = createContext<(() => Promise<View>) | undefined>(undefined);
+
+/** A message with buttons in place of its commands. It stays as it is if they cannot be loaded. */
+export function Advice(props: AdviceProps): JSX.Element {
+  const load = useContext(AdviceLoader);
+  const [Loaded, setLoaded] = useState<View>();
+  useLayoutEffect(() => {
+    if (!Loaded && mayAdvise(props.text)) load?.().then((view) => setLoaded(() => view), () => {});
+  }, [props.text]);
+  return Loaded ? <Loaded {...props} /> : <>{props.text}</>;
+}
+
+/** Shows the texts among some children as {@link Advice}. */
+export function advised(children: ComponentChildren): ComponentChildren {
+  if (Array.isArray(children)) return children.map(advised);
+  return typeof children === "string" && mayAdvise(children) ? <Advice text={children} /> : children;
+}
+
+function mayAdvise(text: string): boolean {
+  return /[Vv]irtx |--/.test(text);
+}

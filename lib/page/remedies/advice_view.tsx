@@ -1,0 +1,129 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+/** Draws a message of the server with a control for each command that it suggests. */
+import type { ComponentChildren, FunctionComponent, JSX } from "preact";
+import { useMemo, useState } from "preact/hooks";
+import {
+  refusedVm,
+  type RemedySubject,
+  type Suggestion,
+  suggestionsIn,
+} from "../../model/remedies/suggestions.ts";
+import { isUuid } from "../../model/uuid.ts";
+import { place } from "../live/location.ts";
+import { cluster } from "../live/store.ts";
+import { tabsOf } from "../objects/tabs.tsx";
+import type { AdviceProps } from "../parts/advice.tsx";
+import { Dialog } from "../parts/dialog.tsx";
+import type { SiteMap, WithSiteMap } from "../parts/feature.ts";
+import { DialogButtons, Field, Form } from "../parts/forms.tsx";
+import { take } from "../parts/list.tsx";
+import { closeDialog, showDialog } from "../parts/overlays.tsx";
+import type { RemedyControl } from "../parts/remedy_control.ts";
+import { CORE_CONTROLS } from "./controls.ts";
+import { withFieldLabels } from "./flag_labels.ts";
+
+/** A command of a message, and what stands for it. */
+interface Step {
+  readonly suggestion: Suggestion;
+  readonly control: RemedyControl;
+}
+
+/** Flags, placeholders, and values that a label implies. */
+const UNINFORMATIVE = /^(-|<|[A-Z/]+$|(yes|no|off)$)/;
+
+export function adviceView(siteMap: SiteMap): FunctionComponent<AdviceProps> {
+  const controls = { ...CORE_CONTROLS, ...siteMap.remedies };
+  return ({ text: given, about, vm }) => {
+    const text = given.replace(/^Virtx /, "virtx ");
+    const steps = useMemo(() =>
+      suggestionsIn(text, about ?? subjectOf(text, vm)).flatMap((suggestion) => {
+        const control = controls[suggestion.action];
+        return control ? { control, suggestion: identified({ control, suggestion }) } : [];
+      }), [text, about?.uuid, about?.name, vm]);
+    const parts: ComponentChildren[] = [];
+    let end = 0;
+    for (const step of steps) {
+      const { index, text: command } = step.suggestion;
+      const before = text.slice(end, index).replace(/\brun $/, "use ").replace(/\bRun $/, "Use ");
+      parts.push(withFieldLabels(before), <Control {...step} siteMap={siteMap} />, valuesOf(step));
+      end = index + command.length;
+    }
+    return <>{parts}{withFieldLabels(text.slice(end))}</>;
+  };
+}
+
+function subjectOf(text: string, vm: string | undefined): RemedySubject | undefined {
+  if (vm !== undefined) return refusedVm(text, vm || undefined);
+  const shown = cluster.vms.get(place.value.pathname.split("/")[3] ?? "");
+  const named = refusedVm(text);
+  return named && named.name !== shown?.name ? named : refusedVm(text, shown?.uuid);
+}
+
+function rowsFor({ needs }: RemedyControl): readonly { uuid: string; name: string; host?: string }[] {
+  return needs === "vm" ? cluster.vmsByName : cluster.hostsByName;
+}
+
+/** Looks a name up once. If it is not unique, the user will choose. */
+function identified({ suggestion, control }: Step): Suggestion {
+  if (!control.needs || suggestion.uuid) return suggestion;
+  const [only, other] = rowsFor(control).filter(({ name }) => name === suggestion.operand);
+  return { ...suggestion, uuid: other ? undefined : only?.uuid };
+}
+
+/** What the user will have to enter, or to look for. */
+function valuesOf({ suggestion: { words, operand }, control }: Step): string {
+  const values = words.filter((word) =>
+    !UNINFORMATIVE.test(word) && !isUuid(word) && !(control.needs && word === operand)
+  );
+  return values.length > 0 ? ` (${values.join(", ")})` : "";
+}
+
+function Control({ suggestion, control, siteMap }: Step & WithSiteMap): JSX.Element {
+  const { label, needs, path } = control;
+  if (suggestion.isRemote || !cluster.isLive) return <>“{label}”</>;
+  const isOpenChoice = needs !== undefined && suggestion.uuid === undefined;
+  const obstacle = !cluster.may(suggestion.role)
+    ? `needs the ${suggestion.role} role`
+    : !mayVisit(path, siteMap)
+    ? "outside your scope"
+    : !isOpenChoice && control.whyNot?.(suggestion);
+  if (obstacle) return <>“{label}” ({obstacle})</>;
+  if (!control.open) return <a class="remedy" href={`/ui/${path}`} onClick={closeDialog}>{label}</a>;
+  const step = { suggestion, control };
+  const press = (): void => isOpenChoice ? showDialog(() => <Chooser {...step} />) : open(step);
+  return <button type="button" class="remedy" onClick={press}>{label}</button>;
+}
+
+function mayVisit(path: string | undefined, siteMap: SiteMap): boolean {
+  const section = siteMap.sections.find((one) => path?.startsWith(`${one.path}/`));
+  return !section || tabsOf(section, siteMap).some((tab) => tab.path === path);
+}
+
+function open({ suggestion, control }: Step): void {
+  closeDialog();
+  take({ label: control.label, may: true, run: async () => await control.open?.(suggestion) });
+}
+
+/** Asks which VM or host is meant. */
+function Chooser({ suggestion, control }: Step): JSX.Element {
+  const [uuid, choose] = useState("");
+  const noun = control.needs === "vm" ? "VM" : "host";
+  // There may be 10,000, and the dialog is drawn again at each event.
+  const field = useMemo(() => {
+    const options = rowsFor(control).filter(({ uuid }) => !control.whyNot?.({ ...suggestion, uuid }))
+      .map(({ uuid, name, host }) => [uuid, host ? `${name} on ${cluster.hostName(host)}` : name] as const);
+    return options.length > 0
+      ? <Field label={`Which ${noun}?`} options={[["", "Choose…"], ...options]} value={uuid} set={choose} />
+      : <p>This is not possible with any {noun} now.</p>;
+  }, [uuid]);
+  return (
+    <Dialog title={control.label}>
+      <Form submit={() => open({ control, suggestion: { ...suggestion, uuid } })}>
+        {field}
+        <DialogButtons>
+          <button type="submit" class="primary" disabled={uuid === ""}>Continue</button>
+        </DialogButtons>
+      </Form>
+    </Dialog>
+  );
+}

@@ -1,0 +1,164 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import { poolList } from "../../client/storage.ts";
+import { HostState, Runstate } from "../../model/enums.ts";
+import { ACTIONS } from "../actions/actions.tsx";
+import { showMaintenance } from "../actions/maintenance.tsx";
+import { setProtection } from "../actions/protection.ts";
+import { cancelReboot } from "../actions/rolling_reboot.tsx";
+import { ask } from "../live/api.ts";
+import { go } from "../live/location.ts";
+import type { HostRow } from "../live/messages.ts";
+import { cluster } from "../live/store.ts";
+import { ADD_HOST, hostOffers } from "../objects/hosts.tsx";
+import { UPLOAD_IMAGE } from "../objects/images.tsx";
+import { ISCSI } from "../objects/luns.tsx";
+import { OFFER_FILES } from "../objects/offers.tsx";
+import { ADD_POOL, allowLuns } from "../objects/pools.tsx";
+import { SET_SSO } from "../objects/sso.tsx";
+import type { RemedyControl, RemedyControls } from "../parts/remedy_control.ts";
+import { goToOffer } from "../parts/wanted_offer.ts";
+import { enrollCas } from "../screens/secure_boot_note.tsx";
+import { PRUNE_UPLOADS, REKEY, rotateCa, SHARE_CA, showCa, showCpus } from "./cluster_forms.tsx";
+import { form, listButton, onHost, onVm, rowButton, screen, vmAction, vmTab } from "./kinds.ts";
+import { breakLease, register } from "./takeover_forms.ts";
+import { forgetSnapshots, keepOff, migrateWithDisks, revokeKeys, start } from "./vm_forms.ts";
+
+const { edit } = ACTIONS;
+const POOLS = "storage/pools";
+
+/** The controls of the core's actions. */
+export const CORE_CONTROLS: RemedyControls = {
+  "ca set --auto": form(SHARE_CA),
+  "ca status": { label: "CA status", open: showCa, whyNot: seesLess },
+  "cluster cpu": { label: "Common CPU", open: showCpus, whyNot: seesLess },
+  "cluster reboot --cancel": {
+    label: "Dismiss the reboot",
+    open: async () => await cancelReboot((await ask("GET /cluster/reboot")).state).run(),
+  },
+  "cluster reboot --status": screen("Hosts", "hosts"),
+  "cluster recertify": { label: "Rotate the CA", open: ({ words }) => rotateCa(words.includes("--now")) },
+  "cluster rekey": {
+    ...form(REKEY),
+    whyNot: () => cluster.hostsByName.some(({ cstate }) => cstate !== HostState.active) && "a host is down",
+  },
+  "cluster verify": screen("Problems", ""),
+  "host drain": onHost("Drain", (host) => showMaintenance(host, false), isSilent),
+  "host invite": form(ADD_HOST),
+  "host mapping set": onHost(
+    "Add mapping",
+    ({ uuid }) => goToOffer(`/ui/hosts/${uuid}`, { label: "Add mapping", row: undefined }),
+    isSilent,
+  ),
+  "host remove": onHost(
+    "Remove host",
+    hostButton("Remove"),
+    ({ cstate }) => cstate === HostState.active && "it is still active",
+  ),
+  "host resume": onHost("Exit maintenance", (host) => showMaintenance(host, true), isSilent),
+  "host set": onHost("Host settings", hostButton("Edit settings")),
+  "image add": form(UPLOAD_IMAGE),
+  "image delete": rowButton("Delete image", "storage/images", "Delete"),
+  "image list": screen("Images", "storage/images"),
+  "image prune": form(PRUNE_UPLOADS),
+  "lease break": { label: "Break the lease", open: ({ operand = "" }) => breakLease(operand) },
+  "oidc set": form(SET_SSO),
+  "operation cancel": screen("Cancel under Operations", "operations"),
+  "operation list": screen("Operations", "operations"),
+  "problem list": screen("Problems", ""),
+  "secret set": screen("Secrets", "settings/secrets"),
+  "snapshot forget": onVm("Forget snapshots", edit, forgetSnapshots),
+  "snapshot list": vmTab("Snapshots", "snapshots"),
+  "storage add": form(ADD_POOL),
+  "storage allow": { label: "Allow LUNs", open: ({ operand = "" }) => allowLuns(operand) },
+  "storage assign": poolButton("Assign LUN", "Assign"),
+  "storage check": poolButton("Check pool", "Check"),
+  "storage delete": poolPage("Delete on the pool's page"),
+  "storage fence": poolButton("Unfence LUN", "Unfence"),
+  "storage files": poolPage("Pool contents"),
+  "storage forget": poolButton("Remove pool", "Remove"),
+  "storage get": poolPage("Pool details"),
+  "storage iscsi login": form(ISCSI),
+  "storage list": screen("Pools", POOLS),
+  "storage offer": form(OFFER_FILES),
+  "storage wipe": poolButton("Wipe LUN", "Wipe"),
+  "trash empty": rowButton("Delete from the trash", "storage/trash", "Delete"),
+  "trash empty --all": listButton("Empty trash", "storage/trash"),
+  "trash list": screen("Trash", "storage/trash"),
+  "trash restore": rowButton("Restore from the trash", "storage/trash", "Restore"),
+  "vm backup": vmAction(ACTIONS.backup),
+  "vm console": vmAction(ACTIONS.serial),
+  "vm delete": vmAction(ACTIONS.delete),
+  "vm get": vmTab("VM overview", ""),
+  "vm guest ssh-key --remove": onVm("Revoke SSH keys", ACTIONS.agent, revokeKeys),
+  "vm import-ova": {
+    label: "Import",
+    open: async () => (await import("../screens/vm_import.tsx")).importVm(),
+  },
+  "vm kill": vmAction(ACTIONS.kill),
+  "vm migrate --copy-disks": onVm(
+    "Migrate with disks",
+    { ...ACTIONS.migrate, states: [Runstate.running] },
+    migrateWithDisks,
+  ),
+  "vm modernize": vmAction(ACTIONS.modernize),
+  "vm move-disk": vmTab("Move disk", "disks", edit),
+  // The registry also has VMs that no host lists.
+  "vm register": { label: "Register VM", needs: "vm", open: register },
+  "vm rescan": onVm(
+    "Rescan",
+    ACTIONS.agent,
+    ({ uuid }) => goToOffer(`/ui/vms/${uuid}/disks`, { label: "Rescan", row: undefined }),
+  ),
+  "vm secure-boot enroll": onVm("Enroll the CAs", ACTIONS.start, async (vm) => {
+    enrollCas(vm, (await ask("GET /vms/{uuid}/secure-boot", { uuid: vm.uuid })).missing);
+  }),
+  "vm start": onVm("Start", ACTIONS.start, start),
+  "vm start --ignore-memory": vmAction(ACTIONS.startAnyway),
+  "vm stop": onVm("Keep off", ACTIONS.start, keepOff),
+  "vm update": vmTab("Edit VM", "edit", edit),
+  "vm update --autostart": vmTab("Start at boot", "options", edit),
+  "vm update --custom": vmTab("VM options", "options", edit),
+  "vm update --deletion-protection": onVm("Turn off protection", edit, (vm) => setProtection(vm, false)),
+  "vm update --disk": vmTab("Disk options", "options", edit),
+  "vm update --force-eject": vmTab("Eject by force", "edit", edit),
+  "vm update --machine": vmTab("Machine type", "options", edit),
+  "vm update --remove-tag": vmAction(ACTIONS.tags),
+  "vm update --user-data": vmTab("Cloud-init", "cloud-init", edit),
+};
+
+function seesLess(): string | undefined {
+  return cluster.link.user?.scope && "ask an administrator";
+}
+
+function isSilent({ uuid }: HostRow): string | false {
+  return !cluster.answers(uuid) && "the host does not answer";
+}
+
+function hostButton(button: string): (host: HostRow) => void | Promise<void> {
+  return (host) => hostOffers(host).find(({ label }) => label === button)?.run();
+}
+
+/** The UUID of a pool or LUN. Empty unless exactly one has this name. */
+async function poolNamed(wanted: string): Promise<string> {
+  const [only, other] = poolList(await ask("GET /storage")).items
+    .filter(({ name, source }) => wanted !== "" && (name === wanted || source === wanted));
+  return only && !other ? only.uuid : "";
+}
+
+function poolButton(label: string, button: string): RemedyControl {
+  return {
+    label,
+    open: async ({ operand = "" }) =>
+      goToOffer(`/ui/${POOLS}`, { label: button, row: await poolNamed(operand) }),
+  };
+}
+
+/** The operand is the pool, or one of its volumes. */
+function poolPage(label: string): RemedyControl {
+  return {
+    label,
+    async open({ operand = "" }) {
+      go(`/ui/${POOLS}/${await poolNamed(operand) || await poolNamed(operand.replace(/\/[^/]*$/, ""))}`);
+    },
+  };
+}

@@ -1,0 +1,81 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+/** A message names a flag of the request that it answers. The web UI names the field of that form instead. */
+
+/** The beginning of the field's label, and for a flag with several meanings, how to tell the message. */
+type FlagLabel = readonly [flag: string, label: string, message?: RegExp];
+
+/** The first match counts. */
+export const FLAG_LABELS: readonly FlagLabel[] = [
+  ["--accept-no-watchdog", "Accept hosts without a watchdog"],
+  ["--allow-stall", "Allow stalls"],
+  ["--allow-weaker-firewall", "Allow a weaker firewall"],
+  ["--apply", "Now, as far as possible"],
+  ["--boot-order", "Boot order"],
+  ["--cdrom", "CD-ROM"],
+  ["--class home", "Restart it only on its own host"],
+  ["--confirm-down", "I know that it is down"],
+  ["--cpu-features", "CPU flags"],
+  ["--cpu-model", "CPU type"],
+  ["--datastore", "Datastores of its other disks"],
+  ["--definition", "Also revert its hardware"],
+  ["--drop-snapshots", "Delete snapshots that cannot move along"],
+  ["--exclude", "Leave out"],
+  ["--fence", "Power its hosts off"],
+  ["--files-only", "Restore files"],
+  ["--filesystem", "File system"],
+  ["--force", "Also if the remote does not answer", /ends the replication/],
+  ["--force", "Also if the remote has it", /could run twice/],
+  ["--force", "Although VMs are replicated", /^, or use --force$/],
+  ["--force", "Force deletion", /--force to (delete|remove)/],
+  ["--force", "Force off", /resume it first/],
+  ["--force", "Power off guests that do not shut down", / \(--force\)/],
+  ["--force", "Take it over", /to take over/],
+  ["--format", "Format"],
+  ["--full-every", "Full backup every N runs"],
+  ["--host", "Host"],
+  ["--ignore-locks", "The original is off"],
+  ["--keep-nic-names", "Keep the names of its NICs"],
+  ["--key-file", "Private SSH key", /SFTP/],
+  ["--key-file", "Secret key", /S3/],
+  ["--key-file", "Password"],
+  ["--lease", "Run under a lease"],
+  ["--live", "Start at once", /import|limit needs --live/],
+  ["--live", "Live restore"],
+  ["--machine", "Machine type"],
+  ["--max-cpus", "Maximum vCPUs"],
+  ["--max-hosts", "Hosts at a time"],
+  ["--max-memory", "Maximum memory"],
+  ["--memory", "Memory"],
+  ["--name", "Restore as new", /as a new VM/],
+  ["--name", "Name"],
+  ["--net", "Network"],
+  ["--no-memory", "Resume from the saved memory"],
+  ["--now", "Skip the trash"],
+  ["--os", "Guest OS"],
+  ["--pool", "Pool"],
+  ["--restart", "Power it off if it runs"],
+  ["--shutdown", "Shut down VMs that cannot move"],
+  ["--to", "Remote"],
+  ["--tpm-state", "Include the TPM state"],
+  ["--trust", "Trust this export"],
+  ["--trust-file", "Host key"],
+  ["--user", "Access key ID", /S3/],
+  ["--user", "User"],
+];
+
+/** The flags of these programs are for root on a host. */
+export const HOST_COMMAND =
+  /\b(virsh|virtxd (init|install|join)|systemctl|journalctl|firewall-cmd|usermod|groupadd)\b[^;()]*/;
+const FLAG = /(?<![^\s(])(?:pass )?(?:--class home|--[a-z][a-z-]*)/;
+const COMMAND_OR_FLAG = new RegExp(`${HOST_COMMAND.source}|\\bvirtx [^;()]*|${FLAG.source}`, "g");
+
+/** A text with the labels of fields in place of flags. */
+export function withFieldLabels(text: string): string {
+  return text.replace(COMMAND_OR_FLAG, (found) => {
+    const flag = found.replace(/^pass /, "");
+    const [, label] = FLAG_LABELS.find(([name, , message]) =>
+      name === flag && (message?.test(text) ?? true)
+    ) ?? [];
+    return label === undefined ? found : `${flag === found ? "" : "use "}“${label}”`;
+  });
+}

@@ -1,0 +1,111 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import assert from "node:assert/strict";
+import type { Locator, Page } from "playwright-core";
+import { until } from "../../scripts/lab/until.ts";
+import { signIn } from "../lab/support/browser.ts";
+import { CliHost } from "../lab/support/cli_host.ts";
+import { PageJobs } from "../lab/support/page_jobs.ts";
+import { button, pageLab, sees } from "../lab/support/page_lab.ts";
+
+const PATIENCE_MS = 45_000;
+
+function problem(page: Page, code: string): Locator {
+  return page.locator(".problems li").filter({ hasText: code });
+}
+
+Deno.test("problems and refusals are remedied in the web UI", async (t) => {
+  await using lab = await pageLab(2);
+  const cli = await CliHost.set(lab.cluster);
+  const page = await lab.signedIn(1, "ada", "admin");
+  page.setDefaultTimeout(PATIENCE_MS);
+  const ui = new PageJobs(t, lab.browser, page);
+  const dialog = page.getByRole("dialog");
+  // On the other host, so that refusals are forwarded.
+  const create = "virtx vm create --cpu-model maximum --memory 32MiB --disk size=8MiB --host virt2";
+  await cli.must(`${create} web --net bridge=br0 --custom tier=web && ${create} db && ${create} lost`);
+  await cli.must("virtx snapshot create web first && virtx firewall create front --tag tier=web");
+  const db = await lab.uuidOf("db");
+
+  await ui.job("a remedy that needs another role is no button", "/ui/", async () => {
+    const other = await lab.visit(1);
+    other.setDefaultTimeout(PATIENCE_MS);
+    await signIn(other, await lab.tokenOf("otto", "operator"));
+    await sees(problem(other, "nic_unfiltered"), "use “Adopt NICs” (needs the admin role)");
+    assert.equal(await button(other, "Adopt").count(), 0);
+    await other.context().close();
+  });
+
+  await ui.job("an unfiltered NIC is adopted from the list of problems", "/ui/", async () => {
+    await button(page, "Adopt NICs").waitFor();
+    assert.doesNotMatch(await problem(page, "nic_unfiltered").innerText(), /virtx/);
+    assert.match(await cli.must("virtx problem list"), /virtx\s+vm\s+get\s+web\./);
+    await ui.look("remedy-problems");
+    assert.deepEqual(await ui.does("Adopt NICs", {}, "remedy-adopt"), ["network", "adopt", "web"]);
+    await problem(page, "nic_unfiltered").waitFor({ state: "detached" });
+  });
+
+  await ui.job("the checklist tells which hosts have the keys", "/ui/", async () => {
+    await ui.press("CA status");
+    await sees(dialog, "virt1: ready");
+  });
+
+  await ui.job("a remedy opens the dialog of another screen", "/ui/", async () => {
+    await cli.must("virtx backup job set nightly --selector name=nothing --schedule 02:30");
+    await button(problem(page, "backup_job_empty"), "Backup jobs").click({ timeout: 2 * PATIENCE_MS });
+    await sees(dialog, "Edit job nightly");
+    await ui.submit({ "Allow stalls": true, "Hosts at a time (0: all)": "3" });
+    assert.partialDeepStrictEqual((await lab.api("GET /backup-jobs")).items, [{
+      allowstall: true,
+      maxhosts: 3,
+    }]);
+    await cli.must("virtx backup job delete nightly --yes");
+  });
+
+  await ui.job("high availability is not offered without leases", "/ui/ha", async () => {
+    await sees(page, "High availability needs leases");
+    assert.doesNotMatch(await page.locator("main").innerText(), /Enable high/);
+    await page.goto(`/ui/vms/${db}`);
+    await sees(page, "It needs leases");
+    await ui.press("More");
+    assert.equal(await button(page, "(Change h|H)igh availability").count(), 0);
+  });
+
+  await ui.job(
+    "deletion protection is on the overview, and its refusal lifts it",
+    `/ui/vms/${db}`,
+    async () => {
+      await ui.does("Change deletion protection");
+      await sees(page.locator(".facts"), /^On$/);
+      const { stderr } = await cli.sh("virtx vm delete db --yes");
+      await ui.press("More");
+      await button(page.locator(".menu"), "Delete").click();
+      await dialog.getByRole("button", { name: /^Delete db/, disabled: true }).waitFor();
+      await button(dialog, "Turn off protection").waitFor();
+      await ui.look("remedy-refusal");
+      await ui.press("Turn off protection");
+      await sees(dialog, "Turn off deletion protection for db?");
+      const command = `virtx ${(await ui.submit()).join(" ")}`;
+      assert.ok(!(await lab.vm("db")).def.deletion_protection);
+      assert.ok(stderr.includes(command), stderr);
+    },
+  );
+
+  await ui.job("a refusal that names a flag gets a checkbox", "/ui/settings/secrets", async () => {
+    await cli.must("echo first-password | virtx secret set login --cloud-init password");
+    await cli.must("virtx vm update db --cloud-init-secret login");
+    await until("the secret's VM", async () => (await lab.api("GET /secrets")).items[0]?.vms[0], PATIENCE_MS);
+    await page.reload();
+    await ui.press("Delete login");
+    await sees(dialog, "use “Force deletion”");
+    assert.deepEqual(await ui.submit({ "Force deletion": true }), ["secret", "delete", "login", "--force"]);
+    assert.deepEqual((await lab.api("GET /secrets")).items, []);
+  });
+
+  await ui.job("a VM that virsh has undefined is registered again", "/ui/", async () => {
+    const uuid = await lab.uuidOf("lost");
+    await (await CliHost.set(lab.cluster, 2)).must(`virsh undefine ${uuid}`);
+    await button(problem(page, "vm_undefined"), "Register VM").first().click({ timeout: 2 * PATIENCE_MS });
+    await ui.submit({ "Host": "virt2", "Type “lost” to confirm": "lost" }, "remedy-register");
+    assert.equal((await lab.vm("lost")).uuid, uuid);
+  });
+});
