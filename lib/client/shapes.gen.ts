@@ -77,6 +77,7 @@ export const SHAPES: Readonly<Record<string, string | Readonly<Record<string, st
   DiskBus: "number",
   DiskDevice: "number",
   DiskManagement: "number",
+  DiskMetrics: { path: "string", target: "string", readiops: "number?", writeiops: "number?", readlatency: "number?", writelatency: "number?" },
   DiskProvisioning: "number",
   DiskUsage: { path: "string", id: "string?", label: "string?", size: "number", physical: "number", snapshots: "number" },
   DiskUsageList: { items: "DiskUsage[]" },
@@ -109,7 +110,7 @@ export const SHAPES: Readonly<Record<string, string | Readonly<Record<string, st
   GuestAddressesItem: { uuid: "string", addresses: "string[]" },
   GuestEnd: { cause: "string", why: "string", at: "number", restarts: "boolean" },
   GuestFile: { name: "string", type: "string", bytes: "number", modified: "number" },
-  GuestFileSystem: { mountpoint: "string", type: "string", total: "number", used: "number" },
+  GuestFileSystem: { mountpoint: "string", type: "string", total: "number", used: "number", disks: "string[]?" },
   GuestInfo: { noagent: "string?", hostname: "string", os: "string", kernel: "string", users: "string[]", filesystems: "GuestFileSystem[]", interfaces: "GuestInterface[]", source: "string" },
   GuestInterface: { name: "string", mac: "string", addresses: "string[]" },
   HaEviction: { items: "HaEvictionItem[]" },
@@ -306,7 +307,7 @@ export const SHAPES: Readonly<Record<string, string | Readonly<Record<string, st
   RollingRebootPlanHost: { host: "string", name: "string", vms: "RollingRebootPlanHostVm[]" },
   RollingRebootPlanHostVm: { vm: "string", name: "string", state: "string", host: "string", reason: "string", interrupted: "boolean" },
   Runstate: "number",
-  Samples: { ts: "number[]", cpu: "number|null[]", memory: "number|null[]", read: "number|null[]", written: "number|null[]", received: "number|null[]", sent: "number|null[]" },
+  Samples: { ts: "number[]", cpu: "number|null[]", memory: "number|null[]", read: "number|null[]", written: "number|null[]", received: "number|null[]", sent: "number|null[]", guestmemory: "number|null[]?", readiops: "number|null[]?", writeiops: "number|null[]?", readlatency: "number|null[]?", writelatency: "number|null[]?" },
   ScheduleRuns: { items: "number[]" },
   Secret: { name: "string", chap: "ChapBinding?", cloud_init: "boolean?", changed: "number", by: "string" },
   SecretComparison: { matches: "boolean" },
@@ -344,10 +345,10 @@ export const SHAPES: Readonly<Record<string, string | Readonly<Record<string, st
   Upload: { path: "string", files: "UploadedFile[]" },
   UploadedFile: { name: "string", size: "number", complete: "boolean" },
   Usage: { cpu: "number", memory: "number", read: "number", written: "number", received: "number", sent: "number" },
-  UsageHistory: { range: "string", step: "number", ts: "number[]", cpu: "number|null[]", memory: "number|null[]", read: "number|null[]", written: "number|null[]", received: "number|null[]", sent: "number|null[]", memoryinuse: "number|null[]?" },
+  UsageHistory: { range: "string", step: "number", ts: "number[]", cpu: "number|null[]", memory: "number|null[]", read: "number|null[]", written: "number|null[]", received: "number|null[]", sent: "number|null[]", memoryinuse: "number|null[]?", guestmemory: "number|null[]?", readiops: "number|null[]?", writeiops: "number|null[]?", readlatency: "number|null[]?", writelatency: "number|null[]?" },
   UserDataDigest: { id: "string", sha256: "string" },
   Vm: { uuid: "string", def: "Vmdef", machine: "string?", emulated: "boolean?", libvirtname: "string?", managedsave: "boolean?", flaw: "string?", guard: "string?", pending: "PendingChange[]?", lastend: "GuestEnd?", runinfo: "Vmruninfo", stats: "Vmstats", ts: "number" },
-  VmFacts: { uuid: "string", disksize: "number", started: "number?" },
+  VmFacts: { uuid: "string", disksize: "number", started: "number?", upsince: "number?", fullest: "GuestFileSystem?" },
   VmFirewall: { nics: "VmFirewallNic[]", log: "VmFirewallLogItem[]" },
   VmFirewallLogItem: { ts: "number", mac: "string", direction: "string", action: "string", group: "string", rule: "string", protocol: "string", source: "string", destination: "string", port: "number" },
   VmFirewallNic: { vm: "string", name: "string", mac: "string", network: "string", bridge: "string", running: "boolean", state: "string", groups: "VmFirewallNicGroup[]", problem: "string", rules: "VmFirewallNicRule[]", defaults: "VmFirewallNicDefault[]" },
@@ -358,8 +359,9 @@ export const SHAPES: Readonly<Record<string, string | Readonly<Record<string, st
   VmListFields: { name: "string", host: "string", runstate: "Runstate", vlanid: "number", custom: "VmListFieldsCustom", ts: "number", lastrunstate: "Runstate", cstate: "HostState", seen: "number", vcpus: "number", memory: "number?", managedsave: "boolean?", customs: "VmListFieldsCustom[]?", addresses: "string[]?", otherhosts: "string[]?" },
   VmListFieldsCustom: { name: "string", value: "string" },
   VmListItem: { uuid: "string", fields: "VmListFields" },
+  VmMetrics: { upsince: "number?", guestmemory: "number?", readiops: "number?", writeiops: "number?", readlatency: "number?", writelatency: "number?", disks: "DiskMetrics[]", filesystems: "GuestFileSystem[]?" },
   VmRunstate: { runstate: "Runstate", host: "string", reason: "string?", why: "string?", since: "number?", next: "string?", lastrunstate: "Runstate", cstate: "HostState", seen: "number" },
-  VmUsage: { uuid: "string", cpu: "number", memory: "number", read: "number", written: "number", received: "number", sent: "number", cpuhistory: "number[]?" },
+  VmUsage: { uuid: "string", cpu: "number", memory: "number", read: "number", written: "number", received: "number", sent: "number", guestmemory: "number?", readiops: "number?", writeiops: "number?", readlatency: "number?", writelatency: "number?", cpuhistory: "number[]?" },
   Vmruninfo: { runstate: "Runstate", host: "string", reason: "string?", why: "string?", since: "number?", next: "string?" },
   Vmstats: { cpu_utilization: "number", mhz_used: "number", memory_capacity: "number", memory_used: "number", disk_capacity: "number", disk_allocation: "number", disk_physical: "number", net_rx_bw: "number", net_tx_bw: "number", oplog: "VmstatsOplog" },
   VmstatsOplog: { items: "Operation[]" },
@@ -467,6 +469,7 @@ export const ANSWERS: { readonly [Route in keyof api.Routes]?: string } = {
   "GET /objects/host-settings/{name}": "ClusterObject",
   "GET /remote-vms": "RemoteVmList",
   "GET /stack-members": "StackMembers",
+  "GET /vms/{uuid}/metrics": "VmMetrics",
   "GET /vms/{uuid}/samples": "Samples",
   "GET /hosts/{uuid}/samples": "Samples",
   "GET /hosts/{uuid}/figures": "HostFigures",
@@ -570,7 +573,7 @@ export interface Shapes {
   AddressSet: api.AddressSet; AddressSetListAnswer: api.AddressSetListAnswer; AddressSetObjectListAnswer: api.AddressSetObjectListAnswer; AddressSetObjectListAnswerItem: api.AddressSetObjectListAnswerItem; AllowedDevices: api.AllowedDevices; AuditCopy: api.AuditCopy; AuditCopyList: api.AuditCopyList; AuditEntry: api.AuditEntry; AuditList: api.AuditList;
   Backup: api.Backup; BackupAdoption: api.BackupAdoption; BackupDisk: api.BackupDisk; BackupFiles: api.BackupFiles; BackupFilesystem: api.BackupFilesystem; BackupJob: api.BackupJob; BackupJobKeep: api.BackupJobKeep; BackupJobList: api.BackupJobList; BackupJobListUncoveredItem: api.BackupJobListUncoveredItem; BackupJobObjectListAnswer: api.BackupJobObjectListAnswer; BackupJobObjectListAnswerItem: api.BackupJobObjectListAnswerItem; BackupJobProgress: api.BackupJobProgress; BackupJobSelector: api.BackupJobSelector; BackupJobSelectorCustom: api.BackupJobSelectorCustom; BackupJobVm: api.BackupJobVm; BackupList: api.BackupList; BackupTarget: api.BackupTarget; BackupTargetAdded: api.BackupTargetAdded; BackupTargetChecked: api.BackupTargetChecked; BackupTargetKeep: api.BackupTargetKeep; BackupTargetList: api.BackupTargetList; BackupTargetObjectListAnswer: api.BackupTargetObjectListAnswer; BackupTargetObjectListAnswerItem: api.BackupTargetObjectListAnswerItem; BackupTest: api.BackupTest; BackupTransfer: api.BackupTransfer; BackupVerification: api.BackupVerification; BatchOutcome: api.BatchOutcome; BatchResult: api.BatchResult; BatchStatus: api.BatchStatus; BlockedConnections: api.BlockedConnections; BlockedConnectionsItem: api.BlockedConnectionsItem; BlockedConnectionsMissingItem: api.BlockedConnectionsMissingItem; BrokenLease: api.BrokenLease;
   CaBackup: api.CaBackup; CaHolder: api.CaHolder; CaNextExpiry: api.CaNextExpiry; CaProblem: api.CaProblem; CaStatus: api.CaStatus; CapacityPlan: api.CapacityPlan; CapacityPlanHomeles: api.CapacityPlanHomeles; ChapBinding: api.ChapBinding; ClusterCpu: api.ClusterCpu; ClusterCpuHost: api.ClusterCpuHost; ClusterHistory: api.ClusterHistory; ClusterObject: api.ClusterObject; ClusterObjectHost: api.ClusterObjectHost; ClusterProblem: api.ClusterProblem; ClusterProblemHost: api.ClusterProblemHost; ClusterProblemList: api.ClusterProblemList; ClusterProblemSubject: api.ClusterProblemSubject; ClusterTestCheck: api.ClusterTestCheck; ClusterTestStatus: api.ClusterTestStatus; ClusterTestSummary: api.ClusterTestSummary; Consistency: api.Consistency; Cpuarch: api.Cpuarch;
-  Death: api.Death; Defaults: api.Defaults; DefaultsPreset: api.DefaultsPreset; DefinitionIssue: api.DefinitionIssue; DefinitionVerdict: api.DefinitionVerdict; DiskBus: api.DiskBus; DiskDevice: api.DiskDevice; DiskManagement: api.DiskManagement; DiskProvisioning: api.DiskProvisioning; DiskUsage: api.DiskUsage; DiskUsageList: api.DiskUsageList; Drain: api.Drain; DrainSettings: api.DrainSettings; DrainVm: api.DrainVm;
+  Death: api.Death; Defaults: api.Defaults; DefaultsPreset: api.DefaultsPreset; DefinitionIssue: api.DefinitionIssue; DefinitionVerdict: api.DefinitionVerdict; DiskBus: api.DiskBus; DiskDevice: api.DiskDevice; DiskManagement: api.DiskManagement; DiskMetrics: api.DiskMetrics; DiskProvisioning: api.DiskProvisioning; DiskUsage: api.DiskUsage; DiskUsageList: api.DiskUsageList; Drain: api.Drain; DrainSettings: api.DrainSettings; DrainVm: api.DrainVm;
   EditStep: api.EditStep; EmptiedTrash: api.EmptiedTrash; EmptiedTrashLeftItem: api.EmptiedTrashLeftItem; ErrorCode: api.ErrorCode; Extent: api.Extent; Extents: api.Extents;
   FenceDeviceList: api.FenceDeviceList; FenceDeviceListItem: api.FenceDeviceListItem; FenceTest: api.FenceTest; FirewallExplanation: api.FirewallExplanation; FirewallExplanationPath: api.FirewallExplanationPath; FirewallExplanationPathStep: api.FirewallExplanationPathStep; FirewallGroup: api.FirewallGroup; FirewallGroupDenyItem: api.FirewallGroupDenyItem; FirewallGroupRule: api.FirewallGroupRule; FirewallListAnswer: api.FirewallListAnswer; FirewallObjectListAnswer: api.FirewallObjectListAnswer; FirewallObjectListAnswerItem: api.FirewallObjectListAnswerItem; FirewallStatus: api.FirewallStatus; FirewallStatusNic: api.FirewallStatusNic; FirewallStatusNicGroup: api.FirewallStatusNicGroup; FirewallStatusRule: api.FirewallStatusRule;
   GuestAddresses: api.GuestAddresses; GuestAddressesItem: api.GuestAddressesItem; GuestEnd: api.GuestEnd; GuestFile: api.GuestFile; GuestFileSystem: api.GuestFileSystem; GuestInfo: api.GuestInfo; GuestInterface: api.GuestInterface;
@@ -588,6 +591,6 @@ export interface Shapes {
   Samples: api.Samples; ScheduleRuns: api.ScheduleRuns; Secret: api.Secret; SecretComparison: api.SecretComparison; SecretList: api.SecretList; SecretListItem: api.SecretListItem; SecureBootStatus: api.SecureBootStatus; SecureCheck: api.SecureCheck; Snapshot: api.Snapshot; SnapshotJob: api.SnapshotJob; SnapshotJobKeep: api.SnapshotJobKeep; SnapshotJobList: api.SnapshotJobList; SnapshotJobObjectListAnswer: api.SnapshotJobObjectListAnswer; SnapshotJobObjectListAnswerItem: api.SnapshotJobObjectListAnswerItem; SnapshotJobSelector: api.SnapshotJobSelector; SnapshotJobSelectorCustom: api.SnapshotJobSelectorCustom; SnapshotList: api.SnapshotList; Sparsified: api.Sparsified; StackMembers: api.StackMembers; StackMembersItem: api.StackMembersItem;
   Token: api.Token; TokenList: api.TokenList; TokenScope: api.TokenScope; TokenScopeCustom: api.TokenScopeCustom; TokenScopeLimits: api.TokenScopeLimits; TrackedOperation: api.TrackedOperation; TrashList: api.TrashList; TrashUndo: api.TrashUndo; TrashUndoDisk: api.TrashUndoDisk; TrashedFile: api.TrashedFile; TrashedOrphan: api.TrashedOrphan; TrashedOrphans: api.TrashedOrphans; TrashedVm: api.TrashedVm; TrashedVmCustomItem: api.TrashedVmCustomItem; TunnelTarget: api.TunnelTarget;
   Upload: api.Upload; UploadedFile: api.UploadedFile; Usage: api.Usage; UsageHistory: api.UsageHistory; UserDataDigest: api.UserDataDigest;
-  Vm: api.Vm; VmFacts: api.VmFacts; VmFirewall: api.VmFirewall; VmFirewallLogItem: api.VmFirewallLogItem; VmFirewallNic: api.VmFirewallNic; VmFirewallNicDefault: api.VmFirewallNicDefault; VmFirewallNicGroup: api.VmFirewallNicGroup; VmFirewallNicRule: api.VmFirewallNicRule; VmList: api.VmList; VmListFields: api.VmListFields; VmListFieldsCustom: api.VmListFieldsCustom; VmListItem: api.VmListItem; VmRunstate: api.VmRunstate; VmUsage: api.VmUsage; Vmruninfo: api.Vmruninfo; Vmstats: api.Vmstats; VmstatsOplog: api.VmstatsOplog; VolumePoolObjectListAnswer: api.VolumePoolObjectListAnswer; VolumePoolObjectListAnswerItem: api.VolumePoolObjectListAnswerItem;
+  Vm: api.Vm; VmFacts: api.VmFacts; VmFirewall: api.VmFirewall; VmFirewallLogItem: api.VmFirewallLogItem; VmFirewallNic: api.VmFirewallNic; VmFirewallNicDefault: api.VmFirewallNicDefault; VmFirewallNicGroup: api.VmFirewallNicGroup; VmFirewallNicRule: api.VmFirewallNicRule; VmList: api.VmList; VmListFields: api.VmListFields; VmListFieldsCustom: api.VmListFieldsCustom; VmListItem: api.VmListItem; VmMetrics: api.VmMetrics; VmRunstate: api.VmRunstate; VmUsage: api.VmUsage; Vmruninfo: api.Vmruninfo; Vmstats: api.Vmstats; VmstatsOplog: api.VmstatsOplog; VolumePoolObjectListAnswer: api.VolumePoolObjectListAnswer; VolumePoolObjectListAnswerItem: api.VolumePoolObjectListAnswerItem;
   Whoami: api.Whoami; WorkflowPlan: api.WorkflowPlan; WorkflowStep: api.WorkflowStep;
 }

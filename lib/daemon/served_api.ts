@@ -3,13 +3,13 @@ import { SessionStore } from "../access/session_store.ts";
 import { createApp } from "../api/app.ts";
 import { Listeners } from "../api/listeners/listen.ts";
 import type { SocketAddress } from "../std/address.ts";
-import { libvirtName } from "../domain_xml/libvirt_name.ts";
-import { isActive } from "../host/local_domains.ts";
+import { addGuestMetrics } from "../host/vm_metrics.ts";
 import { methodsOf } from "../std/methods_of.ts";
 import type { PoolProbe } from "../storage/pool_probe.ts";
 import { OpenIscsi } from "../storage/drivers/iscsi/open_iscsi.ts";
 import { StorageRoom } from "../storage/free_space.ts";
 import { VmConsoles } from "../vm/guest/consoles.ts";
+import { GuestFigures } from "../vm/guest/guest_figures.ts";
 import { VmScreens } from "../vm/guest/screens.ts";
 import { LocalPools } from "../vm/local_pools.ts";
 import { StoredData } from "../vm/ownership/stored_data.ts";
@@ -53,6 +53,8 @@ export async function serveApi(
   const isOpen = credentials === undefined && config.listen.length > 0;
   const { defaults, volumePools, hostSettings } = parts.objects;
   const site = await openSiteCertificate(held, context);
+  const guestFigures = held.use(new GuestFigures({ hypervisor, monitor, clock, log }));
+  addGuestMetrics(metrics, monitor, guestFigures);
   const api = createApp({
     audit,
     vms: admissionControl.guard(config.compat === "0.1" ? withDuplicateNames(vms) : vms),
@@ -112,14 +114,7 @@ export async function serveApi(
     consoles: new VmConsoles({ hypervisor, monitor, inventory }),
     usage: {
       ...methodsOf(monitor.usage, "figures", "samples"),
-      facts: () =>
-        Array.from(monitor.domains(), (domain) => ({
-          uuid: domain.uuid,
-          disksize: domain.stats.disk_capacity,
-          started: isActive(domain)
-            ? hypervisor.qemuStarted(libvirtName(domain.xml ?? "") ?? domain.uuid)
-            : undefined,
-        })),
+      ...methodsOf(guestFigures, "facts", "metrics"),
     },
     screens: new VmScreens({ hypervisor, monitor, inventory }),
     inventory,

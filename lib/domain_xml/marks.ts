@@ -9,7 +9,7 @@ import { readXml } from "./xml/read.ts";
  * `frozen`: the guest's file systems may be frozen. `backup`: a backup has begun. `forgotten` stays: it has
  * the ids of layers that were given up. So does `replicated`, with the bitmaps that track changes for a
  * replica, and `merged`, with the files to which merges have moved bitmaps.
- * `adopted`, `renaming` and `formerPaths` belong to adoption.
+ * `adopted`, `renaming` and `formerPaths` belong to adoption. Only a guest that has migrated has `started`.
  */
 export type MarkKind =
   | "frozen"
@@ -20,7 +20,8 @@ export type MarkKind =
   | "streams"
   | "adopted"
   | "renaming"
-  | "formerPaths";
+  | "formerPaths"
+  | "started";
 
 /** The text of a mark, or undefined if the definition has none. */
 export function readMark(xml: string | undefined, kind: MarkKind): string | undefined {

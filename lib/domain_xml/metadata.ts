@@ -32,6 +32,7 @@ export const WORK_NAMESPACES = {
   adopted: "virtxd-adopted",
   renaming: "virtxd-renaming",
   formerPaths: "virtxd-former-paths",
+  started: "virtxd-started",
 } as const;
 
 /** A block device to which a path in the definition led when the VM last started, or when it got it. */

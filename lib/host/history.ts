@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
+import { GUEST_LOAD_LENGTH, guestColumnsOf, type GuestLoad } from "../model/guest_usage.ts";
 import { byFigure, HISTORY_MS, type Samples, type Usage, USAGE_FIGURES } from "../model/usage.ts";
 
 /** Samples that follow each other faster are averaged. */
@@ -15,6 +16,8 @@ const GAP = 2.5;
  */
 export class History {
   readonly #ring = new Uint32Array(POINTS * WIDTH);
+  /** Another 5.8 kB, once a guest has such figures. */
+  #guestRing: Float32Array | undefined;
   /** How many points there have ever been. */
   #count = 0;
   /** When the latest point began, and the number and the sums of its samples. */
@@ -25,7 +28,7 @@ export class History {
     return nowMs - this.#open.atMs > HISTORY_MS;
   }
 
-  add(atMs: number, usage: Usage): void {
+  add(atMs: number, usage: Usage, load?: GuestLoad): void {
     if (atMs - this.#open.atMs >= STEP_MS) {
       this.#open = { atMs, samples: 0, sums: USAGE_FIGURES.map(() => 0) };
       this.#ring[offsetOf(this.#count++)] = atMs / 1000;
@@ -35,6 +38,9 @@ export class History {
       const sum = sums[at] = (sums[at] ?? 0) + usage[figure];
       this.#ring[offsetOf(this.#count - 1) + 1 + at] = Math.round(sum / samples);
     });
+    if (load) this.#guestRing ??= new Float32Array(POINTS * GUEST_LOAD_LENGTH);
+    const averages = this.#loadAt(offsetOf(this.#count - 1));
+    averages?.forEach((old, at) => averages[at] = (old * (samples - 1) + (load?.[at] ?? 0)) / samples);
   }
 
   /** The CPU use of the latest points, the oldest first. */
@@ -62,7 +68,14 @@ export class History {
       ...byFigure((_, at) =>
         points.map(({ offset }) => offset === undefined ? null : this.#number(offset + 1 + at))
       ),
+      ...this.#guestRing &&
+        guestColumnsOf(points.map(({ offset }) => offset === undefined ? undefined : this.#loadAt(offset))),
     };
+  }
+
+  #loadAt(offset: number): Float32Array | undefined {
+    const start = offset / WIDTH * GUEST_LOAD_LENGTH;
+    return this.#guestRing?.subarray(start, start + GUEST_LOAD_LENGTH);
   }
 
   #offsets(most: number): number[] {

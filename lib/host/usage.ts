@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import type { BlockStats, DomainStats, NetStats } from "../libvirt/bindings/stats.ts";
+import type { BlockStats, DiskCounters, DomainStats, NetStats } from "../libvirt/bindings/stats.ts";
 import type { HostFigures } from "../model/api.gen.ts";
+import { type DiskLoad, type GuestLoad, guestLoadOf, guestUsageOf } from "../model/guest_usage.ts";
 import { byFigure, type Samples, type Usage } from "../model/usage.ts";
 import type { Clock } from "../std/clock.ts";
 import { History } from "./history.ts";
@@ -13,6 +14,10 @@ export interface GuestCounters {
   readonly disks: readonly BlockStats[];
   readonly nets: readonly NetStats[];
   readonly usedKiB: number | undefined;
+  /** By target. A disk needs two samples. */
+  readonly diskLoads: readonly (readonly [string, DiskLoad])[];
+  /** Undefined if nothing of it is known. */
+  readonly load: GuestLoad | undefined;
 }
 
 interface Guest extends GuestCounters {
@@ -64,7 +69,7 @@ export class HostUsage {
       if (before === undefined) continue; // rates need two samples
       const history = this.#histories.get(one.uuid) ?? new History();
       this.#histories.set(one.uuid, history);
-      history.add(atMs, guest.usage);
+      history.add(atMs, guest.usage, guest.load);
     }
     this.#guests = guests;
     for (const [uuid, history] of this.#histories) {
@@ -89,9 +94,10 @@ export class HostUsage {
     return {
       ts: Math.round(this.#clock() - this.timing.ageMs),
       host: this.#latest?.host ?? NO_USAGE,
-      items: Array.from(this.#guests, ([uuid, { usage }]) => ({
+      items: Array.from(this.#guests, ([uuid, { usage, load }]) => ({
         uuid,
         ...usage,
+        ...guestUsageOf(load),
         ...(points > 0 && { cpuhistory: this.#histories.get(uuid)?.latestCpu(points) ?? [] }),
       })),
     };
@@ -120,11 +126,16 @@ function guestOf(
     }, 0);
     return Math.round(bytes / 1024 / ((atMs - before.disksAtMs) / 1000));
   };
+  const usedKiB = balloon.guestUsedKiB ?? unread?.usedKiB;
+  const diskLoads = unread?.diskLoads ?? diskLoadsOf(block, atMs, before);
+  const isKnown = diskLoads.length > 0 || usedKiB !== undefined;
   return {
     disks: unread?.disks ?? block,
     disksAtMs: unread?.disksAtMs ?? atMs,
     nets: net,
-    usedKiB: balloon.guestUsedKiB ?? unread?.usedKiB,
+    usedKiB,
+    diskLoads,
+    load: isKnown ? guestLoadOf(diskLoads.map(([, load]) => load), usedKiB && usedKiB / 1024) : undefined,
     usage: {
       cpu: stats.cpu_utilization,
       memory: stats.memory_used,
@@ -134,4 +145,21 @@ function guestOf(
       sent: stats.net_tx_bw,
     },
   };
+}
+
+function diskLoadsOf(
+  disks: readonly BlockStats[],
+  atMs: number,
+  before: Guest | undefined,
+): Guest["diskLoads"] {
+  if (before === undefined || atMs <= before.disksAtMs) return [];
+  const seconds = (atMs - before.disksAtMs) / 1000;
+  return disks.flatMap(({ name = "", io }): Guest["diskLoads"] => {
+    const earlier = before.disks.find((disk) => disk.name === name)?.io;
+    if (!io || !earlier) return [];
+    const rate = (counter: keyof DiskCounters): number => (io[counter] - earlier[counter]) / seconds;
+    const load: DiskLoad = [rate("reads"), rate("writes"), rate("readNs") / 1e6, rate("writeNs") / 1e6];
+    // Counters that fall are those of a new QEMU or of another disk.
+    return load.some((value) => value < 0) ? [] : [[name, load]];
+  });
 }

@@ -1,11 +1,12 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { type Column, type Labelled, type Labels, labelsText, type Metrics } from "../diagnostics/metrics.ts";
 import type { BlockStats, NetStats } from "../libvirt/bindings/stats.ts";
+import type { GuestFileSystem } from "../model/api.gen.ts";
 import { Runstate } from "../model/enums.ts";
 import type { HostMonitor, LocalDomain } from "./monitor.ts";
 import type { GuestCounters } from "./usage.ts";
 
-/** How many VMs have figures of their own. A guest with one disk and one interface has 33 time series. */
+/** How many VMs have figures of their own. A guest with one disk and one interface has 34 time series. */
 const VMS_MAX = 2_000;
 /** Characters of a label that are told. Other tools may have given a VM a long name. */
 const LABEL_MAX = 128;
@@ -107,4 +108,32 @@ export function addVmMetrics(
   ]);
   metrics.table("virtxd_vm_disk", devices(({ disks }) => disks), DISKS);
   metrics.table("virtxd_vm_network", devices(({ nets }) => nets), INTERFACES);
+}
+
+/** Adds the start time of each guest, and the file systems that its agent last reported. */
+export function addGuestMetrics(
+  metrics: Metrics,
+  monitor: Pick<HostMonitor, "domains">,
+  guests: {
+    upSince(vm: string): number | undefined;
+    fileSystems(vm: string): readonly GuestFileSystem[] | undefined;
+  },
+): void {
+  const vms = () => Iterator.from(monitor.domains()).take(VMS_MAX);
+  const starts = (vm: LocalDomain): readonly Labelled<number>[] => {
+    const time = guests.upSince(vm.uuid);
+    return time === undefined ? [] : [[labelsText(vmLabels(vm)), time]];
+  };
+  const fileSystems = (vm: LocalDomain): readonly Labelled<GuestFileSystem>[] =>
+    (guests.fileSystems(vm.uuid) ?? []).map((one) => [
+      labelsText({ ...vmLabels(vm), mountpoint: one.mountpoint, fstype: one.type }),
+      one,
+    ]);
+  metrics.table("virtxd_vm_start", () => vms().flatMap(starts), [
+    ["time_seconds", "When the guest was started, on any host, as Unix time", (time) => time / 1000],
+  ]);
+  metrics.table("virtxd_vm_filesystem", () => vms().flatMap(fileSystems), [
+    ["size_bytes", "Size of a guest's file system, by mountpoint and fstype", ({ total }) => total * MIB],
+    ["used_bytes", "Used space of a guest's file system", ({ used }) => used * MIB],
+  ]);
 }

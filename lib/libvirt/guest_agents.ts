@@ -2,11 +2,11 @@
 import type { GuestInterface } from "../model/api.gen.ts";
 import { VirtxError } from "../model/error.ts";
 import type { AgentReport, AgentTask } from "../model/guest.ts";
-import { KeyedMutex } from "../std/mutex.ts";
 import {
   AddressSource,
   AGENT_WAITS_FOREVER,
   ErrorCode,
+  GuestInfoType,
   ShutdownFlag,
   SshKeysFlag,
 } from "./bindings/constants.ts";
@@ -14,6 +14,7 @@ import { type Domain, withDomain } from "./bindings/domain.ts";
 import type { Libvirt } from "./bindings/ffi.ts";
 import { checkedInterfaces, readAgentReport } from "./guest_report.ts";
 import { borrowString, cString, cStrings, OutPointer, readPointers, takeString } from "./bindings/memory.ts";
+import { AgentTurns } from "./calls/agent_turns.ts";
 import type { Scheduler } from "./calls/scheduler.ts";
 import { TypedParameters } from "./bindings/typed_params.ts";
 
@@ -21,6 +22,9 @@ import { TypedParameters } from "./bindings/typed_params.ts";
 const COMMAND_S = 5, WRITING_S = 20;
 /** libvirt sends several commands for one call, and the call may have to wait for its turn. */
 const CALL_MS = 30_000;
+/** An agent that takes this long for a query is slow, so one that misses a probe is. */
+const SLOW_MS = 900;
+const PROBE_S = 1;
 
 // struct _virDomainInterface { char *name, *hwaddr; unsigned int naddrs; virDomainIPAddressPtr addrs; }
 const MAC_OFFSET = 8, COUNT_OFFSET = 16, ADDRESSES_OFFSET = 24;
@@ -28,7 +32,7 @@ const MAC_OFFSET = 8, COUNT_OFFSET = 16, ADDRESSES_OFFSET = 24;
 const ADDRESS_SIZE = 24, TEXT_OFFSET = 8;
 
 /**
- * Calls to qemu-guest-agent. A guest decides whether and when its agent answers. So these calls have a lane
+ * Calls to qemu-guest-agent. A guest decides whether and when its agent answers. So these calls have lanes
  * of their own, each has a time limit, and one that hangs does not make its VM count as stuck.
  *
  * Errors are those of Hypervisor, and `no_guest_agent`.
@@ -37,7 +41,8 @@ export class GuestAgents {
   readonly #scheduler: Scheduler;
   readonly #nameOf: (uuid: string) => string;
   /** So a guest takes only one place of the lane. */
-  readonly #turns = new KeyedMutex();
+  readonly #turns = new AgentTurns();
+  readonly #slow = new Set<string>();
 
   constructor(scheduler: Scheduler, nameOf: (uuid: string) => string) {
     this.#scheduler = scheduler;
@@ -46,26 +51,43 @@ export class GuestAgents {
 
   /** virDomainGetGuestInfo: all that the agent supports. */
   report(uuid: string): Promise<AgentReport> {
-    return this.#ask("ask the agent of", uuid, async (domain) => {
-      const array = new OutPointer(), count = new Int32Array(1);
-      await domain.call((libvirt, d) => libvirt.virDomainGetGuestInfo(d, 0, array.buffer, count, 0));
-      try {
-        const told = new TypedParameters();
-        told.load(array.value, count[0] ?? 0);
-        return readAgentReport(told);
-      } finally {
-        domain.libvirt.virTypedParamsFree(array.value, count[0] ?? 0);
+    return this.#query(uuid, (domain) => guestInfo(domain, GuestInfoType.allSupported, COMMAND_S));
+  }
+
+  /** For periodic use. An agent that still hangs is given up quickly, because a freeze would have to wait. */
+  fileSystems(uuid: string): Promise<AgentReport["filesystems"]> {
+    return this.#query(uuid, async (domain) => {
+      if (this.isSlow(uuid)) {
+        await guestInfo(domain, GuestInfoType.hostname, PROBE_S).catch((error) => {
+          // A refusal is a sign of life, too.
+          if (!(error instanceof VirtxError) || error.code === "no_guest_agent") throw error;
+        });
       }
+      return (await guestInfo(domain, GuestInfoType.filesystem, COMMAND_S)).filesystems;
     });
+  }
+
+  /** Whether the agent answered its last query late, or never. */
+  isSlow(uuid: string): boolean {
+    return this.#slow.has(uuid);
+  }
+
+  noteStop(uuid: string): void {
+    this.#slow.delete(uuid);
   }
 
   /** @param what for messages: "set a password in" */
   run(what: string, uuid: string, task: AgentTask): Promise<unknown> {
     const limitS = task.kind === "trim" || task.kind === "freeze" ? WRITING_S : COMMAND_S;
-    return this.#ask(what, uuid, async (domain) => {
-      const sent = task.kind === "sshkeys" ? { ...task, keys: await keyLines(domain, task) } : task;
-      return await domain.call((libvirt, d) => send(libvirt, d, sent));
-    }, limitS);
+    const whole = `${what} ${this.#nameOf(uuid)}`;
+    const work = (domain: Domain): Promise<number> =>
+      withAgentLimit(domain, limitS, async () => {
+        const sent = task.kind === "sshkeys" ? { ...task, keys: await keyLines(domain, task) } : task;
+        return await domain.call((libvirt, d) => send(libvirt, d, sent));
+      });
+    const call = (): Promise<number> =>
+      this.#scheduler.use("agents", whole, (c) => withDomain(c, uuid, work), { timeoutMs: CALL_MS });
+    return withTurnLimit(whole, (signal) => this.#turns.task(uuid, call, signal));
   }
 
   /** virDomainInterfaceAddresses: what the host knows without asking the guest. */
@@ -75,40 +97,67 @@ export class GuestAgents {
     return this.#scheduler.use("agents", what, (connection) => withDomain(connection, uuid, find));
   }
 
-  async #ask<T>(
-    what: string,
-    uuid: string,
-    task: (domain: Domain) => Promise<T>,
-    limitS = COMMAND_S,
-  ): Promise<T> {
-    const whole = `${what} ${this.#nameOf(uuid)}`;
-    const limited = async (domain: Domain) => {
-      await domain.call((libvirt, d) => libvirt.virDomainAgentSetResponseTimeout(d, limitS, 0));
+  #query<T>(uuid: string, read: (domain: Domain) => Promise<T>): Promise<T> {
+    const whole = `ask the agent of ${this.#nameOf(uuid)}`;
+    const timed = async (domain: Domain): Promise<T> => {
+      const began = performance.now();
       try {
-        return await task(domain);
-      } catch (error) {
-        if (!(error instanceof VirtxError) || !SILENT.includes(error.libvirt?.code ?? 0)) throw error;
-        throw new VirtxError("no_guest_agent", error.message, { cause: error });
+        return await read(domain);
       } finally {
-        // The limit holds for all clients, and a backup tool may need longer to freeze a guest.
-        await domain.call((libvirt, d) => libvirt.virDomainAgentSetResponseTimeout(d, AGENT_WAITS_FOREVER, 0))
-          .catch(() => {}); // the guest or libvirt has gone
+        if (performance.now() - began >= SLOW_MS) this.#slow.add(uuid);
+        else this.#slow.delete(uuid);
       }
     };
-    const expired = new AbortController();
-    const timer = setTimeout(() => {
-      expired.abort(
-        new VirtxError("no_guest_agent", `Cannot ${whole}: its agent is busy with other requests`),
-      );
-    }, CALL_MS);
-    try {
-      const use = () =>
-        this.#scheduler.use("agents", whole, (c) => withDomain(c, uuid, limited), { timeoutMs: CALL_MS });
-      return await this.#turns.run(uuid, use, { signal: expired.signal });
-    } finally {
-      clearTimeout(timer);
-    }
+    const call = (signal: AbortSignal, begin: () => void): Promise<T> =>
+      this.#scheduler.use(this.isSlow(uuid) ? "slowAgentQueries" : "agentQueries", whole, (connection) => {
+        begin();
+        return withDomain(connection, uuid, timed);
+      }, { timeoutMs: CALL_MS, signal });
+    return withTurnLimit(whole, (signal) => this.#turns.query(uuid, call, signal));
   }
+}
+
+/** Gives a call the signal that ends its wait for a turn. */
+async function withTurnLimit<T>(what: string, call: (signal: AbortSignal) => Promise<T>): Promise<T> {
+  const expired = new AbortController();
+  const timer = setTimeout(() => {
+    expired.abort(new VirtxError("no_guest_agent", `Cannot ${what}: its agent is busy with other requests`));
+  }, CALL_MS);
+  try {
+    return await call(expired.signal);
+  } finally {
+    clearTimeout(timer);
+  }
+}
+
+/** Limits how long libvirt waits for each answer of the agent. */
+async function withAgentLimit<T>(domain: Domain, limitS: number, call: () => Promise<T>): Promise<T> {
+  await domain.call((libvirt, d) => libvirt.virDomainAgentSetResponseTimeout(d, limitS, 0));
+  try {
+    return await call();
+  } catch (error) {
+    if (!(error instanceof VirtxError) || !SILENT.includes(error.libvirt?.code ?? 0)) throw error;
+    throw new VirtxError("no_guest_agent", error.message, { cause: error });
+  } finally {
+    // The limit holds for all clients, and a backup tool may need longer to freeze a guest.
+    await domain.call((libvirt, d) => libvirt.virDomainAgentSetResponseTimeout(d, AGENT_WAITS_FOREVER, 0))
+      .catch(() => {}); // the guest or libvirt has gone
+  }
+}
+
+function guestInfo(domain: Domain, types: number, limitS: number): Promise<AgentReport> {
+  return withAgentLimit(domain, limitS, async () => {
+    const array = new OutPointer();
+    const count = new Int32Array(1);
+    await domain.call((libvirt, d) => libvirt.virDomainGetGuestInfo(d, types, array.buffer, count, 0));
+    try {
+      const told = new TypedParameters();
+      told.load(array.value, count[0] ?? 0);
+      return readAgentReport(told);
+    } finally {
+      domain.libvirt.virTypedParamsFree(array.value, count[0] ?? 0);
+    }
+  });
 }
 
 /** libvirt's errors if the agent is not connected, does not answer, or has no channel. */

@@ -31,7 +31,11 @@ export function readAgentReport(told: Pick<TypedParameters, "string" | "number">
       mountpoint: text(`${fs}.mountpoint`),
       type: text(`${fs}.fstype`),
       total: mib(`${fs}.total-bytes`),
-      used: mib(`${fs}.used-bytes`),
+      used: Math.min(mib(`${fs}.used-bytes`), mib(`${fs}.total-bytes`)),
+      devices: items(`${fs}.disk`).map((disk) => ({
+        target: text(`${disk}.alias`),
+        serial: text(`${disk}.serial`),
+      })),
     })),
     interfaces: checkedInterfaces(
       items("if").map((card) => ({

@@ -13,7 +13,7 @@ import { GuestBackups } from "./backups.ts";
 import type { Console } from "./console.ts";
 import { Consoles } from "./consoles.ts";
 import { compareCpu, type CpuComparison, expandCpu } from "./bindings/cpu.ts";
-import { LifecycleEvent, ShutdownFlag } from "./bindings/constants.ts";
+import { Affect, LifecycleEvent, ShutdownFlag } from "./bindings/constants.ts";
 import { settlesWithin } from "../std/timeout.ts";
 import { type Definitions, DefinitionsJob } from "./definitions.ts";
 import { DomainCalls } from "./calls/domain_calls.ts";
@@ -539,6 +539,15 @@ export class Hypervisor implements AsyncDisposable {
     return this.#scheduler.change("resize a disk of", uuid, (domain) => domain.resizeDisk(disk, bytes));
   }
 
+  /** Has a guest's balloon driver report its memory usage. The definition stays as it is. */
+  async setMemoryStatsPeriod(uuid: string, seconds: number): Promise<void> {
+    await this.#scheduler.change(
+      "enable the memory statistics of",
+      uuid,
+      (domain) => domain.call((libvirt, d) => libvirt.virDomainSetMemoryStatsPeriod(d, seconds, Affect.live)),
+    );
+  }
+
   suspend(uuid: string): Promise<void> {
     return this.#scheduler.change("suspend", uuid, (domain) => domain.suspend());
   }
@@ -633,6 +642,7 @@ export class Hypervisor implements AsyncDisposable {
     if (event.kind === "lifecycle" && event.event === LifecycleEvent.stopped) {
       this.#figures.noteStop();
       this.#calls.noteStop(event.uuid);
+      this.agents.noteStop(event.uuid);
     }
     this.events.push(event);
   }

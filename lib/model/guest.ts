@@ -1,10 +1,33 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import type { GuestAddressesItem, GuestInfo, GuestInterface } from "./api.gen.ts";
+import type { GuestAddressesItem, GuestFileSystem, GuestInfo, GuestInterface } from "./api.gen.ts";
 
 /** What a guest tells of itself. None of it can be trusted: its owner decides what the agent says. */
 
 /** The answer of a guest's agent. Texts that it does not tell are empty. */
-export type AgentReport = Omit<GuestInfo, "noagent" | "source">;
+export interface AgentReport extends Omit<GuestInfo, "noagent" | "source" | "filesystems"> {
+  readonly filesystems: readonly ReportedFileSystem[];
+}
+
+export interface ReportedFileSystem extends Omit<GuestFileSystem, "disks"> {
+  /** `target` is libvirt's name for the disk at the address that the guest has reported. */
+  readonly devices: readonly { readonly target: string; readonly serial: string }[];
+}
+
+/** From this usage on, a file system is pointed out. */
+export const NEARLY_FULL_PERCENT = 90;
+/** These are always full. */
+const READ_ONLY_TYPE = /^(iso9660|udf|cdfs|squashfs|erofs|cramfs)$/i;
+
+export function percentUsed({ used, total }: GuestFileSystem): number {
+  return total > 0 ? Math.floor(100 * used / total) : 0;
+}
+
+/** The file systems that can fill up, the fullest first. Each mount point occurs once. */
+export function fullestFirst(all: readonly GuestFileSystem[]): readonly GuestFileSystem[] {
+  const writable = all.filter(({ type, total }) => total > 0 && !READ_ONLY_TYPE.test(type));
+  return [...new Map(writable.map((one) => [one.mountpoint, one])).values()]
+    .sort((a, b) => percentUsed(b) - percentUsed(a));
+}
 
 /** Who knows the addresses: the agent, or else the host's table of neighbours, or who assigned them. */
 export const ADDRESS_SOURCES = ["agent", "arp", "dhcp", "none"] as const;

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
+import type { GuestColumns } from "./guest_usage.ts";
 
 /** What a VM or a host uses: CPU, memory, disks and network. */
 export const USAGE_FIGURES = ["cpu", "memory", "read", "written", "received", "sent"] as const;
@@ -8,7 +9,7 @@ export type UsageFigure = (typeof USAGE_FIGURES)[number];
 export type Usage = Readonly<Record<UsageFigure, number>>;
 
 /** The figures of the last hour, a column for each. They are null where nothing was measured. */
-export type Samples = Readonly<Record<UsageFigure, readonly (number | null)[]>> & {
+export type Samples = Readonly<Record<UsageFigure, readonly (number | null)[]>> & GuestColumns & {
   /** UTC milliseconds, the oldest first. */
   readonly ts: readonly number[];
 };

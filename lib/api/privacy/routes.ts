@@ -41,7 +41,7 @@ export interface PrivacyRule {
 const OWN_VM = `
   VmGet VmUpdate VmDelete VmModernize VmRunstateGet VmBoot VmShutdown VmRestart VmPause VmResume VmReset
   VmInterrupt VmKeys VmRescan VmMigrate VmMigrateGet VmMigrateAbort VmPlacement VmSamples VmHistory
-  VmGuestGet VmGuestPassword VmGuestKeys VmGuestTrim VmGuestTime
+  VmGuestGet VmGuestPassword VmGuestKeys VmGuestTrim VmGuestTime VmMetrics
   VmConsole VmConsoleLog VmScreen VmScreenshot VmTunnel VmTunnelTarget
   VmSecureBootGet VmSecureBootEnroll VmUserDataGet
   VmDiskList VmSparsify SnapshotList SnapshotCreate SnapshotDelete SnapshotRevert SnapshotForget

@@ -2,16 +2,24 @@
 import type { Inventory } from "../../cluster/inventory/inventory.ts";
 import type { HostUsage } from "../../host/usage.ts";
 import { respondJson } from "../../http/respond.ts";
-import type { VmFacts } from "../../model/api.gen.ts";
+import type { VmFacts, VmMetrics } from "../../model/api.gen.ts";
 import { unknownVm } from "../../model/error_texts.ts";
 import { byFigure, type Samples, type UsageFigure } from "../../model/usage.ts";
 import { int64, timestamp, Uuid } from "../../wire/fields.ts";
 import * as z from "../../wire/zod.ts";
 import type { Endpoints } from "../pipeline/endpoints.ts";
+import {
+  GUEST_COLUMN_FIELDS,
+  GUEST_USAGE_FIELDS,
+  GuestFileSystemSchema,
+  UpSince,
+  VmMetricsSchema,
+} from "../schema/guest_usage.ts";
 
 /** What this host has measured. */
 export type UsageUseCases = Pick<HostUsage, "figures" | "samples"> & {
   readonly facts: () => readonly VmFacts[];
+  readonly metrics: (vm: string) => Promise<VmMetrics>;
 };
 
 const HISTORY_MAX = 60;
@@ -30,6 +38,7 @@ const FIGURES = byFigure((figure) => int64(USAGE_MEANINGS[figure]));
 const SamplesSchema = z.object({
   ts: z.array(timestamp("The time of a sample; the oldest comes first")),
   ...byFigure((figure) => z.array(z.number().nullable()).describe(USAGE_MEANINGS[figure])),
+  ...GUEST_COLUMN_FIELDS,
 }).openapi("Samples") satisfies z.ZodType<Samples>;
 
 const FiguresSchema = z.object({
@@ -39,6 +48,7 @@ const FiguresSchema = z.object({
     z.object({
       uuid: Uuid,
       ...FIGURES,
+      ...GUEST_USAGE_FIELDS,
       cpuhistory: z.array(z.number()).optional().describe("Its latest samples of cpu, the oldest first"),
     }).openapi("VmUsage"),
   ).describe("The VMs that had a guest then"),
@@ -47,6 +57,8 @@ const FiguresSchema = z.object({
       uuid: Uuid,
       disksize: int64("The size of all its disks in MiB; 0 if unknown"),
       started: timestamp("When its guest was started on this host, or migrated to it").optional(),
+      upsince: UpSince,
+      fullest: GuestFileSystemSchema.optional(),
     }).openapi("VmFacts"),
   ).optional().describe("All VMs of the host, also those that are off"),
 }).openapi("HostFigures");
@@ -62,7 +74,7 @@ const HOUR =
   "A column for each metric, all as long as `ts`. Samples are at least 15 s apart, and null marks a gap. " +
   "They are only in the memory of the host's virtxd";
 
-/** The operations on what VMs and hosts use. None of them asks libvirt. */
+/** The operations on what VMs and hosts use. None of them waits for a guest. */
 export function addUsageOperations(
   endpoints: Endpoints,
   { usage, inventory }: { readonly usage: UsageUseCases; readonly inventory: Pick<Inventory, "vm"> },
@@ -73,6 +85,22 @@ export function addUsageOperations(
     failures: ["unavailable", "unreachable", "timeout"],
   } as const;
   const hour = { 200: { description: "The last hour", schema: SamplesSchema } };
+
+  endpoints.add({
+    ...read,
+    id: "VmMetrics",
+    path: "/vms/{uuid}/metrics",
+    tag: "VMs",
+    summary: "Get the uptime, memory usage, disk load and file systems of a VM",
+    description:
+      "From the host's latest sample; the guest agent is asked once a minute. What is unknown is " +
+      "missing. The guest itself reports its memory and file systems, so do not trust them.",
+    answers: { 200: { description: "The metrics", schema: VmMetricsSchema } },
+    at: "vm",
+  }, async ({ uuid }) => {
+    if (inventory.vm(uuid) === undefined) throw unknownVm(uuid, "get the metrics of");
+    return respondJson(200, await usage.metrics(uuid));
+  });
 
   endpoints.add({
     ...read,

@@ -9,7 +9,7 @@ import { readXml } from "../xml/read.ts";
 const AGENT_CHANNEL = "org.qemu.guest_agent.0";
 
 /** How often a guest reports how it uses its memory, in seconds. */
-const STATISTICS_PERIOD_S = 10;
+export const STATISTICS_PERIOD_S = 10;
 
 interface StandardDevice {
   /** In words, with its purpose. */
@@ -54,6 +54,12 @@ export function hasConnectedAgent(live: string): boolean {
     .some((target) =>
       attribute(target, "name") === AGENT_CHANNEL && attribute(target, "state") === "connected"
     );
+}
+
+/** Whether a guest has a balloon whose driver reports its memory only once, as it boots. */
+export function lacksMemoryStatistics(live: string): boolean {
+  const devices = child(readXml(live, "domain", "kept"), "devices");
+  return STANDARD_DEVICES.balloon.isIn(devices) && !child(child(devices, "memballoon"), "stats");
 }
 
 /** A tablet on USB needs no driver, but QEMU has to poll it. */

@@ -374,6 +374,8 @@ const SYMBOLS = {
   virDomainAddIOThread: { parameters: ["pointer", "u32", "u32"], result: "i32", nonblocking: true },
   // int virDomainSetVcpusFlags(virDomainPtr domain, unsigned int nvcpus, unsigned int flags);
   virDomainSetVcpusFlags: { parameters: ["pointer", "u32", "u32"], result: "i32", nonblocking: true },
+  // int virDomainSetMemoryStatsPeriod(virDomainPtr domain, int period, unsigned int flags);
+  virDomainSetMemoryStatsPeriod: { parameters: ["pointer", "i32", "u32"], result: "i32", nonblocking: true },
   // int virDomainSetMemoryFlags(virDomainPtr domain, unsigned long memory, unsigned int flags);
   virDomainSetMemoryFlags: { parameters: ["pointer", "u64", "u32"], result: "i32", nonblocking: true },
   // int virDomainSetBlockIoTune(virDomainPtr dom, const char *disk, virTypedParameterPtr params,

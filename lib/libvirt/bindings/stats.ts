@@ -230,8 +230,12 @@ function readImages(figures: TypedParameters): readonly BlockStats[] {
 }
 
 function readGuestMemory(figures: TypedParameters): Pick<DomainStats["balloon"], "guestUsedKiB"> {
-  const [all, usable] = [figures.number("balloon.available"), figures.number("balloon.usable")];
-  return all === undefined || usable === undefined ? {} : { guestUsedKiB: Math.max(0, all - usable) };
+  const all = figures.number("balloon.available");
+  // Older drivers, also for Windows, only report what is free.
+  const usable = figures.number("balloon.usable") ?? figures.number("balloon.unused");
+  if (all === undefined || usable === undefined) return {};
+  // The guest can report any number.
+  return { guestUsedKiB: Math.min(Math.max(0, all - usable), figures.number("balloon.maximum") ?? 0) };
 }
 
 function readPackets(figures: TypedParameters, net: string): Pick<NetStats, "packets"> {

@@ -28,8 +28,13 @@ const LANES = {
   starts: { size: 4, most: 8, tasks: "VM starts" },
   /** They last long, so they leave a place for changes, and for the calls that control migrations. */
   migrations: { size: 4, spare: 1, tasks: "migrations or memory copies" },
-  /** A guest can keep them waiting, so they leave half of the budget to others. */
-  agents: { size: 4, spare: 7, tasks: "guest agent calls" },
+  /**
+   * A guest can keep these three waiting. Queries never take the places of tasks such as a freeze, and agents
+   * that were slow last time never take those of the others.
+   */
+  agents: { size: 4, spare: 3, tasks: "guest agent calls" },
+  agentQueries: { size: 3, spare: 7, tasks: "guest agent calls" },
+  slowAgentQueries: { size: 1, spare: 7, tasks: "guest agent calls" },
   powerOff: { size: 3, tasks: "forced stops" },
 } as const;
 type LaneName = keyof typeof LANES;
@@ -264,6 +269,8 @@ export class Scheduler implements AsyncDisposable {
       starts: only,
       migrations: only,
       agents: only,
+      agentQueries: only,
+      slowAgentQueries: only,
       powerOff: only,
     };
   }
@@ -273,6 +280,7 @@ export class Scheduler implements AsyncDisposable {
     const common = this.#common;
     const patient = { ...common, patienceMs: patienceMs * SLOW_SHARE };
     const budget = this.#budget;
+    const ofAgents = { connections: this.#connections, budget, timeoutMs: query };
     return {
       queries: new Lane({ ...common, ...LANES.queries, timeoutMs: query }),
       looks: new Lane({ ...patient, ...LANES.looks, timeoutMs: query }),
@@ -280,7 +288,9 @@ export class Scheduler implements AsyncDisposable {
       changes: new Lane({ ...patient, ...LANES.changes, budget, timeoutMs: operation }),
       starts: new Lane({ ...patient, ...LANES.starts, budget, timeoutMs: operation }),
       migrations: new Lane({ ...common, ...LANES.migrations, budget }),
-      agents: new Lane({ connections: this.#connections, ...LANES.agents, budget, timeoutMs: query }),
+      agents: new Lane({ ...ofAgents, ...LANES.agents }),
+      agentQueries: new Lane({ ...ofAgents, ...LANES.agentQueries }),
+      slowAgentQueries: new Lane({ ...ofAgents, ...LANES.slowAgentQueries }),
       powerOff: new Lane({ // no `unanswered`: that would advise to do the same
         connections: this.#connections,
         ...LANES.powerOff,

@@ -20,3 +20,8 @@ export async function withSizes<Vm extends { readonly def: Vmdef }>(
     isMissing(disk) ? { ...disk, size: items.find(({ path }) => path === disk.path)?.size ?? 0 } : disk;
   return { ...vm, def: { ...def, osdisk: sized(def.osdisk), disks: def.disks.map(sized) } };
 }
+
+/** Whether a disk is of the kind that virtxd enlarges. */
+export function canGrow(disk: Disk): boolean {
+  return isWritten(disk) && supports(disk.path, "resize");
+}

@@ -3,9 +3,10 @@
 import { layersOver, plainImageProblem } from "../../domain_xml/checks/disk_files.ts";
 import { guestTarget } from "../../domain_xml/live/plan.ts";
 import type { Hypervisor } from "../../libvirt/hypervisor.ts";
-import { diskRef, supports } from "../../model/storage/disk_ref.ts";
+import { diskRef } from "../../model/storage/disk_ref.ts";
+import { canGrow } from "../../model/storage/disk_sizes.ts";
 import { ignoring, VirtxError } from "../../model/error.ts";
-import { allDisks, type Disk, isWritten, type Vmdef } from "../../model/vm.ts";
+import { allDisks, type Disk, type Vmdef } from "../../model/vm.ts";
 import type { Storage } from "../../storage/host/storage.ts";
 import type { OperationControl } from "../operations/operation_handle.ts";
 
@@ -15,11 +16,6 @@ export interface Growth extends Disk {
   readonly target: string;
   /** Those of snapshots over it, the top first. Only that one grows. */
   readonly layers: readonly string[];
-}
-
-/** Whether a disk is of the kind that virtxd enlarges. */
-export function canGrow(disk: Disk): boolean {
-  return isWritten(disk) && supports(disk.path, "resize");
 }
 
 /**

@@ -20,7 +20,7 @@ import { formatSize } from "../../model/sizes.ts";
 import type { CreatedDisk, NewDisk } from "../../storage/drivers/driver.ts";
 import { toMiB } from "../../storage/image.ts";
 import type { Storage } from "../../storage/host/storage.ts";
-import { canGrow } from "./disk_growth.ts";
+import { canGrow } from "../../model/storage/disk_sizes.ts";
 import type { DefinitionObstacle } from "./obstacles.ts";
 import type { OperationProgress } from "../operations/operation_handle.ts";
 import { layersOver } from "../../domain_xml/checks/disk_files.ts";

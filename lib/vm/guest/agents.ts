@@ -2,6 +2,7 @@
 import { unlessDefect } from "../../diagnostics/defect.ts";
 import type { Logger } from "../../diagnostics/log.ts";
 import { shortcomings } from "../../domain_xml/devices/standard_devices.ts";
+import { withDisks } from "../../domain_xml/live/guest_disks.ts";
 import type { Hypervisor } from "../../libvirt/hypervisor.ts";
 import type { GuestInfo } from "../../model/api.gen.ts";
 import { Runstate } from "../../model/enums.ts";
@@ -50,6 +51,11 @@ export class Agents {
     return question.run();
   }
 
+  /** See GuestAgents.isSlow. */
+  isSlow(uuid: string): boolean {
+    return this.#o.hypervisor.agents.isSlow(uuid);
+  }
+
   /** See VmUseCases.askAgent. */
   async run(uuid: string, task: AgentTask): Promise<void> {
     const { hypervisor, vms, log } = this.#o;
@@ -80,7 +86,7 @@ export class Agents {
   async #info(uuid: string): Promise<GuestInfo> {
     const { hypervisor: { agents }, vms, log } = this.#o;
     await vms.require(uuid, "query the guest of", [Runstate.running]);
-    const told = await agents.report(uuid).catch(
+    const report = await agents.report(uuid).catch(
       async (error): Promise<AgentReport & { noagent?: string }> => {
         if (isSilence(error)) return { ...NO_REPORT, noagent: await this.#whySilent(uuid) };
         // An agent may answer nonsense, or be forbidden to answer.
@@ -90,6 +96,9 @@ export class Agents {
         throw error;
       },
     );
+    const live = report.filesystems.length > 0 &&
+      await this.#o.hypervisor.liveXml(uuid).catch(unlessDefect(log, "cannot read a guest", { vm: uuid }));
+    const told = { ...report, filesystems: withDisks(report.filesystems, live || "<domain/>") };
     if (told.interfaces.length > 0) return { ...told, source: "agent" };
     const assigned = (await this.#o.hooks.networks?.assignments(uuid) ?? []).map((
       { mac, addresses, extras = [] },

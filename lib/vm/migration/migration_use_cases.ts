@@ -21,6 +21,7 @@ import type { Attachments } from "../attach/attachments.ts";
 import type { Variables } from "../changes/variables.ts";
 import type { IscsiLogins } from "../attach/iscsi_logins.ts";
 import type { PowerOffs } from "../guest/power_off.ts";
+import { carryStart } from "../guest/uptime.ts";
 import { ACTIVE, type LocalVms } from "../local/local_vms.ts";
 import { type OperationControl, unlessCancelled } from "../operations/operation_handle.ts";
 import { readable } from "../local/readable.ts";
@@ -93,6 +94,8 @@ export class MigrationUseCases {
           .plan(uuid, domain.xml, options, verb);
       // The originals of copied disks go to the trash.
       if (copied.length > 0) await this.#o.cloneBases.requireNone(domain, "migrate");
+      await carryStart(this.#o.hypervisor, domain)
+        .catch(unlessDefect(this.#o.log, "cannot record when a guest was started", { vm: uuid }));
       const copies = await beginCopies(this.#o.storage, uuid, copied);
       unlessCancelled(control, `Cannot ${verb}`);
       // The VM may have changed while other hosts were asked.

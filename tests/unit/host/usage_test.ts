@@ -4,6 +4,7 @@ import { History } from "../../../lib/host/history.ts";
 import { HostUsage } from "../../../lib/host/usage.ts";
 import { NO_FIGURES } from "../../../lib/host/vm_figures.ts";
 import { Runstate } from "../../../lib/model/enums.ts";
+import { guestLoadOf } from "../../../lib/model/guest_usage.ts";
 import { byFigure } from "../../../lib/model/usage.ts";
 import { guestStats } from "../../support/guest_stats.ts";
 
@@ -59,4 +60,35 @@ Deno.test("the rates of disks survive a busy QEMU and a new start, and a VM that
   runstate = undefined;
   take(90, 0);
   assert.deepEqual(usage.samples("vm").read, []);
+});
+
+Deno.test("IOPS and latency come from the counters, and are unknown where those tell nothing", () => {
+  const usage = new HostUsage(Date.now, 15_000);
+  const take = (s: number, requests: number) => {
+    const domain = () => ({ runstate: Runstate.running, stats: NO_FIGURES });
+    usage.take({
+      atMs: s * 1000,
+      host: { cpu: 1, memory: 2 },
+      stats: [guestStats("vm", requests * 4096)],
+      domain,
+    });
+    const { readiops, writelatency, guestmemory } = usage.figures().items[0] ?? {};
+    return [readiops, writelatency, guestmemory];
+  };
+  take(0, 1_000);
+  // Two disks, and 7 ns for each byte.
+  assert.deepEqual(take(15, 2_500), [200, 0.029, 512]);
+  assert.deepEqual(take(30, 2_500), [0, undefined, 512]);
+  assert.deepEqual(take(45, 3), [0, undefined, 512]); // a new QEMU
+  assert.deepEqual(usage.samples("vm").readlatency, [0.029, null, null]);
+  assert.equal(usage.samples().readiops, undefined);
+});
+
+Deno.test("an average weights latency by requests, and memory by reports", () => {
+  const history = new History();
+  history.add(0, using(0), guestLoadOf([[99, 0, 99, 0]], 300));
+  history.add(5_000, using(0), guestLoadOf([[1, 0, 101, 0]], undefined));
+  history.add(15_000, using(0), guestLoadOf([], undefined));
+  const { readiops, readlatency, guestmemory } = history.samples(at(15));
+  assert.deepEqual([readiops, readlatency, guestmemory], [[50, 0], [2, null], [300, null]]);
 });

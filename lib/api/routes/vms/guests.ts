@@ -6,10 +6,11 @@ import { ADDRESS_SOURCES, type AgentTask } from "../../../model/guest.ts";
 import { textProblem } from "../../../model/rules.ts";
 import type { Clock } from "../../../std/clock.ts";
 import type { VmUseCases } from "../../../vm/interfaces/use_cases.ts";
-import { flag, int64, text } from "../../../wire/fields.ts";
+import { flag, text } from "../../../wire/fields.ts";
 import * as z from "../../../wire/zod.ts";
 import { AddressesSchema } from "../../lists/list_addresses.ts";
 import type { Endpoints } from "../../pipeline/endpoints.ts";
+import { GuestFileSystemSchema } from "../../schema/guest_usage.ts";
 
 const FAILURES: readonly ErrorKind[] = ["conflict", "refused", "unavailable", "timeout"];
 const NEEDS_AGENT = "qemu-guest-agent must run in the guest.";
@@ -30,14 +31,7 @@ const GuestInfoSchema = z.object({
   os: text("The name of its operating system"),
   kernel: text("The release of its kernel"),
   users: z.array(text("Someone who is logged in")),
-  filesystems: z.array(
-    z.object({
-      mountpoint: text("Where it is mounted"),
-      type: text("ext4, NTFS, …"),
-      total: int64("MiB; 0: unknown"),
-      used: int64("MiB"),
-    }).openapi("GuestFileSystem"),
-  ),
+  filesystems: z.array(GuestFileSystemSchema),
   interfaces: z.array(
     z.object({
       name: text("Its name in the guest, if the agent has reported it"),

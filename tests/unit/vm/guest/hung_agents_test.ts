@@ -1,0 +1,68 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import assert from "node:assert/strict";
+import { silentLogger } from "../../../../lib/diagnostics/log.ts";
+import { AgentTurns } from "../../../../lib/libvirt/calls/agent_turns.ts";
+import { VirtxError } from "../../../../lib/model/error.ts";
+import { delay } from "../../../../lib/std/delay.ts";
+import { Semaphore } from "../../../../lib/std/semaphore.ts";
+import { GuestSurvey } from "../../../../lib/vm/guest/survey.ts";
+
+const TIMING = { freshMs: () => 60, graceMs: 120, retryMs: 60, log: silentLogger };
+
+Deno.test("a freeze overtakes the queries of its guest that wait behind another guest's agent", async () => {
+  const turns = new AgentTurns();
+  const lane = new Semaphore(1);
+  const { signal } = new AbortController();
+  const hang = Promise.withResolvers<void>();
+  const calls: string[] = [];
+  const query = (vm: string) =>
+    turns.query(vm, (displaced, begin) =>
+      lane.run(() => {
+        begin();
+        calls.push(`query ${vm}`);
+        return hang.promise;
+      }, displaced), signal);
+  const freeze = (vm: string) => turns.task(vm, () => Promise.resolve(calls.push(`freeze ${vm}`)), signal);
+  const queries = ["hung", "web", "web"].map(query);
+  await delay(0);
+  const late = freeze("hung");
+  await freeze("web");
+  assert.deepEqual(calls.splice(0), ["query hung", "freeze web"]);
+  hang.resolve();
+  await Promise.all([...queries, late]);
+  assert.deepEqual(calls.sort(), ["freeze hung", "query web", "query web"]);
+});
+
+Deno.test("hung guests take one place together, and the others stay current", async () => {
+  let now = 0;
+  const hang = Promise.withResolvers<number>();
+  const asked: string[] = [];
+  const isSlow = (vm: string) => vm !== "web";
+  const ask = (vm: string) => {
+    asked.push(vm);
+    return isSlow(vm) ? hang.promise : Promise.resolve(now);
+  };
+  const survey = new GuestSurvey({ ...TIMING, ask, isSlow, clock: () => now });
+  const rounds = [];
+  for (now of [0, 30, 60]) {
+    rounds.push(survey.refresh(["a", "b", "c", "web"]));
+    await delay(0);
+  }
+  assert.equal(survey.answerOf("web"), 60);
+  await survey.refresh(["web"]);
+  hang.resolve(1);
+  await Promise.all(rounds);
+  assert.deepEqual([asked, survey.answerOf("a")], [["a", "web", "web"], undefined]);
+});
+
+Deno.test("an answer outlasts a refusal, but not for long", async () => {
+  let now = 0;
+  const ask = () => now === 0 ? Promise.resolve("full") : Promise.reject(new VirtxError("refused", "frozen"));
+  const survey = new GuestSurvey({ ...TIMING, ask, clock: () => now });
+  const answers = [];
+  for (now of [0, 60, 180]) {
+    await survey.refresh(["web"]);
+    answers.push(survey.answerOf("web"));
+  }
+  assert.deepEqual(answers, ["full", "full", undefined]);
+});
