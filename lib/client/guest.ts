@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import type { GuestInfo } from "../model/api.gen.ts";
+import type { GuestInfo, VmMetrics } from "../model/api.gen.ts";
 import { Runstate } from "../model/enums.ts";
 import { VirtxError } from "../model/error.ts";
 import { forEachConcurrently } from "../std/concurrently.ts";
@@ -14,6 +14,11 @@ const HOSTS_AT_ONCE = 16;
 /** What a running guest reports, or undefined if the server does not tell at once. */
 export async function guestIfKnown(cluster: Cluster, vm: string): Promise<GuestInfo | undefined> {
   return await ifKnown(cluster.call("GET /vms/{uuid}/guest", { uuid: vm, timeoutMs: AGENT_MS }));
+}
+
+/** Undefined if the VM's host is too old, or does not tell at once. */
+export async function metricsIfKnown(cluster: Cluster, vm: string): Promise<VmMetrics | undefined> {
+  return await ifKnown(cluster.call("GET /vms/{uuid}/metrics", { uuid: vm, timeoutMs: AGENT_MS }));
 }
 
 /**

@@ -126,12 +126,12 @@ const VM_VIEW_COMMANDS: readonly Command[] = [
       {
         name: "sort",
         value: "<key>",
-        choices: ["cpu", "memory", "disk", "network", "name"],
-        summary: "Sort by cpu (the default), memory, disk, network or name",
+        choices: ["cpu", "memory", "disk", "iops", "latency", "network", "name"],
+        summary: "Sort by cpu (the default), memory, disk, iops, latency, network or name",
       },
     ],
     examples: [
-      { command: "virtx vm top --sort disk", summary: "Which guest keeps the storage busy?" },
+      { command: "virtx vm top --sort iops -o wide", summary: "Which guest keeps the storage busy?" },
       { command: "virtx vm top web1", summary: "The last hour of web1" },
     ],
     load: () => import("../run/vm/vm_top.ts"),

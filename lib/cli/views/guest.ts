@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { GuestFileSystem, GuestInfo, GuestInterface } from "../../model/api.gen.ts";
+import { fileName } from "../../model/definition/new_paths.ts";
+import { percentUsed } from "../../model/guest.ts";
 import { type DetailSection, INDENT, renderDetails } from "../output/details.ts";
 import { amount } from "../output/human.ts";
 import type { Printer } from "../output/printer.ts";
@@ -31,6 +33,12 @@ const FILE_SYSTEM_COLUMNS = [
     right: true,
   },
   { heading: "SIZE", text: ({ total }: GuestFileSystem) => total === 0 ? "-" : amount(total), right: true },
+  {
+    heading: "FULL",
+    text: (one: GuestFileSystem) => one.total === 0 ? "-" : `${percentUsed(one)} %`,
+    right: true,
+  },
+  { heading: "DISK", text: ({ disks = [] }: GuestFileSystem) => disks.map(fileName).join(", ") || "-" },
 ];
 
 /** What a guest tells of itself, for people. */

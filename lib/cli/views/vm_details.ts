@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { VmDetails } from "../../client/vms.ts";
 import { operationWord, runstateWord } from "../../client/words.ts";
+import type { VmMetrics } from "../../model/api.gen.ts";
 import {
   DiskBus,
   DiskDevice,
@@ -29,6 +30,7 @@ import type { Column } from "../output/table.ts";
 import { formatSize } from "../output/units.ts";
 import { runstateStyle } from "./states.ts";
 import { identityColumns } from "./identity_columns.ts";
+import { guestMetricLines } from "./vm_metrics.ts";
 
 /** What follows the state, by its reason. */
 const REASON_WORDS: ReadonlyMap<string, string> = new Map([
@@ -62,6 +64,7 @@ export async function vmText(
     readonly now: number;
     readonly printer: Printer;
     readonly addresses?: readonly string[] | undefined;
+    readonly metrics?: VmMetrics | undefined;
     /** What the features add. */
     readonly extraLines: readonly DetailLine[];
   },
@@ -173,6 +176,7 @@ export async function vmText(
         ["Memory", `${amount(stats.memory_capacity)}; QEMU takes ${amount(stats.memory_used)}`],
         ["Disks", `${amount(stats.disk_physical)} on storage, of ${amount(stats.disk_capacity)}`],
         ["Network", `${rate(stats.net_rx_bw)} in, ${rate(stats.net_tx_bw)} out`],
+        ...o.metrics ? guestMetricLines(o.metrics, now) : [],
       ],
     });
   }

@@ -1,18 +1,22 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { VmUsage } from "../../model/api.gen.ts";
+import { byGuestFigure, GUEST_FIGURES, type GuestFigure, isMeasured } from "../../model/guest_usage.ts";
 import { type Samples, USAGE_FIGURES, type UsageFigure } from "../../model/usage.ts";
 import { amount, rate } from "../output/human.ts";
 import type { View } from "../output/printer.ts";
 import { sparkline } from "../output/sparkline.ts";
 import type { Column } from "../output/table.ts";
+import { GUEST_FIGURE_VIEWS } from "./guest_usage.ts";
 
 /** How many samples of its CPU each guest of the list shows: five minutes by default. */
 export const TREND_SAMPLES = 20;
 /** How many bars an hour has, so that the table fits 80 columns. */
 const HOUR_BARS = 40;
 
+type Figure = UsageFigure | GuestFigure;
+
 const FIGURES: Readonly<
-  Record<UsageFigure, { readonly heading: string; readonly text: (value: number) => string }>
+  Record<Figure, { readonly heading: string; readonly text: (value: number) => string }>
 > = {
   cpu: { heading: "CPU", text: (percent) => `${percent} %` },
   memory: { heading: "MEMORY", text: amount },
@@ -20,6 +24,10 @@ const FIGURES: Readonly<
   written: { heading: "WRITTEN", text: rate },
   received: { heading: "NET IN", text: rate },
   sent: { heading: "NET OUT", text: rate },
+  ...byGuestFigure((figure) => {
+    const [title, text] = GUEST_FIGURE_VIEWS[figure];
+    return { heading: title.toUpperCase(), text };
+  }),
 };
 
 /** A guest with the names of its VM and its host. */
@@ -28,11 +36,10 @@ export interface NamedUsage extends VmUsage {
   readonly host: string;
 }
 
-function figureColumn(figure: UsageFigure, spare?: number): Column<NamedUsage> {
-  const { heading, text } = FIGURES[figure];
+function figureColumn(figure: Figure, spare?: number): Column<NamedUsage> {
   return {
-    heading,
-    text: (guest) => text(guest[figure]),
+    heading: FIGURES[figure].heading,
+    text: (guest) => textOf(figure, guest[figure]),
     right: true,
     ...(spare !== undefined && { spare }),
   };
@@ -55,20 +62,22 @@ export const GUESTS_VIEW: View<NamedUsage> = {
     figureColumn("written", 1),
     figureColumn("received", 2),
     figureColumn("sent", 2),
+    ...GUEST_FIGURES.map((figure) => ({ ...figureColumn(figure), wide: true })),
   ],
   record: (guest) => ({ ...guest }),
 };
 
 /** One figure of a VM over the last hour. */
 export interface Course {
-  readonly figure: UsageFigure;
+  readonly figure: Figure;
   readonly ts: readonly number[];
   readonly values: readonly (number | null)[];
 }
 
 /** The rows of {@link HOUR_VIEW}. */
 export function coursesOf(samples: Samples): readonly Course[] {
-  return USAGE_FIGURES.map((figure) => ({ figure, ts: samples.ts, values: samples[figure] }));
+  return [...USAGE_FIGURES, ...GUEST_FIGURES.filter((figure) => isMeasured(samples, figure))]
+    .map((figure) => ({ figure, ts: samples.ts, values: samples[figure] ?? [] }));
 }
 
 /** The figures of a VM as `vm top <vm>` shows them. */
@@ -90,6 +99,6 @@ function peakOf(values: Course["values"]): number | undefined {
   return values.length === 0 ? undefined : Math.max(...values.map((value) => value ?? 0));
 }
 
-function textOf(figure: UsageFigure, value: number | null | undefined): string {
+function textOf(figure: Figure, value: number | null | undefined): string {
   return typeof value === "number" ? FIGURES[figure].text(value) : "-";
 }

@@ -2,7 +2,6 @@
 import type { Cluster } from "../../../client/cluster.ts";
 import { directoryOf, findVm } from "../../../client/directory.ts";
 import { ifKnown } from "../../../client/optional.ts";
-import type { Usage } from "../../../model/usage.ts";
 import { byName } from "../../../std/by_name.ts";
 import { forEachConcurrently } from "../../../std/concurrently.ts";
 import type { Context } from "../../core/command.ts";
@@ -16,10 +15,12 @@ import { coursesOf, GUESTS_VIEW, HOUR_VIEW, type NamedUsage, TREND_SAMPLES } fro
 const CONCURRENCY = 16;
 const INTERVAL = "5s";
 
-const LOADS: Readonly<Record<string, (usage: Usage) => number>> = {
+const LOADS: Readonly<Record<string, (usage: NamedUsage) => number>> = {
   cpu: ({ cpu }) => cpu,
   memory: ({ memory }) => memory,
   disk: ({ read, written }) => read + written,
+  iops: ({ readiops = 0, writeiops = 0 }) => readiops + writeiops,
+  latency: ({ readlatency = 0, writelatency = 0 }) => Math.max(readlatency, writelatency),
   network: ({ received, sent }) => received + sent,
 };
 
