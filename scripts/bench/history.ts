@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { FILE_BYTES } from "../../lib/features/history/model/history_file.ts";
+import { COMPACT_LAYOUT, fileBytes } from "../../lib/features/history/model/history_file.ts";
 import { HISTORY_RANGES } from "../../lib/model/history.ts";
 import { HistoryHost } from "../../tests/support/history_host.ts";
 import { pastHistory } from "../../tests/support/past_history.ts";
@@ -49,7 +49,7 @@ async function writes(): Promise<BenchRow[]> {
   await host.run(MINUTES / 2, keys);
   const bytes = host.writes.slice(created).reduce((sum, write) => sum + write.bytes, 0);
   return [
-    atMost("history: size per VM", FILE_BYTES / 1_000, "kB", 200),
+    atMost("history: size per VM", (fileBytes() + fileBytes(COMPACT_LAYOUT)) / 1_000, "kB", 200),
     atMost(`history: writes in the busiest minute, ${VMS} VMs`, host.busiestMinute, "writes", 20),
     { name: `history: bytes written per minute, ${VMS} VMs`, value: bytes / (MINUTES / 2), unit: "B" },
   ];

@@ -5,11 +5,13 @@ import type { Input } from "../../../cli/core/input.ts";
 import { amount, instant, instantOrNull, rate } from "../../../cli/output/human.ts";
 import { sparkline } from "../../../cli/output/sparkline.ts";
 import { forecastText } from "../../../cli/views/forecast.ts";
+import { GUEST_FIGURE_VIEWS } from "../../../cli/views/guest_usage.ts";
 import { finderFor } from "../../../client/directory.ts";
 import { hostsToAsk } from "../../../client/pool_files.ts";
 import { findPool } from "../../../client/pools.ts";
 import type { UsageHistory } from "../../../model/api.gen.ts";
 import { VirtxError } from "../../../model/error.ts";
+import { byGuestFigure, GUEST_FIGURES, isMeasured } from "../../../model/guest_usage.ts";
 
 const BARS = 40;
 
@@ -51,7 +53,10 @@ export const RUNNERS: Readonly<Record<"vm" | "host" | "storage" | "cluster", Run
     const ref = input.required("vm");
     const { uuid, name } = await (await finderFor(cluster, [ref])).vm(ref);
     const history = await cluster.call("GET /vms/{uuid}/history", { uuid, query: queryOf(input) });
-    return await print(context, { name, uuid }, history, USAGE);
+    const ofGuest = GUEST_FIGURES.filter((figure) => isMeasured(history, figure))
+      .map((figure) => [figure, ...GUEST_FIGURE_VIEWS[figure]] as const);
+    const columns = { ...history, ...byGuestFigure((figure) => history[figure] ?? []) };
+    return await print(context, { name, uuid }, columns, [...USAGE, ...ofGuest]);
   },
 
   async host(context, input) {
@@ -111,7 +116,10 @@ async function print<Figure extends string>(
 ): Promise<ExitCode> {
   const { range, step, ts } = history;
   const valuesOf = (figure: Figure): readonly number[] => history[figure].filter((value) => value !== null);
-  const measured = [...ts.keys()].filter((at) => metrics.some(([figure]) => history[figure][at] !== null));
+  const measured = [...ts.keys()].filter((at) =>
+    // By the first metric, which programs expect in each point. Later ones may come from another file.
+    metrics.slice(0, 1).some(([figure]) => history[figure][at] !== null)
+  );
   const timeOf = (at: number): string => instant(ts[at] ?? 0);
   const record = () => ({
     ...subject,

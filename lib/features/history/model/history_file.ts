@@ -27,10 +27,20 @@ interface Ring {
 }
 
 const MINUTES: Ring = { minutes: 1, slots: 1_440 };
-const RINGS: readonly Ring[] = [MINUTES, { minutes: 30, slots: 31 * 48 }, { minutes: 1_440, slots: 366 }];
+const DAYS: Ring = { minutes: 1_440, slots: 366 };
 
-export const FILE_BYTES: number = HEADER_BYTES +
-  SLOT_BYTES * RINGS.reduce((sum, { slots }) => sum + slots, 0);
+/** The rings of a file. Its name decides which it has. */
+export type Layout = readonly Ring[];
+const STANDARD_LAYOUT: Layout = [MINUTES, { minutes: 30, slots: 31 * 48 }, DAYS];
+/** The same ranges in less space. */
+export const COMPACT_LAYOUT: Layout = [MINUTES, { minutes: 30, slots: 8 * 48 }, {
+  minutes: 120,
+  slots: 31 * 12,
+}, DAYS];
+
+export function fileBytes(layout: Layout = STANDARD_LAYOUT): number {
+  return HEADER_BYTES + SLOT_BYTES * layout.reduce((sum, { slots }) => sum + slots, 0);
+}
 
 /** The averages of one minute, which is counted from 1970. */
 export interface Point {
@@ -56,14 +66,18 @@ export interface Series {
 export class HistoryFile {
   /** Whether a later version has written it. Such a file counts as empty, and must not be replaced. */
   readonly isLater: boolean;
+  readonly #layout: Layout;
   readonly #rings: ReadonlyMap<Ring, (Slot | undefined)[]>;
 
   /** @param content anything: what is not a valid slot counts as a gap */
-  constructor(content: Uint8Array = new Uint8Array()) {
+  constructor(content: Uint8Array = new Uint8Array(), layout: Layout = STANDARD_LAYOUT) {
+    this.#layout = layout;
     this.isLater = MAGIC.every((byte, at) => content[at] === byte) && (content[MAGIC.length] ?? 0) > FORMAT;
     const view = new DataView(content.buffer, content.byteOffset, this.isLater ? 0 : content.length);
     this.#rings = new Map(
-      RINGS.map((ring) => [ring, Array.from({ length: ring.slots }, (_, at) => readSlot(view, ring, at))]),
+      layout.map((
+        ring,
+      ) => [ring, Array.from({ length: ring.slots }, (_, at) => readSlot(view, layout, ring, at))]),
     );
   }
 
@@ -79,7 +93,7 @@ export class HistoryFile {
   /** A range that ends with the current minute. Call {@link add} first, even without points. */
   series(range: HistoryRange, nowMinute: number): Series {
     const { points, minutes } = RANGE_SHAPES[range];
-    const ring = RINGS.findLast((one) => minutes % one.minutes === 0) ?? MINUTES;
+    const ring = this.#layout.findLast((one) => minutes % one.minutes === 0) ?? MINUTES;
     const averages = this.#averages(ring, minutes, nowMinute);
     const first = Math.floor(nowMinute / minutes) - points + 1;
     const rows = Array.from({ length: points }, (_, at) => averages.get(first + at)?.values);
@@ -87,19 +101,19 @@ export class HistoryFile {
   }
 
   encode(): Uint8Array<ArrayBuffer> {
-    const content = new Uint8Array(FILE_BYTES);
+    const content = new Uint8Array(fileBytes(this.#layout));
     content.set([...MAGIC, FORMAT]);
     const view = new DataView(content.buffer);
     for (const [ring, slots] of this.#rings) {
-      slots.forEach((slot, at) => slot && writeSlot(view, offsetOf(ring, at), slot));
+      slots.forEach((slot, at) => slot && writeSlot(view, offsetOf(this.#layout, ring, at), slot));
     }
     return content;
   }
 
   /** An average replaces one of the same time only if it has as many minutes: finer slots get reused. */
   #fold(nowMinute: number): void {
-    for (const [at, ring] of RINGS.entries()) {
-      const finer = RINGS[at - 1];
+    for (const [at, ring] of this.#layout.entries()) {
+      const finer = this.#layout[at - 1];
       if (finer === undefined) continue;
       const slots = this.#slotsOf(ring);
       for (const slot of this.#averages(finer, ring.minutes, nowMinute).values()) {
@@ -149,24 +163,24 @@ export function minutesPatch(
   const content = new Uint8Array(points.length * SLOT_BYTES);
   const view = new DataView(content.buffer);
   points.forEach((point, at) => writeSlot(view, at * SLOT_BYTES, slotOf(point)));
-  return { offset: offsetOf(MINUTES, first % MINUTES.slots), content };
+  return { offset: offsetOf([MINUTES], MINUTES, first % MINUTES.slots), content };
 }
 
 function slotOf({ minute, values }: Point): Slot {
   return { number: minute, weight: 1, values: Array.from({ length: FIGURES }, (_, at) => values[at] ?? 0) };
 }
 
-function offsetOf(ring: Ring, place: number): number {
+function offsetOf(layout: Layout, ring: Ring, place: number): number {
   let before = 0;
-  for (const other of RINGS) {
+  for (const other of layout) {
     if (other === ring) break;
     before += other.slots;
   }
   return HEADER_BYTES + SLOT_BYTES * (before + place);
 }
 
-function readSlot(view: DataView, ring: Ring, place: number): Slot | undefined {
-  const offset = offsetOf(ring, place);
+function readSlot(view: DataView, layout: Layout, ring: Ring, place: number): Slot | undefined {
+  const offset = offsetOf(layout, ring, place);
   if (offset + SLOT_BYTES > view.byteLength) return undefined;
   const number = view.getUint32(offset, true);
   const weight = view.getUint16(offset + WEIGHT_AT, true);

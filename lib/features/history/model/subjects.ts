@@ -9,9 +9,19 @@ export const CLUSTER_FIGURES = ["cpu", "memory", "memorytotal", "running", "vms"
 
 export const CLUSTER_KEY = "cluster";
 export const VM_PREFIX = "vm.";
+const GUEST_PREFIX = `${VM_PREFIX}guest.`;
 
 export function vmKey(uuid: string): string {
   return VM_PREFIX + uuid;
+}
+
+/** The slots of a VM's own file are full, so its GuestLoad has another one. */
+export function guestKey(uuid: string): string {
+  return GUEST_PREFIX + uuid;
+}
+
+export function isGuestKey(key: string): boolean {
+  return key.startsWith(GUEST_PREFIX);
 }
 
 export function hostKey(uuid: string): string {

@@ -3,12 +3,15 @@ import type { RouteContext } from "../../../api/route_context.ts";
 import { respondJson } from "../../../http/respond.ts";
 import { VirtxError } from "../../../model/error.ts";
 import { unknownHost, unknownVm } from "../../../model/error_texts.ts";
+import { guestColumnsOf } from "../../../model/guest_usage.ts";
 import { type HistoryRange, MINUTE_MS, RANGE_SHAPES } from "../../../model/history.ts";
 import { USAGE_FIGURES } from "../../../model/usage.ts";
 import { onStorage } from "../../../posix/storage_error.ts";
+import type { Series } from "../model/history_file.ts";
 import {
   CLUSTER_FIGURES,
   CLUSTER_KEY,
+  guestKey,
   hostKey,
   hostMemoryKey,
   POOL_FIGURES,
@@ -50,6 +53,15 @@ export function addHistoryOperations({ endpoints, inventory }: RouteContext, his
       ...Object.fromEntries(columns),
     };
   };
+  /** The rows of a second file. By time, since a new point may have begun between the two reads. */
+  const rowsAt = async (
+    times: readonly number[],
+    key: string,
+    range: HistoryRange,
+  ): Promise<Series["rows"]> => {
+    const { firstMinute, rows } = await stored(() => history.series(key, range));
+    return times.map((time) => rows[(time / MINUTE_MS - firstMinute) / RANGE_SHAPES[range].minutes]);
+  };
 
   endpoints.add({
     ...READ,
@@ -63,7 +75,8 @@ export function addHistoryOperations({ endpoints, inventory }: RouteContext, his
     at: "vm",
   }, async ({ uuid, query: { range } }) => {
     if (inventory.vm(uuid) === undefined) throw unknownVm(uuid, "get the history of");
-    return respondJson(200, await read(vmKey(uuid), range, USAGE_FIGURES));
+    const usage = await read(vmKey(uuid), range, USAGE_FIGURES);
+    return respondJson(200, { ...usage, ...guestColumnsOf(await rowsAt(usage.ts, guestKey(uuid), range)) });
   });
 
   endpoints.add({
@@ -79,11 +92,7 @@ export function addHistoryOperations({ endpoints, inventory }: RouteContext, his
   }, async ({ uuid, query: { range } }) => {
     if (inventory.host(uuid) === undefined) throw unknownHost(`get the history of host ${uuid}`);
     const usage = await read(hostKey(uuid), range, USAGE_FIGURES);
-    const { firstMinute, rows } = await stored(() => history.series(hostMemoryKey(uuid), range));
-    // By time, since a new point may have begun between the two reads.
-    const memoryinuse = usage.ts.map((time) =>
-      rounded(rows[(time / MINUTE_MS - firstMinute) / RANGE_SHAPES[range].minutes]?.[0])
-    );
+    const memoryinuse = (await rowsAt(usage.ts, hostMemoryKey(uuid), range)).map((row) => rounded(row?.[0]));
     return respondJson(200, { ...usage, memoryinuse });
   });
 

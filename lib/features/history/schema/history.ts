@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { USAGE_MEANINGS } from "../../../api/routes/usage.ts";
+import { GUEST_COLUMN_FIELDS } from "../../../api/schema/guest_usage.ts";
 import { HISTORY_RANGES } from "../../../model/history.ts";
 import { byFigure } from "../../../model/usage.ts";
 import { int64, timestamp, Uuid } from "../../../wire/fields.ts";
@@ -28,6 +29,7 @@ export const UsageHistorySchema = z.object({
   ...TIMES,
   ...byFigure((figure) => Column.describe(USAGE_MEANINGS[figure])),
   memoryinuse: Column.optional().describe("Only of a host: the MiB that are used, without caches"),
+  ...GUEST_COLUMN_FIELDS,
 }).openapi("UsageHistory");
 
 export const PoolHistorySchema = z.object({

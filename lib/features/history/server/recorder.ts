@@ -6,12 +6,14 @@ import { type HistoryRange, MINUTE_MS } from "../../../model/history.ts";
 import type { Clock } from "../../../std/clock.ts";
 import { forEachConcurrently } from "../../../std/concurrently.ts";
 import { dayOf, type Point, type Series } from "../model/history_file.ts";
-import { VM_PREFIX } from "../model/subjects.ts";
+import { isGuestKey, VM_PREFIX } from "../model/subjects.ts";
 import type { HistoryStore } from "./store.ts";
 
 /** The minutes of one write, which a power failure loses. A host without guests collects more. */
 const BATCH_MINUTES = 5;
 const IDLE_BATCH_MINUTES = 15;
+/** A VM's second file shares the budget of writes, so it collects this many batches. */
+const GUEST_BATCHES = 6;
 /** The most writes in a minute. A host with very many guests may write a tenth of its files. */
 const WRITES_PER_MINUTE = 18;
 const FILES_PER_WRITE = 10;
@@ -96,16 +98,19 @@ export class Recorder {
     const now = this.#o.clock();
     const minute = this.#minute;
     this.#writes = this.#writes.filter((time) => Math.abs(now - time) < MINUTE_MS);
-    const budget = Math.max(WRITES_PER_MINUTE, Math.ceil(this.#backlogs.size / FILES_PER_WRITE));
+    const files = [...this.#backlogs.keys()].filter((key) => !isGuestKey(key)).length;
+    const budget = Math.max(WRITES_PER_MINUTE, Math.ceil(files / FILES_PER_WRITE));
     const hasGuests = this.#backlogs.keys().some((key) => key.startsWith(VM_PREFIX));
     const batch = hasGuests ? BATCH_MINUTES : IDLE_BATCH_MINUTES;
-    return [...this.#backlogs]
-      .filter(([, { minutes, hasEnded, failedAt = -Infinity }]) =>
-        minutes.length > (hasEnded ? 0 : batch) && Math.abs(minute - failedAt) >= BATCH_MINUTES
+    return Array.from(this.#backlogs, ([key, { minutes, hasEnded, failedAt = -Infinity }]) => (
+      { key, hasEnded, failedAt, urgency: minutes.length / (isGuestKey(key) ? GUEST_BATCHES : 1) }
+    ))
+      .filter(({ urgency, hasEnded, failedAt }) =>
+        urgency > (hasEnded ? 0 : batch) && Math.abs(minute - failedAt) >= BATCH_MINUTES
       )
-      .sort(([, a], [, b]) => Number(b.hasEnded) - Number(a.hasEnded) || b.minutes.length - a.minutes.length)
+      .sort((a, b) => Number(b.hasEnded) - Number(a.hasEnded) || b.urgency - a.urgency)
       .slice(0, Math.max(0, budget - this.#writes.length))
-      .map(([key]) => key);
+      .map(({ key }) => key);
   }
 
   /** Writes what is {@link due}, one file at a time. @throws VirtxError if the storage is away */

@@ -8,7 +8,7 @@ import { SHARED_ROOT } from "../../../model/paths.ts";
 import { poolId, type PoolView } from "../../../model/storage/pool.ts";
 import { volumePoolPath } from "../../../model/storage/volume.ts";
 import { type Usage, USAGE_FIGURES } from "../../../model/usage.ts";
-import { CLUSTER_FIGURES, hostKey, hostMemoryKey, poolKey, vmKey } from "../model/subjects.ts";
+import { CLUSTER_FIGURES, guestKey, hostKey, hostMemoryKey, poolKey, vmKey } from "../model/subjects.ts";
 
 const MIB = 1 << 20;
 /** After so many intervals without a measurement, its figures no longer stand for the present. */
@@ -38,6 +38,10 @@ export function usageSamples(
     [hostKey(hostUuid), valuesOf(host)],
     ...items.map((vm) => [vmKey(vm.uuid), valuesOf(vm)] as const),
   ]);
+  for (const { uuid } of items) {
+    const load = usage.counters(uuid)?.load;
+    if (load) samples.set(guestKey(uuid), load);
+  }
   const resources = inventory.host(hostUuid)?.resources;
   if (resources?.memorybudget) samples.set(hostMemoryKey(hostUuid), [memoryInUse(resources)]);
   return samples;

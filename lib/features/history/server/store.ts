@@ -2,7 +2,15 @@
 import { OWN_DIRECTORY } from "../../../model/paths.ts";
 import { errnoCode } from "../../../posix/errno.ts";
 import type { Tree } from "../../../posix/tree.ts";
-import { FILE_BYTES, HistoryFile, minutesPatch, type Point } from "../model/history_file.ts";
+import {
+  COMPACT_LAYOUT,
+  fileBytes,
+  HistoryFile,
+  type Layout,
+  minutesPatch,
+  type Point,
+} from "../model/history_file.ts";
+import { isGuestKey } from "../model/subjects.ts";
 
 const DIRECTORY = `${OWN_DIRECTORY}/history`;
 /** A later format may be larger. */
@@ -21,7 +29,7 @@ export class HistoryStore {
 
   /** A missing or foreign file is an empty history. */
   async read(key: string): Promise<HistoryFile> {
-    return new HistoryFile(await this.#content(key));
+    return new HistoryFile(await this.#content(key), layoutOf(key));
   }
 
   /**
@@ -38,18 +46,19 @@ export class HistoryStore {
   ): Promise<boolean> {
     const { files } = this.#tree;
     const path = this.#pathOf(key);
+    const layout = layoutOf(key);
     const patch = foldedDay === undefined ? undefined : minutesPatch(points, foldedDay);
     const facts = patch && await files.lstat(path);
-    if (patch && facts?.isFile && facts.size === FILE_BYTES) {
+    if (patch && facts?.isFile && facts.size === fileBytes(layout)) {
       await files.writeAt(path, patch.offset, patch.content);
       return true;
     }
     const old = await this.#content(key);
-    const file = new HistoryFile(old);
+    const file = new HistoryFile(old, layout);
     if (file.isLater) return false;
     file.add(points, nowMinute);
     // In place, most slots get the bytes that they have. So an interrupted write loses none of those.
-    if (old?.length === FILE_BYTES) await files.writeAt(path, 0, file.encode());
+    if (old?.length === fileBytes(layout)) await files.writeAt(path, 0, file.encode());
     else {
       await this.#tree.make(DIRECTORY, 0o750);
       await files.write(path, file.encode(), 0o640);
@@ -83,4 +92,8 @@ export class HistoryStore {
   #pathOf(key: string): string {
     return this.#tree.at(`${DIRECTORY}/${key}`);
   }
+}
+
+function layoutOf(key: string): Layout | undefined {
+  return isGuestKey(key) ? COMPACT_LAYOUT : undefined;
 }

@@ -5,7 +5,7 @@ import { isUuid } from "../../../model/uuid.ts";
 import type { Registry } from "../../../registry/registry.ts";
 import type { Clock } from "../../../std/clock.ts";
 import type { Trash } from "../../../storage/trash.ts";
-import { VM_PREFIX, vmKey } from "../model/subjects.ts";
+import { guestKey, VM_PREFIX, vmKey } from "../model/subjects.ts";
 import type { Recorder } from "./recorder.ts";
 import type { HistoryStore } from "./store.ts";
 
@@ -20,26 +20,33 @@ export interface SweeperOptions {
 
 /** Removes the history of those VMs that exist neither on a host nor in the trash. */
 export async function sweepVms(o: SweeperOptions, vms: readonly string[]): Promise<void> {
-  const { store, recorder, inventory, registry, trash } = o;
+  const { store, recorder, inventory } = o;
   const missing: string[] = [];
   for (const vm of vms.filter((vm) => inventory.vm(vm) === undefined)) {
     if (recorder.has(vmKey(vm)) || await store.modifiedAt(vmKey(vm)) !== undefined) missing.push(vm);
   }
+  await removeUnlessKept(o, missing);
+}
+
+async function removeUnlessKept(o: SweeperOptions, missing: readonly string[]): Promise<void> {
+  const { store, recorder, registry, trash } = o;
   if (missing.length === 0) return;
   // The trash comes first: a restored VM is registered before its entry goes.
   const trashed = new Set((await trash.list()).map(({ info }) => info?.xml && info.vm));
   for (const vm of missing) {
     if (trashed.has(vm) || (await registry.everywhere(vm)).length > 0) continue;
-    recorder.forget(vmKey(vm));
-    await store.remove(vmKey(vm));
+    for (const key of [guestKey(vm), vmKey(vm)]) {
+      recorder.forget(key);
+      await store.remove(key);
+    }
   }
 }
 
 /** Does the same for all VMs. The history of a host or a pool goes when all of it is older than a year. */
 export async function sweepAll(o: SweeperOptions): Promise<void> {
   const keys = await o.store.keys();
-  const vms = keys.filter((key) => key.startsWith(VM_PREFIX)).map((key) => key.slice(VM_PREFIX.length));
-  await sweepVms(o, vms.filter(isUuid));
+  const vms = keys.filter((key) => key.startsWith(VM_PREFIX)).map((key) => key.split(".").at(-1) ?? "");
+  await removeUnlessKept(o, [...new Set(vms)].filter((vm) => isUuid(vm) && o.inventory.vm(vm) === undefined));
   for (const key of keys) {
     const [kind, ...ids] = key.split(".");
     if (kind !== "host" && kind !== "pool" || o.inventory.host(ids.at(-1) ?? "") !== undefined) continue;

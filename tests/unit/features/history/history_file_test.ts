@@ -1,7 +1,11 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
 import { forecastOf } from "../../../../lib/features/history/model/forecast.ts";
-import { FILE_BYTES, HistoryFile } from "../../../../lib/features/history/model/history_file.ts";
+import {
+  COMPACT_LAYOUT,
+  fileBytes,
+  HistoryFile,
+} from "../../../../lib/features/history/model/history_file.ts";
 import { DAY_MS, HISTORY_RANGES } from "../../../../lib/model/history.ts";
 import { pastHistory } from "../../../support/past_history.ts";
 import { seededRandom } from "../../../support/virtual_time.ts";
@@ -56,8 +60,8 @@ Deno.test("damage costs the slots that it hits, and invents no value", () => {
   const random = seededRandom(1);
   const below = (most: number) => Math.floor(random() * most);
   for (let round = 0; round < 20; round++) {
-    const damaged = whole.slice(0, round % 4 === 0 ? FILE_BYTES - below(100) : FILE_BYTES);
-    const from = 32 + below(FILE_BYTES - 4_300);
+    const damaged = whole.slice(0, round % 4 === 0 ? fileBytes() - below(100) : fileBytes());
+    const from = 32 + below(fileBytes() - 4_300);
     for (let at = from; at < from + 4_096; at++) if (random() < 0.1) damaged[at] = below(256);
     const file = new HistoryFile(damaged);
     file.add([], now);
@@ -67,7 +71,7 @@ Deno.test("damage costs the slots that it hits, and invents no value", () => {
       assert.ok(file.series(range, now).rows.every((row) => row?.every((value) => value === 7) ?? true));
     }
   }
-  const noise = new HistoryFile(Uint8Array.from({ length: FILE_BYTES }, () => below(256)));
+  const noise = new HistoryFile(Uint8Array.from({ length: fileBytes() }, () => below(256)));
   assert.deepEqual(firsts(noise, "year", now).filter(Boolean), []);
 });
 
@@ -89,4 +93,18 @@ Deno.test("a forecast follows steady growth, and ignores a jump and the daily cy
   assert.deepEqual(forecast(7, (ago) => 50_000 + 500 * ago), { growth: -500 });
   assert.deepEqual(forecast(7, (ago) => 1_000 - 10 * ago), { growth: 10 });
   assert.equal(forecast(2, (ago) => 90_000 - 1_000 * ago), undefined);
+});
+
+Deno.test("the compact layout shows the same ranges, and keeps a VM's two files below 200 kB", () => {
+  const now = 30_000_000;
+  const points = Array.from({ length: 35 * 48 }, (_, at) => ({ minute: now - 30 * at, values: [at % 97] }))
+    .reverse();
+  const [standard, compact] = [undefined, COMPACT_LAYOUT].map((layout) => {
+    const file = new HistoryFile(undefined, layout);
+    file.add(points, now);
+    const read = new HistoryFile(file.encode(), layout);
+    return (["hour", "day", "week", "month", "year"] as const).map((range) => read.series(range, now));
+  });
+  assert.deepEqual(compact, standard);
+  assert.ok(fileBytes() + fileBytes(COMPACT_LAYOUT) <= 200_000);
 });

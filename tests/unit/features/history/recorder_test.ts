@@ -96,3 +96,15 @@ Deno.test("a foreign file costs only its own data, and that of a later version s
   assert.equal(await Deno.readTextFile(root.at("elsewhere")), "precious");
   assert.equal(await Deno.readTextFile(file("vm.later")), "virtxd history \x02 and more");
 });
+
+Deno.test("the second files of 100 VMs share the budget of writes, and lose no minute", async () => {
+  await using root = await TempDir.create();
+  const host = new HistoryHost(root.path, at(10));
+  const keys = Array.from({ length: 100 }, (_, n) => [`vm.${n}`, `vm.guest.${n}`]).flat();
+  await host.run(58, keys);
+  assert.ok(host.busiestMinute <= 20, `${host.busiestMinute} writes`);
+  assert.ok((await stored(root, host.time, "vm.99")).length >= 48);
+  assert.ok((await stored(root, host.time, "vm.guest.0")).length >= 30);
+  const { rows } = await host.recorder.series("vm.guest.0", "hour");
+  assert.equal(rows.filter(Boolean).length, 58);
+});
