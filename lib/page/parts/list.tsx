@@ -39,7 +39,7 @@ export interface ListProps<Row> extends Parent {
   readonly actions?: readonly Offer[];
   readonly rowActions?: (row: Row) => readonly Offer[];
   /** Shown instead of an empty table. */
-  readonly empty: string;
+  readonly empty: ComponentChildren;
   /** For a list that the server filters and pages: its own search field, and what stands below the table. */
   readonly filter?: ComponentChildren;
   readonly footer?: ComponentChildren;

@@ -18,6 +18,10 @@ export interface Picture<Figure extends string> {
   readonly format: (value: number) => string;
   /** The end of the axis. By default it follows the values. */
   readonly top?: number;
+  /** The axis is at least this long. Default: 16. */
+  readonly least?: number;
+  /** Whether single values between gaps are common, which a line would not show. */
+  readonly isSparse?: boolean;
 }
 
 /** Times in UTC milliseconds, and as many values of each figure. */
@@ -92,7 +96,7 @@ function timeText(time: number, range: HistoryRange): string {
 }
 
 function optionsOf(
-  { lines, format, top }: Picture<string>,
+  { lines, format, top, least = 16, isSparse = false }: Picture<string>,
   box: HTMLElement,
   point: (at: number | undefined) => void,
 ): uPlot.Options {
@@ -122,7 +126,7 @@ function optionsOf(
           _plot,
           _min,
           max,
-        ) => [0, top ? Math.max(top, max) : 2 ** Math.ceil(Math.log2(Math.max(max, 16)))],
+        ) => [0, top ? Math.max(top, max) : 2 ** Math.ceil(Math.log2(Math.max(max, least)))],
       },
     },
     axes: [
@@ -150,7 +154,9 @@ function optionsOf(
       ...lines.map((_, at) => ({
         width: 1.5,
         points: {
-          show: (plot: uPlot) => Array.from(plot.data[1] ?? []).filter((value) => value !== null).length < 3,
+          ...isSparse && { size: 3 },
+          show: (plot: uPlot) =>
+            isSparse || Array.from(plot.data[1] ?? []).filter((value) => value !== null).length < 3,
         },
         ...at === 0
           ? { stroke: colour("borderLeftColor"), fill: "#5b7cfa1c" }

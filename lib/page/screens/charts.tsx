@@ -2,13 +2,32 @@
 /** The charts of VMs, hosts, pools and the cluster. They share the range, which is in the URL. */
 import type { JSX } from "preact";
 import { amount, rate } from "../../cli/output/human.ts";
+import { iopsText, latencyText } from "../../cli/views/guest_usage.ts";
 import type { UsageHistory } from "../../model/api.gen.ts";
+import { byGuestFigure, type GuestFigure, isMeasured } from "../../model/guest_usage.ts";
 import { HISTORY_RANGES, type HistoryRange, MINUTE_MS } from "../../model/history.ts";
 import { byFigure, type Samples, type UsageFigure } from "../../model/usage.ts";
 import { type Answer, type AnswerOptions, useJson } from "../live/answers.ts";
 import { FIGURES_MS } from "../live/figures.ts";
 import { parameter, setParameter } from "../live/location.ts";
 import { Chart, type Columns, type Picture } from "./chart.tsx";
+
+const GUEST_MEMORY: Picture<UsageFigure | GuestFigure> = {
+  title: "Memory",
+  lines: [["guestmemory", "in the guest"], ["memory", "on the host"]],
+  format: amount,
+};
+
+const DISK_REQUESTS: readonly Picture<GuestFigure>[] = [
+  { title: "Disk IOPS", lines: [["readiops", "read"], ["writeiops", "write"]], format: iopsText },
+  {
+    title: "Disk latency",
+    lines: [["readlatency", "read"], ["writelatency", "write"]],
+    format: latencyText,
+    least: 1,
+    isSparse: true,
+  },
+];
 
 /** @param isLive whether it is being measured now */
 export function Charts(
@@ -21,28 +40,33 @@ export function Charts(
   const latest = useJson(`GET /${kind}/{uuid}/samples`, isLatest ? { uuid } : undefined, {
     everyMs: FIGURES_MS,
   });
+  // The latest samples are finer, and need neither the storage nor a host that keeps history.
+  const { value: samples, ...status }: Answer<Samples> = latest.value
+    ? { value: joined(history.isOutdated ? undefined : history.value, latest.value) }
+    : history;
   const of = isHost ? " of its guests" : "";
-  const pictures: readonly Picture<UsageFigure | "memoryinuse">[] = [
+  const pictures: readonly Picture<UsageFigure | GuestFigure | "memoryinuse">[] = [
     {
       title: "CPU",
       lines: [["cpu", ""]],
       format: (value) => `${Math.round(value / cpus)} %`,
       top: 100 * cpus,
     },
-    {
+    isMeasured(samples, "guestmemory") ? GUEST_MEMORY : {
       title: isHost ? "Memory" : "Memory on the host, with overhead",
       lines: isHost ? [["memoryinuse", "in use"], ["memory", "with caches"]] : [["memory", ""]],
       format: amount,
     },
     { title: `Disks${of}`, lines: [["read", "read"], ["written", "written"]], format: rate },
     { title: `Network${of}`, lines: [["received", "received"], ["sent", "sent"]], format: rate },
+    ...isMeasured(samples, "readiops") ? DISK_REQUESTS : [],
   ];
-  // The latest samples are finer, and need neither the storage nor a host that keeps history.
-  const { value: samples, ...status }: Answer<Samples> = latest.value
-    ? { value: joined(history.isOutdated ? undefined : history.value, latest.value) }
-    : history;
   const value = samples &&
-    { ...samples, memoryinuse: memoryInUseAt(samples.ts, history.value) };
+    {
+      ...samples,
+      ...byGuestFigure((figure) => columnOf(samples, figure)),
+      memoryinuse: memoryInUseAt(samples.ts, history.value),
+    };
   return (
     <Ranged
       key={cpus}
@@ -134,7 +158,14 @@ function joined(history: UsageHistory | undefined, latest: Samples): Samples {
   return {
     ts: [...history.ts.slice(start, end), ...latest.ts],
     ...byFigure((figure) => [...history[figure].slice(start, end), ...latest[figure]]),
+    ...byGuestFigure((
+      figure,
+    ) => [...columnOf(history, figure).slice(start, end), ...columnOf(latest, figure)]),
   };
+}
+
+function columnOf(samples: Samples, figure: GuestFigure): readonly (number | null)[] {
+  return samples[figure] ?? samples.ts.map(() => null);
 }
 
 /** Only the stored history has this figure. Its last point also stands for the samples since it was read. */

@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { useEffect } from "preact/hooks";
-import { amount } from "../../cli/output/human.ts";
+import { age, amount } from "../../cli/output/human.ts";
 import type { Vm } from "../../model/api.gen.ts";
 import { OFF } from "../../model/cluster/desired_state.ts";
 import { DiskDevice, Firmware, Runstate } from "../../model/enums.ts";
-import { reachableAddresses } from "../../model/guest.ts";
+import { fullestFirst, NEARLY_FULL_PERCENT, percentUsed, reachableAddresses } from "../../model/guest.ts";
 import { allDisks, isTag, vcpus } from "../../model/vm.ts";
 import { type Action, ACTIONS, keysFor, perform, targetsOf } from "../actions/actions.tsx";
 import { ActionButtons } from "../actions/buttons.tsx";
@@ -12,6 +12,7 @@ import { readVm, useHa } from "../actions/definitions.ts";
 import { isAwaited } from "../actions/requests.ts";
 import { useAnswer, useJson } from "../live/answers.ts";
 import { request } from "../live/api.ts";
+import { FIGURES_MS } from "../live/figures.ts";
 import type { VmRow } from "../live/messages.ts";
 import { cluster } from "../live/store.ts";
 import { AuditLink } from "../parts/audit_link.tsx";
@@ -38,6 +39,7 @@ const THUMBNAIL_MS = 5_000;
 const DEFINITION_MS = 30_000;
 
 const Disks = lazy(async () => (await import("./vm_disks.tsx")).Disks);
+const FileSystems = lazy(async () => (await import("./vm_file_systems.tsx")).FileSystems);
 const Options = lazy(async () => (await import("./vm_settings.tsx")).OptionsForm);
 const CloudInit = lazy(async () => (await import("./vm_settings.tsx")).CloudInitForm);
 const Snapshots = lazy(async () => (await import("./vm_snapshots.tsx")).Snapshots);
@@ -171,8 +173,13 @@ function Overview({ row, vm }: { readonly row: VmRow; readonly vm: Vm }) {
         Change
       </button>
     );
-  const guest =
-    useJson("GET /vms/{uuid}/guest", isRunning ? { uuid } : undefined, { everyMs: DEFINITION_MS }).value;
+  const report = useJson("GET /vms/{uuid}/guest", isRunning ? { uuid } : undefined, {
+    everyMs: DEFINITION_MS,
+  });
+  const guest = report.value;
+  const [fullest] = fullestFirst(guest?.filesystems ?? []);
+  const { upsince, guestmemory } =
+    useJson("GET /vms/{uuid}/metrics", hasGuest ? { uuid } : undefined, { everyMs: FIGURES_MS }).value ?? {};
   return (
     <>
       {flaw && <Note tone="bad">{flaw}</Note>}
@@ -189,6 +196,12 @@ function Overview({ row, vm }: { readonly row: VmRow; readonly vm: Vm }) {
           These changes wait for its next start: {pending.map(({ what }) => what).join("; ")}.
         </Note>
       )}
+      {fullest && percentUsed(fullest) >= NEARLY_FULL_PERCENT && (
+        <Note tone="warn">
+          {/* As plain text, a guest's mount point could pass for a remedy. */}
+          File system <code>{fullest.mountpoint}</code> is {percentUsed(fullest)} % full.
+        </Note>
+      )}
       <div class="columns">
         <Card
           title="Details"
@@ -197,9 +210,15 @@ function Overview({ row, vm }: { readonly row: VmRow; readonly vm: Vm }) {
           <Facts
             facts={{
               "Description": def.description && <p class="lines">{def.description}</p>,
+              "Uptime": upsince && age(upsince, cluster.now),
               "CPUs": <>{cpus} × {def.cpudef.model} {later("cpudef")}</>,
               "Memory": (
-                <>{amount(def.memory.total)}{def.memory.hp && " in hugepages"} {later("memory.total")}</>
+                <>
+                  {amount(def.memory.total)}
+                  {def.memory.hp && " in hugepages"} {later("memory.total")}
+                  {guestmemory !== undefined && <span class="hint">The guest uses {amount(guestmemory)}
+                  </span>}
+                </>
               ),
               "Disks": allDisks(def).map(({ path, size, device }, at) => (
                 <p key={at}>
@@ -261,6 +280,7 @@ function Overview({ row, vm }: { readonly row: VmRow; readonly vm: Vm }) {
         </Card>
         {cluster.mayOperate(row) && <Thumbnail vm={row} hasGuest={hasGuest} />}
       </div>
+      {isRunning && <FileSystems vm={row} def={def} guest={report} />}
       <Charts uuid={uuid} cpus={cpus} isLive={hasGuest} />
     </>
   );

@@ -4,12 +4,16 @@ import { fileName } from "../../model/definition/new_paths.ts";
 import { definitionFromFlags } from "../../cli/definition/flags.ts";
 import { pathInPool } from "../../cli/definition/moved_disk.ts";
 import { amount } from "../../cli/output/human.ts";
+import { requestsText } from "../../cli/views/guest_usage.ts";
 import { DiskDevice, Runstate } from "../../model/enums.ts";
 import { diskRef, inNetworkPool, needsLease, supports } from "../../model/storage/disk_ref.ts";
+import { canGrow } from "../../model/storage/disk_sizes.ts";
 import { allDisks, type Disk, ownsStorage } from "../../model/vm.ts";
 import { isOff, readSizedVm, readVm, type TaggedVm, updating } from "../actions/definitions.ts";
 import { movingDisk } from "../actions/disk_move.ts";
 import { type Call, call, useListed } from "../live/calls.ts";
+import { useJson } from "../live/answers.ts";
+import { FIGURES_MS } from "../live/figures.ts";
 import { go } from "../live/location.ts";
 import type { VmRow } from "../live/messages.ts";
 import { cluster } from "../live/store.ts";
@@ -20,6 +24,7 @@ import { List } from "../parts/list.tsx";
 import { type Choices, usePoolChoices } from "../parts/pool_choices.ts";
 import { showDialog } from "../parts/overlays.tsx";
 import { FileField } from "../parts/file_field.tsx";
+import { growDisk } from "./grow_disk.tsx";
 
 interface Props {
   readonly vm: VmRow;
@@ -36,6 +41,10 @@ export function Disks({ vm, read }: Props): JSX.Element {
     const usage = value?.items.find(({ path }) => path === disk.path);
     return usage && amount(usage[figure]);
   };
+  const metrics =
+    useJson("GET /vms/{uuid}/metrics", isRunning ? { uuid } : undefined, { everyMs: FIGURES_MS }).value;
+  const requests = (kind: "read" | "write") => (disk: Disk): string | undefined =>
+    requestsText(metrics?.disks.find(({ path }) => path === disk.path), kind);
   // The API boots once from this one.
   const firstCd = disks.find(({ device, path }) => device === DiskDevice.cdrom && path !== "");
   const edit = (): void => go(`/ui/vms/${uuid}/edit`);
@@ -58,6 +67,8 @@ export function Disks({ vm, read }: Props): JSX.Element {
         ["Size", shown("size")],
         ["On storage", shown("physical")],
         ["In snapshots", shown("snapshots")],
+        isRunning && ["Reads", requests("read")],
+        isRunning && ["Writes", requests("write")],
       ]}
       actions={[
         { label: "Add or resize", may, run: edit },
@@ -71,7 +82,7 @@ export function Disks({ vm, read }: Props): JSX.Element {
             { label: "Change", may, run: edit },
             { label: "Boot once", may: may && isOff(uuid) && disk === firstCd, run: () => bootFromCd(vm) },
           ]
-          : [{
+          : [{ label: "Grow", may: may && canGrow(disk), run: () => growDisk(vm, [disk.path]) }, {
             label: "Move",
             may: may && (!isBlockDevice(disk) || supports(disk.path, "copy")),
             run: () => move(vm, disk),

@@ -2,7 +2,9 @@
 import { Component } from "preact";
 import { useLayoutEffect, useRef, useState } from "preact/hooks";
 import { amount, span } from "../../cli/output/human.ts";
+import { fullnessText } from "../../cli/views/guest_usage.ts";
 import { Runstate } from "../../model/enums.ts";
+import { NEARLY_FULL_PERCENT, percentUsed } from "../../model/guest.ts";
 import { LATEST_BACKUPS_MAX } from "../../model/storage/backup.ts";
 import { type Action, ACTIONS, perform, targetsOf } from "../actions/actions.tsx";
 import { isAwaited } from "../actions/requests.ts";
@@ -62,11 +64,14 @@ export function VmGrid({ vms, chosen, choose, cursor, setCursor }: VmGridProps) 
   const backups =
     useJson("GET /backups/latest", asked ? { query: { vms: asked } } : undefined, BACKUP_TIMING).value;
   const factsOf = ({ uuid, host, runstate }: VmRow) => {
-    const { disksize, started } = figures(host)?.vms?.find((one) => one.uuid === uuid) ?? {};
+    const { disksize, started, upsince = started, fullest } =
+      figures(host)?.vms?.find((one) => one.uuid === uuid) ?? {};
     const { taken, partial } = backups?.items.find(({ vm }) => vm === uuid) ?? {};
     return {
       disks: disksize ? amount(disksize) : "–",
-      uptime: started && runstate !== Runstate.poweroff ? since(started) : "–",
+      fullness: fullest ? percentUsed(fullest) : 0,
+      fullnessTitle: fullest && `File system ${fullnessText(fullest)}`,
+      uptime: upsince && runstate !== Runstate.poweroff ? since(upsince) : "–",
       backup: taken
         ? `${since(taken)}${partial ? ", partial" : " ago"}`
         : taken === 0 && !backups?.missing.length
@@ -157,7 +162,7 @@ export function VmGrid({ vms, chosen, choose, cursor, setCursor }: VmGridProps) 
         ))}
         <div role="columnheader" class="disks">Disks</div>
         <div role="columnheader" class="load">CPU</div>
-        <div role="columnheader" class="uptime" title="Since its start or its last migration">Uptime</div>
+        <div role="columnheader" class="uptime">Uptime</div>
         <div role="columnheader" class="backup">Last backup</div>
         <div role="columnheader" class="address">Address</div>
         <div role="columnheader" class="tags">Tags</div>
@@ -229,6 +234,9 @@ interface RowProps {
   readonly isChosen: boolean;
   readonly isCursor: boolean;
   readonly disks: string;
+  /** Of its fullest file system, in percent. */
+  readonly fullness: number;
+  readonly fullnessTitle: string | undefined;
   readonly uptime: string;
   readonly backup: string;
   readonly load: number | undefined;
@@ -251,6 +259,7 @@ class Row extends Component<RowProps> {
 
   render() {
     const { vm, number, isChosen, isCursor, disks, load, uptime, backup, address, activity } = this.props;
+    const { fullness, fullnessTitle } = this.props;
     const { uuid, name } = vm;
     const open = ({ target }: MouseEvent) => {
       const isOnControl = target instanceof Element && target.closest("a, button, label");
@@ -278,6 +287,9 @@ class Row extends Component<RowProps> {
         </div>
         <div role="gridcell" class="name">
           <a href={`/ui/vms/${uuid}`} tabIndex={-1} title={name}>{name}</a>
+          {fullness >= NEARLY_FULL_PERCENT && (
+            <span class="badge warn" title={fullnessTitle}>{fullness} % full</span>
+          )}
         </div>
         <div role="gridcell" class="state">
           <VmState vm={vm} />
