@@ -20,6 +20,8 @@ export interface Tool {
   readonly env?: Readonly<Record<string, string>>;
 }
 
+export const IP: Tool = { path: "/usr/sbin/ip", from: "iproute2", timeoutMs: 10_000, answers: true };
+
 /** How a tool has ended. */
 export interface ToolEnd {
   readonly code: number;

@@ -2,7 +2,7 @@
 /**
  * Support bundle: one file with what it takes to understand a fault at a site.
  *
- * Each host collects and redacts its own files (machine/collect.ts, model/redact.ts). The client adds the
+ * Each host collects and redacts its own files (machine/collect.ts). The client adds the
  * cluster's lists, and packs it all (client/bundle.ts). Nothing is stored on a host.
  */
 import type { FeatureHost, ServerFeature } from "../../daemon/feature.ts";

@@ -5,7 +5,7 @@ import { errorMessage } from "../../../model/error.ts";
 import { awaitedLater } from "../../../std/background.ts";
 import { forEachConcurrently } from "../../../std/concurrently.ts";
 import { filledUp, TAR_BLOCK, tarHeader } from "../../../std/tar_header.ts";
-import { redactedJson } from "../model/redact.ts";
+import { redactedJson } from "../../../model/redact.ts";
 
 export const PRIVACY_NOTE = "Keys, tokens and passwords are left out, but names and addresses are not. " +
   "Look through the bundle before you share it.";

@@ -7,17 +7,17 @@ import { SERIAL_LOGS_ROOT } from "../../../model/paths.ts";
 import type { Libc } from "../../../posix/libc.ts";
 import { MOUNTS_FILE } from "../../../posix/mounts.ts";
 import { readIfAny } from "../../../posix/read_if_any.ts";
-import { runTool } from "../../../posix/run_tool.ts";
+import { IP, runTool } from "../../../posix/run_tool.ts";
+import { readJournal, readLog } from "../../../posix/system_logs.ts";
 import { settlesWithin } from "../../../std/timeout.ts";
-import { redactedJson, redactText } from "../model/redact.ts";
+import { redactedJson, redactText } from "../../../model/redact.ts";
 import { DOCTOR_MS, runDoctor } from "./doctor.ts";
-import { readJournal, readLog, readQemuLogs } from "./logs.ts";
+import { readQemuLogs } from "./logs.ts";
 
 /** By file name. Each returns a text, data for JSON, or undefined if this host has no such thing. */
 export type Sources = Readonly<Record<string, () => unknown>>;
 
 const SOURCE_MS = DOCTOR_MS + 5_000;
-const IP = { path: "/usr/sbin/ip", from: "iproute2", timeoutMs: 10_000, answers: true };
 
 const CONFIG_FILES = [
   "/etc/os-release",

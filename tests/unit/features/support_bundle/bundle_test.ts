@@ -2,8 +2,8 @@
 import assert from "node:assert/strict";
 import fc from "fast-check";
 import { collectBundle } from "../../../../lib/features/support_bundle/client/bundle.ts";
-import { readLog } from "../../../../lib/features/support_bundle/machine/logs.ts";
-import { redactedJson, redactText } from "../../../../lib/features/support_bundle/model/redact.ts";
+import { readLog } from "../../../../lib/posix/system_logs.ts";
+import { redactedJson, redactText } from "../../../../lib/model/redact.ts";
 import { run } from "../../../support/run.ts";
 import { TempDir } from "../../../support/temp_dir.ts";
 

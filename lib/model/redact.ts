@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 /**
- * Removes credentials from logs and settings. This is the second line of defence: a bundle only has listed
+ * Removes credentials from logs and settings. This is the second line of defence: we only hand out listed
  * sources, and no key file, secret, VM definition or serial log is among them.
  */
 const HIDDEN = "[redacted]";
@@ -21,8 +21,8 @@ const RULES: readonly (readonly [RegExp, string])[] = [
   [/(:\/\/)[^\s"]{1,512}@/g, `$1${HIDDEN}@`],
   // The path of a webhook and the query of a signed URL are credentials.
   [/(https?:\/\/[^\s/?#"'\\]+)[/?#][^\s"\\]+/gi, `$1/${HIDDEN}`],
-  // QEMU's arguments that carry keys, or data for the guest.
-  [/(-smbios|-fw_cfg|-append|-object(?= \S*secret)) .*/g, `$1 ${HIDDEN}`],
+  // QEMU's arguments that carry keys, or data for the guest. A quoted one can span lines.
+  [/(-smbios|-fw_cfg|-append|-object(?= \S*secret)) (?:'[^']*'(?:\\''[^']*')*)?.*/g, `$1 ${HIDDEN}`],
   [new RegExp(String.raw`(${SECRET_NAME}\\?["']?[ \t]*[=:][ \t]*)(?:${VALUE})`, "gim"), `$1${HIDDEN}`],
   [/(Bearer |--password )\S+/g, `$1${HIDDEN}`],
 ];
