@@ -85,6 +85,7 @@ async function run(command: Command, given: Input, call: Call, catalogue: Catalo
       program: call.program,
       version: call.version,
       catalogue,
+      hostDetailSources: call.features.flatMap(({ hostDetails }) => hostDetails ?? []),
       vmDetailSources: call.features.flatMap(({ vmDetails }) => vmDetails ?? []),
       out: prose,
       err,

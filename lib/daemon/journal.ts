@@ -4,7 +4,7 @@ import { Libc } from "../posix/libc.ts";
 import type { LogFormat } from "./log.ts";
 
 /** From syslog(3). */
-const PRIORITIES: Readonly<Record<LogLevel, number>> = { debug: 7, info: 6, warn: 4, error: 3 };
+export const PRIORITIES: Readonly<Record<LogLevel, number>> = { debug: 7, info: 6, warn: 4, error: 3 };
 
 /**
  * The longest line, in UTF-16 units, each of which takes at most 3 bytes. The journal splits lines after 48

@@ -13,6 +13,7 @@ import { TUNNELS_CLI } from "./tunnels/cli.ts";
 import { ADOPTION_CLI } from "./adoption/cli.ts";
 import { IMPORTS_CLI } from "./imports/cli.ts";
 import { CLUSTER_TEST_CLI } from "./cluster_test/cli.ts";
+import { HOST_FACTS_CLI } from "./host_facts/cli.ts";
 import { SUPPORT_BUNDLE_CLI } from "./support_bundle/cli.ts";
 
 /** The features of the CLI, in the order of their lines in `vm get`. */
@@ -31,4 +32,5 @@ export const CLI_FEATURES: readonly CliFeature[] = [
   IMPORTS_CLI,
   CLUSTER_TEST_CLI,
   SUPPORT_BUNDLE_CLI,
+  HOST_FACTS_CLI,
 ];

@@ -12,6 +12,7 @@ import { tunnelsFeature } from "./tunnels/server.ts";
 import { adoptionFeature } from "./adoption/server.ts";
 import { importsFeature } from "./imports/server.ts";
 import { clusterTestFeature } from "./cluster_test/server.ts";
+import { hostFactsFeature } from "./host_facts/server.ts";
 import { supportBundleFeature } from "./support_bundle/server.ts";
 
 /** The daemon's features, in the order in which they are opened and started. */
@@ -29,4 +30,5 @@ export const SERVER_FEATURES: readonly ServerFeature[] = [
   importsFeature,
   clusterTestFeature,
   supportBundleFeature,
+  hostFactsFeature,
 ];

@@ -7,6 +7,8 @@ import type { Libc } from "../posix/libc.ts";
 import { reasonOf } from "../posix/reason.ts";
 import { settlesWithin } from "../std/timeout.ts";
 
+type DeviceKind = Exclude<Mapping["kind"], "directory">;
+
 /** What is at a source now. */
 export interface FoundSource {
   /** See MappingInfo. */
@@ -18,6 +20,12 @@ export interface FoundSource {
 const LOOK_MS = 3_000;
 /** The classes of bridges and of hubs. A guest must not get what other devices depend on. */
 const PCI_BRIDGE = "0x06", USB_HUB = "09";
+
+const ID_FILES: Readonly<Record<DeviceKind, readonly string[]>> = {
+  pci: ["vendor", "device"],
+  usb: ["idVendor", "idProduct"],
+  mdev: ["../vendor", "../device"], // its directory is in that of the card
+};
 
 /** The devices and directories of this host. */
 export class MappingSources {
@@ -35,35 +43,47 @@ export class MappingSources {
   /** @param mapping with a valid source @throws VirtxError conflict: why no guest can get it */
   async find({ kind, source }: Omit<Mapping, "name">): Promise<FoundSource> {
     if (kind === "directory") return await this.#directory(source);
-    const device = `${this.#buses}/${kind}/devices/${source}`;
-    const fact = (file: string) => this.#libc.findKernelFile(`${device}/${file}`)?.trim() ?? "";
-    const id = (...files: string[]) => files.map((file) => fact(file).replace(/^0x/, "")).join(":");
-    const require = (holds: boolean, why: string) => {
-      if (!holds) throw new VirtxError("conflict", `the ${kind} device ${source} ${why}`);
-    };
-    require(this.#libc.kernelNames(device).length > 0, "does not exist");
+    const obstacle = this.obstacle(kind, source);
+    if (obstacle) throw new VirtxError("conflict", `the ${kind} device ${source} ${obstacle}`);
+    const fact = (file: string) => this.#fact(kind, source, file);
+    const id = this.productId(kind, source);
     switch (kind) {
       case "pci":
-        require(!fact("class").startsWith(PCI_BRIDGE), "is a bridge");
-        require(
-          this.#libc.kernelNames(`${device}/iommu_group/devices`).includes(source),
-          "is in no IOMMU group; turn the IOMMU on in the firmware and the kernel",
-        );
-        return { identity: id("vendor", "device"), mapped: { kind, source } };
+        return { identity: id, mapped: { kind, source } };
       case "usb":
-        require(fact("bDeviceClass") !== USB_HUB, "is a hub");
         return {
-          identity: `${id("idVendor", "idProduct")} ${fact("serial")}`.trim(),
+          identity: `${id} ${fact("serial")}`.trim(),
           mapped: { kind, bus: Number(fact("busnum")), device: Number(fact("devnum")) },
         };
       case "mdev":
-        require(fact("mdev_type/device_api") === "vfio-pci", "is not a PCI device");
-        // Its directory is in that of the card.
-        return {
-          identity: `${id("../vendor", "../device")} ${fact("mdev_type/name")}`.trim(),
-          mapped: { kind, source },
-        };
+        return { identity: `${id} ${fact("mdev_type/name")}`.trim(), mapped: { kind, source } };
     }
+  }
+
+  /** Why no guest can get a device, such as "is a hub". */
+  obstacle(kind: DeviceKind, source: string): string | undefined {
+    const device = `${this.#buses}/${kind}/devices/${source}`;
+    const fact = (file: string) => this.#fact(kind, source, file);
+    if (this.#libc.kernelNames(device).length === 0) return "does not exist";
+    switch (kind) {
+      case "pci":
+        if (fact("class").startsWith(PCI_BRIDGE)) return "is a bridge";
+        if (this.#libc.kernelNames(`${device}/iommu_group/devices`).includes(source)) return undefined;
+        return "is in no IOMMU group; turn the IOMMU on in the firmware and the kernel";
+      case "usb":
+        return fact("bDeviceClass") === USB_HUB ? "is a hub" : undefined;
+      case "mdev":
+        return fact("mdev_type/device_api") === "vfio-pci" ? undefined : "is not a PCI device";
+    }
+  }
+
+  /** A device's vendor and product, such as 10de:1eb8. */
+  productId(kind: DeviceKind, source: string): string {
+    return ID_FILES[kind].map((file) => this.#fact(kind, source, file).replace(/^0x/, "")).join(":");
+  }
+
+  #fact(kind: DeviceKind, source: string, file: string): string {
+    return this.#libc.findKernelFile(`${this.#buses}/${kind}/devices/${source}/${file}`)?.trim() ?? "";
   }
 
   async #directory(path: string): Promise<FoundSource> {

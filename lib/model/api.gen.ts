@@ -166,15 +166,20 @@ export interface HostCertificates { readonly certificate: string; readonly trust
 export interface HostCertificatesQemu { readonly certificate: string; readonly trusted: string }
 export interface HostCondition { readonly part: "serf" | "virtxd" | "libvirt" | "storage"; readonly reason: string; readonly since: number }
 export interface HostCpudef { readonly model: string; readonly nodes: number; readonly sockets: number; readonly cores: number; readonly threads: number }
+export interface HostDevice { readonly kind: "pci" | "usb" | "mdev"; readonly source: string; readonly id: string; readonly name: string; readonly driver?: string | undefined; readonly iommugroup?: number | undefined; readonly provides: readonly string[]; readonly problem?: string | undefined }
 export interface HostDirectory { readonly directory: string; readonly pool: string; readonly vms: readonly string[] }
 export interface HostDirectoryList { readonly items: readonly HostDirectory[] }
+export interface HostDisk { readonly name: string; readonly model: string; readonly wwid: string; readonly size: number; readonly rotational: boolean; readonly uses: readonly string[] }
 export interface HostDrainAnswer { readonly vms: readonly HostDrainAnswerVm[] }
 export interface HostDrainAnswerVm { readonly vm: string; readonly name: string; readonly state: "waiting" | "migrating" | "stopping" | "relocating" | "starting" | "returning" | "moved" | "restarted" | "stopped" | "off" | "stayed" | "gone" | "back" | "away"; readonly host: string; readonly reason: string; readonly interrupted: boolean }
+export interface HostFacts { readonly address?: string | undefined; readonly uptime?: number | undefined; readonly kernel?: string | undefined; readonly libvirt?: string | undefined; readonly qemu?: string | undefined; readonly nics?: readonly HostNic[] | undefined; readonly disks?: readonly HostDisk[] | undefined; readonly devices?: readonly HostDevice[] | undefined; readonly outdated?: readonly OutdatedVm[] | undefined; readonly unknown: readonly HostFactsUnknownItem[] }
+export interface HostFactsUnknownItem { readonly field: string; readonly reason: string }
 export interface HostFenceDevice { readonly host: string; readonly address: string; readonly user: string; readonly system: string; readonly fingerprint?: string | undefined; readonly authority?: string | undefined; readonly poweron: boolean }
 export interface HostFigures { readonly ts: number; readonly host: Usage; readonly items: readonly VmUsage[]; readonly vms?: readonly VmFacts[] | undefined }
 export interface HostList { readonly items: readonly HostListItem[]; readonly next?: string | undefined }
 export interface HostListFields { readonly name: string; readonly cpuarch: Cpuarch; readonly cpudef: HostCpudef; readonly cstate: HostState; readonly memoryavailable: number; readonly memoryheadroom?: number | undefined; readonly memorycapacity?: number | undefined; readonly hpavailable: number; readonly osid: string; readonly osv: string; readonly ts: number; readonly conditions: readonly HostCondition[]; readonly memorytotal: number; readonly hptotal: number; readonly cputotal: number; readonly vms: number; readonly seen: number; readonly api: string; readonly storage?: string | undefined; readonly version?: string | undefined; readonly capabilities?: readonly string[] | undefined; readonly gone?: boolean | undefined; readonly signer?: boolean | undefined; readonly unsigned?: boolean | undefined; readonly runs?: "prototype" | "earlier" | undefined }
 export interface HostListItem { readonly uuid: string; readonly fields: HostListFields }
+export interface HostNic { readonly name: string; readonly kind: string; readonly mac: string; readonly up: boolean; readonly mtu: number; readonly speed?: number | undefined; readonly master?: string | undefined; readonly addresses: readonly string[] }
 export interface HostResources { readonly memory: Hostresource; readonly hp: Hostresource; readonly cpu: Hostresource; readonly memorybudget?: MemoryBudget | undefined }
 export interface HostSettingsChange { readonly tags?: readonly string[] | undefined; readonly failuredomain?: string | undefined; readonly migrationaddress?: string | undefined; readonly memoryreserve?: number | null | undefined; readonly memoryovercommit?: number | null | undefined }
 export interface HostSettingsList { readonly items: readonly HostSettingsListItem[] }
@@ -240,6 +245,7 @@ export interface LeaseListTiming { readonly iotimeout: number; readonly firetime
 export interface LibvirtDomains { readonly items: readonly LibvirtDomainsItem[] }
 export interface LibvirtDomainsItem { readonly uuid: string; readonly libvirtname: string }
 export interface LogLevelOption { readonly level: "debug" | "info" | "warn" | "error" }
+export interface LogTail { readonly source: "journal" | "memory" | "file"; readonly lines: readonly string[] }
 export interface LoginAttempt { readonly url: string; readonly state: string; readonly nonce: string; readonly verifier: string }
 export interface LoginCallback { readonly query: string; readonly state: string; readonly nonce: string; readonly verifier: string }
 export interface LoginCode { readonly code: string }
@@ -302,6 +308,7 @@ export interface OperationListMissingItem { readonly host: string; readonly name
 export interface OperationProgress { readonly total: number; readonly done: number; readonly rate: number; readonly timeleft: number; readonly waitsfor?: string | undefined; readonly target?: string | undefined }
 export interface OrphanRequest { readonly files: readonly OrphanRequestFile[]; readonly host?: string | undefined; readonly now?: boolean | undefined }
 export interface OrphanRequestFile { readonly path: string; readonly id?: string | undefined }
+export interface OutdatedVm { readonly uuid: string; readonly name: string; readonly started: number; readonly qemu?: string | undefined }
 export interface OvaExportOptions { readonly path: string; readonly tpm_state?: boolean | undefined }
 export interface OvaImportOptions { readonly ova: string; readonly uuid?: string | undefined; readonly environment?: OvfEnvironment | undefined; readonly restore_domain?: boolean | undefined; readonly reset_nvram?: boolean | undefined; readonly live?: boolean | undefined; readonly bandwidth?: number | undefined; readonly keep_nic_names?: boolean | undefined; readonly ignore_locks?: boolean | undefined; readonly vmdef: Vmdef; readonly host?: string | undefined; readonly start?: boolean | undefined }
 export interface OvaProposal { readonly restore_domain?: boolean | undefined; readonly locks?: readonly string[] | undefined; readonly live?: boolean | undefined; readonly vmdef: Vmdef; readonly warnings: readonly string[]; readonly path?: string | undefined; readonly cds?: readonly ImportedCd[] | undefined; readonly nics?: readonly ImportedNic[] | undefined; readonly uuid?: string | undefined; readonly environment?: OvfProperties | undefined }
@@ -849,4 +856,7 @@ export interface Routes {
   "POST /cluster/tests": { body?: ClusterTestOptions; answer: unknown };
   "GET /cluster/tests/{uuid}": { uuid: string; query?: { offset?: string }; answer: ClusterTestStatus };
   "GET /hosts/{uuid}/support": { uuid: string; answer: HostSupport };
+  "GET /hosts/{uuid}/facts": { uuid: string; answer: HostFacts };
+  "GET /hosts/{uuid}/log": { uuid: string; query?: { lines?: number | string; level?: string }; answer: LogTail };
+  "GET /vms/{uuid}/qemu/log": { uuid: string; query?: { lines?: number | string }; answer: LogTail };
 }

@@ -195,6 +195,19 @@ export class Libc implements Disposable {
     }
   }
 
+  /** An attribute in /sys whose driver may block, read on another thread. Undefined if that fails. */
+  async readSlowAttribute(path: string): Promise<string | undefined> {
+    const content = await this.#readOnPool(path, this.pageBytes, 0);
+    return content && this.#decoder.decode(content);
+  }
+
+  /** The target of a symbolic link in /sys. Undefined if there is no such link. */
+  kernelLink(path: string): string | undefined {
+    const target = this.#kernelText;
+    const length = Number(this.#library.symbols.readlink(cString(path), target, BigInt(target.length)));
+    return length < 0 ? undefined : this.#decoder.decode(target.subarray(0, length));
+  }
+
   /** The names in a directory of /proc or /sys. Empty if it does not exist. */
   kernelNames(path: string): readonly string[] {
     const { opendir, readdir, closedir } = this.#library.symbols;

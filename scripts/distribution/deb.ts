@@ -24,7 +24,7 @@ Priority: optional
 Installed-Size: ${kiB}
 Depends: libc6, libgcc-s1
 Recommends: libvirt-daemon-system (>= 9), qemu-system-${ARCH === "amd64" ? "x86" : "arm"}, qemu-utils, serf,
- ca-certificates, dnsmasq-base, iproute2, nftables, openssh-client, procps, python3-virt-firmware
+ ca-certificates, dnsmasq-base, iproute2, nftables, openssh-client, pci.ids, procps, python3-virt-firmware
 Suggests: guestfish, restic
 Description: ${[SUMMARY, ...DESCRIPTION].join("\n ")}
 `;

@@ -43,7 +43,7 @@ AutoReqProv: no
 Requires: coreutils, gzip, tar, /usr/bin/flock
 Recommends: (libvirt-daemon-kvm or libvirt-daemon-qemu), (qemu-img or qemu-tools)
 ${hasSerf ? "Provides: bundled(hashicorp-serf)" : "Recommends: hashicorp-serf"}
-Recommends: dnsmasq, (iproute or iproute2), nftables, openssh-clients, python3-virt-firmware
+Recommends: dnsmasq, hwdata, (iproute or iproute2), nftables, openssh-clients, python3-virt-firmware
 
 %description
 ${DESCRIPTION.join("\n")}

@@ -7,7 +7,7 @@ import type { Terminal } from "../output/terminal.ts";
 import type { ExitCode } from "./exit_code.ts";
 import type { Input } from "./input.ts";
 import type { Interrupts } from "./interrupts.ts";
-import type { VmDetailSource } from "./extra_details.ts";
+import type { HostDetailSource, VmDetailSource } from "./extra_details.ts";
 
 /** What an argument or the value of a flag names. Completion offers the existing ones. */
 export type Kind =
@@ -158,6 +158,7 @@ export interface Context {
   readonly version: string;
   readonly catalogue: Catalogue;
   readonly vmDetailSources: readonly VmDetailSource[];
+  readonly hostDetailSources: readonly HostDetailSource[];
   /** For prose. It is standard error if -o asks for data: only the printer writes that. */
   readonly out: Terminal;
   readonly err: Terminal;

@@ -2,7 +2,7 @@
 import type { DeletedVmSource } from "../../client/cluster.ts";
 import type { Positioned } from "../../std/inserted.ts";
 import type { Command, Noun } from "../core/command.ts";
-import type { VmDetailSource } from "../core/extra_details.ts";
+import type { HostDetailSource, VmDetailSource } from "../core/extra_details.ts";
 import type { KindSource } from "../apply/kinds.ts";
 
 /** What a feature adds to the CLI. Every command loads this, so its functions import their code on demand. */
@@ -15,5 +15,7 @@ export interface CliFeature {
   readonly applyKinds?: KindSource;
   /** Its part of `vm get`. */
   readonly vmDetails?: VmDetailSource;
+  /** Its part of `host get`. */
+  readonly hostDetails?: HostDetailSource;
   readonly deletedVms?: DeletedVmSource;
 }

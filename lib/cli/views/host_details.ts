@@ -7,6 +7,7 @@ import type { Hostresource } from "../../model/api.gen.ts";
 import type { HaState } from "../../model/cluster/ha.ts";
 import type { HostSettings } from "../../model/cluster/host_settings.ts";
 import { vcpus } from "../../model/vm.ts";
+import type { ExtraHostDetails } from "../core/extra_details.ts";
 import { type DetailSection, INDENT, renderDetails } from "../output/details.ts";
 import { age, amount, frequency, instantOrNull, percent, remainder } from "../output/human.ts";
 import type { Printer } from "../output/printer.ts";
@@ -27,10 +28,11 @@ export async function hostText(
     readonly pools?: readonly PoolItem[];
     readonly ha?: HaState | undefined;
     readonly settings?: HostSettings;
+    readonly extras?: readonly ExtraHostDetails[];
   },
 ): Promise<string> {
   const { def, resources } = host;
-  const { printer, now, pools = [], settings = {} } = o;
+  const { printer, now, pools = [], settings = {}, extras = [] } = o;
   const uses: readonly Use[] = [
     { name: "Memory", resource: shownMemory(resources), text: amount },
     { name: "Hugepages", resource: resources.hp, text: amount },
@@ -52,6 +54,7 @@ export async function hostText(
         ...capabilityLines(host),
         ["CPUs", joined(cpuText(def.cpudef), def.cpuarch.vendor, def.cpuarch.arch)],
         ["System", `${def.osid} ${def.osv}`.trim()],
+        ...extras.flatMap(({ lines }) => lines),
         ["Firmware", joined(def.sysinfo.version, def.sysinfo.date)],
         ...def.tscfreq > 0 ? [["TSC", frequency(def.tscfreq / 1e6)] as const] : [],
         ...host.storageavailable !== undefined
@@ -73,6 +76,7 @@ export async function hostText(
       .map((column) => column.heading === "LATENCY" ? { ...column, wide: false, spare: 4 } : column);
     parts.push({ heading: "Pools", table: await printer.table({ columns }, pools, INDENT) });
   }
+  parts.push(...extras.flatMap(({ sections }) => sections));
   if (vms.length > 0) {
     parts.push({
       heading: `VMs (${vms.length})`,

@@ -54,6 +54,8 @@ const PASSIVE: readonly string[] = [
   "storage adopt", // needs the real /vms
   "placement explain",
   "support-bundle",
+  "host log",
+  "vm qemu-log",
   "firewall explain",
   "firewall log",
   "network forward update", // needs a forward

@@ -13,6 +13,7 @@ const WITHOUT_ASSOCIATIONS: Readonly<Record<string, string>> = {
   adoption: "an adopted disk is part of the definition",
   cluster_test: "it only has VMs of its own",
   history: "it records every VM by its UUID, and has no settings",
+  host_facts: "it only reads",
   imports: "it only creates VMs",
   launch: "it only creates VMs",
   notifications: "its targets select problems, not VMs",

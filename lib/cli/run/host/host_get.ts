@@ -16,7 +16,8 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
   const cluster = await context.cluster();
   const tell = warningOfUnknown(context);
   const { uuid } = await cluster.findHost(input.required("host"));
-  const [settings, host, vms, pools, ha] = await Promise.all([
+  const { printer } = context;
+  const [settings, host, vms, pools, ha, extras] = await Promise.all([
     hostSettingsIfKnown(cluster, tell).then((all) => all.get(uuid) ?? {}),
     cluster.host(uuid),
     cluster.vms({ host: uuid }),
@@ -24,8 +25,10 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
     ifKnown(
       orTell(cluster.call("GET /hosts/{uuid}/ha", { uuid, timeoutMs: ASIDE_MS }), "the HA state", tell),
     ),
+    Promise.all(
+      context.hostDetailSources.map((read) => read(cluster, uuid, { printer, now: context.now(), tell })),
+    ),
   ]);
-  const { printer } = context;
   await printer.one(
     {
       name: ({ def }) => def.name,
@@ -34,10 +37,11 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
         ...settingsRecord(settings),
         pools: pools.map(poolRecord),
         ha: ha ? haStateRecord(ha) : null,
+        ...Object.assign({}, ...extras.map(({ record }) => record)),
       }),
     },
     host,
-    () => hostText(host, vms, { now: context.now(), printer, pools, ha, settings }),
+    () => hostText(host, vms, { now: context.now(), printer, pools, ha, settings, extras }),
   );
   return ExitCode.ok;
 }
