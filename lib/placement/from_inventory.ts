@@ -7,6 +7,7 @@ import { type HostSettings, maintenanceReason } from "../model/cluster/host_sett
 import { isKeptNet } from "../model/definition/kept.ts";
 import { NO_RULES, rulesOf } from "../model/placement_rules.ts";
 import { type MigrationObstacle, type Net, vcpus, type Vmdef, type VmInfo } from "../model/vm.ts";
+import { networkOf } from "../model/network.ts";
 import type { PlacementHost, PlacementVm, Resident } from "./facts.ts";
 
 /** A host of the inventory. */
@@ -58,5 +59,7 @@ export function placementVm(uuid: string, host: string, def: Vmdef): PlacementVm
 
 /** The name of a network in the placement and in its messages: `bridge "br0"`, `network "default"`. */
 export function networkName({ name, nettype }: Pick<Net, "name" | "nettype">): string {
+  const managed = networkOf({ name, nettype });
+  if (managed) return `managed network "${managed}"`;
   return `${nettype === NetType.bridge ? "bridge" : "network"} "${name}"`;
 }
