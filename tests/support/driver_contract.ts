@@ -161,7 +161,7 @@ export function driverContract(
       await using host = await open(kind, start);
       const { disks, disk, path } = host;
       await host.create();
-      await assert.rejects(disks.resize({ ...disk, size: 1_041 }, DRY_RUN), /only 1024 MiB free/);
+      await assert.rejects(disks.resize({ ...disk, size: 1_041 }, DRY_RUN), /only 1 GiB free/);
       const stop = new AbortController();
       const onProgress = () => stop.abort(new VirtxError("cancelled", "it was cancelled"));
       await assert.rejects(

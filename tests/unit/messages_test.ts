@@ -106,6 +106,18 @@ Deno.test("the texts of lib/", async (t) => {
   });
 });
 
+Deno.test("no text gives a computed size in MiB, however large it is", () => {
+  // Rates and constants are small.
+  const rawSize = /\{(?!\s*[A-Z_]{3})[^{}]*\} MiB(?!\/s)/;
+  const paths = globSync("lib/**/*.{ts,tsx}", { cwd: ROOT })
+    .filter((path) => rawSize.test(Deno.readTextFileSync(`${ROOT}/${path}`)));
+  assert.deepEqual(paths.sort(), [
+    "lib/cli/commands/vm.ts", // an example of a template
+    "lib/cli/output/human.ts", // chooses the unit
+    "lib/placement/what_if.ts", // a name that programs read
+  ]);
+});
+
 Deno.test("a wrong suggestion is detected", () => {
   for (const text of ["see virtx vm lst", "run virtx pool list.", "(virtx vm stop X --storage)"]) {
     assert.equal(unknownSuggestions(text).length, 1, text);

@@ -1,10 +1,13 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
 import { type DefinitionFlags, definitionFromFlags } from "../../../lib/cli/definition/flags.ts";
+import { type Audience, diffDefinitions } from "../../../lib/cli/definition/diff.ts";
 import { parse } from "../../../lib/cli/parse/parse.ts";
 import { allDisks } from "../../../lib/model/vm.ts";
 import { CATALOGUE } from "../../support/cli_catalogue.ts";
 import { runInProcess } from "../../support/cli_in_process.ts";
+import { SecuredDaemon } from "../../support/secured_daemon.ts";
+import { remainder } from "../../../lib/cli/output/human.ts";
 
 const VM = definitionFromFlags({
   name: "web1",
@@ -73,4 +76,65 @@ Deno.test("habits from other tools get a hint", () => {
   const answer = (line: string) => JSON.stringify(parse(line.split(" "), CATALOGUE));
   assert.match(answer("shell web1"), /did you mean .*vm ssh/);
   assert.match(answer("vm exec web1 ls -l"), /put -- before/);
+  assert.match(answer("vm ssh web1 ls -a"), /put -- before/);
+  assert.match(answer("vm register web1 virt2"), /did you mean --host virt2/);
+});
+
+Deno.test("each destination flag is one of its command", () => {
+  for (const { path, destinationFlag, flags = [] } of CATALOGUE.all) {
+    assert.ok(!destinationFlag || flags.some(({ name }) => name === destinationFlag), path.join(" "));
+  }
+});
+
+Deno.test("people are told what happens to a CD, and the name of a managed network", () => {
+  const before = definitionFromFlags({ cdrom: ["debian", "none"] }, VM);
+  const told = (flags: DefinitionFlags, audience: Audience = "people"): string =>
+    diffDefinitions(before, definitionFromFlags(flags, before), audience)
+      .map(({ action, after }) => action ?? after).join("; ");
+  assert.equal(told({}), "");
+  assert.equal(told({ cdrom: ["none"] }), "eject the CD debian");
+  assert.equal(told({ cdrom: ["tools"] }), "replace the CD debian with tools");
+  assert.equal(told({ cdrom: ["cdrom1=/vms/ds/a.iso"] }), "insert the CD /vms/ds/a.iso");
+  assert.equal(told({ cdrom: ["cdrom2=none"] }), "add an empty CD drive");
+  assert.equal(told({ removeDisk: ["cdrom0"] }), "remove the CD drive with debian");
+  assert.match(told({ net: ["managed=lan"] }), /^managed network lan,/);
+  assert.match(told({ net: ["managed=lan"] }, "programs"), /^bridge vtx\.lan,/);
+});
+
+Deno.test("ordinary mistakes at a host", async (t) => {
+  await using daemon = await SecuredDaemon.start();
+  const env = { VIRTX_API_SERVER: `unix:${daemon.socket}`, HOME: daemon.root.path, NO_COLOR: "1" };
+  const piped = async (line: string): Promise<string> => {
+    const { code, stdout, stderr } = await runInProcess(line, { env });
+    assert.equal(code, 0, stderr);
+    return stdout;
+  };
+  const atTerminal = async (line: string): Promise<string> => {
+    const { stdout, stderr } = await runInProcess(line, { env, answer: "n" });
+    return (stdout + stderr).replace(/\s+/g, " ");
+  };
+  const host = (await piped("host list -o name")).trim();
+  await piped("vm create web1 --memory 64MiB --disk 1MiB");
+  await piped("token create blue --role operator --tag team=blue --max-disk 100GiB");
+  const answers = {
+    [`vm migrate web1 ${host}`]: `did you mean --host ${host}?`,
+    [`vm start web1 ${host}`]: `did you mean --host ${host}?`,
+    "vm backup web1 fast": "did you mean --pool fast?",
+    "vm ssh web1": 'Cannot log in to VM "web1"',
+    "vm update web1 --cdrom debian.iso": "virtx image list",
+    "vm update web1 --cdrom debian": "virtx image list",
+    "token list": "100 GiB of disks",
+  };
+  for (const [line, expected] of Object.entries(answers)) {
+    await t.step(line, async () => {
+      const answer = await atTerminal(line);
+      assert.ok(answer.includes(expected), answer);
+    });
+  }
+  assert.doesNotMatch(await atTerminal("vm migrate web1 nothing"), /--host/);
+  assert.match(await piped("token list"), /102400 MiB of disks/);
+});
+
+Deno.test("overcommitted memory is a shortage", () => {
+  assert.deepEqual([remainder(2_048), remainder(-2_048)], ["2 GiB", "2 GiB short"]);
 });

@@ -111,7 +111,7 @@ Deno.test("memory is taken by the balloon, and added in blocks up to the maximum
   assert.deepEqual(plan(sized(1024), sized(512)), ["balloon"]);
   assert.match(actionsOf(sized(1024), sized(1536)), /"mib":1024.*<size unit='MiB'>512</);
   assert.match(plan(sized(1024), sized(1100)).join(), /blocks of 128 MiB/);
-  assert.match(plan(sized(1024), sized(8192)).join(), /maximum of 4096/);
+  assert.match(plan(sized(1024), sized(8192)).join(), /maximum memory is 4 GiB/);
   assert.match(plan(domain(""), domain("", { mib: 512 })).join(), /no balloon/);
   const device =
     "<memory model='virtio-mem'><target><size unit='MiB'>512</size><requested unit='MiB'>512</requested></target></memory>";

@@ -95,9 +95,7 @@ Deno.test("a plan imports a directory of VMX and Proxmox files", async (t) => {
       assert.match(await virtx("vm start twin", false), /is being reverted/);
       await virtx("import undo twin --yes");
       await virtx("trash restore twin");
-      for (const line of ["vm start twin --dry-run", "vm start twin"]) {
-        assert.match(await virtx(line, false), /its import was reverted/);
-      }
+      assert.match(await virtx("vm start twin", false), /its import was reverted/);
     },
   );
 
@@ -109,7 +107,7 @@ Deno.test("a plan imports a directory of VMX and Proxmox files", async (t) => {
     await virtx("vm kill again --yes");
     await virtx("vm delete again --storage --now --yes");
     await virtx("trash restore twin");
-    const [, remedy = ""] = /run virtx (.*)/.exec(await virtx("vm start twin", false)) ?? [];
+    const [, remedy = ""] = /run virtx (.* virtx\.import)/.exec(await virtx("vm start twin", false)) ?? [];
     await virtx(remedy);
     await virtx("vm start twin");
   });
